@@ -125,7 +125,7 @@ func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name stri
 			if !bytes.Equal(at.Encryption, v.Encryption) {
 				return nil, errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object has different encryption settings or keys")
 			}
-			if err := checkSameProfile(s, op, p, v.Class, at.Class); err != nil {
+			if err := s.checkSameProfile(op, p, v.Class, at.Class); err != nil {
 				return nil, err
 			}
 			return d(base, r, rm)

@@ -79,7 +79,7 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 			return nil, err
 		}
 		at := currentOf(base)
-		if err := checkSameProfile(s, op, p, class, cmp.Or(at, v).Class); err != nil {
+		if err := s.checkSameProfile(op, p, class, cmp.Or(at, v).Class); err != nil {
 			return nil, err
 		}
 		if at == nil {

@@ -129,7 +129,7 @@ const (
 )
 
 // examine examines the data of v until it finds a lost chunk. v can also be a part or an upload.
-func examine(ctx context.Context, s *Store, p *place, v *metadata.Version, depth readDepth) (found Finding) {
+func (s *Store) examine(ctx context.Context, p *place, v *metadata.Version, depth readDepth) (found Finding) {
 	x := ShardExaminer{Drive: s.drives.Shards, Layout: s.control.Layout, Retired: s.c.Retired, Coders: s.coders, Timeout: s.c.CallTimeout}
 	add := func(d *metadata.Data, id erasure.DataID, part uint32) {
 		for i := uint32(0); i < d.Chunks() && found.Worst.State() != loss.Lost; i++ {

@@ -121,7 +121,7 @@ func (s *Store) SetVersioning(ctx context.Context, bucket Bucket, v Versioning) 
 	if err != nil {
 		return err
 	}
-	if b, err = writableBucket(ctx, s, op, b, ""); err != nil {
+	if b, err = s.writableBucket(ctx, op, b, ""); err != nil {
 		return err
 	}
 	if v == Unversioned || v > Suspended {
@@ -137,7 +137,7 @@ func (s *Store) SetVersioning(ctx context.Context, bucket Bucket, v Versioning) 
 	if err != nil {
 		return errs.Wrap("object."+op, err)
 	}
-	return fenceSettings(ctx, s, op, b)
+	return s.fenceSettings(ctx, op, b)
 }
 
 // SetBucketConfig stores one configuration document of a bucket, or removes it if value is nil. It
@@ -162,15 +162,15 @@ func (s *Store) SetBucketConfig(ctx context.Context, handle Bucket, document str
 	if err != nil {
 		return errs.Wrap("object."+op, err)
 	}
-	return fenceRules(ctx, s, op, b, document)
+	return s.fenceRules(ctx, op, b, document)
 }
 
 // fenceRules is called after a document has changed. If the document holds replication rules, it
 // fences the bucket, so that every write that starts afterwards is marked according to them. It
 // does the same for Object Lock and default encryption.
-func fenceRules(ctx context.Context, s *Store, op string, b Bucket, document string) error {
+func (s *Store) fenceRules(ctx context.Context, op string, b Bucket, document string) error {
 	if document == bucket.LockDocument || document == bucket.EncryptionDocument {
-		return fenceSettings(ctx, s, op, b)
+		return s.fenceSettings(ctx, op, b)
 	}
 	if document != bucket.ReplicationDocument || s.drives == nil { // A draft has no drives.
 		return nil
@@ -196,7 +196,7 @@ func (s *Store) ChangeBucketConfig(ctx context.Context, handle Bucket, document 
 	if err := s.control.ChangeBucketConfig(ctx, b.ID, document, change); err != nil {
 		return errs.Wrap("object."+op, err)
 	}
-	return fenceRules(ctx, s, op, b, document)
+	return s.fenceRules(ctx, op, b, document)
 }
 
 // DeleteBucket deletes an empty bucket. Incomplete multipart uploads do not prevent this and are
@@ -221,7 +221,7 @@ func (s *Store) DeleteBucket(ctx context.Context, bucket Bucket) error {
 		// Resume an interrupted deletion at the fence step.
 		return s.finishDelete(ctx, op, b, b.Epoch)
 	}
-	if b, err = writableBucket(ctx, s, op, b, ""); err != nil {
+	if b, err = s.writableBucket(ctx, op, b, ""); err != nil {
 		return err
 	}
 	if err := s.requireEmpty(ctx, op, b, false); err != nil {
@@ -413,11 +413,11 @@ func (s *Store) endUpload(ctx context.Context, op string, p *place, id metadata.
 // reachable drive. It succeeds if at least n−W+1 members of every partition store the epoch, which
 // leaves too few other members for a write quorum. A drive rejects the request while one of its
 // partitions is changing epochs; fence then retries.
-func (s *Store) fence(ctx context.Context, b Bucket) error { return fenceDrives(ctx, s, b, true) }
+func (s *Store) fence(ctx context.Context, b Bucket) error { return s.fenceDrives(ctx, b, true) }
 
 // fenceDrives implements Store.fence. Unless all is set, it waits only briefly for the remaining drives
 // once enough have the fence.
-func fenceDrives(ctx context.Context, s *Store, b Bucket, all bool) error {
+func (s *Store) fenceDrives(ctx context.Context, b Bucket, all bool) error {
 	var wait retryBudget
 	for {
 		stale, err := s.fenceOnce(ctx, b, all)

@@ -58,7 +58,7 @@ func (s *Store) profileOf(p placement.Profiles, class string) erasure.Profile {
 
 // checkSameProfile returns a Busy error if data that was written for one storage class is about to
 // be added to a version whose class has a different erasure profile.
-func checkSameProfile(s *Store, op string, p *place, written, actual string) error {
+func (s *Store) checkSameProfile(op string, p *place, written, actual string) error {
 	if s.ProfileOf(p.layout, written, p.group.Partition) == s.ProfileOf(p.layout, actual, p.group.Partition) {
 		return nil
 	}

@@ -102,7 +102,7 @@ func (s *Store) copy(
 	stored := false
 	defer func() { end(stored) }()
 	put.annotationCopy = with
-	if self && !progress.mustRewrite && s.inPlace(src, v, o) && !mayBeLost(ctx, s, p, src.version) {
+	if self && !progress.mustRewrite && s.inPlace(src, v, o) && !s.mayBeLost(ctx, p, src.version) {
 		info, err := s.copyInPlace(ctx, op, p, v, &put, progress.ahead)
 		stored = err == nil
 		return CopyResult{Info: info, SourceVersionID: src.sourceVersion()}, err

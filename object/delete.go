@@ -27,7 +27,7 @@ func (s *Store) deleteKey(ctx context.Context, bucket Bucket, key string, o *Del
 }
 
 func (s *Store) delete(ctx context.Context, op string, p *place, o *DeleteOptions) (DeleteResult, error) {
-	prepareRemoval(ctx, s, p)
+	s.prepareRemoval(ctx, p)
 	switch {
 	case o.Origin != nil:
 		return s.importMarker(ctx, op, p, o)

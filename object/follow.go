@@ -119,17 +119,17 @@ func (s *Store) follow(ctx context.Context, op string, p *place, write bool, w *
 // newer state. If p does not change, the caller should wait.
 func (s *Store) refresh(ctx context.Context, op string, p *place, write bool) error {
 	var asked error
-	if !advancedLocally(ctx, s, p) {
+	if !s.advancedLocally(ctx, p) {
 		asked = s.control.Refresh(ctx)
 	}
 	if ctx.Err() != nil {
 		return errs.Wrap("object."+op, ctx.Err())
 	}
-	return reload(ctx, s, op, p, write, asked)
+	return s.reload(ctx, op, p, write, asked)
 }
 
 // reload updates p from the local state. asked is the error of a preceding request to the leader.
-func reload(ctx context.Context, s *Store, op string, p *place, write bool, asked error) error {
+func (s *Store) reload(ctx context.Context, op string, p *place, write bool, asked error) error {
 	l, err := s.layout(op) // Read the layout before the bucket, as locate does.
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func reload(ctx context.Context, s *Store, op string, p *place, write bool, aske
 	next.defaults, next.checked = p.defaults, p.checked
 	was := p.bucket.Config
 	*p = *next
-	return reapplyDefaults(ctx, s, op, p, was)
+	return s.reapplyDefaults(ctx, op, p, was)
 }
 
 // unknownIfSent changes the kind of err to Unknown if the operation has sent an Accept. The write

@@ -63,7 +63,7 @@ const (
 
 // findDamage reports whether the drives know of damage to the key's versions or parts. It also
 // returns true if too few drives respond. It reads no shards, and caches its result in p.
-func findDamage(ctx context.Context, s *Store, p *place) bool {
+func (s *Store) findDamage(ctx context.Context, p *place) bool {
 	if p.damage != damageNotQueried {
 		return p.damage == damagePossible
 	}

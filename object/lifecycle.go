@@ -118,7 +118,7 @@ type expiring struct {
 
 // round runs the update d, and records the resulting state. d is not called for an empty record.
 func (e *expiring) round(ctx context.Context, o metadata.Operation, of about, d decide) (outcome, error) {
-	prepareRemoval(ctx, e.s, e.p)
+	e.s.prepareRemoval(ctx, e.p)
 	d = e.s.withEvent(ctx, e.p, "LifecycleExpiration:Delete", of, d)
 	out, err := e.s.update(ctx, e.op, e.p, e.p.object(), o, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
 		if currentOf(base) == nil {

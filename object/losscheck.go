@@ -24,7 +24,7 @@ func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool
 	}
 	depth := readAll
 	switch {
-	case v.WriteOff != nil || findDamage(ctx, s, p): // A listed version omits data that its mark may name.
+	case v.WriteOff != nil || s.findDamage(ctx, p): // A listed version omits data that its mark may name.
 	case !s.mayHaveLostData():
 		return false, nil
 	case s.c.AfterLosses != nil && s.c.AfterLosses(storedAt(v)):
@@ -32,7 +32,7 @@ func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool
 		// chunk cannot have been rebuilt, however, so only chunks with missing shards need to be read.
 		depth = readIncomplete
 	}
-	found := examine(ctx, s, p, v, depth)
+	found := s.examine(ctx, p, v, depth)
 	if found.Worst.State() == loss.Readable && v.WriteOff == nil {
 		return false, nil
 	}
@@ -48,9 +48,9 @@ func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool
 
 // prepareRemoval looks for known damage before an update that may remove a version. Otherwise
 // lossCheck would have to interrupt the update's first round.
-func prepareRemoval(ctx context.Context, s *Store, p *place) {
+func (s *Store) prepareRemoval(ctx context.Context, p *place) {
 	if !p.unmarked && p.bucket.Config.Replication() != nil {
-		findDamage(ctx, s, p)
+		s.findDamage(ctx, p)
 	}
 }
 
@@ -108,7 +108,7 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 
 // count examines the current version or, if that is a delete marker, the object behind it.
 func (k *lossCheck) count(ctx context.Context, s *Store, p *place) (err error) {
-	if !findDamage(ctx, s, p) && !s.mayHaveLostData() {
+	if !s.findDamage(ctx, p) && !s.mayHaveLostData() {
 		return nil
 	}
 	v := k.version

@@ -80,7 +80,7 @@ func (s *Store) locate(ctx context.Context, op string, bucket Bucket, key string
 		return nil, err
 	}
 	if write {
-		if b, err = writableBucket(ctx, s, op, b, key); err != nil {
+		if b, err = s.writableBucket(ctx, op, b, key); err != nil {
 			return nil, err
 		}
 	}

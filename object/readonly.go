@@ -35,7 +35,7 @@ func checkWritable(ctx context.Context, op string, b Bucket, key string) error {
 
 // writableBucket is like checkWritable, but refreshes the state from the leader before it rejects
 // the write. It returns the revision of the bucket that it checked.
-func writableBucket(ctx context.Context, s *Store, op string, b Bucket, key string) (Bucket, error) {
+func (s *Store) writableBucket(ctx context.Context, op string, b Bucket, key string) (Bucket, error) {
 	if checkWritable(ctx, op, b, key) == nil {
 		return b, nil
 	}
@@ -58,7 +58,7 @@ func BeginImport(ctx context.Context, s *Store, b Bucket, remote string) error {
 	if err := s.requireEmpty(ctx, op, b, false); err != nil {
 		return err
 	}
-	fenced, err := switchWriter(ctx, s, op, b, []byte(remote))
+	fenced, err := s.switchWriter(ctx, op, b, []byte(remote))
 	if err == nil {
 		err = s.requireEmpty(ctx, op, fenced, true)
 	}
@@ -75,12 +75,12 @@ func BeginImport(ctx context.Context, s *Store, b Bucket, remote string) error {
 
 // EndImport makes a bucket writable for clients again. It can be repeated.
 func EndImport(ctx context.Context, s *Store, b Bucket) error {
-	_, err := switchWriter(ctx, s, "EndImport", b, nil)
+	_, err := s.switchWriter(ctx, "EndImport", b, nil)
 	return err
 }
 
 // switchWriter sets or removes the import document, fences the bucket, and returns its new revision.
-func switchWriter(ctx context.Context, s *Store, op string, b Bucket, remote []byte) (Bucket, error) {
+func (s *Store) switchWriter(ctx context.Context, op string, b Bucket, remote []byte) (Bucket, error) {
 	if err := s.SetBucketConfig(ctx, b, bucket.ImportDocument, remote); err != nil {
 		return b, err
 	}

@@ -120,7 +120,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		rm.requestedNewest = o.Query.Below == ^uint64(0)
 	}
 	o.Apply = func(base *metadata.State, named []metadata.Version) (c *metadata.Change, err error) {
-		if err := checkSettings(ctx, s, p); err != nil {
+		if err := s.checkSettings(ctx, p); err != nil {
 			return nil, err
 		}
 		c, err = d(base, rows(named), rm)
@@ -182,7 +182,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 				return outcome{}, nil
 			}
 		case errors.Is(err, errBucketChanged):
-			if err := reload(ctx, s, op, p, true, nil); err != nil {
+			if err := s.reload(ctx, op, p, true, nil); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
 		case errors.Is(err, errEventsFull):

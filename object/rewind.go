@@ -237,7 +237,7 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindR
 		}
 	default:
 		result.Outcome = RewindRestored
-		result.Copied = len(target.Tail) > 0 || crowded(view.State, target) || mayBeLost(ctx, s, p, target)
+		result.Copied = len(target.Tail) > 0 || crowded(view.State, target) || s.mayBeLost(ctx, p, target)
 		err = r.Authorize(result.Key, new(infoOf(p.bucket, result.Key, target, false)), new(infoOf(p.bucket, result.Key, restored, true)))
 		switch {
 		case err != nil:
@@ -261,7 +261,7 @@ func (r *Rewind) chooseTarget(ctx context.Context, s *Store, p *place, view *met
 		if matches(current) {
 			return current, nil
 		}
-		return findTarget(ctx, s, p, view, matches)
+		return s.findTarget(ctx, p, view, matches)
 	}
 	if r.Times == RewindByOriginal {
 		return find(modifiedBefore)
@@ -295,7 +295,7 @@ func sameContent(a, b *metadata.Version) bool {
 
 // findTarget returns the newest noncurrent version that matches, or nil. view must include the newest
 // noncurrent version.
-func findTarget(ctx context.Context, s *Store, p *place, view *metadata.View, matches func(*metadata.Version) bool) (*metadata.Version, error) {
+func (s *Store) findTarget(ctx context.Context, p *place, view *metadata.View, matches func(*metadata.Version) bool) (*metadata.Version, error) {
 	if v := rows(view.Versions).below(view.State.Current.Seq); v != nil && matches(v) {
 		return v, nil
 	}

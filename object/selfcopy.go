@@ -109,7 +109,7 @@ func (s *Store) inPlace(src *Object, v *metadata.Version, o *CopyOptions) bool {
 
 // mayBeLost is like isLost, but also returns true if the result depends on offline drives. Known
 // damage alone is not enough: it may concern another version, or a shard that was merely written late.
-func mayBeLost(ctx context.Context, s *Store, p *place, v *metadata.Version) bool {
+func (s *Store) mayBeLost(ctx context.Context, p *place, v *metadata.Version) bool {
 	lost, err := s.isLost(ctx, p, v)
 	return lost || err != nil
 }

@@ -52,7 +52,7 @@ func (p *place) checkEncryption(op string) error {
 
 // reapplyDefaults updates a write after the bucket of its place p has been refreshed. was is the
 // previous configuration.
-func reapplyDefaults(ctx context.Context, s *Store, op string, p *place, was *bucket.Config) error {
+func (s *Store) reapplyDefaults(ctx context.Context, op string, p *place, was *bucket.Config) error {
 	if err := p.checkEncryption(op); err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func reapplyDefaults(ctx context.Context, s *Store, op string, p *place, was *bu
 
 // checkSettings completes the request's freshness.Check once a round has its promises. It returns
 // errBucketChanged if the round must be repeated with the current revision of the bucket.
-func checkSettings(ctx context.Context, s *Store, p *place) error {
+func (s *Store) checkSettings(ctx context.Context, p *place) error {
 	changed, err := freshness.AfterQuorum(ctx)
 	if err != nil || !changed || p.checked {
 		return err
@@ -81,7 +81,7 @@ func checkSettings(ctx context.Context, s *Store, p *place) error {
 
 // advancedLocally reports whether the local state has a newer layout or bucket epoch than p. If not, it
 // first catches up with the nodes that have replied, which needs no leader.
-func advancedLocally(ctx context.Context, s *Store, p *place) bool {
+func (s *Store) advancedLocally(ctx context.Context, p *place) bool {
 	advanced := func() bool {
 		b, ok := s.control.BucketByID(p.bucket.ID)
 		// Only the leader knows whether a deletion is still in progress.
@@ -101,7 +101,7 @@ func advancedLocally(ctx context.Context, s *Store, p *place) bool {
 // fenceSettings makes the drives reject writers that have missed a change of b's versioning, Object Lock
 // or default encryption. It runs even if the request has changed nothing, because an earlier attempt may
 // have stopped before its fence.
-func fenceSettings(ctx context.Context, s *Store, op string, b Bucket) error {
+func (s *Store) fenceSettings(ctx context.Context, op string, b Bucket) error {
 	if s.drives == nil || !s.c.Features.Supports(upgrade.CurrentSettings) { // A draft has no drives.
 		return nil
 	}
@@ -109,7 +109,7 @@ func fenceSettings(ctx context.Context, s *Store, op string, b Bucket) error {
 	if err != nil || b.Epoch == 1 {
 		return err
 	}
-	if err := fenceDrives(ctx, s, b, false); err != nil {
+	if err := s.fenceDrives(ctx, b, false); err != nil {
 		return &errs.Error{Op: "object." + op, Kind: errs.Unavailable, Err: err,
 			Msg: "the setting is stored, but too few drives are online to enforce it; bring the drives back online, and repeat the request"}
 	}

@@ -111,7 +111,7 @@ func (s *Store) writeIn(
 	var flow *erasure.Flow
 	if addr.Kind != metadata.KindUpload { // A manifest is not a client's body.
 		var err error
-		if flow, err = admitWrite(ctx, s, p, class, h, f, chunk); err != nil {
+		if flow, err = s.admitWrite(ctx, p, class, h, f, chunk); err != nil {
 			return nil, errs.Wrap("object."+op, err)
 		}
 	}

@@ -27,7 +27,7 @@ func (l *Losses) Examine(ctx context.Context, b Bucket, key []byte, v *metadata.
 	if verify {
 		depth = readAll
 	}
-	return examine(ctx, l.s, placeIn(l.s.control.Layout(), b, key), v, depth)
+	return l.s.examine(ctx, placeIn(l.s.control.Layout(), b, key), v, depth)
 }
 
 // LostItem identifies a lost version, or the lost data of an incomplete upload.
@@ -60,7 +60,7 @@ func (l *Losses) WriteOff(ctx context.Context, b Bucket, item LostItem) error {
 	case v.IsWrittenOff():
 		return nil
 	}
-	found := examine(ctx, l.s, p, v, readAll)
+	found := l.s.examine(ctx, p, v, readAll)
 	// The round is the second read of the record, and the commit point.
 	return l.setMark(ctx, p, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
 		if !at.References(item.Data) {
@@ -113,7 +113,7 @@ func (l *Losses) Recheck(ctx context.Context, a metadata.Address, v *metadata.Ve
 	}
 	var next *metadata.WriteOff
 	if v.IsWrittenOff() {
-		switch found := examine(ctx, l.s, p, v, readAll); {
+		switch found := l.s.examine(ctx, p, v, readAll); {
 		case found.Worst.State() == loss.Readable:
 		case found.Worst.State() == loss.Lost && found.Data == v.WriteOff.Data && found.Part != v.WriteOff.Part:
 			next = &metadata.WriteOff{Data: found.Data, Part: found.Part, Time: v.WriteOff.Time}

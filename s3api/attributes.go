@@ -25,11 +25,11 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	if len(wanted) == 0 {
 		return nil, fail("InvalidRequest", "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty")
 	}
-	limit, err := headerCount(c, "x-amz-max-parts", 1000)
+	limit, err := c.headerCount("x-amz-max-parts", 1000)
 	if err != nil {
 		return nil, err
 	}
-	after, err := headerCount(c, "x-amz-part-number-marker", 0)
+	after, err := c.headerCount("x-amz-part-number-marker", 0)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (x *xmlBuf) attributeParts(info *object.Info, parts []object.PartInfo, afte
 
 // headerCount parses the named header as a non-negative integer. If the header is absent, it
 // returns the default value given in missing.
-func headerCount(c *call, name string, missing int) (int, error) {
+func (c *call) headerCount(name string, missing int) (int, error) {
 	v := c.r.Header.Get(name)
 	if v == "" {
 		return missing, nil

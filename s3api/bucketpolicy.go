@@ -69,7 +69,7 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	if err := c.policyOwner(); err != nil {
 		return nil, err
 	}
-	confirmed, err := boolHeader(c, "x-amz-confirm-remove-self-bucket-access")
+	confirmed, err := c.boolHeader("x-amz-confirm-remove-self-bucket-access")
 	if err != nil {
 		return nil, err
 	}

@@ -91,10 +91,10 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := only(c, "x-amz-bucket-namespace", "global"); err != nil {
+	if err := c.only("x-amz-bucket-namespace", "global"); err != nil {
 		return nil, err
 	}
-	lock, err := boolHeader(c, "x-amz-bucket-object-lock-enabled")
+	lock, err := c.boolHeader("x-amz-bucket-object-lock-enabled")
 	if err != nil {
 		return nil, err
 	}
@@ -198,7 +198,7 @@ func (c *call) bucketURL() string {
 
 // only checks that the named header is absent or has one of the given values. Otherwise it returns
 // NotImplemented.
-func only(c *call, name string, values ...string) error {
+func (c *call) only(name string, values ...string) error {
 	v := c.r.Header.Get(name)
 	if v == "" || slices.Contains(values, v) {
 		return nil
@@ -206,7 +206,7 @@ func only(c *call, name string, values ...string) error {
 	return fail("NotImplemented", "The value of a header you provided implies functionality that is not implemented.").with("Header", name)
 }
 
-func boolHeader(c *call, name string) (bool, error) {
+func (c *call) boolHeader(name string) (bool, error) {
 	switch v := c.r.Header.Get(name); strings.ToLower(v) {
 	case "", "false":
 		return false, nil

@@ -81,7 +81,7 @@ func (c *call) bypassRequested() (bool, error) {
 		return false, fail("InvalidArgument", "x-amz-bypass-governance-retention is only applicable to Object Lock enabled buckets. "+minioHint).
 			with("ArgumentName", "x-amz-bypass-governance-retention")
 	}
-	return boolHeader(c, "x-amz-bypass-governance-retention")
+	return c.boolHeader("x-amz-bypass-governance-retention")
 }
 
 func (h *Handler) deleteObjects(c *call) (*response, error) {
@@ -122,7 +122,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 			results[i].err = fail("KeyTooLongError", "")
 			continue
 		}
-		key, err := resolveKey(c, &c.info, k.key)
+		key, err := c.resolveKey(&c.info, k.key)
 		if err != nil {
 			results[i].err = err
 			continue
@@ -132,7 +132,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 		if results[i].err = c.allow(action, on); results[i].err != nil {
 			continue
 		}
-		if hidden := hiddenKey(c, key); hidden != "" { // A delete marker hides that key too.
+		if hidden := c.hiddenKey(key); hidden != "" { // A delete marker hides that key too.
 			if results[i].err = c.allow(action, target{bucket: on.bucket, key: hidden, version: on.version, ifMatch: on.ifMatch}); results[i].err != nil {
 				continue
 			}

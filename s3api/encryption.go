@@ -138,7 +138,7 @@ func (c *call) newEncryption() (*sse.Settings, *customerKey, error) {
 		method, keyID = wanted.Algorithm, wanted.KeyID
 	}
 	if h.Get(sseBucket) != "" {
-		if bucketKey, err = boolHeader(c, strings.ToLower(sseBucket)); err != nil {
+		if bucketKey, err = c.boolHeader(strings.ToLower(sseBucket)); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -284,10 +284,10 @@ func (h *Handler) explain(c *call, err error) *failure {
 		return fail("QuotaExceeded", errs.Public(limit)).because(err)
 	}
 	if of, ok := errors.AsType[*object.Failure](err); ok {
-		return explainObject(c, of).because(err)
+		return c.explainObject(of).because(err)
 	}
 	if reason, ok := errors.AsType[*object.Reason](err); ok {
-		return explainObject(c, &object.Failure{Reason: reason}).because(err)
+		return c.explainObject(&object.Failure{Reason: reason}).because(err)
 	}
 	if errors.Is(err, object.ErrReplaced) {
 		f := fail("SlowDown", "The object was overwritten or deleted while it was being read. Please try again.")
@@ -306,7 +306,7 @@ func (h *Handler) explain(c *call, err error) *failure {
 }
 
 // explainObject converts a failure of package object into an S3 error with its details.
-func explainObject(c *call, of *object.Failure) *failure {
+func (c *call) explainObject(of *object.Failure) *failure {
 	name := of.Reason.Name()
 	if _, known := codes[name]; !known {
 		return fail("InternalError", "")
@@ -374,14 +374,14 @@ func explainObject(c *call, of *object.Failure) *failure {
 	case object.ErrObjectSize:
 		f.message = "The provided 'x-amz-mp-object-size' header value " + c.r.Header.Get("X-Amz-Mp-Object-Size") + " does not match what was computed: " + strconv.FormatInt(of.Size, 10)
 	case object.ErrWrittenMeanwhile:
-		f.with("Condition", conditionOf(c, of)).with("Key", key)
+		f.with("Condition", c.conditionOf(of)).with("Key", key)
 	case object.ErrEntityTooSmall:
 		f.with("ProposedSize", strconv.FormatInt(of.Size, 10)).with("MinSizeAllowed", strconv.Itoa(object.MinPartSize)).
 			with("PartNumber", strconv.Itoa(of.PartNumber)).with("ETag", of.ETag)
 	case object.ErrEntityTooLarge:
 		f.with("MaxSizeAllowed", strconv.FormatInt(object.MaxPutSize, 10))
 	case object.ErrPrecondition:
-		f.with("Condition", conditionOf(c, of))
+		f.with("Condition", c.conditionOf(of))
 	case object.ErrBadDigest:
 		if of.Algorithm != checksum.None {
 			f.message = "The " + lowerName(of.Algorithm) + " you specified did not match the calculated checksum."
@@ -465,7 +465,7 @@ func hexBytes(s string) string { return fmt.Sprintf("% x", s) }
 
 // conditionOf returns its best guess at the conditional header that failed. A failed If-None-Match
 // implies an existing object, but a failed If-Match does not.
-func conditionOf(c *call, of *object.Failure) string {
+func (c *call) conditionOf(of *object.Failure) string {
 	if of.Bucket != "" && (of.Bucket != c.bucket || of.Key != c.key) || c.r.Header.Get("If-Match") == "" && c.r.Header.Get("If-None-Match") == "" && c.r.Header.Get("If-Unmodified-Since") == "" {
 		for _, n := range []string{"If-Match", "If-Unmodified-Since", "If-None-Match", "If-Modified-Since"} {
 			if c.r.Header.Get("X-Amz-Copy-Source-"+n) != "" {

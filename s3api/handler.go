@@ -321,7 +321,7 @@ func (c *call) answer(to route) (*response, error) {
 	if err := c.match(); err != nil {
 		return nil, err
 	}
-	dropForeignAuthorization(c)
+	c.dropForeignAuthorization()
 	leave, err := c.enter()
 	if err != nil {
 		return nil, err
@@ -329,13 +329,13 @@ func (c *call) answer(to route) (*response, error) {
 	c.ctx = c.usage.begin(c, leave)
 	defer c.usage.releaseSlot()
 	if c.checked != nil {
-		return c.checked.dispatch()
+		return c.checked.dispatchChecked()
 	}
-	return dispatch(c)
+	return c.dispatch()
 }
 
 // dispatch runs the steps of answer that follow authentication.
-func dispatch(c *call) (*response, error) {
+func (c *call) dispatch() (*response, error) {
 	h := c.h
 	if c.level != levelService && c.op.name != "CreateBucket" {
 		if c.info, c.missing = c.findBucket(c.bucket); c.missing == nil {
@@ -354,7 +354,7 @@ func dispatch(c *call) (*response, error) {
 	if c.missing != nil {
 		return nil, c.explainHost(c.missing)
 	}
-	if err := trimLeadingSlashes(c); err != nil {
+	if err := c.trimLeadingSlashes(); err != nil {
 		return nil, err
 	}
 	if err := c.authorizeOperation(); err != nil {

@@ -19,35 +19,35 @@ import (
 const RemoteUserAgent = "Ostraka"
 
 // keepsLeadingSlash reports whether a request claims to come from another store. Any client can claim that.
-func keepsLeadingSlash(c *call) bool {
+func (c *call) keepsLeadingSlash() bool {
 	return c.r.UserAgent() == RemoteUserAgent || c.r.Header.Get(ReplicaProtocolHeader) != ""
 }
 
 // hiddenKey returns the key without leading slashes that the request would hide by writing key, or "".
-func hiddenKey(c *call, key string) string {
-	if !strings.HasPrefix(key, "/") || !keepsLeadingSlash(c) || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() {
+func (c *call) hiddenKey(key string) string {
+	if !strings.HasPrefix(key, "/") || !c.keepsLeadingSlash() || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() {
 		return ""
 	}
 	return strings.TrimLeft(key, "/")
 }
 
 // trimLeadingSlashes rewrites the request's key and copy source.
-func trimLeadingSlashes(c *call) error {
+func (c *call) trimLeadingSlashes() error {
 	if c.h.IgnoreLeadingSlash == nil {
 		return nil
 	}
 	if c.r.Header.Get("X-Amz-Copy-Source") != "" {
-		if err := trimCopySource(c); err != nil {
+		if err := c.trimCopySource(); err != nil {
 			return err
 		}
 	}
 	if !strings.HasPrefix(c.key, "/") {
 		return nil
 	}
-	if keepsLeadingSlash(c) {
-		return authorizeHiding(c)
+	if c.keepsLeadingSlash() {
+		return c.authorizeHiding()
 	}
-	key, err := resolveKey(c, &c.info, c.key)
+	key, err := c.resolveKey(&c.info, c.key)
 	if err == nil {
 		c.key, c.rec.Key = key, key
 	}
@@ -56,19 +56,19 @@ func trimLeadingSlashes(c *call) error {
 
 // authorizeHiding checks a write that keeps its leading slash. The new object hides the one without
 // the slash from some clients, so the caller must be allowed to write that one too.
-func authorizeHiding(c *call) error {
+func (c *call) authorizeHiding() error {
 	if c.r.Method != http.MethodPut && c.r.Method != http.MethodPost && c.r.Method != http.MethodDelete {
 		return nil
 	}
 	key := c.key
 	defer func() { c.key, c.undecided = key, nil }()
-	if c.key = hiddenKey(c, key); c.key == "" {
+	if c.key = c.hiddenKey(key); c.key == "" {
 		return nil
 	}
 	return c.authorizeOperation()
 }
 
-func trimCopySource(c *call) error {
+func (c *call) trimCopySource() error {
 	from, err := c.copySource()
 	if err != nil || !strings.HasPrefix(from.key, "/") {
 		return nil // The handler reports an invalid source.
@@ -77,7 +77,7 @@ func trimCopySource(c *call) error {
 	if err != nil {
 		return nil
 	}
-	key, err := resolveKey(c, &b, from.key)
+	key, err := c.resolveKey(&b, from.key)
 	if err != nil || key == from.key {
 		return err
 	}
@@ -93,9 +93,9 @@ func trimCopySource(c *call) error {
 // resolveKey returns the key that a client's key refers to. If a key with the leading slash has a
 // version, for example after an import, the slash stays. A client can then use every key that it
 // finds in a listing.
-func resolveKey(c *call, b *bucket.Bucket, key string) (string, error) {
+func (c *call) resolveKey(b *bucket.Bucket, key string) (string, error) {
 	trimmed := strings.TrimLeft(key, "/")
-	if trimmed == key || trimmed == "" || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() || keepsLeadingSlash(c) {
+	if trimmed == key || trimmed == "" || c.h.IgnoreLeadingSlash == nil || !c.h.IgnoreLeadingSlash() || c.keepsLeadingSlash() {
 		return key, nil
 	}
 	_, err := c.h.Store.Head(c.ctx, *b, key, object.GetOptions{})

@@ -28,7 +28,7 @@ func (h *Handler) openBuckets() bool { return h.OpenBuckets || h.minioMode() }
 const maxMinIOPutSize = 5 << 40
 
 // maxPutSize returns the size limit of the request's body.
-func maxPutSize(c *call) int64 {
+func (c *call) maxPutSize() int64 {
 	if c.op.name == "PutObject" && c.h.minioMode() && (c.h.Features == nil || c.h.Features(upgrade.MinIODefaults)) {
 		return maxMinIOPutSize
 	}
@@ -37,7 +37,7 @@ func maxPutSize(c *call) int64 {
 
 // dropForeignAuthorization removes an Authorization header without an AWS signature from a presigned
 // request, in the mode. Reverse proxies and HTTP clients add such headers, and MinIO ignores them.
-func dropForeignAuthorization(c *call) {
+func (c *call) dropForeignAuthorization() {
 	if !c.query.has("X-Amz-Signature") && !c.query.has("Signature") {
 		return
 	}

@@ -92,7 +92,7 @@ func (c *call) announcedSize() (int64, error) {
 	if n < 0 {
 		return 0, fail("MissingContentLength", "")
 	}
-	if limit := maxPutSize(c); n > limit {
+	if limit := c.maxPutSize(); n > limit {
 		return 0, fail("EntityTooLarge", "").with("ProposedSize", strconv.FormatInt(n, 10)).with("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 	}
 	return n, nil

@@ -54,8 +54,9 @@ func newCall(h *Handler, w http.ResponseWriter, r *http.Request, l level) *call 
 	return &c.call
 }
 
-// dispatch runs an authenticated request, and returns only a result that is based on current settings.
-func (c *checkedCall) dispatch() (*response, error) {
+// dispatchChecked runs an authenticated request, and returns only a result that is based on current
+// settings.
+func (c *checkedCall) dispatchChecked() (*response, error) {
 	onObject := (c.level == levelObject || c.level == levelWebsite) && c.op.method != http.MethodOptions
 	if !onObject && !listsOrChangesKeys[c.op.name] {
 		if err := freshness.Prove(c.ctx); err != nil {
@@ -63,7 +64,7 @@ func (c *checkedCall) dispatch() (*response, error) {
 		}
 	}
 	initial, body := c.call, c.auth.Body
-	resp, err := dispatch(&c.call)
+	resp, err := c.dispatch()
 	if c.check.Pending() && c.ctx.Err() == nil && (err == nil || c.h.explain(&c.call, err).httpStatus() < http.StatusInternalServerError) {
 		c.answered = true
 		_ = freshness.Prove(c.ctx) // End returns the error.
@@ -82,7 +83,7 @@ func (c *checkedCall) dispatch() (*response, error) {
 	initial.usage = c.usage // The slot may have been released.
 	c.call = initial
 	c.ctx, c.auth.Body = freshness.Without(c.ctx), body
-	return dispatch(&c.call)
+	return c.dispatch()
 }
 
 // repeatable reports whether the request can start over.
