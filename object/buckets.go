@@ -374,7 +374,7 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 			if err != nil {
 				return err
 			}
-			if err := s.endUpload(ctx, op, p, a.Upload); err != nil {
+			if err := s.multipart(op, p, a.Upload).abortAndClear(ctx); err != nil {
 				return err
 			}
 		}
@@ -385,28 +385,28 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 	}
 }
 
-// endUpload removes one multipart upload of a bucket that has no objects. It aborts the upload
+// abortAndClear removes one multipart upload of a bucket that has no objects. It aborts the upload
 // first and then deletes the parts. Otherwise, if the bucket reopened, a client could complete an
 // upload whose parts are gone.
-func (s *Store) endUpload(ctx context.Context, op string, p *place, id metadata.UploadID) error {
-	st, err := s.readUpload(ctx, op, p, id)
+func (u multipartUpload) abortAndClear(ctx context.Context) error {
+	st, err := u.read(ctx)
 	if err != nil {
 		return err
 	}
 	if st != nil && (st.Current.Status == metadata.UploadOpen || completing(st)) {
-		if err := s.abort(ctx, op, p, id, st); err != nil {
-			now, e := s.readUpload(ctx, op, p, id)
+		if err := u.abort(ctx, st); err != nil {
+			now, e := u.read(ctx)
 			switch {
 			case e != nil:
 				return e
 			case now != nil && now.Current.Status == metadata.UploadCompleted:
-				return fail(op, &Failure{Reason: ErrBucketNotEmpty, Bucket: p.bucket.Name})
+				return fail(u.op, &Failure{Reason: ErrBucketNotEmpty, Bucket: u.p.bucket.Name})
 			case now != nil && now.Current.Status != metadata.UploadAborted:
 				return err
 			}
 		}
 	}
-	return s.clearUpload(ctx, op, p, id)
+	return u.clear(ctx)
 }
 
 // fence blocks writes from older bucket epochs, by storing the bucket's current epoch on every

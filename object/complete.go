@@ -24,6 +24,7 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 	if err != nil {
 		return Info{}, err
 	}
+	u := s.multipart(op, p, id)
 	etag, err := listETag(op, p, uploadID, list)
 	if err != nil {
 		return Info{}, err
@@ -62,13 +63,13 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 			return Info{}, err
 		}
 		end(true)
-		st, err = s.beginCompletion(ctx, op, p, id, st, list, etag, &o, begin)
+		st, err = u.beginCompletion(ctx, st, list, etag, &o, begin)
 		if rejected := new(Failure); errors.As(err, &rejected) {
 			// The rejection is true only if the upload is still open. Otherwise another request has
 			// completed or aborted it, and the checks may have seen the upload's own object, or
 			// missed parts that were already removed.
 			var readErr error
-			switch st, readErr = s.readUpload(ctx, op, p, id); {
+			switch st, readErr = u.read(ctx); {
 			case readErr != nil:
 				err = readErr
 			case st == nil:
@@ -88,13 +89,13 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 	case st.Current.Status == metadata.UploadCompleted:
 		return infoOf(p.bucket, key, st.Current.Completed, true), nil
 	case st.Current.Status == metadata.UploadAborting:
-		return s.completionResult(ctx, op, p, id)
+		return u.completionResult(ctx)
 	case st.Current.Status != metadata.UploadCompleting,
 		o.Origin == nil && st.Current.Completed.ModTime != 0: // Only the import can finish its completion.
 		return Info{}, noUpload(op, p, uploadID)
 	}
 	begin()
-	return s.finishCompletion(ctx, op, p, id, st, &o, ahead)
+	return u.finishCompletion(ctx, st, &o, ahead)
 }
 
 // checkCompletion evaluates the conditions of a completion. As on AWS, a conditional completion
@@ -139,11 +140,8 @@ func listETag(op string, p *place, uploadID string, list []CompletedPart) (strin
 // beginCompletion validates the parts, stores the manifest and moves the upload from open to
 // completing. It returns the upload's resulting state. It calls begin after the validation and
 // before the first write.
-func (s *Store) beginCompletion(
+func (u multipartUpload) beginCompletion(
 	ctx context.Context,
-	op string,
-	p *place,
-	id metadata.UploadID,
 	st *metadata.State,
 	list []CompletedPart,
 	etag string,
@@ -153,9 +151,9 @@ func (s *Store) beginCompletion(
 	if !o.If.zero() {
 		// Check the conditions early, so that a failure leaves the upload open. finishCompletion
 		// checks them again, to detect a condition that fails only because of a concurrent write.
-		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{})
+		view, err := u.s.read(ctx, u.op, u.p, u.p.object(), metadata.ReadOptions{})
 		if err == nil {
-			err = checkCompletion(op, p, &o.If, st.Current.Since, view.State)
+			err = checkCompletion(u.op, u.p, &o.If, st.Current.Since, view.State)
 		}
 		if err != nil {
 			return nil, err
@@ -163,23 +161,23 @@ func (s *Store) beginCompletion(
 	}
 	up := st.Current
 	if o.ChecksumType != checksum.Unset && o.ChecksumType != checksum.Type(up.ChecksumType) {
-		return nil, fail(op, &Failure{Reason: ErrChecksumMode, Bucket: p.bucket.Name, Key: string(p.key), ChecksumType: checksum.Type(up.ChecksumType)})
+		return nil, fail(u.op, &Failure{Reason: ErrChecksumMode, Bucket: u.p.bucket.Name, Key: string(u.p.key), ChecksumType: checksum.Type(up.ChecksumType)})
 	}
-	if err := checkListSums(op, p, up, list); err != nil {
+	if err := checkListSums(u.op, u.p, up, list); err != nil {
 		return nil, err
 	}
-	parts, err := s.pickParts(ctx, op, p, id, list, o.Origin != nil)
+	parts, err := u.pickParts(ctx, list, o.Origin != nil)
 	if err != nil {
 		return nil, err
 	}
 	v := &metadata.Version{Kind: metadata.VersionObject, Class: up.Class, Headers: up.Headers, Meta: up.Meta, Tags: up.Tags, Owner: up.Owner, ACL: up.ACL, Encryption: up.Encryption,
-		RetainUntil: up.RetainUntil, RetainMode: up.RetainMode, LegalHold: up.LegalHold, HoldOff: up.HoldOff, ETag: etag, PartCount: uint32(len(parts)), Upload: id,
+		RetainUntil: up.RetainUntil, RetainMode: up.RetainMode, LegalHold: up.LegalHold, HoldOff: up.HoldOff, ETag: etag, PartCount: uint32(len(parts)), Upload: u.id,
 		ChecksumAlgo: up.ChecksumAlgo, ChecksumType: up.ChecksumType}
 	for i := range parts {
 		v.Size += parts[i].info.Size
 	}
 	refuse := func(r *Reason) error {
-		return fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key), Size: v.Size,
+		return fail(u.op, &Failure{Reason: r, Bucket: u.p.bucket.Name, Key: string(u.p.key), Size: v.Size,
 			Algorithm: checksum.Algorithm(up.ChecksumAlgo)})
 	}
 	switch {
@@ -189,7 +187,7 @@ func (s *Store) beginCompletion(
 		return nil, refuse(ErrObjectSize)
 	}
 	if v.Checksums, err = wholeChecksum(up, parts); err != nil {
-		return nil, errs.Wrap("object."+op, err)
+		return nil, errs.Wrap("object."+u.op, err)
 	}
 	if c := o.Checksum; c != nil {
 		switch {
@@ -207,25 +205,25 @@ func (s *Store) beginCompletion(
 		}
 	}
 	if o.Origin != nil {
-		err = o.Origin.describe(ctx, s, op, p, v)
+		err = o.Origin.describe(ctx, u.s, u.op, u.p, v)
 	} else {
-		err = s.retain(ctx, op, p, v)
+		err = u.s.retain(ctx, u.op, u.p, v)
 	}
 	if err != nil {
 		return nil, err
 	}
 	begin()
 	body := encodeManifest(parts)
-	h := s.hashing.new(bytes.NewReader(body), int64(len(body)), nil, true)
+	h := u.s.hashing.new(bytes.NewReader(body), int64(len(body)), nil, true)
 	defer h.close()
-	w, err := s.write(ctx, op, p, p.upload(id), "", h, nil, false)
+	w, err := u.s.write(ctx, u.op, u.p, u.address(), "", h, nil, false)
 	if err != nil {
 		return nil, err
 	}
 	v.Manifest = w.data
-	done, err := w.commit(ctx, op, p, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	done, err := w.commit(ctx, u.op, u.p, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 		if at := currentOf(base); at == nil || at.Status != metadata.UploadOpen {
-			return nil, noUpload(op, p, hex.EncodeToString(id[:]))
+			return nil, u.notFound()
 		}
 		c := keep(base)
 		next := *base.Current
@@ -239,7 +237,7 @@ func (s *Store) beginCompletion(
 	if done.view.State.Current == nil {
 		// Another proposer committed this change on this request's behalf, and the upload has since
 		// been aborted and cleared.
-		return nil, noUpload(op, p, hex.EncodeToString(id[:]))
+		return nil, u.notFound()
 	}
 	return done.view.State, nil
 }
@@ -274,7 +272,7 @@ func checkListSums(op string, p *place, up *metadata.Version, list []CompletedPa
 
 // pickParts reads the listed parts and validates them against the list. It reads the pages of a
 // long list concurrently and returns the error of the first page that failed.
-func (s *Store) pickParts(ctx context.Context, op string, p *place, id metadata.UploadID, list []CompletedPart, anySize bool) ([]manifestPart, error) {
+func (u multipartUpload) pickParts(ctx context.Context, list []CompletedPart, anySize bool) ([]manifestPart, error) {
 	smallFrom := list[len(list)-1].Number
 	if anySize {
 		smallFrom = 0
@@ -282,26 +280,26 @@ func (s *Store) pickParts(ctx context.Context, op string, p *place, id metadata.
 	parts := make([]manifestPart, len(list))
 	failed := make([]error, (len(list)+partsPage-1)/partsPage)
 	each(len(failed), len(failed), func(i int) {
-		own := *p // Use a copy of p, because a scan may update it to a newer bucket epoch.
+		own := *u.p // Use a copy of p, because a scan may update it to a newer bucket epoch.
 		from, to := i*partsPage, min((i+1)*partsPage, len(list))
-		failed[i] = s.pickPage(ctx, op, &own, id, list[from:to], parts[from:to], smallFrom)
+		failed[i] = u.s.multipart(u.op, &own, u.id).pickPage(ctx, list[from:to], parts[from:to], smallFrom)
 	})
 	return parts, cmp.Or(failed...)
 }
 
 // pickPage fills parts for one page of the list. Parts with numbers from smallFrom on may be below
 // the minimum size.
-func (s *Store) pickPage(ctx context.Context, op string, p *place, id metadata.UploadID, list []CompletedPart, parts []manifestPart, smallFrom int) error {
+func (u multipartUpload) pickPage(ctx context.Context, list []CompletedPart, parts []manifestPart, smallFrom int) error {
 	var bad *Failure
 	found := 0
-	err := s.eachPart(ctx, op, p, id, list[0].Number, func(n int, st *metadata.State) bool {
+	err := u.eachPart(ctx, list[0].Number, func(n int, st *metadata.State) bool {
 		c, v := &list[found], st.Current
 		switch {
 		case n < c.Number:
 			return true // uploaded but not listed
 		case n > c.Number || v.Data == nil || v.IsWrittenOff() || !strings.EqualFold(strings.Trim(c.ETag, `"`), v.ETag) || !containsChecksums(c.Checksums, v.Checksums):
 			return false
-		case v.Size < s.c.MinPartSize && n < smallFrom:
+		case v.Size < u.s.c.MinPartSize && n < smallFrom:
 			bad = &Failure{Reason: ErrEntityTooSmall, Size: v.Size}
 			return false
 		}
@@ -313,10 +311,10 @@ func (s *Store) pickPage(ctx context.Context, op string, p *place, id metadata.U
 		return err
 	}
 	if bad == nil {
-		bad = &Failure{Reason: ErrInvalidPart, UploadID: hex.EncodeToString(id[:])}
+		bad = &Failure{Reason: ErrInvalidPart, UploadID: hex.EncodeToString(u.id[:])}
 	}
-	bad.Bucket, bad.Key, bad.PartNumber, bad.ETag = p.bucket.Name, string(p.key), list[found].Number, list[found].ETag
-	return fail(op, bad)
+	bad.Bucket, bad.Key, bad.PartNumber, bad.ETag = u.p.bucket.Name, string(u.p.key), list[found].Number, list[found].ETag
+	return fail(u.op, bad)
 }
 
 // containsChecksums reports whether every sum in want is among have.

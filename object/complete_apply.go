@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"encoding/hex"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -19,27 +18,27 @@ func completionOp(id metadata.UploadID) metadata.OpID {
 // finishCompletion commits the object version of an upload that is in the completing state, and
 // then marks the upload completed. The argument ahead, if not nil, provides a version ID that may
 // already have been sent to the client.
-func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id metadata.UploadID, st *metadata.State, o *CompleteOptions, ahead *early) (Info, error) {
+func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.State, o *CompleteOptions, ahead *early) (Info, error) {
 	v := new(*st.Current.Completed)
 	if o.Origin == nil && st.Current.RetainUntil == 0 {
 		// The default retention may have changed since the completion began.
 		v.RetainMode, v.RetainUntil = 0, 0
-		if err := s.retain(ctx, op, p, v); err != nil {
+		if err := u.s.retain(ctx, u.op, u.p, v); err != nil {
 			return Info{}, err
 		}
 	}
-	salt, now := newSalt(), s.now()
+	salt, now := newSalt(), u.s.now()
 	var imported *insertion
-	operation := metadata.Operation{ID: completionOp(id)}
+	operation := metadata.Operation{ID: completionOp(u.id)}
 	if o.Origin != nil {
 		var err error
-		if imported, err = o.Origin.locate(ctx, s, op, p); err != nil {
+		if imported, err = o.Origin.locate(ctx, u.s, u.op, u.p); err != nil {
 			return Info{}, err
 		}
 		operation.Query = imported.query
 	}
 	apply := func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if holds(base, id) {
+		if holds(base, u.id) {
 			return nil, nothing{}
 		}
 		// The completion may have been applied earlier without leaving a trace in this record:
@@ -48,52 +47,52 @@ func (s *Store) finishCompletion(ctx context.Context, op string, p *place, id me
 		// completed. Read the upload's status here, after this round has its promises, so that
 		// no write can intervene. Comparing ballots would not work, because ballots of
 		// different registers are related only through clocks.
-		again, err := s.readUpload(ctx, op, p, id)
+		again, err := u.read(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if again == nil || again.Current.Status != metadata.UploadCompleting {
 			return nil, nothing{}
 		}
-		if err := checkCompletion(op, p, &o.If, st.Current.Since, base); err != nil {
+		if err := checkCompletion(u.op, u.p, &o.If, st.Current.Since, base); err != nil {
 			return nil, err
 		}
 		next := *v
 		if imported != nil {
 			return imported.apply(base, r, &next, rm)
 		}
-		c, err := push(base, r, &next, p.bucket.Versioning, salt, now, rm)
+		c, err := push(base, r, &next, u.p.bucket.Versioning, salt, now, rm)
 		if err == nil {
-			err = ahead.place(op, base, c, &next)
+			err = ahead.place(u.op, base, c, &next)
 		}
 		return c, err
 	}
 	if imported == nil || imported.replica != nil {
-		apply = s.withEvent(ctx, p, "ObjectCreated:CompleteMultipartUpload", aboutNew, apply)
+		apply = u.s.withEvent(ctx, u.p, "ObjectCreated:CompleteMultipartUpload", aboutNew, apply)
 	}
-	done, err := s.update(ctx, op, p, p.object(), operation, apply)
+	done, err := u.s.update(ctx, u.op, u.p, u.p.object(), operation, apply)
 	if err != nil {
 		return Info{}, err
 	}
 	var at *metadata.Version
 	if done.view != nil && done.view.State != nil {
-		at = versionOf(done.view.State, id)
+		at = versionOf(done.view.State, u.id)
 	}
 	if at == nil || len(at.Tail) > 0 || len(done.view.State.Shared) > 0 && sharers(done.view.State, at) != nil {
 		// The operation has finished, but this round's state does not identify the version that it
 		// created. There are three possible reasons: the completion was applied and its version was
 		// then replaced or appended to; the completion was canceled, possibly between two rounds of
 		// this update; or the object was copied onto itself and this round found the copy.
-		return s.completionResult(ctx, op, p, id)
+		return u.completionResult(ctx)
 	}
 	final := *at
-	if err := s.markCompleted(ctx, op, p, id, &final); err != nil {
+	if err := u.markCompleted(ctx, &final); err != nil {
 		// The object exists, so the request succeeds. The next operation that needs the upload to
 		// be marked completed will mark it.
-		s.log.Debug("failed to mark an upload as completed; will retry", "bucket", p.bucket.Name, "error", err)
+		u.s.log.Debug("failed to mark an upload as completed; will retry", "bucket", u.p.bucket.Name, "error", err)
 	}
-	s.cleanup(func(ctx context.Context) { s.cleanUpCompleted(ctx, p, id, v.Manifest) })
-	return infoOf(p.bucket, string(p.key), &final, imported == nil || holds(done.view.State, id)), nil
+	u.s.cleanup(func(ctx context.Context) { u.s.cleanUpCompleted(ctx, u.p, u.id, v.Manifest) })
+	return infoOf(u.p.bucket, string(u.p.key), &final, imported == nil || holds(done.view.State, u.id)), nil
 }
 
 // completing reports whether the upload is in a state in which its object may already exist
@@ -121,45 +120,45 @@ func versionOf(st *metadata.State, id metadata.UploadID) *metadata.Version {
 }
 
 // completionResult returns the result of a completion that has finished or is being aborted.
-func (s *Store) completionResult(ctx context.Context, op string, p *place, id metadata.UploadID) (Info, error) {
-	st, err := s.readUpload(ctx, op, p, id)
+func (u multipartUpload) completionResult(ctx context.Context) (Info, error) {
+	st, err := u.read(ctx)
 	if err != nil {
 		return Info{}, err
 	}
 	if completing(st) {
 		// During an abort, a round that started earlier can still apply the completion. Preempt it,
 		// or the object could appear after this request has reported that there is no such upload.
-		if _, err := s.settleCompletion(ctx, op, p, id, st.Current.Status == metadata.UploadAborting); err != nil {
+		if _, err := u.settleCompletion(ctx, st.Current.Status == metadata.UploadAborting); err != nil {
 			return Info{}, err
 		}
 		// Read the upload again. Another process may have marked it completed first, and then
 		// replaced the version or copied it onto itself.
-		if st, err = s.readUpload(ctx, op, p, id); err != nil {
+		if st, err = u.read(ctx); err != nil {
 			return Info{}, err
 		}
 	}
 	if st == nil || st.Current.Completed == nil || st.Current.Status != metadata.UploadCompleted {
-		return Info{}, noUpload(op, p, hex.EncodeToString(id[:]))
+		return Info{}, u.notFound()
 	}
-	return infoOf(p.bucket, string(p.key), st.Current.Completed, true), nil
+	return infoOf(u.p.bucket, string(u.p.key), st.Current.Completed, true), nil
 }
 
-// findUploadVersion searches all versions of the key for the one that the upload created.
-func (s *Store) findUploadVersion(ctx context.Context, op string, p *place, id metadata.UploadID) (*metadata.Version, bool, error) {
+// findVersion searches all versions of the key for the one that the upload created.
+func (u multipartUpload) findVersion(ctx context.Context) (*metadata.Version, bool, error) {
 	q := metadata.Query{Below: ^uint64(0)}
 	for {
-		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: q})
+		view, err := u.s.read(ctx, u.op, u.p, u.p.object(), metadata.ReadOptions{Query: q})
 		if err != nil || view.State == nil {
 			return nil, false, err
 		}
-		if holds(view.State, id) {
+		if holds(view.State, u.id) {
 			return view.State.Current, true, nil
 		}
 		next := rows(view.Versions).below(q.Below)
 		if next == nil {
 			return nil, false, nil
 		}
-		if next.Upload == id {
+		if next.Upload == u.id {
 			return next, true, nil
 		}
 		q.Below = next.Seq
@@ -168,8 +167,8 @@ func (s *Store) findUploadVersion(ctx context.Context, op string, p *place, id m
 
 // markCompleted moves an upload from completing or aborting to completed, and stores the version as
 // it was committed.
-func (s *Store) markCompleted(ctx context.Context, op string, p *place, id metadata.UploadID, final *metadata.Version) error {
-	_, err := s.update(ctx, op, p, p.upload(id), metadata.Operation{},
+func (u multipartUpload) markCompleted(ctx context.Context, final *metadata.Version) error {
+	_, err := u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{},
 		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 			if !completing(base) {
 				return nil, nothing{}
@@ -188,37 +187,37 @@ func (s *Store) markCompleted(ctx context.Context, op string, p *place, id metad
 // is in the record, the completion was applied, and only the upload's status can be out of date. If
 // the upload belongs to a re-encoding that has not been marked finished, ensureCompleted finishes
 // the re-encoding instead.
-func (s *Store) ensureCompleted(ctx context.Context, op string, p *place, id metadata.UploadID) error {
-	st, err := s.readUpload(ctx, op, p, id)
-	if err == nil && underRecoding(st, id) {
-		if err = s.endRecode(ctx, op, p, id); err == nil {
-			st, err = s.readUpload(ctx, op, p, id)
+func (u multipartUpload) ensureCompleted(ctx context.Context) error {
+	st, err := u.read(ctx)
+	if err == nil && underRecoding(st, u.id) {
+		if err = u.endRecode(ctx); err == nil {
+			st, err = u.read(ctx)
 		}
-		if err == nil && underRecoding(st, id) {
+		if err == nil && underRecoding(st, u.id) {
 			// The version that the caller saw was never committed.
-			err = errs.E("object."+op, errs.Unavailable, "cannot complete the request while the object is being re-encoded; try again")
+			err = errs.E("object."+u.op, errs.Unavailable, "cannot complete the request while the object is being re-encoded; try again")
 		}
 		return err
 	}
 	if err != nil || !completing(st) {
 		return err
 	}
-	v, seen, err := s.findUploadVersion(ctx, op, p, id)
+	v, seen, err := u.findVersion(ctx)
 	if err != nil || !seen {
 		return err
 	}
-	return s.markCompleted(ctx, op, p, id, v)
+	return u.markCompleted(ctx, v)
 }
 
 // settleCompletion reports whether the completion of an upload in state completing or aborting was
 // applied. If refuse is set, it also prevents the completion from being applied later. To do so, it
 // commits an empty change under the completion's operation ID, so that any further attempt is
 // treated as a duplicate.
-func (s *Store) settleCompletion(ctx context.Context, op string, p *place, id metadata.UploadID, refuse bool) (applied bool, err error) {
+func (u multipartUpload) settleCompletion(ctx context.Context, refuse bool) (applied bool, err error) {
 	if refuse {
-		_, err = s.update(ctx, op, p, p.object(), metadata.Operation{ID: completionOp(id)},
+		_, err = u.s.update(ctx, u.op, u.p, u.p.object(), metadata.Operation{ID: completionOp(u.id)},
 			func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-				if holds(base, id) {
+				if holds(base, u.id) {
 					return nil, nothing{}
 				}
 				return keep(base), nil
@@ -227,15 +226,15 @@ func (s *Store) settleCompletion(ctx context.Context, op string, p *place, id me
 			return false, err
 		}
 	}
-	v, seen, err := s.findUploadVersion(ctx, op, p, id)
+	v, seen, err := u.findVersion(ctx)
 	if err != nil {
 		return false, err
 	}
 	if seen {
-		return true, s.markCompleted(ctx, op, p, id, v)
+		return true, u.markCompleted(ctx, v)
 	}
 	// If the version was committed and then replaced, the upload is marked completed by now.
-	now, err := s.readUpload(ctx, op, p, id)
+	now, err := u.read(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -83,7 +83,7 @@ func (s *stack) partsLeft(b Bucket, id metadata.UploadID) (n int) {
 	s.t.Helper()
 	p, err := s.placeOf("test", b, []byte("k"))
 	if err == nil {
-		err = s.eachPart(s.t.Context(), "test", p, id, 1, func(int, *metadata.State) bool { n++; return true })
+		err = s.multipart("test", p, id).eachPart(s.t.Context(), 1, func(int, *metadata.State) bool { n++; return true })
 	}
 	if err != nil {
 		s.t.Fatal(err)

@@ -298,20 +298,20 @@ func TestUploadCanBeAbortedAfterFailedCondition(t *testing.T) {
 	}
 	// Write the key after the completion has first checked its condition but before it commits.
 	etag, _ := listETag("test", pl, up.UploadID, list)
-	st, err = s.beginCompletion(ctx, "test", pl, id, st, list, etag, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, func() {})
+	st, err = s.multipart("test", pl, id).beginCompletion(ctx, st, list, etag, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.put("bkt", "k", []byte("other"), PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.finishCompletion(ctx, "test", pl, id, st, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, nil); !errors.Is(err, ErrPrecondition) {
+	if _, err := s.multipart("test", pl, id).finishCompletion(ctx, st, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, nil); !errors.Is(err, ErrPrecondition) {
 		t.Fatalf("completion against its condition: %v", err)
 	}
 	if err := s.AbortUpload(ctx, "bkt", "k", up.UploadID); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.finishCompletion(ctx, "test", pl, id, st, &CompleteOptions{}, nil); !errors.Is(err, ErrNoSuchUpload) {
+	if _, err := s.multipart("test", pl, id).finishCompletion(ctx, st, &CompleteOptions{}, nil); !errors.Is(err, ErrNoSuchUpload) {
 		t.Fatalf("a helper after the abort: %v", err)
 	}
 	if _, got, err := s.get("bkt", "k", GetOptions{}); err != nil || string(got) != "other" {

@@ -96,17 +96,18 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 		return PartInfo{}, err
 	}
 	stored = true
+	u := s.multipart(op, p, id)
 	// If the upload finished concurrently without referencing this part, the part must be removed.
-	after, err := s.readUpload(ctx, op, p, id)
+	after, err := u.read(ctx)
 	if err != nil {
 		return PartInfo{}, err
 	}
 	if after == nil || after.Current.Status != metadata.UploadOpen {
 		if after == nil || after.Current.Status == metadata.UploadAborted {
-			s.dropPart(ctx, op, p, id, number)
+			u.dropPart(ctx, number)
 			return PartInfo{}, noUpload(op, p, uploadID)
 		}
-		if named, err := s.inCompletion(ctx, op, p, id, after, number, v.Data.ID); err != nil || !named {
+		if named, err := u.completionUses(ctx, after, number, v.Data.ID); err != nil || !named {
 			s.cleanup(func(ctx context.Context) { s.cleanUpCompleted(ctx, p, id, after.Current.Completed.Manifest) })
 			return PartInfo{}, cmp.Or(err, noUpload(op, p, uploadID))
 		}
@@ -114,14 +115,14 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	return partOf(number, v), nil
 }
 
-// inCompletion reports whether the upload's completion has started and its manifest lists the given
+// completionUses reports whether the upload's completion has started and its manifest lists the given
 // data for this part number.
-func (s *Store) inCompletion(ctx context.Context, op string, p *place, id metadata.UploadID, st *metadata.State, number int, data [16]byte) (bool, error) {
+func (u multipartUpload) completionUses(ctx context.Context, st *metadata.State, number int, data [16]byte) (bool, error) {
 	c := st.Current.Completed
 	if c == nil || c.Manifest == nil {
 		return false, nil
 	}
-	parts, err := s.manifestOf(ctx, op, p, id, c.Manifest, nil)
+	parts, err := u.s.manifestOf(ctx, u.op, u.p, u.id, c.Manifest, nil)
 	if err != nil {
 		return false, err
 	}
@@ -135,9 +136,9 @@ func (s *Store) inCompletion(ctx context.Context, op string, p *place, id metada
 
 // dropPart replaces a part's register with a tombstone, which releases its data. If that fails, the
 // cleanup of finished uploads removes the part later.
-func (s *Store) dropPart(ctx context.Context, op string, p *place, id metadata.UploadID, number int) {
-	if err := s.dropParts(ctx, op, p, id, []int{number}); err != nil {
-		s.log.Debug("failed to delete a part of a finished upload; will retry", "bucket", p.bucket.Name, "part", number, "error", err)
+func (u multipartUpload) dropPart(ctx context.Context, number int) {
+	if err := u.dropParts(ctx, []int{number}); err != nil {
+		u.s.log.Debug("failed to delete a part of a finished upload; will retry", "bucket", u.p.bucket.Name, "part", number, "error", err)
 	}
 }
 
@@ -159,7 +160,8 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 	if limit <= 0 {
 		return res, nil
 	}
-	err = s.eachPart(ctx, op, p, id, after+1, func(number int, st *metadata.State) bool {
+	u := s.multipart(op, p, id)
+	err = u.eachPart(ctx, after+1, func(number int, st *metadata.State) bool {
 		if len(res.Parts) == limit {
 			res.Truncated = true
 			return false
@@ -170,7 +172,7 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 	})
 	if err == nil {
 		// Parts are removed once the upload has ended, so the list is complete only if it is still open.
-		st, err = s.readUpload(ctx, op, p, id)
+		st, err = u.read(ctx)
 	}
 	switch {
 	case err != nil:
@@ -183,11 +185,11 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 
 // eachPart calls f for the part registers of an upload in ascending order, until f returns false.
 // The state and its version are valid only during the call.
-func (s *Store) eachPart(ctx context.Context, op string, p *place, id metadata.UploadID, from int, f func(number int, st *metadata.State) bool) error {
+func (u multipartUpload) eachPart(ctx context.Context, from int, f func(number int, st *metadata.State) bool) error {
 	for more := true; more && from <= MaxParts; {
 		first := from
-		o := metadata.ScanOptions{Kind: metadata.KindPart, Prefix: p.key, Upload: id, From: uint32(from), Limit: partsPage}
-		page, err := s.scanEach(ctx, op, &p.bucket, o, func(it *metadata.ScanItem) {
+		o := metadata.ScanOptions{Kind: metadata.KindPart, Prefix: u.p.key, Upload: u.id, From: uint32(from), Limit: partsPage}
+		page, err := u.s.scanEach(ctx, u.op, &u.p.bucket, o, func(it *metadata.ScanItem) {
 			from = int(it.Address.Part) + 1
 			more = more && f(int(it.Address.Part), it.State)
 		})

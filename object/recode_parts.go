@@ -60,7 +60,7 @@ func (s *Store) tooYoung(v *metadata.Version) bool {
 // re-encoding is obsolete, it removes the new upload. It returns err unchanged.
 func (r *recoding) left(ctx context.Context, id metadata.UploadID, err error) error {
 	if errs.Is(err, errs.Conflict) {
-		if e := r.s.endRecode(ctx, r.op, r.p, id); e != nil {
+		if e := r.s.multipart(r.op, r.p, id).endRecode(ctx); e != nil {
 			r.s.log.Debug("failed to delete the parts of an abandoned re-encoding; will retry", "bucket", r.p.bucket.Name, "error", e)
 		}
 	}
@@ -140,12 +140,12 @@ func (r *recoding) part(ctx context.Context, id metadata.UploadID, mp *manifestP
 		return nil, err
 	}
 	// If the upload was removed concurrently, the part is unreferenced and must be removed too.
-	up, err := s.readUpload(ctx, r.op, p, id)
+	up, err := s.multipart(r.op, p, id).read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if up == nil {
-		s.dropPart(ctx, r.op, p, id, n)
+		s.multipart(r.op, p, id).dropPart(ctx, n)
 		return nil, r.conflict("the re-encoding was canceled")
 	}
 	d := partData(done.view.State)
@@ -165,7 +165,7 @@ func partData(st *metadata.State) *metadata.Data {
 // manifest stores the manifest of the new parts, or returns the one that is already stored.
 func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []manifestPart) (*metadata.Data, error) {
 	s, p := r.s, r.p
-	up, err := s.readUpload(ctx, r.op, p, id)
+	up, err := s.multipart(r.op, p, id).read(ctx)
 	switch {
 	case err != nil:
 		return nil, err
@@ -237,7 +237,7 @@ func (r *recoding) commitUpload(ctx context.Context, id metadata.UploadID, manif
 		return err
 	}
 	r.named = true
-	if err := r.s.endRecode(ctx, r.op, r.p, id); err != nil {
+	if err := r.s.multipart(r.op, r.p, id).endRecode(ctx); err != nil {
 		// The re-encoding is committed. The next operation that finds the upload marks it as
 		// finished.
 		r.s.log.Debug("failed to mark a re-encoding as finished; will retry", "bucket", r.p.bucket.Name, "error", err)
@@ -255,37 +255,37 @@ func (s *Store) EndRecode(ctx context.Context, a metadata.Address) error {
 	if p == nil || err != nil {
 		return err
 	}
-	return s.endRecode(ctx, op, p, a.Upload)
+	return s.multipart(op, p, a.Upload).endRecode(ctx)
 }
 
-func (s *Store) endRecode(ctx context.Context, op string, p *place, id metadata.UploadID) error {
-	st, err := s.readUpload(ctx, op, p, id)
-	if err != nil || !underRecoding(st, id) {
+func (u multipartUpload) endRecode(ctx context.Context) error {
+	st, err := u.read(ctx)
+	if err != nil || !underRecoding(st, u.id) {
 		return err
 	}
 	of := st.Current.Completed
 	// The version referenced the old upload when the re-encoding started. If it now references
 	// neither the old nor the new upload, it has been replaced permanently and will never reference
 	// the new one.
-	v, err := s.versionAt(ctx, op, p, of.Seq)
+	v, err := u.s.versionAt(ctx, u.op, u.p, of.Seq)
 	switch {
 	case err != nil:
 		return err
-	case v == nil || v.Upload != of.Upload && v.Upload != id:
+	case v == nil || v.Upload != of.Upload && v.Upload != u.id:
 		// The version may have been switched to the new upload and then removed, while another
 		// version still shares the upload's data. In that case, ensureCompleted has marked the
 		// re-encoding as committed, so read the upload again before removing it.
-		if st, err = s.readUpload(ctx, op, p, id); err != nil || !underRecoding(st, id) {
+		if st, err = u.read(ctx); err != nil || !underRecoding(st, u.id) {
 			return err
 		}
-		return s.clearUpload(ctx, op, p, id)
+		return u.clear(ctx)
 	case v.Upload == of.Upload:
 		return nil // in progress, or to be resumed
 	}
 	final := *v
-	_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{},
+	_, err = u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{},
 		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-			if !underRecoding(base, id) {
+			if !underRecoding(base, u.id) {
 				return nil, nothing{}
 			}
 			c := keep(base)

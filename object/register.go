@@ -216,7 +216,7 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			o.Query.Below = ^uint64(0)
 		case errors.As(err, &up):
 			i++
-			if err := s.ensureCompleted(ctx, op, p, up.upload); err != nil {
+			if err := s.multipart(op, p, up.upload).ensureCompleted(ctx); err != nil {
 				return outcome{}, err
 			}
 			rm.add(up.upload)

@@ -240,7 +240,7 @@ func TestCompletionResultSurvivesAnOverwrite(t *testing.T) {
 	})
 	b, _ := s.control.Bucket("bkt")
 	id, _ := parseUploadID(text)
-	if got, err := g.completionResult(ctx, "Test", placeIn(s.control.Layout(), b, []byte("k")), id); err != nil || got.Size != 100 {
+	if got, err := g.multipart("Test", placeIn(s.control.Layout(), b, []byte("k")), id).completionResult(ctx); err != nil || got.Size != 100 {
 		t.Errorf("got %d bytes, %v; want the 100 bytes of the upload", got.Size, err)
 	}
 }

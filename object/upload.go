@@ -110,7 +110,7 @@ func (s *Store) checkUploadMarker(ctx context.Context, op string, b Bucket, key 
 	if err != nil {
 		return err
 	}
-	switch st, err := s.readUpload(ctx, op, p, id); {
+	switch st, err := s.multipart(op, p, id).read(ctx); {
 	case err != nil:
 		return err
 	case st == nil:
@@ -144,29 +144,15 @@ func (s *Store) uploadPlace(ctx context.Context, op string, bucket Bucket, key, 
 	if !ok {
 		return nil, id, nil, noUpload(op, p, uploadID)
 	}
-	st, err := s.readUpload(ctx, op, p, id)
+	st, err := s.multipart(op, p, id).read(ctx)
 	if err == nil && st == nil {
 		err = noUpload(op, p, uploadID)
 	}
 	return p, id, st, err
 }
 
-// alreadyCompleted is like noUpload for an upload that cannot be aborted because it was completed.
-func alreadyCompleted(op string, p *place, id metadata.UploadID) error {
-	return fail(op, &Failure{Reason: ErrNoSuchUpload, Bucket: p.bucket.Name, Key: string(p.key), UploadID: hex.EncodeToString(id[:]), Completed: true})
-}
-
 func noUpload(op string, p *place, uploadID string) error {
 	return fail(op, &Failure{Reason: ErrNoSuchUpload, Bucket: p.bucket.Name, Key: string(p.key), UploadID: uploadID})
-}
-
-// readUpload returns the state of an upload's register, nil when there is none.
-func (s *Store) readUpload(ctx context.Context, op string, p *place, id metadata.UploadID) (*metadata.State, error) {
-	view, err := s.read(ctx, op, p, p.upload(id), metadata.ReadOptions{})
-	if err != nil || view.State == nil || view.State.Current == nil {
-		return nil, err
-	}
-	return view.State, nil
 }
 
 // HeadUpload returns an open upload.
@@ -193,9 +179,10 @@ func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID st
 	if err != nil {
 		return err
 	}
+	u := s.multipart(op, p, id)
 	// A status never recurs, so the loop ends after a few attempts.
-	for err = s.abort(ctx, op, p, id, st); errors.Is(err, errStatusChanged); err = s.abort(ctx, op, p, id, st) {
-		if st, err = s.readUpload(ctx, op, p, id); err != nil {
+	for err = u.abort(ctx, st); errors.Is(err, errStatusChanged); err = u.abort(ctx, st) {
+		if st, err = u.read(ctx); err != nil {
 			return err
 		}
 		if st == nil {
@@ -207,7 +194,7 @@ func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID st
 	}
 	// From here on no part is referenced, and any part added later is removed again. The cleanup of
 	// finished uploads removes the parts that this pass misses.
-	return s.clearUpload(ctx, op, p, id)
+	return u.clear(ctx)
 }
 
 // abort moves an upload from the status in st to aborted. It returns ErrNoSuchUpload if the
@@ -219,37 +206,37 @@ func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID st
 // rounds. Calling settleCompletion without the status change would not be enough: it blocks the
 // completion by recording the completion's operation ID in the object's State.Ring, which soon
 // evicts that ID.
-func (s *Store) abort(ctx context.Context, op string, p *place, id metadata.UploadID, st *metadata.State) error {
+func (u multipartUpload) abort(ctx context.Context, st *metadata.State) error {
 	from := st.Current.Status
 	if from == metadata.UploadCompleting {
-		if err := s.setStatus(ctx, op, p, id, from, metadata.UploadAborting); err != nil {
+		if err := u.setStatus(ctx, from, metadata.UploadAborting); err != nil {
 			return err
 		}
 		from = metadata.UploadAborting
 	}
 	if from == metadata.UploadAborting {
-		applied, err := s.settleCompletion(ctx, op, p, id, true)
+		applied, err := u.settleCompletion(ctx, true)
 		if err != nil {
 			return err
 		}
 		if applied {
-			return alreadyCompleted(op, p, id)
+			return u.alreadyCompleted()
 		}
 	}
 	if from == metadata.UploadCompleted {
-		return alreadyCompleted(op, p, id)
+		return u.alreadyCompleted()
 	}
 	if from != metadata.UploadOpen && from != metadata.UploadAborting {
-		return noUpload(op, p, hex.EncodeToString(id[:]))
+		return u.notFound()
 	}
-	return s.setStatus(ctx, op, p, id, from, metadata.UploadAborted)
+	return u.setStatus(ctx, from, metadata.UploadAborted)
 }
 
 var errStatusChanged = errs.E("object.AbortUpload", errs.Conflict, "the upload's status changed concurrently")
 
 // setStatus changes an upload's status. It returns errStatusChanged if the status is not from.
-func (s *Store) setStatus(ctx context.Context, op string, p *place, id metadata.UploadID, from, to metadata.UploadStatus) error {
-	_, err := s.update(ctx, op, p, p.upload(id), metadata.Operation{},
+func (u multipartUpload) setStatus(ctx context.Context, from, to metadata.UploadStatus) error {
+	_, err := u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{},
 		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 			if base == nil || base.Current == nil || base.Current.Status != from {
 				return nil, errStatusChanged
@@ -263,35 +250,35 @@ func (s *Store) setStatus(ctx context.Context, op string, p *place, id metadata.
 	return err
 }
 
-// clearUpload drops the part registers of a finished upload. It drops the upload's own register
+// clear drops the part registers of a finished upload. It drops the upload's own register
 // last, so that an interrupted cleanup is found and resumed.
-func (s *Store) clearUpload(ctx context.Context, op string, p *place, id metadata.UploadID) error {
+func (u multipartUpload) clear(ctx context.Context) error {
 	var numbers []int
-	err := s.eachPart(ctx, op, p, id, 1, func(n int, _ *metadata.State) bool {
+	err := u.eachPart(ctx, 1, func(n int, _ *metadata.State) bool {
 		numbers = append(numbers, n)
 		return true
 	})
 	if err == nil {
-		err = s.dropParts(ctx, op, p, id, numbers)
+		err = u.dropParts(ctx, numbers)
 	}
 	if err == nil {
-		_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{}, dropRegister)
+		_, err = u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{}, dropRegister)
 	}
 	return err
 }
 
 // dropParts replaces part registers with tombstones, which releases their data, and returns the
 // first error. It continues after a failed part, but stops if a whole batch fails.
-func (s *Store) dropParts(ctx context.Context, op string, p *place, id metadata.UploadID, numbers []int) (first error) {
+func (u multipartUpload) dropParts(ctx context.Context, numbers []int) (first error) {
 	for some := range slices.Chunk(numbers, metadata.MaxManyOfKey) {
 		if err := ctx.Err(); err != nil { // a batched round does not check ctx
-			return errs.Wrap("object."+op, err)
+			return errs.Wrap("object."+u.op, err)
 		}
 		failed := make([]error, len(some))
-		s.together(len(some), func(i int, turn *metadata.Turn) {
-			own := *p // an update may move the place to a newer epoch
+		u.s.together(len(some), func(i int, turn *metadata.Turn) {
+			own := *u.p // an update may move the place to a newer epoch
 			own.turn = turn
-			_, failed[i] = s.update(ctx, op, &own, p.part(id, some[i]), metadata.Operation{}, dropRegister)
+			_, failed[i] = u.s.update(ctx, u.op, &own, u.p.part(u.id, some[i]), metadata.Operation{}, dropRegister)
 		})
 		if first = cmp.Or(first, cmp.Or(failed...)); !slices.Contains(failed, nil) {
 			break

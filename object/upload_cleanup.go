@@ -17,7 +17,8 @@ func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id met
 	if err != nil {
 		return err
 	}
-	st, err := s.readUpload(ctx, op, p, id)
+	u := s.multipart(op, p, id)
+	st, err := u.read(ctx)
 	if err != nil || st == nil || st.Current.Status != metadata.UploadCompleted {
 		return err
 	}
@@ -30,7 +31,7 @@ func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id met
 		named[parts[i].info.Number] = &parts[i]
 	}
 	var mend, unnamed []int
-	err = s.eachPart(ctx, op, p, id, 1, func(n int, st *metadata.State) bool {
+	err = u.eachPart(ctx, 1, func(n int, st *metadata.State) bool {
 		switch want, ok := named[n]; {
 		case !ok:
 			unnamed = append(unnamed, n)
@@ -44,11 +45,11 @@ func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id met
 		return err
 	}
 	for _, n := range mend {
-		if err := s.keepOnly(ctx, op, p, id, n, named[n]); err != nil {
+		if err := u.keepOnly(ctx, n, named[n]); err != nil {
 			return err
 		}
 	}
-	return s.dropParts(ctx, op, p, id, unnamed)
+	return u.dropParts(ctx, unnamed)
 }
 
 // DropParts drops part registers of an upload whose object was deleted. It also works while the
@@ -63,12 +64,12 @@ func (s *Store) DropParts(ctx context.Context, bucket uint64, key []byte, id met
 	if err != nil {
 		return err
 	}
-	return s.dropParts(ctx, op, p, id, numbers)
+	return s.multipart(op, p, id).dropParts(ctx, numbers)
 }
 
 // keepOnly makes a part's register reference only the data that is in the manifest.
-func (s *Store) keepOnly(ctx context.Context, op string, p *place, id metadata.UploadID, number int, named *manifestPart) error {
-	_, err := s.update(ctx, op, p, p.part(id, number), metadata.Operation{},
+func (u multipartUpload) keepOnly(ctx context.Context, number int, named *manifestPart) error {
+	_, err := u.s.update(ctx, u.op, u.p, u.p.part(u.id, number), metadata.Operation{},
 		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
 			if base == nil || base.Current == nil || base.Current.Data == nil {
 				return nil, nothing{}

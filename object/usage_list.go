@@ -108,18 +108,18 @@ func (s *Store) count(ctx context.Context, op string, b Bucket) (n metadata.Usag
 		if completing(it.State) {
 			// The completion may have been applied although the upload is not marked completed. The
 			// parts are then already counted as an object.
-			switch v, seen, err := s.findUploadVersion(ctx, op, p, it.Address.Upload); {
+			switch v, seen, err := s.multipart(op, p, it.Address.Upload).findVersion(ctx); {
 			case err != nil:
 				return err
 			case seen:
-				if err := s.markCompleted(ctx, op, p, it.Address.Upload, v); err != nil {
+				if err := s.multipart(op, p, it.Address.Upload).markCompleted(ctx, v); err != nil {
 					s.log.Debug("failed to mark an upload as completed; will retry", "bucket", b.Name, "error", err)
 				}
 				return nil
 			}
 		}
 		item := metadata.UsageItem{Kind: metadata.UsageUploads, Count: 1}
-		err = s.eachPart(ctx, op, p, it.Address.Upload, 1, func(_ int, st *metadata.State) bool {
+		err = s.multipart(op, p, it.Address.Upload).eachPart(ctx, 1, func(_ int, st *metadata.State) bool {
 			item.Bytes += st.Current.Size
 			return true
 		})

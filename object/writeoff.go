@@ -90,7 +90,7 @@ func (l *Losses) resolve(ctx context.Context, op string, p *place, item LostItem
 	if !ok || item.Part < 0 || item.Part > MaxParts {
 		return metadata.Address{}, nil, errs.E("object."+op, errs.Invalid, "the upload ID or part number is invalid")
 	}
-	upload, err := l.s.readUpload(ctx, op, p, id)
+	upload, err := l.s.multipart(op, p, id).read(ctx)
 	switch {
 	case err != nil || !currentOf(upload).IsIncompleteUpload():
 		return metadata.Address{}, nil, err
