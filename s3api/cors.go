@@ -177,7 +177,7 @@ func (h *Handler) preflight(c *call) (*response, error) {
 	if c.missing != nil && !errors.Is(c.missing, object.ErrNoSuchBucket) {
 		return nil, c.missing
 	}
-	if c.allowedByDefault(&c.info) {
+	if c.cors().allowedByDefault(&c.info) {
 		return &response{status: http.StatusNoContent}, nil
 	}
 	method := c.r.Header.Get("Access-Control-Request-Method")
@@ -194,7 +194,7 @@ func (h *Handler) preflight(c *call) (*response, error) {
 	case !slices.Contains(corsMethods, method):
 		return nil, fail("BadRequest", "Invalid Access-Control-Request-Method: "+cmp.Or(method, "null"))
 	}
-	if rule, _ := c.corsRule(&c.info); rule == nil {
+	if rule, _ := c.cors().matchRule(&c.info); rule == nil {
 		kind := "BUCKET"
 		if c.level == levelObject {
 			kind = "OBJECT"
@@ -204,34 +204,13 @@ func (h *Handler) preflight(c *call) (*response, error) {
 	return &response{}, nil
 }
 
-// corsRule returns the bucket's CORS rule that matches the request, and the entry in that rule's
-// allowed origins that matched. As on AWS, the Access-Control-Request-* headers are honored even if
-// the request is not a preflight.
-func (c *call) corsRule(b *bucket.Bucket) (rule *bucket.CORSRule, as string) {
-	method := cmp.Or(c.r.Header.Get("Access-Control-Request-Method"), c.r.Method)
-	return b.Config.CORS().Match(c.r.Header.Get("Origin"), method, c.requestedHeaders())
-}
-
-// requestedHeaders returns the lowercase names in Access-Control-Request-Headers.
-func (c *call) requestedHeaders() []string {
-	var names []string
-	for _, line := range c.r.Header.Values("Access-Control-Request-Headers") {
-		for name := range strings.SplitSeq(line, ",") {
-			if name = strings.TrimSpace(name); name != "" {
-				names = append(names, strings.ToLower(name))
-			}
-		}
-	}
-	return names
-}
-
 // allowOrigin sets the CORS response headers according to the bucket's rules. It also applies to
 // error responses, so that the page can read them.
 func (c *call) allowOrigin(header http.Header) {
 	origin := c.r.Header["Origin"]
 	b := &c.info
 	if origin == nil || origin[0] == "" || c.bucket == "" || c.missing != nil {
-		c.allowDefaultOrigin(header, b)
+		c.cors().setDefaultHeaders(header, b)
 		return
 	}
 	if b.ID == 0 { // The request was rejected before the bucket lookup, or is CreateBucket.
@@ -241,27 +220,7 @@ func (c *call) allowOrigin(header http.Header) {
 		}
 		b = &found
 	}
-	c.allowDefaultOrigin(header, b)
-	rule, as := c.corsRule(b)
-	if rule == nil {
-		return
-	}
-	set := func(name, value string) { header[name] = []string{value} }
-	if as == "*" {
-		set("Access-Control-Allow-Origin", as)
-	} else {
-		set("Access-Control-Allow-Origin", origin[0])
-		set("Access-Control-Allow-Credentials", "true")
-	}
-	set("Access-Control-Allow-Methods", strings.Join(rule.Methods, ", "))
-	if asked := c.requestedHeaders(); len(asked) > 0 {
-		set("Access-Control-Allow-Headers", strings.Join(asked, ", "))
-	}
-	if len(rule.Expose) > 0 {
-		set("Access-Control-Expose-Headers", strings.Join(rule.Expose, ", "))
-	}
-	if rule.MaxAge != nil {
-		set("Access-Control-Max-Age", strconv.FormatUint(uint64(*rule.MaxAge), 10))
-	}
-	set("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
+	cors := c.cors()
+	cors.setDefaultHeaders(header, b)
+	cors.setRuleHeaders(header, b)
 }

@@ -1,15 +1,12 @@
 package s3api
 
 import (
-	"cmp"
-	"errors"
 	"net/http"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/object"
 )
 
 // This file implements Config.DefaultOrigins, which follows MinIO's server-wide CORS setting. A
@@ -22,31 +19,22 @@ const defaultExposed = "Date, ETag, Server, Accept-Ranges, Content-Range, Conten
 
 // defaultOrigins returns the origin patterns that apply to a request for the bucket b instead of
 // CORS rules. b is empty if the request has no bucket, or if the bucket does not exist.
-func (c *call) defaultOrigins(b *bucket.Bucket) []string {
-	if c.h.DefaultOrigins == nil || c.level == levelWebsite || c.level == levelTags || b.Config.Document(bucket.CORSDocument) != nil ||
-		c.missing != nil && !errors.Is(c.missing, object.ErrNoSuchBucket) {
+func (c corsRequest) defaultOrigins(b *bucket.Bucket) []string {
+	if c.defaults == nil || b.Config.Document(bucket.CORSDocument) != nil {
 		return nil
 	}
-	return c.h.DefaultOrigins()
+	return c.defaults()
 }
 
 // allowedByDefault reports whether the default origins allow the request, or the request that a
 // preflight announces.
-func (c *call) allowedByDefault(b *bucket.Bucket) bool {
-	origin, method := c.r.Header.Get("Origin"), c.corsMethod()
+func (c corsRequest) allowedByDefault(b *bucket.Bucket) bool {
+	origin, method := c.r.Header.Get("Origin"), c.method()
 	// At the root path, other methods belong to IAM and STS.
 	if origin == "" || !slices.Contains(corsMethods, method) || c.level == levelService && method != http.MethodGet {
 		return false
 	}
 	return slices.ContainsFunc(c.defaultOrigins(b), func(pattern string) bool { return matchOrigin(pattern, origin) })
-}
-
-// corsMethod returns the method that a preflight announces, or the method of any other request.
-func (c *call) corsMethod() string {
-	if c.r.Method != http.MethodOptions {
-		return c.r.Method
-	}
-	return cmp.Or(c.r.Header.Get("Access-Control-Request-Method"), c.r.Method)
 }
 
 // matchOrigin reports whether origin matches a pattern in which * stands for any text and ? for one
@@ -58,8 +46,8 @@ func matchOrigin(pattern, origin string) bool {
 	return ok
 }
 
-// allowDefaultOrigin sets the CORS response headers for a bucket without rules.
-func (c *call) allowDefaultOrigin(header http.Header, b *bucket.Bucket) {
+// setDefaultHeaders sets the CORS response headers for a bucket without rules.
+func (c corsRequest) setDefaultHeaders(header http.Header, b *bucket.Bucket) {
 	if len(c.defaultOrigins(b)) == 0 {
 		return
 	}
@@ -79,8 +67,8 @@ func (c *call) allowDefaultOrigin(header http.Header, b *bucket.Bucket) {
 		return
 	}
 	header.Set("Vary", "Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
-	header.Set("Access-Control-Allow-Methods", c.corsMethod())
-	if asked := c.requestedHeaders(); len(asked) > 0 {
-		header.Set("Access-Control-Allow-Headers", strings.Join(asked, ", "))
+	header.Set("Access-Control-Allow-Methods", c.method())
+	if names := c.requestedHeaders(); len(names) > 0 {
+		header.Set("Access-Control-Allow-Headers", strings.Join(names, ", "))
 	}
 }
