@@ -140,8 +140,8 @@ func ask(t *testing.T, h http.Handler, method, target string) (int, string) {
 }
 
 func TestResponses(t *testing.T) {
-	inspection := &object.Inspection{Profile: "2+2", Rows: []object.RowPlace{{Drive: 1, Present: true}, {Drive: 2, Offline: true}},
-		Shards: []object.ShardPlace{{Index: 1, Drive: 2, Status: object.ShardOffline, Err: "gone"}, {Index: 0, Drive: 1, Status: object.ShardPresent}}}
+	inspection := &object.Inspection{Profile: "2+2", Rows: []object.RowLocation{{Drive: 1, Present: true}, {Drive: 2, Offline: true}},
+		Shards: []object.ShardLocation{{Index: 1, Drive: 2, Status: object.ShardOffline, Err: "gone"}, {Index: 0, Drive: 1, Status: object.ShardPresent}}}
 	for _, c := range []struct {
 		name, method, target string
 		change               func(*fake)
@@ -201,12 +201,12 @@ func TestResponses(t *testing.T) {
 func TestObjectIsWholeOnlyWithAllRowsAndShards(t *testing.T) {
 	for status, want := range map[object.ShardStatus]bool{object.ShardPresent: true, object.ShardVerified: true, object.ShardMissing: false,
 		object.ShardCorrupt: false, object.ShardOffline: false} {
-		r := objectReport("b", "k", true, &object.Inspection{Rows: []object.RowPlace{{Drive: 1, Present: true}}, Shards: []object.ShardPlace{{Drive: 1, Status: status}}}, nil)
+		r := objectReport("b", "k", true, &object.Inspection{Rows: []object.RowLocation{{Drive: 1, Present: true}}, Shards: []object.ShardLocation{{Drive: 1, Status: status}}}, nil)
 		if r.Whole != want || r.Shards[0].State == "" {
 			t.Errorf("with a shard that is %v: whole %v, state %q; want %v", status, r.Whole, r.Shards[0].State, want)
 		}
 	}
-	if r := objectReport("b", "k", true, &object.Inspection{Rows: []object.RowPlace{{Drive: 1, Behind: true}}}, nil); r.Whole || r.Rows[0].State != "behind" {
+	if r := objectReport("b", "k", true, &object.Inspection{Rows: []object.RowLocation{{Drive: 1, Behind: true}}}, nil); r.Whole || r.Rows[0].State != "behind" {
 		t.Errorf("with a row that is behind: %+v", r)
 	}
 }

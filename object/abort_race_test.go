@@ -14,15 +14,15 @@ import (
 // An abort has blocked a completion with an entry in the object's ring, and pauses before it marks
 // the upload as aborted. A later write evicts the entry, and the completion is retried. Only the
 // status aborting then keeps both requests from succeeding, which would delete the object's parts.
-func TestCompletionFailsAfterTheRingHasForgottenItsAbort(t *testing.T) {
+func TestCompletionFailsAfterItsAbortIsEvictedFromTheRing(t *testing.T) {
 	ctx := t.Context()
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
 	id, list := s.openUpload(t, "bkt")
 	s.interruptCompletion(t, id, list)
-	gateway := func(ahead time.Duration, hook func(call string, kind metadata.RegisterKind)) Named {
+	gateway := func(early time.Duration, hook func(call string, kind metadata.RegisterKind)) Named {
 		meta := metadata.NewClient(metadata.ClientConfig{Replicas: intercepted{replicas{s, false}, hook},
-			CallTimeout: time.Minute, Now: func() time.Time { return time.Now().Add(ahead) }})
+			CallTimeout: time.Minute, Now: func() time.Time { return time.Now().Add(early) }})
 		g := s.gateway(meta, stackOptions{})
 		t.Cleanup(func() { errOf(t, errors.Join(g.Close(context.Background()), meta.Close(context.Background()))) })
 		return g

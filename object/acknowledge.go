@@ -73,12 +73,12 @@ const MaxAcks = 64
 func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 	const op = "Acknowledge"
 	fails := make([]error, len(list))
-	r.s.together(len(list), func(i int, turn *metadata.Turn) {
-		p, _, err := r.place(ctx, op, list[i].Address)
+	r.s.updateBatch(len(list), func(i int, turn *metadata.Turn) {
+		loc, _, err := r.locate(ctx, op, list[i].Address)
 		if fails[i] = err; err != nil {
 			return
 		}
-		p.turn = turn
+		loc.turn = turn
 		var q metadata.Query
 		for _, a := range list[i].Acks {
 			if q.Seqs = append(q.Seqs, a.Seq); a.Hiding != nil {
@@ -88,12 +88,12 @@ func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 		slices.Sort(q.Seqs)
 		q.Seqs = slices.DeleteFunc(slices.Compact(q.Seqs), func(seq uint64) bool { return seq == 0 })
 		now := r.s.now()
-		apply := func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
+		apply := func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, error) {
 			if base == nil {
-				return nil, nothing{}
+				return nil, noChange{}
 			}
-			e := markEdit{base: base, r: rs, c: keep(base)}
-			m := marking{p: p, ballot: rm.ballot, now: now, rules: p.bucket.Config.Replication()}
+			e := markEdit{base: base, r: rs, c: emptyChange(base)}
+			m := marking{loc: loc, ballot: round.ballot, now: now, rules: loc.bucket.Config.Replication()}
 			for _, a := range list[i].Acks {
 				if err := e.acknowledge(&a, &m); err != nil {
 					return nil, err
@@ -101,7 +101,7 @@ func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 			}
 			return e.change()
 		}
-		_, fails[i] = r.s.update(ctx, op, p, p.object(), metadata.Operation{Query: q}, apply)
+		_, fails[i] = r.s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: q}, apply)
 	})
 	return fails
 }
@@ -109,14 +109,14 @@ func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 // markEdit accumulates changes to the replication states in one record.
 type markEdit struct {
 	base    *metadata.State
-	r       rows
+	r       versionRows
 	c       *metadata.Change
 	changed bool
 }
 
 func (e *markEdit) change() (*metadata.Change, error) {
 	if !e.changed {
-		return nil, nothing{}
+		return nil, noChange{}
 	}
 	return e.c, nil
 }
@@ -132,7 +132,7 @@ func (e *markEdit) edit(seq uint64, f func(*ReplicationState, *metadata.Version)
 		}
 		encoded = &e.c.Backlog.Deletion
 	} else {
-		if v = rows(e.c.Put).bySeq(seq); v == nil {
+		if v = versionRows(e.c.Put).bySeq(seq); v == nil {
 			at := atSeq(e.base, e.r, seq)
 			switch {
 			case at == nil:
@@ -162,7 +162,7 @@ func (e *markEdit) edit(seq uint64, f func(*ReplicationState, *metadata.Version)
 // moved to an overwrite or a deletion.
 func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 	current := e.base.Current
-	mirror := a.Seq == 0 || m.p.bucket.Versioning == Unversioned && checkVersioningCurrent(e.base, Unversioned) == nil
+	mirror := a.Seq == 0 || m.loc.bucket.Versioning == Unversioned && checkVersioningCurrent(e.base, Unversioned) == nil
 	if a.Attempt != 0 {
 		if err := e.trackAttempt(a, m, mirror); err != nil || a.Outcome == Started {
 			return err
@@ -274,7 +274,7 @@ func (a *Ack) reason() string {
 // isConfigured reports whether the bucket has a rule under which the mark can be delivered.
 func (a *Ack) isConfigured(m *marking) bool {
 	if a.Seq == 0 {
-		return m.rules.MirrorsDeletion(a.Destination, string(m.p.key))
+		return m.rules.MirrorsDeletion(a.Destination, string(m.loc.key))
 	}
 	return m.rules.RuleFor(a.Destination, "", tagTest(new(metadata.Version))) != nil
 }
@@ -296,7 +296,7 @@ func HasReplicationEvents(b Bucket, key string) bool {
 
 // report adds the notification event for a to the change. v is nil for a deletion.
 func (e *markEdit) report(a *Ack, m *marking, mark *Mark, v *metadata.Version) {
-	b, key := &m.p.bucket, string(m.p.key)
+	b, key := &m.loc.bucket, string(m.loc.key)
 	event := Event{Name: bucket.ReplicatedEvent, Time: m.now, Bucket: b.Name, Owner: b.Owner,
 		Replication: &EventReplication{Rule: a.Rule, Destination: a.Destination, Deletion: !v.IsLive(), Since: mark.Since}}
 	switch {

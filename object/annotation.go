@@ -42,7 +42,7 @@ type Annotation struct {
 	Checksums []metadata.Checksum
 }
 
-func describe(a *metadata.Annotation) Annotation {
+func describeAnnotation(a *metadata.Annotation) Annotation {
 	return Annotation{Name: a.Name, Size: a.Size, ETag: a.ETag, ModTime: time.Unix(0, a.ModTime).UTC(), Checksums: a.Checksums}
 }
 
@@ -67,18 +67,18 @@ type AnnotationOptions struct {
 // AnnotationForm is a callback that decides how a new annotation of an object is stored. It returns
 // the transforms to apply (see PutOptions.Transforms), and whether the annotation gets a random
 // ETag. A nil AnnotationForm stores the text unchanged.
-type AnnotationForm func(of *Info) (steps []Transform, drawn bool, err error)
+type AnnotationForm func(of *Info) (steps []Transform, useRandomETag bool, err error)
 
 // checkRequest checks authorization and If-Match for a change to the annotations of v.
-func (o *AnnotationOptions) checkRequest(op string, p *place, v *metadata.Version) error {
+func (o *AnnotationOptions) checkRequest(op string, loc *keyLocation, v *metadata.Version) error {
 	if o.Allow != nil {
-		i := infoOf(p.bucket, string(p.key), v, false)
+		i := infoOf(loc.bucket, string(loc.key), v, false)
 		if err := o.Allow(&i); err != nil {
 			return err
 		}
 	}
 	if o.IfMatch != nil && !matches(o.IfMatch, v.ETag) {
-		return fail(op, &Failure{Reason: ErrPrecondition, Bucket: p.bucket.Name, Key: string(p.key)})
+		return fail(op, &Failure{Reason: ErrPrecondition, Bucket: loc.bucket.Name, Key: string(loc.key)})
 	}
 	return nil
 }
@@ -92,60 +92,60 @@ func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name stri
 	if o.Size < 1 || o.Size > MaxAnnotationSize || name == "" || len(name) > MaxAnnotationName {
 		return Info{}, Annotation{}, errs.E("object."+op, errs.Invalid, "an annotation must have a name of up to 512 bytes, and 1 byte to 1 MiB of text")
 	}
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err != nil {
 		return Info{}, Annotation{}, err
 	}
-	v, _, err := s.lookup(ctx, op, p, o.VersionID, false)
+	v, _, err := s.lookup(ctx, op, loc, o.VersionID, false)
 	if err == nil {
-		err = o.checkRequest(op, p, v)
+		err = o.checkRequest(op, loc, v)
 	}
 	if err != nil {
 		return Info{}, Annotation{}, err
 	}
-	info := infoOf(p.bucket, key, v, false)
-	end, err := s.admit(ctx, op, p, o.Size)
+	info := infoOf(loc.bucket, key, v, false)
+	end, err := s.admitQuota(ctx, op, loc, o.Size)
 	if err != nil {
 		return Info{}, Annotation{}, err
 	}
 	stored := false
 	defer func() { end(stored) }()
-	w, made, err := s.writeAnnotation(ctx, op, p, &info, name, body, &o)
+	w, created, err := s.writeAnnotation(ctx, op, loc, &info, name, body, &o)
 	if err != nil {
 		return Info{}, Annotation{}, err
 	}
-	of := versionSelector{versionID: o.VersionID, id: v.ID}
+	selector := versionSelector{versionID: o.VersionID, id: v.ID}
 	w.query = metadata.Query{Seqs: []uint64{v.Seq}}
-	info, err = s.annotate(ctx, op, p, of, &o, name, made, func(d decide) (outcome, error) {
-		return w.commit(ctx, op, p, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			at, err := of.in(op, p, base, r, rm)
+	info, err = s.annotate(ctx, op, loc, selector, &o, name, created, func(d decideFunc) (outcome, error) {
+		return w.commit(ctx, op, loc, func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+			at, err := selector.resolve(op, loc, base, r, round)
 			if err != nil {
 				return nil, err
 			}
 			if !bytes.Equal(at.Encryption, v.Encryption) {
 				return nil, errs.E("object."+op, errs.Conflict, "the object was replaced during the request, and the new object has different encryption settings or keys")
 			}
-			if err := s.checkSameProfile(op, p, v.Class, at.Class); err != nil {
+			if err := s.checkSameProfile(op, loc, v.Class, at.Class); err != nil {
 				return nil, err
 			}
-			return d(base, r, rm)
+			return d(base, r, round)
 		})
 	})
 	stored = err == nil
-	return info, describe(made), err
+	return info, describeAnnotation(created), err
 }
 
 // writeAnnotation writes the text to the drives with the object's storage class and encryption.
-func (s *Store) writeAnnotation(ctx context.Context, op string, p *place, of *Info, name string, body io.Reader, o *AnnotationOptions) (*written, *metadata.Annotation, error) {
+func (s *Store) writeAnnotation(ctx context.Context, op string, loc *keyLocation, of *Info, name string, body io.Reader, o *AnnotationOptions) (*stagedData, *metadata.Annotation, error) {
 	var steps []Transform
-	drawn := false
+	useRandomETag := false
 	if o.Form != nil {
 		var err error
-		if steps, drawn, err = o.Form(of); err != nil {
+		if steps, useRandomETag, err = o.Form(of); err != nil {
 			return nil, nil, err
 		}
 	}
-	f, err := s.newForm(op, steps, false)
+	f, err := s.newTransformChain(op, steps, false)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -153,9 +153,9 @@ func (s *Store) writeAnnotation(ctx context.Context, op string, p *place, of *In
 	if len(algos) == 0 {
 		algos = []checksum.Algorithm{checksum.Default}
 	}
-	h := s.hashing.new(&text{body: body, left: o.Size}, o.Size, algos, false)
+	h := s.hashing.newHasher(&utf8Reader{body: body, left: o.Size}, o.Size, algos, false)
 	defer h.close()
-	w, err := s.writeIn(ctx, op, p, p.object(), of.Class, h, f, false, annotationChunk, nil)
+	w, err := s.writeInChunks(ctx, op, loc, loc.objectAddress(), of.Class, h, f, false, annotationChunk, nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -165,85 +165,85 @@ func (s *Store) writeAnnotation(ctx context.Context, op string, p *place, of *In
 			return nil, nil, err
 		}
 	}
-	made := &metadata.Annotation{Name: name, Size: w.sums.Size, ETag: etagOf(w.sums), ModTime: s.now().UnixNano(), Checksums: w.sums.Checksums, Data: *w.data}
-	if drawn {
-		made.ETag = randomETag()
+	created := &metadata.Annotation{Name: name, Size: w.sums.Size, ETag: etagOf(w.sums), ModTime: s.now().UnixNano(), Checksums: w.sums.Checksums, Data: *w.data}
+	if useRandomETag {
+		created.ETag = randomETag()
 	}
-	return w, made, nil
+	return w, created, nil
 }
 
 // DeleteAnnotation permanently removes an annotation from an object version. It succeeds if the
 // annotation does not exist.
 func (s *Store) DeleteAnnotation(ctx context.Context, bucket Bucket, key, name string, o AnnotationOptions) (Info, error) {
 	const op = "DeleteAnnotation"
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err != nil {
 		return Info{}, err
 	}
-	v, _, err := s.lookup(ctx, op, p, o.VersionID, false)
+	v, _, err := s.lookup(ctx, op, loc, o.VersionID, false)
 	if err != nil {
 		return Info{}, err
 	}
-	of := versionSelector{versionID: o.VersionID, id: v.ID}
-	return s.annotate(ctx, op, p, of, &o, name, nil, func(d decide) (outcome, error) {
-		return s.update(ctx, op, p, p.object(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}}, d)
+	selector := versionSelector{versionID: o.VersionID, id: v.ID}
+	return s.annotate(ctx, op, loc, selector, &o, name, nil, func(d decideFunc) (outcome, error) {
+		return s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}}, d)
 	})
 }
 
-// annotate sets the named annotation of the selected version, or deletes it if the argument made is
-// nil. It commits the change by calling the round function, and returns the version's Info.
+// annotate sets the named annotation of the selected version, or deletes it if created is
+// nil. It commits the change by calling commit, and returns the version's Info.
 func (s *Store) annotate(
 	ctx context.Context,
 	op string,
-	p *place,
-	of versionSelector,
+	loc *keyLocation,
+	selector versionSelector,
 	o *AnnotationOptions,
 	name string,
-	made *metadata.Annotation,
-	round func(decide) (outcome, error),
+	created *metadata.Annotation,
+	commit func(decideFunc) (outcome, error),
 ) (Info, error) {
-	event, about := "ObjectAnnotation:Delete", &EventAnnotation{Name: name}
-	if made != nil {
-		event, about.Size, about.ETag = "ObjectAnnotation:Put", made.Size, made.ETag
+	event, annotation := "ObjectAnnotation:Delete", &EventAnnotation{Name: name}
+	if created != nil {
+		event, annotation.Size, annotation.ETag = "ObjectAnnotation:Put", created.Size, created.ETag
 	}
-	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, Info, error) {
-		at, err := of.in(op, p, base, r, rm)
+	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, Info, error) {
+		at, err := selector.resolve(op, loc, base, r, round)
 		if err == nil {
-			err = o.checkRequest(op, p, at)
+			err = o.checkRequest(op, loc, at)
 		}
 		if err != nil {
 			return nil, Info{}, err
 		}
 		next, list := *at, slices.Clone(at.Annotations)
-		info := infoOf(p.bucket, string(p.key), at, base.Current.Seq == at.Seq)
+		info := infoOf(loc.bucket, string(loc.key), at, base.Current.Seq == at.Seq)
 		i, had := annotationOf(at, name)
 		var dead []metadata.DeadData
 		if had {
 			// Deleting and replacing both destroy the old text, so Object Lock applies to both.
-			rm.bypass = o.BypassGovernance
-			if err := rm.checkUnlocked(at); err != nil {
+			round.bypass = o.BypassGovernance
+			if err := round.checkUnlocked(at); err != nil {
 				return nil, info, err
 			}
 			dead = []metadata.DeadData{{Data: list[i].Data}}
 		}
 		switch {
-		case had && made != nil:
-			list[i] = *made
+		case had && created != nil:
+			list[i] = *created
 		case had:
 			list = slices.Delete(list, i, i+1)
-		case made == nil:
+		case created == nil:
 			return nil, info, unchanged{base}
 		case len(list) >= MaxAnnotations:
-			return nil, info, fail(op, &Failure{Reason: ErrAnnotationLimit, Bucket: p.bucket.Name, Key: string(p.key)})
+			return nil, info, fail(op, &Failure{Reason: ErrAnnotationLimit, Bucket: loc.bucket.Name, Key: string(loc.key)})
 		default:
-			list = slices.Insert(list, i, *made)
+			list = slices.Insert(list, i, *created)
 		}
 		next.Annotate(list)
 		c := replaceInPlace(base, &next)
 		c.Dead = dead
 		return c, info, nil
 	})
-	done, err := round(s.withAnnotationEvent(ctx, p, event, about, aboutNew, d))
+	done, err := commit(s.withAnnotationEvent(ctx, loc, event, annotation, scopeNew, d))
 	return result(done, err), err
 }
 
@@ -255,77 +255,77 @@ func annotationOf(v *metadata.Version, name string) (int, bool) {
 // Annotations lists the annotations of an object version, sorted by name.
 func (s *Store) Annotations(ctx context.Context, bucket Bucket, key string, versionID *string) (Info, []Annotation, error) {
 	const op = "Annotations"
-	p, err := s.locate(ctx, op, bucket, key, false)
+	loc, err := s.locate(ctx, op, bucket, key, false)
 	if err != nil {
 		return Info{}, nil, err
 	}
-	p.annotations = true
-	v, _, err := s.lookup(ctx, op, p, versionID, false)
+	loc.annotations = true
+	v, _, err := s.lookup(ctx, op, loc, versionID, false)
 	if err != nil {
 		return Info{}, nil, err
 	}
 	list := make([]Annotation, len(v.Annotations))
 	for i := range list {
-		list[i] = describe(&v.Annotations[i])
+		list[i] = describeAnnotation(&v.Annotations[i])
 	}
-	return infoOf(p.bucket, key, v, false), list, nil
+	return infoOf(loc.bucket, key, v, false), list, nil
 }
 
 // GetAnnotation opens an annotation for reading. The result's Info describes the object. Only
 // o.VersionID and o.Invert are used.
 func (s *Store) GetAnnotation(ctx context.Context, bucket Bucket, key, name string, o GetOptions) (*Object, Annotation, error) {
 	const op = "GetAnnotation"
-	p, err := s.locate(ctx, op, bucket, key, false)
+	loc, err := s.locate(ctx, op, bucket, key, false)
 	if err != nil {
 		return nil, Annotation{}, err
 	}
-	p.annotations = true
+	loc.annotations = true
 	var last erasure.DataID
 	for {
-		v, _, err := s.lookup(ctx, op, p, o.VersionID, false)
+		v, _, err := s.lookup(ctx, op, loc, o.VersionID, false)
 		if err != nil {
 			return nil, Annotation{}, err
 		}
-		info := infoOf(p.bucket, key, v, false)
+		info := infoOf(loc.bucket, key, v, false)
 		i, ok := annotationOf(v, name)
 		if !ok {
 			return nil, Annotation{}, fail(op, &Failure{Reason: ErrNoSuchAnnotation, Bucket: bucket.Name, Key: key, Info: &info})
 		}
 		a := &v.Annotations[i]
-		obj, err := s.planAnnotation(ctx, op, p, &info, a, o.Invert)
+		obj, err := s.planAnnotation(ctx, op, loc, &info, a, o.Invert)
 		if err != nil {
 			return nil, Annotation{}, err
 		}
 		if err = obj.openFirst(nil); err == nil {
-			return obj, describe(a), nil
+			return obj, describeAnnotation(a), nil
 		}
 		// As in open, the data may have been replaced or moved since the record was read.
-		if !gone(err) || a.Data.ID == last {
+		if !isDataMissing(err) || a.Data.ID == last {
 			return nil, Annotation{}, errs.Wrap("object."+op, err)
 		}
 		last = a.Data.ID
-		if err := s.refresh(ctx, op, p, false); err != nil {
+		if err := s.refresh(ctx, op, loc, false); err != nil {
 			return nil, Annotation{}, err
 		}
 	}
 }
 
 // planAnnotation returns an Object that reads the text of annotation a.
-func (s *Store) planAnnotation(ctx context.Context, op string, p *place, of *Info, a *metadata.Annotation, invert Inverter) (*Object, error) {
-	o := &Object{ctx: ctx, invert: invert, s: s, p: p, Info: *of, Length: a.Size, wary: true}
-	text, err := o.pieceOf(op, &a.Data, p.object(), 0, a.Size, a.Size)
+func (s *Store) planAnnotation(ctx context.Context, op string, loc *keyLocation, of *Info, a *metadata.Annotation, invert Inverter) (*Object, error) {
+	o := &Object{ctx: ctx, invert: invert, s: s, loc: loc, Info: *of, Length: a.Size, verifyChecksums: true}
+	text, err := o.pieceOf(op, &a.Data, loc.objectAddress(), 0, a.Size, a.Size)
 	o.pieces = []piece{text}
 	return o, err
 }
 
-// text is a reader that fails if its input is not valid UTF-8.
-type text struct {
+// utf8Reader is a reader that fails if its input is not valid UTF-8.
+type utf8Reader struct {
 	body io.Reader
 	left int64  // bytes not yet read
 	cut  []byte // an incomplete character at the end of the last read
 }
 
-func (t *text) Read(p []byte) (int, error) {
+func (t *utf8Reader) Read(p []byte) (int, error) {
 	n, err := t.body.Read(p)
 	t.left -= int64(n)
 	read := p[:n]

@@ -24,22 +24,22 @@ import (
 type annotationCopy struct {
 	s         *Store
 	op        string
-	p         *place // the destination
+	loc       *keyLocation // the destination
 	src       *Object
 	versionID *string // of the source, as requested
 	form      AnnotationForm
 	sums      []checksum.Algorithm // requested algorithms; if empty, those of the source
 	list      []metadata.Annotation
-	bodies    []*written  // indexed like list
-	lost      atomic.Bool // set if a drive is missing one of the shards
+	bodies    []*stagedData // indexed like list
+	lost      atomic.Bool   // set if a drive is missing one of the shards
 }
 
 // annotationsToCopy returns the annotations to copy from src, or nil if the options exclude them.
-func (s *Store) annotationsToCopy(op string, p *place, src *Object, o *CopyOptions) *annotationCopy {
+func (s *Store) annotationsToCopy(op string, loc *keyLocation, src *Object, o *CopyOptions) *annotationCopy {
 	if o.Annotations == nil {
 		return nil
 	}
-	return &annotationCopy{s: s, op: op, p: p, src: src, versionID: o.SourceVersionID, form: o.Annotations, sums: o.Put.Checksums}
+	return &annotationCopy{s: s, op: op, loc: loc, src: src, versionID: o.SourceVersionID, form: o.Annotations, sums: o.Put.Checksums}
 }
 
 // size returns the total size of the annotations in bytes.
@@ -64,16 +64,16 @@ func (c *annotationCopy) write(ctx context.Context, v *metadata.Version) error {
 	if c == nil || len(c.src.version.Annotations) == 0 {
 		return nil
 	}
-	of := infoOf(c.p.bucket, string(c.p.key), v, true)
-	from, list := *c.src.p, c.src.version.Annotations
-	c.list, c.bodies = make([]metadata.Annotation, len(list)), make([]*written, len(list))
+	of := infoOf(c.loc.bucket, string(c.loc.key), v, true)
+	from, list := *c.src.loc, c.src.version.Annotations
+	c.list, c.bodies = make([]metadata.Annotation, len(list)), make([]*stagedData, len(list))
 	for try := 0; ; try++ {
 		err := c.writeRemaining(ctx, &from, list, &of)
 		if err == nil {
 			v.Annotate(c.list)
 			return nil
 		}
-		if lacksShards(err) && try < attempts {
+		if hasMissingShards(err) && try < maxAttempts {
 			list, err = c.reread(ctx, &from)
 		}
 		if err != nil {
@@ -85,7 +85,7 @@ func (c *annotationCopy) write(ctx context.Context, v *metadata.Version) error {
 
 // writeRemaining copies the annotations in list that have not been copied yet. It returns an error
 // about missing shards of the source only if there is no other error.
-func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []metadata.Annotation, of *Info) error {
+func (c *annotationCopy) writeRemaining(ctx context.Context, loc *keyLocation, list []metadata.Annotation, of *Info) error {
 	from, to := make([]*Object, len(list)), make([]AnnotationOptions, len(list))
 	for i := range list {
 		if c.bodies[i] != nil {
@@ -94,14 +94,14 @@ func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []me
 		// Fetch the encryption keys sequentially, because the callbacks belong to one request.
 		a := &list[i]
 		var err error
-		if from[i], err = c.s.planAnnotation(ctx, c.op, p, &c.src.Info, a, c.src.invert); err != nil {
+		if from[i], err = c.s.planAnnotation(ctx, c.op, loc, &c.src.Info, a, c.src.invert); err != nil {
 			return err
 		}
-		steps, drawn, err := c.form(of)
+		steps, useRandomETag, err := c.form(of)
 		if err != nil {
 			return err
 		}
-		to[i] = AnnotationOptions{Size: a.Size, Checksums: c.sums, Form: func(*Info) ([]Transform, bool, error) { return steps, drawn, nil }}
+		to[i] = AnnotationOptions{Size: a.Size, Checksums: c.sums, Form: func(*Info) ([]Transform, bool, error) { return steps, useRandomETag, nil }}
 		if len(c.sums) == 0 {
 			to[i].Checksums = algorithmsOf(a.Checksums)
 		}
@@ -112,9 +112,9 @@ func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []me
 			return
 		}
 		failed[i] = from[i].feed(func(body io.Reader) error {
-			w, made, err := c.s.writeAnnotation(budget.NoWait(ctx), c.op, c.p, of, list[i].Name, body, &to[i])
+			w, created, err := c.s.writeAnnotation(budget.NoWait(ctx), c.op, c.loc, of, list[i].Name, body, &to[i])
 			if err == nil {
-				c.list[i], c.bodies[i] = *made, w
+				c.list[i], c.bodies[i] = *created, w
 				err = c.persist(ctx, w)
 			}
 			return err
@@ -122,27 +122,27 @@ func (c *annotationCopy) writeRemaining(ctx context.Context, p *place, list []me
 		from[i].Close() //nolint:errcheck // files that were only read
 	})
 	for _, err := range failed {
-		if err != nil && !lacksShards(err) {
+		if err != nil && !hasMissingShards(err) {
 			return err
 		}
 	}
 	return cmp.Or(failed...)
 }
 
-// reread updates p, the location of the source, and returns the source's annotations with their
+// reread updates loc, the location of the source, and returns the source's annotations with their
 // current data. It fails if a client has changed them, or if the source no longer exists.
-func (c *annotationCopy) reread(ctx context.Context, p *place) ([]metadata.Annotation, error) {
+func (c *annotationCopy) reread(ctx context.Context, loc *keyLocation) ([]metadata.Annotation, error) {
 	c.s.stats.rereads.Add(1)
-	if err := c.s.refresh(ctx, c.op, p, false); err != nil {
+	if err := c.s.refresh(ctx, c.op, loc, false); err != nil {
 		return nil, err
 	}
-	v, err := c.s.versionAt(ctx, c.op, p, c.src.seq)
+	v, err := c.s.versionAt(ctx, c.op, loc, c.src.seq)
 	if err != nil {
 		return nil, err
 	}
 	if !v.IsLive() {
 		// If the source has expired or was deleted, fail as a copy that started later would.
-		if _, _, err := c.s.lookup(ctx, c.op, p, c.versionID, false); err != nil {
+		if _, _, err := c.s.lookup(ctx, c.op, loc, c.versionID, false); err != nil {
 			return nil, sourceFailure(c.op, err)
 		}
 	} else if slices.EqualFunc(v.Annotations, c.src.version.Annotations, sameAnnotationWrite) {
@@ -157,7 +157,7 @@ func sameAnnotationWrite(a, b metadata.Annotation) bool {
 }
 
 // persist makes the data of one annotation durable.
-func (c *annotationCopy) persist(ctx context.Context, w *written) error {
+func (c *annotationCopy) persist(ctx context.Context, w *stagedData) error {
 	return c.forEachShard(ctx, w, func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error) {
 		d, ok := c.s.drives.Shards(num)
 		if !ok {
@@ -194,7 +194,7 @@ func (c *annotationCopy) pin(ctx context.Context, b metadata.Ballot) error {
 			if !ok {
 				return false, nil
 			}
-			r, err := d.Pin(ctx, &metadata.PinRequest{Header: metadata.Header{Drive: num, Partition: c.p.group.Partition, Epoch: c.p.group.Epoch, BucketEpoch: c.p.bucket.Epoch},
+			r, err := d.Pin(ctx, &metadata.PinRequest{Header: metadata.Header{Drive: num, Partition: c.loc.group.Partition, Epoch: c.loc.group.Epoch, BucketEpoch: c.loc.bucket.Epoch},
 				Data: w.data.ID, Ballot: b})
 			return err == nil && r.Have, err
 		})
@@ -209,16 +209,16 @@ func (c *annotationCopy) pin(ctx context.Context, b metadata.Ballot) error {
 
 // forEachShard calls f for the drive of each shard of w. It fails if too few drives report that
 // they have their shard.
-func (c *annotationCopy) forEachShard(ctx context.Context, w *written, f func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error)) error {
+func (c *annotationCopy) forEachShard(ctx context.Context, w *stagedData, f func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error)) error {
 	var have atomic.Int32
 	failed := make([]error, len(w.persist))
 	each(len(w.persist), len(w.persist), func(pos int) {
-		if w.persist[pos] == nil || pos >= len(c.p.group.Drives) {
+		if w.persist[pos] == nil || pos >= len(c.loc.group.Drives) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
 		defer cancel()
-		ok, err := f(ctx, c.p.group.Drives[pos], w.persist[pos])
+		ok, err := f(ctx, c.loc.group.Drives[pos], w.persist[pos])
 		if failed[pos] = err; ok && err == nil {
 			have.Add(1)
 		}
@@ -227,7 +227,7 @@ func (c *annotationCopy) forEachShard(ctx context.Context, w *written, f func(ct
 	if n < w.data.Profile.N() {
 		c.lost.Store(true)
 	}
-	if n >= w.need {
+	if n >= w.quorum {
 		return nil
 	}
 	kind := errs.Unavailable
@@ -236,7 +236,7 @@ func (c *annotationCopy) forEachShard(ctx context.Context, w *written, f func(ct
 			kind = errs.KindOf(err) // the members changed, or a drive is full
 		}
 	}
-	return errs.E("object."+c.op, kind, fmt.Sprintf("only %d shards of an annotation are durable, but %d are required", n, w.need))
+	return errs.E("object."+c.op, kind, fmt.Sprintf("only %d shards of an annotation are durable, but %d are required", n, w.quorum))
 }
 
 // abort deletes the data of the copied annotations. It must be called only if no record references
@@ -259,32 +259,32 @@ func (c *annotationCopy) release() {
 		return
 	}
 	for _, w := range c.bodies {
-		c.s.release(w)
+		c.s.scheduleRelease(w)
 	}
 }
 
 // moves reports whether the round that creates the copy also removes the source version. If so, the
 // annotations pass to the new version and need not be copied.
 func (c *annotationCopy) moves() bool {
-	return c.p.bucket.Versioning == Unversioned || c.p.bucket.Versioning == Suspended && c.src.Info.VersionID == NullVersion
+	return c.loc.bucket.Versioning == Unversioned || c.loc.bucket.Versioning == Suspended && c.src.Info.VersionID == NullVersion
 }
 
-// place sets the annotations of the new version, made, when an object is copied onto itself. The
-// argument at is the source version, and change is the record update that creates the copy. place
-// returns errMoved if the bucket's versioning state has changed whether the source is removed.
-func (c *annotationCopy) place(base *metadata.State, change *metadata.Change, at, made *metadata.Version) error {
+// attach sets the annotations of the new version, created, when an object is copied onto itself. The
+// argument at is the source version, and change is the record update that creates the copy. attach
+// returns errSourceChanged if the bucket's versioning state has changed whether the source is removed.
+func (c *annotationCopy) attach(base *metadata.State, change *metadata.Change, at, created *metadata.Version) error {
 	if c == nil {
 		return nil
 	}
 	goes := slices.Contains(change.Drop, at.Seq) ||
 		base.Current.Seq == at.Seq && !slices.ContainsFunc(change.Put, func(v metadata.Version) bool { return v.Seq == at.Seq })
 	if goes != c.moves() {
-		return errMoved
+		return errSourceChanged
 	}
 	if goes {
-		made.Annotate(at.Annotations)
+		created.Annotate(at.Annotations)
 	} else {
-		made.Annotate(c.list)
+		created.Annotate(c.list)
 	}
 	return nil
 }

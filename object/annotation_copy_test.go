@@ -27,7 +27,7 @@ func TestCopyFollowsAnnotationsThatMove(t *testing.T) {
 		"re-encoded":            {reencode, "copy", nil},
 		"re-encoded, self-copy": {reencode, "k", nil},
 		"lost": {func(*stack, *metadata.Version) error { return nil }, "copy",
-			func(err error) bool { return lacksShards(err) && !errs.Is(err, errs.Conflict) }},
+			func(err error) bool { return hasMissingShards(err) && !errs.Is(err, errs.Conflict) }},
 		"expired": {func(s *stack, _ *metadata.Version) error {
 			_, err := s.Delete(s.t.Context(), "bkt", "k", DeleteOptions{VersionID: new(s.see("bkt").Versions[0].VersionID)})
 			return err
@@ -46,9 +46,9 @@ func TestCopyFollowsAnnotationsThatMove(t *testing.T) {
 				_, err := s.annotate("k", name, text, AnnotationOptions{})
 				errOf(t, err)
 			}
-			p, err := s.locate(t.Context(), "Test", bucketOf(s), "k", false)
+			loc, err := s.locate(t.Context(), "Test", bucketOf(s), "k", false)
 			errOf(t, err)
-			view, err := s.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{})
+			view, err := s.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{})
 			errOf(t, err)
 			v, changed := view.State.Current, false
 			r, err := s.Copy(t.Context(), "bkt", "k", "bkt", c.to, CopyOptions{ReplaceMeta: true, Put: PutOptions{Class: ClassReduced},

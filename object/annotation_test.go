@@ -86,7 +86,7 @@ func TestAnnotationsBelongToOneVersion(t *testing.T) {
 		}
 		return nil
 	}
-	made := func(i Info, has map[string]string) {
+	created := func(i Info, has map[string]string) {
 		if i.VersionID == NullVersion {
 			all = slices.DeleteFunc(all, func(v *version) bool { return v.key == i.Key && v.id == NullVersion })
 		}
@@ -105,7 +105,7 @@ func TestAnnotationsBelongToOneVersion(t *testing.T) {
 			what = "put"
 			var i Info
 			if i, err = s.put("bkt", key, body(uint64(step), []int{0, 100, 9000, 300 << 10}[rnd.IntN(4)]), PutOptions{}); err == nil {
-				made(i, map[string]string{})
+				created(i, map[string]string{})
 			}
 		case n < 8:
 			what = "annotate"
@@ -131,7 +131,7 @@ func TestAnnotationsBelongToOneVersion(t *testing.T) {
 			}
 			var r CopyResult
 			if r, err = s.Copy(ctx, "bkt", v.key, "bkt", key, o); err == nil {
-				made(r.Info, has)
+				created(r.Info, has)
 			}
 		case n < 14:
 			what = "tag"
@@ -173,7 +173,7 @@ func TestAnnotationsUseTheObjectsClassAndEncryption(t *testing.T) {
 	errOf(t, err)
 	form := func(of *Info) ([]Transform, bool, error) {
 		if !bytes.Equal(of.Encryption, []byte{1}) {
-			t.Errorf("asked for %+v", of)
+			t.Errorf("the callback received %+v", of)
 		}
 		return boxed(5000), true, nil
 	}
@@ -181,13 +181,13 @@ func TestAnnotationsUseTheObjectsClassAndEncryption(t *testing.T) {
 	errOf(t, err)
 	sum := bytes.Clone(a.Checksums[0].Value)
 	if b, err := s.annotate("k", "a", words(1, 20_000), AnnotationOptions{Form: form}); err != nil || a.ETag == b.ETag || !bytes.Equal(b.Checksums[0].Value, sum) {
-		t.Errorf("ETags %s, %s, which are to be drawn; checksums %x, %x; %v", a.ETag, b.ETag, sum, b.Checksums[0].Value, err)
+		t.Errorf("got the ETags %s and %s, want random ones; checksums %x, %x; %v", a.ETag, b.ETag, sum, b.Checksums[0].Value, err)
 	}
 	if got := s.annotations("k", NullVersion, opener(transformtest.Key)); got["a"] != words(1, 20_000) {
 		t.Errorf("%d bytes", len(got["a"]))
 	}
 	if _, err := s.GetAnnotation(t.Context(), "bkt", "k", "a", GetOptions{}); err == nil {
-		t.Error("it was opened without a key")
+		t.Error("the annotation was decrypted without a key")
 	}
 	// If the object is concurrently replaced by an object with different encryption, the annotation
 	// must be rejected.
@@ -235,7 +235,7 @@ func TestInvalidAnnotationsAreRejected(t *testing.T) {
 	want("what was deleted", err, ErrNoSuchAnnotation)
 	denied := errors.New("denied")
 	if err := annotate("b", "5", AnnotationOptions{BypassGovernance: true, Allow: func(*Info) error { return denied }}); !errors.Is(err, denied) {
-		t.Errorf("who may not has done it: %v", err)
+		t.Errorf("an unauthorized change: got %v, want denied", err)
 	}
 	if got := s.annotations("k", i.VersionID, nil); !maps.Equal(got, map[string]string{"b": "4"}) {
 		t.Errorf("the object has %v", got)
@@ -261,7 +261,7 @@ func TestUTF8ValidationAcrossReads(t *testing.T) {
 		for i := range 60 {
 			for _, bad := range []string{"", "\xff", "\xe2\x82", "\xc0\x80", "\xed\xa0\x80", "\x80"} {
 				whole := good[:i] + bad + good[:60-i]
-				got, err := io.ReadAll(&text{body: wrap(strings.NewReader(whole)), left: int64(len(whole))})
+				got, err := io.ReadAll(&utf8Reader{body: wrap(strings.NewReader(whole)), left: int64(len(whole))})
 				if valid := strings.ToValidUTF8(whole, "") == whole; valid != (err == nil) || valid && string(got) != whole {
 					t.Fatalf("%q: %q, %v", whole, got, err)
 				}
@@ -303,9 +303,9 @@ func TestAnnotationWithMissingDataIsNotReportedAbsent(t *testing.T) {
 	errOf(t, err)
 	_, err = s.annotate("k", "a", words(1, 20_000), AnnotationOptions{})
 	errOf(t, err)
-	p, err := s.locate(t.Context(), "Test", bucketOf(s), "k", false)
+	loc, err := s.locate(t.Context(), "Test", bucketOf(s), "k", false)
 	errOf(t, err)
-	view, err := s.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{})
+	view, err := s.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{})
 	errOf(t, err)
 	s.vanish(map[erasure.DataID]bool{view.State.Current.Annotations[0].Data.ID: true})
 	if _, err := s.GetAnnotation(t.Context(), "bkt", "k", "a", GetOptions{}); err == nil || errors.Is(err, ErrNoSuchAnnotation) {

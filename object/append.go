@@ -27,17 +27,17 @@ import (
 const maxAppends = 1000
 
 // appendTo appends body to the object. If the object does not exist, it is created from v.
-func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reader, v *metadata.Version, o *PutOptions) (Info, error) {
+func (s *Store) appendTo(ctx context.Context, op string, loc *keyLocation, body io.Reader, v *metadata.Version, o *PutOptions) (Info, error) {
 	if err := s.requireFeature(op, upgrade.Append); err != nil {
 		return Info{}, err
 	}
 	// Fail early, before the body is read. The authoritative check runs in the commit below.
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{})
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
 	if err != nil {
 		return Info{}, err
 	}
 	class, algos := v.Class, slices.Clone(o.Checksums)
-	if err := checkAppend(op, p, view.State, v, o); err != nil {
+	if err := checkAppend(op, loc, view.State, v, o); err != nil {
 		return Info{}, err
 	}
 	if at := currentOf(view.State); at != nil {
@@ -50,14 +50,14 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 			}
 		}
 	}
-	f, err := s.newForm(op, o.Transforms, false)
+	f, err := s.newTransformChain(op, o.Transforms, false)
 	if err != nil {
 		return Info{}, err
 	}
-	h := s.hashing.new(body, o.Size, algos, o.NoMD5)
-	h.sumETag(o)
+	h := s.hashing.newHasher(body, o.Size, algos, o.NoMD5)
+	h.enableETagHash(o)
 	defer h.close()
-	w, err := s.write(ctx, op, p, p.object(), class, h, f, false)
+	w, err := s.write(ctx, op, loc, loc.objectAddress(), class, h, f, false)
 	if err != nil {
 		return Info{}, err
 	}
@@ -74,34 +74,34 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 		etag = randomETag()
 	}
 	salt, now := newSalt(), s.now()
-	done, err := w.commit(ctx, op, p, s.withEvent(ctx, p, createdBy(op), aboutNew, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if err := checkAppend(op, p, base, v, o); err != nil {
+	done, err := w.commit(ctx, op, loc, s.withEvent(ctx, loc, createdBy(op), scopeNew, func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		if err := checkAppend(op, loc, base, v, o); err != nil {
 			return nil, err
 		}
 		at := currentOf(base)
-		if err := s.checkSameProfile(op, p, class, cmp.Or(at, v).Class); err != nil {
+		if err := s.checkSameProfile(op, loc, class, cmp.Or(at, v).Class); err != nil {
 			return nil, err
 		}
 		if at == nil {
 			next := *v
 			next.Size, next.Data, next.Checksums, next.ETag = w.sums.Size, w.data, part.Checksums, etag
-			return push(base, r, &next, p.bucket.Versioning, salt, now, rm)
+			return pushVersion(base, r, &next, loc.bucket.Versioning, salt, now, round)
 		}
-		if err := checkVersioningCurrent(base, p.bucket.Versioning); err != nil {
+		if err := checkVersioningCurrent(base, loc.bucket.Versioning); err != nil {
 			return nil, err
 		}
-		if rm.slowClock != nil {
-			return nil, rm.slowClock
+		if round.slowClock != nil {
+			return nil, round.slowClock
 		}
 		if len(at.Tail) == 0 {
 			// If a multipart upload created the object, a retry of its completion must still return
 			// the version as it was before the append.
-			if err := rm.check(at); err != nil {
+			if err := round.requireCompleted(at); err != nil {
 				return nil, err
 			}
 		}
 		next := *at
-		if !p.bucket.Config.Ownership().ACLs() {
+		if !loc.bucket.Config.Ownership().ACLs() {
 			// ACLs are disabled, so the bucket owner owns the new bytes. Reset the owner and the
 			// ACL, so that an earlier owner or grantee cannot read those bytes if ACLs are enabled
 			// again.
@@ -112,13 +112,13 @@ func (s *Store) appendTo(ctx context.Context, op string, p *place, body io.Reade
 		next.Size += w.sums.Size
 		next.ETag = fmt.Sprintf("%x-%d", md5.Sum([]byte(at.ETag+" "+etag)), partCount(&next)) //nolint:gosec // see the import
 		next.FirstModTime = firstModTime(at)
-		next.ModTime = appendedModTime(at, now, rm.peers)
+		next.ModTime = appendedModTime(at, now, round.peers)
 		return replaceInPlace(base, &next), nil
 	}))
 	if err != nil {
 		return Info{}, err
 	}
-	i := infoOf(p.bucket, string(p.key), done.change.Current, true)
+	i := infoOf(loc.bucket, string(loc.key), done.change.Current, true)
 	i.Part = &PartInfo{Number: max(i.PartCount, 1), Offset: *o.Append, Size: part.Size, ETag: etag, Checksums: part.Checksums}
 	return i, nil
 }
@@ -151,11 +151,11 @@ type Continuer interface {
 
 // checkAppend checks whether the request may append to the object in base. v holds the request's
 // other attributes. They must match the object's, because an append cannot change them.
-func checkAppend(op string, p *place, base *metadata.State, v *metadata.Version, o *PutOptions) error {
-	if p.bucket.Versioning != Unversioned { // The bucket is reloaded if a commit is retried.
-		return fail(op, &Failure{Reason: ErrAppendVersions, Bucket: p.bucket.Name, Key: string(p.key)})
+func checkAppend(op string, loc *keyLocation, base *metadata.State, v *metadata.Version, o *PutOptions) error {
+	if loc.bucket.Versioning != Unversioned { // The bucket is reloaded if a commit is retried.
+		return fail(op, &Failure{Reason: ErrAppendVersions, Bucket: loc.bucket.Name, Key: string(loc.key)})
 	}
-	if err := checkWrite(op, p, &o.If, base); err != nil {
+	if err := checkWrite(op, loc, &o.If, base); err != nil {
 		return err
 	}
 	at := currentOf(base)
@@ -163,32 +163,32 @@ func checkAppend(op string, p *place, base *metadata.State, v *metadata.Version,
 	if at != nil {
 		size = at.Size
 	}
-	refuse := func(r *Reason) error {
-		return fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key), Size: size})
+	reject := func(r *Reason) error {
+		return fail(op, &Failure{Reason: r, Bucket: loc.bucket.Name, Key: string(loc.key), Size: size})
 	}
-	says := func(has, said []metadata.Field) bool {
-		return slices.ContainsFunc(said, func(f metadata.Field) bool { return f.Name != "content-type" && !slices.Contains(has, f) })
+	differs := func(has, requested []metadata.Field) bool {
+		return slices.ContainsFunc(requested, func(f metadata.Field) bool { return f.Name != "content-type" && !slices.Contains(has, f) })
 	}
 	switch {
 	case *o.Append != size:
-		return refuse(ErrWriteOffset)
+		return reject(ErrWriteOffset)
 	case at == nil:
 		return nil
-	case at.Owner != v.Owner && p.bucket.Config.Ownership().ACLs():
+	case at.Owner != v.Owner && loc.bucket.Config.Ownership().ACLs():
 		// The requester's account does not own the object. An owner can read the whole object, so
 		// neither account may end up owning an object that contains the other's data.
-		return refuse(ErrAppendOwner)
+		return reject(ErrAppendOwner)
 	case len(at.Tail) >= maxAppends || partCount(at) >= MaxParts:
-		return refuse(ErrTooManyParts)
+		return reject(ErrTooManyParts)
 	case size+o.Size > MaxObjectSize:
-		return refuse(ErrEntityTooLarge)
+		return reject(ErrEntityTooLarge)
 	case !slices.Equal(at.Encryption, v.Encryption) && !slices.ContainsFunc(o.Transforms, func(t Transform) bool {
 		c, ok := t.(Continuer)
 		return ok && c.Continues(at.Encryption)
 	}):
-		return refuse(ErrEncryptionType)
-	case says(at.Headers, v.Headers), says(at.Meta, v.Meta), says(at.Tags, v.Tags), o.Class != "" && v.Class != at.Class, len(v.ACL) > 0 && !slices.Equal(v.ACL, at.ACL):
-		return refuse(ErrAppendChanges)
+		return reject(ErrEncryptionType)
+	case differs(at.Headers, v.Headers), differs(at.Meta, v.Meta), differs(at.Tags, v.Tags), o.Class != "" && v.Class != at.Class, len(v.ACL) > 0 && !slices.Equal(v.ACL, at.ACL):
+		return reject(ErrAppendChanges)
 	}
 	return nil
 }
@@ -220,14 +220,14 @@ func (o *Object) planAppended(op string, v *metadata.Version) error {
 	start := v.Size - v.TailSize()
 	off, end := o.Offset, o.Offset+o.Length
 	if off < start {
-		if err := o.planBody(op, v, off, min(end, start)-off, start); err != nil {
+		if err := o.planOriginal(op, v, off, min(end, start)-off, start); err != nil {
 			return err
 		}
 	}
 	for i := range v.Tail {
 		a := &v.Tail[i]
 		if from, to := max(off, start), min(end, start+a.Size); from < to {
-			p, err := o.pieceOf(op, &a.Data, o.p.object(), from-start, to-from, a.Size)
+			p, err := o.pieceOf(op, &a.Data, o.loc.objectAddress(), from-start, to-from, a.Size)
 			if err != nil {
 				return err
 			}
@@ -238,41 +238,41 @@ func (o *Object) planAppended(op string, v *metadata.Version) error {
 	return nil
 }
 
-// smallAhead prefetches inline pieces. An object with appends may have very many of them, so they
+// inlinePrefetch prefetches inline pieces. An object with appends may have very many of them, so they
 // are fetched in batches.
-type smallAhead struct {
+type inlinePrefetch struct {
 	from int // index of the first prefetched piece
-	got  []smallBody
+	got  []inlineResult
 }
 
-type smallBody struct {
+type inlineResult struct {
 	body []byte
 	err  error
 }
 
-// smallAtOnce is the number of inline pieces that are fetched concurrently.
-const smallAtOnce = 16
+// inlineConcurrency is the number of inline pieces that are fetched concurrently.
+const inlineConcurrency = 16
 
 // at returns the stored bytes of piece i. Pieces must be requested in order.
-func (a *smallAhead) at(o *Object, i int) ([]byte, error) {
+func (a *inlinePrefetch) at(o *Object, i int) ([]byte, error) {
 	if i < a.from || i >= a.from+len(a.got) {
 		n := 1
-		for n < smallAtOnce && i+n < len(o.pieces) && o.pieces[i+n].data.Inline() {
+		for n < inlineConcurrency && i+n < len(o.pieces) && o.pieces[i+n].data.Inline() {
 			n++
 		}
-		a.from, a.got = i, make([]smallBody, n)
+		a.from, a.got = i, make([]inlineResult, n)
 		missing := o.missingTally()
 		each(n, n, func(j int) {
 			p := &o.pieces[i+j]
-			a.got[j].body, a.got[j].err = o.s.inlineBody(o.ctx, o.p.group, p.addr, p.data, nil, missing)
+			a.got[j].body, a.got[j].err = o.s.readInline(o.ctx, o.loc.group, p.addr, p.data, nil, missing)
 		})
 	}
 	return a.got[i-a.from].body, a.got[i-a.from].err
 }
 
-// partAppended reports whether part n of the object is appended data. If so, it restricts the
+// selectAppendedPart reports whether part n of the object is appended data. If so, it restricts the
 // response to that part.
-func (o *Object) partAppended(v *metadata.Version, n int) bool {
+func (o *Object) selectAppendedPart(v *metadata.Version, n int) bool {
 	first := max(int(v.PartCount), 1) + 1
 	if len(v.Tail) == 0 || n < first || n >= first+len(v.Tail) {
 		return false

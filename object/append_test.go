@@ -62,7 +62,7 @@ func TestAppendedObjectReadsAsOneObject(t *testing.T) {
 			h.Write(want) //nolint:errcheck // a hash never fails
 			if key != "parts" && (len(at.Checksums) != 1 || !bytes.Equal(at.Checksums[0].Value, h.Sum(nil))) {
 				// An object that was uploaded without a checksum reports no checksum.
-				t.Fatalf("%s: the checksum of the whole is %x, and %v is said", key, h.Sum(nil), at.Checksums)
+				t.Fatalf("%s: want the checksum %x, got %v", key, h.Sum(nil), at.Checksums)
 			}
 			for range 5 {
 				if len(want) == 0 {
@@ -127,7 +127,7 @@ func TestOnlyOneAppendAtAnOffsetSucceeds(t *testing.T) {
 	errOf(t, err)
 	for _, text := range order {
 		if bytes.Count(got, []byte(text)) != 1 {
-			t.Errorf("%q is there %d times in %q", text, bytes.Count(got, []byte(text)), got)
+			t.Errorf("%q occurs %d times in %q", text, bytes.Count(got, []byte(text)), got)
 		}
 	}
 	if len(got) != 4*writers*each || len(order) != writers*each {
@@ -153,9 +153,9 @@ func TestTransitionSetsClassAfterLastAppendedPiece(t *testing.T) {
 	a := metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte("k")}
 	away := errs.E("test", errs.Unavailable, "a drive is away")
 	for try := range 4 {
-		p, err := s.Store.locate(t.Context(), "Test", b, "k", false)
+		loc, err := s.Store.locate(t.Context(), "Test", b, "k", false)
 		errOf(t, err)
-		view, err := s.Store.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{})
+		view, err := s.Store.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{})
 		errOf(t, err)
 		var last int64
 		done, size, err := s.Store.Transition(t.Context(), a, view.State.ID, view.State.Current.Seq, "STANDARD_IA", func(_ context.Context, n int) error {
@@ -173,7 +173,7 @@ func TestTransitionSetsClassAfterLastAppendedPiece(t *testing.T) {
 			}
 		}
 		if is := v.Class == "STANDARD_IA"; is != done || is != (old == 0) {
-			t.Errorf("try %d: %d bytes written, %v; class %q, %d bodies in the old profile", try, size, err, v.Class, old)
+			t.Errorf("attempt %d: %d bytes written, %v; class %q, %d data IDs in the old profile", try, size, err, v.Class, old)
 		}
 		if _, got, err := s.get("bkt", "k", GetOptions{}); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes, %v", len(got), err)
@@ -219,7 +219,7 @@ func TestAppendingChangesNothingElse(t *testing.T) {
 	}
 	rests = false
 	if _, err := s.put("bkt", "k", []byte("three"), PutOptions{Append: ptr(int64(6))}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("with members that would take it for dead: %v", err)
+		t.Errorf("an append before finalization: got %v, want the kind Unsupported", err)
 	}
 }
 
@@ -228,12 +228,12 @@ func TestAppendFailsIfVersioningIsEnabledBeforeItsCommit(t *testing.T) {
 	s.bucketFor("bkt", Unversioned)
 	putWith(t, s.Named, "k", []byte("one"))
 	b, _ := s.control.Bucket("bkt")
-	p := placeIn(s.control.Layout(), b, []byte("k"))
+	loc := newKeyLocation(s.control.Layout(), b, []byte("k"))
 	o := &PutOptions{Size: 3, Append: new(int64(3)), Verify: func(Sums) error {
 		errOf(t, s.SetVersioning(t.Context(), "bkt", Enabled))
-		return s.refresh(t.Context(), "Put", p, true) // as after a stale reply
+		return s.refresh(t.Context(), "Put", loc, true) // as after a stale reply
 	}}
-	_, err := s.appendTo(t.Context(), "Put", p, bytes.NewReader([]byte("two")), &metadata.Version{Kind: metadata.VersionObject}, o)
+	_, err := s.appendTo(t.Context(), "Put", loc, bytes.NewReader([]byte("two")), &metadata.Version{Kind: metadata.VersionObject}, o)
 	if !errors.Is(err, ErrAppendVersions) {
 		t.Errorf("got %v, want %v", err, ErrAppendVersions)
 	}

@@ -129,16 +129,16 @@ const (
 )
 
 // examine examines the data of v until it finds a lost chunk. v can also be a part or an upload.
-func (s *Store) examine(ctx context.Context, p *place, v *metadata.Version, depth readDepth) (found Finding) {
+func (s *Store) examine(ctx context.Context, loc *keyLocation, v *metadata.Version, depth readDepth) (found Finding) {
 	x := ShardExaminer{Drive: s.drives.Shards, Layout: s.control.Layout, Retired: s.c.Retired, Coders: s.coders, Timeout: s.c.CallTimeout}
 	add := func(d *metadata.Data, id erasure.DataID, part uint32) {
 		for i := uint32(0); i < d.Chunks() && found.Worst.State() != loss.Lost; i++ {
 			if depth == readIncomplete {
-				if all, _ := x.count(ctx, x.group(p.group.Partition, d, i), d, i, d.Profile.N(), false); all.State() == loss.Readable {
+				if all, _ := x.count(ctx, x.group(loc.group.Partition, d, i), d, i, d.Profile.N(), false); all.State() == loss.Readable {
 					continue
 				}
 			}
-			if c := x.Chunk(ctx, p.group.Partition, d, i, depth != readNone); c.State() > found.Worst.State() {
+			if c := x.Chunk(ctx, loc.group.Partition, d, i, depth != readNone); c.State() > found.Worst.State() {
 				found = Finding{c, id, part}
 			}
 		}
@@ -151,7 +151,7 @@ func (s *Store) examine(ctx context.Context, p *place, v *metadata.Version, dept
 	if v.Manifest == nil || found.Worst.State() != loss.Readable {
 		return found
 	}
-	parts, err := s.manifestOf(ctx, "Examine", p, v.Upload, v.Manifest, nil)
+	parts, err := s.manifestOf(ctx, "Examine", loc, v.Upload, v.Manifest, nil)
 	if err != nil {
 		// The manifest has enough shards, so they are damaged or have just gone offline.
 		found, depth = Finding{Worst: loss.Chunk{Needed: 1, Unanswered: 1}, Data: v.Manifest.ID}, readAll

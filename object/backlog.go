@@ -86,9 +86,9 @@ type MarkedVersion struct {
 	WrittenOff bool
 }
 
-func newMarkedVersion(p *place, v *metadata.Version, isLatest bool, s ReplicationState) MarkedVersion {
+func newMarkedVersion(loc *keyLocation, v *metadata.Version, isLatest bool, s ReplicationState) MarkedVersion {
 	return MarkedVersion{
-		Info:       infoOf(p.bucket, string(p.key), v, isLatest),
+		Info:       infoOf(loc.bucket, string(loc.key), v, isLatest),
 		Seq:        v.Seq,
 		State:      s,
 		WrittenOff: isDataWrittenOff(v),
@@ -148,36 +148,36 @@ func (k *KeyBacklog) count(marks []Mark, size int64) {
 	}
 }
 
-// place locates a record, even if its bucket was deleted.
-func (r Replicator) place(ctx context.Context, op string, a metadata.Address) (p *place, exists bool, err error) {
-	if p, err = r.s.placeOfID(ctx, op, a.Bucket, a.Key); err == nil && p == nil {
+// locate locates a record, even if its bucket was deleted.
+func (r Replicator) locate(ctx context.Context, op string, a metadata.Address) (loc *keyLocation, exists bool, err error) {
+	if loc, err = r.s.locateByBucketID(ctx, op, a.Bucket, a.Key); err == nil && loc == nil {
 		// The highest bucket epoch passes the fence of the deleted bucket.
-		p, err = r.s.placeOf(op, Bucket{ID: a.Bucket, Epoch: ^uint64(0)}, a.Key)
+		loc, err = r.s.locateIn(op, Bucket{ID: a.Bucket, Epoch: ^uint64(0)}, a.Key)
 	} else {
 		exists = true
 	}
 	if err == nil {
-		p.unmarked = true
+		loc.unmarked = true
 	}
-	return p, exists, err
+	return loc, exists, err
 }
 
 // Backlog reads the pending marks of a key from a quorum. It returns up to limit of the versions for
 // which want returns true. want may be nil.
 func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, want func(*MarkedVersion) bool) (KeyBacklog, error) {
 	const op = "Backlog"
-	p, exists, err := r.place(ctx, op, a)
+	loc, exists, err := r.locate(ctx, op, a)
 	if err != nil {
 		return KeyBacklog{}, err
 	}
-	for attempt := range attempts {
-		view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+	for attempt := range maxAttempts {
+		view, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true})
 		if err != nil {
 			return KeyBacklog{}, err
 		}
 		k := KeyBacklog{Totals: map[string]BacklogTotal{}}
 		if exists {
-			k.Bucket = p.bucket
+			k.Bucket = loc.bucket
 		}
 		st := view.State
 		if st == nil {
@@ -199,13 +199,13 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 		// The count of pending versions ends the first attempt early, which is exact only if the
 		// record does not change. Later attempts read all versions.
 		var found uint64
-		paged, err := r.eachVersion(ctx, p, st, func(v *metadata.Version) (bool, error) {
+		paged, err := r.eachVersion(ctx, loc, st, func(v *metadata.Version) (bool, error) {
 			s, err := parseReplication(v.Replication)
 			if err != nil || !s.pending() {
 				return true, err
 			}
 			found++
-			m := newMarkedVersion(p, v, v == st.Current, s)
+			m := newMarkedVersion(loc, v, v == st.Current, s)
 			k.countVersion(&m)
 			if want == nil || want(&m) {
 				if k.Versions = append(k.Versions, m); len(k.Versions) > limit {
@@ -216,12 +216,12 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 		})
 		slices.Reverse(k.Versions)
 		switch {
-		case err != nil && r.s.isStalePlace(p, err):
+		case err != nil && r.s.isStaleLocation(loc, err):
 			continue
 		case err != nil:
 			return k, errs.Wrap("object."+op, err)
 		case paged && attempt == 0:
-			again, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+			again, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true})
 			if err != nil {
 				return k, err
 			}
@@ -230,7 +230,7 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 			}
 		}
 		if found < st.Backlog.Pending {
-			err = r.recount(ctx, op, p, st.ID, found)
+			err = r.recount(ctx, op, loc, st.ID, found)
 		}
 		return k, err
 	}
@@ -244,24 +244,24 @@ func (r Replicator) Newest(
 	ctx context.Context, a metadata.Address, destination string, oldest uint64,
 ) (marked *MarkedVersion, delivered uint64, err error) {
 	const op = "Newest"
-	p, _, err := r.place(ctx, op, a)
+	loc, _, err := r.locate(ctx, op, a)
 	if err != nil {
 		return nil, 0, err
 	}
-	view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+	view, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true})
 	if err != nil || currentOf(view.State) == nil {
 		return nil, 0, err
 	}
-	_, err = r.eachVersion(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
+	_, err = r.eachVersion(ctx, loc, view.State, func(v *metadata.Version) (bool, error) {
 		s, err := parseReplication(v.Replication)
 		mark := s.Mark(destination)
 		if mark != nil && mark.Relayed {
-			if rule := selectingRule(p, destination, v); rule == nil || rule.Replicas != bucket.ForwardReplicas {
+			if rule := selectingRule(loc, destination, v); rule == nil || rule.Replicas != bucket.ForwardReplicas {
 				mark = nil // The version will not be sent.
 			}
 		}
 		if mark != nil && marked == nil {
-			marked = new(newMarkedVersion(p, v, v == view.State.Current, s))
+			marked = new(newMarkedVersion(loc, v, v == view.State.Current, s))
 		}
 		if mark != nil && mark.Delivered {
 			delivered = v.Seq
@@ -274,26 +274,26 @@ func (r Replicator) Newest(
 // eachVersion calls f for the versions of st, newest first, until it returns false. paged reports
 // whether version rows were read, which may belong to a later state.
 func (r Replicator) eachVersion(
-	ctx context.Context, p *place, st *metadata.State, f func(*metadata.Version) (bool, error),
+	ctx context.Context, loc *keyLocation, st *metadata.State, f func(*metadata.Version) (bool, error),
 ) (paged bool, err error) {
 	if more, err := f(st.Current); !more || err != nil || st.Older == 0 {
 		return false, err
 	}
-	return true, r.s.eachOlder(ctx, p, st, f)
+	return true, r.s.eachOlder(ctx, loc, st, f)
 }
 
 // recount corrects a count of pending versions that is too high, if the record is still in the state
 // in which they were counted.
-func (r Replicator) recount(ctx context.Context, op string, p *place, state metadata.Ballot, pending uint64) error {
-	p.recounted = true
-	apply := func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+func (r Replicator) recount(ctx context.Context, op string, loc *keyLocation, state metadata.Ballot, pending uint64) error {
+	loc.recounted = true
+	apply := func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 		if base == nil || base.ID != state {
-			return nil, nothing{}
+			return nil, noChange{}
 		}
-		c, backlog := keep(base), base.Backlog
+		c, backlog := emptyChange(base), base.Backlog
 		backlog.Pending, c.Backlog = pending, &backlog
 		return c, nil
 	}
-	_, err := r.s.update(ctx, op, p, p.object(), metadata.Operation{}, apply)
+	_, err := r.s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{}, apply)
 	return err
 }

@@ -229,9 +229,9 @@ func TestMarkIsClearedOnlyIfUnchanged(t *testing.T) {
 
 func (s *stack) stateOfKey(t *testing.T, name string) *metadata.State {
 	t.Helper()
-	p, _, err := NewReplicator(s.Store).place(t.Context(), "Test", s.addressOf(name))
+	loc, _, err := NewReplicator(s.Store).locate(t.Context(), "Test", s.addressOf(name))
 	errOf(t, err)
-	view, err := s.Store.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{})
+	view, err := s.Store.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{})
 	errOf(t, err)
 	return view.State
 }
@@ -353,9 +353,9 @@ func TestChangingTheRulesFencesOldWriters(t *testing.T) {
 	s.bucketFor("bkt", Enabled)
 	old, _ := s.control.Bucket("bkt")
 	s.replicate("bkt", "to", bucket.ReplicationRule{})
-	p, err := s.Store.placeOf("Test", old, []byte("k"))
+	loc, err := s.Store.locateIn("Test", old, []byte("k"))
 	errOf(t, err)
-	_, err = s.Store.put(t.Context(), "Put", p, bytes.NewReader(nil), &metadata.Version{Kind: metadata.VersionObject}, &PutOptions{}, nil)
+	_, err = s.Store.put(t.Context(), "Put", loc, bytes.NewReader(nil), &metadata.Version{Kind: metadata.VersionObject}, &PutOptions{}, nil)
 	errOf(t, err)
 	if k := s.backlog("bkt"); len(k.Versions) != 1 {
 		t.Errorf("the write was not marked: %+v", k)
@@ -366,7 +366,7 @@ func TestAnnouncedIDOutlastsWritesForItsLead(t *testing.T) {
 	rules := bucket.Replication{Rules: []bucket.ReplicationRule{{}}}
 	replicated := Bucket{Config: bucket.Parse(map[string][]byte{bucket.ReplicationDocument: rules.Encode()})}
 	for _, b := range []Bucket{{}, replicated} {
-		e := &early{state: Enabled, now: func() time.Time { return importedAt }, lead: earlyLead(b)}
+		e := &earlyID{state: Enabled, now: func() time.Time { return importedAt }, lead: earlyLead(b)}
 		e.announceID()
 		later := nextSeq(1, importedAt.Add(time.Hour), [8]byte{})
 		if hasRules := b.Config.Replication() != nil; (later > e.seq) != hasRules {

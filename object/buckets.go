@@ -370,11 +370,11 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 		}
 		for i := range page.Items {
 			a := &page.Items[i].Address
-			p, err := s.placeOf(op, b, a.Key)
+			loc, err := s.locateIn(op, b, a.Key)
 			if err != nil {
 				return err
 			}
-			if err := s.multipart(op, p, a.Upload).abortAndClear(ctx); err != nil {
+			if err := s.multipart(op, loc, a.Upload).abortAndClear(ctx); err != nil {
 				return err
 			}
 		}
@@ -393,14 +393,14 @@ func (u multipartUpload) abortAndClear(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if st != nil && (st.Current.Status == metadata.UploadOpen || completing(st)) {
+	if st != nil && (st.Current.Status == metadata.UploadOpen || isCompleting(st)) {
 		if err := u.abort(ctx, st); err != nil {
 			now, e := u.read(ctx)
 			switch {
 			case e != nil:
 				return e
 			case now != nil && now.Current.Status == metadata.UploadCompleted:
-				return fail(u.op, &Failure{Reason: ErrBucketNotEmpty, Bucket: u.p.bucket.Name})
+				return fail(u.op, &Failure{Reason: ErrBucketNotEmpty, Bucket: u.loc.bucket.Name})
 			case now != nil && now.Current.Status != metadata.UploadAborted:
 				return err
 			}
@@ -444,7 +444,7 @@ func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, 
 	fenced := make(map[uint16]bool, len(drives))
 	var next uint32 // The partitions below this one have enough fences.
 	var grace *time.Timer
-	each(len(drives), drivesAtOnce, func(i int) {
+	each(len(drives), driveConcurrency, func(i int) {
 		num := drives[i].Num
 		d, ok := s.drives.Shards(num)
 		if !ok {

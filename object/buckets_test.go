@@ -75,7 +75,7 @@ func TestRecreatedBucketRejectsOldHandle(t *testing.T) {
 		"DeleteBucket":    func(g *Store) error { return g.DeleteBucket(ctx, old) },
 	} {
 		if err := f(s.Store); !errors.Is(err, ErrNoSuchBucket) {
-			t.Errorf("%s: %v, want that there is no such bucket", name, err)
+			t.Errorf("%s: %v, want ErrNoSuchBucket", name, err)
 		}
 	}
 	if b, err := s.HeadBucket(ctx, "bkt"); err != nil || b.Versioning != Enabled || b.Config.Document("cors") != nil {
@@ -97,21 +97,21 @@ func TestBucketsAreConfiguredOnceTheUpgradeIsFinalized(t *testing.T) {
 	s.bucketFor("bkt", Unversioned)
 	s.c.Features = upgrade.At(0)
 	if err := s.SetBucketConfig(ctx, "bkt", "cors", []byte("x")); !errs.Is(err, errs.Unsupported) || !strings.Contains(errs.Public(err), "finalize") {
-		t.Errorf("before: %v", err)
+		t.Errorf("before finalization: got %v, want the kind Unsupported", err)
 	}
 	if err := s.SetBucketConfig(ctx, "bkt", "cors", nil); err != nil {
-		t.Errorf("nothing is removed before: %v", err)
+		t.Errorf("removing a document before finalization: got %v, want nil", err)
 	}
 	if _, err := s.put("bkt", "k", []byte("x"), PutOptions{Class: ClassReduced}); err != nil {
-		t.Errorf("a body of fewer shards before: %v", err)
+		t.Errorf("reduced redundancy before finalization: got %v", err)
 	}
 	s.c.Features = upgrade.At(1)
 	if err := s.SetBucketConfig(ctx, "bkt", "cors", []byte("x")); err != nil {
-		t.Errorf("afterwards: %v", err)
+		t.Errorf("after finalization: got %v, want nil", err)
 	}
 	lock := bucket.Retention{Mode: bucket.Governance, Days: 1}.Encode()
 	if err := s.SetBucketConfig(ctx, "bkt", bucket.LockDocument, lock); !errs.Is(err, errs.Unsupported) || !strings.Contains(errs.Public(err), "finalize") {
-		t.Errorf("what came with a later version, at the first: %v", err)
+		t.Errorf("a document of a later cluster version: got %v, want the kind Unsupported", err)
 	}
 	if b, err := s.HeadBucket(ctx, "bkt"); err != nil || string(b.Config.Document("cors")) != "x" {
 		t.Errorf("the bucket has %v, %v", b.Config, err)

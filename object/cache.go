@@ -26,18 +26,18 @@ import (
 // Long responses bypass the cache, because they would evict everything else and cost a copy of each
 // block. Blocks are stored in pool buffers, which are off the heap and are reused.
 type blockCache struct {
-	c    *ristretto.Cache[uint64, *cachedBlock] // nil if caching is disabled
-	pool *bufpool.Pool
-	max  int64           // bytes
-	held atomic.Int64    // bytes in blocks that are cached, awaiting admission or being read
-	seen []atomic.Uint64 // hashes of recently missed blocks, indexed by hash
+	blocks       *ristretto.Cache[uint64, *cachedBlock] // nil if caching is disabled
+	pool         *bufpool.Pool
+	max          int64           // bytes
+	usedBytes    atomic.Int64    // bytes in blocks that are cached, awaiting admission or being read
+	recentMisses []atomic.Uint64 // hashes of recently missed blocks, indexed by hash
 
 	hits, misses, hitBytes, added atomic.Uint64
 }
 
 // cachedBlock includes its full key, so that a hash collision is a miss.
 type cachedBlock struct {
-	of           *blockCache
+	cache        *blockCache
 	id           erasure.DataID
 	chunk, block uint32
 	data         *bufpool.Buf
@@ -59,21 +59,21 @@ func (v *cachedBlock) retain() bool {
 
 func (v *cachedBlock) release() {
 	if v.refs.Add(-1) == 0 {
-		v.of.held.Add(-int64(v.data.Cap()))
+		v.cache.usedBytes.Add(-int64(v.data.Cap()))
 		v.data.Release()
 	}
 }
 
 const (
-	seenSlots  = 1 << 16 // 512 KiB; remembers about half of the last seenSlots misses
-	blockGuess = 64 << 10
-	// undecided is an allowance, in bytes, for blocks that are waiting for Ristretto to admit or
+	missSlots        = 1 << 16 // 512 KiB; remembers about half of the last missSlots misses
+	typicalBlockSize = 64 << 10
+	// admissionAllowance is an allowance, in bytes, for blocks that are waiting for Ristretto to admit or
 	// reject them, which is slow when the CPUs are busy. Memory use may exceed the cache size by
 	// this amount or by a quarter of the cache size, whichever is more.
-	undecided    = 1 << 20
-	minBlockCost = 256
-	whenFull     = 8  // a full cache is offered one block in this many
-	longAnswer   = 16 // a response above 1/longAnswer of the cache size bypasses it
+	admissionAllowance = 1 << 20
+	minBlockCost       = 256
+	fullSampleRate     = 8  // a full cache is offered one block in this many
+	bypassDivisor      = 16 // a response above 1/bypassDivisor of the cache size bypasses it
 )
 
 func newBlockCache(size int64, pool *bufpool.Pool) *blockCache {
@@ -82,7 +82,7 @@ func newBlockCache(size int64, pool *bufpool.Pool) *blockCache {
 		return b
 	}
 	c, err := ristretto.NewCache(&ristretto.Config[uint64, *cachedBlock]{
-		NumCounters: max(10*size/blockGuess, 1024),
+		NumCounters: max(10*size/typicalBlockSize, 1024),
 		MaxCost:     size,
 		BufferItems: 64,
 		// The cost passed to Set already includes the per-block overhead.
@@ -97,8 +97,8 @@ func newBlockCache(size int64, pool *bufpool.Pool) *blockCache {
 	if err != nil {
 		return b // NewCache rejects only a size that is not positive
 	}
-	b.c = c
-	b.seen = make([]atomic.Uint64, seenSlots)
+	b.blocks = c
+	b.recentMisses = make([]atomic.Uint64, missSlots)
 	return b
 }
 
@@ -112,7 +112,7 @@ func blockKey(id erasure.DataID, chunk, block uint32) uint64 {
 
 // Get implements erasure.BlockCache.
 func (b *blockCache) Get(id erasure.DataID, chunk, block uint32) ([]byte, func(), bool) {
-	v, ok := b.c.Get(blockKey(id, chunk, block))
+	v, ok := b.blocks.Get(blockKey(id, chunk, block))
 	if !ok || v.id != id || v.chunk != chunk || v.block != block || !v.retain() {
 		b.misses.Add(1)
 		return nil, nil, false
@@ -126,19 +126,19 @@ func (b *blockCache) Get(id erasure.DataID, chunk, block uint32) ([]byte, func()
 // Put implements erasure.BlockCache.
 func (b *blockCache) Put(id erasure.DataID, chunk, block uint32, p []byte) {
 	k := blockKey(id, chunk, block)
-	slot := &b.seen[k%seenSlots]
+	slot := &b.recentMisses[k%missSlots]
 	if slot.Load() != k {
 		slot.Store(k)
 		return
 	}
-	if held := b.held.Load(); held > b.max+max(b.max/4, undecided) || held > b.max-b.max/8 && rand.IntN(whenFull) != 0 {
+	if held := b.usedBytes.Load(); held > b.max+max(b.max/4, admissionAllowance) || held > b.max-b.max/8 && rand.IntN(fullSampleRate) != 0 {
 		return
 	}
-	v := &cachedBlock{of: b, id: id, chunk: chunk, block: block, data: b.pool.Get(len(p))}
-	b.held.Add(int64(v.data.Cap()))
+	v := &cachedBlock{cache: b, id: id, chunk: chunk, block: block, data: b.pool.Get(len(p))}
+	b.usedBytes.Add(int64(v.data.Cap()))
 	copy(v.data.Bytes(), p)
 	v.refs.Store(1)
-	if b.c.Set(k, v, int64(v.data.Cap())+minBlockCost) {
+	if b.blocks.Set(k, v, int64(v.data.Cap())+minBlockCost) {
 		b.added.Add(1)
 	} else {
 		v.release()
@@ -148,15 +148,15 @@ func (b *blockCache) Put(id erasure.DataID, chunk, block uint32, p []byte) {
 // reader returns the cache for a response of n bytes, or nil if caching is disabled or the response
 // is too long.
 func (b *blockCache) reader(n int64) erasure.BlockCache {
-	if b.c == nil || n > b.max/longAnswer {
+	if b.blocks == nil || n > b.max/bypassDivisor {
 		return nil
 	}
 	return b
 }
 
 func (b *blockCache) close() {
-	if b.c != nil {
-		b.c.Close()
+	if b.blocks != nil {
+		b.blocks.Close()
 	}
 }
 
@@ -164,10 +164,10 @@ func (b *blockCache) close() {
 // maxManifestParts parts; a part with transforms counts as more than one. The manifest of a data ID
 // never changes.
 type manifestCache struct {
-	mu    sync.Mutex // guards the fields below
-	by    map[erasure.DataID]*manifestEntry
-	clock uint64
-	parts int
+	mu      sync.Mutex // guards the fields below
+	entries map[erasure.DataID]*manifestEntry
+	clock   uint64
+	parts   int
 }
 
 type manifestEntry struct {
@@ -181,7 +181,7 @@ const maxManifestParts = 100_000 // about 20 MB
 func (m *manifestCache) get(id erasure.DataID) ([]manifestPart, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	e := m.by[id]
+	e := m.entries[id]
 	if e == nil {
 		return nil, false
 	}
@@ -193,10 +193,10 @@ func (m *manifestCache) get(id erasure.DataID) ([]manifestPart, bool) {
 func (m *manifestCache) put(id erasure.DataID, parts []manifestPart) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.by == nil {
-		m.by = make(map[erasure.DataID]*manifestEntry)
+	if m.entries == nil {
+		m.entries = make(map[erasure.DataID]*manifestEntry)
 	}
-	if m.by[id] != nil {
+	if m.entries[id] != nil {
 		return
 	}
 	m.clock++
@@ -206,24 +206,24 @@ func (m *manifestCache) put(id erasure.DataID, parts []manifestPart) {
 			e.size += 1 + len(t.Params)/200
 		}
 	}
-	m.by[id] = e
+	m.entries[id] = e
 	m.parts += e.size
-	for m.parts > maxManifestParts && len(m.by) > 1 {
+	for m.parts > maxManifestParts && len(m.entries) > 1 {
 		var oldest erasure.DataID
 		least := ^uint64(0)
-		for k, e := range m.by {
+		for k, e := range m.entries {
 			if e.used < least {
 				oldest, least = k, e.used
 			}
 		}
-		m.parts -= m.by[oldest].size
-		delete(m.by, oldest)
+		m.parts -= m.entries[oldest].size
+		delete(m.entries, oldest)
 	}
 }
 
 // counters holds the counters behind Stats.
 type counters struct {
-	repairsAsked, damaged, rereads, followed, untold atomic.Uint64
+	repairsQueued, damaged, rereads, followed, droppedEvents atomic.Uint64
 }
 
 // Stats is a snapshot of a Store's counters.
@@ -241,6 +241,6 @@ type Stats struct {
 // Stats returns a snapshot of the counters.
 func (s *Store) Stats() Stats {
 	return Stats{CacheHits: s.cache.hits.Load(), CacheMisses: s.cache.misses.Load(), CacheHitBytes: s.cache.hitBytes.Load(),
-		CacheAdded: s.cache.added.Load(), RepairsAsked: s.stats.repairsAsked.Load(), DamagedShards: s.stats.damaged.Load(),
-		Rereads: s.stats.rereads.Load(), Followed: s.stats.followed.Load(), UntoldEvents: s.stats.untold.Load()}
+		CacheAdded: s.cache.added.Load(), RepairsAsked: s.stats.repairsQueued.Load(), DamagedShards: s.stats.damaged.Load(),
+		Rereads: s.stats.rereads.Load(), Followed: s.stats.followed.Load(), UntoldEvents: s.stats.droppedEvents.Load()}
 }

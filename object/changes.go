@@ -61,38 +61,38 @@ func (s *Store) newChange(ctx context.Context, b *Bucket, name string) Change {
 
 // withListeners wraps d so that each proposed change is described for the bucket's listeners. It
 // returns d unchanged if there are none. The arguments are those of withEvent.
-func (s *Store) withListeners(ctx context.Context, p *place, event string, of about, d decide) decide {
-	if !s.hasListeners(&p.bucket) {
+func (s *Store) withListeners(ctx context.Context, loc *keyLocation, event string, scope eventScope, d decideFunc) decideFunc {
+	if !s.hasListeners(&loc.bucket) {
 		return d
 	}
-	return func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		c, err := d(base, r, rm)
+	return func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		c, err := d(base, r, round)
 		if err != nil || c == nil {
 			return c, err
 		}
 		name, versions := event, []*metadata.Version(nil)
-		if of == aboutChange {
+		if scope == scopeChanged {
 			name, versions = changeOf(base, r, c)
 		} else {
-			versions = versionsOf(of, p.bucket.Versioning, base, r, c)
+			versions = versionsOf(scope, loc.bucket.Versioning, base, r, c)
 		}
-		if of == aboutCurrent && p.bucket.Versioning != Unversioned {
+		if scope == scopeCurrent && loc.bucket.Versioning != Unversioned {
 			name = strings.Replace(name, ":Delete", ":DeleteMarkerCreated", 1)
 		}
-		if rm.changes == nil {
-			rm.changes = map[*metadata.Change][]*Change{}
+		if round.changes == nil {
+			round.changes = map[*metadata.Change][]*Change{}
 		}
 		for _, v := range versions {
-			e := s.newChange(ctx, &p.bucket, name)
-			e.Key, e.VersionID = string(p.key), eventVersionID(p.bucket.Versioning, v)
-			e.Noncurrent = of == aboutGone && (v != base.Current || v.Kind == metadata.VersionDeleteMarker)
-			if of == aboutNew || of == aboutChange {
+			e := s.newChange(ctx, &loc.bucket, name)
+			e.Key, e.VersionID = string(loc.key), eventVersionID(loc.bucket.Versioning, v)
+			e.Noncurrent = scope == scopeRemoved && (v != base.Current || v.Kind == metadata.VersionDeleteMarker)
+			if scope == scopeNew || scope == scopeChanged {
 				e.Size, e.ETag, e.Owner, e.ACL, e.Tags = v.Size, v.ETag, v.Owner, v.ACL, v.Tags
 				if v == c.Current { // Listeners are checked for s3:GetObject, which does not cover older versions.
 					e.Headers, e.Meta = v.Headers, v.Meta
 				}
 			}
-			rm.changes[c] = append(rm.changes[c], &e)
+			round.changes[c] = append(round.changes[c], &e)
 		}
 		return c, nil
 	}

@@ -30,36 +30,36 @@ type Check struct {
 	// Promoted is the sequence number of a version that has become current through the removal of a newer
 	// one, or 0. A destination that keeps one version per key must receive it again.
 	Promoted uint64
-	// Requests lists up to MaxDoubtful requests that may still change single versions, oldest first.
+	// Requests lists up to MaxUnresolved requests that may still change single versions, oldest first.
 	// Doubted also covers them.
 	Requests []VersionRequest
 
 	sending       Content         // of Attempt
-	doubtful      []Content       // of the requests with an unknown outcome, oldest first
+	unresolved    []Content       // of the requests with an unknown outcome, oldest first
 	promotedAt    metadata.Ballot // of the first promotion that has not been handled
 	promotedSince time.Time
 }
 
-// MaxDoubtful limits the number of different contents that a check stores. It drops the oldest first.
-const MaxDoubtful = 16
+// MaxUnresolved limits the number of different contents that a check stores. It drops the oldest first.
+const MaxUnresolved = 16
 
 // Delayed returns the states that a delayed request can still produce. Any other state at the
 // destination is the work of a client, and must not be repaired.
 func (c *Check) Delayed() []Content {
 	if c.Attempt == 0 {
-		return c.doubtful
+		return c.unresolved
 	}
-	return append(slices.Clone(c.doubtful), c.sending)
+	return append(slices.Clone(c.unresolved), c.sending)
 }
 
-// doubt records a request with an unknown outcome.
-func (c *Check) doubt(content Content, at metadata.Ballot) {
-	others := slices.DeleteFunc(slices.Clone(c.doubtful), func(o Content) bool { return o == content })
-	c.Doubted, c.doubtful = at, append(others[max(len(others)-MaxDoubtful+1, 0):], content)
+// addUnresolved records a request with an unknown outcome.
+func (c *Check) addUnresolved(content Content, at metadata.Ballot) {
+	others := slices.DeleteFunc(slices.Clone(c.unresolved), func(o Content) bool { return o == content })
+	c.Doubted, c.unresolved = at, append(others[max(len(others)-MaxUnresolved+1, 0):], content)
 }
 
-// Doubtful reports whether the copy must be verified once no attempt is running.
-func (c *Check) Doubtful() bool { return c.Attempt != 0 || !c.Doubted.IsZero() }
+// NeedsVerification reports whether the copy must be verified once no attempt is running.
+func (c *Check) NeedsVerification() bool { return c.Attempt != 0 || !c.Doubted.IsZero() }
 
 // promotion returns a mark that holds back the watermark while a promotion is pending.
 func (c *Check) promotion() Mark {
@@ -80,8 +80,8 @@ func (c *Check) appendTo(b []byte) []byte {
 	if c.Attempt != 0 {
 		b = fields.AppendMessage(b, 8, c.sending.appendTo)
 	}
-	for i := range c.doubtful {
-		b = fields.AppendMessage(b, 9, c.doubtful[i].appendTo)
+	for i := range c.unresolved {
+		b = fields.AppendMessage(b, 9, c.unresolved[i].appendTo)
 	}
 	for i := range c.Requests {
 		b = fields.AppendMessage(b, 10, c.Requests[i].appendTo)
@@ -112,7 +112,7 @@ func (c *Check) unmarshal(b []byte) error {
 		case 9:
 			var content Content
 			f.Message(content.unmarshal)
-			c.doubtful = append(c.doubtful, content)
+			c.unresolved = append(c.unresolved, content)
 		case 10:
 			var q VersionRequest
 			f.Message(q.unmarshal)
@@ -139,7 +139,7 @@ func (s *ReplicationState) changeCheck(destination string, f func(*Check)) {
 	if i < 0 {
 		i, s.Checks = len(s.Checks), append(s.Checks, Check{Destination: destination})
 	}
-	if f(&s.Checks[i]); !s.Checks[i].Doubtful() && s.Checks[i].Promoted == 0 {
+	if f(&s.Checks[i]); !s.Checks[i].NeedsVerification() && s.Checks[i].Promoted == 0 {
 		s.Checks = slices.Delete(s.Checks, i, i+1)
 	}
 }
@@ -179,10 +179,10 @@ func (e *markEdit) trackAttempt(a *Ack, m *marking, mirror bool) error {
 		// An attempt that has not ended belongs to a process that has crashed or is still sending. A
 		// version that has been removed may arrive after the one that replaces it.
 		if a.Outcome == Started && c.Attempt != 0 && c.Attempt != a.Attempt {
-			c.doubt(c.sending, m.ballot)
+			c.addUnresolved(c.sending, m.ballot)
 		}
 		if a.Unanswered || a.Outcome == Started && removed {
-			c.doubt(a.Content, m.ballot)
+			c.addUnresolved(a.Content, m.ballot)
 		}
 		if a.Outcome == Started {
 			c.Attempt, c.sending, c.VersionRemoved = a.Attempt, a.Content, removed
@@ -196,7 +196,7 @@ func (e *markEdit) trackAttempt(a *Ack, m *marking, mirror bool) error {
 // edit, or 0.
 func (r Replicator) editKey(ctx context.Context, a metadata.Address, seq uint64, f func(*markEdit, *marking) error) error {
 	const op = "Check"
-	p, _, err := r.place(ctx, op, a)
+	loc, _, err := r.locate(ctx, op, a)
 	if err != nil {
 		return err
 	}
@@ -205,12 +205,12 @@ func (r Replicator) editKey(ctx context.Context, a metadata.Address, seq uint64,
 		q.Seqs = []uint64{seq}
 	}
 	now := r.s.now()
-	_, err = r.s.update(ctx, op, p, a, metadata.Operation{Query: q}, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
+	_, err = r.s.update(ctx, op, loc, a, metadata.Operation{Query: q}, func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, error) {
 		if base == nil {
-			return nil, nothing{}
+			return nil, noChange{}
 		}
-		e := markEdit{base: base, r: rs, c: keep(base)}
-		if err := f(&e, &marking{p: p, ballot: rm.ballot, now: now, rules: p.bucket.Config.Replication()}); err != nil {
+		e := markEdit{base: base, r: rs, c: emptyChange(base)}
+		if err := f(&e, &marking{loc: loc, ballot: round.ballot, now: now, rules: loc.bucket.Config.Replication()}); err != nil {
 			return nil, err
 		}
 		return e.change()
@@ -244,12 +244,12 @@ func (r Replicator) EndPromotion(ctx context.Context, a metadata.Address, read C
 	})
 }
 
-// EndDoubt ends the doubt of a check that was read earlier, unless a request has been sent since.
-func (r Replicator) EndDoubt(ctx context.Context, a metadata.Address, read Check) error {
+// EndVerification ends the verification of a check that was read earlier, unless a request has been sent since.
+func (r Replicator) EndVerification(ctx context.Context, a metadata.Address, read Check) error {
 	return r.editKey(ctx, a, 0, func(e *markEdit, _ *marking) error {
 		return e.editCheck(read.Destination, func(c *Check) {
 			if c.Attempt == read.Attempt && c.Doubted == read.Doubted {
-				c.Attempt, c.Doubted, c.doubtful, c.Requests = 0, metadata.Ballot{}, nil, nil
+				c.Attempt, c.Doubted, c.unresolved, c.Requests = 0, metadata.Ballot{}, nil, nil
 			}
 		})
 	})
@@ -275,11 +275,11 @@ func (r Replicator) Expected(ctx context.Context, a metadata.Address, destinatio
 	} else if v != nil {
 		return v, v.State.Mark(destination), nil
 	}
-	p, _, err := r.place(ctx, op, a)
+	loc, _, err := r.locate(ctx, op, a)
 	if err != nil {
 		return nil, nil, err
 	}
-	view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+	view, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true})
 	if err != nil || view.State == nil {
 		return nil, nil, err
 	}

@@ -58,8 +58,8 @@ func (s *Store) profileOf(p placement.Profiles, class string) erasure.Profile {
 
 // checkSameProfile returns a Busy error if data that was written for one storage class is about to
 // be added to a version whose class has a different erasure profile.
-func (s *Store) checkSameProfile(op string, p *place, written, actual string) error {
-	if s.ProfileOf(p.layout, written, p.group.Partition) == s.ProfileOf(p.layout, actual, p.group.Partition) {
+func (s *Store) checkSameProfile(op string, loc *keyLocation, written, actual string) error {
+	if s.ProfileOf(loc.layout, written, loc.group.Partition) == s.ProfileOf(loc.layout, actual, loc.group.Partition) {
 		return nil
 	}
 	return errs.E("object."+op, errs.Busy, "the object's storage class changed during the request; send the request again")

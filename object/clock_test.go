@@ -239,9 +239,9 @@ func TestFastNodeRejectsOnlyDefaultRetentions(t *testing.T) {
 
 func TestRewindThatAFastClockHasStartedFails(t *testing.T) {
 	s := newJudgedStack(t)
-	for ahead, want := range map[time.Duration]errs.Kind{time.Minute: errs.Busy, clockError: errs.Precondition} {
-		if err := (&Rewind{Started: s.start.Add(ahead)}).checkStarted(s.Store); !errs.Is(err, want) {
-			t.Errorf("started %v ahead: got %v, want the kind %v", ahead, err, want)
+	for early, want := range map[time.Duration]errs.Kind{time.Minute: errs.Busy, clockError: errs.Precondition} {
+		if err := (&Rewind{Started: s.start.Add(early)}).checkStarted(s.Store); !errs.Is(err, want) {
+			t.Errorf("started %v ahead: got %v, want the kind %v", early, err, want)
 		}
 	}
 }

@@ -15,55 +15,55 @@ import (
 )
 
 // operation returns the commit operation that persists and pins the written data.
-func (w *written) operation(p *place) metadata.Operation {
-	o := metadata.Operation{ID: newOpID(), SingleUse: true, Persist: w.persist, Need: w.need,
-		WithBody: w.copied, Query: w.query, Unwritten: w.unwritten}
+func (w *stagedData) operation(loc *keyLocation) metadata.Operation {
+	o := metadata.Operation{ID: newOpID(), SingleUse: true, Persist: w.persist, Need: w.quorum,
+		WithBody: w.fullCopies, Query: w.query, Unwritten: w.unwritten}
 	if !w.data.Inline() {
 		o.Lacking = func() bool { return w.lost.Load() || w.unpinned.Load() }
 	}
 	if len(w.later) > 0 {
-		o.Pin = func(ctx context.Context, b metadata.Ballot) error { return w.pin(ctx, p, b) }
+		o.Pin = func(ctx context.Context, b metadata.Ballot) error { return w.pin(ctx, loc, b) }
 	}
-	w.with.join(&o)
+	w.annotations.join(&o)
 	return o
 }
 
 // commit runs the record update that references the written data. If the update definitely failed,
 // commit deletes the data. If some shards were lost, the register protocol durably queues their
 // repair once all members have responded or timed out.
-func (w *written) commit(ctx context.Context, op string, p *place, d decide) (outcome, error) {
-	done, err := w.s.updateBody(ctx, op, p, w.addr, w.operation(p), d, w)
+func (w *stagedData) commit(ctx context.Context, op string, loc *keyLocation, d decideFunc) (outcome, error) {
+	done, err := w.s.updateBody(ctx, op, loc, w.addr, w.operation(loc), d, w)
 	switch {
 	case err == nil:
-		w.s.release(w)
-		w.with.release()
+		w.s.scheduleRelease(w)
+		w.annotations.release()
 		return done, nil
-	case uncertain(err):
+	case mayHaveCommitted(err):
 		// The record may reference the data, so the data must be kept. Only a consensus round on
 		// the record can tell, and orphan collection runs one later.
-		w.s.release(w)
-		w.with.release()
+		w.s.scheduleRelease(w)
+		w.annotations.release()
 		return outcome{}, err
 	}
 	w.abort()
 	return outcome{}, err
 }
 
-// uncertain reports whether a commit that returned err may have taken effect or still may.
-func uncertain(err error) bool {
+// mayHaveCommitted reports whether a commit that returned err may have taken effect or still may.
+func mayHaveCommitted(err error) bool {
 	k := errs.KindOf(err)
 	return k == errs.Unknown || k == errs.Internal
 }
 
 // pin makes the shards of every chunk after the first durable, and protects them from garbage
 // collection for the round with ballot b. It succeeds if each chunk reaches its shard quorum.
-func (w *written) pin(ctx context.Context, p *place, b metadata.Ballot) error {
+func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballot) error {
 	have := make([]atomic.Int32, len(w.later))
 	w.unpinned.Store(false)
 	var hint sync.Map
 	var stale atomic.Bool
 	n := w.data.Profile.N()
-	each(len(w.later)*n, drivesAtOnce, func(i int) {
+	each(len(w.later)*n, driveConcurrency, func(i int) {
 		c, j := &w.later[i/n], i%n
 		if c.writers[j] == nil {
 			w.unpinned.Store(true)
@@ -78,7 +78,7 @@ func (w *written) pin(ctx context.Context, p *place, b metadata.Ballot) error {
 		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
 		defer cancel()
 		r, err := d.Pin(ctx, &metadata.PinRequest{
-			Header: metadata.Header{Drive: num, Partition: c.group.Partition, Epoch: c.group.Epoch, BucketEpoch: p.bucket.Epoch},
+			Header: metadata.Header{Drive: num, Partition: c.group.Partition, Epoch: c.group.Epoch, BucketEpoch: loc.bucket.Epoch},
 			Data:   w.data.ID, Chunk: c.index, Ballot: b})
 		if err == nil && r.Have {
 			have[i/n].Add(1)
@@ -91,7 +91,7 @@ func (w *written) pin(ctx context.Context, p *place, b metadata.Ballot) error {
 		hint.Store(i/n, err)
 	})
 	for i := range w.later {
-		if got := int(have[i].Load()); got < w.later[i].need {
+		if got := int(have[i].Load()); got < w.later[i].quorum {
 			cause, _ := hint.Load(i)
 			err, _ := cause.(error)
 			kind := errs.Unavailable
@@ -99,17 +99,17 @@ func (w *written) pin(ctx context.Context, p *place, b metadata.Ballot) error {
 				kind = errs.Stale // the chunk's partition may have changed members
 			}
 			return &errs.Error{Op: "object.pin", Kind: kind, Err: err,
-				Msg: fmt.Sprintf("only %d shards of chunk %d are durable, but %d are required", got, i+1, w.later[i].need)}
+				Msg: fmt.Sprintf("only %d shards of chunk %d are durable, but %d are required", got, i+1, w.later[i].quorum)}
 		}
 	}
 	return nil
 }
 
-// follow updates the shard locations of w to match the partition members in layout l. A shard on a
+// followLayout updates the shard locations of w to match the partition members in layout l. A shard on a
 // drive that is no longer a member counts as lost. Such a shard is not uploaded again: the commit
-// queues a repair, which rebuilds the shard on the new member. follow returns an Unavailable error
+// queues a repair, which rebuilds the shard on the new member. followLayout returns an Unavailable error
 // if too few shards remain.
-func (w *written) follow(l *placement.Layout) error {
+func (w *stagedData) followLayout(l *placement.Layout) error {
 	if w.data.Inline() {
 		return nil // inline shards are indexed by position and sent with every Prepare
 	}
@@ -124,7 +124,7 @@ func (w *written) follow(l *placement.Layout) error {
 	return nil
 }
 
-func (w *written) followChunk(c *chunkShards, l *placement.Layout) error {
+func (w *stagedData) followChunk(c *chunkShards, l *placement.Layout) error {
 	next := l.Group(c.group.Partition)
 	if next.Epoch <= c.group.Epoch {
 		return nil
@@ -135,7 +135,7 @@ func (w *written) followChunk(c *chunkShards, l *placement.Layout) error {
 		if sw == nil {
 			continue
 		}
-		if pos := c.places[j]; next.Drives[pos] != c.group.Drives[pos] {
+		if pos := c.positions[j]; next.Drives[pos] != c.group.Drives[pos] {
 			sw.Abort()
 			c.writers[j] = nil
 			w.lost.Store(true)
@@ -147,31 +147,31 @@ func (w *written) followChunk(c *chunkShards, l *placement.Layout) error {
 		left++
 	}
 	c.group, w.persist = next, persist
-	if left < c.need {
+	if left < c.quorum {
 		return errs.E("object.follow", errs.Unavailable,
-			fmt.Sprintf("the layout changed during the write: only %d shards of chunk %d are on the correct drives, but %d are required", left, c.index, c.need))
+			fmt.Sprintf("the layout changed during the write: only %d shards of chunk %d are on the correct drives, but %d are required", left, c.index, c.quorum))
 	}
 	return nil
 }
 
 // abort deletes the written data on a best-effort basis. It must be called only if no record
 // references the data.
-func (w *written) abort() {
+func (w *stagedData) abort() {
 	unfinished := []*chunkShards{&w.first}
 	for i := range w.later {
 		unfinished = append(unfinished, &w.later[i].chunkShards)
 	}
 	w.abortWriters()
-	w.with.abort()
-	if w.persist == nil || w.copied && !w.sent.Load() { // nothing was sent to any drive
+	w.annotations.abort()
+	if w.persist == nil || w.fullCopies && !w.sent.Load() { // nothing was sent to any drive
 		return
 	}
-	w.s.cleanup(func(ctx context.Context) { w.remove(ctx, unfinished) })
+	w.s.cleanup(func(ctx context.Context) { w.deleteShards(ctx, unfinished) })
 }
 
-// remove deletes the persisted shards. It passes the highest possible ballot, which overrides any
+// deleteShards deletes the persisted shards. It passes the highest possible ballot, which overrides any
 // pin. This is safe because only the failed write knows the data ID.
-func (w *written) remove(ctx context.Context, chunks []*chunkShards) {
+func (w *stagedData) deleteShards(ctx context.Context, chunks []*chunkShards) {
 	all := metadata.Ballot{Counter: ^uint64(0), Proposer: ^uint64(0)}
 	del := func(num uint16, chunk uint32) {
 		if d, ok := w.s.drives.Shards(num); ok {
@@ -199,7 +199,7 @@ func (w *written) remove(ctx context.Context, chunks []*chunkShards) {
 }
 
 // abortWriters aborts every shard writer. Shards that are already persisted are unaffected.
-func (w *written) abortWriters() {
+func (w *stagedData) abortWriters() {
 	abort := func(c *chunkShards) {
 		for _, sw := range c.writers {
 			if sw != nil {
@@ -213,30 +213,30 @@ func (w *written) abortWriters() {
 	}
 }
 
-// releases is a queue of committed writes whose shard writers are kept open for a while. This gives
+// releaseQueue is a queue of committed writes whose shard writers are kept open for a while. This gives
 // slow drives time to persist their shards, which then need not be rebuilt. There is no background
-// goroutine: each call to Store.release also aborts the writers of expired entries.
-type releases struct {
-	mu    sync.Mutex // guards the fields below
-	list  []releaseEntry
-	added int // entries added since fully persisted ones were last pruned
-	kept  int // entries that remained after that pruning
+// goroutine: each call to Store.scheduleRelease also aborts the writers of expired entries.
+type releaseQueue struct {
+	mu        sync.Mutex // guards the fields below
+	list      []releaseEntry
+	added     int // entries added since fully persisted ones were last pruned
+	remaining int // entries that remained after that pruning
 }
 
 type releaseEntry struct {
 	due time.Time
-	w   *written
+	w   *stagedData
 }
 
 const (
-	releaseAfter = 30 * time.Second
-	lookReleases = 1024
-	maxReleases  = 16 * lookReleases // limit on writes that wait for a drive
+	releaseAfter  = 30 * time.Second
+	pruneInterval = 1024
+	maxReleases   = 16 * pruneInterval // limit on writes that wait for a drive
 )
 
-// release schedules the shard writers of w to be aborted later. Aborting keeps the shards that have
+// scheduleRelease schedules the shard writers of w to be aborted later. Aborting keeps the shards that have
 // been persisted by then, and discards the others.
-func (s *Store) release(w *written) {
+func (s *Store) scheduleRelease(w *stagedData) {
 	if w.first.writers == nil {
 		return
 	}
@@ -244,11 +244,11 @@ func (s *Store) release(w *written) {
 	r := &s.releases
 	r.mu.Lock()
 	r.list = append(r.list, releaseEntry{now.Add(releaseAfter), w})
-	if r.added++; r.added > max(r.kept, lookReleases) {
+	if r.added++; r.added > max(r.remaining, pruneInterval) {
 		// Drop the writes whose shards are all durable. On a fast machine, the list grows this long
 		// even if no drive is slow.
 		r.list = slices.DeleteFunc(r.list, func(e releaseEntry) bool { return e.w.persisted() })
-		r.added, r.kept = 0, len(r.list)
+		r.added, r.remaining = 0, len(r.list)
 	}
 	most := maxReleases
 	if s.c.Late > 0 {
@@ -268,7 +268,7 @@ func (s *Store) release(w *written) {
 
 // persisted reports whether every shard is known to be durable, so that no writer needs to be
 // aborted. This is never known for drives on other nodes.
-func (w *written) persisted() bool {
+func (w *stagedData) persisted() bool {
 	durable := func(c *chunkShards) bool {
 		return !slices.ContainsFunc(c.writers, func(sw disk.ShardWriter) bool {
 			is, ok := sw.(interface{ Persisted() bool })

@@ -20,45 +20,45 @@ import (
 // with the same list returns the same result, even if another process finished the completion.
 func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID string, list []CompletedPart, o CompleteOptions) (Info, error) {
 	const op = "CompleteUpload"
-	p, id, st, err := s.uploadPlace(ctx, op, bucket, key, uploadID, true)
+	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, true)
 	if err != nil {
 		return Info{}, err
 	}
-	u := s.multipart(op, p, id)
-	etag, err := listETag(op, p, uploadID, list)
+	u := s.multipart(op, loc, id)
+	etag, err := listETag(op, loc, uploadID, list)
 	if err != nil {
 		return Info{}, err
 	}
 	if o.Origin != nil {
-		if err := o.Origin.check(ctx, s, op, p); err != nil {
+		if err := o.Origin.check(ctx, s, op, loc); err != nil {
 			return Info{}, err
 		}
 		etag = cmp.Or(o.Origin.ETag, etag)
 	}
-	var ahead *early
+	var early *earlyID
 	begin := func() {
-		if o.Begun != nil && ahead == nil {
-			ahead = &early{state: p.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(p.bucket)}
-			if p.bucket.Versioning == Enabled {
+		if o.Begun != nil && early == nil {
+			early = &earlyID{state: loc.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(loc.bucket)}
+			if loc.bucket.Versioning == Enabled {
 				// Read the record's next sequence number as a lower bound. Otherwise the new
 				// version's sequence number would come from the clock alone and could be lower than
 				// that of the previous version.
-				if next, err := s.precheckWrite(ctx, op, p, &Conditions{}); err == nil {
-					ahead.floor = next
+				if next, err := s.precheckWrite(ctx, op, loc, &Conditions{}); err == nil {
+					early.floor = next
 				}
 			}
-			o.Begun(&Underway{early: ahead})
+			o.Begun(&PendingWrite{early: early})
 		}
 	}
 	if st.Current.Status == metadata.UploadOpen && o.Check != nil {
-		if err := o.Check(uploadOf(p, id, st.Current)); err != nil {
+		if err := o.Check(uploadOf(loc, id, st.Current)); err != nil {
 			return Info{}, err
 		}
 	}
 	if st.Current.Status == metadata.UploadOpen {
 		// The parts already count toward the quota, so no bytes are added. Check it anyway, because
 		// several gateways together may have admitted too much.
-		end, err := s.admit(ctx, op, p, 0)
+		end, err := s.admitQuota(ctx, op, loc, 0)
 		if err != nil {
 			return Info{}, err
 		}
@@ -73,7 +73,7 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 			case readErr != nil:
 				err = readErr
 			case st == nil:
-				err = noUpload(op, p, uploadID)
+				err = noUpload(op, loc, uploadID)
 			case st.Current.Status != metadata.UploadOpen:
 				err = nil
 			}
@@ -85,52 +85,52 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 	switch {
 	case st.Current.Completed == nil || st.Current.Completed.ETag != etag:
 		// The upload was aborted, or completed with a different list.
-		return Info{}, noUpload(op, p, uploadID)
+		return Info{}, noUpload(op, loc, uploadID)
 	case st.Current.Status == metadata.UploadCompleted:
-		return infoOf(p.bucket, key, st.Current.Completed, true), nil
+		return infoOf(loc.bucket, key, st.Current.Completed, true), nil
 	case st.Current.Status == metadata.UploadAborting:
 		return u.completionResult(ctx)
 	case st.Current.Status != metadata.UploadCompleting,
 		o.Origin == nil && st.Current.Completed.ModTime != 0: // Only the import can finish its completion.
-		return Info{}, noUpload(op, p, uploadID)
+		return Info{}, noUpload(op, loc, uploadID)
 	}
 	begin()
-	return u.finishCompletion(ctx, st, &o, ahead)
+	return u.finishCompletion(ctx, st, &o, early)
 }
 
 // checkCompletion evaluates the conditions of a completion. As on AWS, a conditional completion
 // also fails if the key was written or deleted after the upload started. The argument since
 // identifies the key's content at that time; it is nil for uploads started by older releases.
-func checkCompletion(op string, p *place, c *Conditions, since *metadata.Held, base *metadata.State) error {
-	if err := checkWrite(op, p, c, base); err != nil {
+func checkCompletion(op string, loc *keyLocation, c *Conditions, since *metadata.Held, base *metadata.State) error {
+	if err := checkWrite(op, loc, c, base); err != nil {
 		return err
 	}
 	if c.zero() || since == nil || !since.Changed(metadata.HeldBy(base)) {
 		return nil
 	}
-	return fail(op, &Failure{Reason: ErrWrittenMeanwhile, Bucket: p.bucket.Name, Key: string(p.key)})
+	return fail(op, &Failure{Reason: ErrWrittenSinceUpload, Bucket: loc.bucket.Name, Key: string(loc.key)})
 }
 
 // listETag validates the part list without reading the parts, and returns the object's ETag.
-func listETag(op string, p *place, uploadID string, list []CompletedPart) (string, error) {
-	refuse := func(r *Reason, c CompletedPart) error {
-		return fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key), UploadID: uploadID, PartNumber: c.Number, ETag: c.ETag})
+func listETag(op string, loc *keyLocation, uploadID string, list []CompletedPart) (string, error) {
+	reject := func(r *Reason, c CompletedPart) error {
+		return fail(op, &Failure{Reason: r, Bucket: loc.bucket.Name, Key: string(loc.key), UploadID: uploadID, PartNumber: c.Number, ETag: c.ETag})
 	}
 	if len(list) == 0 || len(list) > MaxParts {
-		return "", refuse(ErrInvalidPart, CompletedPart{})
+		return "", reject(ErrInvalidPart, CompletedPart{})
 	}
 	h := md5.New() //nolint:gosec // see the import
-	var room [md5.Size]byte
+	var buf [md5.Size]byte
 	for i, c := range list {
 		if c.Number < 1 || c.Number > MaxParts {
-			return "", refuse(ErrInvalidPart, c)
+			return "", reject(ErrInvalidPart, c)
 		}
 		if i > 0 && c.Number <= list[i-1].Number {
-			return "", refuse(ErrInvalidPartOrder, c)
+			return "", reject(ErrInvalidPartOrder, c)
 		}
-		sum, err := hex.AppendDecode(room[:0], []byte(strings.Trim(c.ETag, `"`)))
+		sum, err := hex.AppendDecode(buf[:0], []byte(strings.Trim(c.ETag, `"`)))
 		if err != nil || len(sum) != md5.Size {
-			return "", refuse(ErrInvalidPart, c)
+			return "", reject(ErrInvalidPart, c)
 		}
 		h.Write(sum) //nolint:errcheck // a hash never fails
 	}
@@ -151,9 +151,9 @@ func (u multipartUpload) beginCompletion(
 	if !o.If.zero() {
 		// Check the conditions early, so that a failure leaves the upload open. finishCompletion
 		// checks them again, to detect a condition that fails only because of a concurrent write.
-		view, err := u.s.read(ctx, u.op, u.p, u.p.object(), metadata.ReadOptions{})
+		view, err := u.s.read(ctx, u.op, u.loc, u.loc.objectAddress(), metadata.ReadOptions{})
 		if err == nil {
-			err = checkCompletion(u.op, u.p, &o.If, st.Current.Since, view.State)
+			err = checkCompletion(u.op, u.loc, &o.If, st.Current.Since, view.State)
 		}
 		if err != nil {
 			return nil, err
@@ -161,9 +161,9 @@ func (u multipartUpload) beginCompletion(
 	}
 	up := st.Current
 	if o.ChecksumType != checksum.Unset && o.ChecksumType != checksum.Type(up.ChecksumType) {
-		return nil, fail(u.op, &Failure{Reason: ErrChecksumMode, Bucket: u.p.bucket.Name, Key: string(u.p.key), ChecksumType: checksum.Type(up.ChecksumType)})
+		return nil, fail(u.op, &Failure{Reason: ErrChecksumMode, Bucket: u.loc.bucket.Name, Key: string(u.loc.key), ChecksumType: checksum.Type(up.ChecksumType)})
 	}
-	if err := checkListSums(u.op, u.p, up, list); err != nil {
+	if err := checkListSums(u.op, u.loc, up, list); err != nil {
 		return nil, err
 	}
 	parts, err := u.pickParts(ctx, list, o.Origin != nil)
@@ -176,15 +176,15 @@ func (u multipartUpload) beginCompletion(
 	for i := range parts {
 		v.Size += parts[i].info.Size
 	}
-	refuse := func(r *Reason) error {
-		return fail(u.op, &Failure{Reason: r, Bucket: u.p.bucket.Name, Key: string(u.p.key), Size: v.Size,
+	reject := func(r *Reason) error {
+		return fail(u.op, &Failure{Reason: r, Bucket: u.loc.bucket.Name, Key: string(u.loc.key), Size: v.Size,
 			Algorithm: checksum.Algorithm(up.ChecksumAlgo)})
 	}
 	switch {
 	case v.Size > MaxObjectSize:
-		return nil, refuse(ErrEntityTooLarge)
+		return nil, reject(ErrEntityTooLarge)
 	case o.Size != nil && *o.Size != v.Size:
-		return nil, refuse(ErrObjectSize)
+		return nil, reject(ErrObjectSize)
 	}
 	if v.Checksums, err = wholeChecksum(up, parts); err != nil {
 		return nil, errs.Wrap("object."+u.op, err)
@@ -195,37 +195,37 @@ func (u multipartUpload) beginCompletion(
 			// The upload specified no algorithm and there is no value to compare. AWS ignores the
 			// checksum in this case.
 		case len(v.Checksums) == 0:
-			return nil, refuse(ErrChecksumType)
+			return nil, reject(ErrChecksumType)
 		case v.Checksums[0].Algorithm != c.Algorithm,
 			up.ChecksumType == uint8(checksum.FullObject) && o.ChecksumType == checksum.Unset:
 			// AWS then treats the checksum as COMPOSITE
-			return nil, refuse(ErrBadDigest)
+			return nil, reject(ErrBadDigest)
 		case !bytes.Equal(v.Checksums[0].Value, c.Value) || c.Parts != 0 && c.Parts != v.Checksums[0].Parts:
-			return nil, refuse(ErrBadDigest)
+			return nil, reject(ErrBadDigest)
 		}
 	}
 	if o.Origin != nil {
-		err = o.Origin.describe(ctx, u.s, u.op, u.p, v)
+		err = o.Origin.describe(ctx, u.s, u.op, u.loc, v)
 	} else {
-		err = u.s.retain(ctx, u.op, u.p, v)
+		err = u.s.retain(ctx, u.op, u.loc, v)
 	}
 	if err != nil {
 		return nil, err
 	}
 	begin()
 	body := encodeManifest(parts)
-	h := u.s.hashing.new(bytes.NewReader(body), int64(len(body)), nil, true)
+	h := u.s.hashing.newHasher(bytes.NewReader(body), int64(len(body)), nil, true)
 	defer h.close()
-	w, err := u.s.write(ctx, u.op, u.p, u.address(), "", h, nil, false)
+	w, err := u.s.write(ctx, u.op, u.loc, u.address(), "", h, nil, false)
 	if err != nil {
 		return nil, err
 	}
 	v.Manifest = w.data
-	done, err := w.commit(ctx, u.op, u.p, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	done, err := w.commit(ctx, u.op, u.loc, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 		if at := currentOf(base); at == nil || at.Status != metadata.UploadOpen {
 			return nil, u.notFound()
 		}
-		c := keep(base)
+		c := emptyChange(base)
 		next := *base.Current
 		next.Status, next.Completed = metadata.UploadCompleting, new(*v)
 		c.Current = &next
@@ -245,17 +245,17 @@ func (u multipartUpload) beginCompletion(
 // checkListSums checks the algorithms of the part checksums in the list. Only the upload's
 // algorithm is allowed. A COMPOSITE upload requires a checksum for every part, because the object's
 // checksum is computed from them.
-func checkListSums(op string, p *place, up *metadata.Version, list []CompletedPart) error {
+func checkListSums(op string, loc *keyLocation, up *metadata.Version, list []CompletedPart) error {
 	want := up.ChecksumAlgo
 	for _, c := range list {
 		if want == uint8(checksum.None) {
 			// The default checksum is computed for every part, and clients may echo it.
 			if slices.ContainsFunc(c.Checksums, func(sum metadata.Checksum) bool { return sum.Algorithm != uint8(checksum.Default) }) {
-				return fail(op, &Failure{Reason: ErrInvalidPart, Bucket: p.bucket.Name, Key: string(p.key), PartNumber: c.Number, ETag: c.ETag})
+				return fail(op, &Failure{Reason: ErrInvalidPart, Bucket: loc.bucket.Name, Key: string(loc.key), PartNumber: c.Number, ETag: c.ETag})
 			}
 			continue
 		}
-		f := &Failure{Bucket: p.bucket.Name, Key: string(p.key), PartNumber: c.Number, Algorithm: checksum.Algorithm(up.ChecksumAlgo)}
+		f := &Failure{Bucket: loc.bucket.Name, Key: string(loc.key), PartNumber: c.Number, Algorithm: checksum.Algorithm(up.ChecksumAlgo)}
 		for _, sum := range c.Checksums {
 			if sum.Algorithm != want {
 				f.Reason, f.Algorithm = ErrPartDigest, checksum.Algorithm(sum.Algorithm)
@@ -280,7 +280,7 @@ func (u multipartUpload) pickParts(ctx context.Context, list []CompletedPart, an
 	parts := make([]manifestPart, len(list))
 	failed := make([]error, (len(list)+partsPage-1)/partsPage)
 	each(len(failed), len(failed), func(i int) {
-		own := *u.p // Use a copy of p, because a scan may update it to a newer bucket epoch.
+		own := *u.loc // Use a copy of the location, because a scan may update it to a newer bucket epoch.
 		from, to := i*partsPage, min((i+1)*partsPage, len(list))
 		failed[i] = u.s.multipart(u.op, &own, u.id).pickPage(ctx, list[from:to], parts[from:to], smallFrom)
 	})
@@ -313,7 +313,7 @@ func (u multipartUpload) pickPage(ctx context.Context, list []CompletedPart, par
 	if bad == nil {
 		bad = &Failure{Reason: ErrInvalidPart, UploadID: hex.EncodeToString(u.id[:])}
 	}
-	bad.Bucket, bad.Key, bad.PartNumber, bad.ETag = u.p.bucket.Name, string(u.p.key), list[found].Number, list[found].ETag
+	bad.Bucket, bad.Key, bad.PartNumber, bad.ETag = u.loc.bucket.Name, string(u.loc.key), list[found].Number, list[found].ETag
 	return fail(u.op, bad)
 }
 
@@ -332,15 +332,15 @@ func containsChecksums(want, have []metadata.Checksum) bool {
 // part has one.
 func wholeChecksum(up *metadata.Version, parts []manifestPart) ([]metadata.Checksum, error) {
 	algo, kind := checksum.Algorithm(up.ChecksumAlgo), checksum.Type(up.ChecksumType)
-	asked := algo != checksum.None
-	if !asked {
+	requested := algo != checksum.None
+	if !requested {
 		algo, kind = checksum.Default, checksum.FullObject
 	}
 	sums := make([][]byte, len(parts))
 	for i := range parts {
 		at := slices.IndexFunc(parts[i].info.Checksums, func(c metadata.Checksum) bool { return c.Algorithm == uint8(algo) })
 		if at < 0 {
-			if !asked {
+			if !requested {
 				return nil, nil
 			}
 			return nil, errs.E("object.checksum", errs.Internal, fmt.Sprintf("part %d has no %s", parts[i].info.Number, algo))

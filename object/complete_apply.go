@@ -16,14 +16,14 @@ func completionOp(id metadata.UploadID) metadata.OpID {
 }
 
 // finishCompletion commits the object version of an upload that is in the completing state, and
-// then marks the upload completed. The argument ahead, if not nil, provides a version ID that may
+// then marks the upload completed. early, if not nil, provides a version ID that may
 // already have been sent to the client.
-func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.State, o *CompleteOptions, ahead *early) (Info, error) {
+func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.State, o *CompleteOptions, early *earlyID) (Info, error) {
 	v := new(*st.Current.Completed)
 	if o.Origin == nil && st.Current.RetainUntil == 0 {
 		// The default retention may have changed since the completion began.
 		v.RetainMode, v.RetainUntil = 0, 0
-		if err := u.s.retain(ctx, u.op, u.p, v); err != nil {
+		if err := u.s.retain(ctx, u.op, u.loc, v); err != nil {
 			return Info{}, err
 		}
 	}
@@ -32,14 +32,14 @@ func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.Stat
 	operation := metadata.Operation{ID: completionOp(u.id)}
 	if o.Origin != nil {
 		var err error
-		if imported, err = o.Origin.locate(ctx, u.s, u.op, u.p); err != nil {
+		if imported, err = o.Origin.locate(ctx, u.s, u.op, u.loc); err != nil {
 			return Info{}, err
 		}
 		operation.Query = imported.query
 	}
-	apply := func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if holds(base, u.id) {
-			return nil, nothing{}
+	apply := func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		if isCurrentUpload(base, u.id) {
+			return nil, noChange{}
 		}
 		// The completion may have been applied earlier without leaving a trace in this record:
 		// its operation ID may have been evicted from State.Ring, and its version may have been
@@ -52,25 +52,25 @@ func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.Stat
 			return nil, err
 		}
 		if again == nil || again.Current.Status != metadata.UploadCompleting {
-			return nil, nothing{}
+			return nil, noChange{}
 		}
-		if err := checkCompletion(u.op, u.p, &o.If, st.Current.Since, base); err != nil {
+		if err := checkCompletion(u.op, u.loc, &o.If, st.Current.Since, base); err != nil {
 			return nil, err
 		}
 		next := *v
 		if imported != nil {
-			return imported.apply(base, r, &next, rm)
+			return imported.apply(base, r, &next, round)
 		}
-		c, err := push(base, r, &next, u.p.bucket.Versioning, salt, now, rm)
+		c, err := pushVersion(base, r, &next, u.loc.bucket.Versioning, salt, now, round)
 		if err == nil {
-			err = ahead.place(u.op, base, c, &next)
+			err = early.assignID(u.op, base, c, &next)
 		}
 		return c, err
 	}
 	if imported == nil || imported.replica != nil {
-		apply = u.s.withEvent(ctx, u.p, "ObjectCreated:CompleteMultipartUpload", aboutNew, apply)
+		apply = u.s.withEvent(ctx, u.loc, "ObjectCreated:CompleteMultipartUpload", scopeNew, apply)
 	}
-	done, err := u.s.update(ctx, u.op, u.p, u.p.object(), operation, apply)
+	done, err := u.s.update(ctx, u.op, u.loc, u.loc.objectAddress(), operation, apply)
 	if err != nil {
 		return Info{}, err
 	}
@@ -89,26 +89,26 @@ func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.Stat
 	if err := u.markCompleted(ctx, &final); err != nil {
 		// The object exists, so the request succeeds. The next operation that needs the upload to
 		// be marked completed will mark it.
-		u.s.log.Debug("failed to mark an upload as completed; will retry", "bucket", u.p.bucket.Name, "error", err)
+		u.s.log.Debug("failed to mark an upload as completed; will retry", "bucket", u.loc.bucket.Name, "error", err)
 	}
-	u.s.cleanup(func(ctx context.Context) { u.s.cleanUpCompleted(ctx, u.p, u.id, v.Manifest) })
-	return infoOf(u.p.bucket, string(u.p.key), &final, imported == nil || holds(done.view.State, u.id)), nil
+	u.s.cleanup(func(ctx context.Context) { u.s.cleanUpCompleted(ctx, u.loc, u.id, v.Manifest) })
+	return infoOf(u.loc.bucket, string(u.loc.key), &final, imported == nil || isCurrentUpload(done.view.State, u.id)), nil
 }
 
-// completing reports whether the upload is in a state in which its object may already exist
+// isCompleting reports whether the upload is in a state in which its object may already exist
 // although the upload is not yet marked completed.
-func completing(st *metadata.State) bool {
+func isCompleting(st *metadata.State) bool {
 	return st != nil && st.Current != nil && (st.Current.Status == metadata.UploadCompleting || st.Current.Status == metadata.UploadAborting)
 }
 
-// holds reports whether the record's current version was created by the given upload.
-func holds(st *metadata.State, id metadata.UploadID) bool {
+// isCurrentUpload reports whether the record's current version was created by the given upload.
+func isCurrentUpload(st *metadata.State, id metadata.UploadID) bool {
 	return st != nil && st.Current != nil && st.Current.Upload == id
 }
 
 // versionOf returns the version created by an upload if it is current or in the state's delta.
 func versionOf(st *metadata.State, id metadata.UploadID) *metadata.Version {
-	if holds(st, id) {
+	if isCurrentUpload(st, id) {
 		return st.Current
 	}
 	for i := range st.Delta.Put {
@@ -125,7 +125,7 @@ func (u multipartUpload) completionResult(ctx context.Context) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	if completing(st) {
+	if isCompleting(st) {
 		// During an abort, a round that started earlier can still apply the completion. Preempt it,
 		// or the object could appear after this request has reported that there is no such upload.
 		if _, err := u.settleCompletion(ctx, st.Current.Status == metadata.UploadAborting); err != nil {
@@ -140,21 +140,21 @@ func (u multipartUpload) completionResult(ctx context.Context) (Info, error) {
 	if st == nil || st.Current.Completed == nil || st.Current.Status != metadata.UploadCompleted {
 		return Info{}, u.notFound()
 	}
-	return infoOf(u.p.bucket, string(u.p.key), st.Current.Completed, true), nil
+	return infoOf(u.loc.bucket, string(u.loc.key), st.Current.Completed, true), nil
 }
 
 // findVersion searches all versions of the key for the one that the upload created.
 func (u multipartUpload) findVersion(ctx context.Context) (*metadata.Version, bool, error) {
 	q := metadata.Query{Below: ^uint64(0)}
 	for {
-		view, err := u.s.read(ctx, u.op, u.p, u.p.object(), metadata.ReadOptions{Query: q})
+		view, err := u.s.read(ctx, u.op, u.loc, u.loc.objectAddress(), metadata.ReadOptions{Query: q})
 		if err != nil || view.State == nil {
 			return nil, false, err
 		}
-		if holds(view.State, u.id) {
+		if isCurrentUpload(view.State, u.id) {
 			return view.State.Current, true, nil
 		}
-		next := rows(view.Versions).below(q.Below)
+		next := versionRows(view.Versions).below(q.Below)
 		if next == nil {
 			return nil, false, nil
 		}
@@ -168,12 +168,12 @@ func (u multipartUpload) findVersion(ctx context.Context) (*metadata.Version, bo
 // markCompleted moves an upload from completing or aborting to completed, and stores the version as
 // it was committed.
 func (u multipartUpload) markCompleted(ctx context.Context, final *metadata.Version) error {
-	_, err := u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{},
-		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-			if !completing(base) {
-				return nil, nothing{}
+	_, err := u.s.update(ctx, u.op, u.loc, u.address(), metadata.Operation{},
+		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
+			if !isCompleting(base) {
+				return nil, noChange{}
 			}
-			c := keep(base)
+			c := emptyChange(base)
 			next := *base.Current
 			next.Status, next.Completed = metadata.UploadCompleted, asUploaded(final)
 			c.Current = &next
@@ -189,17 +189,17 @@ func (u multipartUpload) markCompleted(ctx context.Context, final *metadata.Vers
 // the re-encoding instead.
 func (u multipartUpload) ensureCompleted(ctx context.Context) error {
 	st, err := u.read(ctx)
-	if err == nil && underRecoding(st, u.id) {
+	if err == nil && isRecodeUpload(st, u.id) {
 		if err = u.endRecode(ctx); err == nil {
 			st, err = u.read(ctx)
 		}
-		if err == nil && underRecoding(st, u.id) {
+		if err == nil && isRecodeUpload(st, u.id) {
 			// The version that the caller saw was never committed.
 			err = errs.E("object."+u.op, errs.Unavailable, "cannot complete the request while the object is being re-encoded; try again")
 		}
 		return err
 	}
-	if err != nil || !completing(st) {
+	if err != nil || !isCompleting(st) {
 		return err
 	}
 	v, seen, err := u.findVersion(ctx)
@@ -213,14 +213,14 @@ func (u multipartUpload) ensureCompleted(ctx context.Context) error {
 // applied. If refuse is set, it also prevents the completion from being applied later. To do so, it
 // commits an empty change under the completion's operation ID, so that any further attempt is
 // treated as a duplicate.
-func (u multipartUpload) settleCompletion(ctx context.Context, refuse bool) (applied bool, err error) {
-	if refuse {
-		_, err = u.s.update(ctx, u.op, u.p, u.p.object(), metadata.Operation{ID: completionOp(u.id)},
-			func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-				if holds(base, u.id) {
-					return nil, nothing{}
+func (u multipartUpload) settleCompletion(ctx context.Context, reject bool) (applied bool, err error) {
+	if reject {
+		_, err = u.s.update(ctx, u.op, u.loc, u.loc.objectAddress(), metadata.Operation{ID: completionOp(u.id)},
+			func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
+				if isCurrentUpload(base, u.id) {
+					return nil, noChange{}
 				}
-				return keep(base), nil
+				return emptyChange(base), nil
 			})
 		if err != nil {
 			return false, err
@@ -244,8 +244,8 @@ func (u multipartUpload) settleCompletion(ctx context.Context, refuse bool) (app
 
 // cleanUpCompleted deletes the parts of a completed upload that are not in its manifest. For parts
 // that are in the manifest and were uploaded more than once, it deletes the superseded data.
-func (s *Store) cleanUpCompleted(ctx context.Context, p *place, id metadata.UploadID, manifest *metadata.Data) {
-	if err := s.ClearCompleted(ctx, p.bucket, p.key, id, manifest); err != nil {
-		s.log.Debug("failed to clean up a completed upload; will retry", "bucket", p.bucket.Name, "error", err)
+func (s *Store) cleanUpCompleted(ctx context.Context, loc *keyLocation, id metadata.UploadID, manifest *metadata.Data) {
+	if err := s.ClearCompleted(ctx, loc.bucket, loc.key, id, manifest); err != nil {
+		s.log.Debug("failed to clean up a completed upload; will retry", "bucket", loc.bucket.Name, "error", err)
 	}
 }

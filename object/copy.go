@@ -18,12 +18,12 @@ import (
 // commit, and fails with a Busy error if that keeps happening.
 func (s *Store) Copy(ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o CopyOptions) (CopyResult, error) {
 	var progress copyProgress
-	for range attempts {
+	for range maxAttempts {
 		r, err := s.copy(ctx, srcBucket, srcKey, bucket, key, &o, &progress)
 		switch {
-		case errors.Is(err, errCrowded):
+		case errors.Is(err, errSharingLimit):
 			progress.mustRewrite = true
-		case !errors.Is(err, errMoved):
+		case !errors.Is(err, errSourceChanged):
 			return r, err
 		case progress.rewrites == maxRewrites:
 			return CopyResult{}, errSourceBusy
@@ -34,20 +34,20 @@ func (s *Store) Copy(ctx context.Context, srcBucket Bucket, srcKey string, bucke
 
 // copyProgress is the state that the attempts of one copy share.
 type copyProgress struct {
-	mustRewrite bool   // the copy cannot share the data of its source
-	rewrites    int    // attempts that have started to copy the data
-	ahead       *early // set once CopyOptions.Begun has been called
+	mustRewrite bool     // the copy cannot share the data of its source
+	rewrites    int      // attempts that have started to copy the data
+	early       *earlyID // set once CopyOptions.Begun has been called
 }
 
-// copy makes one attempt at Copy. A copy onto itself may return errMoved or errCrowded, and the
+// copy makes one attempt at Copy. A copy onto itself may return errSourceChanged or errSharingLimit, and the
 // caller must retry.
 func (s *Store) copy(
 	ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o *CopyOptions, progress *copyProgress,
 ) (CopyResult, error) {
 	const op = "Copy"
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err == nil && !o.Put.OwnEncryption {
-		err = p.useDefaultEncryption(op, bucket)
+		err = loc.useDefaultEncryption(op, bucket)
 	}
 	if err != nil {
 		return CopyResult{}, err
@@ -70,7 +70,7 @@ func (s *Store) copy(
 	if self {
 		put.selfSource = &selfSource{version: src.version, current: o.SourceVersionID == nil, annotations: o.Annotations != nil}
 	}
-	if err := progress.ahead.setSource(op, src.sourceVersion()); err != nil {
+	if err := progress.early.setSource(op, src.sourceVersion()); err != nil {
 		return CopyResult{}, err
 	}
 	if !o.ReplaceMeta {
@@ -87,35 +87,35 @@ func (s *Store) copy(
 	if err != nil {
 		return CopyResult{}, err
 	}
-	long := o.Begun != nil && p.bucket.Versioning == Enabled && src.Length > int64(s.c.InlineLimit)
+	long := o.Begun != nil && loc.bucket.Versioning == Enabled && src.Length > int64(s.c.InlineLimit)
 	var next uint64
 	if !put.If.zero() || long {
-		if next, err = s.precheckWrite(ctx, op, p, &put.If); err != nil {
+		if next, err = s.precheckWrite(ctx, op, loc, &put.If); err != nil {
 			return CopyResult{}, err
 		}
 	}
-	with := s.annotationsToCopy(op, p, src, o)
-	end, err := s.admit(ctx, op, p, src.Length+with.size())
+	with := s.annotationsToCopy(op, loc, src, o)
+	end, err := s.admitQuota(ctx, op, loc, src.Length+with.size())
 	if err != nil {
 		return CopyResult{}, err
 	}
 	stored := false
 	defer func() { end(stored) }()
 	put.annotationCopy = with
-	if self && !progress.mustRewrite && s.inPlace(src, v, o) && !s.mayBeLost(ctx, p, src.version) {
-		info, err := s.copyInPlace(ctx, op, p, v, &put, progress.ahead)
+	if self && !progress.mustRewrite && s.canShareData(src, v, o) && !s.mayBeLost(ctx, loc, src.version) {
+		info, err := s.copyInPlace(ctx, op, loc, v, &put, progress.early)
 		stored = err == nil
 		return CopyResult{Info: info, SourceVersionID: src.sourceVersion()}, err
 	}
 	progress.rewrites++
-	if o.Begun != nil && progress.ahead == nil {
-		progress.ahead = &early{state: p.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(p.bucket),
+	if o.Begun != nil && progress.early == nil {
+		progress.early = &earlyID{state: loc.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(loc.bucket),
 			floor: next, source: src.sourceVersion()}
-		o.Begun(&Underway{SourceVersionID: src.sourceVersion(), early: progress.ahead})
+		o.Begun(&PendingWrite{SourceVersionID: src.sourceVersion(), early: progress.early})
 	}
 	var info Info
 	err = src.feed(func(body io.Reader) (err error) {
-		info, err = s.put(ctx, op, p, body, v, &put, progress.ahead)
+		info, err = s.put(ctx, op, loc, body, v, &put, progress.early)
 		return err
 	})
 	if err != nil {
@@ -134,7 +134,7 @@ func (s *Store) CopyPart(ctx context.Context, srcBucket Bucket, srcKey string, b
 	}
 	defer src.Close() //nolint:errcheck // files that were only read
 	if o.Begun != nil {
-		o.Begun(&Underway{SourceVersionID: src.sourceVersion()})
+		o.Begun(&PendingWrite{SourceVersionID: src.sourceVersion()})
 	}
 	var part PartInfo
 	err = src.feed(func(body io.Reader) (err error) {

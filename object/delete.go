@@ -18,56 +18,56 @@ func (s *Store) Delete(ctx context.Context, bucket Bucket, key string, o DeleteO
 // deleteKey implements Delete. retryBudget and turn belong to a multi-key request and may be nil.
 func (s *Store) deleteKey(ctx context.Context, bucket Bucket, key string, o *DeleteOptions, retryBudget *sharedRetryBudget, turn *metadata.Turn) (DeleteResult, error) {
 	const op = "Delete"
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err != nil {
 		return DeleteResult{}, err
 	}
-	p.retryBudget, p.turn = retryBudget, turn
-	return s.delete(ctx, op, p, o)
+	loc.retryBudget, loc.turn = retryBudget, turn
+	return s.delete(ctx, op, loc, o)
 }
 
-func (s *Store) delete(ctx context.Context, op string, p *place, o *DeleteOptions) (DeleteResult, error) {
-	s.prepareRemoval(ctx, p)
+func (s *Store) delete(ctx context.Context, op string, loc *keyLocation, o *DeleteOptions) (DeleteResult, error) {
+	s.prepareRemoval(ctx, loc)
 	switch {
 	case o.Origin != nil:
-		return s.importMarker(ctx, op, p, o)
+		return s.importMarker(ctx, op, loc, o)
 	case o.VersionID != nil:
-		return s.deleteVersion(ctx, op, p, o)
+		return s.deleteVersion(ctx, op, loc, o)
 	}
 	salt, now := newSalt(), s.now()
-	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, DeleteResult, error) {
-		res := DeleteResult{Versioning: p.bucket.Versioning}
-		if err := checkDelete(op, p, o, currentOf(base)); err != nil {
+	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, DeleteResult, error) {
+		res := DeleteResult{Versioning: loc.bucket.Versioning}
+		if err := checkDelete(op, loc, o, currentOf(base)); err != nil {
 			return nil, res, err
 		}
-		rm.bypass = o.BypassGovernance
+		round.bypass = o.BypassGovernance
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: o.Owner}
-		c, err := deleteCurrent(base, r, marker, p.bucket.Versioning, salt, now, rm)
-		if err == (nothing{}) {
-			c, err = deleteMissing(p, base)
+		c, err := deleteCurrent(base, r, marker, loc.bucket.Versioning, salt, now, round)
+		if err == (noChange{}) {
+			c, err = deleteMissing(loc, base)
 		}
-		if p.bucket.Versioning != Unversioned {
+		if loc.bucket.Versioning != Unversioned {
 			res.DeleteMarker, res.VersionID = true, formatVersionID(marker.ID)
 		}
 		return c, res, err
 	})
-	done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Grows: p.bucket.Versioning == Enabled},
-		s.withEvent(ctx, p, "ObjectRemoved:Delete", aboutCurrent, d))
+	done, err := s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Grows: loc.bucket.Versioning == Enabled},
+		s.withEvent(ctx, loc, "ObjectRemoved:Delete", scopeCurrent, d))
 	return result(done, err), err
 }
 
-func checkDelete(op string, p *place, o *DeleteOptions, v *metadata.Version) error {
-	if r := cmp.Or(o.If.checkCurrent(p, v), o.If.checkDelete(v)); r != nil {
-		return fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key)})
+func checkDelete(op string, loc *keyLocation, o *DeleteOptions, v *metadata.Version) error {
+	if r := cmp.Or(o.If.checkCurrent(loc, v), o.If.checkDelete(v)); r != nil {
+		return fail(op, &Failure{Reason: r, Bucket: loc.bucket.Name, Key: string(loc.key)})
 	}
 	return nil
 }
 
 // deleteVersion permanently removes one version.
-func (s *Store) deleteVersion(ctx context.Context, op string, p *place, o *DeleteOptions) (DeleteResult, error) {
-	res := DeleteResult{Versioning: p.bucket.Versioning, VersionID: *o.VersionID}
+func (s *Store) deleteVersion(ctx context.Context, op string, loc *keyLocation, o *DeleteOptions) (DeleteResult, error) {
+	res := DeleteResult{Versioning: loc.bucket.Versioning, VersionID: *o.VersionID}
 	found := false
-	err := s.withVersionID(ctx, op, p, *o.VersionID, func(id metadata.VersionID) (bool, *metadata.State, error) {
+	err := s.withVersionID(ctx, op, loc, *o.VersionID, func(id metadata.VersionID) (bool, *metadata.State, error) {
 		// Also fetch the newest noncurrent row, which becomes current if the current version is
 		// removed.
 		q := metadata.Query{Below: ^uint64(0)}
@@ -78,32 +78,32 @@ func (s *Store) deleteVersion(ctx context.Context, op string, p *place, o *Delet
 			base   *metadata.State
 			marker bool // The version ID "null" may refer to a different version in each round.
 		}
-		d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, lookup, error) {
+		d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, lookup, error) {
 			seen := lookup{base: base}
-			v, need := find(base, r, id)
+			v, need := findVersion(base, r, id)
 			if need != 0 {
-				if _, err := rm.version(base, r, need); err != nil {
+				if _, err := round.version(base, r, need); err != nil {
 					return nil, seen, err
 				}
 			}
 			if v = knownAs(v, *o.VersionID); v == nil {
 				return nil, seen, unchanged{base}
 			}
-			if err := checkDelete(op, p, o, v); err != nil {
+			if err := checkDelete(op, loc, o, v); err != nil {
 				return nil, seen, err
 			}
-			rm.bypass, seen.marker = o.BypassGovernance, v.Kind == metadata.VersionDeleteMarker
-			c, err := removeVersion(base, r, v, rm)
+			round.bypass, seen.marker = o.BypassGovernance, v.Kind == metadata.VersionDeleteMarker
+			c, err := removeVersion(base, r, v, round)
 			return c, seen, err
 		})
-		done, err := s.update(ctx, op, p, p.object(), metadata.Operation{Query: q},
-			s.withEvent(ctx, p, "ObjectRemoved:Delete", aboutGone, d))
+		done, err := s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: q},
+			s.withEvent(ctx, loc, "ObjectRemoved:Delete", scopeRemoved, d))
 		seen := result(done, err)
 		found, res.DeleteMarker = done.view != nil, seen.marker
 		return found, seen.base, err
 	})
 	if err == nil && !found {
-		err = checkDelete(op, p, o, nil)
+		err = checkDelete(op, loc, o, nil)
 	}
 	return res, err
 }
@@ -129,7 +129,7 @@ func (s *Store) DeleteMany(ctx context.Context, bucket Bucket, keys []DeleteRequ
 		byKey[keys[i].Key] = append(byKey[keys[i].Key], i)
 	}
 	var wait sharedRetryBudget
-	s.together(len(order), func(i int, turn *metadata.Turn) {
+	s.updateBatch(len(order), func(i int, turn *metadata.Turn) {
 		for _, n := range byKey[order[i]] {
 			out[n].DeleteResult, out[n].Err = s.deleteKey(ctx, bucket, order[i], &keys[n].DeleteOptions, &wait, turn)
 		}

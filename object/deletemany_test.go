@@ -65,11 +65,11 @@ func TestDeleteManyMatchesIndividualDeletes(t *testing.T) {
 			_, _, a := s.get("many", r.Key, GetOptions{})
 			_, _, b := s.get("single", r.Key, GetOptions{})
 			if errs.KindOf(a) != errs.KindOf(b) || (a == nil) != (b == nil) {
-				t.Errorf("%v, %+v: read afterwards %v, and alone %v", v, r, a, b)
+				t.Errorf("%v, %+v: read %v after DeleteMany, want %v as after Delete", v, r, a, b)
 			}
 		}
 		if kinds[errs.Denied] == 0 || kinds[errs.Precondition] == 0 {
-			t.Errorf("%v: refused were %v", v, kinds)
+			t.Errorf("%v: unexpected error kinds %v", v, kinds)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestBucketDeletionResumesAfterLostResponse(t *testing.T) {
 	s, control, now := newDeletionStack(t)
 	control.silent.Store(true)
 	if err := s.DeleteBucket(ctx, "bkt"); err == nil {
-		t.Fatal("the deletion was answered")
+		t.Fatal("the deletion succeeded, want an error")
 	}
 	if b, ok := control.Bucket("bkt"); !ok || !b.Deleting {
 		t.Fatalf("bucket: %+v, %v", b, ok)
@@ -60,14 +60,14 @@ func TestBucketDeletionResumesAfterLostResponse(t *testing.T) {
 		now.Add(50)
 	}
 	if _, ok := control.Bucket("bkt"); !ok {
-		t.Fatal("a young deletion was taken over")
+		t.Fatal("a recent deletion was resumed too early")
 	}
 	now.Add(50)
 	if err := s.ResumeDeletions(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if b, ok := control.Bucket("bkt"); ok {
-		t.Fatalf("the bucket is still there: %+v", b)
+		t.Fatalf("the bucket still exists: %+v", b)
 	}
 }
 
@@ -87,7 +87,7 @@ func TestInterruptedDeletionOfNonEmptyBucketIsCanceled(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.put("bkt", "k2", []byte("body"), PutOptions{}); err == nil {
-		t.Fatal("a bucket that is being deleted took an object")
+		t.Fatal("a PUT into a bucket that is being deleted succeeded, want an error")
 	}
 	for range 2 {
 		if err := s.ResumeDeletions(ctx); err != nil {
@@ -96,7 +96,7 @@ func TestInterruptedDeletionOfNonEmptyBucketIsCanceled(t *testing.T) {
 		now.Add(61)
 	}
 	if _, err := s.put("bkt", "k2", []byte("body"), PutOptions{}); err != nil {
-		t.Fatalf("the bucket was not opened again: %v", err)
+		t.Fatalf("the bucket was not reopened: %v", err)
 	}
 	list, err := s.ListUploads(ctx, "bkt", ListUploadsOptions{Limit: 10})
 	if err != nil || len(list.Uploads) != 1 || list.Uploads[0].UploadID != up.UploadID {
@@ -111,21 +111,21 @@ func TestRunningBucketDeletionIsNotResumed(t *testing.T) {
 	at := time.Unix(1_800_000_000, 0)
 	end := d.begin(1)
 	if got := d.stale([]Bucket{b}, at); len(got) != 0 {
-		t.Fatalf("stale at first: %v", got)
+		t.Fatalf("stale buckets on the first call: got %v, want none", got)
 	}
 	if got := d.stale([]Bucket{b}, at.Add(time.Hour)); len(got) != 0 {
-		t.Fatalf("stale while it is under way: %v", got)
+		t.Fatalf("stale buckets during the deletion: got %v, want none", got)
 	}
 	end()
 	if got := d.stale([]Bucket{b}, at.Add(time.Hour)); len(got) != 0 {
-		t.Fatalf("stale at once: %v", got)
+		t.Fatalf("stale buckets immediately after the deletion: got %v, want none", got)
 	}
 	b.Epoch++ // A new epoch indicates a new deletion attempt.
 	if got := d.stale([]Bucket{b}, at.Add(2*time.Hour)); len(got) != 0 {
-		t.Fatalf("the age of the deletion before counts: %v", got)
+		t.Fatalf("stale buckets after a new deletion started: got %v, want none", got)
 	}
 	if got := d.stale([]Bucket{b}, at.Add(3*time.Hour)); len(got) != 1 {
-		t.Fatalf("not stale: %v", got)
+		t.Fatalf("stale buckets after the timeout: got %v, want the bucket", got)
 	}
 }
 
@@ -136,13 +136,13 @@ func TestOnlyOneConcurrentBucketDeletionSucceeds(t *testing.T) {
 	f := func() { second = s.DeleteBucket(ctx, "bkt") }
 	control.before.Store(&f)
 	if err := s.DeleteBucket(ctx, "bkt"); !errors.Is(err, ErrNoSuchBucket) {
-		t.Errorf("the deletion that another one overtook: %v", err)
+		t.Errorf("the slower deletion: got %v, want ErrNoSuchBucket", err)
 	}
 	if second != nil {
-		t.Errorf("the deletion that ended first: %v", second)
+		t.Errorf("the faster deletion: got %v, want nil", second)
 	}
 	if _, ok := control.Bucket("bkt"); ok {
-		t.Error("the bucket is still there")
+		t.Error("the bucket still exists")
 	}
 }
 
@@ -151,7 +151,7 @@ func TestResumingAFinishingDeletionIsNotAnError(t *testing.T) {
 	s, control, now := newDeletionStack(t)
 	control.silent.Store(true)
 	if err := s.DeleteBucket(ctx, "bkt"); err == nil {
-		t.Fatal("the deletion was answered")
+		t.Fatal("the deletion succeeded, want an error")
 	}
 	control.silent.Store(false)
 	if err := s.ResumeDeletions(ctx); err != nil {

@@ -85,8 +85,8 @@ func (d *Detached) writePiece(ctx context.Context, w io.Writer, data *metadata.D
 		return err
 	}
 	read := func(w io.Writer) error { return d.ReadStored(ctx, data, w, p.off, p.n) }
-	if p.view == nil {
+	if p.inverses == nil {
 		return read(w)
 	}
-	return p.view.write(w, read)
+	return p.inverses.write(w, read)
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// Underway represents a copy or multipart completion that has passed all of its preliminary checks,
+// PendingWrite represents a copy or multipart completion that has passed all of its preliminary checks,
 // so the caller can start the HTTP response while the slow work is still in progress.
-type Underway struct {
+type PendingWrite struct {
 	// SourceVersionID is the ID of the source when the work starts. Use Source to report it.
 	SourceVersionID string
-	early           *early
+	early           *earlyID
 }
 
 // VersionID returns the ID of the version being created, as the result of the copy or completion
@@ -24,7 +24,7 @@ type Underway struct {
 // the key make the ID unusable. Another process may finish a completion with a different ID, so the
 // caller should compare this ID with the one in the result. VersionID may be called from any
 // goroutine while the operation runs.
-func (u *Underway) VersionID() string {
+func (u *PendingWrite) VersionID() string {
 	if u.early == nil {
 		return ""
 	}
@@ -34,7 +34,7 @@ func (u *Underway) VersionID() string {
 // Source returns CopyResult.SourceVersionID. The first call fixes it: a copy onto itself then fails
 // with a Busy error instead of starting over with a different version. Source may be called from any
 // goroutine while the operation runs.
-func (u *Underway) Source() string {
+func (u *PendingWrite) Source() string {
 	e := u.early
 	if e == nil {
 		return u.SourceVersionID
@@ -45,19 +45,19 @@ func (u *Underway) Source() string {
 	return e.source
 }
 
-// early holds the state for choosing a version ID before the version is committed. The ID encodes
+// earlyID holds the state for choosing a version ID before the version is committed. The ID encodes
 // the version's sequence number. If the ID is not requested before the commit, the version gets the
 // next sequence number as usual. Otherwise the version gets a much higher number, which leaves a
 // gap for concurrent writes.
-type early struct {
+type earlyID struct {
 	state Versioning // the bucket's versioning state
 	salt  [8]byte
 	now   func() time.Time
 	lead  time.Duration // see earlyLead
 	floor uint64        // the record's next sequence number at the start, if it was read
 
-	mu   sync.Mutex // guards the fields below
-	told bool
+	mu        sync.Mutex // guards the fields below
+	announced bool
 	// seq is the sequence number of the version whose ID was announced or, if no ID was announced,
 	// of the version that was last proposed. It is 0 if there is neither.
 	seq uint64
@@ -82,7 +82,7 @@ func earlyLead(b Bucket) time.Duration {
 
 // announceID fixes the version ID and returns it. If the commit has already proposed a version,
 // announceID returns that version's ID, because the proposal may have been committed.
-func (e *early) announceID() string {
+func (e *earlyID) announceID() string {
 	if e.state == Unversioned {
 		return ""
 	}
@@ -94,12 +94,12 @@ func (e *early) announceID() string {
 		e.seq = max(e.floor+earlyGap, uint64(e.now().Add(e.lead).UnixNano()))
 		e.id = newVersionID(e.seq, e.salt)
 	}
-	e.told = true
+	e.announced = true
 	return formatVersionID(e.id)
 }
 
 // setSource records the source of a copy that starts over. It fails if another has been announced.
-func (e *early) setSource(op, versionID string) error {
+func (e *earlyID) setSource(op, versionID string) error {
 	if e == nil {
 		return nil
 	}
@@ -112,10 +112,10 @@ func (e *early) setSource(op, versionID string) error {
 	return nil
 }
 
-// place assigns the announced version ID to v, which the change c has just made the current
+// assignID assigns the announced version ID to v, which the change c has just made the current
 // version. If no ID has been announced yet, place instead saves v's ID, so that announceID can
 // return it. If v cannot have the announced ID, place returns an error, and nothing is stored.
-func (e *early) place(op string, base *metadata.State, c *metadata.Change, v *metadata.Version) error {
+func (e *earlyID) assignID(op string, base *metadata.State, c *metadata.Change, v *metadata.Version) error {
 	if e == nil {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (e *early) place(op string, base *metadata.State, c *metadata.Change, v *me
 	defer e.mu.Unlock()
 	var null metadata.VersionID
 	switch {
-	case !e.told:
+	case !e.announced:
 		e.seq, e.id = v.Seq, v.ID
 	case (v.ID == null) != (e.id == null):
 		return errs.E("object."+op, errs.Busy, "the versioning state of the bucket changed during the request")

@@ -27,7 +27,7 @@ func TestVersionIDIsAnnouncedBeforeCommit(t *testing.T) {
 			t.Fatal(err)
 		}
 		told := ""
-		res, err := s.Copy(ctx, "bkt", "src", "bkt", name, CopyOptions{Begun: func(u *Underway) {
+		res, err := s.Copy(ctx, "bkt", "src", "bkt", name, CopyOptions{Begun: func(u *PendingWrite) {
 			if u.SourceVersionID == "" {
 				t.Error("the source has no id")
 			}
@@ -44,7 +44,7 @@ func TestVersionIDIsAnnouncedBeforeCommit(t *testing.T) {
 			}
 		}})
 		if err != nil || res.Info.VersionID != told || told == "" {
-			t.Fatalf("%s: told %q, made %q, %v", name, told, res.Info.VersionID, err)
+			t.Fatalf("%s: announced %q, stored %q, %v", name, told, res.Info.VersionID, err)
 		}
 		if info, got, err := s.get("bkt", name, GetOptions{}); err != nil || !bytes.Equal(got, src) || info.VersionID != told {
 			t.Errorf("%s: the current version is %s of %d bytes, %v", name, info.VersionID, len(got), err)
@@ -78,9 +78,9 @@ func TestCopyFailsIfAnnouncedIDIsOvertaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	inner := ""
-	_, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *Underway) {
+	_, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *PendingWrite) {
 		u.VersionID()
-		res, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *Underway) { inner = u.VersionID() }})
+		res, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *PendingWrite) { inner = u.VersionID() }})
 		if err != nil || res.Info.VersionID != inner {
 			t.Errorf("the copy within: %+v, %v", res, err)
 		}
@@ -91,7 +91,7 @@ func TestCopyFailsIfAnnouncedIDIsOvertaken(t *testing.T) {
 	if info, _, err := s.get("bkt", "k", GetOptions{}); err != nil || info.VersionID != inner {
 		t.Errorf("%+v, %v", info, err)
 	}
-	if _, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *Underway) { u.VersionID() }}); err != nil {
+	if _, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *PendingWrite) { u.VersionID() }}); err != nil {
 		t.Errorf("the next one: %v", err)
 	}
 }
@@ -109,7 +109,7 @@ func TestAnnouncedVersionIDForCompletionsAndOtherCases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		part, err := s.CopyPart(ctx, bucket, "src", bucket, "k", up.UploadID, 1, nil, CopyOptions{Begun: func(u *Underway) {
+		part, err := s.CopyPart(ctx, bucket, "src", bucket, "k", up.UploadID, 1, nil, CopyOptions{Begun: func(u *PendingWrite) {
 			if u.VersionID() != "" || (u.SourceVersionID != "") != (v == Enabled) {
 				t.Errorf("%v: a part has the version %q, its source %q", v, u.VersionID(), u.SourceVersionID)
 			}
@@ -118,10 +118,10 @@ func TestAnnouncedVersionIDForCompletionsAndOtherCases(t *testing.T) {
 			t.Fatal(err)
 		}
 		told, calls := "", 0
-		o := CompleteOptions{Begun: func(u *Underway) { told = u.VersionID(); calls++ }}
+		o := CompleteOptions{Begun: func(u *PendingWrite) { told = u.VersionID(); calls++ }}
 		info, err := s.CompleteUpload(ctx, bucket, "k", up.UploadID, []CompletedPart{{Number: 1, ETag: part.Info.ETag}}, o)
 		if err != nil || calls != 1 || v == Enabled && told != info.VersionID || v != Enabled && told != want {
-			t.Errorf("%v: told %q %d times, made %q, %v", v, told, calls, info.VersionID, err)
+			t.Errorf("%v: announced %q %d times, stored %q, %v", v, told, calls, info.VersionID, err)
 		}
 	}
 }
@@ -136,14 +136,14 @@ func TestAnnouncedVersionIDToleratesClockSkew(t *testing.T) {
 		t.Fatal(err)
 	}
 	told := ""
-	tell := func(u *Underway) { told = u.VersionID() }
+	tell := func(u *PendingWrite) { told = u.VersionID() }
 	s.now = func() time.Time { return time.Now().Add(24 * time.Hour) }
 	if _, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: tell}); err != nil {
 		t.Fatal(err)
 	}
 	s.now = time.Now
 	if res, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: tell}); err != nil || res.Info.VersionID != told {
-		t.Errorf("a copy: told %q, made %q, %v", told, res.Info.VersionID, err)
+		t.Errorf("a copy: announced %q, stored %q, %v", told, res.Info.VersionID, err)
 	}
 	up, err := s.CreateUpload(ctx, "bkt", "k", UploadOptions{})
 	if err != nil {
@@ -155,7 +155,7 @@ func TestAnnouncedVersionIDToleratesClockSkew(t *testing.T) {
 	}
 	info, err := s.CompleteUpload(ctx, "bkt", "k", up.UploadID, []CompletedPart{{Number: 1, ETag: part.Info.ETag}}, CompleteOptions{Begun: tell})
 	if err != nil || info.VersionID != told {
-		t.Errorf("a completion: told %q, made %q, %v", told, info.VersionID, err)
+		t.Errorf("a completion: announced %q, stored %q, %v", told, info.VersionID, err)
 	}
 }
 
@@ -172,15 +172,15 @@ func TestVersionIDAnnouncedDuringTheCommitIsStored(t *testing.T) {
 	part, err := s.CopyPart(ctx, "bkt", "src", "bkt", "k", up.UploadID, 1, nil, CopyOptions{})
 	errOf(t, err)
 
-	var underway *Underway
+	var underway *PendingWrite
 	completed, err := s.CompleteUpload(ctx, "bkt", "k", up.UploadID, []CompletedPart{{Number: 1, ETag: part.Info.ETag}},
-		CompleteOptions{Begun: func(u *Underway) { underway = u }})
+		CompleteOptions{Begun: func(u *PendingWrite) { underway = u }})
 	if err != nil || underway.VersionID() != completed.VersionID {
 		t.Errorf("completion: announced %q, stored %q, %v", underway.VersionID(), completed.VersionID, err)
 	}
 
 	var announce func() string
-	copied, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *Underway) {
+	copied, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *PendingWrite) {
 		announce = sync.OnceValue(u.VersionID)
 		hook := func(_ uint16, op string) error {
 			if op == "accept" {
@@ -203,14 +203,14 @@ func TestAnnouncedVersionIDSurvivesAVersioningChange(t *testing.T) {
 		start    Versioning
 		proposed metadata.VersionID
 	}{{Enabled, suspended}, {Suspended, enabled}} {
-		e := &early{state: c.start, now: time.Now}
-		errOf(t, e.place("Copy", nil, &metadata.Change{}, &metadata.Version{Seq: 7, ID: c.proposed}))
+		e := &earlyID{state: c.start, now: time.Now}
+		errOf(t, e.assignID("Copy", nil, &metadata.Change{}, &metadata.Version{Seq: 7, ID: c.proposed}))
 		if got, want := e.announceID(), formatVersionID(c.proposed); got != want {
 			t.Errorf("state %v: announced %s after %s was proposed", c.start, got, want)
 		}
-		e = &early{state: c.start, now: time.Now}
+		e = &earlyID{state: c.start, now: time.Now}
 		announced := e.announceID()
-		if err := e.place("Copy", nil, &metadata.Change{}, &metadata.Version{Seq: 7, ID: c.proposed}); !errs.Is(err, errs.Busy) {
+		if err := e.assignID("Copy", nil, &metadata.Change{}, &metadata.Version{Seq: 7, ID: c.proposed}); !errs.Is(err, errs.Busy) {
 			t.Errorf("state %v: %s was proposed after %s was announced: %v", c.start, formatVersionID(c.proposed), announced, err)
 		}
 	}

@@ -49,15 +49,15 @@ var (
 	ErrInvalidPart        = &Reason{"InvalidPart", errs.Invalid,
 		"One or more of the specified parts could not be found. The part may not have been uploaded, or the " +
 			"specified entity tag may not match the part's entity tag"}
-	ErrInvalidPartOrder = &Reason{"InvalidPartOrder", errs.Invalid, "The list of parts was not in ascending order. Parts must be ordered by part number"}
-	ErrNoPartChecksum   = &Reason{"InvalidRequest", errs.Invalid, "The complete request must include the checksum for each part"}
-	ErrPartDigest       = &Reason{"BadDigest", errs.Invalid, "The checksum you specified for a part did not match what was received"}
-	ErrChecksumMode     = &Reason{"InvalidRequest", errs.Invalid, "The complete request must use the checksum mode of the upload"}
-	ErrWrittenMeanwhile = &Reason{"ConditionalRequestConflict", errs.Conflict, "The key was written or deleted after the upload started"}
-	ErrBadDigest        = &Reason{"BadDigest", errs.Invalid, "The checksum you specified did not match what was calculated"}
-	ErrChecksumType     = &Reason{"InvalidRequest", errs.Invalid, "The checksum algorithm or type does not match the upload"}
-	ErrObjectSize       = &Reason{"InvalidRequest", errs.Invalid, "The provided object size does not match the sum of the parts"}
-	ErrCopySelf         = &Reason{"InvalidRequest", errs.Invalid,
+	ErrInvalidPartOrder   = &Reason{"InvalidPartOrder", errs.Invalid, "The list of parts was not in ascending order. Parts must be ordered by part number"}
+	ErrNoPartChecksum     = &Reason{"InvalidRequest", errs.Invalid, "The complete request must include the checksum for each part"}
+	ErrPartDigest         = &Reason{"BadDigest", errs.Invalid, "The checksum you specified for a part did not match what was received"}
+	ErrChecksumMode       = &Reason{"InvalidRequest", errs.Invalid, "The complete request must use the checksum mode of the upload"}
+	ErrWrittenSinceUpload = &Reason{"ConditionalRequestConflict", errs.Conflict, "The key was written or deleted after the upload started"}
+	ErrBadDigest          = &Reason{"BadDigest", errs.Invalid, "The checksum you specified did not match what was calculated"}
+	ErrChecksumType       = &Reason{"InvalidRequest", errs.Invalid, "The checksum algorithm or type does not match the upload"}
+	ErrObjectSize         = &Reason{"InvalidRequest", errs.Invalid, "The provided object size does not match the sum of the parts"}
+	ErrCopySelf           = &Reason{"InvalidRequest", errs.Invalid,
 		"This copy request is illegal because it is trying to copy an object to itself without changing the " +
 			"object's metadata, storage class, website redirect location or encryption attributes"}
 	ErrCopySource       = &Reason{"InvalidRequest", errs.Invalid, "The specified copy source is larger than the maximum allowable size for a copy source"}

@@ -29,18 +29,18 @@ const (
 	MaxLonger  = 1 << 10
 )
 
-// ending is a reader that pads or truncates its input to the estimated size.
-type ending struct {
+// sizeCorrection is a reader that pads or truncates its input to the estimated size.
+type sizeCorrection struct {
 	body  io.Reader // yields at most size+MaxLonger bytes
 	size  int64
 	read  int64 // bytes returned so far
 	zeros int64 // bytes of padding
 
-	recorded func() error // returns an error if a correction cannot be recorded
+	checkSupported func() error // returns an error if a correction cannot be recorded
 }
 
 // Read returns the input, followed by zeros up to the estimated size.
-func (e *ending) Read(p []byte) (int, error) {
+func (e *sizeCorrection) Read(p []byte) (int, error) {
 	if e.read == e.size {
 		return 0, io.EOF
 	}
@@ -62,7 +62,7 @@ func (e *ending) Read(p []byte) (int, error) {
 
 // record returns the transform that corrects the size, or nil if the estimate was exact. Call it
 // after all size bytes have been read.
-func (e *ending) record() ([]metadata.Transform, error) {
+func (e *sizeCorrection) record() ([]metadata.Transform, error) {
 	tail, err := io.ReadAll(e.body)
 	switch {
 	case err != nil:
@@ -70,7 +70,7 @@ func (e *ending) record() ([]metadata.Transform, error) {
 	case e.zeros == 0 && len(tail) == 0:
 		return nil, nil
 	}
-	if err := e.recorded(); err != nil {
+	if err := e.checkSupported(); err != nil {
 		return nil, err
 	}
 	return []metadata.Transform{{Kind: TransformEnding, Params: append(binary.AppendUvarint(nil, uint64(e.zeros)), tail...)}}, nil
@@ -102,46 +102,46 @@ func readShort(body io.Reader, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// ended implements Inverse for TransformEnding. On a read, it removes the zero padding or adds the
+// sizeCorrectionInverse implements Inverse for TransformEnding. On a read, it removes the zero padding or adds the
 // trailing bytes, which restores the object's true content.
-type ended struct {
+type sizeCorrectionInverse struct {
 	stored int64 // object bytes that are in the shards
 	zeros  int64
 	tail   []byte
 }
 
-// endedOf parses t, a transform of kind TransformEnding, for an object of size bytes.
-func endedOf(t metadata.Transform, size int64) (*ended, error) {
+// parseSizeCorrection parses t, a transform of kind TransformEnding, for an object of size bytes.
+func parseSizeCorrection(t metadata.Transform, size int64) (*sizeCorrectionInverse, error) {
 	zeros, n := binary.Uvarint(t.Params)
 	if n <= 0 || zeros > MaxShorter || int64(len(t.Params)-n) >= size {
 		return nil, errs.E("object.ending", errs.Corrupt, "the metadata that describes the object's last bytes is invalid")
 	}
 	tail := t.Params[n:]
-	return &ended{stored: size - int64(len(tail)), zeros: int64(zeros), tail: tail}, nil
+	return &sizeCorrectionInverse{stored: size - int64(len(tail)), zeros: int64(zeros), tail: tail}, nil
 }
 
 // StoredSize implements Inverse.
-func (e *ended) StoredSize() int64 { return e.stored + e.zeros }
+func (e *sizeCorrectionInverse) StoredSize() int64 { return e.stored + e.zeros }
 
 // Span implements Inverse. If the range is entirely in the tail, the last stored byte is read and
 // discarded.
-func (e *ended) Span(off, n int64) (from, length int64) {
+func (e *sizeCorrectionInverse) Span(off, n int64) (from, length int64) {
 	from = min(off, e.stored-1)
 	return from, max(min(off+n, e.stored)-from, 1)
 }
 
 // Writer implements Inverse.
-func (e *ended) Writer(w io.Writer, off, n int64) io.WriteCloser {
-	return &endedWriter{w: w, left: max(min(off+n, e.stored)-off, 0), tail: e.tail[max(off-e.stored, 0):max(off+n-e.stored, 0)]}
+func (e *sizeCorrectionInverse) Writer(w io.Writer, off, n int64) io.WriteCloser {
+	return &sizeCorrectionWriter{w: w, left: max(min(off+n, e.stored)-off, 0), tail: e.tail[max(off-e.stored, 0):max(off+n-e.stored, 0)]}
 }
 
-type endedWriter struct {
+type sizeCorrectionWriter struct {
 	w    io.Writer
 	left int64 // stored bytes still to write
 	tail []byte
 }
 
-func (e *endedWriter) Write(p []byte) (int, error) {
+func (e *sizeCorrectionWriter) Write(p []byte) (int, error) {
 	if wanted := p[:min(int64(len(p)), e.left)]; len(wanted) > 0 {
 		e.left -= int64(len(wanted))
 		if n, err := e.w.Write(wanted); err != nil {
@@ -152,7 +152,7 @@ func (e *endedWriter) Write(p []byte) (int, error) {
 }
 
 // Close writes the tail, or fails if some of the preceding bytes were not written.
-func (e *endedWriter) Close() error {
+func (e *sizeCorrectionWriter) Close() error {
 	switch {
 	case e.left > 0:
 		return io.ErrUnexpectedEOF

@@ -40,7 +40,7 @@ func TestPutWithEstimatedSize(t *testing.T) {
 					t.Fatalf("%s: %v", key, err)
 				}
 				if info.Size != int64(n) || info.ETag != plain.ETag || !bytes.Equal(info.Checksums[0].Value, plain.Checksums[0].Value) {
-					t.Errorf("%s: a client is told %+v, not %+v", key, info, plain)
+					t.Errorf("%s: got %+v, want %+v", key, info, plain)
 				}
 				s.whole("bkt", key, b, 5000, guess, n-2)
 				stored := bodies(t, s.Named, "bkt", key)[0].data
@@ -63,10 +63,10 @@ func TestPutWithEstimatedSize(t *testing.T) {
 	for key, b := range want {
 		before := bodies(t, g, "bkt", key)
 		if n, err := recodeKey(g, 1, key, seqsOf(before), atOnce); err != nil || n != 1 {
-			t.Fatalf("%s: %d bodies were re-coded, %v", key, n, err)
+			t.Fatalf("%s: re-encoded %d data IDs, error %v", key, n, err)
 		}
 		if _, got, err := s.get("bkt", key, GetOptions{Invert: opener(transformtest.Key)}); err != nil || !bytes.Equal(got, b) {
-			t.Errorf("%s: after re-coding it has %d bytes of %d, %v", key, len(got), len(b), err)
+			t.Errorf("%s: read %d bytes after re-encoding, want %d; error %v", key, len(got), len(b), err)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func TestSizeEstimateOutsideToleranceIsRejected(t *testing.T) {
 	}
 	for _, size := range []int{10, len(b) - MaxLonger - 1, len(b) + MaxShorter + 1} {
 		if err := put(size); !errors.Is(err, ErrIncompleteBody) {
-			t.Errorf("%d bytes, and the guess was %d: %v", len(b), size, err)
+			t.Errorf("%d bytes with the estimate %d: got %v, want ErrIncompleteBody", len(b), size, err)
 		}
 	}
 	no := func() bool { return false }
@@ -90,14 +90,14 @@ func TestSizeEstimateOutsideToleranceIsRejected(t *testing.T) {
 		s.c.Features, s.c.ReadEndings = c.Features, c.ReadEndings
 		for _, wrong := range []int{-1, 1} {
 			if err := put(len(b) + wrong); !errs.Is(err, errs.Unsupported) {
-				t.Errorf("a wrong guess that members of before would not read: %v", err)
+				t.Errorf("a wrong estimate before finalization: got %v, want the kind Unsupported", err)
 			}
 		}
 	}
 	if _, err := s.Head(ctx, "bkt", "k", GetOptions{}); !errors.Is(err, ErrNoSuchKey) {
-		t.Errorf("something is there: %v", err)
+		t.Errorf("reading the rejected object: got %v, want ErrNoSuchKey", err)
 	}
 	if err := put(len(b)); err != nil {
-		t.Errorf("a right one: %v", err)
+		t.Errorf("an exact estimate: got %v, want nil", err)
 	}
 }

@@ -228,7 +228,7 @@ func (a *EventAck) change(base *metadata.State) *metadata.Change {
 	if remove == nil && notes == nil {
 		return nil
 	}
-	c := keep(base)
+	c := emptyChange(base)
 	c.Told, c.Notes = remove, notes
 	return c
 }

@@ -82,14 +82,14 @@ func ByRequest(ctx context.Context, r *Request) context.Context {
 	return context.WithValue(ctx, requestKey{}, r)
 }
 
-// about is an enumeration that selects which versions a notification event describes.
-type about uint8
+// eventScope is an enumeration that selects which versions a notification event describes.
+type eventScope uint8
 
 const (
-	aboutNew     about = iota // the new version
-	aboutChange               // the modified version, if that kind of modification produces an event
-	aboutCurrent              // the current version, which was removed or hidden by a delete marker
-	aboutGone                 // the permanently removed versions
+	scopeNew     eventScope = iota // the new version
+	scopeChanged                   // the modified version, if that kind of modification produces an event
+	scopeCurrent                   // the current version, which was removed or hidden by a delete marker
+	scopeRemoved                   // the permanently removed versions
 )
 
 // createdBy returns the event name for an operation that creates an object.
@@ -106,7 +106,7 @@ const eventOfChange = ""
 
 // changeOf returns the name of the event that c causes by modifying a version in place, and that
 // version. It returns "" if the modification produces no event.
-func changeOf(base *metadata.State, r rows, c *metadata.Change) (event string, of []*metadata.Version) {
+func changeOf(base *metadata.State, r versionRows, c *metadata.Change) (event string, of []*metadata.Version) {
 	changed := make([]*metadata.Version, 0, 1+len(c.Put))
 	if c.Current != nil {
 		changed = append(changed, c.Current)
@@ -138,18 +138,18 @@ func changeOf(base *metadata.State, r rows, c *metadata.Change) (event string, o
 
 // withEvent wraps d so that the change also records a pending notification event. If the bucket has
 // no notification configuration, it returns d unchanged.
-func (s *Store) withEvent(ctx context.Context, p *place, event string, of about, d decide) decide {
-	return s.withAnnotationEvent(ctx, p, event, nil, of, d)
+func (s *Store) withEvent(ctx context.Context, loc *keyLocation, event string, scope eventScope, d decideFunc) decideFunc {
+	return s.withAnnotationEvent(ctx, loc, event, nil, scope, d)
 }
 
 // withAnnotationEvent is like withEvent for an event that concerns an annotation. annotation may be
 // nil.
-func (s *Store) withAnnotationEvent(ctx context.Context, p *place, event string, annotation *EventAnnotation, of about, d decide) decide {
-	if p.bucket.Config.ImportedFrom() != "" { // The changes of an import send no events.
+func (s *Store) withAnnotationEvent(ctx context.Context, loc *keyLocation, event string, annotation *EventAnnotation, scope eventScope, d decideFunc) decideFunc {
+	if loc.bucket.Config.ImportedFrom() != "" { // The changes of an import send no events.
 		return d
 	}
-	d = s.withListeners(ctx, p, event, of, d)
-	if p.bucket.Config.Notification() == nil {
+	d = s.withListeners(ctx, loc, event, scope, d)
+	if loc.bucket.Config.Notification() == nil {
 		return d
 	}
 	by, _ := ctx.Value(requestKey{}).(*Request)
@@ -160,15 +160,15 @@ func (s *Store) withAnnotationEvent(ctx context.Context, p *place, event string,
 		event = "ObjectCreated:Post"
 	}
 	now := s.now()
-	return func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		c, err := d(base, r, rm)
+	return func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		c, err := d(base, r, round)
 		if err != nil || c == nil {
 			return c, err
 		}
-		e := Event{Name: event, Time: now, Bucket: p.bucket.Name, Owner: p.bucket.Owner, By: *by}
+		e := Event{Name: event, Time: now, Bucket: loc.bucket.Name, Owner: loc.bucket.Owner, By: *by}
 		var versions []*metadata.Version
 		switch {
-		case of == aboutChange:
+		case scope == scopeChanged:
 			switch e.Name, versions = changeOf(base, r, c); e.Name {
 			case "LifecycleTransition":
 				e.Class = versions[0].Class
@@ -177,21 +177,21 @@ func (s *Store) withAnnotationEvent(ctx context.Context, p *place, event string,
 					e.RetainMode, e.RetainUntil = is.RetainMode, time.Unix(is.RetainUntil, 0).UTC()
 				}
 			}
-		case of == aboutCurrent && p.bucket.Versioning != Unversioned:
+		case scope == scopeCurrent && loc.bucket.Versioning != Unversioned:
 			e.Name = strings.Replace(event, ":Delete", ":DeleteMarkerCreated", 1)
 			fallthrough
 		default:
-			versions = versionsOf(of, p.bucket.Versioning, base, r, c)
+			versions = versionsOf(scope, loc.bucket.Versioning, base, r, c)
 		}
-		if !e.route(p.bucket.Config.Notification(), string(p.key)) {
+		if !e.route(loc.bucket.Config.Notification(), string(loc.key)) {
 			return c, nil
 		}
-		e.KeyMissing = of == aboutCurrent && p.bucket.Versioning == Unversioned && (base == nil || base.Current == nil)
-		if of == aboutNew || of == aboutChange {
+		e.KeyMissing = scope == scopeCurrent && loc.bucket.Versioning == Unversioned && (base == nil || base.Current == nil)
+		if scope == scopeNew || scope == scopeChanged {
 			e.Metadata = eventMetadata(versions[0])
 		}
 		for _, v := range versions {
-			e.Versions = append(e.Versions, EventVersion{ID: eventVersionID(p.bucket.Versioning, v), Size: v.Size, ETag: v.ETag, Annotated: len(v.Annotations) > 0})
+			e.Versions = append(e.Versions, EventVersion{ID: eventVersionID(loc.bucket.Versioning, v), Size: v.Size, ETag: v.ETag, Annotated: len(v.Annotations) > 0})
 		}
 		if annotation != nil {
 			e.Annotation = *annotation
@@ -202,25 +202,25 @@ func (s *Store) withAnnotationEvent(ctx context.Context, p *place, event string,
 }
 
 // versionsOf returns the versions that c affects.
-func versionsOf(of about, state Versioning, base *metadata.State, r rows, c *metadata.Change) []*metadata.Version {
+func versionsOf(scope eventScope, state Versioning, base *metadata.State, r versionRows, c *metadata.Change) []*metadata.Version {
 	switch {
-	case of == aboutGone:
-		var gone []*metadata.Version
+	case scope == scopeRemoved:
+		var removed []*metadata.Version
 		left := func(v *metadata.Version) bool {
 			// left reports whether v remains after the change, including by becoming the current
 			// version.
 			return c.Current != nil && c.Current.Seq == v.Seq || slices.ContainsFunc(c.Put, func(o metadata.Version) bool { return o.Seq == v.Seq })
 		}
 		if !left(base.Current) {
-			gone = append(gone, base.Current)
+			removed = append(removed, base.Current)
 		}
 		for i := range r {
 			if slices.Contains(c.Drop, r[i].Seq) && !left(&r[i]) {
-				gone = append(gone, &r[i])
+				removed = append(removed, &r[i])
 			}
 		}
-		return gone
-	case of == aboutCurrent && state == Unversioned:
+		return removed
+	case scope == scopeCurrent && state == Unversioned:
 		if base == nil || base.Current == nil {
 			return []*metadata.Version{{}} // The key does not exist; see deleteMissing.
 		}
@@ -235,11 +235,11 @@ func versionsOf(of about, state Versioning, base *metadata.State, r rows, c *met
 // Normally the state is unchanged. If a notification rule matches the deletion, it returns an empty
 // change to carry the event. AWS sends an event in this case too, so that DeleteObjects produces
 // one message per key.
-func deleteMissing(p *place, base *metadata.State) (*metadata.Change, error) {
-	if p.bucket.Config.Notification().Asks("ObjectRemoved:Delete", string(p.key)) == nil {
+func deleteMissing(loc *keyLocation, base *metadata.State) (*metadata.Change, error) {
+	if loc.bucket.Config.Notification().Asks("ObjectRemoved:Delete", string(loc.key)) == nil {
 		return nil, unchanged{base}
 	}
-	return keep(base), nil
+	return emptyChange(base), nil
 }
 
 // eventVersionID returns the version ID to report in an event. As on AWS, it is "" for unversioned
@@ -293,7 +293,7 @@ func ParseEvent(note []byte) (*Event, error) {
 		case f.Num >= 3 && f.Num < 12:
 			*texts[f.Num-3] = f.String(maxNoteText)
 		case f.Num == 12:
-			if f.Room(len(e.Versions), expiredAtOnce+1) {
+			if f.Room(len(e.Versions), maxExpiredPerRound+1) {
 				var v EventVersion
 				f.Message(v.unmarshal)
 				e.Versions = append(e.Versions, v)
@@ -368,24 +368,24 @@ type EventAck struct {
 func (s *Store) AckEvents(ctx context.Context, list []EventAck) []error {
 	const op = "AckEvents"
 	fails := make([]error, len(list))
-	s.together(len(list), func(i int, turn *metadata.Turn) {
+	s.updateBatch(len(list), func(i int, turn *metadata.Turn) {
 		a := list[i].Address
-		p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
-		if err == nil && p == nil {
+		loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
+		if err == nil && loc == nil {
 			// The bucket was deleted. Use the highest bucket epoch, so that the bucket's fence does
 			// not reject this cleanup.
-			p, err = s.placeOf(op, Bucket{ID: a.Bucket, Epoch: ^uint64(0)}, a.Key)
+			loc, err = s.locateIn(op, Bucket{ID: a.Bucket, Epoch: ^uint64(0)}, a.Key)
 		}
 		if err != nil {
 			fails[i] = err
 			return
 		}
-		p.turn = turn
-		_, fails[i] = s.update(ctx, op, p, a, metadata.Operation{}, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+		loc.turn = turn
+		_, fails[i] = s.update(ctx, op, loc, a, metadata.Operation{}, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if c := list[i].change(base); c != nil {
 				return c, nil
 			}
-			return nil, nothing{}
+			return nil, noChange{}
 		})
 	})
 	return fails

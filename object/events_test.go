@@ -26,15 +26,15 @@ func (s *stack) tell(t *testing.T, name string) Bucket {
 // events returns the pending events of a key and removes them from its record.
 func (s *stack) events(t *testing.T, b Bucket, key string) (list []Event) {
 	t.Helper()
-	p, err := s.Store.placeOf("Test", b, []byte(key))
+	loc, err := s.Store.locateIn("Test", b, []byte(key))
 	errOf(t, err)
-	p.bucket.Epoch = ^uint64(0)
-	view, err := s.Store.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{})
+	loc.bucket.Epoch = ^uint64(0)
+	view, err := s.Store.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{})
 	errOf(t, err)
 	if view.State == nil {
 		return nil
 	}
-	told := EventAck{Address: p.object()}
+	told := EventAck{Address: loc.objectAddress()}
 	for i := range view.State.Events {
 		e, err := ParseEvent(view.State.Events[i].Note)
 		errOf(t, err)
@@ -81,7 +81,7 @@ func TestEventsOfAKeyAreRecordedInOrder(t *testing.T) {
 	list := s.events(t, b, "k")
 	wantEvents(t, list, "ObjectCreated:Put ObjectCreated:Post ObjectTagging:Put ObjectTagging:Delete ObjectAcl:Put ObjectAnnotation:Put ObjectAnnotation:Delete ObjectCreated:Copy ObjectRemoved:Delete")
 	if put, gone := list[5].Annotation, list[6].Annotation; put.Name != "a" || put.Size != 4 || put.ETag == "" || gone != (EventAnnotation{Name: "a"}) {
-		t.Errorf("the annotation that was put: %+v; that was deleted: %+v", put, gone)
+		t.Errorf("got the events %+v for the put and %+v for the deletion of the annotation", put, gone)
 	}
 	wantEvents(t, s.events(t, b, "k"), "")
 
@@ -94,10 +94,10 @@ func TestEventsOfAKeyAreRecordedInOrder(t *testing.T) {
 	list = s.events(t, b, "k")
 	wantEvents(t, list, "ObjectCreated:Put ObjectRemoved:DeleteMarkerCreated ObjectRemoved:Delete")
 	if e := list[0]; len(e.Versions) != 1 || e.Versions[0].Size != 5 || e.Versions[0].ID == "" || e.By.Principal != "who" || e.Target != "target" || e.Rule != "all" || e.Bucket != "bkt" {
-		t.Errorf("of the PUT: %+v", e)
+		t.Errorf("the event of the PUT is %+v", e)
 	}
 	if is := list[2].Versions; len(is) != 1 || is[0].ID != gone.VersionID {
-		t.Errorf("the delete marker that went: %+v", is)
+		t.Errorf("the event of the removed delete marker is %+v", is)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestRetentionChangesRecordEvents(t *testing.T) {
 	list := s.events(t, b, "k")
 	wantEvents(t, list, "ObjectCreated:Put ObjectRetention:Put ObjectRetention:Put")
 	if len(list) == 3 && (list[1].RetainMode != bucket.Governance || !list[1].RetainUntil.Equal(now.Add(time.Hour)) || list[2].RetainMode != 0 || !list[2].RetainUntil.IsZero()) {
-		t.Errorf("the retention that was put: %+v; that was taken away: %+v", list[1], list[2])
+		t.Errorf("got the events %+v for setting and %+v for removing the retention", list[1], list[2])
 	}
 }
 
@@ -128,7 +128,7 @@ func wantEvents(t *testing.T, got []Event, want string) {
 		names = append(names, e.Name)
 	}
 	if !slices.Equal(names, strings.Fields(want)) {
-		t.Errorf("told: %v, want %s", names, want)
+		t.Errorf("got the events %v, want %s", names, want)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestDeleteEventSurvivesBucketDeletion(t *testing.T) {
 	errOf(t, s.Store.DeleteBucket(t.Context(), b))
 	g := s.Store.groupOf(metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte("k")})
 	if dropped, err := s.Store.meta.Drop(t.Context(), g, metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte("k")}); dropped || err != nil {
-		t.Errorf("the tombstone was dropped before it was told: %v, %v", dropped, err)
+		t.Errorf("dropping a tombstone with a pending event: got %v, %v, want it preserved", dropped, err)
 	}
 	wantEvents(t, s.events(t, b, "k"), "ObjectCreated:Put ObjectRemoved:Delete")
 	wantEvents(t, s.events(t, b, "k"), "")

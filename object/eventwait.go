@@ -67,7 +67,7 @@ func (w *eventWait) admit(base *metadata.State, c *metadata.Change) (err error) 
 
 // wait blocks until the update should be retried. It returns an error of kind Busy if the target
 // accepts messages but other writes have taken all free space for maxRetryWait.
-func (w *eventWait) wait(ctx context.Context, s *Store, op string, p *place) error {
+func (w *eventWait) wait(ctx context.Context, s *Store, op string, loc *keyLocation) error {
 	for {
 		failing := func(r EventRoute) bool { return s.c.Events.TargetFailing(r.Target, w.event.Owner) }
 		if s.c.Events != nil && slices.ContainsFunc(w.event.PendingRoutes(), failing) {
@@ -77,7 +77,7 @@ func (w *eventWait) wait(ctx context.Context, s *Store, op string, p *place) err
 		if !w.retryBudget.pause(ctx) {
 			break
 		}
-		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{})
+		view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func (w *eventWait) countLoss(s *Store, a metadata.Address, c *metadata.Change) 
 	}
 	bucket, target := w.event.Bucket, w.event.Target
 	lost := func() {
-		if n := s.stats.untold.Add(1); n&(n-1) == 0 { // log at powers of two
+		if n := s.stats.droppedEvents.Add(1); n&(n-1) == 0 { // log at powers of two
 			s.log.Warn("dropped notification events: too many are pending for one key", "bucket", bucket, "target", target, "events", n)
 		}
 	}

@@ -76,9 +76,9 @@ func (w *retryBudget) pause(ctx context.Context) bool {
 	return retry.Sleep(ctx, d)
 }
 
-// isStalePlace reports whether err occurred because p has an outdated layout or bucket epoch:
+// isStaleLocation reports whether err occurred because loc has an outdated layout or bucket epoch:
 // either a drive returned Stale, or too few members of a superseded epoch responded.
-func (s *Store) isStalePlace(p *place, err error) bool {
+func (s *Store) isStaleLocation(loc *keyLocation, err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Stale:
 		return true
@@ -91,18 +91,18 @@ func (s *Store) isStalePlace(p *place, err error) bool {
 		return false
 	}
 	l := s.control.Layout()
-	return l.Number() != p.layout.Number() && l.Group(p.group.Partition).Epoch != p.group.Epoch
+	return l.Number() != loc.layout.Number() && l.Group(loc.group.Partition).Epoch != loc.group.Epoch
 }
 
-// follow updates p after drives rejected a request as stale; cause is their error. If no newer
+// follow updates loc after drives rejected a request as stale; cause is their error. If no newer
 // state is available yet, for example while the partition's members are being changed, follow
 // pauses. It returns an Unavailable error when the retry budget is exhausted.
-func (s *Store) follow(ctx context.Context, op string, p *place, write bool, w *retryBudget, cause error) error {
-	was := *p
-	if err := s.refresh(ctx, op, p, write); err != nil {
+func (s *Store) follow(ctx context.Context, op string, loc *keyLocation, write bool, w *retryBudget, cause error) error {
+	was := *loc
+	if err := s.refresh(ctx, op, loc, write); err != nil {
 		return err
 	}
-	if p.layout.Number() != was.layout.Number() || p.bucket.Epoch != was.bucket.Epoch {
+	if loc.layout.Number() != was.layout.Number() || loc.bucket.Epoch != was.bucket.Epoch {
 		s.stats.followed.Add(1)
 		return nil
 	}
@@ -115,48 +115,48 @@ func (s *Store) follow(ctx context.Context, op string, p *place, write bool, w *
 	return errs.As("object."+op, errs.Unavailable, cause)
 }
 
-// refresh updates p from the control plane. It asks the leader unless other nodes have provided a
-// newer state. If p does not change, the caller should wait.
-func (s *Store) refresh(ctx context.Context, op string, p *place, write bool) error {
-	var asked error
-	if !s.advancedLocally(ctx, p) {
-		asked = s.control.Refresh(ctx)
+// refresh updates loc from the control plane. It asks the leader unless other nodes have provided a
+// newer state. If loc does not change, the caller should wait.
+func (s *Store) refresh(ctx context.Context, op string, loc *keyLocation, write bool) error {
+	var refreshErr error
+	if !s.advancedLocally(ctx, loc) {
+		refreshErr = s.control.Refresh(ctx)
 	}
 	if ctx.Err() != nil {
 		return errs.Wrap("object."+op, ctx.Err())
 	}
-	return s.reload(ctx, op, p, write, asked)
+	return s.reload(ctx, op, loc, write, refreshErr)
 }
 
-// reload updates p from the local state. asked is the error of a preceding request to the leader.
-func (s *Store) reload(ctx context.Context, op string, p *place, write bool, asked error) error {
+// reload updates loc from the local state. refreshErr is the error of a preceding request to the leader.
+func (s *Store) reload(ctx context.Context, op string, loc *keyLocation, write bool, refreshErr error) error {
 	l, err := s.layout(op) // Read the layout before the bucket, as locate does.
 	if err != nil {
 		return err
 	}
-	b, ok := s.control.Bucket(p.bucket.Name)
+	b, ok := s.control.Bucket(loc.bucket.Name)
 	switch {
-	case !ok && asked != nil:
-		return errs.Wrap("object."+op, asked)
-	case !ok || b.ID != p.bucket.ID:
-		return fail(op, &Failure{Reason: ErrNoSuchBucket, Bucket: p.bucket.Name})
+	case !ok && refreshErr != nil:
+		return errs.Wrap("object."+op, refreshErr)
+	case !ok || b.ID != loc.bucket.ID:
+		return fail(op, &Failure{Reason: ErrNoSuchBucket, Bucket: loc.bucket.Name})
 	case write && b.Deleting:
 		return errs.E("object."+op, errs.Busy, "the bucket is being deleted")
 	}
-	if p.writes {
-		if err := checkWritable(ctx, op, b, string(p.key)); err != nil {
+	if loc.writes {
+		if err := checkWritable(ctx, op, b, string(loc.key)); err != nil {
 			return err
 		}
 	}
-	next := placeIn(l, b, p.key)
-	next.writes = p.writes
-	next.retryBudget = p.retryBudget
-	next.annotations = p.annotations
-	next.unmarked, next.recounted = p.unmarked, p.recounted
-	next.defaults, next.checked = p.defaults, p.checked
-	was := p.bucket.Config
-	*p = *next
-	return s.reapplyDefaults(ctx, op, p, was)
+	next := newKeyLocation(l, b, loc.key)
+	next.writes = loc.writes
+	next.retryBudget = loc.retryBudget
+	next.annotations = loc.annotations
+	next.unmarked, next.recounted = loc.unmarked, loc.recounted
+	next.defaults, next.checked = loc.defaults, loc.checked
+	was := loc.bucket.Config
+	*loc = *next
+	return s.reapplyDefaults(ctx, op, loc, was)
 }
 
 // unknownIfSent changes the kind of err to Unknown if the operation has sent an Accept. The write

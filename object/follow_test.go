@@ -11,12 +11,12 @@ import (
 // waitOut simulates a step whose attempts all fail, each taking the duration try. It returns the
 // time that passes until the step's retry budget is exhausted.
 func waitOut(t *testing.T, shared *sharedRetryBudget, try time.Duration) time.Duration {
-	begun := time.Now()
+	started := time.Now()
 	w := retryBudget{shared: shared}
 	for w.pause(t.Context()) {
 		time.Sleep(try) // The sleep uses synctest's virtual clock.
 	}
-	return time.Since(begun)
+	return time.Since(started)
 }
 
 func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
@@ -40,7 +40,7 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 				t.Errorf("it was patient for %v, want %v less the first pause", d, maxRetryWait)
 			}
 			if d := waitOut(t, &all, try); d != 0 {
-				t.Errorf("all of it was spent, and the next step was patient for %v", d)
+				t.Errorf("with an exhausted budget, the next step waited for %v, want no wait", d)
 			}
 		})
 	})
@@ -62,7 +62,7 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 	t.Run("steps one after the other", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var all sharedRetryBudget
-			begun, n := time.Now(), 0
+			started, n := time.Now(), 0
 			for {
 				w := retryBudget{shared: &all}
 				if !w.pause(t.Context()) {
@@ -70,7 +70,7 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 				}
 				n++
 			}
-			if d := time.Since(begun); d != maxRetryWait || n != int(maxRetryWait/time.Millisecond) {
+			if d := time.Since(started); d != maxRetryWait || n != int(maxRetryWait/time.Millisecond) {
 				t.Errorf("%d steps that waited a millisecond each waited %v, want %v", n, d, maxRetryWait)
 			}
 		})
@@ -80,8 +80,8 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			var w retryBudget
-			if begun := time.Now(); w.pause(ctx) || time.Since(begun) != 0 {
-				t.Errorf("it paused for %v", time.Since(begun))
+			if started := time.Now(); w.pause(ctx) || time.Since(started) != 0 {
+				t.Errorf("it paused for %v", time.Since(started))
 			}
 		})
 	})

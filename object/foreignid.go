@@ -41,7 +41,7 @@ func knownAs(v *metadata.Version, text string) *metadata.Version {
 //
 // Some stores issue IDs that look like ours, so use may be called a second time after a miss.
 func (s *Store) withVersionID(
-	ctx context.Context, op string, p *place, text string, use func(metadata.VersionID) (bool, *metadata.State, error),
+	ctx context.Context, op string, loc *keyLocation, text string, use func(metadata.VersionID) (bool, *metadata.State, error),
 ) error {
 	id, native := parseVersionID(text)
 	if native {
@@ -49,7 +49,7 @@ func (s *Store) withVersionID(
 			return err
 		}
 	}
-	v, st, err := s.findImported(ctx, op, p, text)
+	v, st, err := s.findImported(ctx, op, loc, text)
 	switch {
 	case err != nil:
 		return err
@@ -59,17 +59,17 @@ func (s *Store) withVersionID(
 	case native || validForeignID(text) && mayHaveImports(st):
 		return nil
 	}
-	return fail(op, &Failure{Reason: ErrInvalidVersionID, Bucket: p.bucket.Name, Key: string(p.key), VersionID: text})
+	return fail(op, &Failure{Reason: ErrInvalidVersionID, Bucket: loc.bucket.Name, Key: string(loc.key), VersionID: text})
 }
 
 // resolveVersion returns the version that a client calls text or nil, and the last view that it
 // read, which is nil if text is not an internal ID and no imported version has it.
 func (s *Store) resolveVersion(
-	ctx context.Context, op string, p *place, text string, ro metadata.ReadOptions,
+	ctx context.Context, op string, loc *keyLocation, text string, ro metadata.ReadOptions,
 ) (v *metadata.Version, view *metadata.View, err error) {
-	err = s.withVersionID(ctx, op, p, text, func(id metadata.VersionID) (bool, *metadata.State, error) {
+	err = s.withVersionID(ctx, op, loc, text, func(id metadata.VersionID) (bool, *metadata.State, error) {
 		var err error
-		if v, view, err = s.readVersion(ctx, op, p, id, ro); err != nil {
+		if v, view, err = s.readVersion(ctx, op, loc, id, ro); err != nil {
 			return false, nil, err
 		}
 		v = knownAs(v, text)
@@ -80,12 +80,12 @@ func (s *Store) resolveVersion(
 
 // findImported returns the version with the given foreign ID or nil, and the state that it
 // searched. Only the fields that listings need are set.
-func (s *Store) findImported(ctx context.Context, op string, p *place, text string) (*metadata.Version, *metadata.State, error) {
+func (s *Store) findImported(ctx context.Context, op string, loc *keyLocation, text string) (*metadata.Version, *metadata.State, error) {
 	if !validForeignID(text) {
 		return nil, nil, nil
 	}
 	for attempt := 1; ; attempt++ {
-		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Unannotated: true})
+		view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{Unannotated: true})
 		if err != nil {
 			return nil, nil, err
 		}
@@ -99,7 +99,7 @@ func (s *Store) findImported(ctx context.Context, op string, p *place, text stri
 			return nil, st, nil
 		}
 		var v *metadata.Version
-		err = s.eachOlder(ctx, p, st, func(row *metadata.Version) (bool, error) {
+		err = s.eachOlder(ctx, loc, st, func(row *metadata.Version) (bool, error) {
 			if row.ForeignID == text {
 				v = row
 			}
@@ -108,7 +108,7 @@ func (s *Store) findImported(ctx context.Context, op string, p *place, text stri
 		switch {
 		case err == nil:
 			return v, st, nil
-		case attempt == attempts || !s.isStalePlace(p, err): // Otherwise the next read follows the partition.
+		case attempt == maxAttempts || !s.isStaleLocation(loc, err): // Otherwise the next read follows the partition.
 			return nil, nil, errs.Wrap("object."+op, err)
 		}
 	}
@@ -117,10 +117,10 @@ func (s *Store) findImported(ctx context.Context, op string, p *place, text stri
 // eachOlder calls f for the noncurrent versions of st, newest first, until it returns false. They
 // may come from a later state, and have only the fields that listings need. No version that exists
 // throughout is missed, even if it becomes current.
-func (s *Store) eachOlder(ctx context.Context, p *place, st *metadata.State, f func(*metadata.Version) (bool, error)) error {
-	addr := p.object()
+func (s *Store) eachOlder(ctx context.Context, loc *keyLocation, st *metadata.State, f func(*metadata.Version) (bool, error)) error {
+	addr := loc.objectAddress()
 	for below, size := st.Current.Seq, firstPage; ; size = searchPage {
-		page, more, err := s.meta.OlderVersions(ctx, p.group, p.bucket.Epoch, &addr, st, below, size)
+		page, more, err := s.meta.OlderVersions(ctx, loc.group, loc.bucket.Epoch, &addr, st, below, size)
 		for i := range page {
 			if more, err := f(&page[i]); !more || err != nil {
 				return err

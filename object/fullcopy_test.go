@@ -107,7 +107,7 @@ func TestRecoveringPartialWriteReplicatesItsData(t *testing.T) {
 			s.fault.Store(&alone)
 			s.took.Store(&took)
 			if _, err := s.put("bkt", "k", want, PutOptions{}); !errs.Is(err, errs.Unknown) {
-				t.Fatalf("a write that two drives took: %v", err)
+				t.Fatalf("a write that two drives accepted: got %v", err)
 			}
 			s.took.Store(nil)
 			s.fault.Store(nil)
@@ -129,29 +129,29 @@ func TestRecoveringPartialWriteReplicatesItsData(t *testing.T) {
 func TestCachedRecordDoesNotRetainObjectData(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Enabled)
-	p, err := s.placeOf("Put", bucketOf(s), []byte("k"))
+	loc, err := s.locateIn("Put", bucketOf(s), []byte("k"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := s.newForm("Put", nil, false)
+	f, err := s.newTransformChain("Put", nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := s.hashing.new(bytes.NewReader(body(1, 2000)), 2000, nil, false)
+	h := s.hashing.newHasher(bytes.NewReader(body(1, 2000)), 2000, nil, false)
 	defer h.close()
-	w, err := s.write(context.Background(), "Put", p, p.object(), "", h, f, true)
+	w, err := s.write(context.Background(), "Put", loc, loc.objectAddress(), "", h, f, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	data, row := w.data, weak.Make(&w.persist[0].Inline[0])
 	if row.Value() == nil {
-		t.Fatal("there is no body")
+		t.Fatal("the record has no data")
 	}
 	runtime.KeepAlive(w)
 	w = nil
 	runtime.GC()
 	if row.Value() != nil {
-		t.Errorf("%s keeps its body in memory", data.ID)
+		t.Errorf("the data of %s is still in memory", data.ID)
 	}
 	runtime.KeepAlive(data)
 }

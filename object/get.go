@@ -22,18 +22,18 @@ type Object struct {
 	Length  int64 // length of the response in bytes
 	Partial bool  // a range or a part was requested
 
-	ctx    context.Context
-	invert Inverter // from GetOptions
-	s      *Store
-	p      *place
-	seq    uint64   // the version's sequence number; 0 for internal reads
-	pieces []piece  // the ranges that WriteTo writes, in order
-	body   []byte   // bytes of the first piece, when it is inline
-	rows   [][]byte // inline shards of the data or manifest read with the record, by position
-	ahead  *opened  // reader for the first chunk, if the first piece is not inline
-	small  smallAhead
-	stream readStream
-	wary   bool // verify block checksums even if a transform authenticates the data
+	ctx             context.Context
+	invert          Inverter // from GetOptions
+	s               *Store
+	loc             *keyLocation
+	seq             uint64       // the version's sequence number; 0 for internal reads
+	pieces          []piece      // the ranges that WriteTo writes, in order
+	inlineData      []byte       // bytes of the first piece, when it is inline
+	inlineShards    [][]byte     // inline shards of the data or manifest read with the record, by position
+	early           *chunkReader // reader for the first chunk, if the first piece is not inline
+	inlinePieces    inlinePrefetch
+	stream          readStream
+	verifyChecksums bool // verify block checksums even if a transform authenticates the data
 
 	version *metadata.Version // the version being read; nil if the read is not of a version's content
 	missing *atomic.Uint64    // see missingTally
@@ -41,14 +41,14 @@ type Object struct {
 
 // piece is a byte range within the data of one data ID.
 type piece struct {
-	data *metadata.Data
-	addr metadata.Address // the register that owns the data
-	off  int64            // offset within the stored bytes
-	n    int64
-	view *view // converts stored bytes to client bytes; nil if they are the same
-	// sealed is set if the view's transforms authenticate every byte, so that block checksums need
+	data     *metadata.Data
+	addr     metadata.Address // the register that owns the data
+	off      int64            // offset within the stored bytes
+	n        int64
+	inverses *inverseChain // converts stored bytes to client bytes; nil if they are the same
+	// authenticated is set if the view's transforms authenticate every byte, so that block checksums need
 	// not be verified.
-	sealed bool
+	authenticated bool
 }
 
 // Get opens a version for reading. It reads the record, evaluates the conditions and the range, and
@@ -64,18 +64,18 @@ func (s *Store) Head(ctx context.Context, bucket Bucket, key string, o GetOption
 }
 
 func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, o *GetOptions, body bool) (*Object, error) {
-	p, err := s.locate(ctx, op, bucket, key, false)
+	loc, err := s.locate(ctx, op, bucket, key, false)
 	if err != nil {
 		return nil, err
 	}
-	p.annotations = o.annotations
+	loc.annotations = o.annotations
 	var last erasure.DataID
 	for i := 0; ; i++ {
-		v, view, err := s.lookup(ctx, op, p, o.VersionID, body)
+		v, view, err := s.lookup(ctx, op, loc, o.VersionID, body)
 		if err != nil {
 			return nil, err
 		}
-		obj, err := s.answer(ctx, op, p, v, view, o)
+		obj, err := s.prepareResponse(ctx, op, loc, v, view, o)
 		if err == nil && (!body || obj.Length == 0) {
 			return obj, nil
 		}
@@ -90,99 +90,99 @@ func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, 
 			}
 			id = obj.pieces[0].data.ID
 			obj.countMissing()
-		case v.Manifest != nil && lacksShards(err):
+		case v.Manifest != nil && hasMissingShards(err):
 			id = v.Manifest.ID
 		default:
 			return nil, err
 		}
 		// The shards may be missing because the version was just replaced or re-encoded. Reread the
 		// record.
-		if !gone(err) || i == attempts || i > 1 && id == last {
+		if !isDataMissing(err) || i == maxAttempts || i > 1 && id == last {
 			return nil, errs.Wrap("object."+op, err)
 		}
 		last = id
 		s.stats.rereads.Add(1)
 		// The shards may also have moved in a layout that this process has not seen yet.
-		if err := s.refresh(ctx, op, p, false); err != nil {
+		if err := s.refresh(ctx, op, loc, false); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// gone reports whether err was caused by missing shards rather than by unavailable drives.
-func gone(err error) bool { return lacksShards(err) || errs.Is(err, errs.NotFound) }
+// isDataMissing reports whether err was caused by missing shards rather than by unavailable drives.
+func isDataMissing(err error) bool { return hasMissingShards(err) || errs.Is(err, errs.NotFound) }
 
-// lacksShards reports whether err is a failed read during which a drive did not have its shard.
-func lacksShards(err error) bool {
+// hasMissingShards reports whether err is a failed read during which a drive did not have its shard.
+func hasMissingShards(err error) bool {
 	var se *erasure.ShardsError
 	return errors.As(err, &se) && len(se.Missing) > 0
 }
 
 // lookup reads the record and returns the requested version. For a delete marker or a missing
 // version, it returns the corresponding S3 error.
-func (s *Store) lookup(ctx context.Context, op string, p *place, versionID *string, inline bool) (*metadata.Version, *metadata.View, error) {
-	ro := metadata.ReadOptions{Inline: inline, Unannotated: !p.annotations}
+func (s *Store) lookup(ctx context.Context, op string, loc *keyLocation, versionID *string, inline bool) (*metadata.Version, *metadata.View, error) {
+	ro := metadata.ReadOptions{Inline: inline, Unannotated: !loc.annotations}
 	if inline {
-		ro.Ask = int(p.group.Profile.Data) // fetch inline data together with the record
+		ro.Ask = int(loc.group.Profile.Data) // fetch inline data together with the record
 	}
 	var v *metadata.Version
 	var view *metadata.View
 	var err error
 	if versionID == nil {
-		if view, err = s.read(ctx, op, p, p.object(), ro); err == nil && view.State != nil {
+		if view, err = s.read(ctx, op, loc, loc.objectAddress(), ro); err == nil && view.State != nil {
 			v = view.State.Current
 		}
 	} else {
-		v, view, err = s.resolveVersion(ctx, op, p, *versionID, ro)
+		v, view, err = s.resolveVersion(ctx, op, loc, *versionID, ro)
 	}
 	switch {
 	case err != nil:
 		return nil, nil, err
 	case !v.IsLive():
-		return nil, nil, fail(op, missingVersionFailure(p.bucket.Name, string(p.key), versionID, v))
+		return nil, nil, fail(op, missingVersionFailure(loc.bucket.Name, string(loc.key), versionID, v))
 	}
 	return v, view, nil
 }
 
 // readVersion reads the record and returns the version with the given ID, or nil.
 func (s *Store) readVersion(
-	ctx context.Context, op string, p *place, id metadata.VersionID, ro metadata.ReadOptions,
+	ctx context.Context, op string, loc *keyLocation, id metadata.VersionID, ro metadata.ReadOptions,
 ) (*metadata.Version, *metadata.View, error) {
 	if id != (metadata.VersionID{}) {
 		ro.Query.Seqs = []uint64{seqOf(id)}
 	}
 	for i := 0; ; i++ {
-		view, err := s.read(ctx, op, p, p.object(), ro)
+		view, err := s.read(ctx, op, loc, loc.objectAddress(), ro)
 		if err != nil {
 			return nil, nil, err
 		}
-		v, need := find(view.State, rows(view.Versions), id)
+		v, need := findVersion(view.State, versionRows(view.Versions), id)
 		if need == 0 || slices.Contains(ro.Query.Seqs, need) {
 			return v, view, nil
 		}
-		if i == attempts {
+		if i == maxAttempts {
 			return nil, nil, errs.E("object."+op, errs.Busy, "the null version was replaced during every attempt to read it")
 		}
 		ro.Query.Seqs = []uint64{need}
 	}
 }
 
-// answer evaluates the conditions and range, and returns an Object for the response.
-func (s *Store) answer(ctx context.Context, op string, p *place, v *metadata.Version, view *metadata.View, o *GetOptions) (*Object, error) {
-	obj := &Object{ctx: ctx, invert: o.Invert, s: s, p: p, seq: v.Seq, Length: v.Size, rows: view.Inline, version: v}
-	obj.Info = infoOf(p.bucket, string(p.key), v, view.State != nil && view.State.Current != nil && view.State.Current.Seq == v.Seq)
+// prepareResponse evaluates the conditions and range, and returns an Object for the response.
+func (s *Store) prepareResponse(ctx context.Context, op string, loc *keyLocation, v *metadata.Version, view *metadata.View, o *GetOptions) (*Object, error) {
+	obj := &Object{ctx: ctx, invert: o.Invert, s: s, loc: loc, seq: v.Seq, Length: v.Size, inlineShards: view.Inline, version: v}
+	obj.Info = infoOf(loc.bucket, string(loc.key), v, view.State != nil && view.State.Current != nil && view.State.Current.Seq == v.Seq)
 	if r := o.If.checkRead(v); r != nil {
-		return nil, fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key), Info: &obj.Info})
+		return nil, fail(op, &Failure{Reason: r, Bucket: loc.bucket.Name, Key: string(loc.key), Info: &obj.Info})
 	}
 	switch {
 	case o.PartNumber != 0:
-		if err := obj.part(op, v, o.PartNumber); err != nil {
+		if err := obj.selectPart(op, v, o.PartNumber); err != nil {
 			return nil, err
 		}
 	case o.Range != nil && o.ifRangeMatches(v):
 		var ok bool
 		if obj.Offset, obj.Length, ok = o.Range.resolve(v.Size); !ok {
-			return nil, fail(op, &Failure{Reason: ErrInvalidRange, Bucket: p.bucket.Name, Key: string(p.key), Size: v.Size, Info: &obj.Info})
+			return nil, fail(op, &Failure{Reason: ErrInvalidRange, Bucket: loc.bucket.Name, Key: string(loc.key), Size: v.Size, Info: &obj.Info})
 		}
 		obj.Partial = true
 		if o.MatchPart && v.Manifest != nil {
@@ -196,7 +196,7 @@ func (s *Store) answer(ctx context.Context, op string, p *place, v *metadata.Ver
 
 // matchPart sets Info.Part if the requested range is exactly one uploaded part.
 func (o *Object) matchPart(op string, v *metadata.Version) error {
-	parts, err := o.s.manifestOf(o.ctx, op, o.p, v.Upload, v.Manifest, o.rows)
+	parts, err := o.s.manifestOf(o.ctx, op, o.loc, v.Upload, v.Manifest, o.inlineShards)
 	if err != nil {
 		return err
 	}
@@ -231,11 +231,11 @@ func (r *Range) resolve(size int64) (off, n int64, ok bool) {
 	return r.First, last - r.First + 1, true
 }
 
-// part restricts the response to the nth part, whatever number that part was uploaded with. An
+// selectPart restricts the response to the nth part, whatever number that part was uploaded with. An
 // object that is not multipart consists of part 1.
-func (o *Object) part(op string, v *metadata.Version, n int) error {
+func (o *Object) selectPart(op string, v *metadata.Version, n int) error {
 	o.Partial = true
-	if o.partAppended(v, n) {
+	if o.selectAppendedPart(v, n) {
 		return nil
 	}
 	if v.Manifest == nil {
@@ -245,7 +245,7 @@ func (o *Object) part(op string, v *metadata.Version, n int) error {
 		}
 		return fail(op, &Failure{Reason: ErrInvalidPartNumber, Bucket: o.Info.Bucket, Key: o.Info.Key, Info: &o.Info, PartNumber: max(partCount(v), 1)})
 	}
-	parts, err := o.s.manifestOf(o.ctx, op, o.p, v.Upload, v.Manifest, o.rows)
+	parts, err := o.s.manifestOf(o.ctx, op, o.loc, v.Upload, v.Manifest, o.inlineShards)
 	if err != nil {
 		return err
 	}
@@ -263,21 +263,21 @@ func (o *Object) plan(op string, v *metadata.Version) error {
 	if len(v.Tail) > 0 {
 		return o.planAppended(op, v)
 	}
-	return o.planBody(op, v, o.Offset, o.Length, v.Size)
+	return o.planOriginal(op, v, o.Offset, o.Length, v.Size)
 }
 
-// planBody adds the pieces needed to read n bytes, starting at offset, from the version's original
+// planOriginal adds the pieces needed to read n bytes, starting at offset, from the version's original
 // data (its data without any appends). size is the length of that original data.
-func (o *Object) planBody(op string, v *metadata.Version, offset, n, size int64) error {
+func (o *Object) planOriginal(op string, v *metadata.Version, offset, n, size int64) error {
 	if v.Manifest == nil {
 		if v.Data == nil {
 			return errs.E("object."+op, errs.Unsupported, "the object is stored in a format that this version does not support")
 		}
-		p, err := o.pieceOf(op, v.Data, o.p.object(), offset, n, size)
+		p, err := o.pieceOf(op, v.Data, o.loc.objectAddress(), offset, n, size)
 		o.pieces = []piece{p}
 		return err
 	}
-	parts, err := o.s.manifestOf(o.ctx, op, o.p, v.Upload, v.Manifest, o.rows)
+	parts, err := o.s.manifestOf(o.ctx, op, o.loc, v.Upload, v.Manifest, o.inlineShards)
 	if err != nil {
 		return err
 	}
@@ -299,7 +299,7 @@ func (o *Object) planBody(op string, v *metadata.Version, offset, n, size int64)
 		}
 		n := min(left, parts[i].info.Size-off)
 		if n > 0 {
-			p, err := o.pieceOf(op, &parts[i].data, o.p.part(v.Upload, parts[i].info.Number), off, n, parts[i].info.Size)
+			p, err := o.pieceOf(op, &parts[i].data, o.loc.partAddress(v.Upload, parts[i].info.Number), off, n, parts[i].info.Size)
 			if err != nil {
 				return err
 			}
@@ -327,12 +327,12 @@ func (o *Object) openFirst(view *metadata.View) (err error) {
 		if view != nil && first.addr.Kind == metadata.KindObject {
 			have = view.Inline
 		}
-		body, err := o.s.inlineBody(o.ctx, o.p.group, first.addr, first.data, have, &o.s.stats.damaged)
-		o.body = body
+		body, err := o.s.readInline(o.ctx, o.loc.group, first.addr, first.data, have, &o.s.stats.damaged)
+		o.inlineData = body
 		return err
 	}
-	a, err := o.s.openAt(o.ctx, o.p, first, o.Length, o.missingTally())
-	o.ahead = a
+	a, err := o.s.openAt(o.ctx, o.loc, first, o.Length, o.missingTally())
+	o.early = a
 	return err
 }
 
@@ -351,10 +351,10 @@ func (o *Object) WriteTo(w io.Writer) (int64, error) {
 		switch {
 		case err == nil:
 			return c.n, nil
-		case i < attempts && gone(err) && o.resumeIfReencoded("Get", c.n):
-		case replaced && gone(err):
+		case i < maxAttempts && isDataMissing(err) && o.resumeIfReencoded("Get", c.n):
+		case replaced && isDataMissing(err):
 			return c.n, replacedError("Get")
-		case i == attempts || !o.enableChecksumsAfter(err) || !o.resume(o.rest("Get", o.version, c.n)):
+		case i == maxAttempts || !o.enableChecksumsAfter(err) || !o.resume(o.rest("Get", o.version, c.n)):
 			return c.n, err
 		}
 	}
@@ -364,7 +364,7 @@ func (o *Object) WriteTo(w io.Writer) (int64, error) {
 func (o *Object) writePieces(w io.Writer) error {
 	for i := range o.pieces {
 		var err error
-		if v := o.pieces[i].view; v != nil {
+		if v := o.pieces[i].inverses; v != nil {
 			sized, done := o.stream.sized(w)
 			err = v.write(sized, func(w io.Writer) error { return o.writePiece(w, i) })
 			done()
@@ -384,16 +384,16 @@ func (o *Object) writePiece(w io.Writer, i int) error {
 	if !p.data.Inline() {
 		return o.writeChunks(w, i)
 	}
-	body := o.body
-	o.body = nil
+	body := o.inlineData
+	o.inlineData = nil
 	if body == nil {
 		var err error
-		if body, err = o.small.at(o, i); err != nil {
+		if body, err = o.inlinePieces.at(o, i); err != nil {
 			return err
 		}
 	}
 	_, err := w.Write(body[p.off : p.off+p.n])
-	if p.view != nil {
+	if p.inverses != nil {
 		return err // from the transform or the client
 	}
 	return errs.As("object.Get", errs.Canceled, err)
@@ -404,11 +404,11 @@ func (o *Object) writePiece(w io.Writer, i int) error {
 func (o *Object) writeChunks(w io.Writer, i int) error {
 	p, missing := o.pieces[i], o.missingTally()
 	for p.n > 0 {
-		cur := o.ahead
-		o.ahead = nil
+		cur := o.early
+		o.early = nil
 		if cur == nil {
 			var err error
-			if cur, err = o.s.openAt(o.ctx, o.p, &p, o.Length, missing); err != nil {
+			if cur, err = o.s.openAt(o.ctx, o.loc, &p, o.Length, missing); err != nil {
 				return err
 			}
 		}
@@ -423,15 +423,15 @@ func (o *Object) writeChunks(w io.Writer, i int) error {
 			}
 		}
 		var opening sync.WaitGroup
-		var ahead *opened
+		var prefetched *chunkReader
 		if want != nil && o.stream.mayOpenAhead() {
 			// on failure, the open is retried when the chunk is needed
-			opening.Go(func() { ahead, _ = o.s.openAt(o.ctx, o.p, want, o.Length, missing) })
+			opening.Go(func() { prefetched, _ = o.s.openAt(o.ctx, o.loc, want, o.Length, missing) })
 		}
 		err := cur.r.WriteFlow(o.ctx, w, p.off-cur.start, step, o.stream.flow)
 		opening.Wait()
 		cur.close()
-		o.ahead = ahead
+		o.early = prefetched
 		if err != nil {
 			return err
 		}
@@ -448,9 +448,9 @@ func (o *Object) Close() error {
 }
 
 func (o *Object) closeReaders() {
-	if o.ahead != nil {
-		o.ahead.close()
-		o.ahead = nil
+	if o.early != nil {
+		o.early.close()
+		o.early = nil
 	}
-	o.body = nil
+	o.inlineData = nil
 }

@@ -15,41 +15,41 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-const hashBeside = 512 << 10 // minimum size for hashing concurrently with encoding
+const minConcurrentHash = 512 << 10 // minimum size for hashing concurrently with encoding
 
 // hasher is the io.Reader that the encoder reads from. It computes the digests of the data that
-// passes through. Large inputs are hashed concurrently with encoding (see hashing), directly from
+// passes through. Large inputs are hashed concurrently with encoding (see hashScheduler), directly from
 // the encoder's buffers (see borrower). If a transform changes the data on its way to the encoder, or
 // if the data fits into a ring of pooled blocks, it is copied there instead. Small inputs and fast
 // checksums are hashed synchronously.
 type hasher struct {
-	body   io.Reader
-	left   int64 // unread bytes of the declared size
-	size   int64
-	atMost bool // the input may be shorter than size
-	algos  []checksum.Algorithm
-	md5    hash.Hash    // nil if not requested
-	sums   []hash.Hash  // indexed like algos
-	fast   []hash.Hash  // the hashes in sums that are about as cheap as copying the data
-	slow   []hash.Hash  // the other entries of sums
-	quick  *xxh3.Hasher // nil if not requested
+	body     io.Reader
+	unread   int64 // unread bytes of the declared size
+	size     int64
+	atMost   bool // the input may be shorter than size
+	algos    []checksum.Algorithm
+	md5      hash.Hash    // nil if not requested
+	sums     []hash.Hash  // indexed like algos
+	fast     []hash.Hash  // the hashes in sums that are about as cheap as copying the data
+	slow     []hash.Hash  // the other entries of sums
+	etagHash *xxh3.Hasher // nil if not requested
 
 	lease *budget.Lease // the admission of the write, if it needs one
 	meter *budget.Meter // counts the blocks of the ring
 
-	beside  *hashing       // nil if hashing is synchronous
-	borrows bool           // the blocks come from borrower.Borrow instead of the ring
-	cur     *bufpool.Buf   // block being filled
-	n       int            // bytes in cur
-	places  chan struct{}  // semaphore; each block holds a slot until it is hashed
-	full    chan hashBlock // blocks waiting to be hashed
-	queued  bool           // the hasher is waiting for a hashing round or is in one; guarded by beside.mu
-	ended   bool           // the reader waits until all blocks are hashed; guarded by beside.mu
+	scheduler *hashScheduler // nil if hashing is synchronous
+	borrows   bool           // the blocks come from borrower.Borrow instead of the ring
+	block     *bufpool.Buf   // block being filled
+	filled    int            // bytes in cur
+	slots     chan struct{}  // semaphore; each block holds a slot until it is hashed
+	pending   chan hashBlock // blocks waiting to be hashed
+	queued    bool           // the hasher is waiting for a hashing round or is in one; guarded by beside.mu
+	ended     bool           // the reader waits until all blocks are hashed; guarded by beside.mu
 }
 
-// new returns a hasher for a body of size bytes. The caller must close it.
-func (g *hashing) new(body io.Reader, size int64, algos []checksum.Algorithm, noMD5 bool) *hasher {
-	h := &hasher{body: body, left: size, size: size, algos: algos}
+// newHasher returns a hasher for a body of size bytes. The caller must close it.
+func (g *hashScheduler) newHasher(body io.Reader, size int64, algos []checksum.Algorithm, noMD5 bool) *hasher {
+	h := &hasher{body: body, unread: size, size: size, algos: algos}
 	if !noMD5 {
 		h.md5 = md5.New() //nolint:gosec // see the import
 	}
@@ -62,23 +62,23 @@ func (g *hashing) new(body io.Reader, size int64, algos []checksum.Algorithm, no
 			h.fast = append(h.fast, sum)
 		}
 	}
-	if (h.md5 != nil || len(h.slow) > 0) && size >= hashBeside {
+	if (h.md5 != nil || len(h.slow) > 0) && size >= minConcurrentHash {
 		g.join(h)
 	}
 	return h
 }
 
-// sumETag enables the XXH3 hash if the ETag will be derived from it. See etagOf.
-func (h *hasher) sumETag(o *PutOptions) {
+// enableETagHash enables the XXH3 hash if the ETag will be derived from it. See etagOf.
+func (h *hasher) enableETagHash(o *PutOptions) {
 	if o.NoMD5 && !o.DrawnETag {
-		h.quick = xxh3.New()
+		h.etagHash = xxh3.New()
 	}
 }
 
 // hash adds p to all digests, either directly or by queuing it.
 func (h *hasher) hash(p []byte) {
-	if h.quick != nil {
-		h.quick.Write(p) //nolint:errcheck // a hash never fails
+	if h.etagHash != nil {
+		h.etagHash.Write(p) //nolint:errcheck // a hash never fails
 	}
 	for _, s := range h.fast {
 		s.Write(p) //nolint:errcheck // as above
@@ -86,7 +86,7 @@ func (h *hasher) hash(p []byte) {
 	if h.borrows {
 		return
 	}
-	if h.beside != nil {
+	if h.scheduler != nil {
 		h.enqueue(p)
 		return
 	}
@@ -104,18 +104,18 @@ func (h *hasher) hashSlow(p []byte) {
 
 // Read reads from the body, up to its declared size.
 func (h *hasher) Read(p []byte) (int, error) {
-	if h.left == 0 {
+	if h.unread == 0 {
 		return 0, io.EOF
 	}
-	if int64(len(p)) > h.left {
-		p = p[:h.left]
+	if int64(len(p)) > h.unread {
+		p = p[:h.unread]
 	}
 	n, err := h.body.Read(p)
 	if n > 0 && n <= len(p) {
-		h.left -= int64(n)
+		h.unread -= int64(n)
 		h.hash(p[:n])
 	}
-	if h.left == 0 && errors.Is(err, io.EOF) {
+	if h.unread == 0 && errors.Is(err, io.EOF) {
 		err = nil
 	}
 	return n, err
@@ -128,7 +128,7 @@ type borrower struct{ *hasher }
 func withoutCopy(r io.Reader) io.Reader {
 	h, ok := r.(*hasher)
 	// A body that fits into the ring is copied, because it can then wait for others to fill a round.
-	if !ok || h.beside == nil || h.size <= hashBlocks*blockSize {
+	if !ok || h.scheduler == nil || h.size <= hashBlocks*blockSize {
 		return r
 	}
 	h.borrows = true
@@ -137,52 +137,52 @@ func withoutCopy(r io.Reader) io.Reader {
 
 // Borrow implements erasure.Borrower.
 func (b borrower) Borrow(p []byte, release func()) {
-	b.places <- struct{}{}
-	b.beside.add(b.hasher, hashBlock{p, release})
+	b.slots <- struct{}{}
+	b.scheduler.add(b.hasher, hashBlock{p, release})
 }
 
 // ReturnAll implements erasure.Borrower.
 func (b borrower) ReturnAll() {
-	b.places <- struct{}{}
-	b.beside.drain(b.hasher)
-	<-b.places
+	b.slots <- struct{}{}
+	b.scheduler.drain(b.hasher)
+	<-b.slots
 }
 
 // enqueue copies p into the ring.
 func (h *hasher) enqueue(p []byte) {
 	for len(p) > 0 {
-		if h.cur == nil {
-			h.places <- struct{}{}
+		if h.block == nil {
+			h.slots <- struct{}{}
 			if !h.meter.Take(blockSize) {
-				h.beside.drain(h) // The admission covers one block.
+				h.scheduler.drain(h) // The admission covers one block.
 				h.meter.Force(blockSize)
 			}
-			h.cur = h.beside.pool.Get(blockSize)
-			h.n = 0
+			h.block = h.scheduler.pool.Get(blockSize)
+			h.filled = 0
 		}
-		n := copy(h.cur.Bytes()[h.n:blockSize], p)
-		h.n += n
+		n := copy(h.block.Bytes()[h.filled:blockSize], p)
+		h.filled += n
 		p = p[n:]
-		if h.n == blockSize {
+		if h.filled == blockSize {
 			h.flush()
 		}
 	}
 }
 
 func (h *hasher) flush() {
-	if buf := h.cur; buf != nil {
-		h.beside.add(h, hashBlock{buf.Bytes()[:h.n], func() {
+	if buf := h.block; buf != nil {
+		h.scheduler.add(h, hashBlock{buf.Bytes()[:h.filled], func() {
 			buf.Release()
 			h.meter.Give(blockSize)
 		}})
-		h.cur = nil
+		h.block = nil
 	}
 }
 
 // finish checks that the body ends after its declared size and returns the digests. A longer body
 // is rejected like a shorter one.
 func (h *hasher) finish() (Sums, error) {
-	if h.left > 0 && !h.atMost {
+	if h.unread > 0 && !h.atMost {
 		return Sums{}, ErrIncompleteBody
 	}
 	var extra [1]byte
@@ -199,12 +199,12 @@ func (h *hasher) finish() (Sums, error) {
 		}
 	}
 	h.wait()
-	out := Sums{Size: h.size - h.left}
+	out := Sums{Size: h.size - h.unread}
 	if h.md5 != nil {
 		out.MD5 = h.md5.Sum(nil)
 	}
-	if h.quick != nil {
-		out.quick = h.quick.Sum128().Bytes()
+	if h.etagHash != nil {
+		out.etagHash = h.etagHash.Sum128().Bytes()
 	}
 	for i, a := range h.algos {
 		out.Checksums = append(out.Checksums, metadata.Checksum{Algorithm: uint8(a), Value: h.sums[i].Sum(nil)})
@@ -220,10 +220,10 @@ func (h *hasher) close() {
 
 // wait waits until all blocks are hashed and released. It is idempotent.
 func (h *hasher) wait() {
-	if h.beside == nil {
+	if h.scheduler == nil {
 		return
 	}
 	h.flush()
-	h.beside.leave(h)
-	h.beside = nil
+	h.scheduler.leave(h)
+	h.scheduler = nil
 }

@@ -11,13 +11,13 @@ import (
 const (
 	blockSize  = 256 << 10 // bytes per hashed block
 	hashBlocks = 8         // maximum pending blocks per stream
-	// manyBodies is a threshold on the number of open streams. Once it is reached, each new stream
+	// manyStreams is a threshold on the number of open streams. Once it is reached, each new stream
 	// may have only hashBlocks/2 pending blocks, because hashing rounds fill quickly with that many
 	// streams.
-	manyBodies = 16
+	manyStreams = 16
 )
 
-// hashing is a scheduler that hashes the blocks of all uploads in progress (streams), concurrently
+// hashScheduler is a scheduler that hashes the blocks of all uploads in progress (streams), concurrently
 // with their encoding. Package md5lanes can compute several MD5s side by side, one per lane, in
 // little more time than a single one. The scheduler therefore works in rounds, each of which hashes
 // one block from each of several streams.
@@ -25,7 +25,7 @@ const (
 // A stream's blocks wait for other streams to fill a round, unless waiting would block the stream's
 // reader or delay the end of the stream. If a running round has an unused lane, the blocks always
 // wait for that round to finish instead of starting another.
-type hashing struct {
+type hashScheduler struct {
 	pool  *bufpool.Pool
 	lanes int // maximum streams per round
 
@@ -35,7 +35,9 @@ type hashing struct {
 	spare   int        // how many more streams the running rounds could have held, in total
 }
 
-func newHashing(pool *bufpool.Pool) *hashing { return &hashing{pool: pool, lanes: md5lanes.Lanes()} }
+func newHashScheduler(pool *bufpool.Pool) *hashScheduler {
+	return &hashScheduler{pool: pool, lanes: md5lanes.Lanes()}
+}
 
 // hashBlock is a filled block that is ready to be hashed.
 type hashBlock struct {
@@ -44,10 +46,10 @@ type hashBlock struct {
 }
 
 // join registers h for concurrent hashing until leave is called.
-func (g *hashing) join(h *hasher) {
+func (g *hashScheduler) join(h *hasher) {
 	n := hashBlocks
 	g.mu.Lock()
-	if h.md5 == nil || g.open >= manyBodies {
+	if h.md5 == nil || g.open >= manyStreams {
 		// A stream without MD5 never waits for other streams, so it also needs fewer blocks.
 		n /= 2
 	}
@@ -55,34 +57,34 @@ func (g *hashing) join(h *hasher) {
 		g.open++
 	}
 	g.mu.Unlock()
-	h.beside, h.places, h.full = g, make(chan struct{}, n), make(chan hashBlock, n)
+	h.scheduler, h.slots, h.pending = g, make(chan struct{}, n), make(chan hashBlock, n)
 }
 
 // leave marks the end of h's input and blocks until all of its blocks are hashed.
-func (g *hashing) leave(h *hasher) {
+func (g *hashScheduler) leave(h *hasher) {
 	g.mu.Lock()
 	if h.md5 != nil {
 		g.open--
 	}
 	h.ended = true
-	g.begin()
+	g.startRounds()
 	g.mu.Unlock()
-	for range cap(h.places) {
-		h.places <- struct{}{}
+	for range cap(h.slots) {
+		h.slots <- struct{}{}
 	}
 }
 
 // drain blocks until all of h's pending blocks are hashed. The caller must hold one slot in h.places.
-func (g *hashing) drain(h *hasher) {
+func (g *hashScheduler) drain(h *hasher) {
 	g.mu.Lock()
 	h.ended = true
-	g.begin()
+	g.startRounds()
 	g.mu.Unlock()
-	for range cap(h.places) - 1 {
-		h.places <- struct{}{}
+	for range cap(h.slots) - 1 {
+		h.slots <- struct{}{}
 	}
-	for range cap(h.places) - 1 {
-		<-h.places
+	for range cap(h.slots) - 1 {
+		<-h.slots
 	}
 	g.mu.Lock()
 	h.ended = false
@@ -90,10 +92,10 @@ func (g *hashing) drain(h *hasher) {
 }
 
 // add queues a block. The caller must have acquired a slot in h.places for it.
-func (g *hashing) add(h *hasher, b hashBlock) {
+func (g *hashScheduler) add(h *hasher, b hashBlock) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	h.full <- b
+	h.pending <- b
 	switch {
 	case h.queued:
 	case h.md5 == nil:
@@ -102,13 +104,13 @@ func (g *hashing) add(h *hasher, b hashBlock) {
 		g.waiting = append(g.waiting, h)
 	}
 	h.queued = true
-	g.begin()
+	g.startRounds()
 }
 
-// begin starts new hashing rounds as long as two conditions hold: g.due reports true, and more
+// startRounds starts new hashing rounds as long as two conditions hold: g.due reports true, and more
 // streams are waiting than the running rounds can take on with their unused lanes. The caller must
 // hold mu.
-func (g *hashing) begin() {
+func (g *hashScheduler) startRounds() {
 	for len(g.waiting) > g.spare && g.due() {
 		go g.run(g.take(nil)) // exits when no stream is due; leave waits for its blocks
 	}
@@ -116,15 +118,15 @@ func (g *hashing) begin() {
 
 // due reports whether a round should start because waiting would gain nothing or would stall a
 // stream. The caller must hold mu.
-func (g *hashing) due() bool {
+func (g *hashScheduler) due() bool {
 	return len(g.waiting) >= max(min(g.lanes, g.open), 1) ||
 		// Start before a stream's reader runs out of free blocks.
-		slices.ContainsFunc(g.waiting, func(h *hasher) bool { return h.ended || len(h.full) >= cap(h.full)-2 })
+		slices.ContainsFunc(g.waiting, func(h *hasher) bool { return h.ended || len(h.pending) >= cap(h.pending)-2 })
 }
 
 // take removes the streams for the next round from the waiting list, and appends them to round,
 // which must be empty. The caller must hold mu.
-func (g *hashing) take(round []*hasher) []*hasher {
+func (g *hashScheduler) take(round []*hasher) []*hasher {
 	n := min(len(g.waiting), g.lanes)
 	round = append(round, g.waiting[:n]...)
 	g.waiting = slices.Delete(g.waiting, 0, n)
@@ -133,14 +135,14 @@ func (g *hashing) take(round []*hasher) []*hasher {
 }
 
 // run hashes rounds until no stream is due.
-func (g *hashing) run(round []*hasher) {
+func (g *hashScheduler) run(round []*hasher) {
 	blocks, pieces := make([]hashBlock, g.lanes), make([]md5lanes.Piece, g.lanes)
 	for len(round) > 0 {
 		// Slow checksums cannot be computed side by side like MD5, so compute them in a separate
 		// goroutine for each stream.
 		var others sync.WaitGroup
 		for i, h := range round {
-			blocks[i] = <-h.full // never blocks
+			blocks[i] = <-h.pending // never blocks
 			pieces[i] = md5lanes.Piece{Hash: h.md5, Bytes: blocks[i].bytes}
 			if len(h.slow) > 0 {
 				others.Go(func() { h.hashSlow(blocks[i].bytes) })
@@ -158,16 +160,16 @@ func (g *hashing) run(round []*hasher) {
 		}
 		if round = round[:0]; g.due() {
 			round = g.take(round)
-			g.begin()
+			g.startRounds()
 		}
 		g.mu.Unlock()
 	}
 }
 
 // runWithoutMD5 hashes the blocks of a stream that has no MD5.
-func (g *hashing) runWithoutMD5(h *hasher) {
+func (g *hashScheduler) runWithoutMD5(h *hasher) {
 	for more := true; more; {
-		b := <-h.full // never blocks
+		b := <-h.pending // never blocks
 		h.hashSlow(b.bytes)
 		g.mu.Lock()
 		more = h.hashed(b)
@@ -177,9 +179,9 @@ func (g *hashing) runWithoutMD5(h *hasher) {
 
 // hashed releases b and reports whether h has more blocks. The caller must hold h.beside.mu.
 func (h *hasher) hashed(b hashBlock) (more bool) {
-	more = len(h.full) > 0
+	more = len(h.pending) > 0
 	h.queued = more
 	b.release()
-	<-h.places // h may be closed after this, unless it has more blocks
+	<-h.slots // h may be closed after this, unless it has more blocks
 	return more
 }

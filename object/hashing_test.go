@@ -36,29 +36,29 @@ func checkMD5(t *testing.T, h *hasher, b []byte) {
 }
 
 // checkAtRest verifies that g has no open or waiting streams and has released all buffers.
-func checkAtRest(t *testing.T, g *hashing) {
+func checkAtRest(t *testing.T, g *hashScheduler) {
 	t.Helper()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if st := g.pool.Stats(); st.Buffers != 0 || g.open != 0 || len(g.waiting) != 0 || g.spare != 0 {
-		t.Errorf("%d buffers were not given back, %d bodies are open, %d wait, %d lanes are spare", st.Buffers, g.open, len(g.waiting), g.spare)
+		t.Errorf("got %d unreleased buffers, %d open streams, %d waiting streams and %d spare lanes, want 0 of each", st.Buffers, g.open, len(g.waiting), g.spare)
 	}
 }
 
 // A stream waits so that its blocks can be hashed in one round with those of other streams. It does
 // not wait if it has reached its end or if waiting would block its reader.
 func TestStreamsAreHashedTogether(t *testing.T) {
-	g := &hashing{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: 8}
+	g := &hashScheduler{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: 8}
 	waits := func(want ...*hasher) {
 		t.Helper()
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if !slices.Equal(g.waiting, want) {
-			t.Fatalf("%d bodies wait, want %d", len(g.waiting), len(want))
+			t.Fatalf("%d streams wait, want %d", len(g.waiting), len(want))
 		}
 	}
 	open := func(b []byte) *hasher {
-		h := g.new(bytes.NewReader(b), int64(len(b)), nil, false)
+		h := g.newHasher(bytes.NewReader(b), int64(len(b)), nil, false)
 		t.Cleanup(h.close)
 		return h
 	}
@@ -81,18 +81,18 @@ func TestStreamsAreHashedTogether(t *testing.T) {
 }
 
 func TestHashingManyConcurrentStreams(t *testing.T) {
-	all := body(1, hashBeside+8*blockSize)
+	all := body(1, minConcurrentHash+8*blockSize)
 	for _, lanes := range []int{1, 2, 8} {
 		t.Run(fmt.Sprint(lanes, " lanes"), func(t *testing.T) {
-			g := &hashing{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: lanes}
+			g := &hashScheduler{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: lanes}
 			var wg sync.WaitGroup
 			for i := range 11 {
 				wg.Go(func() {
 					for j := range 3 {
-						b := all[i+j:][:hashBeside+(i+j)*blockSize/2]
+						b := all[i+j:][:minConcurrentHash+(i+j)*blockSize/2]
 						algos := []checksum.Algorithm{checksum.CRC32C, checksum.SHA256}[:2-i%2]
 						// The first writer computes no MD5.
-						h := g.new(bytes.NewReader(b), int64(len(b)), algos, i == 0)
+						h := g.newHasher(bytes.NewReader(b), int64(len(b)), algos, i == 0)
 						readSome(t, h, int64(len(b)))
 						if j == 0 { // Simulate a client that disconnects.
 							h.close()
@@ -137,8 +137,8 @@ func TestUploadsAreHashedInTheEncodersBuffers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ring, groups := bufpool.New(bufpool.Options{}), bufpool.New(bufpool.Options{Poison: true})
 				defer groups.Close()
-				g, limit := &hashing{pool: ring, lanes: 8}, int64(1<<30)
-				defer g.new(nil, hashBeside, nil, false).close() // An idle upload makes blocks wait.
+				g, limit := &hashScheduler{pool: ring, lanes: 8}, int64(1<<30)
+				defer g.newHasher(nil, minConcurrentHash, nil, false).close() // An idle upload makes blocks wait.
 				var r io.Reader = bytes.NewReader(b)
 				switch client {
 				case "stalling":
@@ -153,7 +153,7 @@ func TestUploadsAreHashedInTheEncodersBuffers(t *testing.T) {
 				lease := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{{Cost: budget.Cost{Bytes: limit}}}}).
 					Charge(budget.Downloads, budget.Owner{}, budget.Cost{Bytes: least})
 				defer lease.Release()
-				h := g.new(r, c.Size, nil, false)
+				h := g.newHasher(r, c.Size, nil, false)
 				e := erasure.NewEncoder(erasure.Options{Coders: erasure.NewCoders(groups)})
 				sinks := slices.Repeat([]erasure.Sink{discardSink{}}, profile.N())
 				if _, err := e.EncodeFlow(t.Context(), c, withoutCopy(h), len(sinks), sinks, erasure.NewFlow(lease, least)); (err != nil) != (client == "disconnected") {

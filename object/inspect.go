@@ -22,17 +22,17 @@ func (s *Store) Inspect(ctx context.Context, bucket, key string, verify bool) (*
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.locate(ctx, op, b, key, false)
+	loc, err := s.locate(ctx, op, b, key, false)
 	if err != nil {
 		return nil, err
 	}
-	p.annotations = true
-	v, view, err := s.lookup(ctx, op, p, nil, false)
+	loc.annotations = true
+	v, view, err := s.lookup(ctx, op, loc, nil, false)
 	if err != nil {
 		return nil, err
 	}
-	in := &Inspection{Info: infoOf(p.bucket, key, v, true), Partition: p.group.Partition, Ballot: view.Ballot.String(),
-		Rows: s.rowPlaces(ctx, p, view)}
+	in := &Inspection{Info: infoOf(loc.bucket, key, v, true), Partition: loc.group.Partition, Ballot: view.Ballot.String(),
+		Rows: s.inspectRows(ctx, loc, view)}
 	type body struct {
 		part int
 		addr metadata.Address
@@ -44,23 +44,23 @@ func (s *Store) Inspect(ctx context.Context, bucket, key string, verify bool) (*
 	main := v.Data
 	if v.Manifest != nil {
 		main = v.Manifest
-		parts, err := s.manifestOf(ctx, op, p, v.Upload, v.Manifest, nil)
+		parts, err := s.manifestOf(ctx, op, loc, v.Upload, v.Manifest, nil)
 		if err != nil {
 			return nil, err
 		}
 		for i := range parts {
-			bodies = append(bodies, body{part: parts[i].info.Number, addr: p.part(v.Upload, parts[i].info.Number), data: &parts[i].data})
+			bodies = append(bodies, body{part: parts[i].info.Number, addr: loc.partAddress(v.Upload, parts[i].info.Number), data: &parts[i].data})
 		}
 	}
 	if main != nil {
 		in.DataID, in.Profile = main.ID.String(), main.Profile.String()
-		bodies = append([]body{{addr: p.object(), data: main}}, bodies...)
+		bodies = append([]body{{addr: loc.objectAddress(), data: main}}, bodies...)
 	}
 	for i := range v.Tail {
-		bodies = append(bodies, body{part: max(int(v.PartCount), 1) + 1 + i, addr: p.object(), data: &v.Tail[i].Data})
+		bodies = append(bodies, body{part: max(int(v.PartCount), 1) + 1 + i, addr: loc.objectAddress(), data: &v.Tail[i].Data})
 	}
 	for i := range v.Annotations {
-		bodies = append(bodies, body{addr: p.object(), data: &v.Annotations[i].Data, annotation: v.Annotations[i].Name})
+		bodies = append(bodies, body{addr: loc.objectAddress(), data: &v.Annotations[i].Data, annotation: v.Annotations[i].Name})
 	}
 	chunks := 0
 	for _, b := range bodies {
@@ -68,15 +68,15 @@ func (s *Store) Inspect(ctx context.Context, bucket, key string, verify bool) (*
 			if chunks++; chunks > maxInspected {
 				return in, nil
 			}
-			places := s.shardPlaces(ctx, p, b.part, b.data, i, verify)
-			for j := range places {
-				places[j].Annotation = b.annotation
+			shards := s.inspectShards(ctx, loc, b.part, b.data, i, verify)
+			for j := range shards {
+				shards[j].Annotation = b.annotation
 			}
-			in.Shards = append(in.Shards, places...)
-			if verify && slices.ContainsFunc(places, func(x ShardPlace) bool { return x.Status == ShardMissing || x.Status == ShardCorrupt }) {
+			in.Shards = append(in.Shards, shards...)
+			if verify && slices.ContainsFunc(shards, func(x ShardLocation) bool { return x.Status == ShardMissing || x.Status == ShardCorrupt }) {
 				// Queue the repair here, because a normal read would detect damage only in data
 				// shards.
-				s.requestRepair(p.group, b.addr)
+				s.requestRepair(loc.group, b.addr)
 			}
 		}
 	}
@@ -85,20 +85,20 @@ func (s *Store) Inspect(ctx context.Context, bucket, key string, verify bool) (*
 
 const maxInspected = 1000
 
-// rowPlaces returns the status of the record row on each member.
-func (s *Store) rowPlaces(ctx context.Context, p *place, view *metadata.View) []RowPlace {
-	out := make([]RowPlace, len(p.group.Drives))
+// inspectRows returns the status of the record row on each member.
+func (s *Store) inspectRows(ctx context.Context, loc *keyLocation, view *metadata.View) []RowLocation {
+	out := make([]RowLocation, len(loc.group.Drives))
 	each(len(out), len(out), func(i int) {
-		num := p.group.Drives[i]
-		out[i] = RowPlace{Drive: num, Offline: true}
+		num := loc.group.Drives[i]
+		out[i] = RowLocation{Drive: num, Offline: true}
 		d, ok := s.drives.Shards(num)
 		if !ok {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
 		defer cancel()
-		r, err := d.Read(ctx, &metadata.ReadRequest{Address: p.object(),
-			Header: metadata.Header{Drive: num, Partition: p.group.Partition, Epoch: p.group.Epoch, BucketEpoch: p.bucket.Epoch}})
+		r, err := d.Read(ctx, &metadata.ReadRequest{Address: loc.objectAddress(),
+			Header: metadata.Header{Drive: num, Partition: loc.group.Partition, Epoch: loc.group.Epoch, BucketEpoch: loc.bucket.Epoch}})
 		if err != nil {
 			return
 		}
@@ -109,14 +109,14 @@ func (s *Store) rowPlaces(ctx context.Context, p *place, view *metadata.View) []
 	return out
 }
 
-// shardPlaces returns the location and status of the shards of one chunk.
-func (s *Store) shardPlaces(ctx context.Context, p *place, part int, d *metadata.Data, chunk uint32, verify bool) []ShardPlace {
+// inspectShards returns the location and status of the shards of one chunk.
+func (s *Store) inspectShards(ctx context.Context, loc *keyLocation, part int, d *metadata.Data, chunk uint32, verify bool) []ShardLocation {
 	// use the newest layout: shards may have moved since the record was read
 	l := s.control.Layout()
-	g := l.Group(l.ChunkPartition(d.ID, chunk, p.group.Partition))
+	g := l.Group(l.ChunkPartition(d.ID, chunk, loc.group.Partition))
 	holders, _ := probe.Locate(g, d) // With an outdated layout, no shard is listed.
 	prober := probe.Prober{Drive: s.drives.Shards, Check: shardCheck(verify)}
-	out := make([]ShardPlace, len(holders))
+	out := make([]ShardLocation, len(holders))
 	each(len(holders), len(holders), func(j int) {
 		results := prober.Find(ctx, holders[j].All(), probe.ChunkOf(d, chunk), j)
 		// The shard is on the source drive until the move has copied it.
@@ -124,7 +124,7 @@ func (s *Store) shardPlaces(ctx context.Context, p *place, part int, d *metadata
 		if !ok {
 			result = results[0]
 		}
-		out[j] = ShardPlace{Part: part, Chunk: int(chunk), Index: j, Drive: result.Num, Bytes: result.Stat.Row.Size}
+		out[j] = ShardLocation{Part: part, Chunk: int(chunk), Index: j, Drive: result.Num, Bytes: result.Stat.Row.Size}
 		out[j].Status, out[j].Err = shardStatus(result, verify)
 	})
 	return out

@@ -62,32 +62,32 @@ const (
 )
 
 // findDamage reports whether the drives know of damage to the key's versions or parts. It also
-// returns true if too few drives respond. It reads no shards, and caches its result in p.
-func (s *Store) findDamage(ctx context.Context, p *place) bool {
-	if p.damage != damageNotQueried {
-		return p.damage == damagePossible
+// returns true if too few drives respond. It reads no shards, and caches its result in loc.
+func (s *Store) findDamage(ctx context.Context, loc *keyLocation) bool {
+	if loc.damage != damageNotQueried {
+		return loc.damage == damagePossible
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
 	defer cancel()
 	var replies atomic.Int32
 	var found atomic.Bool
 	inspect := func(row *metadata.RepairRow) bool {
-		ofKey := row.Address.Bucket == p.bucket.ID && bytes.Equal(row.Address.Key, p.key)
-		if ofKey && ReportsDamage(row, p.group.Profile.Parity) {
+		ofKey := row.Address.Bucket == loc.bucket.ID && bytes.Equal(row.Address.Key, loc.key)
+		if ofKey && ReportsDamage(row, loc.group.Profile.Parity) {
 			found.Store(true)
 		}
 		return ofKey && !found.Load()
 	}
-	each(len(p.group.Drives), len(p.group.Drives), func(i int) {
-		d, ok := s.drives.Shards(p.group.Drives[i])
-		if ok && EachRepair(ctx, d, metadata.KindObject, p.bucket.ID, p.key, 2, inspect) == nil &&
-			EachRepair(ctx, d, metadata.KindPart, p.bucket.ID, p.key, 8, inspect) == nil &&
-			int(replies.Add(1)) == p.group.Quorum.R {
+	each(len(loc.group.Drives), len(loc.group.Drives), func(i int) {
+		d, ok := s.drives.Shards(loc.group.Drives[i])
+		if ok && EachRepair(ctx, d, metadata.KindObject, loc.bucket.ID, loc.key, 2, inspect) == nil &&
+			EachRepair(ctx, d, metadata.KindPart, loc.bucket.ID, loc.key, 8, inspect) == nil &&
+			int(replies.Add(1)) == loc.group.Quorum.R {
 			cancel() // A slow drive must not delay the request.
 		}
 	})
-	if p.damage = damageNone; found.Load() || int(replies.Load()) < p.group.Quorum.R {
-		p.damage = damagePossible
+	if loc.damage = damageNone; found.Load() || int(replies.Load()) < loc.group.Quorum.R {
+		loc.damage = damagePossible
 	}
-	return p.damage == damagePossible
+	return loc.damage == damagePossible
 }

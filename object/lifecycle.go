@@ -68,26 +68,26 @@ type Expired struct {
 
 var errAwaitingReplication = errs.E("object.Expire", errs.Busy, "the version has not been replicated yet")
 
-// expiredAtOnce is the maximum number of versions removed in one round.
-const expiredAtOnce = 100
+// maxExpiredPerRound is the maximum number of versions removed in one round.
+const maxExpiredPerRound = 100
 
 // Expire applies the expirations in list, which must have distinct keys. Their first rounds are
 // batched. A Conflict error means that the record has changed and must be evaluated again. Versions
 // that were removed before an error are still reported.
 func (s *Store) Expire(ctx context.Context, list []Expiry) ([]Expired, []error) {
-	gone, fails := make([]Expired, len(list)), make([]error, len(list))
-	s.together(len(list), func(i int, turn *metadata.Turn) { gone[i], fails[i] = s.expire(ctx, &list[i], turn) })
-	return gone, fails
+	results, fails := make([]Expired, len(list)), make([]error, len(list))
+	s.updateBatch(len(list), func(i int, turn *metadata.Turn) { results[i], fails[i] = s.expire(ctx, &list[i], turn) })
+	return results, fails
 }
 
 func (s *Store) expire(ctx context.Context, x *Expiry, turn *metadata.Turn) (all Expired, err error) {
 	const op = "Expire"
-	p, err := s.placeOfID(ctx, op, x.Address.Bucket, x.Address.Key)
-	if p == nil || err != nil {
+	loc, err := s.locateByBucketID(ctx, op, x.Address.Bucket, x.Address.Key)
+	if loc == nil || err != nil {
 		return all, err
 	}
-	p.turn, p.unmarked = turn, true // As on AWS, lifecycle actions are not replicated.
-	e := &expiring{s: s, op: op, p: p, at: x.State, basis: x.Basis}
+	loc.turn, loc.unmarked = turn, true // As on AWS, lifecycle actions are not replicated.
+	e := &expiring{s: s, op: op, loc: loc, at: x.State, basis: x.Basis}
 	for left := x.Versions; len(left) > 0; {
 		n, err := e.versions(ctx, e.basis.batch(left))
 		if err != nil {
@@ -108,7 +108,7 @@ func (s *Store) expire(ctx context.Context, x *Expiry, turn *metadata.Turn) (all
 type expiring struct {
 	s     *Store
 	op    string
-	p     *place
+	loc   *keyLocation
 	basis *Basis // may be nil
 
 	at      metadata.Ballot // ID that the record's state has if no other write has intervened
@@ -117,14 +117,14 @@ type expiring struct {
 }
 
 // round runs the update d, and records the resulting state. d is not called for an empty record.
-func (e *expiring) round(ctx context.Context, o metadata.Operation, of about, d decide) (outcome, error) {
-	e.s.prepareRemoval(ctx, e.p)
-	d = e.s.withEvent(ctx, e.p, "LifecycleExpiration:Delete", of, d)
-	out, err := e.s.update(ctx, e.op, e.p, e.p.object(), o, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+func (e *expiring) round(ctx context.Context, o metadata.Operation, scope eventScope, d decideFunc) (outcome, error) {
+	e.s.prepareRemoval(ctx, e.loc)
+	d = e.s.withEvent(ctx, e.loc, "LifecycleExpiration:Delete", scope, d)
+	out, err := e.s.update(ctx, e.op, e.loc, e.loc.objectAddress(), o, func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
 		if currentOf(base) == nil {
 			return nil, e.conflict()
 		}
-		return d(base, r, rm)
+		return d(base, r, round)
 	})
 	switch {
 	case err != nil || out.change == nil:
@@ -151,16 +151,16 @@ type expiredBatch struct {
 // versions removes versions in one round. It returns how many of them it has handled, which is at
 // least one. The others need another round.
 func (e *expiring) versions(ctx context.Context, seqs []uint64) (handled int, err error) {
-	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, expiredBatch, error) {
+	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, expiredBatch, error) {
 		switch {
 		case base.ID != e.at && (e.basis == nil || base.Older == 0):
 			return nil, expiredBatch{}, e.conflict()
 		case base.Older == 0:
-			return e.removeLoneMarker(base, rm, seqs)
+			return e.removeLoneMarker(base, round, seqs)
 		}
-		return e.removeNoncurrent(base, r, rm, seqs)
+		return e.removeNoncurrent(base, r, round, seqs)
 	})
-	out, err := e.round(ctx, metadata.Operation{Query: e.basis.query(seqs)}, aboutGone, d)
+	out, err := e.round(ctx, metadata.Operation{Query: e.basis.query(seqs)}, scopeRemoved, d)
 	batch := result(out, err)
 	e.skipped = e.skipped || batch.skipped
 	e.all.Locked += batch.Locked
@@ -171,25 +171,25 @@ func (e *expiring) versions(ctx context.Context, seqs []uint64) (handled int, er
 }
 
 // removeLoneMarker removes the only version of base, which must be the delete marker in seqs.
-func (e *expiring) removeLoneMarker(base *metadata.State, rm *removal, seqs []uint64) (*metadata.Change, expiredBatch, error) {
+func (e *expiring) removeLoneMarker(base *metadata.State, round *roundState, seqs []uint64) (*metadata.Change, expiredBatch, error) {
 	batch := expiredBatch{handled: 1}
 	if base.Current.Kind != metadata.VersionDeleteMarker || !slices.Equal(seqs, []uint64{base.Current.Seq}) {
 		return nil, batch, e.conflict()
 	}
 	if awaitsDelivery(base.Current) {
 		batch.Locked++
-		return nil, batch, nothing{}
+		return nil, batch, noChange{}
 	}
 	batch.Markers++
-	c, err := removeVersion(base, nil, base.Current, rm)
+	c, err := removeVersion(base, nil, base.Current, round)
 	return c, batch, err
 }
 
 // removeNoncurrent removes those of the given versions that are still due. It works strictly in
 // order, because removing a successor first would make a version look changed.
-func (e *expiring) removeNoncurrent(base *metadata.State, r rows, rm *removal, seqs []uint64) (*metadata.Change, expiredBatch, error) {
+func (e *expiring) removeNoncurrent(base *metadata.State, r versionRows, round *roundState, seqs []uint64) (*metadata.Change, expiredBatch, error) {
 	var batch expiredBatch
-	c := keep(base)
+	c := emptyChange(base)
 	for ; batch.handled < len(seqs); batch.handled++ {
 		seq := seqs[batch.handled]
 		v := r.bySeq(seq)
@@ -197,7 +197,7 @@ func (e *expiring) removeNoncurrent(base *metadata.State, r rows, rm *removal, s
 			batch.skipped = true
 			continue
 		}
-		dead, err := rm.take(v)
+		dead, err := round.releaseData(v)
 		switch {
 		case errors.Is(err, ErrLocked), awaitsDelivery(v):
 			batch.Locked++
@@ -221,16 +221,16 @@ func (e *expiring) removeNoncurrent(base *metadata.State, r rows, rm *removal, s
 		}
 	}
 	if len(c.Drop) == 0 {
-		return nil, batch, nothing{}
+		return nil, batch, noChange{}
 	}
 	return c, batch, nil
 }
 
 // current deletes the current version, like a DELETE without a version ID.
 func (e *expiring) current(ctx context.Context) error {
-	b := &e.p.bucket
+	b := &e.loc.bucket
 	salt := newSalt()
-	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, *metadata.Version, error) {
+	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, *metadata.Version, error) {
 		switch {
 		case base.ID != e.at:
 			return nil, nil, e.conflict()
@@ -238,14 +238,14 @@ func (e *expiring) current(ctx context.Context) error {
 			return nil, nil, errAwaitingReplication
 		}
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: b.Owner}
-		c, err := deleteCurrent(base, r, marker, b.Versioning, salt, e.s.now(), rm)
+		c, err := deleteCurrent(base, r, marker, b.Versioning, salt, e.s.now(), round)
 		// In a suspended bucket, the marker also replaces a noncurrent null version.
 		if err == nil && slices.ContainsFunc(c.Drop, func(seq uint64) bool { return awaitsDelivery(r.bySeq(seq)) }) {
 			err = errAwaitingReplication
 		}
 		return c, base.Current, err
 	})
-	out, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, aboutCurrent, d)
+	out, err := e.round(ctx, metadata.Operation{Grows: b.Versioning == Enabled}, scopeCurrent, d)
 	was := result(out, err)
 	switch {
 	case errors.Is(err, ErrLocked), errors.Is(err, errAwaitingReplication):
@@ -276,34 +276,34 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 	if !ok {
 		return false, 0, errs.E("object."+op, errs.Invalid, "unknown storage class")
 	}
-	p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
-	if p == nil || err != nil {
+	loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
+	if loc == nil || err != nil {
 		return false, 0, err
 	}
 	basis, _ := ctx.Value(basisKey{}).(*Basis)
 	query := basis.query([]uint64{seq})
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: query})
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{Query: query})
 	if err != nil || view.State == nil || view.State.ID != known && (basis == nil || !known.IsZero()) {
 		return false, 0, err
 	}
-	v := atSeq(view.State, rows(view.Versions), seq)
+	v := atSeq(view.State, versionRows(view.Versions), seq)
 	if !v.IsLive() {
 		return false, 0, nil
 	}
 	next, current := *v, view.State.Current.Seq == seq
 	next.Class = class
-	r := &recoding{s: s, op: op, p: p, v: &next, was: v.Class, pace: pace, query: query}
-	r.may = func(base *metadata.State, rs rows, at *metadata.Version) bool {
+	r := &recoding{s: s, op: op, loc: loc, v: &next, originalClass: v.Class, pace: pace, query: query}
+	r.stillValid = func(base *metadata.State, rs versionRows, at *metadata.Version) bool {
 		return sameWrite(at, v) && (base.Current.Seq == seq) == current && slices.Equal(at.Tags, v.Tags) &&
 			(basis == nil || basis.stillDue(base, rs, seq, view.State.ID == basis.State))
 	}
 	if basis != nil {
-		if i, _ := basis.index(seq); !r.may(view.State, rows(view.Versions), v) || basis.Versions[i].Class != v.Class {
+		if i, _ := basis.index(seq); !r.stillValid(view.State, versionRows(view.Versions), v) || basis.Versions[i].Class != v.Class {
 			return false, 0, nil
 		}
 	}
-	if err = r.run(ctx); err == nil && !r.named {
-		err = r.reclass(ctx)
+	if err = r.run(ctx); err == nil && !r.referenced {
+		err = r.changeClass(ctx)
 	}
 	if errs.Is(err, errs.Conflict) {
 		return false, r.size, nil
@@ -311,11 +311,11 @@ func (s *Store) Transition(ctx context.Context, a metadata.Address, known metada
 	return err == nil, r.size, err
 }
 
-// reclass changes the class of a version whose data already has the new class's profile.
-func (r *recoding) reclass(ctx context.Context) error {
-	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: r.query},
-		r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
-			at, err := r.still(base, rs, rm)
+// changeClass changes the class of a version whose data already has the new class's profile.
+func (r *recoding) changeClass(ctx context.Context) error {
+	_, err := r.s.update(ctx, r.op, r.loc, r.loc.objectAddress(), metadata.Operation{Query: r.query},
+		r.s.withEvent(ctx, r.loc, eventOfChange, scopeChanged, func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, error) {
+			at, err := r.checkUnchanged(base, rs, round)
 			if err != nil {
 				return nil, err
 			}

@@ -43,7 +43,7 @@ func (b *Basis) index(seq uint64) (int, bool) {
 // batch returns the longest prefix of seqs that one round can handle. seqs lists versions oldest
 // first. b may be nil.
 func (b *Basis) batch(seqs []uint64) []uint64 {
-	seqs = seqs[:min(len(seqs), expiredAtOnce)]
+	seqs = seqs[:min(len(seqs), maxExpiredPerRound)]
 	if b == nil {
 		return seqs
 	}
@@ -98,7 +98,7 @@ func (b *Basis) query(seqs []uint64) metadata.Query {
 
 // stillDue reports whether the facts that made the action on version seq due are true in base. r must
 // result from b.query. unchanged is true if no other write has followed the decision.
-func (b *Basis) stillDue(base *metadata.State, r rows, seq uint64, unchanged bool) bool {
+func (b *Basis) stillDue(base *metadata.State, r versionRows, seq uint64, unchanged bool) bool {
 	i, ok := b.index(seq)
 	at := atSeq(base, r, seq)
 	if !ok || !sameWrite(at, &b.Versions[i]) || !slices.Equal(at.Tags, b.Versions[i].Tags) || (at == base.Current) != (i == 0) {

@@ -98,7 +98,7 @@ func TestLifecycleActionChecksItsBasis(t *testing.T) {
 			if action == "expire" {
 				c.change()
 				gone, fails := s.Expire(ctx, []Expiry{{Address: a, State: basis.State, Versions: []uint64{seq}, Basis: basis}})
-				left := rows(s.versionsAt(t, bucket, "k")).bySeq(seq) != nil
+				left := versionRows(s.versionsAt(t, bucket, "k")).bySeq(seq) != nil
 				if left == c.expires || (gone[0].Versions == 1) != c.expires || errs.Is(fails[0], errs.Conflict) == (c.expires || gone[0].Locked == 1) {
 					t.Errorf("%s: got %+v, %v, version exists: %v; want expiry: %v", c.name, gone[0], fails[0], left, c.expires)
 				}
@@ -107,7 +107,7 @@ func TestLifecycleActionChecksItsBasis(t *testing.T) {
 			// The change follows the transition's own read, so only the commit can detect it.
 			g := s.racedBy(t, "prepare", metadata.KindObject, c.change)
 			done, _, err := g.Transition(WithBasis(ctx, basis), a, basis.State, seq, "STANDARD_IA", atOnce)
-			if class := rows(s.versionsAt(t, bucket, "k")).bySeq(seq).Class; err != nil || done != c.transitions || (class != "") != done {
+			if class := versionRows(s.versionsAt(t, bucket, "k")).bySeq(seq).Class; err != nil || done != c.transitions || (class != "") != done {
 				t.Errorf("%s: got class %q, done %v, %v; want a transition: %v", c.name, class, done, err, c.transitions)
 			}
 		}
@@ -175,7 +175,7 @@ func TestBatchKeepsTheVersionsBelowAnInsertedReplica(t *testing.T) {
 	s.insertReplicaAbove(t, "bkt", &v[3])
 	x := Expiry{Address: s.addressOf("bkt"), State: basis.State, Basis: basis, Versions: []uint64{v[4].Seq, v[3].Seq, v[2].Seq, v[1].Seq}}
 	gone, fails := s.Expire(t.Context(), []Expiry{x})
-	left := rows(s.versionsAt(t, "bkt", "k"))
+	left := versionRows(s.versionsAt(t, "bkt", "k"))
 	if gone[0].Versions != 2 || !errs.Is(fails[0], errs.Conflict) || left.bySeq(v[3].Seq) == nil {
 		t.Errorf("got %+v, %v; want a conflict and only the two versions above the replica removed", gone[0], fails[0])
 	}

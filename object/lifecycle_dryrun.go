@@ -12,8 +12,8 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// TriedRule summarizes the effect that one action of a lifecycle rule would have.
-type TriedRule struct {
+// RuleEffect summarizes the effect that one action of a lifecycle rule would have.
+type RuleEffect struct {
 	Rule    string
 	Action  bucket.LifecycleAction // 0 means aborting multipart uploads
 	Class   string                 // the target class of a transition
@@ -24,29 +24,29 @@ type TriedRule struct {
 
 // TryLifecycle is a dry run of lifecycle rules on a bucket at the given time. It lists all versions
 // from a quorum, at the same rate as ListUsage.
-func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day) ([]TriedRule, error) {
+func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day) ([]RuleEffect, error) {
 	const op = "TryLifecycle"
 	b, err := s.bucket(ctx, op, b, false)
 	if err != nil {
 		return nil, err
 	}
-	type what struct {
+	type actionKey struct {
 		rule   string
 		action bucket.LifecycleAction
 		class  string
 	}
-	found := map[what]*TriedRule{}
-	of := func(w what) *TriedRule {
+	found := map[actionKey]*RuleEffect{}
+	of := func(w actionKey) *RuleEffect {
 		if found[w] == nil {
-			found[w] = &TriedRule{Rule: w.rule, Action: w.action, Class: w.class}
+			found[w] = &RuleEffect{Rule: w.rule, Action: w.action, Class: w.class}
 		}
 		return found[w]
 	}
 	var key []byte
 	var versions []metadata.Version // of key
-	judge := func() {
+	evaluate := func() {
 		s.simulateRules(string(key), versions, &b, l, at, day, func(d *bucket.Due, v *metadata.Version, locked bool) {
-			t := of(what{d.Rule, d.Action, d.Class})
+			t := of(actionKey{d.Rule, d.Action, d.Class})
 			if locked {
 				t.Locked++
 				return
@@ -59,7 +59,7 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 	o := metadata.ScanOptions{Kind: metadata.KindObject, Limit: s.usage.page, Prefix: bytesOrNil(l.Prefix())}
 	err = s.forEachItem(ctx, op, &b, o, true, func(it *metadata.ScanItem) error {
 		if !bytes.Equal(key, it.Address.Key) {
-			judge()
+			evaluate()
 			key = it.Address.Key
 		}
 		versions = append(versions, *it.Version)
@@ -68,7 +68,7 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 	if err != nil {
 		return nil, err
 	}
-	judge()
+	evaluate()
 	if l.AbortsUploads() {
 		o.Kind = metadata.KindUpload
 		err = s.forEachItem(ctx, op, &b, o, false, func(it *metadata.ScanItem) error {
@@ -76,19 +76,19 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 				return nil
 			}
 			if end, rule := l.Aborts(string(it.Address.Key), time.Unix(0, it.State.Current.ModTime), day); !end.IsZero() && !end.After(at) {
-				of(what{rule: rule}).Objects++
+				of(actionKey{rule: rule}).Objects++
 			}
 			return nil
 		})
 	}
-	list := make([]TriedRule, 0, len(found))
+	list := make([]RuleEffect, 0, len(found))
 	for _, t := range found {
 		list = append(list, *t)
 	}
 	order := func(id string) int {
 		return slices.IndexFunc(l.Rules, func(r bucket.LifecycleRule) bool { return r.ID == id })
 	}
-	slices.SortFunc(list, func(a, b TriedRule) int {
+	slices.SortFunc(list, func(a, b RuleEffect) int {
 		return cmp.Or(cmp.Compare(order(a.Rule), order(b.Rule)), cmp.Compare(a.Action, b.Action), cmp.Compare(a.Class, b.Class))
 	})
 	return list, err
@@ -96,8 +96,8 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 
 // simulateRules simulates the rules on the versions of one key and calls tell for each action. It
 // repeats until no action is due, because one action can make another due.
-func (s *Store) simulateRules(key string, versions []metadata.Version, b *Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day, tell func(*bucket.Due, *metadata.Version, bool)) {
-	locks := &removal{locks: retentionClock{s}}
+func (s *Store) simulateRules(key string, versions []metadata.Version, b *Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day, report func(*bucket.Due, *metadata.Version, bool)) {
+	locks := &roundState{locks: retentionClock{s}}
 	stay := map[uint64]bool{} // locked versions
 	for {
 		aged := make([]bucket.Aged, len(versions))
@@ -116,7 +116,7 @@ func (s *Store) simulateRules(key string, versions []metadata.Version, b *Bucket
 		done := false
 		for _, d := range due {
 			v := versions[d.Version]
-			_, err := locks.take(&v)
+			_, err := locks.releaseData(&v)
 			locked := errors.Is(err, ErrLocked)
 			replaced := b.Versioning != Enabled && v.ID == (metadata.VersionID{})
 			switch {
@@ -126,7 +126,7 @@ func (s *Store) simulateRules(key string, versions []metadata.Version, b *Bucket
 				versions[d.Version].Class = d.Class
 			case locked && (d.Action == bucket.Remove || replaced):
 				stay[v.Seq] = true
-				tell(&d, &v, true)
+				report(&d, &v, true)
 				continue
 			case d.Action == bucket.Remove || replaced:
 				versions = slices.Delete(versions, d.Version, d.Version+1)
@@ -138,7 +138,7 @@ func (s *Store) simulateRules(key string, versions []metadata.Version, b *Bucket
 				versions = slices.Insert(versions, 0, metadata.Version{Kind: metadata.VersionDeleteMarker, Seq: ^uint64(0), ModTime: at.UnixNano()})
 			}
 			done = true
-			tell(&d, &v, false)
+			report(&d, &v, false)
 		}
 		if !done {
 			return

@@ -13,41 +13,41 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// covers is a cache of placement.Cover values, the sets of drives that listings query. It holds one
+// coverCache is a cache of placement.Cover values, the sets of drives that listings query. It holds one
 // for each salt, for the current layout.
-type covers struct {
-	mu     sync.Mutex // guards the fields below
-	number uint64
-	turn   uint64
-	by     [coverSalts]*placement.Cover
+type coverCache struct {
+	mu           sync.Mutex // guards the fields below
+	layoutNumber uint64
+	turn         uint64
+	bySalt       [coverSalts]*placement.Cover
 }
 
 const coverSalts = 8 // number of drive sets that listings rotate through
 
-func (c *covers) get(l *placement.Layout) (placement.Cover, error) {
+func (c *coverCache) get(l *placement.Layout) (placement.Cover, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.number != l.Number() {
-		c.number, c.by = l.Number(), [coverSalts]*placement.Cover{}
+	if c.layoutNumber != l.Number() {
+		c.layoutNumber, c.bySalt = l.Number(), [coverSalts]*placement.Cover{}
 	}
 	c.turn++
 	i := c.turn % coverSalts
-	if c.by[i] == nil {
+	if c.bySalt[i] == nil {
 		cover, err := l.Cover(i)
 		if err != nil {
 			return placement.Cover{}, err
 		}
-		c.by[i] = &cover
+		c.bySalt[i] = &cover
 	}
-	return *c.by[i], nil
+	return *c.bySalt[i], nil
 }
 
 // scan returns one page of registers or, if versions is set, of versions.
 func (s *Store) scan(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, versions bool) (metadata.ScanPage, error) {
 	if versions {
-		return s.scanBy(ctx, op, b, o, s.meta.ScanVersions)
+		return s.scanWithRetry(ctx, op, b, o, s.meta.ScanVersions)
 	}
-	return s.scanBy(ctx, op, b, o, s.meta.Scan)
+	return s.scanWithRetry(ctx, op, b, o, s.meta.Scan)
 }
 
 // scanEach scans one page of objects or parts and calls the given function for every item. If the
@@ -62,7 +62,7 @@ func (s *Store) scanEach(ctx context.Context, op string, b *Bucket, o metadata.S
 		got++
 		each(it)
 	}
-	return s.scanBy(ctx, op, b, o, func(ctx context.Context, cover placement.Cover, o metadata.ScanOptions) (metadata.ScanPage, error) {
+	return s.scanWithRetry(ctx, op, b, o, func(ctx context.Context, cover placement.Cover, o metadata.ScanOptions) (metadata.ScanPage, error) {
 		if got == 0 {
 			return s.meta.Scan(ctx, cover, o)
 		}
@@ -79,8 +79,8 @@ func (s *Store) scanEach(ctx context.Context, op string, b *Bucket, o metadata.S
 	})
 }
 
-// scanBy fetches a page by calling try, and retries if the bucket or a partition has a newer epoch.
-func (s *Store) scanBy(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions,
+// scanWithRetry fetches a page by calling try, and retries if the bucket or a partition has a newer epoch.
+func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions,
 	try func(context.Context, placement.Cover, metadata.ScanOptions) (metadata.ScanPage, error)) (metadata.ScanPage, error) {
 	var wait retryBudget
 	for {
@@ -102,11 +102,11 @@ func (s *Store) scanBy(ctx context.Context, op string, b *Bucket, o metadata.Sca
 		if err == nil || !errs.Is(err, errs.Stale) && (!errs.Is(err, errs.Unavailable) || s.control.Layout().Number() == l.Number()) {
 			return page, errs.Wrap("object."+op, err)
 		}
-		p := &place{bucket: *b, layout: l}
-		if err := s.follow(ctx, op, p, false, &wait, err); err != nil {
+		loc := &keyLocation{bucket: *b, layout: l}
+		if err := s.follow(ctx, op, loc, false, &wait, err); err != nil {
 			return metadata.ScanPage{}, err
 		}
-		*b = p.bucket
+		*b = loc.bucket
 	}
 }
 
@@ -117,8 +117,8 @@ func bytesOrNil(s string) []byte {
 	return []byte(s)
 }
 
-// isPrefix reports whether the marker after is a common prefix that ended the previous page.
-func isPrefix(after, prefix, delimiter string) bool {
+// isCommonPrefix reports whether the marker after is a common prefix that ended the previous page.
+func isCommonPrefix(after, prefix, delimiter string) bool {
 	return delimiter != "" && len(after) > len(prefix) && strings.HasPrefix(after, prefix) && strings.HasSuffix(after, delimiter) &&
 		!strings.Contains(strings.TrimSuffix(after[len(prefix):], delimiter), delimiter)
 }
@@ -140,8 +140,8 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 		return res, nil
 	}
 	so := metadata.ScanOptions{Kind: metadata.KindObject, Brief: !o.Attributes, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
-		SkipDeleted: true, After: bytesOrNil(o.After), AfterPrefix: isPrefix(o.After, o.Prefix, o.Delimiter)}
-	describe := listed
+		SkipDeleted: true, After: bytesOrNil(o.After), AfterPrefix: isCommonPrefix(o.After, o.Prefix, o.Delimiter)}
+	describe := briefInfoOf
 	if o.Attributes {
 		describe = infoOf
 	}
@@ -175,8 +175,8 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 	}
 }
 
-// listed is like infoOf but omits the fields that listings do not show.
-func listed(b Bucket, key string, v *metadata.Version, latest bool) Info {
+// briefInfoOf is like infoOf but omits the fields that listings do not show.
+func briefInfoOf(b Bucket, key string, v *metadata.Version, latest bool) Info {
 	i := infoOf(b, key, v, latest)
 	i.Headers, i.Meta, i.Tags = nil, nil, nil
 	return i
@@ -195,7 +195,7 @@ func (s *Store) ListVersions(ctx context.Context, bucket Bucket, o ListVersionsO
 		return res, nil
 	}
 	so := metadata.ScanOptions{Kind: metadata.KindObject, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
-		After: bytesOrNil(o.KeyMarker), AfterPrefix: o.VersionMarker == "" && isPrefix(o.KeyMarker, o.Prefix, o.Delimiter)}
+		After: bytesOrNil(o.KeyMarker), AfterPrefix: o.VersionMarker == "" && isCommonPrefix(o.KeyMarker, o.Prefix, o.Delimiter)}
 	if o.VersionMarker != "" {
 		if so.AfterSeq, err = s.markerSeq(ctx, op, b, o.Prefix, o.KeyMarker, o.VersionMarker); err != nil {
 			return ListVersionsResult{}, err
@@ -214,7 +214,7 @@ func (s *Store) ListVersions(ctx context.Context, bucket Bucket, o ListVersionsO
 				res.Prefixes = append(res.Prefixes, string(it.Prefix))
 				res.NextKeyMarker, res.NextVersionMarker = string(it.Prefix), ""
 			case it.Version != nil:
-				describe := listed
+				describe := briefInfoOf
 				if o.Attributes {
 					describe = infoOf
 				}
@@ -269,11 +269,11 @@ func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, prefix, key,
 		}
 		return 0, nil
 	}
-	p, err := s.placeOf(op, b, []byte(key))
+	loc, err := s.locateIn(op, b, []byte(key))
 	if err != nil {
 		return 0, err
 	}
-	v, _, err := s.resolveVersion(ctx, op, p, marker, metadata.ReadOptions{Unannotated: true})
+	v, _, err := s.resolveVersion(ctx, op, loc, marker, metadata.ReadOptions{Unannotated: true})
 	switch {
 	case err != nil:
 		return 0, err

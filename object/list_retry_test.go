@@ -61,7 +61,7 @@ func TestRetriedListPageResumes(t *testing.T) {
 			}
 			if answers.Load() <= stale { // Every reply has had its turn to fail.
 				if stale < 4 {
-					t.Errorf("%s took only %d answers: nothing was listed before one of them", name, stale)
+					t.Errorf("%s took only %d replies, so no retry started in the middle of a page", name, stale)
 				}
 				break
 			}

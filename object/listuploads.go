@@ -47,7 +47,7 @@ func collectUploads(b *Bucket, o ListUploadsOptions, afterUpload []byte,
 		Kind:        metadata.KindUpload,
 		Prefix:      bytesOrNil(o.Prefix),
 		After:       bytesOrNil(o.KeyMarker),
-		AfterPrefix: o.UploadMarker == "" && isPrefix(o.KeyMarker, o.Prefix, o.Delimiter),
+		AfterPrefix: o.UploadMarker == "" && isCommonPrefix(o.KeyMarker, o.Prefix, o.Delimiter),
 		AfterSub:    afterUpload,
 	}
 	var res ListUploadsResult
@@ -85,8 +85,8 @@ func collectUploads(b *Bucket, o ListUploadsOptions, afterUpload []byte,
 				res.NextUploadMarker = ""
 				continue
 			}
-			p := place{bucket: *b, key: it.Address.Key}
-			res.Uploads = append(res.Uploads, uploadOf(&p, it.Address.Upload, it.State.Current))
+			loc := keyLocation{bucket: *b, key: it.Address.Key}
+			res.Uploads = append(res.Uploads, uploadOf(&loc, it.Address.Upload, it.State.Current))
 			res.NextKeyMarker = key
 			res.NextUploadMarker = hex.EncodeToString(it.Address.Upload[:])
 		}
@@ -110,7 +110,7 @@ func collectUploads(b *Bucket, o ListUploadsOptions, afterUpload []byte,
 
 // isUploadInProgress reports whether the register of an upload is open or being completed.
 func isUploadInProgress(st *metadata.State) bool {
-	return st != nil && st.Current != nil && (st.Current.Status == metadata.UploadOpen || completing(st))
+	return st != nil && st.Current != nil && (st.Current.Status == metadata.UploadOpen || isCompleting(st))
 }
 
 // commonPrefixOf returns key up to and including the first delimiter after prefix, or "" if there is

@@ -12,7 +12,7 @@ import (
 
 // Object Lock is enforced inside the record update that would remove a version, so it applies to
 // every caller, whatever the reason for the removal. An update cannot bypass the check: the update
-// must list the version's data as dead, and the only source of that list is removal.take, which
+// must list the version's data as dead, and the only source of that list is roundState.releaseData, which
 // checks the lock.
 //
 // Bucket deletion and re-encoding need no check. A bucket can be deleted only if it has no
@@ -64,15 +64,15 @@ func errLocked(op string, v *metadata.Version, now time.Time) error {
 	return fail(op, f)
 }
 
-// removal holds the state that a request needs to remove and add versions.
-type removal struct {
+// roundState holds the state that a request needs to remove and add versions.
+type roundState struct {
 	locks     LockClock
 	peers     PeerClocks                 // nil if the Control does not implement it
 	bypass    bool                       // bypass governance retention
 	completed map[metadata.UploadID]bool // uploads that are known to be completed
 
-	ballot    metadata.Ballot // of the current round
-	requested []uint64        // the version rows that the current round has requested
+	ballot        metadata.Ballot // of the current round
+	requestedRows []uint64        // the version rows that the current round has requested
 	// requestedNewest is true if the current round has also requested the newest version row.
 	requestedNewest bool
 	// timedSeqs makes the sequence numbers of new versions comparable across sites. See nextSeq.
@@ -84,13 +84,13 @@ type removal struct {
 	changes map[*metadata.Change][]*Change
 }
 
-// take returns an error unless v may be removed. Otherwise it returns v's data, which the caller
+// releaseData returns an error unless v may be removed. Otherwise it returns v's data, which the caller
 // must list as dead in the change that removes v.
-func (r *removal) take(v *metadata.Version) ([]metadata.DeadData, error) {
+func (r *roundState) releaseData(v *metadata.Version) ([]metadata.DeadData, error) {
 	if err := r.checkUnlocked(v); err != nil {
 		return nil, err
 	}
-	if err := r.check(v); err != nil {
+	if err := r.requireCompleted(v); err != nil {
 		return nil, err
 	}
 	return v.Dead(), nil
@@ -98,7 +98,7 @@ func (r *removal) take(v *metadata.Version) ([]metadata.DeadData, error) {
 
 // checkUnlocked returns an error if Object Lock protects v. A lock on v also protects v's
 // annotations.
-func (r *removal) checkUnlocked(v *metadata.Version) error {
+func (r *roundState) checkUnlocked(v *metadata.Version) error {
 	if v.LegalHold || v.RetainUntil != 0 {
 		if now := r.locks.Now(); locked(v, r.bypass, now.Unix()) {
 			r.locks.Uncovered(time.Unix(v.RetainUntil, 0))
@@ -108,17 +108,17 @@ func (r *removal) checkUnlocked(v *metadata.Version) error {
 	return nil
 }
 
-// check returns needCompleted if a multipart upload created v and that upload is not known to be
+// requireCompleted returns needCompleted if a multipart upload created v and that upload is not known to be
 // marked completed. The upload must be marked before v is replaced or removed, because a retried
 // completion could then no longer find v.
-func (r *removal) check(v *metadata.Version) error {
+func (r *roundState) requireCompleted(v *metadata.Version) error {
 	if v == nil || v.Upload == (metadata.UploadID{}) || r.completed[v.Upload] {
 		return nil
 	}
 	return &needCompleted{v.Upload}
 }
 
-func (r *removal) add(id metadata.UploadID) {
+func (r *roundState) addCompleted(id metadata.UploadID) {
 	if r.completed == nil {
 		r.completed = make(map[metadata.UploadID]bool)
 	}
@@ -134,12 +134,12 @@ type Lock struct {
 	HoldOff     bool // report the legal hold as OFF instead of omitting it
 }
 
-// Named reports whether any lock setting is specified.
-func (l *Lock) Named() bool { return *l != Lock{} }
+// IsSet reports whether any lock setting is specified.
+func (l *Lock) IsSet() bool { return *l != Lock{} }
 
 // lockVersion validates a request's lock settings and copies them to the new version.
 func (s *Store) lockVersion(op string, v *metadata.Version, l *Lock) error {
-	if !l.Named() {
+	if !l.IsSet() {
 		return nil
 	}
 	v.RetainMode, v.RetainUntil, v.LegalHold, v.HoldOff = l.RetainMode, lockSeconds(l.RetainUntil), l.LegalHold, l.HoldOff
@@ -165,13 +165,13 @@ func lockSeconds(t time.Time) int64 {
 
 // retain applies the bucket's default retention to v, starting now, unless v has a retention of its
 // own. It then registers v's retention with the lock clock. Call it after the data is written and
-// before the commit. If the default changes, a refresh of p updates v.
-func (s *Store) retain(ctx context.Context, op string, p *place, v *metadata.Version) error {
+// before the commit. If the default changes, a refresh of loc updates v.
+func (s *Store) retain(ctx context.Context, op string, loc *keyLocation, v *metadata.Version) error {
 	if v.RetainUntil == 0 {
-		p.defaults.retained = v
+		loc.defaults.retained = v
 	}
-	if r := p.bucket.Config.Retention(); r.Mode != 0 && v.RetainUntil == 0 {
-		if err := s.checkDefaultRetention(op, &p.bucket); err != nil {
+	if r := loc.bucket.Config.Retention(); r.Mode != 0 && v.RetainUntil == 0 {
+		if err := s.checkDefaultRetention(op, &loc.bucket); err != nil {
 			return err
 		}
 		from := s.now()

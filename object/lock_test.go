@@ -124,7 +124,7 @@ func TestNoRequestRemovesALockedVersion(t *testing.T) {
 			}
 			err = c.request(s)
 			if c.allowed && err != nil || !c.allowed && (!errors.Is(err, ErrLocked) || !errs.Is(err, errs.Denied)) {
-				t.Errorf("answered with %v", err)
+				t.Errorf("got %v; want success: %t, or else ErrLocked", err, c.allowed)
 			}
 			info, got, err := s.get("bkt", "k", GetOptions{VersionID: &null})
 			if err != nil || !slices.Equal(got, want) || !info.RetainUntil.Equal(until) {

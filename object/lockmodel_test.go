@@ -47,7 +47,7 @@ func TestRandomOperationsLeaveLockedVersions(t *testing.T) {
 		l.LegalHold = rnd.IntN(6) == 0
 		return l
 	}
-	made := func(i Info, b []byte) {
+	created := func(i Info, b []byte) {
 		all[i.Key+i.VersionID] = &heldVersion{i.Key, i.VersionID, b, i.Lock}
 	}
 	removed := func(key, id string) { delete(all, key+id) }
@@ -74,7 +74,7 @@ func TestRandomOperationsLeaveLockedVersions(t *testing.T) {
 		case n < 5:
 			op, want = "put", overwrites
 			if info, err = s.put("bkt", key, b, PutOptions{Lock: lock()}); err == nil {
-				made(info, b)
+				created(info, b)
 			}
 		case n < 6:
 			op, want = "copy", overwrites
@@ -83,7 +83,7 @@ func TestRandomOperationsLeaveLockedVersions(t *testing.T) {
 			}
 			var res CopyResult
 			if res, err = s.Copy(ctx, "bkt", "source", "bkt", key, CopyOptions{Put: PutOptions{Lock: lock()}}); err == nil {
-				made(res.Info, b)
+				created(res.Info, b)
 			}
 		case n < 8:
 			op, want = "completion", overwrites
@@ -96,7 +96,7 @@ func TestRandomOperationsLeaveLockedVersions(t *testing.T) {
 				break
 			}
 			if info, err = s.CompleteUpload(ctx, "bkt", key, up.UploadID, []CompletedPart{{Number: 1, ETag: part.ETag}}, CompleteOptions{}); err == nil {
-				made(info, b)
+				created(info, b)
 			}
 		case n < 10:
 			op, want = "deletion", state != Enabled && null != nil && null.binds(clock.now, bypass)
@@ -147,7 +147,7 @@ func TestRandomOperationsLeaveLockedVersions(t *testing.T) {
 			err = s.SetVersioning(ctx, "bkt", state)
 		}
 		if want != errors.Is(err, ErrLocked) || err != nil && !want {
-			t.Fatalf("seed %d, step %d: %s of %s with bypass %v: %v; refused by a lock: %v", seed, step, op, key, bypass, err, want)
+			t.Fatalf("seed %d, step %d: %s of %s with bypass %v: %v; want a rejection by a lock: %v", seed, step, op, key, bypass, err, want)
 		}
 		if step%8 != 0 && step != steps-1 {
 			continue

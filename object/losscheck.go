@@ -17,14 +17,14 @@ func (s *Store) mayHaveLostData() bool { return s.c.MayHaveLostData != nil && s.
 // isLost reports whether v is an object whose data is lost or written off, or a delete marker that
 // was written over one. It reads shards only if damage is known or drives were lost. The error is of
 // kind Unavailable if the answer depends on offline drives.
-func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool, error) {
+func (s *Store) isLost(ctx context.Context, loc *keyLocation, v *metadata.Version) (bool, error) {
 	const op = "isLost"
 	if !v.IsLive() || v.IsWrittenOff() {
 		return v.IsLive() || hidesLost(v), nil
 	}
 	depth := readAll
 	switch {
-	case v.WriteOff != nil || s.findDamage(ctx, p): // A listed version omits data that its mark may name.
+	case v.WriteOff != nil || s.findDamage(ctx, loc): // A listed version omits data that its mark may name.
 	case !s.mayHaveLostData():
 		return false, nil
 	case s.c.AfterLosses != nil && s.c.AfterLosses(storedAt(v)):
@@ -32,25 +32,25 @@ func (s *Store) isLost(ctx context.Context, p *place, v *metadata.Version) (bool
 		// chunk cannot have been rebuilt, however, so only chunks with missing shards need to be read.
 		depth = readIncomplete
 	}
-	found := s.examine(ctx, p, v, depth)
+	found := s.examine(ctx, loc, v, depth)
 	if found.Worst.State() == loss.Readable && v.WriteOff == nil {
 		return false, nil
 	}
-	again, err := s.versionAt(ctx, op, p, v.Seq)
+	again, err := s.versionAt(ctx, op, loc, v.Seq)
 	facts := loss.Facts{Worst: found.Worst, StillReferenced: again.References(found.Data), WrittenOff: again.IsWrittenOff()}
 	state := loss.Classify(facts)
 	if err == nil && state == loss.Unavailable && facts.StillReferenced {
 		err = errs.E("object."+op, errs.Unavailable, fmt.Sprintf("cannot replicate the deletion of %q, "+
-			"because drives with the data of version %s are offline or cannot read it; bring them back or replace them", p.key, versionIDOf(v)))
+			"because drives with the data of version %s are offline or cannot read it; bring them back or replace them", loc.key, versionIDOf(v)))
 	}
 	return state >= loss.Lost, err
 }
 
 // prepareRemoval looks for known damage before an update that may remove a version. Otherwise
 // lossCheck would have to interrupt the update's first round.
-func (s *Store) prepareRemoval(ctx context.Context, p *place) {
-	if !p.unmarked && p.bucket.Config.Replication() != nil {
-		s.findDamage(ctx, p)
+func (s *Store) prepareRemoval(ctx context.Context, loc *keyLocation) {
+	if !loc.unmarked && loc.bucket.Config.Replication() != nil {
+		s.findDamage(ctx, loc)
 	}
 }
 
@@ -82,13 +82,13 @@ func addsMarker(base *metadata.State, c *metadata.Change) bool {
 // removesLost reports whether c deletes a current version that is lost, or adds a delete marker to a
 // key whose newest object is lost. That includes a lost object that was deleted by its ID. Removing such
 // a marker counts too, because the object that becomes current may be older than the lost one.
-func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *metadata.Change) (bool, error) {
+func (k *lossCheck) removesLost(s *Store, loc *keyLocation, base *metadata.State, c *metadata.Change) (bool, error) {
 	was := currentOf(base)
 	removesObject := was.IsLive() && (!c.Current.IsLive() || c.Current.Seq < was.Seq)
 	undeletes := was != nil && c.Current.IsLive() && c.Current.Seq < was.Seq && hidesLost(was)
 	removes := addsMarker(base, c) || removesObject || undeletes
 	switch {
-	case !removes || p.unmarked || p.bucket.Config.Replication() == nil:
+	case !removes || loc.unmarked || loc.bucket.Config.Replication() == nil:
 		return false, nil
 	case hasWithheldDeletion(base):
 		return true, nil
@@ -96,7 +96,7 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 		return false, nil
 	case hidesLost(was) || was.IsWrittenOff():
 		return true, nil
-	case p.damage == damageNone && !s.mayHaveLostData():
+	case loc.damage == damageNone && !s.mayHaveLostData():
 		return false, nil
 	case k.counted && !k.lost && !was.IsLive(): // Concurrent deletions add markers over the same object.
 	case !k.counted || k.version.Seq != was.Seq || k.version.ModTime != was.ModTime:
@@ -107,28 +107,28 @@ func (k *lossCheck) removesLost(s *Store, p *place, base *metadata.State, c *met
 }
 
 // count examines the current version or, if that is a delete marker, the object behind it.
-func (k *lossCheck) count(ctx context.Context, s *Store, p *place) (err error) {
-	if !s.findDamage(ctx, p) && !s.mayHaveLostData() {
+func (k *lossCheck) count(ctx context.Context, s *Store, loc *keyLocation) (err error) {
+	if !s.findDamage(ctx, loc) && !s.mayHaveLostData() {
 		return nil
 	}
 	v := k.version
 	if !v.IsLive() {
-		v, err = s.newestObject(ctx, p)
+		v, err = s.newestObject(ctx, loc)
 	}
 	if v != nil && err == nil {
-		k.lost, err = s.isLost(ctx, p, v)
+		k.lost, err = s.isLost(ctx, loc, v)
 	}
 	k.counted = err == nil
 	return err
 }
 
 // newestObject returns the newest version that is an object or hides a lost one, or nil.
-func (s *Store) newestObject(ctx context.Context, p *place) (found *metadata.Version, err error) {
-	view, err := s.read(ctx, "Delete", p, p.object(), metadata.ReadOptions{})
+func (s *Store) newestObject(ctx context.Context, loc *keyLocation) (found *metadata.Version, err error) {
+	view, err := s.read(ctx, "Delete", loc, loc.objectAddress(), metadata.ReadOptions{})
 	if err != nil || currentOf(view.State) == nil {
 		return nil, err
 	}
-	_, err = NewReplicator(s).eachVersion(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
+	_, err = NewReplicator(s).eachVersion(ctx, loc, view.State, func(v *metadata.Version) (bool, error) {
 		if v.IsLive() || hidesLost(v) {
 			found = v
 		}
@@ -144,14 +144,14 @@ type lostMarkers struct {
 }
 
 // visit processes the next version. Only markers that are candidates are examined.
-func (m *lostMarkers) visit(ctx context.Context, s *Store, p *place, v *metadata.Version, candidate bool) error {
+func (m *lostMarkers) visit(ctx context.Context, s *Store, loc *keyLocation, v *metadata.Version, candidate bool) error {
 	if candidate && !v.IsLive() {
 		m.pending = append(m.pending, v.Seq)
 	}
 	if len(m.pending) == 0 || !v.IsLive() && !hidesLost(v) {
 		return nil
 	}
-	lost, err := s.isLost(ctx, p, v)
+	lost, err := s.isLost(ctx, loc, v)
 	for _, seq := range m.pending {
 		m.found[seq] = lost
 	}

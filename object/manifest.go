@@ -109,11 +109,11 @@ func decodeManifest(b []byte) ([]manifestPart, error) {
 
 // manifestOf returns the parts of a multipart version. The argument have holds any inline shards of
 // the manifest that were already read.
-func (s *Store) manifestOf(ctx context.Context, op string, p *place, upload metadata.UploadID, d *metadata.Data, have [][]byte) ([]manifestPart, error) {
-	if parts, ok := s.manifs.get(d.ID); ok {
+func (s *Store) manifestOf(ctx context.Context, op string, loc *keyLocation, upload metadata.UploadID, d *metadata.Data, have [][]byte) ([]manifestPart, error) {
+	if parts, ok := s.manifests.get(d.ID); ok {
 		return parts, nil
 	}
-	b, err := s.readBody(ctx, p, p.upload(upload), d, maxManifest, have)
+	b, err := s.readAll(ctx, loc, loc.uploadAddress(upload), d, maxManifest, have)
 	if err != nil {
 		return nil, errs.Wrap("object."+op, err)
 	}
@@ -121,7 +121,7 @@ func (s *Store) manifestOf(ctx context.Context, op string, p *place, upload meta
 	if err != nil {
 		return nil, errs.Wrap("object."+op, err)
 	}
-	s.manifs.put(d.ID, parts)
+	s.manifests.put(d.ID, parts)
 	return parts, nil
 }
 
@@ -130,25 +130,25 @@ func (s *Store) manifestOf(ctx context.Context, op string, p *place, upload meta
 // that is not multipart has no parts.
 func (s *Store) Parts(ctx context.Context, bucket Bucket, key string, versionID *string, after, limit int) (i Info, parts []PartInfo, more bool, err error) {
 	const op = "Parts"
-	p, err := s.locate(ctx, op, bucket, key, false)
+	loc, err := s.locate(ctx, op, bucket, key, false)
 	if err != nil {
 		return Info{}, nil, false, err
 	}
 	var all []manifestPart
 	for try := 0; ; try++ {
-		v, view, err := s.lookup(ctx, op, p, versionID, false)
+		v, view, err := s.lookup(ctx, op, loc, versionID, false)
 		if err != nil {
 			return Info{}, nil, false, err
 		}
-		i = infoOf(p.bucket, key, v, view.State.Current.Seq == v.Seq)
+		i = infoOf(loc.bucket, key, v, view.State.Current.Seq == v.Seq)
 		if v.Manifest == nil {
 			return i, nil, false, nil
 		}
-		if all, err = s.manifestOf(ctx, op, p, v.Upload, v.Manifest, nil); err == nil {
+		if all, err = s.manifestOf(ctx, op, loc, v.Upload, v.Manifest, nil); err == nil {
 			break
 		}
 		// As in open, the manifest may have been replaced or moved since the record was read.
-		if !lacksShards(err) || try == attempts || s.refresh(ctx, op, p, false) != nil {
+		if !hasMissingShards(err) || try == maxAttempts || s.refresh(ctx, op, loc, false) != nil {
 			return Info{}, nil, false, err
 		}
 	}

@@ -81,9 +81,9 @@ func TestMultiPagePartListIsValidatedInOrder(t *testing.T) {
 // partsLeft returns the number of part records of an upload that have not been deleted.
 func (s *stack) partsLeft(b Bucket, id metadata.UploadID) (n int) {
 	s.t.Helper()
-	p, err := s.placeOf("test", b, []byte("k"))
+	loc, err := s.locateIn("test", b, []byte("k"))
 	if err == nil {
-		err = s.multipart("test", p, id).eachPart(s.t.Context(), 1, func(int, *metadata.State) bool { n++; return true })
+		err = s.multipart("test", loc, id).eachPart(s.t.Context(), 1, func(int, *metadata.State) bool { n++; return true })
 	}
 	if err != nil {
 		s.t.Fatal(err)
@@ -120,7 +120,7 @@ func TestPartsAreDroppedTogether(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, id, _, err := s.uploadPlace(t.Context(), "test", b, "k", text, false)
+			_, id, _, err := s.locateUpload(t.Context(), "test", b, "k", text, false)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -14,7 +14,7 @@ import (
 
 // marking holds the inputs for marking the change of one round.
 type marking struct {
-	p      *place
+	loc    *keyLocation
 	ballot metadata.Ballot
 	now    time.Time
 	rules  *bucket.Replication
@@ -25,8 +25,8 @@ type marking struct {
 }
 
 // involvesReplication reports whether c may need marks, stamps or a new count of pending versions.
-func involvesReplication(p *place, base *metadata.State, c *metadata.Change) bool {
-	if p.bucket.Config.Replication() != nil || base != nil && base.Backlog.Tracked || c.Current != nil && len(c.Current.Replication) > 0 {
+func involvesReplication(loc *keyLocation, base *metadata.State, c *metadata.Change) bool {
+	if loc.bucket.Config.Replication() != nil || base != nil && base.Backlog.Tracked || c.Current != nil && len(c.Current.Replication) > 0 {
 		return true
 	}
 	for i := range c.Put {
@@ -41,9 +41,9 @@ func tagTest(v *metadata.Version) func(key, value string) bool {
 	return func(key, value string) bool { return slices.Contains(v.Tags, metadata.Field{Name: key, Value: value}) }
 }
 
-// apply marks the versions that c creates or modifies, unless the place is exempt, and sets
+// apply marks the versions that c creates or modifies, unless the request is exempt, and sets
 // c.Backlog. It replaces versions in c with copies, because they may belong to base.
-func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error {
+func (m *marking) apply(base *metadata.State, r versionRows, c *metadata.Change) error {
 	var backlog metadata.Backlog
 	if c.Backlog != nil {
 		backlog = *c.Backlog
@@ -68,7 +68,7 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 		if m.checks && addsMarker(base, c) {
 			c.Current.Replication = (&ReplicationState{hidesLost: true}).encode()
 		}
-	} else if !m.p.unmarked {
+	} else if !m.loc.unmarked {
 		if err := m.markChange(base, r, c, &deletion); err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 		}
 	}
 	backlog.Deletion, backlog.Deleting = deletion.encode(), deletion.pending() || len(deletion.Checks)+len(deletion.withheld) > 0
-	if c.Backlog == nil || !m.p.recounted {
+	if c.Backlog == nil || !m.loc.recounted {
 		backlog.Pending = pendingAfter(base, r, c)
 	}
 	backlog.Tracked = backlog.Tracked || backlog.Any()
@@ -88,14 +88,14 @@ func (m *marking) apply(base *metadata.State, r rows, c *metadata.Change) error 
 }
 
 // markChange marks the versions of c or, if c deletes an unversioned object, the deletion.
-func (m *marking) markChange(base *metadata.State, r rows, c *metadata.Change, deletion *ReplicationState) error {
+func (m *marking) markChange(base *metadata.State, r versionRows, c *metadata.Change, deletion *ReplicationState) error {
 	if was := currentOf(base); m.checks && was != nil && c.Current != nil && c.Current.Seq < was.Seq {
 		if err := m.promoted(c.Current, deletion); err != nil {
 			return err
 		}
 	}
 	if c.Current == nil {
-		if was := currentOf(base); was != nil && m.p.bucket.Versioning == Unversioned {
+		if was := currentOf(base); was != nil && m.loc.bucket.Versioning == Unversioned {
 			return m.deleted(was, deletion)
 		}
 		return nil
@@ -139,7 +139,7 @@ func supersede(replaced *ReplicationState, v *metadata.Version) error {
 
 // pendingAfter returns the number of versions with pending marks after c. If c drops a row that was
 // not read, the result may be too high, which is safe.
-func pendingAfter(base *metadata.State, r rows, c *metadata.Change) (n uint64) {
+func pendingAfter(base *metadata.State, r versionRows, c *metadata.Change) (n uint64) {
 	touched := slices.Clone(c.Drop)
 	if base != nil {
 		n = base.Backlog.Pending
@@ -170,7 +170,7 @@ func pendingAfter(base *metadata.State, r rows, c *metadata.Change) (n uint64) {
 func (m *marking) version(was, is *metadata.Version) error {
 	if was == nil {
 		var s ReplicationState
-		for _, rule := range m.rules.Match(string(m.p.key), tagTest(is)) {
+		for _, rule := range m.rules.Match(string(m.loc.key), tagTest(is)) {
 			if is.IsLive() || rule.DeleteMarkers {
 				s.mark(rule.Destination(), m.ballot, m.now)
 			}
@@ -219,7 +219,7 @@ func (m *marking) stamp(previous uint64) uint64 {
 // rulesOf returns the enabled rules that apply to a change of v, whose replication state is s. A
 // version that was marked for a destination keeps following it even if its tags no longer match.
 func (m *marking) rulesOf(s *ReplicationState, v *metadata.Version) []*bucket.ReplicationRule {
-	key := string(m.p.key)
+	key := string(m.loc.key)
 	rules := m.rules.Match(key, tagTest(v))
 	for i := range s.Marks {
 		rule := m.rules.RuleFor(s.Marks[i].Destination, key, tagTest(v))
@@ -257,8 +257,8 @@ func relays(b *Bucket, rule *bucket.ReplicationRule, via []string) bool {
 
 // arrived marks the new replica v, whose replication state is s.
 func (m *marking) arrived(s *ReplicationState, v *metadata.Version) {
-	for _, rule := range m.rules.Match(string(m.p.key), tagTest(v)) {
-		if (v.IsLive() || rule.DeleteMarkers) && relays(&m.p.bucket, rule, s.Via) {
+	for _, rule := range m.rules.Match(string(m.loc.key), tagTest(v)) {
+		if (v.IsLive() || rule.DeleteMarkers) && relays(&m.loc.bucket, rule, s.Via) {
 			s.relay(rule.Destination(), m.ballot, m.now)
 		}
 	}

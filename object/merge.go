@@ -35,23 +35,23 @@ func (s *Store) Versioned() (list []Bucket) {
 	return list
 }
 
-// mergedAtOnce is the maximum size of a group returned by Alike.
-const mergedAtOnce = maxSharers
+// maxMergeGroup is the maximum size of a group returned by DuplicateCandidates.
+const maxMergeGroup = maxSharers
 
-// Alike finds groups of versions of one key that may have identical data, and returns the sequence
+// DuplicateCandidates finds groups of versions of one key that may have identical data, and returns the sequence
 // numbers of each group. The versions in a group have the same size, ETag, checksums, storage class
-// and transforms, and reference at least two different data IDs. Alike skips inline data. It also
-// skips encrypted data, because each upload uses a different encryption key.
-func Alike(versions []metadata.Version) (groups [][]uint64) {
-	type look struct {
+// and transforms, and reference at least two different data IDs. Inline data is skipped. So is
+// encrypted data, because each upload uses a different encryption key.
+func DuplicateCandidates(versions []metadata.Version) (groups [][]uint64) {
+	type signature struct {
 		size        int64
 		etag, class string
 	}
-	by := make(map[look][]int) // a key may have very many versions
-	var order []look
+	by := make(map[signature][]int) // a key may have very many versions
+	var order []signature
 	for i := range versions {
 		if v := &versions[i]; mergeable(v) {
-			k := look{v.Size, v.ETag, v.Class}
+			k := signature{v.Size, v.ETag, v.Class}
 			if by[k] == nil {
 				order = append(order, k)
 			}
@@ -64,7 +64,7 @@ func Alike(versions []metadata.Version) (groups [][]uint64) {
 			seqs, several, others := []uint64{first.Seq}, false, []int(nil)
 			for _, i := range list[1:] {
 				v := &versions[i]
-				if len(seqs) == mergedAtOnce || !alike(first, v) {
+				if len(seqs) == maxMergeGroup || !mayBeIdentical(first, v) {
 					others = append(others, i)
 					continue
 				}
@@ -87,27 +87,27 @@ func mergeable(v *metadata.Version) bool {
 	case v.Manifest != nil:
 		return v.Size > defaultInline
 	}
-	return v.Data != nil && !v.Data.Inline() && plain(v.Data)
+	return v.Data != nil && !v.Data.Inline() && isUnencrypted(v.Data)
 }
 
-func plain(d *metadata.Data) bool {
+func isUnencrypted(d *metadata.Data) bool {
 	return !slices.ContainsFunc(d.Transforms, func(t metadata.Transform) bool { return t.Kind == TransformEncryption })
 }
 
-// alike reports whether two versions may have the same stored bytes. The first version must be
+// mayBeIdentical reports whether two versions may have the same stored bytes. The first version must be
 // mergeable.
-func alike(a, b *metadata.Version) bool {
+func mayBeIdentical(a, b *metadata.Version) bool {
 	return mergeable(b) && a.Size == b.Size && a.ETag == b.ETag && a.Class == b.Class && a.PartCount == b.PartCount &&
-		slices.EqualFunc(a.Checksums, b.Checksums, sameSum) && (a.Manifest != nil) == (b.Manifest != nil) && (a.Manifest != nil || sameForm(a.Data, b.Data))
+		slices.EqualFunc(a.Checksums, b.Checksums, sameSum) && (a.Manifest != nil) == (b.Manifest != nil) && (a.Manifest != nil || sameStoredForm(a.Data, b.Data))
 }
 
 func sameSum(a, b metadata.Checksum) bool {
 	return a.Algorithm == b.Algorithm && a.Composite == b.Composite && a.Parts == b.Parts && bytes.Equal(a.Value, b.Value)
 }
 
-// sameForm reports whether a and b have the same stored size and transforms. The last transform
+// sameStoredForm reports whether a and b have the same stored size and transforms. The last transform
 // includes a checksum of the stored bytes.
-func sameForm(a, b *metadata.Data) bool {
+func sameStoredForm(a, b *metadata.Data) bool {
 	return a.Size == b.Size && slices.EqualFunc(a.Transforms, b.Transforms, func(x, y metadata.Transform) bool {
 		return x.Kind == y.Kind && bytes.Equal(x.Params, y.Params)
 	})
@@ -131,27 +131,27 @@ func (s *Store) Merge(ctx context.Context, a metadata.Address, seqs []uint64, pa
 	if err := s.requireFeature(op, upgrade.SharedData); err != nil {
 		return done, err
 	}
-	p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
-	if p == nil || err != nil {
+	loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
+	if loc == nil || err != nil {
 		return done, err
 	}
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: seqs}})
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Seqs: seqs}})
 	if err != nil || view.State == nil {
 		return done, err
 	}
-	m := &merging{s: s, op: op, p: p, pace: pace}
+	m := &merging{s: s, op: op, loc: loc, pace: pace}
 	for i := range view.State.Shared {
 		m.shared += len(view.State.Shared[i].Seqs)
 	}
 	for _, seq := range seqs {
-		v := atSeq(view.State, rows(view.Versions), seq)
-		if v == nil || !mergeable(v) || len(m.bodies) > 0 && !alike(m.bodies[0].v, v) {
+		v := atSeq(view.State, versionRows(view.Versions), seq)
+		if v == nil || !mergeable(v) || len(m.copies) > 0 && !mayBeIdentical(m.copies[0].v, v) {
 			continue
 		}
-		if i := slices.IndexFunc(m.bodies, func(b sameBody) bool { return dataOf(b.v) == dataOf(v) }); i >= 0 {
-			m.bodies[i].seqs = append(m.bodies[i].seqs, seq)
+		if i := slices.IndexFunc(m.copies, func(b dataCopy) bool { return dataOf(b.v) == dataOf(v) }); i >= 0 {
+			m.copies[i].seqs = append(m.copies[i].seqs, seq)
 		} else {
-			m.bodies = append(m.bodies, sameBody{v: v, seqs: []uint64{seq}, named: max(len(sharers(view.State, v)), 1)})
+			m.copies = append(m.copies, dataCopy{v: v, seqs: []uint64{seq}, references: max(len(sharers(view.State, v)), 1)})
 		}
 	}
 	err = m.run(ctx)
@@ -162,40 +162,40 @@ func (s *Store) Merge(ctx context.Context, a metadata.Address, seqs []uint64, pa
 type merging struct {
 	s      *Store
 	op     string
-	p      *place
+	loc    *keyLocation
 	pace   func(context.Context, int) error
-	bodies []sameBody
+	copies []dataCopy
 	shared int // total entries in the record's shared data lists
 	done   Merged
 }
 
-// sameBody is one copy of the data and the candidate versions that reference it.
-type sameBody struct {
-	v     *metadata.Version // one of the versions
-	seqs  []uint64
-	named int // number of referencing versions, including those that are not candidates
+// dataCopy is one copy of the data and the candidate versions that reference it.
+type dataCopy struct {
+	v          *metadata.Version // one of the versions
+	seqs       []uint64
+	references int // number of referencing versions, including those that are not candidates
 }
 
-// comparedAtOnce is the number of copies that are compared with the kept copy in one pass.
-const comparedAtOnce = 6
+// maxComparedCopies is the number of copies that are compared with the kept copy in one pass.
+const maxComparedCopies = 6
 
 // run keeps the copy of the data that the most versions reference, and switches the versions of
 // identical copies to it. Once maxSharers versions reference that copy, run repeats the process
 // with the remaining copies.
 func (m *merging) run(ctx context.Context) error {
-	young := false
-	left := slices.DeleteFunc(m.bodies, func(b sameBody) bool { return b.named >= maxSharers })
-	slices.SortStableFunc(left, func(a, b sameBody) int { return b.named - a.named })
+	tooRecent := false
+	left := slices.DeleteFunc(m.copies, func(b dataCopy) bool { return b.references >= maxSharers })
+	slices.SortStableFunc(left, func(a, b dataCopy) int { return b.references - a.references })
 	for len(left) > 1 {
 		kept := &left[0]
-		others := slices.DeleteFunc(left[1:], func(b sameBody) bool {
-			wait := b.v.Manifest != nil && m.s.tooYoung(b.v)
-			young = young || wait
+		others := slices.DeleteFunc(left[1:], func(b dataCopy) bool {
+			wait := b.v.Manifest != nil && m.s.isTooRecent(b.v)
+			tooRecent = tooRecent || wait
 			return wait
 		})
 		for len(others) > 0 {
 			n, more := 0, 0
-			for n < min(len(others), comparedAtOnce) && kept.named+more+len(others[n].seqs) <= maxSharers {
+			for n < min(len(others), maxComparedCopies) && kept.references+more+len(others[n].seqs) <= maxSharers {
 				more += len(others[n].seqs)
 				n++
 			}
@@ -209,14 +209,14 @@ func (m *merging) run(ctx context.Context) error {
 			if err == nil && len(same) > 0 {
 				err = m.merge(ctx, kept, same)
 			}
-			if err != nil && !errors.Is(err, errCrowded) {
+			if err != nil && !errors.Is(err, errSharingLimit) {
 				return err
 			}
 			others = others[n:]
 		}
 		left = others
 	}
-	if young {
+	if tooRecent {
 		return errs.E("object."+m.op, errs.Busy, "deduplication is postponed because a multipart upload was completed too recently")
 	}
 	return nil
@@ -224,7 +224,7 @@ func (m *merging) run(ctx context.Context) error {
 
 // stored opens a version for reading its bytes as they are stored, without undoing transforms.
 func (m *merging) stored(ctx context.Context, v *metadata.Version) (o *Object, parts []manifestPart, err error) {
-	o = &Object{ctx: ctx, s: m.s, p: m.p, version: v}
+	o = &Object{ctx: ctx, s: m.s, loc: m.loc, version: v}
 	add := func(d *metadata.Data, a metadata.Address) {
 		if d.Size > 0 {
 			o.pieces = append(o.pieces, piece{data: d, addr: a, n: d.Size})
@@ -232,14 +232,14 @@ func (m *merging) stored(ctx context.Context, v *metadata.Version) (o *Object, p
 		}
 	}
 	if v.Manifest == nil {
-		add(v.Data, m.p.object())
+		add(v.Data, m.loc.objectAddress())
 		return o, nil, nil
 	}
-	if parts, err = m.s.manifestOf(ctx, m.op, m.p, v.Upload, v.Manifest, nil); err != nil {
+	if parts, err = m.s.manifestOf(ctx, m.op, m.loc, v.Upload, v.Manifest, nil); err != nil {
 		return nil, nil, err
 	}
 	for i := range parts {
-		add(&parts[i].data, m.p.part(v.Upload, parts[i].info.Number))
+		add(&parts[i].data, m.loc.partAddress(v.Upload, parts[i].info.Number))
 	}
 	return o, parts, nil
 }
@@ -248,13 +248,13 @@ func (m *merging) stored(ctx context.Context, v *metadata.Version) (o *Object, p
 func sameParts(a, b []manifestPart) bool {
 	return slices.EqualFunc(a, b, func(x, y manifestPart) bool {
 		return x.info.Number == y.info.Number && x.info.Size == y.info.Size && x.info.ETag == y.info.ETag &&
-			slices.EqualFunc(x.info.Checksums, y.info.Checksums, sameSum) && plain(&x.data) && sameForm(&x.data, &y.data)
+			slices.EqualFunc(x.info.Checksums, y.info.Checksums, sameSum) && isUnencrypted(&x.data) && sameStoredForm(&x.data, &y.data)
 	})
 }
 
 // compare reads the copies in others side by side with the copy to keep, and returns those that are
 // identical to it.
-func (m *merging) compare(ctx context.Context, kept *metadata.Version, others []sameBody) (same []sameBody, err error) {
+func (m *merging) compare(ctx context.Context, kept *metadata.Version, others []dataCopy) (same []dataCopy, err error) {
 	first, parts, err := m.stored(ctx, kept)
 	if err != nil {
 		return nil, err
@@ -342,34 +342,34 @@ func (m *merging) differing(ctx context.Context, size int64, bodies []io.Reader)
 
 // merge switches the versions listed in others to the data of the copy being kept, in one record
 // update. If any of the versions has changed since the comparison, merge changes nothing.
-func (m *merging) merge(ctx context.Context, kept *sameBody, others []sameBody) error {
+func (m *merging) merge(ctx context.Context, kept *dataCopy, others []dataCopy) error {
 	seqs := slices.Clone(kept.seqs[:1])
 	for i := range others {
 		seqs = append(seqs, others[i].seqs...)
 	}
-	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (_ *metadata.Change, round Merged, _ error) {
+	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (_ *metadata.Change, merged Merged, _ error) {
 		to := atSeq(base, r, kept.v.Seq)
 		if !hasSameData(to, kept.v) {
-			return nil, round, errMoved
+			return nil, merged, errSourceChanged
 		}
 		if exceedsSharingLimit(base, to, len(seqs)-1) {
-			return nil, round, errCrowded
+			return nil, merged, errSharingLimit
 		}
 		// A multipart upload must be marked completed before its data is shared or loses its last
 		// reference.
-		if err := rm.check(to); err != nil {
-			return nil, round, err
+		if err := round.requireCompleted(to); err != nil {
+			return nil, merged, err
 		}
-		c := keep(base)
+		c := emptyChange(base)
 		c.Share = shares(to)
 		for i := range others {
 			for _, seq := range others[i].seqs {
 				at := atSeq(base, r, seq)
 				if !hasSameData(at, others[i].v) {
-					return nil, round, errMoved
+					return nil, merged, errSourceChanged
 				}
-				if err := rm.check(at); err != nil {
-					return nil, round, err
+				if err := round.requireCompleted(at); err != nil {
+					return nil, merged, err
 				}
 				next := *at
 				if next.Data, next.Manifest, next.Upload = to.Data, to.Manifest, to.Upload; seq == c.Current.Seq {
@@ -377,27 +377,27 @@ func (m *merging) merge(ctx context.Context, kept *sameBody, others []sameBody) 
 				} else {
 					c.Put = append(c.Put, next)
 				}
-				round.Versions++
+				merged.Versions++
 			}
 			c.Dead = append(c.Dead, others[i].v.Dead()...)
 			if !slices.ContainsFunc(sharers(base, others[i].v), func(seq uint64) bool { return !slices.Contains(seqs, seq) }) {
-				round.Bytes += others[i].v.Size
+				merged.Bytes += others[i].v.Size
 			}
 		}
-		return c, round, nil
+		return c, merged, nil
 	})
-	out, err := m.s.update(ctx, m.op, m.p, m.p.object(), metadata.Operation{Query: metadata.Query{Seqs: seqs}}, d)
-	if errors.Is(err, errMoved) {
+	out, err := m.s.update(ctx, m.op, m.loc, m.loc.objectAddress(), metadata.Operation{Query: metadata.Query{Seqs: seqs}}, d)
+	if errors.Is(err, errSourceChanged) {
 		return nil // the next sweep reevaluates the key
 	}
 	if err != nil || out.change == nil {
 		return err
 	}
-	round := result(out, err)
-	kept.named += round.Versions
-	m.shared += round.Versions
-	m.done.Versions += round.Versions
-	m.done.Bytes += round.Bytes
+	merged := result(out, err)
+	kept.references += merged.Versions
+	m.shared += merged.Versions
+	m.done.Versions += merged.Versions
+	m.done.Bytes += merged.Bytes
 	return nil
 }
 

@@ -16,14 +16,14 @@ import (
 func (s *stack) versionsAt(t *testing.T, bucket, key string) []metadata.Version {
 	t.Helper()
 	b, _ := s.control.Bucket(bucket)
-	p, err := s.Store.locate(t.Context(), "Test", b, key, false)
+	loc, err := s.Store.locate(t.Context(), "Test", b, key, false)
 	errOf(t, err)
-	view, err := s.Store.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{})
+	view, err := s.Store.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{})
 	errOf(t, err)
 	list := []metadata.Version{*view.State.Current}
 	for range view.State.Older {
 		q := metadata.Query{Below: list[len(list)-1].Seq}
-		next, err := s.Store.read(t.Context(), "Test", p, p.object(), metadata.ReadOptions{Query: q})
+		next, err := s.Store.read(t.Context(), "Test", loc, loc.objectAddress(), metadata.ReadOptions{Query: q})
 		errOf(t, err)
 		list = append(list, next.Versions...)
 	}
@@ -33,7 +33,7 @@ func (s *stack) versionsAt(t *testing.T, bucket, key string) []metadata.Version 
 func (s *stack) merge(t *testing.T, bucket, key string) (done Merged, err error) {
 	t.Helper()
 	b, _ := s.control.Bucket(bucket)
-	for _, seqs := range Alike(s.versionsAt(t, bucket, key)) {
+	for _, seqs := range DuplicateCandidates(s.versionsAt(t, bucket, key)) {
 		n, e := s.Store.Merge(t.Context(), metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte(key)}, seqs, atOnce)
 		done.Versions, done.Bytes = done.Versions+n.Versions, done.Bytes+n.Bytes
 		if e != nil {
@@ -87,8 +87,8 @@ func TestMergeRequiresIdenticalBytesAndTransforms(t *testing.T) {
 		_, err := s.Modify(ctx, "bkt", "collision", &id, func(v *metadata.Version) error { v.ETag, v.Checksums = etag, nil; return nil })
 		errOf(t, err)
 	}
-	if n := len(Alike(s.versionsAt(t, "bkt", "collision"))); n != 1 {
-		t.Fatalf("%d groups look alike", n)
+	if n := len(DuplicateCandidates(s.versionsAt(t, "bkt", "collision"))); n != 1 {
+		t.Fatalf("found %d groups of candidates", n)
 	}
 	if done, err := s.merge(t, "bkt", "collision"); err != nil || done != (Merged{}) {
 		t.Errorf("other bytes with the same ETag: %+v, %v", done, err)
@@ -103,8 +103,8 @@ func TestMergeRequiresIdenticalBytesAndTransforms(t *testing.T) {
 		errOf(t, err)
 	}
 	for _, key := range []string{"forms", "small"} {
-		if list := Alike(s.versionsAt(t, "bkt", key)); len(list) != 0 {
-			t.Errorf("%s: %v are alike", key, list)
+		if list := DuplicateCandidates(s.versionsAt(t, "bkt", key)); len(list) != 0 {
+			t.Errorf("%s: got the candidates %v, want none", key, list)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestMultipartVersionsMergeAfterRetryWindow(t *testing.T) {
 	want := s.upload(s.Named, "bkt", "k", UploadOptions{}, 300<<10, 5000)
 	s.upload(s.Named, "bkt", "k", UploadOptions{}, 300<<10, 5000)
 	if done, err := s.merge(t, "bkt", "k"); !errs.Is(err, errs.Busy) || done != (Merged{}) {
-		t.Errorf("at once: %+v, %v", done, err)
+		t.Errorf("merging immediately: got %+v, %v, want it postponed", done, err)
 	}
 	now = now.Add(2 * time.Hour)
 	done, err := s.merge(t, "bkt", "k")
@@ -146,7 +146,7 @@ func TestMergeDoesNotRestoreDeletedVersion(t *testing.T) {
 	}
 	b, _ := s.control.Bucket("bkt")
 	for _, gone := range []int{0, 1} {
-		list := Alike(s.versionsAt(t, "bkt", "k"))
+		list := DuplicateCandidates(s.versionsAt(t, "bkt", "k"))
 		asked := false
 		done, err := s.Store.Merge(ctx, metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: []byte("k")}, list[0], func(context.Context, int) error {
 			if asked {
@@ -195,6 +195,6 @@ func TestMergeStartsNewGroupAtSharingLimit(t *testing.T) {
 		by[v.Data.ID]++
 	}
 	if len(by) != 2 {
-		t.Errorf("%d versions name %d bodies: %v", maxSharers+5, len(by), by)
+		t.Errorf("%d versions reference %d data IDs: %v", maxSharers+5, len(by), by)
 	}
 }

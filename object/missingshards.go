@@ -53,8 +53,8 @@ func (o *Object) countMissing() (replaced bool) {
 // wasReplaced reports whether the record no longer references all the data of the version being
 // read. It returns false if the record cannot be read.
 func (o *Object) wasReplaced() bool {
-	p := *o.p // Reading can update the place, which other reads may share.
-	view, err := o.s.read(o.ctx, "Get", &p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{o.version.Seq}}})
+	loc := *o.loc // Reading can update the location, which other reads may share.
+	view, err := o.s.read(o.ctx, "Get", &loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{o.version.Seq}}})
 	if err != nil {
 		return errors.Is(err, ErrNoSuchBucket)
 	}
@@ -62,7 +62,7 @@ func (o *Object) wasReplaced() bool {
 		return true
 	}
 	// An append or a copy onto itself passes the data on to a version with a new sequence number.
-	return !hasContentOf(atSeq(view.State, rows(view.Versions), o.version.Seq), o.version) && !hasContentOf(view.State.Current, o.version)
+	return !hasContentOf(atSeq(view.State, versionRows(view.Versions), o.version.Seq), o.version) && !hasContentOf(view.State.Current, o.version)
 }
 
 // hasContentOf reports whether v, which may be nil, references all the data of old's content.

@@ -202,7 +202,7 @@ func randomOperations(t *testing.T, o stackOptions, seed uint64) {
 			res, err := s.Copy(ctx, "bkt", src, "bkt", key, CopyOptions{ReplaceMeta: true})
 			if from := m.current(src); from == nil {
 				if !errors.Is(err, ErrNoSuchKey) {
-					t.Fatalf("%s: copy of nothing: %v", where, err)
+					t.Fatalf("%s: copy of a missing key: %v", where, err)
 				}
 			} else if err != nil {
 				t.Fatalf("%s: copy: %v", where, err)

@@ -21,18 +21,18 @@ const modifying = "Modify"
 
 // modify implements Modify. If bypass is set, it ignores governance retention.
 func (s *Store) modify(ctx context.Context, op string, bucket Bucket, key string, versionID *string, bypass bool, change func(*metadata.Version) error) (Info, error) {
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err != nil {
 		return Info{}, err
 	}
 	// The initial read finds the version's row and reports a missing version.
-	v, _, err := s.lookup(ctx, op, p, versionID, false)
+	v, _, err := s.lookup(ctx, op, loc, versionID, false)
 	if err != nil {
 		return Info{}, err
 	}
-	of := versionSelector{versionID: versionID, id: v.ID}
-	d, result := withResult(func(base *metadata.State, r rows, rm *removal) (*metadata.Change, Info, error) {
-		at, err := of.in(op, p, base, r, rm)
+	selector := versionSelector{versionID: versionID, id: v.ID}
+	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, Info, error) {
+		at, err := selector.resolve(op, loc, base, r, round)
 		if err != nil {
 			return nil, Info{}, err
 		}
@@ -40,18 +40,18 @@ func (s *Store) modify(ctx context.Context, op string, bucket Bucket, key string
 		if err := change(&next); err != nil {
 			return nil, Info{}, err
 		}
-		if rm.slowClock != nil && p.bucket.Config.Replication() != nil { // The change would get a stamp.
-			return nil, Info{}, rm.slowClock
+		if round.slowClock != nil && loc.bucket.Config.Replication() != nil { // The change would get a stamp.
+			return nil, Info{}, round.slowClock
 		}
 		if at.RetainUntil != 0 {
-			if now := rm.locks.Now(); weakensRetention(at, &next, bypass, now.Unix()) {
+			if now := round.locks.Now(); weakensRetention(at, &next, bypass, now.Unix()) {
 				return nil, Info{}, errLocked(op, at, now)
 			}
 		}
-		return replaceInPlace(base, &next), infoOf(p.bucket, key, &next, base.Current.Seq == next.Seq), nil
+		return replaceInPlace(base, &next), infoOf(loc.bucket, key, &next, base.Current.Seq == next.Seq), nil
 	})
 	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}, Grows: op == modifying}
-	done, err := s.update(ctx, op, p, p.object(), o, s.withEvent(ctx, p, eventOfChange, aboutChange, d))
+	done, err := s.update(ctx, op, loc, loc.objectAddress(), o, s.withEvent(ctx, loc, eventOfChange, scopeChanged, d))
 	return result(done, err), err
 }
 
@@ -61,21 +61,21 @@ type versionSelector struct {
 	id        metadata.VersionID // versionID, parsed
 }
 
-// in returns the selected version from the state base and the rows r, or the S3 error for a missing
+// resolve returns the selected version from the state base and the rows r, or the S3 error for a missing
 // version.
-func (f versionSelector) in(op string, p *place, base *metadata.State, r rows, rm *removal) (*metadata.Version, error) {
+func (f versionSelector) resolve(op string, loc *keyLocation, base *metadata.State, r versionRows, round *roundState) (*metadata.Version, error) {
 	at := currentOf(base)
 	if f.versionID != nil {
 		// The null version may have been replaced by a different one.
 		var need uint64
-		if at, need = find(base, r, f.id); need != 0 {
-			if _, err := rm.version(base, r, need); err != nil {
+		if at, need = findVersion(base, r, f.id); need != 0 {
+			if _, err := round.version(base, r, need); err != nil {
 				return nil, err
 			}
 		}
 	}
 	if !at.IsLive() {
-		return nil, fail(op, missingVersionFailure(p.bucket.Name, string(p.key), f.versionID, at))
+		return nil, fail(op, missingVersionFailure(loc.bucket.Name, string(loc.key), f.versionID, at))
 	}
 	return at, nil
 }

@@ -60,11 +60,11 @@ func TestModify(t *testing.T) {
 	}
 	refusal := errors.New("no")
 	if _, err := s.Modify(ctx, "bkt", "k", nil, func(v *metadata.Version) error { v.Tags = nil; return refusal }); !errors.Is(err, refusal) {
-		t.Fatalf("a refused change: %v", err)
+		t.Fatalf("a rejected change: got %v", err)
 	}
 	check()
 	absent := strings.Repeat("1", 32)
-	nothing := func(*metadata.Version) error { t.Error("changed what is not there"); return nil }
+	nothing := func(*metadata.Version) error { t.Error("the callback was called for a missing version"); return nil }
 	if _, err := s.Modify(ctx, "bkt", "k", &absent, nothing); !errors.Is(err, ErrNoSuchVersion) {
 		t.Fatal(err)
 	}

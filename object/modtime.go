@@ -51,15 +51,15 @@ func mayOrderByTime(b *Bucket) bool {
 
 // nextModTime returns the modification time of a new current version. replaces is true if the write
 // removes the current version of base.
-func nextModTime(base *metadata.State, r rows, replaces bool, now time.Time, rm *removal) (int64, error) {
+func nextModTime(base *metadata.State, r versionRows, replaces bool, now time.Time, round *roundState) (int64, error) {
 	previous := currentOf(base)
-	if replaces && isFarAhead(previous, now, rm.peers) {
-		if base.Older > 0 && !rm.requestedNewest {
+	if replaces && isFarAhead(previous, now, round.peers) {
+		if base.Older > 0 && !round.requestedNewest {
 			return 0, needNewestRow{}
 		}
 		previous = r.below(previous.Seq)
 	}
-	if previous == nil || isFarAhead(previous, now, rm.peers) && !mayOrderByTime(rm.bucket) {
+	if previous == nil || isFarAhead(previous, now, round.peers) && !mayOrderByTime(round.bucket) {
 		return now.UnixNano(), nil
 	}
 	return max(now.UnixNano(), previous.ModTime), nil

@@ -92,16 +92,16 @@ func TestOverwriteKeepsSkewButNotTheTimeOfAWrongClock(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newClockedStack(t, c.state)
-			for _, ahead := range []time.Duration{time.Second, time.Hour} {
-				s.writeAt(t, ahead, writeByPut)
-				if got, want := s.writeAt(t, 0, c.write), ahead+c.step; got != want {
-					t.Errorf("after a write that was %v ahead, the time is %v ahead, want %v", ahead, got, want)
+			for _, early := range []time.Duration{time.Second, time.Hour} {
+				s.writeAt(t, early, writeByPut)
+				if got, want := s.writeAt(t, 0, c.write), early+c.step; got != want {
+					t.Errorf("after a write that was %v ahead, the time is %v ahead, want %v", early, got, want)
 				}
 			}
-			for _, ahead := range []time.Duration{time.Hour + time.Second, clockError} {
-				s.writeAt(t, ahead, writeByPut)
+			for _, early := range []time.Duration{time.Hour + time.Second, clockError} {
+				s.writeAt(t, early, writeByPut)
 				if got := s.writeAt(t, 0, c.write); got != 0 {
-					t.Errorf("after a write that was %v ahead, the time is %v ahead, want the present", ahead, got)
+					t.Errorf("after a write that was %v ahead, the time is %v ahead, want the present", early, got)
 				}
 			}
 

@@ -13,23 +13,23 @@ import (
 // The methods are grouped by step: upload.go aborts, part.go handles parts, complete.go and
 // complete_apply.go complete, and upload_cleanup.go cleans up afterwards.
 type multipartUpload struct {
-	s  *Store
-	op string // the name of the request, for errors
-	p  *place // the location of the upload's key
-	id metadata.UploadID
+	s   *Store
+	op  string       // the name of the request, for errors
+	loc *keyLocation // the location of the upload's key
+	id  metadata.UploadID
 }
 
-// multipart returns a handle on the upload id of the key at p. The upload need not exist.
-func (s *Store) multipart(op string, p *place, id metadata.UploadID) multipartUpload {
-	return multipartUpload{s: s, op: op, p: p, id: id}
+// multipart returns a handle on the upload id of the key at loc. The upload need not exist.
+func (s *Store) multipart(op string, loc *keyLocation, id metadata.UploadID) multipartUpload {
+	return multipartUpload{s: s, op: op, loc: loc, id: id}
 }
 
 // address returns the address of the upload's own register.
-func (u multipartUpload) address() metadata.Address { return u.p.upload(u.id) }
+func (u multipartUpload) address() metadata.Address { return u.loc.uploadAddress(u.id) }
 
 // read returns the state of the upload's register, or nil if the upload does not exist.
 func (u multipartUpload) read(ctx context.Context) (*metadata.State, error) {
-	view, err := u.s.read(ctx, u.op, u.p, u.address(), metadata.ReadOptions{})
+	view, err := u.s.read(ctx, u.op, u.loc, u.address(), metadata.ReadOptions{})
 	if err != nil || view.State == nil || view.State.Current == nil {
 		return nil, err
 	}
@@ -37,14 +37,14 @@ func (u multipartUpload) read(ctx context.Context) (*metadata.State, error) {
 }
 
 // notFound returns ErrNoSuchUpload for the upload.
-func (u multipartUpload) notFound() error { return noUpload(u.op, u.p, hex.EncodeToString(u.id[:])) }
+func (u multipartUpload) notFound() error { return noUpload(u.op, u.loc, hex.EncodeToString(u.id[:])) }
 
 // alreadyCompleted is like notFound for an upload that cannot be aborted because it was completed.
 func (u multipartUpload) alreadyCompleted() error {
 	return fail(u.op, &Failure{
 		Reason:    ErrNoSuchUpload,
-		Bucket:    u.p.bucket.Name,
-		Key:       string(u.p.key),
+		Bucket:    u.loc.bucket.Name,
+		Key:       string(u.loc.key),
 		UploadID:  hex.EncodeToString(u.id[:]),
 		Completed: true,
 	})

@@ -26,7 +26,7 @@ func TestPutGetOfEverySize(t *testing.T) {
 		}
 		sum := md5.Sum(want)
 		if info.ETag != hex.EncodeToString(sum[:]) || info.Size != int64(n) || info.VersionID != NullVersion {
-			t.Errorf("put of %d bytes says %+v", n, info)
+			t.Errorf("put of %d bytes returned %+v", n, info)
 		}
 		if !bytes.Equal(info.Checksums[0].Value, checksum.CRC32C.Sum(want)) || !bytes.Equal(info.Checksums[1].Value, checksum.SHA256.Sum(want)) {
 			t.Errorf("put of %d bytes has wrong checksums", n)
@@ -111,23 +111,23 @@ func TestUploadMarkersWithoutKeyHash(t *testing.T) {
 		t.Fatal(err)
 	}
 	bkt, _ := s.control.Bucket("bkt")
-	p, _, st, err := s.uploadPlace(ctx, "Test", bkt, "a", up.UploadID, true)
+	loc, _, st, err := s.locateUpload(ctx, "Test", bkt, "a", up.UploadID, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	old := newUploadID(time.Now(), []byte("other"))
-	if _, err := s.update(ctx, "Test", p, p.upload(old), metadata.Operation{}, func(*metadata.State, rows, *removal) (*metadata.Change, error) {
+	if _, err := s.update(ctx, "Test", loc, loc.uploadAddress(old), metadata.Operation{}, func(*metadata.State, versionRows, *roundState) (*metadata.Change, error) {
 		return &metadata.Change{Current: st.Current, NextSeq: 2}, nil
 	}); err != nil {
 		t.Fatal(err)
 	}
 	after := ListUploadsOptions{KeyMarker: "a", UploadMarker: hex.EncodeToString(old[:]), Limit: 10}
 	if _, err := s.ListUploads(ctx, "bkt", after); err != nil {
-		t.Errorf("behind an upload that is there: %v", err)
+		t.Errorf("the marker of an existing upload: got %v, want nil", err)
 	}
 	after.KeyMarker = "b"
 	if _, err := s.ListUploads(ctx, "bkt", after); !errors.Is(err, ErrUploadMarker) {
-		t.Errorf("behind an upload of another key: %v", err)
+		t.Errorf("the marker of another key's upload: got %v, want ErrUploadMarker", err)
 	}
 }
 
@@ -292,7 +292,7 @@ func TestUploadCanBeAbortedAfterFailedCondition(t *testing.T) {
 	}
 	list := []CompletedPart{{Number: 1, ETag: p.ETag}}
 	bkt, _ := s.control.Bucket("bkt")
-	pl, id, st, err := s.uploadPlace(ctx, "test", bkt, "k", up.UploadID, true)
+	pl, id, st, err := s.locateUpload(ctx, "test", bkt, "k", up.UploadID, true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -63,13 +63,13 @@ func hasImportedTime(v *metadata.Version) bool {
 }
 
 // check rejects values that a record cannot store. It runs before the body is read.
-func (g *Origin) check(ctx context.Context, s *Store, op string, p *place) error {
-	if err := checkNotWarehouse(op, p.bucket); err != nil {
+func (g *Origin) check(ctx context.Context, s *Store, op string, loc *keyLocation) error {
+	if err := checkNotWarehouse(op, loc.bucket); err != nil {
 		return err
 	}
 	switch {
-	case !validForeignID(g.VersionID), g.VersionID != NullVersion && p.bucket.Versioning == Unversioned:
-		return fail(op, &Failure{Reason: ErrInvalidVersionID, Bucket: p.bucket.Name, Key: string(p.key), VersionID: g.VersionID})
+	case !validForeignID(g.VersionID), g.VersionID != NullVersion && loc.bucket.Versioning == Unversioned:
+		return fail(op, &Failure{Reason: ErrInvalidVersionID, Bucket: loc.bucket.Name, Key: string(loc.key), VersionID: g.VersionID})
 	case len(g.ETag) > maxOriginETag || strings.ContainsFunc(g.ETag, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == '"' }):
 		return errs.E("object."+op, errs.Invalid, "the imported version's original ETag is invalid")
 	case !g.ModTime.After(time.Unix(0, 0)) || g.ModTime.Year() > 2200:
@@ -77,29 +77,29 @@ func (g *Origin) check(ctx context.Context, s *Store, op string, p *place) error
 	case g.Replica != nil && !g.Replica.valid():
 		return errs.E("object."+op, errs.Invalid,
 			"the replica has an invalid sequence number or origin, or an invalid change timestamp for its tags, retention or legal hold")
-	case g.Replica != nil && p.bucket.Versioning != Enabled:
+	case g.Replica != nil && loc.bucket.Versioning != Enabled:
 		return errs.E("object."+op, errs.Invalid, "replication requires versioning to be enabled on the destination bucket")
-	case g.Lock.Named() && p.bucket.Versioning != Enabled:
+	case g.Lock.IsSet() && loc.bucket.Versioning != Enabled:
 		return errs.E("object."+op, errs.Invalid, "a locked version can only be imported into a bucket with versioning enabled")
 	}
 	if err := cmp.Or(s.requireFeature(op, upgrade.ForeignVersions), s.checkNotBehind(ctx, op)); err != nil {
 		return err
 	}
-	return g.checkTimes(ctx, s, op, p)
+	return g.checkTimes(ctx, s, op, loc)
 }
 
 // describe copies the original attributes to v, and registers its retention with the lock clock.
-func (g *Origin) describe(ctx context.Context, s *Store, op string, p *place, v *metadata.Version) error {
+func (g *Origin) describe(ctx context.Context, s *Store, op string, loc *keyLocation, v *metadata.Version) error {
 	v.ModTime, v.ETag = g.ModTime.UnixNano(), cmp.Or(g.ETag, v.ETag)
 	if g.VersionID != NullVersion {
 		v.ForeignID = g.VersionID
 	}
 	v.RetainMode, v.RetainUntil, v.LegalHold, v.HoldOff = g.Lock.RetainMode, lockSeconds(g.Lock.RetainUntil), g.Lock.LegalHold, g.Lock.HoldOff
 	if g.Replica != nil && v.IsLive() {
-		if s.evadesDefaultRetention(&p.bucket, &g.Lock) {
+		if s.evadesDefaultRetention(&loc.bucket, &g.Lock) {
 			v.RetainMode, v.RetainUntil = 0, 0
 		}
-		return s.retain(ctx, op, p, v)
+		return s.retain(ctx, op, loc, v)
 	}
 	if v.RetainUntil == 0 {
 		return nil
@@ -110,7 +110,7 @@ func (g *Origin) describe(ctx context.Context, s *Store, op string, p *place, v 
 // insertion is the position at which an imported version is to be stored.
 type insertion struct {
 	op    string
-	p     *place
+	loc   *keyLocation
 	older string            // Origin.Older
 	newer *metadata.Version // nil if the version becomes current
 	query metadata.Query    // selects both neighbors
@@ -123,17 +123,17 @@ type insertion struct {
 }
 
 // locate finds the version above the imported one.
-func (g *Origin) locate(ctx context.Context, s *Store, op string, p *place) (*insertion, error) {
-	in := &insertion{op: op, p: p, older: g.Older, salt: newSalt()}
+func (g *Origin) locate(ctx context.Context, s *Store, op string, loc *keyLocation) (*insertion, error) {
+	in := &insertion{op: op, loc: loc, older: g.Older, salt: newSalt()}
 	if g.Replica != nil {
-		p.unmarked = true // applyReplica marks the replica.
+		loc.unmarked = true // applyReplica marks the replica.
 		return in, in.locateReplica(ctx, s, g)
 	}
-	if g.Newer == "" || p.bucket.Versioning == Unversioned {
+	if g.Newer == "" || loc.bucket.Versioning == Unversioned {
 		return in, nil
 	}
 	var err error
-	in.newer, _, err = s.resolveVersion(ctx, op, p, g.Newer, metadata.ReadOptions{Unannotated: true})
+	in.newer, _, err = s.resolveVersion(ctx, op, loc, g.Newer, metadata.ReadOptions{Unannotated: true})
 	switch {
 	case err != nil && !errs.Is(err, errs.Invalid):
 		return nil, err
@@ -145,24 +145,24 @@ func (g *Origin) locate(ctx context.Context, s *Store, op string, p *place) (*in
 }
 
 func (in *insertion) conflict() error {
-	return fail(in.op, &Failure{Reason: ErrNeighborsChanged, Bucket: in.p.bucket.Name, Key: string(in.p.key)})
+	return fail(in.op, &Failure{Reason: ErrNeighborsChanged, Bucket: in.loc.bucket.Name, Key: string(in.loc.key)})
 }
 
 // apply returns the change that stores v between its neighbors. It sets v's Seq and ID.
-func (in *insertion) apply(base *metadata.State, r rows, v *metadata.Version, rm *removal) (*metadata.Change, error) {
+func (in *insertion) apply(base *metadata.State, r versionRows, v *metadata.Version, round *roundState) (*metadata.Change, error) {
 	if in.replica != nil {
-		return in.applyReplica(base, r, v, rm)
+		return in.applyReplica(base, r, v, round)
 	}
-	if in.p.bucket.Versioning == Unversioned {
+	if in.loc.bucket.Versioning == Unversioned {
 		modified := v.ModTime
-		c, err := push(base, r, v, Unversioned, in.salt, time.Time{}, rm)
+		c, err := pushVersion(base, r, v, Unversioned, in.salt, time.Time{}, round)
 		if err == nil {
 			v.ModTime, v.Seq = modified, v.Seq+importGap
 			c.NextSeq, c.NullSeq = v.Seq+1, v.Seq
 		}
 		return c, err
 	}
-	c := keep(base)
+	c := emptyChange(base)
 	older := c.Current
 	if in.newer != nil {
 		if at := atSeq(base, r, in.newer.Seq); at == nil || at.ID != in.newer.ID {
@@ -183,11 +183,11 @@ func (in *insertion) apply(base *metadata.State, r rows, v *metadata.Version, rm
 		return nil, errs.E("object."+in.op, errs.Precondition,
 			"the version cannot be inserted at its position in the object's history; delete the newer versions and import them again")
 	}
-	return in.insert(c, v, rm)
+	return in.insert(c, v, round)
 }
 
 // insert adds v, whose Seq is set, to the empty change c.
-func (in *insertion) insert(c *metadata.Change, v *metadata.Version, rm *removal) (*metadata.Change, error) {
+func (in *insertion) insert(c *metadata.Change, v *metadata.Version, round *roundState) (*metadata.Change, error) {
 	c.NextSeq = max(c.NextSeq, v.Seq+1)
 	if v.ForeignID != "" {
 		v.ID = newVersionID(v.Seq, in.salt)
@@ -196,8 +196,8 @@ func (in *insertion) insert(c *metadata.Change, v *metadata.Version, rm *removal
 	}
 	noncurrent := v
 	if c.Current == nil || c.Current.Seq < v.Seq {
-		// As in push, the upload of the version that becomes noncurrent must be marked completed.
-		if err := rm.check(c.Current); err != nil {
+		// As in pushVersion, the upload of the version that becomes noncurrent must be marked completed.
+		if err := round.requireCompleted(c.Current); err != nil {
 			return nil, err
 		}
 		noncurrent, c.Current = c.Current, v
@@ -210,55 +210,55 @@ func (in *insertion) insert(c *metadata.Change, v *metadata.Version, rm *removal
 }
 
 // withEvent adds an event to the changes of d if the version is a replica.
-func (in *insertion) withEvent(ctx context.Context, s *Store, event string, d decide) decide {
+func (in *insertion) withEvent(ctx context.Context, s *Store, event string, d decideFunc) decideFunc {
 	if in.replica == nil {
 		return d
 	}
-	return s.withEvent(ctx, in.p, event, aboutNew, d)
+	return s.withEvent(ctx, in.loc, event, scopeNew, d)
 }
 
 // importObject commits v, whose data is w, as an imported version.
-func (s *Store) importObject(ctx context.Context, op string, p *place, w *written, v *metadata.Version, o *PutOptions) (Info, error) {
-	in, err := o.Origin.locate(ctx, s, op, p)
+func (s *Store) importObject(ctx context.Context, op string, loc *keyLocation, w *stagedData, v *metadata.Version, o *PutOptions) (Info, error) {
+	in, err := o.Origin.locate(ctx, s, op, loc)
 	if err == nil {
-		err = o.Origin.describe(ctx, s, op, p, v)
+		err = o.Origin.describe(ctx, s, op, loc, v)
 	}
 	if err != nil {
 		w.abort()
 		return Info{}, err
 	}
 	w.query = in.query
-	done, err := w.commit(ctx, op, p, in.withEvent(ctx, s, createdBy(op), func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if err := checkWrite(op, p, &o.If, base); err != nil {
+	done, err := w.commit(ctx, op, loc, in.withEvent(ctx, s, createdBy(op), func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		if err := checkWrite(op, loc, &o.If, base); err != nil {
 			return nil, err
 		}
 		next := *v
-		return in.apply(base, r, &next, rm)
+		return in.apply(base, r, &next, round)
 	}))
 	if err != nil {
 		return Info{}, err
 	}
-	return infoOf(p.bucket, string(p.key), v, done.change.Current.Data == w.data), nil
+	return infoOf(loc.bucket, string(loc.key), v, done.change.Current.Data == w.data), nil
 }
 
 // importMarker stores an imported delete marker.
-func (s *Store) importMarker(ctx context.Context, op string, p *place, o *DeleteOptions) (DeleteResult, error) {
+func (s *Store) importMarker(ctx context.Context, op string, loc *keyLocation, o *DeleteOptions) (DeleteResult, error) {
 	g := o.Origin
-	if o.VersionID != nil || p.bucket.Versioning == Unversioned || g.ETag != "" || g.Lock.Named() {
+	if o.VersionID != nil || loc.bucket.Versioning == Unversioned || g.ETag != "" || g.Lock.IsSet() {
 		return DeleteResult{}, errs.E("object."+op, errs.Invalid, "an imported delete marker requires a versioned bucket and cannot have an ETag or lock settings")
 	}
 	marker := metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: o.Owner}
-	if err := cmp.Or(g.check(ctx, s, op, p), g.describe(ctx, s, op, p, &marker)); err != nil {
+	if err := cmp.Or(g.check(ctx, s, op, loc), g.describe(ctx, s, op, loc, &marker)); err != nil {
 		return DeleteResult{}, err
 	}
-	in, err := g.locate(ctx, s, op, p)
+	in, err := g.locate(ctx, s, op, loc)
 	if err != nil {
 		return DeleteResult{}, err
 	}
-	_, err = s.update(ctx, op, p, p.object(), metadata.Operation{Query: in.query, Grows: true},
-		in.withEvent(ctx, s, "ObjectRemoved:DeleteMarkerCreated", func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
+	_, err = s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: in.query, Grows: true},
+		in.withEvent(ctx, s, "ObjectRemoved:DeleteMarkerCreated", func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
 			next := marker
-			return in.apply(base, r, &next, rm)
+			return in.apply(base, r, &next, round)
 		}))
-	return DeleteResult{Versioning: p.bucket.Versioning, DeleteMarker: true, VersionID: g.VersionID}, err
+	return DeleteResult{Versioning: loc.bucket.Versioning, DeleteMarker: true, VersionID: g.VersionID}, err
 }

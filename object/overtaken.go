@@ -16,15 +16,15 @@ import (
 // and take part in replication, oldest first.
 func (r Replicator) Markers(ctx context.Context, a metadata.Address, seq uint64) (markers []uint64, err error) {
 	const op = "Markers"
-	p, _, err := r.place(ctx, op, a)
+	loc, _, err := r.locate(ctx, op, a)
 	if err != nil {
 		return nil, err
 	}
-	view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+	view, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true})
 	if err != nil || currentOf(view.State) == nil {
 		return nil, err
 	}
-	_, err = r.eachVersion(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
+	_, err = r.eachVersion(ctx, loc, view.State, func(v *metadata.Version) (bool, error) {
 		if v.Seq > seq && !v.IsLive() && len(v.Replication) > 0 {
 			markers = append(markers, v.Seq)
 		}
@@ -54,7 +54,7 @@ func (e *markEdit) resendMarkers(a *Ack, m *marking) error {
 			continue
 		}
 		err := e.edit(seq, func(s *ReplicationState, v *metadata.Version) {
-			if a.mayBeOvertakenBy(s, v, m.p) {
+			if a.mayBeOvertakenBy(s, v, m.loc) {
 				s.resend(a.Destination, m.ballot, m.now)
 				a.backdate(s, m)
 			}
@@ -68,15 +68,15 @@ func (e *markEdit) resendMarkers(a *Ack, m *marking) error {
 
 // mayBeOvertakenBy reports whether the destination may have had a marker, whose replication state is
 // s, before a's version, and should have it again.
-func (a *Ack) mayBeOvertakenBy(s *ReplicationState, marker *metadata.Version, p *place) bool {
+func (a *Ack) mayBeOvertakenBy(s *ReplicationState, marker *metadata.Version, loc *keyLocation) bool {
 	switch mark := s.Mark(a.Destination); {
 	case mark == nil: // A client of the destination may have written the marker.
-		return s.Replica && p.bucket.Config.DestinationState(a.Destination).IsOriginOf(s.Via) &&
-			selectingRule(p, a.Destination, marker) != nil
+		return s.Replica && loc.bucket.Config.DestinationState(a.Destination).IsOriginOf(s.Via) &&
+			selectingRule(loc, a.Destination, marker) != nil
 	case mark.Pending(): // Another process may have sent it, and be about to clear the mark.
 		return marker.Seq > a.Hiding.Queued && !mark.Relayed && mark.Failure == ""
 	}
 	// The mark may be left from an earlier rule. A rule that was disabled during the transfer still counts.
-	rule := p.bucket.Config.Replication().RuleFor(a.Destination, string(p.key), tagTest(marker))
+	rule := loc.bucket.Config.Replication().RuleFor(a.Destination, string(loc.key), tagTest(marker))
 	return rule != nil && rule.DeleteMarkers
 }

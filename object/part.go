@@ -28,12 +28,12 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	if o.Size > MaxPutSize {
 		return PartInfo{}, fail(op, &Failure{Reason: ErrEntityTooLarge, Bucket: bucket.Name, Key: key, Size: o.Size})
 	}
-	p, id, st, err := s.uploadPlace(ctx, op, bucket, key, uploadID, true)
+	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, true)
 	if err != nil {
 		return PartInfo{}, err
 	}
 	if st.Current.Status != metadata.UploadOpen {
-		return PartInfo{}, noUpload(op, p, uploadID)
+		return PartInfo{}, noUpload(op, loc, uploadID)
 	}
 	algos := slices.Clone(o.Checksums)
 	if a := checksum.Algorithm(st.Current.ChecksumAlgo); a != checksum.None && !slices.Contains(algos, a) {
@@ -44,19 +44,19 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 			return PartInfo{}, errs.E("object."+op, errs.Invalid, "unknown checksum algorithm")
 		}
 	}
-	f, err := s.newForm(op, o.Transforms, false)
+	f, err := s.newTransformChain(op, o.Transforms, false)
 	if err != nil {
 		return PartInfo{}, err
 	}
-	end, err := s.admit(ctx, op, p, o.Size)
+	end, err := s.admitQuota(ctx, op, loc, o.Size)
 	if err != nil {
 		return PartInfo{}, err
 	}
 	stored := false
 	defer func() { end(stored) }()
-	h := s.hashing.new(body, o.Size, algos, o.NoMD5 && o.DrawnETag)
+	h := s.hashing.newHasher(body, o.Size, algos, o.NoMD5 && o.DrawnETag)
 	defer h.close()
-	w, err := s.write(ctx, op, p, p.part(id, number), st.Current.Class, h, f, false)
+	w, err := s.write(ctx, op, loc, loc.partAddress(id, number), st.Current.Class, h, f, false)
 	if err != nil {
 		return PartInfo{}, err
 	}
@@ -73,17 +73,17 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	if o.DrawnETag {
 		v.ETag = randomETag()
 	}
-	_, err = w.commit(ctx, op, p, func(base *metadata.State, _ rows, rm *removal) (*metadata.Change, error) {
-		if rm.slowClock != nil {
-			return nil, rm.slowClock
+	_, err = w.commit(ctx, op, loc, func(base *metadata.State, _ versionRows, round *roundState) (*metadata.Change, error) {
+		if round.slowClock != nil {
+			return nil, round.slowClock
 		}
 		next := *v
-		c := keep(base)
+		c := emptyChange(base)
 		next.Seq = c.NextSeq
 		c.NextSeq++
 		if c.Current != nil {
 			if len(base.Dead) >= maxDeadOfUpload {
-				return nil, fail(op, &Failure{Reason: ErrPartReplaced, Bucket: p.bucket.Name, Key: string(p.key), PartNumber: number})
+				return nil, fail(op, &Failure{Reason: ErrPartReplaced, Bucket: loc.bucket.Name, Key: string(loc.key), PartNumber: number})
 			}
 			// The replaced data stays on the drives while the upload is open, because a completion
 			// may reference it.
@@ -96,7 +96,7 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 		return PartInfo{}, err
 	}
 	stored = true
-	u := s.multipart(op, p, id)
+	u := s.multipart(op, loc, id)
 	// If the upload finished concurrently without referencing this part, the part must be removed.
 	after, err := u.read(ctx)
 	if err != nil {
@@ -105,11 +105,11 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	if after == nil || after.Current.Status != metadata.UploadOpen {
 		if after == nil || after.Current.Status == metadata.UploadAborted {
 			u.dropPart(ctx, number)
-			return PartInfo{}, noUpload(op, p, uploadID)
+			return PartInfo{}, noUpload(op, loc, uploadID)
 		}
-		if named, err := u.completionUses(ctx, after, number, v.Data.ID); err != nil || !named {
-			s.cleanup(func(ctx context.Context) { s.cleanUpCompleted(ctx, p, id, after.Current.Completed.Manifest) })
-			return PartInfo{}, cmp.Or(err, noUpload(op, p, uploadID))
+		if used, err := u.completionUses(ctx, after, number, v.Data.ID); err != nil || !used {
+			s.cleanup(func(ctx context.Context) { s.cleanUpCompleted(ctx, loc, id, after.Current.Completed.Manifest) })
+			return PartInfo{}, cmp.Or(err, noUpload(op, loc, uploadID))
 		}
 	}
 	return partOf(number, v), nil
@@ -122,7 +122,7 @@ func (u multipartUpload) completionUses(ctx context.Context, st *metadata.State,
 	if c == nil || c.Manifest == nil {
 		return false, nil
 	}
-	parts, err := u.s.manifestOf(ctx, u.op, u.p, u.id, c.Manifest, nil)
+	parts, err := u.s.manifestOf(ctx, u.op, u.loc, u.id, c.Manifest, nil)
 	if err != nil {
 		return false, err
 	}
@@ -138,7 +138,7 @@ func (u multipartUpload) completionUses(ctx context.Context, st *metadata.State,
 // cleanup of finished uploads removes the part later.
 func (u multipartUpload) dropPart(ctx context.Context, number int) {
 	if err := u.dropParts(ctx, []int{number}); err != nil {
-		u.s.log.Debug("failed to delete a part of a finished upload; will retry", "bucket", u.p.bucket.Name, "part", number, "error", err)
+		u.s.log.Debug("failed to delete a part of a finished upload; will retry", "bucket", u.loc.bucket.Name, "part", number, "error", err)
 	}
 }
 
@@ -149,18 +149,18 @@ func partOf(number int, v *metadata.Version) PartInfo {
 // ListParts lists the parts of an open upload whose numbers are greater than after.
 func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID string, after, limit int) (ListPartsResult, error) {
 	const op = "ListParts"
-	p, id, st, err := s.uploadPlace(ctx, op, bucket, key, uploadID, false)
+	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, false)
 	if err != nil {
 		return ListPartsResult{}, err
 	}
 	if st.Current.Status != metadata.UploadOpen {
-		return ListPartsResult{}, noUpload(op, p, uploadID)
+		return ListPartsResult{}, noUpload(op, loc, uploadID)
 	}
-	res := ListPartsResult{Upload: uploadOf(p, id, st.Current), Next: after}
+	res := ListPartsResult{Upload: uploadOf(loc, id, st.Current), Next: after}
 	if limit <= 0 {
 		return res, nil
 	}
-	u := s.multipart(op, p, id)
+	u := s.multipart(op, loc, id)
 	err = u.eachPart(ctx, after+1, func(number int, st *metadata.State) bool {
 		if len(res.Parts) == limit {
 			res.Truncated = true
@@ -178,7 +178,7 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 	case err != nil:
 		return ListPartsResult{}, err
 	case st == nil || st.Current.Status != metadata.UploadOpen:
-		return ListPartsResult{}, noUpload(op, p, uploadID)
+		return ListPartsResult{}, noUpload(op, loc, uploadID)
 	}
 	return res, nil
 }
@@ -188,8 +188,8 @@ func (s *Store) ListParts(ctx context.Context, bucket Bucket, key, uploadID stri
 func (u multipartUpload) eachPart(ctx context.Context, from int, f func(number int, st *metadata.State) bool) error {
 	for more := true; more && from <= MaxParts; {
 		first := from
-		o := metadata.ScanOptions{Kind: metadata.KindPart, Prefix: u.p.key, Upload: u.id, From: uint32(from), Limit: partsPage}
-		page, err := u.s.scanEach(ctx, u.op, &u.p.bucket, o, func(it *metadata.ScanItem) {
+		o := metadata.ScanOptions{Kind: metadata.KindPart, Prefix: u.loc.key, Upload: u.id, From: uint32(from), Limit: partsPage}
+		page, err := u.s.scanEach(ctx, u.op, &u.loc.bucket, o, func(it *metadata.ScanItem) {
 			from = int(it.Address.Part) + 1
 			more = more && f(int(it.Address.Part), it.State)
 		})

@@ -8,9 +8,9 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// place describes where the registers of one key are stored, according to the request's view of the
+// keyLocation describes where the registers of one key are stored, according to the request's view of the
 // cluster.
-type place struct {
+type keyLocation struct {
 	bucket Bucket
 	layout *placement.Layout
 	group  placement.Group
@@ -30,16 +30,16 @@ type place struct {
 	recounted bool // the change brings its own count of versions with pending marks
 }
 
-func (p *place) object() metadata.Address {
-	return metadata.Address{Kind: metadata.KindObject, Bucket: p.bucket.ID, Key: p.key}
+func (loc *keyLocation) objectAddress() metadata.Address {
+	return metadata.Address{Kind: metadata.KindObject, Bucket: loc.bucket.ID, Key: loc.key}
 }
 
-func (p *place) upload(id metadata.UploadID) metadata.Address {
-	return metadata.Address{Kind: metadata.KindUpload, Bucket: p.bucket.ID, Key: p.key, Upload: id}
+func (loc *keyLocation) uploadAddress(id metadata.UploadID) metadata.Address {
+	return metadata.Address{Kind: metadata.KindUpload, Bucket: loc.bucket.ID, Key: loc.key, Upload: id}
 }
 
-func (p *place) part(id metadata.UploadID, n int) metadata.Address {
-	return metadata.Address{Kind: metadata.KindPart, Bucket: p.bucket.ID, Key: p.key, Upload: id, Part: uint32(n)}
+func (loc *keyLocation) partAddress(id metadata.UploadID, n int) metadata.Address {
+	return metadata.Address{Kind: metadata.KindPart, Bucket: loc.bucket.ID, Key: loc.key, Upload: id, Part: uint32(n)}
 }
 
 // bucket returns the newest revision of the given bucket. It refreshes the state from the leader
@@ -64,7 +64,7 @@ func (s *Store) bucket(ctx context.Context, op string, meant Bucket, write bool)
 }
 
 // locate validates key and returns the location of its registers.
-func (s *Store) locate(ctx context.Context, op string, bucket Bucket, key string, write bool) (*place, error) {
+func (s *Store) locate(ctx context.Context, op string, bucket Bucket, key string, write bool) (*keyLocation, error) {
 	if r := checkKey(key); r != nil {
 		return nil, fail(op, &Failure{Reason: r, Bucket: bucket.Name, Key: key})
 	}
@@ -84,9 +84,9 @@ func (s *Store) locate(ctx context.Context, op string, bucket Bucket, key string
 			return nil, err
 		}
 	}
-	p := placeIn(l, b, []byte(key))
-	p.writes = write
-	return p, nil
+	loc := newKeyLocation(l, b, []byte(key))
+	loc.writes = write
+	return loc, nil
 }
 
 func (s *Store) layout(op string) (*placement.Layout, error) {
@@ -97,22 +97,22 @@ func (s *Store) layout(op string) (*placement.Layout, error) {
 	return l, nil
 }
 
-func placeIn(l *placement.Layout, b Bucket, key []byte) *place {
-	return &place{bucket: b, layout: l, key: key, group: l.Group(l.PartitionOf(b.ID, key))}
+func newKeyLocation(l *placement.Layout, b Bucket, key []byte) *keyLocation {
+	return &keyLocation{bucket: b, layout: l, key: key, group: l.Group(l.PartitionOf(b.ID, key))}
 }
 
-// placeOf locates the registers of a key in b, without looking up the bucket.
-func (s *Store) placeOf(op string, b Bucket, key []byte) (*place, error) {
+// locateIn locates the registers of a key in b, without looking up the bucket.
+func (s *Store) locateIn(op string, b Bucket, key []byte) (*keyLocation, error) {
 	l, err := s.layout(op)
 	if err != nil {
 		return nil, err
 	}
-	return placeIn(l, b, key), nil
+	return newKeyLocation(l, b, key), nil
 }
 
-// placeOfID locates the registers of a key by bucket ID. It returns nil if the bucket does not
+// locateByBucketID locates the registers of a key by bucket ID. It returns nil if the bucket does not
 // exist.
-func (s *Store) placeOfID(ctx context.Context, op string, id uint64, key []byte) (*place, error) {
+func (s *Store) locateByBucketID(ctx context.Context, op string, id uint64, key []byte) (*keyLocation, error) {
 	b, ok, err := s.bucketOfID(ctx, op, id)
 	switch {
 	case err != nil || !ok:
@@ -120,7 +120,7 @@ func (s *Store) placeOfID(ctx context.Context, op string, id uint64, key []byte)
 	case b.Deleting:
 		return nil, errs.E("object."+op, errs.Busy, "the bucket is being deleted")
 	}
-	return s.placeOf(op, b, key)
+	return s.locateIn(op, b, key)
 }
 
 // groupOf returns the group of a register in the current layout.

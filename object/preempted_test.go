@@ -137,10 +137,10 @@ func (p *preemption) run(bucket, key, upload string, victim func(Named)) {
 	if !ok {
 		p.t.Fatal("no such bucket")
 	}
-	at := placeIn(p.s.control.Layout(), b, []byte(key))
-	g, a := at.group, at.object()
+	at := newKeyLocation(p.s.control.Layout(), b, []byte(key))
+	g, a := at.group, at.objectAddress()
 	if id, ok := parseUploadID(upload); ok {
-		a = at.upload(id)
+		a = at.uploadAddress(id)
 	}
 	// Drive 0 must be up to date, or it would reject the first Accept.
 	if err := p.s.meta.Resync(context.Background(), g, a, nil); err != nil {
@@ -148,13 +148,13 @@ func (p *preemption) run(bucket, key, upload string, victim func(Named)) {
 	}
 	p.kind = a.Kind
 	if g.Quorum.N != 4 || g.Quorum.W != 3 {
-		p.t.Fatalf("the quorum is %+v, the test is made for 3 of 4", g.Quorum)
+		p.t.Fatalf("the quorum is %+v, want 3 of 4", g.Quorum)
 	}
 	p.order, p.taken = g.Drives, make(chan struct{})
 	p.clock.Store(time.Now().UnixNano())
 	p.gateway(link{func(int) error { return nil }, p.prepare, p.accept}, victim)
 	if len(p.bases) < 3 || p.bases[0] == p.bases[1] {
-		p.t.Fatalf("the victim decided on %v: nobody came between", p.bases)
+		p.t.Fatalf("the update saw the bases %v, so it was not preempted", p.bases)
 	}
 }
 
@@ -202,7 +202,7 @@ func (p *preemption) accept(pos int, m *metadata.AcceptRequest, deliver func() (
 			defer close(p.taken)
 			r, err := deliver()
 			if err != nil || !r.Accepted {
-				p.t.Errorf("drive 0 did not take the first Accept: %+v, %v", r, err)
+				p.t.Errorf("drive 0 did not store the first Accept: %+v, %v", r, err)
 			}
 			return r, err
 		}

@@ -72,10 +72,10 @@ func TestConditions(t *testing.T) {
 
 func TestHasher(t *testing.T) {
 	pool := bufpool.New(bufpool.Options{Poison: true})
-	for _, size := range []int{0, 1, blockSize - 1, hashBeside, hashBeside + blockSize + 7, 3 << 20} {
+	for _, size := range []int{0, 1, blockSize - 1, minConcurrentHash, minConcurrentHash + blockSize + 7, 3 << 20} {
 		for name, wrap := range map[string]func(io.Reader) io.Reader{"plain": func(r io.Reader) io.Reader { return r }, "halves": iotest.HalfReader, "with EOF": iotest.DataErrReader} {
 			b := body(uint64(size), size)
-			h := newHashing(pool).new(wrap(bytes.NewReader(b)), int64(size), []checksum.Algorithm{checksum.SHA256, checksum.CRC32C}, false)
+			h := newHashScheduler(pool).newHasher(wrap(bytes.NewReader(b)), int64(size), []checksum.Algorithm{checksum.SHA256, checksum.CRC32C}, false)
 			var got bytes.Buffer
 			if _, err := io.Copy(&got, struct{ io.Reader }{h}); err != nil {
 				t.Fatal(err)
@@ -90,13 +90,13 @@ func TestHasher(t *testing.T) {
 		}
 	}
 	if st := pool.Stats(); st.Buffers != 0 {
-		t.Errorf("%d buffers were not given back", st.Buffers)
+		t.Errorf("%d buffers were not released, want 0", st.Buffers)
 	}
 }
 
 func TestRecordDecisions(t *testing.T) {
 	now := time.Unix(100, 0)
-	rm := new(removal)
+	round := new(roundState)
 	var salt [8]byte
 	obj := func(upload byte) *metadata.Version {
 		v := &metadata.Version{Kind: metadata.VersionObject, Data: &metadata.Data{ID: erasure.NewDataID()}}
@@ -106,40 +106,40 @@ func TestRecordDecisions(t *testing.T) {
 	state := func(c *metadata.Change) *metadata.State {
 		return &metadata.State{Current: c.Current, Older: c.Older, NextSeq: c.NextSeq, NullSeq: c.NullSeq}
 	}
-	first, err := push(nil, nil, obj(0), Unversioned, salt, now, rm)
+	first, err := pushVersion(nil, nil, obj(0), Unversioned, salt, now, round)
 	if err != nil || first.Current.Seq != 1 || first.NullSeq != 1 || first.Older != 0 || len(first.Dead) != 0 {
 		t.Fatalf("first: %+v, %v", first, err)
 	}
 	// ModTime must not decrease when the clock is set back.
-	second, err := push(state(first), nil, obj(7), Enabled, salt, now.Add(-time.Hour), rm)
+	second, err := pushVersion(state(first), nil, obj(7), Enabled, salt, now.Add(-time.Hour), round)
 	if err != nil || second.Older != 1 || len(second.Put) != 1 || second.NullSeq != 1 || second.Current.ModTime != now.UnixNano() {
 		t.Fatalf("second: %+v, %v", second, err)
 	}
 	// The null version is noncurrent, so push must ask the caller to load its row.
 	var row *needRow
-	if _, err := push(state(second), nil, obj(0), Suspended, salt, now, rm); !errors.As(err, &row) || row.seq != 1 {
+	if _, err := pushVersion(state(second), nil, obj(0), Suspended, salt, now, round); !errors.As(err, &row) || row.seq != 1 {
 		t.Fatalf("null version among the rows: %v", err)
 	}
 	// A version created by a multipart upload is not moved until that upload is marked completed.
 	var up *needCompleted
-	if _, err := push(state(second), second.Put, obj(0), Suspended, salt, now, rm); !errors.As(err, &up) || up.upload[0] != 7 {
+	if _, err := pushVersion(state(second), second.Put, obj(0), Suspended, salt, now, round); !errors.As(err, &up) || up.upload[0] != 7 {
 		t.Fatalf("version of an upload: %v", err)
 	}
-	rm.add(up.upload)
-	third, err := push(state(second), second.Put, obj(0), Suspended, salt, now, rm)
+	round.addCompleted(up.upload)
+	third, err := pushVersion(state(second), second.Put, obj(0), Suspended, salt, now, round)
 	if err != nil || third.Older != 1 || len(third.Drop) != 1 || len(third.Put) != 1 || len(third.Dead) != 1 || third.NullSeq != 3 {
 		t.Fatalf("third: %+v, %v", third, err)
 	}
 	// Removing the current version makes the newest noncurrent version current.
-	fourth, err := removeVersion(state(third), third.Put, third.Current, rm)
+	fourth, err := removeVersion(state(third), third.Put, third.Current, round)
 	if err != nil || fourth.Current.Seq != 2 || fourth.Older != 0 || fourth.NullSeq != 0 || len(fourth.Drop) != 1 {
 		t.Fatalf("fourth: %+v, %v", fourth, err)
 	}
-	fifth, err := removeVersion(state(fourth), nil, fourth.Current, rm)
+	fifth, err := removeVersion(state(fourth), nil, fourth.Current, round)
 	if err != nil || fifth.Current != nil || fifth.Older != 0 {
 		t.Fatalf("fifth: %+v, %v", fifth, err)
 	}
-	if _, err := deleteCurrent(state(fifth), nil, nil, Unversioned, salt, now, rm); !errors.As(err, &nothing{}) {
+	if _, err := deleteCurrent(state(fifth), nil, nil, Unversioned, salt, now, round); !errors.As(err, &noChange{}) {
 		t.Fatalf("delete of a tombstone: %v", err)
 	}
 	// A process that still considers the bucket unversioned must not change a record that has
@@ -147,16 +147,16 @@ func TestRecordDecisions(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		of     *metadata.Change
-		refuse bool
+		reject bool
 	}{{"a null version", first, false}, {"a version with an id", second, true}, {"a null version above another", third, true}} {
-		_, put := push(state(c.of), nil, obj(0), Unversioned, salt, now, rm)
-		_, del := deleteCurrent(state(c.of), nil, nil, Unversioned, salt, now, rm)
-		if errs.Is(put, errs.Unavailable) != c.refuse || errs.Is(del, errs.Unavailable) != c.refuse {
+		_, put := pushVersion(state(c.of), nil, obj(0), Unversioned, salt, now, round)
+		_, del := deleteCurrent(state(c.of), nil, nil, Unversioned, salt, now, round)
+		if errs.Is(put, errs.Unavailable) != c.reject || errs.Is(del, errs.Unavailable) != c.reject {
 			t.Errorf("over %s: put %v, delete %v", c.name, put, del)
 		}
 	}
 	if fifth.NextSeq != 4 {
-		t.Errorf("sequences must never come again: next is %d", fifth.NextSeq)
+		t.Errorf("sequence numbers must not be reused, but the next is %d", fifth.NextSeq)
 	}
 }
 
@@ -230,7 +230,7 @@ func FuzzDecodeManifest(f *testing.F) {
 		}
 		again, err := decodeManifest(encodeManifest(parts))
 		if err != nil || fmt.Sprint(again) != fmt.Sprint(parts) {
-			t.Fatalf("a manifest does not survive: %v", err)
+			t.Fatalf("the manifest does not round-trip: %v", err)
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestFullCacheAdmitsMainlyHotBlocks(t *testing.T) {
 			release()
 		} else {
 			c.Put(id, 0, block, p)
-			c.c.Wait()
+			c.blocks.Wait()
 		}
 		return ok
 	}
@@ -260,7 +260,7 @@ func TestFullCacheAdmitsMainlyHotBlocks(t *testing.T) {
 	}
 	for i := 0; !read(blocks); i++ {
 		if i == 10_000 {
-			t.Fatal("a block that is read all the time stays outside")
+			t.Fatal("a frequently read block was not admitted to the cache")
 		}
 	}
 }
@@ -282,20 +282,20 @@ func TestBlockCacheAdmitsOnSecondMiss(t *testing.T) {
 				t.Errorf("round %d: a hit", i)
 			}
 			if !bytes.Equal(p, want) {
-				t.Error("other bytes")
+				t.Error("the cached block has the wrong content")
 			}
 			release()
 		} else if i == 2 {
 			t.Error("the third read missed")
 		}
 		c.Put(id, 1, 2, want)
-		c.c.Wait()
+		c.blocks.Wait()
 	}
 	if _, _, ok := c.Get(id, 2, 1); ok {
 		t.Error("another block was found")
 	}
 	if c.reader(1<<20) != nil || c.reader(1000) == nil {
-		t.Error("a long answer goes through the cache, or a short one does not")
+		t.Error("want only short responses to use the cache")
 	}
 }
 
@@ -313,7 +313,7 @@ func TestBlocksOutliveTheirEviction(t *testing.T) {
 				want := bytes.Repeat([]byte{byte(n)}, 16<<10)
 				if p, release, ok := c.Get(id, 0, n); ok {
 					if !bytes.Equal(p, want) {
-						t.Errorf("block %d has other bytes", n)
+						t.Errorf("block %d has the wrong content", n)
 					}
 					release()
 				}

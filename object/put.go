@@ -20,9 +20,9 @@ import (
 // goroutine and must stop blocking when ctx is done.
 func (s *Store) Put(ctx context.Context, bucket Bucket, key string, body io.Reader, o PutOptions) (Info, error) {
 	const op = "Put"
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err == nil && !o.OwnEncryption {
-		err = p.useDefaultEncryption(op, bucket)
+		err = loc.useDefaultEncryption(op, bucket)
 	}
 	if err != nil {
 		return Info{}, err
@@ -41,10 +41,10 @@ func (s *Store) Put(ctx context.Context, bucket Bucket, key string, body io.Read
 		body, o.Size, o.Guessed = bytes.NewReader(whole), int64(len(whole)), false
 	}
 	if o.Origin != nil {
-		if o.Append != nil || o.Named() {
+		if o.Append != nil || o.IsSet() {
 			return Info{}, errs.E("object."+op, errs.Invalid, "an import request cannot append to an object or override the source version's lock settings")
 		}
-		if err := o.Origin.check(ctx, s, op, p); err != nil {
+		if err := o.Origin.check(ctx, s, op, loc); err != nil {
 			return Info{}, err
 		}
 	}
@@ -53,18 +53,18 @@ func (s *Store) Put(ctx context.Context, bucket Bucket, key string, body io.Read
 		return Info{}, err
 	}
 	if o.Origin == nil && v.RetainUntil == 0 { // The check is repeated once the data is written.
-		if err := s.checkDefaultRetention(op, &p.bucket); err != nil {
+		if err := s.checkDefaultRetention(op, &loc.bucket); err != nil {
 			return Info{}, err
 		}
 	}
 	if !o.If.zero() && o.Size > int64(s.c.InlineLimit) {
 		// Check early so that a large body is not uploaded in vain. The authoritative check runs in
 		// the commit.
-		if _, err := s.precheckWrite(ctx, op, p, &o.If); err != nil {
+		if _, err := s.precheckWrite(ctx, op, loc, &o.If); err != nil {
 			return Info{}, err
 		}
 	}
-	end, err := s.admit(ctx, op, p, o.Size)
+	end, err := s.admitQuota(ctx, op, loc, o.Size)
 	if err != nil {
 		return Info{}, err
 	}
@@ -72,9 +72,9 @@ func (s *Store) Put(ctx context.Context, bucket Bucket, key string, body io.Read
 	defer func() { end(stored) }() // runs on every exit path
 	var info Info
 	if o.Append != nil {
-		info, err = s.appendTo(ctx, op, p, body, v, &o)
+		info, err = s.appendTo(ctx, op, loc, body, v, &o)
 	} else {
-		info, err = s.put(ctx, op, p, body, v, &o, nil)
+		info, err = s.put(ctx, op, loc, body, v, &o, nil)
 	}
 	stored = err == nil
 	return info, err
@@ -98,38 +98,38 @@ func (s *Store) newVersion(op string, o *PutOptions) (*metadata.Version, error) 
 
 // precheckWrite evaluates conditions against the current record and returns its next sequence
 // number.
-func (s *Store) precheckWrite(ctx context.Context, op string, p *place, c *Conditions) (next uint64, err error) {
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{})
+func (s *Store) precheckWrite(ctx context.Context, op string, loc *keyLocation, c *Conditions) (next uint64, err error) {
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
 	if err != nil {
 		return 0, err
 	}
 	if view.State != nil {
 		next = view.State.NextSeq
 	}
-	return next, checkWrite(op, p, c, view.State)
+	return next, checkWrite(op, loc, c, view.State)
 }
 
-func checkWrite(op string, p *place, c *Conditions, base *metadata.State) error {
+func checkWrite(op string, loc *keyLocation, c *Conditions, base *metadata.State) error {
 	var cur *metadata.Version
 	if base != nil {
 		cur = base.Current
 	}
-	if r := cmp.Or(c.checkCurrent(p, cur), c.checkWrite(cur)); r != nil {
-		return fail(op, &Failure{Reason: r, Bucket: p.bucket.Name, Key: string(p.key)})
+	if r := cmp.Or(c.checkCurrent(loc, cur), c.checkWrite(cur)); r != nil {
+		return fail(op, &Failure{Reason: r, Bucket: loc.bucket.Name, Key: string(loc.key)})
 	}
 	return nil
 }
 
 // put writes the body and commits v. If ahead is not nil, the version ID may already have been
 // announced.
-func (s *Store) put(ctx context.Context, op string, p *place, body io.Reader, v *metadata.Version, o *PutOptions, ahead *early) (Info, error) {
+func (s *Store) put(ctx context.Context, op string, loc *keyLocation, body io.Reader, v *metadata.Version, o *PutOptions, early *earlyID) (Info, error) {
 	algos := o.Checksums
 	if len(algos) == 0 && (o.NoMD5 || o.Origin != nil) {
 		// Store a checksum, because the ETag may not be an MD5 and re-encoding needs a digest to
 		// verify the data against.
 		algos = []checksum.Algorithm{checksum.Default}
 	}
-	f, err := s.newForm(op, o.Transforms, o.Guessed)
+	f, err := s.newTransformChain(op, o.Transforms, o.Guessed)
 	if err != nil {
 		return Info{}, err
 	}
@@ -137,11 +137,11 @@ func (s *Store) put(ctx context.Context, op string, p *place, body io.Reader, v 
 	if o.Guessed {
 		size += MaxLonger
 	}
-	h := s.hashing.new(body, size, algos, o.NoMD5)
-	h.sumETag(o)
+	h := s.hashing.newHasher(body, size, algos, o.NoMD5)
+	h.enableETagHash(o)
 	h.atMost = o.Guessed
 	defer h.close()
-	w, err := s.write(ctx, op, p, p.object(), v.Class, h, f, o.Origin == nil)
+	w, err := s.write(ctx, op, loc, loc.objectAddress(), v.Class, h, f, o.Origin == nil)
 	if err != nil {
 		return Info{}, err
 	}
@@ -156,35 +156,35 @@ func (s *Store) put(ctx context.Context, op string, p *place, body io.Reader, v 
 		v.ETag = randomETag()
 	}
 	if o.Origin != nil {
-		return s.importObject(ctx, op, p, w, v, o)
+		return s.importObject(ctx, op, loc, w, v, o)
 	}
-	w.with, w.query = o.annotationCopy, o.selfSource.query()
-	if err = w.with.write(ctx, v); err == nil {
-		err = s.retain(ctx, op, p, v)
+	w.annotations, w.query = o.annotationCopy, o.selfSource.query()
+	if err = w.annotations.write(ctx, v); err == nil {
+		err = s.retain(ctx, op, loc, v)
 	}
 	if err != nil {
 		w.abort()
 		return Info{}, err
 	}
 	salt, now := newSalt(), s.now()
-	done, err := w.commit(ctx, op, p, s.withEvent(ctx, p, createdBy(op), aboutNew, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		if err := checkWrite(op, p, &o.If, base); err != nil {
+	done, err := w.commit(ctx, op, loc, s.withEvent(ctx, loc, createdBy(op), scopeNew, func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		if err := checkWrite(op, loc, &o.If, base); err != nil {
 			return nil, err
 		}
-		if _, err := o.selfSource.in(base, r, rm); err != nil {
+		if _, err := o.selfSource.resolve(base, r, round); err != nil {
 			return nil, err
 		}
 		next := *v
-		c, err := push(base, r, &next, p.bucket.Versioning, salt, now, rm)
+		c, err := pushVersion(base, r, &next, loc.bucket.Versioning, salt, now, round)
 		if err == nil {
-			err = ahead.place(op, base, c, &next)
+			err = early.assignID(op, base, c, &next)
 		}
 		return c, err
 	}))
 	if err != nil {
 		return Info{}, err
 	}
-	return infoOf(p.bucket, string(p.key), done.change.Current, true), nil
+	return infoOf(loc.bucket, string(loc.key), done.change.Current, true), nil
 }
 
 // etagOf returns the MD5 in hex. If no MD5 was computed, it returns the XXH3 hash in the format of
@@ -193,7 +193,7 @@ func etagOf(sums Sums) string {
 	if sums.MD5 != nil {
 		return hex.EncodeToString(sums.MD5)
 	}
-	return hex.EncodeToString(sums.quick[:]) + "-1"
+	return hex.EncodeToString(sums.etagHash[:]) + "-1"
 }
 
 // randomETag returns a random ETag in the format of an MD5.

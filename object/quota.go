@@ -14,14 +14,14 @@ import (
 // drives are queried again.
 //
 // A quota can be exceeded by writes that this estimate misses: those that other processes finished
-// in the last few seconds (heldGood) or still have in flight, and changes that the drives' counters
-// missed (see Held).
+// in the last few seconds (maxUsageAge) or still have in flight, and changes that the drives' counters
+// missed (see UsageReport).
 
 const (
-	heldGood  = 5 * time.Second // maximum age of a usage result that can admit a write
-	heldStale = heldGood / 2    // age at which the result is refreshed in the background
-	quotaWait = time.Second     // how long a write waits for a usage query
-	quotaRest = heldGood        // how long writes skip that wait after a failed query
+	maxUsageAge     = 5 * time.Second // maximum age of a usage result that can admit a write
+	usageRefreshAge = maxUsageAge / 2 // age at which the result is refreshed in the background
+	quotaWait       = time.Second     // how long a write waits for a usage query
+	quotaBackoff    = maxUsageAge     // how long writes skip that wait after a failed query
 )
 
 // quotas tracks this process's writes that the last usage result may not include.
@@ -43,7 +43,7 @@ func (q *quotas) queryStarted() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for id, n := range q.since {
-		add(&q.before, id, n)
+		addBytes(&q.before, id, n)
 	}
 	q.since = nil
 }
@@ -55,7 +55,7 @@ func (q *quotas) querySucceeded() {
 	q.before = nil
 }
 
-func add(m *map[uint64]int64, id uint64, n int64) {
+func addBytes(m *map[uint64]int64, id uint64, n int64) {
 	if *m == nil {
 		*m = map[uint64]int64{}
 	}
@@ -91,7 +91,7 @@ func (s *Store) QuotaSpace(ctx context.Context, b Bucket) (own, account Space, e
 		if limit == 0 {
 			return Space{}
 		}
-		used := s.holds(h, counts)
+		used := s.estimateUsage(h, counts)
 		return Space{Capacity: limit, Used: used, Available: max(limit-used, 0)}
 	}
 	return space(ownLimit, func(x *Bucket) bool { return x.ID == b.ID }), space(accountLimit, func(x *Bucket) bool { return x.Owner == b.Owner }), nil
@@ -99,28 +99,28 @@ func (s *Store) QuotaSpace(ctx context.Context, b Bucket) (own, account Space, e
 
 func noQuota(bool) {}
 
-// admit checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded or
+// admitQuota checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded or
 // ErrAccountQuota if it does not. When the write finishes, the caller must call end, passing true
 // if the bytes were stored. If the drives do not report their usage, admit uses the last usage that
 // they reported. If they have never reported any, admit allows every write.
-func (s *Store) admit(ctx context.Context, op string, p *place, size int64) (end func(done bool), err error) {
+func (s *Store) admitQuota(ctx context.Context, op string, loc *keyLocation, size int64) (end func(done bool), err error) {
 	if err := s.checkNotBehind(ctx, op); err != nil { // The data would be uploaded in vain.
 		return nil, err
 	}
-	own, account := s.quotaLimits(&p.bucket)
+	own, account := s.quotaLimits(&loc.bucket)
 	if own == 0 && account == 0 || ctx.Value(noQuotaKey{}) != nil {
 		return noQuota, nil
 	}
 	h := s.recentUsage(ctx)
 	if h == nil {
-		return s.trackWrite(p.bucket.ID, size), nil
+		return s.trackWrite(loc.bucket.ID, size), nil
 	}
-	over := func(h *Held) *Failure {
-		if own > 0 && s.holds(h, func(b *Bucket) bool { return b.ID == p.bucket.ID })+size > own {
-			return &Failure{Reason: ErrQuotaExceeded, Bucket: p.bucket.Name, Key: string(p.key), Size: own}
+	over := func(h *UsageReport) *Failure {
+		if own > 0 && s.estimateUsage(h, func(b *Bucket) bool { return b.ID == loc.bucket.ID })+size > own {
+			return &Failure{Reason: ErrQuotaExceeded, Bucket: loc.bucket.Name, Key: string(loc.key), Size: own}
 		}
-		if account > 0 && s.holds(h, func(b *Bucket) bool { return b.Owner == p.bucket.Owner })+size > account {
-			return &Failure{Reason: ErrAccountQuota, Bucket: p.bucket.Name, Key: string(p.key), Size: account}
+		if account > 0 && s.estimateUsage(h, func(b *Bucket) bool { return b.Owner == loc.bucket.Owner })+size > account {
+			return &Failure{Reason: ErrAccountQuota, Bucket: loc.bucket.Name, Key: string(loc.key), Size: account}
 		}
 		return nil
 	}
@@ -133,27 +133,27 @@ func (s *Store) admit(ctx context.Context, op string, p *place, size int64) (end
 	if f != nil {
 		return nil, fail(op, f)
 	}
-	return s.trackWrite(p.bucket.ID, size), nil
+	return s.trackWrite(loc.bucket.ID, size), nil
 }
 
 // trackWrite counts a write while it runs and, if it succeeds, until a usage query includes it.
 func (s *Store) trackWrite(id uint64, size int64) func(done bool) {
 	q := &s.quotas
 	q.mu.Lock()
-	add(&q.open, id, size)
+	addBytes(&q.open, id, size)
 	q.mu.Unlock()
 	return func(done bool) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		add(&q.open, id, -size)
+		addBytes(&q.open, id, -size)
 		if done {
-			add(&q.since, id, size)
+			addBytes(&q.since, id, size)
 		}
 	}
 }
 
-// holds returns the estimated total usage of the selected buckets.
-func (s *Store) holds(h *Held, which func(*Bucket) bool) (sum int64) {
+// estimateUsage returns the estimated total usage of the selected buckets.
+func (s *Store) estimateUsage(h *UsageReport, which func(*Bucket) bool) (sum int64) {
 	q := &s.quotas
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -172,21 +172,21 @@ func bytesOf(u metadata.Usage) (n int64) {
 	return n
 }
 
-// recentUsage returns a usage result no older than heldGood, querying the drives if necessary. If
+// recentUsage returns a usage result no older than maxUsageAge, querying the drives if necessary. If
 // the query fails, it returns the last result, or nil if there is none.
-func (s *Store) recentUsage(ctx context.Context) *Held {
-	h, now := s.held.known(), s.now()
-	if h != nil && now.Sub(h.At) < heldGood {
-		if now.Sub(h.At) > heldStale {
-			s.held.queries.Request()
+func (s *Store) recentUsage(ctx context.Context) *UsageReport {
+	h, now := s.driveUsage.lastResult(), s.now()
+	if h != nil && now.Sub(h.At) < maxUsageAge {
+		if now.Sub(h.At) > usageRefreshAge {
+			s.driveUsage.queries.Request()
 		}
 		return h
 	}
 	s.quotas.mu.Lock()
-	resting := !s.quotas.failed.IsZero() && now.Sub(s.quotas.failed) < quotaRest
+	backingOff := !s.quotas.failed.IsZero() && now.Sub(s.quotas.failed) < quotaBackoff
 	s.quotas.mu.Unlock()
-	if resting {
-		s.held.queries.Request()
+	if backingOff {
+		s.driveUsage.queries.Request()
 		return h
 	}
 	if fresh := s.queryUsage(ctx, quotaWait); fresh != nil {
@@ -196,10 +196,10 @@ func (s *Store) recentUsage(ctx context.Context) *Held {
 }
 
 // queryUsage queries the drives for usage. It returns nil if the query fails or times out.
-func (s *Store) queryUsage(ctx context.Context, within time.Duration) *Held {
+func (s *Store) queryUsage(ctx context.Context, within time.Duration) *UsageReport {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	h, err := s.held.fresh(ctx)
+	h, err := s.driveUsage.fresh(ctx)
 	s.quotas.mu.Lock()
 	defer s.quotas.mu.Unlock()
 	if err != nil {

@@ -34,7 +34,7 @@ func newQuotaWorld(t *testing.T) *quotaWorld {
 func (w *quotaWorld) tune(c *Config) {
 	c.Now = func() time.Time { return time.Unix(w.now.Load(), 0) }
 	c.AccountQuota = func(string) bucket.Quota { return bucket.Quota{Bytes: w.account.Load()} }
-	c.Held = func(ctx context.Context) (*Held, error) {
+	c.Held = func(ctx context.Context) (*UsageReport, error) {
 		w.asked.Add(1)
 		if w.silent.Load() {
 			return nil, errs.E("test", errs.Unavailable, "nobody leads")
@@ -63,7 +63,7 @@ func (w *quotaWorld) tune(c *Config) {
 				most = r
 			}
 		}
-		h := &Held{Buckets: map[uint64]metadata.Usage{}}
+		h := &UsageReport{Buckets: map[uint64]metadata.Usage{}}
 		for _, b := range most.Buckets {
 			h.Buckets[b.Bucket] = b.Usage
 		}
@@ -97,7 +97,7 @@ func TestQuotaRejectsExcessWrites(t *testing.T) {
 	}
 	w.wants("without a quota", put("bkt", "k", 6000), nil)
 	if n := w.asked.Load(); n > 0 {
-		t.Errorf("without a quota the drives were asked %d times", n)
+		t.Errorf("without a quota, the drives were queried %d times, want 0", n)
 	}
 	w.quota("bkt", 10000)
 	w.wants("beyond it", put("bkt", "k", 4001), ErrQuotaExceeded)
@@ -159,13 +159,13 @@ func TestQuotaAdmitsWritesIfUsageIsUnknown(t *testing.T) {
 		w.wants("while the drives are silent", err, nil)
 	}
 	w.silent.Store(false)
-	w.now.Add(int64(quotaRest / time.Second))
+	w.now.Add(int64(quotaBackoff / time.Second))
 	_, err := w.put("bkt", "k", body(1, 100), PutOptions{})
 	w.wants("once they speak", err, ErrQuotaExceeded)
 }
 
 // Writes by another process must count against the quota once the cached usage expires, after
-// heldGood.
+// maxUsageAge.
 func TestQuotaCountsWritesOfOtherProcesses(t *testing.T) {
 	w := newQuotaWorld(t)
 	w.bucketFor("bkt", Unversioned)
@@ -176,7 +176,7 @@ func TestQuotaCountsWritesOfOtherProcesses(t *testing.T) {
 	w.wants("here", err, nil)
 	_, err = other.Put(t.Context(), "bkt", "l", bytes.NewReader(body(1, 700)), PutOptions{Size: 700})
 	w.wants("elsewhere", err, nil)
-	w.now.Add(int64(heldGood / time.Second))
+	w.now.Add(int64(maxUsageAge / time.Second))
 	_, err = w.put("bkt", "m", body(1, 300), PutOptions{})
 	w.wants("beyond the quota with what was written elsewhere", err, ErrQuotaExceeded)
 }

@@ -64,7 +64,7 @@ func TestOneOfManyCreatesWins(t *testing.T) {
 			t.Fatalf("%d of 24 creates won", won.Load())
 		}
 		if _, got, err := s.get("bkt", key, GetOptions{}); err != nil || !bytes.Equal(got, winner.Load().([]byte)) {
-			t.Fatalf("the winner's body is not what is read: %v", err)
+			t.Fatalf("the read did not return the winner's data: %v", err)
 		}
 	}
 }
@@ -219,7 +219,7 @@ func TestMultipartRaces(t *testing.T) {
 		}
 		if completed.Load() > 0 {
 			if _, got, err := s.get("bkt", key, GetOptions{}); err != nil || !bytes.Equal(got, first) {
-				t.Fatalf("round %d: the object is not the part that was named: %d bytes, %v", round, len(got), err)
+				t.Fatalf("round %d: the object differs from the listed part: %d bytes, %v", round, len(got), err)
 			}
 		}
 	}
@@ -255,13 +255,13 @@ func TestFailOperationI(t *testing.T) {
 					case e != nil:
 						t.Fatalf("i=%d: get: %v (put: %v)", i, e, err)
 					case err == nil && !bytes.Equal(got, next):
-						t.Fatalf("i=%d: the put succeeded, and the get has another body", i)
+						t.Fatalf("i=%d: the put succeeded, but the get returned different data", i)
 					case err != nil && !all:
 						t.Fatalf("i=%d: put with one failure: %v", i, err)
 					case !bytes.Equal(got, next) && !bytes.Equal(got, old):
 						t.Fatalf("i=%d: neither the old nor the new body", i)
 					case err != nil && errs.KindOf(err) != errs.Unknown && !bytes.Equal(got, old):
-						t.Fatalf("i=%d: the put failed for certain (%v), and its body is there", i, err)
+						t.Fatalf("i=%d: the put definitely failed (%v), but its data is readable", i, err)
 					}
 					old = got
 					if int(count.Load()) <= i {
@@ -294,10 +294,10 @@ func TestShortLongAndFailingBodies(t *testing.T) {
 		}
 		refused := errors.New("refused")
 		if _, err := s.put("bkt", "k", []byte("other"), PutOptions{Verify: func(Sums) error { return refused }}); !errors.Is(err, refused) {
-			t.Errorf("a refused body: %v", err)
+			t.Errorf("a rejected body: got %v", err)
 		}
 		if _, got, err := s.get("bkt", "k", GetOptions{}); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("the old version is not there: %v", err)
+			t.Fatalf("the old version is missing: %v", err)
 		}
 	}
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// opened is a chunk that is open for reading. It covers the stored bytes [start, end).
-type opened struct {
+// chunkReader is a chunk that is open for reading. It covers the stored bytes [start, end).
+type chunkReader struct {
 	r          *erasure.ChunkReader
 	start, end int64
 }
 
-func (c *opened) close() { c.r.Close() } //nolint:errcheck // files that were only read
+func (c *chunkReader) close() { c.r.Close() } //nolint:errcheck // files that were only read
 
 // openAt opens the chunk that contains the first byte of pc. length is the length of the whole
 // response, which decides whether the block cache is used. Missing shards are added to missing.
-func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64, missing *atomic.Uint64) (*opened, error) {
+func (s *Store) openAt(ctx context.Context, loc *keyLocation, pc *piece, length int64, missing *atomic.Uint64) (*chunkReader, error) {
 	d := pc.data
 	i := uint32(pc.off / d.ChunkSize)
-	c := &opened{start: int64(i) * d.ChunkSize}
+	c := &chunkReader{start: int64(i) * d.ChunkSize}
 	c.end = min(c.start+d.ChunkSize, d.Size)
 	// Shards may have moved since the record was read, even in the middle of a long response.
-	g, positions, err := s.placesOf(ctx, d, i, p.group.Partition)
+	g, positions, err := s.shardPositions(ctx, d, i, loc.group.Partition)
 	if err != nil {
 		return nil, err
 	}
@@ -43,9 +43,9 @@ func (s *Store) openAt(ctx context.Context, p *place, pc *piece, length int64, m
 		return src, err
 	}
 	ctx, span := tracing.Begin(ctx, "open the shards")
-	addr, keyGroup := pc.addr, p.group
+	addr, keyGroup := pc.addr, loc.group
 	cache := s.cache.reader(length)
-	c.r, err = erasure.OpenChunk(ctx, chunk, open, erasure.ReadOptions{Coders: s.coders, Cache: cache, Unverified: pc.sealed && cache == nil,
+	c.r, err = erasure.OpenChunk(ctx, chunk, open, erasure.ReadOptions{Coders: s.coders, Cache: cache, Unverified: pc.authenticated && cache == nil,
 		Order: s.shardOrder(g, positions, int(d.Profile.Data)),
 		OnDamage: func(_ int, err error) {
 			if errs.Is(err, errs.NotFound) {
@@ -79,10 +79,10 @@ func (s *Store) shardOrder(g placement.Group, positions []int, k int) []int {
 	return order
 }
 
-// placesOf returns the group of a chunk and the position of each of its shards. If the data was
+// shardPositions returns the group of a chunk and the position of each of its shards. If the data was
 // written to a wider partition than the local layout has, it refreshes the layout.
-func (s *Store) placesOf(ctx context.Context, d *metadata.Data, chunk, keyPartition uint32) (placement.Group, []int, error) {
-	var asked error
+func (s *Store) shardPositions(ctx context.Context, d *metadata.Data, chunk, keyPartition uint32) (placement.Group, []int, error) {
+	var refreshErr error
 	for again := false; ; again = true {
 		l := s.control.Layout()
 		g := l.Group(l.ChunkPartition(d.ID, chunk, keyPartition))
@@ -90,12 +90,12 @@ func (s *Store) placesOf(ctx context.Context, d *metadata.Data, chunk, keyPartit
 			return g, positions, nil
 		}
 		switch {
-		case asked != nil:
-			return g, nil, errs.Wrap("object.open", asked)
+		case refreshErr != nil:
+			return g, nil, errs.Wrap("object.open", refreshErr)
 		case again:
 			return g, nil, errs.E("object.open", errs.Corrupt, "the object has more shards than its partition has drives")
 		}
-		asked = s.control.Refresh(ctx)
+		refreshErr = s.control.Refresh(ctx)
 	}
 }
 
@@ -121,10 +121,10 @@ func (s *Store) callWithFallback(g placement.Group, position int, f func(node.Dr
 	return err
 }
 
-// inlineBody returns data that is stored inline in the metadata database. It uses the shards that
+// readInline returns data that is stored inline in the metadata database. It uses the shards that
 // were already read (have, indexed by position), and fetches more from the drives if necessary.
 // Missing shards are added to missing.
-func (s *Store) inlineBody(
+func (s *Store) readInline(
 	ctx context.Context, g placement.Group, addr metadata.Address, d *metadata.Data, have [][]byte, missing *atomic.Uint64,
 ) ([]byte, error) {
 	positions := g.Places(d.Profile, d.Width, d.ID)
@@ -216,8 +216,8 @@ func (s *Store) fetchInline(
 	return errs.As("object.inline", errs.Corrupt, se)
 }
 
-// readBody reads all of d, which may have at most limit bytes. It is used for manifests.
-func (s *Store) readBody(ctx context.Context, p *place, addr metadata.Address, d *metadata.Data, limit int64, have [][]byte) ([]byte, error) {
+// readAll reads all of d, which may have at most limit bytes. It is used for manifests.
+func (s *Store) readAll(ctx context.Context, loc *keyLocation, addr metadata.Address, d *metadata.Data, limit int64, have [][]byte) ([]byte, error) {
 	if d.Size > limit {
 		return nil, errs.E("object.read", errs.Corrupt, "the stored data exceeds its size limit")
 	}
@@ -225,12 +225,12 @@ func (s *Store) readBody(ctx context.Context, p *place, addr metadata.Address, d
 		return nil, errs.E("object.read", errs.Unsupported, "the part list is stored in a format that this version does not support")
 	}
 	if d.Inline() {
-		return s.inlineBody(ctx, p.group, addr, d, have, &s.stats.damaged)
+		return s.readInline(ctx, loc.group, addr, d, have, &s.stats.damaged)
 	}
 	buf := make(appender, 0, d.Size)
 	pc := piece{data: d, addr: addr, n: d.Size}
 	for pc.n > 0 {
-		c, err := s.openAt(ctx, p, &pc, d.Size, &s.stats.damaged)
+		c, err := s.openAt(ctx, loc, &pc, d.Size, &s.stats.damaged)
 		if err != nil {
 			return nil, err
 		}

@@ -18,11 +18,11 @@ type EvictFunc func(ctx context.Context, drive uint16, shard erasure.ShardID)
 // does not examine appended data or annotations, which an import does not write.
 func ReadBack(ctx context.Context, s *Store, b Bucket, key, versionID string, evict EvictFunc) error {
 	const op = "ReadBack"
-	p, err := s.locate(ctx, op, b, key, false)
+	loc, err := s.locate(ctx, op, b, key, false)
 	if err != nil {
 		return err
 	}
-	v, view, err := s.resolveVersion(ctx, op, p, versionID, metadata.ReadOptions{})
+	v, view, err := s.resolveVersion(ctx, op, loc, versionID, metadata.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -30,22 +30,22 @@ func ReadBack(ctx context.Context, s *Store, b Bucket, key, versionID string, ev
 		return fail(op, missingVersionFailure(b.Name, key, &versionID, nil))
 	}
 
-	r := readBack{Store: s, place: p, evict: evict}
+	r := readBack{Store: s, loc: loc, evict: evict}
 	if v.Manifest == nil {
-		return r.verify(ctx, p.object(), view, v.Data)
+		return r.verify(ctx, loc.objectAddress(), view, v.Data)
 	}
-	if err := r.verify(ctx, p.object(), view, v.Manifest); err != nil {
+	if err := r.verify(ctx, loc.objectAddress(), view, v.Manifest); err != nil {
 		return err
 	}
-	if err := r.readAndVerify(ctx, p.upload(v.Upload), nil); err != nil {
+	if err := r.readAndVerify(ctx, loc.uploadAddress(v.Upload), nil); err != nil {
 		return err
 	}
-	parts, err := s.manifestOf(ctx, op, p, v.Upload, v.Manifest, nil)
+	parts, err := s.manifestOf(ctx, op, loc, v.Upload, v.Manifest, nil)
 	if err != nil {
 		return err
 	}
 	for i := range parts {
-		if err := r.readAndVerify(ctx, p.part(v.Upload, parts[i].info.Number), &parts[i].data); err != nil {
+		if err := r.readAndVerify(ctx, loc.partAddress(v.Upload, parts[i].info.Number), &parts[i].data); err != nil {
 			return err
 		}
 	}
@@ -55,13 +55,13 @@ func ReadBack(ctx context.Context, s *Store, b Bucket, key, versionID string, ev
 // readBack is the state of one ReadBack call.
 type readBack struct {
 	*Store
-	place *place
+	loc   *keyLocation
 	evict EvictFunc
 }
 
 // readAndVerify is like verify, for a record that has not been read yet.
 func (r readBack) readAndVerify(ctx context.Context, addr metadata.Address, data *metadata.Data) error {
-	view, err := r.read(ctx, "ReadBack", r.place, addr, metadata.ReadOptions{})
+	view, err := r.read(ctx, "ReadBack", r.loc, addr, metadata.ReadOptions{})
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (r readBack) verify(ctx context.Context, addr metadata.Address, view *metad
 	if problem == "" {
 		return nil
 	}
-	r.requestRepair(r.place.group, addr)
+	r.requestRepair(r.loc.group, addr)
 	return errs.E("object.ReadBack", errs.Unavailable, problem)
 }
 
@@ -86,13 +86,13 @@ func (r readBack) recordProblem(ctx context.Context, addr metadata.Address, view
 	if view.State == nil {
 		return "a record of its multipart upload is missing"
 	}
-	p := r.place
-	for _, num := range p.group.Drives {
+	loc := r.loc
+	for _, num := range loc.group.Drives {
 		d, ok := r.drives.Shards(num)
 		if !ok {
 			return fmt.Sprintf("drive %d is offline", num)
 		}
-		header := metadata.Header{Drive: num, Partition: p.group.Partition, Epoch: p.group.Epoch, BucketEpoch: p.bucket.Epoch}
+		header := metadata.Header{Drive: num, Partition: loc.group.Partition, Epoch: loc.group.Epoch, BucketEpoch: loc.bucket.Epoch}
 		stored, err := d.Read(ctx, &metadata.ReadRequest{Address: addr, Header: header})
 		if err != nil {
 			return fmt.Sprintf("drive %d cannot read its record: %s", num, errs.Public(err))
@@ -107,11 +107,11 @@ func (r readBack) recordProblem(ctx context.Context, addr metadata.Address, view
 // chunkProblem describes the first shard of a chunk that cannot be verified, or returns "".
 func (r readBack) chunkProblem(ctx context.Context, data *metadata.Data, chunk uint32) string {
 	if r.evict != nil && !data.Inline() {
-		for _, shard := range r.shardPlaces(ctx, r.place, 0, data, chunk, false) {
+		for _, shard := range r.inspectShards(ctx, r.loc, 0, data, chunk, false) {
 			r.evict(ctx, shard.Drive, erasure.Chunk{Data: data.ID, Index: chunk}.Shard(shard.Index))
 		}
 	}
-	shards := r.shardPlaces(ctx, r.place, 0, data, chunk, true)
+	shards := r.inspectShards(ctx, r.loc, 0, data, chunk, true)
 	if len(shards) < data.Profile.N() {
 		return "its shards cannot be located"
 	}

@@ -77,6 +77,6 @@ func TestImportFencesOutdatedWriters(t *testing.T) {
 		t.Errorf("an import into a bucket with data: got %v, want ErrBucketNotEmpty", err)
 	}
 	if b, _ := s.control.Bucket("bkt"); b.Config.Document(bucket.ImportDocument) != nil {
-		t.Error("the refused bucket is read-only")
+		t.Error("the bucket is read-only after a rejected import")
 	}
 }

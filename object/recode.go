@@ -44,16 +44,16 @@ import (
 // only if every shard was written.
 func (s *Store) Recode(ctx context.Context, a metadata.Address, seq uint64, pace func(context.Context, int) error) (bodies int, size int64, err error) {
 	const op = "Recode"
-	p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
-	if p == nil || err != nil {
+	loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
+	if loc == nil || err != nil {
 		return 0, 0, err
 	}
-	for try := range attempts {
-		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{seq}}})
+	for try := range maxAttempts {
+		view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{seq}}})
 		if err != nil {
 			return bodies, size, err
 		}
-		v := atSeq(view.State, rows(view.Versions), seq)
+		v := atSeq(view.State, versionRows(view.Versions), seq)
 		if v != nil && try > 0 {
 			return bodies, size, nil // Another process has re-encoded or transitioned the version.
 		}
@@ -63,9 +63,9 @@ func (s *Store) Recode(ctx context.Context, a metadata.Address, seq uint64, pace
 		if !v.IsLive() {
 			return bodies, size, nil
 		}
-		r := &recoding{s: s, op: op, p: p, v: v, was: v.Class, pace: pace}
+		r := &recoding{s: s, op: op, loc: loc, v: v, originalClass: v.Class, pace: pace}
 		err = r.run(ctx)
-		if bodies, size = bodies+r.bodies, size+r.size; !errs.Is(err, errs.Conflict) {
+		if bodies, size = bodies+r.rewritten, size+r.size; !errs.Is(err, errs.Conflict) {
 			return bodies, size, err
 		}
 	}
@@ -74,35 +74,35 @@ func (s *Store) Recode(ctx context.Context, a metadata.Address, seq uint64, pace
 
 // run rewrites all data of the version that does not have the profile of its class.
 func (r *recoding) run(ctx context.Context) error {
-	if err := r.beside(ctx); err != nil {
+	if err := r.rewriteSecondaryData(ctx); err != nil {
 		return err
 	}
 	if r.v.Manifest != nil {
 		return r.multipart(ctx)
 	}
-	if r.v.Data != nil && !r.v.Data.Suits(r.s.ProfileOf(r.p.layout, r.v.Class, r.p.group.Partition)) {
+	if r.v.Data != nil && !r.v.Data.Suits(r.s.ProfileOf(r.loc.layout, r.v.Class, r.loc.group.Partition)) {
 		return r.single(ctx)
 	}
 	return nil
 }
 
-// beside re-encodes the data that a version has in addition to its main content: appended data and
+// rewriteSecondaryData re-encodes the data that a version has in addition to its main content: appended data and
 // annotations. It leaves the storage class unchanged. The new class is set only after all data has
 // been re-encoded, so that an interrupted transition still looks unfinished and is resumed.
-func (r *recoding) beside(ctx context.Context) error {
-	want := r.s.ProfileOf(r.p.layout, r.v.Class, r.p.group.Partition)
+func (r *recoding) rewriteSecondaryData(ctx context.Context) error {
+	want := r.s.ProfileOf(r.loc.layout, r.v.Class, r.loc.group.Partition)
 	for d := range r.v.Bodies {
 		if d == r.v.Data || d == r.v.Manifest || d.Suits(want) {
 			continue
 		}
 		old := *d
-		w, err := r.rewrite(ctx, r.p.object(), r.p.object(), &old, nil, "")
+		w, err := r.rewrite(ctx, r.loc.objectAddress(), r.loc.objectAddress(), &old, nil, "")
 		if err != nil {
 			return err
 		}
 		w.query = r.query
-		_, err = w.commit(ctx, r.op, r.p, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
-			at, err := r.still(base, rs, rm)
+		_, err = w.commit(ctx, r.op, r.loc, func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, error) {
+			at, err := r.checkUnchanged(base, rs, round)
 			if err != nil {
 				return nil, err
 			}
@@ -114,7 +114,7 @@ func (r *recoding) beside(ctx context.Context) error {
 			c.Dead = append(c.Dead, metadata.DeadData{Data: old})
 			return c, nil
 		})
-		if r.done(err, old.Size) != nil {
+		if r.countRewritten(err, old.Size) != nil {
 			return errs.Wrap("object."+r.op, err)
 		}
 	}
@@ -122,16 +122,16 @@ func (r *recoding) beside(ctx context.Context) error {
 }
 
 // versionAt reads the version with the given sequence number. It returns nil if there is none.
-func (s *Store) versionAt(ctx context.Context, op string, p *place, seq uint64) (*metadata.Version, error) {
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{seq}}})
+func (s *Store) versionAt(ctx context.Context, op string, loc *keyLocation, seq uint64) (*metadata.Version, error) {
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{seq}}})
 	if err != nil {
 		return nil, err
 	}
-	return atSeq(view.State, rows(view.Versions), seq), nil
+	return atSeq(view.State, versionRows(view.Versions), seq), nil
 }
 
 // atSeq returns the version with the given sequence number from st or r, or nil.
-func atSeq(st *metadata.State, r rows, seq uint64) *metadata.Version {
+func atSeq(st *metadata.State, r versionRows, seq uint64) *metadata.Version {
 	switch {
 	case st == nil || st.Current == nil:
 		return nil
@@ -145,20 +145,20 @@ func atSeq(st *metadata.State, r rows, seq uint64) *metadata.Version {
 
 // recoding holds the state of one Recode call.
 type recoding struct {
-	s    *Store
-	op   string
-	p    *place
-	v    *metadata.Version // the version as read, but with the target class
-	was  string            // the original class
-	pace func(context.Context, int) error
+	s             *Store
+	op            string
+	loc           *keyLocation
+	v             *metadata.Version // the version as read, but with the target class
+	originalClass string            // the original class
+	pace          func(context.Context, int) error
 
-	named bool // the version references the new data
-	// may is an optional callback that the record update calls to check that the storage class
+	referenced bool // the version references the new data
+	// stillValid is an optional callback that the record update calls to check that the storage class
 	// transition is still valid. It is nil if the class does not change.
-	may    func(base *metadata.State, rs rows, at *metadata.Version) bool
-	query  metadata.Query // selects the version rows that may examines
-	bodies int            // data IDs written and committed
-	size   int64          // their total size
+	stillValid func(base *metadata.State, rs versionRows, at *metadata.Version) bool
+	query      metadata.Query // selects the version rows that stillValid examines
+	rewritten  int            // data IDs written and committed
+	size       int64          // their total size
 }
 
 // conflict returns the error for a version that changed during re-encoding.
@@ -170,30 +170,30 @@ func (r *recoding) single(ctx context.Context) error {
 	if len(r.v.Tail) > 0 { // the checksums and ETag also cover the appended data
 		sums, etag = nil, ""
 	}
-	w, err := r.rewrite(ctx, r.p.object(), r.p.object(), &old, sums, etag)
+	w, err := r.rewrite(ctx, r.loc.objectAddress(), r.loc.objectAddress(), &old, sums, etag)
 	if err != nil {
 		return err
 	}
 	w.query = r.query
-	_, err = w.commit(ctx, r.op, r.p, r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
-		at, err := r.still(base, rs, rm)
+	_, err = w.commit(ctx, r.op, r.loc, r.s.withEvent(ctx, r.loc, eventOfChange, scopeChanged, func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, error) {
+		at, err := r.checkUnchanged(base, rs, round)
 		if err != nil {
 			return nil, err
 		}
 		if at.Data == nil || at.Data.ID != old.ID {
 			return nil, r.conflict("the version's data changed concurrently")
 		}
-		return r.rename(base, rs, at, func(v *metadata.Version) { v.Data = w.data })
+		return r.switchData(base, rs, at, func(v *metadata.Version) { v.Data = w.data })
 	}))
-	r.named = r.named || err == nil
-	return r.done(err, old.Size)
+	r.referenced = r.referenced || err == nil
+	return r.countRewritten(err, old.Size)
 }
 
-// rename returns a change that switches the version given as at to the target storage class and the
+// switchData returns a change that switches the version given as at to the target storage class and the
 // new data. The callback set must store the reference to the new data in the version passed to it.
 // Other versions that share the old data and already have the target class are switched to the new
 // data too.
-func (r *recoding) rename(base *metadata.State, rs rows, at *metadata.Version, set func(*metadata.Version)) (*metadata.Change, error) {
+func (r *recoding) switchData(base *metadata.State, rs versionRows, at *metadata.Version, set func(*metadata.Version)) (*metadata.Change, error) {
 	next := *at
 	next.Class = r.v.Class
 	set(&next)
@@ -218,24 +218,24 @@ func (r *recoding) rename(base *metadata.State, rs rows, at *metadata.Version, s
 	return c, nil
 }
 
-// still checks that the version being re-encoded is unchanged in the state base, and returns that
+// checkUnchanged checks that the version being re-encoded is unchanged in the state base, and returns that
 // version. It returns a Conflict error if the version was removed or changed.
-func (r *recoding) still(base *metadata.State, rs rows, rm *removal) (*metadata.Version, error) {
-	at, err := rm.version(base, rs, r.v.Seq)
+func (r *recoding) checkUnchanged(base *metadata.State, rs versionRows, round *roundState) (*metadata.Version, error) {
+	at, err := round.version(base, rs, r.v.Seq)
 	switch {
 	case err != nil:
 		return nil, err
 	case at == nil:
 		return nil, r.conflict("the version no longer exists")
-	case at.Class != r.was || r.may != nil && !r.may(base, rs, at):
+	case at.Class != r.originalClass || r.stillValid != nil && !r.stillValid(base, rs, at):
 		return nil, r.conflict("the object version changed while it was being re-encoded")
 	}
 	return at, nil
 }
 
-func (r *recoding) done(err error, size int64) error {
+func (r *recoding) countRewritten(err error, size int64) error {
 	if err == nil {
-		r.bodies++
+		r.rewritten++
 		r.size += size
 	}
 	return err
@@ -248,34 +248,34 @@ func (r *recoding) done(err error, size int64) error {
 // In addition to the block checksums, rewrite verifies the data end to end against sums or etag.
 // Data with transforms is copied in its stored form and verified against the checksum of the stored
 // bytes.
-func (r *recoding) rewrite(ctx context.Context, from, to metadata.Address, d *metadata.Data, sums []metadata.Checksum, etag string) (*written, error) {
-	for _, num := range r.p.group.Drives {
+func (r *recoding) rewrite(ctx context.Context, from, to metadata.Address, d *metadata.Data, sums []metadata.Checksum, etag string) (*stagedData, error) {
+	for _, num := range r.loc.group.Drives {
 		if _, ok := r.s.drives.Shards(num); !ok {
 			return nil, r.offlineError(num)
 		}
 	}
-	want := r.s.ProfileOf(r.p.layout, r.v.Class, r.p.group.Partition)
-	proof := expectedDigest(sums, etag)
+	want := r.s.ProfileOf(r.loc.layout, r.v.Class, r.loc.group.Partition)
+	expected := expectedDigest(sums, etag)
 	if sum, ok := storedSum(d); ok {
-		proof = expectedDigest([]metadata.Checksum{sum}, "")
+		expected = expectedDigest([]metadata.Checksum{sum}, "")
 	}
-	src := &Object{Length: d.Size, ctx: ctx, s: r.s, p: r.p, version: r.v}
+	src := &Object{Length: d.Size, ctx: ctx, s: r.s, loc: r.loc, version: r.v}
 	if d.Size > 0 {
 		src.pieces = []piece{{data: d, addr: from, n: d.Size}}
 	}
 	defer src.Close() //nolint:errcheck // files that were only read
-	var w *written
+	var w *stagedData
 	err := src.feed(func(body io.Reader) (err error) {
-		h := r.s.hashing.new(&paced{r: body, ctx: ctx, take: r.pace, cost: costOf(want)},
-			d.Size, proof.algorithms(), !proof.md5)
+		h := r.s.hashing.newHasher(&paced{r: body, ctx: ctx, take: r.pace, cost: costOf(want)},
+			d.Size, expected.algorithms(), !expected.md5)
 		defer h.close()
-		w, err = r.s.writeIn(ctx, r.op, r.p, to, r.v.Class, h, takenForm(d), false, r.s.chunkFor(d), sharesOf(r.p, d))
+		w, err = r.s.writeInChunks(ctx, r.op, r.loc, to, r.v.Class, h, chainForStored(d), false, r.s.chunkSizeFor(d), sharesOf(r.loc, d))
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	if !proof.holds(&w.sums) {
+	if !expected.matches(&w.sums) {
 		w.abort()
 		return nil, errs.E("object."+r.op, errs.Corrupt, "the object data does not match its stored checksum")
 	}
@@ -292,11 +292,11 @@ func (r *recoding) rewrite(ctx context.Context, from, to metadata.Address, d *me
 
 // missingShard returns a drive that did not receive its shard, if there is one. A PUT tolerates
 // that and queues a repair, but re-encoding must not reduce the redundancy of existing data.
-func (w *written) missingShard() (drive uint16, ok bool) {
+func (w *stagedData) missingShard() (drive uint16, ok bool) {
 	if w.data.Inline() {
 		g := w.s.groupOf(w.addr)
 		for pos, persist := range w.persist {
-			if _, here := w.s.drives.Shards(g.Drives[pos]); persist != nil && !here {
+			if _, online := w.s.drives.Shards(g.Drives[pos]); persist != nil && !online {
 				return g.Drives[pos], true
 			}
 		}
@@ -314,15 +314,15 @@ func (w *written) missingShard() (drive uint16, ok bool) {
 	return 0, false
 }
 
-// proof is the expected digest of stored data: a full-object checksum or the MD5.
-type proof struct {
+// digest is the expected digest of stored data: a full-object checksum or the MD5.
+type digest struct {
 	sum  metadata.Checksum // Value is nil if there is no checksum
 	md5  bool
 	etag string
 }
 
 // expectedDigest selects the cheapest available digest.
-func expectedDigest(sums []metadata.Checksum, etag string) (p proof) {
+func expectedDigest(sums []metadata.Checksum, etag string) (p digest) {
 	for _, c := range sums {
 		a := checksum.Algorithm(c.Algorithm)
 		if !a.Valid() || c.Composite || p.sum.Value != nil && a.Size() >= len(p.sum.Value) {
@@ -338,16 +338,16 @@ func expectedDigest(sums []metadata.Checksum, etag string) (p proof) {
 	return p
 }
 
-func (p *proof) algorithms() []checksum.Algorithm {
+func (p *digest) algorithms() []checksum.Algorithm {
 	if p.sum.Value == nil {
 		return nil
 	}
 	return []checksum.Algorithm{checksum.Algorithm(p.sum.Algorithm)}
 }
 
-// holds reports whether got matches the expected digest. If there is none, it returns true and
+// matches reports whether got matches the expected digest. If there is none, it returns true and
 // relies on the block checksums.
-func (p *proof) holds(got *Sums) bool {
+func (p *digest) matches(got *Sums) bool {
 	switch {
 	case p.sum.Value != nil:
 		return len(got.Checksums) == 1 && slices.Equal(got.Checksums[0].Value, p.sum.Value)

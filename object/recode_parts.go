@@ -13,21 +13,21 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// farOff exceeds any expected clock skew between gateways.
-const farOff = 24 * time.Hour
+// maxGatewaySkew exceeds any expected clock skew between gateways.
+const maxGatewaySkew = 24 * time.Hour
 
 // multipart re-encodes all parts of a version if any part or the manifest has the wrong profile.
 func (r *recoding) multipart(ctx context.Context) error {
-	s, p := r.s, r.p
-	parts, err := s.manifestOf(ctx, r.op, p, r.v.Upload, r.v.Manifest, nil)
+	s, loc := r.s, r.loc
+	parts, err := s.manifestOf(ctx, r.op, loc, r.v.Upload, r.v.Manifest, nil)
 	if err != nil {
 		return err
 	}
-	want, list := s.ProfileOf(p.layout, r.v.Class, p.group.Partition), s.ProfileOf(p.layout, "", p.group.Partition)
+	want, list := s.ProfileOf(loc.layout, r.v.Class, loc.group.Partition), s.ProfileOf(loc.layout, "", loc.group.Partition)
 	if r.v.Manifest.Profile == list && !slices.ContainsFunc(parts, func(x manifestPart) bool { return x.data.Profile != want }) {
 		return nil
 	}
-	if s.tooYoung(r.v) {
+	if s.isTooRecent(r.v) {
 		return errs.E("object."+r.op, errs.Busy, "re-encoding is postponed because the multipart upload was completed too recently")
 	}
 	id := recodedUpload(r.v, want, list)
@@ -38,7 +38,7 @@ func (r *recoding) multipart(ctx context.Context) error {
 	for i := range parts {
 		d, err := r.part(ctx, id, &parts[i])
 		if err != nil {
-			return r.left(ctx, id, err)
+			return r.cleanUpIfObsolete(ctx, id, err)
 		}
 		next[i] = manifestPart{info: parts[i].info, data: *d}
 	}
@@ -46,22 +46,22 @@ func (r *recoding) multipart(ctx context.Context) error {
 	if err == nil {
 		err = r.commitUpload(ctx, id, manifest)
 	}
-	return r.left(ctx, id, err)
+	return r.cleanUpIfObsolete(ctx, id, err)
 }
 
-// tooYoung reports whether a retried completion may still need the upload that created v.
-func (s *Store) tooYoung(v *metadata.Version) bool {
+// isTooRecent reports whether a retried completion may still need the upload that created v.
+func (s *Store) isTooRecent(v *metadata.Version) bool {
 	// A time in the future comes from a skewed clock. Treat it as recent unless it is far ahead.
 	age := s.now().Sub(time.Unix(0, v.ModTime))
-	return age < s.c.RecodeAfter && age > -farOff
+	return age < s.c.RecodeAfter && age > -maxGatewaySkew
 }
 
-// left cleans up after a re-encoding attempt. If err is a Conflict error, which shows that the
+// cleanUpIfObsolete cleans up after a re-encoding attempt. If err is a Conflict error, which shows that the
 // re-encoding is obsolete, it removes the new upload. It returns err unchanged.
-func (r *recoding) left(ctx context.Context, id metadata.UploadID, err error) error {
+func (r *recoding) cleanUpIfObsolete(ctx context.Context, id metadata.UploadID, err error) error {
 	if errs.Is(err, errs.Conflict) {
-		if e := r.s.multipart(r.op, r.p, id).endRecode(ctx); e != nil {
-			r.s.log.Debug("failed to delete the parts of an abandoned re-encoding; will retry", "bucket", r.p.bucket.Name, "error", e)
+		if e := r.s.multipart(r.op, r.loc, id).endRecode(ctx); e != nil {
+			r.s.log.Debug("failed to delete the parts of an abandoned re-encoding; will retry", "bucket", r.loc.bucket.Name, "error", e)
 		}
 	}
 	return err
@@ -81,9 +81,9 @@ func recodedUpload(v *metadata.Version, parts, manifest erasure.Profile) (id met
 	return id
 }
 
-// underRecoding reports whether the upload belongs to a re-encoding that is not marked as
+// isRecodeUpload reports whether the upload belongs to a re-encoding that is not marked as
 // committed.
-func underRecoding(st *metadata.State, id metadata.UploadID) bool {
+func isRecodeUpload(st *metadata.State, id metadata.UploadID) bool {
 	return st != nil && st.Current != nil && st.Current.Status == metadata.UploadCompleted && st.Current.Completed != nil &&
 		st.Current.Completed.Upload != (metadata.UploadID{}) && st.Current.Completed.Upload != id
 }
@@ -93,12 +93,12 @@ func underRecoding(st *metadata.State, id metadata.UploadID) bool {
 func (r *recoding) beginUpload(ctx context.Context, id metadata.UploadID) error {
 	v := &metadata.Version{Kind: metadata.VersionUpload, Status: metadata.UploadCompleted, Seq: 1, ModTime: r.v.ModTime, Class: r.v.Class, Owner: r.v.Owner,
 		Completed: &metadata.Version{Kind: metadata.VersionObject, Seq: r.v.Seq, ModTime: r.v.ModTime, Upload: r.v.Upload}}
-	_, err := r.s.update(ctx, r.op, r.p, r.p.upload(id), metadata.Operation{},
-		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	_, err := r.s.update(ctx, r.op, r.loc, r.loc.uploadAddress(id), metadata.Operation{},
+		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if base != nil && base.Current != nil {
-				return nil, nothing{} // created by an earlier attempt
+				return nil, noChange{} // created by an earlier attempt
 			}
-			c := keep(base)
+			c := emptyChange(base)
 			c.Current = v
 			return c, nil
 		})
@@ -107,27 +107,27 @@ func (r *recoding) beginUpload(ctx context.Context, id metadata.UploadID) error 
 
 // part re-encodes one part. If the part's new register already has data, that data is reused.
 func (r *recoding) part(ctx context.Context, id metadata.UploadID, mp *manifestPart) (*metadata.Data, error) {
-	s, p := r.s, r.p
+	s, loc := r.s, r.loc
 	n := mp.info.Number
-	view, err := s.read(ctx, r.op, p, p.part(id, n), metadata.ReadOptions{})
+	view, err := s.read(ctx, r.op, loc, loc.partAddress(id, n), metadata.ReadOptions{})
 	if err != nil {
 		return nil, err
 	}
 	if d := partData(view.State); d != nil {
 		return d, nil
 	}
-	w, err := r.rewrite(ctx, p.part(r.v.Upload, n), p.part(id, n), &mp.data, mp.info.Checksums, mp.info.ETag)
+	w, err := r.rewrite(ctx, loc.partAddress(r.v.Upload, n), loc.partAddress(id, n), &mp.data, mp.info.Checksums, mp.info.ETag)
 	if err != nil {
 		return nil, err
 	}
 	v := &metadata.Version{Kind: metadata.VersionPart, Size: mp.info.Size, ETag: mp.info.ETag, Checksums: mp.info.Checksums, ModTime: r.v.ModTime, Data: w.data}
 	var other *metadata.Data
-	done, err := w.commit(ctx, r.op, p, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	done, err := w.commit(ctx, r.op, loc, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 		if other = partData(base); other != nil {
 			return nil, r.conflict("another node has re-encoded the part")
 		}
 		next := *v
-		c := keep(base)
+		c := emptyChange(base)
 		next.Seq = c.NextSeq
 		c.NextSeq++
 		c.Current = &next
@@ -140,19 +140,19 @@ func (r *recoding) part(ctx context.Context, id metadata.UploadID, mp *manifestP
 		return nil, err
 	}
 	// If the upload was removed concurrently, the part is unreferenced and must be removed too.
-	up, err := s.multipart(r.op, p, id).read(ctx)
+	up, err := s.multipart(r.op, loc, id).read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if up == nil {
-		s.multipart(r.op, p, id).dropPart(ctx, n)
+		s.multipart(r.op, loc, id).dropPart(ctx, n)
 		return nil, r.conflict("the re-encoding was canceled")
 	}
 	d := partData(done.view.State)
 	if d == nil {
 		return nil, r.conflict("the re-encoding was canceled")
 	}
-	return d, r.done(nil, d.Size)
+	return d, r.countRewritten(nil, d.Size)
 }
 
 func partData(st *metadata.State) *metadata.Data {
@@ -164,8 +164,8 @@ func partData(st *metadata.State) *metadata.Data {
 
 // manifest stores the manifest of the new parts, or returns the one that is already stored.
 func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []manifestPart) (*metadata.Data, error) {
-	s, p := r.s, r.p
-	up, err := s.multipart(r.op, p, id).read(ctx)
+	s, loc := r.s, r.loc
+	up, err := s.multipart(r.op, loc, id).read(ctx)
 	switch {
 	case err != nil:
 		return nil, err
@@ -175,15 +175,15 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 		return up.Current.Completed.Manifest, nil
 	}
 	body := encodeManifest(parts)
-	h := s.hashing.new(bytes.NewReader(body), int64(len(body)), nil, true)
+	h := s.hashing.newHasher(bytes.NewReader(body), int64(len(body)), nil, true)
 	defer h.close()
 	// The list is small, and the parts are useless without it, so it may use the reserve of every
 	// drive.
 	shares := make(replacedShares)
-	for _, num := range p.group.Drives {
+	for _, num := range loc.group.Drives {
 		shares[num] = int64(len(body))
 	}
-	w, err := s.writeIn(ctx, r.op, p, p.upload(id), "", h, nil, false, s.c.ChunkSize, shares)
+	w, err := s.writeInChunks(ctx, r.op, loc, loc.uploadAddress(id), "", h, nil, false, s.c.ChunkSize, shares)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 		return nil, r.missingShardError(w, num)
 	}
 	var other *metadata.Data
-	_, err = w.commit(ctx, r.op, p, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	_, err = w.commit(ctx, r.op, loc, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 		other = nil
 		if base == nil || base.Current == nil || base.Current.Completed == nil {
 			return nil, r.conflict("the re-encoding was canceled")
@@ -200,7 +200,7 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 		if other = base.Current.Completed.Manifest; other != nil {
 			return nil, r.conflict("another node has already stored the re-encoded object's list of parts")
 		}
-		c := keep(base)
+		c := emptyChange(base)
 		next, final := *base.Current, *base.Current.Completed
 		final.Manifest = w.data
 		next.Completed = &final
@@ -215,32 +215,32 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 
 // commitUpload switches the version from the old parts to the new ones.
 func (r *recoding) commitUpload(ctx context.Context, id metadata.UploadID, manifest *metadata.Data) error {
-	_, err := r.s.update(ctx, r.op, r.p, r.p.object(), metadata.Operation{Query: r.query},
-		r.s.withEvent(ctx, r.p, eventOfChange, aboutChange, func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, error) {
-			at, err := r.still(base, rs, rm)
+	_, err := r.s.update(ctx, r.op, r.loc, r.loc.objectAddress(), metadata.Operation{Query: r.query},
+		r.s.withEvent(ctx, r.loc, eventOfChange, scopeChanged, func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, error) {
+			at, err := r.checkUnchanged(base, rs, round)
 			switch {
 			case err != nil:
 				return nil, err
 			case at.Upload == id:
-				return nil, nothing{} // another process has already committed it
+				return nil, noChange{} // another process has already committed it
 			case at.Manifest == nil || at.Manifest.ID != r.v.Manifest.ID:
 				return nil, r.conflict("the version's data changed concurrently")
 			}
 			// The old upload is removed with its manifest. Mark it completed first, so that a late
 			// retry of its completion sees that the completion was applied.
-			if err := rm.check(at); err != nil {
+			if err := round.requireCompleted(at); err != nil {
 				return nil, err
 			}
-			return r.rename(base, rs, at, func(v *metadata.Version) { v.Manifest, v.Upload = manifest, id })
+			return r.switchData(base, rs, at, func(v *metadata.Version) { v.Manifest, v.Upload = manifest, id })
 		}))
 	if err != nil {
 		return err
 	}
-	r.named = true
-	if err := r.s.multipart(r.op, r.p, id).endRecode(ctx); err != nil {
+	r.referenced = true
+	if err := r.s.multipart(r.op, r.loc, id).endRecode(ctx); err != nil {
 		// The re-encoding is committed. The next operation that finds the upload marks it as
 		// finished.
-		r.s.log.Debug("failed to mark a re-encoding as finished; will retry", "bucket", r.p.bucket.Name, "error", err)
+		r.s.log.Debug("failed to mark a re-encoding as finished; will retry", "bucket", r.loc.bucket.Name, "error", err)
 	}
 	return nil
 }
@@ -251,23 +251,23 @@ func (r *recoding) commitUpload(ctx context.Context, id metadata.UploadID, manif
 // one of its parts.
 func (s *Store) EndRecode(ctx context.Context, a metadata.Address) error {
 	const op = "EndRecode"
-	p, err := s.placeOfID(ctx, op, a.Bucket, a.Key)
-	if p == nil || err != nil {
+	loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
+	if loc == nil || err != nil {
 		return err
 	}
-	return s.multipart(op, p, a.Upload).endRecode(ctx)
+	return s.multipart(op, loc, a.Upload).endRecode(ctx)
 }
 
 func (u multipartUpload) endRecode(ctx context.Context) error {
 	st, err := u.read(ctx)
-	if err != nil || !underRecoding(st, u.id) {
+	if err != nil || !isRecodeUpload(st, u.id) {
 		return err
 	}
 	of := st.Current.Completed
 	// The version referenced the old upload when the re-encoding started. If it now references
 	// neither the old nor the new upload, it has been replaced permanently and will never reference
 	// the new one.
-	v, err := u.s.versionAt(ctx, u.op, u.p, of.Seq)
+	v, err := u.s.versionAt(ctx, u.op, u.loc, of.Seq)
 	switch {
 	case err != nil:
 		return err
@@ -275,7 +275,7 @@ func (u multipartUpload) endRecode(ctx context.Context) error {
 		// The version may have been switched to the new upload and then removed, while another
 		// version still shares the upload's data. In that case, ensureCompleted has marked the
 		// re-encoding as committed, so read the upload again before removing it.
-		if st, err = u.read(ctx); err != nil || !underRecoding(st, u.id) {
+		if st, err = u.read(ctx); err != nil || !isRecodeUpload(st, u.id) {
 			return err
 		}
 		return u.clear(ctx)
@@ -283,12 +283,12 @@ func (u multipartUpload) endRecode(ctx context.Context) error {
 		return nil // in progress, or to be resumed
 	}
 	final := *v
-	_, err = u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{},
-		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-			if !underRecoding(base, u.id) {
-				return nil, nothing{}
+	_, err = u.s.update(ctx, u.op, u.loc, u.address(), metadata.Operation{},
+		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
+			if !isRecodeUpload(base, u.id) {
+				return nil, noChange{}
 			}
-			c := keep(base)
+			c := emptyChange(base)
 			next := *base.Current
 			next.Completed = asUploaded(&final)
 			c.Current = &next

@@ -15,10 +15,10 @@ import (
 // is the number of bytes already sent. If the version now has different data, resumeIfReencoded
 // plans the rest of the response from that data and returns true.
 func (o *Object) resumeIfReencoded(op string, done int64) bool {
-	if o.seq == 0 || o.s.refresh(o.ctx, op, o.p, false) != nil {
+	if o.seq == 0 || o.s.refresh(o.ctx, op, o.loc, false) != nil {
 		return false
 	}
-	v, err := o.s.versionAt(o.ctx, op, o.p, o.seq)
+	v, err := o.s.versionAt(o.ctx, op, o.loc, o.seq)
 	if err != nil || !continues(v, o.version) {
 		return false
 	}
@@ -44,7 +44,7 @@ func (o *Object) rest(op string, v *metadata.Version, done int64) []piece {
 		return nil
 	}
 	rest := *o
-	rest.Offset, rest.Length, rest.pieces, rest.rows = o.Offset+done, o.Length-done, nil, nil
+	rest.Offset, rest.Length, rest.pieces, rest.inlineShards = o.Offset+done, o.Length-done, nil, nil
 	if rest.plan(op, v) != nil {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (o *Object) resume(rest []piece) bool {
 		return false
 	}
 	o.closeReaders()
-	o.pieces, o.rows, o.small = rest, nil, smallAhead{}
+	o.pieces, o.inlineShards, o.inlinePieces = rest, nil, inlinePrefetch{}
 	o.s.stats.rereads.Add(1)
 	return true
 }

@@ -15,14 +15,14 @@ import (
 type replacedShares map[uint16]int64
 
 // sharesOf returns the bytes that each drive stores for d.
-func sharesOf(p *place, d *metadata.Data) replacedShares {
+func sharesOf(loc *keyLocation, d *metadata.Data) replacedShares {
 	shares := make(replacedShares)
 	for i := range d.Chunks() {
 		size := d.Size
 		if !d.Inline() {
 			size = min(d.ChunkSize, d.Size-int64(i)*d.ChunkSize)
 		}
-		g := p.layout.Group(p.layout.ChunkPartition(d.ID, i, p.group.Partition))
+		g := loc.layout.Group(loc.layout.ChunkPartition(d.ID, i, loc.group.Partition))
 		for _, pos := range g.Places(d.Profile, d.Width, d.ID) {
 			shares[g.Drives[pos]] += shareOfChunk(d.Profile, size)
 		}
@@ -36,13 +36,13 @@ func shareOfChunk(p erasure.Profile, size int64) int64 {
 
 // take reports for each shard of a new chunk whether its drive's share covers it, and deducts the
 // shards that are covered. The result is nil for nil shares.
-func (s replacedShares) take(g placement.Group, places []int, p erasure.Profile, size int64) map[int]bool {
+func (s replacedShares) take(g placement.Group, positions []int, p erasure.Profile, size int64) map[int]bool {
 	if s == nil {
 		return nil
 	}
 	covered := make(map[int]bool)
 	share := shareOfChunk(p, size)
-	for j, pos := range places {
+	for j, pos := range positions {
 		if left, ok := s[g.Drives[pos]]; ok && left >= share {
 			s[g.Drives[pos]] = left - share
 			covered[j] = true
@@ -52,7 +52,7 @@ func (s replacedShares) take(g placement.Group, places []int, p erasure.Profile,
 }
 
 // missingShardError explains why a drive did not receive its shard of w.
-func (r *recoding) missingShardError(w *written, num uint16) error {
+func (r *recoding) missingShardError(w *stagedData, num uint16) error {
 	if full := uint16(w.fullDrive.Load()); full != 0 {
 		return errs.E("object."+r.op, errs.Full, fmt.Sprintf("drive %d is full", full))
 	}

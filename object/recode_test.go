@@ -59,7 +59,7 @@ func bodies(t testing.TB, g Named, bucket, key string) (list []bodyOf) {
 	t.Helper()
 	ctx := context.Background()
 	b, _ := g.control.Bucket(bucket)
-	p, err := g.locate(ctx, "test", b, key, false)
+	loc, err := g.locate(ctx, "test", b, key, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func bodies(t testing.TB, g Named, bucket, key string) (list []bodyOf) {
 			return
 		}
 		list = append(list, bodyOf{v.Seq, -1, *v.Manifest})
-		parts, err := g.manifestOf(ctx, "test", p, v.Upload, v.Manifest, nil)
+		parts, err := g.manifestOf(ctx, "test", loc, v.Upload, v.Manifest, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func bodies(t testing.TB, g Named, bucket, key string) (list []bodyOf) {
 		}
 	}
 	for below := ^uint64(0); ; {
-		view, err := g.read(ctx, "test", p, p.object(), metadata.ReadOptions{Query: metadata.Query{Below: below}})
+		view, err := g.read(ctx, "test", loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Below: below}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -92,7 +92,7 @@ func bodies(t testing.TB, g Named, bucket, key string) (list []bodyOf) {
 			below = view.State.Current.Seq
 			continue
 		}
-		next := rows(view.Versions).below(below)
+		next := versionRows(view.Versions).below(below)
 		if next == nil {
 			return list
 		}
@@ -249,10 +249,10 @@ func TestReencodingIsInvisibleToClients(t *testing.T) {
 			}
 		}
 		if n, err := recodeKey(g, 1, key, seqsOf(list), atOnce); err != nil || n != todo {
-			t.Fatalf("%s: %d bodies were re-coded, %d were to be: %v", key, n, todo, err)
+			t.Fatalf("%s: re-encoded %d data IDs, want %d; error %v", key, n, todo, err)
 		}
 		if n, err := recodeKey(g, 1, key, seqsOf(list), atOnce); err != nil || n != 0 {
-			t.Fatalf("%s: %d bodies were re-coded again: %v", key, n, err)
+			t.Fatalf("%s: a second pass re-encoded %d data IDs, want 0; error %v", key, n, err)
 		}
 		for _, b := range bodies(t, g, "bkt", key) {
 			p := want
@@ -265,12 +265,12 @@ func TestReencodingIsInvisibleToClients(t *testing.T) {
 		}
 	}
 	if after := s.see("bkt"); !reflect.DeepEqual(before, after) {
-		t.Errorf("clients see something else:\n%+v\n%+v", before.Infos, after.Infos)
+		t.Errorf("re-encoding changed the versions:\nwant %+v\ngot %+v", before.Infos, after.Infos)
 	}
 	s.vanish(old)
-	s.Named.manifs = manifestCache{} // Clear the cache, because the old manifests were deleted too.
+	s.Named.manifests = manifestCache{} // Clear the cache, because the old manifests were deleted too.
 	if after := s.see("bkt"); !reflect.DeepEqual(before, after) {
-		t.Errorf("once the old data are gone clients see something else:\n%+v\n%+v", before.Infos, after.Infos)
+		t.Errorf("collecting the old data changed the versions:\nwant %+v\ngot %+v", before.Infos, after.Infos)
 	}
 }
 
@@ -324,10 +324,10 @@ func TestReencodingWaitsForOfflineDrives(t *testing.T) {
 			s.down[num].Store(true)
 			before := bodies(t, g, "bkt", key)
 			if n, err := recodeKey(g, 1, key, seqsOf(before), atOnce); !errs.Is(err, errs.Unavailable) && n == 0 {
-				t.Fatalf("%s, drive %d away: %v", key, num, err)
+				t.Fatalf("%s, drive %d offline: got %v, want an Unavailable error", key, num, err)
 			}
 			if after := bodies(t, g, "bkt", key); !reflect.DeepEqual(before, after) {
-				t.Fatalf("%s, drive %d away: it was re-coded with fewer shards", key, num)
+				t.Fatalf("%s, drive %d offline: the object was re-encoded, want it unchanged", key, num)
 			}
 			// A write with one parity shard is acknowledged without it, so the read may need this drive.
 			s.down[num].Store(false)
@@ -359,7 +359,7 @@ func TestRecentMultipartObjectIsNotReencoded(t *testing.T) {
 	s.upload(s.Named, "bkt", "k", UploadOptions{Class: ClassReduced}, 100, 200)
 	s.reduce(2, 2)
 	if n, err := recodeKey(s.Named, 1, "k", seqsOf(bodies(t, s.Named, "bkt", "k")), atOnce); n != 0 || !errs.Is(errors.Unwrap(err), errs.Busy) && !errs.Is(err, errs.Busy) {
-		t.Fatalf("%d bodies, %v", n, err)
+		t.Fatalf("re-encoded %d data IDs with error %v, want the re-encoding to be postponed", n, err)
 	}
 }
 

@@ -46,15 +46,15 @@ func (e *needCompleted) Error() string {
 	return fmt.Sprintf("object: upload %x must be marked as completed before its object version is removed", e.upload)
 }
 
-// nothing is the error that a decide callback returns if the record needs no change.
-type nothing struct{}
+// noChange is the error that a decide callback returns if the record needs no change.
+type noChange struct{}
 
-func (nothing) Error() string { return "object: nothing to do" }
+func (noChange) Error() string { return "object: nothing to do" }
 
-// rows holds the version rows that were read with a record.
-type rows []metadata.Version
+// versionRows holds the version rows that were read with a record.
+type versionRows []metadata.Version
 
-func (r rows) bySeq(seq uint64) *metadata.Version {
+func (r versionRows) bySeq(seq uint64) *metadata.Version {
 	for i := range r {
 		if r[i].Seq == seq {
 			return &r[i]
@@ -64,7 +64,7 @@ func (r rows) bySeq(seq uint64) *metadata.Version {
 }
 
 // below returns the newest row with a sequence number below seq.
-func (r rows) below(seq uint64) *metadata.Version {
+func (r versionRows) below(seq uint64) *metadata.Version {
 	var best *metadata.Version
 	for i := range r {
 		if r[i].Seq < seq && (best == nil || r[i].Seq > best.Seq) {
@@ -115,9 +115,9 @@ func newVersionID(seq uint64, salt [8]byte) metadata.VersionID {
 // seqOf returns the sequence number encoded in a non-null version ID.
 func seqOf(id metadata.VersionID) uint64 { return binary.BigEndian.Uint64(id[:8]) }
 
-// find returns the version with the given ID, which is either current or in r. If the required row
+// findVersion returns the version with the given ID, which is either current or in r. If the required row
 // is not in r, the second result is its sequence number. Otherwise it is 0.
-func find(st *metadata.State, r rows, id metadata.VersionID) (*metadata.Version, uint64) {
+func findVersion(st *metadata.State, r versionRows, id metadata.VersionID) (*metadata.Version, uint64) {
 	if st == nil || st.Current == nil {
 		return nil, 0
 	}
@@ -141,9 +141,9 @@ func find(st *metadata.State, r rows, id metadata.VersionID) (*metadata.Version,
 	return v, 0
 }
 
-// keep returns a no-op change, which leaves base as it is. Callers use it as the starting point for
+// emptyChange returns a no-op change, which leaves base as it is. Callers use it as the starting point for
 // their own change.
-func keep(base *metadata.State) *metadata.Change {
+func emptyChange(base *metadata.State) *metadata.Change {
 	c := &metadata.Change{NextSeq: 1}
 	if base != nil {
 		c.Current, c.Older, c.NullSeq = base.Current, base.Older, base.NullSeq
@@ -179,21 +179,21 @@ func nextSeq(next uint64, at time.Time, salt [8]byte) uint64 {
 	return next + random
 }
 
-// push returns a change that makes v the current version, following the rules of the bucket's
+// pushVersion returns a change that makes v the current version, following the rules of the bucket's
 // versioning state. It sets v's ID, Seq and ModTime (see nextModTime).
-func push(base *metadata.State, r rows, v *metadata.Version, state Versioning, salt [8]byte, now time.Time, rm *removal) (*metadata.Change, error) {
-	if err := cmp.Or(checkVersioningCurrent(base, state), rm.slowClock); err != nil {
+func pushVersion(base *metadata.State, r versionRows, v *metadata.Version, state Versioning, salt [8]byte, now time.Time, round *roundState) (*metadata.Change, error) {
+	if err := cmp.Or(checkVersioningCurrent(base, state), round.slowClock); err != nil {
 		return nil, err
 	}
-	c := keep(base)
+	c := emptyChange(base)
 	old := c.Current
 	v.Seq = c.NextSeq
-	if state == Enabled && rm.timedSeqs {
-		v.Seq = nextSeq(c.NextSeq, metadata.SeqTime(rm.ballot, now), salt)
+	if state == Enabled && round.timedSeqs {
+		v.Seq = nextSeq(c.NextSeq, metadata.SeqTime(round.ballot, now), salt)
 	}
 	c.NextSeq = v.Seq + 1
 	replaces := state != Enabled && old != nil && c.NullSeq == old.Seq
-	modTime, err := nextModTime(base, r, replaces, now, rm)
+	modTime, err := nextModTime(base, r, replaces, now, round)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +205,7 @@ func push(base *metadata.State, r rows, v *metadata.Version, state Versioning, s
 		switch {
 		case c.NullSeq == 0:
 		case replaces:
-			dead, err := rm.take(old)
+			dead, err := round.releaseData(old)
 			if err != nil {
 				return nil, err
 			}
@@ -216,7 +216,7 @@ func push(base *metadata.State, r rows, v *metadata.Version, state Versioning, s
 			if row == nil {
 				return nil, &needRow{c.NullSeq}
 			}
-			dead, err := rm.take(row)
+			dead, err := round.releaseData(row)
 			if err != nil {
 				return nil, err
 			}
@@ -229,7 +229,7 @@ func push(base *metadata.State, r rows, v *metadata.Version, state Versioning, s
 	if old != nil {
 		// The old version becomes noncurrent. Its upload must be marked completed first, because a
 		// retried completion looks only at the current version.
-		if err := rm.check(old); err != nil {
+		if err := round.requireCompleted(old); err != nil {
 			return nil, err
 		}
 		c.Put = append(c.Put, *old)
@@ -240,28 +240,28 @@ func push(base *metadata.State, r rows, v *metadata.Version, state Versioning, s
 }
 
 // deleteCurrent implements a DELETE without a version ID. It removes the object in an unversioned
-// bucket, and adds a delete marker otherwise. It returns nothing{} if an unversioned key does not
+// bucket, and adds a delete marker otherwise. It returns noChange{} if an unversioned key does not
 // exist.
-func deleteCurrent(base *metadata.State, r rows, marker *metadata.Version, state Versioning, salt [8]byte, now time.Time, rm *removal) (*metadata.Change, error) {
+func deleteCurrent(base *metadata.State, r versionRows, marker *metadata.Version, state Versioning, salt [8]byte, now time.Time, round *roundState) (*metadata.Change, error) {
 	if state != Unversioned {
-		return push(base, r, marker, state, salt, now, rm)
+		return pushVersion(base, r, marker, state, salt, now, round)
 	}
 	if base == nil || base.Current == nil {
-		return nil, nothing{}
+		return nil, noChange{}
 	}
 	if err := checkVersioningCurrent(base, state); err != nil {
 		return nil, err
 	}
-	return removeVersion(base, r, base.Current, rm)
+	return removeVersion(base, r, base.Current, round)
 }
 
 // removeVersion permanently removes v, which must be base's current version or in r.
-func removeVersion(base *metadata.State, r rows, v *metadata.Version, rm *removal) (*metadata.Change, error) {
-	dead, err := rm.take(v)
+func removeVersion(base *metadata.State, r versionRows, v *metadata.Version, round *roundState) (*metadata.Change, error) {
+	dead, err := round.releaseData(v)
 	if err != nil {
 		return nil, err
 	}
-	c := keep(base)
+	c := emptyChange(base)
 	c.Dead = dead
 	if v.Seq == c.NullSeq {
 		c.NullSeq = 0
@@ -287,7 +287,7 @@ func removeVersion(base *metadata.State, r rows, v *metadata.Version, rm *remova
 
 // replaceInPlace returns a change that replaces the version with the same sequence number.
 func replaceInPlace(base *metadata.State, changed *metadata.Version) *metadata.Change {
-	c := keep(base)
+	c := emptyChange(base)
 	if c.Current.Seq == changed.Seq {
 		c.Current = changed
 	} else {

@@ -59,24 +59,24 @@ func TestFirstReducedRedundancyWriteMarksBucket(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := write(s); !errs.Is(err, errs.Unavailable) {
-				t.Fatalf("nobody was told, and the answer is %v", err)
+				t.Fatalf("the bucket could not be marked: got %v, want the kind Unavailable", err)
 			}
 			if _, err := s.Head(ctx, "bkt", "k", GetOptions{}); !errors.Is(err, ErrNoSuchKey) {
-				t.Errorf("it is there: %v", err)
+				t.Errorf("reading the rejected object: got %v, want ErrNoSuchKey", err)
 			}
 			if b, _ := control.Bucket("bkt"); b.Config.MayHoldReduced() {
-				t.Error("the bucket is said to have such data")
+				t.Error("the bucket is marked as having reduced redundancy data, want no mark")
 			}
 			control.muted.Store(false)
 			if err := write(s); err != nil {
 				t.Fatal(err)
 			}
 			if b, _ := control.Bucket("bkt"); !b.Config.MayHoldReduced() {
-				t.Error("the bucket is said to have no such data")
+				t.Error("the bucket is not marked as having reduced redundancy data")
 			}
 			control.muted.Store(true)
 			if err := write(s); err != nil {
-				t.Errorf("it was announced before, and the answer is %v", err)
+				t.Errorf("a write to a marked bucket: got %v, want nil", err)
 			}
 		})
 	}

@@ -13,43 +13,43 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// read reads a register of p from a quorum.
-func (s *Store) read(ctx context.Context, op string, p *place, a metadata.Address, o metadata.ReadOptions) (*metadata.View, error) {
-	w := retryBudget{shared: p.retryBudget}
+// read reads a register of loc from a quorum.
+func (s *Store) read(ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.ReadOptions) (*metadata.View, error) {
+	w := retryBudget{shared: loc.retryBudget}
 	for {
-		o.BucketEpoch = p.bucket.Epoch
-		v, err := s.meta.Read(ctx, p.group, a, o)
+		o.BucketEpoch = loc.bucket.Epoch
+		v, err := s.meta.Read(ctx, loc.group, a, o)
 		if err == nil {
 			if _, err := freshness.AfterQuorum(ctx); err != nil {
 				return nil, err
 			}
 		}
-		if err == nil || !s.isStalePlace(p, err) {
+		if err == nil || !s.isStaleLocation(loc, err) {
 			return v, errs.Wrap("object."+op, err)
 		}
-		if err := s.follow(ctx, op, p, false, &w, err); err != nil {
+		if err := s.follow(ctx, op, loc, false, &w, err); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// decide is a callback that computes the change that an update makes to the state base. It may be
+// decideFunc is a callback that computes the change that an update makes to the state base. It may be
 // called several times; see round.go for the rules that follow from this.
-type decide func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error)
+type decideFunc func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error)
 
-// update runs one operation on a register of p until it is committed or fails. If d returns
+// update runs one operation on a register of loc until it is committed or fails. If d returns
 // needRow, needRows, needNewestRow or needCompleted, update fetches the rows or marks the upload,
-// and retries. If d returns nothing{} or unchanged{}, update succeeds without a change.
-func (s *Store) update(ctx context.Context, op string, p *place, a metadata.Address, o metadata.Operation, d decide) (outcome, error) {
-	return s.updateBody(ctx, op, p, a, o, d, nil)
+// and retries. If d returns noChange{} or unchanged{}, update succeeds without a change.
+func (s *Store) update(ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc) (outcome, error) {
+	return s.updateBody(ctx, op, loc, a, o, d, nil)
 }
 
-// together calls f concurrently for n register updates. Each call gets a metadata.Turn, through
+// updateBatch calls f concurrently for n register updates. Each call gets a metadata.Turn, through
 // which the updates share their messages and syncs. The Turn is nil if n is 1 or the cluster does
 // not support batched updates.
-func (s *Store) together(n int, f func(i int, turn *metadata.Turn)) {
+func (s *Store) updateBatch(n int, f func(i int, turn *metadata.Turn)) {
 	if n == 1 || !s.c.Features.Supports(upgrade.BatchedUpdates) {
-		each(n, drivesAtOnce, func(i int) { f(i, nil) })
+		each(n, driveConcurrency, func(i int) { f(i, nil) })
 		return
 	}
 	for from := 0; from < n; from += metadata.MaxMany {
@@ -103,43 +103,43 @@ func (m *proposals) chosen(st *metadata.State, id metadata.OpID) *metadata.Chang
 // updateBody is like update for an operation that references written data. body may be nil. If the
 // partition changes members, the operation is retried in the new epoch with the same ID, without
 // writing the data again.
-func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.Address, o metadata.Operation, d decide, body *written) (outcome, error) {
-	rm := &removal{locks: retentionClock{s}, bucket: &p.bucket, timedSeqs: s.c.Features.Supports(upgrade.Replication)}
-	rm.peers, _ = s.control.(PeerClocks)
-	rm.slowClock = s.checkNotBehind(ctx, op)
-	wait := retryBudget{shared: p.retryBudget}
-	var made proposals
+func (s *Store) updateBody(ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc, body *stagedData) (outcome, error) {
+	round := &roundState{locks: retentionClock{s}, bucket: &loc.bucket, timedSeqs: s.c.Features.Supports(upgrade.Replication)}
+	round.peers, _ = s.control.(PeerClocks)
+	round.slowClock = s.checkNotBehind(ctx, op)
+	wait := retryBudget{shared: loc.retryBudget}
+	var created proposals
 	var events eventWait
 	var loss lossCheck
 	if o.ID == 0 {
 		o.ID, o.SingleUse = newOpID(), true
 	}
 	o.Round = func(b metadata.Ballot) {
-		rm.ballot = b
-		rm.requested = o.Query.Seqs
-		rm.requestedNewest = o.Query.Below == ^uint64(0)
+		round.ballot = b
+		round.requestedRows = o.Query.Seqs
+		round.requestedNewest = o.Query.Below == ^uint64(0)
 	}
 	o.Apply = func(base *metadata.State, named []metadata.Version) (c *metadata.Change, err error) {
-		if err := s.checkSettings(ctx, p); err != nil {
+		if err := s.checkSettings(ctx, loc); err != nil {
 			return nil, err
 		}
-		c, err = d(base, rows(named), rm)
-		if err == nil && a.Kind == metadata.KindObject && involvesReplication(p, base, c) {
-			m := marking{p: p, ballot: rm.ballot, now: s.now(), rules: p.bucket.Config.Replication(),
+		c, err = d(base, versionRows(named), round)
+		if err == nil && a.Kind == metadata.KindObject && involvesReplication(loc, base, c) {
+			m := marking{loc: loc, ballot: round.ballot, now: s.now(), rules: loc.bucket.Config.Replication(),
 				checks: s.c.Features.Supports(upgrade.ReplicationChecks), withholds: s.c.Features.Supports(upgrade.WriteOffs)}
-			if m.removesLost, err = loss.removesLost(s, p, base, c); err == nil {
-				err = m.apply(base, rows(named), c)
+			if m.removesLost, err = loss.removesLost(s, loc, base, c); err == nil {
+				err = m.apply(base, versionRows(named), c)
 			}
 		}
 		if err == nil {
 			err = events.admit(base, c)
 		}
-		made.last = c
+		created.last = c
 		return c, err
 	}
 	pin := o.Pin
 	o.Pin = func(ctx context.Context, b metadata.Ballot) error {
-		made.sent = append(made.sent, proposal{b, made.last})
+		created.sent = append(created.sent, proposal{b, created.last})
 		if body != nil {
 			body.sent.Store(true)
 		}
@@ -150,21 +150,21 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 	}
 	for i := 0; ; {
 		if body != nil {
-			if err := body.follow(p.layout); err != nil {
+			if err := body.followLayout(loc.layout); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
 			o.Persist = body.persist
 		}
-		o.BucketEpoch = p.bucket.Epoch
+		o.BucketEpoch = loc.bucket.Epoch
 		update := s.meta.Update
-		if p.turn != nil {
-			update = p.turn.Update
+		if loc.turn != nil {
+			update = loc.turn.Update
 		}
-		v, err := update(ctx, p.group, a, o)
+		v, err := update(ctx, loc.group, a, o)
 		if err == nil {
-			c := made.chosen(v.State, o.ID)
+			c := created.chosen(v.State, o.ID)
 			events.countLoss(s, a, c)
-			s.publishChanges(&p.bucket, rm.changes[c], v.State, o.ID)
+			s.publishChanges(&loc.bucket, round.changes[c], v.State, o.ID)
 			return outcome{v, c}, nil
 		}
 		var row *needRow
@@ -172,35 +172,35 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 		var up *needCompleted
 		var same unchanged
 		switch {
-		case errors.As(err, &nothing{}):
+		case errors.As(err, &noChange{}):
 			return outcome{}, nil
 		case errors.As(err, &same):
 			if o.Overrule != metadata.OverruleNever {
 				return outcome{}, nil // This was the second round.
 			}
-			if o.Overrule = s.checkMembers(ctx, p, a, same.base); o.Overrule == metadata.OverruleNever {
+			if o.Overrule = s.checkMembers(ctx, loc, a, same.base); o.Overrule == metadata.OverruleNever {
 				return outcome{}, nil
 			}
 		case errors.Is(err, errBucketChanged):
-			if err := s.reload(ctx, op, p, true, nil); err != nil {
+			if err := s.reload(ctx, op, loc, true, nil); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
 		case errors.Is(err, errEventsFull):
-			if err := events.wait(ctx, s, op, p); err != nil {
+			if err := events.wait(ctx, s, op, loc); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
-		case s.isStalePlace(p, err):
+		case s.isStaleLocation(loc, err):
 			if o.Sent.IsZero() {
 				o.Sent = metadata.SentBallot(err)
 			}
-			if err := s.follow(ctx, op, p, true, &wait, err); err != nil {
+			if err := s.follow(ctx, op, loc, true, &wait, err); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
-		case i == attempts && !errs.Is(err, errs.Unknown): // Busy would claim that nothing was applied.
+		case i == maxAttempts && !errs.Is(err, errs.Unknown): // Busy would claim that nothing was applied.
 			return outcome{}, errs.As("object."+op, errs.Busy, err)
 		case errors.Is(err, errCountShards):
 			i++
-			if err := loss.count(ctx, s, p); err != nil && !s.isStalePlace(p, err) {
+			if err := loss.count(ctx, s, loc); err != nil && !s.isStaleLocation(loc, err) {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
 		case errors.As(err, &row):
@@ -216,10 +216,10 @@ func (s *Store) updateBody(ctx context.Context, op string, p *place, a metadata.
 			o.Query.Below = ^uint64(0)
 		case errors.As(err, &up):
 			i++
-			if err := s.multipart(op, p, up.upload).ensureCompleted(ctx); err != nil {
+			if err := s.multipart(op, loc, up.upload).ensureCompleted(ctx); err != nil {
 				return outcome{}, err
 			}
-			rm.add(up.upload)
+			round.addCompleted(up.upload)
 		default:
 			return outcome{}, errs.Wrap("object."+op, err)
 		}

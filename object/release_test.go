@@ -15,8 +15,8 @@ func (s *sink) Write(context.Context, []byte) error { return nil }
 func (s *sink) Abort()                              { s.aborted = true }
 func (s *sink) Persisted() bool                     { return s.durable }
 
-func writtenTo(last *sink) *written {
-	return &written{first: chunkShards{writers: []disk.ShardWriter{&sink{durable: true}, nil, last}}}
+func writtenTo(last *sink) *stagedData {
+	return &stagedData{first: chunkShards{writers: []disk.ShardWriter{&sink{durable: true}, nil, last}}}
 }
 
 // If a slow drive has not yet persisted a shard, the shard's writer must not be aborted, no matter
@@ -26,7 +26,7 @@ func TestFastWritesDoNotAbortSlowDrives(t *testing.T) {
 	s := &Store{now: func() time.Time { return now }}
 	for range maxReleases * 3 / 4 {
 		// Simulate writes left over from another drive that hung briefly.
-		s.release(writtenTo(&sink{}))
+		s.scheduleRelease(writtenTo(&sink{}))
 	}
 	now = now.Add(releaseAfter)
 	var late []*sink
@@ -35,21 +35,21 @@ func TestFastWritesDoNotAbortSlowDrives(t *testing.T) {
 		if !last.durable {
 			late = append(late, last)
 		}
-		s.release(writtenTo(last))
+		s.scheduleRelease(writtenTo(last))
 	}
 	for i, l := range late {
 		if l.aborted {
-			t.Fatalf("of %d late shards number %d is gone at once", len(late), i)
+			t.Fatalf("of %d late shards, number %d was aborted immediately", len(late), i)
 		}
 	}
-	if n := len(s.releases.list); n > 2*len(late)+lookReleases {
-		t.Errorf("%d bodies are kept for %d late shards", n, len(late))
+	if n := len(s.releases.list); n > 2*len(late)+pruneInterval {
+		t.Errorf("%d writes are queued for %d late shards", n, len(late))
 	}
 	now = now.Add(releaseAfter)
-	s.release(writtenTo(&sink{durable: true}))
+	s.scheduleRelease(writtenTo(&sink{durable: true}))
 	for i, l := range late {
 		if !l.aborted {
-			t.Fatalf("late shard %d is kept for ever", i)
+			t.Fatalf("late shard %d was never aborted", i)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestLateShardWritersAreLimited(t *testing.T) {
 	var all []*sink
 	for range 300 {
 		all = append(all, &sink{})
-		s.release(writtenTo(all[len(all)-1]))
+		s.scheduleRelease(writtenTo(all[len(all)-1]))
 	}
 	for i, l := range all {
 		if l.aborted != (i < 200) {

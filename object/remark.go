@@ -25,17 +25,17 @@ const (
 type remarking struct {
 	destination string
 	newestOnly  bool // consider only the newest version that has a mark
-	// wanted selects the versions to change. v is nil for a deletion, and mark if there is none.
-	wanted func(p *place, s *ReplicationState, mark *Mark, v *metadata.Version) bool
-	change func(s *ReplicationState, b metadata.Ballot, now time.Time)
+	// selects selects the versions to change. v is nil for a deletion, and mark if there is none.
+	selects func(loc *keyLocation, s *ReplicationState, mark *Mark, v *metadata.Version) bool
+	change  func(s *ReplicationState, b metadata.Ballot, now time.Time)
 }
 
 // selectingRule returns the enabled rule that selects v for a destination, or nil. v may be nil.
-func selectingRule(p *place, destination string, v *metadata.Version) *bucket.ReplicationRule {
+func selectingRule(loc *keyLocation, destination string, v *metadata.Version) *bucket.ReplicationRule {
 	if v == nil {
 		return nil
 	}
-	for _, r := range p.bucket.Config.Replication().Match(string(p.key), tagTest(v)) {
+	for _, r := range loc.bucket.Config.Replication().Match(string(loc.key), tagTest(v)) {
 		if r.Destination() == destination && (v.IsLive() || r.DeleteMarkers) {
 			return r
 		}
@@ -47,12 +47,12 @@ func selectingRule(p *place, destination string, v *metadata.Version) *bucket.Re
 // are written during the call are marked by their own commits.
 func (r Replicator) Mark(ctx context.Context, a metadata.Address, destination string, scope MarkScope) (marked int, err error) {
 	return r.remark(ctx, a, remarking{destination: destination,
-		wanted: func(p *place, s *ReplicationState, mark *Mark, v *metadata.Version) bool {
+		selects: func(loc *keyLocation, s *ReplicationState, mark *Mark, v *metadata.Version) bool {
 			if scope == MarkFailed {
 				return mark != nil && mark.Failure != ""
 			}
-			rule := selectingRule(p, destination, v)
-			return mark == nil && rule != nil && (!s.Replica || r.SupportsChecks() && relays(&p.bucket, rule, s.Via))
+			rule := selectingRule(loc, destination, v)
+			return mark == nil && rule != nil && (!s.Replica || r.SupportsChecks() && relays(&loc.bucket, rule, s.Via))
 		},
 		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) {
 			if scope == MarkExisting && s.Replica {
@@ -68,8 +68,8 @@ func (r Replicator) Mark(ctx context.Context, a metadata.Address, destination st
 // so it can be repeated. id must not be zero.
 func (r Replicator) Resync(ctx context.Context, a metadata.Address, destination string, id uint64) (marked int, err error) {
 	return r.remark(ctx, a, remarking{destination: destination,
-		wanted: func(p *place, s *ReplicationState, mark *Mark, v *metadata.Version) bool {
-			rule := selectingRule(p, destination, v)
+		selects: func(loc *keyLocation, s *ReplicationState, mark *Mark, v *metadata.Version) bool {
+			rule := selectingRule(loc, destination, v)
 			return (mark == nil || mark.resync != id) && rule != nil && !(s.Replica && rule.Replicas == bucket.SkipReplicas)
 		},
 		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) {
@@ -83,7 +83,7 @@ func (r Replicator) Resync(ctx context.Context, a metadata.Address, destination 
 // and holds back the watermark as old does.
 func (r Replicator) ResendNewest(ctx context.Context, a metadata.Address, old Mark) error {
 	_, err := r.remark(ctx, a, remarking{destination: old.Destination, newestOnly: true,
-		wanted: func(_ *place, _ *ReplicationState, mark *Mark, v *metadata.Version) bool {
+		selects: func(_ *keyLocation, _ *ReplicationState, mark *Mark, v *metadata.Version) bool {
 			return v != nil && mark != nil && mark.Delivered
 		},
 		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) {
@@ -99,31 +99,33 @@ func (r Replicator) ResendNewest(ctx context.Context, a metadata.Address, old Ma
 // all versions fail if the key has a withheld deletion.
 func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking) (marked int, err error) {
 	const op = "Mark"
-	p, exists, err := r.place(ctx, op, a)
+	loc, exists, err := r.locate(ctx, op, a)
 	if err != nil || !exists {
 		return 0, err
 	}
-	wanted := func(s *ReplicationState, v *metadata.Version) bool { return x.wanted(p, s, s.Mark(x.destination), v) }
+	wanted := func(s *ReplicationState, v *metadata.Version) bool {
+		return x.selects(loc, s, s.Mark(x.destination), v)
+	}
 	now := r.s.now()
 	var withheldBelow uint64 // the sequence number of the newest object, if it is lost
 	flush := func(seqs []uint64) error {
 		q := metadata.Query{Seqs: slices.DeleteFunc(slices.Clone(seqs), func(seq uint64) bool { return seq == 0 })}
-		d, result := withResult(func(base *metadata.State, rs rows, rm *removal) (_ *metadata.Change, n int, _ error) {
+		d, result := withResult(func(base *metadata.State, rs versionRows, round *roundState) (_ *metadata.Change, n int, _ error) {
 			if base == nil {
-				return nil, 0, nothing{}
+				return nil, 0, noChange{}
 			}
 			key, err := parseReplication(base.Backlog.Deletion)
 			if err != nil {
 				return nil, 0, err
 			}
 			withheld := !x.newestOnly && slices.Contains(key.withheld, x.destination)
-			e := markEdit{base: base, r: rs, c: keep(base)}
+			e := markEdit{base: base, r: rs, c: emptyChange(base)}
 			for _, seq := range seqs {
 				err := e.edit(seq, func(s *ReplicationState, v *metadata.Version) {
 					if !wanted(s, v) {
 						return
 					}
-					x.change(s, rm.ballot, now)
+					x.change(s, round.ballot, now)
 					switch {
 					case seq != 0 && seq < withheldBelow:
 						s.Mark(x.destination).Failure = failureNewerLost
@@ -140,14 +142,14 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 			c, err := e.change()
 			return c, n, err
 		})
-		done, err := r.s.update(ctx, op, p, a, metadata.Operation{Query: q, Grows: true}, d)
+		done, err := r.s.update(ctx, op, loc, a, metadata.Operation{Query: q, Grows: true}, d)
 		marked += result(done, err)
 		return err
 	}
 	// The versions that need a mark can depend on which one is the newest, so walk again if that
 	// version is deleted during the walk.
-	for range attempts {
-		view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true})
+	for range maxAttempts {
+		view, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true})
 		if err != nil || view.State == nil {
 			return marked, err
 		}
@@ -159,7 +161,7 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 		paged, lost := false, lostMarkers{found: map[uint64]bool{}}
 		var top *metadata.Version // the newest version that decides what the destination serves
 		if st.Current != nil {
-			paged, err = r.eachVersion(ctx, p, st, func(v *metadata.Version) (bool, error) {
+			paged, err = r.eachVersion(ctx, loc, st, func(v *metadata.Version) (bool, error) {
 				s, err := parseReplication(v.Replication)
 				if err != nil {
 					return false, err
@@ -172,14 +174,14 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 					top = v
 				}
 				// A delete marker that has a mark was written while its object was intact.
-				return !x.newestOnly || unmarked, lost.visit(ctx, r.s, p, v, selected && unmarked)
+				return !x.newestOnly || unmarked, lost.visit(ctx, r.s, loc, v, selected && unmarked)
 			})
 		}
 		seqs = slices.DeleteFunc(seqs, func(seq uint64) bool { return lost.found[seq] })
 		belowTop := func(seq uint64) bool { return seq != 0 && top != nil && seq < top.Seq }
 		if withheldBelow = 0; err == nil && !x.newestOnly && slices.ContainsFunc(seqs, belowTop) {
 			var topLost bool
-			if topLost, err = r.s.isLost(ctx, p, top); topLost {
+			if topLost, err = r.s.isLost(ctx, loc, top); topLost {
 				withheldBelow = top.Seq
 			}
 		}
@@ -191,13 +193,13 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 				err = flush(some)
 			}
 		}
-		if err != nil && r.s.isStalePlace(p, err) {
+		if err != nil && r.s.isStaleLocation(loc, err) {
 			continue
 		}
 		if err != nil || !paged {
 			return marked, errs.Wrap("object."+op, err)
 		}
-		if newest, err := r.s.versionAt(ctx, op, p, st.Current.Seq); err != nil || newest != nil {
+		if newest, err := r.s.versionAt(ctx, op, loc, st.Current.Seq); err != nil || newest != nil {
 			return marked, err
 		}
 	}

@@ -17,17 +17,17 @@ import (
 // delayed request itself must not be dropped, because the earlier repair may have finished before
 // this damage was found.
 func (s *Store) requestRepair(g placement.Group, a metadata.Address, positions ...uint8) {
-	switch wait, ask := s.asked.wait(a, s.now()); {
+	switch wait, ask := s.repairThrottle.schedule(a, s.now()); {
 	case !ask:
 		return
 	case wait > 0:
 		s.background.Go(func() {
-			defer s.asked.waited()
+			defer s.repairThrottle.delayEnded()
 			timer := time.NewTimer(wait)
 			defer timer.Stop()
 			select {
 			case <-timer.C:
-			case <-s.ending:
+			case <-s.closeStarted:
 			}
 			s.queueRepair(g, a, nil)
 		})
@@ -42,7 +42,7 @@ func (s *Store) queueRepair(g placement.Group, a metadata.Address, positions []u
 			positions = append(positions, uint8(i))
 		}
 	}
-	s.stats.repairsAsked.Add(1)
+	s.stats.repairsQueued.Add(1)
 	row := metadata.RepairRow{Address: a, Partition: g.Partition, Positions: positions}
 	s.cleanup(func(ctx context.Context) {
 		kept := 0
@@ -66,44 +66,44 @@ func (s *Store) queueRepair(g placement.Group, a metadata.Address, positions []u
 // repairThrottle tracks the registers that were recently reported for repair, so that repeated
 // reads of a damaged object do not each write a repair row.
 type repairThrottle struct {
-	mu      sync.Mutex           // guards the fields below
-	by      map[string]time.Time // time of the last report, or of the scheduled one
-	waiting int
+	mu          sync.Mutex           // guards the fields below
+	lastRequest map[string]time.Time // time of the last report, or of the scheduled one
+	waiting     int
 }
 
 const (
-	reportEvery = 30 * time.Second
-	maxRecent   = 4096
-	maxWaiting  = 1024
+	repairInterval = 30 * time.Second
+	maxRecent      = 4096
+	maxWaiting     = 1024
 )
 
-// wait returns whether a repair of the register should be requested, and how long to wait first. If
+// schedule returns whether a repair of the register should be requested, and how long to wait first. If
 // the delay is not 0, the caller must call r.waited when the delay has passed.
-func (r *repairThrottle) wait(a metadata.Address, now time.Time) (wait time.Duration, report bool) {
+func (r *repairThrottle) schedule(a metadata.Address, now time.Time) (wait time.Duration, report bool) {
 	k := string(a.AppendTo(nil))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at, ok := r.by[k]; ok {
+	if at, ok := r.lastRequest[k]; ok {
 		switch since := now.Sub(at); {
-		case since < 0 && since >= -reportEvery:
+		case since < 0 && since >= -repairInterval:
 			return 0, false // a report is already scheduled
-		case since >= 0 && since < reportEvery:
-			wait = reportEvery - since
+		case since >= 0 && since < repairInterval:
+			wait = repairInterval - since
 		}
 	}
-	if len(r.by) >= maxRecent || r.by == nil {
-		r.by = make(map[string]time.Time)
+	if len(r.lastRequest) >= maxRecent || r.lastRequest == nil {
+		r.lastRequest = make(map[string]time.Time)
 	}
 	if r.waiting == maxWaiting {
 		wait = 0
 	} else if wait > 0 {
 		r.waiting++
 	}
-	r.by[k] = now.Add(wait)
+	r.lastRequest[k] = now.Add(wait)
 	return wait, true
 }
 
-func (r *repairThrottle) waited() {
+func (r *repairThrottle) delayEnded() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.waiting--

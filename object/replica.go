@@ -56,7 +56,7 @@ func (in *insertion) locateReplica(ctx context.Context, s *Store, g *Origin) err
 	if id, native := parseVersionID(g.VersionID); native && seqOf(id) == seq {
 		return nil // The version can only be in the rows that the commit reads.
 	}
-	v, _, err := s.resolveVersion(ctx, in.op, in.p, g.VersionID, metadata.ReadOptions{Unannotated: true})
+	v, _, err := s.resolveVersion(ctx, in.op, in.loc, g.VersionID, metadata.ReadOptions{Unannotated: true})
 	switch {
 	case err != nil && !errs.Is(err, errs.Invalid):
 		return err
@@ -69,25 +69,25 @@ func (in *insertion) locateReplica(ctx context.Context, s *Store, g *Origin) err
 }
 
 func (in *insertion) exists() error {
-	return fail(in.op, &Failure{Reason: ErrReplicaExists, Bucket: in.p.bucket.Name, Key: string(in.p.key), VersionID: in.id})
+	return fail(in.op, &Failure{Reason: ErrReplicaExists, Bucket: in.loc.bucket.Name, Key: string(in.loc.key), VersionID: in.id})
 }
 
 func (in *insertion) occupied() error {
-	return fail(in.op, &Failure{Reason: ErrReplicaConflict, Bucket: in.p.bucket.Name, Key: string(in.p.key), VersionID: in.id})
+	return fail(in.op, &Failure{Reason: ErrReplicaConflict, Bucket: in.loc.bucket.Name, Key: string(in.loc.key), VersionID: in.id})
 }
 
 // applyReplica returns the change that stores v at its source's sequence number. If another version
 // has that number, v is stored next to it. Both sites then order the two by ID.
-func (in *insertion) applyReplica(base *metadata.State, r rows, v *metadata.Version, rm *removal) (*metadata.Change, error) {
-	if rm.slowClock != nil {
-		return nil, rm.slowClock
+func (in *insertion) applyReplica(base *metadata.State, r versionRows, v *metadata.Version, round *roundState) (*metadata.Change, error) {
+	if round.slowClock != nil {
+		return nil, round.slowClock
 	}
 	for _, seq := range in.query.Seqs {
 		if at := atSeq(base, r, seq); at != nil && versionIDOf(at) == in.id {
 			return nil, in.exists()
 		}
 	}
-	c := keep(base)
+	c := emptyChange(base)
 	v.Seq = in.replica.Seq
 	if at := atSeq(base, r, v.Seq); at != nil && in.id < versionIDOf(at) {
 		v.Seq--
@@ -103,10 +103,10 @@ func (in *insertion) applyReplica(base *metadata.State, r rows, v *metadata.Vers
 	s := ReplicationState{Replica: true, Arrived: in.arrived, Stamps: in.replica.Stamps}
 	if in.features.Supports(upgrade.ReplicationChecks) {
 		s.Via = in.replica.Via
-		(&marking{p: in.p, ballot: rm.ballot, now: in.arrived, rules: in.p.bucket.Config.Replication()}).arrived(&s, v)
+		(&marking{loc: in.loc, ballot: round.ballot, now: in.arrived, rules: in.loc.bucket.Config.Replication()}).arrived(&s, v)
 	}
 	v.Replication = s.encode()
-	return in.insert(c, v, rm)
+	return in.insert(c, v, round)
 }
 
 // ReplicaUpdate holds the mutable attributes of a version at another site.
@@ -131,17 +131,17 @@ func (r Replicator) Update(ctx context.Context, b Bucket, key, versionID string,
 	if err := r.s.checkNotBehind(ctx, op); err != nil {
 		return Info{}, err
 	}
-	p, err := r.s.locate(ctx, op, b, key, true)
+	loc, err := r.s.locate(ctx, op, b, key, true)
 	if err != nil {
 		return Info{}, err
 	}
-	p.unmarked = true
-	v, _, err := r.s.lookup(ctx, op, p, &versionID, false)
+	loc.unmarked = true
+	v, _, err := r.s.lookup(ctx, op, loc, &versionID, false)
 	if err != nil {
 		return Info{}, err
 	}
 	stored := func() (replicaTimes, error) { return timesOf(0, stampsOf(v), time.Time{}), nil }
-	if err := r.s.checkReplicaTimes(op, p, versionID, timesOf(0, u.Stamps, time.Time{}), stored); err != nil {
+	if err := r.s.checkReplicaTimes(op, loc, versionID, timesOf(0, u.Stamps, time.Time{}), stored); err != nil {
 		return Info{}, err
 	}
 	if !u.Lock.RetainUntil.IsZero() {
@@ -149,25 +149,25 @@ func (r Replicator) Update(ctx context.Context, b Bucket, key, versionID string,
 			return Info{}, errs.Wrap("object."+op, err)
 		}
 	}
-	of := versionSelector{versionID: &versionID, id: v.ID}
+	selector := versionSelector{versionID: &versionID, id: v.ID}
 	now := r.s.now()
-	expired := r.s.evadesDefaultRetention(&p.bucket, &u.Lock)
-	d, result := withResult(func(base *metadata.State, rs rows, rm *removal) (*metadata.Change, Info, error) {
-		at, err := of.in(op, p, base, rs, rm)
+	expired := r.s.evadesDefaultRetention(&loc.bucket, &u.Lock)
+	d, result := withResult(func(base *metadata.State, rs versionRows, round *roundState) (*metadata.Change, Info, error) {
+		at, err := selector.resolve(op, loc, base, rs, round)
 		if err != nil {
 			return nil, Info{}, err
 		}
 		next := *at
-		m := marking{p: p, ballot: rm.ballot, now: now, rules: p.bucket.Config.Replication()}
-		changed, err := u.mergeInto(&next, &m, rm.locks.Now().Unix(), expired)
-		info := infoOf(p.bucket, key, &next, base.Current.Seq == next.Seq)
+		m := marking{loc: loc, ballot: round.ballot, now: now, rules: loc.bucket.Config.Replication()}
+		changed, err := u.mergeInto(&next, &m, round.locks.Now().Unix(), expired)
+		info := infoOf(loc.bucket, key, &next, base.Current.Seq == next.Seq)
 		if err != nil || !changed {
-			return nil, info, cmp.Or[error](err, nothing{})
+			return nil, info, cmp.Or[error](err, noChange{})
 		}
 		return replaceInPlace(base, &next), info, nil
 	})
 	o := metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}}
-	done, err := r.s.update(ctx, op, p, p.object(), o, r.s.withEvent(ctx, p, eventOfChange, aboutChange, d))
+	done, err := r.s.update(ctx, op, loc, loc.objectAddress(), o, r.s.withEvent(ctx, loc, eventOfChange, scopeChanged, d))
 	return result(done, err), err
 }
 

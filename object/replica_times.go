@@ -73,14 +73,14 @@ func (t replicaTimes) excess(stored replicaTimes, now, admitted time.Time) (late
 
 // checkReplicaTimes returns ErrReplicaTooNew if a time of a received version is too far in the
 // future. It calls stored, which may read the record, only if the usual limits are exceeded.
-func (s *Store) checkReplicaTimes(op string, p *place, versionID string, received replicaTimes, stored func() (replicaTimes, error)) error {
+func (s *Store) checkReplicaTimes(op string, loc *keyLocation, versionID string, received replicaTimes, stored func() (replicaTimes, error)) error {
 	now := s.correctedNow()
 	if received.excess(replicaTimes{}, now, time.Time{}).IsZero() {
 		return nil
 	}
 	var admitted time.Time
 	if s.c.AdmitsReplicas != nil {
-		admitted = s.c.AdmitsReplicas(p.bucket.ID, now)
+		admitted = s.c.AdmitsReplicas(loc.bucket.ID, now)
 	}
 	known, err := stored()
 	if err != nil {
@@ -91,22 +91,22 @@ func (s *Store) checkReplicaTimes(op string, p *place, versionID string, receive
 		return nil
 	}
 	message := fmt.Sprintf("%s. If a wrong clock has dated it, run `ostraka admin clock admit-replicas %s --up-to %s` at the destination",
-		ErrReplicaTooNew.text, p.bucket.Name, date.UTC().AddDate(0, 0, 1).Format(time.DateOnly))
-	return fail(op, &Failure{Reason: ErrReplicaTooNew, Bucket: p.bucket.Name, Key: string(p.key), VersionID: versionID, Message: message})
+		ErrReplicaTooNew.text, loc.bucket.Name, date.UTC().AddDate(0, 0, 1).Format(time.DateOnly))
+	return fail(op, &Failure{Reason: ErrReplicaTooNew, Bucket: loc.bucket.Name, Key: string(loc.key), VersionID: versionID, Message: message})
 }
 
 // checkTimes applies checkReplicaTimes to a new replica.
-func (g *Origin) checkTimes(ctx context.Context, s *Store, op string, p *place) error {
+func (g *Origin) checkTimes(ctx context.Context, s *Store, op string, loc *keyLocation) error {
 	if g.Replica == nil {
 		return nil
 	}
-	return s.checkReplicaTimes(op, p, g.VersionID, timesOf(g.Replica.Seq, g.Replica.Stamps, g.ModTime), func() (replicaTimes, error) {
-		view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{g.Replica.Seq}}})
+	return s.checkReplicaTimes(op, loc, g.VersionID, timesOf(g.Replica.Seq, g.Replica.Stamps, g.ModTime), func() (replicaTimes, error) {
+		view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Seqs: []uint64{g.Replica.Seq}}})
 		if err != nil || view.State == nil {
 			return replicaTimes{}, err
 		}
 		var stamps Stamps
-		if same := atSeq(view.State, rows(view.Versions), g.Replica.Seq); same != nil {
+		if same := atSeq(view.State, versionRows(view.Versions), g.Replica.Seq); same != nil {
 			stamps = stampsOf(same) // The sender repeats a version whose attributes have changed.
 		}
 		var modified time.Time

@@ -43,7 +43,7 @@ func TestRetentionExpiresByLockClock(t *testing.T) {
 	near := func(a time.Time) bool { return a.Sub(ends).Abs() < time.Minute }
 	info, err := s.put("bkt", "k", body(1, 100), PutOptions{})
 	if err != nil || info.RetainMode != bucket.Governance || !near(info.RetainUntil) || clock.covered.Before(info.RetainUntil) {
-		t.Fatalf("a version is retained until %v, and the clock knows of %v: %v", info.RetainUntil, clock.covered, err)
+		t.Fatalf("a version is retained until %v, but the lock clock covers %v: %v", info.RetainUntil, clock.covered, err)
 	}
 	if _, err := s.put("bkt", "copied", body(1, 100), PutOptions{}); err != nil {
 		t.Fatal(err)
@@ -58,14 +58,14 @@ func TestRetentionExpiresByLockClock(t *testing.T) {
 		CopyOptions{ReplaceMeta: true},
 	); err != nil || r.Info.RetainMode != bucket.Governance || !near(r.Info.RetainUntil) ||
 		clock.covered.Before(r.Info.RetainUntil) {
-		t.Errorf("a copy onto itself is retained until %v, and the clock knows of %v: %v", r.Info.RetainUntil, clock.covered, err)
+		t.Errorf("a copy onto itself is retained until %v, but the lock clock covers %v: %v", r.Info.RetainUntil, clock.covered, err)
 	}
 	wall = func() time.Time { return time.Now().Add(1000 * time.Hour) }
 	remove := DeleteOptions{VersionID: &info.VersionID}
 	_, err = s.Delete(ctx, "bkt", "k", remove)
 	var f *Failure
 	if !errors.As(err, &f) || f.Reason != ErrLocked || !f.RetainUntil.Equal(info.RetainUntil) || !f.LockTime.Equal(clock.now) || !clock.uncovered.Equal(info.RetainUntil) {
-		t.Errorf("with a wall clock that is ahead: %v, %+v, and the clock was told of %v", err, f, clock.uncovered)
+		t.Errorf("with a wall clock that is ahead: got %v, %+v, and the uncovered retentions %v", err, f, clock.uncovered)
 	}
 	wall = func() time.Time { return time.Now().Add(-23 * time.Hour) }
 	if info, err := s.put("bkt", "slow", body(1, 100), PutOptions{}); err != nil || !near(info.RetainUntil) {
@@ -82,14 +82,14 @@ func TestRetentionExpiresByLockClock(t *testing.T) {
 	}
 
 	if _, err := s.put("bkt", "k", body(1, 100), PutOptions{Lock: Lock{RetainUntil: clock.now, RetainMode: bucket.Governance}}); !errors.Is(err, ErrPastRetention) {
-		t.Errorf("a retention that would have ended: %v", err)
+		t.Errorf("a retention in the past: got %v, want ErrPastRetention", err)
 	}
 	clock.fails = errs.E("test", errs.Unavailable, "the control plane has no leader")
 	if _, err := s.put("bkt", "k", body(1, 100), PutOptions{}); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("a version whose retention the clock does not know of: %v", err)
+		t.Errorf("a retention that the lock clock cannot cover: got %v, want the kind Unavailable", err)
 	}
 	if page, err := s.ListVersions(ctx, "bkt", ListVersionsOptions{Limit: 10, Prefix: "k"}); err != nil || len(page.Versions) != 0 {
-		t.Errorf("of the write that was refused there is %+v, %v", page.Versions, err)
+		t.Errorf("after the rejected write: got the versions %+v, %v", page.Versions, err)
 	}
 }
 
@@ -112,12 +112,12 @@ func TestLockOfACompletedUpload(t *testing.T) {
 		}
 		info, err := s.CompleteUpload(ctx, "bkt", "k", up.UploadID, []CompletedPart{{Number: 1, ETag: part.ETag}}, CompleteOptions{})
 		switch {
-		case err != nil || up.Locked != lock.Named():
+		case err != nil || up.Locked != lock.IsSet():
 			t.Errorf("an upload with the lock %+v: %+v, %v", lock, up, err)
-		case lock.Named() && info.Lock != own:
-			t.Errorf("an upload with the lock %+v made a version with %+v", lock, info.Lock)
-		case !lock.Named() && (info.RetainMode != bucket.Compliance || time.Until(info.RetainUntil).Hours() < 47):
-			t.Errorf("an upload without a lock made a version with %+v", info.Lock)
+		case lock.IsSet() && info.Lock != own:
+			t.Errorf("an upload with the lock %+v created a version with %+v", lock, info.Lock)
+		case !lock.IsSet() && (info.RetainMode != bucket.Compliance || time.Until(info.RetainUntil).Hours() < 47):
+			t.Errorf("an upload without a lock created a version with %+v", info.Lock)
 		}
 	}
 }
@@ -164,15 +164,15 @@ func TestLocksChangeInPlace(t *testing.T) {
 	rests := false
 	s.c.Features = func(f *upgrade.Feature) bool { return rests || f.SupportedAt(1) }
 	if err := retain(soon.Add(time.Hour), bucket.Compliance, false); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a retention that an older member would not honour: %v", err)
+		t.Errorf("a retention before finalization: got %v, want the kind Unsupported", err)
 	}
 	if _, err := s.Hold(ctx, "bkt", "k", nil, true); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a legal hold that an older member would not honour: %v", err)
+		t.Errorf("a legal hold before finalization: got %v, want the kind Unsupported", err)
 	}
 	if _, err := s.put("bkt", "k", body(1, 100), PutOptions{Lock: Lock{LegalHold: true}}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a locked version that an older member would remove: %v", err)
+		t.Errorf("a locked version before finalization: got %v, want the kind Unsupported", err)
 	}
 	if _, err := s.CreateBucket(ctx, "locks", CreateBucketOptions{Owner: "o", ObjectLock: true}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a bucket whose versions an older member would not lock: %v", err)
+		t.Errorf("an Object Lock bucket before finalization: got %v, want the kind Unsupported", err)
 	}
 }

@@ -178,14 +178,14 @@ func (r *Rewind) changedSinceTarget(v *metadata.Version) bool {
 
 // rewindKey rewinds result.Key, and starts over if the key changes concurrently.
 func (r *Rewind) rewindKey(ctx context.Context, s *Store, b Bucket, result *RewindResult) error {
-	for range attempts {
+	for range maxAttempts {
 		*result = RewindResult{Key: result.Key}
-		p, err := s.locate(ctx, rewindOp, b, result.Key, true)
+		loc, err := s.locate(ctx, rewindOp, b, result.Key, true)
 		if err != nil {
 			return err
 		}
-		err = r.tryKey(ctx, s, p, result)
-		if !errors.Is(err, errMoved) && !errors.Is(err, ErrPrecondition) && !errors.Is(err, ErrNoSuchVersion) {
+		err = r.tryKey(ctx, s, loc, result)
+		if !errors.Is(err, errSourceChanged) && !errors.Is(err, ErrPrecondition) && !errors.Is(err, ErrNoSuchVersion) {
 			return err
 		}
 	}
@@ -193,8 +193,8 @@ func (r *Rewind) rewindKey(ctx context.Context, s *Store, b Bucket, result *Rewi
 }
 
 // tryKey examines a key and makes the change that it needs.
-func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindResult) error {
-	view, err := s.read(ctx, rewindOp, p, p.object(), metadata.ReadOptions{Query: metadata.Query{Below: ^uint64(0)}})
+func (r *Rewind) tryKey(ctx context.Context, s *Store, loc *keyLocation, result *RewindResult) error {
+	view, err := s.read(ctx, rewindOp, loc, loc.objectAddress(), metadata.ReadOptions{Query: metadata.Query{Below: ^uint64(0)}})
 	if err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindR
 	if current == nil || !r.changedSinceTarget(current) {
 		return nil
 	}
-	target, err := r.chooseTarget(ctx, s, p, view, current)
+	target, err := r.chooseTarget(ctx, s, loc, view, current)
 	if err != nil || r.CheckTimes || target == current {
 		return err
 	}
@@ -214,7 +214,7 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindR
 		if target.Data == nil && target.Manifest == nil {
 			return errs.E("object."+rewindOp, errs.Unsupported, "the object is stored in a format that this version does not support")
 		}
-		restored, result.Size = r.attributesFor(&p.bucket, target), target.Size
+		restored, result.Size = r.attributesFor(&loc.bucket, target), target.Size
 	}
 	written := !createdBefore(current, r.Started)
 	unchanged := &Conditions{currentSeq: current.Seq}
@@ -233,25 +233,25 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, p *place, result *RewindR
 	case restored == nil:
 		result.Outcome = RewindDeleted
 		if err = r.Authorize(result.Key, nil, nil); err == nil && !r.DryRun {
-			_, err = s.delete(ctx, "Delete", p, &DeleteOptions{If: *unchanged, Owner: p.bucket.Owner})
+			_, err = s.delete(ctx, "Delete", loc, &DeleteOptions{If: *unchanged, Owner: loc.bucket.Owner})
 		}
 	default:
 		result.Outcome = RewindRestored
-		result.Copied = len(target.Tail) > 0 || crowded(view.State, target) || s.mayBeLost(ctx, p, target)
-		err = r.Authorize(result.Key, new(infoOf(p.bucket, result.Key, target, false)), new(infoOf(p.bucket, result.Key, restored, true)))
+		result.Copied = len(target.Tail) > 0 || isAtSharingLimit(view.State, target) || s.mayBeLost(ctx, loc, target)
+		err = r.Authorize(result.Key, new(infoOf(loc.bucket, result.Key, target, false)), new(infoOf(loc.bucket, result.Key, restored, true)))
 		switch {
 		case err != nil:
 		case result.Copied:
-			err = r.copyData(ctx, s, p, target, restored, unchanged)
+			err = r.copyData(ctx, s, loc, target, restored, unchanged)
 		case !r.DryRun:
-			err = r.shareData(ctx, s, p, view, target, restored, unchanged)
+			err = r.shareData(ctx, s, loc, view, target, restored, unchanged)
 		}
 	}
 	return err
 }
 
 // chooseTarget returns the version that was current at r.To according to r.Times, or nil.
-func (r *Rewind) chooseTarget(ctx context.Context, s *Store, p *place, view *metadata.View, current *metadata.Version) (*metadata.Version, error) {
+func (r *Rewind) chooseTarget(ctx context.Context, s *Store, loc *keyLocation, view *metadata.View, current *metadata.Version) (*metadata.Version, error) {
 	differ := false // The two times of an examined version are on different sides of r.To.
 	find := func(before func(*metadata.Version, time.Time) bool) (*metadata.Version, error) {
 		matches := func(v *metadata.Version) bool {
@@ -261,7 +261,7 @@ func (r *Rewind) chooseTarget(ctx context.Context, s *Store, p *place, view *met
 		if matches(current) {
 			return current, nil
 		}
-		return s.findTarget(ctx, p, view, matches)
+		return s.findTarget(ctx, loc, view, matches)
 	}
 	if r.Times == RewindByOriginal {
 		return find(modifiedBefore)
@@ -295,15 +295,15 @@ func sameContent(a, b *metadata.Version) bool {
 
 // findTarget returns the newest noncurrent version that matches, or nil. view must include the newest
 // noncurrent version.
-func (s *Store) findTarget(ctx context.Context, p *place, view *metadata.View, matches func(*metadata.Version) bool) (*metadata.Version, error) {
-	if v := rows(view.Versions).below(view.State.Current.Seq); v != nil && matches(v) {
+func (s *Store) findTarget(ctx context.Context, loc *keyLocation, view *metadata.View, matches func(*metadata.Version) bool) (*metadata.Version, error) {
+	if v := versionRows(view.Versions).below(view.State.Current.Seq); v != nil && matches(v) {
 		return v, nil
 	}
 	if view.State.Older <= 1 {
 		return nil, nil
 	}
 	var found *metadata.Version
-	err := s.eachOlder(ctx, p, view.State, func(v *metadata.Version) (bool, error) {
+	err := s.eachOlder(ctx, loc, view.State, func(v *metadata.Version) (bool, error) {
 		if matches(v) {
 			found = v
 		}
@@ -312,8 +312,8 @@ func (s *Store) findTarget(ctx context.Context, p *place, view *metadata.View, m
 	if err != nil || found == nil {
 		return nil, errs.Wrap("object."+rewindOp, err)
 	}
-	if found, err = s.versionAt(ctx, rewindOp, p, found.Seq); err == nil && found == nil {
-		err = errMoved
+	if found, err = s.versionAt(ctx, rewindOp, loc, found.Seq); err == nil && found == nil {
+		err = errSourceChanged
 	}
 	return found, err
 }
@@ -359,49 +359,49 @@ func sameDigest(a, b *metadata.Version) bool {
 // shareData commits restored with the data of target. It does not read that data, so it needs no
 // encryption key.
 func (r *Rewind) shareData(
-	ctx context.Context, s *Store, p *place, view *metadata.View, target, restored *metadata.Version, c *Conditions,
+	ctx context.Context, s *Store, loc *keyLocation, view *metadata.View, target, restored *metadata.Version, c *Conditions,
 ) error {
 	const op = "Copy" // The name selects the event.
-	source, err := s.answer(ctx, op, p, target, view, &GetOptions{Invert: r.Invert})
+	source, err := s.prepareResponse(ctx, op, loc, target, view, &GetOptions{Invert: r.Invert})
 	if err != nil {
 		return err
 	}
-	annotations := s.annotationsToCopy(op, p, source, &CopyOptions{Annotations: r.Form})
-	end, err := s.admit(ctx, op, p, target.Size+annotations.size())
+	annotations := s.annotationsToCopy(op, loc, source, &CopyOptions{Annotations: r.Form})
+	end, err := s.admitQuota(ctx, op, loc, target.Size+annotations.size())
 	if err != nil {
 		return err
 	}
 	put := &PutOptions{If: *c, annotationCopy: annotations, selfSource: &selfSource{version: target, annotations: annotations != nil}}
-	_, err = s.copyInPlace(ctx, op, p, restored, put, nil)
+	_, err = s.copyInPlace(ctx, op, loc, restored, put, nil)
 	end(err == nil)
-	if errors.Is(err, errCrowded) {
-		return errMoved
+	if errors.Is(err, errSharingLimit) {
+		return errSourceChanged
 	}
 	return err
 }
 
 // copyData commits restored with a new copy of the data of target.
-func (r *Rewind) copyData(ctx context.Context, s *Store, p *place, target, restored *metadata.Version, c *Conditions) error {
-	key := string(p.key)
+func (r *Rewind) copyData(ctx context.Context, s *Store, loc *keyLocation, target, restored *metadata.Version, c *Conditions) error {
+	key := string(loc.key)
 	if target.Size > MaxPutSize {
 		return errs.E("object."+rewindOp, errs.Unsupported,
 			"restoring this version requires copying its data, but a rewind can copy at most 5 GiB per version; restore it with a multipart copy")
 	}
-	steps, drawn, err := r.Form(new(infoOf(p.bucket, key, restored, true)))
+	steps, useRandomETag, err := r.Form(new(infoOf(loc.bucket, key, restored, true)))
 	if err != nil || r.DryRun {
 		return err
 	}
-	_, err = s.copy(ctx, p.bucket, key, p.bucket, key, &CopyOptions{
+	_, err = s.copy(ctx, loc.bucket, key, loc.bucket, key, &CopyOptions{
 		SourceVersionID: new(versionIDOf(target)), SourceInvert: r.Invert, ReplaceMeta: true, ReplaceTags: true, Annotations: r.Form,
 		CheckSource: func(now Info) error { // The restored attributes were authorized and taken from target.
 			if !slices.Equal(now.Tags, target.Tags) || !bytes.Equal(now.ACL, target.ACL) {
-				return errMoved
+				return errSourceChanged
 			}
 			return nil
 		},
 		Put: PutOptions{
 			Headers: restored.Headers, Meta: restored.Meta, Tags: restored.Tags, Class: restored.Class, Owner: restored.Owner,
-			ACL: restored.ACL, Encryption: restored.Encryption, Transforms: steps, DrawnETag: drawn, If: *c,
+			ACL: restored.ACL, Encryption: restored.Encryption, Transforms: steps, DrawnETag: useRandomETag, If: *c,
 		},
 	}, &copyProgress{mustRewrite: true})
 	return err
@@ -409,11 +409,11 @@ func (r *Rewind) copyData(ctx context.Context, s *Store, p *place, target, resto
 
 // checkCurrent evaluates the condition of a rewind against the key's current version v, which may be
 // nil. The bucket's state is checked too, because it is reloaded if a write is retried.
-func (c *Conditions) checkCurrent(p *place, v *metadata.Version) *Reason {
+func (c *Conditions) checkCurrent(loc *keyLocation, v *metadata.Version) *Reason {
 	switch {
 	case c.currentSeq == 0:
 		return nil
-	case p.bucket.Versioning != Enabled:
+	case loc.bucket.Versioning != Enabled:
 		return ErrNotVersioned
 	case v == nil || v.Seq != c.currentSeq:
 		return ErrPrecondition

@@ -339,7 +339,7 @@ func TestRewindByOriginalAndArrivalTimes(t *testing.T) {
 	for _, c := range []struct {
 		times                               RewindTimes
 		deleteNewer                         bool
-		intact, damaged, prompt, new, ahead RewindOutcome
+		intact, damaged, prompt, new, early RewindOutcome
 	}{
 		{RewindByArrival, true, deleted, deleted, restored, deleted, same},
 		{RewindByOriginal, true, same, restored, restored, deleted, restored},
@@ -348,7 +348,7 @@ func TestRewindByOriginalAndArrivalTimes(t *testing.T) {
 	} {
 		r := s.rewindTo(to)
 		r.Times, r.DeleteNewer, r.DryRun = c.times, c.deleteNewer, true
-		s.expect(r, map[string]RewindOutcome{"intact": c.intact, "damaged": c.damaged, "prompt": c.prompt, "new": c.new, "ahead": c.ahead})
+		s.expect(r, map[string]RewindOutcome{"intact": c.intact, "damaged": c.damaged, "prompt": c.prompt, "new": c.new, "ahead": c.early})
 	}
 	r, count := s.rewindTo(to), len(s.versions())
 	r.Times, r.CheckTimes = RewindByBoth, true

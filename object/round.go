@@ -10,7 +10,7 @@ import (
 // is committed is not always the last one computed. A callback must therefore keep no state between
 // calls, and must repeat every check that its change depends on:
 //
-//   - Look up a version with removal.version. It requests a row that has not been read, so that nil
+//   - Look up a version with roundState.version. It requests a row that has not been read, so that nil
 //     always means that the version does not exist.
 //   - Return the result for the caller through withResult instead of assigning to a variable.
 //   - Compare a version that was read earlier with sameWrite. A sequence number alone does not
@@ -18,9 +18,9 @@ import (
 
 // version returns the version seq of base, or nil if there is none. If the round has not read that
 // row, it returns a needRow error, which the callback must return.
-func (r *removal) version(base *metadata.State, rs rows, seq uint64) (*metadata.Version, error) {
+func (r *roundState) version(base *metadata.State, rs versionRows, seq uint64) (*metadata.Version, error) {
 	v := atSeq(base, rs, seq)
-	if v == nil && currentOf(base) != nil && seq < base.Current.Seq && !slices.Contains(r.requested, seq) {
+	if v == nil && currentOf(base) != nil && seq < base.Current.Seq && !slices.Contains(r.requestedRows, seq) {
 		return nil, &needRow{seq}
 	}
 	return v, nil
@@ -38,11 +38,11 @@ func sameWrite(at, was *metadata.Version) bool {
 // or, if no change was needed, the result of the last round. After a failed update, it gives the
 // zero value.
 func withResult[T any](
-	f func(base *metadata.State, r rows, rm *removal) (*metadata.Change, T, error),
-) (decide, func(outcome, error) T) {
+	f func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, T, error),
+) (decideFunc, func(outcome, error) T) {
 	results := make(map[*metadata.Change]T, 1)
-	d := func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-		c, result, err := f(base, r, rm)
+	d := func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+		c, result, err := f(base, r, round)
 		if err != nil {
 			c = nil
 		}

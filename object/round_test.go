@@ -129,26 +129,26 @@ func TestRepeatedRoundStillFindsNoncurrentVersion(t *testing.T) {
 
 func TestVersionSelectorRequestsARowUntilItIsRead(t *testing.T) {
 	base := &metadata.State{Current: &metadata.Version{Seq: 9, ID: metadata.VersionID{1}}, Older: 1, NullSeq: 5}
-	of, rm := versionSelector{versionID: new(NullVersion)}, new(removal)
+	selector, round := versionSelector{versionID: new(NullVersion)}, new(roundState)
 	for range 2 {
 		var need *needRow
-		if _, err := of.in("Test", new(place), base, nil, rm); !errors.As(err, &need) || need.seq != 5 {
+		if _, err := selector.resolve("Test", new(keyLocation), base, nil, round); !errors.As(err, &need) || need.seq != 5 {
 			t.Fatalf("got %v, want a request for row 5", err)
 		}
 	}
-	rm.requested = []uint64{5}
-	if _, err := of.in("Test", new(place), base, nil, rm); !errors.Is(err, ErrNoSuchVersion) {
+	round.requestedRows = []uint64{5}
+	if _, err := selector.resolve("Test", new(keyLocation), base, nil, round); !errors.Is(err, ErrNoSuchVersion) {
 		t.Errorf("got %v for a row that was requested and is absent, want NoSuchVersion", err)
 	}
 }
 
 func TestResultBelongsToTheCommittedChange(t *testing.T) {
 	round := 0
-	d, result := withResult(func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, int, error) {
+	d, result := withResult(func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, int, error) {
 		if round++; round == 3 {
-			return nil, round, nothing{}
+			return nil, round, noChange{}
 		}
-		return keep(base), round, nil
+		return emptyChange(base), round, nil
 	})
 	first, _ := d(nil, nil, nil)
 	for range 2 {
@@ -210,7 +210,7 @@ func TestRequestsThatOverlapAnAbortReportNoSuchUpload(t *testing.T) {
 
 // interruptCompletion leaves an upload in the status completing, without its object.
 func (s *stack) interruptCompletion(t *testing.T, id string, list []CompletedPart) {
-	o := CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}, Begun: func(*Underway) { putWith(t, s.Named, "k", []byte("rival")) }}
+	o := CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}, Begun: func(*PendingWrite) { putWith(t, s.Named, "k", []byte("rival")) }}
 	if _, err := s.CompleteUpload(t.Context(), "bkt", "k", id, list, o); !errors.Is(err, ErrPrecondition) {
 		t.Errorf("the completion returned %v, want a failed precondition", err)
 	}
@@ -240,7 +240,7 @@ func TestCompletionResultSurvivesAnOverwrite(t *testing.T) {
 	})
 	b, _ := s.control.Bucket("bkt")
 	id, _ := parseUploadID(text)
-	if got, err := g.multipart("Test", placeIn(s.control.Layout(), b, []byte("k")), id).completionResult(ctx); err != nil || got.Size != 100 {
+	if got, err := g.multipart("Test", newKeyLocation(s.control.Layout(), b, []byte("k")), id).completionResult(ctx); err != nil || got.Size != 100 {
 		t.Errorf("got %d bytes, %v; want the 100 bytes of the upload", got.Size, err)
 	}
 }
@@ -249,21 +249,21 @@ func TestCompletionResultSurvivesAnOverwrite(t *testing.T) {
 func TestUnknownOutcomeOfLastAttemptIsReported(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Enabled)
-	p, _, err := NewReplicator(s.Store).place(t.Context(), "Test", s.addressOf("bkt"))
+	loc, _, err := NewReplicator(s.Store).locate(t.Context(), "Test", s.addressOf("bkt"))
 	noError(t, err)
 	s.fault.Store(new(func(drive uint16, op string) error {
-		if op == "accept" && drive != p.group.Drives[0] {
+		if op == "accept" && drive != loc.group.Drives[0] {
 			return errCut
 		}
 		return nil
 	}))
-	apply := func(base *metadata.State, _ rows, rm *removal) (*metadata.Change, error) {
-		if n := len(rm.requested); n < attempts {
+	apply := func(base *metadata.State, _ versionRows, round *roundState) (*metadata.Change, error) {
+		if n := len(round.requestedRows); n < maxAttempts {
 			return nil, &needRow{uint64(n + 1)}
 		}
-		return keep(base), nil
+		return emptyChange(base), nil
 	}
-	_, err = s.Store.update(t.Context(), "Test", p, p.object(), metadata.Operation{}, apply)
+	_, err = s.Store.update(t.Context(), "Test", loc, loc.objectAddress(), metadata.Operation{}, apply)
 	if !errs.Is(err, errs.Unknown) {
 		t.Errorf("got %v of kind %v, want an unknown outcome", err, errs.KindOf(err))
 	}

@@ -36,11 +36,11 @@ const (
 	maxRewrites = 3
 )
 
-// errMoved means that the source of a copy has changed since it was read. errCrowded means that no
+// errSourceChanged means that the source of a copy has changed since it was read. errSharingLimit means that no
 // further version may share its data.
 var (
-	errMoved   = errs.E("object.Copy", errs.Conflict, "the source has changed")
-	errCrowded = errs.E("object.Copy", errs.Conflict, "the source's stored data is already shared by the maximum number of object versions")
+	errSourceChanged = errs.E("object.Copy", errs.Conflict, "the source has changed")
+	errSharingLimit  = errs.E("object.Copy", errs.Conflict, "the source's stored data is already shared by the maximum number of object versions")
 )
 
 var errSourceBusy = errs.E("object.Copy", errs.Busy, "the object changed during every attempt to copy it onto itself")
@@ -60,17 +60,17 @@ func (f *selfSource) query() metadata.Query {
 	return metadata.Query{Seqs: []uint64{f.version.Seq}}
 }
 
-// in returns the source as it is in base. It returns errMoved if anything has changed that the copy
+// resolve returns the source as it is in base. It returns errSourceChanged if anything has changed that the copy
 // takes from the source, or that its conditions and authorization depend on. Re-encoding and
 // replication marks are not changes. If f is nil, in does nothing.
-func (f *selfSource) in(base *metadata.State, r rows, rm *removal) (at *metadata.Version, err error) {
+func (f *selfSource) resolve(base *metadata.State, r versionRows, round *roundState) (at *metadata.Version, err error) {
 	switch {
 	case f == nil:
 		return nil, nil
 	case f.current:
 		at = currentOf(base)
 	default:
-		if at, err = rm.version(base, r, f.version.Seq); err != nil {
+		if at, err = round.version(base, r, f.version.Seq); err != nil {
 			return nil, err
 		}
 	}
@@ -79,13 +79,13 @@ func (f *selfSource) in(base *metadata.State, r rows, rm *removal) (at *metadata
 		!bytes.Equal(at.Encryption, was.Encryption) || !slices.Equal(at.Tags, was.Tags) ||
 		!slices.Equal(at.Headers, was.Headers) || !slices.Equal(at.Meta, was.Meta) ||
 		f.annotations && !slices.EqualFunc(at.Annotations, was.Annotations, sameAnnotationWrite) {
-		return nil, errMoved
+		return nil, errSourceChanged
 	}
 	return at, nil
 }
 
-// inPlace reports whether v, a copy of src onto itself, can share the data of src.
-func (s *Store) inPlace(src *Object, v *metadata.Version, o *CopyOptions) bool {
+// canShareData reports whether v, a copy of src onto itself, can share the data of src.
+func (s *Store) canShareData(src *Object, v *metadata.Version, o *CopyOptions) bool {
 	if len(src.pieces) == 0 || !s.c.Features.Supports(upgrade.SharedData) {
 		// The object is empty, or the cluster may have older nodes, which do not support shared
 		// data.
@@ -97,7 +97,7 @@ func (s *Store) inPlace(src *Object, v *metadata.Version, o *CopyOptions) bool {
 		}
 	}
 	if v.Class != src.Info.Class {
-		of := func(class string) any { return s.ProfileOf(src.p.layout, class, src.p.group.Partition) }
+		of := func(class string) any { return s.ProfileOf(src.loc.layout, class, src.loc.group.Partition) }
 		if v.Class == ClassReduced || of(v.Class) != of(src.Info.Class) {
 			return false
 		}
@@ -109,14 +109,14 @@ func (s *Store) inPlace(src *Object, v *metadata.Version, o *CopyOptions) bool {
 
 // mayBeLost is like isLost, but also returns true if the result depends on offline drives. Known
 // damage alone is not enough: it may concern another version, or a shard that was merely written late.
-func (s *Store) mayBeLost(ctx context.Context, p *place, v *metadata.Version) bool {
-	lost, err := s.isLost(ctx, p, v)
+func (s *Store) mayBeLost(ctx context.Context, loc *keyLocation, v *metadata.Version) bool {
+	lost, err := s.isLost(ctx, loc, v)
 	return lost || err != nil
 }
 
-// Keeper is a Transform that can tell whether existing data is already in the form that the
+// ReusableTransform is a Transform that can tell whether existing data is already in the form that the
 // transform would produce, so that a copy can reuse that data.
-type Keeper interface {
+type ReusableTransform interface {
 	Transform
 	// Keeps reports whether stored data can be reused when this transform is requested. t is the
 	// entry at the same position in the stored data's list of transforms. If the list has no entry
@@ -137,7 +137,7 @@ func matchesTransforms(d *metadata.Data, of *Info, steps []Transform) bool {
 		if len(done) > 0 {
 			t, done = done[0], done[1:]
 		}
-		if k, ok := step.(Keeper); !ok || !k.Keeps(of, t, d.Size) {
+		if k, ok := step.(ReusableTransform); !ok || !k.Keeps(of, t, d.Size) {
 			return false
 		}
 	}
@@ -145,11 +145,11 @@ func matchesTransforms(d *metadata.Data, of *Info, steps []Transform) bool {
 }
 
 // copyInPlace commits v as the current version, with the data of put.selfSource. Of the other options,
-// it uses only the conditions and the annotations. ahead may be nil. If it returns errMoved or
-// errCrowded, nothing has changed.
-func (s *Store) copyInPlace(ctx context.Context, op string, p *place, v *metadata.Version, put *PutOptions, ahead *early) (Info, error) {
+// it uses only the conditions and the annotations. early may be nil. If it returns errSourceChanged or
+// errSharingLimit, nothing has changed.
+func (s *Store) copyInPlace(ctx context.Context, op string, loc *keyLocation, v *metadata.Version, put *PutOptions, early *earlyID) (Info, error) {
 	src, with := put.selfSource, put.annotationCopy
-	if err := s.retain(ctx, op, p, v); err != nil {
+	if err := s.retain(ctx, op, loc, v); err != nil {
 		return Info{}, err
 	}
 	o := metadata.Operation{Query: src.query(), Grows: true}
@@ -160,39 +160,39 @@ func (s *Store) copyInPlace(ctx context.Context, op string, p *place, v *metadat
 		with.join(&o)
 	}
 	salt, now := newSalt(), s.now()
-	done, err := s.update(ctx, op, p, p.object(), o,
-		s.withEvent(ctx, p, createdBy(op), aboutNew, func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			if err := checkWrite(op, p, &put.If, base); err != nil {
+	done, err := s.update(ctx, op, loc, loc.objectAddress(), o,
+		s.withEvent(ctx, loc, createdBy(op), scopeNew, func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+			if err := checkWrite(op, loc, &put.If, base); err != nil {
 				return nil, err
 			}
-			at, err := src.in(base, r, rm)
+			at, err := src.resolve(base, r, round)
 			if err != nil {
 				return nil, err
 			}
 			// The class of the source determines whether its data suits the copy.
 			if at.Class != src.version.Class || at.Data == nil && at.Manifest == nil {
-				return nil, errMoved
+				return nil, errSourceChanged
 			}
 			if at.IsWrittenOff() { // The next attempt finds the write-off, and reads the data.
-				return nil, errMoved
+				return nil, errSourceChanged
 			}
-			if crowded(base, at) || len(at.Tail) > 0 {
+			if isAtSharingLimit(base, at) || len(at.Tail) > 0 {
 				// an object with appends is copied, which merges its pieces
-				return nil, errCrowded
+				return nil, errSharingLimit
 			}
 			// The upload must be marked completed before two versions share it.
-			if err := rm.check(at); err != nil {
+			if err := round.requireCompleted(at); err != nil {
 				return nil, err
 			}
 			next := *v
 			next.Size, next.ETag, next.Checksums, next.Encryption = at.Size, at.ETag, at.Checksums, at.Encryption
 			next.Data, next.Manifest, next.Upload, next.PartCount = at.Data, at.Manifest, at.Upload, at.PartCount
-			change, err := push(base, r, &next, p.bucket.Versioning, salt, now, rm)
+			change, err := pushVersion(base, r, &next, loc.bucket.Versioning, salt, now, round)
 			if err == nil {
-				err = with.place(base, change, at, &next)
+				err = with.attach(base, change, at, &next)
 			}
 			if err == nil {
-				err = ahead.place(op, base, change, &next)
+				err = early.assignID(op, base, change, &next)
 			}
 			if err != nil {
 				return nil, err
@@ -200,7 +200,7 @@ func (s *Store) copyInPlace(ctx context.Context, op string, p *place, v *metadat
 			change.Share = shares(at)
 			return change, nil
 		}))
-	if err != nil && !uncertain(err) {
+	if err != nil && !mayHaveCommitted(err) {
 		with.abort()
 	} else {
 		with.release()
@@ -208,7 +208,7 @@ func (s *Store) copyInPlace(ctx context.Context, op string, p *place, v *metadat
 	if err != nil {
 		return Info{}, err
 	}
-	return infoOf(p.bucket, string(p.key), done.change.Current, true), nil
+	return infoOf(loc.bucket, string(loc.key), done.change.Current, true), nil
 }
 
 // shares returns the metadata.Change.Share entry for the data of v.
@@ -219,8 +219,10 @@ func shares(v *metadata.Version) []metadata.SharedData {
 	return []metadata.SharedData{{ID: v.Data.ID, Seqs: []uint64{v.Seq}}}
 }
 
-// crowded reports whether the sharing limits prevent one more version from sharing the data of v.
-func crowded(base *metadata.State, v *metadata.Version) bool { return exceedsSharingLimit(base, v, 1) }
+// isAtSharingLimit reports whether the sharing limits prevent one more version from sharing the data of v.
+func isAtSharingLimit(base *metadata.State, v *metadata.Version) bool {
+	return exceedsSharingLimit(base, v, 1)
+}
 
 // exceedsSharingLimit reports whether n more versions sharing the data of v would exceed the
 // sharing limits.

@@ -82,10 +82,10 @@ func TestACopyOntoItselfMovesNoBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := s.shardsOf(func() { _, err = s.Copy(ctx, bucket, "k", bucket, "k", CopyOptions{SourceVersionID: &old.VersionID}) }); err != nil || n > 0 {
-			t.Errorf("an old version is brought back with %d shards, %v", n, err)
+			t.Errorf("restoring an old version wrote %d shards, want 0; error %v", n, err)
 		}
 		if _, got, err := s.get(bucket, "k", GetOptions{}); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("what was brought back has %d bytes, %v", len(got), err)
+			t.Errorf("the restored version has %d bytes, %v", len(got), err)
 		}
 	}
 	rests = false
@@ -93,7 +93,7 @@ func TestACopyOntoItselfMovesNoBytes(t *testing.T) {
 		_, err := s.Copy(ctx, "bucket-1", "k", "bucket-1", "k", CopyOptions{ReplaceMeta: true})
 		errOf(t, err)
 	}); n == 0 {
-		t.Error("a member of before would delete what is shared, and no bytes were copied")
+		t.Error("data was shared before finalization, want it copied")
 	}
 }
 
@@ -215,7 +215,7 @@ func TestSelfCopyThatStartsOver(t *testing.T) {
 			}
 
 			n, _, err := s.copyDuring("bkt", CopyOptions{Put: put}, overwrite(100))
-			if want := map[string]int{"shared": attempts, "rewritten": maxRewrites}[mode]; !errs.Is(err, errs.Busy) || n != want {
+			if want := map[string]int{"shared": maxAttempts, "rewritten": maxRewrites}[mode]; !errs.Is(err, errs.Busy) || n != want {
 				t.Errorf("a source that keeps changing: got %v after %d attempts, want Busy after %d", err, n, want)
 			}
 
@@ -233,11 +233,11 @@ func TestSelfCopyKeepsWhatItHasAnnounced(t *testing.T) {
 	s.bucketFor("bkt", Enabled)
 	for _, announceSource := range []bool{false, true} {
 		putWith(t, s.Named, "k", []byte("old"))
-		var begun []*Underway
+		var started []*PendingWrite
 		var newer Info
 		var id string
-		o := CopyOptions{Put: selfCopyModes["rewritten"], Begun: func(u *Underway) {
-			begun, id = append(begun, u), u.VersionID()
+		o := CopyOptions{Put: selfCopyModes["rewritten"], Begun: func(u *PendingWrite) {
+			started, id = append(started, u), u.VersionID()
 			if announceSource {
 				u.Source()
 			}
@@ -245,12 +245,12 @@ func TestSelfCopyKeepsWhatItHasAnnounced(t *testing.T) {
 		}}
 		_, r, err := s.copyDuring("bkt", o, func(int) error { return nil })
 		switch {
-		case len(begun) != 1:
-			t.Errorf("Begun was called %d times, want once", len(begun))
+		case len(started) != 1:
+			t.Errorf("Begun was called %d times, want once", len(started))
 		case announceSource && !errs.Is(err, errs.Busy):
 			t.Errorf("got %v after the announced source was overwritten, want Busy", err)
-		case !announceSource && (err != nil || r.Info.VersionID != id || begun[0].Source() != newer.VersionID):
-			t.Errorf("got version %s of %s, %v; want %s of %s", r.Info.VersionID, begun[0].Source(), err, id, newer.VersionID)
+		case !announceSource && (err != nil || r.Info.VersionID != id || started[0].Source() != newer.VersionID):
+			t.Errorf("got version %s of %s, %v; want %s of %s", r.Info.VersionID, started[0].Source(), err, id, newer.VersionID)
 		}
 	}
 }
@@ -333,11 +333,11 @@ func TestReencodingUpdatesAllSharingVersions(t *testing.T) {
 		errOf(t, err)
 		list := bodies(t, g, "bkt", key)
 		if after := distinct(list); n == 0 || len(after) != 2*len(before) {
-			t.Errorf("%s: %d bodies were written, and %d are named, of %d before", key, n, len(after), len(before))
+			t.Errorf("%s: %d data IDs were written; %d are referenced now, and %d before", key, n, len(after), len(before))
 		}
 		for _, x := range list {
 			if other := x.seq == stored[5].Seq || x.seq == stored[2].Seq; before[x.data.ID.String()] != other {
-				t.Errorf("%s: version %d names old data: %v", key, x.seq, !other)
+				t.Errorf("%s: version %d references the old data: %v", key, x.seq, !other)
 			}
 		}
 		versions, err := s.ListVersions(ctx, "bkt", ListVersionsOptions{Prefix: key, Limit: 10})

@@ -18,7 +18,7 @@ import (
 // catchUpTimeout is how long a request that drives have rejected waits for their nodes' state.
 const catchUpTimeout = 2 * time.Second
 
-// errBucketChanged ends a round whose place has an outdated revision of the bucket.
+// errBucketChanged ends a round whose location has an outdated revision of the bucket.
 var errBucketChanged = errs.E("object", errs.Conflict, "the bucket's settings have changed")
 
 // defaults records the decisions that a write has based on the bucket's defaults.
@@ -31,61 +31,61 @@ type defaults struct {
 }
 
 // useDefaultEncryption records that the caller has chosen the encryption by the settings in handle. It
-// fails if they have changed since, and so does every later refresh of p.
-func (p *place) useDefaultEncryption(op string, handle Bucket) error {
-	p.defaults.encrypted, p.defaults.config = true, handle.Config
-	return p.checkEncryption(op)
+// fails if they have changed since, and so does every later refresh of loc.
+func (loc *keyLocation) useDefaultEncryption(op string, handle Bucket) error {
+	loc.defaults.encrypted, loc.defaults.config = true, handle.Config
+	return loc.checkEncryption(op)
 }
 
-func (p *place) checkEncryption(op string) error {
+func (loc *keyLocation) checkEncryption(op string) error {
 	choice := func(c *bucket.Config) (algorithm [2]string) {
 		if e := c.Encryption(); e != nil {
 			algorithm = [2]string{e.Algorithm, e.KeyID}
 		}
 		return algorithm
 	}
-	if p.defaults.encrypted && choice(p.defaults.config) != choice(p.bucket.Config) {
+	if loc.defaults.encrypted && choice(loc.defaults.config) != choice(loc.bucket.Config) {
 		return errs.E("object."+op, errs.Unavailable, "the bucket's default encryption changed during the request; send the request again")
 	}
 	return nil
 }
 
-// reapplyDefaults updates a write after the bucket of its place p has been refreshed. was is the
+// reapplyDefaults updates a write after the bucket of loc has been refreshed. was is the
 // previous configuration.
-func (s *Store) reapplyDefaults(ctx context.Context, op string, p *place, was *bucket.Config) error {
-	if err := p.checkEncryption(op); err != nil {
+func (s *Store) reapplyDefaults(ctx context.Context, op string, loc *keyLocation, was *bucket.Config) error {
+	if err := loc.checkEncryption(op); err != nil {
 		return err
 	}
-	v := p.defaults.retained
-	if v == nil || was.Retention() == p.bucket.Config.Retention() {
+	v := loc.defaults.retained
+	if v == nil || was.Retention() == loc.bucket.Config.Retention() {
 		return nil
 	}
 	v.RetainMode, v.RetainUntil = 0, 0
-	return s.retain(ctx, op, p, v)
+	return s.retain(ctx, op, loc, v)
 }
 
 // checkSettings completes the request's freshness.Check once a round has its promises. It returns
 // errBucketChanged if the round must be repeated with the current revision of the bucket.
-func (s *Store) checkSettings(ctx context.Context, p *place) error {
+func (s *Store) checkSettings(ctx context.Context, loc *keyLocation) error {
 	changed, err := freshness.AfterQuorum(ctx)
-	if err != nil || !changed || p.checked {
+	if err != nil || !changed || loc.checked {
 		return err
 	}
-	p.checked = true
-	b, _ := s.control.BucketByID(p.bucket.ID)
-	if b.Epoch != p.bucket.Epoch || b.Versioning != p.bucket.Versioning || b.Config != p.bucket.Config {
+	loc.checked = true
+	b, _ := s.control.BucketByID(loc.bucket.ID)
+	if b.Epoch != loc.bucket.Epoch || b.Versioning != loc.bucket.Versioning || b.Config != loc.bucket.Config {
 		return errBucketChanged
 	}
 	return nil
 }
 
-// advancedLocally reports whether the local state has a newer layout or bucket epoch than p. If not, it
+// advancedLocally reports whether the local state has a newer layout or bucket epoch than loc. If not, it
 // first catches up with the nodes that have replied, which needs no leader.
-func (s *Store) advancedLocally(ctx context.Context, p *place) bool {
+func (s *Store) advancedLocally(ctx context.Context, loc *keyLocation) bool {
 	advanced := func() bool {
-		b, ok := s.control.BucketByID(p.bucket.ID)
+		b, ok := s.control.BucketByID(loc.bucket.ID)
 		// Only the leader knows whether a deletion is still in progress.
-		return ok && !b.Deleting && (b.Epoch != p.bucket.Epoch || s.control.Layout().Number() != p.layout.Number())
+		return ok && !b.Deleting && (b.Epoch != loc.bucket.Epoch || s.control.Layout().Number() != loc.layout.Number())
 	}
 	if s.c.Freshness == nil {
 		return false

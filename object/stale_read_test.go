@@ -217,7 +217,7 @@ func TestPreemptedMergeCountsItsVersionsOnce(t *testing.T) {
 	for range 2 {
 		putWith(t, s.Named, "k", body(1, 5000))
 	}
-	seqs := Alike(s.versionsAt(t, "bkt", "k"))[0]
+	seqs := DuplicateCandidates(s.versionsAt(t, "bkt", "k"))[0]
 	s.preempted(t, putRival, func(g Named) {
 		got, err := g.Store.Merge(t.Context(), s.addressOf("bkt"), seqs, atOnce)
 		if want := (Merged{Versions: 1, Bytes: 5000}); err != nil || got != want {

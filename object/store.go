@@ -124,7 +124,7 @@ type Config struct {
 	AdmitsReplicas func(bucket uint64, now time.Time) time.Time
 	// Held is a callback that queries the drives for bucket usage. The Store fills in the time
 	// fields of the result. If the callback is nil, usage is computed by listing the buckets.
-	Held func(ctx context.Context) (*Held, error)
+	Held func(ctx context.Context) (*UsageReport, error)
 	// AccountQuota, if set, returns the combined quota of an account's buckets.
 	AccountQuota func(owner string) bucket.Quota
 	// Changes, if set, receives the committed changes of buckets that have listeners.
@@ -142,36 +142,36 @@ type Config struct {
 // revision with the same ID. A request authorized for one bucket therefore never affects a later
 // bucket with the same name. Use HeadBucket to get a handle.
 type Store struct {
-	c        Config
-	meta     *metadata.Client
-	control  Control
-	drives   Drives
-	coders   *erasure.Coders
-	encoder  *erasure.Encoder
-	pool     *bufpool.Pool
-	hashing  *hashing
-	log      *slog.Logger
-	now      func() time.Time
-	cache    *blockCache
-	manifs   manifestCache
-	covers   covers
-	asked    repairThrottle
-	releases releases
-	stats    counters
-	held     held
-	quotas   quotas
-	usage    usageCache
+	c              Config
+	meta           *metadata.Client
+	control        Control
+	drives         Drives
+	coders         *erasure.Coders
+	encoder        *erasure.Encoder
+	pool           *bufpool.Pool
+	hashing        *hashScheduler
+	log            *slog.Logger
+	now            func() time.Time
+	cache          *blockCache
+	manifests      manifestCache
+	covers         coverCache
+	repairThrottle repairThrottle
+	releases       releaseQueue
+	stats          counters
+	driveUsage     usageQuerier
+	quotas         quotas
+	usage          usageCache
 
 	slowMembers slowMembers
 
 	// background tracks goroutines that outlive their request, such as cleanups after failures.
-	background sync.WaitGroup
-	ending     chan struct{} // closed when Close starts, which ends all delays
-	end        sync.Once
-	closing    context.Context
-	stop       context.CancelFunc
-	cleanSlots chan struct{} // limits concurrent cleanups
-	deletions  deletions
+	background   sync.WaitGroup
+	closeStarted chan struct{} // closed when Close starts, which ends all delays
+	closeOnce    sync.Once
+	closing      context.Context
+	stop         context.CancelFunc
+	cleanSlots   chan struct{} // limits concurrent cleanups
+	deletions    deletions
 }
 
 const (
@@ -180,9 +180,9 @@ const (
 	maxCopies      = 64 << 10 // limit on the total size of all full copies of an object
 	defaultTimeout = 10 * time.Second
 	// maxCleanups limits concurrent cleanups. If one is skipped, the drives collect its garbage.
-	maxCleanups  = 64
-	attempts     = 8  // retries per request, for missing rows or vanished shards
-	drivesAtOnce = 64 // concurrent non-streaming drive calls per request
+	maxCleanups      = 64
+	maxAttempts      = 8  // retries per request, for missing rows or vanished shards
+	driveConcurrency = 64 // concurrent non-streaming drive calls per request
 )
 
 // New returns a Store.
@@ -216,10 +216,10 @@ func New(c Config) *Store {
 	s := &Store{c: c, meta: c.Meta, control: c.Control, drives: c.Drives, coders: c.Coders, encoder: c.Encoder,
 		pool: c.Buffers, log: c.Logger, now: c.Now, cache: newBlockCache(c.CacheBytes, c.Buffers),
 		cleanSlots: make(chan struct{}, maxCleanups), usage: usageCache{turn: make(chan struct{}, 1), page: usagePage}}
-	s.hashing = newHashing(s.pool)
-	s.held.init(s)
+	s.hashing = newHashScheduler(s.pool)
+	s.driveUsage.init(s)
 	s.deletions.init()
-	s.ending = make(chan struct{})
+	s.closeStarted = make(chan struct{})
 	s.closing, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -227,7 +227,7 @@ func New(c Config) *Store {
 // Close waits for background work, cancels it if ctx is done, and frees the cache. No other method
 // may be running.
 func (s *Store) Close(ctx context.Context) error {
-	s.end.Do(func() { close(s.ending) })
+	s.closeOnce.Do(func() { close(s.closeStarted) })
 	done := make(chan struct{})
 	go func() { // exits with the cleanups, which are canceled below if ctx is done
 		s.background.Wait()

@@ -53,9 +53,9 @@ func admitRead(o *Object) (readStream, error) {
 		}
 		transforms = max(transforms, inverseMemory(d))
 	}
-	bytes := erasure.MinReadMemory + transforms + min(inline, smallAtOnce*defaultInline)
+	bytes := erasure.MinReadMemory + transforms + min(inline, inlineConcurrency*defaultInline)
 	lease, err := b.AdmitTransfer(o.ctx, budget.Transfer{Cost: budget.Cost{Bytes: bytes, Files: files},
-		Short: o.Length <= defaultInline, Bucket: o.p.bucket.Name})
+		Short: o.Length <= defaultInline, Bucket: o.loc.bucket.Name})
 	if err != nil {
 		return readStream{}, errs.Wrap("object.Get", err)
 	}
@@ -113,7 +113,7 @@ func (w *decryptedWriter) WriteSize() int {
 
 // admitWrite waits until the budget has room to write the input of h with the given storage class and
 // chunk size, and returns the Flow for its chunks. Closing h releases the lease.
-func (s *Store) admitWrite(ctx context.Context, p *place, class string, h *hasher, f *form, chunk int64) (*erasure.Flow, error) {
+func (s *Store) admitWrite(ctx context.Context, loc *keyLocation, class string, h *hasher, f *transformChain, chunk int64) (*erasure.Flow, error) {
 	c, inline := &s.c, int64(s.c.InlineLimit)
 	if f != nil {
 		inline -= 1 << 10 // Encryption makes the data slightly longer.
@@ -121,9 +121,9 @@ func (s *Store) admitWrite(ctx context.Context, p *place, class string, h *hashe
 	if c.Budget == nil || h.size <= max(inline, 0) {
 		return nil, nil
 	}
-	profile := s.ProfileOf(p.layout, class, p.group.Partition)
+	profile := s.ProfileOf(loc.layout, class, loc.group.Partition)
 	stripe, hashing := erasure.MinWriteMemory(profile, min(h.size, chunk)), int64(0)
-	if h.beside != nil {
+	if h.scheduler != nil {
 		hashing = blockSize
 	}
 	// The files of the first chunk stay open until the commit, and one chunk is synced while the next
@@ -136,7 +136,7 @@ func (s *Store) admitWrite(ctx context.Context, p *place, class string, h *hashe
 			}
 		}
 	}
-	lease, err := c.Budget.AdmitTransfer(ctx, budget.Transfer{Cost: cost, Write: true, Bucket: p.bucket.Name})
+	lease, err := c.Budget.AdmitTransfer(ctx, budget.Transfer{Cost: cost, Write: true, Bucket: loc.bucket.Name})
 	if err != nil {
 		return nil, err
 	}

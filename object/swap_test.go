@@ -420,7 +420,7 @@ func replaceUnderLoad(t *testing.T, prof erasure.Profile, replaced int) {
 			}
 			for _, key := range want {
 				if !have[key] {
-					t.Errorf("seed %d: the listing lacks %s", seed, key)
+					t.Errorf("seed %d: %s is missing from the listing", seed, key)
 					return
 				}
 			}
@@ -508,7 +508,7 @@ func replaceUnderLoad(t *testing.T, prof erasure.Profile, replaced int) {
 	}
 	t.Logf("%d requests, %d calls refused, %d times followed", ops.Load(), total, s.Stats().Followed)
 	if total == 0 || s.Stats().Followed == 0 {
-		t.Errorf("seed %d: no request met a change", seed)
+		t.Errorf("seed %d: no request overlapped a layout change", seed)
 	}
 }
 
@@ -703,7 +703,7 @@ func TestRetryBudgetIsBounded(t *testing.T) {
 	w.since = time.Now().Add(-maxRetryWait)
 	l := s.control.Layout()
 	b, _ := s.control.Bucket("bkt")
-	if err := s.follow(context.Background(), "Test", placeIn(l, b, []byte("k")), true, &w, errWedged); !errs.Is(err, errs.Unavailable) {
+	if err := s.follow(context.Background(), "Test", newKeyLocation(l, b, []byte("k")), true, &w, errWedged); !errs.Is(err, errs.Unavailable) {
 		t.Errorf("the patience is over: %v, want Unavailable", err)
 	}
 }
@@ -731,10 +731,10 @@ func TestDeleteManySharesOneRetryBudget(t *testing.T) {
 	// Refreshing the layout must not reset the request's retry budget.
 	l := s.control.Layout()
 	bkt, _ = s.control.Bucket("bkt")
-	p := placeIn(l, bkt, []byte("k"))
-	p.retryBudget = over
-	if err := s.refresh(ctx, "Test", p, true); err != nil || p.retryBudget != over {
-		t.Errorf("refreshed: %v, patience kept: %v", err, p.retryBudget == over)
+	loc := newKeyLocation(l, bkt, []byte("k"))
+	loc.retryBudget = over
+	if err := s.refresh(ctx, "Test", loc, true); err != nil || loc.retryBudget != over {
+		t.Errorf("refresh: error %v, retry budget preserved: %v; want nil and true", err, loc.retryBudget == over)
 	}
 }
 
@@ -791,6 +791,6 @@ func TestEmptyReplacementDriveCausesNoReadRounds(t *testing.T) {
 		}
 	}
 	if n := s.Stats().RepairsAsked; n > 10 {
-		t.Errorf("%d repairs were asked for 10 keys", n)
+		t.Errorf("%d repairs were queued for 10 keys", n)
 	}
 }

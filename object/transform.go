@@ -17,7 +17,7 @@ import (
 // This file converts between client bytes and stored bytes, which differ for encrypted or
 // compressed data. Sizes, ranges, ETags and checksums that clients see refer to client bytes.
 // Chunks, shards, repairs and re-encoding use only stored bytes. Data without transforms bypasses
-// this code and has a nil form and view.
+// this code and has a nil transformChain and inverseChain.
 //
 //	client ─▶ hasher ─▶ Transform … ─▶ sum ─▶ chunks, shards ─▶ Inverse … ─▶ client
 //
@@ -85,20 +85,20 @@ const (
 	maxParams = 4 << 10
 )
 
-// form describes how data being written is transformed. A nil form stores it unchanged.
-type form struct {
-	steps  []Transform
-	stored io.Reader // the output of steps
-	sum    hash.Hash // checksum of that output
-	end    *ending   // set if the size is an estimate
-	// taken holds the recorded transforms if the input is already in stored form.
-	taken []metadata.Transform
+// transformChain describes how data being written is transformed. A nil chain stores it unchanged.
+type transformChain struct {
+	steps      []Transform
+	stored     io.Reader       // the output of steps
+	sum        hash.Hash       // checksum of that output
+	correction *sizeCorrection // set if the size is an estimate
+	// existing holds the recorded transforms if the input is already in stored form.
+	existing []metadata.Transform
 }
 
-// newForm returns the form for new data. guessed means that its size is an estimate.
-func (s *Store) newForm(op string, steps []Transform, guessed bool) (*form, error) {
+// newTransformChain returns the chain for new data. estimated means that its size is an estimate.
+func (s *Store) newTransformChain(op string, steps []Transform, estimated bool) (*transformChain, error) {
 	switch {
-	case len(steps) == 0 && !guessed:
+	case len(steps) == 0 && !estimated:
 		return nil, nil
 	case len(steps) == 0:
 	case len(steps) > maxTransforms:
@@ -108,30 +108,30 @@ func (s *Store) newForm(op string, steps []Transform, guessed bool) (*form, erro
 			return nil, err
 		}
 	}
-	f := &form{steps: steps, sum: checksum.CRC64NVME.New()}
-	if guessed {
-		f.end = &ending{recorded: s.checkEndingSupported}
+	f := &transformChain{steps: steps, sum: checksum.CRC64NVME.New()}
+	if estimated {
+		f.correction = &sizeCorrection{checkSupported: s.checkEndingSupported}
 	}
 	return f, nil
 }
 
-// takenForm returns the form for copying d's stored bytes as they are, keeping its recorded
+// chainForStored returns the chain for copying d's stored bytes as they are, keeping its recorded
 // transforms.
-func takenForm(d *metadata.Data) *form {
+func chainForStored(d *metadata.Data) *transformChain {
 	if len(d.Transforms) == 0 {
 		return nil
 	}
-	return &form{taken: d.Transforms}
+	return &transformChain{existing: d.Transforms}
 }
 
 // apply returns a reader for the stored bytes of a body of size bytes, and the stored size.
-func (f *form) apply(body io.Reader, size int64) (io.Reader, int64) {
-	if f == nil || f.taken != nil {
+func (f *transformChain) apply(body io.Reader, size int64) (io.Reader, int64) {
+	if f == nil || f.existing != nil {
 		return body, size
 	}
-	if f.end != nil {
-		f.end.body, f.end.size = body, size-MaxLonger
-		body, size = f.end, f.end.size
+	if f.correction != nil {
+		f.correction.body, f.correction.size = body, size-MaxLonger
+		body, size = f.correction, f.correction.size
 	}
 	for _, t := range f.steps {
 		body = t.Reader(body, size)
@@ -142,12 +142,12 @@ func (f *form) apply(body io.Reader, size int64) (io.Reader, int64) {
 }
 
 // record returns the transforms to store in the record. Call it after reading all stored bytes.
-func (f *form) record() ([]metadata.Transform, error) {
+func (f *transformChain) record() ([]metadata.Transform, error) {
 	if f == nil {
 		return nil, nil
 	}
-	if f.taken != nil {
-		return f.taken, nil
+	if f.existing != nil {
+		return f.existing, nil
 	}
 	switch _, err := io.ReadFull(f.stored, make([]byte, 1)); {
 	case err == nil:
@@ -156,9 +156,9 @@ func (f *form) record() ([]metadata.Transform, error) {
 		return nil, sourceError(err)
 	}
 	var list []metadata.Transform
-	if f.end != nil {
+	if f.correction != nil {
 		var err error
-		if list, err = f.end.record(); err != nil || len(list)+len(f.steps) == 0 {
+		if list, err = f.correction.record(); err != nil || len(list)+len(f.steps) == 0 {
 			return nil, err
 		}
 	}
@@ -186,12 +186,12 @@ func storedSum(d *metadata.Data) (metadata.Checksum, bool) {
 	return metadata.Checksum{}, false
 }
 
-// view describes how to recover a range of client bytes from stored bytes.
-type view struct {
-	steps []viewStep // one per transform, in recorded order
+// inverseChain describes how to recover a range of client bytes from stored bytes.
+type inverseChain struct {
+	steps []inverseStep // one per transform, in recorded order
 }
 
-type viewStep struct {
+type inverseStep struct {
 	Inverse
 	off, n int64 // range within the transform's input
 }
@@ -203,7 +203,7 @@ func (o *Object) pieceOf(op string, d *metadata.Data, addr metadata.Address, off
 	if len(d.Transforms) == 0 {
 		return p, nil
 	}
-	p.view = &view{make([]viewStep, 0, len(d.Transforms))}
+	p.inverses = &inverseChain{make([]inverseStep, 0, len(d.Transforms))}
 	for _, t := range d.Transforms {
 		if t.Kind == TransformSum {
 			continue
@@ -212,7 +212,7 @@ func (o *Object) pieceOf(op string, d *metadata.Data, addr metadata.Address, off
 		if err != nil {
 			return p, errs.Wrap("object."+op, err)
 		}
-		p.view.steps = append(p.view.steps, viewStep{inv, p.off, p.n})
+		p.inverses.steps = append(p.inverses.steps, inverseStep{inv, p.off, p.n})
 		p.off, p.n = inv.Span(p.off, p.n)
 		size = inv.StoredSize()
 		if p.off < 0 || p.n <= 0 || p.off > size-p.n {
@@ -222,12 +222,12 @@ func (o *Object) pieceOf(op string, d *metadata.Data, addr metadata.Address, off
 	if size != d.Size {
 		return p, errs.E("object."+op, errs.Corrupt, "the object's compression or encryption metadata does not match the stored data")
 	}
-	p.sealed = !o.wary && sealed(d)
+	p.authenticated = !o.verifyChecksums && isAuthenticated(d)
 	return p, nil
 }
 
-// sealed reports whether the last transform of d is encryption, which authenticates every byte.
-func sealed(d *metadata.Data) bool {
+// isAuthenticated reports whether the last transform of d is encryption, which authenticates every byte.
+func isAuthenticated(d *metadata.Data) bool {
 	t := d.Transforms
 	if n := len(t); n > 0 && t[n-1].Kind == TransformSum {
 		t = t[:n-1]
@@ -238,10 +238,10 @@ func sealed(d *metadata.Data) bool {
 // enableChecksumsAfter reports whether err is an authentication failure of data that was read
 // without block checksums. If so, it enables them for the rest of the read.
 func (o *Object) enableChecksumsAfter(err error) bool {
-	if o.wary || !errs.Is(err, errs.Corrupt) || !slices.ContainsFunc(o.pieces, func(p piece) bool { return p.sealed }) {
+	if o.verifyChecksums || !errs.Is(err, errs.Corrupt) || !slices.ContainsFunc(o.pieces, func(p piece) bool { return p.authenticated }) {
 		return false
 	}
-	o.wary = true
+	o.verifyChecksums = true
 	return true
 }
 
@@ -249,7 +249,7 @@ func (o *Object) enableChecksumsAfter(err error) bool {
 func (o *Object) inverse(op string, t metadata.Transform, size int64) (Inverse, error) {
 	switch {
 	case t.Kind == TransformEnding:
-		return endedOf(t, size)
+		return parseSizeCorrection(t, size)
 	case o.invert == nil:
 		return nil, errs.E("object."+op, errs.Unsupported, "the object is stored in a format that this version does not support")
 	}
@@ -257,7 +257,7 @@ func (o *Object) inverse(op string, t metadata.Transform, size int64) (Inverse, 
 }
 
 // write calls f with a writer that converts stored bytes back and passes them to w.
-func (v *view) write(w io.Writer, f func(w io.Writer) error) error {
+func (v *inverseChain) write(w io.Writer, f func(w io.Writer) error) error {
 	open := make([]io.WriteCloser, len(v.steps))
 	for i, s := range v.steps {
 		open[i] = s.Writer(w, s.off, s.n)

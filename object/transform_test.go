@@ -119,7 +119,7 @@ func TestTransformsAreInvisibleToClients(t *testing.T) {
 					t.Fatalf("%s, %d bytes: %v", name, n, err)
 				}
 				if info.ETag != plain.ETag || info.Size != plain.Size || !reflect.DeepEqual(info.Checksums, plain.Checksums) {
-					t.Errorf("%s, %d bytes: a client is told %+v, not %+v", name, n, info, plain)
+					t.Errorf("%s, %d bytes: got %+v, want %+v", name, n, info, plain)
 				}
 				s.whole("bkt", name, b, segment, 2*segment, 3*segment-3, 256<<10-transformtest.Header, 256<<10)
 				stored := bodies(t, s.Named, "bkt", name)[0].data
@@ -144,23 +144,23 @@ func TestReadWithoutInverseFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, _, err := s.get("bkt", "k", GetOptions{}); !errs.Is(err, errs.Unsupported) {
-			t.Errorf("a read that knows no transforms: %v", err)
+			t.Errorf("a read without an Inverter: got %v, want the kind Unsupported", err)
 		}
 		if h, err := s.Head(ctx, "bkt", "k", GetOptions{}); err != nil || h.Info.Size != int64(n) || h.Length != int64(n) {
-			t.Errorf("what is told without the body: %+v, %v", h, err)
+			t.Errorf("Head returned %+v, %v", h, err)
 		}
 		if _, got, err := s.get("bkt", "k", GetOptions{Invert: opener(transformtest.Key + 1)}); !errs.Is(err, errs.Corrupt) || len(got) > 0 {
 			t.Errorf("a read with another key: %d bytes, %v", len(got), err)
 		}
 		if _, err := s.Copy(ctx, "bkt", "k", "bkt", "copy", CopyOptions{}); !errs.Is(err, errs.Unsupported) {
-			t.Errorf("a copy that knows no transforms: %v", err)
+			t.Errorf("a copy without an Inverter: got %v, want the kind Unsupported", err)
 		}
 		if _, err := s.Put(ctx, "bkt", "short", bytes.NewReader(body(1, n-1)), PutOptions{Size: int64(n), Transforms: boxed(1000)}); !errors.Is(err, ErrIncompleteBody) {
 			t.Errorf("a body that is too short: %v", err)
 		}
 	}
 	if _, err := s.put("bkt", "wrong", body(1, 5000), PutOptions{Transforms: []Transform{miscounting{transformtest.Boxed(1000)}}}); !errs.Is(err, errs.Internal) {
-		t.Errorf("a transform that makes more than it says: %v", err)
+		t.Errorf("a transform that exceeds its stored size: got %v, want the kind Internal", err)
 	}
 	finalized := false
 	s.c.Features = func(f *upgrade.Feature) bool { return finalized || f.SupportedAt(1) }
@@ -282,7 +282,7 @@ func TestTransformedDataIsReencodedAsStored(t *testing.T) {
 			old[b.data.ID] = true
 		}
 		if n, err := recodeKey(g, 1, key, seqsOf(before), atOnce); err != nil || n == 0 {
-			t.Fatalf("%s: %d bodies were re-coded, %v", key, n, err)
+			t.Fatalf("%s: re-encoded %d data IDs, error %v", key, n, err)
 		}
 		for i, b := range bodies(t, g, "bkt", key) {
 			if b.part >= 0 && (b.data.Profile != profile || b.data.Size != before[i].data.Size || !reflect.DeepEqual(b.data.Transforms, before[i].data.Transforms)) {
@@ -294,7 +294,7 @@ func TestTransformedDataIsReencodedAsStored(t *testing.T) {
 	if _, err := slow.WriteTo(&meddler{w: &got, f: func() { s.vanish(old) }}); err != nil || !bytes.Equal(got.Bytes(), want["parts"]) || reader.Stats().Rereads == 0 {
 		t.Errorf("a slow reader got %d bytes of %d, %v, %+v", got.Len(), len(want["parts"]), err, reader.Stats())
 	}
-	s.Named.manifs = manifestCache{}
+	s.Named.manifests = manifestCache{}
 	for key, b := range want {
 		s.whole("bkt", key, b, places[key]...)
 	}

@@ -90,7 +90,7 @@ type Sums struct {
 	MD5       []byte              // nil if not requested
 	Checksums []metadata.Checksum // in the order of PutOptions.Checksums
 
-	quick [16]byte // XXH3 hash for an ETag without MD5
+	etagHash [16]byte // XXH3 hash for an ETag without MD5
 }
 
 // Conditions holds the preconditions of a request. ETags are unquoted, and "*" matches any. The
@@ -111,7 +111,9 @@ type Conditions struct {
 type PutOptions struct {
 	Size      int64 // required; a body of a different length causes an Incomplete error
 	Oversized bool  // Size may exceed MaxPutSize, except in an append
-	Guessed   bool  // Size is an estimate, within MaxShorter and MaxLonger
+	// Guessed means that Size is an estimate. The body may be up to MaxShorter bytes shorter, or up to
+	// MaxLonger bytes longer.
+	Guessed   bool
 	Headers   []metadata.Field
 	Meta      []metadata.Field
 	Tags      []metadata.Field
@@ -120,7 +122,8 @@ type PutOptions struct {
 	ACL       []byte               // as in Info
 	Checksums []checksum.Algorithm // computed while streaming, stored and returned
 	NoMD5     bool                 // use a faster hash than MD5 for the ETag, as <32hex>-1
-	// DrawnETag makes the ETag random, so that it reveals nothing about encrypted content.
+	// DrawnETag gives the object a random ETag instead of a digest, so that the ETag reveals nothing
+	// about encrypted content.
 	DrawnETag bool
 	// Verify, if set, is called after the last byte is read and before the commit. An error fails
 	// the PUT.
@@ -219,7 +222,7 @@ type CopyOptions struct {
 	// Annotations, if set, copies the source's annotations and determines how they are stored.
 	Annotations AnnotationForm
 	// Begun, if set, is called once on the caller's goroutine before the data is copied.
-	Begun func(*Underway)
+	Begun func(*PendingWrite)
 }
 
 // CopyResult is the result of Copy and CopyPart.
@@ -304,8 +307,8 @@ type PartOptions struct {
 	Checksums  []checksum.Algorithm
 	Verify     func(Sums) error
 	Transforms []Transform // as in PutOptions; each part has its own
-	NoMD5      bool        // takes effect only with DrawnETag
-	DrawnETag  bool        // as in PutOptions
+	NoMD5      bool        // skip MD5; takes effect only with a random ETag
+	DrawnETag  bool        // use a random ETag; see PutOptions.DrawnETag
 }
 
 // PartInfo describes a part.
@@ -362,7 +365,7 @@ type CompleteOptions struct {
 	Origin *Origin
 	// Begun, if set, is called once on the caller's goroutine after the parts and conditions have
 	// been validated.
-	Begun func(*Underway)
+	Begun func(*PendingWrite)
 }
 
 // ShardStatus is the status of one shard of a chunk.
@@ -382,8 +385,8 @@ var shardStatusNames = [...]string{"", "verified", "present", "missing", "corrup
 // String returns a human-readable name for the status.
 func (s ShardStatus) String() string { return shardStatusNames[s] }
 
-// ShardPlace is one shard of an Inspection.
-type ShardPlace struct {
+// ShardLocation is one shard of an Inspection.
+type ShardLocation struct {
 	Part   int // 0 for single-part data, a manifest or an annotation
 	Chunk  int
 	Index  int
@@ -395,8 +398,8 @@ type ShardPlace struct {
 	Annotation string // the annotation's name, or "" for object data
 }
 
-// RowPlace is the status of the object's record on one drive, as reported in an Inspection.
-type RowPlace struct {
+// RowLocation is the status of the object's record on one drive, as reported in an Inspection.
+type RowLocation struct {
 	Drive   uint16
 	Present bool // the row matches the chosen state
 	Behind  bool
@@ -410,6 +413,6 @@ type Inspection struct {
 	Ballot    string
 	DataID    string
 	Profile   string
-	Rows      []RowPlace
-	Shards    []ShardPlace
+	Rows      []RowLocation
+	Shards    []ShardLocation
 }

@@ -17,7 +17,7 @@ const agreementTimeout = 250 * time.Millisecond
 const maxSlowMemberPause = 5 * time.Second
 
 // unchanged is the error that a decide callback returns if a client's write needs no change, such as
-// the deletion of a missing key. Unlike with nothing{}, the update overrules any failed write that a
+// the deletion of a missing key. Unlike with noChange{}, the update overrules any failed write that a
 // member outside its quorum has accepted. That takes a synced write, so the update first checks
 // whether such a member can exist.
 type unchanged struct{ base *metadata.State }
@@ -26,11 +26,11 @@ func (unchanged) Error() string { return "object: the record already has the req
 
 // checkMembers compares every member's state with the given one, and returns the Overrule mode for
 // an unchanged update.
-func (s *Store) checkMembers(ctx context.Context, p *place, a metadata.Address, state *metadata.State) metadata.Overrule {
+func (s *Store) checkMembers(ctx context.Context, loc *keyLocation, a metadata.Address, state *metadata.State) metadata.Overrule {
 	limited, cancel := context.WithTimeout(ctx, agreementTimeout)
 	defer cancel()
 	var differs, unknown atomic.Bool
-	g := p.group
+	g := loc.group
 	each(len(g.Drives), len(g.Drives), func(i int) {
 		num := g.Drives[i]
 		d, ok := s.drives.Shards(num)
@@ -39,7 +39,7 @@ func (s *Store) checkMembers(ctx context.Context, p *place, a metadata.Address, 
 			return
 		}
 		r, err := d.Read(limited, &metadata.ReadRequest{Address: a,
-			Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: p.bucket.Epoch}})
+			Header: metadata.Header{Drive: num, Partition: g.Partition, Epoch: g.Epoch, BucketEpoch: loc.bucket.Epoch}})
 		if err != nil {
 			unknown.Store(true)
 			if errs.Is(err, errs.Timeout) && ctx.Err() == nil {

@@ -30,9 +30,9 @@ import (
 // CreateUpload starts a multipart upload.
 func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o UploadOptions) (Upload, error) {
 	const op = "CreateUpload"
-	p, err := s.locate(ctx, op, bucket, key, true)
+	loc, err := s.locate(ctx, op, bucket, key, true)
 	if err == nil {
-		err = cmp.Or(p.useDefaultEncryption(op, bucket), s.checkNotBehind(ctx, op))
+		err = cmp.Or(loc.useDefaultEncryption(op, bucket), s.checkNotBehind(ctx, op))
 	}
 	if err != nil {
 		return Upload{}, err
@@ -57,7 +57,7 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 	}
 	// Record the key's state, so that a conditional completion can detect later writes and
 	// deletions (see checkCompletion).
-	view, err := s.read(ctx, op, p, p.object(), metadata.ReadOptions{})
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
 	if err != nil {
 		return Upload{}, err
 	}
@@ -68,9 +68,9 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 	if err := s.lockVersion(op, v, &o.Lock); err != nil {
 		return Upload{}, err
 	}
-	id := newUploadID(now, p.key)
-	_, err = s.update(ctx, op, p, p.upload(id), metadata.Operation{Grows: true},
-		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	id := newUploadID(now, loc.key)
+	_, err = s.update(ctx, op, loc, loc.uploadAddress(id), metadata.Operation{Grows: true},
+		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if base != nil && base.Current != nil {
 				return nil, errs.E("object."+op, errs.Internal, "generated a duplicate upload ID")
 			}
@@ -79,7 +79,7 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 	if err != nil {
 		return Upload{}, err
 	}
-	return uploadOf(p, id, v), nil
+	return uploadOf(loc, id, v), nil
 }
 
 // newUploadID returns an ID that starts with the time, so that the uploads of a key sort by start
@@ -106,11 +106,11 @@ func (s *Store) checkUploadMarker(ctx context.Context, op string, b Bucket, key 
 	if mark := uploadKeyHash(id, []byte(key)); bytes.Equal(mark[:], id[12:]) {
 		return nil
 	}
-	p, err := s.locate(ctx, op, b, key, false)
+	loc, err := s.locate(ctx, op, b, key, false)
 	if err != nil {
 		return err
 	}
-	switch st, err := s.multipart(op, p, id).read(ctx); {
+	switch st, err := s.multipart(op, loc, id).read(ctx); {
 	case err != nil:
 		return err
 	case st == nil:
@@ -127,45 +127,45 @@ func parseUploadID(s string) (id metadata.UploadID, ok bool) {
 	return id, err == nil && id != metadata.UploadID{}
 }
 
-func uploadOf(p *place, id metadata.UploadID, v *metadata.Version) Upload {
-	return Upload{Bucket: p.bucket.Name, Key: string(p.key), UploadID: hex.EncodeToString(id[:]), Initiated: time.Unix(0, v.ModTime).UTC(),
+func uploadOf(loc *keyLocation, id metadata.UploadID, v *metadata.Version) Upload {
+	return Upload{Bucket: loc.bucket.Name, Key: string(loc.key), UploadID: hex.EncodeToString(id[:]), Initiated: time.Unix(0, v.ModTime).UTC(),
 		Class: v.Class, Owner: v.Owner, ChecksumAlgorithm: checksum.Algorithm(v.ChecksumAlgo), ChecksumType: checksum.Type(v.ChecksumType), Encryption: v.Encryption,
 		Locked: v.RetainUntil != 0 || v.LegalHold || v.HoldOff}
 }
 
-// uploadPlace locates and reads an upload's register. It returns ErrNoSuchUpload if there is none.
+// locateUpload locates and reads an upload's register. It returns ErrNoSuchUpload if there is none.
 // The caller must check the status.
-func (s *Store) uploadPlace(ctx context.Context, op string, bucket Bucket, key, uploadID string, write bool) (*place, metadata.UploadID, *metadata.State, error) {
-	p, err := s.locate(ctx, op, bucket, key, write)
+func (s *Store) locateUpload(ctx context.Context, op string, bucket Bucket, key, uploadID string, write bool) (*keyLocation, metadata.UploadID, *metadata.State, error) {
+	loc, err := s.locate(ctx, op, bucket, key, write)
 	if err != nil {
 		return nil, metadata.UploadID{}, nil, err
 	}
 	id, ok := parseUploadID(uploadID)
 	if !ok {
-		return nil, id, nil, noUpload(op, p, uploadID)
+		return nil, id, nil, noUpload(op, loc, uploadID)
 	}
-	st, err := s.multipart(op, p, id).read(ctx)
+	st, err := s.multipart(op, loc, id).read(ctx)
 	if err == nil && st == nil {
-		err = noUpload(op, p, uploadID)
+		err = noUpload(op, loc, uploadID)
 	}
-	return p, id, st, err
+	return loc, id, st, err
 }
 
-func noUpload(op string, p *place, uploadID string) error {
-	return fail(op, &Failure{Reason: ErrNoSuchUpload, Bucket: p.bucket.Name, Key: string(p.key), UploadID: uploadID})
+func noUpload(op string, loc *keyLocation, uploadID string) error {
+	return fail(op, &Failure{Reason: ErrNoSuchUpload, Bucket: loc.bucket.Name, Key: string(loc.key), UploadID: uploadID})
 }
 
 // HeadUpload returns an open upload.
 func (s *Store) HeadUpload(ctx context.Context, bucket Bucket, key, uploadID string) (Upload, error) {
 	const op = "HeadUpload"
-	p, id, st, err := s.uploadPlace(ctx, op, bucket, key, uploadID, false)
+	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, false)
 	if err != nil {
 		return Upload{}, err
 	}
 	if st.Current.Status != metadata.UploadOpen {
-		return Upload{}, noUpload(op, p, uploadID)
+		return Upload{}, noUpload(op, loc, uploadID)
 	}
-	return uploadOf(p, id, st.Current), nil
+	return uploadOf(loc, id, st.Current), nil
 }
 
 // AbortUpload aborts an upload and deletes its parts. As in S3, it returns ErrNoSuchUpload if the
@@ -175,18 +175,18 @@ func (s *Store) HeadUpload(ctx context.Context, bucket Bucket, key, uploadID str
 // after the abort.
 func (s *Store) AbortUpload(ctx context.Context, bucket Bucket, key, uploadID string) error {
 	const op = "AbortUpload"
-	p, id, st, err := s.uploadPlace(ctx, op, bucket, key, uploadID, true)
+	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, true)
 	if err != nil {
 		return err
 	}
-	u := s.multipart(op, p, id)
+	u := s.multipart(op, loc, id)
 	// A status never recurs, so the loop ends after a few attempts.
 	for err = u.abort(ctx, st); errors.Is(err, errStatusChanged); err = u.abort(ctx, st) {
 		if st, err = u.read(ctx); err != nil {
 			return err
 		}
 		if st == nil {
-			return noUpload(op, p, uploadID)
+			return noUpload(op, loc, uploadID)
 		}
 	}
 	if err != nil {
@@ -236,12 +236,12 @@ var errStatusChanged = errs.E("object.AbortUpload", errs.Conflict, "the upload's
 
 // setStatus changes an upload's status. It returns errStatusChanged if the status is not from.
 func (u multipartUpload) setStatus(ctx context.Context, from, to metadata.UploadStatus) error {
-	_, err := u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{},
-		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+	_, err := u.s.update(ctx, u.op, u.loc, u.address(), metadata.Operation{},
+		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if base == nil || base.Current == nil || base.Current.Status != from {
 				return nil, errStatusChanged
 			}
-			c := keep(base)
+			c := emptyChange(base)
 			next := *base.Current
 			next.Status = to
 			c.Current = &next
@@ -262,7 +262,7 @@ func (u multipartUpload) clear(ctx context.Context) error {
 		err = u.dropParts(ctx, numbers)
 	}
 	if err == nil {
-		_, err = u.s.update(ctx, u.op, u.p, u.address(), metadata.Operation{}, dropRegister)
+		_, err = u.s.update(ctx, u.op, u.loc, u.address(), metadata.Operation{}, dropRegister)
 	}
 	return err
 }
@@ -275,10 +275,10 @@ func (u multipartUpload) dropParts(ctx context.Context, numbers []int) (first er
 			return errs.Wrap("object."+u.op, err)
 		}
 		failed := make([]error, len(some))
-		u.s.together(len(some), func(i int, turn *metadata.Turn) {
-			own := *u.p // an update may move the place to a newer epoch
+		u.s.updateBatch(len(some), func(i int, turn *metadata.Turn) {
+			own := *u.loc // an update may move the location to a newer epoch
 			own.turn = turn
-			_, failed[i] = u.s.update(ctx, u.op, &own, u.p.part(u.id, some[i]), metadata.Operation{}, dropRegister)
+			_, failed[i] = u.s.update(ctx, u.op, &own, u.loc.partAddress(u.id, some[i]), metadata.Operation{}, dropRegister)
 		})
 		if first = cmp.Or(first, cmp.Or(failed...)); !slices.Contains(failed, nil) {
 			break
@@ -290,11 +290,11 @@ func (u multipartUpload) dropParts(ctx context.Context, numbers []int) (first er
 // dropRegister is a decide callback that replaces a register with a tombstone and releases all of
 // its data. For a part, it also clears the dead list, because the part's superseded data is kept on
 // the drives as long as it is on that list.
-func dropRegister(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+func dropRegister(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 	if base == nil || base.Current == nil {
-		return nil, nothing{}
+		return nil, noChange{}
 	}
-	c := keep(base)
+	c := emptyChange(base)
 	if base.Current.Kind == metadata.VersionPart {
 		for i := range base.Dead {
 			c.ClearDead = append(c.ClearDead, base.Dead[i].Data.ID)

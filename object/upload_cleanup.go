@@ -13,43 +13,43 @@ import (
 // parts that are in the manifest and were uploaded more than once, it releases the superseded data.
 func (s *Store) ClearCompleted(ctx context.Context, b Bucket, key []byte, id metadata.UploadID, manifest *metadata.Data) error {
 	const op = "ClearCompleted"
-	p, err := s.placeOf(op, b, key)
+	loc, err := s.locateIn(op, b, key)
 	if err != nil {
 		return err
 	}
-	u := s.multipart(op, p, id)
+	u := s.multipart(op, loc, id)
 	st, err := u.read(ctx)
 	if err != nil || st == nil || st.Current.Status != metadata.UploadCompleted {
 		return err
 	}
-	parts, err := s.manifestOf(ctx, op, p, id, manifest, nil)
+	parts, err := s.manifestOf(ctx, op, loc, id, manifest, nil)
 	if err != nil {
 		return err
 	}
-	named := make(map[int]*manifestPart, len(parts))
+	inManifest := make(map[int]*manifestPart, len(parts))
 	for i := range parts {
-		named[parts[i].info.Number] = &parts[i]
+		inManifest[parts[i].info.Number] = &parts[i]
 	}
-	var mend, unnamed []int
+	var reuploaded, unused []int
 	err = u.eachPart(ctx, 1, func(n int, st *metadata.State) bool {
-		switch want, ok := named[n]; {
+		switch want, ok := inManifest[n]; {
 		case !ok:
-			unnamed = append(unnamed, n)
+			unused = append(unused, n)
 		case st.Current.Data.ID != want.data.ID || st.Current.Seq > 1:
 			// Seq counts the uploads of the part; only a reuploaded part has leftover data
-			mend = append(mend, n)
+			reuploaded = append(reuploaded, n)
 		}
 		return true
 	})
 	if err != nil {
 		return err
 	}
-	for _, n := range mend {
-		if err := u.keepOnly(ctx, n, named[n]); err != nil {
+	for _, n := range reuploaded {
+		if err := u.keepOnly(ctx, n, inManifest[n]); err != nil {
 			return err
 		}
 	}
-	return u.dropParts(ctx, unnamed)
+	return u.dropParts(ctx, unused)
 }
 
 // DropParts drops part registers of an upload whose object was deleted. It also works while the
@@ -60,38 +60,38 @@ func (s *Store) DropParts(ctx context.Context, bucket uint64, key []byte, id met
 	if err != nil || !ok {
 		return err
 	}
-	p, err := s.placeOf(op, b, key)
+	loc, err := s.locateIn(op, b, key)
 	if err != nil {
 		return err
 	}
-	return s.multipart(op, p, id).dropParts(ctx, numbers)
+	return s.multipart(op, loc, id).dropParts(ctx, numbers)
 }
 
 // keepOnly makes a part's register reference only the data that is in the manifest.
-func (u multipartUpload) keepOnly(ctx context.Context, number int, named *manifestPart) error {
-	_, err := u.s.update(ctx, u.op, u.p, u.p.part(u.id, number), metadata.Operation{},
-		func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
+func (u multipartUpload) keepOnly(ctx context.Context, number int, listed *manifestPart) error {
+	_, err := u.s.update(ctx, u.op, u.loc, u.loc.partAddress(u.id, number), metadata.Operation{},
+		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if base == nil || base.Current == nil || base.Current.Data == nil {
-				return nil, nothing{}
+				return nil, noChange{}
 			}
-			c := keep(base)
+			c := emptyChange(base)
 			next := *base.Current
 			for i := range base.Dead {
 				d := &base.Dead[i]
-				if d.Data.ID == named.data.ID {
+				if d.Data.ID == listed.data.ID {
 					// The manifest references an earlier upload of the part, so make that current
 					// again. Data that is neither current nor on the dead list becomes garbage.
 					data := d.Data
-					next.Data, next.Size = &data, named.info.Size
+					next.Data, next.Size = &data, listed.info.Size
 				}
 				c.ClearDead = append(c.ClearDead, d.Data.ID)
 			}
-			if next.Data.ID != named.data.ID {
+			if next.Data.ID != listed.data.ID {
 				// the register does not have the manifest's data; leave it unchanged
-				return nil, nothing{}
+				return nil, noChange{}
 			}
 			if len(c.ClearDead) == 0 {
-				return nil, nothing{}
+				return nil, noChange{}
 			}
 			c.Current = &next
 			return c, nil

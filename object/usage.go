@@ -37,7 +37,7 @@ type BucketUsage struct {
 // Usage is the usage of all buckets.
 type Usage struct {
 	// At is the time of the result. Writes acknowledged before At are included, with the exception
-	// described at Held. Later writes may or may not be included.
+	// described at UsageReport. Later writes may or may not be included.
 	At      time.Time
 	Took    time.Duration // including pauses
 	Exact   time.Time     // when the usage was last known to be exact; zero if never
@@ -45,59 +45,59 @@ type Usage struct {
 	Buckets []BucketUsage // sorted by name
 }
 
-// Held is a report of how much each bucket holds, according to the drives' usage counters. Each key
+// UsageReport is a report of how much each bucket holds, according to the drives' usage counters. Each key
 // is counted by one drive. If that drive has missed an acknowledged change, the count is
 // inaccurate, usually for less than a minute.
-type Held struct {
+type UsageReport struct {
 	Buckets map[uint64]metadata.Usage // by bucket ID
 	Inexact bool                      // some drives have incomplete counts, and no other drive can replace them
 	At      time.Time                 // when the query started
 	Exact   time.Time                 // when this process last saw an exact result; zero if never
 }
 
-// held is a helper that queries the drives for bucket usage and caches the last result.
-type held struct {
-	ask func(ctx context.Context) (*Held, error)
-	now func() time.Time
+// usageQuerier is a helper that queries the drives for bucket usage and caches the last result.
+type usageQuerier struct {
+	queryDrives func(ctx context.Context) (*UsageReport, error)
+	now         func() time.Time
 
-	queries coalesce.Queue[*Held]
+	queries coalesce.Queue[*UsageReport]
 
 	mu    sync.Mutex // guards the fields below
-	last  *Held
+	last  *UsageReport
 	ended time.Time // when the last query ended
 }
 
 const (
-	heldWithin = 10 * time.Second       // timeout of one query
-	heldPause  = 200 * time.Millisecond // minimum interval between queries
+	usageQueryTimeout  = 10 * time.Second       // timeout of one query
+	usageQueryInterval = 200 * time.Millisecond // minimum interval between queries
 )
 
 // fresh returns the result of a usage query that starts after the call. Concurrent callers share
 // one query.
-func (h *held) fresh(ctx context.Context) (*Held, error) {
-	if h.ask == nil {
+func (h *usageQuerier) fresh(ctx context.Context) (*UsageReport, error) {
+	if h.queryDrives == nil {
 		return nil, errs.E("object.Held", errs.Unsupported, "usage counters are not available in this process")
 	}
 	return h.queries.Request().Wait(ctx, "object.Held")
 }
 
 // init prepares h to query the drives for s.
-func (h *held) init(s *Store) {
-	h.ask, h.now = s.c.Held, s.c.Now
+func (h *usageQuerier) init(s *Store) {
+	h.queryDrives, h.now = s.c.Held, s.c.Now
 	h.queries.Go = s.background.Go
-	h.queries.Delay = func() { h.delay(s.ending) }
-	h.queries.Call = func() (*Held, error) { return h.query(s) }
+	h.queries.Delay = func() { h.delay(s.closeStarted) }
+	h.queries.Call = func() (*UsageReport, error) { return h.query(s) }
 }
 
-// delay waits until heldPause has passed since the last query, or until ending is closed.
-func (h *held) delay(ending <-chan struct{}) {
+// delay waits until usageQueryInterval has passed since the last query, or until ending is closed.
+func (h *usageQuerier) delay(ending <-chan struct{}) {
 	h.mu.Lock()
-	wait := heldPause - h.now().Sub(h.ended)
+	wait := usageQueryInterval - h.now().Sub(h.ended)
 	h.mu.Unlock()
 	if wait <= 0 {
 		return
 	}
-	t := time.NewTimer(min(wait, heldPause))
+	t := time.NewTimer(min(wait, usageQueryInterval))
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -106,12 +106,12 @@ func (h *held) delay(ending <-chan struct{}) {
 }
 
 // query asks the drives, and records the result.
-func (h *held) query(s *Store) (*Held, error) {
+func (h *usageQuerier) query(s *Store) (*UsageReport, error) {
 	s.quotas.queryStarted()
 	at := h.now()
-	ctx, cancel := context.WithTimeout(s.closing, heldWithin)
+	ctx, cancel := context.WithTimeout(s.closing, usageQueryTimeout)
 	defer cancel()
-	result, err := h.ask(ctx)
+	result, err := h.queryDrives(ctx)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.ended = h.now(); err != nil {
@@ -128,46 +128,48 @@ func (h *held) query(s *Store) (*Held, error) {
 	return result, nil
 }
 
-// known returns the last result, or nil if there is none.
-func (h *held) known() *Held {
+// lastResult returns the last result, or nil if there is none.
+func (h *usageQuerier) lastResult() *UsageReport {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.last
 }
 
-// Held returns the result of a usage query to the drives that starts after the call.
-func (s *Store) Held(ctx context.Context) (*Held, error) { return s.held.fresh(ctx) }
+// QueryUsageReport returns the result of a usage query to the drives that starts after the call.
+func (s *Store) QueryUsageReport(ctx context.Context) (*UsageReport, error) {
+	return s.driveUsage.fresh(ctx)
+}
 
-// Usage returns the usage of every bucket, normally from the drives' counters (see Held). If those
+// Usage returns the usage of every bucket, normally from the drives' counters (see UsageReport). If those
 // are unavailable or inexact, it falls back to ListUsage, which is expensive. fresh applies only to
 // that fallback, and bypasses its cache.
 func (s *Store) Usage(ctx context.Context, fresh bool) (Usage, error) {
-	begun := time.Now()
-	h, err := s.held.fresh(ctx)
+	started := time.Now()
+	h, err := s.driveUsage.fresh(ctx)
 	if ctx.Err() != nil {
 		return Usage{}, err
 	}
 	if err != nil || h.Inexact {
 		return s.ListUsage(ctx, fresh)
 	}
-	return Usage{At: h.At, Took: time.Since(begun), Exact: h.Exact, Buckets: s.named(h)}, nil
+	return Usage{At: h.At, Took: time.Since(started), Exact: h.Exact, Buckets: s.bucketUsages(h)}, nil
 }
 
 // KnownUsage returns the usage from the drives' counters, or the last result if they do not respond
 // before ctx is done. It returns false if there is no result at all.
 func (s *Store) KnownUsage(ctx context.Context) (Usage, bool) {
-	h, err := s.held.fresh(ctx)
+	h, err := s.driveUsage.fresh(ctx)
 	if err != nil {
-		h = s.held.known()
+		h = s.driveUsage.lastResult()
 	}
 	if h == nil {
 		return Usage{}, false
 	}
-	return Usage{At: h.At, Exact: h.Exact, Buckets: s.named(h)}, true
+	return Usage{At: h.At, Exact: h.Exact, Buckets: s.bucketUsages(h)}, true
 }
 
-// named returns the usage of each existing bucket.
-func (s *Store) named(h *Held) (list []BucketUsage) {
+// bucketUsages returns the usage of each existing bucket.
+func (s *Store) bucketUsages(h *UsageReport) (list []BucketUsage) {
 	for _, b := range s.control.Buckets() {
 		list = append(list, usageOf(&b, h.Buckets[b.ID]))
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	usageKeeps = 5 * time.Minute // how long a result is cached
-	usagePage  = 1000
-	usagePause = 10 * time.Millisecond // limits a count to 100,000 versions per second
+	usageCacheTime = 5 * time.Minute // how long a result is cached
+	usagePage      = 1000
+	usagePause     = 10 * time.Millisecond // limits a count to 100,000 versions per second
 )
 
 // usageCache caches the last result of ListUsage.
@@ -32,7 +32,7 @@ func (c *usageCache) get(now time.Time) (Usage, bool) {
 		return Usage{}, false
 	}
 	age := now.Sub(c.last.At)
-	return *c.last, age >= 0 && age < max(usageKeeps, 10*c.last.Took)
+	return *c.last, age >= 0 && age < max(usageCacheTime, 10*c.last.Took)
 }
 
 // ListUsage computes the usage of every bucket by listing all versions from a quorum, with pauses
@@ -43,10 +43,10 @@ func (c *usageCache) get(now time.Time) (Usage, bool) {
 // ctx is done.
 func (s *Store) ListUsage(ctx context.Context, fresh bool) (Usage, error) {
 	const op = "Usage"
-	asked := s.now()
+	calledAt := s.now()
 	known := func() (Usage, bool) {
 		u, ok := s.usage.get(s.now())
-		return u, ok && (!fresh || !u.At.Before(asked))
+		return u, ok && (!fresh || !u.At.Before(calledAt))
 	}
 	if u, ok := known(); ok {
 		return u, nil
@@ -61,9 +61,9 @@ func (s *Store) ListUsage(ctx context.Context, fresh bool) (Usage, error) {
 		return u, nil // computed by the previous holder of the turn
 	}
 	u := Usage{At: s.now(), Listed: true}
-	begun := time.Now()
+	started := time.Now()
 	for _, b := range s.control.Buckets() {
-		n, err := s.count(ctx, op, b)
+		n, err := s.countUsage(ctx, op, b)
 		if errs.Is(err, errs.NotFound) {
 			continue // deleted concurrently
 		}
@@ -72,15 +72,15 @@ func (s *Store) ListUsage(ctx context.Context, fresh bool) (Usage, error) {
 		}
 		u.Buckets = append(u.Buckets, usageOf(&b, n))
 	}
-	u.Took, u.Exact = time.Since(begun), u.At
+	u.Took, u.Exact = time.Since(started), u.At
 	s.usage.mu.Lock()
 	s.usage.last = &u
 	s.usage.mu.Unlock()
 	return u, nil
 }
 
-// count computes the usage of one bucket.
-func (s *Store) count(ctx context.Context, op string, b Bucket) (n metadata.Usage, err error) {
+// countUsage computes the usage of one bucket.
+func (s *Store) countUsage(ctx context.Context, op string, b Bucket) (n metadata.Usage, err error) {
 	o := metadata.ScanOptions{Kind: metadata.KindObject, Limit: s.usage.page, Brief: true}
 	err = s.forEachItem(ctx, op, &b, o, true, func(it *metadata.ScanItem) error {
 		item := metadata.UsageItem{Kind: metadata.UsageMarkers, Count: 1}
@@ -101,25 +101,25 @@ func (s *Store) count(ctx context.Context, op string, b Bucket) (n metadata.Usag
 		if it.State == nil || it.State.Current == nil || it.State.Current.Status == metadata.UploadCompleted || it.State.Current.Status == metadata.UploadAborted {
 			return nil
 		}
-		p, err := s.placeOf(op, b, it.Address.Key)
+		loc, err := s.locateIn(op, b, it.Address.Key)
 		if err != nil {
 			return err
 		}
-		if completing(it.State) {
+		if isCompleting(it.State) {
 			// The completion may have been applied although the upload is not marked completed. The
 			// parts are then already counted as an object.
-			switch v, seen, err := s.multipart(op, p, it.Address.Upload).findVersion(ctx); {
+			switch v, seen, err := s.multipart(op, loc, it.Address.Upload).findVersion(ctx); {
 			case err != nil:
 				return err
 			case seen:
-				if err := s.multipart(op, p, it.Address.Upload).markCompleted(ctx, v); err != nil {
+				if err := s.multipart(op, loc, it.Address.Upload).markCompleted(ctx, v); err != nil {
 					s.log.Debug("failed to mark an upload as completed; will retry", "bucket", b.Name, "error", err)
 				}
 				return nil
 			}
 		}
 		item := metadata.UsageItem{Kind: metadata.UsageUploads, Count: 1}
-		err = s.multipart(op, p, it.Address.Upload).eachPart(ctx, 1, func(_ int, st *metadata.State) bool {
+		err = s.multipart(op, loc, it.Address.Upload).eachPart(ctx, 1, func(_ int, st *metadata.State) bool {
 			item.Bytes += st.Current.Size
 			return true
 		})

@@ -71,7 +71,7 @@ func TestUsageCountsStoredData(t *testing.T) {
 	}
 	// The result is cached for a while, unless the caller requests a fresh one.
 	put("empty", "x", 1)
-	now = now.Add(usageKeeps / 2)
+	now = now.Add(usageCacheTime / 2)
 	if u, err = s.Usage(ctx, false); err != nil || !reflect.DeepEqual(u.Buckets, want) {
 		t.Errorf("after half the time: %+v, %v", u.Buckets, err)
 	}
@@ -80,7 +80,7 @@ func TestUsageCountsStoredData(t *testing.T) {
 		t.Errorf("a fresh count: %+v at %v, %v", u.Buckets, u.At, err)
 	}
 	put("empty", "y", 1)
-	now = now.Add(usageKeeps)
+	now = now.Add(usageCacheTime)
 	want[0] = BucketUsage{Bucket: "empty", Owner: "o", Objects: 2, Versions: 2, Bytes: 2, Classes: one(2, 2)}
 	if u, err = s.Usage(ctx, false); err != nil || !reflect.DeepEqual(u.Buckets, want) {
 		t.Errorf("after all the time: %+v, %v", u.Buckets, err)
@@ -89,7 +89,7 @@ func TestUsageCountsStoredData(t *testing.T) {
 	cancel()
 	now = now.Add(time.Second)
 	if _, err := s.Usage(stop, true); err == nil {
-		t.Error("a count of somebody who went away succeeded")
+		t.Error("a count with a canceled context succeeded, want an error")
 	}
 }
 
@@ -109,14 +109,14 @@ func TestInterruptedCompletionIsCountedOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	b, _ := s.control.Bucket("bkt")
-	p, id, _, err := s.uploadPlace(ctx, "test", b, "k", up.UploadID, true)
+	loc, id, _, err := s.locateUpload(ctx, "test", b, "k", up.UploadID, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	// Simulate a power failure after the object was committed but before the upload was marked
 	// completed.
-	_, err = s.update(ctx, "test", p, p.upload(id), metadata.Operation{}, func(base *metadata.State, _ rows, _ *removal) (*metadata.Change, error) {
-		c, next := keep(base), *base.Current
+	_, err = s.update(ctx, "test", loc, loc.uploadAddress(id), metadata.Operation{}, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
+		c, next := emptyChange(base), *base.Current
 		next.Status = metadata.UploadCompleting
 		c.Current = &next
 		return c, nil

@@ -70,16 +70,16 @@ func isAnswered(q VersionRequest) bool { return q.attempt == 0 }
 // Answered reports whether all requests in c have had a response. Only a duplicate, such as a
 // proxy's retry, can then still take effect.
 func (c *Check) Answered() bool {
-	return c.Attempt == 0 && len(c.doubtful) == 0 && len(c.Requests) > 0 &&
+	return c.Attempt == 0 && len(c.unresolved) == 0 && len(c.Requests) > 0 &&
 		!slices.ContainsFunc(c.Requests, func(q VersionRequest) bool { return !isAnswered(q) })
 }
 
 // addRequest stores q. If the list is full, it drops the oldest request, but lets answered requests
 // displace at most half of the others.
 func (c *Check) addRequest(q VersionRequest, at metadata.Ballot) {
-	if len(c.Requests) >= MaxDoubtful {
+	if len(c.Requests) >= MaxUnresolved {
 		oldest := 0
-		if unanswered := slices.DeleteFunc(slices.Clone(c.Requests), isAnswered); len(unanswered) <= MaxDoubtful/2 {
+		if unanswered := slices.DeleteFunc(slices.Clone(c.Requests), isAnswered); len(unanswered) <= MaxUnresolved/2 {
 			oldest = slices.IndexFunc(c.Requests, isAnswered)
 		}
 		c.Requests = slices.Delete(c.Requests, oldest, oldest+1)
@@ -116,7 +116,7 @@ func (e *markEdit) trackRequest(a *Ack, m *marking) error {
 		case a.MayRepeat, changed:
 			c.Requests = slices.DeleteFunc(c.Requests, func(q VersionRequest) bool { return q == answered })
 			c.addRequest(answered, m.ballot)
-		case len(c.Requests)+len(c.doubtful) == 0:
+		case len(c.Requests)+len(c.unresolved) == 0:
 			c.Doubted = metadata.Ballot{}
 		}
 	})
@@ -136,21 +136,21 @@ func (r Replicator) Requested(ctx context.Context, a metadata.Address, c Check) 
 			seqs = append(seqs, q.Seq)
 		}
 	}
-	p, _, err := r.place(ctx, op, a)
+	loc, _, err := r.locate(ctx, op, a)
 	if err != nil {
 		return nil, err
 	}
-	view, err := r.s.read(ctx, op, p, a, metadata.ReadOptions{Unannotated: true, Query: metadata.Query{Seqs: seqs}})
+	view, err := r.s.read(ctx, op, loc, a, metadata.ReadOptions{Unannotated: true, Query: metadata.Query{Seqs: seqs}})
 	if err != nil || currentOf(view.State) == nil {
 		return nil, err
 	}
 	for _, seq := range seqs {
-		if v := atSeq(view.State, rows(view.Versions), seq); v != nil {
+		if v := atSeq(view.State, versionRows(view.Versions), seq); v != nil {
 			s, err := parseReplication(v.Replication)
 			if err != nil {
 				return nil, errs.Wrap("object."+op, err)
 			}
-			list = append(list, newMarkedVersion(p, v, seq == view.State.Current.Seq, s))
+			list = append(list, newMarkedVersion(loc, v, seq == view.State.Current.Seq, s))
 		}
 	}
 	return list, nil

@@ -19,7 +19,7 @@ func (m *marking) withhold(base *metadata.State, c *metadata.Change, key *Replic
 	}
 	s, _ := parseReplication(deleted.Replication) // A damaged state adds no destinations.
 	for _, rule := range m.rulesOf(&s, deleted) {
-		concerned := marker && rule.DeleteMarkers || !marker && (rule.Deletes || m.p.bucket.Versioning != Unversioned)
+		concerned := marker && rule.DeleteMarkers || !marker && (rule.Deletes || m.loc.bucket.Versioning != Unversioned)
 		if concerned && !slices.Contains(key.withheld, rule.Destination()) {
 			key.withheld = append(key.withheld, rule.Destination())
 		}

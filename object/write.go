@@ -19,28 +19,28 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// written represents data that has been written to the drives but is not yet referenced by a
+// stagedData represents data that has been written to the drives but is not yet referenced by a
 // record. It holds the state needed to commit the data or to delete it.
-type written struct {
+type stagedData struct {
 	s    *Store
 	addr metadata.Address // the register that will reference the data
 	// data is allocated separately, so that a record cached by a drive does not keep this struct
 	// alive.
-	data    *metadata.Data
-	form    *form
-	flow    *erasure.Flow // nil if the write needs no admission
-	sums    Sums
-	persist []*metadata.Persist // indexed by position in the key's partition
-	need    int                 // shard quorum for persist
-	later   []laterChunk        // chunks 1, 2, …
-	first   chunkShards
-	with    *annotationCopy // annotations that are committed with the data
-	query   metadata.Query  // version rows that the commit needs
+	data        *metadata.Data
+	transforms  *transformChain
+	flow        *erasure.Flow // nil if the write needs no admission
+	sums        Sums
+	persist     []*metadata.Persist // indexed by position in the key's partition
+	quorum      int                 // shard quorum for persist
+	later       []laterChunk        // chunks 1, 2, …
+	first       chunkShards
+	annotations *annotationCopy // annotations that are committed with the data
+	query       metadata.Query  // version rows that the commit needs
 
-	copied   bool        // every member gets a full copy with the record
-	sent     atomic.Bool // a record that references the data has been sent to drives
-	unpinned atomic.Bool // a shard of a later chunk is not known to be durable
-	lost     atomic.Bool // a shard's drive is no longer a member
+	fullCopies bool        // every member gets a full copy with the record
+	sent       atomic.Bool // a record that references the data has been sent to drives
+	unpinned   atomic.Bool // a shard of a later chunk is not known to be durable
+	lost       atomic.Bool // a shard's drive is no longer a member
 
 	unwritten []int // positions whose shard of the first chunk was not written
 
@@ -50,11 +50,11 @@ type written struct {
 
 // chunkShards holds the writers of one chunk, by shard index. A missing writer is nil.
 type chunkShards struct {
-	index   uint32
-	group   placement.Group
-	places  []int // position of each shard index
-	need    int
-	writers []disk.ShardWriter
+	index     uint32
+	group     placement.Group
+	positions []int // position of each shard index
+	quorum    int
+	writers   []disk.ShardWriter
 }
 
 type laterChunk struct{ chunkShards }
@@ -63,12 +63,12 @@ type laterChunk struct{ chunkShards }
 const persistTimeout = time.Minute
 
 // drive returns the number of the drive of shard j.
-func (c *chunkShards) drive(j int) uint16 { return c.group.Drives[c.places[j]] }
+func (c *chunkShards) drive(j int) uint16 { return c.group.Drives[c.positions[j]] }
 
-// available returns an Unavailable error unless a write quorum of the key's partition is online, so
+// checkWriteQuorum returns an Unavailable error unless a write quorum of the key's partition is online, so
 // that a request body is not read in vain. It returns Full instead if the quorum is missing only
 // because some drives have full disks.
-func (s *Store) available(op string, g placement.Group) error {
+func (s *Store) checkWriteQuorum(op string, g placement.Group) error {
 	up, full := 0, 0
 	for _, num := range g.Drives {
 		if _, ok := s.drives.Shards(num); ok {
@@ -90,45 +90,45 @@ func (s *Store) available(op string, g placement.Group) error {
 // write reads the body from h, applies the transforms in f, and writes the result to the drives.
 // addr is the register that will reference the data. The argument current must be true only if the
 // data is for the record's current version. After an error, the drives collect any leftover shards.
-func (s *Store) write(ctx context.Context, op string, p *place, addr metadata.Address, class string, h *hasher, f *form, current bool) (*written, error) {
-	return s.writeIn(ctx, op, p, addr, class, h, f, current, s.c.ChunkSize, nil)
+func (s *Store) write(ctx context.Context, op string, loc *keyLocation, addr metadata.Address, class string, h *hasher, f *transformChain, current bool) (*stagedData, error) {
+	return s.writeInChunks(ctx, op, loc, addr, class, h, f, current, s.c.ChunkSize, nil)
 }
 
-// writeIn is like write with a given chunk size. A re-encoding also passes the shares of the old
+// writeInChunks is like write with a given chunk size. A re-encoding also passes the shares of the old
 // data.
-func (s *Store) writeIn(
-	ctx context.Context, op string, p *place, addr metadata.Address, class string, h *hasher, f *form, current bool, chunk int64,
+func (s *Store) writeInChunks(
+	ctx context.Context, op string, loc *keyLocation, addr metadata.Address, class string, h *hasher, f *transformChain, current bool, chunk int64,
 	replaced replacedShares,
-) (*written, error) {
-	if err := s.available(op, p.group); err != nil {
+) (*stagedData, error) {
+	if err := s.checkWriteQuorum(op, loc.group); err != nil {
 		return nil, err
 	}
-	if class == ClassReduced || s.ProfileOf(p.layout, class, p.group.Partition).Parity < s.ProfileOf(p.layout, "", p.group.Partition).Parity {
-		if err := s.markReducedRedundancy(ctx, &p.bucket); err != nil {
+	if class == ClassReduced || s.ProfileOf(loc.layout, class, loc.group.Partition).Parity < s.ProfileOf(loc.layout, "", loc.group.Partition).Parity {
+		if err := s.markReducedRedundancy(ctx, &loc.bucket); err != nil {
 			return nil, errs.Wrap("object."+op, err)
 		}
 	}
 	var flow *erasure.Flow
 	if addr.Kind != metadata.KindUpload { // A manifest is not a client's body.
 		var err error
-		if flow, err = s.admitWrite(ctx, p, class, h, f, chunk); err != nil {
+		if flow, err = s.admitWrite(ctx, loc, class, h, f, chunk); err != nil {
 			return nil, errs.Wrap("object."+op, err)
 		}
 	}
 	ctx, span := tracing.Begin(ctx, "take the body")
 	stored, size := f.apply(h, h.size)
-	w := &written{s: s, addr: addr, form: f, flow: flow, replaced: replaced, data: &metadata.Data{ID: s.newDataID(size), Size: size}}
+	w := &stagedData{s: s, addr: addr, transforms: f, flow: flow, replaced: replaced, data: &metadata.Data{ID: s.newDataID(size), Size: size}}
 	if size > int64(s.c.InlineLimit) {
 		w.data.ChunkSize = chunk
 	}
-	if w.chooseProfile(p, class); current {
-		w.copy(p)
+	if w.chooseProfile(loc, class); current {
+		w.useFullCopies(loc)
 	}
 	var err error
 	if w.data.Inline() {
-		err = w.inline(p, stored)
+		err = w.encodeInline(loc, stored)
 	} else {
-		err = w.stream(ctx, p, withoutCopy(stored))
+		err = w.writeChunks(ctx, loc, withoutCopy(stored))
 	}
 	if err == nil {
 		w.sums, err = h.finish()
@@ -151,9 +151,9 @@ func (s *Store) newDataID(size int64) erasure.DataID {
 	return erasure.NewInlineID(s.c.Now())
 }
 
-// chunkFor returns the chunk size for re-encoding d. Data with a single chunk, such as an
+// chunkSizeFor returns the chunk size for re-encoding d. Data with a single chunk, such as an
 // annotation, remains a single chunk.
-func (s *Store) chunkFor(d *metadata.Data) int64 {
+func (s *Store) chunkSizeFor(d *metadata.Data) int64 {
 	if d.Chunks() == 1 {
 		return max(s.c.ChunkSize, d.Size)
 	}
@@ -162,10 +162,10 @@ func (s *Store) chunkFor(d *metadata.Data) int64 {
 
 // chooseProfile selects the erasure profile of the class, at a width that fits the partitions of
 // all chunks. Partitions never become narrower, so the profile will always fit.
-func (w *written) chooseProfile(p *place, class string) {
-	profiles := p.layout.BodyProfiles(w.data.ID, w.data.Chunks(), p.group.Partition)
+func (w *stagedData) chooseProfile(loc *keyLocation, class string) {
+	profiles := loc.layout.BodyProfiles(w.data.ID, w.data.Chunks(), loc.group.Partition)
 	w.data.Profile = w.s.profileOf(profiles, class)
-	if width := profiles.Width(); width != p.layout.FirstWidth() {
+	if width := profiles.Width(); width != loc.layout.FirstWidth() {
 		w.data.Width = uint8(width)
 	}
 }
@@ -183,8 +183,8 @@ func writeError(op string, err error) error {
 	return errs.Wrap("object."+op, err)
 }
 
-// inline encodes small data into inline shards, which are sent with Prepare.
-func (w *written) inline(p *place, stored io.Reader) (err error) {
+// encodeInline encodes small data into inline shards, which are sent with Prepare.
+func (w *stagedData) encodeInline(loc *keyLocation, stored io.Reader) (err error) {
 	buf := w.s.pool.Get(int(w.data.Size))
 	defer buf.Release()
 	body := buf.Bytes()[:w.data.Size]
@@ -194,26 +194,26 @@ func (w *written) inline(p *place, stored io.Reader) (err error) {
 		}
 		return sourceError(err)
 	}
-	if w.data.Transforms, err = w.form.record(); err != nil {
+	if w.data.Transforms, err = w.transforms.record(); err != nil {
 		return err
 	}
 	var encoded [][]byte
-	if w.copied { // Every drive gets the same encoded copy, and derives its own row from it.
+	if w.fullCopies { // Every drive gets the same encoded copy, and derives its own row from it.
 		row, err := erasure.EncodeCopy(w.data.Profile, w.data.ID, body)
 		if err != nil {
 			return err
 		}
-		encoded = slices.Repeat([][]byte{row}, len(p.group.Drives))
+		encoded = slices.Repeat([][]byte{row}, len(loc.group.Drives))
 	} else if encoded, err = w.s.coders.EncodeInline(w.data.Profile, w.data.ID, body); err != nil {
 		return err
 	}
-	w.persist = make([]*metadata.Persist, len(p.group.Drives))
-	places := p.group.Places(w.data.Profile, w.data.Width, w.data.ID)
-	recoded := w.replaced.take(p.group, places, w.data.Profile, w.data.Size)
-	for j, pos := range places {
+	w.persist = make([]*metadata.Persist, len(loc.group.Drives))
+	positions := loc.group.Places(w.data.Profile, w.data.Width, w.data.ID)
+	recoded := w.replaced.take(loc.group, positions, w.data.Profile, w.data.Size)
+	for j, pos := range positions {
 		w.persist[pos] = &metadata.Persist{Data: *w.data, Index: uint8(j), Inline: encoded[j], Recoded: recoded[j]}
 	}
-	w.need = placement.ShardQuorum(w.data.Profile, p.group.Spread)
+	w.quorum = placement.ShardQuorum(w.data.Profile, loc.group.Spread)
 	return nil
 }
 
@@ -226,18 +226,18 @@ func sourceError(err error) error {
 	return errs.As("object.body", errs.Incomplete, err)
 }
 
-// stream encodes large data chunk by chunk. While a chunk is written, the previous one is synced in
+// writeChunks encodes large data chunk by chunk. While a chunk is written, the previous one is synced in
 // the background, so that little is left to sync when the commit pins the shards.
-func (w *written) stream(ctx context.Context, p *place, stored io.Reader) (err error) {
+func (w *stagedData) writeChunks(ctx context.Context, loc *keyLocation, stored io.Reader) (err error) {
 	var flushed sync.WaitGroup
 	defer flushed.Wait()
 	for i := range w.data.Chunks() {
 		size := min(w.data.ChunkSize, w.data.Size-int64(i)*w.data.ChunkSize)
-		l := p.layout
+		l := loc.layout
 		if i > 0 {
 			l = w.s.control.Layout() // members may have changed during the upload
 		}
-		c, err := w.open(ctx, l.Group(l.ChunkPartition(w.data.ID, i, p.group.Partition)), i, size)
+		c, err := w.openChunk(ctx, l.Group(l.ChunkPartition(w.data.ID, i, loc.group.Partition)), i, size)
 		if i == 0 {
 			w.first = c
 		} else {
@@ -246,37 +246,37 @@ func (w *written) stream(ctx context.Context, p *place, stored io.Reader) (err e
 		if err != nil {
 			return err
 		}
-		if err := w.encode(ctx, &c, size, stored); err != nil {
+		if err := w.encodeChunk(ctx, &c, size, stored); err != nil {
 			return err
 		}
 		if i > 0 {
 			flushed.Wait()
-			flushed.Go(func() { w.flush(ctx, &c) })
+			flushed.Go(func() { w.syncChunk(ctx, &c) })
 		}
 	}
-	if w.data.Transforms, err = w.form.record(); err != nil {
+	if w.data.Transforms, err = w.transforms.record(); err != nil {
 		return err
 	}
-	w.persist = make([]*metadata.Persist, len(p.group.Drives))
+	w.persist = make([]*metadata.Persist, len(loc.group.Drives))
 	for j, sw := range w.first.writers {
 		if sw != nil {
-			w.persist[w.first.places[j]] = &metadata.Persist{Data: *w.data, Index: uint8(j)}
+			w.persist[w.first.positions[j]] = &metadata.Persist{Data: *w.data, Index: uint8(j)}
 		} else {
-			w.unwritten = append(w.unwritten, w.first.places[j])
+			w.unwritten = append(w.unwritten, w.first.positions[j])
 		}
 	}
-	w.need = w.first.need
+	w.quorum = w.first.quorum
 	return nil
 }
 
-// open creates the shard writers of one chunk. It fails if it cannot open a shard quorum.
-func (w *written) open(ctx context.Context, g placement.Group, index uint32, size int64) (chunkShards, error) {
+// openChunk creates the shard writers of one chunk. It fails if it cannot open a shard quorum.
+func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uint32, size int64) (chunkShards, error) {
 	prof := w.data.Profile
-	c := chunkShards{index: index, group: g, places: g.Places(prof, w.data.Width, w.data.ID),
-		need: placement.ShardQuorum(prof, g.Spread), writers: make([]disk.ShardWriter, prof.N())}
+	c := chunkShards{index: index, group: g, positions: g.Places(prof, w.data.Width, w.data.ID),
+		quorum: placement.ShardQuorum(prof, g.Spread), writers: make([]disk.ShardWriter, prof.N())}
 	fileSize := erasure.ShardFileSize(prof, size)
 	owner := w.owner()
-	recoded := w.replaced.take(g, c.places, prof, size)
+	recoded := w.replaced.take(g, c.positions, prof, size)
 	var last atomic.Value
 	var full atomic.Int32
 	each(prof.N(), prof.N(), func(j int) {
@@ -305,25 +305,25 @@ func (w *written) open(ctx context.Context, g placement.Group, index uint32, siz
 			have++
 		}
 	}
-	if have >= c.need {
+	if have >= c.quorum {
 		return c, nil
 	}
 	cause, _ := last.Load().(error)
 	kind := errs.Unavailable
-	if prof.N()-int(full.Load()) < c.need {
+	if prof.N()-int(full.Load()) < c.quorum {
 		// the quorum is out of reach even if offline drives return
 		kind = errs.Full
 	}
 	return c, &errs.Error{Op: "object.open", Kind: kind, Err: cause,
-		Msg: fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", have, index, c.need)}
+		Msg: fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", have, index, c.quorum)}
 }
 
-func (w *written) owner() erasure.Owner {
+func (w *stagedData) owner() erasure.Owner {
 	return erasure.Owner{Bucket: w.addr.Bucket, Key: w.addr.Key, Upload: w.addr.Upload, Part: w.addr.Part}
 }
 
-// encode streams one chunk into its writers. Failed writers are aborted and set to nil.
-func (w *written) encode(ctx context.Context, c *chunkShards, size int64, stored io.Reader) error {
+// encodeChunk streams one chunk into its writers. Failed writers are aborted and set to nil.
+func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64, stored io.Reader) error {
 	sinks := make([]erasure.Sink, len(c.writers))
 	for j, sw := range c.writers {
 		if sw != nil {
@@ -331,7 +331,7 @@ func (w *written) encode(ctx context.Context, c *chunkShards, size int64, stored
 		}
 	}
 	res, err := w.s.encoder.EncodeFlow(ctx, erasure.Chunk{Data: w.data.ID, Index: c.index, Profile: w.data.Profile,
-		Size: size, Owner: w.owner()}, stored, c.need, sinks, w.flow)
+		Size: size, Owner: w.owner()}, stored, c.quorum, sinks, w.flow)
 	for j, e := range res.Failed {
 		if e != nil && c.writers[j] != nil {
 			w.s.log.Debug("stopped writing a shard to a slow or failed drive", "drive", c.drive(j), "data", w.data.ID, "chunk", c.index, "error", e)
@@ -348,9 +348,9 @@ func (w *written) encode(ctx context.Context, c *chunkShards, size int64, stored
 	return err
 }
 
-// flush syncs the shards of a chunk after the first, ahead of the commit. It ignores failures,
+// syncChunk syncs the shards of a chunk after the first, ahead of the commit. It ignores failures,
 // because pin reports them during the commit.
-func (w *written) flush(ctx context.Context, c *chunkShards) {
+func (w *stagedData) syncChunk(ctx context.Context, c *chunkShards) {
 	each(len(c.writers), len(c.writers), func(j int) {
 		if c.writers[j] == nil {
 			return

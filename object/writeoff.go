@@ -27,7 +27,7 @@ func (l *Losses) Examine(ctx context.Context, b Bucket, key []byte, v *metadata.
 	if verify {
 		depth = readAll
 	}
-	return l.s.examine(ctx, placeIn(l.s.control.Layout(), b, key), v, depth)
+	return l.s.examine(ctx, newKeyLocation(l.s.control.Layout(), b, key), v, depth)
 }
 
 // LostItem identifies a lost version, or the lost data of an incomplete upload.
@@ -46,11 +46,11 @@ func (l *Losses) WriteOff(ctx context.Context, b Bucket, item LostItem) error {
 	if !l.s.c.Features.Supports(upgrade.WriteOffs) {
 		return upgrade.WriteOffs.NotFinalized("object."+op, errs.Precondition)
 	}
-	p, err := l.s.locate(ctx, op, b, item.Key, false)
+	loc, err := l.s.locate(ctx, op, b, item.Key, false)
 	if err != nil {
 		return err
 	}
-	a, v, err := l.resolve(ctx, op, p, item)
+	a, v, err := l.resolve(ctx, op, loc, item)
 	changed := errs.E("object."+op, errs.Conflict, "it has been deleted or changed since it was listed")
 	switch {
 	case err != nil:
@@ -60,9 +60,9 @@ func (l *Losses) WriteOff(ctx context.Context, b Bucket, item LostItem) error {
 	case v.IsWrittenOff():
 		return nil
 	}
-	found := l.s.examine(ctx, p, v, readAll)
+	found := l.s.examine(ctx, loc, v, readAll)
 	// The round is the second read of the record, and the commit point.
-	return l.setMark(ctx, p, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
+	return l.setMark(ctx, loc, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
 		if !at.References(item.Data) {
 			return nil, changed
 		}
@@ -78,42 +78,42 @@ func (l *Losses) WriteOff(ctx context.Context, b Bucket, item LostItem) error {
 }
 
 // resolve returns the register and the version of an item. The version is nil if it does not exist.
-func (l *Losses) resolve(ctx context.Context, op string, p *place, item LostItem) (metadata.Address, *metadata.Version, error) {
+func (l *Losses) resolve(ctx context.Context, op string, loc *keyLocation, item LostItem) (metadata.Address, *metadata.Version, error) {
 	if item.UploadID == "" {
-		v, _, err := l.s.resolveVersion(ctx, op, p, item.VersionID, metadata.ReadOptions{})
+		v, _, err := l.s.resolveVersion(ctx, op, loc, item.VersionID, metadata.ReadOptions{})
 		if v != nil && err == nil {
-			v, err = l.s.versionAt(ctx, op, p, v.Seq) // includes the annotations
+			v, err = l.s.versionAt(ctx, op, loc, v.Seq) // includes the annotations
 		}
-		return p.object(), v, err
+		return loc.objectAddress(), v, err
 	}
 	id, ok := parseUploadID(item.UploadID)
 	if !ok || item.Part < 0 || item.Part > MaxParts {
 		return metadata.Address{}, nil, errs.E("object."+op, errs.Invalid, "the upload ID or part number is invalid")
 	}
-	upload, err := l.s.multipart(op, p, id).read(ctx)
+	upload, err := l.s.multipart(op, loc, id).read(ctx)
 	switch {
 	case err != nil || !currentOf(upload).IsIncompleteUpload():
 		return metadata.Address{}, nil, err
 	case item.Part == 0:
-		return p.upload(id), upload.Current, nil
+		return loc.uploadAddress(id), upload.Current, nil
 	}
-	view, err := l.s.read(ctx, op, p, p.part(id, item.Part), metadata.ReadOptions{})
+	view, err := l.s.read(ctx, op, loc, loc.partAddress(id, item.Part), metadata.ReadOptions{})
 	if err != nil {
 		return metadata.Address{}, nil, err
 	}
-	return p.part(id, item.Part), currentOf(view.State), nil
+	return loc.partAddress(id, item.Part), currentOf(view.State), nil
 }
 
 // Recheck reads the data of v, which has a mark and belongs to the register a. It removes the mark
 // if the data is readable again or was replaced. It reports whether v is still written off.
 func (l *Losses) Recheck(ctx context.Context, a metadata.Address, v *metadata.Version) (writtenOff bool, err error) {
-	p, err := l.s.placeOfID(ctx, "Recheck", a.Bucket, a.Key)
-	if p == nil || err != nil {
+	loc, err := l.s.locateByBucketID(ctx, "Recheck", a.Bucket, a.Key)
+	if loc == nil || err != nil {
 		return false, err
 	}
 	var next *metadata.WriteOff
 	if v.IsWrittenOff() {
-		switch found := l.s.examine(ctx, p, v, readAll); {
+		switch found := l.s.examine(ctx, loc, v, readAll); {
 		case found.Worst.State() == loss.Readable:
 		case found.Worst.State() == loss.Lost && found.Data == v.WriteOff.Data && found.Part != v.WriteOff.Part:
 			next = &metadata.WriteOff{Data: found.Data, Part: found.Part, Time: v.WriteOff.Time}
@@ -121,9 +121,9 @@ func (l *Losses) Recheck(ctx context.Context, a metadata.Address, v *metadata.Ve
 			return true, nil
 		}
 	}
-	return next != nil, l.setMark(ctx, p, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
+	return next != nil, l.setMark(ctx, loc, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
 		if at == nil || at.WriteOff == nil || *at.WriteOff != *v.WriteOff {
-			return nil, nothing{}
+			return nil, noChange{}
 		}
 		return next, nil
 	})
@@ -132,13 +132,13 @@ func (l *Losses) Recheck(ctx context.Context, a metadata.Address, v *metadata.Ve
 // MarkDependent copies the write-off of a multipart object to v, which is one of its lost parts or
 // its upload. The copy lets background work skip v without searching the object's versions.
 func (l *Losses) MarkDependent(ctx context.Context, a metadata.Address, v *metadata.Version, mark metadata.WriteOff) error {
-	p, err := l.s.placeOfID(ctx, "MarkDependent", a.Bucket, a.Key)
-	if p == nil || err != nil {
+	loc, err := l.s.locateByBucketID(ctx, "MarkDependent", a.Bucket, a.Key)
+	if loc == nil || err != nil {
 		return err
 	}
-	return l.setMark(ctx, p, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
+	return l.setMark(ctx, loc, a, v, func(at *metadata.Version) (*metadata.WriteOff, error) {
 		if !at.References(mark.Data) || at.IsWrittenOff() {
-			return nil, nothing{}
+			return nil, noChange{}
 		}
 		return &mark, nil
 	})
@@ -147,13 +147,13 @@ func (l *Losses) MarkDependent(ctx context.Context, a metadata.Address, v *metad
 // setMark replaces the mark of v with the result of mark. The callback receives the version as it
 // is in each round, or nil if it has been removed.
 func (l *Losses) setMark(
-	ctx context.Context, p *place, a metadata.Address, v *metadata.Version,
+	ctx context.Context, loc *keyLocation, a metadata.Address, v *metadata.Version,
 	mark func(at *metadata.Version) (*metadata.WriteOff, error),
 ) error {
-	p.unmarked = true
-	_, err := l.s.update(ctx, "WriteOff", p, a, metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}},
-		func(base *metadata.State, r rows, rm *removal) (*metadata.Change, error) {
-			at, err := rm.version(base, r, v.Seq)
+	loc.unmarked = true
+	_, err := l.s.update(ctx, "WriteOff", loc, a, metadata.Operation{Query: metadata.Query{Seqs: []uint64{v.Seq}}},
+		func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+			at, err := round.version(base, r, v.Seq)
 			if err != nil {
 				return nil, err
 			}
@@ -164,7 +164,7 @@ func (l *Losses) setMark(
 			changed := *at
 			changed.WriteOff = next
 			if next == nil {
-				retryRepaired(&changed, rm.ballot, l.s.now())
+				retryRepaired(&changed, round.ballot, l.s.now())
 			}
 			return replaceInPlace(base, &changed), nil
 		})

@@ -204,7 +204,7 @@ func TestUploadCannotBeCompletedWithAWrittenOffPart(t *testing.T) {
 	id, list := s.openUpload(t, "bkt")
 	b, _ := s.control.Bucket("bkt")
 	losses, item := NewLosses(s.Store), LostItem{Key: "k", UploadID: id, Part: 1}
-	_, part, err := losses.resolve(ctx, "test", placeIn(s.control.Layout(), b, []byte("k")), item)
+	_, part, err := losses.resolve(ctx, "test", newKeyLocation(s.control.Layout(), b, []byte("k")), item)
 	errOf(t, err)
 	item.Data = part.Data.ID
 	errOf(t, losses.WriteOff(ctx, b, item))

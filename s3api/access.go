@@ -38,27 +38,27 @@ type target struct {
 	version string         // empty if not specified
 	ifMatch string         // ETag condition of a DeleteObjects key
 	// if set, authorize a listing with this key as prefix instead of the actual request
-	listed string
+	listPrefix string
 	// implied is true if the action stands for a separate request, such as the HeadObject that would
 	// reveal the metadata of a listed key. The parameters and headers of the actual request then give
 	// it no condition keys.
 	implied bool
-	// copied is like implied for the source of a copy, which has headers of its own.
-	copied bool
+	// isCopySource is like implied for the source of a copy, which has headers of its own.
+	isCopySource bool
 	// the caller will read the object's record and call allow again before disclosing or changing
 	// anything
-	reads  bool
-	object *object.Info // the object's record, if read
+	readsRecord bool
+	object      *object.Info // the object's record, if read
 	// releasesHold is true if the action removes a legal hold, even if the request does not specify OFF.
 	releasesHold bool
 }
 
-// target returns the resource in the request's URL.
-func (c *call) target() target {
+// urlTarget returns the resource in the request's URL.
+func (c *call) urlTarget() target {
 	if c.op.name == "CreateBucket" { // The caller will own the new bucket.
-		return target{bucket: &bucket.Bucket{Name: c.bucket, Owner: c.auth.Identity.AccountID}, reads: true}
+		return target{bucket: &bucket.Bucket{Name: c.bucket, Owner: c.auth.Identity.AccountID}, readsRecord: true}
 	}
-	return target{bucket: &c.info, key: c.key, version: c.query.get("versionId"), reads: c.op.reads}
+	return target{bucket: &c.info, key: c.key, version: c.query.get("versionId"), readsRecord: c.op.readsRecord}
 }
 
 // authorizeOperation authorizes the operation's action on the resource in the request's URL.
@@ -70,7 +70,7 @@ func (c *call) authorizeOperation() error {
 	if action == "" {
 		return nil
 	}
-	on := c.target()
+	on := c.urlTarget()
 	if c.level == levelService {
 		on.bucket = nil
 	}
@@ -81,10 +81,10 @@ func (c *call) authorizeOperation() error {
 	if err != nil && c.op.name == "CreateBucket" {
 		return c.explainExistingBucket(err)
 	}
-	if err != nil && c.op.ofUploader && c.initiatedUpload(action) {
+	if err != nil && c.op.allowsInitiator && c.initiatedUpload(action) {
 		return nil
 	}
-	if err != nil && c.op.reads && c.r.Method != http.MethodPut && c.level == levelObject && c.mayList(&c.info, c.key) {
+	if err != nil && c.op.readsRecord && c.r.Method != http.MethodPut && c.level == levelObject && c.mayList(&c.info, c.key) {
 		// A caller that can list the key may learn that it does not exist, even without read
 		// permission.
 		c.undecided = append(c.undecided, action)
@@ -107,13 +107,13 @@ func (c *call) initiatedUpload(action string) bool {
 
 // mayList reports whether the sender may list a bucket with the key as prefix.
 func (c *call) mayList(b *bucket.Bucket, key string) bool {
-	return c.allow("s3:ListBucket", target{bucket: b, listed: key}) == nil
+	return c.allow("s3:ListBucket", target{bucket: b, listPrefix: key}) == nil
 }
 
 // allowBefore is like allow, but defers decisions that depend on the object's record to allowRead.
 func (c *call) allowBefore(action string, on target) error {
 	err := c.allow(action, on)
-	if on.reads && errors.Is(err, auth.ErrUndecided) {
+	if on.readsRecord && errors.Is(err, auth.ErrUndecided) {
 		c.undecided = append(c.undecided, action)
 		return nil
 	}
@@ -124,8 +124,8 @@ func (c *call) allowBefore(action string, on target) error {
 // request body has been read.
 func (c *call) allowRead(record *object.Info) error {
 	for _, action := range c.undecided {
-		on := c.target()
-		on.object, on.reads = record, false
+		on := c.urlTarget()
+		on.object, on.readsRecord = record, false
 		if err := c.allow(action, on); err != nil {
 			return c.hideReason(err, &c.info, c.key)
 		}
@@ -178,7 +178,7 @@ func (c *call) allow(action string, on target) error {
 // readError converts a read failure into the error that the caller is allowed to see.
 func (c *call) readError(err error) error {
 	if record, known := recordOf(err); known {
-		if denied := c.allowRead(record); denied != nil && !(missing(err) && c.mayList(&c.info, c.key)) {
+		if denied := c.allowRead(record); denied != nil && !(isMissingObject(err) && c.mayList(&c.info, c.key)) {
 			return denied
 		}
 	}
@@ -193,7 +193,7 @@ func recordOf(err error) (record *object.Info, known bool) {
 	switch {
 	case !errors.As(err, &f):
 		return nil, false
-	case f.Info == nil && (missing(err) || f.DeleteMarker):
+	case f.Info == nil && (isMissingObject(err) || f.DeleteMarker):
 		return &object.Info{}, true
 	}
 	return f.Info, true
@@ -211,7 +211,7 @@ func (c *call) hideMissing(err error, from *bucket.Bucket, key string, undecided
 	if c.h.minioMode() && c.allow("s3:GetObject", read) == nil {
 		return err // As on MinIO, permission to read the key is enough.
 	}
-	switch denied := c.allow("s3:ListBucket", target{bucket: from, listed: key}); {
+	switch denied := c.allow("s3:ListBucket", target{bucket: from, listPrefix: key}); {
 	case denied == nil:
 		return err
 	case undecided || !errors.Is(denied, auth.ErrDenied):
@@ -232,7 +232,7 @@ type source struct {
 }
 
 func (s *source) target(record *object.Info) target {
-	return target{bucket: &s.bucket, key: s.key, version: named(s.versionID), reads: true, object: record, copied: true}
+	return target{bucket: &s.bucket, key: s.key, version: versionOrEmpty(s.versionID), readsRecord: true, object: record, isCopySource: true}
 }
 
 // allowSource checks that the caller may read a copy's source, and that the source bucket has the
@@ -287,9 +287,9 @@ func (s *source) check(c *call, record *object.Info, tags bool) error {
 	return c.allowTagsOnUpload(target{bucket: &c.info, key: c.key})
 }
 
-// error converts a failed copy's error into the one that the client sees, which reveals no more
+// publicError converts a failed copy's error into the one that the client sees, which reveals no more
 // about the source object than a read of it would.
-func (s *source) error(c *call, err error) error {
+func (s *source) publicError(c *call, err error) error {
 	var f *object.Failure
 	if errors.As(err, &f) && f.Bucket == c.bucket && f.Key == c.key && (s.key != c.key || s.bucket.ID != c.info.ID) {
 		return err // The error concerns the destination.
@@ -306,16 +306,16 @@ func (s *source) error(c *call, err error) error {
 	return c.hideMissing(err, &s.bucket, s.key, undecided)
 }
 
-// named returns *version, or "" if version is nil.
-func named(version *string) string {
+// versionOrEmpty returns *version, or "" if version is nil.
+func versionOrEmpty(version *string) string {
 	if version == nil {
 		return ""
 	}
 	return *version
 }
 
-// accountID reports whether s is a 12-digit account ID or a canonical ID of 64 hex digits.
-func accountID(s string) bool {
+// isAccountID reports whether s is a 12-digit account ID or a canonical ID of 64 hex digits.
+func isAccountID(s string) bool {
 	digits := "0123456789"
 	switch len(s) {
 	case 64:

@@ -50,7 +50,7 @@ func TestOnlyTheAuthorizedBucketIsChanged(t *testing.T) {
 				taken.Store(w)
 				a := w.do(c.method, c.target, c.body, append(c.headers, "Content-Md5", contentMD5(c.body))...)
 				if taken.Load() != nil {
-					t.Fatal("nobody was asked about the bucket")
+					t.Fatal("the authorizer was not called for the bucket")
 				}
 				if a.StatusCode != 404 || a.code() != "NoSuchBucket" {
 					t.Errorf("%d %s, want NoSuchBucket", a.StatusCode, a.body)
@@ -141,7 +141,7 @@ func TestConditionsOnStoredTags(t *testing.T) {
 					t.Errorf("%s of the %s object: %d %s, want %d", c.name, key, a.StatusCode, a.body, want)
 				}
 				if want == 403 && a.Header.Get("ETag") != "" {
-					t.Errorf("%s tells the ETag of the secret object", c.name)
+					t.Errorf("%s reveals the ETag of the secret object", c.name)
 				}
 			}
 		}
@@ -175,7 +175,7 @@ func TestEachKeyOfADeletionHasItsConditions(t *testing.T) {
 
 // If the caller may not list the source bucket, a copy must not reveal more about a missing key
 // than a read does.
-func TestACopyTellsNoMoreOfMissingKeysThanARead(t *testing.T) {
+func TestCopyRevealsNoMoreAboutMissingKeysThanARead(t *testing.T) {
 	blind := func(r *auth.AccessRequest) error {
 		if r.Action == "s3:ListBucket" && r.Bucket.Name == "source" {
 			return errNo

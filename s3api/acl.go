@@ -115,9 +115,9 @@ func noEmail(address string) error {
 	return fail("UnresolvableGrantByEmailAddress", "").withText("Email", address)
 }
 
-// putACL parses the ACL in a request's headers or body. It returns a function that builds the ACL
+// parseRequestACL parses the ACL in a request's headers or body. It returns a function that builds the ACL
 // once the resource's owner is known.
-func (c *call) putACL() (func(owner string) (*bucket.ACL, error), error) {
+func (c *call) parseRequestACL() (func(owner string) (*bucket.ACL, error), error) {
 	text, err := c.readDocument(maxConfigBody)
 	if err != nil {
 		return nil, err
@@ -155,8 +155,8 @@ func (c *call) parseACL(text string) (*bucket.ACL, error) {
 	}
 	list, once := &bucket.ACL{}, onceSet{}
 	var owner, grants *element
-	for i := range root.kids {
-		kid := &root.kids[i]
+	for i := range root.children {
+		kid := &root.children[i]
 		switch {
 		case !once.first(kid):
 			return nil, errACL
@@ -171,7 +171,7 @@ func (c *call) parseACL(text string) (*bucket.ACL, error) {
 	if owner == nil || grants == nil {
 		return nil, errACL
 	}
-	if len(grants.kids) > bucket.MaxGrants {
+	if len(grants.children) > bucket.MaxGrants {
 		return nil, fail("MalformedACLError", "An access control list can have at most 100 grants.")
 	}
 	id, _, err := grantTarget(owner, "ID")
@@ -181,8 +181,8 @@ func (c *call) parseACL(text string) (*bucket.ACL, error) {
 	if list.Owner, err = c.grantee("CanonicalUser/ID", id); err != nil {
 		return nil, err
 	}
-	for i := range grants.kids {
-		g, err := c.parseGrant(&grants.kids[i])
+	for i := range grants.children {
+		g, err := c.parseGrant(&grants.children[i])
 		if err != nil {
 			return nil, err
 		}
@@ -193,11 +193,11 @@ func (c *call) parseACL(text string) (*bucket.ACL, error) {
 
 func (c *call) parseGrant(e *element) (g bucket.Grant, err error) {
 	var who *element
-	if e.name != "Grant" || len(e.kids) != 2 {
+	if e.name != "Grant" || len(e.children) != 2 {
 		return g, errACL
 	}
-	for i := range e.kids {
-		switch kid := &e.kids[i]; kid.name {
+	for i := range e.children {
+		switch kid := &e.children[i]; kid.name {
 		case "Grantee":
 			who = kid
 		case "Permission":
@@ -229,8 +229,8 @@ func (c *call) parseGrant(e *element) (g bucket.Grant, err error) {
 // grantTarget returns the value and name of the single child of e that has one of the given names.
 // A DisplayName child is ignored.
 func grantTarget(e *element, names ...string) (value, name string, err error) {
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		if kid.name == "DisplayName" {
 			continue
 		}
@@ -276,8 +276,8 @@ func (x *xmlBuf) grants(h *Handler, list []bucket.Grant) {
 	}
 }
 
-// block returns the combined Block Public Access settings of the bucket and its account.
-func (c *call) block() bucket.PublicAccessBlock {
+// publicAccessBlock returns the combined Block Public Access settings of the bucket and its account.
+func (c *call) publicAccessBlock() bucket.PublicAccessBlock {
 	block, _ := c.info.Config.PublicAccessBlock()
 	if c.h.Accounts != nil {
 		block = block.Or(c.h.Accounts.PublicAccessBlock(c.info.Owner))
@@ -290,7 +290,7 @@ func (c *call) effectiveACL(list *bucket.ACL) *bucket.ACL {
 	switch {
 	case !c.info.Config.Ownership().ACLs():
 		return bucket.PrivateACL(c.info.Owner)
-	case c.block().IgnorePublicACLs:
+	case c.publicAccessBlock().IgnorePublicACLs:
 		return list.WithoutPublic()
 	}
 	return list
@@ -312,19 +312,19 @@ func (h *Handler) getObjectACL(c *call) (*response, error) {
 	return h.aclDocument(c.effectiveACL(list)).setVersion(info), nil
 }
 
-// mayPut rejects an ACL that the bucket's settings forbid.
-func (c *call) mayPut(list *bucket.ACL) error {
+// checkACLAllowed rejects an ACL that the bucket's settings forbid.
+func (c *call) checkACLAllowed(list *bucket.ACL) error {
 	switch {
 	case !c.info.Config.Ownership().ACLs():
 		return fail("AccessControlListNotSupported", "")
-	case list.IsPublic() && c.block().BlockPublicACLs:
+	case list.IsPublic() && c.publicAccessBlock().BlockPublicACLs:
 		return fail("AccessDenied", "Public access control lists are prevented by the BlockPublicAcls setting in S3 Block Public Access.")
 	}
 	return nil
 }
 
 func (h *Handler) putBucketACL(c *call) (*response, error) {
-	put, err := c.putACL()
+	put, err := c.parseRequestACL()
 	if err != nil {
 		return nil, err
 	}
@@ -332,14 +332,14 @@ func (h *Handler) putBucketACL(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.mayPut(list); err != nil {
+	if err := c.checkACLAllowed(list); err != nil {
 		return nil, err
 	}
 	return &response{}, c.configure(bucket.ACLDocument, list.Encode())
 }
 
 func (h *Handler) putObjectACL(c *call) (*response, error) {
-	put, err := c.putACL()
+	put, err := c.parseRequestACL()
 	if err != nil {
 		return nil, err
 	}
@@ -363,7 +363,7 @@ func (h *Handler) putObjectACL(c *call) (*response, error) {
 			return err
 		}
 		v.ACL = list.Encode()
-		return c.mayPut(list)
+		return c.checkACLAllowed(list)
 	})
 	if err != nil {
 		return nil, deleteMarkerError(c.readError(err))
@@ -394,7 +394,7 @@ func (c *call) ignoresCannedACLs() bool {
 	if !c.h.minioMode() {
 		return false
 	}
-	block := c.block()
+	block := c.publicAccessBlock()
 	return block.IgnorePublicACLs && !block.BlockPublicACLs
 }
 
@@ -443,5 +443,5 @@ func (c *call) newACL() (owner string, stored []byte, err error) {
 	if ownership == bucket.BucketOwnerPreferred && canned == "bucket-owner-full-control" {
 		return c.info.Owner, nil, nil
 	}
-	return writer, list.Encode(), c.mayPut(list)
+	return writer, list.Encode(), c.checkACLAllowed(list)
 }

@@ -17,8 +17,8 @@ const (
 	maxQueryParams = 200
 )
 
-// boundQuery rejects an oversized query string before it is parsed.
-func (c *call) boundQuery() error {
+// checkQuerySize rejects an oversized query string before it is parsed.
+func (c *call) checkQuerySize() error {
 	raw := c.r.URL.RawQuery
 	if len(raw) > maxQueryBytes {
 		return fail("InvalidURI", "The request's query string is too long.").with("MaxSizeAllowed", strconv.Itoa(maxQueryBytes))

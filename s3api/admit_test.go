@@ -33,10 +33,10 @@ func TestUnauthorizedBodyIsNotRead(t *testing.T) {
 		return w.send(w.request("POST", bucket+"?delete", list, "Content-Md5", contentMD5(list)))
 	}
 	if a := ask("/bucket"); a.StatusCode != 403 || a.code() != "AccessDenied" {
-		t.Errorf("where no policy lets anybody in: %d %s", a.StatusCode, a.body)
+		t.Errorf("without a public policy: got %d %s", a.StatusCode, a.body)
 	}
 	if a := ask("/public"); a.StatusCode != 200 {
-		t.Errorf("where one does: %d %s", a.StatusCode, a.body)
+		t.Errorf("with a public policy: got %d %s", a.StatusCode, a.body)
 	}
 }
 

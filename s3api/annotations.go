@@ -58,7 +58,7 @@ func (c *call) annotationOptions() (name string, o object.AnnotationOptions, err
 		return "", o, err
 	}
 	o.IfMatch, o.Allow = parseETags(c.r.Header.Values("X-Amz-Object-If-Match")), c.allowRead
-	o.BypassGovernance, err = c.bypass(c.target())
+	o.BypassGovernance, err = c.bypass(c.urlTarget())
 	return name, o, err
 }
 
@@ -204,7 +204,7 @@ func (h *Handler) listObjectAnnotations(c *call) (*response, error) {
 		x.int("MaxAnnotationResults", int64(limit))
 	}
 	x.int("AnnotationCount", int64(len(page)))
-	x.some("ContinuationToken", tok)
+	x.elemIfSet("ContinuationToken", tok)
 	if more {
 		x.elem("NextContinuationToken", token(page[len(page)-1].Name))
 	}
@@ -248,7 +248,7 @@ func annotationLimit(q query) (int, error) {
 // setAnnotated sets the header with the annotated object's version ID, if the bucket is versioned.
 func (p *response) setAnnotated(i *object.Info) *response {
 	if i.Versioning != object.Unversioned {
-		p.setSome("X-Amz-Object-Version-Id", i.VersionID)
+		p.setIfNotEmpty("X-Amz-Object-Version-Id", i.VersionID)
 	}
 	return p
 }

@@ -96,7 +96,7 @@ func TestAnnotationsOnTheWire(t *testing.T) {
 	}
 }
 
-func TestAnnotationsGoWithCopies(t *testing.T) {
+func TestAnnotationsAreCopied(t *testing.T) {
 	w := encrypting(t)
 	w.want(200, "PUT", "/bkt", "")
 	w.want(200, "PUT", "/bkt/k", "text")
@@ -206,6 +206,6 @@ func TestAnnotationsWithTheAWSSDK(t *testing.T) {
 	}
 	var api smithy.APIError
 	if _, err := c.GetObjectAnnotation(ctx, &s3.GetObjectAnnotationInput{Bucket: bkt, Key: k, AnnotationName: aws.String("n1")}); !errors.As(err, &api) || api.ErrorCode() != "NoSuchAnnotation" {
-		t.Errorf("what was deleted: %v", err)
+		t.Errorf("reading the deleted annotation: got %v, want an error", err)
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // Appending to an SSE-C object requires its key.
-func TestAppendingWithAClientsKey(t *testing.T) {
+func TestAppendWithCustomerKey(t *testing.T) {
 	w := encrypting(t)
 	w.want(200, "PUT", "/bkt", "")
 	mine, other := customer("x-amz-", 1), customer("x-amz-", 2)

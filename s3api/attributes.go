@@ -10,7 +10,7 @@ import (
 )
 
 func (h *Handler) getObjectAttributes(c *call) (*response, error) {
-	wanted := map[string]bool{}
+	configured := map[string]bool{}
 	for _, line := range c.r.Header.Values("X-Amz-Object-Attributes") {
 		for name := range strings.SplitSeq(line, ",") {
 			if name = strings.TrimSpace(name); name == "" {
@@ -19,10 +19,10 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 			if !attributeNames[name] {
 				return nil, invalid("x-amz-object-attributes", name, "Invalid attribute name specified.")
 			}
-			wanted[name] = true
+			configured[name] = true
 		}
 	}
-	if len(wanted) == 0 {
+	if len(configured) == 0 {
 		return nil, fail("InvalidRequest", "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty")
 	}
 	limit, err := c.headerCount("x-amz-max-parts", 1000)
@@ -41,7 +41,7 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	if version != nil {
 		read = "s3:GetObjectVersion"
 	}
-	if err := c.allowBefore(read, c.target()); err != nil {
+	if err := c.allowBefore(read, c.urlTarget()); err != nil {
 		return nil, err
 	}
 	pageSize := min(limit, 1000)
@@ -52,14 +52,14 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	if err := c.allowRead(&info); err != nil {
 		return nil, err
 	}
-	if err := c.mayDecrypt(&info); err != nil {
+	if err := c.checkReadKey(&info); err != nil {
 		return nil, err
 	}
 	x := newXML("GetObjectAttributesResponse", 512)
-	if wanted["ETag"] {
+	if configured["ETag"] {
 		x.elem("ETag", info.ETag) // without quotes, unlike everywhere else
 	}
-	if wanted["Checksum"] && len(info.Checksums) > 0 {
+	if configured["Checksum"] && len(info.Checksums) > 0 {
 		// Only this response reports a COMPOSITE checksum without its part count.
 		x.open("Checksum")
 		plain := slices.Clone(info.Checksums)
@@ -67,16 +67,16 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 			plain[i].Composite = false
 		}
 		x.checksums(plain, false)
-		x.elem("ChecksumType", sumType(&info.Checksums[0]))
+		x.elem("ChecksumType", checksumType(&info.Checksums[0]))
 		x.close("Checksum")
 	}
-	if wanted["ObjectParts"] && info.PartCount > 0 {
+	if configured["ObjectParts"] && info.PartCount > 0 {
 		x.attributeParts(&info, parts, after, pageSize, truncated)
 	}
-	if wanted["StorageClass"] {
+	if configured["StorageClass"] {
 		x.elem("StorageClass", object.ShownClass(info.Class))
 	}
-	if wanted["ObjectSize"] {
+	if configured["ObjectSize"] {
 		x.int("ObjectSize", info.Size)
 	}
 	x.close("GetObjectAttributesResponse")

@@ -22,15 +22,15 @@ type Verifier interface {
 // objectOnly lists the operations that a signature marked auth.Request.ObjectOnly may perform.
 var objectOnly = set("GetObject", "HeadObject", "PutObject", "UploadPart")
 
-// anybody marks the request as anonymous. It is the sender function of operations that are never
+// identifyAnonymous marks the request as anonymous. It is the sender function of operations that are never
 // signed.
-func (c *call) anybody() error {
+func (c *call) identifyAnonymous() error {
 	c.auth = &auth.Request{Identity: auth.Identity{Anonymous: true}, Host: c.r.Host}
 	return nil
 }
 
-// noFormSender rejects a bucket POST that is not multipart/form-data.
-func (c *call) noFormSender() error {
+// rejectNonForm rejects a bucket POST that is not multipart/form-data.
+func (c *call) rejectNonForm() error {
 	return fail("PreconditionFailed", "").with("Condition", "Bucket POST must be of the enclosure-type multipart/form-data")
 }
 
@@ -42,7 +42,7 @@ func (c *call) authenticate() error {
 	if err != nil {
 		return err
 	}
-	c.signedBy(req)
+	c.setCaller(req)
 	// A proxy may have changed the Host header.
 	if host := cmp.Or(req.Host, c.r.Host); c.r.URL != sent || host != c.r.Host && c.h.hostBucket(host) != c.h.hostBucket(c.r.Host) {
 		r := *c.r
@@ -51,23 +51,23 @@ func (c *call) authenticate() error {
 		if to.other != nil {
 			return fail("InvalidURI", "")
 		}
-		if err := c.address(to); err != nil {
+		if err := c.parseAddress(to); err != nil {
 			return err
 		}
-		if err := c.match(); err != nil {
+		if err := c.matchOperation(); err != nil {
 			return err
 		}
 	}
 	if req.Presigned {
-		if err := c.hoist(); err != nil {
+		if err := c.queryToHeaders(); err != nil {
 			return err
 		}
 		// The query may have contained a copy source, which changes the operation.
-		if err := c.match(); err != nil {
+		if err := c.matchOperation(); err != nil {
 			return err
 		}
 	}
-	c.dropHarmless()
+	c.dropIgnoredHeaders()
 	return nil
 }
 
@@ -103,36 +103,36 @@ func (c *call) verify() (*auth.Request, error) {
 	return req, second
 }
 
-// signedBy records the request's caller.
-func (c *call) signedBy(req *auth.Request) {
+// setCaller records the request's caller.
+func (c *call) setCaller(req *auth.Request) {
 	c.auth = req
 	c.rec.Account, c.rec.AccessKey, c.rec.Principal = req.Identity.AccountID, req.Identity.AccessKeyID, principal(req.Identity)
 }
 
-// hoistedHeaders lists the headers, other than x-amz-*, that a presigned URL may pass as
+// queryHeaders lists the headers, other than x-amz-*, that a presigned URL may pass as
 // parameters.
-var hoistedHeaders = set("if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "content-md5", "content-type")
+var queryHeaders = set("if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "content-md5", "content-type")
 
-// hoist converts a presigned URL's header parameters back into headers, as AWS does, because SDKs
+// queryToHeaders converts a presigned URL's header parameters back into headers, as AWS does, because SDKs
 // move x-amz-* headers into the query when they presign. It rejects invalid header names and
 // values, which would be stored as metadata and then break or vanish from responses.
 //
 // As on AWS, parameters that describe the body are ignored: SDKs put the checksum of an empty body
 // there, because the signer does not know the content. The corresponding headers still apply,
 // and so does a checksum that the URL also lists as a signed header.
-func (c *call) hoist() error {
+func (c *call) queryToHeaders() error {
 	kept := c.query[:0]
 	for _, p := range c.query {
 		n := strings.ToLower(p.name)
 		if c.auth.V2 && (p.name == "AWSAccessKeyId" || p.name == "Expires" || p.name == "Signature") {
 			continue // The signature has already been verified.
 		}
-		if c.auth.V2 && hoistedHeaders[n] {
+		if c.auth.V2 && queryHeaders[n] {
 			// Signature Version 2 does not cover these parameters, so ignore them: anyone who has
 			// the URL could have added them.
 			continue
 		}
-		if !strings.HasPrefix(n, "x-amz-") && !hoistedHeaders[n] || benignParams[p.name] {
+		if !strings.HasPrefix(n, "x-amz-") && !queryHeaders[n] || commonParams[p.name] {
 			kept = append(kept, p)
 			continue
 		}

@@ -21,7 +21,7 @@ func (w *world) presign(method, target string, c auth.Credentials) string {
 }
 
 // A presigned URL can carry conditional headers and the content type as query parameters.
-func TestPresignedQueriesStandForHeaders(t *testing.T) {
+func TestPresignedQueryParametersActAsHeaders(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		once := w.presign("PUT", "/bucket/k?If-None-Match=%2A&content-type=a%2Fb", auth.Credentials{AccessKeyID: testKey, Secret: testSecret})
@@ -35,7 +35,7 @@ func TestPresignedQueriesStandForHeaders(t *testing.T) {
 		}
 		wrong := w.presign("PUT", "/bucket/k?content-md5="+strings.ReplaceAll(contentMD5("other"), "=", "%3D"), auth.Credentials{AccessKeyID: testKey, Secret: testSecret})
 		if a := w.send(w.request("PUT", wrong, "body")); a.code() != "BadDigest" {
-			t.Errorf("another body than the URL says: %d %s", a.StatusCode, a.body)
+			t.Errorf("a body that differs from the signed hash: got %d %s", a.StatusCode, a.body)
 		}
 	})
 }
@@ -64,12 +64,12 @@ func TestSignatureMismatchReportsTheStringToSign(t *testing.T) {
 			}
 		}
 		if strings.Contains(a.body, "a-token") || strings.Contains(a.body, "61 2d 74 6f 6b 65 6e") || strings.Contains(a.body, testSecret) {
-			t.Errorf("%s: a secret is told: %s", name, a.body)
+			t.Errorf("%s: the response reveals a secret: %s", name, a.body)
 		}
 	}
 }
 
-func TestSourcesOfCopiesAsURLs(t *testing.T) {
+func TestCopySourceMayBeAURL(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		w.want(200, "PUT", "/bucket/a%2Fb", "body")
@@ -84,7 +84,7 @@ func TestSourcesOfCopiesAsURLs(t *testing.T) {
 }
 
 // Small details of responses match AWS.
-func TestSmallAnswersOfAWS(t *testing.T) {
+func TestResponseDetailsMatchAWS(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		location := w.want(200, "PUT", "/bucket", "").Header
 		if location.Get("X-Amz-Bucket-Arn") != "arn:aws:s3:::bucket" || location.Get("Location") != "/bucket" {
@@ -142,7 +142,7 @@ func TestSmallAnswersOfAWS(t *testing.T) {
 
 // In ListMultipartUploads, upload-id-marker must identify an upload of the key in key-marker. The
 // marker remains valid after that upload has ended.
-func TestMarkersOfUploads(t *testing.T) {
+func TestUploadListingMarkers(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		ids := map[string]string{}
@@ -156,7 +156,7 @@ func TestMarkersOfUploads(t *testing.T) {
 				w.want(204, "DELETE", "/bucket/a?uploadId="+ids["a"], "")
 			}
 			if got := w.want(200, "GET", list("a"), "").body; strings.Contains(got, "<Key>a<") || !strings.Contains(got, "<Key>b<") {
-				t.Errorf("behind a, ended %v: %s", ended, got)
+				t.Errorf("listing after a, upload finished %v: got %s", ended, got)
 			}
 		}
 		ids["a"] = ids["c"]
@@ -173,7 +173,7 @@ func TestLargestObject(t *testing.T) {
 	}
 }
 
-func TestDatesOfConditions(t *testing.T) {
+func TestConditionalHeaderDates(t *testing.T) {
 	want := time.Date(2026, 10, 21, 7, 28, 0, 0, time.UTC)
 	for text, ok := range map[string]bool{
 		"Wed, 21 Oct 2026 07:28:00 GMT": true, "Wed, 21 Oct 2026 07:28:00 UTC": true, "Wed, 21 Oct 2026 00:28:00 PDT": true, "Wed, 21 Oct 2026 09:28:00 +0200": true,
@@ -186,6 +186,6 @@ func TestDatesOfConditions(t *testing.T) {
 		}
 	}
 	if !conditionDate("Wed, 21 Oct 2026 07:28:00 GMT", want.Add(-time.Second)).IsZero() || conditionDate("Wed, 21 Oct 2026 07:28:00 GMT", want).IsZero() {
-		t.Error("a date is a condition until now, and none after")
+		t.Error("want a past date to be a condition, and a future date to be ignored")
 	}
 }

@@ -79,7 +79,7 @@ func (c *call) digests() (digests, error) {
 		return d, fail("InvalidRequest", "Value for x-amz-checksum-type header is invalid.")
 	}
 	if d.algorithm == checksum.None {
-		d.algorithm, err = c.wantedChecksum()
+		d.algorithm, err = c.requestedChecksum()
 	}
 	return d, err
 }
@@ -172,13 +172,13 @@ func checksumElement(name string) (checksum.Algorithm, bool) {
 	return a, ok
 }
 
-func decodeSum(a checksum.Algorithm, text string) ([]byte, bool) {
+func decodeChecksum(a checksum.Algorithm, text string) ([]byte, bool) {
 	sum, err := a.Decode(text)
 	return sum, err == nil
 }
 
-// sumText is the text form of a stored checksum.
-func sumText(s *metadata.Checksum) string {
+// checksumText is the text form of a stored checksum.
+func checksumText(s *metadata.Checksum) string {
 	a := checksum.Algorithm(s.Algorithm)
 	if s.Composite {
 		return a.EncodeComposite(s.Value, int(s.Parts))
@@ -186,7 +186,7 @@ func sumText(s *metadata.Checksum) string {
 	return a.Encode(s.Value)
 }
 
-func sumType(s *metadata.Checksum) string {
+func checksumType(s *metadata.Checksum) string {
 	if s.Composite {
 		return checksum.Composite.String()
 	}
@@ -201,9 +201,9 @@ func (p *response) setChecksums(sums []metadata.Checksum, typed bool) *response 
 		if !a.Valid() {
 			continue
 		}
-		p.set(a.Header(), sumText(&sums[i]))
+		p.set(a.Header(), checksumText(&sums[i]))
 		if typed {
-			p.set("x-amz-checksum-type", sumType(&sums[i]))
+			p.set("x-amz-checksum-type", checksumType(&sums[i]))
 			typed = false
 		}
 	}
@@ -218,10 +218,10 @@ func (x *xmlBuf) checksums(sums []metadata.Checksum, typed bool) {
 		if !a.Valid() {
 			continue
 		}
-		x.elem("Checksum"+a.String(), sumText(&sums[i]))
+		x.elem("Checksum"+a.String(), checksumText(&sums[i]))
 	}
 	if typed && len(sums) > 0 {
-		x.elem("ChecksumType", sumType(&sums[0]))
+		x.elem("ChecksumType", checksumType(&sums[0]))
 	}
 }
 
@@ -233,6 +233,6 @@ func (x *xmlBuf) checksumNames(sums []metadata.Checksum) {
 		}
 	}
 	if len(sums) > 0 {
-		x.elem("ChecksumType", sumType(&sums[0]))
+		x.elem("ChecksumType", checksumType(&sums[0]))
 	}
 }

@@ -23,12 +23,12 @@ func (h *Handler) putBucketEncryption(c *call) (*response, error) {
 
 // parseEncryption reads a ServerSideEncryptionConfiguration, which has one rule.
 func parseEncryption(root *element) (*bucket.Encryption, error) {
-	if root.name != "ServerSideEncryptionConfiguration" || len(root.kids) != 1 || root.kids[0].name != "Rule" {
+	if root.name != "ServerSideEncryptionConfiguration" || len(root.children) != 1 || root.children[0].name != "Rule" {
 		return nil, errXML
 	}
 	e, once := &bucket.Encryption{}, onceSet{}
-	for i := range root.kids[0].kids {
-		kid := &root.kids[0].kids[i]
+	for i := range root.children[0].children {
+		kid := &root.children[0].children[i]
 		if !once.first(kid) {
 			return nil, errXML
 		}
@@ -52,8 +52,8 @@ func parseEncryption(root *element) (*bucket.Encryption, error) {
 
 func parseDefaultEncryption(of *element, e *bucket.Encryption) error {
 	once := onceSet{}
-	for i := range of.kids {
-		kid := &of.kids[i]
+	for i := range of.children {
+		kid := &of.children[i]
 		if !once.first(kid) || !kid.leaf() {
 			return errXML
 		}
@@ -81,10 +81,10 @@ func parseDefaultEncryption(of *element, e *bucket.Encryption) error {
 
 // parseBlocked parses BlockedEncryptionTypes, which is SSE-C or NONE.
 func parseBlocked(of *element) (customer bool, err error) {
-	if len(of.kids) != 1 || of.kids[0].name != "EncryptionType" || !of.kids[0].leaf() {
+	if len(of.children) != 1 || of.children[0].name != "EncryptionType" || !of.children[0].leaf() {
 		return false, errXML
 	}
-	switch of.kids[0].trimmed() {
+	switch of.children[0].trimmed() {
 	case "SSE-C":
 		return true, nil
 	case "NONE":
@@ -104,7 +104,7 @@ func (h *Handler) getBucketEncryption(c *call) (*response, error) {
 	if e.Algorithm != "" {
 		x.open("ApplyServerSideEncryptionByDefault")
 		x.elem("SSEAlgorithm", e.Algorithm)
-		x.some("KMSMasterKeyID", e.KeyID)
+		x.elemIfSet("KMSMasterKeyID", e.KeyID)
 		x.close("ApplyServerSideEncryptionByDefault")
 	}
 	x.open("BlockedEncryptionTypes")

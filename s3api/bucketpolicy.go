@@ -13,10 +13,10 @@ import (
 	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
-// policyOwner rejects callers outside the bucket owner's account. Access to the bucket policy
+// requirePolicyOwner rejects callers outside the bucket owner's account. Access to the bucket policy
 // cannot be delegated to other accounts.
 // https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketPolicy.html
-func (c *call) policyOwner() error {
+func (c *call) requirePolicyOwner() error {
 	if c.auth.Identity.AccountID != c.info.Owner {
 		return fail("MethodNotAllowed", "").with("Method", c.r.Method).with("ResourceType", "BUCKETPOLICY")
 	}
@@ -26,7 +26,7 @@ func (c *call) policyOwner() error {
 func (c *call) noPolicy() error { return fail("NoSuchBucketPolicy", "").with("BucketName", c.bucket) }
 
 func (h *Handler) getBucketPolicy(c *call) (*response, error) {
-	if err := c.policyOwner(); err != nil {
+	if err := c.requirePolicyOwner(); err != nil {
 		return nil, err
 	}
 	now := func(arn, _ string) string { return arn }
@@ -66,7 +66,7 @@ func policyStatus(public bool) *response {
 const maxPolicyElements = 2048
 
 func (h *Handler) putBucketPolicy(c *call) (*response, error) {
-	if err := c.policyOwner(); err != nil {
+	if err := c.requirePolicyOwner(); err != nil {
 		return nil, err
 	}
 	confirmed, err := c.boolHeader("x-amz-confirm-remove-self-bucket-access")
@@ -88,7 +88,7 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if put.Public() && c.block().BlockPublicPolicy {
+	if put.Public() && c.publicAccessBlock().BlockPublicPolicy {
 		return nil, fail("AccessDenied", "Public policies are prevented by the BlockPublicPolicy setting in S3 Block Public Access.")
 	}
 	document := bucket.EncodePolicy(text, bound)
@@ -138,7 +138,7 @@ func (c *call) parsePolicy(text string) (*policy.Policy, []bucket.Binding, error
 }
 
 func (h *Handler) deleteBucketPolicy(c *call) (*response, error) {
-	if err := c.policyOwner(); err != nil {
+	if err := c.requirePolicyOwner(); err != nil {
 		return nil, err
 	}
 	return unconfigure(bucket.PolicyDocument)(h, c)

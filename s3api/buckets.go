@@ -67,8 +67,8 @@ func (h *Handler) listBuckets(c *call) (*response, error) {
 		x.close("Bucket")
 	}
 	x.close("Buckets")
-	x.some("Prefix", prefix)
-	x.some("ContinuationToken", next)
+	x.elemIfSet("Prefix", prefix)
+	x.elemIfSet("ContinuationToken", next)
 	x.close("ListAllMyBucketsResult")
 	return respond(x), nil
 }
@@ -91,7 +91,7 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := c.only("x-amz-bucket-namespace", "global"); err != nil {
+	if err := c.requireHeaderValue("x-amz-bucket-namespace", "global"); err != nil {
 		return nil, err
 	}
 	lock, err := c.boolHeader("x-amz-bucket-object-lock-enabled")
@@ -121,12 +121,12 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 		}
 	}
 	if len(c.bucketTags) > 0 {
-		if err := c.allow("s3:TagResource", c.target()); err != nil {
+		if err := c.allow("s3:TagResource", c.urlTarget()); err != nil {
 			return nil, err
 		}
 		configured[bucket.TagsDocument] = encodeTags(c.bucketTags)
 	}
-	if region, err = h.place(region, c.auth); err != nil {
+	if region, err = h.newBucketRegion(region, c.auth); err != nil {
 		// The region was rejected, but if the caller already owns the bucket, report that instead.
 		// Clients that call CreateBucket only to ensure that a bucket exists expect
 		// BucketAlreadyOwnedByYou.
@@ -196,9 +196,9 @@ func (c *call) bucketURL() string {
 	return c.scheme() + c.bucket + "." + host + "/"
 }
 
-// only checks that the named header is absent or has one of the given values. Otherwise it returns
+// requireHeaderValue checks that the named header is absent or has one of the given values. Otherwise it returns
 // NotImplemented.
-func (c *call) only(name string, values ...string) error {
+func (c *call) requireHeaderValue(name string, values ...string) error {
 	v := c.r.Header.Get(name)
 	if v == "" || slices.Contains(values, v) {
 		return nil
@@ -255,7 +255,7 @@ func (h *Handler) getBucketVersioning(c *call) (*response, error) {
 	case object.Suspended:
 		x.elem("Status", "Suspended")
 	}
-	x.some("MfaDelete", string(c.info.Config.Document(bucket.MFADeleteDocument)))
+	x.elemIfSet("MfaDelete", string(c.info.Config.Document(bucket.MFADeleteDocument)))
 	x.close("VersioningConfiguration")
 	return respond(x), nil
 }

@@ -50,7 +50,7 @@ func (h *Handler) putBucketTagging(c *call) (*response, error) {
 	if err := checkBucketTags(tags); err != nil {
 		return nil, err
 	}
-	if err := c.mayReplaceTags(); err != nil {
+	if err := c.checkTagsReplaceable(); err != nil {
 		return nil, err
 	}
 	status := http.StatusNoContent
@@ -61,16 +61,16 @@ func (h *Handler) putBucketTagging(c *call) (*response, error) {
 }
 
 func (h *Handler) deleteBucketTagging(c *call) (*response, error) {
-	if err := c.mayReplaceTags(); err != nil {
+	if err := c.checkTagsReplaceable(); err != nil {
 		return nil, err
 	}
 	return unconfigure(bucket.TagsDocument)(h, c)
 }
 
-// mayReplaceTags returns an error if the bucket has attribute-based access control (ABAC) enabled.
+// checkTagsReplaceable returns an error if the bucket has attribute-based access control (ABAC) enabled.
 // Such a bucket's tags must be changed with TagResource, because a policy cannot restrict which
 // tags PutBucketTagging sets.
-func (c *call) mayReplaceTags() error {
+func (c *call) checkTagsReplaceable() error {
 	if c.info.Config.ABAC() {
 		return fail("InvalidRequest", "ABAC is enabled for this bucket. Use TagResource and UntagResource to change its tags.")
 	}

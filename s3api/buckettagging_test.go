@@ -14,7 +14,7 @@ func taggingOf(pairs ...string) string {
 	return "<Tagging><TagSet>" + b.String() + "</TagSet></Tagging>"
 }
 
-func TestTagsOfABucket(t *testing.T) {
+func TestBucketTagging(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		absent := func(when string) {
@@ -63,7 +63,7 @@ func TestTagsOfABucket(t *testing.T) {
 	})
 }
 
-func TestPoliciesAskForTheTagsOfABucket(t *testing.T) {
+func TestPolicyConditionsOnBucketTags(t *testing.T) {
 	w := newWorld(t, withPeople(people{}))
 	allowed := policyDoc(`"Effect":"Allow","Principal":{"AWS":"222222222222"},"Action":["s3:PutObject","s3:ListBucket"],"Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"],
 		"Condition":{"StringEquals":{"s3:ResourceTag/team":"blue"}}`)

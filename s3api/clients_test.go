@@ -79,7 +79,7 @@ func testAWSSDK(t *testing.T, w *world) {
 		head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("sum/" + string(a)), ChecksumMode: types.ChecksumModeEnabled})
 		must("head", err)
 		if head.ChecksumCRC32 == nil && head.ChecksumCRC32C == nil && head.ChecksumSHA1 == nil && head.ChecksumSHA256 == nil && head.ChecksumCRC64NVME == nil {
-			t.Errorf("%s is not told", a)
+			t.Errorf("%s is missing from the response", a)
 		}
 	}
 	get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String("k")})

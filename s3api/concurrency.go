@@ -23,14 +23,14 @@ const slotWait = 10 * time.Second
 type limiter struct {
 	untrusted chan struct{}  // slots for anonymous requests to non-public buckets; nil if there is no limit
 	relieve   func() bool    // see Config.Relieve; may be nil
-	spare     int            // slots reserved for other accounts
+	reserved  int            // slots reserved for other accounts
 	budget    *budget.Budget // counts rejections; may be nil
 
-	mu       sync.Mutex // guards the fields below
-	free     int
-	accounts map[string]*tenant // accounts with running or waiting requests
-	only     string             // the only account seen so far, while several is false
-	several  bool
+	mu           sync.Mutex // guards the fields below
+	free         int
+	accounts     map[string]*tenant // accounts with running or waiting requests
+	firstAccount string             // the only account seen so far, while several is false
+	multiTenant  bool
 }
 
 // tenant tracks one account's requests. Anonymous requests to public buckets count as one account.
@@ -41,113 +41,113 @@ type tenant struct {
 
 // waiter is a queued request.
 type waiter struct {
-	come chan struct{} // closed when granted is set
-	// granted is set when the request gets a slot. gone is set when the request stops waiting
+	ready chan struct{} // closed when granted is set
+	// granted is set when the request gets a slot. abandoned is set when the request stops waiting
 	// without one. limiter.mu guards both fields.
-	granted, gone bool
+	granted, abandoned bool
 }
 
 func newLimiter(c *Config) *limiter {
-	p := &limiter{relieve: c.Relieve, budget: c.Budget, free: c.MaxRequests, spare: max(c.MaxRequests/16, 1), accounts: map[string]*tenant{}}
+	l := &limiter{relieve: c.Relieve, budget: c.Budget, free: c.MaxRequests, reserved: max(c.MaxRequests/16, 1), accounts: map[string]*tenant{}}
 	if c.MaxRequests > 0 {
-		p.untrusted = make(chan struct{}, max(c.MaxRequests/16, 4))
+		l.untrusted = make(chan struct{}, max(c.MaxRequests/16, 4))
 	}
-	return p
+	return l
 }
 
-// take acquires a slot for an account's request, and returns a function that releases it.
-func (p *limiter) take(ctx context.Context, account string, untrusted bool) (leave func(), err error) {
-	if p.untrusted == nil {
+// acquire acquires a slot for an account's request, and returns a function that releases it.
+func (l *limiter) acquire(ctx context.Context, account string, untrusted bool) (release func(), err error) {
+	if l.untrusted == nil {
 		return func() {}, nil
 	}
 	if untrusted {
 		select {
-		case p.untrusted <- struct{}{}:
-			return func() { <-p.untrusted }, nil
+		case l.untrusted <- struct{}{}:
+			return func() { <-l.untrusted }, nil
 		default:
 			return nil, fail("SlowDown", "")
 		}
 	}
-	leave = func() { p.leave(account) }
-	w := p.enter(account)
+	release = func() { l.release(account) }
+	w := l.acquireOrQueue(account)
 	if w == nil {
-		return leave, nil
+		return release, nil
 	}
-	if p.relieve != nil {
-		p.relieve()
+	if l.relieve != nil {
+		l.relieve()
 	}
 	timer := time.NewTimer(slotWait)
 	defer timer.Stop()
 	select {
-	case <-w.come:
-		return leave, nil
+	case <-w.ready:
+		return release, nil
 	case <-timer.C:
 		err = fail("SlowDown", "")
 	case <-ctx.Done():
 		err = errs.Wrap("s3api", ctx.Err())
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if w.granted { // granted just as the wait ended
-		return leave, nil
+		return release, nil
 	}
-	w.gone = true
-	if p.budget != nil && ctx.Err() == nil {
-		p.budget.SlotRejections().Record()
+	w.abandoned = true
+	if l.budget != nil && ctx.Err() == nil {
+		l.budget.SlotRejections().Record()
 	}
 	return nil, err
 }
 
-// enter gives an account a slot and returns nil, or queues the request and returns its waiter.
-func (p *limiter) enter(account string) *waiter {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if !p.several && account != p.only {
-		p.several, p.only = p.only != "", account
+// acquireOrQueue gives an account a slot and returns nil, or queues the request and returns its waiter.
+func (l *limiter) acquireOrQueue(account string) *waiter {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.multiTenant && account != l.firstAccount {
+		l.multiTenant, l.firstAccount = l.firstAccount != "", account
 	}
-	t := p.accounts[account]
+	t := l.accounts[account]
 	if t == nil {
 		t = &tenant{}
-		p.accounts[account] = t
+		l.accounts[account] = t
 	}
-	if p.may(t) {
-		p.free--
+	if l.canTakeSlot(t) {
+		l.free--
 		t.running++
 		return nil
 	}
-	w := &waiter{come: make(chan struct{})}
+	w := &waiter{ready: make(chan struct{})}
 	t.waiting = append(t.waiting, w)
 	return w
 }
 
-// may reports whether an account may take another slot.
-func (p *limiter) may(t *tenant) bool {
-	return p.free > 0 && (!p.several || p.free > p.spare || t.running < p.free)
+// canTakeSlot reports whether an account may take another slot.
+func (l *limiter) canTakeSlot(t *tenant) bool {
+	return l.free > 0 && (!l.multiTenant || l.free > l.reserved || t.running < l.free)
 }
 
-// leave releases a slot, and grants free slots to the waiting accounts with the fewest running
+// release releases a slot, and grants free slots to the waiting accounts with the fewest running
 // requests.
-func (p *limiter) leave(account string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.free++
-	t := p.accounts[account]
+func (l *limiter) release(account string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.free++
+	t := l.accounts[account]
 	if t.running--; t.running == 0 && len(t.waiting) == 0 {
-		delete(p.accounts, account)
+		delete(l.accounts, account)
 	}
 	for {
 		var least *tenant
-		for name, t := range p.accounts {
-			for len(t.waiting) > 0 && t.waiting[0].gone {
+		for name, t := range l.accounts {
+			for len(t.waiting) > 0 && t.waiting[0].abandoned {
 				t.waiting = t.waiting[1:]
 			}
 			switch {
 			case len(t.waiting) > 0:
-				if p.may(t) && (least == nil || t.running < least.running) {
+				if l.canTakeSlot(t) && (least == nil || t.running < least.running) {
 					least = t
 				}
 			case t.running == 0:
-				delete(p.accounts, name)
+				delete(l.accounts, name)
 			}
 		}
 		if least == nil {
@@ -155,9 +155,9 @@ func (p *limiter) leave(account string) {
 		}
 		w := least.waiting[0]
 		least.waiting = least.waiting[1:]
-		p.free--
+		l.free--
 		least.running++
 		w.granted = true
-		close(w.come)
+		close(w.ready)
 	}
 }

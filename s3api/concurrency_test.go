@@ -27,14 +27,14 @@ func newCrowd(t *testing.T, most int) *crowd {
 func (c *crowd) send(account string, n int) {
 	for range n {
 		go func() { // The goroutine exits at the latest when the wait for a slot times out.
-			leave, err := c.take(context.Background(), account, false)
+			release, err := c.acquire(context.Background(), account, false)
 			c.mu.Lock() // The limiter's mutex is not held at this point, so it can guard the maps.
 			defer c.mu.Unlock()
 			if err != nil {
 				c.failed[account]++
 				return
 			}
-			c.leaves[account] = append(c.leaves[account], leave)
+			c.leaves[account] = append(c.leaves[account], release)
 		}()
 	}
 	synctest.Wait()
@@ -44,9 +44,9 @@ func (c *crowd) send(account string, n int) {
 func (c *crowd) end(account string, n int) {
 	for range n {
 		last := len(c.leaves[account]) - 1
-		leave := c.leaves[account][last]
+		release := c.leaves[account][last]
 		c.leaves[account] = c.leaves[account][:last]
-		leave()
+		release()
 		synctest.Wait()
 	}
 }
@@ -76,13 +76,13 @@ func TestOneAccountCannotStarveOthers(t *testing.T) {
 		time.Sleep(slotWait)
 		synctest.Wait()
 		if c.failed["a"] == 0 || c.failed["b"]+c.failed["c"] > 0 {
-			t.Errorf("sent away: %v", c.failed)
+			t.Errorf("rejected requests: %v", c.failed)
 		}
 		for _, account := range []string{"a", "b", "c"} {
 			c.end(account, len(c.leaves[account]))
 		}
 		if c.free != 64 || len(c.accounts) > 0 {
-			t.Errorf("nobody is here: %d places are free, of %v", c.free, c.accounts)
+			t.Errorf("with no running requests: %d slots are free, accounts %v", c.free, c.accounts)
 		}
 	})
 }
@@ -111,11 +111,11 @@ func TestSlotsAreNeverLeaked(t *testing.T) {
 				run += len(list)
 			}
 			if run+c.free != most {
-				t.Fatalf("%d run and %d places are free, of %d", run, c.free, most)
+				t.Fatalf("%d requests run and %d slots are free, want a total of %d", run, c.free, most)
 			}
 			for name, a := range c.accounts {
 				if a.running == 0 && c.free > 0 {
-					t.Fatalf("account %s waits with nothing running, and %d places are free", name, c.free)
+					t.Fatalf("account %s waits with no running request, although %d slots are free", name, c.free)
 				}
 			}
 		}
@@ -129,8 +129,8 @@ func TestCanceledRequestStopsWaiting(t *testing.T) {
 		c.send("a", 1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := c.take(ctx, "b", false); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a request whose client went away: %v", err)
+		if _, err := c.acquire(ctx, "b", false); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a canceled request: got %v", err)
 		}
 		c.end("a", 1)
 		c.send("b", 1)

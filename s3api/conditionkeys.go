@@ -29,12 +29,12 @@ func (q *accessQuery) describe() s3access.Request {
 		Key:     q.on.key,
 		Version: q.on.version,
 		Object:  q.on.object,
-		Pending: q.on.reads,
+		Pending: q.on.readsRecord,
 	}
 	switch {
-	case q.on.listed != "":
-		r.Prefix = &q.on.listed
-	case q.on.copied:
+	case q.on.listPrefix != "":
+		r.Prefix = &q.on.listPrefix
+	case q.on.isCopySource:
 		r.Params = (*sourceKeys)(q.c)
 	case !q.on.implied:
 		r.Creates = createsObject[q.c.op.name]

@@ -141,8 +141,8 @@ func TestConditionsOnTheBody(t *testing.T) {
 func TestObjectOperationsReadTheOwner(t *testing.T) {
 	byBucket := []string{"s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts"}
 	for _, op := range operations {
-		if op.level == levelObject && op.handler != nil && op.sender == nil && !op.reads && !slices.Contains(byBucket, op.action) {
-			t.Errorf("%s is allowed without a look at the object", op.name)
+		if op.level == levelObject && op.handler != nil && op.identify == nil && !op.readsRecord && !slices.Contains(byBucket, op.action) {
+			t.Errorf("%s is allowed without reading the object's record", op.name)
 		}
 	}
 }

@@ -63,11 +63,11 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	if err := c.openSource(src, &o, !o.ReplaceTags); err != nil {
 		return nil, err
 	}
-	o.Begun = c.keep
+	o.Begun = c.startKeepalive
 	res, err := h.Store.Copy(c.ctx, src.bucket, src.key, c.info, c.key, o)
 	c.touched("GetObject", &src.bucket, src.key, src.versionID, err)
 	if err != nil {
-		return nil, src.error(c, err)
+		return nil, src.publicError(c, err)
 	}
 	c.rec.ObjectSize = res.Info.Size
 	x := newXML("CopyObjectResult", 384)
@@ -75,7 +75,7 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	x.etag(res.Info.ETag)
 	x.checksums(res.Info.Checksums, true)
 	x.close("CopyObjectResult")
-	p := respond(x).setSome("X-Amz-Copy-Source-Version-Id", res.SourceVersionID)
+	p := respond(x).setIfNotEmpty("X-Amz-Copy-Source-Version-Id", res.SourceVersionID)
 	return c.setEncryptionHeaders(p.setVersion(&res.Info).setExpiration(c, &res.Info), res.Info.Encryption), nil
 }
 

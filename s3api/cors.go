@@ -47,7 +47,7 @@ func (h *Handler) getBucketCORS(c *call) (*response, error) {
 	for i := range rules {
 		r := &rules[i]
 		x.open("CORSRule")
-		x.some("ID", r.ID)
+		x.elemIfSet("ID", r.ID)
 		x.each("AllowedMethod", r.Methods)
 		x.each("AllowedOrigin", r.Origins)
 		x.each("AllowedHeader", r.Headers)
@@ -74,15 +74,15 @@ func parseCORS(doc string) (bucket.CORS, error) {
 	if err != nil {
 		return nil, err
 	}
-	if root.name != "CORSConfiguration" || len(root.kids) == 0 {
+	if root.name != "CORSConfiguration" || len(root.children) == 0 {
 		return nil, errXML
 	}
-	if len(root.kids) > bucket.MaxCORSRules {
+	if len(root.children) > bucket.MaxCORSRules {
 		return nil, fail("InvalidRequest", "The number of CORS rules should not exceed allowed limit of "+strconv.Itoa(bucket.MaxCORSRules)+" rules.")
 	}
-	rules := make(bucket.CORS, len(root.kids))
-	for i := range root.kids {
-		if err := parseCORSRule(&root.kids[i], &rules[i]); err != nil {
+	rules := make(bucket.CORS, len(root.children))
+	for i := range root.children {
+		if err := parseCORSRule(&root.children[i], &rules[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -94,8 +94,8 @@ func parseCORSRule(e *element, r *bucket.CORSRule) error {
 		return errXML
 	}
 	once := onceSet{}
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		text := kid.trimmed()
 		if !kid.leaf() {
 			return errXML
@@ -174,8 +174,8 @@ func (h *Handler) preflight(c *call) (*response, error) {
 	if c.r.Header.Get("Origin") == "" {
 		return nil, fail("BadRequest", "Insufficient information. Origin request header needed.")
 	}
-	if c.missing != nil && !errors.Is(c.missing, object.ErrNoSuchBucket) {
-		return nil, c.missing
+	if c.bucketErr != nil && !errors.Is(c.bucketErr, object.ErrNoSuchBucket) {
+		return nil, c.bucketErr
 	}
 	if c.cors().allowedByDefault(&c.info) {
 		return &response{status: http.StatusNoContent}, nil
@@ -187,7 +187,7 @@ func (h *Handler) preflight(c *call) (*response, error) {
 	switch rules := c.info.Config.CORS(); {
 	case c.level == levelService:
 		return nil, forbidden("", "SERVICE")
-	case c.missing != nil:
+	case c.bucketErr != nil:
 		return nil, forbidden("CORSResponse: Bucket not found", "BUCKET")
 	case len(rules) == 0:
 		return nil, forbidden("", "BUCKET")
@@ -209,7 +209,7 @@ func (h *Handler) preflight(c *call) (*response, error) {
 func (c *call) allowOrigin(header http.Header) {
 	origin := c.r.Header["Origin"]
 	b := &c.info
-	if origin == nil || origin[0] == "" || c.bucket == "" || c.missing != nil {
+	if origin == nil || origin[0] == "" || c.bucket == "" || c.bucketErr != nil {
 		c.cors().setDefaultHeaders(header, b)
 		return
 	}

@@ -128,7 +128,7 @@ func testOtherOrigins(t *testing.T, w *world) {
 }
 
 // Errors have CORS headers, even if they occur before the bucket lookup.
-func TestRefusalsCanBeReadByPages(t *testing.T) {
+func TestErrorResponsesHaveCORSHeaders(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	w.want(200, "PUT", "/bucket?cors", corsRules("<AllowedOrigin>http://page.test</AllowedOrigin><AllowedMethod>PUT</AllowedMethod>"))
@@ -144,7 +144,7 @@ func TestRefusalsCanBeReadByPages(t *testing.T) {
 		}
 	}
 	if a := w.do("PUT", "/missing/k", "x", "Origin", "http://page.test"); a.code() != "NoSuchBucket" || corsHeaders(a.Header) != "" {
-		t.Errorf("a bucket that is not there: %s, %s", a.code(), corsHeaders(a.Header))
+		t.Errorf("a missing bucket: got %s, %s", a.code(), corsHeaders(a.Header))
 	}
 	w.store.fail = func(string) error { return errs.E("x", errs.Unavailable, "") }
 	a := w.send(w.request("OPTIONS", "/bucket/k", "", "Origin", "http://page.test", "Access-Control-Request-Method", "PUT"))
@@ -153,7 +153,7 @@ func TestRefusalsCanBeReadByPages(t *testing.T) {
 	}
 }
 
-func TestCORSRulesAreKept(t *testing.T) { onEveryStore(t, testCORSRules) }
+func TestCORSRulesAreStored(t *testing.T) { onEveryStore(t, testCORSRules) }
 
 func testCORSRules(t *testing.T, w *world) {
 	w.want(200, "PUT", "/bucket", "")

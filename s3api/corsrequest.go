@@ -24,7 +24,7 @@ type corsRequest struct {
 // or to a bucket that could not be looked up, because that bucket may have rules of its own.
 func (c *call) cors() corsRequest {
 	cors := corsRequest{r: c.r, level: c.level}
-	lookupFailed := c.missing != nil && !errors.Is(c.missing, object.ErrNoSuchBucket)
+	lookupFailed := c.bucketErr != nil && !errors.Is(c.bucketErr, object.ErrNoSuchBucket)
 	if c.level != levelWebsite && c.level != levelTags && !lookupFailed {
 		cors.defaults = c.h.DefaultOrigins
 	}

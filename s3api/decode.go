@@ -35,8 +35,8 @@ func parseDelete(doc string) (keys []deleteKey, quiet bool, err error) {
 		return nil, false, errXML
 	}
 	once := onceSet{}
-	for i := range root.kids {
-		e := &root.kids[i]
+	for i := range root.children {
+		e := &root.children[i]
 		switch e.name {
 		case "Quiet":
 			if !once.first(e) {
@@ -67,8 +67,8 @@ func parseDelete(doc string) (keys []deleteKey, quiet bool, err error) {
 func parseDeleteKey(e *element) (deleteKey, error) {
 	var k deleteKey
 	once := onceSet{}
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		if !once.first(kid) || !kid.leaf() {
 			return k, errXML
 		}
@@ -111,15 +111,15 @@ func parseComplete(doc string) ([]object.CompletedPart, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(root.kids) == 0 {
+	if len(root.children) == 0 {
 		return nil, errXML
 	}
-	if len(root.kids) > object.MaxParts {
+	if len(root.children) > object.MaxParts {
 		return nil, overLimit("A multipart upload", object.MaxParts, "parts")
 	}
-	parts := make([]object.CompletedPart, 0, len(root.kids))
-	for i := range root.kids {
-		e := &root.kids[i]
+	parts := make([]object.CompletedPart, 0, len(root.children))
+	for i := range root.children {
+		e := &root.children[i]
 		if e.name != "Part" {
 			return nil, errXML
 		}
@@ -134,12 +134,12 @@ func parseComplete(doc string) ([]object.CompletedPart, error) {
 
 func parseCompletedPart(e *element) (object.CompletedPart, error) {
 	var p object.CompletedPart
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		// Detect duplicate elements by scanning the earlier ones, which is cheaper than allocating
 		// a map for each of 10,000 parts. The scan stays short because the first unknown element
 		// name ends the loop.
-		if slices.ContainsFunc(e.kids[:i], func(before element) bool { return before.name == kid.name }) || !kid.leaf() {
+		if slices.ContainsFunc(e.children[:i], func(before element) bool { return before.name == kid.name }) || !kid.leaf() {
 			return p, errXML
 		}
 		switch kid.name {
@@ -162,7 +162,7 @@ func parseCompletedPart(e *element) (object.CompletedPart, error) {
 			if kid.trimmed() == "" {
 				continue
 			}
-			sum, ok := decodeSum(a, kid.trimmed())
+			sum, ok := decodeChecksum(a, kid.trimmed())
 			if !ok {
 				return p, fail("InvalidPart", "The checksum of a part is not valid.").with("PartNumber", strconv.Itoa(p.Number))
 			}
@@ -185,8 +185,8 @@ func parseCreateBucket(doc string) (location string, tags []metadata.Field, err 
 		return "", nil, errXML
 	}
 	once := onceSet{}
-	for i := range root.kids {
-		e := &root.kids[i]
+	for i := range root.children {
+		e := &root.children[i]
 		if !once.first(e) {
 			return "", nil, errXML
 		}
@@ -222,8 +222,8 @@ func parseVersioning(doc string) (v object.Versioning, mfaDisabled bool, err err
 		return 0, false, errXML
 	}
 	once := onceSet{}
-	for i := range root.kids {
-		e := &root.kids[i]
+	for i := range root.children {
+		e := &root.children[i]
 		if !once.first(e) || !e.leaf() {
 			return 0, false, errXML
 		}

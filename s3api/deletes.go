@@ -19,25 +19,25 @@ func (h *Handler) deleteObject(c *call) (*response, error) {
 	if o.If, err = c.deleteConditions(); err != nil {
 		return nil, err
 	}
-	bypass, err := c.bypass(c.target())
+	bypass, err := c.bypass(c.urlTarget())
 	if err != nil {
 		return nil, err
 	}
 	o.BypassGovernance = bypass
 	res, err := h.Store.Delete(c.ctx, c.info, c.key, o)
-	if err != nil && (!missing(err) || o.If.IfMatch != nil || !o.If.MatchModTime.IsZero() || o.If.MatchSize != nil) {
+	if err != nil && (!isMissingObject(err) || o.If.IfMatch != nil || !o.If.MatchModTime.IsZero() || o.If.MatchSize != nil) {
 		return nil, err
 	}
 	p := &response{status: http.StatusNoContent}
 	if res.DeleteMarker {
 		p.set("X-Amz-Delete-Marker", "true")
 	}
-	return p.setSome("X-Amz-Version-Id", res.VersionID), nil
+	return p.setIfNotEmpty("X-Amz-Version-Id", res.VersionID), nil
 }
 
-// missing reports whether err means that the key or version does not exist, which counts as success
+// isMissingObject reports whether err means that the key or version does not exist, which counts as success
 // for a delete.
-func missing(err error) bool {
+func isMissingObject(err error) bool {
 	return errors.Is(err, object.ErrNoSuchKey) || errors.Is(err, object.ErrNoSuchVersion)
 }
 
@@ -128,7 +128,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 			continue
 		}
 		resolved[i] = key
-		on := target{bucket: &c.info, key: key, version: named(k.versionID), ifMatch: strings.Join(k.ifs.IfMatch, ",")}
+		on := target{bucket: &c.info, key: key, version: versionOrEmpty(k.versionID), ifMatch: strings.Join(k.ifs.IfMatch, ",")}
 		if results[i].err = c.allow(action, on); results[i].err != nil {
 			continue
 		}
@@ -161,7 +161,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 	told := make(map[string]bool, len(keys))
 	for i := range keys {
 		k, r := &keys[i], &results[i]
-		if r.err != nil && !(missing(r.err) && k.ifs.IfMatch == nil && k.ifs.MatchModTime.IsZero() && k.ifs.MatchSize == nil) {
+		if r.err != nil && !(isMissingObject(r.err) && k.ifs.IfMatch == nil && k.ifs.MatchModTime.IsZero() && k.ifs.MatchSize == nil) {
 			c.touched("DeleteObject", &c.info, cmp.Or(resolved[i], k.key), k.versionID, r.err)
 			f := h.explain(c, r.err)
 			if f.httpStatus() >= 500 {
@@ -189,7 +189,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 		}
 		if r.res.DeleteMarker {
 			x.bool("DeleteMarker", true)
-			x.some("DeleteMarkerVersionId", r.res.VersionID)
+			x.elemIfSet("DeleteMarkerVersionId", r.res.VersionID)
 		}
 		x.close("Deleted")
 	}

@@ -35,9 +35,9 @@ const (
 	sseBucket = sseHeader + "-Bucket-Key-Enabled"
 
 	// part of the SSE-C header names, after the prefix forObject or forSource
-	ofCustomer = "Server-Side-Encryption-Customer-"
-	forObject  = "X-Amz-"
-	forSource  = "X-Amz-Copy-Source-"
+	customerHeaderInfix = "Server-Side-Encryption-Customer-"
+	forObject           = "X-Amz-"
+	forSource           = "X-Amz-Copy-Source-"
 
 	// defaultKey is the SSE-KMS key that is used if a request specifies none. It depends on the
 	// cluster's master keys.
@@ -53,14 +53,14 @@ var (
 
 func customerNames(prefix string) (names []string) {
 	for _, n := range []string{"Algorithm", "Key", "Key-Md5"} {
-		names = append(names, strings.ToLower(prefix+ofCustomer+n))
+		names = append(names, strings.ToLower(prefix+customerHeaderInfix+n))
 	}
 	return names
 }
 
-// wrongSSE returns the error for an invalid encryption header. AWS always reports the same
+// invalidSSEHeader returns the error for an invalid encryption header. AWS always reports the same
 // ArgumentName.
-func wrongSSE(code, message string) *failure {
+func invalidSSEHeader(code, message string) *failure {
 	return fail(code, message).with("ArgumentName", strings.ToLower(sseHeader))
 }
 
@@ -74,19 +74,19 @@ type customerKey struct {
 // key will be used to encrypt.
 func (c *call) readCustomerKey(prefix string, writes bool) (*customerKey, error) {
 	h := c.r.Header
-	algorithm, key, sum := h.Get(prefix+ofCustomer+"Algorithm"), h.Get(prefix+ofCustomer+"Key"), h.Get(prefix+ofCustomer+"Key-Md5")
+	algorithm, key, sum := h.Get(prefix+customerHeaderInfix+"Algorithm"), h.Get(prefix+customerHeaderInfix+"Key"), h.Get(prefix+customerHeaderInfix+"Key-Md5")
 	const begin = "Requests specifying Server Side Encryption with Customer provided keys must "
 	switch {
 	case algorithm == "" && key == "" && sum == "":
 		return nil, nil
 	case algorithm == "":
-		return nil, wrongSSE("InvalidArgument", begin+"provide a valid encryption algorithm.")
+		return nil, invalidSSEHeader("InvalidArgument", begin+"provide a valid encryption algorithm.")
 	case algorithm != bucket.AES256:
-		return nil, wrongSSE("InvalidEncryptionAlgorithmError", "").with("ArgumentValue", algorithm)
+		return nil, invalidSSEHeader("InvalidEncryptionAlgorithmError", "").with("ArgumentValue", algorithm)
 	case key == "":
-		return nil, wrongSSE("InvalidArgument", begin+"provide an appropriate secret key.")
+		return nil, invalidSSEHeader("InvalidArgument", begin+"provide an appropriate secret key.")
 	case sum == "" && writes:
-		return nil, wrongSSE("InvalidArgument", begin+"provide the client calculated MD5 of the secret key.")
+		return nil, invalidSSEHeader("InvalidArgument", begin+"provide the client calculated MD5 of the secret key.")
 	}
 	raw, err := base64.StdEncoding.DecodeString(key)
 	has := md5.Sum(raw) //nolint:gosec // see the import
@@ -94,14 +94,14 @@ func (c *call) readCustomerKey(prefix string, writes bool) (*customerKey, error)
 		sum = base64.StdEncoding.EncodeToString(has[:])
 	}
 	if want, _ := base64.StdEncoding.DecodeString(sum); err != nil || !bytes.Equal(want, has[:]) {
-		return nil, wrongSSE("InvalidArgument", "The calculated MD5 hash of the key did not match the hash that was provided.")
+		return nil, invalidSSEHeader("InvalidArgument", "The calculated MD5 hash of the key did not match the hash that was provided.")
 	}
 	k := &customerKey{md5: sum}
 	if k.Key, err = crypt.KeyOf(raw); err != nil && writes {
-		return nil, wrongSSE("InvalidArgument", "The secret key was invalid for the specified algorithm.")
+		return nil, invalidSSEHeader("InvalidArgument", "The secret key was invalid for the specified algorithm.")
 	}
 	if !c.rec.HTTPS { // Without TLS, an eavesdropper could read the key.
-		return nil, wrongSSE("InvalidArgument", begin+"be made over a secure connection.")
+		return nil, invalidSSEHeader("InvalidArgument", begin+"be made over a secure connection.")
 	}
 	if prefix == forObject {
 		c.customer = k
@@ -115,13 +115,13 @@ func (c *call) newEncryption() (*sse.Settings, *customerKey, error) {
 	h := c.r.Header
 	method, keyID, text := h.Get(sseHeader), h.Get(sseKey), h.Get(sseText)
 	key, err := c.readCustomerKey(forObject, true)
-	wanted := c.info.Config.Encryption()
+	configured := c.info.Config.Encryption()
 	switch {
 	case (key != nil || err != nil) && method != "":
-		return nil, nil, wrongSSE("InvalidArgument", "Server Side Encryption with Customer provided key is incompatible with the encryption method specified").with("ArgumentValue", method)
+		return nil, nil, invalidSSEHeader("InvalidArgument", "Server Side Encryption with Customer provided key is incompatible with the encryption method specified").with("ArgumentValue", method)
 	case err != nil:
 		return nil, nil, err
-	case key != nil && wanted != nil && wanted.NoCustomerKeys:
+	case key != nil && configured != nil && configured.NoCustomerKeys:
 		return nil, nil, fail(
 			"AccessDenied",
 			"This bucket has blocked upload requests that specify Server Side Encryption with Customer provided keys (SSE-C). Please specify a different server-side encryption type.",
@@ -129,13 +129,13 @@ func (c *call) newEncryption() (*sse.Settings, *customerKey, error) {
 	case key != nil:
 		return &sse.Settings{Method: sse.Customer, Proof: key.Proof()}, key, nil
 	case method != bucket.AWSKMS && (keyID != "" || text != ""):
-		return nil, nil, wrongSSE("InvalidArgument", "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms")
+		return nil, nil, invalidSSEHeader("InvalidArgument", "Server Side Encryption with AWS KMS managed key requires HTTP header x-amz-server-side-encryption : aws:kms")
 	}
 	// The bucket's BucketKey setting applies whichever method is used, unless the request overrides
 	// it.
-	bucketKey := wanted != nil && wanted.BucketKey
-	if method == "" && wanted != nil {
-		method, keyID = wanted.Algorithm, wanted.KeyID
+	bucketKey := configured != nil && configured.BucketKey
+	if method == "" && configured != nil {
+		method, keyID = configured.Algorithm, configured.KeyID
 	}
 	if h.Get(sseBucket) != "" {
 		if bucketKey, err = c.boolHeader(strings.ToLower(sseBucket)); err != nil {
@@ -162,7 +162,7 @@ func unknownMethod(method string) error {
 	if method == "aws:kms:dsse" {
 		return fail("NotImplemented", "Dual-layer encryption (aws:kms:dsse) is not implemented. Use aws:kms.").with("Header", strings.ToLower(sseHeader))
 	}
-	return wrongSSE("InvalidArgument", "The encryption method specified is not supported").with("ArgumentValue", method)
+	return invalidSSEHeader("InvalidArgument", "The encryption method specified is not supported").with("ArgumentValue", method)
 }
 
 // parseContext reads x-amz-server-side-encryption-context.
@@ -344,8 +344,8 @@ func (r *reader) Invert(ctx context.Context, of *object.Info, t metadata.Transfo
 	return c.decrypt(ctx, of, &c.info, t, size, key, false)
 }
 
-// mayDecrypt validates a read request's SSE-C key, for responses that include no object data.
-func (c *call) mayDecrypt(of *object.Info) error {
+// checkReadKey validates a read request's SSE-C key, for responses that include no object data.
+func (c *call) checkReadKey(of *object.Info) error {
 	key, err := c.readCustomerKey(forObject, false)
 	if err == nil && (key != nil || len(of.Encryption) > 0) {
 		_, err = checkCustomerKey(of, key, false)
@@ -461,9 +461,9 @@ func (c *call) setEncryptionHeaders(p *response, encryption []byte) *response {
 		if s.BucketKey {
 			p.set(sseBucket, "true")
 		}
-		p.setSome(sseText, c.r.Header.Get(sseText)) // only present on writes
+		p.setIfNotEmpty(sseText, c.r.Header.Get(sseText)) // only present on writes
 	case c.customer != nil:
-		p.set(forObject+ofCustomer+"Algorithm", bucket.AES256).set(forObject+ofCustomer+"Key-MD5", c.customer.md5)
+		p.set(forObject+customerHeaderInfix+"Algorithm", bucket.AES256).set(forObject+customerHeaderInfix+"Key-MD5", c.customer.md5)
 	}
 	return p
 }

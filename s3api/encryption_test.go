@@ -96,7 +96,7 @@ func TestEncryptedObjectsReadAsPlainOnes(t *testing.T) {
 					"kms": {"aws:kms", testKeyARN + "aws/s3", ""}, "named": {"aws:kms", testKeyARN + "named", ""},
 					"customer": {"", "", "AES256"}}[name]
 				if fmt.Sprint(told) != fmt.Sprint(want) {
-					t.Errorf("%s: %q is told, want %q", path, told, want)
+					t.Errorf("%s: got %q, want %q", path, told, want)
 				}
 			}
 			for range 4 {
@@ -114,7 +114,7 @@ func TestEncryptedObjectsReadAsPlainOnes(t *testing.T) {
 	}
 }
 
-func TestAClientsKeyIsNeededAndJudged(t *testing.T) {
+func TestCustomerKeyIsRequiredAndValidated(t *testing.T) {
 	w := encrypting(t)
 	w.want(200, "PUT", "/bkt", "")
 	w.want(200, "PUT", "/bkt/open", "text")
@@ -168,7 +168,7 @@ func TestAClientsKeyIsNeededAndJudged(t *testing.T) {
 	}
 	w.want(404, "GET", "/bkt/x", "")
 	if a := w.want(503, "PUT", "/bkt/x", "x", "x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "away"); strings.Contains(a.body, "vault.lan") {
-		t.Errorf("clients hear what a key service tells the operator: %s", a.body)
+		t.Errorf("the response reveals details of the KMS error: %s", a.body)
 	}
 	if a := w.do("HEAD", "/bkt/k", ""); a.StatusCode != 400 {
 		t.Errorf("HEAD without the key: %d", a.StatusCode)
@@ -254,7 +254,7 @@ func TestPartsAreEncryptedAsTheirUpload(t *testing.T) {
 		}
 		same := w.do("PUT", "/bkt/"+name+"?partNumber=3&uploadId="+id, "x", "x-amz-server-side-encryption", "AES256")
 		if (same.StatusCode == 200) != (name == "s3") {
-			t.Errorf("%s: a part that says AES256: %s", name, same.body)
+			t.Errorf("%s: a part that specifies AES256: %s", name, same.body)
 		}
 		if a := w.do("PUT", "/bkt/"+name+"?partNumber=3&uploadId="+id, "x", wrong...); a.code() != "InvalidRequest" {
 			t.Errorf("%s: a part with another key: %s", name, a.body)
@@ -262,7 +262,7 @@ func TestPartsAreEncryptedAsTheirUpload(t *testing.T) {
 		done := w.want(200, "POST", "/bkt/"+name+"?uploadId="+id, "<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>"+a.Header.Get("Etag")+
 			"</ETag></Part><Part><PartNumber>2</PartNumber><ETag>"+tag+"</ETag></Part></CompleteMultipartUpload>")
 		if told := done.Header.Get("x-amz-server-side-encryption"); told != map[string]string{"s3": "AES256"}[name] {
-			t.Errorf("%s: the completion tells %q", name, told)
+			t.Errorf("%s: the completion reports %q", name, told)
 		}
 		if got := w.want(200, "GET", "/bkt/"+name, "", key...); got.body != first+"234" {
 			t.Errorf("%s: %d bytes", name, len(got.body))
@@ -276,7 +276,7 @@ func TestPartsAreEncryptedAsTheirUpload(t *testing.T) {
 	id, _, _ = strings.Cut(id, "<")
 	w.wantCode(400, "InvalidRequest", "GET", "/bkt/sums?uploadId="+id, "")
 	if a := w.do("GET", "/bkt/sums?uploadId="+id, "", customer("x-amz-", 2)...); a.code() != "InvalidRequest" {
-		t.Errorf("the parts for who has another key: %d %s", a.StatusCode, a.body)
+		t.Errorf("ListParts with a different key: got %d %s", a.StatusCode, a.body)
 	}
 	w.want(200, "GET", "/bkt/sums?uploadId="+id, "", mine...)
 }
@@ -317,7 +317,7 @@ func TestABucketsDefaultEncryption(t *testing.T) {
 	}
 	asked := []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "named"}
 	if a := w.want(200, "PUT", "/bkt/asked", "text", asked...); a.Header.Get("x-amz-server-side-encryption-bucket-key-enabled") != "true" {
-		t.Errorf("who names the method himself has no bucket key: %v", a.Header)
+		t.Errorf("a request that specifies the method got no bucket key: %v", a.Header)
 	}
 	if a := w.want(
 		200,
@@ -327,10 +327,10 @@ func TestABucketsDefaultEncryption(t *testing.T) {
 		append(asked, "x-amz-server-side-encryption-bucket-key-enabled", "false")...); a.Header.Get(
 		"x-amz-server-side-encryption-bucket-key-enabled",
 	) == "true" {
-		t.Errorf("who wants no bucket key has one: %v", a.Header)
+		t.Errorf("a request that disables the bucket key has one: %v", a.Header)
 	}
 	if a := w.want(200, "PUT", "/bkt/own", "text", "x-amz-server-side-encryption", "AES256"); a.Header.Get("x-amz-server-side-encryption") != "AES256" {
-		t.Errorf("who asks for another encryption gets %v", a.Header)
+		t.Errorf("a request for a different encryption got %v", a.Header)
 	}
 	// Copying the object onto itself applies the default encryption.
 	w.want(200, "PUT", "/bkt/before", "", "x-amz-copy-source", "/bkt/before")
@@ -340,7 +340,7 @@ func TestABucketsDefaultEncryption(t *testing.T) {
 		}
 	}
 	if a := w.do("PUT", "/bkt/x", "text", customer("x-amz-", 1)...); a.StatusCode != http.StatusForbidden {
-		t.Errorf("a client's key where none may be: %s", a.body)
+		t.Errorf("SSE-C in a bucket that blocks it: got %s", a.body)
 	}
 	w.want(204, "DELETE", "/bkt?encryption", "")
 	if a := w.want(200, "PUT", "/bkt/after", "text"); a.Header.Get("x-amz-server-side-encryption") != "" {

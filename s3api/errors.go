@@ -373,7 +373,7 @@ func (c *call) explainObject(of *object.Failure) *failure {
 		f.message = "The upload was created using the " + mode + " checksum mode. The complete request must use the same checksum mode."
 	case object.ErrObjectSize:
 		f.message = "The provided 'x-amz-mp-object-size' header value " + c.r.Header.Get("X-Amz-Mp-Object-Size") + " does not match what was computed: " + strconv.FormatInt(of.Size, 10)
-	case object.ErrWrittenMeanwhile:
+	case object.ErrWrittenSinceUpload:
 		f.with("Condition", c.conditionOf(of)).with("Key", key)
 	case object.ErrEntityTooSmall:
 		f.with("ProposedSize", strconv.FormatInt(of.Size, 10)).with("MinSizeAllowed", strconv.Itoa(object.MinPartSize)).

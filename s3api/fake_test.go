@@ -172,9 +172,9 @@ func (s *fakeStore) ChangeBucketConfig(_ context.Context, name object.Bucket, do
 
 // begin calls the Begun callback of a copy or completion. This store does not assign version IDs in
 // advance.
-func begin(begun func(*object.Underway)) {
+func begin(begun func(*object.PendingWrite)) {
 	if begun != nil {
-		begun(&object.Underway{})
+		begun(&object.PendingWrite{})
 	}
 }
 

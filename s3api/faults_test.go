@@ -18,7 +18,7 @@ type waitingStore struct{ blocking }
 
 func (s waitingStore) Get(ctx context.Context, bucket object.Bucket, key string, o object.GetOptions) (Content, error) {
 	s.entered <- struct{}{}
-	<-s.leave
+	<-s.release
 	return s.fakeStore.Get(ctx, bucket, key, o)
 }
 
@@ -36,7 +36,7 @@ func (s brokenStore) Get(_ context.Context, _ object.Bucket, _ string, _ object.
 	return Content{Info: object.Info{Size: 1 << 20, ETag: "e"}, Length: 1 << 20, Body: s.body}, nil
 }
 
-func TestABrokenBodyCutsTheConnection(t *testing.T) {
+func TestFailedResponseBodyAbortsTheConnection(t *testing.T) {
 	records := seen{make(chan Record, 10)}
 	s := brokenStore{fakeStore: newFake(), body: failBody{make([]byte, 70_000), errors.New("shards lost")}}
 	w := newWorld(t, func(c *Config) { c.Store, c.Observer = s, records })
@@ -57,7 +57,7 @@ func TestABrokenBodyCutsTheConnection(t *testing.T) {
 	}
 }
 
-func TestAFailureBeforeTheFirstByteIsAnAnswer(t *testing.T) {
+func TestFailureBeforeTheFirstByteIsAnErrorResponse(t *testing.T) {
 	s := brokenStore{fakeStore: newFake(), body: failBody{nil, errs.E("x", errs.Unavailable, "")}}
 	w := newWorld(t, func(c *Config) { c.Store = s })
 	w.want(200, "PUT", "/bucket", "")
@@ -66,7 +66,7 @@ func TestAFailureBeforeTheFirstByteIsAnAnswer(t *testing.T) {
 	}
 }
 
-func TestAShortBodyIsNotTakenForTheWhole(t *testing.T) {
+func TestTruncatedResponseIsDetectable(t *testing.T) {
 	s := brokenStore{fakeStore: newFake(), body: failBody{[]byte("short"), nil}}
 	w := newWorld(t, func(c *Config) { c.Store = s })
 	w.want(200, "PUT", "/bucket", "")
@@ -78,7 +78,7 @@ func TestAShortBodyIsNotTakenForTheWhole(t *testing.T) {
 		resp.Body.Close()
 	}
 	if err == nil {
-		t.Error("the client took a short body for the whole")
+		t.Error("the client read a truncated body without an error")
 	}
 }
 
@@ -139,7 +139,7 @@ func (readOnly) Authorize(_ context.Context, _ auth.Identity, a auth.Action, _ a
 	return errs.E("test", errs.Denied, "no")
 }
 
-func TestDocumentsBeyondTheirBoundAreRefusedUnread(t *testing.T) {
+func TestOversizedDocumentsAreRejectedUnread(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	big := strings.Repeat(" ", maxConfigBody+1)
@@ -185,7 +185,7 @@ func TestDocumentsBeyondTheirBoundAreRefusedUnread(t *testing.T) {
 	}
 }
 
-func TestCreateBucketRefusals(t *testing.T) {
+func TestCreateBucketErrors(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.AnyRegion = false })
 	location := func(s string) string {
 		return `<CreateBucketConfiguration><LocationConstraint>` + s + `</LocationConstraint></CreateBucketConfiguration>`
@@ -215,7 +215,7 @@ func TestCreateBucketRefusals(t *testing.T) {
 	w.want(200, "PUT", "/good-name", location("us-east-1"))
 	w.want(200, "PUT", "/no-tags", "<CreateBucketConfiguration><Tags/></CreateBucketConfiguration>")
 	if a := w.do("HEAD", "/lock", ""); a.StatusCode != 404 {
-		t.Errorf("a bucket was made without the lock that was asked for: %d", a.StatusCode)
+		t.Errorf("a bucket was created without the requested Object Lock: status %d", a.StatusCode)
 	}
 	w.want(200, "PUT", "/not-locked", "", "X-Amz-Bucket-Object-Lock-Enabled", "false")
 }

@@ -36,10 +36,10 @@ func fixedConfigHandler(root string, read func(c *call, doc *element) (other str
 // choice returns the text of e's only child, which must have the given name and one of the given
 // values.
 func (e *element) choice(name string, values ...string) (string, error) {
-	if len(e.kids) != 1 || e.kids[0].name != name || !e.kids[0].leaf() {
+	if len(e.children) != 1 || e.children[0].name != name || !e.children[0].leaf() {
 		return "", errXML
 	}
-	if got := e.kids[0].trimmed(); slices.Contains(values, got) {
+	if got := e.children[0].trimmed(); slices.Contains(values, got) {
 		return got, nil
 	}
 	return "", errXML
@@ -80,7 +80,7 @@ func putAccelerate(c *call, doc *element) (string, error) {
 
 func (h *Handler) getBucketAccelerate(c *call) (*response, error) {
 	x := newXML("AccelerateConfiguration", 192)
-	x.some("Status", string(c.info.Config.Document(bucket.AccelerateDocument)))
+	x.elemIfSet("Status", string(c.info.Config.Document(bucket.AccelerateDocument)))
 	x.close("AccelerateConfiguration")
 	return respond(x), nil
 }

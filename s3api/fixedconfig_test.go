@@ -7,7 +7,7 @@ import (
 
 // For settings of which only one value is supported, that value is accepted, and unsupported or
 // invalid values are rejected.
-func TestSettledConfigurations(t *testing.T) {
+func TestFixedConfigurations(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "", "X-Amz-Acl", "private", "X-Amz-Object-Ownership", "BucketOwnerEnforced")
 		w.want(200, "PUT", "/bucket.with.dots", "")

@@ -38,9 +38,9 @@ type form struct {
 	unread *preAuthBody
 }
 
-// formSender reads the fields before the file, verifies their policy's signature, and converts the
+// identifyFormSigner reads the fields before the file, verifies their policy's signature, and converts the
 // request to a PUT.
-func (c *call) formSender() error {
+func (c *call) identifyFormSigner() error {
 	verifier, ok := c.h.Verifier.(FormVerifier)
 	if !ok {
 		return fail("NotImplemented", "Uploads by POST form are not implemented.").with("Operation", "PostObject")
@@ -76,8 +76,8 @@ func (c *call) formSender() error {
 	_, v2 := f.fields["signature"]
 	at, _ := time.Parse("20060102T150405Z", f.fields["x-amz-date"]) // Version 2 forms have no date.
 	c.form, c.key, c.rec.Key = f, key, key
-	c.signedBy(&auth.Request{Identity: f.policy.Identity, Host: c.r.Host, Service: "s3", V2: v2, Time: at, DecodedLength: f.body.rest(), Body: f})
-	return c.hoistForm()
+	c.setCaller(&auth.Request{Identity: f.policy.Identity, Host: c.r.Host, Service: "s3", V2: v2, Time: at, DecodedLength: f.body.rest(), Body: f})
+	return c.formToHeaders()
 }
 
 // readFields reads the fields before the file, and substitutes the file's name for ${filename}.
@@ -127,24 +127,24 @@ func (f *form) expand(p formPart) error {
 	return nil
 }
 
-// ofRequest lists the HTTP headers of a POST upload that are kept when the form is converted to a
+// formRequestHeaders lists the HTTP headers of a POST upload that are kept when the form is converted to a
 // PUT. The other headers describe the form's encoding and are not stored.
-var ofRequest = []string{"Origin", "Access-Control-Request-Method", "Access-Control-Request-Headers", "Referer", "User-Agent",
+var formRequestHeaders = []string{"Origin", "Access-Control-Request-Method", "Access-Control-Request-Headers", "Referer", "User-Agent",
 	"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"}
 
-// ofSignature lists the form's signature fields, which have already been verified.
-var ofSignature = set("x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature", "x-amz-security-token")
+// formSignatureFields lists the form's signature fields, which have already been verified.
+var formSignatureFields = set("x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature", "x-amz-security-token")
 
-// hoistForm converts the form's fields into request headers.
-func (c *call) hoistForm() error {
+// formToHeaders converts the form's fields into request headers.
+func (c *call) formToHeaders() error {
 	h := http.Header{}
-	for _, name := range ofRequest {
+	for _, name := range formRequestHeaders {
 		if v, ok := c.r.Header[name]; ok {
 			h[name] = v
 		}
 	}
 	for name := range c.r.Header {
-		if n := strings.ToLower(name); strings.HasPrefix(n, "x-amz-") && !benignHeaders[n] {
+		if n := strings.ToLower(name); strings.HasPrefix(n, "x-amz-") && !commonHeaders[n] {
 			// Reject the header, because the form's signed policy covers only fields.
 			return fail("NotImplemented", "A POST upload must specify this setting in a form field, not in a header.").with("Header", n)
 		}
@@ -159,7 +159,7 @@ func (c *call) hoistForm() error {
 				return err
 			}
 			name, value = "x-amz-tagging", tags
-		case ofSignature[name]:
+		case formSignatureFields[name]:
 			continue
 		case strings.HasPrefix(name, "x-amz-meta-"):
 			if !httpguts.ValidHeaderFieldName(name) {

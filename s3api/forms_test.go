@@ -194,11 +194,11 @@ func testForms(t *testing.T, w *world) {
 	r = fields{"key", "k"}.signed().request(w, "/bucket", "x", "a.txt")
 	r.Header.Set("If-None-Match", "*")
 	if a := w.send(r); a.StatusCode != 412 {
-		t.Errorf("a condition that does not hold: %d", a.StatusCode)
+		t.Errorf("a failed condition: got status %d", a.StatusCode)
 	}
 }
 
-func TestFormsThatAreRefused(t *testing.T) { onEveryStore(t, testRefusedForms, withFormsV2) }
+func TestInvalidFormsAreRejected(t *testing.T) { onEveryStore(t, testRefusedForms, withFormsV2) }
 
 func testRefusedForms(t *testing.T, w *world) {
 	w.want(200, "PUT", "/bucket", "")
@@ -284,7 +284,7 @@ func testRefusedForms(t *testing.T, w *world) {
 
 // A form upload has the same permissions as a PUT by its signer. With temporary credentials, the
 // form must include the session token.
-func TestFormsAreJudgedAsTheirSigner(t *testing.T) {
+func TestFormsAreAuthorizedAsTheirSigner(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Verifier = auth.NewVerifier(auth.Config{Keys: sessionKeys{}, AnyRegion: true}) })
 	if a := w.send(w.request("PUT", "/bucket", "")); a.StatusCode != 403 {
 		t.Fatal(a.StatusCode)
@@ -413,7 +413,7 @@ type pieces struct {
 
 func (p pieces) Read(b []byte) (int, error) { return p.Reader.Read(b[:min(len(b), p.step)]) }
 
-func TestNamesOfFiles(t *testing.T) {
+func TestFormFileNames(t *testing.T) {
 	for sent, want := range map[string]formPart{
 		`; filename="a b.txt"`: {name: "file", file: "a b.txt", named: true},
 		// Some browsers send the full path.
@@ -434,7 +434,7 @@ func TestNamesOfFiles(t *testing.T) {
 	}
 }
 
-func TestTheSizeOfAFileIsGuessedFromTheForm(t *testing.T) {
+func TestFormFileSizeIsEstimated(t *testing.T) {
 	for _, tail := range []string{"--\r\n", "--"} {
 		data := strings.Repeat("x", 100<<10)
 		body := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"" + url.PathEscape("ü") + "\"\r\n\r\n" + data + "\r\n--b" + tail

@@ -97,7 +97,7 @@ type Config struct {
 	// may see it, or zero if there is nothing to show. It enables Veeam's SOSAPI; see sosapi.go.
 	Space func(ctx context.Context, b bucket.Bucket, account string) (object.Space, error)
 	// Encryption encrypts and decrypts objects. If it is nil, requests that need it are rejected.
-	Encryption *sse.Keeper
+	Encryption *sse.KeyManager
 	// Compression, if set, compresses unencrypted objects in buckets that have compression enabled.
 	Compression *compress.Compressor
 	// QuickETags skips computing MD5 for single-part uploads. Their ETag is <32 hex>-1, from a
@@ -144,7 +144,7 @@ type Config struct {
 	// MaxHeaderBytes limits the size of a request's headers. It defaults to DefaultMaxHeaderBytes.
 	MaxHeaderBytes int
 	// Patience is how long a copy or multipart completion runs before its response starts, and the
-	// keepalive interval after that. It defaults to DefaultPatience.
+	// keepalive interval after that. It defaults to DefaultKeepaliveInterval.
 	Patience time.Duration
 	// Now returns the current time. It defaults to time.Now.
 	Now func() time.Time
@@ -158,10 +158,10 @@ type Config struct {
 // its request.
 type Handler struct {
 	Config
-	table   *table
-	others  *mux.Router
-	limiter *limiter
-	senders *limiter // for requests with a body
+	table         *table
+	nonS3Router   *mux.Router
+	limiter       *limiter
+	uploadLimiter *limiter // for requests with a body
 	// hostBucket returns the bucket of a virtual-hosted-style request, or "" for a path-style one.
 	hostBucket func(host string) string
 	// hostWebsite returns the bucket that is served as a website under host, or "".
@@ -174,7 +174,7 @@ type Handler struct {
 func New(c Config) *Handler {
 	c.Region = cmp.Or(c.Region, DefaultRegion)
 	c.MaxHeaderBytes = cmp.Or(c.MaxHeaderBytes, DefaultMaxHeaderBytes)
-	c.Patience = cmp.Or(c.Patience, DefaultPatience)
+	c.Patience = cmp.Or(c.Patience, DefaultKeepaliveInterval)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -190,16 +190,16 @@ func New(c Config) *Handler {
 	if c.OwnerName == nil {
 		c.OwnerName = func(id string) string { return id }
 	}
-	h := &Handler{Config: c, table: newTable(slices.Concat(operations, replicaOperations)), hostID: c.HostID, hostBucket: HostBucketBeside(c.Domains, c.OwnHosts), hostWebsite: HostWebsite(c.WebsiteDomains)}
+	h := &Handler{Config: c, table: newTable(slices.Concat(operations, replicaOperations)), hostID: c.HostID, hostBucket: HostBucketExcept(c.Domains, c.OwnHosts), hostWebsite: HostWebsite(c.WebsiteDomains)}
 	if h.hostID == "" {
 		h.hostID = strconv.FormatUint(rand.Uint64(), 16)
 	}
 	h.hostID = base64.StdEncoding.EncodeToString([]byte(h.hostID))
 	h.limiter = newLimiter(&c)
-	if h.senders = h.limiter; c.Budget != nil {
-		h.senders = newLimiter(&c)
+	if h.uploadLimiter = h.limiter; c.Budget != nil {
+		h.uploadLimiter = newLimiter(&c)
 	}
-	h.others = h.nonS3Routes()
+	h.nonS3Router = h.nonS3Routes()
 	return h
 }
 
@@ -228,7 +228,7 @@ type call struct {
 	key       string
 	query     query
 	info      bucket.Bucket // the bucket that was authorized; unset in CreateBucket
-	missing   error         // error from looking up info
+	bucketErr error         // error from looking up info
 	auth      *auth.Request
 	form      *form    // set for POST uploads
 	undecided []string // actions that depend on the object's record or the body; see allowRead
@@ -247,8 +247,8 @@ type call struct {
 	document        string           // the result of readDocument, for the audit log
 	rec             Record
 	customer        *customerKey // SSE-C key from the request, or nil
-	noErrorPage     *failure     // error from reading the website's error document
-	wrote           bool         // whether the response header has been sent
+	errorPageErr    *failure     // error from reading the website's error document
+	headerSent      bool         // whether the response header has been sent
 	keepalive       *keepalive   // keepalive of a long operation whose response has started, or nil
 	usage           usage
 	checked         *checkedCall // nil unless Config.Freshness is set
@@ -268,8 +268,8 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 			if v := recover(); v != nil {
 				h.Logger.Error("handler panicked", "request", c.rec.RequestID, "operation", c.rec.Operation, "panic", v, "stack", string(debug.Stack()))
 				c.rec.Err = errs.E("s3api."+c.rec.Operation, errs.Internal, "panic")
-				abort = c.wrote
-				if !c.wrote {
+				abort = c.headerSent
+				if !c.headerSent {
 					c.writeError(fail("InternalError", ""))
 				}
 			}
@@ -290,7 +290,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 // aborted.
 func (c *call) run(to route) bool {
 	defer c.usage.releaseBodies()
-	resp, err := c.answer(to)
+	resp, err := c.process(to)
 	if err == nil {
 		err = c.usage.reserveResponse(resp)
 	}
@@ -305,28 +305,28 @@ func (c *call) run(to route) bool {
 	return c.write(resp)
 }
 
-// answer runs the steps of a request: limits, matching, authentication, bucket lookup,
+// process runs the steps of a request: limits, matching, authentication, bucket lookup,
 // authorization, validation and the handler. The body is not read until the caller is authorized.
-func (c *call) answer(to route) (*response, error) {
+func (c *call) process(to route) (*response, error) {
 	h := c.h
-	if err := c.boundQuery(); err != nil {
+	if err := c.checkQuerySize(); err != nil {
 		return nil, err
 	}
-	if err := c.address(to); err != nil {
+	if err := c.parseAddress(to); err != nil {
 		return nil, err
 	}
 	if n := headerBytes(c.r.Header); n > h.MaxHeaderBytes && n > h.MaxHeaderBytes+c.replicaHeaderBytes() {
 		return nil, fail("RequestHeaderSectionTooLarge", "").with("MaxSizeAllowed", strconv.Itoa(h.MaxHeaderBytes))
 	}
-	if err := c.match(); err != nil {
+	if err := c.matchOperation(); err != nil {
 		return nil, err
 	}
 	c.dropForeignAuthorization()
-	leave, err := c.enter()
+	release, err := c.admit()
 	if err != nil {
 		return nil, err
 	}
-	c.ctx = c.usage.begin(c, leave)
+	c.ctx = c.usage.begin(c, release)
 	defer c.usage.releaseSlot()
 	if c.checked != nil {
 		return c.checked.dispatchChecked()
@@ -338,7 +338,7 @@ func (c *call) answer(to route) (*response, error) {
 func (c *call) dispatch() (*response, error) {
 	h := c.h
 	if c.level != levelService && c.op.name != "CreateBucket" {
-		if c.info, c.missing = c.findBucket(c.bucket); c.missing == nil {
+		if c.info, c.bucketErr = c.findBucket(c.bucket); c.bucketErr == nil {
 			c.bucket, c.rec.Bucket = c.info.Name, c.info.Name
 		}
 	}
@@ -351,8 +351,8 @@ func (c *call) dispatch() (*response, error) {
 		}
 		return c.op.handler(h, c)
 	}
-	if c.missing != nil {
-		return nil, c.explainHost(c.missing)
+	if c.bucketErr != nil {
+		return nil, c.explainHost(c.bucketErr)
 	}
 	if err := c.trimLeadingSlashes(); err != nil {
 		return nil, err
@@ -367,7 +367,7 @@ func (c *call) dispatch() (*response, error) {
 	if err := c.applyRateLimits(c.op.action != "" && len(c.undecided) == 0 && c.listDenied == nil); err != nil {
 		return nil, err
 	}
-	if err := c.common(); err != nil {
+	if err := c.checkCommonHeaders(); err != nil {
 		return nil, err
 	}
 	if c.op.handler == nil {
@@ -384,32 +384,32 @@ func (c *call) dispatch() (*response, error) {
 	return c.op.handler(h, c)
 }
 
-// enter authenticates the request and acquires a concurrency slot.
-func (c *call) enter() (leave func(), err error) {
+// admit authenticates the request and acquires a concurrency slot.
+func (c *call) admit() (release func(), err error) {
 	slots := c.h.limiter
 	if c.r.ContentLength != 0 {
-		slots = c.h.senders
+		slots = c.h.uploadLimiter
 	}
-	if c.op.sender != nil {
-		if leave, err = slots.take(c.ctx, "", true); err != nil {
+	if c.op.identify != nil {
+		if release, err = slots.acquire(c.ctx, "", true); err != nil {
 			return nil, err
 		}
 		known := c.ctx
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 		c.r.Body = newPreAuthBody(c.w, &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn})
-		err := c.op.sender(c)
+		err := c.op.identify(c)
 		if err == nil {
 			err = c.checkAnonymous()
 		}
 		if err == nil && c.untrusted() {
-			return leave, nil
+			return release, nil
 		}
-		leave()
+		release()
 		if err != nil {
 			return nil, err
 		}
 		c.ctx = known
-		return slots.take(c.ctx, c.auth.Identity.AccountID, false)
+		return slots.acquire(c.ctx, c.auth.Identity.AccountID, false)
 	}
 	c.r.Body = &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn}
 	if err := c.authenticate(); err != nil {
@@ -428,11 +428,11 @@ func (c *call) enter() (leave func(), err error) {
 	if untrusted {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
 	}
-	return slots.take(c.ctx, c.auth.Identity.AccountID, untrusted)
+	return slots.acquire(c.ctx, c.auth.Identity.AccountID, untrusted)
 }
 
-// address decodes the bucket name, object key and query parameters from the request's URL.
-func (c *call) address(to route) error {
+// parseAddress decodes the bucket name, object key and query parameters from the request's URL.
+func (c *call) parseAddress(to route) error {
 	var err error
 	if c.level = to.level; c.level == levelTags {
 		return c.addressResource(to.key)
@@ -457,8 +457,8 @@ func (c *call) address(to route) error {
 	return nil
 }
 
-// match finds the request's operation.
-func (c *call) match() error {
+// matchOperation finds the request's operation.
+func (c *call) matchOperation() error {
 	if c.op = c.h.table.find(c.r.Method, c.level, c.query, c.r.Header); c.op == nil {
 		kind := [...]string{"SERVICE", "BUCKET", "OBJECT", "TAGGING", "OBJECT"}[c.level]
 		return fail("MethodNotAllowed", "").with("Method", c.r.Method).with("ResourceType", kind).header("Allow", c.h.table.allowed(c.level))
@@ -499,10 +499,10 @@ func (c *call) explainHost(err error) error {
 	return fail("NoSuchBucket", codes["NoSuchBucket"].message+". "+hostText).with("BucketName", c.bucket).because(err)
 }
 
-// common handles the headers that apply to every operation.
-func (c *call) common() error {
+// checkCommonHeaders handles the headers that apply to every operation.
+func (c *call) checkCommonHeaders() error {
 	want := c.r.Header.Get("X-Amz-Expected-Bucket-Owner")
-	if want != "" && !accountID(want) {
+	if want != "" && !isAccountID(want) {
 		return fail("InvalidBucketOwnerAWSAccountID", "The value of the expected bucket owner parameter must be an AWS Account ID... ["+want+"]")
 	}
 	if want != "" && c.level != levelService && c.op.name != "CreateBucket" && !c.isOwner(want, &c.info) {
@@ -516,9 +516,9 @@ func (c *call) common() error {
 	return nil
 }
 
-// unbuffered is the minimum body size at which a response asks proxies to stream the body instead
+// minStreamedSize is the minimum body size at which a response asks proxies to stream the body instead
 // of buffering it.
-const unbuffered = 1 << 20
+const minStreamedSize = 1 << 20
 
 // headerBytes returns the size of a request's headers on the wire, excluding the Host line.
 func headerBytes(h http.Header) int {
@@ -549,7 +549,7 @@ func (c *call) readDocument(limit int64) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	body, err := c.readPlain(limit)
+	body, err := c.readBody(limit)
 	if err != nil {
 		return "", err
 	}
@@ -557,9 +557,9 @@ func (c *call) readDocument(limit int64) (string, error) {
 	return body, want.verifyBytes(c, []byte(body))
 }
 
-// readPlain is like readDocument, but ignores the checksum headers. CompleteMultipartUpload needs
+// readBody is like readDocument, but ignores the checksum headers. CompleteMultipartUpload needs
 // this, because its checksum headers describe the object and not the request body.
-func (c *call) readPlain(limit int64) (string, error) {
+func (c *call) readBody(limit int64) (string, error) {
 	size := c.auth.DecodedLength
 	if size > limit {
 		return "", fail("MaxMessageLengthExceeded", "").with("MaxMessageLengthBytes", strconv.FormatInt(limit, 10))

@@ -53,8 +53,8 @@ func parseInventory(doc *element) (*bucket.Inventory, error) {
 		return nil, errXML
 	}
 	once := onceSet{}
-	for k := range doc.kids {
-		e := &doc.kids[k]
+	for k := range doc.children {
+		e := &doc.children[k]
 		if !once.first(e) {
 			return nil, errXML
 		}
@@ -79,10 +79,10 @@ func parseInventory(doc *element) (*bucket.Inventory, error) {
 		case "OptionalFields":
 			err = parseInventoryFields(e, i)
 		case "Destination":
-			if len(e.kids) != 1 || e.kids[0].name != "S3BucketDestination" {
+			if len(e.children) != 1 || e.children[0].name != "S3BucketDestination" {
 				return nil, errXML
 			}
-			err = parseInventoryTarget(&e.kids[0], i)
+			err = parseInventoryTarget(&e.children[0], i)
 		default:
 			err = errXML
 		}
@@ -101,10 +101,10 @@ var unknownFields = []string{"ObjectAccessControlList", "LifecycleExpirationDate
 
 func parseInventoryFields(doc *element, i *bucket.Inventory) error {
 	given := map[string]bool{}
-	for k := range doc.kids {
-		name := doc.kids[k].trimmed()
+	for k := range doc.children {
+		name := doc.children[k].trimmed()
 		switch {
-		case doc.kids[k].name != "Field" || given[name]:
+		case doc.children[k].name != "Field" || given[name]:
 			return errXML
 		case slices.Contains(unknownFields, name):
 			return fail("NotImplemented", "This inventory field is not implemented.").with("Field", name)
@@ -123,14 +123,14 @@ func parseInventoryFields(doc *element, i *bucket.Inventory) error {
 
 func parseInventoryTarget(doc *element, i *bucket.Inventory) error {
 	once := onceSet{}
-	for k := range doc.kids {
-		e := &doc.kids[k]
+	for k := range doc.children {
+		e := &doc.children[k]
 		if !once.first(e) {
 			return errXML
 		}
 		switch text := e.trimmed(); e.name {
 		case "AccountId":
-			if i.Account = text; !accountID(text) {
+			if i.Account = text; !isAccountID(text) {
 				return errXML
 			}
 		case "Bucket":
@@ -214,14 +214,14 @@ func (h *Handler) listBucketInventories(c *call) (*response, error) {
 		x.close("InventoryConfiguration")
 	}
 	x.bool("IsTruncated", next != "")
-	x.some("ContinuationToken", c.query.get("continuation-token"))
-	x.some("NextContinuationToken", next)
+	x.elemIfSet("ContinuationToken", c.query.get("continuation-token"))
+	x.elemIfSet("NextContinuationToken", next)
 	x.close("ListInventoryConfigurationsResult")
 	return respond(x), nil
 }
 
-// either returns yes if the condition is true, and no otherwise.
-func either(is bool, yes, no string) string {
+// choose returns yes if the condition is true, and no otherwise.
+func choose(is bool, yes, no string) string {
 	if is {
 		return yes
 	}
@@ -238,16 +238,16 @@ func (x *xmlBuf) inventory(i *bucket.Inventory) {
 	}
 	x.open("Destination")
 	x.open("S3BucketDestination")
-	x.some("AccountId", i.Account)
+	x.elemIfSet("AccountId", i.Account)
 	x.elem("Bucket", bucketARN(i.Target))
-	x.elem("Format", either(i.Parquet, "Parquet", "CSV"))
-	x.some("Prefix", i.Folder)
+	x.elem("Format", choose(i.Parquet, "Parquet", "CSV"))
+	x.elemIfSet("Prefix", i.Folder)
 	x.close("S3BucketDestination")
 	x.close("Destination")
 	x.open("Schedule")
-	x.elem("Frequency", either(i.Weekly, "Weekly", "Daily"))
+	x.elem("Frequency", choose(i.Weekly, "Weekly", "Daily"))
 	x.close("Schedule")
-	x.elem("IncludedObjectVersions", either(i.Versions, "All", "Current"))
+	x.elem("IncludedObjectVersions", choose(i.Versions, "All", "Current"))
 	if len(i.Fields) > 0 {
 		x.open("OptionalFields")
 		for _, f := range i.Fields {

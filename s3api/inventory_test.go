@@ -14,7 +14,7 @@ func inventoryDoc(id, inner string) string {
 	return "<InventoryConfiguration><Id>" + id + "</Id><IsEnabled>true</IsEnabled>" + inner + "</InventoryConfiguration>"
 }
 
-func TestConfigurationsOfInventories(t *testing.T) {
+func TestInventoryConfiguration(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		target := func(inner string) string {
@@ -81,7 +81,7 @@ func (b *behind) HeadBucket(ctx context.Context, name string) (bucket.Bucket, er
 
 // Terraform puts all inventory configurations of a bucket concurrently, and they are stored in a
 // single document, as are individual tags. Concurrent updates must not overwrite each other.
-func TestPartsOfAConfigurationThatArePutAtOnce(t *testing.T) {
+func TestConcurrentChangesToOneConfigurationAreAllStored(t *testing.T) {
 	var store *behind
 	w := newWorld(t, withPeople(people{}), func(c *Config) {
 		store = &behind{Store: c.Store}

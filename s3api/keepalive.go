@@ -8,9 +8,9 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// DefaultPatience is how long a copy or multipart completion runs before its response starts.
+// DefaultKeepaliveInterval is how long a copy or multipart completion runs before its response starts.
 // Clients and proxies time out after a minute of silence, and clients then repeat the request.
-const DefaultPatience = 5 * time.Second
+const DefaultKeepaliveInterval = 5 * time.Second
 
 // keepalive keeps the connection alive during a long copy or multipart completion, as S3 does.
 // Errors detected before the work starts have their own status. After Config.Patience, the
@@ -21,16 +21,16 @@ const DefaultPatience = 5 * time.Second
 // Source: Amazon S3 API Reference, CopyObject and CompleteMultipartUpload, "a 200 OK response can
 // contain either a success or an error".
 type keepalive struct {
-	over chan struct{} // closed when the work has ended
-	done chan struct{} // closed when the keepalive has stopped writing
-	sent bool          // whether the header was sent; valid once done is closed
-	told string        // version ID sent in the header
+	finished         chan struct{} // closed when the work has ended
+	done             chan struct{} // closed when the keepalive has stopped writing
+	sent             bool          // whether the header was sent; valid once done is closed
+	announcedVersion string        // version ID sent in the header
 }
 
-// keep starts the request's keepalive. The store calls it on the handler's goroutine when the work
+// startKeepalive starts the request's keepalive. The store calls it on the handler's goroutine when the work
 // starts. Only the keepalive may write the response until stopKeepalive returns.
-func (c *call) keep(u *object.Underway) {
-	k := &keepalive{over: make(chan struct{}), done: make(chan struct{})}
+func (c *call) startKeepalive(u *object.PendingWrite) {
+	k := &keepalive{finished: make(chan struct{}), done: make(chan struct{})}
 	c.keepalive = k
 	go func() {
 		defer close(k.done)
@@ -38,7 +38,7 @@ func (c *call) keep(u *object.Underway) {
 		defer timer.Stop()
 		for {
 			select {
-			case <-k.over:
+			case <-k.finished:
 				return
 			case <-c.ctx.Done():
 				return
@@ -64,7 +64,7 @@ func (c *call) stopKeepalive() {
 	if c.keepalive == nil {
 		return
 	}
-	close(c.keepalive.over)
+	close(c.keepalive.finished)
 	<-c.keepalive.done
 	if !c.keepalive.sent {
 		c.keepalive = nil // Nothing was sent, so respond normally.
@@ -72,16 +72,16 @@ func (c *call) stopKeepalive() {
 }
 
 // beginDocument sends the response header and the XML declaration before the work has finished.
-func (c *call) beginDocument(k *keepalive, u *object.Underway) {
+func (c *call) beginDocument(k *keepalive, u *object.PendingWrite) {
 	header := c.w.Header()
-	c.stamp(header)
+	c.setCommonHeaders(header)
 	header["Content-Type"] = []string{"application/xml"}
 	header["X-Accel-Buffering"] = []string{"no"} // Otherwise nginx would buffer the whitespace.
-	if k.told = u.VersionID(); k.told == object.NullVersion && c.op.name == "CompleteMultipartUpload" {
-		k.told = "" // see setNewVersion
+	if k.announcedVersion = u.VersionID(); k.announcedVersion == object.NullVersion && c.op.name == "CompleteMultipartUpload" {
+		k.announcedVersion = "" // see setNewVersion
 	}
-	if k.told != "" {
-		header["x-amz-version-id"] = []string{k.told}
+	if k.announcedVersion != "" {
+		header["x-amz-version-id"] = []string{k.announcedVersion}
 	}
 	if source := u.Source(); source != "" {
 		header["x-amz-copy-source-version-id"] = []string{source}
@@ -104,12 +104,12 @@ func (c *call) endDocument(doc []byte) {
 // which happens if another process completed the upload. The client must retry; the retry changes
 // nothing and returns immediately.
 func (k *keepalive) versionMismatch(p *response) bool {
-	if k.told == "" {
+	if k.announcedVersion == "" {
 		return false
 	}
 	for _, f := range p.header {
 		if wireName(f.name) == "x-amz-version-id" {
-			return f.value != k.told
+			return f.value != k.announcedVersion
 		}
 	}
 	return true

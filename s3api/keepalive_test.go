@@ -29,9 +29,9 @@ type slowStore struct {
 	broken bool // if true, the operation fails
 }
 
-func (s slowStore) hold(ctx context.Context, begun func(*object.Underway)) (context.Context, func(*object.Underway)) {
+func (s slowStore) hold(ctx context.Context, begun func(*object.PendingWrite)) (context.Context, func(*object.PendingWrite)) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	return ctx, func(u *object.Underway) {
+	return ctx, func(u *object.PendingWrite) {
 		begun(u)
 		<-s.gate
 		if s.broken {
@@ -116,11 +116,11 @@ func testLongWork(t *testing.T, proto string) {
 		}
 		early := make([]byte, len(xmlHeader)+3)
 		if _, err := io.ReadFull(resp.Body, early); err != nil || string(early) != xmlHeader+"   " {
-			t.Fatalf("%s: %q while the work lasts, %v", c.name, early, err)
+			t.Fatalf("%s: got %q while the operation was running, %v", c.name, early, err)
 		}
 		if c.makes != "" {
 			if a := w.do("HEAD", c.makes, ""); a.StatusCode != 404 {
-				t.Errorf("%s is there before its work has ended: %d", c.makes, a.StatusCode)
+				t.Errorf("%s exists before its operation has finished: status %d", c.makes, a.StatusCode)
 			}
 		}
 		gate <- struct{}{}
@@ -142,7 +142,7 @@ func testLongWork(t *testing.T, proto string) {
 		}
 		if c.makes != "" {
 			if a := w.want(200, "HEAD", c.makes, ""); a.Header.Get("ETag") != doc.ETag || a.Header.Get("x-amz-version-id") != id {
-				t.Errorf("%s told %s %s, and made %v", c.name, doc.ETag, id, a.Header)
+				t.Errorf("%s reported %s %s, but created %v", c.name, doc.ETag, id, a.Header)
 			}
 		}
 	}
@@ -189,7 +189,7 @@ func TestEarlyErrorsKeepTheirStatus(t *testing.T) {
 
 // If an operation fails after the response headers were sent, the error is sent in the body, and
 // SDKs must recognize it.
-func TestLongWorkThatFails(t *testing.T) {
+func TestFailureAfterKeepaliveHasStarted(t *testing.T) {
 	gate := make(chan struct{})
 	store := realStore(t)
 	w := newWorld(t, func(c *Config) {
@@ -262,7 +262,7 @@ func TestLongWorkThatFails(t *testing.T) {
 		}
 	}
 	if a := w.do("HEAD", "/bucket/copy", ""); a.StatusCode != 404 {
-		t.Errorf("a copy that failed is there: %d", a.StatusCode)
+		t.Errorf("the destination of a failed copy: got status %d, want 404", a.StatusCode)
 	}
 }
 

@@ -102,7 +102,7 @@ func (c *call) resolveKey(b *bucket.Bucket, key string) (string, error) {
 	if f := (*object.Failure)(nil); err == nil || errors.As(err, &f) && f.DeleteMarker {
 		return key, nil
 	}
-	if missing(err) {
+	if isMissingObject(err) {
 		return trimmed, nil
 	}
 	return "", err

@@ -24,7 +24,7 @@ const (
 )
 
 // Invalid rules must be rejected with the same errors as on AWS.
-func TestLifecycleRulesThatAreRefused(t *testing.T) {
+func TestInvalidLifecycleRulesAreRejected(t *testing.T) {
 	for _, c := range []struct{ name, doc, code, says string }{
 		{"no rules", "<LifecycleConfiguration/>", "MalformedXML", ""},
 		{"too many", lifecycleRules(strings.Split(strings.Repeat(","+all+oneDay, bucket.MaxLifecycleRules+1), ",")[1:]...), "MalformedXML", ""},
@@ -148,7 +148,7 @@ func testLifecycleConfiguration(t *testing.T, w *world) {
 	}
 	up := w.want(200, "POST", "/bucket/k?uploads", "")
 	if d, r := up.Header.Get("X-Amz-Abort-Date"), up.Header.Get("X-Amz-Abort-Rule-Id"); d != midnight(7) || r != "c" {
-		t.Errorf("the upload ends %q by %q", d, r)
+		t.Errorf("got the abort date %q and the rule %q", d, r)
 	}
 
 	w.want(200, "PUT", "/bucket?lifecycle", lifecycleRules(rules[0]), minimum, bucket.VariesByClass)
@@ -162,14 +162,14 @@ func testLifecycleConfiguration(t *testing.T, w *world) {
 	w.want(404, "GET", "/bucket?lifecycle", "")
 }
 
-func TestLifecycleRulesOfAFile(t *testing.T) {
+func TestReadLifecycleFile(t *testing.T) {
 	want, err := ReadLifecycle("\uFEFF" + lifecycleRules("<ID>a</ID>"+all+oneDay))
 	if err != nil {
 		t.Fatal(err)
 	}
 	got, err := ReadLifecycle("{\r\n\"Rules\": [{\"ID\": \"a\", \"Filter\": {}, \"Status\": \"Enabled\", \"Expiration\": {\"Days\": 1}}]}\r\n")
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("JSON says %+v, %v, and XML %+v", got, err, want)
+		t.Errorf("JSON gives %+v, %v, want %+v as from XML", got, err, want)
 	}
 	if _, err := ReadLifecycle(`{"Rules":[{"Status":"Enabled","Expiration":{"Days":1}}]}`); !strings.Contains(errs.Public(err), "Filter") {
 		t.Errorf("JSON without a filter: %v", err)
@@ -178,7 +178,7 @@ func TestLifecycleRulesOfAFile(t *testing.T) {
 		`{"Rules":[{"Filter":{},"Status":"Enabled","Expire":{"Days":1}}]}`,
 		`{"Rules":[{"Filter":{},"Status":"Enabled","Expiration":{"Date":"soon"}}]}`} {
 		if l, err := ReadLifecycle(bad); errs.KindOf(err) != errs.Invalid || errs.Public(err) == "" {
-			t.Errorf("%q is taken for %+v, %v", bad, l, err)
+			t.Errorf("%q was parsed as %+v, %v, want an error", bad, l, err)
 		}
 	}
 }

@@ -77,7 +77,7 @@ func readLifecycleRules(root *element) (*bucket.Lifecycle, error) {
 	if root.name != "LifecycleConfiguration" && root.name != "BucketLifecycleConfiguration" {
 		return nil, errXML
 	}
-	if len(root.kids) > bucket.MaxLifecycleRules {
+	if len(root.children) > bucket.MaxLifecycleRules {
 		return nil, errTooManyLifecycleRules
 	}
 	if err := members(root, readers{"Rule*": func(e *element) error {
@@ -97,8 +97,8 @@ type readers map[string]func(*element) error
 
 func members(e *element, read readers) error {
 	once := onceSet{}
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		f := read[kid.name+"*"]
 		if f == nil {
 			if f = read[kid.name]; f == nil || !once.first(kid) {
@@ -138,10 +138,10 @@ func long(s string) (int64, error) { return strconv.ParseInt(strings.TrimSpace(s
 
 func date(s string) (bucket.Date, error) { return bucket.ParseDate(strings.TrimSpace(s)) }
 
-func truth(s string) (bool, error) { return xmlBool(&element{text: s}) }
+func parseBool(s string) (bool, error) { return xmlBool(&element{text: s}) }
 
 func lifecycleRule(e *element, r *bucket.LifecycleRule) error {
-	if len(e.kids) > maxRuleElements {
+	if len(e.children) > maxRuleElements {
 		return overLimit("A lifecycle rule", maxRuleElements, "elements")
 	}
 	var id, status *string
@@ -156,7 +156,7 @@ func lifecycleRule(e *element, r *bucket.LifecycleRule) error {
 		"Expiration": func(e *element) error {
 			x := new(bucket.LifecycleExpiration)
 			r.Expiration = x
-			return members(e, readers{"Days": value(&x.Days, number), "Date": value(&x.Date, date), "ExpiredObjectDeleteMarker": value(&x.ExpiredObjectDeleteMarker, truth)})
+			return members(e, readers{"Days": value(&x.Days, number), "Date": value(&x.Date, date), "ExpiredObjectDeleteMarker": value(&x.ExpiredObjectDeleteMarker, parseBool)})
 		},
 		"Transition*": func(e *element) error {
 			var x bucket.LifecycleTransition

@@ -144,7 +144,7 @@ func (h *Handler) listen(c *call) (*response, error) {
 	}
 	return &response{follow: func() {
 		defer closeAll()
-		c.stamp(c.w.Header())
+		c.setCommonHeaders(c.w.Header())
 		live.SetHeaders(c.w.Header(), "text/event-stream")
 		c.head(http.StatusOK)
 		c.rec.BytesOut = stream.Respond(c.w, live.Format{Line: l.line, Keepalive: ListenLine{}, Interval: ping, End: func(err error) any {

@@ -27,7 +27,7 @@ func (c *call) listedMetadata(page []object.Info, versions bool) ([]object.Info,
 	}
 	// Without a record, a decision that depends on the record counts as allowed.
 	may := func(action string, listed, record *object.Info) bool {
-		on := target{bucket: &c.info, key: listed.Key, reads: true, object: record, implied: true}
+		on := target{bucket: &c.info, key: listed.Key, readsRecord: true, object: record, implied: true}
 		if versions {
 			on.version = listed.VersionID
 		}
@@ -56,7 +56,7 @@ func (c *call) listedMetadata(page []object.Info, versions bool) ([]object.Info,
 			switch {
 			case err == nil:
 				out[i] = got.Info
-			case !missing(err) && !(errors.As(err, &f) && f.DeleteMarker):
+			case !isMissingObject(err) && !(errors.As(err, &f) && f.DeleteMarker):
 				cancel(err)
 			}
 		})
@@ -87,7 +87,7 @@ func (x *xmlBuf) listedMetadata(i *object.Info) {
 	for n, tag := range i.Tags {
 		pairs[n] = escape(tag.Name) + "=" + escape(tag.Value)
 	}
-	x.some("UserTags", strings.Join(pairs, "&"))
+	x.elemIfSet("UserTags", strings.Join(pairs, "&"))
 }
 
 // userMetadata appends an object's metadata, with one XML element named after each field. Fields

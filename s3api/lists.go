@@ -16,65 +16,65 @@ type listParams struct {
 
 func (c *call) listParams() (listParams, error) {
 	q := c.query
-	a := listParams{prefix: q.get("prefix"), delimiter: q.get("delimiter")}
+	params := listParams{prefix: q.get("prefix"), delimiter: q.get("delimiter")}
 	var err error
-	if a.limit, err = q.count("max-keys", object.MaxListKeys); err != nil {
-		return a, err
+	if params.limit, err = q.count("max-keys", object.MaxListKeys); err != nil {
+		return params, err
 	}
-	if a.encode, err = q.encoding(); err != nil {
-		return a, err
+	if params.encode, err = q.encoding(); err != nil {
+		return params, err
 	}
 	// RestoreStatus is the only optional attribute. It is accepted but never returned, because
 	// objects are never archived.
 	for name := range strings.SplitSeq(strings.Join(c.r.Header.Values("X-Amz-Optional-Object-Attributes"), ","), ",") {
 		if name = strings.TrimSpace(name); name != "" && name != "RestoreStatus" {
-			return a, invalid("x-amz-optional-object-attributes", name, "Invalid attribute name specified.")
+			return params, invalid("x-amz-optional-object-attributes", name, "Invalid attribute name specified.")
 		}
 	}
 	switch v := q.get("metadata"); v {
 	case "", "false":
 	case "true":
-		a.metadata = true
+		params.metadata = true
 	default:
-		return a, invalid("metadata", v, "The value must be true or false.")
+		return params, invalid("metadata", v, "The value must be true or false.")
 	}
-	return a, nil
+	return params, nil
 }
 
-func (c *call) list(a *listParams, after string) (object.ListResult, error) {
-	if a.limit == 0 {
+func (c *call) list(params *listParams, after string) (object.ListResult, error) {
+	if params.limit == 0 {
 		return object.ListResult{}, nil
 	}
-	return c.h.Store.List(c.ctx, c.info, object.ListOptions{Prefix: a.prefix, Delimiter: a.delimiter, After: after, Limit: a.limit})
+	return c.h.Store.List(c.ctx, c.info, object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit})
 }
 
 func (h *Handler) listObjects(c *call) (*response, error) {
-	a, err := c.listParams()
+	params, err := c.listParams()
 	if err != nil {
 		return nil, err
 	}
 	marker := c.query.get("marker")
-	from, _ := skipCommonPrefix(marker, a.prefix, a.delimiter)
-	page, err := c.list(&a, from)
+	from, _ := skipCommonPrefix(marker, params.prefix, params.delimiter)
+	page, err := c.list(&params, from)
 	if err != nil {
 		return nil, err
 	}
 	x := newXML("ListBucketResult", listSize(&page))
 	x.elem("Name", c.bucket)
-	x.key("Prefix", a.prefix, a.encode)
-	x.key("Marker", marker, a.encode)
-	if page.Truncated && a.delimiter != "" {
-		x.key("NextMarker", page.Next, a.encode)
+	x.key("Prefix", params.prefix, params.encode)
+	x.key("Marker", marker, params.encode)
+	if page.Truncated && params.delimiter != "" {
+		x.key("NextMarker", page.Next, params.encode)
 	}
-	x.listTail(&a, page.Truncated)
-	x.contents(c, page.Objects, a.encode, true, nil)
-	x.prefixes(page.Prefixes, a.encode)
+	x.listTail(&params, page.Truncated)
+	x.contents(c, page.Objects, params.encode, true, nil)
+	x.prefixes(page.Prefixes, params.encode)
 	x.close("ListBucketResult")
 	return respond(x).setRegion(c), nil
 }
 
 func (h *Handler) listObjectsV2(c *call) (*response, error) {
-	a, err := c.listParams()
+	params, err := c.listParams()
 	if err != nil {
 		return nil, err
 	}
@@ -93,32 +93,32 @@ func (h *Handler) listObjectsV2(c *call) (*response, error) {
 	if err := checkUnsorted(q); err != nil {
 		return nil, err
 	}
-	page, err := c.list(&a, after)
+	page, err := c.list(&params, after)
 	if err != nil {
 		return nil, err
 	}
 	var metas []object.Info
-	if a.metadata {
+	if params.metadata {
 		if metas, err = c.listedMetadata(page.Objects, false); err != nil {
 			return nil, err
 		}
 	}
 	x := newXML("ListBucketResult", listSize(&page))
 	x.elem("Name", c.bucket)
-	x.key("Prefix", a.prefix, a.encode)
+	x.key("Prefix", params.prefix, params.encode)
 	if continued {
 		x.elem("ContinuationToken", tok)
 	}
 	if q.has("start-after") && !continued {
-		x.key("StartAfter", start, a.encode)
+		x.key("StartAfter", start, params.encode)
 	}
 	if page.Truncated {
 		x.elem("NextContinuationToken", token(page.Next))
 	}
 	x.int("KeyCount", int64(len(page.Objects)+len(page.Prefixes)))
-	x.listTail(&a, page.Truncated)
-	x.contents(c, page.Objects, a.encode, owner == "true", metas)
-	x.prefixes(page.Prefixes, a.encode)
+	x.listTail(&params, page.Truncated)
+	x.contents(c, page.Objects, params.encode, owner == "true", metas)
+	x.prefixes(page.Prefixes, params.encode)
 	x.close("ListBucketResult")
 	return respond(x).setRegion(c), nil
 }
@@ -146,12 +146,12 @@ func checkUnsorted(q query) error {
 func listSize(p *object.ListResult) int { return 640 + len(p.Objects)*384 + len(p.Prefixes)*128 }
 
 // listTail appends the elements that follow the markers in every listing.
-func (x *xmlBuf) listTail(a *listParams, truncated bool) {
-	x.int("MaxKeys", int64(a.limit))
-	if a.delimiter != "" {
-		x.key("Delimiter", a.delimiter, a.encode)
+func (x *xmlBuf) listTail(params *listParams, truncated bool) {
+	x.int("MaxKeys", int64(params.limit))
+	if params.delimiter != "" {
+		x.key("Delimiter", params.delimiter, params.encode)
 	}
-	if a.encode {
+	if params.encode {
 		x.elem("EncodingType", "url")
 	}
 	x.bool("IsTruncated", truncated)
@@ -194,15 +194,15 @@ func (x *xmlBuf) prefixes(prefixes []string, encode bool) {
 }
 
 func (h *Handler) listObjectVersions(c *call) (*response, error) {
-	a, err := c.listParams()
+	params, err := c.listParams()
 	if err != nil {
 		return nil, err
 	}
-	if a.metadata && !h.minioMode() {
+	if params.metadata && !h.minioMode() {
 		return nil, fail("NotImplemented", "A query parameter you provided implies functionality that is not implemented.").with("Parameter", "metadata")
 	}
 	q := c.query
-	o := object.ListVersionsOptions{Prefix: a.prefix, Delimiter: a.delimiter, KeyMarker: q.get("key-marker"), VersionMarker: q.get("version-id-marker"), Limit: a.limit}
+	o := object.ListVersionsOptions{Prefix: params.prefix, Delimiter: params.delimiter, KeyMarker: q.get("key-marker"), VersionMarker: q.get("version-id-marker"), Limit: params.limit}
 	if q.has("version-id-marker") {
 		switch {
 		case o.VersionMarker == "" && q.has("key-marker") && o.KeyMarker == "":
@@ -214,31 +214,31 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 	}
 	keyMarker, versionMarker := o.KeyMarker, o.VersionMarker
 	var rolled bool
-	if o.KeyMarker, rolled = skipCommonPrefix(keyMarker, a.prefix, a.delimiter); rolled {
+	if o.KeyMarker, rolled = skipCommonPrefix(keyMarker, params.prefix, params.delimiter); rolled {
 		o.VersionMarker = ""
 	}
 	var page object.ListVersionsResult
-	if a.limit > 0 {
+	if params.limit > 0 {
 		if page, err = h.Store.ListVersions(c.ctx, c.info, o); err != nil {
 			return nil, err
 		}
 	}
 	var metas []object.Info
-	if a.metadata {
+	if params.metadata {
 		if metas, err = c.listedMetadata(page.Versions, true); err != nil {
 			return nil, err
 		}
 	}
 	x := newXML("ListVersionsResult", 640+len(page.Versions)*448+len(page.Prefixes)*128)
 	x.elem("Name", c.bucket)
-	x.key("Prefix", a.prefix, a.encode)
-	x.key("KeyMarker", keyMarker, a.encode)
+	x.key("Prefix", params.prefix, params.encode)
+	x.key("KeyMarker", keyMarker, params.encode)
 	x.elem("VersionIdMarker", versionMarker)
 	if page.Truncated {
-		x.key("NextKeyMarker", page.NextKeyMarker, a.encode)
-		x.some("NextVersionIdMarker", page.NextVersionMarker)
+		x.key("NextKeyMarker", page.NextKeyMarker, params.encode)
+		x.elemIfSet("NextVersionIdMarker", page.NextVersionMarker)
 	}
-	x.listTail(&a, page.Truncated)
+	x.listTail(&params, page.Truncated)
 	for i := range page.Versions {
 		v := &page.Versions[i]
 		name := "Version"
@@ -246,7 +246,7 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 			name = "DeleteMarker"
 		}
 		x.open(name)
-		x.key("Key", v.Key, a.encode)
+		x.key("Key", v.Key, params.encode)
 		x.elem("VersionId", v.VersionID)
 		x.bool("IsLatest", v.IsLatest)
 		x.lastModified(v.ModTime, v.ImportedTime)
@@ -262,7 +262,7 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 		}
 		x.close(name)
 	}
-	x.prefixes(page.Prefixes, a.encode)
+	x.prefixes(page.Prefixes, params.encode)
 	x.close("ListVersionsResult")
 	return respond(x), nil
 }

@@ -66,19 +66,19 @@ func (c *call) newLock() (l object.Lock, err error) {
 		return l, fail("InvalidRequest", "Bucket is missing ObjectLockConfiguration")
 	}
 	if l.RetainMode != 0 {
-		err = c.allow("s3:PutObjectRetention", c.target())
+		err = c.allow("s3:PutObjectRetention", c.urlTarget())
 	}
 	if err == nil && hold != "" {
-		err = c.allow("s3:PutObjectLegalHold", c.target())
+		err = c.allow("s3:PutObjectLegalHold", c.urlTarget())
 	}
 	return l, err
 }
 
 const errPastLock = "The retain until date must be in the future!"
 
-// lockedBody requires a checksum for the body if the new object will be locked, whether by the
+// requireChecksumIfLocked requires a checksum for the body if the new object will be locked, whether by the
 // request's headers, by its multipart upload or by the bucket's default retention.
-func (c *call) lockedBody(d *digests, locked bool, what string) error {
+func (c *call) requireChecksumIfLocked(d *digests, locked bool, what string) error {
 	if d.checked() || !locked && c.info.Config.Retention().Mode == 0 || c.form != nil {
 		// POST forms are exempt, because browsers send no checksums.
 		return nil
@@ -95,7 +95,7 @@ func (p *response) setLock(c *call, i *object.Info) {
 	if i.RetainMode == 0 && !i.LegalHold && !i.HoldOff {
 		return
 	}
-	on := c.target()
+	on := c.urlTarget()
 	on.object = i
 	if i.RetainMode != 0 && c.allow("s3:GetObjectRetention", on) == nil {
 		p.set(lockModeHeader, bucket.LockMode(i.RetainMode)).set(lockDateHeader, i.RetainUntil.UTC().Format(lockDate))
@@ -105,7 +105,7 @@ func (p *response) setLock(c *call, i *object.Info) {
 	}
 }
 
-func onOff(on bool) string { return either(on, "ON", "OFF") }
+func onOff(on bool) string { return choose(on, "ON", "OFF") }
 
 func (h *Handler) getObjectLockConfiguration(c *call) (*response, error) {
 	if !c.info.ObjectLock {
@@ -132,9 +132,9 @@ func (h *Handler) getObjectLockConfiguration(c *call) (*response, error) {
 // allowCreateWithLock authorizes creating a bucket with Object Lock, which permanently enables
 // versioning.
 func (c *call) allowCreateWithLock() error {
-	err := c.allow("s3:PutBucketObjectLockConfiguration", c.target())
+	err := c.allow("s3:PutBucketObjectLockConfiguration", c.urlTarget())
 	if err == nil {
-		err = c.allow("s3:PutBucketVersioning", c.target())
+		err = c.allow("s3:PutBucketVersioning", c.urlTarget())
 	}
 	return err
 }
@@ -157,19 +157,19 @@ func (h *Handler) putObjectLockConfiguration(c *call) (*response, error) {
 // parseLockConfiguration parses an ObjectLockConfiguration and returns its default retention, or
 // the zero value if it has none.
 func parseLockConfiguration(doc *element) (r bucket.Retention, err error) {
-	if doc.name != "ObjectLockConfiguration" || len(doc.kids) == 0 || len(doc.kids) > 2 {
+	if doc.name != "ObjectLockConfiguration" || len(doc.children) == 0 || len(doc.children) > 2 {
 		return r, errXML
 	}
 	enabled, once := false, onceSet{}
-	for i := range doc.kids {
-		kid := &doc.kids[i]
+	for i := range doc.children {
+		kid := &doc.children[i]
 		switch {
 		case !once.first(kid):
 			return r, errXML
 		case kid.name == "ObjectLockEnabled" && kid.leaf() && kid.trimmed() == "Enabled":
 			enabled = true
-		case kid.name == "Rule" && len(kid.kids) == 1 && kid.kids[0].name == "DefaultRetention":
-			if r, err = parseDefaultRetention(&kid.kids[0]); err != nil {
+		case kid.name == "Rule" && len(kid.children) == 1 && kid.children[0].name == "DefaultRetention":
+			if r, err = parseDefaultRetention(&kid.children[0]); err != nil {
 				return r, err
 			}
 		default:
@@ -183,11 +183,11 @@ func parseLockConfiguration(doc *element) (r bucket.Retention, err error) {
 }
 
 func parseDefaultRetention(e *element) (r bucket.Retention, err error) {
-	if len(e.kids) != 2 {
+	if len(e.children) != 2 {
 		return r, errXML
 	}
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		text := kid.trimmed()
 		switch {
 		case !kid.leaf():
@@ -285,7 +285,7 @@ func (h *Handler) putObjectRetention(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	bypass, err := c.bypass(c.target())
+	bypass, err := c.bypass(c.urlTarget())
 	if err != nil {
 		return nil, err
 	}
@@ -299,8 +299,8 @@ func parseRetention(doc *element) (l object.Lock, err error) {
 		return l, errXML
 	}
 	once := onceSet{}
-	for i := range doc.kids {
-		kid := &doc.kids[i]
+	for i := range doc.children {
+		kid := &doc.children[i]
 		if !once.first(kid) || !kid.leaf() {
 			return l, errXML
 		}
@@ -319,7 +319,7 @@ func parseRetention(doc *element) (l object.Lock, err error) {
 			return l, errXML
 		}
 	}
-	if len(doc.kids) != 0 && (l.RetainMode == 0 || l.RetainUntil.IsZero()) || len(doc.kids) == 0 && doc.trimmed() != "" {
+	if len(doc.children) != 0 && (l.RetainMode == 0 || l.RetainUntil.IsZero()) || len(doc.children) == 0 && doc.trimmed() != "" {
 		return l, errXML
 	}
 	return l, nil

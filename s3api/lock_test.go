@@ -25,7 +25,7 @@ func overDrives(t *testing.T, change ...func(*Config)) *world {
 	return newWorld(t, append(change, func(c *Config) { c.Store = realStore(t) })...)
 }
 
-func TestBucketsThatLock(t *testing.T) {
+func TestObjectLockConfiguration(t *testing.T) {
 	w := overDrives(t)
 	w.want(200, "PUT", "/plain", "")
 	w.wantCode(404, "ObjectLockConfigurationNotFoundError", "GET", "/plain?object-lock", "")
@@ -179,7 +179,7 @@ func TestLegalHold(t *testing.T) {
 	w.want(204, "DELETE", "/lock/k?versionId="+version, "")
 }
 
-func TestHeadersThatLock(t *testing.T) {
+func TestObjectLockHeaders(t *testing.T) {
 	w := overDrives(t)
 	w.want(200, "PUT", "/lock", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
 	until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
@@ -224,7 +224,7 @@ func TestHeadersThatLock(t *testing.T) {
 		}
 	}
 	if h := w.want(200, "GET", "/lock/bare", "").Header; h.Get(lockModeHeader) != "" || h.Get(lockHoldHeader) != "" {
-		t.Errorf("a copy took over a lock: %v", h)
+		t.Errorf("a copy inherited a lock: %v", h)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestObjectLockPermissions(t *testing.T) {
 	for key, want := range map[string]string{"s3:PutObject mode": "GOVERNANCE", "s3:PutObject remaining-retention-days": "10", "s3:PutObject legal-hold": "OFF",
 		"s3:PutObjectRetention mode": "GOVERNANCE", "s3:PutObjectRetention remaining-retention-days": "11"} {
 		if told[key] != want {
-			t.Errorf("conditions were told that %s is %q, not %q", key, told[key], want)
+			t.Errorf("the condition key %s is %q, want %q", key, told[key], want)
 		}
 	}
 	for _, c := range []struct {
@@ -288,22 +288,22 @@ func TestObjectLockPermissions(t *testing.T) {
 		denied = map[auth.Action]bool{"s3:BypassGovernanceRetention": !may}
 		a := w.want(200, "POST", "/lock?delete", many, "Content-Md5", contentMD5(many), "X-Amz-Bypass-Governance-Retention", "true")
 		if strings.Contains(a.body, "<Deleted>") != may || strings.Contains(a.body, "<Code>AccessDenied</Code>") == may {
-			t.Errorf("who may bypass retention: %v, and deletes many: %s", may, a.body)
+			t.Errorf("permission to bypass retention: %v; DeleteObjects returned %s", may, a.body)
 		}
 	}
 	denied = map[auth.Action]bool{"s3:GetObjectRetention": true}
 	if h := w.want(200, "HEAD", "/lock/k", "").Header; h.Get(lockModeHeader) != "" || h.Get(lockDateHeader) != "" || h.Get(lockHoldHeader) != "OFF" {
-		t.Errorf("who may not read the retention is told %v", h)
+		t.Errorf("a caller that may not read the retention received %v", h)
 	}
 	denied = map[auth.Action]bool{"s3:GetObjectLegalHold": true}
 	if h := w.want(200, "HEAD", "/lock/k", "").Header; h.Get(lockModeHeader) != "GOVERNANCE" || h.Get(lockHoldHeader) != "" {
-		t.Errorf("who may not read the legal hold is told %v", h)
+		t.Errorf("a caller that may not read the legal hold received %v", h)
 	}
 }
 
 // A POST form can set the Object Lock retention in its fields. Unlike a PUT, it needs no checksum,
 // because browsers send none.
-func TestFormsThatLock(t *testing.T) {
+func TestObjectLockInForms(t *testing.T) {
 	w := overDrives(t)
 	w.want(200, "PUT", "/bucket", "", "X-Amz-Bucket-Object-Lock-Enabled", "true")
 	w.want(200, "PUT", "/bucket?object-lock", defaultRetention("COMPLIANCE", "<Days>1</Days>"))

@@ -42,17 +42,17 @@ func (h *Handler) putBucketLogging(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if doc.name != "BucketLoggingStatus" || len(doc.kids) > 1 {
+	if doc.name != "BucketLoggingStatus" || len(doc.children) > 1 {
 		return nil, errXML
 	}
-	if len(doc.kids) == 0 {
+	if len(doc.children) == 0 {
 		return &response{}, c.configure(bucket.LoggingDocument, nil)
 	}
-	l, err := c.parseLogging(&doc.kids[0])
+	l, err := c.parseLogging(&doc.children[0])
 	if err != nil {
 		return nil, err
 	}
-	if err := c.mayLogTo(l); err != nil {
+	if err := c.checkLogTarget(l); err != nil {
 		return nil, err
 	}
 	return &response{}, c.configure(bucket.LoggingDocument, l.Encode())
@@ -64,8 +64,8 @@ func (c *call) parseLogging(doc *element) (*bucket.Logging, error) {
 	if doc.name != "LoggingEnabled" {
 		return nil, errXML
 	}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if !once.first(e) {
 			return nil, errXML
 		}
@@ -75,8 +75,8 @@ func (c *call) parseLogging(doc *element) (*bucket.Logging, error) {
 		case "TargetPrefix":
 			l.Prefix = e.text
 		case "TargetGrants":
-			for j := range e.kids {
-				g, err := c.parseGrant(&e.kids[j])
+			for j := range e.children {
+				g, err := c.parseGrant(&e.children[j])
 				if errors.Is(err, errACL) {
 					err = errXML
 				}
@@ -106,10 +106,10 @@ func (c *call) parseLogging(doc *element) (*bucket.Logging, error) {
 
 // parseKeyFormat reads a TargetObjectKeyFormat.
 func parseKeyFormat(doc *element, l *bucket.Logging) error {
-	if len(doc.kids) != 1 {
+	if len(doc.children) != 1 {
 		return errXML
 	}
-	switch e := &doc.kids[0]; {
+	switch e := &doc.children[0]; {
 	case e.name == "SimplePrefix" && e.leaf():
 		l.Simple = true
 	case e.name == "PartitionedPrefix" && e.leaf():
@@ -124,19 +124,19 @@ func parseKeyFormat(doc *element, l *bucket.Logging) error {
 	return nil
 }
 
-// mayLogTo rejects a target bucket in another account or region.
-func (c *call) mayLogTo(l *bucket.Logging) error {
-	refuse := func(message string) error {
+// checkLogTarget rejects a target bucket in another account or region.
+func (c *call) checkLogTarget(l *bucket.Logging) error {
+	reject := func(message string) error {
 		return fail("InvalidTargetBucketForLogging", message).with("TargetBucket", l.Target)
 	}
 	target, err := c.h.Store.HeadBucket(c.ctx, l.Target)
 	switch {
 	case errors.Is(err, object.ErrNoSuchBucket):
-		return refuse("")
+		return reject("")
 	case err != nil:
 		return err
 	case target.Owner != c.info.Owner:
-		return refuse("The owner for the bucket to be logged and the target bucket must be the same.")
+		return reject("The owner for the bucket to be logged and the target bucket must be the same.")
 	}
 	if from, to := c.h.regionOf(&c.info), c.h.regionOf(&target); from != to {
 		f := fail("CrossLocationLoggingProhibitted", "")

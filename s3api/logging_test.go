@@ -13,7 +13,7 @@ func loggingDoc(inner string) string {
 	return "<BucketLoggingStatus><LoggingEnabled>" + inner + "</LoggingEnabled></BucketLoggingStatus>"
 }
 
-func TestConfigurationsOfAccessLogs(t *testing.T) {
+func TestLoggingConfiguration(t *testing.T) {
 	w := newWorld(t, withPeople(people{}))
 	w.want(200, "PUT", "/bucket", "")
 	w.want(200, "PUT", "/logs", "")
@@ -62,7 +62,7 @@ func TestConfigurationsOfAccessLogs(t *testing.T) {
 	}
 }
 
-func TestTheStoreWritesWhereItIsLetIn(t *testing.T) {
+func TestDeliveryRequiresPermissionOnTheTarget(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		w.want(200, "PUT", "/logs", "")
@@ -88,7 +88,7 @@ func TestTheStoreWritesWhereItIsLetIn(t *testing.T) {
 		}
 		w.want(204, "PUT", "/logs?policy", policy("111111111111"))
 		if err := deliver("logs", otherAccount, auth.LogDelivery); !errs.Is(err, errs.Denied) {
-			t.Errorf("into a bucket of somebody else by now: %v", err)
+			t.Errorf("delivery into a bucket that now has another owner: got %v", err)
 		}
 		if err := deliver("logs", testAccount, "s3.amazonaws.com"); !errs.Is(err, errs.Denied) {
 			t.Errorf("by another service: %v", err)

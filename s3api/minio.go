@@ -110,7 +110,7 @@ func (c *call) visibleBuckets() ([]object.Bucket, error) {
 	for i := range all {
 		keys := &accessQuery{c: c, on: target{bucket: &all[i], implied: true}}
 		keys.Identity, keys.Bucket = id, &all[i]
-		if c.seesBucket(&all[i], keys) {
+		if c.canSeeBucket(&all[i], keys) {
 			usable = append(usable, all[i])
 		}
 	}
@@ -121,9 +121,9 @@ func (c *call) visibleBuckets() ([]object.Bucket, error) {
 	return usable, nil
 }
 
-// seesBucket reports whether the caller's own policies allow listing the top level of a bucket or
+// canSeeBucket reports whether the caller's own policies allow listing the top level of a bucket or
 // getting its location. This is MinIO's rule, so an imported key learns no further bucket names.
-func (c *call) seesBucket(b *object.Bucket, keys auth.ConditionKeys) bool {
+func (c *call) canSeeBucket(b *object.Bucket, keys auth.ConditionKeys) bool {
 	return slices.ContainsFunc([]auth.Action{"s3:ListBucket", "s3:GetBucketLocation"}, func(action auth.Action) bool {
 		return auth.Decide(c.ctx, c.h.Decider, &auth.AccessRequest{Identity: &c.auth.Identity, Action: action, Keys: topLevelListing{keys},
 			Resource: auth.Resource{ARN: "arn:aws:s3:::" + b.Name, Owner: b.Owner}}) == nil
@@ -190,8 +190,8 @@ func (c *call) parseLifecycleRequest(doc string) (*bucket.Lifecycle, error) {
 	}
 	l, err := readLifecycleRules(root)
 	if errors.Is(err, errXML) {
-		for i := range root.kids {
-			if why := describeMinIORule(&root.kids[i]); why != "" {
+		for i := range root.children {
+			if why := describeMinIORule(&root.children[i]); why != "" {
 				return nil, c.withHint(err, why)
 			}
 		}
@@ -200,17 +200,17 @@ func (c *call) parseLifecycleRequest(doc string) (*bucket.Lifecycle, error) {
 }
 
 func (e *element) child(name string) *element {
-	if i := slices.IndexFunc(e.kids, func(kid element) bool { return kid.name == name }); i >= 0 {
-		return &e.kids[i]
+	if i := slices.IndexFunc(e.children, func(kid element) bool { return kid.name == name }); i >= 0 {
+		return &e.children[i]
 	}
 	return nil
 }
 
 // addMissingFilters makes the rules without Filter and Prefix apply to all objects, as in MinIO.
 func addMissingFilters(root *element) {
-	for i := range min(len(root.kids), bucket.MaxLifecycleRules) { // Larger documents and rules are rejected.
-		if rule := &root.kids[i]; len(rule.kids) <= maxRuleElements && rule.child("Filter") == nil && rule.child("Prefix") == nil {
-			rule.kids = append(rule.kids, element{name: "Filter"})
+	for i := range min(len(root.children), bucket.MaxLifecycleRules) { // Larger documents and rules are rejected.
+		if rule := &root.children[i]; len(rule.children) <= maxRuleElements && rule.child("Filter") == nil && rule.child("Prefix") == nil {
+			rule.children = append(rule.children, element{name: "Filter"})
 		}
 	}
 }
@@ -219,15 +219,15 @@ func addMissingFilters(root *element) {
 // the rule uses none.
 func describeMinIORule(rule *element) string {
 	const instead = " is a MinIO extension that is not supported. Combine Expiration, NoncurrentVersionExpiration and ExpiredObjectDeleteMarker instead."
-	for i := range rule.kids {
-		action := &rule.kids[i]
+	for i := range rule.children {
+		action := &rule.children[i]
 		class := action.child("StorageClass")
 		switch {
 		case action.name == "DelMarkerExpiration", action.name == "AllVersionsExpiration":
 			return action.name + instead
 		case action.name == "Expiration" && action.child("ExpiredObjectAllVersions") != nil:
 			return "ExpiredObjectAllVersions" + instead
-		case action.name == "Expiration" && action.child("ExpiredObjectDeleteMarker") != nil && len(action.kids) > 1:
+		case action.name == "Expiration" && action.child("ExpiredObjectDeleteMarker") != nil && len(action.children) > 1:
 			return "ExpiredObjectDeleteMarker cannot be combined with Days or Date. Put it in a separate rule."
 		case class != nil && !slices.Contains(bucket.TransitionClasses(), class.text):
 			return "StorageClass must be one of " + strings.Join(bucket.TransitionClasses(), ", ") + ". Remote tiers are not supported."

@@ -96,8 +96,8 @@ func parseNotification(doc *element) (*bucket.Notification, error) {
 	if doc.name != "NotificationConfiguration" {
 		return nil, errXML
 	}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if e.name == "EventBridgeConfiguration" {
 			return nil, fail("NotImplemented", "EventBridge is not supported. Specify a topic, queue or function.").with("Element", e.name)
 		}
@@ -122,8 +122,8 @@ const maxNotificationID = 255
 func parseNotificationRule(doc *element, service, arn string) (*bucket.NotificationRule, error) {
 	r := new(bucket.NotificationRule)
 	once := onceSet{}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if e.name != "Event" && !once.first(e) {
 			return nil, errXML
 		}
@@ -178,17 +178,17 @@ func parseNotificationFilter(doc *element, r *bucket.NotificationRule) error {
 	if doc.leaf() && doc.trimmed() == "" {
 		return nil
 	}
-	if len(doc.kids) != 1 || doc.kids[0].name != "S3Key" {
+	if len(doc.children) != 1 || doc.children[0].name != "S3Key" {
 		return errXML
 	}
-	for i := range doc.kids[0].kids {
-		rule := &doc.kids[0].kids[i]
-		if rule.name != "FilterRule" || len(rule.kids) != 2 || rule.kids[0].name == rule.kids[1].name {
+	for i := range doc.children[0].children {
+		rule := &doc.children[0].children[i]
+		if rule.name != "FilterRule" || len(rule.children) != 2 || rule.children[0].name == rule.children[1].name {
 			return errXML
 		}
 		var m bucket.NotificationMatch
-		for j := range rule.kids {
-			switch e := &rule.kids[j]; e.name {
+		for j := range rule.children {
+			switch e := &rule.children[j]; e.name {
 			case "Name":
 				m.Name = e.trimmed()
 			case "Value":

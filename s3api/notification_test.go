@@ -38,7 +38,7 @@ func topic(id, event, filter string) string {
 	return "<TopicConfiguration><Id>" + id + "</Id><Topic>" + topicARN + "</Topic><Event>" + event + "</Event>" + filter + "</TopicConfiguration>"
 }
 
-func TestNotificationsThatCannotBeAreRefused(t *testing.T) {
+func TestInvalidNotificationConfigurationsAreRejected(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Targets = someTargets{"here": true} })
 	w.want(200, "PUT", "/bucket", "")
 	const created, put = "s3:ObjectCreated:*", "s3:ObjectCreated:Put"
@@ -72,12 +72,12 @@ func TestNotificationsThatCannotBeAreRefused(t *testing.T) {
 		}
 	}
 	if a := w.want(200, "GET", "/bucket?notification", ""); strings.Contains(a.body, "Configuration>") && strings.Contains(a.body, "<Id>") {
-		t.Errorf("something was kept: %s", a.body)
+		t.Errorf("a rejected configuration was stored: %s", a.body)
 	}
 	w.want(200, "PUT", "/bucket?notification", notificationDoc(gone), "X-Amz-Skip-Destination-Validation", "true")
 }
 
-func TestNotificationsComeBackAsTheyWerePut(t *testing.T) {
+func TestNotificationConfigurationRoundTrip(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Targets = someTargets{"here": true} })
 	w.want(200, "PUT", "/bucket", "")
 	doc := notificationDoc(topic("a", "s3:ObjectCreated:*", matching("prefix=img/", "suffix=.jpg")) + topic("b", "s3:ObjectCreated:*", matching("prefix=img/", "suffix=.png")) +

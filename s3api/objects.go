@@ -67,7 +67,7 @@ func (c *call) writeConditions() (object.Conditions, error) {
 		}
 	}
 	ifs := object.Conditions{IfMatch: parseETags(c.r.Header.Values("If-Match")), IfNoneMatch: parseETags(c.r.Header.Values("If-None-Match"))}
-	refuse := func(header, why string) (object.Conditions, error) {
+	reject := func(header, why string) (object.Conditions, error) {
 		return object.Conditions{}, fail("NotImplemented", "A header you provided implies functionality that is not implemented").
 			with("Header", header).with("additionalMessage", why)
 	}
@@ -76,12 +76,12 @@ func (c *call) writeConditions() (object.Conditions, error) {
 	const value = "We don't accept the provided value of "
 	switch {
 	case ifs.IfMatch != nil && ifs.IfNoneMatch != nil:
-		return refuse("If-Match,If-None-Match", "Multiple conditional request headers present in the request")
+		return reject("If-Match,If-None-Match", "Multiple conditional request headers present in the request")
 	case c.h.openBuckets():
 	case ifs.IfNoneMatch != nil && !slices.Equal(ifs.IfNoneMatch, []string{"*"}):
-		return refuse("If-None-Match", value+"If-None-Match header for this API")
+		return reject("If-None-Match", value+"If-None-Match header for this API")
 	case slices.Contains(ifs.IfMatch, "*"):
-		return refuse("If-Match", value+"If-Match header for this API")
+		return reject("If-Match", value+"If-Match header for this API")
 	}
 	return ifs, nil
 }
@@ -98,7 +98,7 @@ func (c *call) announcedSize() (int64, error) {
 	return n, nil
 }
 
-// newObject parses the options for an object that is created from the request body.
+// newObjectHeaders parses the options for an object that is created from the request body.
 func (c *call) newObject() (o object.PutOptions, err error) {
 	if o.Size, err = c.announcedSize(); err != nil {
 		return o, err
@@ -124,7 +124,7 @@ func (c *call) newObject() (o object.PutOptions, err error) {
 	}
 	d, err := c.digests()
 	if err == nil {
-		err = c.lockedBody(&d, o.Lock.Named(), "Put Object")
+		err = c.requireChecksumIfLocked(&d, o.Lock.IsSet(), "Put Object")
 	}
 	if err != nil {
 		return o, err
@@ -184,7 +184,7 @@ func (p *response) setNewVersion(i *object.Info) *response {
 // setVersion sets the version ID header if the bucket is versioned.
 func (p *response) setVersion(i *object.Info) *response {
 	if i.Versioning != object.Unversioned {
-		p.setSome("X-Amz-Version-Id", i.VersionID)
+		p.setIfNotEmpty("X-Amz-Version-Id", i.VersionID)
 	}
 	return p
 }

@@ -2,7 +2,7 @@ package s3api
 
 import "testing"
 
-func TestSecretsAreStruckFromAddresses(t *testing.T) {
+func TestSecretsAreRedactedFromURIs(t *testing.T) {
 	for uri, want := range map[string]string{
 		"/b/k":                       "/b/k",
 		"/b/k?versionId=1&x":         "/b/k?versionId=1&x",

@@ -35,23 +35,23 @@ type operation struct {
 	// params lists the optional parameters. Any other parameter is rejected if it selects an
 	// operation in the table, and otherwise ignored, as on AWS.
 	params []string
-	// headers are the x-amz-* headers that the handler understands, beyond benignHeaders.
+	// headers are the x-amz-* headers that the handler understands, beyond commonHeaders.
 	headers []string
 	// action is the IAM action to authorize on the resource in the URL. If it is empty, the handler
 	// does its own authorization. versionAction is used instead if the request has a versionId.
 	action        string
 	versionAction string
-	// reads is true if policy conditions may depend on the object's record or the request body,
+	// readsRecord is true if policy conditions may depend on the object's record or the request body,
 	// which the handler reads. The handler must then call allowRead before it discloses or changes
 	// anything.
-	reads bool
-	// ofUploader is true if the account that initiated the multipart upload may also perform the
+	readsRecord bool
+	// allowsInitiator is true if the account that initiated the multipart upload may also perform the
 	// operation.
-	ofUploader bool
-	// sender, if set, identifies the caller instead of the usual signature check. It is used for
+	allowsInitiator bool
+	// identify, if set, identifies the caller instead of the usual signature check. It is used for
 	// CORS preflights, which are unsigned, and for forms, which are signed in the body.
-	sender  func(*call) error
-	handler func(*Handler, *call) (*response, error)
+	identify func(*call) error
+	handler  func(*Handler, *call) (*response, error)
 }
 
 // Header groups shared by several operations.
@@ -61,9 +61,9 @@ var (
 		"x-amz-checksum-sha256", "x-amz-checksum-sha512", "x-amz-checksum-md5", "x-amz-checksum-xxhash64",
 		"x-amz-checksum-xxhash3", "x-amz-checksum-xxhash128",
 	}
-	bodyHeaders = append([]string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}, checksumHeaders...)
-	aclHeaders  = []string{"x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write", "x-amz-grant-write-acp"}
-	newObject   = slices.Concat([]string{"x-amz-storage-class", "x-amz-tagging",
+	bodyHeaders      = append([]string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}, checksumHeaders...)
+	aclHeaders       = []string{"x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write", "x-amz-grant-write-acp"}
+	newObjectHeaders = slices.Concat([]string{"x-amz-storage-class", "x-amz-tagging",
 		"x-amz-website-redirect-location", "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date",
 		"x-amz-object-lock-legal-hold"}, aclHeaders, encryptionHeaders)
 	readHeaders   = append([]string{"x-amz-checksum-mode"}, customerHeaders...)
@@ -87,7 +87,7 @@ var (
 // can grant those here, so their rows have the closest S3 action, and its holders get NotImplemented.
 var operations = []operation{
 	{name: "AbortMultipartUpload", method: "DELETE", level: levelObject, query: []string{"uploadId"},
-		headers: []string{"x-amz-if-match-initiated-time"}, action: "s3:AbortMultipartUpload", ofUploader: true,
+		headers: []string{"x-amz-if-match-initiated-time"}, action: "s3:AbortMultipartUpload", allowsInitiator: true,
 		handler: (*Handler).abortMultipartUpload},
 	{name: "CompleteMultipartUpload", method: "POST", level: levelObject, query: []string{"uploadId"},
 		headers: slices.Concat(checksumHeaders, encryptionHeaders,
@@ -95,16 +95,16 @@ var operations = []operation{
 		handler: (*Handler).completeMultipartUpload},
 	{name: "CopyObject", method: "PUT", level: levelObject, header: "x-amz-copy-source",
 		params:  []string{annotationDirective},
-		headers: slices.Concat(newObject, sourceHeaders, directives, []string{"x-amz-checksum-algorithm"}),
+		headers: slices.Concat(newObjectHeaders, sourceHeaders, directives, []string{"x-amz-checksum-algorithm"}),
 		action:  "s3:PutObject", handler: (*Handler).copyObject},
 	{name: "CreateBucket", method: "PUT", level: levelBucket,
 		headers: slices.Concat(bodyHeaders, aclHeaders,
 			[]string{"x-amz-bucket-object-lock-enabled", "x-amz-object-ownership", "x-amz-bucket-namespace"}),
-		action: "s3:CreateBucket", reads: true, handler: (*Handler).createBucket},
+		action: "s3:CreateBucket", readsRecord: true, handler: (*Handler).createBucket},
 	{name: "CreateBucketMetadataConfiguration", method: "POST", level: levelBucket, query: []string{"metadataConfiguration"}, action: "s3:CreateBucketMetadataTableConfiguration"},
 	{name: "CreateBucketMetadataTableConfiguration", method: "POST", level: levelBucket, query: []string{"metadataTable"}, action: "s3:CreateBucketMetadataTableConfiguration"},
 	{name: "CreateMultipartUpload", method: "POST", level: levelObject, query: []string{"uploads"},
-		headers: slices.Concat(newObject, directives, []string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}),
+		headers: slices.Concat(newObjectHeaders, directives, []string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}),
 		action:  "s3:PutObject", handler: (*Handler).createMultipartUpload},
 	{name: "CreateSession", method: "GET", level: levelBucket, query: []string{"session"}, action: "s3:ListBucket"},
 	{name: "DeleteBucket", method: "DELETE", level: levelBucket, action: "s3:DeleteBucket", handler: (*Handler).deleteBucket},
@@ -136,11 +136,11 @@ var operations = []operation{
 	{name: "DeleteObjectAnnotation", method: "DELETE", level: levelObject, query: []string{"annotation"},
 		params: []string{"annotationName", "versionId"}, action: "s3:DeleteObjectAnnotation",
 		versionAction: "s3:DeleteObjectVersionAnnotation",
-		headers:       []string{"x-amz-object-if-match", "x-amz-bypass-governance-retention"}, reads: true,
+		headers:       []string{"x-amz-object-if-match", "x-amz-bypass-governance-retention"}, readsRecord: true,
 		handler: (*Handler).deleteObjectAnnotation},
 	{name: "DeleteObjectTagging", method: "DELETE", level: levelObject, query: []string{"tagging"},
 		params: []string{"versionId"}, action: "s3:DeleteObjectTagging",
-		versionAction: "s3:DeleteObjectVersionTagging", reads: true, handler: (*Handler).deleteObjectTagging},
+		versionAction: "s3:DeleteObjectVersionTagging", readsRecord: true, handler: (*Handler).deleteObjectTagging},
 	{name: "DeleteObjects", method: "POST", level: levelBucket, query: []string{"delete"},
 		headers: slices.Concat(bodyHeaders, []string{"x-amz-bypass-governance-retention"}),
 		handler: (*Handler).deleteObjects},
@@ -183,31 +183,31 @@ var operations = []operation{
 	{name: "GetObject", method: "GET", level: levelObject,
 		params: []string{"partNumber", "response-cache-control", "response-content-disposition",
 			"response-content-encoding", "response-content-language", "response-content-type", "response-expires",
-			"versionId"}, headers: readHeaders, action: "s3:GetObject", versionAction: "s3:GetObjectVersion", reads: true,
+			"versionId"}, headers: readHeaders, action: "s3:GetObject", versionAction: "s3:GetObjectVersion", readsRecord: true,
 		handler: (*Handler).getObject},
 	{name: "GetObjectAcl", method: "GET", level: levelObject, query: []string{"acl"},
-		params: []string{"versionId"}, action: "s3:GetObjectAcl", versionAction: "s3:GetObjectVersionAcl", reads: true,
+		params: []string{"versionId"}, action: "s3:GetObjectAcl", versionAction: "s3:GetObjectVersionAcl", readsRecord: true,
 		handler: (*Handler).getObjectACL},
 	{name: "GetObjectAnnotation", method: "GET", level: levelObject,
 		query: []string{"annotation", "annotationName"}, params: []string{"versionId"},
 		action: "s3:GetObjectAnnotation", versionAction: "s3:GetObjectVersionAnnotation",
-		headers: []string{"x-amz-checksum-mode"}, reads: true, handler: (*Handler).getObjectAnnotation},
+		headers: []string{"x-amz-checksum-mode"}, readsRecord: true, handler: (*Handler).getObjectAnnotation},
 	{name: "GetObjectAttributes", method: "GET", level: levelObject, query: []string{"attributes"},
 		params: []string{"versionId"},
 		headers: append([]string{"x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker"},
 			customerHeaders...), action: "s3:GetObjectAttributes", versionAction: "s3:GetObjectVersionAttributes",
-		reads: true, handler: (*Handler).getObjectAttributes},
+		readsRecord: true, handler: (*Handler).getObjectAttributes},
 	{name: "GetObjectLegalHold", method: "GET", level: levelObject, query: []string{"legal-hold"},
-		params: []string{"versionId"}, action: "s3:GetObjectLegalHold", reads: true,
+		params: []string{"versionId"}, action: "s3:GetObjectLegalHold", readsRecord: true,
 		handler: (*Handler).getObjectLegalHold},
 	{name: "GetObjectLockConfiguration", method: "GET", level: levelBucket, query: []string{"object-lock"},
 		action: "s3:GetBucketObjectLockConfiguration", handler: (*Handler).getObjectLockConfiguration},
 	{name: "GetObjectRetention", method: "GET", level: levelObject, query: []string{"retention"},
-		params: []string{"versionId"}, action: "s3:GetObjectRetention", reads: true,
+		params: []string{"versionId"}, action: "s3:GetObjectRetention", readsRecord: true,
 		handler: (*Handler).getObjectRetention},
 	{name: "GetObjectTagging", method: "GET", level: levelObject, query: []string{"tagging"},
 		params: []string{"versionId"}, action: "s3:GetObjectTagging", versionAction: "s3:GetObjectVersionTagging",
-		reads: true, handler: (*Handler).getObjectTagging},
+		readsRecord: true, handler: (*Handler).getObjectTagging},
 	{name: "GetObjectTorrent", method: "GET", level: levelObject, query: []string{"torrent"}, action: "s3:GetObjectTorrent"},
 	{name: "GetPart", method: "GET", level: levelObject, query: []string{"part", "partNumber", "uploadId"}, action: "s3:GetObject"},
 	{name: "GetPublicAccessBlock", method: "GET", level: levelBucket, query: []string{"publicAccessBlock"}, action: "s3:GetBucketPublicAccessBlock", handler: (*Handler).getPublicAccessBlock},
@@ -215,7 +215,7 @@ var operations = []operation{
 	{name: "HeadObject", method: "HEAD", level: levelObject,
 		params: []string{"partNumber", "response-cache-control", "response-content-disposition",
 			"response-content-encoding", "response-content-language", "response-content-type", "response-expires",
-			"versionId"}, headers: readHeaders, action: "s3:GetObject", versionAction: "s3:GetObjectVersion", reads: true,
+			"versionId"}, headers: readHeaders, action: "s3:GetObject", versionAction: "s3:GetObjectVersion", readsRecord: true,
 		handler: (*Handler).headObject},
 	{name: "ListBucketAnalyticsConfigurations", method: "GET", level: levelBucket, query: []string{"analytics"},
 		params: []string{"continuation-token"}, action: "s3:GetAnalyticsConfiguration",
@@ -241,7 +241,7 @@ var operations = []operation{
 		action: "s3:ListBucketMultipartUploads", handler: (*Handler).listMultipartUploads},
 	{name: "ListObjectAnnotations", method: "GET", level: levelObject, query: []string{"annotation"},
 		params: []string{"annotation-prefix", "continuation-token", "max-annotation-results", "versionId"},
-		action: "s3:ListObjectAnnotations", versionAction: "s3:ListObjectVersionAnnotations", reads: true,
+		action: "s3:ListObjectAnnotations", versionAction: "s3:ListObjectVersionAnnotations", readsRecord: true,
 		handler: (*Handler).listObjectAnnotations},
 	{name: "ListObjectVersions", method: "GET", level: levelBucket, query: []string{"versions"},
 		params: []string{"metadata", "delimiter", "encoding-type", "key-marker", "max-keys", "prefix",
@@ -256,7 +256,7 @@ var operations = []operation{
 		handler: (*Handler).listObjectsV2},
 	{name: "ListParts", method: "GET", level: levelObject, query: []string{"uploadId"},
 		params: []string{"max-parts", "part-number-marker"}, headers: customerHeaders,
-		action: "s3:ListMultipartUploadParts", ofUploader: true, handler: (*Handler).listParts},
+		action: "s3:ListMultipartUploadParts", allowsInitiator: true, handler: (*Handler).listParts},
 	{name: "PutBucketAbac", method: "PUT", level: levelBucket, query: []string{"abac"}, headers: bodyHeaders, action: "s3:PutBucketAbac", handler: (*Handler).putBucketABAC},
 	{name: "PutBucketAccelerateConfiguration", method: "PUT", level: levelBucket, query: []string{"accelerate"},
 		headers: bodyHeaders, action: "s3:PutAccelerateConfiguration", handler: (*Handler).putBucketAccelerate},
@@ -270,7 +270,7 @@ var operations = []operation{
 		headers: bodyHeaders, action: "s3:PutEncryptionConfiguration", handler: (*Handler).putBucketEncryption},
 	{name: "PutBucketIntelligentTieringConfiguration", method: "PUT", level: levelBucket, query: []string{"intelligent-tiering", "id"}, action: "s3:PutIntelligentTieringConfiguration"},
 	{name: "PutBucketInventoryConfiguration", method: "PUT", level: levelBucket,
-		query: []string{"inventory", "id"}, headers: bodyHeaders, action: "s3:PutInventoryConfiguration", reads: true,
+		query: []string{"inventory", "id"}, headers: bodyHeaders, action: "s3:PutInventoryConfiguration", readsRecord: true,
 		handler: (*Handler).putBucketInventory},
 	{name: "PutBucketLifecycle", method: "PUT", level: levelBucket, query: []string{"lifecycle"},
 		headers: append([]string{minimumSizeHeader}, bodyHeaders...), action: "s3:PutLifecycleConfiguration",
@@ -303,28 +303,28 @@ var operations = []operation{
 		handler: (*Handler).putBucketVersioning},
 	{name: "PutBucketWebsite", method: "PUT", level: levelBucket, query: []string{"website"}, headers: bodyHeaders, action: "s3:PutBucketWebsite", handler: (*Handler).putBucketWebsite},
 	{name: "PutObject", method: "PUT", level: levelObject,
-		headers: slices.Concat(newObject, bodyHeaders, []string{metadataDirective, writeOffsetHeader}),
+		headers: slices.Concat(newObjectHeaders, bodyHeaders, []string{metadataDirective, writeOffsetHeader}),
 		action:  "s3:PutObject", handler: (*Handler).putObject},
 	{name: "PutObjectAcl", method: "PUT", level: levelObject, query: []string{"acl"},
 		params: []string{"versionId"}, headers: slices.Concat(bodyHeaders, aclHeaders), action: "s3:PutObjectAcl",
-		versionAction: "s3:PutObjectVersionAcl", reads: true, handler: (*Handler).putObjectACL},
+		versionAction: "s3:PutObjectVersionAcl", readsRecord: true, handler: (*Handler).putObjectACL},
 	{name: "PutObjectAnnotation", method: "PUT", level: levelObject, query: []string{"annotation"},
 		params: []string{"annotationName", "versionId"}, action: "s3:PutObjectAnnotation",
 		versionAction: "s3:PutObjectVersionAnnotation",
 		headers:       append([]string{"x-amz-object-if-match", "x-amz-bypass-governance-retention"}, bodyHeaders...),
-		reads:         true, handler: (*Handler).putObjectAnnotation},
+		readsRecord:   true, handler: (*Handler).putObjectAnnotation},
 	{name: "PutObjectLegalHold", method: "PUT", level: levelObject, query: []string{"legal-hold"},
-		params: []string{"versionId"}, headers: bodyHeaders, action: "s3:PutObjectLegalHold", reads: true,
+		params: []string{"versionId"}, headers: bodyHeaders, action: "s3:PutObjectLegalHold", readsRecord: true,
 		handler: (*Handler).putObjectLegalHold},
 	{name: "PutObjectLockConfiguration", method: "PUT", level: levelBucket, query: []string{"object-lock"},
 		headers: bodyHeaders, action: "s3:PutBucketObjectLockConfiguration",
 		handler: (*Handler).putObjectLockConfiguration},
 	{name: "PutObjectRetention", method: "PUT", level: levelObject, query: []string{"retention"},
 		params: []string{"versionId"}, headers: append([]string{"x-amz-bypass-governance-retention"}, bodyHeaders...),
-		action: "s3:PutObjectRetention", reads: true, handler: (*Handler).putObjectRetention},
+		action: "s3:PutObjectRetention", readsRecord: true, handler: (*Handler).putObjectRetention},
 	{name: "PutObjectTagging", method: "PUT", level: levelObject, query: []string{"tagging"},
 		params: []string{"versionId"}, headers: bodyHeaders, action: "s3:PutObjectTagging",
-		versionAction: "s3:PutObjectVersionTagging", reads: true, handler: (*Handler).putObjectTagging},
+		versionAction: "s3:PutObjectVersionTagging", readsRecord: true, handler: (*Handler).putObjectTagging},
 	{name: "PutPublicAccessBlock", method: "PUT", level: levelBucket, query: []string{"publicAccessBlock"},
 		headers: bodyHeaders, action: "s3:PutBucketPublicAccessBlock", handler: (*Handler).putPublicAccessBlock},
 	{name: "RenameObject", method: "PUT", level: levelObject, query: []string{"renameObject"}, action: "s3:PutObject"},
@@ -345,7 +345,7 @@ var operations = []operation{
 	{name: "WriteGetObjectResponse", method: "POST", level: levelBucket, header: "x-amz-request-route", action: "s3:PutObject"},
 	// S3 Control operations.
 	{name: "ListTagsForResource", method: "GET", level: levelTags, headers: accountHeader, action: "s3:ListTagsForResource", handler: (*Handler).listTagsForResource},
-	{name: "TagResource", method: "POST", level: levelTags, headers: slices.Concat(accountHeader, bodyHeaders), action: "s3:TagResource", reads: true, handler: (*Handler).tagResource},
+	{name: "TagResource", method: "POST", level: levelTags, headers: slices.Concat(accountHeader, bodyHeaders), action: "s3:TagResource", readsRecord: true, handler: (*Handler).tagResource},
 	{name: "UntagResource", method: "DELETE", level: levelTags, params: []string{"tagKeys"}, headers: accountHeader, action: "s3:UntagResource", handler: (*Handler).untagResource},
 	// MinIO's extensions for listening to changes.
 	{name: "ListenBucketNotification", method: "GET", level: levelBucket, query: []string{"events"}, params: listenParams,
@@ -356,33 +356,33 @@ var operations = []operation{
 	{name: "SearchObjects", method: "GET", level: levelBucket, query: []string{"ostraka-search"}, params: searchParams,
 		action: "s3:ListBucket", handler: (*Handler).searchObjects},
 	// Browser requests, which are not in the service model.
-	{name: "GetPage", method: "GET", level: levelWebsite, sender: (*call).anybody, handler: (*Handler).page},
-	{name: "HeadPage", method: "HEAD", level: levelWebsite, sender: (*call).anybody, handler: (*Handler).page},
+	{name: "GetPage", method: "GET", level: levelWebsite, identify: (*call).identifyAnonymous, handler: (*Handler).serveWebsitePage},
+	{name: "HeadPage", method: "HEAD", level: levelWebsite, identify: (*call).identifyAnonymous, handler: (*Handler).serveWebsitePage},
 	{name: "PostObject", method: "POST", level: levelBucket, header: "content-type=multipart/form-data",
-		headers: slices.Concat(newObject, bodyHeaders), action: "s3:PutObject", sender: (*call).formSender,
+		headers: slices.Concat(newObjectHeaders, bodyHeaders), action: "s3:PutObject", identify: (*call).identifyFormSigner,
 		handler: (*Handler).postObject},
-	{name: "PostObject", method: "POST", level: levelBucket, action: "s3:PutObject", sender: (*call).noFormSender},
-	{name: "Preflight", method: "OPTIONS", level: levelService, sender: (*call).anybody, handler: (*Handler).preflight},
-	{name: "Preflight", method: "OPTIONS", level: levelBucket, sender: (*call).anybody, handler: (*Handler).preflight},
-	{name: "Preflight", method: "OPTIONS", level: levelObject, sender: (*call).anybody, handler: (*Handler).preflight},
+	{name: "PostObject", method: "POST", level: levelBucket, action: "s3:PutObject", identify: (*call).rejectNonForm},
+	{name: "Preflight", method: "OPTIONS", level: levelService, identify: (*call).identifyAnonymous, handler: (*Handler).preflight},
+	{name: "Preflight", method: "OPTIONS", level: levelBucket, identify: (*call).identifyAnonymous, handler: (*Handler).preflight},
+	{name: "Preflight", method: "OPTIONS", level: levelObject, identify: (*call).identifyAnonymous, handler: (*Handler).preflight},
 }
 
-// benignHeaders lists the headers that have no effect, or that are handled for every operation
+// commonHeaders lists the headers that have no effect, or that are handled for every operation
 // before its handler runs.
-var benignHeaders = set(
+var commonHeaders = set(
 	"x-amz-date", "x-amz-content-sha256", "x-amz-security-token", "x-amz-decoded-content-length", "x-amz-trailer",
 	"x-amz-sdk-checksum-algorithm", "x-amz-user-agent", "x-amz-expected-bucket-owner", "x-amz-request-payer",
 	"x-amz-cf-id", "x-amz-te", "x-amz-api-version",
 )
 
-// hints lists the query parameters that do not name a subresource by themselves: they select an
+// weakSelectors lists the query parameters that do not name a subresource by themselves: they select an
 // operation only together with other parameters, or they only select a response format. Operations
 // that do not use them treat them as unknown parameters.
-var hints = set("x-id", "id", "list-type", "part")
+var weakSelectors = set("x-id", "id", "list-type", "part")
 
-// benignParams lists the parameters that every operation accepts: x-id, which SDKs add for logging,
+// commonParams lists the parameters that every operation accepts: x-id, which SDKs add for logging,
 // and the already verified parameters of presigned URLs.
-var benignParams = set(
+var commonParams = set(
 	"x-id", "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Date", "X-Amz-Expires", "X-Amz-SignedHeaders",
 	"X-Amz-Signature", "X-Amz-Security-Token", "X-Amz-Content-Sha256",
 )
@@ -425,7 +425,7 @@ func newTable(ops []operation) *table {
 		for _, q := range op.query {
 			name, _, _ := strings.Cut(q, "=")
 			r.params[name] = true
-			if !hints[name] {
+			if !weakSelectors[name] {
 				resources[name] = true
 			}
 		}
@@ -485,7 +485,7 @@ func (r *row) matches(q query, h http.Header) bool {
 func (r *row) check(q query, h http.Header) error {
 	for _, p := range q {
 		switch {
-		case r.params[p.name] || benignParams[p.name]:
+		case r.params[p.name] || commonParams[p.name]:
 		case p.name == "versionId":
 			return fail("InvalidArgument", "This operation does not accept a version-id.").with("ArgumentName", "versionId").with("ArgumentValue", p.value)
 		// A parameter without a value may name a subresource that S3 added after this table was
@@ -502,7 +502,7 @@ func (r *row) check(q query, h http.Header) error {
 		n := strings.ToLower(name)
 		switch {
 		case strings.HasPrefix(n, "x-minio-"):
-		case !strings.HasPrefix(n, "x-amz-"), strings.HasPrefix(n, "x-amz-meta-"), benignHeaders[n], r.headers[n], !mayRequestFeature(n):
+		case !strings.HasPrefix(n, "x-amz-"), strings.HasPrefix(n, "x-amz-meta-"), commonHeaders[n], r.headers[n], !mayRequestFeature(n):
 			continue
 		case strings.HasPrefix(n, "x-amz-server-side-encryption"):
 			return unsupportedHeader(n, h.Get(n))

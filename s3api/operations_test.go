@@ -120,7 +120,7 @@ func TestEveryOperationOfTheModelIsARow(t *testing.T) {
 		}
 	}
 	for i := range operations {
-		if o := &operations[i]; o.action == "" && o.name != "DeleteObjects" && o.sender == nil {
+		if o := &operations[i]; o.action == "" && o.name != "DeleteObjects" && o.identify == nil {
 			t.Errorf("%s authorizes nothing", o.name)
 		}
 	}
@@ -218,7 +218,7 @@ func TestBucketPolicyMayNameVersion6ActionsOnlyAfterFinalize(t *testing.T) {
 	}
 }
 
-func TestRowsWithoutHandlerAnswerNotImplemented(t *testing.T) {
+func TestOperationsWithoutHandlerReturnNotImplemented(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	n := 0
@@ -265,7 +265,7 @@ func TestNothingIsAcceptedAndIgnored(t *testing.T) {
 		for _, p := range m.params {
 			p = strings.TrimSuffix(p, "!")
 			if err := r.check(append(slices.Clone(q), param{p, "1"}), h); err != nil {
-				t.Errorf("%s does not know its parameter %s", m.name, p)
+				t.Errorf("%s does not accept its parameter %s", m.name, p)
 			}
 		}
 		for _, p := range []string{"tagging", "acl", "versions", "torrent", "x-amz-unknown"} {
@@ -278,7 +278,7 @@ func TestNothingIsAcceptedAndIgnored(t *testing.T) {
 		}
 		for _, p := range []string{"v", "utm_source", "id", "Expires", "x-own"} {
 			if err := r.check(append(slices.Clone(q), param{p, "1"}), h); err != nil {
-				t.Errorf("%s refuses its sender's own parameter %s: %v", m.name, p, err)
+				t.Errorf("%s rejects the custom parameter %s: %v", m.name, p, err)
 			}
 		}
 		for _, name := range []string{
@@ -320,7 +320,7 @@ func TestUnknownSubresourcesDoNotChangeTheObject(t *testing.T) {
 	w.want(204, "DELETE", "/bucket/k?v=1", "")
 }
 
-func TestMethodsThatNoRowHas(t *testing.T) {
+func TestUnknownMethodsAreNotAllowed(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []struct{ method, target, kind string }{
 		{"PUT", "/", "SERVICE"}, {"PATCH", "/bucket", "BUCKET"}, {"POST", "/bucket/key", "OBJECT"}, {"TRACE", "/bucket/key", "OBJECT"},

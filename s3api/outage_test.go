@@ -10,7 +10,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-func TestAnOutageSaysWhatIsWrong(t *testing.T) {
+func TestOutageErrorExplainsItsCause(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	for _, c := range []struct {
@@ -45,7 +45,7 @@ func TestAnOutageSaysWhatIsWrong(t *testing.T) {
 	for text, want := range map[string]string{"This waits for something.": "<Message>This waits for something.</Message>", "": "<Message>A header or query"} {
 		w.store.fail = func(string) error { return errs.E("x", errs.Unsupported, text) }
 		if a := w.do("GET", "/bucket/k", ""); a.StatusCode != 501 || a.code() != "NotImplemented" || !strings.Contains(a.body, want) {
-			t.Errorf("what the store does not do: %d %s, want %q", a.StatusCode, a.body, want)
+			t.Errorf("an unsupported request: %d %s, want %q", a.StatusCode, a.body, want)
 		}
 	}
 }

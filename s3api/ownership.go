@@ -11,14 +11,14 @@ import (
 
 // ownershipRule reads the OwnershipControls document.
 func ownershipRule(doc *element) (bucket.Ownership, error) {
-	if doc.name != "OwnershipControls" || len(doc.kids) != 1 || doc.kids[0].name != "Rule" {
+	if doc.name != "OwnershipControls" || len(doc.children) != 1 || doc.children[0].name != "Rule" {
 		return 0, errXML
 	}
-	rule := &doc.kids[0]
-	if len(rule.kids) != 1 || rule.kids[0].name != "ObjectOwnership" || !rule.kids[0].leaf() {
+	rule := &doc.children[0]
+	if len(rule.children) != 1 || rule.children[0].name != "ObjectOwnership" || !rule.children[0].leaf() {
 		return 0, errXML
 	}
-	o, ok := bucket.OwnershipOf(rule.kids[0].trimmed())
+	o, ok := bucket.OwnershipOf(rule.children[0].trimmed())
 	if !ok {
 		return 0, errXML
 	}
@@ -87,12 +87,12 @@ func parsePublicAccessBlock(text string) (b bucket.PublicAccessBlock, err error)
 	if err != nil || doc.name != "PublicAccessBlockConfiguration" {
 		return b, errXML
 	}
-	if len(doc.kids) == 0 { // An empty document would turn off all four settings.
+	if len(doc.children) == 0 { // An empty document would turn off all four settings.
 		return b, fail("InvalidRequest", "Must specify at least one configuration.")
 	}
 	once := onceSet{}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		value, err := xmlBool(e)
 		known := false
 		for _, x := range blocks(&b) {
@@ -153,7 +153,7 @@ func (c *call) newBucketAccess() (map[string][]byte, error) {
 		ownership, block = bucket.NoOwnership, bucket.PublicAccessBlock{}
 		documents[bucket.PublicAccessBlockDocument] = bucket.Unblocked()
 	}
-	on := c.target() // Conditions on the request body are decided once it has been read.
+	on := c.urlTarget() // Conditions on the request body are decided once it has been read.
 	if values, given := c.r.Header["X-Amz-Object-Ownership"]; given {
 		var ok bool
 		if ownership, ok = bucket.OwnershipOf(values[0]); !ok {
@@ -200,7 +200,7 @@ func (c *call) resetACL(b *bucket.Bucket, list []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := c.mayPut(put); err != nil {
+	if err := c.checkACLAllowed(put); err != nil {
 		return err
 	}
 	return c.configure(bucket.ACLDocument, list)

@@ -82,11 +82,11 @@ func TestParseETags(t *testing.T) {
 		}
 	}
 	if parseETags(nil) != nil {
-		t.Error("no header is a condition")
+		t.Error("an absent header was parsed as a condition")
 	}
 }
 
-func TestParseXMLAcceptsAndRefuses(t *testing.T) {
+func TestParseXMLAcceptsAndRejects(t *testing.T) {
 	for in, want := range map[string]string{
 		`<a/>`: "", `<a>x</a>`: "x", "\uFEFF" + `<?xml version="1.0"?><!-- c --><a>x</a><!-- d -->` + "\n": "x",
 		`<p:a xmlns:p="u">&lt;&amp;&#65;&#x42;&apos;</p:a>`: "<&AB'", `<a><![CDATA[<b>]]></a>`: "<b>", "<a>\r\n\r</a>": "\n\n", `<a>&#13;&#x1;</a>`: "\r\x01",
@@ -109,7 +109,7 @@ func TestParseXMLAcceptsAndRefuses(t *testing.T) {
 }
 
 // Every random document within the limits must fit into the elements that parseXML preallocates.
-func TestParseXMLHasRoomForEveryTree(t *testing.T) {
+func TestParseXMLAllocatesEnoughElements(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -118,7 +118,7 @@ func TestParseXMLHasRoomForEveryTree(t *testing.T) {
 		e.name = string(rune('a' + rng.IntN(26)))
 		for range rng.IntN(depth + 1) {
 			kid, text := tree(depth - 1)
-			e.kids, doc = append(e.kids, kid), doc+text
+			e.children, doc = append(e.children, kid), doc+text
 		}
 		if doc == "" {
 			return e, "<" + e.name + "/>"
@@ -158,7 +158,7 @@ func FuzzParseXML(f *testing.F) {
 				break
 			}
 			if err != nil {
-				t.Fatalf("parseXML accepts %q, encoding/xml says %v", doc, err)
+				t.Fatalf("parseXML accepts %q, but encoding/xml returns %v", doc, err)
 			}
 			switch tok := tok.(type) {
 			case xml.StartElement:
@@ -170,7 +170,7 @@ func FuzzParseXML(f *testing.F) {
 					want = *e
 				} else {
 					up := stack[len(stack)-1]
-					up.kids = append(up.kids, *e)
+					up.children = append(up.children, *e)
 				}
 			case xml.CharData:
 				if len(stack) > 0 {
@@ -185,11 +185,11 @@ func FuzzParseXML(f *testing.F) {
 }
 
 func sameTree(a, b *element) bool {
-	if a.name != b.name || a.text != b.text || len(a.kids) != len(b.kids) {
+	if a.name != b.name || a.text != b.text || len(a.children) != len(b.children) {
 		return false
 	}
-	for i := range a.kids {
-		if !sameTree(&a.kids[i], &b.kids[i]) {
+	for i := range a.children {
+		if !sameTree(&a.children[i], &b.children[i]) {
 			return false
 		}
 	}
@@ -230,7 +230,7 @@ func FuzzDocuments(f *testing.F) {
 				t.Fatalf("an inventory without name or target: %q", doc)
 			}
 			if site, err := parseWebsite(root); err == nil && bucket.Parse(map[string][]byte{bucket.WebsiteDocument: site.Encode()}).Website() == nil {
-				t.Fatalf("a website that is none: %q", doc)
+				t.Fatalf("an invalid website configuration was accepted: %q", doc)
 			}
 		}
 	})

@@ -49,7 +49,7 @@ func TestConditionsAndRecordsFollowTrustedProxies(t *testing.T) {
 	}
 }
 
-func TestRecordsNameWhatElseWasTouched(t *testing.T) {
+func TestRecordsListOtherAffectedObjects(t *testing.T) {
 	records := seen{make(chan Record, 10)}
 	w := newWorld(t, func(cfg *Config) { cfg.Observer, cfg.ObserveTouched = records, true })
 	w.want(200, "PUT", "/bucket", "")

@@ -22,7 +22,7 @@ func TestQuickETags(t *testing.T) {
 		t.Errorf("the same content twice and another have %s, %s, %s", one, again, two)
 	}
 	if got := w.want(200, "HEAD", "/bucket/k", "").Header.Get("ETag"); got != two {
-		t.Errorf("HEAD says %s, PUT said %s", got, two)
+		t.Errorf("HEAD returned %s, want %s as from PUT", got, two)
 	}
 	sum := md5.Sum([]byte("one"))
 	if got, want := put("one", "Content-Md5", base64.StdEncoding.EncodeToString(sum[:])), fmt.Sprintf(`"%x"`, sum); got != want {

@@ -40,7 +40,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 		return nil, err
 	}
 	content, err := open(c.ctx, c.info, c.key, o)
-	if err != nil && c.wantsSOSAPI(err, &o) {
+	if err != nil && c.isSOSAPIRequest(err, &o) {
 		return c.serveSOSAPI(err, &o, overrides, head)
 	}
 	if err != nil {
@@ -48,7 +48,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 	}
 	info := &content.Info
 	if err = c.allowRead(info); err == nil {
-		err = c.mayDecrypt(info)
+		err = c.checkReadKey(info)
 	}
 	if err != nil {
 		if content.Body != nil {
@@ -62,7 +62,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 	c.setEncryptionHeaders(p, info.Encryption)
 	p.setTagCount(c, info)
 	p.setLock(c, info)
-	p.setSome(ReplicationStatusHeader, info.Replication)
+	p.setIfNotEmpty(ReplicationStatusHeader, info.Replication)
 	if o.VersionID == nil {
 		p.setExpiration(c, info)
 	}
@@ -82,7 +82,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 			sums := onlyOf(info.Part.Checksums, checksum.Algorithm(info.Checksums[0].Algorithm))
 			p.setChecksums(sums, false)
 			if len(sums) > 0 {
-				p.set("x-amz-checksum-type", sumType(&info.Checksums[0]))
+				p.set("x-amz-checksum-type", checksumType(&info.Checksums[0]))
 			}
 		case info.Part != nil && info.PartCount > 1:
 			// The object has a full-object checksum, and its parts have none.
@@ -97,7 +97,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 func (p *response) override(overrides []field) {
 	for _, f := range overrides {
 		p.header = slices.DeleteFunc(p.header, func(x field) bool { return strings.EqualFold(x.name, f.name) })
-		p.setSome(f.name, f.value)
+		p.setIfNotEmpty(f.name, f.value)
 	}
 }
 

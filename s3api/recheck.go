@@ -40,7 +40,7 @@ type checkedCall struct {
 	call
 	check     freshness.Check
 	decisions *accessQuery // the access decisions before the check, newest first
-	answered  bool         // The operation has finished without reaching a quorum.
+	finished  bool         // The operation has finished without reaching a quorum.
 }
 
 // newCall returns the state of a new request. It must be called before the request is authenticated.
@@ -66,7 +66,7 @@ func (c *checkedCall) dispatchChecked() (*response, error) {
 	initial, body := c.call, c.auth.Body
 	resp, err := c.dispatch()
 	if c.check.Pending() && c.ctx.Err() == nil && (err == nil || c.h.explain(&c.call, err).httpStatus() < http.StatusInternalServerError) {
-		c.answered = true
+		c.finished = true
 		_ = freshness.Prove(c.ctx) // End returns the error.
 	}
 	failed := c.check.End()
@@ -87,7 +87,7 @@ func (c *checkedCall) dispatchChecked() (*response, error) {
 }
 
 // repeatable reports whether the request can start over.
-func (c *checkedCall) repeatable() bool { return c.rec.BytesIn == 0 && !c.wrote }
+func (c *checkedCall) repeatable() bool { return c.rec.BytesIn == 0 && !c.headerSent }
 
 // record remembers an access decision until the check is complete. c may be nil.
 func (c *checkedCall) record(q *accessQuery, err error) {
@@ -106,7 +106,7 @@ func (c *checkedCall) Recheck() error {
 			return err
 		}
 	}
-	if c.answered && c.repeatable() {
+	if c.finished && c.repeatable() {
 		return errOutdated // Any setting may have caused the result.
 	}
 	if c.info.ID != 0 {
@@ -119,7 +119,7 @@ func (c *checkedCall) Recheck() error {
 		}
 	}
 	for q := c.decisions; q != nil; q = q.earlier {
-		if c.stillHolds(q, &now) {
+		if c.isStillValid(q, &now) {
 			continue
 		}
 		if now.undecided = nil; !c.repeatable() {
@@ -138,14 +138,14 @@ func (c *checkedCall) canContinueWith(b *bucket.Bucket) bool {
 	changed := func(name string) bool { return !bytes.Equal(c.info.Config.Document(name), b.Config.Document(name)) }
 	// A write selects the notification rules when it commits, but only if the bucket had some at its start.
 	missesEvent := c.info.Config.Notification() == nil && b.Config.Notification() != nil
-	return !c.repeatable() && !c.answered && b.ID == c.info.ID && !missesEvent &&
+	return !c.repeatable() && !c.finished && b.ID == c.info.ID && !missesEvent &&
 		!slices.ContainsFunc(earlyDocuments, changed) &&
 		(c.customer == nil || !changed(bucket.EncryptionDocument)) // The bucket may now block SSE-C.
 }
 
-// stillHolds reports whether an access decision is the same for now, a copy of the call that has the
+// isStillValid reports whether an access decision is the same for now, a copy of the call that has the
 // current revision of the bucket.
-func (c *checkedCall) stillHolds(q *accessQuery, now *call) bool {
+func (c *checkedCall) isStillValid(q *accessQuery, now *call) bool {
 	on := q.on
 	if on.bucket == &c.info {
 		on.bucket = &now.info

@@ -51,25 +51,25 @@ func TestRegionsOfNewBuckets(t *testing.T) {
 		}
 		a := w.signedFor(c.signed, "PUT", bucket, body)
 		if a.code() != c.code || (a.StatusCode == 200) != (c.code == "") {
-			t.Errorf("signed for %s, asked for %q: %d %s, want %q", c.signed, c.asked, a.StatusCode, a.body, c.code)
+			t.Errorf("signed for %s, requested %q: %d %s, want %q", c.signed, c.asked, a.StatusCode, a.body, c.code)
 			continue
 		}
 		if c.code != "" {
 			continue
 		}
 		if got := w.want(200, "GET", bucket+"?location", "").body; !strings.Contains(got, ">"+c.location+"</LocationConstraint>") && (c.location != "" || !strings.Contains(got, "/>")) {
-			t.Errorf("signed for %s, asked for %q: the location is %s", c.signed, c.asked, got)
+			t.Errorf("signed for %s, requested %q: the location is %s", c.signed, c.asked, got)
 		}
 		if got := w.want(200, "HEAD", bucket, "").Header.Get("X-Amz-Bucket-Region"); got != c.region {
-			t.Errorf("signed for %s, asked for %q: the region is %q", c.signed, c.asked, got)
+			t.Errorf("signed for %s, requested %q: the region is %q", c.signed, c.asked, got)
 		}
 		if got := w.want(200, "GET", "/?bucket-region="+c.region, "").body; !strings.Contains(got, "<Name>"+bucket[1:]+"</Name>") {
-			t.Errorf("signed for %s, asked for %q: not listed by its region: %s", c.signed, c.asked, got)
+			t.Errorf("signed for %s, requested %q: not listed by its region: %s", c.signed, c.asked, got)
 		}
 	}
 	again := "<CreateBucketConfiguration><LocationConstraint>attic</LocationConstraint></CreateBucketConfiguration>"
 	if a := w.signedFor("us-east-1", "PUT", "/bucket-a", again); a.code() != "BucketAlreadyOwnedByYou" {
-		t.Errorf("a bucket that is there, with a constraint that no new one could have: %d %s", a.StatusCode, a.body)
+		t.Errorf("an existing bucket with an invalid location constraint: got %d %s", a.StatusCode, a.body)
 	}
 	for region, status := range map[string]int{"eu-north-1": 200, "sa-east-1": 200, "cellar": 200, "eu-east-1": 400, "attic": 400} {
 		if a := w.do("GET", "/?bucket-region="+region, ""); a.StatusCode != status {

@@ -137,7 +137,7 @@ func TestProbeListsTheMissingReplicationActions(t *testing.T) {
 	}
 	d.user = &policy.Principal{Identity: []*policy.Policy{example}}
 	if got := missing("*"); got != "" {
-		t.Errorf("the policy in the guide lacks %s", got)
+		t.Errorf("the policy in the guide is missing %s", got)
 	}
 	locked := []string{lockModeHeader, "GOVERNANCE", lockDateHeader, "2150-01-01T00:00:00Z", lockHoldHeader, "ON"}
 	w.want(200, "PUT", "/bucket/k", "1", testReplica(1, "one", object.Stamps{}).headers("1", locked...)...)

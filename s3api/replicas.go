@@ -108,7 +108,7 @@ func forReplica(usual string, handler func(*Handler, *call) (*response, error)) 
 	return func(h *Handler, c *call) (*response, error) {
 		err := c.checkReplicaRequest()
 		if err == nil && usual != "" {
-			err = c.checkNotDenied(c.target(), usual)
+			err = c.checkNotDenied(c.urlTarget(), usual)
 		}
 		if err != nil {
 			return nil, err
@@ -203,10 +203,10 @@ func (c *call) readReplica() (r *replica, err error) {
 	default:
 		return nil, invalid("x-amz-object-lock-legal-hold", hold, "Legal Hold must be either of 'ON' or 'OFF'")
 	}
-	if r.lock.Named() && !c.info.ObjectLock {
+	if r.lock.IsSet() && !c.info.ObjectLock {
 		return nil, fail("InvalidRequest", "The version is locked, but the destination bucket does not have Object Lock enabled.")
 	}
-	return r, c.checkNotDenied(c.target(), actions...)
+	return r, c.checkNotDenied(c.urlTarget(), actions...)
 }
 
 func (r *replica) origin() *object.Origin {
@@ -290,7 +290,7 @@ func (c *call) mergeReplica(r *replica) error {
 	switch f, _ := errors.AsType[*object.Failure](err); {
 	case f != nil && f.DeleteMarker:
 		return object.ErrReplicaConflict
-	case missing(err), errors.Is(err, object.ErrInvalidVersionID): // An imported ID is invalid until its key has one.
+	case isMissingObject(err), errors.Is(err, object.ErrInvalidVersionID): // An imported ID is invalid until its key has one.
 		return fail("NoSuchVersion", "").with("Key", c.key)
 	case err != nil:
 		return err
@@ -373,7 +373,7 @@ func (h *Handler) completeReplicaUpload(c *call) (*response, error) {
 			return nil, fail("InvalidRequest", "Value for x-amz-checksum-type header is invalid.").because(err)
 		}
 	}
-	doc, err := c.readPlain(maxCompleteBody)
+	doc, err := c.readBody(maxCompleteBody)
 	if err != nil {
 		return nil, err
 	}

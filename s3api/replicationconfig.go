@@ -69,7 +69,7 @@ func replicationXML(r *bucket.Replication) *xmlBuf {
 		if rule.Bandwidth > 0 {
 			x.int("Bandwidth", rule.Bandwidth)
 		}
-		x.some("Replicas", rule.Replicas)
+		x.elemIfSet("Replicas", rule.Replicas)
 		if rule.DropTags {
 			x.bool("DropTags", true)
 		}
@@ -84,13 +84,13 @@ func replicationXML(r *bucket.Replication) *xmlBuf {
 
 // replicationRule appends the AWS elements of a rule that was not submitted as XML, except its ID.
 func (x *xmlBuf) replicationRule(r *bucket.ReplicationRule) {
-	status := func(enabled bool) func() { return func() { x.elem("Status", either(enabled, "Enabled", "Disabled")) } }
+	status := func(enabled bool) func() { return func() { x.elem("Status", choose(enabled, "Enabled", "Disabled")) } }
 	x.int("Priority", int64(r.Priority))
 	x.within("Filter", func() {
 		if len(r.Tags) > 0 {
 			x.within("And", func() { x.match(&r.Prefix, nil, nil, r.Tags...) })
 		} else {
-			x.some("Prefix", r.Prefix)
+			x.elemIfSet("Prefix", r.Prefix)
 		}
 	})
 	status(!r.Disabled)()
@@ -102,7 +102,7 @@ func (x *xmlBuf) replicationRule(r *bucket.ReplicationRule) {
 	}
 	x.within("Destination", func() {
 		x.elem("Bucket", bucketARN(r.Destination()))
-		x.some("StorageClass", r.Class)
+		x.elemIfSet("StorageClass", r.Class)
 	})
 	x.within("DeleteMarkerReplication", status(r.DeleteMarkers))
 }
@@ -112,8 +112,8 @@ func (x *xmlBuf) copyElement(e *element) {
 	switch {
 	case !e.leaf():
 		x.within(e.name, func() {
-			for i := range e.kids {
-				x.copyElement(&e.kids[i])
+			for i := range e.children {
+				x.copyElement(&e.children[i])
 			}
 		})
 	case e.name == "Prefix" || e.name == "Key" || e.name == "Value":
@@ -425,8 +425,8 @@ func parseReplicationRule(doc *element) (p parsedRule, err error) {
 		p.DeleteMarkers, p.Prefix = true, *cmp.Or(prefix, new(string))
 	}
 	var x xmlBuf
-	for i := range doc.kids {
-		if e := &doc.kids[i]; e.name != "ID" && !slices.Contains(ownRuleElements, e.name) {
+	for i := range doc.children {
+		if e := &doc.children[i]; e.name != "ID" && !slices.Contains(ownRuleElements, e.name) {
 			x.copyElement(e)
 		}
 	}
@@ -444,7 +444,7 @@ func parseReplicationFilter(doc *element, r *bucket.ReplicationRule) error {
 		r.Tags = append(r.Tags, policy.Tag{Key: t.Name, Value: t.Value})
 		return err
 	}
-	if len(doc.kids) > 1 {
+	if len(doc.children) > 1 {
 		return errXML
 	}
 	not := func(*element) error {

@@ -97,7 +97,7 @@ func testCopySourcePlus(t *testing.T, w *world) {
 	}
 }
 
-func TestParametersOfTheSendersOwnAreIgnored(t *testing.T) {
+func TestCustomQueryParametersAreIgnored(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	w.want(200, "PUT", "/bucket/k?v=1&tag=x", "body")
@@ -127,16 +127,16 @@ func testUnknownHosts(t *testing.T, w *world) {
 	for _, host := range []string{"storage.localhost:9000", "storage.localhost", "storage.other.test", "storage.example.test", "s3.example.test"} {
 		w.want(200, "PUT", "/bucket/cat?x-id=PutObject", host, "Host", host)
 		if a := w.want(200, "GET", "/bucket/cat", ""); a.body != host {
-			t.Errorf("by %s the object did not get into its bucket: it holds %q", host, a.body)
+			t.Errorf("host %s: the object was not stored in its bucket; got %q", host, a.body)
 		}
 		if a := w.do("PUT", "/absent/cat", "x", "Host", host); a.StatusCode != 404 || a.code() != "NoSuchBucket" {
 			t.Errorf("an absent bucket by %s: %d %s", host, a.StatusCode, a.body)
 		} else if says := strings.Contains(a.body, "--domain"); says != strings.HasPrefix(host, "storage.") {
-			t.Errorf("by %s the answer names the setting: %v", host, says)
+			t.Errorf("host %s: the response mentions the setting: %v", host, says)
 		}
 	}
 	if a := w.want(200, "GET", "/storage", ""); strings.Contains(a.body, "<Key>") {
-		t.Errorf("the bucket that hosts seem to name holds %s", a.body)
+		t.Errorf("the bucket that the host names resemble contains %s", a.body)
 	}
 	// If the client intends virtual-hosted style, this PutObject would look like a CreateBucket
 	// with the key as the bucket name. It must be rejected.
@@ -144,7 +144,7 @@ func testUnknownHosts(t *testing.T, w *world) {
 		t.Errorf("%d %s", a.StatusCode, a.body)
 	}
 	if a := w.do("HEAD", "/photo", ""); a.StatusCode != 404 {
-		t.Errorf("a bucket was made of a key: %d", a.StatusCode)
+		t.Errorf("a key was used as the name of a new bucket: status %d", a.StatusCode)
 	}
 }
 
@@ -218,11 +218,11 @@ func testSuspendedIDs(t *testing.T, w *world) {
 		t.Errorf("after the abort of a completed upload: %q", a.body)
 	}
 	if a := w.do("DELETE", "/bucket/parts?uploadId="+strings.Repeat("7", 32), ""); a.StatusCode != 404 || a.code() != "NoSuchUpload" {
-		t.Errorf("an upload that never was: %d %s", a.StatusCode, a.body)
+		t.Errorf("an unknown upload: got %d %s", a.StatusCode, a.body)
 	}
 }
 
-func TestContentEncodingComesBackAsItWasSent(t *testing.T) {
+func TestContentEncodingRoundTrip(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	for sent, want := range map[string]string{"gzip, deflate": "gzip, deflate", "GZIP": "GZIP", "br ,gzip": "br ,gzip", "aws-chunked, gzip": "gzip", "aws-chunked": ""} {
@@ -233,7 +233,7 @@ func TestContentEncodingComesBackAsItWasSent(t *testing.T) {
 	}
 }
 
-func TestAPresignedURLWithoutALifeHasExpired(t *testing.T) {
+func TestPresignedURLWithZeroLifetimeIsExpired(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	req := w.presigned("GET", "/bucket/k", "", time.Minute)
@@ -245,7 +245,7 @@ func TestAPresignedURLWithoutALifeHasExpired(t *testing.T) {
 
 // s3fs sends copy directives with the multipart uploads that copy large objects, and also with
 // plain PUTs of small files. These requests must be accepted.
-func TestDirectivesOfACopyOnAnUpload(t *testing.T) {
+func TestCopyDirectivesOnAnUpload(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	w.want(200, "PUT", "/bucket/k", "body", "X-Amz-Meta-A", "old", "X-Amz-Metadata-Directive", "REPLACE")

@@ -69,10 +69,10 @@ func (h *Handler) tagResource(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if doc.name != "TagResourceRequest" || len(doc.kids) != 1 || doc.kids[0].name != "Tags" {
+	if doc.name != "TagResourceRequest" || len(doc.children) != 1 || doc.children[0].name != "Tags" {
 		return nil, errXML
 	}
-	given, err := readTagSet(&doc.kids[0])
+	given, err := readTagSet(&doc.children[0])
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ func resourceTags(pairs ...string) string {
 
 const tagsOfBucket = "/v20180820/tags/arn%3Aaws%3As3%3A%3A%3Abucket"
 
-func TestSingleTagsOfABucket(t *testing.T) {
+func TestTagResourceChangesSingleBucketTags(t *testing.T) {
 	w := newWorld(t, withPeople(people{}))
 	account := []string{"X-Amz-Account-Id", "111111111111"}
 	tags := func(pairs ...string) {

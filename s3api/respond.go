@@ -32,8 +32,8 @@ func (p *response) set(name, value string) *response {
 	return p
 }
 
-// setSome sets a header unless its value is empty.
-func (p *response) setSome(name, value string) *response {
+// setIfNotEmpty sets a header unless its value is empty.
+func (p *response) setIfNotEmpty(name, value string) *response {
 	if value != "" {
 		p.set(name, value)
 	}
@@ -62,7 +62,7 @@ func (c *call) write(p *response) bool {
 	}
 	status := cmp.Or(p.status, http.StatusOK)
 	header := c.w.Header()
-	c.stamp(header)
+	c.setCommonHeaders(header)
 	for _, f := range p.header {
 		header[wireName(f.name)] = []string{f.value}
 	}
@@ -91,7 +91,7 @@ func (c *call) write(p *response) bool {
 		}
 		return true
 	}
-	if p.length > unbuffered {
+	if p.length > minStreamedSize {
 		// Without this header, nginx buffers up to 1 GB in a file, and then stops reading for
 		// longer than the write timeout:
 		// https://nginx.org/en/docs/http/ngx_http_proxy_module.html#proxy_buffering
@@ -104,12 +104,12 @@ func (c *call) write(p *response) bool {
 		err = errs.E("s3api.write", errs.Internal, "body is "+strconv.FormatInt(lw.n, 10)+" bytes, "+strconv.FormatInt(p.length, 10)+" declared")
 	}
 	if err == nil {
-		if !c.wrote {
+		if !c.headerSent {
 			c.head(status)
 		}
 		return true
 	}
-	if !c.wrote {
+	if !c.headerSent {
 		clear(header)
 		c.writeError(c.h.explain(c, err))
 		return true
@@ -125,8 +125,8 @@ func (c *call) write(p *response) bool {
 	return false
 }
 
-// stamp sets the headers common to all responses.
-func (c *call) stamp(header http.Header) {
+// setCommonHeaders sets the headers common to all responses.
+func (c *call) setCommonHeaders(header http.Header) {
 	v := []string{serverName, c.rec.RequestID, c.h.hostID}
 	header["Server"], header["x-amz-request-id"], header["x-amz-id-2"] = v[0:1:1], v[1:2:2], v[2:3:3]
 	c.allowOrigin(header)
@@ -146,7 +146,7 @@ func wireName(name string) string {
 }
 
 func (c *call) head(status int) {
-	c.wrote = true
+	c.headerSent = true
 	c.rec.Status = status
 	c.rec.FirstByte = c.h.Now().Sub(c.rec.Start)
 	c.w.WriteHeader(status)
@@ -162,7 +162,7 @@ type lazyWriter struct {
 }
 
 func (l *lazyWriter) Write(b []byte) (int, error) {
-	if !l.c.wrote {
+	if !l.c.headerSent {
 		l.c.head(l.status)
 	}
 	n, err := l.c.w.Write(b)
@@ -183,7 +183,7 @@ func (c *call) writeError(f *failure) {
 		return
 	}
 	header := c.w.Header()
-	c.stamp(header)
+	c.setCommonHeaders(header)
 	for _, x := range f.headers {
 		header[wireName(x.name)] = []string{x.value}
 	}

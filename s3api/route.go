@@ -31,7 +31,7 @@ func (h *Handler) route(r *http.Request) route {
 	switch first, _, _ := strings.Cut(path, "/"); first {
 	case "", "-", "v20180820": // Only these paths can belong to other handlers.
 		var m mux.RouteMatch
-		if h.others.Match(r, &m) {
+		if h.nonS3Router.Match(r, &m) {
 			return route{other: m.Handler}
 		}
 	}
@@ -82,7 +82,7 @@ func isQueryRequest(r *http.Request, _ *mux.RouteMatch) bool {
 
 // HostBucket returns the function that a handler with these domains uses to get the bucket from a
 // Host header. It returns "" for path-style requests. Use it as auth.Config.HostBucket.
-func HostBucket(domains []string) func(host string) string { return HostBucketBeside(domains, nil) }
+func HostBucket(domains []string) func(host string) string { return HostBucketExcept(domains, nil) }
 
 // hostName is the name in a Host header, without the port, in lower case.
 func hostName(host string) string {
@@ -92,9 +92,9 @@ func hostName(host string) string {
 	return strings.ToLower(strings.TrimSuffix(host, "."))
 }
 
-// HostBucketBeside is like HostBucket, but also treats requests to the host names in own
+// HostBucketExcept is like HostBucket, but also treats requests to the host names in own
 // (Config.OwnHosts) as path-style.
-func HostBucketBeside(domains, own []string) func(host string) string {
+func HostBucketExcept(domains, own []string) func(host string) string {
 	itself := map[string]bool{}
 	for _, h := range own {
 		itself[hostName(h)] = true

@@ -97,7 +97,7 @@ func TestErrorsOfTheStore(t *testing.T) {
 	}
 	a = w.want(404, "PUT", "/bucket/copy", "", "X-Amz-Copy-Source", "/bucket/k")
 	if a.code() != "NoSuchKey" {
-		t.Errorf("a copy of what is deleted: %s", a.body)
+		t.Errorf("a copy of a deleted object: got %s", a.body)
 	}
 }
 

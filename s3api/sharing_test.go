@@ -203,7 +203,7 @@ func TestAPublicFolderByPolicy(t *testing.T) {
 	}, withPeople(people{}))
 }
 
-func TestPoliciesThatAreRefused(t *testing.T) {
+func TestInvalidPoliciesAreRejected(t *testing.T) {
 	w := newWorld(t, withPeople(people{}))
 	w.want(200, "PUT", "/bucket", "")
 	w.want(204, "DELETE", "/bucket?publicAccessBlock", "")
@@ -224,7 +224,7 @@ func TestPoliciesThatAreRefused(t *testing.T) {
 	ann := strings.Replace(policyDoc(readsAll), `"*"`, `{"AWS":"arn:aws:iam::222222222222:user/ann"}`, 1)
 	w.want(204, "PUT", "/bucket?policy", ann)
 	if a := w.want(200, "GET", "/bucket?policy", ""); a.body != strings.Replace(ann, "user/ann", "user/anna", 1) {
-		t.Errorf("under her name of today the policy is %s", a.body)
+		t.Errorf("after the rename, the policy is %s", a.body)
 	}
 	b, _ := w.store.HeadBucket(t.Context(), "bucket")
 	for id, want := range map[string]policy.Outcome{"AIDAANN": policy.Allowed, "AIDAOTHER": policy.ImplicitDeny} {
@@ -241,7 +241,7 @@ func TestPoliciesThatAreRefused(t *testing.T) {
 }
 
 // The owner's root user can always change the policy, and other accounts never can.
-func TestAPolicyThatShutsEverybodyOutCanBeRemoved(t *testing.T) {
+func TestDenyAllPolicyCanBeRemoved(t *testing.T) {
 	w := newWorld(t, withPeople(people{}))
 	w.play([]step{
 		{owner, "PUT", "/bucket", "", nil, 200, ""},
@@ -280,7 +280,7 @@ func TestObjectsWithACLs(t *testing.T) {
 				a = w.doAs(otherKey, "GET", "/bucket/"+key+"?acl", "")
 			}
 			if a.StatusCode != 200 || grants(t, a.body) != want {
-				t.Errorf("%s is told of %s: %d %s, want %s", who, key, a.StatusCode, a.body, want)
+				t.Errorf("%s reads %s: %d %s, want %s", who, key, a.StatusCode, a.body, want)
 			}
 		}
 		w.play([]step{
@@ -389,7 +389,7 @@ func TestObjectOwnershipAcrossAccounts(t *testing.T) {
 	}
 }
 
-func TestTheBucketsOwnerCanForbidToShare(t *testing.T) {
+func TestBucketOwnerCanForbidSharing(t *testing.T) {
 	w := newWorld(t, withPeople(people{}))
 	w.want(200, "PUT", "/bucket", "", "X-Amz-Object-Ownership", "ObjectWriter")
 	w.want(204, "DELETE", "/bucket?publicAccessBlock", "")
@@ -411,7 +411,7 @@ func TestListingMetadataRequiresReadPermission(t *testing.T) {
 	w.play([]step{{other, "PUT", "/bucket/theirs", "x", []string{"X-Amz-Meta-Colour", "red"}, 200, ""}})
 	list := w.want(200, "GET", "/bucket?list-type=2&metadata=true", "").body
 	if !strings.Contains(list, "blue") || strings.Contains(list, "red") {
-		t.Errorf("the owner of one object and not of the other is told\n%s", list)
+		t.Errorf("the owner of only one of the objects received\n%s", list)
 	}
 }
 
@@ -468,7 +468,7 @@ func TestOpenBuckets(t *testing.T) {
 	})
 }
 
-func TestOpenBucketsAnswerAsOtherStores(t *testing.T) {
+func TestOpenBucketsRespondLikeOtherStores(t *testing.T) {
 	w := newWorld(t, withPeople(people{}), func(c *Config) { c.OpenBuckets = true })
 	w.want(200, "PUT", "/bucket", "")
 	status := func(when, public string) {
@@ -542,11 +542,11 @@ func TestOpenBucketsAnswerAsOtherStores(t *testing.T) {
 		{owner, "PUT", "/bucket/k", "x", []string{"X-Amz-Checksum-Algorithm", "CRC"}, 400, "InvalidRequest"},
 	})
 	if a := w.want(200, "PUT", "/bucket/k", "hello", "X-Amz-Checksum-Algorithm", "CRC32C"); a.Header.Get("X-Amz-Checksum-Crc32c") != "mnG7TA==" {
-		t.Errorf("the checksum that was asked for is not told: %v", a.Header)
+		t.Errorf("the requested checksum is missing from %v", a.Header)
 	}
 }
 
-func TestACLsThatAreRefused(t *testing.T) {
+func TestInvalidACLsAreRejected(t *testing.T) {
 	const logs = "http://acs.amazonaws.com/groups/s3/LogDelivery"
 	doc := func(owner, grantee, permission string) string {
 		return "<AccessControlPolicy>" + owner + "<AccessControlList><Grant>" + grantee + "<Permission>" + permission + "</Permission></Grant></AccessControlList></AccessControlPolicy>"
@@ -590,7 +590,7 @@ func TestACLsThatAreRefused(t *testing.T) {
 			t.Errorf("%s: the grants are %s", target, a.body)
 		}
 		if a := w.want(200, "GET", target, ""); w.do("PUT", target, a.body).StatusCode != 200 {
-			t.Errorf("%s: what was told is refused: %s", target, a.body)
+			t.Errorf("%s: the returned ACL is rejected: %s", target, a.body)
 		}
 	}
 	w.want(200, "PUT", "/bucket?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
@@ -616,7 +616,7 @@ func FuzzParseACL(f *testing.F) {
 		told := string(h.aclDocument(list).body)
 		again, err := c.parseACL(told)
 		if err != nil || !slices.Equal(list.Grants, again.Grants) || list.Owner != again.Owner {
-			t.Errorf("%q was read as %+v, told as %s, and read as %+v, %v", text, list, told, again, err)
+			t.Errorf("%q was parsed as %+v, encoded as %s, and parsed again as %+v, %v", text, list, told, again, err)
 		}
 	})
 }

@@ -91,7 +91,7 @@ func TestSignatureVersion2(t *testing.T) {
 		req.URL.RawQuery += "&content-type=text%2Fhtml&if-none-match=*"
 		want(req, 200, "")
 		if a := w.do("HEAD", "/bucket/page", ""); on && a.Header.Get("Content-Type") != "binary/octet-stream" {
-			t.Errorf("a type that nobody signed: %v", a.Header)
+			t.Errorf("an unsigned Content-Type was stored: %v", a.Header)
 		}
 		// A signature for one bucket is invalid for another bucket in the host name.
 		req = sign(w.request("GET", "/bucket/dir/a%20b", ""), false)

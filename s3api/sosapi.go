@@ -21,9 +21,9 @@ const (
 	sosapiCapacity = sosapiFolder + "capacity.xml"
 )
 
-// wantsSOSAPI reports whether a read that failed with err requests a generated object, and the
+// isSOSAPIRequest reports whether a read that failed with err requests a generated object, and the
 // caller may read it.
-func (c *call) wantsSOSAPI(err error, o *object.GetOptions) bool {
+func (c *call) isSOSAPIRequest(err error, o *object.GetOptions) bool {
 	return (c.key == sosapiSystem || c.key == sosapiCapacity) && errors.Is(err, object.ErrNoSuchKey) && o.VersionID == nil &&
 		c.h.Space != nil && !c.auth.Identity.Anonymous && c.allowRead(&object.Info{}) == nil
 }

@@ -23,7 +23,7 @@ const (
 func (h *Handler) getObjectTagging(c *call) (*response, error) {
 	info, err := c.headVersion()
 	if err != nil {
-		return nil, c.noTags(err)
+		return nil, c.taggingError(err)
 	}
 	x := newXML("Tagging", 192+len(info.Tags)*96)
 	x.open("TagSet")
@@ -66,14 +66,14 @@ func (h *Handler) setTags(c *call, tags []metadata.Field, status int) (*response
 		return nil
 	})
 	if err != nil {
-		return nil, c.noTags(c.readError(err))
+		return nil, c.taggingError(c.readError(err))
 	}
 	return (&response{status: status}).setVersion(&info), nil
 }
 
-// noTags converts NoSuchKey into AWS's error for tagging operations. For a delete marker, which
+// taggingError converts NoSuchKey into AWS's error for tagging operations. For a delete marker, which
 // cannot have tags, that is MethodNotAllowed.
-func (c *call) noTags(err error) error {
+func (c *call) taggingError(err error) error {
 	var f *object.Failure
 	if !errors.As(err, &f) || f.Reason != object.ErrNoSuchKey {
 		return err
@@ -113,7 +113,7 @@ func (c *call) newTags() ([]metadata.Field, error) {
 	if err != nil || len(tags) == 0 {
 		return nil, err
 	}
-	return tags, c.allowTagsOnUpload(c.target())
+	return tags, c.allowTagsOnUpload(c.urlTarget())
 }
 
 func readTagsAction(version bool) string {
@@ -126,7 +126,7 @@ func readTagsAction(version bool) string {
 // setTagCount sets the tag count header if the object has tags and the caller may read them, as AWS
 // does.
 func (p *response) setTagCount(c *call, i *object.Info) {
-	on := c.target()
+	on := c.urlTarget()
 	on.object = i
 	if len(i.Tags) > 0 && c.allow(readTagsAction(c.query.has("versionId")), on) == nil {
 		p.set("X-Amz-Tagging-Count", strconv.Itoa(len(i.Tags)))
@@ -189,10 +189,10 @@ func readTagging(root *element) ([]metadata.Field, error) {
 	if root.leaf() && root.trimmed() == "" {
 		return nil, nil // SDKs omit the TagSet element if there are no tags.
 	}
-	if len(root.kids) != 1 || root.kids[0].name != "TagSet" {
+	if len(root.children) != 1 || root.children[0].name != "TagSet" {
 		return nil, errXML
 	}
-	return readTagSet(&root.kids[0])
+	return readTagSet(&root.children[0])
 }
 
 // readTagSet reads the tags in an element.
@@ -201,8 +201,8 @@ func readTagSet(set *element) ([]metadata.Field, error) {
 		return nil, errXML
 	}
 	var tags []metadata.Field
-	for i := range set.kids {
-		tag, err := parseTag(&set.kids[i])
+	for i := range set.children {
+		tag, err := parseTag(&set.children[i])
 		if err != nil {
 			return nil, err
 		}
@@ -220,12 +220,12 @@ func checkUniqueTags(tags []metadata.Field) error {
 
 func parseTag(e *element) (metadata.Field, error) {
 	var f metadata.Field
-	if e.name != "Tag" || len(e.kids) != 2 {
+	if e.name != "Tag" || len(e.children) != 2 {
 		return f, errXML
 	}
 	once := onceSet{}
-	for i := range e.kids {
-		kid := &e.kids[i]
+	for i := range e.children {
+		kid := &e.children[i]
 		if !once.first(kid) || !kid.leaf() {
 			return f, errXML
 		}

@@ -326,7 +326,7 @@ func TestTagLimits(t *testing.T) {
 }
 
 // A request with two x-amz-tagging headers is rejected. The headers are not merged.
-func TestTaggingHeaderStandsOnce(t *testing.T) {
+func TestTaggingHeaderMayOccurOnlyOnce(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	req := w.request("PUT", "/bucket/k", "")
@@ -410,14 +410,14 @@ func TestTaggingPermissions(t *testing.T) {
 			d.set(action)
 			for _, m := range []string{"GET", "HEAD"} {
 				if a := w.want(200, m, target, ""); a.Header.Get("X-Amz-Tagging-Count") != "" {
-					t.Errorf("%s %s without %s tells the count", m, target, action)
+					t.Errorf("%s %s without %s reveals the tag count", m, target, action)
 				}
 			}
 		}
 		d.set()
 		w.want(200, "GET", "/bucket/plain", "")
 		if slices.ContainsFunc(d.asked, func(s string) bool { return strings.Contains(s, "Tagging") }) {
-			t.Errorf("asked of an object without tags: %v", d.asked)
+			t.Errorf("actions checked for an object without tags: %v", d.asked)
 		}
 	}, func(c *Config) { c.Authorizer = d })
 }

@@ -100,7 +100,7 @@ func (h *Handler) uploadPart(c *call) (*response, error) {
 			"Checksum Type mismatch occurred, expected checksum Type: "+strings.ToLower(up.ChecksumAlgorithm.String())+", actual checksum Type: "+strings.ToLower(d.algorithm.String()),
 		)
 	}
-	if err := c.lockedBody(&d, up.Locked, "Put Part"); err != nil {
+	if err := c.requireChecksumIfLocked(&d, up.Locked, "Put Part"); err != nil {
 		return nil, err
 	}
 	o := object.PartOptions{Size: size, Checksums: partChecksums(&up, d.algorithm)}
@@ -193,11 +193,11 @@ func (h *Handler) uploadPartCopy(c *call) (*response, error) {
 		return nil, err
 	}
 	o.Put.NoMD5 = true
-	o.Begun = c.keep
+	o.Begun = c.startKeepalive
 	res, err := h.Store.CopyPart(c.ctx, src.bucket, src.key, c.info, c.key, up.UploadID, number, r, o)
 	c.touched("GetObject", &src.bucket, src.key, src.versionID, err)
 	if err != nil {
-		err = src.error(c, err)
+		err = src.publicError(c, err)
 	}
 	if errors.Is(err, object.ErrInvalidRange) {
 		f := &object.Failure{}
@@ -214,7 +214,7 @@ func (h *Handler) uploadPartCopy(c *call) (*response, error) {
 	x.etag(res.Info.ETag)
 	x.checksums(uploadChecksums(res.Info.Checksums, &up), false)
 	x.close("CopyPartResult")
-	return c.setEncryptionHeaders(respond(x).setSome("X-Amz-Copy-Source-Version-Id", res.SourceVersionID), up.Encryption), nil
+	return c.setEncryptionHeaders(respond(x).setIfNotEmpty("X-Amz-Copy-Source-Version-Id", res.SourceVersionID), up.Encryption), nil
 }
 
 func (h *Handler) completeMultipartUpload(c *call) (*response, error) {
@@ -249,7 +249,7 @@ func (h *Handler) completeMultipartUpload(c *call) (*response, error) {
 			return nil, err
 		}
 	}
-	doc, err := c.readPlain(maxCompleteBody)
+	doc, err := c.readBody(maxCompleteBody)
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +269,7 @@ func (h *Handler) completeMultipartUpload(c *call) (*response, error) {
 	if h.openBuckets() && c.omitsChecksumType(&o) {
 		o.ChecksumType = checksum.FullObject
 	}
-	o.Begun = c.keep
+	o.Begun = c.startKeepalive
 	info, err := h.Store.CompleteUpload(c.ctx, c.info, c.key, c.query.get("uploadId"), parts, o)
 	if err != nil {
 		return nil, c.explainCompletion(err, &o)

@@ -24,7 +24,7 @@ const (
 type usage struct {
 	c                 *call
 	client            budget.Client
-	leave             func() // releases the slot; nil once that is done
+	release           func() // releases the slot; nil once that is done
 	request, response *budget.Lease
 }
 
@@ -38,8 +38,8 @@ func BudgetOwner(id *auth.Identity, storeID string) budget.Owner {
 }
 
 // begin takes over the slot of the authenticated request c, and returns its new context.
-func (u *usage) begin(c *call, leave func()) context.Context {
-	if u.c, u.leave = c, leave; c.h.Budget == nil {
+func (u *usage) begin(c *call, release func()) context.Context {
+	if u.c, u.release = c, release; c.h.Budget == nil {
 		return c.ctx
 	}
 	u.client = budget.Client{Context: c.ctx, Owner: BudgetOwner(&c.auth.Identity, c.h.StoreID), Conn: u}
@@ -53,9 +53,9 @@ func (u *usage) BeginStream() { u.releaseSlot() }
 func (u *usage) WidenSendQueue(wide bool) { httpfront.WidenSendQueue(u.c.r, wide) }
 
 func (u *usage) releaseSlot() {
-	if leave := u.leave; leave != nil {
-		u.leave = nil
-		leave()
+	if release := u.release; release != nil {
+		u.release = nil
+		release()
 	}
 }
 

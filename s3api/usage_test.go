@@ -32,7 +32,7 @@ func (s slowPuts) Put(ctx context.Context, b bucket.Bucket, key string, body io.
 	}
 	if key == "large" || key == "small" {
 		s.entered <- struct{}{}
-		<-s.leave
+		<-s.release
 	}
 	return s.fakeStore.Put(ctx, b, key, body, o)
 }
@@ -52,7 +52,7 @@ func TestSlowUploadsLeaveSlotsForOtherRequests(t *testing.T) {
 	w.wantCode(503, "SlowDown", "PUT", "/bucket/large", "data")
 	start("small")
 	w.want(200, "HEAD", "/bucket/other", "")
-	close(store.leave)
+	close(store.release)
 	if first, second := <-done, <-done; first != 200 || second != 200 {
 		t.Errorf("the uploads got %d and %d", first, second)
 	}
@@ -61,7 +61,7 @@ func TestSlowUploadsLeaveSlotsForOtherRequests(t *testing.T) {
 func TestDeliveryDoesNotQueueBehindBackgroundWrites(t *testing.T) {
 	b := budget.New(budget.Config{Limits: [budget.Kinds]budget.Limit{budget.BackgroundWrites: {Streams: 1}}})
 	store := slowPuts{blocking{newFake(), make(chan struct{}, 1), make(chan struct{})}, b}
-	close(store.leave)
+	close(store.release)
 	w := newWorld(t, withPeople(people{}), func(c *Config) { c.Store, c.Budget = store, b })
 	w.want(200, "PUT", "/logs", "")
 	w.want(204, "PUT", "/logs?policy",

@@ -45,8 +45,8 @@ func parseWebsite(doc *element) (*bucket.Website, error) {
 	}
 	index := false
 	once := onceSet{}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if !once.first(e) {
 			return nil, errXML
 		}
@@ -74,7 +74,7 @@ func parseWebsite(doc *element) (*bucket.Website, error) {
 		}
 	}
 	switch {
-	case site.All != nil && len(doc.kids) > 1:
+	case site.All != nil && len(doc.children) > 1:
 		return nil, invalid("RedirectAllRequestsTo", "not null", "RedirectAllRequestsTo cannot be provided in conjunction with other Routing Rules.")
 	case site.All != nil:
 	case !index:
@@ -87,31 +87,31 @@ func parseWebsite(doc *element) (*bucket.Website, error) {
 
 // only returns the text of e's only child, which must have the given name.
 func (e *element) only(name string) (string, error) {
-	if len(e.kids) != 1 || e.kids[0].name != name || !e.kids[0].leaf() {
+	if len(e.children) != 1 || e.children[0].name != name || !e.children[0].leaf() {
 		return "", errXML
 	}
-	return e.kids[0].text, nil
+	return e.children[0].text, nil
 }
 
 func parseRoutingRules(doc *element) (rules []bucket.RoutingRule, err error) {
-	if len(doc.kids) == 0 {
+	if len(doc.children) == 0 {
 		return nil, errXML
 	}
-	if len(doc.kids) > bucket.MaxRoutingRules {
+	if len(doc.children) > bucket.MaxRoutingRules {
 		return nil, fail(
 			"InvalidRequest",
-			strconv.Itoa(len(doc.kids))+" routing rules provided, the number of routing rules in a website configuration is limited to "+strconv.Itoa(bucket.MaxRoutingRules)+".",
+			strconv.Itoa(len(doc.children))+" routing rules provided, the number of routing rules in a website configuration is limited to "+strconv.Itoa(bucket.MaxRoutingRules)+".",
 		)
 	}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if e.name != "RoutingRule" {
 			return nil, errXML
 		}
 		var rule bucket.RoutingRule
 		once := onceSet{}
-		for j := range e.kids {
-			switch part := &e.kids[j]; {
+		for j := range e.children {
+			switch part := &e.children[j]; {
 			case !once.first(part):
 				err = errXML
 			case part.name == "Condition":
@@ -134,12 +134,12 @@ func parseRoutingRules(doc *element) (rules []bucket.RoutingRule, err error) {
 }
 
 func parseCondition(doc *element, rule *bucket.RoutingRule) error {
-	if len(doc.kids) == 0 {
+	if len(doc.children) == 0 {
 		return fail("InvalidRequest", "Condition cannot be empty. To redirect all requests without a condition, the condition element shouldn't be present.")
 	}
 	once := onceSet{}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if !once.first(e) || !e.leaf() {
 			return errXML
 		}
@@ -160,12 +160,12 @@ func parseCondition(doc *element, rule *bucket.RoutingRule) error {
 }
 
 func parseRedirect(doc *element, to *bucket.Redirect) error {
-	if len(doc.kids) == 0 {
+	if len(doc.children) == 0 {
 		return errXML
 	}
 	once := onceSet{}
-	for i := range doc.kids {
-		e := &doc.kids[i]
+	for i := range doc.children {
+		e := &doc.children[i]
 		if !once.first(e) || !e.leaf() {
 			return errXML
 		}
@@ -232,7 +232,7 @@ func (x *xmlBuf) routingRule(r *bucket.RoutingRule) {
 	x.open("RoutingRule")
 	if r.Prefix != "" || r.Status != 0 {
 		x.open("Condition")
-		x.some("KeyPrefixEquals", r.Prefix)
+		x.elemIfSet("KeyPrefixEquals", r.Prefix)
 		if r.Status != 0 {
 			x.int("HttpErrorCodeReturnedEquals", int64(r.Status))
 		}
@@ -244,8 +244,8 @@ func (x *xmlBuf) routingRule(r *bucket.RoutingRule) {
 
 func (x *xmlBuf) redirect(name string, to *bucket.Redirect) {
 	x.open(name)
-	x.some("HostName", to.Host)
-	x.some("Protocol", to.Protocol)
+	x.elemIfSet("HostName", to.Host)
+	x.elemIfSet("Protocol", to.Protocol)
 	if to.Status != 0 {
 		x.int("HttpRedirectCode", int64(to.Status))
 	}

@@ -15,7 +15,7 @@ func websiteDoc(inner string) string {
 
 const indexed = "<IndexDocument><Suffix>index.html</Suffix></IndexDocument>"
 
-func TestConfigurationsOfWebsites(t *testing.T) {
+func TestWebsiteConfiguration(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		w.want(200, "PUT", "/bucket", "")
 		rule := func(inner string) string {
@@ -43,7 +43,7 @@ func TestConfigurationsOfWebsites(t *testing.T) {
 			}
 		}
 		if a := w.do("GET", "/bucket?website", ""); a.StatusCode != 404 || a.code() != "NoSuchWebsiteConfiguration" {
-			t.Errorf("what was refused is there: %d %s", a.StatusCode, a.body)
+			t.Errorf("a rejected configuration was stored: %d %s", a.StatusCode, a.body)
 		}
 		for _, inner := range []string{
 			"<RedirectAllRequestsTo><HostName>h:80</HostName><Protocol>https</Protocol></RedirectAllRequestsTo>",
@@ -153,7 +153,7 @@ func TestBucketsAsWebsites(t *testing.T) {
 	}, withPeople(people{}), websites)
 }
 
-func TestRedirectsOfWebsites(t *testing.T) {
+func TestWebsiteRedirects(t *testing.T) {
 	w := newWorld(t, withPeople(people{}), websites)
 	w.want(200, "PUT", "/bucket", "")
 	w.want(204, "DELETE", "/bucket?publicAccessBlock", "")
@@ -191,7 +191,7 @@ func TestRedirectsOfWebsites(t *testing.T) {
 	}
 }
 
-func TestObjectsThatAreRedirects(t *testing.T) {
+func TestObjectRedirects(t *testing.T) {
 	onEveryStore(t, func(t *testing.T, w *world) {
 		const header = "X-Amz-Website-Redirect-Location"
 		w.want(200, "PUT", "/bucket", "")

@@ -38,10 +38,10 @@ func HostWebsite(domains []string) func(host string) string {
 	}
 }
 
-// page handles a website request.
-func (h *Handler) page(c *call) (*response, error) {
-	if c.missing != nil {
-		return nil, c.missing
+// serveWebsitePage handles a website request.
+func (h *Handler) serveWebsitePage(c *call) (*response, error) {
+	if c.bucketErr != nil {
+		return nil, c.bucketErr
 	}
 	site, path := c.info.Config.Website(), c.key
 	if site == nil {
@@ -80,7 +80,7 @@ func (h *Handler) page(c *call) (*response, error) {
 		c.r.Header.Del(name)
 	}
 	if p, err = c.readPage(site.Error); err != nil {
-		c.noErrorPage, c.key = h.explain(c, err), key
+		c.errorPageErr, c.key = h.explain(c, err), key
 		return nil, f
 	}
 	if p.status == 0 {
@@ -104,7 +104,7 @@ func websiteErrorHeaders(f *failure) []field {
 // readPage returns a publicly readable object, or its redirect.
 func (c *call) readPage(key string) (*response, error) {
 	c.key, c.rec.Key, c.undecided = key, key, nil
-	if err := c.allowBefore("s3:GetObject", target{bucket: &c.info, key: key, reads: true}); err != nil {
+	if err := c.allowBefore("s3:GetObject", target{bucket: &c.info, key: key, readsRecord: true}); err != nil {
 		return nil, err
 	}
 	var p *response
@@ -132,14 +132,14 @@ func (c *call) readPage(key string) (*response, error) {
 // readable index document.
 func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
 	var f *failure
-	if !missing(err) && !(errors.As(err, &f) && f.code == "AccessDenied") {
+	if !isMissingObject(err) && !(errors.As(err, &f) && f.code == "AccessDenied") {
 		// Without list permission, a missing key is reported as AccessDenied.
 		return false
 	}
 	key, undecided := c.key, c.undecided
 	defer func() { c.key, c.undecided = key, undecided }()
 	c.key, c.undecided = path+"/"+site.Index, nil
-	if c.allowBefore("s3:GetObject", target{bucket: &c.info, key: c.key, reads: true}) != nil {
+	if c.allowBefore("s3:GetObject", target{bucket: &c.info, key: c.key, readsRecord: true}) != nil {
 		return false
 	}
 	_, err = c.headVersion()
@@ -185,7 +185,7 @@ func redirectTarget(to *bucket.Redirect, rest, query string) string {
 	if hash >= 0 && to.Key != nil {
 		target, fragment, hash = target[:hash], target[hash:], -1
 	}
-	return target + either(strings.Contains(target[hash+1:], "?"), "&", "?") + query + fragment
+	return target + choose(strings.Contains(target[hash+1:], "?"), "&", "?") + query + fragment
 }
 
 // appendURLText appends s, escaping only the bytes that cannot appear in a URL (RFC 3986).
@@ -219,9 +219,9 @@ func (c *call) errorPage(f *failure) []byte {
 	item("RequestId", c.rec.RequestID)
 	item("HostId", c.h.hostID)
 	b.WriteString("</ul>\n")
-	if c.noErrorPage != nil {
+	if c.errorPageErr != nil {
 		b.WriteString("<h3>An Error Occurred While Attempting to Retrieve a Custom Error Document</h3>\n")
-		list(c.noErrorPage)
+		list(c.errorPageErr)
 		b.WriteString("</ul>\n")
 	}
 	b.WriteString("<hr/>\n</body>\n</html>\n")

@@ -41,11 +41,11 @@ func testOddKeys(t *testing.T, w *world) {
 	}
 	for i, key := range oddKeys {
 		if a := w.want(200, "GET", "/bucket/"+escape(key), ""); a.body != fmt.Sprint("body ", i) {
-			t.Errorf("%q holds %q", key, a.body)
+			t.Errorf("%q contains %q", key, a.body)
 		}
 		a := w.want(200, "GET", "/"+escape(key), "", "Host", "bucket.s3.example.test")
 		if a.body != fmt.Sprint("body ", i) {
-			t.Errorf("%q by host name holds %q", key, a.body)
+			t.Errorf("%q by host name contains %q", key, a.body)
 		}
 	}
 	want := slices.Sorted(slices.Values(oddKeys))
@@ -55,11 +55,11 @@ func testOddKeys(t *testing.T, w *world) {
 			t.Fatalf("%s: %v", target, err)
 		}
 		var got []string
-		for _, e := range doc.kids {
+		for _, e := range doc.children {
 			if e.name != "Contents" && e.name != "Version" {
 				continue
 			}
-			key := e.kids[0].text
+			key := e.children[0].text
 			if strings.Contains(target, "encoding") {
 				key, _ = url.PathUnescape(key)
 			}
@@ -85,7 +85,7 @@ func testOddKeys(t *testing.T, w *world) {
 	w.want(204, "DELETE", "/bucket", "")
 }
 
-func TestKeysThatCannotBe(t *testing.T) {
+func TestInvalidKeysAreRejected(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	for target, code := range map[string]string{
@@ -202,7 +202,7 @@ func TestErrorTable(t *testing.T) {
 	}
 }
 
-func TestRefusalsOfAuth(t *testing.T) {
+func TestAuthenticationErrors(t *testing.T) {
 	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	sign := func(key, secret string, at time.Time, change func(*http.Request)) *answer {
@@ -245,16 +245,16 @@ func TestRefusalsOfAuth(t *testing.T) {
 		}
 	}
 	if a := w.do("GET", "/bucket/k", ""); a.StatusCode != 404 {
-		t.Errorf("a refused body was stored: %d %s", a.StatusCode, a.body)
+		t.Errorf("a rejected body was stored: %d %s", a.StatusCode, a.body)
 	}
 	for _, secret := range []string{testSecret} {
 		if a := sign(testKey, "wrong", time.Now(), nil); strings.Contains(strings.Replace(a.body, "secret access key", "", 1), ">"+secret+"<") {
-			t.Errorf("an error tells a secret: %s", a.body)
+			t.Errorf("an error reveals a secret: %s", a.body)
 		}
 	}
 }
 
-func TestPutRefusals(t *testing.T) { onEveryStore(t, testPutRefusals) }
+func TestPutErrors(t *testing.T) { onEveryStore(t, testPutRefusals) }
 
 func testPutRefusals(t *testing.T, w *world) {
 	w.want(200, "PUT", "/bucket", "")
@@ -299,12 +299,12 @@ func testPutRefusals(t *testing.T, w *world) {
 		}
 	}
 	if a := w.want(200, "GET", "/bucket/there", ""); a.body != "x" {
-		t.Errorf("a refused PUT changed the object: %q", a.body)
+		t.Errorf("a rejected PUT changed the object: %q", a.body)
 	}
 	// S3 ignores unknown x-amz headers.
 	w.want(200, "PUT", "/bucket/unheard", "body", "X-Amz-Foo", "bar")
 	if a := w.do("PUT", "/bucket/absent", "body", "If-Match", `"x"`); a.StatusCode != 404 || a.code() != "NoSuchKey" {
-		t.Errorf("If-Match on nothing: %d %s", a.StatusCode, a.body)
+		t.Errorf("If-Match on a missing key: got %d %s", a.StatusCode, a.body)
 	}
 	if a := w.do("PUT", "/bucket/k?versionId=null", "body"); a.StatusCode != 400 || a.code() != "InvalidArgument" {
 		t.Errorf("PUT of a version: %d %s", a.StatusCode, a.body)
@@ -481,7 +481,7 @@ func TestTheSignedHostNamesTheBucket(t *testing.T) {
 	}
 }
 
-func TestNextAnswersBelowTheDash(t *testing.T) {
+func TestNextHandlesTheDashPath(t *testing.T) {
 	w := newWorld(t, func(c *Config) {
 		c.Next = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Amz-Request-Id", "n")
@@ -525,22 +525,22 @@ func testContinue(t *testing.T, w *world) {
 		return strings.TrimSpace(line)
 	}
 	if got := first("/bucket/new"); got != "HTTP/1.1 100 Continue" {
-		t.Errorf("a good PUT is told %q", got)
+		t.Errorf("a valid PUT received %q", got)
 	}
 	for target, want := range map[string]string{"/nobucket/k": "404", "/bucket/k?renameObject": "501", "/bucket/there?acl": "400"} {
 		if got := first(target); !strings.Contains(got, want) {
-			t.Errorf("PUT %s is told %q, want %s", target, got, want)
+			t.Errorf("PUT %s received %q, want %s", target, got, want)
 		}
 	}
 	if got := first("/bucket/there", "If-None-Match", "*"); !strings.Contains(got, "412") {
-		t.Errorf("a failed condition is told %q", got)
+		t.Errorf("a PUT with a failed condition received %q", got)
 	}
 }
 
 // blocking is a fake store with channels that let a test block Get calls.
 type blocking struct {
 	*fakeStore
-	entered, leave chan struct{}
+	entered, release chan struct{}
 }
 
 func TestRequestBeyondTheLimitFailsWithSlowDown(t *testing.T) {
@@ -573,7 +573,7 @@ func TestRequestBeyondTheLimitFailsWithSlowDown(t *testing.T) {
 		if a := send("GET", "/bucket/k"); a.StatusCode != 503 || a.code() != "SlowDown" || a.Header.Get("Retry-After") == "" {
 			t.Errorf("the second request got %d %s, want 503 SlowDown with Retry-After", a.StatusCode, a.body)
 		}
-		close(b.leave)
+		close(b.release)
 		if got := <-done; got != 404 {
 			t.Errorf("the first request got %d, want 404", got)
 		}

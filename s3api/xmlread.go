@@ -20,10 +20,10 @@ const (
 // element is a parsed XML element. It has child elements or text, but never both. Its strings share
 // memory with the source document.
 type element struct {
-	name string
-	text string // character data with references resolved; blank if the element has children
-	kind string // value of the xsi:type attribute, used by ACL grantees
-	kids []element
+	name     string
+	text     string // character data with references resolved; blank if the element has children
+	kind     string // value of the xsi:type attribute, used by ACL grantees
+	children []element
 }
 
 var errXML = fail("MalformedXML", "")
@@ -45,7 +45,7 @@ func parseXML(doc string) (*element, error) {
 	}
 	// Compute an upper bound on the number of elements: each contains a < and a /, and is at least
 	// as long as <a/>.
-	p.room = make([]element, min(strings.Count(p.s, "<"), strings.Count(p.s, "/"), len(p.s)/len("<a/>"), maxXMLNodes-1))
+	p.scratch = make([]element, min(strings.Count(p.s, "<"), strings.Count(p.s, "/"), len(p.s)/len("<a/>"), maxXMLNodes-1))
 	var root element
 	if !p.element(&root, 0) || !p.skipMisc() || p.i != len(p.s) {
 		if p.exceeded != nil {
@@ -59,10 +59,10 @@ func parseXML(doc string) (*element, error) {
 type xmlParser struct {
 	s string
 	i int
-	// room stores all elements except the root in one allocation. room[:waiting] holds the children
+	// scratch stores all elements except the root in one allocation. scratch[:waiting] holds the children
 	// of elements whose end tag has not been reached yet. When an element ends, its children are
 	// moved to the end of room, and room is shortened to exclude them.
-	room    []element
+	scratch []element
 	waiting int
 	// exceeded is set if parsing stopped at a limit.
 	exceeded *failure
@@ -73,10 +73,10 @@ func (p *xmlParser) adopt(e *element, first int) {
 	if first == p.waiting {
 		return
 	}
-	at := len(p.room) - (p.waiting - first)
-	e.kids = p.room[at:len(p.room):len(p.room)]
-	copy(e.kids, p.room[first:p.waiting])
-	p.room, p.waiting = p.room[:at], first
+	at := len(p.scratch) - (p.waiting - first)
+	e.children = p.scratch[at:len(p.scratch):len(p.scratch)]
+	copy(e.children, p.scratch[first:p.waiting])
+	p.scratch, p.waiting = p.scratch[:at], first
 }
 
 func (p *xmlParser) has(prefix string) bool { return strings.HasPrefix(p.s[p.i:], prefix) }
@@ -264,7 +264,7 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		}
 		switch {
 		case p.has("</"):
-			if p.adopt(e, first); len(e.kids) > 0 && text != "" && strings.TrimLeft(text, " \t\r\n") != "" {
+			if p.adopt(e, first); len(e.children) > 0 && text != "" && strings.TrimLeft(text, " \t\r\n") != "" {
 				return false // none of the API's elements has mixed content
 			}
 			e.text = text
@@ -286,13 +286,13 @@ func (p *xmlParser) content(e *element, depth int) bool {
 		case p.has("<!"):
 			return false
 		default:
-			if p.waiting == len(p.room) {
+			if p.waiting == len(p.scratch) {
 				if strings.Count(p.s, "/") >= maxXMLNodes {
 					p.exceeded = overLimit("An XML document", maxXMLNodes, "elements")
 				}
 				return false
 			}
-			kid := &p.room[p.waiting]
+			kid := &p.scratch[p.waiting]
 			p.waiting++
 			if *kid = (element{}); !p.element(kid, depth+1) {
 				return false
@@ -428,4 +428,4 @@ func (e *element) trimmed() string {
 }
 
 // leaf reports whether e has no children.
-func (e *element) leaf() bool { return len(e.kids) == 0 }
+func (e *element) leaf() bool { return len(e.children) == 0 }

@@ -66,8 +66,8 @@ func (x *xmlBuf) elem(name, value string) {
 	x.close(name)
 }
 
-// some appends <name>value</name>, unless value is empty.
-func (x *xmlBuf) some(name, value string) {
+// elemIfSet appends <name>value</name>, unless value is empty.
+func (x *xmlBuf) elemIfSet(name, value string) {
 	if value != "" {
 		x.elem(name, value)
 	}

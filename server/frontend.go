@@ -50,7 +50,7 @@ const (
 // hostBucket returns a function that extracts the bucket name from a virtual-hosted or website host
 // name.
 func hostBucket(cfg *config.Server) func(host string) string {
-	s3, website := s3api.HostBucketBeside(cfg.Domains, cfg.Names()), s3api.HostWebsite(cfg.WebsiteDomains)
+	s3, website := s3api.HostBucketExcept(cfg.Domains, cfg.Names()), s3api.HostWebsite(cfg.WebsiteDomains)
 	return func(host string) string { return cmp.Or(website(host), s3(host)) }
 }
 

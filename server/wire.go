@@ -93,7 +93,7 @@ type stack struct {
 	locks   *lockclock.Clock
 
 	compressor *compress.Compressor // for object data
-	encryption *sse.Keeper          // for object data
+	encryption *sse.KeyManager      // for object data
 
 	// mesh and member are nil in a standalone server.
 	mesh   *peer.Mesh
@@ -508,7 +508,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	// cover the contents of admin requests.
 	adminVerifier := auth.NewVerifier(settingsGuard{s.engine.Freshness, s.account()}.configure(authConfig))
 	s.startStreams(cfg, adminVerifier)
-	authConfig.V2, authConfig.PostV2, authConfig.HostBucket = cfg.SigV2, cfg.SigV2 || cfg.SigV2Presigned, s3api.HostBucketBeside(cfg.Domains, cfg.Names())
+	authConfig.V2, authConfig.PostV2, authConfig.HostBucket = cfg.SigV2, cfg.SigV2 || cfg.SigV2Presigned, s3api.HostBucketExcept(cfg.Domains, cfg.Names())
 	authConfig.PresignedV2, authConfig.FormChecksums = cfg.SigV2Presigned, cfg.OpenBuckets
 	authConfig.FormChecksumsIf = s.minioMode
 	verifier := auth.NewVerifier(authConfig)

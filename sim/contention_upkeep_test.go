@@ -364,7 +364,7 @@ func (r *racer) rewrite(k *racedKey) {
 		return errs.Wrap("sim", ctx.Err())
 	}
 	var q *request
-	switch groups := object.Alike(basis.Versions); {
+	switch groups := object.DuplicateCandidates(basis.Versions); {
 	case len(groups) > 0 && r.intn(2) == 0:
 		q = r.send("Merge", k, fmt.Sprintf("%x", groups[0]), func(ctx context.Context, s *object.Store) error {
 			done, err := s.Merge(ctx, a, groups[0], pace)
@@ -410,10 +410,10 @@ func (r *racer) inspect(k *racedKey) {
 	}
 	rules := &bucket.Lifecycle{Rules: []bucket.LifecycleRule{{ID: "try", Status: bucket.RuleEnabled,
 		Filter: &bucket.LifecycleFilter{Prefix: &k.name}, Expiration: &bucket.LifecycleExpiration{Days: new(1)}}}}
-	var got object.TriedRule
+	var got object.RuleEffect
 	q := r.send("TryLifecycle", k, "", func(ctx context.Context, s *object.Store) error {
 		list, err := s.TryLifecycle(ctx, r.b.handle, rules, r.w.began.AddDate(0, 1, 0), contentionDay)
-		if i := slices.IndexFunc(list, func(t object.TriedRule) bool { return t.Action == bucket.Expire }); i >= 0 {
+		if i := slices.IndexFunc(list, func(t object.RuleEffect) bool { return t.Action == bucket.Expire }); i >= 0 {
 			got = list[i]
 		}
 		return err

@@ -329,7 +329,7 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 	q.justify(func(s *keyState) []rejection {
 		switch x := s.upload(u); {
 		case x.is(uploadOpen), x.is(uploadCompleting) && x.parts == parts:
-			return slices.Concat(cond.rejectWrite(s), rejectIf(written(s, false), object.ErrWrittenMeanwhile),
+			return slices.Concat(cond.rejectWrite(s), rejectIf(written(s, false), object.ErrWrittenSinceUpload),
 				rejectIf(invalid(x, false), object.ErrInvalidPart))
 		default:
 			return rejectIf(!x.is(uploadCompleted) || x.parts != parts || forgotten, object.ErrNoSuchUpload)

@@ -93,8 +93,8 @@ func (g *grid) inspectStock() {
 			g.w.failf("%s/%s: inspection: %v", stockBucket, x.key, err)
 			continue
 		}
-		rows := slices.ContainsFunc(in.Rows, func(r object.RowPlace) bool { return !r.Present })
-		shards := slices.ContainsFunc(in.Shards, func(p object.ShardPlace) bool { return p.Status != object.ShardVerified })
+		rows := slices.ContainsFunc(in.Rows, func(r object.RowLocation) bool { return !r.Present })
+		shards := slices.ContainsFunc(in.Shards, func(p object.ShardLocation) bool { return p.Status != object.ShardVerified })
 		p, err := erasure.ParseProfile(in.Profile)
 		if d := (metadata.Data{Profile: p}); rows || shards || err != nil || p != g.w.profile && (x.key != "s/0" || !d.Suits(g.w.profile)) {
 			g.w.failf("%s/%s is degraded, or its profile is not %v: %+v", stockBucket, x.key, g.w.profile, in)

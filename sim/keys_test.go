@@ -52,7 +52,7 @@ func (s *server) openKeys(ctx context.Context) error {
 }
 
 // encryption returns an sse.Keeper that uses the keys, or nil if k is nil.
-func (k *serverKeys) encryption() *sse.Keeper {
+func (k *serverKeys) encryption() *sse.KeyManager {
 	if k == nil {
 		return nil
 	}

@@ -269,7 +269,7 @@ func (l mirrorLink) Verify(ctx context.Context, t *replicate.Transfer) (differen
 		}
 		if absent != (t.Version == nil) || !absent && o.Info.ETag != t.Version.ETag {
 			difference = replicate.ClientChange
-			if len(t.Delayed) >= object.MaxDoubtful || slices.ContainsFunc(t.Delayed, func(sent object.Content) bool {
+			if len(t.Delayed) >= object.MaxUnresolved || slices.ContainsFunc(t.Delayed, func(sent object.Content) bool {
 				return absent && sent == object.Content{} || !absent && sent.ETag == o.Info.ETag
 			}) {
 				difference = replicate.OtherData

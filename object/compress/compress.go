@@ -26,10 +26,10 @@ import (
 )
 
 const (
-	block   = 256 << 10 // uncompressed bytes per frame
-	largest = 16 << 20
-	least   = 4 << 10 // smaller inputs save no space
-	atOnce  = 16      // concurrent compressions; at most 512 MiB in total
+	block         = 256 << 10 // uncompressed bytes per frame
+	maxInput      = 16 << 20
+	minInput      = 4 << 10 // smaller inputs save no space
+	maxConcurrent = 16      // concurrent compressions; at most 512 MiB in total
 )
 
 // Compressor creates compression transforms. It is safe for concurrent use.
@@ -49,23 +49,23 @@ func New() (*Compressor, error) {
 	if err != nil {
 		return nil, errs.As("compress.New", errs.Internal, err)
 	}
-	return &Compressor{encoder: e, decoder: d, slots: make(chan struct{}, atOnce)}, nil
+	return &Compressor{encoder: e, decoder: d, slots: make(chan struct{}, maxConcurrent)}, nil
 }
 
 // Transform returns a transform for a single object or part.
-func (c *Compressor) Transform() object.Transform { return &body{c: c} }
+func (c *Compressor) Transform() object.Transform { return &compression{c: c} }
 
-// body is an object.Transform.
-type body struct {
+// compression is an object.Transform.
+type compression struct {
 	c      *Compressor
 	frames []int // frame sizes; nil if the data is stored uncompressed
 	stored int64
 }
 
 // Reader implements object.Transform. If it tries to compress, it reads all of r before returning.
-func (b *body) Reader(r io.Reader, size int64) io.Reader {
+func (b *compression) Reader(r io.Reader, size int64) io.Reader {
 	b.frames, b.stored = nil, size
-	if size < least || size > largest {
+	if size < minInput || size > maxInput {
 		return r
 	}
 	select {
@@ -100,8 +100,8 @@ func (b *body) Reader(r io.Reader, size int64) io.Reader {
 }
 
 // BufferSize implements object.Buffering. The input and the output are both in memory.
-func (b *body) BufferSize(size int64) int64 {
-	if size < least || size > largest {
+func (b *compression) BufferSize(size int64) int64 {
+	if size < minInput || size > maxInput {
 		return 0
 	}
 	return 2 * size
@@ -114,10 +114,10 @@ type failing struct{ err error }
 func (f failing) Read([]byte) (int, error) { return 0, f.err }
 
 // StoredSize implements object.Transform. It is called after Reader.
-func (b *body) StoredSize(int64) int64 { return b.stored }
+func (b *compression) StoredSize(int64) int64 { return b.stored }
 
 // Record implements object.Transform. Its Params are the sizes of the frames, as varints.
-func (b *body) Record() metadata.Transform {
+func (b *compression) Record() metadata.Transform {
 	if b.frames == nil {
 		return metadata.Transform{}
 	}
@@ -128,9 +128,9 @@ func (b *body) Record() metadata.Transform {
 	return t
 }
 
-// Keeps implements object.Keeper.
-func (b *body) Keeps(_ *object.Info, t metadata.Transform, size int64) bool {
-	return t.Kind == object.TransformCompression || t.Kind == 0 && (size < least || size > largest)
+// Keeps implements object.ReusableTransform.
+func (b *compression) Keeps(_ *object.Info, t metadata.Transform, size int64) bool {
+	return t.Kind == object.TransformCompression || t.Kind == 0 && (size < minInput || size > maxInput)
 }
 
 // Open returns the inverse of t for data whose uncompressed size is size bytes.

@@ -46,7 +46,7 @@ func text(rng *rand.Rand, size int) []byte {
 func TestRangesOfCompressedData(t *testing.T) {
 	c, seed := newCompressor(t), rand.Uint64()
 	rng := rand.New(rand.NewPCG(seed, 1))
-	for _, size := range []int{least, block - 1, block, block + 1, 3*block + 1000} {
+	for _, size := range []int{minInput, block - 1, block, block + 1, 3*block + 1000} {
 		plain := text(rng, size)
 		b, record := stored(t, c, plain)
 		if record.Kind == 0 || len(b) > size/2 {
@@ -82,16 +82,16 @@ func TestIncompressibleDataIsStoredUnchanged(t *testing.T) {
 	for i := range noise {
 		noise[i] = byte(rand.Uint32())
 	}
-	for what, plain := range map[string][]byte{"noise": noise, "nothing": {}, "a little": make([]byte, least-1), "a lot": make([]byte, largest+1)} {
+	for what, plain := range map[string][]byte{"noise": noise, "nothing": {}, "a little": make([]byte, minInput-1), "a lot": make([]byte, maxInput+1)} {
 		if b, record := stored(t, c, plain); record.Kind != 0 || !bytes.Equal(b, plain) {
 			t.Errorf("%s: %d bytes are %d, of kind %d", what, len(plain), len(b), record.Kind)
 		}
 	}
-	for range atOnce {
+	for range maxConcurrent {
 		c.slots <- struct{}{}
 	}
 	if _, record := stored(t, c, make([]byte, block)); record.Kind != 0 {
-		t.Error("more bodies are compressed at a time than there are places")
+		t.Error("more compressions ran concurrently than there are slots")
 	}
 }
 
@@ -115,7 +115,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(record.Params, b, int64(len(plain)))
 	f.Add([]byte{1}, []byte{0}, int64(1))
 	f.Fuzz(func(t *testing.T, params, b []byte, size int64) {
-		if size <= 0 || size > largest {
+		if size <= 0 || size > maxInput {
 			return
 		}
 		v, err := c.Open(metadata.Transform{Params: params}, size)
@@ -134,11 +134,11 @@ func FuzzOpen(f *testing.F) {
 // A copy that starts over uses its transform again.
 func TestTransformKeepsNothingOfAnEarlierBody(t *testing.T) {
 	b := newCompressor(t).Transform()
-	for _, size := range []int{least, 10} {
+	for _, size := range []int{minInput, 10} {
 		if _, err := io.ReadAll(b.Reader(bytes.NewReader(make([]byte, size)), int64(size))); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := b.Record().Kind != 0, size == least; got != want {
+		if got, want := b.Record().Kind != 0, size == minInput; got != want {
 			t.Errorf("%d bytes are recorded as compressed: %v, want %v", size, got, want)
 		}
 	}

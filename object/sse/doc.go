@@ -10,7 +10,8 @@
 // salt, so one data key can protect any number of objects. The ciphertext is bound to the bucket
 // and object key and cannot be decrypted under any other.
 //
-// Read settings.go (the stored metadata), then keeper.go (data keys) and body.go (the transform).
+// Read settings.go (the stored metadata), then keymanager.go (data keys) and
+// encryption.go (the transform).
 //
 // The package does no authorization, caches data keys for at most a minute, and never logs them.
 // Healing and re-encoding do not need it.

@@ -34,7 +34,7 @@ func (f *far) Unwrap(ctx context.Context, wrapped []byte, c crypt.Context) (cryp
 	return f.ring.Unwrap(ctx, wrapped, c)
 }
 
-func newKeeper() (*Keeper, *far) {
+func newKeeper() (*KeyManager, *far) {
 	f := &far{ring: crypt.NewKeyring(crypt.NewKey())}
 	return New(Config{Master: func(id string) (crypt.KMS, error) {
 		if id == "gone" {
@@ -46,7 +46,7 @@ func newKeeper() (*Keeper, *far) {
 
 // through encrypts a fixed text with settings s for the object at, decrypts the result with
 // settings as for the object from, and returns the decrypted text.
-func through(t *testing.T, k *Keeper, s, as *Settings, at, from Place) (string, error) {
+func through(t *testing.T, k *KeyManager, s, as *Settings, at, from Location) (string, error) {
 	t.Helper()
 	const text = "text of an object"
 	e, err := k.Encrypt(t.Context(), at, s, crypt.Key{})
@@ -75,40 +75,40 @@ func TestDataKeysAreCachedForOneMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, f := newKeeper()
 		s := &Settings{Method: S3}
-		at := Place{Bucket: 7, BucketAs: "b", Key: "k"}
+		at := Location{Bucket: 7, BucketAs: "b", Key: "k"}
 		for range 3 {
 			if got, err := through(t, k, s, s, at, at); err != nil || got != "text of an object" {
 				t.Fatalf("%q, %v", got, err)
 			}
 		}
 		if f.wrap != 1 || f.unwrap != 1 {
-			t.Errorf("three objects asked for %d keys, and opened %d", f.wrap, f.unwrap)
+			t.Errorf("three objects caused %d key wraps and %d unwraps", f.wrap, f.unwrap)
 		}
-		time.Sleep(keyLife + time.Second)
+		time.Sleep(keyCacheTime + time.Second)
 		synctest.Wait()
-		if len(k.kept) != 0 {
-			t.Errorf("%d keys are kept after a minute", len(k.kept))
+		if len(k.cached) != 0 {
+			t.Errorf("%d keys are cached after a minute, want 0", len(k.cached))
 		}
 		if _, err := through(t, k, s, s, at, at); err != nil || f.wrap != 2 {
 			t.Errorf("after a minute: %v, %d keys", err, f.wrap)
 		}
-		time.Sleep(keyLife + time.Second)
+		time.Sleep(keyCacheTime + time.Second)
 		f.failing = true
 		if _, err := through(t, k, s, s, at, at); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("a KMS that is away: %v", err)
+			t.Errorf("with the KMS unreachable: got %v, want the kind Unavailable", err)
 		}
 		f.failing = false
 		if _, err := through(t, k, s, s, at, at); err != nil {
-			t.Errorf("a KMS that is back: %v", err)
+			t.Errorf("after the KMS recovered: got %v, want nil", err)
 		}
-		time.Sleep(keyLife + time.Second)
+		time.Sleep(keyCacheTime + time.Second)
 	})
 }
 
 func TestKMSObjectHasItsOwnDataKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, f := newKeeper()
-		at := Place{Bucket: 7, BucketAs: "b", Key: "k"}
+		at := Location{Bucket: 7, BucketAs: "b", Key: "k"}
 		for _, c := range []struct {
 			bucketKey bool
 			keys      int
@@ -121,19 +121,19 @@ func TestKMSObjectHasItsOwnDataKey(t *testing.T) {
 				}
 			}
 			if f.wrap != c.keys {
-				t.Errorf("a key of the bucket %v: three objects asked for %d keys, want %d", c.bucketKey, f.wrap, c.keys)
+				t.Errorf("a key of the bucket %v: three objects requested %d keys, want %d", c.bucketKey, f.wrap, c.keys)
 			}
 		}
-		time.Sleep(keyLife + time.Second)
+		time.Sleep(keyCacheTime + time.Second)
 	})
 }
 
 func TestCiphertextIsBoundToBucketAndKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := newKeeper()
-		at := Place{Bucket: 7, BucketAs: "b", Key: "k"}
+		at := Location{Bucket: 7, BucketAs: "b", Key: "k"}
 		s := &Settings{Method: KMS, BucketKey: true, Context: crypt.Context{"a": "b"}}
-		for _, from := range []Place{{7, "b", "other"}, {8, "b", "k"}, {8, "c", "k"}} {
+		for _, from := range []Location{{7, "b", "other"}, {8, "b", "k"}, {8, "c", "k"}} {
 			if got, err := through(t, k, s, s, at, from); !errs.Is(err, errs.Corrupt) || got != "" {
 				t.Errorf("as %v: %q, %v", from, got, err)
 			}
@@ -142,9 +142,9 @@ func TestCiphertextIsBoundToBucketAndKey(t *testing.T) {
 			t.Errorf("without its context: %v", err)
 		}
 		if _, err := through(t, k, &Settings{Method: KMS, KeyID: "gone"}, s, at, at); !errs.Is(err, errs.NotFound) {
-			t.Errorf("a key that is not there: %v", err)
+			t.Errorf("with an unknown key: got %v, want the kind NotFound", err)
 		}
-		time.Sleep(keyLife + time.Second)
+		time.Sleep(keyCacheTime + time.Second)
 	})
 }
 
@@ -155,10 +155,10 @@ func TestSettingsRoundTrip(t *testing.T) {
 		}
 	}
 	if s, err := Parse(nil); s != nil || err != nil {
-		t.Errorf("nothing: %v, %v", s, err)
+		t.Errorf("empty input: got %v, %v, want nil, nil", s, err)
 	}
 	if _, err := Parse((&Settings{Method: 9}).Encode()); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a method that nobody knows: %v", err)
+		t.Errorf("an unknown method: got %v, want an Unsupported error", err)
 	}
 }
 
@@ -179,16 +179,16 @@ func FuzzParse(f *testing.F) {
 func TestDataIsReusedWhileMasterKeyIsCurrent(t *testing.T) {
 	ring := crypt.NewKeyring(crypt.NewKey())
 	k := New(Config{Master: func(string) (crypt.KMS, error) { return ring, nil }})
-	at := Place{Bucket: 1, BucketAs: "b", Key: "k"}
-	transform := func(s *Settings, key crypt.Key) object.Keeper {
+	at := Location{Bucket: 1, BucketAs: "b", Key: "k"}
+	transform := func(s *Settings, key crypt.Key) object.ReusableTransform {
 		t.Helper()
 		e, err := k.Encrypt(t.Context(), at, s, key)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return e.(object.Keeper)
+		return e.(object.ReusableTransform)
 	}
-	mine, other := crypt.NewKey(), crypt.NewKey()
+	created, other := crypt.NewKey(), crypt.NewKey()
 	for _, x := range []struct {
 		what     string
 		was, is  *Settings
@@ -199,8 +199,8 @@ func TestDataIsReusedWhileMasterKeyIsCurrent(t *testing.T) {
 		{"another method", &Settings{Method: S3}, &Settings{Method: KMS}, crypt.Key{}, crypt.Key{}, false},
 		{"another name", &Settings{Method: KMS, KeyID: "a"}, &Settings{Method: KMS, KeyID: "b"}, crypt.Key{}, crypt.Key{}, false},
 		{"another context", &Settings{Method: KMS}, &Settings{Method: KMS, Context: crypt.Context{"a": "b"}}, crypt.Key{}, crypt.Key{}, false},
-		{"the client's key", &Settings{Method: Customer, Proof: mine.Proof()}, &Settings{Method: Customer, Proof: mine.Proof()}, mine, mine, true},
-		{"another key of the client", &Settings{Method: Customer, Proof: mine.Proof()}, &Settings{Method: Customer, Proof: other.Proof()}, mine, other, false},
+		{"the client's key", &Settings{Method: Customer, Proof: created.Proof()}, &Settings{Method: Customer, Proof: created.Proof()}, created, created, true},
+		{"another key of the client", &Settings{Method: Customer, Proof: created.Proof()}, &Settings{Method: Customer, Proof: other.Proof()}, created, other, false},
 	} {
 		of, t1 := &object.Info{Encryption: x.was.Encode()}, transform(x.was, x.key).Record()
 		if got := transform(x.is, x.new).Keeps(of, t1, 0); got != x.want {
@@ -213,7 +213,7 @@ func TestDataIsReusedWhileMasterKeyIsCurrent(t *testing.T) {
 				ring, err = added.Use(next.ID())
 			}
 			if err != nil || transform(x.is, x.new).Keeps(of, t1, 0) {
-				t.Errorf("%s: a body stays once there is a newer master key, %v", x.what, err)
+				t.Errorf("%s: data is reused although there is a newer master key; error %v", x.what, err)
 			}
 		}
 	}

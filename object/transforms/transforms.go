@@ -25,11 +25,11 @@ var ErrCustomerKey = errs.E("transforms", errs.Unsupported, "it is encrypted wit
 // not compressed, and data that needs the field is rejected with errs.Unsupported.
 type Codec struct {
 	Compression *compress.Compressor
-	Encryption  *sse.Keeper
+	Encryption  *sse.KeyManager
 }
 
-func placeOf(b *bucket.Bucket, key string) sse.Place {
-	return sse.Place{Bucket: b.ID, BucketAs: b.Name, Key: key}
+func locationOf(b *bucket.Bucket, key string) sse.Location {
+	return sse.Location{Bucket: b.ID, BucketAs: b.Name, Key: key}
 }
 
 // Unencrypted returns the transforms of one new object or part that is not encrypted.
@@ -52,7 +52,7 @@ func (c Codec) ForWrite(ctx context.Context, b *bucket.Bucket, key string, setti
 	case settings.Method == sse.Customer && customer.IsZero():
 		return nil, ErrCustomerKey
 	}
-	t, err := c.Encryption.Encrypt(ctx, placeOf(b, key), settings, customer)
+	t, err := c.Encryption.Encrypt(ctx, locationOf(b, key), settings, customer)
 	if err != nil {
 		return nil, err
 	}
@@ -74,11 +74,11 @@ func (c Codec) Inverter(b *bucket.Bucket, customer ...crypt.Key) object.Inverter
 			return nil, err
 		}
 		if settings == nil || settings.Method != sse.Customer {
-			return c.Encryption.Decrypt(ctx, placeOf(b, of.Key), settings, crypt.Key{}, t, size)
+			return c.Encryption.Decrypt(ctx, locationOf(b, of.Key), settings, crypt.Key{}, t, size)
 		}
 		for _, key := range customer {
 			if !key.IsZero() && key.Fits(settings.Proof) {
-				return c.Encryption.Decrypt(ctx, placeOf(b, of.Key), settings, key, t, size)
+				return c.Encryption.Decrypt(ctx, locationOf(b, of.Key), settings, key, t, size)
 			}
 		}
 		return nil, ErrCustomerKey

@@ -39,12 +39,12 @@ type Config struct {
 // periodically writes the lines as objects. As on AWS, delivery is best effort: logs can be late,
 // and lines are lost if a process crashes. It implements s3api.Observer.
 type Buckets struct {
-	c    Config
-	kick chan struct{} // signals that a log is full
-	most int           // limit on buffered bytes, normally maxBuffered
+	c        Config
+	full     chan struct{} // signals that a log is full
+	maxBytes int           // limit on buffered bytes, normally maxBuffered
 
 	mu   sync.Mutex // guards the fields below
-	logs map[subject]*bufferedLog
+	logs map[logKey]*bufferedLog
 	size int    // total bytes buffered
 	lost uint64 // dropped lines
 }
@@ -52,8 +52,8 @@ type Buckets struct {
 // permanentErrors lists the error kinds that are not retried.
 var permanentErrors = map[errs.Kind]bool{errs.Denied: true, errs.NotFound: true, errs.Invalid: true, errs.Unsupported: true}
 
-// subject identifies the log that a line belongs to.
-type subject struct {
+// logKey identifies the log that a line belongs to.
+type logKey struct {
 	source                      uint64
 	target, prefix, partitioned string
 	// date of the requests, or "" if not partitioned by event time
@@ -62,12 +62,12 @@ type subject struct {
 
 // bufferedLog is a buffered log that has not been written yet.
 type bufferedLog struct {
-	subject
-	about bucket.Bucket
-	since time.Time
-	lines []byte
-	count int
-	key   string // object key; empty until the first write attempt
+	logKey
+	bucket bucket.Bucket
+	since  time.Time
+	lines  []byte
+	count  int
+	key    string // object key; empty until the first write attempt
 }
 
 // NewBuckets returns a Buckets. Call Run to write the logs.
@@ -79,7 +79,7 @@ func NewBuckets(c Config) *Buckets {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Buckets{c: c, kick: make(chan struct{}, 1), most: maxBuffered, logs: map[subject]*bufferedLog{}}
+	return &Buckets{c: c, full: make(chan struct{}, 1), maxBytes: maxBuffered, logs: map[logKey]*bufferedLog{}}
 }
 
 // Observe implements s3api.Observer. A log describes only its own bucket: for a copy, the source
@@ -97,27 +97,27 @@ func (b *Buckets) Observe(_ context.Context, r *s3api.Record) {
 
 func (b *Buckets) add(about *bucket.Bucket, r *s3api.Record, also *s3api.Touched) {
 	l := about.Config.Logging()
-	s := subject{source: about.ID, target: l.Target, prefix: l.Prefix, partitioned: l.Partitioned}
+	s := logKey{source: about.ID, target: l.Target, prefix: l.Prefix, partitioned: l.Partitioned}
 	if l.Partitioned == bucket.ByEventTime {
 		s.day = r.Start.UTC().Format(time.DateOnly)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.size >= b.most {
+	if b.size >= b.maxBytes {
 		b.lost++
 		return
 	}
 	g := b.logs[s]
 	if g == nil {
-		g = &bufferedLog{subject: s, since: b.c.Now()}
+		g = &bufferedLog{logKey: s, since: b.c.Now()}
 		b.logs[s] = g
 	}
 	before := len(g.lines)
-	g.about, g.lines, g.count = *about, appendAWS(g.lines, r, also), g.count+1
+	g.bucket, g.lines, g.count = *about, appendAWS(g.lines, r, also), g.count+1
 	b.size += len(g.lines) - before
 	if before < fullLog && len(g.lines) >= fullLog {
 		select {
-		case b.kick <- struct{}{}:
+		case b.full <- struct{}{}:
 		default:
 		}
 	}
@@ -141,7 +141,7 @@ func (b *Buckets) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-b.kick:
+		case <-b.full:
 		}
 		b.write(ctx, b.take(false))
 	}
@@ -153,7 +153,7 @@ func (b *Buckets) Flush(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range b.logs {
-		b.c.Logger.Warn("dropped bucket access log entries that could not be written before shutdown", "bucket", g.about.Name, "target", g.target, "lines", g.count)
+		b.c.Logger.Warn("dropped bucket access log entries that could not be written before shutdown", "bucket", g.bucket.Name, "target", g.target, "lines", g.count)
 	}
 }
 
@@ -177,15 +177,15 @@ func (b *Buckets) write(ctx context.Context, due []*bufferedLog) {
 		if g.key == "" {
 			g.key = b.keyOf(g)
 		}
-		l := g.about.Config.Logging()
-		err := b.c.Deliver(ctx, &s3api.Delivery{Service: auth.LogDelivery, Source: &g.about, Target: g.target, Owner: g.about.Owner, Key: g.key, Type: "text/plain", Body: g.lines, Grants: l.Grants})
+		l := g.bucket.Config.Logging()
+		err := b.c.Deliver(ctx, &s3api.Delivery{Service: auth.LogDelivery, Source: &g.bucket, Target: g.target, Owner: g.bucket.Owner, Key: g.key, Type: "text/plain", Body: g.lines, Grants: l.Grants})
 		switch {
 		case err == nil:
 		case !permanentErrors[errs.KindOf(err)] && b.c.Now().Sub(g.since) < retryWindow:
-			b.keep(g)
+			b.requeue(g)
 			continue
 		default:
-			b.c.Logger.Warn("dropped bucket access log entries: failed to write the log object", "bucket", g.about.Name, "target", g.target, "lines", g.count, "err", err)
+			b.c.Logger.Warn("dropped bucket access log entries: failed to write the log object", "bucket", g.bucket.Name, "target", g.target, "lines", g.count, "err", err)
 		}
 		b.mu.Lock()
 		b.size -= len(g.lines)
@@ -196,14 +196,14 @@ func (b *Buckets) write(ctx context.Context, due []*bufferedLog) {
 	}
 }
 
-// keep requeues a log after a failed write, separately from any newer log for the same subject. The
+// requeue requeues a log after a failed write, separately from any newer log for the same subject. The
 // retry uses the same object key, because a write that reported failure may still have been
 // applied.
-func (b *Buckets) keep(g *bufferedLog) {
+func (b *Buckets) requeue(g *bufferedLog) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	g.day = g.key // Makes the subject unique.
-	b.logs[g.subject] = g
+	b.logs[g.logKey] = g
 }
 
 // keyOf returns the object key for a log.
@@ -217,6 +217,6 @@ func (b *Buckets) keyOf(g *bufferedLog) string {
 	if g.day != "" {
 		at, _ = time.Parse(time.DateOnly, g.day) // add wrote this format.
 	}
-	region := cmp.Or(g.about.Region, b.c.Region)
-	return fmt.Sprintf("%s%s/%s/%s/%s%s", g.prefix, b.c.Account(g.about.Owner), region, g.about.Name, at.Format("2006/01/02/2006-01-02-15-04-05-"), unique)
+	region := cmp.Or(g.bucket.Region, b.c.Region)
+	return fmt.Sprintf("%s%s/%s/%s/%s%s", g.prefix, b.c.Account(g.bucket.Owner), region, g.bucket.Name, at.Format("2006/01/02/2006-01-02-15-04-05-"), unique)
 }

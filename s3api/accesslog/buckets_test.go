@@ -58,7 +58,7 @@ func requestTo(b *bucket.Bucket, key string) *s3api.Record {
 	return r
 }
 
-func TestLogsOfBuckets(t *testing.T) {
+func TestBucketLogDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		to := &delivered{logs: map[string]string{}}
 		b := NewBuckets(Config{Deliver: to.deliver, Account: func(string) string { return "111122223333" }, Region: "us-east-1"})
@@ -124,16 +124,16 @@ func TestLogsOfBuckets(t *testing.T) {
 		}
 		b.Flush(ctx)
 		if logs := to.take(); len(logs) != 0 {
-			t.Errorf("what is lost was written: %v", logs)
+			t.Errorf("dropped lines were written: %v", logs)
 		}
 
 		// Lines that exceed the memory limit are dropped.
-		b.most = 1 << 10
+		b.maxBytes = 1 << 10
 		for range 10 {
 			b.Observe(ctx, requestTo(photos, "key"))
 		}
-		if b.size > b.most+1<<10 || b.Lost() < 5 {
-			t.Errorf("%d bytes are gathered, and %d lines lost", b.size, b.Lost())
+		if b.size > b.maxBytes+1<<10 || b.Lost() < 5 {
+			t.Errorf("%d bytes are buffered, and %d lines were dropped", b.size, b.Lost())
 		}
 	})
 }

@@ -101,7 +101,7 @@ func FuzzAccessLog(f *testing.F) {
 	})
 }
 
-func TestAnAccessLogCostsNoMemory(t *testing.T) {
+func TestAccessLogDoesNotAllocate(t *testing.T) {
 	r := record()
 	r.Key = "plain/key.jpg"
 	for _, asJSON := range []bool{false, true} {
@@ -116,7 +116,7 @@ func TestAnAccessLogCostsNoMemory(t *testing.T) {
 	}
 }
 
-func TestCipherSuitesAreCalledAsOpenSSLDoes(t *testing.T) {
+func TestCipherSuiteNamesMatchOpenSSL(t *testing.T) {
 	for id, want := range map[uint16]string{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256: "ECDHE-RSA-AES128-GCM-SHA256", tls.TLS_RSA_WITH_AES_256_CBC_SHA: "AES256-SHA",
 		tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256: "ECDHE-ECDSA-CHACHA20-POLY1305", tls.TLS_AES_256_GCM_SHA384: "TLS_AES_256_GCM_SHA384"} {
 		if got := suiteNames()[id]; got != want {

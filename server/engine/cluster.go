@@ -38,7 +38,7 @@ type Cluster interface {
 	Share(c *upkeep.Config)
 	// Held returns the usage of all buckets. One process collects the usage from the drives on
 	// behalf of all processes. In that process, Held runs the given callback to collect it.
-	Held(ctx context.Context, own func(context.Context) (*object.Held, error)) (*object.Held, error)
+	Held(ctx context.Context, own func(context.Context) (*object.UsageReport, error)) (*object.UsageReport, error)
 }
 
 // Alone implements Cluster for a standalone server, whose drives are all local.

@@ -81,7 +81,7 @@ func New(c Config) *Engine {
 	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.OutOfRoom, e.Meta, c.Logger, c.Now
 	o.Events = eventSender{e}
 	o.OnRepair = func() { e.Healer.Nudge() }
-	o.Held = func(ctx context.Context) (*object.Held, error) { return c.Cluster.Held(ctx, e.collectUsage) }
+	o.Held = func(ctx context.Context) (*object.UsageReport, error) { return c.Cluster.Held(ctx, e.collectUsage) }
 	e.Objects = object.New(o)
 
 	u.Meta, u.Buckets, u.Logger, u.Now, u.Features = e.Meta, e.Objects, c.Logger, c.Now, o.Features

@@ -131,7 +131,7 @@ func (e *Engine) leastParity(ctx context.Context, l *placement.Layout, confirmed
 	}
 	ctx, cancel := context.WithTimeout(ctx, factTimeout)
 	defer cancel()
-	usage, err := e.Objects.Held(ctx)
+	usage, err := e.Objects.QueryUsageReport(ctx)
 	if err != nil || usage.Inexact {
 		return e.ParityOf(l, []string{placement.ClassReduced}), true
 	}

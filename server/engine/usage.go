@@ -15,21 +15,21 @@ import (
 // other processes query the leader.
 
 // collectUsage collects bucket usage from the drives.
-func (e *Engine) collectUsage(ctx context.Context) (*object.Held, error) {
+func (e *Engine) collectUsage(ctx context.Context) (*object.UsageReport, error) {
 	t, err := e.Healer.Parts.Usage.Collect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &object.Held{Buckets: t.Buckets, Inexact: t.Inexact > 0}, nil
+	return &object.UsageReport{Buckets: t.Buckets, Inexact: t.Inexact > 0}, nil
 }
 
 // Held implements Cluster.
-func (a Alone) Held(ctx context.Context, own func(context.Context) (*object.Held, error)) (*object.Held, error) {
+func (a Alone) Held(ctx context.Context, own func(context.Context) (*object.UsageReport, error)) (*object.UsageReport, error) {
 	return own(ctx)
 }
 
 // Held implements Cluster.
-func (n *Nodes) Held(ctx context.Context, own func(context.Context) (*object.Held, error)) (*object.Held, error) {
+func (n *Nodes) Held(ctx context.Context, own func(context.Context) (*object.UsageReport, error)) (*object.UsageReport, error) {
 	const op = "server.Held"
 	if n.Control.Leads() {
 		return own(ctx)
@@ -46,7 +46,7 @@ func (n *Nodes) Held(ctx context.Context, own func(context.Context) (*object.Hel
 	if err := r.Unmarshal(b); err != nil {
 		return nil, errs.As(op, errs.Unavailable, err)
 	}
-	h := &object.Held{Buckets: make(map[uint64]metadata.Usage, len(r.Buckets)), Inexact: r.Counting}
+	h := &object.UsageReport{Buckets: make(map[uint64]metadata.Usage, len(r.Buckets)), Inexact: r.Counting}
 	for _, x := range r.Buckets {
 		h.Buckets[x.Bucket] = x.Usage
 	}
@@ -59,7 +59,7 @@ func (e *Engine) AnswerUsage(ctx context.Context) ([]byte, error) {
 	if c := e.Healer.Config.Checks; c != nil && !c.Mine() {
 		return nil, errs.E(op, errs.Unavailable, "this process is not the control plane leader")
 	}
-	h, err := e.Objects.Held(ctx)
+	h, err := e.Objects.QueryUsageReport(ctx)
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}

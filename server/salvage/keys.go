@@ -15,7 +15,7 @@ import (
 
 // newKeeper returns the decryption of objects with the keys from the drives, the control plane
 // states and the options. state may be nil.
-func newKeeper(o *Options, state *cluster.State) (*sse.Keeper, error) {
+func newKeeper(o *Options, state *cluster.State) (*sse.KeyManager, error) {
 	var states []masterkeys.State
 	var extra *crypt.Keyring
 	var documents docstore.Reader = noDocuments{}

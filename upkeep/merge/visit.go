@@ -80,7 +80,7 @@ func (m *Merging) findCandidates(ctx context.Context, d node.Drive, g placement.
 	for i := range versions {
 		sizes[versions[i].Seq] = versions[i].Size
 	}
-	for _, seqs := range object.Alike(versions) {
+	for _, seqs := range object.DuplicateCandidates(versions) {
 		list = append(list, group{w.Address, seqs, sizes[seqs[0]] * int64(len(seqs))})
 	}
 	return list, nil

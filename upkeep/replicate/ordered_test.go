@@ -388,8 +388,8 @@ func TestUnansweredRequestOutlastsABusyKey(t *testing.T) {
 		w.delete("k")
 		w.wait()
 		want := []string{deleted}
-		for i := range 2 * object.MaxDoubtful {
-			if i == object.MaxDoubtful+4 {
+		for i := range 2 * object.MaxUnresolved {
+			if i == object.MaxUnresolved+4 {
 				r.repeat(0)
 			}
 			w.delete("k")

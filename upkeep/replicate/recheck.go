@@ -54,7 +54,7 @@ func (l *lane) recheck(ctx context.Context, a metadata.Address, k *object.KeyBac
 	l.mu.Lock()
 	d, known := l.doubts[key]
 	switch total := k.Totals[l.id.destination]; {
-	case !c.Doubtful():
+	case !c.NeedsVerification():
 		delete(l.doubts, key)
 		l.mu.Unlock()
 		return nil
@@ -87,7 +87,7 @@ func (l *lane) recheck(ctx context.Context, a metadata.Address, k *object.KeyBac
 		}
 		// The second limit applies to a destination that never returns exactly what it was sent.
 		if age := now.Sub(d.began); result == intact && age >= period || age >= 2*recheckFor {
-			if err := l.s.marks.EndDoubt(ctx, a, c); err != nil {
+			if err := l.s.marks.EndVerification(ctx, a, c); err != nil {
 				return Unreadable(err)
 			}
 			l.remind(key, 0) // The next delivery removes the schedule.
@@ -190,7 +190,7 @@ func (s *Sender) verifyCopies(ctx context.Context, b object.Bucket, status *Stat
 	err = parallel.Try(len(results), maxConcurrentReads, func(i int) error {
 		a := addressOf(b.ID, keys[i])
 		k, err := s.marks.Backlog(ctx, a, 0, nil)
-		if c := k.Check(status.Destination); err == nil && c.Doubtful() {
+		if c := k.Check(status.Destination); err == nil && c.NeedsVerification() {
 			results[i], err = s.verifyCopy(ctx, a, k.Bucket, c, &pacer)
 		}
 		return err

@@ -328,10 +328,10 @@ func (s *Status) add(key string, k *object.KeyBacklog) {
 	s.addLost(key, k)
 	t, ok := k.Totals[s.Destination]
 	c := k.Check(s.Destination)
-	if c.Doubtful() && !c.Answered() {
+	if c.NeedsVerification() && !c.Answered() {
 		s.Unanswered++
 	}
-	rechecked := c.Doubtful() && t.Count == t.Missing
+	rechecked := c.NeedsVerification() && t.Count == t.Missing
 	if rechecked {
 		s.Rechecks++
 	}

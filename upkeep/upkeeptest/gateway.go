@@ -19,12 +19,12 @@ func (w *World) gateway() (*metadata.Client, objecttest.Named) {
 	meta := metadata.NewClient(metadata.ClientConfig{Replicas: w, Now: w.Clock.Now, SettleAfter: 10 * time.Second})
 	return meta, objecttest.Named{Store: object.New(object.Config{Control: w.Control, Drives: w, Meta: meta, Now: w.Clock.Now, InlineLimit: 4 << 10, CopyLimit: 1 << 10,
 		ChunkSize: 64 << 10, MinPartSize: 1, CacheBytes: -1, Events: w.Events, Budget: w.Budget, Retired: w.Replaces.IsRetired,
-		Held: func(ctx context.Context) (*object.Held, error) {
+		Held: func(ctx context.Context) (*object.UsageReport, error) {
 			t, err := w.Healer.Parts.Usage.Collect(ctx)
 			if err != nil {
 				return nil, err
 			}
-			return &object.Held{Buckets: t.Buckets, Inexact: t.Inexact > 0}, nil
+			return &object.UsageReport{Buckets: t.Buckets, Inexact: t.Inexact > 0}, nil
 		},
 		ClassProfile: func(class string) (erasure.Profile, bool) { p, ok := w.Classes[class]; return p, ok }})}
 }

@@ -17,7 +17,7 @@ import (
 // Only nodes have the keys that wrap data keys. A gateway generates data keys itself and asks a
 // node to wrap and unwrap them; package sse caches the results for a minute. On a node,
 // ObjectEncryption also starts serving these requests.
-func (m *Manager) ObjectEncryption(buffers *bufpool.Pool) *sse.Keeper {
+func (m *Manager) ObjectEncryption(buffers *bufpool.Pool) *sse.KeyManager {
 	mesh := m.c.Mesh
 	if m.isGateway() {
 		return sse.New(sse.Config{Master: func(id string) (crypt.KMS, error) { return remoteKMS{mesh, id}, nil }, Buffers: buffers})

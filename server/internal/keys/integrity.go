@@ -66,7 +66,7 @@ func (c *Checker) Check(ctx context.Context, at *metadata.Address, v *metadata.V
 	if isPart {
 		err = c.checkPart(v)
 	} else {
-		err = c.checkObject(ctx, sse.Place{Bucket: b.ID, BucketAs: b.Name, Key: string(at.Key)}, v)
+		err = c.checkObject(ctx, sse.Location{Bucket: b.ID, BucketAs: b.Name, Key: string(at.Key)}, v)
 	}
 	var missing *crypt.MissingKeyError
 	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Corrupt) || errors.As(err, &missing) {
@@ -75,7 +75,7 @@ func (c *Checker) Check(ctx context.Context, at *metadata.Address, v *metadata.V
 	return err
 }
 
-func (c *Checker) checkObject(ctx context.Context, at sse.Place, v *metadata.Version) error {
+func (c *Checker) checkObject(ctx context.Context, at sse.Location, v *metadata.Version) error {
 	settings, err := sse.Parse(v.Encryption)
 	if err != nil || settings.Method == sse.Customer {
 		return err

@@ -73,7 +73,7 @@ func newResolver(t *testing.T) (*Resolver, *transit) {
 	return r, vault
 }
 
-var testPlace = sse.Place{Bucket: 1, BucketAs: "books", Key: "a"}
+var testPlace = sse.Location{Bucket: 1, BucketAs: "books", Key: "a"}
 
 // encrypted returns an object version that is encrypted with the given key ID.
 func encrypted(t *testing.T, r *Resolver, id string) *metadata.Version {

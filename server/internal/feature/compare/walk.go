@@ -29,7 +29,7 @@ const op = "compare"
 // Storage gives access to local objects and their data.
 type Storage struct {
 	Objects     *object.Store
-	Encryption  *sse.Keeper
+	Encryption  *sse.KeyManager
 	Compression *compress.Compressor
 	// StoreID is the canonical ID of the operator account. No other store has the same one.
 	StoreID string

@@ -48,7 +48,7 @@ const (
 // Config holds the dependencies of the feature.
 type Config struct {
 	feature.Env
-	Encryption  *sse.Keeper
+	Encryption  *sse.KeyManager
 	Compression *compress.Compressor
 	RateLimits  s3api.RateLimits
 	MinIOMode   func() bool

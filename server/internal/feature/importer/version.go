@@ -118,7 +118,7 @@ func evenParts(size int64) (parts []remote.Part) {
 
 // encryptionFor returns the encryption of a copy: the source's method, or else the bucket's default. If
 // the source's KMS key has no namesake here, it selects the default key and returns a note.
-func encryptionFor(ctx context.Context, keeper *sse.Keeper, b *bucket.Bucket, a *remote.Attributes) (*sse.Settings, string, error) {
+func encryptionFor(ctx context.Context, keeper *sse.KeyManager, b *bucket.Bucket, a *remote.Attributes) (*sse.Settings, string, error) {
 	fallback := cmp.Or(b.Config.Encryption(), &bucket.Encryption{})
 	switch method := cmp.Or(a.Encryption, fallback.Algorithm); {
 	case method == "":
@@ -134,7 +134,7 @@ func encryptionFor(ctx context.Context, keeper *sse.Keeper, b *bucket.Bucket, a 
 
 // localKey returns the ID of the key that has the name of a remote's KMS key. If there is none, it returns
 // "", which selects the default key, and a note.
-func localKey(ctx context.Context, keeper *sse.Keeper, b *bucket.Bucket, remoteKey string) (id, note string, err error) {
+func localKey(ctx context.Context, keeper *sse.KeyManager, b *bucket.Bucket, remoteKey string) (id, note string, err error) {
 	name := remoteKey
 	if strings.HasPrefix(name, "arn:") { // arn:aws:kms:NAME (MinIO) or arn:aws:kms:REGION:ACCOUNT:key/NAME
 		name = strings.TrimPrefix(name[strings.LastIndex(name, ":")+1:], "key/")
@@ -142,7 +142,7 @@ func localKey(ctx context.Context, keeper *sse.Keeper, b *bucket.Bucket, remoteK
 	if name = strings.TrimPrefix(name, "alias/"); name == "" || name == "aws/s3" {
 		return "", "", nil
 	}
-	_, err = keeper.Encrypt(ctx, sse.Place{Bucket: b.ID, BucketAs: b.Name}, &sse.Settings{Method: sse.KMS, KeyID: name, BucketKey: true}, crypt.Key{})
+	_, err = keeper.Encrypt(ctx, sse.Location{Bucket: b.ID, BucketAs: b.Name}, &sse.Settings{Method: sse.KMS, KeyID: name, BucketKey: true}, crypt.Key{})
 	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Invalid) {
 		return "", fmt.Sprintf("this store has no encryption key named %.200q, so the default key is used instead", name), nil
 	}

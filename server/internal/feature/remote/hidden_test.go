@@ -31,7 +31,7 @@ func TestHiddenAttributesAreNotTakenAsRemoved(t *testing.T) {
 			t.Errorf("hidden %s: got %v, want a denial", name, err)
 		}
 		v.Key = "removed"
-		if a, err := b.Stat(t.Context(), v); err != nil || len(a.Tags) > 0 || a.Lock.Named() {
+		if a, err := b.Stat(t.Context(), v); err != nil || len(a.Tags) > 0 || a.Lock.IsSet() {
 			t.Errorf("removed %s: got %+v, %v; want no attributes", name, a, err)
 		}
 	}

@@ -39,7 +39,7 @@ const (
 // Config holds the dependencies of the feature.
 type Config struct {
 	feature.Env
-	Encryption  *sse.Keeper
+	Encryption  *sse.KeyManager
 	Compression *compress.Compressor
 }
 

@@ -90,7 +90,7 @@ func (t inspection) attributeDifference(
 // unmatched classifies a difference that matches no delayed request. suspect means that one may still have
 // caused it, because stores add and re-encode attributes.
 func (t inspection) unmatched(suspect bool) replicate.Difference {
-	if suspect || len(t.Delayed) >= object.MaxDoubtful { // A full list may be missing requests.
+	if suspect || len(t.Delayed) >= object.MaxUnresolved { // A full list may be missing requests.
 		return replicate.Ambiguous
 	}
 	return replicate.ClientChange

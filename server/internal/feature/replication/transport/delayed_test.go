@@ -108,7 +108,7 @@ func TestOnlyTheResultOfADelayedRequestIsRepaired(t *testing.T) {
 	if got, err := x.dataDifference(t.Context(), sameSize); got != replicate.ClientChange || err != nil {
 		t.Errorf("other data after a delayed upload of the delivered version: got %v, %v, want a client's change", got, err)
 	}
-	x.Delayed = slices.Repeat(x.Delayed, object.MaxDoubtful)
+	x.Delayed = slices.Repeat(x.Delayed, object.MaxUnresolved)
 	if got, err := x.dataDifference(t.Context(), sameSize); got != replicate.Ambiguous || err != nil {
 		t.Errorf("with a full list of delayed requests: got %v, %v, want an ambiguous change", got, err)
 	}

@@ -92,7 +92,7 @@ func TestOnlyTheResultOfADelayedRequestIsRepairedAtMinIO(t *testing.T) {
 	}
 
 	x := minioTransferOf(t, latest, oldTags)
-	x.Requests = slices.Repeat([]object.VersionRequest{object.RequestFor(x.Version)}, object.MaxDoubtful)
+	x.Requests = slices.Repeat([]object.VersionRequest{object.RequestFor(x.Version)}, object.MaxUnresolved)
 	if got, err := x.destination.Verify(t.Context(), x.Transfer); got != replicate.Ambiguous || err != nil {
 		t.Errorf("with a full list of requests: got %v, %v, want an ambiguous change", got, err)
 	}

@@ -53,7 +53,7 @@ func (t inspection) verifyVersion(ctx context.Context) (replicate.Difference, er
 		return replicate.Same, nil
 	case explained == len(changes):
 		return replicate.OtherAttributes, nil
-	case explained > 0, len(t.Requests) >= object.MaxDoubtful: // A full list may be missing requests.
+	case explained > 0, len(t.Requests) >= object.MaxUnresolved: // A full list may be missing requests.
 		return replicate.Ambiguous, nil
 	}
 	return replicate.ClientChange, nil

@@ -11,21 +11,21 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// Place identifies the object that encrypted data belongs to.
-type Place struct {
+// Location identifies the object that encrypted data belongs to.
+type Location struct {
 	Bucket   uint64 // bucket ID
-	BucketAs string // bucket name
+	BucketAs string // the bucket's name, which is part of its ARN
 	Key      string
 }
 
 // context returns the encryption context of the object data. It excludes the data ID, version and
 // part number, because data is re-encoded without access to the key.
-func (p *Place) context() crypt.Context {
+func (p *Location) context() crypt.Context {
 	return crypt.Context{"bucket": strconv.FormatUint(p.Bucket, 10), "key": p.Key}
 }
 
-// A body is the object.Transform that encrypts the data of one object or part.
-type body struct {
+// encryption is the object.Transform that encrypts the data of one object or part.
+type encryption struct {
 	*crypt.Encrypter
 	wrapped  []byte
 	settings *Settings
@@ -37,7 +37,7 @@ type body struct {
 //	1  stored size of a segment
 //	2  the header of the ciphertext (crypt.HeaderSize bytes)
 //	3  the wrapped data key; absent for a customer-provided key
-func (b *body) Record() metadata.Transform {
+func (b *encryption) Record() metadata.Transform {
 	p := fields.AppendUint(make([]byte, 0, 64+len(b.wrapped)), 1, crypt.SegmentSize)
 	p = fields.AppendBytes(p, 2, b.Header())
 	return metadata.Transform{Kind: object.TransformEncryption, Params: fields.AppendBytes(p, 3, b.wrapped)}
@@ -45,7 +45,7 @@ func (b *body) Record() metadata.Transform {
 
 // Encrypt returns the transform for one object or part. customer is used only with the Customer
 // method.
-func (k *Keeper) Encrypt(ctx context.Context, at Place, s *Settings, customer crypt.Key) (object.Transform, error) {
+func (k *KeyManager) Encrypt(ctx context.Context, at Location, s *Settings, customer crypt.Key) (object.Transform, error) {
 	key, wrapped := customer, []byte(nil)
 	if s.Method != Customer {
 		var err error
@@ -57,14 +57,14 @@ func (k *Keeper) Encrypt(ctx context.Context, at Place, s *Settings, customer cr
 	if err != nil {
 		return nil, err
 	}
-	return &body{e, wrapped, s, customer}, nil
+	return &encryption{e, wrapped, s, customer}, nil
 }
 
-// Keeps implements object.Keeper. It reports whether existing encrypted data can be reused as it
+// Keeps implements object.ReusableTransform. It reports whether existing encrypted data can be reused as it
 // is. That requires the same encryption method, and either the same customer key or a data key
 // wrapped by the same master key. For an external KMS, the master key cannot be determined, so the
 // data is not reused.
-func (b *body) Keeps(of *object.Info, t metadata.Transform, _ int64) bool {
+func (b *encryption) Keeps(of *object.Info, t metadata.Transform, _ int64) bool {
 	was, err := Parse(of.Encryption)
 	if err != nil || was == nil || t.Kind != object.TransformEncryption || was.Method != b.settings.Method {
 		return false
@@ -84,18 +84,18 @@ func (b *body) Keeps(of *object.Info, t metadata.Transform, _ int64) bool {
 // Continues implements object.Continuer. The stored proof of a customer key differs for each
 // request, so proofs cannot be compared. Continues instead checks the request's key against the
 // proof stored with the object.
-func (b *body) Continues(encryption []byte) bool {
+func (b *encryption) Continues(encryption []byte) bool {
 	was, err := Parse(encryption)
 	return err == nil && was != nil && was.Method == Customer && b.settings.Method == Customer && b.customer.Fits(was.Proof)
 }
 
-// bodyRecord is the decoded form of the Params written by Record.
-type bodyRecord struct {
+// encryptionRecord is the decoded form of the Params written by Record.
+type encryptionRecord struct {
 	segment         int
 	header, wrapped []byte
 }
 
-func readRecord(t metadata.Transform) (r bodyRecord, err error) {
+func readRecord(t metadata.Transform) (r encryptionRecord, err error) {
 	f := fields.Read(&format, t.Params)
 	for f.Next() {
 		switch f.Num {
@@ -126,14 +126,14 @@ func WrappedKey(d *metadata.Data) ([]byte, error) {
 
 // Decrypt returns the object.Inverse that decrypts data that was stored with the transform t. size
 // is the length of the plaintext in bytes.
-func (k *Keeper) Decrypt(ctx context.Context, at Place, s *Settings, customer crypt.Key, t metadata.Transform, size int64) (object.Inverse, error) {
+func (k *KeyManager) Decrypt(ctx context.Context, at Location, s *Settings, customer crypt.Key, t metadata.Transform, size int64) (object.Inverse, error) {
 	r, err := readRecord(t)
 	if err == nil && s == nil {
 		err = errs.E("sse.Decrypt", errs.Corrupt, "the object's encryption metadata is missing")
 	}
 	key := customer
 	if err == nil && s.Method != Customer {
-		key, err = k.open(ctx, &at, s, r.wrapped)
+		key, err = k.unwrap(ctx, &at, s, r.wrapped)
 	}
 	if err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ func (k *Keeper) Decrypt(ctx context.Context, at Place, s *Settings, customer cr
 }
 
 // getBuffer implements crypt.Decrypter.Buffers.
-func (k *Keeper) getBuffer(size int) ([]byte, func()) {
+func (k *KeyManager) getBuffer(size int) ([]byte, func()) {
 	b := k.c.Buffers.Get(size)
 	return b.Bytes()[:size], b.Release
 }

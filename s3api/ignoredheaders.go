@@ -10,9 +10,9 @@ import (
 // its ACL and storage class options into every presigned URL. This file removes such headers. All
 // other headers that an operation does not support are rejected; see row.check.
 
-// harmlessHeaders maps canonical header names to a function that reports whether the header cannot
+// ignoredHeaders maps canonical header names to a function that reports whether the header cannot
 // change the meaning of an operation that does not support it.
-var harmlessHeaders = func() map[string]func(op *operation, value string) bool {
+var ignoredHeaders = func() map[string]func(op *operation, value string) bool {
 	m := map[string]func(*operation, string) bool{}
 	add := func(harmless func(*operation, string) bool, groups ...[]string) {
 		for _, name := range slices.Concat(groups...) {
@@ -46,14 +46,14 @@ func (op *operation) storesNothing() bool {
 
 // ignores reports whether a header, given by its canonical name, has no effect on the operation.
 func (r *row) ignores(name, value string) bool {
-	harmless := harmlessHeaders[name]
+	harmless := ignoredHeaders[name]
 	return harmless != nil && !r.headers[strings.ToLower(name)] && harmless(r.operation, value)
 }
 
-// dropHarmless removes the headers that have no effect, and the query parameters with their names.
+// dropIgnoredHeaders removes the headers that have no effect, and the query parameters with their names.
 // It must run before authorization. Otherwise, a client could satisfy a policy's condition on
 // s3:x-amz-acl, which is meant for uploads, by adding that header to a download.
-func (c *call) dropHarmless() {
+func (c *call) dropIgnoredHeaders() {
 	if c.op.header == replicaSelector {
 		return // A header that a later version of the protocol adds must not be lost.
 	}
@@ -64,7 +64,7 @@ func (c *call) dropHarmless() {
 	}
 	c.query = slices.DeleteFunc(c.query, func(p param) bool {
 		const prefix = "x-amz-"
-		return len(p.name) > len(prefix) && strings.EqualFold(p.name[:len(prefix)], prefix) && !benignParams[p.name] &&
+		return len(p.name) > len(prefix) && strings.EqualFold(p.name[:len(prefix)], prefix) && !commonParams[p.name] &&
 			c.op.ignores(http.CanonicalHeaderKey(p.name), p.value)
 	})
 }

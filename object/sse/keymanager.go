@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	keyLife       = time.Minute      // how long a data key is cached
+	keyCacheTime  = time.Minute      // how long a data key is cached
 	maxCachedKeys = 4096             // limit on cached data keys, both new and unwrapped
 	kmsTimeout    = 30 * time.Second // timeout of a KMS call, independent of the waiting requests
 )
 
-// Config configures a Keeper.
+// Config configures a KeyManager.
 type Config struct {
 	// Master returns the KMS that wraps data keys for a key ID (Settings.KeyID). The empty ID
 	// selects the SSE-S3 master key. The result is used in cache keys, so it must be comparable,
@@ -29,13 +29,13 @@ type Config struct {
 	Buffers   *bufpool.Pool // if nil, a new pool is created
 }
 
-// Keeper encrypts and decrypts object data. It caches data keys for up to a minute, so that many
+// KeyManager encrypts and decrypts object data. It caches data keys for up to a minute, so that many
 // small objects do not each need a KMS call. It is safe for concurrent use.
-type Keeper struct {
+type KeyManager struct {
 	c Config
 
-	mu   sync.Mutex // guards the field below
-	kept map[cacheKey]*cacheEntry
+	mu     sync.Mutex // guards the field below
+	cached map[cacheKey]*cacheEntry
 }
 
 // cacheKey is the cache key for a data key.
@@ -53,30 +53,30 @@ type cacheEntry struct {
 	err     error
 }
 
-// New returns a Keeper.
-func New(c Config) *Keeper {
+// New returns a KeyManager.
+func New(c Config) *KeyManager {
 	if c.Buffers == nil {
 		c.Buffers = bufpool.New(bufpool.Options{})
 	}
 	if c.Unwrapper == nil {
 		c.Unwrapper = func(id string, _ []byte) (crypt.KMS, error) { return c.Master(id) }
 	}
-	return &Keeper{c: c, kept: map[cacheKey]*cacheEntry{}}
+	return &KeyManager{c: c, cached: map[cacheKey]*cacheEntry{}}
 }
 
 const (
-	purpose = "objects"    // value of the "purpose" entry in the wrapping context of SSE-S3 data keys
-	ofARN   = "aws:s3:arn" // the context entry that binds an SSE-KMS data key to its resource
+	purpose       = "objects"    // value of the "purpose" entry in the wrapping context of SSE-S3 data keys
+	arnContextKey = "aws:s3:arn" // the context entry that binds an SSE-KMS data key to its resource
 )
 
 // WrapsDataKey reports whether c is the wrapping context of an object's data key. The master keys
 // also wrap other secrets, with other contexts.
-func WrapsDataKey(c crypt.Context) bool { return c["purpose"] == purpose || c[ofARN] != "" }
+func WrapsDataKey(c crypt.Context) bool { return c["purpose"] == purpose || c[arnContextKey] != "" }
 
 // context returns the wrapping context for an object's data key. For SSE-KMS it matches AWS's, so
 // that policies in an external KMS can refer to it.
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/UsingKMSEncryption.html#encryption-context
-func (s *Settings) context(at *Place) crypt.Context {
+func (s *Settings) context(at *Location) crypt.Context {
 	if s.Method == S3 {
 		return crypt.Context{"purpose": purpose, "bucket": at.context()["bucket"]}
 	}
@@ -84,18 +84,18 @@ func (s *Settings) context(at *Place) crypt.Context {
 	if c == nil {
 		c = crypt.Context{}
 	}
-	c[ofARN] = "arn:aws:s3:::" + at.BucketAs
+	c[arnContextKey] = "arn:aws:s3:::" + at.BucketAs
 	if !s.BucketKey {
-		c[ofARN] += "/" + at.Key
+		c[arnContextKey] += "/" + at.Key
 	}
 	return c
 }
 
 // WrapContext returns the context that the data key of an object is wrapped with.
-func (s *Settings) WrapContext(at Place) crypt.Context { return s.context(&at) }
+func (s *Settings) WrapContext(at Location) crypt.Context { return s.context(&at) }
 
 // dataKey returns a data key for new data, and its wrapped form.
-func (k *Keeper) dataKey(ctx context.Context, at *Place, s *Settings) (crypt.Key, []byte, error) {
+func (k *KeyManager) dataKey(ctx context.Context, at *Location, s *Settings) (crypt.Key, []byte, error) {
 	by, err := k.c.Master(s.KeyID)
 	if err != nil {
 		return crypt.Key{}, nil, err
@@ -112,8 +112,8 @@ func (k *Keeper) dataKey(ctx context.Context, at *Place, s *Settings) (crypt.Key
 	return k.cachedKey(ctx, cacheKey{by: by, context: c.Encoded()}, wrap)
 }
 
-// open unwraps a data key.
-func (k *Keeper) open(ctx context.Context, at *Place, s *Settings, wrapped []byte) (crypt.Key, error) {
+// unwrap unwraps a data key.
+func (k *KeyManager) unwrap(ctx context.Context, at *Location, s *Settings, wrapped []byte) (crypt.Key, error) {
 	by, err := k.c.Unwrapper(s.KeyID, wrapped)
 	if err != nil {
 		return crypt.Key{}, err
@@ -131,14 +131,14 @@ func (k *Keeper) open(ctx context.Context, at *Place, s *Settings, wrapped []byt
 }
 
 // cachedKey returns the cached key for q, or calls f to get it. Concurrent callers share one call.
-func (k *Keeper) cachedKey(ctx context.Context, q cacheKey, f func(context.Context) (crypt.Key, []byte, error)) (crypt.Key, []byte, error) {
-	a, mine := k.find(q)
-	if mine {
+func (k *KeyManager) cachedKey(ctx context.Context, q cacheKey, f func(context.Context) (crypt.Key, []byte, error)) (crypt.Key, []byte, error) {
+	a, created := k.find(q)
+	if created {
 		go func() { // The goroutine runs for at most kmsTimeout, and may outlive the first caller.
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), kmsTimeout)
 			defer cancel()
 			if a.key, a.wrapped, a.err = f(ctx); a.err == nil {
-				time.AfterFunc(keyLife, func() { k.evict(q, a) })
+				time.AfterFunc(keyCacheTime, func() { k.evict(q, a) })
 			} else {
 				k.evict(q, a) // do not cache errors
 			}
@@ -155,24 +155,24 @@ func (k *Keeper) cachedKey(ctx context.Context, q cacheKey, f func(context.Conte
 
 // find returns the cache entry for q. If it created the entry, mine is true and the caller must
 // fill it in.
-func (k *Keeper) find(q cacheKey) (a *cacheEntry, mine bool) {
+func (k *KeyManager) find(q cacheKey) (a *cacheEntry, created bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if a := k.kept[q]; a != nil {
+	if a := k.cached[q]; a != nil {
 		return a, false
 	}
-	if len(k.kept) >= maxCachedKeys {
-		clear(k.kept)
+	if len(k.cached) >= maxCachedKeys {
+		clear(k.cached)
 	}
 	a = &cacheEntry{done: make(chan struct{})}
-	k.kept[q] = a
+	k.cached[q] = a
 	return a, true
 }
 
-func (k *Keeper) evict(q cacheKey, a *cacheEntry) {
+func (k *KeyManager) evict(q cacheKey, a *cacheEntry) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.kept[q] == a {
-		delete(k.kept, q)
+	if k.cached[q] == a {
+		delete(k.cached, q)
 	}
 }
