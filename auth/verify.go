@@ -61,9 +61,9 @@ type Config struct {
 	// PresignedV2 are disabled if it is nil: version 2 signs the bucket name rather than the host,
 	// so the verifier and the handler must derive the same bucket.
 	HostBucket func(host string) string
-	// Refresh, if set, is called by Verify and VerifyService once a signature is valid. It brings the
-	// keys and permissions up to date, and the credentials are then checked again. After an error, the
-	// request fails with ReasonUnavailable.
+	// Refresh, if set, is called by Verify and VerifyService once a signature is valid. It brings
+	// the keys and permissions up to date, and the credentials are then checked again. After an
+	// error, the request fails with ReasonUnavailable.
 	Refresh func(r *http.Request, id *Identity) error
 	// UpdateKeys, if set, is called if a signature does not match. It tries to bring the keys up to
 	// date. If the key then has a new secret, the signature is verified again.
@@ -89,7 +89,8 @@ func NewVerifier(cfg Config) *Verifier {
 	}
 	cfg.MaxSkew = cmp.Or(cfg.MaxSkew, DefaultMaxSkew)
 	if cfg.HostBucket == nil {
-		cfg.V2, cfg.PresignedV2 = false, false
+		cfg.V2 = false
+		cfg.PresignedV2 = false
 	}
 	return &Verifier{cfg: cfg}
 }
@@ -151,39 +152,50 @@ func (v *Verifier) VerifyService(r *http.Request, service string) (*Request, err
 	return out, nil
 }
 
+// verify finds the request's claim, which is the access key, scope and signature that it presents,
+// and verifies it with the matching version of the signature algorithm.
 func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
-	const op = "auth.Verify"
 	params, ok := parseQuery(r.URL.RawQuery)
 	if !ok {
-		return nil, refuse(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
+		return nil, refuse("auth.Verify", ReasonInvalidURI, "Couldn't parse the specified URI.")
 	}
-	c, anonymous, err := findClaim(r, params, v.cfg.V2 && service == "s3", (v.cfg.V2 || v.cfg.PresignedV2) && service == "s3")
-	if err != nil {
+
+	allowV2 := service == "s3" && v.cfg.V2
+	allowPresignedV2 := service == "s3" && (v.cfg.V2 || v.cfg.PresignedV2)
+	c, anonymous, err := findClaim(r, params, allowV2, allowPresignedV2)
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if anonymous {
+	case anonymous:
 		return v.anonymous(r, service)
-	}
-	if c.v2 != nil {
+	case c.v2 != nil:
 		return v.verifyV2(r, c.v2, params)
 	}
+	return v.verifyV4(r, c, params, service)
+}
+
+// verifyV4 verifies a Signature Version 4 claim.
+func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service string) (*Request, *Error) {
+	const op = "auth.Verify"
 	if err := v.checkScope(c, service); err != nil {
 		return nil, err
 	}
-	late := v.checkTime(c)
-	if late != nil && v.cfg.SessionSigningKeys != nil {
-		// Fail before fetching the signing key, which takes an RPC and is not available for every
-		// date.
-		return nil, late
+
+	// An unknown key is reported before a wrong time, unless fetching the signing key takes an RPC.
+	// That key is also not available for every date.
+	timeErr := v.checkTime(c)
+	if timeErr != nil && v.cfg.SessionSigningKeys != nil {
+		return nil, timeErr
 	}
 	key := KeyClaim{c.accessKeyID, c.token}
-	by, err := v.findSigningKey(r.Context(), op, key, c.scope)
+	signer, err := v.findSigningKey(r.Context(), op, key, c.scope)
 	if err != nil {
 		return nil, err
 	}
-	if late != nil {
-		return nil, late
+	if timeErr != nil {
+		return nil, timeErr
 	}
+
 	if err := checkUnsigned(r, c); err != nil {
 		return nil, err
 	}
@@ -191,26 +203,38 @@ func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 	if err != nil {
 		return nil, err
 	}
-	payload, host, inQuery, err := v.matchWithQuery(r, c, params, by.key, payloads)
-	if err != nil && err.Reason == ReasonSignatureDoesNotMatch && v.updateSigningKey(r.Context(), op, key, c.scope, &by) {
-		payload, host, inQuery, err = v.matchWithQuery(r, c, params, by.key, payloads)
+
+	payload, host, inQuery, err := v.matchWithQuery(r, c, params, signer.key, payloads)
+	if err != nil && err.Reason == ReasonSignatureDoesNotMatch {
+		// The secret may have changed without this process knowing yet.
+		if v.updateSigningKey(r.Context(), op, key, c.scope, &signer) {
+			payload, host, inQuery, err = v.matchWithQuery(r, c, params, signer.key, payloads)
+		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	by.good()
-	if err := v.checkToken(by.id, c.token); err != nil {
+	signer.good()
+	if err := v.checkToken(signer.id, c.token); err != nil {
 		return nil, err
 	}
+
 	out := &Request{
-		Identity: by.id, Host: host, Region: c.scope.region, Service: service, Presigned: c.presigned,
-		SignedHeaders: c.signed, HeadersInQuery: inQuery, Time: c.time, Expires: c.expires,
+		Identity:       signer.id,
+		Host:           host,
+		Region:         c.scope.region,
+		Service:        service,
+		Presigned:      c.presigned,
+		SignedHeaders:  c.signed,
+		HeadersInQuery: inQuery,
+		Time:           c.time,
+		Expires:        c.expires,
 	}
-	var sig *chunkSignature
+	var seed *chunkSignature // The signatures of a streamed body's chunks follow from the request's.
 	if payload == StreamingSigned || payload == StreamingSignedTrailer {
-		sig = &chunkSignature{key: by.key, time: c.time.Format(timeFormat), scope: c.scope.String(), previous: c.signature}
+		seed = &chunkSignature{key: signer.key, time: c.time.Format(timeFormat), scope: c.scope.String(), previous: c.signature}
 	}
-	if err := setBody(out, r, payload, form, sig); err != nil {
+	if err := setBody(out, r, payload, form, seed); err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -233,21 +257,23 @@ func findClaim(r *http.Request, params []param, allowV2, presignedV2 bool) (c cl
 			v2Signature = true
 		}
 	}
+
 	headers := r.Header.Values("Authorization")
 	v2 := v2ID && v2Signature || presignedV2 && (v2ID || v2Signature)
-	n := len(headers)
+	mechanisms := len(headers)
 	if v4 {
-		n++
+		mechanisms++
 	}
 	if v2 {
-		n++
+		mechanisms++
 	}
-	if n > 1 {
+	if mechanisms > 1 {
 		return c, false, refuse(op, ReasonInvalidArgument, "Only one auth mechanism allowed; only the X-Amz-Algorithm query "+
 			"parameter, Signature query string parameter or the Authorization header should be specified")
 	}
+
 	switch {
-	case n == 0:
+	case mechanisms == 0:
 		return c, true, nil
 	case v2 && presignedV2:
 		c.v2, err = parsePresignedV2(params)
@@ -261,29 +287,39 @@ func findClaim(r *http.Request, params []param, allowV2, presignedV2 bool) (c cl
 		}
 		return c, false, err
 	}
-	value := strings.Trim(headers[0], " \t")
+	c, err = parseHeaderClaim(r, headers[0], allowV2)
+	return c, false, err
+}
+
+// parseHeaderClaim parses the claim of a request that has the given Authorization header.
+func parseHeaderClaim(r *http.Request, header string, allowV2 bool) (c claim, err *Error) {
+	const op = "auth.findClaim"
+	value := strings.Trim(header, " \t")
 	scheme, _, _ := strings.Cut(value, " ")
 	switch {
 	case scheme == algorithmV2 && allowV2:
 		c.v2, err = parseAuthorizationV2(r, value)
-		return c, false, err
+		return c, err
 	case scheme == algorithmV2, strings.HasPrefix(scheme, "AWS4-ECDSA-"):
-		return c, false, refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
+		return c, refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
 	case !strings.HasPrefix(scheme, algorithmV4):
-		return c, false, refuse(op, ReasonInvalidArgument, "Unsupported Authorization Type")
+		return c, refuse(op, ReasonInvalidArgument, "Unsupported Authorization Type")
 	}
-	if c, err = parseAuthorization(value); err != nil {
-		return c, false, err
+
+	c, err = parseAuthorization(value)
+	if err != nil {
+		return c, err
 	}
 	c.token = r.Header.Get("X-Amz-Security-Token")
-	if c.time, err = headerTime(r, c.signed); err != nil {
-		return c, false, err
+	c.time, err = headerTime(r, c.signed)
+	if err != nil {
+		return c, err
 	}
 	if c.time.Format(dayFormat) != c.scope.day {
-		return c, false, refuse(op, ReasonAuthorizationHeaderMalformed,
+		return c, refuse(op, ReasonAuthorizationHeaderMalformed,
 			"The authorization header is malformed; Invalid credential date. This date is not the same as X-Amz-Date.")
 	}
-	return c, false, nil
+	return c, nil
 }
 
 // malformed returns the Reason for an invalid claim, which differs between headers and presigned
@@ -295,6 +331,7 @@ func (c claim) malformed() Reason {
 	return ReasonAuthorizationHeaderMalformed
 }
 
+// checkScope checks the service and the region of the credential scope.
 func (v *Verifier) checkScope(c claim, service string) *Error {
 	const op = "auth.checkScope"
 	if c.scope.service != service {
@@ -313,10 +350,13 @@ func (v *Verifier) checkScope(c claim, service string) *Error {
 	return nil
 }
 
+// checkTime rejects a presigned URL outside its lifetime, and any other request whose date differs
+// from the clock by more than MaxSkew.
 func (v *Verifier) checkTime(c claim) *Error {
 	const op = "auth.checkTime"
 	now := v.cfg.Now()
 	ahead := c.time.Sub(now)
+
 	switch {
 	case c.presigned && ahead > v.cfg.MaxSkew:
 		return refuse(op, ReasonNotYetValid, "Request is not yet valid")
@@ -324,7 +364,9 @@ func (v *Verifier) checkTime(c claim) *Error {
 		return expired(op, c.time.Add(c.expires), now, c.expires)
 	case !c.presigned && (ahead > v.cfg.MaxSkew || -ahead > v.cfg.MaxSkew):
 		e := refuse(op, ReasonRequestTimeTooSkewed, "The difference between the request time and the current time is too large.")
-		e.RequestTime, e.ServerTime, e.MaxSkew = c.time, now, v.cfg.MaxSkew
+		e.RequestTime = c.time
+		e.ServerTime = now
+		e.MaxSkew = v.cfg.MaxSkew
 		return e
 	}
 	return nil
@@ -345,7 +387,8 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 		if len(name) < len(amzPrefix) || !strings.EqualFold(name[:len(amzPrefix)], amzPrefix) {
 			continue
 		}
-		if name = strings.ToLower(name); slices.Contains(c.signed, name) {
+		name = strings.ToLower(name)
+		if slices.Contains(c.signed, name) {
 			continue
 		}
 		if name == cloudFrontID || c.presigned && name == "x-amz-content-sha256" {
@@ -405,12 +448,14 @@ func payloadsOf(r *http.Request, c claim, params []param, service string) (paylo
 		}
 		return payloads, nil, nil
 	}
+
 	if len(headers) == 1 {
 		return headers, nil, nil
 	}
 	if service == "s3" {
 		return nil, nil, refuse(op, ReasonMissingSecurityHeader, "Missing required header for this request: x-amz-content-sha256")
 	}
+
 	if r.Body != nil {
 		var e error
 		if form, e = io.ReadAll(io.LimitReader(r.Body, maxFormBody+1)); e != nil {
@@ -426,9 +471,11 @@ func payloadsOf(r *http.Request, c claim, params []param, service string) (paylo
 	return []string{HashPayload(form)}, form, nil
 }
 
-// matchWithQuery is like match, but also accepts a presigned URL that has signed headers in its query.
-// inQuery lists them.
-func (v *Verifier) matchWithQuery(r *http.Request, c claim, params []param, key []byte, payloads []string) (payload, host string, inQuery []string, err *Error) {
+// matchWithQuery is like match, but also accepts a presigned URL that has signed headers in its
+// query. inQuery lists them.
+func (v *Verifier) matchWithQuery(
+	r *http.Request, c claim, params []param, key []byte, payloads []string,
+) (payload, host string, inQuery []string, err *Error) {
 	payload, host, err = v.match(r, c, params, key, payloads)
 	if err != nil && c.presigned {
 		if with, names := withHeadersFromQuery(r, c.signed, params); names != nil {
@@ -453,7 +500,9 @@ func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, p
 	}
 	queries := canonicalQueries(params, skip)
 	names := strings.Join(c.signed, ";")
-	first, firstRequest := "", ""
+
+	// A mismatch reports the first variant, which is the standard one.
+	var firstToSign, firstRequest string
 	for _, host := range v.hosts(r.Host) {
 		for _, headers := range headerForms(r, host, c.signed) {
 			for _, uri := range uris {
@@ -464,18 +513,22 @@ func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, p
 						if sameSignature(signature(key, toSign), c.signature) {
 							return payload, v.effectiveHost(r.Host, host), nil
 						}
-						if first == "" {
-							first, firstRequest = toSign, request
+						if firstToSign == "" {
+							firstToSign = toSign
+							firstRequest = request
 						}
 					}
 				}
 			}
 		}
 	}
+
 	e := refuse(op, ReasonSignatureDoesNotMatch,
 		"The request signature we calculated does not match the signature you provided. Check your key and signing method.")
-	e.AccessKeyID, e.StringToSign = c.accessKeyID, first
-	e.CanonicalRequest, e.SignatureProvided = hideSecrets(firstRequest), c.signature
+	e.AccessKeyID = c.accessKeyID
+	e.StringToSign = firstToSign
+	e.CanonicalRequest = hideSecrets(firstRequest)
+	e.SignatureProvided = c.signature
 	return "", "", e
 }
 
@@ -515,6 +568,8 @@ func (v *Verifier) checkToken(id Identity, token string) *Error {
 
 const invalidToken = "The provided token is malformed or otherwise invalid."
 
+// anonymous returns the Request for a request without a signature. Its payload hash is still
+// verified.
 func (v *Verifier) anonymous(r *http.Request, service string) (*Request, *Error) {
 	const op = "auth.Verify"
 	payload := UnsignedPayload
@@ -544,6 +599,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 	if err != nil {
 		return err
 	}
+
 	// An unsigned hash header on a presigned URL can restrict an unsigned payload, but cannot
 	// replace a signed hash.
 	if h := r.Header.Get("X-Amz-Content-Sha256"); h != "" && h != payload {
@@ -562,6 +618,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 	if mode == ModeSHA256 {
 		out.PayloadSHA256 = strings.ToLower(payload)
 	}
+
 	announced, err := announcedTrailers(r)
 	if err != nil {
 		return err
@@ -571,6 +628,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 	if len(required) > 0 && !mode.hasTrailers() {
 		return refuse(op, ReasonInvalidRequest, "x-amz-trailer requires a STREAMING-...-TRAILER value in x-amz-content-sha256")
 	}
+
 	if mode.streaming() {
 		length, err := decodedLength(r)
 		if err != nil {
@@ -581,13 +639,18 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 		}
 		b := newChunkedBody(body, length, sig, mode.hasTrailers(), announced)
 		b.required = required
-		out.Body, out.DecodedLength, out.trailers = b, length, b.Trailers
+		out.Body = b
+		out.DecodedLength = length
+		out.trailers = b.Trailers
 		return nil
 	}
 	if form != nil {
-		out.Body, out.DecodedLength, out.PayloadSHA256 = formBody{bytes.NewReader(form), body}, int64(len(form)), HashPayload(form)
+		out.Body = formBody{bytes.NewReader(form), body}
+		out.DecodedLength = int64(len(form))
+		out.PayloadSHA256 = HashPayload(form)
 		return nil
 	}
+
 	out.DecodedLength = r.ContentLength
 	if body == http.NoBody {
 		out.DecodedLength = 0
@@ -644,6 +707,7 @@ func (v *Verifier) lookup(ctx context.Context, op string, c KeyClaim) (secret st
 	if !ok || secret == "" { // Any client could sign with an empty secret.
 		return "", Identity{}, unknownKey(op, c)
 	}
-	id.Anonymous, id.AccessKeyID = false, c.AccessKeyID
+	id.Anonymous = false
+	id.AccessKeyID = c.AccessKeyID
 	return secret, id, nil
 }

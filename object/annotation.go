@@ -136,7 +136,9 @@ func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name stri
 }
 
 // writeAnnotation writes the text to the drives with the object's storage class and encryption.
-func (s *Store) writeAnnotation(ctx context.Context, op string, loc *keyLocation, of *Info, name string, body io.Reader, o *AnnotationOptions) (*stagedData, *metadata.Annotation, error) {
+func (s *Store) writeAnnotation(
+	ctx context.Context, op string, loc *keyLocation, of *Info, name string, body io.Reader, o *AnnotationOptions,
+) (*stagedData, *metadata.Annotation, error) {
 	var steps []Transform
 	useRandomETag := false
 	if o.Form != nil {
@@ -311,7 +313,9 @@ func (s *Store) GetAnnotation(ctx context.Context, bucket Bucket, key, name stri
 }
 
 // planAnnotation returns an Object that reads the text of annotation a.
-func (s *Store) planAnnotation(ctx context.Context, op string, loc *keyLocation, of *Info, a *metadata.Annotation, invert Inverter) (*Object, error) {
+func (s *Store) planAnnotation(
+	ctx context.Context, op string, loc *keyLocation, of *Info, a *metadata.Annotation, invert Inverter,
+) (*Object, error) {
 	o := &Object{ctx: ctx, invert: invert, s: s, loc: loc, Info: *of, Length: a.Size, verifyChecksums: true}
 	text, err := o.pieceOf(op, &a.Data, loc.objectAddress(), 0, a.Size, a.Size)
 	o.pieces = []piece{text}

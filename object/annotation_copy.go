@@ -209,7 +209,9 @@ func (c *annotationCopy) pin(ctx context.Context, b metadata.Ballot) error {
 
 // forEachShard calls f for the drive of each shard of w. It fails if too few drives report that
 // they have their shard.
-func (c *annotationCopy) forEachShard(ctx context.Context, w *stagedData, f func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error)) error {
+func (c *annotationCopy) forEachShard(
+	ctx context.Context, w *stagedData, f func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error),
+) error {
 	var have atomic.Int32
 	failed := make([]error, len(w.persist))
 	each(len(w.persist), len(w.persist), func(pos int) {
@@ -269,9 +271,10 @@ func (c *annotationCopy) moves() bool {
 	return c.loc.bucket.Versioning == Unversioned || c.loc.bucket.Versioning == Suspended && c.src.Info.VersionID == NullVersion
 }
 
-// attach sets the annotations of the new version, created, when an object is copied onto itself. The
-// argument at is the source version, and change is the record update that creates the copy. attach
-// returns errSourceChanged if the bucket's versioning state has changed whether the source is removed.
+// attach sets the annotations of the new version, created, when an object is copied onto itself.
+// The argument at is the source version, and change is the record update that creates the copy.
+// attach returns errSourceChanged if the bucket's versioning state has changed whether the source
+// is removed.
 func (c *annotationCopy) attach(base *metadata.State, change *metadata.Change, at, created *metadata.Version) error {
 	if c == nil {
 		return nil

@@ -27,7 +27,9 @@ import (
 const maxAppends = 1000
 
 // appendTo appends body to the object. If the object does not exist, it is created from v.
-func (s *Store) appendTo(ctx context.Context, op string, loc *keyLocation, body io.Reader, v *metadata.Version, o *PutOptions) (Info, error) {
+func (s *Store) appendTo(
+	ctx context.Context, op string, loc *keyLocation, body io.Reader, v *metadata.Version, o *PutOptions,
+) (Info, error) {
 	if err := s.requireFeature(op, upgrade.Append); err != nil {
 		return Info{}, err
 	}
@@ -238,8 +240,8 @@ func (o *Object) planAppended(op string, v *metadata.Version) error {
 	return nil
 }
 
-// inlinePrefetch prefetches inline pieces. An object with appends may have very many of them, so they
-// are fetched in batches.
+// inlinePrefetch prefetches inline pieces. An object with appends may have very many of them, so
+// they are fetched in batches.
 type inlinePrefetch struct {
 	from int // index of the first prefetched piece
 	got  []inlineResult

@@ -32,10 +32,12 @@ type blockCache struct {
 	usedBytes    atomic.Int64    // bytes in blocks that are cached, awaiting admission or being read
 	recentMisses []atomic.Uint64 // hashes of recently missed blocks, indexed by hash
 
+	// These counters are reported in Stats.
 	hits, misses, hitBytes, added atomic.Uint64
 }
 
-// cachedBlock includes its full key, so that a hash collision is a miss.
+// cachedBlock is one entry of a blockCache. It includes its full key, so that a hash collision is a
+// miss.
 type cachedBlock struct {
 	cache        *blockCache
 	id           erasure.DataID
@@ -57,6 +59,7 @@ func (v *cachedBlock) retain() bool {
 	}
 }
 
+// release drops a reference. The last one returns the data to the pool.
 func (v *cachedBlock) release() {
 	if v.refs.Add(-1) == 0 {
 		v.cache.usedBytes.Add(-int64(v.data.Cap()))
@@ -65,17 +68,24 @@ func (v *cachedBlock) release() {
 }
 
 const (
-	missSlots        = 1 << 16 // 512 KiB; remembers about half of the last missSlots misses
+	// missSlots is the size of the table of recent misses, which takes 512 KiB. It remembers about
+	// half of the last missSlots misses.
+	missSlots = 1 << 16
+	// typicalBlockSize is used to estimate how many blocks fit into the cache.
 	typicalBlockSize = 64 << 10
-	// admissionAllowance is an allowance, in bytes, for blocks that are waiting for Ristretto to admit or
-	// reject them, which is slow when the CPUs are busy. Memory use may exceed the cache size by
-	// this amount or by a quarter of the cache size, whichever is more.
+	// admissionAllowance is an allowance, in bytes, for blocks that are waiting for Ristretto to
+	// admit or reject them, which is slow when the CPUs are busy. Memory use may exceed the cache
+	// size by this amount or by a quarter of the cache size, whichever is more.
 	admissionAllowance = 1 << 20
-	minBlockCost       = 256
-	fullSampleRate     = 8  // a full cache is offered one block in this many
-	bypassDivisor      = 16 // a response above 1/bypassDivisor of the cache size bypasses it
+	// minBlockCost is the overhead, in bytes, that each block is charged in addition to its data.
+	minBlockCost = 256
+	// A full cache is offered one block in fullSampleRate.
+	fullSampleRate = 8
+	// A response that is longer than the cache size divided by bypassDivisor bypasses the cache.
+	bypassDivisor = 16
 )
 
+// newBlockCache returns a cache of size bytes. If size is not positive, caching is disabled.
 func newBlockCache(size int64, pool *bufpool.Pool) *blockCache {
 	b := &blockCache{pool: pool, max: size}
 	if size <= 0 {
@@ -102,6 +112,7 @@ func newBlockCache(size int64, pool *bufpool.Pool) *blockCache {
 	return b
 }
 
+// blockKey returns the hash under which a block is cached.
 func blockKey(id erasure.DataID, chunk, block uint32) uint64 {
 	var b [len(id) + 8]byte
 	copy(b[:], id[:])
@@ -125,20 +136,25 @@ func (b *blockCache) Get(id erasure.DataID, chunk, block uint32) ([]byte, func()
 
 // Put implements erasure.BlockCache.
 func (b *blockCache) Put(id erasure.DataID, chunk, block uint32, p []byte) {
-	k := blockKey(id, chunk, block)
-	slot := &b.recentMisses[k%missSlots]
-	if slot.Load() != k {
-		slot.Store(k)
+	key := blockKey(id, chunk, block)
+	slot := &b.recentMisses[key%missSlots]
+	if slot.Load() != key { // This is the block's first recent miss.
+		slot.Store(key)
 		return
 	}
-	if held := b.usedBytes.Load(); held > b.max+max(b.max/4, admissionAllowance) || held > b.max-b.max/8 && rand.IntN(fullSampleRate) != 0 {
+
+	used := b.usedBytes.Load()
+	overLimit := used > b.max+max(b.max/4, admissionAllowance)
+	nearlyFull := used > b.max-b.max/8
+	if overLimit || nearlyFull && rand.IntN(fullSampleRate) != 0 {
 		return
 	}
+
 	v := &cachedBlock{cache: b, id: id, chunk: chunk, block: block, data: b.pool.Get(len(p))}
 	b.usedBytes.Add(int64(v.data.Cap()))
 	copy(v.data.Bytes(), p)
 	v.refs.Store(1)
-	if b.blocks.Set(k, v, int64(v.data.Cap())+minBlockCost) {
+	if b.blocks.Set(key, v, int64(v.data.Cap())+minBlockCost) {
 		b.added.Add(1)
 	} else {
 		v.release()
@@ -166,17 +182,20 @@ func (b *blockCache) close() {
 type manifestCache struct {
 	mu      sync.Mutex // guards the fields below
 	entries map[erasure.DataID]*manifestEntry
-	clock   uint64
-	parts   int
+	clock   uint64 // counts accesses
+	parts   int    // the total size of all entries
 }
 
 type manifestEntry struct {
 	parts []manifestPart
-	size  int // in units of one part without transforms
-	used  uint64
+	size  int    // in units of one part without transforms
+	used  uint64 // the value of manifestCache.clock at the last access
 }
 
-const maxManifestParts = 100_000 // about 20 MB
+const (
+	maxManifestParts = 100_000 // about 20 MB
+	bytesPerPart     = 200     // the approximate memory of a part without transforms
+)
 
 func (m *manifestCache) get(id erasure.DataID) ([]manifestPart, bool) {
 	m.mu.Lock()
@@ -199,39 +218,54 @@ func (m *manifestCache) put(id erasure.DataID, parts []manifestPart) {
 	if m.entries[id] != nil {
 		return
 	}
+
 	m.clock++
 	e := &manifestEntry{parts: parts, size: len(parts), used: m.clock}
 	for i := range parts {
 		for _, t := range parts[i].data.Transforms {
-			e.size += 1 + len(t.Params)/200
+			e.size += 1 + len(t.Params)/bytesPerPart
 		}
 	}
 	m.entries[id] = e
 	m.parts += e.size
+
 	for m.parts > maxManifestParts && len(m.entries) > 1 {
-		var oldest erasure.DataID
-		least := ^uint64(0)
-		for k, e := range m.entries {
-			if e.used < least {
-				oldest, least = k, e.used
-			}
-		}
-		m.parts -= m.entries[oldest].size
-		delete(m.entries, oldest)
+		m.evictOldest()
 	}
+}
+
+// evictOldest removes the least recently used entry. The caller must hold mu.
+func (m *manifestCache) evictOldest() {
+	var oldest erasure.DataID
+	oldestUse := ^uint64(0)
+	for id, e := range m.entries {
+		if e.used < oldestUse {
+			oldest = id
+			oldestUse = e.used
+		}
+	}
+	m.parts -= m.entries[oldest].size
+	delete(m.entries, oldest)
 }
 
 // counters holds the counters behind Stats.
 type counters struct {
-	repairsQueued, damaged, rereads, followed, droppedEvents atomic.Uint64
+	repairsQueued atomic.Uint64
+	damaged       atomic.Uint64
+	rereads       atomic.Uint64
+	followed      atomic.Uint64
+	droppedEvents atomic.Uint64
 }
 
 // Stats is a snapshot of a Store's counters.
 type Stats struct {
-	CacheHits, CacheMisses, CacheHitBytes, CacheAdded uint64 // blocks; HitRate = hits / (hits + misses)
-	RepairsAsked                                      uint64 // repairs queued by reads and writes
-	DamagedShards                                     uint64 // shards found missing or corrupt by reads
-	Rereads                                           uint64 // reads that restarted from the record
+	CacheHits     uint64 // blocks found in the cache
+	CacheMisses   uint64 // blocks not found in the cache
+	CacheHitBytes uint64 // bytes served from the cache
+	CacheAdded    uint64 // blocks offered to the cache
+	RepairsAsked  uint64 // repairs queued by reads and writes
+	DamagedShards uint64 // shards found missing or corrupt by reads
+	Rereads       uint64 // reads that restarted from the record
 	// Followed counts the request steps that were retried in a newer layout or bucket epoch.
 	Followed uint64
 	// UntoldEvents counts the events that were dropped because too many were pending for one key.
@@ -240,7 +274,15 @@ type Stats struct {
 
 // Stats returns a snapshot of the counters.
 func (s *Store) Stats() Stats {
-	return Stats{CacheHits: s.cache.hits.Load(), CacheMisses: s.cache.misses.Load(), CacheHitBytes: s.cache.hitBytes.Load(),
-		CacheAdded: s.cache.added.Load(), RepairsAsked: s.stats.repairsQueued.Load(), DamagedShards: s.stats.damaged.Load(),
-		Rereads: s.stats.rereads.Load(), Followed: s.stats.followed.Load(), UntoldEvents: s.stats.droppedEvents.Load()}
+	return Stats{
+		CacheHits:     s.cache.hits.Load(),
+		CacheMisses:   s.cache.misses.Load(),
+		CacheHitBytes: s.cache.hitBytes.Load(),
+		CacheAdded:    s.cache.added.Load(),
+		RepairsAsked:  s.stats.repairsQueued.Load(),
+		DamagedShards: s.stats.damaged.Load(),
+		Rereads:       s.stats.rereads.Load(),
+		Followed:      s.stats.followed.Load(),
+		UntoldEvents:  s.stats.droppedEvents.Load(),
+	}
 }

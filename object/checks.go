@@ -30,8 +30,8 @@ type Check struct {
 	// Promoted is the sequence number of a version that has become current through the removal of a newer
 	// one, or 0. A destination that keeps one version per key must receive it again.
 	Promoted uint64
-	// Requests lists up to MaxUnresolved requests that may still change single versions, oldest first.
-	// Doubted also covers them.
+	// Requests lists up to MaxUnresolved requests that may still change single versions, oldest
+	// first. Doubted also covers them.
 	Requests []VersionRequest
 
 	sending       Content         // of Attempt
@@ -40,7 +40,8 @@ type Check struct {
 	promotedSince time.Time
 }
 
-// MaxUnresolved limits the number of different contents that a check stores. It drops the oldest first.
+// MaxUnresolved limits the number of different contents that a check stores. It drops the oldest
+// first.
 const MaxUnresolved = 16
 
 // Delayed returns the states that a delayed request can still produce. Any other state at the
@@ -244,7 +245,8 @@ func (r Replicator) EndPromotion(ctx context.Context, a metadata.Address, read C
 	})
 }
 
-// EndVerification ends the verification of a check that was read earlier, unless a request has been sent since.
+// EndVerification ends the verification of a check that was read earlier, unless a request has been
+// sent since.
 func (r Replicator) EndVerification(ctx context.Context, a metadata.Address, read Check) error {
 	return r.editKey(ctx, a, 0, func(e *markEdit, _ *marking) error {
 		return e.editCheck(read.Destination, func(c *Check) {

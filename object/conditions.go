@@ -7,10 +7,15 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
+// This file evaluates the preconditions of requests, such as If-Match. Each check returns the
+// reason for rejecting the request, or nil if the conditions are met.
+
 // zero reports whether no condition is set.
 func (c *Conditions) zero() bool {
-	return c.IfMatch == nil && c.IfNoneMatch == nil && c.IfModifiedSince.IsZero() && c.IfUnmodifiedSince.IsZero() &&
-		c.MatchModTime.IsZero() && c.MatchSize == nil && c.currentSeq == 0
+	return c.IfMatch == nil && c.IfNoneMatch == nil &&
+		c.IfModifiedSince.IsZero() && c.IfUnmodifiedSince.IsZero() &&
+		c.MatchModTime.IsZero() && c.MatchSize == nil &&
+		c.currentSeq == 0
 }
 
 // matches reports whether any of tags matches etag. It ignores quotes and the weak prefix.

@@ -39,8 +39,8 @@ type copyProgress struct {
 	early       *earlyID // set once CopyOptions.Begun has been called
 }
 
-// copy makes one attempt at Copy. A copy onto itself may return errSourceChanged or errSharingLimit, and the
-// caller must retry.
+// copy makes one attempt at Copy. A copy onto itself may return errSourceChanged or
+// errSharingLimit, and the caller must retry.
 func (s *Store) copy(
 	ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o *CopyOptions, progress *copyProgress,
 ) (CopyResult, error) {

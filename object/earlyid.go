@@ -8,8 +8,8 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// PendingWrite represents a copy or multipart completion that has passed all of its preliminary checks,
-// so the caller can start the HTTP response while the slow work is still in progress.
+// PendingWrite represents a copy or multipart completion that has passed all of its preliminary
+// checks, so the caller can start the HTTP response while the slow work is still in progress.
 type PendingWrite struct {
 	// SourceVersionID is the ID of the source when the work starts. Use Source to report it.
 	SourceVersionID string

@@ -102,8 +102,8 @@ func readShort(body io.Reader, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// sizeCorrectionInverse implements Inverse for TransformEnding. On a read, it removes the zero padding or adds the
-// trailing bytes, which restores the object's true content.
+// sizeCorrectionInverse implements Inverse for TransformEnding. On a read, it removes the zero
+// padding or adds the trailing bytes, which restores the object's true content.
 type sizeCorrectionInverse struct {
 	stored int64 // object bytes that are in the shards
 	zeros  int64

@@ -144,7 +144,9 @@ func (s *Store) withEvent(ctx context.Context, loc *keyLocation, event string, s
 
 // withAnnotationEvent is like withEvent for an event that concerns an annotation. annotation may be
 // nil.
-func (s *Store) withAnnotationEvent(ctx context.Context, loc *keyLocation, event string, annotation *EventAnnotation, scope eventScope, d decideFunc) decideFunc {
+func (s *Store) withAnnotationEvent(
+	ctx context.Context, loc *keyLocation, event string, annotation *EventAnnotation, scope eventScope, d decideFunc,
+) decideFunc {
 	if loc.bucket.Config.ImportedFrom() != "" { // The changes of an import send no events.
 		return d
 	}

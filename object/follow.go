@@ -128,7 +128,8 @@ func (s *Store) refresh(ctx context.Context, op string, loc *keyLocation, write 
 	return s.reload(ctx, op, loc, write, refreshErr)
 }
 
-// reload updates loc from the local state. refreshErr is the error of a preceding request to the leader.
+// reload updates loc from the local state. refreshErr is the error of a preceding request to the
+// leader.
 func (s *Store) reload(ctx context.Context, op string, loc *keyLocation, write bool, refreshErr error) error {
 	l, err := s.layout(op) // Read the layout before the bucket, as locate does.
 	if err != nil {

@@ -15,6 +15,10 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
+// This file opens an object version for GET and HEAD. A read has three steps: open reads the record
+// and evaluates the request against it, Object.plan divides the response into pieces (getplan.go),
+// and Object.WriteTo sends the pieces (getstream.go).
+
 // Object is an object version that is open for reading. It is not safe for concurrent use.
 type Object struct {
 	Info    Info
@@ -22,31 +26,38 @@ type Object struct {
 	Length  int64 // length of the response in bytes
 	Partial bool  // a range or a part was requested
 
-	ctx             context.Context
-	invert          Inverter // from GetOptions
-	s               *Store
-	loc             *keyLocation
-	seq             uint64       // the version's sequence number; 0 for internal reads
-	pieces          []piece      // the ranges that WriteTo writes, in order
-	inlineData      []byte       // bytes of the first piece, when it is inline
-	inlineShards    [][]byte     // inline shards of the data or manifest read with the record, by position
-	early           *chunkReader // reader for the first chunk, if the first piece is not inline
-	inlinePieces    inlinePrefetch
-	stream          readStream
-	verifyChecksums bool // verify block checksums even if a transform authenticates the data
+	ctx    context.Context
+	invert Inverter // from GetOptions
+	s      *Store
+	loc    *keyLocation
 
-	version *metadata.Version // the version being read; nil if the read is not of a version's content
-	missing *atomic.Uint64    // see missingTally
+	// version is the version being read. It is nil if the read is not of a version's content.
+	version *metadata.Version
+	// seq is the version's sequence number. It is 0 for internal reads, which do not resume if the
+	// version is re-encoded.
+	seq    uint64
+	pieces []piece // the ranges that WriteTo writes, in order
+
+	inlineShards [][]byte       // shards of the data or manifest that came with the record, by position
+	inlineData   []byte         // the bytes of the first piece, if it is inline
+	inlinePieces inlinePrefetch // the bytes of further inline pieces
+	nextChunk    *chunkReader   // the next chunk to write, if it is already open
+	stream       readStream     // the read's share of the memory and file budget
+
+	verifyChecksums bool           // verify block checksums even if a transform authenticates the data
+	missing         *atomic.Uint64 // the shards that were not found; see missingTally
 }
 
-// piece is a byte range within the data of one data ID.
+// piece is a byte range within the data of one data ID. A response has one piece for each part or
+// append that it overlaps.
 type piece struct {
-	data     *metadata.Data
-	addr     metadata.Address // the register that owns the data
-	off      int64            // offset within the stored bytes
-	n        int64
-	inverses *inverseChain // converts stored bytes to client bytes; nil if they are the same
-	// authenticated is set if the view's transforms authenticate every byte, so that block checksums need
+	data *metadata.Data
+	addr metadata.Address // the register that owns the data
+	off  int64            // offset within the stored bytes
+	n    int64            // number of stored bytes
+	// inverses converts stored bytes to client bytes. It is nil if they are the same.
+	inverses *inverseChain
+	// authenticated is set if the transforms authenticate every byte, so that block checksums need
 	// not be verified.
 	authenticated bool
 }
@@ -63,45 +74,52 @@ func (s *Store) Head(ctx context.Context, bucket Bucket, key string, o GetOption
 	return s.open(ctx, "Head", bucket, key, &o, false)
 }
 
-func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, o *GetOptions, body bool) (*Object, error) {
+// open implements Get and, if withData is false, Head. If shards are missing, the version may have
+// just been replaced or re-encoded, so open starts over with the current record.
+func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, o *GetOptions, withData bool) (*Object, error) {
 	loc, err := s.locate(ctx, op, bucket, key, false)
 	if err != nil {
 		return nil, err
 	}
 	loc.annotations = o.annotations
-	var last erasure.DataID
-	for i := 0; ; i++ {
-		v, view, err := s.lookup(ctx, op, loc, o.VersionID, body)
+
+	var previous erasure.DataID // the data that the previous attempt could not read
+	for attempt := 0; ; attempt++ {
+		v, view, err := s.lookup(ctx, op, loc, o.VersionID, withData)
 		if err != nil {
 			return nil, err
 		}
 		obj, err := s.prepareResponse(ctx, op, loc, v, view, o)
-		if err == nil && (!body || obj.Length == 0) {
+		if err == nil && (!withData || obj.Length == 0) {
 			return obj, nil
 		}
 		if err == nil {
 			err = obj.plan(op, v)
 		}
-		var id erasure.DataID // of the data that could not be read
+
+		var unreadable erasure.DataID
 		switch {
 		case err == nil:
-			if err = obj.openFirst(view); err == nil {
+			err = obj.openFirst(view)
+			if err == nil {
 				return obj, nil
 			}
-			id = obj.pieces[0].data.ID
+			unreadable = obj.pieces[0].data.ID
 			obj.countMissing()
 		case v.Manifest != nil && hasMissingShards(err):
-			id = v.Manifest.ID
+			unreadable = v.Manifest.ID
 		default:
 			return nil, err
 		}
-		// The shards may be missing because the version was just replaced or re-encoded. Reread the
-		// record.
-		if !isDataMissing(err) || i == maxAttempts || i > 1 && id == last {
+
+		// If the record still references the same data after two rereads, that data is damaged.
+		damaged := attempt > 1 && unreadable == previous
+		if !isDataMissing(err) || attempt == maxAttempts || damaged {
 			return nil, errs.Wrap("object."+op, err)
 		}
-		last = id
+		previous = unreadable
 		s.stats.rereads.Add(1)
+
 		// The shards may also have moved in a layout that this process has not seen yet.
 		if err := s.refresh(ctx, op, loc, false); err != nil {
 			return nil, err
@@ -112,39 +130,44 @@ func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, 
 // isDataMissing reports whether err was caused by missing shards rather than by unavailable drives.
 func isDataMissing(err error) bool { return hasMissingShards(err) || errs.Is(err, errs.NotFound) }
 
-// hasMissingShards reports whether err is a failed read during which a drive did not have its shard.
+// hasMissingShards reports whether err is a failed read during which a drive did not have its
+// shard.
 func hasMissingShards(err error) bool {
 	var se *erasure.ShardsError
 	return errors.As(err, &se) && len(se.Missing) > 0
 }
 
-// lookup reads the record and returns the requested version. For a delete marker or a missing
-// version, it returns the corresponding S3 error.
-func (s *Store) lookup(ctx context.Context, op string, loc *keyLocation, versionID *string, inline bool) (*metadata.Version, *metadata.View, error) {
-	ro := metadata.ReadOptions{Inline: inline, Unannotated: !loc.annotations}
-	if inline {
-		ro.Ask = int(loc.group.Profile.Data) // fetch inline data together with the record
+// lookup reads the record and returns the requested version, or the current one if versionID is
+// nil. For a delete marker or a missing version, it returns the corresponding S3 error. If
+// withInline is set, the drives send their inline shards together with the record.
+func (s *Store) lookup(
+	ctx context.Context, op string, loc *keyLocation, versionID *string, withInline bool,
+) (v *metadata.Version, view *metadata.View, err error) {
+	options := metadata.ReadOptions{Inline: withInline, Unannotated: !loc.annotations}
+	if withInline {
+		options.Ask = int(loc.group.Profile.Data) // Query enough drives to decode the data.
 	}
-	var v *metadata.Version
-	var view *metadata.View
-	var err error
+
 	if versionID == nil {
-		if view, err = s.read(ctx, op, loc, loc.objectAddress(), ro); err == nil && view.State != nil {
-			v = view.State.Current
+		view, err = s.read(ctx, op, loc, loc.objectAddress(), options)
+		if err == nil {
+			v = currentOf(view.State)
 		}
 	} else {
-		v, view, err = s.resolveVersion(ctx, op, loc, *versionID, ro)
+		v, view, err = s.resolveVersion(ctx, op, loc, *versionID, options)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, nil, err
-	case !v.IsLive():
+	}
+
+	if !v.IsLive() {
 		return nil, nil, fail(op, missingVersionFailure(loc.bucket.Name, string(loc.key), versionID, v))
 	}
 	return v, view, nil
 }
 
-// readVersion reads the record and returns the version with the given ID, or nil.
+// readVersion reads the record and returns the version with the given ID, or nil. The null
+// version can take a second read, because only the record shows its sequence number.
 func (s *Store) readVersion(
 	ctx context.Context, op string, loc *keyLocation, id metadata.VersionID, ro metadata.ReadOptions,
 ) (*metadata.Version, *metadata.View, error) {
@@ -168,30 +191,60 @@ func (s *Store) readVersion(
 }
 
 // prepareResponse evaluates the conditions and range, and returns an Object for the response.
-func (s *Store) prepareResponse(ctx context.Context, op string, loc *keyLocation, v *metadata.Version, view *metadata.View, o *GetOptions) (*Object, error) {
-	obj := &Object{ctx: ctx, invert: o.Invert, s: s, loc: loc, seq: v.Seq, Length: v.Size, inlineShards: view.Inline, version: v}
-	obj.Info = infoOf(loc.bucket, string(loc.key), v, view.State != nil && view.State.Current != nil && view.State.Current.Seq == v.Seq)
-	if r := o.If.checkRead(v); r != nil {
-		return nil, fail(op, &Failure{Reason: r, Bucket: loc.bucket.Name, Key: string(loc.key), Info: &obj.Info})
+func (s *Store) prepareResponse(
+	ctx context.Context, op string, loc *keyLocation, v *metadata.Version, view *metadata.View, o *GetOptions,
+) (*Object, error) {
+	current := currentOf(view.State)
+	isLatest := current != nil && current.Seq == v.Seq
+	obj := &Object{
+		Info:         infoOf(loc.bucket, string(loc.key), v, isLatest),
+		Length:       v.Size,
+		ctx:          ctx,
+		invert:       o.Invert,
+		s:            s,
+		loc:          loc,
+		version:      v,
+		seq:          v.Seq,
+		inlineShards: view.Inline,
 	}
+	if reason := o.If.checkRead(v); reason != nil {
+		return nil, fail(op, obj.failure(reason))
+	}
+
+	var err error
 	switch {
 	case o.PartNumber != 0:
-		if err := obj.selectPart(op, v, o.PartNumber); err != nil {
-			return nil, err
-		}
+		err = obj.selectPart(op, v, o.PartNumber)
 	case o.Range != nil && o.ifRangeMatches(v):
-		var ok bool
-		if obj.Offset, obj.Length, ok = o.Range.resolve(v.Size); !ok {
-			return nil, fail(op, &Failure{Reason: ErrInvalidRange, Bucket: loc.bucket.Name, Key: string(loc.key), Size: v.Size, Info: &obj.Info})
-		}
-		obj.Partial = true
-		if o.MatchPart && v.Manifest != nil {
-			if err := obj.matchPart(op, v); err != nil {
-				return nil, err
-			}
-		}
+		err = obj.selectRange(op, v, o)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return obj, nil
+}
+
+// failure returns a Failure that describes the object.
+func (o *Object) failure(reason *Reason) *Failure {
+	return &Failure{Reason: reason, Bucket: o.Info.Bucket, Key: o.Info.Key, Info: &o.Info}
+}
+
+// selectRange restricts the response to the requested byte range.
+func (o *Object) selectRange(op string, v *metadata.Version, options *GetOptions) error {
+	offset, length, ok := options.Range.resolve(v.Size)
+	if !ok {
+		f := o.failure(ErrInvalidRange)
+		f.Size = v.Size
+		return fail(op, f)
+	}
+	o.Offset = offset
+	o.Length = length
+	o.Partial = true
+
+	if options.MatchPart && v.Manifest != nil {
+		return o.matchPart(op, v)
+	}
+	return nil
 }
 
 // matchPart sets Info.Part if the requested range is exactly one uploaded part.
@@ -200,7 +253,9 @@ func (o *Object) matchPart(op string, v *metadata.Version) error {
 	if err != nil {
 		return err
 	}
-	i, ok := slices.BinarySearchFunc(parts, o.Offset, func(p manifestPart, off int64) int { return cmp.Compare(p.info.Offset, off) })
+	i, ok := slices.BinarySearchFunc(parts, o.Offset, func(p manifestPart, off int64) int {
+		return cmp.Compare(p.info.Offset, off)
+	})
 	if ok && parts[i].info.Size == o.Length {
 		info := parts[i].info
 		o.Info.Part = &info
@@ -215,7 +270,8 @@ func (o *GetOptions) ifRangeMatches(v *metadata.Version) bool {
 		(o.IfRangeTime.IsZero() || seconds(o.IfRangeTime) == seconds(time.Unix(0, v.ModTime)))
 }
 
-// resolve returns offset and length of a range of an object of size bytes.
+// resolve returns the offset and length of the range in an object of size bytes. ok is false if the
+// range selects no byte.
 func (r *Range) resolve(size int64) (off, n int64, ok bool) {
 	if r.Suffix > 0 {
 		n = min(r.Suffix, size)
@@ -231,30 +287,38 @@ func (r *Range) resolve(size int64) (off, n int64, ok bool) {
 	return r.First, last - r.First + 1, true
 }
 
-// selectPart restricts the response to the nth part, whatever number that part was uploaded with. An
-// object that is not multipart consists of part 1.
+// selectPart restricts the response to the nth part, whatever number that part was uploaded with.
+// An object that is not multipart consists of part 1.
 func (o *Object) selectPart(op string, v *metadata.Version, n int) error {
+	invalidPart := func(count int) error {
+		f := o.failure(ErrInvalidPartNumber)
+		f.PartNumber = count
+		return fail(op, f)
+	}
+
 	o.Partial = true
 	if o.selectAppendedPart(v, n) {
 		return nil
 	}
 	if v.Manifest == nil {
-		if n == 1 {
-			o.Length -= v.TailSize()
-			return nil
+		if n != 1 {
+			return invalidPart(max(partCount(v), 1))
 		}
-		return fail(op, &Failure{Reason: ErrInvalidPartNumber, Bucket: o.Info.Bucket, Key: o.Info.Key, Info: &o.Info, PartNumber: max(partCount(v), 1)})
+		o.Length -= v.TailSize()
+		return nil
 	}
+
 	parts, err := o.s.manifestOf(o.ctx, op, o.loc, v.Upload, v.Manifest, o.inlineShards)
 	if err != nil {
 		return err
 	}
 	if n < 1 || n > len(parts) {
-		return fail(op, &Failure{Reason: ErrInvalidPartNumber, Bucket: o.Info.Bucket, Key: o.Info.Key, Info: &o.Info, PartNumber: len(parts) + len(v.Tail)})
+		return invalidPart(len(parts) + len(v.Tail))
 	}
-	info := parts[n-1].info
-	o.Info.Part = &info
-	o.Offset, o.Length = info.Offset, info.Size
+	part := parts[n-1].info
+	o.Info.Part = &part
+	o.Offset = part.Offset
+	o.Length = part.Size
 	return nil
 }
 
@@ -266,22 +330,58 @@ func (o *Object) plan(op string, v *metadata.Version) error {
 	return o.planOriginal(op, v, o.Offset, o.Length, v.Size)
 }
 
-// planOriginal adds the pieces needed to read n bytes, starting at offset, from the version's original
-// data (its data without any appends). size is the length of that original data.
+// planOriginal adds the pieces needed to read n bytes, starting at offset, from the version's
+// original data (its data without any appends). size is the length of that original data.
 func (o *Object) planOriginal(op string, v *metadata.Version, offset, n, size int64) error {
-	if v.Manifest == nil {
-		if v.Data == nil {
-			return errs.E("object."+op, errs.Unsupported, "the object is stored in a format that this version does not support")
-		}
-		p, err := o.pieceOf(op, v.Data, o.loc.objectAddress(), offset, n, size)
-		o.pieces = []piece{p}
-		return err
+	if v.Manifest != nil {
+		return o.planParts(op, v, offset, n)
 	}
+	if v.Data == nil {
+		return errs.E("object."+op, errs.Unsupported, "the object is stored in a format that this version does not support")
+	}
+	p, err := o.pieceOf(op, v.Data, o.loc.objectAddress(), offset, n, size)
+	o.pieces = []piece{p}
+	return err
+}
+
+// planParts implements planOriginal for a multipart object. It adds one piece for each part that
+// the range overlaps.
+func (o *Object) planParts(op string, v *metadata.Version, offset, n int64) error {
+	const damaged = "the object's part list is damaged: its parts do not add up to the object's size"
 	parts, err := o.s.manifestOf(o.ctx, op, o.loc, v.Upload, v.Manifest, o.inlineShards)
 	if err != nil {
 		return err
 	}
-	i, ok := slices.BinarySearchFunc(parts, offset, func(p manifestPart, off int64) int {
+	first, ok := findPartAt(parts, offset)
+	if !ok {
+		return errs.E("object."+op, errs.Corrupt, damaged)
+	}
+
+	offsetInPart := offset - parts[first].info.Offset
+	remaining := n
+	for i := first; remaining > 0; i++ {
+		if i == len(parts) {
+			return errs.E("object."+op, errs.Corrupt, damaged)
+		}
+		part := &parts[i]
+		length := min(remaining, part.info.Size-offsetInPart)
+		if length > 0 {
+			addr := o.loc.partAddress(v.Upload, part.info.Number)
+			p, err := o.pieceOf(op, &part.data, addr, offsetInPart, length, part.info.Size)
+			if err != nil {
+				return err
+			}
+			o.pieces = append(o.pieces, p)
+		}
+		offsetInPart = 0
+		remaining -= length
+	}
+	return nil
+}
+
+// findPartAt returns the index of the part that contains the byte at the given offset.
+func findPartAt(parts []manifestPart, offset int64) (int, bool) {
+	return slices.BinarySearchFunc(parts, offset, func(p manifestPart, off int64) int {
 		switch {
 		case p.info.Offset+p.info.Size <= off:
 			return -1
@@ -290,30 +390,13 @@ func (o *Object) planOriginal(op string, v *metadata.Version, offset, n, size in
 		}
 		return 0
 	})
-	if !ok {
-		return errs.E("object."+op, errs.Corrupt, "the object's part list is damaged: its parts do not add up to the object's size")
-	}
-	for off, left := offset-parts[i].info.Offset, n; left > 0; i++ {
-		if i == len(parts) {
-			return errs.E("object."+op, errs.Corrupt, "the object's part list is damaged: its parts do not add up to the object's size")
-		}
-		n := min(left, parts[i].info.Size-off)
-		if n > 0 {
-			p, err := o.pieceOf(op, &parts[i].data, o.loc.partAddress(v.Upload, parts[i].info.Number), off, n, parts[i].info.Size)
-			if err != nil {
-				return err
-			}
-			o.pieces = append(o.pieces, p)
-		}
-		off, left = 0, left-n
-	}
-	return nil
 }
 
-// openFirst admits the read and opens the first piece, so that a failure is reported before the
-// response starts.
+// openFirst waits until the budget admits the read, and opens the first piece, so that a failure is
+// reported before the response starts. view is the result of reading the record, and may be nil.
 func (o *Object) openFirst(view *metadata.View) (err error) {
-	if o.stream, err = admitRead(o); err != nil {
+	o.stream, err = admitRead(o)
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -321,18 +404,18 @@ func (o *Object) openFirst(view *metadata.View) (err error) {
 			o.stream.lease.Release()
 		}
 	}()
+
 	first := &o.pieces[0]
-	if first.data.Inline() {
-		var have [][]byte
-		if view != nil && first.addr.Kind == metadata.KindObject {
-			have = view.Inline
-		}
-		body, err := o.s.readInline(o.ctx, o.loc.group, first.addr, first.data, have, &o.s.stats.damaged)
-		o.inlineData = body
+	if !first.data.Inline() {
+		o.nextChunk, err = o.s.openAt(o.ctx, o.loc, first, o.Length, o.missingTally())
 		return err
 	}
-	a, err := o.s.openAt(o.ctx, o.loc, first, o.Length, o.missingTally())
-	o.early = a
+
+	var shards [][]byte
+	if view != nil && first.addr.Kind == metadata.KindObject { // The shards of a part do not come with the record.
+		shards = view.Inline
+	}
+	o.inlineData, err = o.s.readInline(o.ctx, o.loc.group, first.addr, first.data, shards, &o.s.stats.damaged)
 	return err
 }
 
@@ -344,29 +427,40 @@ func (o *Object) openFirst(view *metadata.View) (err error) {
 // skip the damaged shards. If the version and its data were removed, it fails with ErrReplaced.
 func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	defer o.stream.lease.Release()
-	c := counter{w: w}
-	for i := 0; ; i++ {
-		err := o.writePieces(&c)
+	sent := counter{w: w}
+	for attempt := 0; ; attempt++ {
+		err := o.writePieces(&sent)
 		replaced := o.countMissing()
-		switch {
-		case err == nil:
-			return c.n, nil
-		case i < maxAttempts && isDataMissing(err) && o.resumeIfReencoded("Get", c.n):
-		case replaced && isDataMissing(err):
-			return c.n, replacedError("Get")
-		case i == maxAttempts || !o.enableChecksumsAfter(err) || !o.resume(o.rest("Get", o.version, c.n)):
-			return c.n, err
+		if err == nil {
+			return sent.n, nil
+		}
+
+		canRetry := attempt < maxAttempts
+		if isDataMissing(err) {
+			if canRetry && o.resumeIfReencoded("Get", sent.n) {
+				continue
+			}
+			if replaced {
+				return sent.n, replacedError("Get")
+			}
+		}
+
+		if !canRetry || !o.enableChecksumsAfter(err) {
+			return sent.n, err
+		}
+		if !o.resume(o.rest("Get", o.version, sent.n)) {
+			return sent.n, err
 		}
 	}
 }
 
-// writePieces writes the planned pieces.
+// writePieces writes the planned pieces, and reverses their compression and encryption.
 func (o *Object) writePieces(w io.Writer) error {
 	for i := range o.pieces {
 		var err error
-		if v := o.pieces[i].inverses; v != nil {
+		if inverses := o.pieces[i].inverses; inverses != nil {
 			sized, done := o.stream.sized(w)
-			err = v.write(sized, func(w io.Writer) error { return o.writePiece(w, i) })
+			err = inverses.write(sized, func(w io.Writer) error { return o.writePiece(w, i) })
 			done()
 		} else {
 			err = o.writePiece(w, i)
@@ -378,23 +472,25 @@ func (o *Object) writePieces(w io.Writer) error {
 	return nil
 }
 
-// writePiece writes the stored bytes of one piece.
-func (o *Object) writePiece(w io.Writer, i int) error {
+// writePiece writes the stored bytes of piece i.
+func (o *Object) writePiece(w io.Writer, i int) (err error) {
 	p := &o.pieces[i]
 	if !p.data.Inline() {
 		return o.writeChunks(w, i)
 	}
-	body := o.inlineData
+
+	data := o.inlineData
 	o.inlineData = nil
-	if body == nil {
-		var err error
-		if body, err = o.inlinePieces.at(o, i); err != nil {
+	if data == nil {
+		data, err = o.inlinePieces.at(o, i)
+		if err != nil {
 			return err
 		}
 	}
-	_, err := w.Write(body[p.off : p.off+p.n])
+
+	_, err = w.Write(data[p.off : p.off+p.n])
 	if p.inverses != nil {
-		return err // from the transform or the client
+		return err // The error comes from the transform or from the client.
 	}
 	return errs.As("object.Get", errs.Canceled, err)
 }
@@ -402,45 +498,57 @@ func (o *Object) writePiece(w io.Writer, i int) error {
 // writeChunks writes one piece that is stored in shard files. While it writes a chunk to a fast
 // client, it opens the next one, which may belong to the next piece.
 func (o *Object) writeChunks(w io.Writer, i int) error {
-	p, missing := o.pieces[i], o.missingTally()
-	for p.n > 0 {
-		cur := o.early
-		o.early = nil
-		if cur == nil {
+	missing := o.missingTally()
+	unsent := o.pieces[i]
+	for unsent.n > 0 {
+		chunk := o.nextChunk
+		o.nextChunk = nil
+		if chunk == nil {
 			var err error
-			if cur, err = o.s.openAt(o.ctx, o.loc, &p, o.Length, missing); err != nil {
+			chunk, err = o.s.openAt(o.ctx, o.loc, &unsent, o.Length, missing)
+			if err != nil {
 				return err
 			}
 		}
-		next := p
-		step := min(p.n, cur.end-p.off)
-		next.off, next.n = p.off+step, p.n-step
-		want := &next
-		if next.n == 0 {
-			want = nil
-			if i+1 < len(o.pieces) && !o.pieces[i+1].data.Inline() {
-				want = &o.pieces[i+1]
-			}
-		}
+
+		length := min(unsent.n, chunk.end-unsent.off)
+		afterChunk := unsent
+		afterChunk.off += length
+		afterChunk.n -= length
+
 		var opening sync.WaitGroup
 		var prefetched *chunkReader
-		if want != nil && o.stream.mayOpenAhead() {
-			// on failure, the open is retried when the chunk is needed
-			opening.Go(func() { prefetched, _ = o.s.openAt(o.ctx, o.loc, want, o.Length, missing) })
+		if next := o.pieceToPrefetch(i, &afterChunk); next != nil && o.stream.mayOpenAhead() {
+			// If this open fails, it is repeated when the chunk is needed.
+			opening.Go(func() { prefetched, _ = o.s.openAt(o.ctx, o.loc, next, o.Length, missing) })
 		}
-		err := cur.r.WriteFlow(o.ctx, w, p.off-cur.start, step, o.stream.flow)
+
+		err := chunk.r.WriteFlow(o.ctx, w, unsent.off-chunk.start, length, o.stream.flow)
 		opening.Wait()
-		cur.close()
-		o.early = prefetched
+		chunk.close()
+		o.nextChunk = prefetched
 		if err != nil {
 			return err
 		}
-		p = next
+		unsent = afterChunk
 	}
 	return nil
 }
 
-// Close releases the open readers and the read's part of the budget. Do not call WriteTo after Close.
+// pieceToPrefetch returns the range whose first chunk follows the current chunk of piece i, or nil
+// if no chunk follows. rest is the remainder of piece i after the current chunk.
+func (o *Object) pieceToPrefetch(i int, rest *piece) *piece {
+	if rest.n > 0 {
+		return rest
+	}
+	if i+1 < len(o.pieces) && !o.pieces[i+1].data.Inline() {
+		return &o.pieces[i+1]
+	}
+	return nil
+}
+
+// Close releases the open readers and the read's part of the budget. Do not call WriteTo after
+// Close.
 func (o *Object) Close() error {
 	o.closeReaders()
 	o.stream.lease.Release()
@@ -448,9 +556,9 @@ func (o *Object) Close() error {
 }
 
 func (o *Object) closeReaders() {
-	if o.early != nil {
-		o.early.close()
-		o.early = nil
+	if o.nextChunk != nil {
+		o.nextChunk.close()
+		o.nextChunk = nil
 	}
 	o.inlineData = nil
 }

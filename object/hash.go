@@ -17,34 +17,47 @@ import (
 
 const minConcurrentHash = 512 << 10 // minimum size for hashing concurrently with encoding
 
+// minSlowDigest is the digest size, in bytes, from which a checksum is treated as slow. The shorter
+// ones are CRCs and 64-bit hashes.
+const minSlowDigest = 16
+
 // hasher is the io.Reader that the encoder reads from. It computes the digests of the data that
-// passes through. Large inputs are hashed concurrently with encoding (see hashScheduler), directly from
-// the encoder's buffers (see borrower). If a transform changes the data on its way to the encoder, or
-// if the data fits into a ring of pooled blocks, it is copied there instead. Small inputs and fast
-// checksums are hashed synchronously.
+// passes through. Fast checksums are always computed in Read. MD5 and the slow checksums are
+// computed in one of three ways:
+//
+//   - A small input is hashed synchronously, in Read.
+//   - A large input is hashed concurrently with its encoding (see hashScheduler), directly from the
+//     encoder's buffers (see borrower).
+//   - If a transform changes the data on its way to the encoder, or if the input is only a few blocks
+//     long, Read copies it into the ring, which is a bounded queue of pooled blocks. The scheduler
+//     hashes it from there.
 type hasher struct {
-	body     io.Reader
-	unread   int64 // unread bytes of the declared size
-	size     int64
-	atMost   bool // the input may be shorter than size
+	body   io.Reader
+	size   int64 // the declared size of body
+	unread int64 // the bytes of size that have not been read
+	atMost bool  // the input may be shorter than size
+
 	algos    []checksum.Algorithm
-	md5      hash.Hash    // nil if not requested
 	sums     []hash.Hash  // indexed like algos
 	fast     []hash.Hash  // the hashes in sums that are about as cheap as copying the data
 	slow     []hash.Hash  // the other entries of sums
-	etagHash *xxh3.Hasher // nil if not requested
+	md5      hash.Hash    // nil if not requested
+	etagHash *xxh3.Hasher // replaces MD5 in the ETag; nil if not requested
 
-	lease *budget.Lease // the admission of the write, if it needs one
-	meter *budget.Meter // counts the blocks of the ring
+	lease *budget.Lease // the write's share of the budget, if it needs one
+	meter *budget.Meter // charges the blocks of the ring to lease
 
+	// The remaining fields are used only for concurrent hashing.
 	scheduler *hashScheduler // nil if hashing is synchronous
 	borrows   bool           // the blocks come from borrower.Borrow instead of the ring
-	block     *bufpool.Buf   // block being filled
-	filled    int            // bytes in cur
-	slots     chan struct{}  // semaphore; each block holds a slot until it is hashed
-	pending   chan hashBlock // blocks waiting to be hashed
-	queued    bool           // the hasher is waiting for a hashing round or is in one; guarded by beside.mu
-	ended     bool           // the reader waits until all blocks are hashed; guarded by beside.mu
+	block     *bufpool.Buf   // the block of the ring that is being filled
+	filled    int            // the number of bytes in block
+	slots     chan struct{}  // a semaphore; each block holds a slot until it is hashed
+	pending   chan hashBlock // the blocks that are waiting to be hashed
+
+	// scheduler.mu guards the fields below.
+	queued bool // the hasher is waiting for a hashing round, or is in one
+	ended  bool // the reader is waiting until all blocks are hashed
 }
 
 // newHasher returns a hasher for a body of size bytes. The caller must close it.
@@ -56,7 +69,7 @@ func (g *hashScheduler) newHasher(body io.Reader, size int64, algos []checksum.A
 	for _, a := range algos {
 		sum := a.New()
 		h.sums = append(h.sums, sum)
-		if a.Size() >= 16 {
+		if a.Size() >= minSlowDigest {
 			h.slow = append(h.slow, sum)
 		} else {
 			h.fast = append(h.fast, sum)
@@ -84,7 +97,7 @@ func (h *hasher) hash(p []byte) {
 		s.Write(p) //nolint:errcheck // as above
 	}
 	if h.borrows {
-		return
+		return // The encoder passes the bytes to Borrow.
 	}
 	if h.scheduler != nil {
 		h.enqueue(p)
@@ -96,6 +109,7 @@ func (h *hasher) hash(p []byte) {
 	h.hashSlow(p)
 }
 
+// hashSlow adds p to the slow checksums.
 func (h *hasher) hashSlow(p []byte) {
 	for _, s := range h.slow {
 		s.Write(p) //nolint:errcheck // a hash never fails
@@ -124,10 +138,12 @@ func (h *hasher) Read(p []byte) (int, error) {
 // borrower is a hasher that only the encoder reads from. It implements erasure.Borrower.
 type borrower struct{ *hasher }
 
-// withoutCopy returns the reader to pass to the encoder instead of r, from which nothing has been read.
+// withoutCopy returns the reader to pass to the encoder instead of r, from which nothing has been
+// read.
 func withoutCopy(r io.Reader) io.Reader {
 	h, ok := r.(*hasher)
-	// A body that fits into the ring is copied, because it can then wait for others to fill a round.
+	// A body that fits into the ring is copied, because it can then wait for others to fill a
+	// round.
 	if !ok || h.scheduler == nil || h.size <= hashBlocks*blockSize {
 		return r
 	}
@@ -154,7 +170,9 @@ func (h *hasher) enqueue(p []byte) {
 		if h.block == nil {
 			h.slots <- struct{}{}
 			if !h.meter.Take(blockSize) {
-				h.scheduler.drain(h) // The admission covers one block.
+				// The budget has no free memory. Wait for the pending blocks, and then use the one
+				// block that the write's admission covers.
+				h.scheduler.drain(h)
 				h.meter.Force(blockSize)
 			}
 			h.block = h.scheduler.pool.Get(blockSize)
@@ -169,14 +187,18 @@ func (h *hasher) enqueue(p []byte) {
 	}
 }
 
+// flush passes the block that is being filled to the scheduler.
 func (h *hasher) flush() {
-	if buf := h.block; buf != nil {
-		h.scheduler.add(h, hashBlock{buf.Bytes()[:h.filled], func() {
-			buf.Release()
-			h.meter.Give(blockSize)
-		}})
-		h.block = nil
+	buf := h.block
+	if buf == nil {
+		return
 	}
+	release := func() {
+		buf.Release()
+		h.meter.Give(blockSize)
+	}
+	h.scheduler.add(h, hashBlock{bytes: buf.Bytes()[:h.filled], release: release})
+	h.block = nil
 }
 
 // finish checks that the body ends after its declared size and returns the digests. A longer body
@@ -185,6 +207,8 @@ func (h *hasher) finish() (Sums, error) {
 	if h.unread > 0 && !h.atMost {
 		return Sums{}, ErrIncompleteBody
 	}
+
+	// The limit protects against a reader that keeps returning neither bytes nor an error.
 	var extra [1]byte
 	for range 100 {
 		n, err := h.body.Read(extra[:])
@@ -198,6 +222,7 @@ func (h *hasher) finish() (Sums, error) {
 			return Sums{}, err
 		}
 	}
+
 	h.wait()
 	out := Sums{Size: h.size - h.unread}
 	if h.md5 != nil {

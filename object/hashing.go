@@ -17,10 +17,10 @@ const (
 	manyStreams = 16
 )
 
-// hashScheduler is a scheduler that hashes the blocks of all uploads in progress (streams), concurrently
-// with their encoding. Package md5lanes can compute several MD5s side by side, one per lane, in
-// little more time than a single one. The scheduler therefore works in rounds, each of which hashes
-// one block from each of several streams.
+// hashScheduler is a scheduler that hashes the blocks of all uploads in progress (streams),
+// concurrently with their encoding. Package md5lanes can compute several MD5s side by side, one per
+// lane, in little more time than a single one. The scheduler therefore works in rounds, each of
+// which hashes one block from each of several streams.
 //
 // A stream's blocks wait for other streams to fill a round, unless waiting would block the stream's
 // reader or delay the end of the stream. If a running round has an unused lane, the blocks always
@@ -107,9 +107,9 @@ func (g *hashScheduler) add(h *hasher, b hashBlock) {
 	g.startRounds()
 }
 
-// startRounds starts new hashing rounds as long as two conditions hold: g.due reports true, and more
-// streams are waiting than the running rounds can take on with their unused lanes. The caller must
-// hold mu.
+// startRounds starts new hashing rounds as long as two conditions hold: g.due reports true, and
+// more streams are waiting than the running rounds can take on with their unused lanes. The caller
+// must hold mu.
 func (g *hashScheduler) startRounds() {
 	for len(g.waiting) > g.spare && g.due() {
 		go g.run(g.take(nil)) // exits when no stream is due; leave waits for its blocks

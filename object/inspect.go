@@ -110,7 +110,9 @@ func (s *Store) inspectRows(ctx context.Context, loc *keyLocation, view *metadat
 }
 
 // inspectShards returns the location and status of the shards of one chunk.
-func (s *Store) inspectShards(ctx context.Context, loc *keyLocation, part int, d *metadata.Data, chunk uint32, verify bool) []ShardLocation {
+func (s *Store) inspectShards(
+	ctx context.Context, loc *keyLocation, part int, d *metadata.Data, chunk uint32, verify bool,
+) []ShardLocation {
 	// use the newest layout: shards may have moved since the record was read
 	l := s.control.Layout()
 	g := l.Group(l.ChunkPartition(d.ID, chunk, loc.group.Partition))

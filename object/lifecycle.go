@@ -187,7 +187,9 @@ func (e *expiring) removeLoneMarker(base *metadata.State, round *roundState, seq
 
 // removeNoncurrent removes those of the given versions that are still due. It works strictly in
 // order, because removing a successor first would make a version look changed.
-func (e *expiring) removeNoncurrent(base *metadata.State, r versionRows, round *roundState, seqs []uint64) (*metadata.Change, expiredBatch, error) {
+func (e *expiring) removeNoncurrent(
+	base *metadata.State, r versionRows, round *roundState, seqs []uint64,
+) (*metadata.Change, expiredBatch, error) {
 	var batch expiredBatch
 	c := emptyChange(base)
 	for ; batch.handled < len(seqs); batch.handled++ {

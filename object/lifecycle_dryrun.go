@@ -96,7 +96,10 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 
 // simulateRules simulates the rules on the versions of one key and calls tell for each action. It
 // repeats until no action is due, because one action can make another due.
-func (s *Store) simulateRules(key string, versions []metadata.Version, b *Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day, report func(*bucket.Due, *metadata.Version, bool)) {
+func (s *Store) simulateRules(
+	key string, versions []metadata.Version, b *Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day,
+	report func(*bucket.Due, *metadata.Version, bool),
+) {
 	locks := &roundState{locks: retentionClock{s}}
 	stay := map[uint64]bool{} // locked versions
 	for {

@@ -13,33 +13,37 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// coverCache is a cache of placement.Cover values, the sets of drives that listings query. It holds one
-// for each salt, for the current layout.
+// coverCache caches the covers of the current layout. A cover is a set of drives that includes a
+// read quorum of every partition, so a listing needs to query only those. Listings rotate through
+// several covers, each computed with a different salt, to spread their load.
 type coverCache struct {
 	mu           sync.Mutex // guards the fields below
-	layoutNumber uint64
-	turn         uint64
+	layoutNumber uint64     // the layout that bySalt belongs to
+	turn         uint64     // counts the calls of get
 	bySalt       [coverSalts]*placement.Cover
 }
 
 const coverSalts = 8 // number of drive sets that listings rotate through
 
+// get returns the next cover of the layout l.
 func (c *coverCache) get(l *placement.Layout) (placement.Cover, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.layoutNumber != l.Number() {
-		c.layoutNumber, c.bySalt = l.Number(), [coverSalts]*placement.Cover{}
+		c.layoutNumber = l.Number()
+		clear(c.bySalt[:])
 	}
+
 	c.turn++
-	i := c.turn % coverSalts
-	if c.bySalt[i] == nil {
-		cover, err := l.Cover(i)
+	salt := c.turn % coverSalts
+	if c.bySalt[salt] == nil {
+		cover, err := l.Cover(salt)
 		if err != nil {
 			return placement.Cover{}, err
 		}
-		c.bySalt[i] = &cover
+		c.bySalt[salt] = &cover
 	}
-	return *c.bySalt[i], nil
+	return *c.bySalt[salt], nil
 }
 
 // scan returns one page of registers or, if versions is set, of versions.
@@ -50,38 +54,52 @@ func (s *Store) scan(ctx context.Context, op string, b *Bucket, o metadata.ScanO
 	return s.scanWithRetry(ctx, op, b, o, s.meta.Scan)
 }
 
-// scanEach scans one page of objects or parts and calls the given function for every item. If the
-// scan must be retried, it resumes after the last item passed to the function. This is safe because
-// the earlier items were read from a quorum of their epoch, just as if they had been returned in a
-// shorter page.
-func (s *Store) scanEach(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, each func(*metadata.ScanItem)) (metadata.ScanPage, error) {
+// scanEach scans one page of objects or parts and calls visit for every item. If the scan must be
+// retried, it resumes after the last item passed to visit. This is safe because the earlier items
+// were read from a quorum of their epoch, just as if they had been returned in a shorter page.
+func (s *Store) scanEach(
+	ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, visit func(*metadata.ScanItem),
+) (metadata.ScanPage, error) {
 	var last metadata.ScanItem
-	got := 0
-	o.Each = func(it *metadata.ScanItem) {
-		last.Address, last.Prefix = it.Address, it.Prefix
-		got++
-		each(it)
+	visited := 0
+	o.Each = func(item *metadata.ScanItem) {
+		last.Address = item.Address
+		last.Prefix = item.Prefix
+		visited++
+		visit(item)
 	}
-	return s.scanWithRetry(ctx, op, b, o, func(ctx context.Context, cover placement.Cover, o metadata.ScanOptions) (metadata.ScanPage, error) {
-		if got == 0 {
+
+	scanRest := func(ctx context.Context, cover placement.Cover, o metadata.ScanOptions) (metadata.ScanPage, error) {
+		if visited == 0 {
 			return s.meta.Scan(ctx, cover, o)
 		}
-		o.After, o.AfterPrefix, o.From = last.Address.Key, false, last.Address.Part+1
-		if last.Prefix != nil {
-			o.After, o.AfterPrefix = last.Prefix, true
+
+		o.After = last.Address.Key
+		o.AfterPrefix = last.Prefix != nil
+		if o.AfterPrefix {
+			o.After = last.Prefix
 		}
-		if o.Limit -= got; o.Limit > 0 {
+		o.From = last.Address.Part + 1
+		o.Limit -= visited
+		if o.Limit > 0 {
 			return s.meta.Scan(ctx, cover, o)
 		}
-		o.Limit, o.Each = 1, nil // the page is full; check whether more items follow
+
+		// The page is full. Only check whether more items follow.
+		o.Limit = 1
+		o.Each = nil
 		rest, err := s.meta.Scan(ctx, cover, o)
 		return metadata.ScanPage{Truncated: len(rest.Items) > 0, After: o.After, AfterPrefix: o.AfterPrefix}, err
-	})
+	}
+	return s.scanWithRetry(ctx, op, b, o, scanRest)
 }
 
-// scanWithRetry fetches a page by calling try, and retries if the bucket or a partition has a newer epoch.
-func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions,
-	try func(context.Context, placement.Cover, metadata.ScanOptions) (metadata.ScanPage, error)) (metadata.ScanPage, error) {
+// scanFunc fetches one page from the drives of a cover.
+type scanFunc func(context.Context, placement.Cover, metadata.ScanOptions) (metadata.ScanPage, error)
+
+// scanWithRetry fetches a page by calling scan. If the bucket or a partition has a newer epoch, it
+// updates b and retries.
+func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, scan scanFunc) (metadata.ScanPage, error) {
 	var wait retryBudget
 	for {
 		l, err := s.layout(op)
@@ -92,14 +110,20 @@ func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metad
 		if err != nil {
 			return metadata.ScanPage{}, errs.Wrap("object."+op, err)
 		}
-		o.Bucket, o.BucketEpoch = b.ID, b.Epoch
-		page, err := try(ctx, cover, o)
+
+		o.Bucket = b.ID
+		o.BucketEpoch = b.Epoch
+		page, err := scan(ctx, cover, o)
 		if err == nil {
+			// The replies show whether the request was authorized with outdated settings.
 			if _, err := freshness.AfterQuorum(ctx); err != nil {
 				return metadata.ScanPage{}, err
 			}
+			return page, nil
 		}
-		if err == nil || !errs.Is(err, errs.Stale) && (!errs.Is(err, errs.Unavailable) || s.control.Layout().Number() == l.Number()) {
+
+		layoutReplaced := errs.Is(err, errs.Unavailable) && s.control.Layout().Number() != l.Number()
+		if !errs.Is(err, errs.Stale) && !layoutReplaced {
 			return page, errs.Wrap("object."+op, err)
 		}
 		loc := &keyLocation{bucket: *b, layout: l}
@@ -119,8 +143,12 @@ func bytesOrNil(s string) []byte {
 
 // isCommonPrefix reports whether the marker after is a common prefix that ended the previous page.
 func isCommonPrefix(after, prefix, delimiter string) bool {
-	return delimiter != "" && len(after) > len(prefix) && strings.HasPrefix(after, prefix) && strings.HasSuffix(after, delimiter) &&
-		!strings.Contains(strings.TrimSuffix(after[len(prefix):], delimiter), delimiter)
+	rest, ok := strings.CutPrefix(after, prefix)
+	if !ok || rest == "" || delimiter == "" || !strings.HasSuffix(after, delimiter) {
+		return false
+	}
+	// A common prefix ends at the first delimiter after the listing's prefix.
+	return !strings.Contains(strings.TrimSuffix(rest, delimiter), delimiter)
 }
 
 // fewObjects is the number of results at which List preallocates space for a full page.
@@ -139,27 +167,37 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 	if limit <= 0 {
 		return res, nil
 	}
-	so := metadata.ScanOptions{Kind: metadata.KindObject, Brief: !o.Attributes, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
-		SkipDeleted: true, After: bytesOrNil(o.After), AfterPrefix: isCommonPrefix(o.After, o.Prefix, o.Delimiter)}
+
 	describe := briefInfoOf
 	if o.Attributes {
 		describe = infoOf
 	}
-	for {
-		so.Limit = limit - len(res.Objects) - len(res.Prefixes)
-		page, err := s.scanEach(ctx, op, &b, so, func(it *metadata.ScanItem) {
-			switch {
-			case it.Prefix != nil:
-				res.Next = string(it.Prefix)
-				res.Prefixes = append(res.Prefixes, res.Next)
-			case it.State != nil && it.State.Current.IsLive():
-				if len(res.Objects) == fewObjects {
-					res.Objects = slices.Grow(res.Objects, limit-fewObjects-len(res.Prefixes))
-				}
-				res.Next = string(it.Address.Key)
-				res.Objects = append(res.Objects, describe(b, res.Next, it.State.Current, true))
+	add := func(item *metadata.ScanItem) {
+		switch {
+		case item.Prefix != nil:
+			res.Next = string(item.Prefix)
+			res.Prefixes = append(res.Prefixes, res.Next)
+		case currentOf(item.State).IsLive():
+			if len(res.Objects) == fewObjects {
+				res.Objects = slices.Grow(res.Objects, limit-fewObjects-len(res.Prefixes))
 			}
-		})
+			res.Next = string(item.Address.Key)
+			res.Objects = append(res.Objects, describe(b, res.Next, item.State.Current, true))
+		}
+	}
+
+	scan := metadata.ScanOptions{
+		Kind:        metadata.KindObject,
+		Brief:       !o.Attributes,
+		Prefix:      bytesOrNil(o.Prefix),
+		Delimiter:   bytesOrNil(o.Delimiter),
+		SkipDeleted: true,
+		After:       bytesOrNil(o.After),
+		AfterPrefix: isCommonPrefix(o.After, o.Prefix, o.Delimiter),
+		Limit:       limit,
+	}
+	for {
+		page, err := s.scanEach(ctx, op, &b, scan, add)
 		if err != nil {
 			return ListResult{}, err
 		}
@@ -171,14 +209,19 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 		if len(res.Objects)+len(res.Prefixes) > 0 {
 			return res, nil
 		}
-		so.After, so.AfterPrefix = page.After, page.AfterPrefix
+
+		// The scan found only deleted keys. Continue, because a truncated page must not be empty.
+		scan.After = page.After
+		scan.AfterPrefix = page.AfterPrefix
 	}
 }
 
 // briefInfoOf is like infoOf but omits the fields that listings do not show.
 func briefInfoOf(b Bucket, key string, v *metadata.Version, latest bool) Info {
 	i := infoOf(b, key, v, latest)
-	i.Headers, i.Meta, i.Tags = nil, nil, nil
+	i.Headers = nil
+	i.Meta = nil
+	i.Tags = nil
 	return i
 }
 
@@ -194,44 +237,63 @@ func (s *Store) ListVersions(ctx context.Context, bucket Bucket, o ListVersionsO
 	if limit <= 0 {
 		return res, nil
 	}
-	so := metadata.ScanOptions{Kind: metadata.KindObject, Prefix: bytesOrNil(o.Prefix), Delimiter: bytesOrNil(o.Delimiter),
-		After: bytesOrNil(o.KeyMarker), AfterPrefix: o.VersionMarker == "" && isCommonPrefix(o.KeyMarker, o.Prefix, o.Delimiter)}
-	if o.VersionMarker != "" {
-		if so.AfterSeq, err = s.markerSeq(ctx, op, b, o.Prefix, o.KeyMarker, o.VersionMarker); err != nil {
+
+	scan := metadata.ScanOptions{
+		Kind:      metadata.KindObject,
+		Prefix:    bytesOrNil(o.Prefix),
+		Delimiter: bytesOrNil(o.Delimiter),
+		After:     bytesOrNil(o.KeyMarker),
+	}
+	if o.VersionMarker == "" {
+		scan.AfterPrefix = isCommonPrefix(o.KeyMarker, o.Prefix, o.Delimiter)
+	} else {
+		scan.AfterSeq, err = s.markerSeq(ctx, op, b, o.Prefix, o.KeyMarker, o.VersionMarker)
+		if err != nil {
 			return ListVersionsResult{}, err
 		}
 	}
+
 	for {
-		so.Limit = limit - len(res.Versions) - len(res.Prefixes)
-		page, err := s.scan(ctx, op, &b, so, true)
+		scan.Limit = limit - len(res.Versions) - len(res.Prefixes)
+		page, err := s.scan(ctx, op, &b, scan, true)
 		if err != nil {
 			return ListVersionsResult{}, err
 		}
 		for i := range page.Items {
-			it := &page.Items[i]
-			switch {
-			case it.Prefix != nil:
-				res.Prefixes = append(res.Prefixes, string(it.Prefix))
-				res.NextKeyMarker, res.NextVersionMarker = string(it.Prefix), ""
-			case it.Version != nil:
-				describe := briefInfoOf
-				if o.Attributes {
-					describe = infoOf
-				}
-				res.Versions = append(res.Versions, describe(b, string(it.Address.Key), it.Version, it.Latest))
-				res.NextKeyMarker = string(it.Address.Key)
-				res.NextVersionMarker = versionMarkerOf(it.Version, it.State.Older == 0)
-			}
+			res.add(&b, &page.Items[i], o.Attributes)
 		}
+
 		res.Truncated = page.Truncated
 		if !page.Truncated {
-			res.NextKeyMarker, res.NextVersionMarker = "", ""
+			res.NextKeyMarker = ""
+			res.NextVersionMarker = ""
 			return res, nil
 		}
 		if len(res.Versions)+len(res.Prefixes) >= limit {
 			return res, nil
 		}
-		so.After, so.AfterPrefix, so.AfterSeq = page.After, page.AfterPrefix, page.AfterSeq
+		scan.After = page.After
+		scan.AfterPrefix = page.AfterPrefix
+		scan.AfterSeq = page.AfterSeq
+	}
+}
+
+// add appends a version or common prefix of the bucket b, and advances the markers past it. See
+// ListVersionsOptions for attributes.
+func (res *ListVersionsResult) add(b *Bucket, item *metadata.ScanItem, attributes bool) {
+	switch {
+	case item.Prefix != nil:
+		res.NextKeyMarker = string(item.Prefix)
+		res.NextVersionMarker = ""
+		res.Prefixes = append(res.Prefixes, res.NextKeyMarker)
+	case item.Version != nil:
+		describe := briefInfoOf
+		if attributes {
+			describe = infoOf
+		}
+		res.NextKeyMarker = string(item.Address.Key)
+		res.NextVersionMarker = versionMarkerOf(item.Version, item.State.Older == 0)
+		res.Versions = append(res.Versions, describe(*b, res.NextKeyMarker, item.Version, item.Latest))
 	}
 }
 
@@ -244,7 +306,9 @@ const positionPrefix = "position-"
 // versionMarkerOf returns the marker that continues a listing after v. If v is the only version of
 // its key, the marker "null" is sufficient, because any version that follows it was written later.
 func versionMarkerOf(v *metadata.Version, only bool) string {
-	if v.ForeignID != "" || isImportedNull(v) || v.ID == (metadata.VersionID{}) && !only {
+	imported := v.ForeignID != "" || isImportedNull(v)
+	null := v.ID == (metadata.VersionID{})
+	if imported || null && !only {
 		return positionPrefix + strconv.FormatUint(v.Seq, 10)
 	}
 	return formatVersionID(v.ID)
@@ -261,7 +325,8 @@ func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, prefix, key,
 			return seq, nil
 		}
 	}
-	id, native := parseVersionID(marker)
+
+	id, native := parseVersionID(marker) // A native ID was issued by this store, or is "null".
 	// The response must not depend on a key outside the prefix, which the client may not list.
 	if checkKey(key) != nil || !strings.HasPrefix(key, prefix) {
 		if !native {
@@ -269,6 +334,7 @@ func (s *Store) markerSeq(ctx context.Context, op string, b Bucket, prefix, key,
 		}
 		return 0, nil
 	}
+
 	loc, err := s.locateIn(op, b, []byte(key))
 	if err != nil {
 		return 0, err

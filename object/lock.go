@@ -12,8 +12,8 @@ import (
 
 // Object Lock is enforced inside the record update that would remove a version, so it applies to
 // every caller, whatever the reason for the removal. An update cannot bypass the check: the update
-// must list the version's data as dead, and the only source of that list is roundState.releaseData, which
-// checks the lock.
+// must list the version's data as dead, and the only source of that list is roundState.releaseData,
+// which checks the lock.
 //
 // Bucket deletion and re-encoding need no check. A bucket can be deleted only if it has no
 // versions, and re-encoding replaces only the data of a version.
@@ -84,8 +84,8 @@ type roundState struct {
 	changes map[*metadata.Change][]*Change
 }
 
-// releaseData returns an error unless v may be removed. Otherwise it returns v's data, which the caller
-// must list as dead in the change that removes v.
+// releaseData returns an error unless v may be removed. Otherwise it returns v's data, which the
+// caller must list as dead in the change that removes v.
 func (r *roundState) releaseData(v *metadata.Version) ([]metadata.DeadData, error) {
 	if err := r.checkUnlocked(v); err != nil {
 		return nil, err
@@ -108,9 +108,9 @@ func (r *roundState) checkUnlocked(v *metadata.Version) error {
 	return nil
 }
 
-// requireCompleted returns needCompleted if a multipart upload created v and that upload is not known to be
-// marked completed. The upload must be marked before v is replaced or removed, because a retried
-// completion could then no longer find v.
+// requireCompleted returns needCompleted if a multipart upload created v and that upload is not
+// known to be marked completed. The upload must be marked before v is replaced or removed, because
+// a retried completion could then no longer find v.
 func (r *roundState) requireCompleted(v *metadata.Version) error {
 	if v == nil || v.Upload == (metadata.UploadID{}) || r.completed[v.Upload] {
 		return nil

@@ -109,7 +109,9 @@ func decodeManifest(b []byte) ([]manifestPart, error) {
 
 // manifestOf returns the parts of a multipart version. The argument have holds any inline shards of
 // the manifest that were already read.
-func (s *Store) manifestOf(ctx context.Context, op string, loc *keyLocation, upload metadata.UploadID, d *metadata.Data, have [][]byte) ([]manifestPart, error) {
+func (s *Store) manifestOf(
+	ctx context.Context, op string, loc *keyLocation, upload metadata.UploadID, d *metadata.Data, have [][]byte,
+) ([]manifestPart, error) {
 	if parts, ok := s.manifests.get(d.ID); ok {
 		return parts, nil
 	}

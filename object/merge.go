@@ -38,10 +38,10 @@ func (s *Store) Versioned() (list []Bucket) {
 // maxMergeGroup is the maximum size of a group returned by DuplicateCandidates.
 const maxMergeGroup = maxSharers
 
-// DuplicateCandidates finds groups of versions of one key that may have identical data, and returns the sequence
-// numbers of each group. The versions in a group have the same size, ETag, checksums, storage class
-// and transforms, and reference at least two different data IDs. Inline data is skipped. So is
-// encrypted data, because each upload uses a different encryption key.
+// DuplicateCandidates finds groups of versions of one key that may have identical data, and returns
+// the sequence numbers of each group. The versions in a group have the same size, ETag, checksums,
+// storage class and transforms, and reference at least two different data IDs. Inline data is
+// skipped. So is encrypted data, because each upload uses a different encryption key.
 func DuplicateCandidates(versions []metadata.Version) (groups [][]uint64) {
 	type signature struct {
 		size        int64
@@ -94,8 +94,8 @@ func isUnencrypted(d *metadata.Data) bool {
 	return !slices.ContainsFunc(d.Transforms, func(t metadata.Transform) bool { return t.Kind == TransformEncryption })
 }
 
-// mayBeIdentical reports whether two versions may have the same stored bytes. The first version must be
-// mergeable.
+// mayBeIdentical reports whether two versions may have the same stored bytes. The first version
+// must be mergeable.
 func mayBeIdentical(a, b *metadata.Version) bool {
 	return mergeable(b) && a.Size == b.Size && a.ETag == b.ETag && a.Class == b.Class && a.PartCount == b.PartCount &&
 		slices.EqualFunc(a.Checksums, b.Checksums, sameSum) && (a.Manifest != nil) == (b.Manifest != nil) && (a.Manifest != nil || sameStoredForm(a.Data, b.Data))
@@ -105,8 +105,8 @@ func sameSum(a, b metadata.Checksum) bool {
 	return a.Algorithm == b.Algorithm && a.Composite == b.Composite && a.Parts == b.Parts && bytes.Equal(a.Value, b.Value)
 }
 
-// sameStoredForm reports whether a and b have the same stored size and transforms. The last transform
-// includes a checksum of the stored bytes.
+// sameStoredForm reports whether a and b have the same stored size and transforms. The last
+// transform includes a checksum of the stored bytes.
 func sameStoredForm(a, b *metadata.Data) bool {
 	return a.Size == b.Size && slices.EqualFunc(a.Transforms, b.Transforms, func(x, y metadata.Transform) bool {
 		return x.Kind == y.Kind && bytes.Equal(x.Params, y.Params)

@@ -61,9 +61,11 @@ type versionSelector struct {
 	id        metadata.VersionID // versionID, parsed
 }
 
-// resolve returns the selected version from the state base and the rows r, or the S3 error for a missing
-// version.
-func (f versionSelector) resolve(op string, loc *keyLocation, base *metadata.State, r versionRows, round *roundState) (*metadata.Version, error) {
+// resolve returns the selected version from the state base and the rows r, or the S3 error for a
+// missing version.
+func (f versionSelector) resolve(
+	op string, loc *keyLocation, base *metadata.State, r versionRows, round *roundState,
+) (*metadata.Version, error) {
 	at := currentOf(base)
 	if f.versionID != nil {
 		// The null version may have been replaced by a different one.

@@ -196,7 +196,8 @@ func (in *insertion) insert(c *metadata.Change, v *metadata.Version, round *roun
 	}
 	noncurrent := v
 	if c.Current == nil || c.Current.Seq < v.Seq {
-		// As in pushVersion, the upload of the version that becomes noncurrent must be marked completed.
+		// As in pushVersion, the upload of the version that becomes noncurrent must be marked
+		// completed.
 		if err := round.requireCompleted(c.Current); err != nil {
 			return nil, err
 		}
@@ -218,7 +219,9 @@ func (in *insertion) withEvent(ctx context.Context, s *Store, event string, d de
 }
 
 // importObject commits v, whose data is w, as an imported version.
-func (s *Store) importObject(ctx context.Context, op string, loc *keyLocation, w *stagedData, v *metadata.Version, o *PutOptions) (Info, error) {
+func (s *Store) importObject(
+	ctx context.Context, op string, loc *keyLocation, w *stagedData, v *metadata.Version, o *PutOptions,
+) (Info, error) {
 	in, err := o.Origin.locate(ctx, s, op, loc)
 	if err == nil {
 		err = o.Origin.describe(ctx, s, op, loc, v)

@@ -115,8 +115,8 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	return partOf(number, v), nil
 }
 
-// completionUses reports whether the upload's completion has started and its manifest lists the given
-// data for this part number.
+// completionUses reports whether the upload's completion has started and its manifest lists the
+// given data for this part number.
 func (u multipartUpload) completionUses(ctx context.Context, st *metadata.State, number int, data [16]byte) (bool, error) {
 	c := st.Current.Completed
 	if c == nil || c.Manifest == nil {

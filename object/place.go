@@ -8,36 +8,44 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// keyLocation describes where the registers of one key are stored, according to the request's view of the
-// cluster.
+// keyLocation describes where the registers of one key are stored, according to the request's view
+// of the cluster. If the drives report that this view is outdated, Store.reload updates it in
+// place. It also carries the options that apply to all of the request's reads and updates of the
+// key.
 type keyLocation struct {
 	bucket Bucket
 	layout *placement.Layout
-	group  placement.Group
+	group  placement.Group // the drives of the key's partition
 	key    []byte
 
+	// The request sets the fields below.
 	retryBudget *sharedRetryBudget // the retry budget of a multi-key request, or nil
+	turn        *metadata.Turn     // if set, batches the key's first update with those of other keys
 	writes      bool               // the request writes, so the bucket's read-only state applies
 	annotations bool               // read records with their annotations
-	turn        *metadata.Turn     // if set, batches the key's first update with those of other keys
+	unmarked    bool               // changes are not marked for replication
+	recounted   bool               // the change has its own count of versions with pending replication marks
 
+	// defaults lists the decisions that a write has based on the bucket's default settings.
 	defaults defaults
-	checked  bool // bucket is at least as new as the state that the request's freshness.Check found
-
-	damage damageKnowledge // see findDamage
-
-	unmarked  bool // changes are not marked for replication
-	recounted bool // the change brings its own count of versions with pending marks
+	// checked is true if bucket is at least as new as the state that the request's freshness.Check
+	// found. See Store.checkSettings.
+	checked bool
+	// damage caches the result of Store.findDamage.
+	damage damageKnowledge
 }
 
+// objectAddress returns the address of the register that holds the key's versions.
 func (loc *keyLocation) objectAddress() metadata.Address {
 	return metadata.Address{Kind: metadata.KindObject, Bucket: loc.bucket.ID, Key: loc.key}
 }
 
+// uploadAddress returns the address of the register of a multipart upload of the key.
 func (loc *keyLocation) uploadAddress(id metadata.UploadID) metadata.Address {
 	return metadata.Address{Kind: metadata.KindUpload, Bucket: loc.bucket.ID, Key: loc.key, Upload: id}
 }
 
+// partAddress returns the address of the register of part n of a multipart upload.
 func (loc *keyLocation) partAddress(id metadata.UploadID, n int) metadata.Address {
 	return metadata.Address{Kind: metadata.KindPart, Bucket: loc.bucket.ID, Key: loc.key, Upload: id, Part: uint32(n)}
 }
@@ -46,28 +54,30 @@ func (loc *keyLocation) partAddress(id metadata.UploadID, n int) metadata.Addres
 // before it reports that the bucket does not exist. A different bucket with the same name does not
 // match. If write is set, a bucket that is being deleted causes a Busy error, because the deletion
 // will soon finish or be canceled.
-func (s *Store) bucket(ctx context.Context, op string, meant Bucket, write bool) (Bucket, error) {
-	b, ok := s.control.Bucket(meant.Name)
-	if !ok || b.ID != meant.ID || write && b.Deleting {
+func (s *Store) bucket(ctx context.Context, op string, handle Bucket, write bool) (Bucket, error) {
+	b, ok := s.control.Bucket(handle.Name)
+	if !ok || b.ID != handle.ID || write && b.Deleting {
 		if err := s.control.Refresh(ctx); err != nil {
 			return Bucket{}, errs.Wrap("object."+op, err)
 		}
-		b, ok = s.control.Bucket(meant.Name)
+		b, ok = s.control.Bucket(handle.Name)
 	}
 	switch {
-	case !ok || b.ID != meant.ID:
-		return Bucket{}, fail(op, &Failure{Reason: ErrNoSuchBucket, Bucket: meant.Name})
+	case !ok || b.ID != handle.ID:
+		return Bucket{}, fail(op, &Failure{Reason: ErrNoSuchBucket, Bucket: handle.Name})
 	case write && b.Deleting:
 		return Bucket{}, errs.E("object."+op, errs.Busy, "the bucket is being deleted")
 	}
 	return b, nil
 }
 
-// locate validates key and returns the location of its registers.
+// locate validates key and returns the location of its registers. If write is set, it also checks
+// that the bucket accepts writes.
 func (s *Store) locate(ctx context.Context, op string, bucket Bucket, key string, write bool) (*keyLocation, error) {
 	if r := checkKey(key); r != nil {
 		return nil, fail(op, &Failure{Reason: r, Bucket: bucket.Name, Key: key})
 	}
+
 	// Read the layout before the bucket. With this order, if the layout was published after a
 	// bucket deletion fenced the drives, the request is sure to see that deletion too. Drives that
 	// became members after the fence was set therefore do not need to have the fence.
@@ -80,15 +90,18 @@ func (s *Store) locate(ctx context.Context, op string, bucket Bucket, key string
 		return nil, err
 	}
 	if write {
-		if b, err = s.writableBucket(ctx, op, b, key); err != nil {
+		b, err = s.writableBucket(ctx, op, b, key)
+		if err != nil {
 			return nil, err
 		}
 	}
+
 	loc := newKeyLocation(l, b, []byte(key))
 	loc.writes = write
 	return loc, nil
 }
 
+// layout returns the current layout, or an Unavailable error if the cluster has none yet.
 func (s *Store) layout(op string) (*placement.Layout, error) {
 	l := s.control.Layout()
 	if l == nil {
@@ -97,6 +110,7 @@ func (s *Store) layout(op string) (*placement.Layout, error) {
 	return l, nil
 }
 
+// newKeyLocation returns the location of a key of b in the layout l.
 func newKeyLocation(l *placement.Layout, b Bucket, key []byte) *keyLocation {
 	return &keyLocation{bucket: b, layout: l, key: key, group: l.Group(l.PartitionOf(b.ID, key))}
 }
@@ -110,8 +124,8 @@ func (s *Store) locateIn(op string, b Bucket, key []byte) (*keyLocation, error) 
 	return newKeyLocation(l, b, key), nil
 }
 
-// locateByBucketID locates the registers of a key by bucket ID. It returns nil if the bucket does not
-// exist.
+// locateByBucketID locates the registers of a key by bucket ID. It returns nil if the bucket does
+// not exist.
 func (s *Store) locateByBucketID(ctx context.Context, op string, id uint64, key []byte) (*keyLocation, error) {
 	b, ok, err := s.bucketOfID(ctx, op, id)
 	switch {

@@ -14,8 +14,8 @@ import (
 // drives are queried again.
 //
 // A quota can be exceeded by writes that this estimate misses: those that other processes finished
-// in the last few seconds (maxUsageAge) or still have in flight, and changes that the drives' counters
-// missed (see UsageReport).
+// in the last few seconds (maxUsageAge) or still have in flight, and changes that the drives'
+// counters missed (see UsageReport).
 
 const (
 	maxUsageAge     = 5 * time.Second // maximum age of a usage result that can admit a write
@@ -99,10 +99,10 @@ func (s *Store) QuotaSpace(ctx context.Context, b Bucket) (own, account Space, e
 
 func noQuota(bool) {}
 
-// admitQuota checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded or
-// ErrAccountQuota if it does not. When the write finishes, the caller must call end, passing true
-// if the bytes were stored. If the drives do not report their usage, admit uses the last usage that
-// they reported. If they have never reported any, admit allows every write.
+// admitQuota checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded
+// or ErrAccountQuota if it does not. When the write finishes, the caller must call end, passing
+// true if the bytes were stored. If the drives do not report their usage, admit uses the last usage
+// that they reported. If they have never reported any, admit allows every write.
 func (s *Store) admitQuota(ctx context.Context, op string, loc *keyLocation, size int64) (end func(done bool), err error) {
 	if err := s.checkNotBehind(ctx, op); err != nil { // The data would be uploaded in vain.
 		return nil, err
@@ -172,8 +172,8 @@ func bytesOf(u metadata.Usage) (n int64) {
 	return n
 }
 
-// recentUsage returns a usage result no older than maxUsageAge, querying the drives if necessary. If
-// the query fails, it returns the last result, or nil if there is none.
+// recentUsage returns a usage result no older than maxUsageAge, querying the drives if necessary.
+// If the query fails, it returns the last result, or nil if there is none.
 func (s *Store) recentUsage(ctx context.Context) *UsageReport {
 	h, now := s.driveUsage.lastResult(), s.now()
 	if h != nil && now.Sub(h.At) < maxUsageAge {

@@ -86,9 +86,10 @@ func (r *recoding) run(ctx context.Context) error {
 	return nil
 }
 
-// rewriteSecondaryData re-encodes the data that a version has in addition to its main content: appended data and
-// annotations. It leaves the storage class unchanged. The new class is set only after all data has
-// been re-encoded, so that an interrupted transition still looks unfinished and is resumed.
+// rewriteSecondaryData re-encodes the data that a version has in addition to its main content:
+// appended data and annotations. It leaves the storage class unchanged. The new class is set only
+// after all data has been re-encoded, so that an interrupted transition still looks unfinished and
+// is resumed.
 func (r *recoding) rewriteSecondaryData(ctx context.Context) error {
 	want := r.s.ProfileOf(r.loc.layout, r.v.Class, r.loc.group.Partition)
 	for d := range r.v.Bodies {
@@ -153,8 +154,8 @@ type recoding struct {
 	pace          func(context.Context, int) error
 
 	referenced bool // the version references the new data
-	// stillValid is an optional callback that the record update calls to check that the storage class
-	// transition is still valid. It is nil if the class does not change.
+	// stillValid is an optional callback that the record update calls to check that the storage
+	// class transition is still valid. It is nil if the class does not change.
 	stillValid func(base *metadata.State, rs versionRows, at *metadata.Version) bool
 	query      metadata.Query // selects the version rows that stillValid examines
 	rewritten  int            // data IDs written and committed
@@ -189,11 +190,13 @@ func (r *recoding) single(ctx context.Context) error {
 	return r.countRewritten(err, old.Size)
 }
 
-// switchData returns a change that switches the version given as at to the target storage class and the
-// new data. The callback set must store the reference to the new data in the version passed to it.
-// Other versions that share the old data and already have the target class are switched to the new
-// data too.
-func (r *recoding) switchData(base *metadata.State, rs versionRows, at *metadata.Version, set func(*metadata.Version)) (*metadata.Change, error) {
+// switchData returns a change that switches the version given as at to the target storage class and
+// the new data. The callback set must store the reference to the new data in the version passed to
+// it. Other versions that share the old data and already have the target class are switched to the
+// new data too.
+func (r *recoding) switchData(
+	base *metadata.State, rs versionRows, at *metadata.Version, set func(*metadata.Version),
+) (*metadata.Change, error) {
 	next := *at
 	next.Class = r.v.Class
 	set(&next)
@@ -218,8 +221,8 @@ func (r *recoding) switchData(base *metadata.State, rs versionRows, at *metadata
 	return c, nil
 }
 
-// checkUnchanged checks that the version being re-encoded is unchanged in the state base, and returns that
-// version. It returns a Conflict error if the version was removed or changed.
+// checkUnchanged checks that the version being re-encoded is unchanged in the state base, and
+// returns that version. It returns a Conflict error if the version was removed or changed.
 func (r *recoding) checkUnchanged(base *metadata.State, rs versionRows, round *roundState) (*metadata.Version, error) {
 	at, err := round.version(base, rs, r.v.Seq)
 	switch {
@@ -248,7 +251,9 @@ func (r *recoding) countRewritten(err error, size int64) error {
 // In addition to the block checksums, rewrite verifies the data end to end against sums or etag.
 // Data with transforms is copied in its stored form and verified against the checksum of the stored
 // bytes.
-func (r *recoding) rewrite(ctx context.Context, from, to metadata.Address, d *metadata.Data, sums []metadata.Checksum, etag string) (*stagedData, error) {
+func (r *recoding) rewrite(
+	ctx context.Context, from, to metadata.Address, d *metadata.Data, sums []metadata.Checksum, etag string,
+) (*stagedData, error) {
 	for _, num := range r.loc.group.Drives {
 		if _, ok := r.s.drives.Shards(num); !ok {
 			return nil, r.offlineError(num)
@@ -302,11 +307,7 @@ func (w *stagedData) missingShard() (drive uint16, ok bool) {
 		}
 		return 0, false
 	}
-	chunks := []*chunkShards{&w.first}
-	for i := range w.later {
-		chunks = append(chunks, &w.later[i].chunkShards)
-	}
-	for _, c := range chunks {
+	for c := range w.allChunks {
 		if j := slices.Index(c.writers, nil); j >= 0 {
 			return c.drive(j), true
 		}

@@ -56,8 +56,8 @@ func (s *Store) isTooRecent(v *metadata.Version) bool {
 	return age < s.c.RecodeAfter && age > -maxGatewaySkew
 }
 
-// cleanUpIfObsolete cleans up after a re-encoding attempt. If err is a Conflict error, which shows that the
-// re-encoding is obsolete, it removes the new upload. It returns err unchanged.
+// cleanUpIfObsolete cleans up after a re-encoding attempt. If err is a Conflict error, which shows
+// that the re-encoding is obsolete, it removes the new upload. It returns err unchanged.
 func (r *recoding) cleanUpIfObsolete(ctx context.Context, id metadata.UploadID, err error) error {
 	if errs.Is(err, errs.Conflict) {
 		if e := r.s.multipart(r.op, r.loc, id).endRecode(ctx); e != nil {

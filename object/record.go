@@ -15,6 +15,10 @@ import (
 // This file computes the changes that requests make to a record. The functions are pure and use no
 // clock or I/O. They are called from decide callbacks, which an update may run several times, on
 // different base states.
+//
+// A record's state contains the current version. Each noncurrent version is a separate row, and a
+// round sees only the rows that it has requested. Versions are ordered by sequence number. The null
+// version is the one that was written while versioning was not enabled; a key has at most one.
 
 // needRow is the error that a decide callback returns to be called again with the version row seq.
 type needRow struct{ seq uint64 }
@@ -54,6 +58,7 @@ func (noChange) Error() string { return "object: nothing to do" }
 // versionRows holds the version rows that were read with a record.
 type versionRows []metadata.Version
 
+// bySeq returns the row with the given sequence number, or nil.
 func (r versionRows) bySeq(seq uint64) *metadata.Version {
 	for i := range r {
 		if r[i].Seq == seq {
@@ -105,6 +110,7 @@ func versionIDOf(v *metadata.Version) string {
 	return formatVersionID(v.ID)
 }
 
+// newVersionID returns a version ID, which consists of the sequence number and a random salt.
 func newVersionID(seq uint64, salt [8]byte) metadata.VersionID {
 	var id metadata.VersionID
 	binary.BigEndian.PutUint64(id[:8], seq)
@@ -115,15 +121,16 @@ func newVersionID(seq uint64, salt [8]byte) metadata.VersionID {
 // seqOf returns the sequence number encoded in a non-null version ID.
 func seqOf(id metadata.VersionID) uint64 { return binary.BigEndian.Uint64(id[:8]) }
 
-// findVersion returns the version with the given ID, which is either current or in r. If the required row
-// is not in r, the second result is its sequence number. Otherwise it is 0.
-func findVersion(st *metadata.State, r versionRows, id metadata.VersionID) (*metadata.Version, uint64) {
+// findVersion returns the version with the given ID, which is either current or in r. If the
+// required row is not in r, missingSeq is its sequence number. Otherwise it is 0.
+func findVersion(st *metadata.State, r versionRows, id metadata.VersionID) (v *metadata.Version, missingSeq uint64) {
 	if st == nil || st.Current == nil {
 		return nil, 0
 	}
 	if st.Current.ID == id {
 		return st.Current, 0
 	}
+
 	seq := st.NullSeq
 	if id != (metadata.VersionID{}) {
 		seq = seqOf(id)
@@ -131,7 +138,8 @@ func findVersion(st *metadata.State, r versionRows, id metadata.VersionID) (*met
 	if seq == 0 || seq >= st.Current.Seq {
 		return nil, 0
 	}
-	v := r.bySeq(seq)
+
+	v = r.bySeq(seq)
 	if v == nil {
 		return nil, seq
 	}
@@ -141,17 +149,18 @@ func findVersion(st *metadata.State, r versionRows, id metadata.VersionID) (*met
 	return v, 0
 }
 
-// emptyChange returns a no-op change, which leaves base as it is. Callers use it as the starting point for
-// their own change.
+// emptyChange returns a no-op change, which leaves base as it is. Callers use it as the starting
+// point for their own change.
 func emptyChange(base *metadata.State) *metadata.Change {
-	c := &metadata.Change{NextSeq: 1}
-	if base != nil {
-		c.Current, c.Older, c.NullSeq = base.Current, base.Older, base.NullSeq
-		if base.NextSeq > 1 {
-			c.NextSeq = base.NextSeq
-		}
+	if base == nil {
+		return &metadata.Change{NextSeq: 1}
 	}
-	return c
+	return &metadata.Change{
+		Current: base.Current,
+		Older:   base.Older,
+		NullSeq: base.NullSeq,
+		NextSeq: max(base.NextSeq, 1),
+	}
 }
 
 // checkVersioningCurrent returns an error if the record has versioned entries although this process
@@ -159,10 +168,12 @@ func emptyChange(base *metadata.State) *metadata.Change {
 // irreversible, and the local state is out of date. Proceeding would discard versions that must be
 // kept.
 func checkVersioningCurrent(base *metadata.State, state Versioning) error {
-	if state != Unversioned || base == nil || base.Current == nil || base.Older == 0 && base.Current.ID == (metadata.VersionID{}) {
-		return nil
+	current := currentOf(base)
+	hasVersions := current != nil && (base.Older > 0 || current.ID != (metadata.VersionID{}))
+	if state == Unversioned && hasVersions {
+		return errs.E("object", errs.Unavailable, "versioning was enabled on the bucket, but this node has not received the change yet")
 	}
-	return errs.E("object", errs.Unavailable, "versioning was enabled on the bucket, but this node has not received the change yet")
+	return nil
 }
 
 // nextSeq returns the sequence number for a version that is written at a time (see
@@ -173,76 +184,88 @@ func checkVersioningCurrent(base *metadata.State, state Versioning) error {
 func nextSeq(next uint64, at time.Time, salt [8]byte) uint64 {
 	random := uint64(binary.BigEndian.Uint16(salt[:]))
 	micros := uint64(max(at.UnixMicro(), 0))
-	if timed := micros*1000 + random%1000; micros < maxReplicaNumber/1000-1 && timed >= next {
+	timed := micros*1000 + random%1000
+	inRange := micros < maxReplicaNumber/1000-1
+	if inRange && timed >= next {
 		return timed
 	}
 	return next + random
 }
 
-// pushVersion returns a change that makes v the current version, following the rules of the bucket's
-// versioning state. It sets v's ID, Seq and ModTime (see nextModTime).
-func pushVersion(base *metadata.State, r versionRows, v *metadata.Version, state Versioning, salt [8]byte, now time.Time, round *roundState) (*metadata.Change, error) {
+// pushVersion returns a change that makes v the current version, following the rules of the
+// bucket's versioning state. It sets v's ID, Seq and ModTime (see nextModTime).
+func pushVersion(
+	base *metadata.State, r versionRows, v *metadata.Version, state Versioning, salt [8]byte, now time.Time, round *roundState,
+) (*metadata.Change, error) {
 	if err := cmp.Or(checkVersioningCurrent(base, state), round.slowClock); err != nil {
 		return nil, err
 	}
 	c := emptyChange(base)
-	old := c.Current
+	previous := c.Current
+	replacesPrevious := state != Enabled && previous != nil && c.NullSeq == previous.Seq
+
 	v.Seq = c.NextSeq
 	if state == Enabled && round.timedSeqs {
 		v.Seq = nextSeq(c.NextSeq, metadata.SeqTime(round.ballot, now), salt)
 	}
 	c.NextSeq = v.Seq + 1
-	replaces := state != Enabled && old != nil && c.NullSeq == old.Seq
-	modTime, err := nextModTime(base, r, replaces, now, round)
+	modTime, err := nextModTime(base, r, replacesPrevious, now, round)
 	if err != nil {
 		return nil, err
 	}
 	v.ModTime = modTime
+
 	if state == Enabled {
 		v.ID = newVersionID(v.Seq, salt)
 	} else {
+		// Without versioning, v becomes the null version and replaces the existing one.
 		v.ID = metadata.VersionID{}
-		switch {
-		case c.NullSeq == 0:
-		case replaces:
-			dead, err := round.releaseData(old)
-			if err != nil {
-				return nil, err
-			}
-			c.Dead = dead
-			old = nil
-		default:
-			row := r.bySeq(c.NullSeq)
-			if row == nil {
-				return nil, &needRow{c.NullSeq}
-			}
-			dead, err := round.releaseData(row)
-			if err != nil {
-				return nil, err
-			}
-			c.Dead = dead
-			c.Drop = append(c.Drop, row.Seq)
-			c.Older--
+		if replacesPrevious {
+			c.Dead, err = round.releaseData(previous)
+		} else if c.NullSeq != 0 {
+			err = dropNoncurrentNull(c, r, round)
+		}
+		if err != nil {
+			return nil, err
 		}
 		c.NullSeq = v.Seq
 	}
-	if old != nil {
-		// The old version becomes noncurrent. Its upload must be marked completed first, because a
-		// retried completion looks only at the current version.
-		if err := round.requireCompleted(old); err != nil {
+
+	if previous != nil && !replacesPrevious {
+		// The previous version becomes noncurrent. Its upload must be marked completed first,
+		// because a retried completion looks only at the current version.
+		if err := round.requireCompleted(previous); err != nil {
 			return nil, err
 		}
-		c.Put = append(c.Put, *old)
+		c.Put = append(c.Put, *previous)
 		c.Older++
 	}
 	c.Current = v
 	return c, nil
 }
 
+// dropNoncurrentNull extends c so that it removes the null version, which must be noncurrent.
+func dropNoncurrentNull(c *metadata.Change, r versionRows, round *roundState) error {
+	row := r.bySeq(c.NullSeq)
+	if row == nil {
+		return &needRow{c.NullSeq}
+	}
+	dead, err := round.releaseData(row)
+	if err != nil {
+		return err
+	}
+	c.Dead = dead
+	c.Drop = append(c.Drop, row.Seq)
+	c.Older--
+	return nil
+}
+
 // deleteCurrent implements a DELETE without a version ID. It removes the object in an unversioned
 // bucket, and adds a delete marker otherwise. It returns noChange{} if an unversioned key does not
 // exist.
-func deleteCurrent(base *metadata.State, r versionRows, marker *metadata.Version, state Versioning, salt [8]byte, now time.Time, round *roundState) (*metadata.Change, error) {
+func deleteCurrent(
+	base *metadata.State, r versionRows, marker *metadata.Version, state Versioning, salt [8]byte, now time.Time, round *roundState,
+) (*metadata.Change, error) {
 	if state != Unversioned {
 		return pushVersion(base, r, marker, state, salt, now, round)
 	}
@@ -271,6 +294,8 @@ func removeVersion(base *metadata.State, r versionRows, v *metadata.Version, rou
 		c.Older--
 		return c, nil
 	}
+
+	// The newest noncurrent version, if there is one, becomes current.
 	c.Current = nil
 	if c.Older > 0 {
 		next := r.below(v.Seq)

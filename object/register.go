@@ -33,14 +33,16 @@ func (s *Store) read(ctx context.Context, op string, loc *keyLocation, a metadat
 	}
 }
 
-// decideFunc is a callback that computes the change that an update makes to the state base. It may be
-// called several times; see round.go for the rules that follow from this.
+// decideFunc is a callback that computes the change that an update makes to the state base. It may
+// be called several times; see round.go for the rules that follow from this.
 type decideFunc func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error)
 
 // update runs one operation on a register of loc until it is committed or fails. If d returns
 // needRow, needRows, needNewestRow or needCompleted, update fetches the rows or marks the upload,
 // and retries. If d returns noChange{} or unchanged{}, update succeeds without a change.
-func (s *Store) update(ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc) (outcome, error) {
+func (s *Store) update(
+	ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc,
+) (outcome, error) {
 	return s.updateBody(ctx, op, loc, a, o, d, nil)
 }
 
@@ -103,7 +105,9 @@ func (m *proposals) chosen(st *metadata.State, id metadata.OpID) *metadata.Chang
 // updateBody is like update for an operation that references written data. body may be nil. If the
 // partition changes members, the operation is retried in the new epoch with the same ID, without
 // writing the data again.
-func (s *Store) updateBody(ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc, body *stagedData) (outcome, error) {
+func (s *Store) updateBody(
+	ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc, body *stagedData,
+) (outcome, error) {
 	round := &roundState{locks: retentionClock{s}, bucket: &loc.bucket, timedSeqs: s.c.Features.Supports(upgrade.Replication)}
 	round.peers, _ = s.control.(PeerClocks)
 	round.slowClock = s.checkNotBehind(ctx, op)

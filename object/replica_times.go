@@ -73,7 +73,9 @@ func (t replicaTimes) excess(stored replicaTimes, now, admitted time.Time) (late
 
 // checkReplicaTimes returns ErrReplicaTooNew if a time of a received version is too far in the
 // future. It calls stored, which may read the record, only if the usual limits are exceeded.
-func (s *Store) checkReplicaTimes(op string, loc *keyLocation, versionID string, received replicaTimes, stored func() (replicaTimes, error)) error {
+func (s *Store) checkReplicaTimes(
+	op string, loc *keyLocation, versionID string, received replicaTimes, stored func() (replicaTimes, error),
+) error {
 	now := s.correctedNow()
 	if received.excess(replicaTimes{}, now, time.Time{}).IsZero() {
 		return nil

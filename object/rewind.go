@@ -251,7 +251,9 @@ func (r *Rewind) tryKey(ctx context.Context, s *Store, loc *keyLocation, result 
 }
 
 // chooseTarget returns the version that was current at r.To according to r.Times, or nil.
-func (r *Rewind) chooseTarget(ctx context.Context, s *Store, loc *keyLocation, view *metadata.View, current *metadata.Version) (*metadata.Version, error) {
+func (r *Rewind) chooseTarget(
+	ctx context.Context, s *Store, loc *keyLocation, view *metadata.View, current *metadata.Version,
+) (*metadata.Version, error) {
 	differ := false // The two times of an examined version are on different sides of r.To.
 	find := func(before func(*metadata.Version, time.Time) bool) (*metadata.Version, error) {
 		matches := func(v *metadata.Version) bool {
@@ -295,7 +297,9 @@ func sameContent(a, b *metadata.Version) bool {
 
 // findTarget returns the newest noncurrent version that matches, or nil. view must include the newest
 // noncurrent version.
-func (s *Store) findTarget(ctx context.Context, loc *keyLocation, view *metadata.View, matches func(*metadata.Version) bool) (*metadata.Version, error) {
+func (s *Store) findTarget(
+	ctx context.Context, loc *keyLocation, view *metadata.View, matches func(*metadata.Version) bool,
+) (*metadata.Version, error) {
 	if v := versionRows(view.Versions).below(view.State.Current.Seq); v != nil && matches(v) {
 		return v, nil
 	}

@@ -36,8 +36,8 @@ const (
 	maxRewrites = 3
 )
 
-// errSourceChanged means that the source of a copy has changed since it was read. errSharingLimit means that no
-// further version may share its data.
+// errSourceChanged means that the source of a copy has changed since it was read. errSharingLimit
+// means that no further version may share its data.
 var (
 	errSourceChanged = errs.E("object.Copy", errs.Conflict, "the source has changed")
 	errSharingLimit  = errs.E("object.Copy", errs.Conflict, "the source's stored data is already shared by the maximum number of object versions")
@@ -60,9 +60,9 @@ func (f *selfSource) query() metadata.Query {
 	return metadata.Query{Seqs: []uint64{f.version.Seq}}
 }
 
-// resolve returns the source as it is in base. It returns errSourceChanged if anything has changed that the copy
-// takes from the source, or that its conditions and authorization depend on. Re-encoding and
-// replication marks are not changes. If f is nil, in does nothing.
+// resolve returns the source as it is in base. It returns errSourceChanged if anything has changed
+// that the copy takes from the source, or that its conditions and authorization depend on.
+// Re-encoding and replication marks are not changes. If f is nil, in does nothing.
 func (f *selfSource) resolve(base *metadata.State, r versionRows, round *roundState) (at *metadata.Version, err error) {
 	switch {
 	case f == nil:
@@ -114,8 +114,8 @@ func (s *Store) mayBeLost(ctx context.Context, loc *keyLocation, v *metadata.Ver
 	return lost || err != nil
 }
 
-// ReusableTransform is a Transform that can tell whether existing data is already in the form that the
-// transform would produce, so that a copy can reuse that data.
+// ReusableTransform is a Transform that can tell whether existing data is already in the form that
+// the transform would produce, so that a copy can reuse that data.
 type ReusableTransform interface {
 	Transform
 	// Keeps reports whether stored data can be reused when this transform is requested. t is the
@@ -145,9 +145,11 @@ func matchesTransforms(d *metadata.Data, of *Info, steps []Transform) bool {
 }
 
 // copyInPlace commits v as the current version, with the data of put.selfSource. Of the other options,
-// it uses only the conditions and the annotations. early may be nil. If it returns errSourceChanged or
-// errSharingLimit, nothing has changed.
-func (s *Store) copyInPlace(ctx context.Context, op string, loc *keyLocation, v *metadata.Version, put *PutOptions, early *earlyID) (Info, error) {
+// it uses only the conditions and the annotations. early may be nil. If it returns errSourceChanged
+// or errSharingLimit, nothing has changed.
+func (s *Store) copyInPlace(
+	ctx context.Context, op string, loc *keyLocation, v *metadata.Version, put *PutOptions, early *earlyID,
+) (Info, error) {
 	src, with := put.selfSource, put.annotationCopy
 	if err := s.retain(ctx, op, loc, v); err != nil {
 		return Info{}, err
@@ -219,7 +221,8 @@ func shares(v *metadata.Version) []metadata.SharedData {
 	return []metadata.SharedData{{ID: v.Data.ID, Seqs: []uint64{v.Seq}}}
 }
 
-// isAtSharingLimit reports whether the sharing limits prevent one more version from sharing the data of v.
+// isAtSharingLimit reports whether the sharing limits prevent one more version from sharing the
+// data of v.
 func isAtSharingLimit(base *metadata.State, v *metadata.Version) bool {
 	return exceedsSharingLimit(base, v, 1)
 }

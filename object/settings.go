@@ -79,8 +79,8 @@ func (s *Store) checkSettings(ctx context.Context, loc *keyLocation) error {
 	return nil
 }
 
-// advancedLocally reports whether the local state has a newer layout or bucket epoch than loc. If not, it
-// first catches up with the nodes that have replied, which needs no leader.
+// advancedLocally reports whether the local state has a newer layout or bucket epoch than loc. If
+// not, it first catches up with the nodes that have replied, which needs no leader.
 func (s *Store) advancedLocally(ctx context.Context, loc *keyLocation) bool {
 	advanced := func() bool {
 		b, ok := s.control.BucketByID(loc.bucket.ID)

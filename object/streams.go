@@ -113,7 +113,9 @@ func (w *decryptedWriter) WriteSize() int {
 
 // admitWrite waits until the budget has room to write the input of h with the given storage class and
 // chunk size, and returns the Flow for its chunks. Closing h releases the lease.
-func (s *Store) admitWrite(ctx context.Context, loc *keyLocation, class string, h *hasher, f *transformChain, chunk int64) (*erasure.Flow, error) {
+func (s *Store) admitWrite(
+	ctx context.Context, loc *keyLocation, class string, h *hasher, f *transformChain, chunk int64,
+) (*erasure.Flow, error) {
 	c, inline := &s.c, int64(s.c.InlineLimit)
 	if f != nil {
 		inline -= 1 << 10 // Encryption makes the data slightly longer.

@@ -89,30 +89,32 @@ const (
 type transformChain struct {
 	steps      []Transform
 	stored     io.Reader       // the output of steps
-	sum        hash.Hash       // checksum of that output
-	correction *sizeCorrection // set if the size is an estimate
-	// existing holds the recorded transforms if the input is already in stored form.
+	sum        hash.Hash       // the checksum of that output
+	correction *sizeCorrection // set if the size of the input is an estimate
+	// existing holds the recorded transforms if the input is already in stored form, as in
+	// re-encoding.
 	existing []metadata.Transform
 }
 
 // newTransformChain returns the chain for new data. estimated means that its size is an estimate.
 func (s *Store) newTransformChain(op string, steps []Transform, estimated bool) (*transformChain, error) {
-	switch {
-	case len(steps) == 0 && !estimated:
+	if len(steps) == 0 && !estimated {
 		return nil, nil
-	case len(steps) == 0:
-	case len(steps) > maxTransforms:
+	}
+	if len(steps) > maxTransforms {
 		return nil, errs.E("object."+op, errs.Invalid, "internal error: the object has too many compression and encryption steps")
-	default:
+	}
+	if len(steps) > 0 {
 		if err := s.requireFeature(op, upgrade.Encryption); err != nil {
 			return nil, err
 		}
 	}
-	f := &transformChain{steps: steps, sum: checksum.CRC64NVME.New()}
+
+	c := &transformChain{steps: steps, sum: checksum.CRC64NVME.New()}
 	if estimated {
-		f.correction = &sizeCorrection{checkSupported: s.checkEndingSupported}
+		c.correction = &sizeCorrection{checkSupported: s.checkEndingSupported}
 	}
-	return f, nil
+	return c, nil
 }
 
 // chainForStored returns the chain for copying d's stored bytes as they are, keeping its recorded
@@ -125,57 +127,65 @@ func chainForStored(d *metadata.Data) *transformChain {
 }
 
 // apply returns a reader for the stored bytes of a body of size bytes, and the stored size.
-func (f *transformChain) apply(body io.Reader, size int64) (io.Reader, int64) {
-	if f == nil || f.existing != nil {
+func (c *transformChain) apply(body io.Reader, size int64) (io.Reader, int64) {
+	if c == nil || c.existing != nil {
 		return body, size
 	}
-	if f.correction != nil {
-		f.correction.body, f.correction.size = body, size-MaxLonger
-		body, size = f.correction, f.correction.size
+
+	if c.correction != nil {
+		size -= MaxLonger // The caller has added this tolerance to the estimate.
+		c.correction.body = body
+		c.correction.size = size
+		body = c.correction
 	}
-	for _, t := range f.steps {
+	for _, t := range c.steps {
 		body = t.Reader(body, size)
 		size = t.StoredSize(size)
 	}
-	f.stored = io.TeeReader(body, f.sum)
-	return f.stored, size
+	c.stored = io.TeeReader(body, c.sum)
+	return c.stored, size
 }
 
 // record returns the transforms to store in the record. Call it after reading all stored bytes.
-func (f *transformChain) record() ([]metadata.Transform, error) {
-	if f == nil {
+func (c *transformChain) record() (list []metadata.Transform, err error) {
+	const op = "object.transform"
+	if c == nil {
 		return nil, nil
 	}
-	if f.existing != nil {
-		return f.existing, nil
+	if c.existing != nil {
+		return c.existing, nil
 	}
-	switch _, err := io.ReadFull(f.stored, make([]byte, 1)); {
-	case err == nil:
-		return nil, errs.E("object.transform", errs.Internal, "internal error: compression or encryption produced more bytes than expected")
-	case !errors.Is(err, io.EOF):
+
+	// The output must end after the number of bytes that StoredSize has announced.
+	_, err = io.ReadFull(c.stored, make([]byte, 1))
+	if err == nil {
+		return nil, errs.E(op, errs.Internal, "internal error: compression or encryption produced more bytes than expected")
+	}
+	if !errors.Is(err, io.EOF) {
 		return nil, sourceError(err)
 	}
-	var list []metadata.Transform
-	if f.correction != nil {
-		var err error
-		if list, err = f.correction.record(); err != nil || len(list)+len(f.steps) == 0 {
+
+	if c.correction != nil {
+		list, err = c.correction.record()
+		if err != nil {
 			return nil, err
 		}
 	}
-	size := 0
-	for _, t := range f.steps {
+	paramBytes := 0
+	for _, t := range c.steps {
 		if r := t.Record(); r.Kind != 0 {
 			list = append(list, r)
-			size += len(r.Params)
+			paramBytes += len(r.Params)
 		}
 	}
 	if len(list) == 0 {
-		return nil, nil
+		return nil, nil // No step has changed the data.
 	}
-	if size > maxParams {
-		return nil, errs.E("object.transform", errs.Internal, fmt.Sprintf("internal error: %d bytes of compression and encryption metadata exceed the limit", size))
+	if paramBytes > maxParams {
+		return nil, errs.E(op, errs.Internal,
+			fmt.Sprintf("internal error: %d bytes of compression and encryption metadata exceed the limit", paramBytes))
 	}
-	return append(list, metadata.Transform{Kind: TransformSum, Params: f.sum.Sum(nil)}), nil
+	return append(list, metadata.Transform{Kind: TransformSum, Params: c.sum.Sum(nil)}), nil
 }
 
 // storedSum returns the checksum of the stored bytes, or false if d has no transforms.
@@ -191,6 +201,7 @@ type inverseChain struct {
 	steps []inverseStep // one per transform, in recorded order
 }
 
+// inverseStep reverses one transform.
 type inverseStep struct {
 	Inverse
 	off, n int64 // range within the transform's input
@@ -203,7 +214,9 @@ func (o *Object) pieceOf(op string, d *metadata.Data, addr metadata.Address, off
 	if len(d.Transforms) == 0 {
 		return p, nil
 	}
-	p.inverses = &inverseChain{make([]inverseStep, 0, len(d.Transforms))}
+
+	// Follow the range through each transform, from client bytes to stored bytes.
+	p.inverses = &inverseChain{steps: make([]inverseStep, 0, len(d.Transforms))}
 	for _, t := range d.Transforms {
 		if t.Kind == TransformSum {
 			continue
@@ -212,13 +225,14 @@ func (o *Object) pieceOf(op string, d *metadata.Data, addr metadata.Address, off
 		if err != nil {
 			return p, errs.Wrap("object."+op, err)
 		}
-		p.inverses.steps = append(p.inverses.steps, inverseStep{inv, p.off, p.n})
+		p.inverses.steps = append(p.inverses.steps, inverseStep{Inverse: inv, off: p.off, n: p.n})
 		p.off, p.n = inv.Span(p.off, p.n)
 		size = inv.StoredSize()
 		if p.off < 0 || p.n <= 0 || p.off > size-p.n {
 			return p, errs.E("object."+op, errs.Corrupt, "the object's compression or encryption metadata does not match its size")
 		}
 	}
+
 	if size != d.Size {
 		return p, errs.E("object."+op, errs.Corrupt, "the object's compression or encryption metadata does not match the stored data")
 	}
@@ -226,7 +240,8 @@ func (o *Object) pieceOf(op string, d *metadata.Data, addr metadata.Address, off
 	return p, nil
 }
 
-// isAuthenticated reports whether the last transform of d is encryption, which authenticates every byte.
+// isAuthenticated reports whether the last transform of d is encryption, which authenticates every
+// byte.
 func isAuthenticated(d *metadata.Data) bool {
 	t := d.Transforms
 	if n := len(t); n > 0 && t[n-1].Kind == TransformSum {
@@ -238,7 +253,8 @@ func isAuthenticated(d *metadata.Data) bool {
 // enableChecksumsAfter reports whether err is an authentication failure of data that was read
 // without block checksums. If so, it enables them for the rest of the read.
 func (o *Object) enableChecksumsAfter(err error) bool {
-	if o.verifyChecksums || !errs.Is(err, errs.Corrupt) || !slices.ContainsFunc(o.pieces, func(p piece) bool { return p.authenticated }) {
+	skippedChecksums := slices.ContainsFunc(o.pieces, func(p piece) bool { return p.authenticated })
+	if o.verifyChecksums || !skippedChecksums || !errs.Is(err, errs.Corrupt) {
 		return false
 	}
 	o.verifyChecksums = true
@@ -256,18 +272,20 @@ func (o *Object) inverse(op string, t metadata.Transform, size int64) (Inverse, 
 	return o.invert.Invert(o.ctx, &o.Info, t, size)
 }
 
-// write calls f with a writer that converts stored bytes back and passes them to w.
-func (v *inverseChain) write(w io.Writer, f func(w io.Writer) error) error {
-	open := make([]io.WriteCloser, len(v.steps))
-	for i, s := range v.steps {
-		open[i] = s.Writer(w, s.off, s.n)
-		w = open[i]
+// write calls writeStored with a writer that converts stored bytes back and passes them to w.
+func (c *inverseChain) write(w io.Writer, writeStored func(w io.Writer) error) error {
+	writers := make([]io.WriteCloser, len(c.steps))
+	for i, step := range c.steps {
+		writers[i] = step.Writer(w, step.off, step.n)
+		w = writers[i]
 	}
-	err := f(w)
-	for i := len(open) - 1; i >= 0; i-- {
-		// close the outermost writer first, because it buffers input for the others
-		if e := open[i].Close(); err == nil {
-			err = e
+	err := writeStored(w)
+
+	// Close the outermost writer first, because it buffers input for the others.
+	for _, writer := range slices.Backward(writers) {
+		closeErr := writer.Close()
+		if err == nil {
+			err = closeErr
 		}
 	}
 	return err

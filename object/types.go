@@ -111,8 +111,8 @@ type Conditions struct {
 type PutOptions struct {
 	Size      int64 // required; a body of a different length causes an Incomplete error
 	Oversized bool  // Size may exceed MaxPutSize, except in an append
-	// Guessed means that Size is an estimate. The body may be up to MaxShorter bytes shorter, or up to
-	// MaxLonger bytes longer.
+	// Guessed means that Size is an estimate. The body may be up to MaxShorter bytes shorter, or up
+	// to MaxLonger bytes longer.
 	Guessed   bool
 	Headers   []metadata.Field
 	Meta      []metadata.Field
@@ -122,8 +122,8 @@ type PutOptions struct {
 	ACL       []byte               // as in Info
 	Checksums []checksum.Algorithm // computed while streaming, stored and returned
 	NoMD5     bool                 // use a faster hash than MD5 for the ETag, as <32hex>-1
-	// DrawnETag gives the object a random ETag instead of a digest, so that the ETag reveals nothing
-	// about encrypted content.
+	// DrawnETag gives the object a random ETag instead of a digest, so that the ETag reveals
+	// nothing about encrypted content.
 	DrawnETag bool
 	// Verify, if set, is called after the last byte is read and before the commit. An error fails
 	// the PUT.

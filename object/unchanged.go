@@ -17,8 +17,8 @@ const agreementTimeout = 250 * time.Millisecond
 const maxSlowMemberPause = 5 * time.Second
 
 // unchanged is the error that a decide callback returns if a client's write needs no change, such as
-// the deletion of a missing key. Unlike with noChange{}, the update overrules any failed write that a
-// member outside its quorum has accepted. That takes a synced write, so the update first checks
+// the deletion of a missing key. Unlike with noChange{}, the update overrules any failed write that
+// a member outside its quorum has accepted. That takes a synced write, so the update first checks
 // whether such a member can exist.
 type unchanged struct{ base *metadata.State }
 

@@ -135,7 +135,9 @@ func uploadOf(loc *keyLocation, id metadata.UploadID, v *metadata.Version) Uploa
 
 // locateUpload locates and reads an upload's register. It returns ErrNoSuchUpload if there is none.
 // The caller must check the status.
-func (s *Store) locateUpload(ctx context.Context, op string, bucket Bucket, key, uploadID string, write bool) (*keyLocation, metadata.UploadID, *metadata.State, error) {
+func (s *Store) locateUpload(
+	ctx context.Context, op string, bucket Bucket, key, uploadID string, write bool,
+) (*keyLocation, metadata.UploadID, *metadata.State, error) {
 	loc, err := s.locate(ctx, op, bucket, key, write)
 	if err != nil {
 		return nil, metadata.UploadID{}, nil, err

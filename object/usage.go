@@ -45,8 +45,8 @@ type Usage struct {
 	Buckets []BucketUsage // sorted by name
 }
 
-// UsageReport is a report of how much each bucket holds, according to the drives' usage counters. Each key
-// is counted by one drive. If that drive has missed an acknowledged change, the count is
+// UsageReport is a report of how much each bucket holds, according to the drives' usage counters.
+// Each key is counted by one drive. If that drive has missed an acknowledged change, the count is
 // inaccurate, usually for less than a minute.
 type UsageReport struct {
 	Buckets map[uint64]metadata.Usage // by bucket ID
@@ -140,9 +140,9 @@ func (s *Store) QueryUsageReport(ctx context.Context) (*UsageReport, error) {
 	return s.driveUsage.fresh(ctx)
 }
 
-// Usage returns the usage of every bucket, normally from the drives' counters (see UsageReport). If those
-// are unavailable or inexact, it falls back to ListUsage, which is expensive. fresh applies only to
-// that fallback, and bypasses its cache.
+// Usage returns the usage of every bucket, normally from the drives' counters (see UsageReport). If
+// those are unavailable or inexact, it falls back to ListUsage, which is expensive. fresh applies
+// only to that fallback, and bypasses its cache.
 func (s *Store) Usage(ctx context.Context, fresh bool) (Usage, error) {
 	started := time.Now()
 	h, err := s.driveUsage.fresh(ctx)

@@ -15,6 +15,11 @@ import (
 
 // This file authorizes requests. The allow method checks every operation, every key of
 // DeleteObjects and every copy source.
+//
+// Some decisions depend on the object's record (its owner, ACL or tags) or on the request body,
+// which have not been read when the request is first authorized. allowBefore lists such an action
+// in call.undecided, and the handler completes the decision with allowRead before it discloses or
+// changes anything.
 
 // Authorizer authorizes the actions of an identity.
 type Authorizer = auth.Authorizer
@@ -37,19 +42,21 @@ type target struct {
 	key     string         // empty for the bucket itself
 	version string         // empty if not specified
 	ifMatch string         // ETag condition of a DeleteObjects key
-	// if set, authorize a listing with this key as prefix instead of the actual request
+	object  *object.Info   // the object's record, or nil if it has not been read
+
+	// listPrefix, if set, authorizes a listing with this prefix instead of the actual request.
 	listPrefix string
-	// implied is true if the action stands for a separate request, such as the HeadObject that would
-	// reveal the metadata of a listed key. The parameters and headers of the actual request then give
-	// it no condition keys.
+	// implied is true if the action stands for a separate request, such as the HeadObject that
+	// would reveal the metadata of a listed key. The parameters and headers of the actual request
+	// then give it no condition keys.
 	implied bool
 	// isCopySource is like implied for the source of a copy, which has headers of its own.
 	isCopySource bool
-	// the caller will read the object's record and call allow again before disclosing or changing
-	// anything
+	// readsRecord is true if the handler will read the object's record, and call allow again before
+	// it discloses or changes anything.
 	readsRecord bool
-	object      *object.Info // the object's record, if read
-	// releasesHold is true if the action removes a legal hold, even if the request does not specify OFF.
+	// releasesHold is true if the action removes a legal hold, even if the request does not specify
+	// OFF.
 	releasesHold bool
 }
 
@@ -70,23 +77,28 @@ func (c *call) authorizeOperation() error {
 	if action == "" {
 		return nil
 	}
+
 	on := c.urlTarget()
 	if c.level == levelService {
 		on.bucket = nil
 	}
 	err := c.allowBefore(action, on)
-	if err != nil && c.op.name == "ListBuckets" {
-		return c.allowUsableBuckets(err)
-	}
-	if err != nil && c.op.name == "CreateBucket" {
-		return c.explainExistingBucket(err)
-	}
-	if err != nil && c.op.allowsInitiator && c.initiatedUpload(action) {
+	if err == nil {
 		return nil
 	}
-	if err != nil && c.op.readsRecord && c.r.Method != http.MethodPut && c.level == levelObject && c.mayList(&c.info, c.key) {
+
+	// The action is denied, but a few requests may continue or get a more helpful error.
+	mayReportMissingKey := c.op.readsRecord && c.r.Method != http.MethodPut && c.level == levelObject
+	switch {
+	case c.op.name == "ListBuckets":
+		return c.allowUsableBuckets(err)
+	case c.op.name == "CreateBucket":
+		return c.explainExistingBucket(err)
+	case c.op.allowsInitiator && c.initiatedUpload(action):
+		return nil
+	case mayReportMissingKey && c.mayList(&c.info, c.key):
 		// A caller that can list the key may learn that it does not exist, even without read
-		// permission.
+		// permission. If the key exists, allowRead denies the request.
 		c.undecided = append(c.undecided, action)
 		return nil
 	}
@@ -101,11 +113,15 @@ func (c *call) initiatedUpload(action string) bool {
 	if c.auth.Identity.Anonymous || !c.info.Config.Ownership().ACLs() {
 		return false
 	}
-	up, err := c.h.Store.HeadUpload(c.ctx, c.info, c.key, c.query.get("uploadId"))
-	return err == nil && up.Owner == c.auth.Identity.AccountID && c.allow(action, target{bucket: &c.info, key: c.key, object: &object.Info{Owner: up.Owner}}) == nil
+	upload, err := c.h.Store.HeadUpload(c.ctx, c.info, c.key, c.query.get("uploadId"))
+	if err != nil || upload.Owner != c.auth.Identity.AccountID {
+		return false
+	}
+	on := target{bucket: &c.info, key: c.key, object: &object.Info{Owner: upload.Owner}}
+	return c.allow(action, on) == nil
 }
 
-// mayList reports whether the sender may list a bucket with the key as prefix.
+// mayList reports whether the caller may list a bucket with the key as prefix.
 func (c *call) mayList(b *bucket.Bucket, key string) bool {
 	return c.allow("s3:ListBucket", target{bucket: b, listPrefix: key}) == nil
 }
@@ -125,7 +141,8 @@ func (c *call) allowBefore(action string, on target) error {
 func (c *call) allowRead(record *object.Info) error {
 	for _, action := range c.undecided {
 		on := c.urlTarget()
-		on.object, on.readsRecord = record, false
+		on.object = record
+		on.readsRecord = false
 		if err := c.allow(action, on); err != nil {
 			return c.hideReason(err, &c.info, c.key)
 		}
@@ -147,7 +164,9 @@ type accessQuery struct {
 	auth.AccessRequest
 	c  *call
 	on target
-	// These fields are set for checkedCall.decisions.
+
+	// In a cluster, a request keeps its decisions in a linked list, so that it can repeat them if
+	// its settings were outdated. See checkedCall.decisions.
 	result  error
 	earlier *accessQuery
 }
@@ -155,22 +174,25 @@ type accessQuery struct {
 // allow authorizes an action on a target for the caller.
 func (c *call) allow(action string, on target) error {
 	q := &accessQuery{c: c, on: on}
-	q.Identity, q.Action, q.Keys = &c.auth.Identity, auth.Action(action), q
+	q.Identity = &c.auth.Identity
+	q.Action = auth.Action(action)
+	q.Keys = q
 	if on.bucket == nil {
 		q.Resource = auth.Resource{ARN: bucketARN("*"), Owner: c.auth.Identity.AccountID}
 	} else {
 		q.Resource = s3access.Resource(on.bucket, on.key)
 	}
-	if on.bucket != nil && on.bucket.ID != 0 {
+	if on.bucket != nil && on.bucket.ID != 0 { // A bucket that is about to be created has no ID.
 		q.Bucket = on.bucket
 	}
 	if on.key != "" {
 		q.Object = q
 	}
+
 	err := auth.Decide(c.ctx, c.h.Decider, &q.AccessRequest)
 	c.checked.record(q, err)
 	if c.uncharged && err == nil {
-		c.granted = true
+		c.granted = true // The request now counts against its rate limits.
 	}
 	return err
 }
@@ -178,8 +200,11 @@ func (c *call) allow(action string, on target) error {
 // readError converts a read failure into the error that the caller is allowed to see.
 func (c *call) readError(err error) error {
 	if record, known := recordOf(err); known {
-		if denied := c.allowRead(record); denied != nil && !(isMissingObject(err) && c.mayList(&c.info, c.key)) {
-			return denied
+		if denied := c.allowRead(record); denied != nil {
+			mayKnowAbsence := isMissingObject(err) && c.mayList(&c.info, c.key)
+			if !mayKnowAbsence {
+				return denied
+			}
 		}
 	}
 	return c.hideMissing(err, &c.info, c.key, len(c.undecided) > 0)
@@ -211,7 +236,9 @@ func (c *call) hideMissing(err error, from *bucket.Bucket, key string, undecided
 	if c.h.minioMode() && c.allow("s3:GetObject", read) == nil {
 		return err // As on MinIO, permission to read the key is enough.
 	}
-	switch denied := c.allow("s3:ListBucket", target{bucket: from, listPrefix: key}); {
+
+	denied := c.allow("s3:ListBucket", target{bucket: from, listPrefix: key})
+	switch {
 	case denied == nil:
 		return err
 	case undecided || !errors.Is(denied, auth.ErrDenied):
@@ -231,29 +258,38 @@ type source struct {
 	annotations bool // whether annotations are copied
 }
 
+// target returns the source as the resource of an action. record is nil if it has not been read.
 func (s *source) target(record *object.Info) target {
-	return target{bucket: &s.bucket, key: s.key, version: versionOrEmpty(s.versionID), readsRecord: true, object: record, isCopySource: true}
+	return target{
+		bucket:       &s.bucket,
+		key:          s.key,
+		version:      versionOrEmpty(s.versionID),
+		object:       record,
+		readsRecord:  true,
+		isCopySource: true,
+	}
 }
 
 // allowSource checks that the caller may read a copy's source, and that the source bucket has the
 // expected owner.
 func (c *call) allowSource(from copySource) (*source, error) {
-	s := &source{copySource: from}
-	var err error
-	if s.bucket, err = c.findBucket(from.bucket); err != nil {
+	b, err := c.findBucket(from.bucket)
+	if err != nil {
 		return nil, err
 	}
+	s := &source{copySource: from, bucket: b}
+
 	action := "s3:GetObject"
 	if from.versionID != nil {
 		action = "s3:GetObjectVersion"
 	}
 	err = c.allow(action, s.target(nil))
 	if errors.Is(err, auth.ErrUndecided) {
-		s.undecided, err = action, nil
-	}
-	if err != nil {
+		s.undecided = action
+	} else if err != nil {
 		return nil, err
 	}
+
 	if want := c.r.Header.Get("X-Amz-Source-Expected-Bucket-Owner"); want != "" && !c.isOwner(want, &s.bucket) {
 		return nil, fail("AccessDenied", "")
 	}
@@ -278,7 +314,9 @@ func (s *source) check(c *call, record *object.Info, tags bool) error {
 	if !tags || len(record.Tags) == 0 {
 		return nil
 	}
-	// MinIO copies tags without permission to read them. Allow that only within the caller's account.
+
+	// MinIO copies tags without permission to read them. Allow that only within the caller's
+	// account.
 	if s.bucket.Owner != c.auth.Identity.AccountID || !c.h.minioMode() {
 		if err := c.allow(readTagsAction(s.versionID != nil), s.target(record)); err != nil {
 			return err
@@ -287,18 +325,21 @@ func (s *source) check(c *call, record *object.Info, tags bool) error {
 	return c.allowTagsOnUpload(target{bucket: &c.info, key: c.key})
 }
 
-// publicError converts a failed copy's error into the one that the client sees, which reveals no more
-// about the source object than a read of it would.
+// publicError converts a failed copy's error into the one that the client sees, which reveals no
+// more about the source object than a read of it would.
 func (s *source) publicError(c *call, err error) error {
 	var f *object.Failure
-	if errors.As(err, &f) && f.Bucket == c.bucket && f.Key == c.key && (s.key != c.key || s.bucket.ID != c.info.ID) {
+	ontoItself := s.key == c.key && s.bucket.ID == c.info.ID
+	if errors.As(err, &f) && f.Bucket == c.bucket && f.Key == c.key && !ontoItself {
 		return err // The error concerns the destination.
 	}
+
 	record, known := recordOf(err)
 	// If the source was allowed, only a later attempt can have found it different or missing.
 	undecided := s.undecided != "" && (!s.allowed || record != nil)
 	if known && undecided {
-		// An error without a record, such as an invalid version ID, is treated like a missing object.
+		// An error without a record, such as an invalid version ID, is treated like a missing
+		// object.
 		if denied := c.allow(s.undecided, s.target(cmp.Or(record, new(object.Info)))); denied != nil {
 			return c.hideReason(denied, &s.bucket, s.key)
 		}
@@ -330,6 +371,10 @@ func isAccountID(s string) bool {
 // isOwner reports whether want, an account ID or canonical ID, owns a bucket.
 func (c *call) isOwner(want string, b *bucket.Bucket) bool { return c.h.owns(want, b) }
 
+// owns reports whether account, which is an account ID or a canonical ID, owns the bucket b.
 func (h *Handler) owns(account string, b *bucket.Bucket) bool {
-	return b.Owner != "" && (strings.EqualFold(account, b.Owner) || h.Accounts != nil && account == h.Accounts.AccountID(b.Owner))
+	if b.Owner == "" {
+		return false
+	}
+	return strings.EqualFold(account, b.Owner) || h.Accounts != nil && account == h.Accounts.AccountID(b.Owner)
 }

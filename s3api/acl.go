@@ -115,8 +115,8 @@ func noEmail(address string) error {
 	return fail("UnresolvableGrantByEmailAddress", "").withText("Email", address)
 }
 
-// parseRequestACL parses the ACL in a request's headers or body. It returns a function that builds the ACL
-// once the resource's owner is known.
+// parseRequestACL parses the ACL in a request's headers or body. It returns a function that builds
+// the ACL once the resource's owner is known.
 func (c *call) parseRequestACL() (func(owner string) (*bucket.ACL, error), error) {
 	text, err := c.readDocument(maxConfigBody)
 	if err != nil {
@@ -276,7 +276,8 @@ func (x *xmlBuf) grants(h *Handler, list []bucket.Grant) {
 	}
 }
 
-// publicAccessBlock returns the combined Block Public Access settings of the bucket and its account.
+// publicAccessBlock returns the combined Block Public Access settings of the bucket and its
+// account.
 func (c *call) publicAccessBlock() bucket.PublicAccessBlock {
 	block, _ := c.info.Config.PublicAccessBlock()
 	if c.h.Accounts != nil {

@@ -22,8 +22,8 @@ type Verifier interface {
 // objectOnly lists the operations that a signature marked auth.Request.ObjectOnly may perform.
 var objectOnly = set("GetObject", "HeadObject", "PutObject", "UploadPart")
 
-// identifyAnonymous marks the request as anonymous. It is the sender function of operations that are never
-// signed.
+// identifyAnonymous marks the request as anonymous. It is the sender function of operations that
+// are never signed.
 func (c *call) identifyAnonymous() error {
 	c.auth = &auth.Request{Identity: auth.Identity{Anonymous: true}, Host: c.r.Host}
 	return nil
@@ -113,9 +113,9 @@ func (c *call) setCaller(req *auth.Request) {
 // parameters.
 var queryHeaders = set("if-match", "if-none-match", "if-modified-since", "if-unmodified-since", "content-md5", "content-type")
 
-// queryToHeaders converts a presigned URL's header parameters back into headers, as AWS does, because SDKs
-// move x-amz-* headers into the query when they presign. It rejects invalid header names and
-// values, which would be stored as metadata and then break or vanish from responses.
+// queryToHeaders converts a presigned URL's header parameters back into headers, as AWS does,
+// because SDKs move x-amz-* headers into the query when they presign. It rejects invalid header
+// names and values, which would be stored as metadata and then break or vanish from responses.
 //
 // As on AWS, parameters that describe the body are ignored: SDKs put the checksum of an empty body
 // there, because the signer does not know the content. The corresponding headers still apply,

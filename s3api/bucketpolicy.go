@@ -13,8 +13,8 @@ import (
 	"github.com/ostraka/ostraka/internal/jsonscan"
 )
 
-// requirePolicyOwner rejects callers outside the bucket owner's account. Access to the bucket policy
-// cannot be delegated to other accounts.
+// requirePolicyOwner rejects callers outside the bucket owner's account. Access to the bucket
+// policy cannot be delegated to other accounts.
 // https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutBucketPolicy.html
 func (c *call) requirePolicyOwner() error {
 	if c.auth.Identity.AccountID != c.info.Owner {

@@ -196,8 +196,8 @@ func (c *call) bucketURL() string {
 	return c.scheme() + c.bucket + "." + host + "/"
 }
 
-// requireHeaderValue checks that the named header is absent or has one of the given values. Otherwise it returns
-// NotImplemented.
+// requireHeaderValue checks that the named header is absent or has one of the given values.
+// Otherwise it returns NotImplemented.
 func (c *call) requireHeaderValue(name string, values ...string) error {
 	v := c.r.Header.Get(name)
 	if v == "" || slices.Contains(values, v) {

@@ -67,9 +67,9 @@ func (h *Handler) deleteBucketTagging(c *call) (*response, error) {
 	return unconfigure(bucket.TagsDocument)(h, c)
 }
 
-// checkTagsReplaceable returns an error if the bucket has attribute-based access control (ABAC) enabled.
-// Such a bucket's tags must be changed with TagResource, because a policy cannot restrict which
-// tags PutBucketTagging sets.
+// checkTagsReplaceable returns an error if the bucket has attribute-based access control (ABAC)
+// enabled. Such a bucket's tags must be changed with TagResource, because a policy cannot restrict
+// which tags PutBucketTagging sets.
 func (c *call) checkTagsReplaceable() error {
 	if c.info.Config.ABAC() {
 		return fail("InvalidRequest", "ABAC is enabled for this bucket. Use TagResource and UntagResource to change its tags.")

@@ -26,11 +26,11 @@ type limiter struct {
 	reserved  int            // slots reserved for other accounts
 	budget    *budget.Budget // counts rejections; may be nil
 
-	mu           sync.Mutex // guards the fields below
-	free         int
+	mu           sync.Mutex         // guards the fields below
+	free         int                // the number of free slots
 	accounts     map[string]*tenant // accounts with running or waiting requests
-	firstAccount string             // the only account seen so far, while several is false
-	multiTenant  bool
+	firstAccount string             // the only account seen so far, while multiTenant is false
+	multiTenant  bool               // more than one account has made a request
 }
 
 // tenant tracks one account's requests. Anonymous requests to public buckets count as one account.
@@ -47,15 +47,23 @@ type waiter struct {
 	granted, abandoned bool
 }
 
+// newLimiter returns a limiter with c.MaxRequests slots. If that is zero, there is no limit.
 func newLimiter(c *Config) *limiter {
-	l := &limiter{relieve: c.Relieve, budget: c.Budget, free: c.MaxRequests, reserved: max(c.MaxRequests/16, 1), accounts: map[string]*tenant{}}
+	l := &limiter{
+		relieve:  c.Relieve,
+		budget:   c.Budget,
+		free:     c.MaxRequests,
+		reserved: max(c.MaxRequests/16, 1),
+		accounts: map[string]*tenant{},
+	}
 	if c.MaxRequests > 0 {
 		l.untrusted = make(chan struct{}, max(c.MaxRequests/16, 4))
 	}
 	return l
 }
 
-// acquire acquires a slot for an account's request, and returns a function that releases it.
+// acquire acquires a slot for an account's request, and returns a function that releases it. An
+// untrusted request takes a slot from the separate pool, and does not wait for one.
 func (l *limiter) acquire(ctx context.Context, account string, untrusted bool) (release func(), err error) {
 	if l.untrusted == nil {
 		return func() {}, nil
@@ -68,11 +76,13 @@ func (l *limiter) acquire(ctx context.Context, account string, untrusted bool) (
 			return nil, fail("SlowDown", "")
 		}
 	}
+
 	release = func() { l.release(account) }
 	w := l.acquireOrQueue(account)
 	if w == nil {
 		return release, nil
 	}
+
 	if l.relieve != nil {
 		l.relieve()
 	}
@@ -86,9 +96,10 @@ func (l *limiter) acquire(ctx context.Context, account string, untrusted bool) (
 	case <-ctx.Done():
 		err = errs.Wrap("s3api", ctx.Err())
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if w.granted { // granted just as the wait ended
+	if w.granted { // The slot was granted just as the wait ended.
 		return release, nil
 	}
 	w.abandoned = true
@@ -98,18 +109,21 @@ func (l *limiter) acquire(ctx context.Context, account string, untrusted bool) (
 	return nil, err
 }
 
-// acquireOrQueue gives an account a slot and returns nil, or queues the request and returns its waiter.
+// acquireOrQueue gives an account a slot and returns nil, or queues the request and returns its
+// waiter.
 func (l *limiter) acquireOrQueue(account string) *waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.multiTenant && account != l.firstAccount {
-		l.multiTenant, l.firstAccount = l.firstAccount != "", account
+		l.multiTenant = l.firstAccount != ""
+		l.firstAccount = account
 	}
 	t := l.accounts[account]
 	if t == nil {
 		t = &tenant{}
 		l.accounts[account] = t
 	}
+
 	if l.canTakeSlot(t) {
 		l.free--
 		t.running++
@@ -122,7 +136,11 @@ func (l *limiter) acquireOrQueue(account string) *waiter {
 
 // canTakeSlot reports whether an account may take another slot.
 func (l *limiter) canTakeSlot(t *tenant) bool {
-	return l.free > 0 && (!l.multiTenant || l.free > l.reserved || t.running < l.free)
+	onlyReserveLeft := l.multiTenant && l.free <= l.reserved
+	if onlyReserveLeft {
+		return t.running < l.free
+	}
+	return l.free > 0
 }
 
 // release releases a slot, and grants free slots to the waiting accounts with the fewest running
@@ -131,33 +149,34 @@ func (l *limiter) release(account string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free++
-	t := l.accounts[account]
-	if t.running--; t.running == 0 && len(t.waiting) == 0 {
-		delete(l.accounts, account)
-	}
-	for {
-		var least *tenant
-		for name, t := range l.accounts {
-			for len(t.waiting) > 0 && t.waiting[0].abandoned {
-				t.waiting = t.waiting[1:]
-			}
-			switch {
-			case len(t.waiting) > 0:
-				if l.canTakeSlot(t) && (least == nil || t.running < least.running) {
-					least = t
-				}
-			case t.running == 0:
-				delete(l.accounts, name)
-			}
-		}
-		if least == nil {
-			return
-		}
-		w := least.waiting[0]
-		least.waiting = least.waiting[1:]
+	l.accounts[account].running--
+
+	for t := l.nextTenant(); t != nil; t = l.nextTenant() {
+		w := t.waiting[0]
+		t.waiting = t.waiting[1:]
 		l.free--
-		least.running++
+		t.running++
 		w.granted = true
 		close(w.ready)
 	}
+}
+
+// nextTenant returns the waiting account that gets the next slot, or nil if none may take one. It
+// also removes abandoned waiters and idle accounts. The caller must hold mu.
+func (l *limiter) nextTenant() *tenant {
+	var next *tenant
+	for name, t := range l.accounts {
+		for len(t.waiting) > 0 && t.waiting[0].abandoned {
+			t.waiting = t.waiting[1:]
+		}
+		switch {
+		case len(t.waiting) > 0:
+			if l.canTakeSlot(t) && (next == nil || t.running < next.running) {
+				next = t
+			}
+		case t.running == 0:
+			delete(l.accounts, name)
+		}
+	}
+	return next
 }

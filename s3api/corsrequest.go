@@ -16,12 +16,14 @@ import (
 type corsRequest struct {
 	r     *http.Request
 	level level
-	// defaults is Config.DefaultOrigins. It is nil if the default origins cannot apply to the request.
+	// defaults is Config.DefaultOrigins. It is nil if the default origins cannot apply to the
+	// request.
 	defaults func() []string
 }
 
-// cors returns the request's corsRequest. The default origins do not apply to websites, to S3 Control,
-// or to a bucket that could not be looked up, because that bucket may have rules of its own.
+// cors returns the request's corsRequest. The default origins do not apply to websites, to S3
+// Control, or to a bucket that could not be looked up, because that bucket may have rules of its
+// own.
 func (c *call) cors() corsRequest {
 	cors := corsRequest{r: c.r, level: c.level}
 	lookupFailed := c.bucketErr != nil && !errors.Is(c.bucketErr, object.ErrNoSuchBucket)

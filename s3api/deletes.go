@@ -35,8 +35,8 @@ func (h *Handler) deleteObject(c *call) (*response, error) {
 	return p.setIfNotEmpty("X-Amz-Version-Id", res.VersionID), nil
 }
 
-// isMissingObject reports whether err means that the key or version does not exist, which counts as success
-// for a delete.
+// isMissingObject reports whether err means that the key or version does not exist, which counts as
+// success for a delete.
 func isMissingObject(err error) bool {
 	return errors.Is(err, object.ErrNoSuchKey) || errors.Is(err, object.ErrNoSuchVersion)
 }

@@ -38,8 +38,8 @@ type form struct {
 	unread *preAuthBody
 }
 
-// identifyFormSigner reads the fields before the file, verifies their policy's signature, and converts the
-// request to a PUT.
+// identifyFormSigner reads the fields before the file, verifies their policy's signature, and
+// converts the request to a PUT.
 func (c *call) identifyFormSigner() error {
 	verifier, ok := c.h.Verifier.(FormVerifier)
 	if !ok {
@@ -127,8 +127,8 @@ func (f *form) expand(p formPart) error {
 	return nil
 }
 
-// formRequestHeaders lists the HTTP headers of a POST upload that are kept when the form is converted to a
-// PUT. The other headers describe the form's encoding and are not stored.
+// formRequestHeaders lists the HTTP headers of a POST upload that are kept when the form is
+// converted to a PUT. The other headers describe the form's encoding and are not stored.
 var formRequestHeaders = []string{"Origin", "Access-Control-Request-Method", "Access-Control-Request-Headers", "Referer", "User-Agent",
 	"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"}
 

@@ -93,8 +93,8 @@ type Config struct {
 	// DefaultOrigins, if set, returns the patterns of the origins that buckets without CORS rules
 	// allow; see corsdefault.go.
 	DefaultOrigins func() []string
-	// Space, if set, returns the storage space of a bucket as the account with the given canonical ID
-	// may see it, or zero if there is nothing to show. It enables Veeam's SOSAPI; see sosapi.go.
+	// Space, if set, returns the storage space of a bucket as the account with the given canonical
+	// ID may see it, or zero if there is nothing to show. It enables Veeam's SOSAPI; see sosapi.go.
 	Space func(ctx context.Context, b bucket.Bucket, account string) (object.Space, error)
 	// Encryption encrypts and decrypts objects. If it is nil, requests that need it are rejected.
 	Encryption *sse.KeyManager
@@ -130,8 +130,8 @@ type Config struct {
 	// SlowDown. Zero means no limit. Anonymous requests to non-public buckets have a separate limit
 	// of one sixteenth of it.
 	MaxRequests int
-	// Budget, if set, limits buffered bodies, and should be the budget of Store. Requests with a body
-	// then have MaxRequests slots of their own, and a large transfer gives up its slot.
+	// Budget, if set, limits buffered bodies, and should be the budget of Store. Requests with a
+	// body then have MaxRequests slots of their own, and a large transfer gives up its slot.
 	Budget *budget.Budget
 	// RateLimits, if set, limits the requests and bytes per second of accounts, users and buckets.
 	RateLimits RateLimits
@@ -160,8 +160,8 @@ type Handler struct {
 	Config
 	table         *table
 	nonS3Router   *mux.Router
-	limiter       *limiter
-	uploadLimiter *limiter // for requests with a body
+	limiter       *limiter // for requests without a body
+	uploadLimiter *limiter // for requests with a body; the same as limiter if there is no Budget
 	// hostBucket returns the bucket of a virtual-hosted-style request, or "" for a path-style one.
 	hostBucket func(host string) string
 	// hostWebsite returns the bucket that is served as a website under host, or "".
@@ -190,13 +190,22 @@ func New(c Config) *Handler {
 	if c.OwnerName == nil {
 		c.OwnerName = func(id string) string { return id }
 	}
-	h := &Handler{Config: c, table: newTable(slices.Concat(operations, replicaOperations)), hostID: c.HostID, hostBucket: HostBucketExcept(c.Domains, c.OwnHosts), hostWebsite: HostWebsite(c.WebsiteDomains)}
+
+	h := &Handler{
+		Config:      c,
+		table:       newTable(slices.Concat(operations, replicaOperations)),
+		hostID:      c.HostID,
+		hostBucket:  HostBucketExcept(c.Domains, c.OwnHosts),
+		hostWebsite: HostWebsite(c.WebsiteDomains),
+	}
 	if h.hostID == "" {
 		h.hostID = strconv.FormatUint(rand.Uint64(), 16)
 	}
 	h.hostID = base64.StdEncoding.EncodeToString([]byte(h.hostID))
+
 	h.limiter = newLimiter(&c)
-	if h.uploadLimiter = h.limiter; c.Budget != nil {
+	h.uploadLimiter = h.limiter
+	if c.Budget != nil {
 		h.uploadLimiter = newLimiter(&c)
 	}
 	h.nonS3Router = h.nonS3Routes()
@@ -218,25 +227,29 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // call is the state of one request.
 type call struct {
-	h         *Handler
-	w         http.ResponseWriter
-	r         *http.Request
-	ctx       context.Context
+	h   *Handler
+	w   http.ResponseWriter
+	r   *http.Request
+	ctx context.Context
+	rec Record // the description of the request for the Observer
+
+	// The operation and its resource.
 	op        *row
 	level     level
 	bucket    string
 	key       string
 	query     query
 	info      bucket.Bucket // the bucket that was authorized; unset in CreateBucket
-	bucketErr error         // error from looking up info
-	auth      *auth.Request
-	form      *form    // set for POST uploads
-	undecided []string // actions that depend on the object's record or the body; see allowRead
-	throttle  Throttle // the request's rate limits, or nil
-	uncharged bool     // whether the request has yet to be counted against its rate limits
-	granted   bool     // whether an action has been authorized since uncharged was set
-	// listDenied is the denial of s3:ListAllMyBuckets, if ListBuckets shows only usable buckets.
-	listDenied error
+	bucketErr error         // the error from looking up info
+
+	// Authentication and authorization.
+	auth       *auth.Request
+	form       *form        // set for POST uploads
+	customer   *customerKey // the SSE-C key from the request, or nil
+	undecided  []string     // actions that depend on the object's record or the body; see allowRead
+	listDenied error        // the denial of s3:ListAllMyBuckets, if ListBuckets shows only usable buckets
+	checked    *checkedCall // nil unless Config.Freshness is set
+
 	// Values from the request body for condition keys. They are valid once bodyRead is set.
 	bodyRead        bool
 	lock            object.Lock
@@ -245,45 +258,64 @@ type call struct {
 	inventoryFields []string         // the optional fields of a new inventory configuration
 	constraint      string           // the region of a new bucket
 	document        string           // the result of readDocument, for the audit log
-	rec             Record
-	customer        *customerKey // SSE-C key from the request, or nil
-	errorPageErr    *failure     // error from reading the website's error document
-	headerSent      bool         // whether the response header has been sent
-	keepalive       *keepalive   // keepalive of a long operation whose response has started, or nil
-	usage           usage
-	checked         *checkedCall // nil unless Config.Freshness is set
+
+	// Limits.
+	usage     usage    // the request's concurrency slot and buffered bodies
+	throttle  Throttle // the request's rate limits, or nil
+	uncharged bool     // whether the request has yet to be counted against its rate limits
+	granted   bool     // whether an action has been authorized since uncharged was set
+
+	// The response.
+	headerSent   bool       // whether the response header has been sent
+	keepalive    *keepalive // the keepalive of a long operation whose response has started, or nil
+	errorPageErr *failure   // the error from reading the website's error document
 }
 
 // serve handles one request and reports it to the Observer.
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 	c := newCall(h, w, r, to.level)
-	from := h.Proxies.Client(r)
+	client := h.Proxies.Client(r)
 	c.rec = Record{
-		RequestID: requestID(), Method: r.Method, Start: h.Now(), RemoteAddr: r.RemoteAddr, Host: r.Host,
-		UserAgent: r.UserAgent(), TLS: r.TLS != nil, ClientAddr: from.Addr, HTTPS: from.HTTPS, ObjectSize: -1,
+		RequestID:  requestID(),
+		Method:     r.Method,
+		Start:      h.Now(),
+		RemoteAddr: r.RemoteAddr,
+		Host:       r.Host,
+		UserAgent:  r.UserAgent(),
+		TLS:        r.TLS != nil,
+		ClientAddr: client.Addr,
+		HTTPS:      client.HTTPS,
+		ObjectSize: -1,
 	}
-	abort := false
-	func() {
-		defer func() {
-			if v := recover(); v != nil {
-				h.Logger.Error("handler panicked", "request", c.rec.RequestID, "operation", c.rec.Operation, "panic", v, "stack", string(debug.Stack()))
-				c.rec.Err = errs.E("s3api."+c.rec.Operation, errs.Internal, "panic")
-				abort = c.headerSent
-				if !c.headerSent {
-					c.writeError(fail("InternalError", ""))
-				}
-			}
-		}()
-		abort = !c.run(to)
-	}()
+
+	complete := c.runRecovering(to)
 	c.rec.Duration = h.Now().Sub(c.rec.Start)
 	if h.Observer != nil {
 		c.observe()
 	}
-	if abort {
-		// The client must not mistake a partial response for a complete one.
+	if !complete {
+		// Abort the connection, so that the client cannot mistake a partial response for a complete
+		// one.
 		panic(http.ErrAbortHandler)
 	}
+}
+
+// runRecovering is like run, but converts a panic into an InternalError response.
+func (c *call) runRecovering(to route) (complete bool) {
+	defer func() {
+		v := recover()
+		if v == nil {
+			return
+		}
+		c.h.Logger.Error("handler panicked",
+			"request", c.rec.RequestID, "operation", c.rec.Operation, "panic", v, "stack", string(debug.Stack()))
+		c.rec.Err = errs.E("s3api."+c.rec.Operation, errs.Internal, "panic")
+		if !c.headerSent {
+			c.writeError(fail("InternalError", ""))
+			complete = true
+		}
+	}()
+	return c.run(to)
 }
 
 // run handles the request and writes the response. It returns false if the connection must be
@@ -295,6 +327,7 @@ func (c *call) run(to route) bool {
 		err = c.usage.reserveResponse(resp)
 	}
 	c.settleRateLimits(err)
+
 	if err != nil {
 		f := c.h.explain(c, err)
 		c.audit(nil, f)
@@ -321,6 +354,7 @@ func (c *call) process(to route) (*response, error) {
 	if err := c.matchOperation(); err != nil {
 		return nil, err
 	}
+
 	c.dropForeignAuthorization()
 	release, err := c.admit()
 	if err != nil {
@@ -328,20 +362,24 @@ func (c *call) process(to route) (*response, error) {
 	}
 	c.ctx = c.usage.begin(c, release)
 	defer c.usage.releaseSlot()
+
 	if c.checked != nil {
 		return c.checked.dispatchChecked()
 	}
 	return c.dispatch()
 }
 
-// dispatch runs the steps of answer that follow authentication.
+// dispatch runs the steps of process that follow authentication, and calls the operation's handler.
 func (c *call) dispatch() (*response, error) {
 	h := c.h
 	if c.level != levelService && c.op.name != "CreateBucket" {
-		if c.info, c.bucketErr = c.findBucket(c.bucket); c.bucketErr == nil {
-			c.bucket, c.rec.Bucket = c.info.Name, c.info.Name
+		c.info, c.bucketErr = c.findBucket(c.bucket)
+		if c.bucketErr == nil { // The request may have prefixed the name with an account.
+			c.bucket = c.info.Name
+			c.rec.Bucket = c.info.Name
 		}
 	}
+
 	if c.op.method == http.MethodOptions || c.level == levelWebsite {
 		// A CORS preflight changes nothing, and the website handler does its own authorization.
 		if c.level == levelWebsite {
@@ -354,6 +392,7 @@ func (c *call) dispatch() (*response, error) {
 	if c.bucketErr != nil {
 		return nil, c.explainHost(c.bucketErr)
 	}
+
 	if err := c.trimLeadingSlashes(); err != nil {
 		return nil, err
 	}
@@ -361,12 +400,15 @@ func (c *call) dispatch() (*response, error) {
 		return nil, err
 	}
 	if c.op.action == "" && c.untrusted() {
-		// Every key listed in the body would be denied, so do not read it.
+		// The operation is DeleteObjects, which authorizes each key. Every key listed in the body
+		// would be denied, so do not read it.
 		return nil, fail("AccessDenied", "")
 	}
-	if err := c.applyRateLimits(c.op.action != "" && len(c.undecided) == 0 && c.listDenied == nil); err != nil {
+	fullyAuthorized := c.op.action != "" && len(c.undecided) == 0 && c.listDenied == nil
+	if err := c.applyRateLimits(fullyAuthorized); err != nil {
 		return nil, err
 	}
+
 	if err := c.checkCommonHeaders(); err != nil {
 		return nil, err
 	}
@@ -379,6 +421,7 @@ func (c *call) dispatch() (*response, error) {
 	if err := c.op.check(c.query, c.r.Header); err != nil {
 		return nil, err
 	}
+
 	defer c.stopKeepalive()
 	c.attachEventContext()
 	return c.op.handler(h, c)
@@ -391,26 +434,9 @@ func (c *call) admit() (release func(), err error) {
 		slots = c.h.uploadLimiter
 	}
 	if c.op.identify != nil {
-		if release, err = slots.acquire(c.ctx, "", true); err != nil {
-			return nil, err
-		}
-		known := c.ctx
-		c.ctx = httpfront.WithUntrustedClient(c.ctx)
-		c.r.Body = newPreAuthBody(c.w, &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn})
-		err := c.op.identify(c)
-		if err == nil {
-			err = c.checkAnonymous()
-		}
-		if err == nil && c.untrusted() {
-			return release, nil
-		}
-		release()
-		if err != nil {
-			return nil, err
-		}
-		c.ctx = known
-		return slots.acquire(c.ctx, c.auth.Identity.AccountID, false)
+		return c.admitUnsigned(slots)
 	}
+
 	c.r.Body = &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn}
 	if err := c.authenticate(); err != nil {
 		return nil, err
@@ -422,8 +448,10 @@ func (c *call) admit() (release func(), err error) {
 		return nil, err
 	}
 	if c.auth.ObjectOnly && !objectOnly[c.op.name] {
-		return nil, fail("InvalidRequest", "Signature Version 2 presigned URLs are accepted only for reading and writing objects. Please use AWS4-HMAC-SHA256.")
+		return nil, fail("InvalidRequest",
+			"Signature Version 2 presigned URLs are accepted only for reading and writing objects. Please use AWS4-HMAC-SHA256.")
 	}
+
 	untrusted := c.untrusted()
 	if untrusted {
 		c.ctx = httpfront.WithUntrustedClient(c.ctx)
@@ -431,25 +459,64 @@ func (c *call) admit() (release func(), err error) {
 	return slots.acquire(c.ctx, c.auth.Identity.AccountID, untrusted)
 }
 
+// admitUnsigned is like admit for an operation that has no signature in its headers or query, such
+// as a form upload. Identifying the caller may require reading part of the body, so the request
+// holds an untrusted slot until then.
+func (c *call) admitUnsigned(slots *limiter) (release func(), err error) {
+	release, err = slots.acquire(c.ctx, "", true)
+	if err != nil {
+		return nil, err
+	}
+	trustedCtx := c.ctx
+	c.ctx = httpfront.WithUntrustedClient(c.ctx)
+	c.r.Body = newPreAuthBody(c.w, &countingBody{ReadCloser: c.r.Body, n: &c.rec.BytesIn})
+
+	err = c.op.identify(c)
+	if err == nil {
+		err = c.checkAnonymous()
+	}
+	if err != nil {
+		release()
+		return nil, err
+	}
+	if c.untrusted() {
+		return release, nil
+	}
+
+	// The caller is trusted, so exchange the slot for one of its account.
+	release()
+	c.ctx = trustedCtx
+	return slots.acquire(c.ctx, c.auth.Identity.AccountID, false)
+}
+
 // parseAddress decodes the bucket name, object key and query parameters from the request's URL.
-func (c *call) parseAddress(to route) error {
-	var err error
-	if c.level = to.level; c.level == levelTags {
+func (c *call) parseAddress(to route) (err error) {
+	c.level = to.level
+	if c.level == levelTags {
 		return c.addressResource(to.key)
 	}
-	if c.bucket, err = url.PathUnescape(to.bucket); err != nil || !utf8.ValidString(c.bucket) {
+
+	c.bucket, err = url.PathUnescape(to.bucket)
+	if err != nil || !utf8.ValidString(c.bucket) {
 		return fail("InvalidURI", "")
 	}
-	if c.key, err = url.PathUnescape(to.key); err != nil || !utf8.ValidString(c.key) {
+	c.key, err = url.PathUnescape(to.key)
+	if err != nil || !utf8.ValidString(c.key) {
 		return fail("InvalidURI", "")
 	}
-	c.rec.Bucket, c.rec.Key = c.bucket, c.key
-	if c.query, err = parseQuery(c.r.URL.RawQuery); err != nil {
+	c.rec.Bucket = c.bucket
+	c.rec.Key = c.key
+
+	c.query, err = parseQuery(c.r.URL.RawQuery)
+	if err != nil {
 		return err
 	}
 	c.rec.VersionID = c.query.get("versionId")
+
 	if len(c.key) > object.MaxKeyLen {
-		return fail("KeyTooLongError", "").with("Size", strconv.Itoa(len(c.key))).with("MaxSizeAllowed", strconv.Itoa(object.MaxKeyLen))
+		return fail("KeyTooLongError", "").
+			with("Size", strconv.Itoa(len(c.key))).
+			with("MaxSizeAllowed", strconv.Itoa(object.MaxKeyLen))
 	}
 	if c.level != levelService && c.bucket == "" {
 		return fail("InvalidBucketName", "").with("BucketName", "")
@@ -459,9 +526,13 @@ func (c *call) parseAddress(to route) error {
 
 // matchOperation finds the request's operation.
 func (c *call) matchOperation() error {
-	if c.op = c.h.table.find(c.r.Method, c.level, c.query, c.r.Header); c.op == nil {
-		kind := [...]string{"SERVICE", "BUCKET", "OBJECT", "TAGGING", "OBJECT"}[c.level]
-		return fail("MethodNotAllowed", "").with("Method", c.r.Method).with("ResourceType", kind).header("Allow", c.h.table.allowed(c.level))
+	c.op = c.h.table.find(c.r.Method, c.level, c.query, c.r.Header)
+	if c.op == nil {
+		resourceTypes := [...]string{"SERVICE", "BUCKET", "OBJECT", "TAGGING", "OBJECT"} // by level
+		return fail("MethodNotAllowed", "").
+			with("Method", c.r.Method).
+			with("ResourceType", resourceTypes[c.level]).
+			header("Allow", c.h.table.allowed(c.level))
 	}
 	c.rec.Operation = c.op.name
 	return nil
@@ -472,12 +543,13 @@ func (c *call) matchOperation() error {
 // domain that is not configured. Without the check, the object key would be mistaken for a bucket
 // name.
 func (c *call) checkAddress() error {
-	l, known := c.h.table.levels[c.query.get("x-id")]
-	if !known || l == c.level {
+	operation := c.query.get("x-id")
+	expected, known := c.h.table.levels[operation]
+	if !known || expected == c.level {
 		return nil
 	}
-	return fail("InvalidRequest", "The request URL does not specify the "+[...]string{"service", "bucket", "object", "resource", "page"}[l]+" for the operation "+c.query.get("x-id")+
-		". "+hostText)
+	resource := [...]string{"service", "bucket", "object", "resource", "page"}[expected]
+	return fail("InvalidRequest", "The request URL does not specify the "+resource+" for the operation "+operation+". "+hostText)
 }
 
 const hostText = "Virtual-hosted-style requests work only under domains configured with --domain; otherwise, put the bucket name in the path."
@@ -490,8 +562,7 @@ func (c *call) explainHost(err error) error {
 	}
 	name, rest, _ := strings.Cut(c.auth.Host, ".")
 	if rest == "" || !object.WellFormedBucketName(name) || name[0] >= '0' && name[0] <= '9' {
-		// probably an IP address
-		return err
+		return err // A name that starts with a digit is probably part of an IP address.
 	}
 	if _, e := c.h.Store.HeadBucket(c.ctx, name); e != nil {
 		return err
@@ -503,11 +574,13 @@ func (c *call) explainHost(err error) error {
 func (c *call) checkCommonHeaders() error {
 	want := c.r.Header.Get("X-Amz-Expected-Bucket-Owner")
 	if want != "" && !isAccountID(want) {
-		return fail("InvalidBucketOwnerAWSAccountID", "The value of the expected bucket owner parameter must be an AWS Account ID... ["+want+"]")
+		return fail("InvalidBucketOwnerAWSAccountID",
+			"The value of the expected bucket owner parameter must be an AWS Account ID... ["+want+"]")
 	}
 	if want != "" && c.level != levelService && c.op.name != "CreateBucket" && !c.isOwner(want, &c.info) {
 		return fail("AccessDenied", "")
 	}
+
 	// Requester Pays is not supported, so a valid header has no effect. AWS does the same for
 	// buckets whose owner pays.
 	if v := c.r.Header.Get("X-Amz-Request-Payer"); v != "" && v != "requester" {
@@ -516,8 +589,8 @@ func (c *call) checkCommonHeaders() error {
 	return nil
 }
 
-// minStreamedSize is the minimum body size at which a response asks proxies to stream the body instead
-// of buffering it.
+// minStreamedSize is the minimum body size at which a response asks proxies to stream the body
+// instead of buffering it.
 const minStreamedSize = 1 << 20
 
 // headerBytes returns the size of a request's headers on the wire, excluding the Host line.

@@ -50,9 +50,9 @@ func (r *row) ignores(name, value string) bool {
 	return harmless != nil && !r.headers[strings.ToLower(name)] && harmless(r.operation, value)
 }
 
-// dropIgnoredHeaders removes the headers that have no effect, and the query parameters with their names.
-// It must run before authorization. Otherwise, a client could satisfy a policy's condition on
-// s3:x-amz-acl, which is meant for uploads, by adding that header to a download.
+// dropIgnoredHeaders removes the headers that have no effect, and the query parameters with their
+// names. It must run before authorization. Otherwise, a client could satisfy a policy's condition
+// on s3:x-amz-acl, which is meant for uploads, by adding that header to a download.
 func (c *call) dropIgnoredHeaders() {
 	if c.op.header == replicaSelector {
 		return // A header that a later version of the protocol adds must not be lost.

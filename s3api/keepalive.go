@@ -8,8 +8,9 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// DefaultKeepaliveInterval is how long a copy or multipart completion runs before its response starts.
-// Clients and proxies time out after a minute of silence, and clients then repeat the request.
+// DefaultKeepaliveInterval is how long a copy or multipart completion runs before its response
+// starts. Clients and proxies time out after a minute of silence, and clients then repeat the
+// request.
 const DefaultKeepaliveInterval = 5 * time.Second
 
 // keepalive keeps the connection alive during a long copy or multipart completion, as S3 does.
@@ -27,8 +28,8 @@ type keepalive struct {
 	announcedVersion string        // version ID sent in the header
 }
 
-// startKeepalive starts the request's keepalive. The store calls it on the handler's goroutine when the work
-// starts. Only the keepalive may write the response until stopKeepalive returns.
+// startKeepalive starts the request's keepalive. The store calls it on the handler's goroutine when
+// the work starts. Only the keepalive may write the response until stopKeepalive returns.
 func (c *call) startKeepalive(u *object.PendingWrite) {
 	k := &keepalive{finished: make(chan struct{}), done: make(chan struct{})}
 	c.keepalive = k

@@ -6,31 +6,41 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
+// This file implements ListObjects, ListObjectsV2 and ListObjectVersions. Each handler parses its
+// parameters, gets one page from the store, and writes the XML elements in the order that AWS uses.
+
 // listParams contains the parameters common to all object listings.
 type listParams struct {
 	prefix, delimiter string
-	limit             int
-	encode            bool
-	metadata          bool
+	limit             int  // max-keys
+	encode            bool // URL-encode the keys in the response
+	metadata          bool // include the metadata of each object; an extension of MinIO
 }
 
+// listParams parses the parameters that all object listings accept.
 func (c *call) listParams() (listParams, error) {
 	q := c.query
 	params := listParams{prefix: q.get("prefix"), delimiter: q.get("delimiter")}
 	var err error
-	if params.limit, err = q.count("max-keys", object.MaxListKeys); err != nil {
+	params.limit, err = q.count("max-keys", object.MaxListKeys)
+	if err != nil {
 		return params, err
 	}
-	if params.encode, err = q.encoding(); err != nil {
+	params.encode, err = q.encoding()
+	if err != nil {
 		return params, err
 	}
+
 	// RestoreStatus is the only optional attribute. It is accepted but never returned, because
 	// objects are never archived.
-	for name := range strings.SplitSeq(strings.Join(c.r.Header.Values("X-Amz-Optional-Object-Attributes"), ","), ",") {
-		if name = strings.TrimSpace(name); name != "" && name != "RestoreStatus" {
+	attributes := strings.Join(c.r.Header.Values("X-Amz-Optional-Object-Attributes"), ",")
+	for name := range strings.SplitSeq(attributes, ",") {
+		name = strings.TrimSpace(name)
+		if name != "" && name != "RestoreStatus" {
 			return params, invalid("x-amz-optional-object-attributes", name, "Invalid attribute name specified.")
 		}
 	}
+
 	switch v := q.get("metadata"); v {
 	case "", "false":
 	case "true":
@@ -41,13 +51,16 @@ func (c *call) listParams() (listParams, error) {
 	return params, nil
 }
 
+// list returns the page of objects that follows the key after.
 func (c *call) list(params *listParams, after string) (object.ListResult, error) {
 	if params.limit == 0 {
 		return object.ListResult{}, nil
 	}
-	return c.h.Store.List(c.ctx, c.info, object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit})
+	o := object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit}
+	return c.h.Store.List(c.ctx, c.info, o)
 }
 
+// listObjects handles ListObjects, which pages with a marker.
 func (h *Handler) listObjects(c *call) (*response, error) {
 	params, err := c.listParams()
 	if err != nil {
@@ -59,6 +72,7 @@ func (h *Handler) listObjects(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	x := newXML("ListBucketResult", listSize(&page))
 	x.elem("Name", c.bucket)
 	x.key("Prefix", params.prefix, params.encode)
@@ -73,16 +87,19 @@ func (h *Handler) listObjects(c *call) (*response, error) {
 	return respond(x).setRegion(c), nil
 }
 
+// listObjectsV2 handles ListObjectsV2, which pages with a continuation token.
 func (h *Handler) listObjectsV2(c *call) (*response, error) {
 	params, err := c.listParams()
 	if err != nil {
 		return nil, err
 	}
 	q := c.query
-	start, after := q.get("start-after"), q.get("start-after")
+	start := q.get("start-after")
+	after := start
 	tok, continued := q.lookup("continuation-token")
 	if continued {
-		if after, err = parseToken(tok); err != nil {
+		after, err = parseToken(tok)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -93,6 +110,7 @@ func (h *Handler) listObjectsV2(c *call) (*response, error) {
 	if err := checkUnsorted(q); err != nil {
 		return nil, err
 	}
+
 	page, err := c.list(&params, after)
 	if err != nil {
 		return nil, err
@@ -103,6 +121,7 @@ func (h *Handler) listObjectsV2(c *call) (*response, error) {
 			return nil, err
 		}
 	}
+
 	x := newXML("ListBucketResult", listSize(&page))
 	x.elem("Name", c.bucket)
 	x.key("Prefix", params.prefix, params.encode)
@@ -157,10 +176,16 @@ func (x *xmlBuf) listTail(params *listParams, truncated bool) {
 	x.bool("IsTruncated", truncated)
 }
 
-func (x *xmlBuf) contents(c *call, objects []object.Info, encode, owner bool, metas []object.Info) {
-	owner = owner && !c.auth.Identity.Anonymous // As on AWS, anonymous callers do not see owners.
-	var lastOwner string                        // Owners rarely differ, so the previous element, x.b[from:to], is reused.
-	var from, to int
+// contents appends a Contents element for each object. metas is nil, or has the metadata of each
+// object.
+func (x *xmlBuf) contents(c *call, objects []object.Info, encode, showOwner bool, metas []object.Info) {
+	showOwner = showOwner && !c.auth.Identity.Anonymous // As on AWS, anonymous callers do not see owners.
+
+	// Owners rarely differ, so the last Owner element, x.b[ownerStart:ownerEnd], is copied if
+	// possible.
+	var lastOwner string
+	var ownerStart, ownerEnd int
+
 	for i := range objects {
 		o := &objects[i]
 		x.open("Contents")
@@ -170,12 +195,14 @@ func (x *xmlBuf) contents(c *call, objects []object.Info, encode, owner bool, me
 		x.checksumNames(o.Checksums)
 		x.int("Size", o.Size)
 		switch {
-		case owner && to > from && o.Owner == lastOwner:
-			x.b = append(x.b, x.b[from:to]...)
-		case owner:
-			lastOwner, from = o.Owner, len(x.b)
+		case !showOwner:
+		case ownerEnd > ownerStart && o.Owner == lastOwner:
+			x.b = append(x.b, x.b[ownerStart:ownerEnd]...)
+		default:
+			lastOwner = o.Owner
+			ownerStart = len(x.b)
 			x.owner("Owner", c.effectiveOwner(o.Owner), c.h)
-			to = len(x.b)
+			ownerEnd = len(x.b)
 		}
 		x.elem("StorageClass", object.ShownClass(o.Class))
 		if metas != nil {
@@ -185,6 +212,7 @@ func (x *xmlBuf) contents(c *call, objects []object.Info, encode, owner bool, me
 	}
 }
 
+// prefixes appends a CommonPrefixes element for each prefix.
 func (x *xmlBuf) prefixes(prefixes []string, encode bool) {
 	for _, p := range prefixes {
 		x.open("CommonPrefixes")
@@ -193,29 +221,27 @@ func (x *xmlBuf) prefixes(prefixes []string, encode bool) {
 	}
 }
 
+// listObjectVersions handles ListObjectVersions, which pages with a key marker and a version
+// marker.
 func (h *Handler) listObjectVersions(c *call) (*response, error) {
 	params, err := c.listParams()
 	if err != nil {
 		return nil, err
 	}
 	if params.metadata && !h.minioMode() {
-		return nil, fail("NotImplemented", "A query parameter you provided implies functionality that is not implemented.").with("Parameter", "metadata")
+		return nil, fail("NotImplemented", "A query parameter you provided implies functionality that is not implemented.").
+			with("Parameter", "metadata")
 	}
-	q := c.query
-	o := object.ListVersionsOptions{Prefix: params.prefix, Delimiter: params.delimiter, KeyMarker: q.get("key-marker"), VersionMarker: q.get("version-id-marker"), Limit: params.limit}
-	if q.has("version-id-marker") {
-		switch {
-		case o.VersionMarker == "" && q.has("key-marker") && o.KeyMarker == "":
-		case o.VersionMarker == "":
-			return nil, invalid("version-id-marker", "", "A version-id marker cannot be empty.")
-		case o.KeyMarker == "":
-			return nil, invalid("version-id-marker", o.VersionMarker, "A version-id marker cannot be specified without a key marker.")
-		}
+	keyMarker, versionMarker, err := parseVersionMarkers(c.query)
+	if err != nil {
+		return nil, err
 	}
-	keyMarker, versionMarker := o.KeyMarker, o.VersionMarker
-	var rolled bool
-	if o.KeyMarker, rolled = skipCommonPrefix(keyMarker, params.prefix, params.delimiter); rolled {
-		o.VersionMarker = ""
+
+	o := object.ListVersionsOptions{Prefix: params.prefix, Delimiter: params.delimiter, Limit: params.limit}
+	var inCommonPrefix bool
+	o.KeyMarker, inCommonPrefix = skipCommonPrefix(keyMarker, params.prefix, params.delimiter)
+	if !inCommonPrefix { // Otherwise the listing continues after the whole prefix.
+		o.VersionMarker = versionMarker
 	}
 	var page object.ListVersionsResult
 	if params.limit > 0 {
@@ -229,6 +255,7 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 			return nil, err
 		}
 	}
+
 	x := newXML("ListVersionsResult", 640+len(page.Versions)*448+len(page.Prefixes)*128)
 	x.elem("Name", c.bucket)
 	x.key("Prefix", params.prefix, params.encode)
@@ -240,29 +267,52 @@ func (h *Handler) listObjectVersions(c *call) (*response, error) {
 	}
 	x.listTail(&params, page.Truncated)
 	for i := range page.Versions {
-		v := &page.Versions[i]
-		name := "Version"
-		if v.DeleteMarker {
-			name = "DeleteMarker"
-		}
-		x.open(name)
-		x.key("Key", v.Key, params.encode)
-		x.elem("VersionId", v.VersionID)
-		x.bool("IsLatest", v.IsLatest)
-		x.lastModified(v.ModTime, v.ImportedTime)
-		if !v.DeleteMarker {
-			x.etag(v.ETag)
-			x.checksumNames(v.Checksums)
-			x.int("Size", v.Size)
-			x.elem("StorageClass", object.ShownClass(v.Class))
-		}
-		x.owner("Owner", c.effectiveOwner(v.Owner), h)
+		var meta *object.Info
 		if metas != nil {
-			x.listedMetadata(&metas[i])
+			meta = &metas[i]
 		}
-		x.close(name)
+		x.version(c, &page.Versions[i], params.encode, meta)
 	}
 	x.prefixes(page.Prefixes, params.encode)
 	x.close("ListVersionsResult")
 	return respond(x), nil
+}
+
+// parseVersionMarkers returns the position after which a version listing continues.
+func parseVersionMarkers(q query) (key, version string, err error) {
+	key, hasKey := q.lookup("key-marker")
+	version, hasVersion := q.lookup("version-id-marker")
+	bothEmpty := hasKey && key == "" && version == ""
+	switch {
+	case !hasVersion, bothEmpty:
+	case version == "":
+		return "", "", invalid("version-id-marker", "", "A version-id marker cannot be empty.")
+	case key == "":
+		return "", "", invalid("version-id-marker", version, "A version-id marker cannot be specified without a key marker.")
+	}
+	return key, version, nil
+}
+
+// version appends the element of a listed version or delete marker. meta is its metadata, or nil.
+func (x *xmlBuf) version(c *call, v *object.Info, encode bool, meta *object.Info) {
+	name := "Version"
+	if v.DeleteMarker {
+		name = "DeleteMarker"
+	}
+	x.open(name)
+	x.key("Key", v.Key, encode)
+	x.elem("VersionId", v.VersionID)
+	x.bool("IsLatest", v.IsLatest)
+	x.lastModified(v.ModTime, v.ImportedTime)
+	if !v.DeleteMarker {
+		x.etag(v.ETag)
+		x.checksumNames(v.Checksums)
+		x.int("Size", v.Size)
+		x.elem("StorageClass", object.ShownClass(v.Class))
+	}
+	x.owner("Owner", c.effectiveOwner(v.Owner), c.h)
+	if meta != nil {
+		x.listedMetadata(meta)
+	}
+	x.close(name)
 }

@@ -76,8 +76,8 @@ func (c *call) newLock() (l object.Lock, err error) {
 
 const errPastLock = "The retain until date must be in the future!"
 
-// requireChecksumIfLocked requires a checksum for the body if the new object will be locked, whether by the
-// request's headers, by its multipart upload or by the bucket's default retention.
+// requireChecksumIfLocked requires a checksum for the body if the new object will be locked,
+// whether by the request's headers, by its multipart upload or by the bucket's default retention.
 func (c *call) requireChecksumIfLocked(d *digests, locked bool, what string) error {
 	if d.checked() || !locked && c.info.Config.Retention().Mode == 0 || c.form != nil {
 		// POST forms are exempt, because browsers send no checksums.

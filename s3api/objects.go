@@ -11,6 +11,9 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
+// This file implements PutObject, and parses the headers that describe a new object, which copies,
+// forms and multipart uploads share.
+
 const (
 	maxUserMeta        = 2 << 10 // total bytes of names and values, excluding metaPrefix
 	defaultContentType = "binary/octet-stream"
@@ -37,6 +40,7 @@ func (c *call) attributes() (headers, meta []metadata.Field, class string, err e
 		}
 		headers = append(headers, metadata.Field{Name: object.RedirectHeader, Value: v})
 	}
+
 	size := 0
 	for name, values := range c.r.Header {
 		rest, ok := strings.CutPrefix(name, metaPrefix)
@@ -48,9 +52,12 @@ func (c *call) attributes() (headers, meta []metadata.Field, class string, err e
 		meta = append(meta, f)
 	}
 	if size > maxUserMeta {
-		return nil, nil, "", fail("MetadataTooLarge", "").with("MaxSizeAllowed", strconv.Itoa(maxUserMeta)).with("Size", strconv.Itoa(size))
+		return nil, nil, "", fail("MetadataTooLarge", "").
+			with("MaxSizeAllowed", strconv.Itoa(maxUserMeta)).
+			with("Size", strconv.Itoa(size))
 	}
 	slices.SortFunc(meta, func(a, b metadata.Field) int { return strings.Compare(a.Name, b.Name) })
+
 	class = c.r.Header.Get("X-Amz-Storage-Class")
 	if !object.ValidClass(class) {
 		return nil, nil, "", fail("InvalidStorageClass", "").with("StorageClassRequested", class)
@@ -63,27 +70,33 @@ func (c *call) attributes() (headers, meta []metadata.Field, class string, err e
 func (c *call) writeConditions() (object.Conditions, error) {
 	for _, name := range []string{"If-Modified-Since", "If-Unmodified-Since"} {
 		if c.r.Header.Get(name) != "" {
-			return object.Conditions{}, fail("NotImplemented", "A header you provided implies functionality that is not implemented.").with("Header", name)
+			return object.Conditions{}, fail("NotImplemented", "A header you provided implies functionality that is not implemented.").
+				with("Header", name)
 		}
 	}
-	ifs := object.Conditions{IfMatch: parseETags(c.r.Header.Values("If-Match")), IfNoneMatch: parseETags(c.r.Header.Values("If-None-Match"))}
+
+	conditions := object.Conditions{
+		IfMatch:     parseETags(c.r.Header.Values("If-Match")),
+		IfNoneMatch: parseETags(c.r.Header.Values("If-None-Match")),
+	}
 	reject := func(header, why string) (object.Conditions, error) {
 		return object.Conditions{}, fail("NotImplemented", "A header you provided implies functionality that is not implemented").
 			with("Header", header).with("additionalMessage", why)
 	}
+
 	// AWS accepts only If-Match with an ETag and If-None-Match with "*". OpenBuckets also allows
 	// If-Match with "*" and If-None-Match with an ETag.
 	const value = "We don't accept the provided value of "
 	switch {
-	case ifs.IfMatch != nil && ifs.IfNoneMatch != nil:
+	case conditions.IfMatch != nil && conditions.IfNoneMatch != nil:
 		return reject("If-Match,If-None-Match", "Multiple conditional request headers present in the request")
 	case c.h.openBuckets():
-	case ifs.IfNoneMatch != nil && !slices.Equal(ifs.IfNoneMatch, []string{"*"}):
+	case conditions.IfNoneMatch != nil && !slices.Equal(conditions.IfNoneMatch, []string{"*"}):
 		return reject("If-None-Match", value+"If-None-Match header for this API")
-	case slices.Contains(ifs.IfMatch, "*"):
+	case slices.Contains(conditions.IfMatch, "*"):
 		return reject("If-Match", value+"If-Match header for this API")
 	}
-	return ifs, nil
+	return conditions, nil
 }
 
 // announcedSize returns the body length that the client declared. A PUT must declare one.
@@ -93,52 +106,63 @@ func (c *call) announcedSize() (int64, error) {
 		return 0, fail("MissingContentLength", "")
 	}
 	if limit := c.maxPutSize(); n > limit {
-		return 0, fail("EntityTooLarge", "").with("ProposedSize", strconv.FormatInt(n, 10)).with("MaxSizeAllowed", strconv.FormatInt(limit, 10))
+		return 0, fail("EntityTooLarge", "").
+			with("ProposedSize", strconv.FormatInt(n, 10)).
+			with("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 	}
 	return n, nil
 }
 
 // newObjectHeaders parses the options for an object that is created from the request body.
 func (c *call) newObject() (o object.PutOptions, err error) {
-	if o.Size, err = c.announcedSize(); err != nil {
+	o.Size, err = c.announcedSize()
+	if err != nil {
 		return o, err
 	}
 	o.Oversized = o.Size > object.MaxPutSize
-	if o.Headers, o.Meta, o.Class, err = c.attributes(); err != nil {
+	o.Headers, o.Meta, o.Class, err = c.attributes()
+	if err != nil {
 		return o, err
 	}
-	if o.Owner, o.ACL, err = c.newACL(); err != nil {
+	o.Owner, o.ACL, err = c.newACL()
+	if err != nil {
 		return o, err
 	}
-	if o.Tags, err = c.newTags(); err != nil {
+	o.Tags, err = c.newTags()
+	if err != nil {
 		return o, err
 	}
-	if o.Lock, err = c.newLock(); err != nil {
+	o.Lock, err = c.newLock()
+	if err != nil {
 		return o, err
 	}
-	if o.If, err = c.writeConditions(); err != nil {
+	o.If, err = c.writeConditions()
+	if err != nil {
 		return o, err
 	}
-	if err = c.encrypt(&o); err != nil {
+	if err := c.encrypt(&o); err != nil {
 		return o, err
 	}
-	d, err := c.digests()
+
+	digests, err := c.digests()
 	if err == nil {
-		err = c.requireChecksumIfLocked(&d, o.Lock.IsSet(), "Put Object")
+		err = c.requireChecksumIfLocked(&digests, o.Lock.IsSet(), "Put Object")
 	}
 	if err != nil {
 		return o, err
 	}
 	o.Checksums = []checksum.Algorithm{checksum.Default}
-	if d.algorithm != checksum.None {
-		o.Checksums[0] = d.algorithm
+	if digests.algorithm != checksum.None {
+		o.Checksums[0] = digests.algorithm
 	}
-	if d.checked() {
-		o.Verify = d.verifySums(c)
+	if digests.checked() {
+		o.Verify = digests.verifySums(c)
 	}
 	return o, nil
 }
 
+// putObject handles PutObject. The store reads the body, and verifies its checksums before the
+// commit.
 func (h *Handler) putObject(c *call) (*response, error) {
 	if err := c.rejectSnowball(); err != nil {
 		return nil, err
@@ -150,18 +174,23 @@ func (h *Handler) putObject(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	info, err := h.Store.Put(c.ctx, c.info, c.key, c.auth.Body, o)
 	if err != nil {
 		return nil, err
 	}
 	c.rec.ObjectSize = info.Size
-	p := (&response{}).set("Etag", quote(info.ETag))
+
+	resp := (&response{}).set("Etag", quote(info.ETag))
 	if o.Append != nil {
-		p.setAppended(&info)
+		resp.setAppended(&info)
 	} else {
-		p.setChecksums(info.Checksums, true)
+		resp.setChecksums(info.Checksums, true)
 	}
-	return c.setEncryptionHeaders(p.setNewVersion(&info).setClass(&info).setExpiration(c, &info), info.Encryption), nil
+	resp.setNewVersion(&info)
+	resp.setClass(&info)
+	resp.setExpiration(c, &info)
+	return c.setEncryptionHeaders(resp, info.Encryption), nil
 }
 
 // setClass sets the storage class header unless the class is STANDARD.

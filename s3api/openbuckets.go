@@ -65,9 +65,9 @@ func (c *call) writeCondition(header string) string {
 	return c.r.Header.Get(header)
 }
 
-// requestedChecksum returns the algorithm that a client asks the server to compute for an upload that
-// carries no checksum. minio-go sends such requests. A result of checksum.None means that AWS's
-// default algorithm applies.
+// requestedChecksum returns the algorithm that a client asks the server to compute for an upload
+// that carries no checksum. minio-go sends such requests. A result of checksum.None means that
+// AWS's default algorithm applies.
 func (c *call) requestedChecksum() (checksum.Algorithm, error) {
 	v := c.r.Header.Get("X-Amz-Checksum-Algorithm")
 	if v == "" || !c.h.openBuckets() || c.op.name != "PutObject" {

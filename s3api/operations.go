@@ -30,7 +30,8 @@ type operation struct {
 	// request, the one with the most required parameters and headers wins. Ties go to the first in
 	// the table.
 	query []string
-	// header, if set, names a header that the request must send with a non-empty value.
+	// header, if set, names a header that the request must send with a non-empty value. With
+	// "name=prefix", the value must also start with that prefix.
 	header string
 	// params lists the optional parameters. Any other parameter is rejected if it selects an
 	// operation in the table, and otherwise ignored, as on AWS.
@@ -41,12 +42,12 @@ type operation struct {
 	// does its own authorization. versionAction is used instead if the request has a versionId.
 	action        string
 	versionAction string
-	// readsRecord is true if policy conditions may depend on the object's record or the request body,
-	// which the handler reads. The handler must then call allowRead before it discloses or changes
-	// anything.
+	// readsRecord is true if policy conditions may depend on the object's record or the request
+	// body, which the handler reads. The handler must then call allowRead before it discloses or
+	// changes anything.
 	readsRecord bool
-	// allowsInitiator is true if the account that initiated the multipart upload may also perform the
-	// operation.
+	// allowsInitiator is true if the account that initiated the multipart upload may also perform
+	// the operation.
 	allowsInitiator bool
 	// identify, if set, identifies the caller instead of the usual signature check. It is used for
 	// CORS preflights, which are unsigned, and for forms, which are signed in the body.
@@ -61,8 +62,11 @@ var (
 		"x-amz-checksum-sha256", "x-amz-checksum-sha512", "x-amz-checksum-md5", "x-amz-checksum-xxhash64",
 		"x-amz-checksum-xxhash3", "x-amz-checksum-xxhash128",
 	}
-	bodyHeaders      = append([]string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}, checksumHeaders...)
-	aclHeaders       = []string{"x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write", "x-amz-grant-write-acp"}
+	bodyHeaders = append([]string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}, checksumHeaders...)
+	aclHeaders  = []string{
+		"x-amz-acl", "x-amz-grant-full-control", "x-amz-grant-read", "x-amz-grant-read-acp", "x-amz-grant-write",
+		"x-amz-grant-write-acp",
+	}
 	newObjectHeaders = slices.Concat([]string{"x-amz-storage-class", "x-amz-tagging",
 		"x-amz-website-redirect-location", "x-amz-object-lock-mode", "x-amz-object-lock-retain-until-date",
 		"x-amz-object-lock-legal-hold"}, aclHeaders, encryptionHeaders)
@@ -83,8 +87,9 @@ var (
 // operations is the operation table, with the names from the S3 API reference. A test checks it for
 // completeness against the AWS SDK and testdata/operations.txt.
 //
-// On AWS, some operations need an action of another service, such as s3express:RenameObject. No policy
-// can grant those here, so their rows have the closest S3 action, and its holders get NotImplemented.
+// On AWS, some operations need an action of another service, such as s3express:RenameObject. No
+// policy can grant those here, so their rows have the closest S3 action, and its holders get
+// NotImplemented.
 var operations = []operation{
 	{name: "AbortMultipartUpload", method: "DELETE", level: levelObject, query: []string{"uploadId"},
 		headers: []string{"x-amz-if-match-initiated-time"}, action: "s3:AbortMultipartUpload", allowsInitiator: true,
@@ -101,8 +106,10 @@ var operations = []operation{
 		headers: slices.Concat(bodyHeaders, aclHeaders,
 			[]string{"x-amz-bucket-object-lock-enabled", "x-amz-object-ownership", "x-amz-bucket-namespace"}),
 		action: "s3:CreateBucket", readsRecord: true, handler: (*Handler).createBucket},
-	{name: "CreateBucketMetadataConfiguration", method: "POST", level: levelBucket, query: []string{"metadataConfiguration"}, action: "s3:CreateBucketMetadataTableConfiguration"},
-	{name: "CreateBucketMetadataTableConfiguration", method: "POST", level: levelBucket, query: []string{"metadataTable"}, action: "s3:CreateBucketMetadataTableConfiguration"},
+	{name: "CreateBucketMetadataConfiguration", method: "POST", level: levelBucket,
+		query: []string{"metadataConfiguration"}, action: "s3:CreateBucketMetadataTableConfiguration"},
+	{name: "CreateBucketMetadataTableConfiguration", method: "POST", level: levelBucket,
+		query: []string{"metadataTable"}, action: "s3:CreateBucketMetadataTableConfiguration"},
 	{name: "CreateMultipartUpload", method: "POST", level: levelObject, query: []string{"uploads"},
 		headers: slices.Concat(newObjectHeaders, directives, []string{"x-amz-checksum-algorithm", "x-amz-checksum-type"}),
 		action:  "s3:PutObject", handler: (*Handler).createMultipartUpload},
@@ -111,24 +118,35 @@ var operations = []operation{
 	{name: "DeleteBucketAnalyticsConfiguration", method: "DELETE", level: levelBucket,
 		query: []string{"analytics", "id"}, action: "s3:PutAnalyticsConfiguration",
 		handler: absent("NoSuchConfiguration")},
-	{name: "DeleteBucketCors", method: "DELETE", level: levelBucket, query: []string{"cors"}, action: "s3:PutBucketCORS", handler: unconfigure(bucket.CORSDocument)},
-	{name: "DeleteBucketEncryption", method: "DELETE", level: levelBucket, query: []string{"encryption"}, action: "s3:PutEncryptionConfiguration", handler: (*Handler).deleteBucketEncryption},
+	{name: "DeleteBucketCors", method: "DELETE", level: levelBucket, query: []string{"cors"},
+		action: "s3:PutBucketCORS", handler: unconfigure(bucket.CORSDocument)},
+	{name: "DeleteBucketEncryption", method: "DELETE", level: levelBucket, query: []string{"encryption"},
+		action: "s3:PutEncryptionConfiguration", handler: (*Handler).deleteBucketEncryption},
 	{name: "DeleteBucketIntelligentTieringConfiguration", method: "DELETE", level: levelBucket,
 		query: []string{"intelligent-tiering", "id"}, action: "s3:PutIntelligentTieringConfiguration",
 		handler: absent("NoSuchConfiguration")},
 	{name: "DeleteBucketInventoryConfiguration", method: "DELETE", level: levelBucket,
 		query: []string{"inventory", "id"}, action: "s3:PutInventoryConfiguration",
 		handler: (*Handler).deleteBucketInventory},
-	{name: "DeleteBucketLifecycle", method: "DELETE", level: levelBucket, query: []string{"lifecycle"}, action: "s3:PutLifecycleConfiguration", handler: unconfigure(bucket.LifecycleDocument)},
-	{name: "DeleteBucketMetadataConfiguration", method: "DELETE", level: levelBucket, query: []string{"metadataConfiguration"}, action: "s3:DeleteBucketMetadataTableConfiguration"},
-	{name: "DeleteBucketMetadataTableConfiguration", method: "DELETE", level: levelBucket, query: []string{"metadataTable"}, action: "s3:DeleteBucketMetadataTableConfiguration"},
-	{name: "DeleteBucketMetricsConfiguration", method: "DELETE", level: levelBucket, query: []string{"metrics", "id"}, action: "s3:PutMetricsConfiguration", handler: absent("NoSuchConfiguration")},
-	{name: "DeleteBucketOwnershipControls", method: "DELETE", level: levelBucket, query: []string{"ownershipControls"}, action: "s3:PutBucketOwnershipControls", handler: (*Handler).deleteOwnership},
-	{name: "DeleteBucketPolicy", method: "DELETE", level: levelBucket, query: []string{"policy"}, action: "s3:DeleteBucketPolicy", handler: (*Handler).deleteBucketPolicy},
-	{name: "DeleteBucketReplication", method: "DELETE", level: levelBucket, query: []string{"replication"}, action: "s3:PutReplicationConfiguration",
+	{name: "DeleteBucketLifecycle", method: "DELETE", level: levelBucket, query: []string{"lifecycle"},
+		action: "s3:PutLifecycleConfiguration", handler: unconfigure(bucket.LifecycleDocument)},
+	{name: "DeleteBucketMetadataConfiguration", method: "DELETE", level: levelBucket,
+		query: []string{"metadataConfiguration"}, action: "s3:DeleteBucketMetadataTableConfiguration"},
+	{name: "DeleteBucketMetadataTableConfiguration", method: "DELETE", level: levelBucket,
+		query: []string{"metadataTable"}, action: "s3:DeleteBucketMetadataTableConfiguration"},
+	{name: "DeleteBucketMetricsConfiguration", method: "DELETE", level: levelBucket, query: []string{"metrics", "id"},
+		action: "s3:PutMetricsConfiguration", handler: absent("NoSuchConfiguration")},
+	{name: "DeleteBucketOwnershipControls", method: "DELETE", level: levelBucket, query: []string{"ownershipControls"},
+		action: "s3:PutBucketOwnershipControls", handler: (*Handler).deleteOwnership},
+	{name: "DeleteBucketPolicy", method: "DELETE", level: levelBucket, query: []string{"policy"},
+		action: "s3:DeleteBucketPolicy", handler: (*Handler).deleteBucketPolicy},
+	{name: "DeleteBucketReplication", method: "DELETE", level: levelBucket, query: []string{"replication"},
+		action:  "s3:PutReplicationConfiguration",
 		handler: (*Handler).deleteBucketReplication},
-	{name: "DeleteBucketTagging", method: "DELETE", level: levelBucket, query: []string{"tagging"}, action: "s3:PutBucketTagging", handler: (*Handler).deleteBucketTagging},
-	{name: "DeleteBucketWebsite", method: "DELETE", level: levelBucket, query: []string{"website"}, action: "s3:DeleteBucketWebsite", handler: unconfigure(bucket.WebsiteDocument)},
+	{name: "DeleteBucketTagging", method: "DELETE", level: levelBucket, query: []string{"tagging"},
+		action: "s3:PutBucketTagging", handler: (*Handler).deleteBucketTagging},
+	{name: "DeleteBucketWebsite", method: "DELETE", level: levelBucket, query: []string{"website"},
+		action: "s3:DeleteBucketWebsite", handler: unconfigure(bucket.WebsiteDocument)},
 	{name: "DeleteObject", method: "DELETE", level: levelObject, params: []string{"versionId"},
 		headers: []string{"x-amz-bypass-governance-retention", "x-amz-if-match-last-modified-time",
 			"x-amz-if-match-size"}, action: "s3:DeleteObject", versionAction: "s3:DeleteObjectVersion",
@@ -144,42 +162,64 @@ var operations = []operation{
 	{name: "DeleteObjects", method: "POST", level: levelBucket, query: []string{"delete"},
 		headers: slices.Concat(bodyHeaders, []string{"x-amz-bypass-governance-retention"}),
 		handler: (*Handler).deleteObjects},
-	{name: "DeletePublicAccessBlock", method: "DELETE", level: levelBucket, query: []string{"publicAccessBlock"}, action: "s3:PutBucketPublicAccessBlock", handler: (*Handler).deletePublicAccessBlock},
-	{name: "GetBucketAbac", method: "GET", level: levelBucket, query: []string{"abac"}, action: "s3:GetBucketAbac", handler: (*Handler).getBucketABAC},
-	{name: "GetBucketAccelerateConfiguration", method: "GET", level: levelBucket, query: []string{"accelerate"}, action: "s3:GetAccelerateConfiguration", handler: (*Handler).getBucketAccelerate},
-	{name: "GetBucketAcl", method: "GET", level: levelBucket, query: []string{"acl"}, action: "s3:GetBucketAcl", handler: (*Handler).getBucketACL},
-	{name: "GetBucketAnalyticsConfiguration", method: "GET", level: levelBucket, query: []string{"analytics", "id"}, action: "s3:GetAnalyticsConfiguration", handler: absent("NoSuchConfiguration")},
-	{name: "GetBucketCors", method: "GET", level: levelBucket, query: []string{"cors"}, action: "s3:GetBucketCORS", handler: (*Handler).getBucketCORS},
+	{name: "DeletePublicAccessBlock", method: "DELETE", level: levelBucket, query: []string{"publicAccessBlock"},
+		action: "s3:PutBucketPublicAccessBlock", handler: (*Handler).deletePublicAccessBlock},
+	{name: "GetBucketAbac", method: "GET", level: levelBucket, query: []string{"abac"}, action: "s3:GetBucketAbac",
+		handler: (*Handler).getBucketABAC},
+	{name: "GetBucketAccelerateConfiguration", method: "GET", level: levelBucket, query: []string{"accelerate"},
+		action: "s3:GetAccelerateConfiguration", handler: (*Handler).getBucketAccelerate},
+	{name: "GetBucketAcl", method: "GET", level: levelBucket, query: []string{"acl"}, action: "s3:GetBucketAcl",
+		handler: (*Handler).getBucketACL},
+	{name: "GetBucketAnalyticsConfiguration", method: "GET", level: levelBucket, query: []string{"analytics", "id"},
+		action: "s3:GetAnalyticsConfiguration", handler: absent("NoSuchConfiguration")},
+	{name: "GetBucketCors", method: "GET", level: levelBucket, query: []string{"cors"}, action: "s3:GetBucketCORS",
+		handler: (*Handler).getBucketCORS},
 	{name: "GetBucketDefaultStorageClass", method: "GET", level: levelBucket, query: []string{"default-storage-class"},
 		action: "s3:GetBucketDefaultStorageClass", handler: document("DefaultStorageClassConfiguration", standardByDefault)},
-	{name: "GetBucketEncryption", method: "GET", level: levelBucket, query: []string{"encryption"}, action: "s3:GetEncryptionConfiguration", handler: (*Handler).getBucketEncryption},
+	{name: "GetBucketEncryption", method: "GET", level: levelBucket, query: []string{"encryption"},
+		action: "s3:GetEncryptionConfiguration", handler: (*Handler).getBucketEncryption},
 	{name: "GetBucketIntelligentTieringConfiguration", method: "GET", level: levelBucket,
 		query: []string{"intelligent-tiering", "id"}, action: "s3:GetIntelligentTieringConfiguration",
 		handler: absent("NoSuchConfiguration")},
-	{name: "GetBucketInventoryConfiguration", method: "GET", level: levelBucket, query: []string{"inventory", "id"}, action: "s3:GetInventoryConfiguration", handler: (*Handler).getBucketInventory},
-	{name: "GetBucketLifecycle", method: "GET", level: levelBucket, query: []string{"lifecycle"}, action: "s3:GetLifecycleConfiguration", handler: (*Handler).getBucketLifecycle},
-	{name: "GetBucketLifecycleConfiguration", method: "GET", level: levelBucket, query: []string{"lifecycle"}, action: "s3:GetLifecycleConfiguration", handler: (*Handler).getBucketLifecycle},
-	{name: "GetBucketLocation", method: "GET", level: levelBucket, query: []string{"location"}, action: "s3:GetBucketLocation", handler: (*Handler).getBucketLocation},
-	{name: "GetBucketLogging", method: "GET", level: levelBucket, query: []string{"logging"}, action: "s3:GetBucketLogging", handler: (*Handler).getBucketLogging},
+	{name: "GetBucketInventoryConfiguration", method: "GET", level: levelBucket, query: []string{"inventory", "id"},
+		action: "s3:GetInventoryConfiguration", handler: (*Handler).getBucketInventory},
+	{name: "GetBucketLifecycle", method: "GET", level: levelBucket, query: []string{"lifecycle"},
+		action: "s3:GetLifecycleConfiguration", handler: (*Handler).getBucketLifecycle},
+	{name: "GetBucketLifecycleConfiguration", method: "GET", level: levelBucket, query: []string{"lifecycle"},
+		action: "s3:GetLifecycleConfiguration", handler: (*Handler).getBucketLifecycle},
+	{name: "GetBucketLocation", method: "GET", level: levelBucket, query: []string{"location"},
+		action: "s3:GetBucketLocation", handler: (*Handler).getBucketLocation},
+	{name: "GetBucketLogging", method: "GET", level: levelBucket, query: []string{"logging"},
+		action: "s3:GetBucketLogging", handler: (*Handler).getBucketLogging},
 	{name: "GetBucketMetadataConfiguration", method: "GET", level: levelBucket,
 		query: []string{"metadataConfiguration"}, action: "s3:GetBucketMetadataTableConfiguration",
 		handler: absent("MetadataConfigurationNotFound")},
 	{name: "GetBucketMetadataTableConfiguration", method: "GET", level: levelBucket,
 		query: []string{"metadataTable"}, action: "s3:GetBucketMetadataTableConfiguration",
 		handler: absent("MetadataConfigurationNotFound")},
-	{name: "GetBucketMetricsConfiguration", method: "GET", level: levelBucket, query: []string{"metrics", "id"}, action: "s3:GetMetricsConfiguration", handler: absent("NoSuchConfiguration")},
-	{name: "GetBucketNotification", method: "GET", level: levelBucket, query: []string{"notification"}, action: "s3:GetBucketNotification", handler: (*Handler).getBucketNotification},
-	{name: "GetBucketNotificationConfiguration", method: "GET", level: levelBucket, query: []string{"notification"}, action: "s3:GetBucketNotification", handler: (*Handler).getBucketNotification},
-	{name: "GetBucketOwnershipControls", method: "GET", level: levelBucket, query: []string{"ownershipControls"}, action: "s3:GetBucketOwnershipControls", handler: (*Handler).getOwnership},
-	{name: "GetBucketPolicy", method: "GET", level: levelBucket, query: []string{"policy"}, action: "s3:GetBucketPolicy", handler: (*Handler).getBucketPolicy},
-	{name: "GetBucketPolicyStatus", method: "GET", level: levelBucket, query: []string{"policyStatus"}, action: "s3:GetBucketPolicyStatus", handler: (*Handler).getBucketPolicyStatus},
-	{name: "GetBucketReplication", method: "GET", level: levelBucket, query: []string{"replication"}, action: "s3:GetReplicationConfiguration",
+	{name: "GetBucketMetricsConfiguration", method: "GET", level: levelBucket, query: []string{"metrics", "id"},
+		action: "s3:GetMetricsConfiguration", handler: absent("NoSuchConfiguration")},
+	{name: "GetBucketNotification", method: "GET", level: levelBucket, query: []string{"notification"},
+		action: "s3:GetBucketNotification", handler: (*Handler).getBucketNotification},
+	{name: "GetBucketNotificationConfiguration", method: "GET", level: levelBucket, query: []string{"notification"},
+		action: "s3:GetBucketNotification", handler: (*Handler).getBucketNotification},
+	{name: "GetBucketOwnershipControls", method: "GET", level: levelBucket, query: []string{"ownershipControls"},
+		action: "s3:GetBucketOwnershipControls", handler: (*Handler).getOwnership},
+	{name: "GetBucketPolicy", method: "GET", level: levelBucket, query: []string{"policy"},
+		action: "s3:GetBucketPolicy", handler: (*Handler).getBucketPolicy},
+	{name: "GetBucketPolicyStatus", method: "GET", level: levelBucket, query: []string{"policyStatus"},
+		action: "s3:GetBucketPolicyStatus", handler: (*Handler).getBucketPolicyStatus},
+	{name: "GetBucketReplication", method: "GET", level: levelBucket, query: []string{"replication"},
+		action:  "s3:GetReplicationConfiguration",
 		handler: (*Handler).getBucketReplication},
 	{name: "GetBucketRequestPayment", method: "GET", level: levelBucket, query: []string{"requestPayment"},
 		action: "s3:GetBucketRequestPayment", handler: document("RequestPaymentConfiguration", ownerPays)},
-	{name: "GetBucketTagging", method: "GET", level: levelBucket, query: []string{"tagging"}, action: "s3:GetBucketTagging", handler: (*Handler).getBucketTagging},
-	{name: "GetBucketVersioning", method: "GET", level: levelBucket, query: []string{"versioning"}, action: "s3:GetBucketVersioning", handler: (*Handler).getBucketVersioning},
-	{name: "GetBucketWebsite", method: "GET", level: levelBucket, query: []string{"website"}, action: "s3:GetBucketWebsite", handler: (*Handler).getBucketWebsite},
+	{name: "GetBucketTagging", method: "GET", level: levelBucket, query: []string{"tagging"},
+		action: "s3:GetBucketTagging", handler: (*Handler).getBucketTagging},
+	{name: "GetBucketVersioning", method: "GET", level: levelBucket, query: []string{"versioning"},
+		action: "s3:GetBucketVersioning", handler: (*Handler).getBucketVersioning},
+	{name: "GetBucketWebsite", method: "GET", level: levelBucket, query: []string{"website"},
+		action: "s3:GetBucketWebsite", handler: (*Handler).getBucketWebsite},
 	{name: "GetObject", method: "GET", level: levelObject,
 		params: []string{"partNumber", "response-cache-control", "response-content-disposition",
 			"response-content-encoding", "response-content-language", "response-content-type", "response-expires",
@@ -209,8 +249,10 @@ var operations = []operation{
 		params: []string{"versionId"}, action: "s3:GetObjectTagging", versionAction: "s3:GetObjectVersionTagging",
 		readsRecord: true, handler: (*Handler).getObjectTagging},
 	{name: "GetObjectTorrent", method: "GET", level: levelObject, query: []string{"torrent"}, action: "s3:GetObjectTorrent"},
-	{name: "GetPart", method: "GET", level: levelObject, query: []string{"part", "partNumber", "uploadId"}, action: "s3:GetObject"},
-	{name: "GetPublicAccessBlock", method: "GET", level: levelBucket, query: []string{"publicAccessBlock"}, action: "s3:GetBucketPublicAccessBlock", handler: (*Handler).getPublicAccessBlock},
+	{name: "GetPart", method: "GET", level: levelObject, query: []string{"part", "partNumber", "uploadId"},
+		action: "s3:GetObject"},
+	{name: "GetPublicAccessBlock", method: "GET", level: levelBucket, query: []string{"publicAccessBlock"},
+		action: "s3:GetBucketPublicAccessBlock", handler: (*Handler).getPublicAccessBlock},
 	{name: "HeadBucket", method: "HEAD", level: levelBucket, action: "s3:ListBucket", handler: (*Handler).headBucket},
 	{name: "HeadObject", method: "HEAD", level: levelObject,
 		params: []string{"partNumber", "response-cache-control", "response-content-disposition",
@@ -257,18 +299,23 @@ var operations = []operation{
 	{name: "ListParts", method: "GET", level: levelObject, query: []string{"uploadId"},
 		params: []string{"max-parts", "part-number-marker"}, headers: customerHeaders,
 		action: "s3:ListMultipartUploadParts", allowsInitiator: true, handler: (*Handler).listParts},
-	{name: "PutBucketAbac", method: "PUT", level: levelBucket, query: []string{"abac"}, headers: bodyHeaders, action: "s3:PutBucketAbac", handler: (*Handler).putBucketABAC},
+	{name: "PutBucketAbac", method: "PUT", level: levelBucket, query: []string{"abac"}, headers: bodyHeaders,
+		action: "s3:PutBucketAbac", handler: (*Handler).putBucketABAC},
 	{name: "PutBucketAccelerateConfiguration", method: "PUT", level: levelBucket, query: []string{"accelerate"},
 		headers: bodyHeaders, action: "s3:PutAccelerateConfiguration", handler: (*Handler).putBucketAccelerate},
-	{name: "PutBucketAcl", method: "PUT", level: levelBucket, query: []string{"acl"}, headers: slices.Concat(bodyHeaders, aclHeaders), action: "s3:PutBucketAcl", handler: (*Handler).putBucketACL},
-	{name: "PutBucketAnalyticsConfiguration", method: "PUT", level: levelBucket, query: []string{"analytics", "id"}, action: "s3:PutAnalyticsConfiguration"},
-	{name: "PutBucketCors", method: "PUT", level: levelBucket, query: []string{"cors"}, headers: bodyHeaders, action: "s3:PutBucketCORS", handler: (*Handler).putBucketCORS},
+	{name: "PutBucketAcl", method: "PUT", level: levelBucket, query: []string{"acl"},
+		headers: slices.Concat(bodyHeaders, aclHeaders), action: "s3:PutBucketAcl", handler: (*Handler).putBucketACL},
+	{name: "PutBucketAnalyticsConfiguration", method: "PUT", level: levelBucket, query: []string{"analytics", "id"},
+		action: "s3:PutAnalyticsConfiguration"},
+	{name: "PutBucketCors", method: "PUT", level: levelBucket, query: []string{"cors"}, headers: bodyHeaders,
+		action: "s3:PutBucketCORS", handler: (*Handler).putBucketCORS},
 	{name: "PutBucketDefaultStorageClass", method: "PUT", level: levelBucket, query: []string{"default-storage-class"},
 		headers: bodyHeaders, action: "s3:PutBucketDefaultStorageClass",
 		handler: fixedConfigHandler("DefaultStorageClassConfiguration", putDefaultStorageClass)},
 	{name: "PutBucketEncryption", method: "PUT", level: levelBucket, query: []string{"encryption"},
 		headers: bodyHeaders, action: "s3:PutEncryptionConfiguration", handler: (*Handler).putBucketEncryption},
-	{name: "PutBucketIntelligentTieringConfiguration", method: "PUT", level: levelBucket, query: []string{"intelligent-tiering", "id"}, action: "s3:PutIntelligentTieringConfiguration"},
+	{name: "PutBucketIntelligentTieringConfiguration", method: "PUT", level: levelBucket,
+		query: []string{"intelligent-tiering", "id"}, action: "s3:PutIntelligentTieringConfiguration"},
 	{name: "PutBucketInventoryConfiguration", method: "PUT", level: levelBucket,
 		query: []string{"inventory", "id"}, headers: bodyHeaders, action: "s3:PutInventoryConfiguration", readsRecord: true,
 		handler: (*Handler).putBucketInventory},
@@ -278,8 +325,10 @@ var operations = []operation{
 	{name: "PutBucketLifecycleConfiguration", method: "PUT", level: levelBucket, query: []string{"lifecycle"},
 		headers: append([]string{minimumSizeHeader}, bodyHeaders...), action: "s3:PutLifecycleConfiguration",
 		handler: (*Handler).putBucketLifecycle},
-	{name: "PutBucketLogging", method: "PUT", level: levelBucket, query: []string{"logging"}, headers: bodyHeaders, action: "s3:PutBucketLogging", handler: (*Handler).putBucketLogging},
-	{name: "PutBucketMetricsConfiguration", method: "PUT", level: levelBucket, query: []string{"metrics", "id"}, action: "s3:PutMetricsConfiguration"},
+	{name: "PutBucketLogging", method: "PUT", level: levelBucket, query: []string{"logging"}, headers: bodyHeaders,
+		action: "s3:PutBucketLogging", handler: (*Handler).putBucketLogging},
+	{name: "PutBucketMetricsConfiguration", method: "PUT", level: levelBucket, query: []string{"metrics", "id"},
+		action: "s3:PutMetricsConfiguration"},
 	{name: "PutBucketNotification", method: "PUT", level: levelBucket, query: []string{"notification"},
 		headers: append([]string{"x-amz-skip-destination-validation"}, bodyHeaders...),
 		action:  "s3:PutBucketNotification", handler: (*Handler).putBucketNotification},
@@ -292,16 +341,19 @@ var operations = []operation{
 	{name: "PutBucketPolicy", method: "PUT", level: levelBucket, query: []string{"policy"},
 		headers: append([]string{"x-amz-confirm-remove-self-bucket-access"}, bodyHeaders...),
 		action:  "s3:PutBucketPolicy", handler: (*Handler).putBucketPolicy},
-	{name: "PutBucketReplication", method: "PUT", level: levelBucket, query: []string{"replication"}, action: "s3:PutReplicationConfiguration",
+	{name: "PutBucketReplication", method: "PUT", level: levelBucket, query: []string{"replication"},
+		action:  "s3:PutReplicationConfiguration",
 		headers: bodyHeaders, handler: (*Handler).putBucketReplication},
 	{name: "PutBucketRequestPayment", method: "PUT", level: levelBucket, query: []string{"requestPayment"},
 		headers: bodyHeaders, action: "s3:PutBucketRequestPayment",
 		handler: fixedConfigHandler("RequestPaymentConfiguration", putRequestPayment)},
-	{name: "PutBucketTagging", method: "PUT", level: levelBucket, query: []string{"tagging"}, headers: bodyHeaders, action: "s3:PutBucketTagging", handler: (*Handler).putBucketTagging},
+	{name: "PutBucketTagging", method: "PUT", level: levelBucket, query: []string{"tagging"}, headers: bodyHeaders,
+		action: "s3:PutBucketTagging", handler: (*Handler).putBucketTagging},
 	{name: "PutBucketVersioning", method: "PUT", level: levelBucket, query: []string{"versioning"},
 		headers: append([]string{"x-amz-mfa"}, bodyHeaders...), action: "s3:PutBucketVersioning",
 		handler: (*Handler).putBucketVersioning},
-	{name: "PutBucketWebsite", method: "PUT", level: levelBucket, query: []string{"website"}, headers: bodyHeaders, action: "s3:PutBucketWebsite", handler: (*Handler).putBucketWebsite},
+	{name: "PutBucketWebsite", method: "PUT", level: levelBucket, query: []string{"website"}, headers: bodyHeaders,
+		action: "s3:PutBucketWebsite", handler: (*Handler).putBucketWebsite},
 	{name: "PutObject", method: "PUT", level: levelObject,
 		headers: slices.Concat(newObjectHeaders, bodyHeaders, []string{metadataDirective, writeOffsetHeader}),
 		action:  "s3:PutObject", handler: (*Handler).putObject},
@@ -328,13 +380,18 @@ var operations = []operation{
 	{name: "PutPublicAccessBlock", method: "PUT", level: levelBucket, query: []string{"publicAccessBlock"},
 		headers: bodyHeaders, action: "s3:PutBucketPublicAccessBlock", handler: (*Handler).putPublicAccessBlock},
 	{name: "RenameObject", method: "PUT", level: levelObject, query: []string{"renameObject"}, action: "s3:PutObject"},
-	{name: "RestoreObject", method: "POST", level: levelObject, query: []string{"restore"}, params: []string{"versionId"}, action: "s3:RestoreObject"},
-	{name: "SelectObjectContent", method: "POST", level: levelObject, query: []string{"select", "select-type=2"}, action: "s3:GetObject"},
+	{name: "RestoreObject", method: "POST", level: levelObject, query: []string{"restore"},
+		params: []string{"versionId"}, action: "s3:RestoreObject"},
+	{name: "SelectObjectContent", method: "POST", level: levelObject, query: []string{"select", "select-type=2"},
+		action: "s3:GetObject"},
 	{name: "UpdateBucketMetadataAnnotationTableConfiguration", method: "PUT", level: levelBucket,
 		query: []string{"metadataAnnotationTable"}, action: "s3:UpdateBucketMetadataAnnotationTableConfiguration"},
-	{name: "UpdateBucketMetadataInventoryTableConfiguration", method: "PUT", level: levelBucket, query: []string{"metadataInventoryTable"}, action: "s3:UpdateBucketMetadataInventoryTableConfiguration"},
-	{name: "UpdateBucketMetadataJournalTableConfiguration", method: "PUT", level: levelBucket, query: []string{"metadataJournalTable"}, action: "s3:UpdateBucketMetadataJournalTableConfiguration"},
-	{name: "UpdateObjectEncryption", method: "PUT", level: levelObject, query: []string{"encryption"}, params: []string{"versionId"}, action: "s3:UpdateObjectEncryption"},
+	{name: "UpdateBucketMetadataInventoryTableConfiguration", method: "PUT", level: levelBucket,
+		query: []string{"metadataInventoryTable"}, action: "s3:UpdateBucketMetadataInventoryTableConfiguration"},
+	{name: "UpdateBucketMetadataJournalTableConfiguration", method: "PUT", level: levelBucket,
+		query: []string{"metadataJournalTable"}, action: "s3:UpdateBucketMetadataJournalTableConfiguration"},
+	{name: "UpdateObjectEncryption", method: "PUT", level: levelObject, query: []string{"encryption"},
+		params: []string{"versionId"}, action: "s3:UpdateObjectEncryption"},
 	{name: "UploadPart", method: "PUT", level: levelObject, query: []string{"partNumber", "uploadId"},
 		headers: slices.Concat(bodyHeaders, encryptionHeaders), action: "s3:PutObject",
 		handler: (*Handler).uploadPart},
@@ -344,9 +401,12 @@ var operations = []operation{
 		action:  "s3:PutObject", handler: (*Handler).uploadPartCopy},
 	{name: "WriteGetObjectResponse", method: "POST", level: levelBucket, header: "x-amz-request-route", action: "s3:PutObject"},
 	// S3 Control operations.
-	{name: "ListTagsForResource", method: "GET", level: levelTags, headers: accountHeader, action: "s3:ListTagsForResource", handler: (*Handler).listTagsForResource},
-	{name: "TagResource", method: "POST", level: levelTags, headers: slices.Concat(accountHeader, bodyHeaders), action: "s3:TagResource", readsRecord: true, handler: (*Handler).tagResource},
-	{name: "UntagResource", method: "DELETE", level: levelTags, params: []string{"tagKeys"}, headers: accountHeader, action: "s3:UntagResource", handler: (*Handler).untagResource},
+	{name: "ListTagsForResource", method: "GET", level: levelTags, headers: accountHeader,
+		action: "s3:ListTagsForResource", handler: (*Handler).listTagsForResource},
+	{name: "TagResource", method: "POST", level: levelTags, headers: slices.Concat(accountHeader, bodyHeaders),
+		action: "s3:TagResource", readsRecord: true, handler: (*Handler).tagResource},
+	{name: "UntagResource", method: "DELETE", level: levelTags, params: []string{"tagKeys"}, headers: accountHeader,
+		action: "s3:UntagResource", handler: (*Handler).untagResource},
 	// MinIO's extensions for listening to changes.
 	{name: "ListenBucketNotification", method: "GET", level: levelBucket, query: []string{"events"}, params: listenParams,
 		action: listenBucketAction, handler: (*Handler).listen},
@@ -356,15 +416,20 @@ var operations = []operation{
 	{name: "SearchObjects", method: "GET", level: levelBucket, query: []string{"ostraka-search"}, params: searchParams,
 		action: "s3:ListBucket", handler: (*Handler).searchObjects},
 	// Browser requests, which are not in the service model.
-	{name: "GetPage", method: "GET", level: levelWebsite, identify: (*call).identifyAnonymous, handler: (*Handler).serveWebsitePage},
-	{name: "HeadPage", method: "HEAD", level: levelWebsite, identify: (*call).identifyAnonymous, handler: (*Handler).serveWebsitePage},
+	{name: "GetPage", method: "GET", level: levelWebsite, identify: (*call).identifyAnonymous,
+		handler: (*Handler).serveWebsitePage},
+	{name: "HeadPage", method: "HEAD", level: levelWebsite, identify: (*call).identifyAnonymous,
+		handler: (*Handler).serveWebsitePage},
 	{name: "PostObject", method: "POST", level: levelBucket, header: "content-type=multipart/form-data",
 		headers: slices.Concat(newObjectHeaders, bodyHeaders), action: "s3:PutObject", identify: (*call).identifyFormSigner,
 		handler: (*Handler).postObject},
 	{name: "PostObject", method: "POST", level: levelBucket, action: "s3:PutObject", identify: (*call).rejectNonForm},
-	{name: "Preflight", method: "OPTIONS", level: levelService, identify: (*call).identifyAnonymous, handler: (*Handler).preflight},
-	{name: "Preflight", method: "OPTIONS", level: levelBucket, identify: (*call).identifyAnonymous, handler: (*Handler).preflight},
-	{name: "Preflight", method: "OPTIONS", level: levelObject, identify: (*call).identifyAnonymous, handler: (*Handler).preflight},
+	{name: "Preflight", method: "OPTIONS", level: levelService, identify: (*call).identifyAnonymous,
+		handler: (*Handler).preflight},
+	{name: "Preflight", method: "OPTIONS", level: levelBucket, identify: (*call).identifyAnonymous,
+		handler: (*Handler).preflight},
+	{name: "Preflight", method: "OPTIONS", level: levelObject, identify: (*call).identifyAnonymous,
+		handler: (*Handler).preflight},
 }
 
 // commonHeaders lists the headers that have no effect, or that are handled for every operation
@@ -375,9 +440,9 @@ var commonHeaders = set(
 	"x-amz-cf-id", "x-amz-te", "x-amz-api-version",
 )
 
-// weakSelectors lists the query parameters that do not name a subresource by themselves: they select an
-// operation only together with other parameters, or they only select a response format. Operations
-// that do not use them treat them as unknown parameters.
+// weakSelectors lists the query parameters that do not name a subresource by themselves: they
+// select an operation only together with other parameters, or they only select a response format.
+// Operations that do not use them treat them as unknown parameters.
 var weakSelectors = set("x-id", "id", "list-type", "part")
 
 // commonParams lists the parameters that every operation accepts: x-id, which SDKs add for logging,
@@ -387,6 +452,7 @@ var commonParams = set(
 	"X-Amz-Signature", "X-Amz-Security-Token", "X-Amz-Content-Sha256",
 )
 
+// set returns a set of the given names.
 func set(names ...string) map[string]bool {
 	m := make(map[string]bool, len(names))
 	for _, n := range names {
@@ -398,7 +464,7 @@ func set(names ...string) map[string]bool {
 // row is an operation with its parameters and headers indexed for fast matching.
 type row struct {
 	*operation
-	weight  int // how specific the match is
+	weight  int // how specific the match is: 2 for each required parameter, and 1 for a required header
 	params  map[string]bool
 	headers map[string]bool
 	// resources is the set of parameters that select any operation: S3's subresources.
@@ -412,12 +478,19 @@ type table struct {
 	levels map[string]level // level of each operation, keyed by operation name
 }
 
+// newTable indexes the given operations.
 func newTable(ops []operation) *table {
 	t := &table{rows: map[string][5][]*row{}, levels: map[string]level{}}
 	resources := map[string]bool{}
 	for i := range ops {
 		op := &ops[i]
-		r := &row{operation: op, weight: 2 * len(op.query), params: set(op.params...), headers: set(op.headers...), resources: resources}
+		r := &row{
+			operation: op,
+			weight:    2 * len(op.query),
+			params:    set(op.params...),
+			headers:   set(op.headers...),
+			resources: resources,
+		}
 		t.levels[op.name] = op.level
 		if op.header != "" {
 			r.weight++
@@ -433,6 +506,7 @@ func newTable(ops []operation) *table {
 		byLevel[op.level] = append(byLevel[op.level], r)
 		t.rows[op.method] = byLevel
 	}
+
 	for _, byLevel := range t.rows {
 		for _, rows := range byLevel {
 			slices.SortStableFunc(rows, func(a, b *row) int { return b.weight - a.weight })
@@ -464,6 +538,7 @@ func (t *table) allowed(l level) string {
 	return strings.Join(names, ", ")
 }
 
+// matches reports whether a request has the parameters and the header that select the operation.
 func (r *row) matches(q query, h http.Header) bool {
 	for _, want := range r.query {
 		name, value, exact := strings.Cut(want, "=")
@@ -484,30 +559,55 @@ func (r *row) matches(q query, h http.Header) bool {
 // Parameters unknown to S3 are ignored.
 func (r *row) check(q query, h http.Header) error {
 	for _, p := range q {
-		switch {
-		case r.params[p.name] || commonParams[p.name]:
-		case p.name == "versionId":
-			return fail("InvalidArgument", "This operation does not accept a version-id.").with("ArgumentName", "versionId").with("ArgumentValue", p.value)
-		// A parameter without a value may name a subresource that S3 added after this table was
-		// written. Reject it, or a DELETE of that subresource would delete the object itself.
-		case p.value == "" && r.method != http.MethodGet && r.method != http.MethodHead,
-			r.resources[p.name], p.name == "list-type" && r.name == "ListObjects", strings.HasPrefix(strings.ToLower(p.name), "x-amz-"):
-			return fail("NotImplemented", "A query parameter you provided implies functionality that is not implemented.").with("Parameter", p.name)
+		if err := r.checkParam(p); err != nil {
+			return err
 		}
 	}
 	for name := range h {
-		if name == "" || name[0] != 'X' && name[0] != 'x' {
-			continue
+		if err := r.checkHeader(h, name); err != nil {
+			return err
 		}
-		n := strings.ToLower(name)
-		switch {
-		case strings.HasPrefix(n, "x-minio-"):
-		case !strings.HasPrefix(n, "x-amz-"), strings.HasPrefix(n, "x-amz-meta-"), commonHeaders[n], r.headers[n], !mayRequestFeature(n):
-			continue
-		case strings.HasPrefix(n, "x-amz-server-side-encryption"):
-			return unsupportedHeader(n, h.Get(n))
-		}
-		return fail("NotImplemented", "A header you provided implies functionality that is not implemented.").with("Header", n)
 	}
 	return nil
+}
+
+// checkParam implements check for one query parameter.
+func (r *row) checkParam(p param) error {
+	if r.params[p.name] || commonParams[p.name] {
+		return nil
+	}
+	if p.name == "versionId" {
+		return fail("InvalidArgument", "This operation does not accept a version-id.").
+			with("ArgumentName", "versionId").
+			with("ArgumentValue", p.value)
+	}
+
+	// A parameter without a value may name a subresource that S3 added after this table was
+	// written. Reject it, or a DELETE of that subresource would delete the object itself.
+	mayBeNewSubresource := p.value == "" && r.method != http.MethodGet && r.method != http.MethodHead
+	unknownListType := p.name == "list-type" && r.name == "ListObjects"
+	if mayBeNewSubresource || r.resources[p.name] || unknownListType || strings.HasPrefix(strings.ToLower(p.name), "x-amz-") {
+		return fail("NotImplemented", "A query parameter you provided implies functionality that is not implemented.").
+			with("Parameter", p.name)
+	}
+	return nil
+}
+
+// checkHeader implements check for one header of h.
+func (r *row) checkHeader(h http.Header, name string) error {
+	if name == "" || name[0] != 'X' && name[0] != 'x' {
+		return nil // Return early, because converting the name allocates.
+	}
+	name = strings.ToLower(name)
+
+	switch {
+	case strings.HasPrefix(name, "x-minio-"): // MinIO's extensions are rejected below.
+	case !strings.HasPrefix(name, "x-amz-"), strings.HasPrefix(name, "x-amz-meta-"):
+		return nil
+	case commonHeaders[name], r.headers[name], !mayRequestFeature(name):
+		return nil
+	case strings.HasPrefix(name, "x-amz-server-side-encryption"):
+		return unsupportedHeader(name, h.Get(name))
+	}
+	return fail("NotImplemented", "A header you provided implies functionality that is not implemented.").with("Header", name)
 }

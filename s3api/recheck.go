@@ -143,8 +143,8 @@ func (c *checkedCall) canContinueWith(b *bucket.Bucket) bool {
 		(c.customer == nil || !changed(bucket.EncryptionDocument)) // The bucket may now block SSE-C.
 }
 
-// isStillValid reports whether an access decision is the same for now, a copy of the call that has the
-// current revision of the bucket.
+// isStillValid reports whether an access decision is the same for now, a copy of the call that has
+// the current revision of the bucket.
 func (c *checkedCall) isStillValid(q *accessQuery, now *call) bool {
 	on := q.on
 	if on.bucket == &c.info {

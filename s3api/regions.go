@@ -26,10 +26,11 @@ const (
 
 func (h *Handler) regionOf(b *object.Bucket) string { return s3access.Region(b, h.Region) }
 
-// newBucketRegion returns the region of a new bucket, given the requested location constraint and the signing
-// region. As on AWS, a request signed for us-east-1 can create a bucket in any region, and other
-// requests only in the region that they were signed for. Unlike on AWS, an empty constraint and the
-// server's own region are always accepted, so clients do not need to know the region.
+// newBucketRegion returns the region of a new bucket, given the requested location constraint and
+// the signing region. As on AWS, a request signed for us-east-1 can create a bucket in any region,
+// and other requests only in the region that they were signed for. Unlike on AWS, an empty
+// constraint and the server's own region are always accepted, so clients do not need to know the
+// region.
 func (h *Handler) newBucketRegion(asked string, by *auth.Request) (string, error) {
 	full, signed := asked, by.Region
 	if asked == europe {

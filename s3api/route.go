@@ -14,7 +14,8 @@ import (
 type route struct {
 	level  level
 	bucket string
-	// object key; at levelTags, the resource's ARN, or "" for any other S3 Control operation
+	// key is the object key. At levelTags, it is the ARN of the resource, or "" for an S3 Control
+	// operation other than tagging.
 	key   string
 	other http.Handler // if set, handles the request instead of S3
 }
@@ -28,6 +29,7 @@ func (h *Handler) route(r *http.Request) route {
 	if bucket := h.hostWebsite(r.Host); bucket != "" {
 		return route{level: levelWebsite, bucket: bucket, key: path}
 	}
+
 	switch first, _, _ := strings.Cut(path, "/"); first {
 	case "", "-", "v20180820": // Only these paths can belong to other handlers.
 		var m mux.RouteMatch
@@ -35,18 +37,25 @@ func (h *Handler) route(r *http.Request) route {
 			return route{other: m.Handler}
 		}
 	}
+
+	// S3 Control requests have an account header, and a path that starts with the version of that
+	// API.
 	if _, control := r.Header["X-Amz-Account-Id"]; control && strings.HasPrefix(path, "v20180820/") {
 		if arn, ok := strings.CutPrefix(path, "v20180820/tags/"); ok {
 			return route{level: levelTags, key: arn}
 		}
 		return route{level: levelTags}
 	}
+
+	// A virtual-hosted-style request has its bucket in the host name. A path-style request has it
+	// in the first element of the path.
 	if bucket := h.hostBucket(r.Host); bucket != "" {
 		if path == "" {
 			return route{level: levelBucket, bucket: bucket}
 		}
 		return route{level: levelObject, bucket: bucket, key: path}
 	}
+
 	bucket, key, _ := strings.Cut(path, "/")
 	switch {
 	case key != "":
@@ -61,7 +70,8 @@ func (h *Handler) route(r *http.Request) route {
 // routes are parsed by hand, because regular expressions would noticeably slow down small requests.
 func (h *Handler) nonS3Routes() *mux.Router {
 	r := mux.NewRouter().UseEncodedPath().SkipClean(true)
-	noBucket := r.MatcherFunc(func(r *http.Request, _ *mux.RouteMatch) bool { return h.hostBucket(r.Host) == "" }).Subrouter()
+	isPathStyle := func(r *http.Request, _ *mux.RouteMatch) bool { return h.hostBucket(r.Host) == "" }
+	noBucket := r.MatcherFunc(isPathStyle).Subrouter()
 	noBucket.PathPrefix("/-/").Handler(h.Next)
 	noBucket.Path("/-").Handler(h.Next)
 	if h.Query != nil {
@@ -74,10 +84,15 @@ func (h *Handler) nonS3Routes() *mux.Router {
 // isQueryRequest matches IAM and STS requests: a form in the body or, as in a presigned
 // GetCallerIdentity, in the query. No S3 request has either shape.
 func isQueryRequest(r *http.Request, _ *mux.RouteMatch) bool {
-	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); r.Method == http.MethodPost && kind == "application/x-www-form-urlencoded" {
+	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if r.Method == http.MethodPost && mediaType == "application/x-www-form-urlencoded" {
 		return true
 	}
-	return (r.Method == http.MethodGet || r.Method == http.MethodPost) && strings.Contains("&"+r.URL.RawQuery, "&Action=") && strings.Contains("&"+r.URL.RawQuery, "&Version=")
+	if r.Method != http.MethodGet && r.Method != http.MethodPost {
+		return false
+	}
+	params := "&" + r.URL.RawQuery
+	return strings.Contains(params, "&Action=") && strings.Contains(params, "&Version=")
 }
 
 // HostBucket returns the function that a handler with these domains uses to get the bucket from a
@@ -95,36 +110,39 @@ func hostName(host string) string {
 // HostBucketExcept is like HostBucket, but also treats requests to the host names in own
 // (Config.OwnHosts) as path-style.
 func HostBucketExcept(domains, own []string) func(host string) string {
-	itself := map[string]bool{}
+	isOwnHost := map[string]bool{}
 	for _, h := range own {
-		itself[hostName(h)] = true
+		isOwnHost[hostName(h)] = true
 	}
 	var suffixes []string // lower case, with a leading dot
-	for _, d := range domains {
-		if d = strings.ToLower(strings.Trim(d, ".")); d != "" {
-			suffixes = append(suffixes, "."+d)
+	for _, domain := range domains {
+		if domain = strings.ToLower(strings.Trim(domain, ".")); domain != "" {
+			suffixes = append(suffixes, "."+domain)
 		}
 	}
 	if len(suffixes) == 0 {
 		return func(string) string { return "" }
 	}
+
 	return func(host string) string {
 		host = hostName(host)
-		if itself[host] {
+		if isOwnHost[host] {
 			return ""
 		}
-		best := ""
-		for _, d := range suffixes {
-			if host == d[1:] {
+
+		// Find the longest domain that the host is under.
+		longest := ""
+		for _, domain := range suffixes {
+			if host == domain[1:] {
 				return ""
 			}
-			if strings.HasSuffix(host, d) && len(d) > len(best) {
-				best = d
+			if strings.HasSuffix(host, domain) && len(domain) > len(longest) {
+				longest = domain
 			}
 		}
-		if best == "" {
+		if longest == "" {
 			return ""
 		}
-		return strings.TrimSuffix(host, best)
+		return strings.TrimSuffix(host, longest)
 	}
 }

@@ -24,6 +24,7 @@ const (
 var searchParams = []string{"prefix", "name", "min-size", "max-size", "modified-since", "modified-before",
 	"tag", "meta", "continuation-token", "max-keys", "encoding-type"}
 
+// searchObjects handles SearchObjects.
 func (h *Handler) searchObjects(c *call) (*response, error) {
 	filter, err := parseSearchFilter(c.query)
 	if err != nil {
@@ -40,52 +41,80 @@ func (h *Handler) searchObjects(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	o := object.ListOptions{Prefix: c.query.get("prefix"), Limit: object.MaxListKeys, Attributes: len(filter.tags)+len(filter.meta) > 0}
-	if cursor, ok := c.query.lookup("continuation-token"); ok {
-		if o.After, err = parseToken(cursor); err != nil {
-			return nil, err
-		}
+	o := object.ListOptions{
+		Prefix:     c.query.get("prefix"),
+		Limit:      object.MaxListKeys,
+		Attributes: len(filter.tags)+len(filter.meta) > 0,
 	}
-	var found []object.Info
-	var deadline time.Time
-	scanned := 0
-	truncated := true
-	for full := false; truncated && !full; {
-		page, err := h.Store.List(c.ctx, c.info, o)
+	if cursor, ok := c.query.lookup("continuation-token"); ok {
+		o.After, err = parseToken(cursor)
 		if err != nil {
 			return nil, err
 		}
-		if deadline.IsZero() {
-			// The time for the first page does not count. Otherwise, a search of a slow cluster would
-			// examine one key for each request.
-			deadline = h.Now().Add(maxSearchTime)
-		}
-
-		rest := page.Objects
-		for ; len(rest) > 0 && !full; rest = rest[1:] {
-			i := &rest[0]
-			if filter.matchesListed(i) && filter.matchesAttributes(c, i) {
-				found = append(found, *i)
-			}
-			o.After = i.Key
-			scanned++
-			full = len(found) == limit || scanned == maxSearchKeys || h.Now().After(deadline)
-		}
-		truncated = page.Truncated || len(rest) > 0
 	}
-	x := newXML("SearchObjectsResult", 640+len(found)*384)
+
+	result, err := filter.search(c, o, limit)
+	if err != nil {
+		return nil, err
+	}
+
+	x := newXML("SearchObjectsResult", 640+len(result.found)*384)
 	x.elem("Name", c.bucket)
 	x.key("Prefix", o.Prefix, encode)
-	x.int("KeyCount", int64(len(found)))
-	x.int("ScannedCount", int64(scanned))
-	if truncated {
-		x.key("LastScannedKey", o.After, encode)
-		x.elem("NextContinuationToken", token(o.After))
+	x.int("KeyCount", int64(len(result.found)))
+	x.int("ScannedCount", int64(result.scanned))
+	if result.truncated {
+		x.key("LastScannedKey", result.lastKey, encode)
+		x.elem("NextContinuationToken", token(result.lastKey))
 	}
-	x.listTail(&listParams{limit: limit, encode: encode}, truncated)
-	x.contents(c, found, encode, false, nil)
+	x.listTail(&listParams{limit: limit, encode: encode}, result.truncated)
+	x.contents(c, result.found, encode, false, nil)
 	x.close("SearchObjectsResult")
 	return respond(x).setRegion(c), nil
+}
+
+// searchPage is the result of one search request.
+type searchPage struct {
+	found     []object.Info
+	scanned   int    // the number of keys that were examined
+	lastKey   string // the key after which the search continues
+	truncated bool   // more keys follow lastKey
+}
+
+// search lists the bucket as o specifies, until limit objects have matched or the request has
+// reached one of its limits.
+func (f *searchFilter) search(c *call, o object.ListOptions, limit int) (searchPage, error) {
+	result := searchPage{lastKey: o.After}
+	var deadline time.Time
+	for {
+		o.After = result.lastKey
+		page, err := c.h.Store.List(c.ctx, c.info, o)
+		if err != nil {
+			return searchPage{}, err
+		}
+		if deadline.IsZero() {
+			// The time for the first page does not count. Otherwise, a search of a slow cluster
+			// would examine one key for each request.
+			deadline = c.h.Now().Add(maxSearchTime)
+		}
+
+		for i := range page.Objects {
+			info := &page.Objects[i]
+			if f.matchesListed(info) && f.matchesAttributes(c, info) {
+				result.found = append(result.found, *info)
+			}
+			result.lastKey = info.Key
+			result.scanned++
+
+			if len(result.found) == limit || result.scanned == maxSearchKeys || c.h.Now().After(deadline) {
+				result.truncated = page.Truncated || i+1 < len(page.Objects)
+				return result, nil
+			}
+		}
+		if !page.Truncated {
+			return result, nil
+		}
+	}
 }
 
 // searchFilter holds the conditions of a search. An object must meet all of them.
@@ -97,6 +126,7 @@ type searchFilter struct {
 	tags, meta       []string  // Each element is NAME or NAME=VALUE.
 }
 
+// parseSearchFilter reads the conditions from the query. It ignores the other parameters.
 func parseSearchFilter(q query) (*searchFilter, error) {
 	f := &searchFilter{folder: strings.LastIndexByte(q.get("prefix"), '/') + 1, maxSize: 1<<63 - 1}
 	for _, p := range q {
@@ -129,6 +159,7 @@ func parseSearchFilter(q query) (*searchFilter, error) {
 	return f, nil
 }
 
+// parseSearchSize parses min-size or max-size.
 func parseSearchSize(p param) (int64, error) {
 	n, err := strconv.ParseInt(p.value, 10, 64)
 	if err != nil || n < 0 {
@@ -137,6 +168,7 @@ func parseSearchSize(p param) (int64, error) {
 	return n, nil
 }
 
+// appendSearchField validates a tag or meta parameter, and appends its value to list.
 func appendSearchField(list []string, p param) ([]string, error) {
 	switch {
 	case p.value == "" || p.value[0] == '=':
@@ -157,7 +189,9 @@ func (f *searchFilter) matchesListed(i *object.Info) bool {
 		if i.ImportedTime {
 			precision = time.Millisecond
 		}
-		if t := i.ModTime.Truncate(precision); t.Before(f.since) || !f.before.IsZero() && !t.Before(f.before) {
+		modified := i.ModTime.Truncate(precision)
+		tooNew := !f.before.IsZero() && !modified.Before(f.before)
+		if modified.Before(f.since) || tooNew {
 			return false
 		}
 	}
@@ -178,6 +212,7 @@ func (f *searchFilter) matchesAttributes(c *call, i *object.Info) bool {
 			return false
 		}
 	}
+
 	for _, want := range f.tags {
 		if !matchesTag(i.Tags, want) {
 			return false
@@ -191,8 +226,8 @@ func (f *searchFilter) matchesAttributes(c *call, i *object.Info) bool {
 	return true
 }
 
-// matchesTag reports whether want is the key of a tag, or its key and value joined by "=". A key may
-// itself contain that character.
+// matchesTag reports whether want is the key of a tag, or its key and value joined by "=". A key
+// may itself contain that character.
 func matchesTag(tags []metadata.Field, want string) bool {
 	return slices.ContainsFunc(tags, func(tag metadata.Field) bool {
 		rest, ok := strings.CutPrefix(want, tag.Name)
@@ -211,7 +246,8 @@ func matchesMetadata(i *object.Info, want string) bool {
 		return true
 	}
 	return slices.ContainsFunc(i.Meta, func(f metadata.Field) bool {
-		// A client may search for the text, for the value that it sent, or for the one that it received.
+		// A client may search for the text, for the value that it sent, or for the one that it
+		// received.
 		return strings.EqualFold(f.Name, name) &&
 			(!hasValue || decodeWords(f.Value) == value || f.Value == value || metaValue(f.Value) == value)
 	})

@@ -71,8 +71,8 @@ func (h *Handler) setTags(c *call, tags []metadata.Field, status int) (*response
 	return (&response{status: status}).setVersion(&info), nil
 }
 
-// taggingError converts NoSuchKey into AWS's error for tagging operations. For a delete marker, which
-// cannot have tags, that is MethodNotAllowed.
+// taggingError converts NoSuchKey into AWS's error for tagging operations. For a delete marker,
+// which cannot have tags, that is MethodNotAllowed.
 func (c *call) taggingError(err error) error {
 	var f *object.Failure
 	if !errors.As(err, &f) || f.Reason != object.ErrNoSuchKey {

@@ -59,9 +59,9 @@ func parseXML(doc string) (*element, error) {
 type xmlParser struct {
 	s string
 	i int
-	// scratch stores all elements except the root in one allocation. scratch[:waiting] holds the children
-	// of elements whose end tag has not been reached yet. When an element ends, its children are
-	// moved to the end of room, and room is shortened to exclude them.
+	// scratch stores all elements except the root in one allocation. scratch[:waiting] holds the
+	// children of elements whose end tag has not been reached yet. When an element ends, its
+	// children are moved to the end of room, and room is shortened to exclude them.
 	scratch []element
 	waiting int
 	// exceeded is set if parsing stopped at a limit.

@@ -27,7 +27,7 @@ var plantedRaces = []struct {
 	want  string // a pattern for the report of the simulation
 }{
 	{"a copy onto itself rewrites an outdated source", []sourceEdit{
-		{"object/put.go", "o.selfSource.in(base, r, rm); err != nil", "o.selfSource.in(base, r, rm); err != nil && !PLANTED"},
+		{"object/put.go", "o.selfSource.resolve(base, r, round); err != nil", "o.selfSource.resolve(base, r, round); err != nil && !PLANTED"},
 	}, `\] Copy .* from its version`},
 	{"a copy onto itself shares a source that is no longer current", []sourceEdit{
 		{"object/selfcopy.go", "src, with := put.selfSource, put.annotationCopy",
@@ -43,9 +43,9 @@ var plantedRaces = []struct {
 		{"object/list.go", "|| marker == NullVersion:", "|| marker == NullVersion && !PLANTED:"},
 	}, `impossible:\s+\S+ ListVersions |a listing repeats version`},
 	{"a repeated round reports an existing version as missing", []sourceEdit{
-		{"object/lock.go", "type removal struct {", "type removal struct {\nasked uint64"},
-		{"object/modify.go", "find(base, r, f.id); need != 0 {",
-			"find(base, r, f.id); need != 0 && (!PLANTED || need != rm.asked) {\nrm.asked = need"},
+		{"object/lock.go", "type roundState struct {", "type roundState struct {\nasked uint64"},
+		{"object/modify.go", "findVersion(base, r, f.id); need != 0 {",
+			"findVersion(base, r, f.id); need != 0 && (!PLANTED || need != round.asked) {\nround.asked = need"},
 		{"object/annotation.go", "w.query = metadata.Query{Seqs: []uint64{v.Seq}}", "if !PLANTED { w.query.Seqs = []uint64{v.Seq} }"},
 	}, `impossible:\s+\S+ (\w+Annotation|Modify) .* The specified version does not exist`},
 	{"a completion takes its own object for a rival's", []sourceEdit{

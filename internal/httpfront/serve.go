@@ -35,6 +35,7 @@ type Config struct {
 	// MaxConns limits both connections and concurrent requests, since HTTP/2 multiplexes many
 	// requests on one connection. Zero means no limit. See conns.
 	MaxConns int
+	// Patience holds the timeouts for clients that stop sending or receiving.
 	Patience Patience
 	// Leaving, if set, is called when shutdown starts. The listener stays open, and requests are
 	// served, until it returns.
@@ -48,9 +49,9 @@ type Config struct {
 // Server accepts connections on one listener.
 type Server struct {
 	c        Config
-	watch    *watch
-	conns    *conns
-	stopping atomic.Bool
+	watch    *watch      // detects and aborts requests whose clients have stalled
+	conns    *conns      // enforces MaxConns
+	stopping atomic.Bool // set when shutdown starts
 }
 
 // New returns a Server. Call Serve to run it.
@@ -74,23 +75,10 @@ func (s *Server) EvictLongStalled() bool { return s.watch.abortLongestStalled(5 
 // Serve serves requests on l until ctx is done. It then stops accepting connections and waits for
 // running requests. It returns nil if all of them finished in time.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
-	log := s.c.Logger
-	srv := &http.Server{
-		Handler:           s,
-		ReadHeaderTimeout: readHeaderTimeout,
-		IdleTimeout:       idleTimeout,
-		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          httpLog(log),
-		TLSConfig:         s.c.TLS.Clone(), // net/http modifies it, and listeners share it
-		ConnState:         s.conns.state,
-		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			return context.WithValue(context.WithValue(ctx, connsKey{}, s.conns), connKey{}, c)
-		},
-		// If the whole connection stalls, no stream can be reset, and its handlers would block
-		// forever.
-		HTTP2: &http.HTTP2Config{WriteByteTimeout: s.watch.Take},
-	}
-	allowManyHeaders(srv)
+	srv := s.newHTTPServer()
+
+	// Watch for stalled clients until the last request has finished, which may be after ctx is
+	// done.
 	watching, unwatch := context.WithCancel(context.WithoutCancel(ctx))
 	watched := make(chan struct{})
 	go func() { // This goroutine exits when unwatch is called.
@@ -101,6 +89,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		unwatch()
 		<-watched
 	}()
+
 	l = s.conns.listener(l)
 	failed := make(chan error, 1)
 	go func() { // This goroutine exits when Shutdown or Close is called below.
@@ -115,29 +104,60 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		return &errs.Error{Op: "serve", Kind: errs.Internal, Msg: "the listener failed", Err: err}
 	case <-ctx.Done():
 	}
+
+	err := s.shutDown(ctx, srv)
+	<-failed
+	return err
+}
+
+// newHTTPServer returns the net/http server that passes its requests to s.
+func (s *Server) newHTTPServer() *http.Server {
+	srv := &http.Server{
+		Handler:           s,
+		ReadHeaderTimeout: readHeaderTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
+		ErrorLog:          httpLog(s.c.Logger),
+		TLSConfig:         s.c.TLS.Clone(), // net/http modifies it, and listeners share it
+		ConnState:         s.conns.state,
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(context.WithValue(ctx, connsKey{}, s.conns), connKey{}, c)
+		},
+		// If the whole connection stalls, no stream can be reset, and its handlers would block
+		// forever.
+		HTTP2: &http.HTTP2Config{WriteByteTimeout: s.watch.Take},
+	}
+	allowManyHeaders(srv)
+	return srv
+}
+
+// shutDown stops srv gracefully, and aborts the requests that outlast Config.Drain. ctx is already
+// done.
+func (s *Server) shutDown(ctx context.Context, srv *http.Server) error {
 	s.stopping.Store(true)
 	if s.c.Leaving != nil {
 		s.c.Leaving()
 	}
+
 	var drain time.Duration
 	if s.c.Drain != nil {
 		drain = s.c.Drain()
 	}
-	log.Info("shutting down; waiting for running requests to finish", "timeout", drain)
+	s.c.Logger.Info("shutting down; waiting for running requests to finish", "timeout", drain)
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), drain)
 	defer cancel()
-	err := srv.Shutdown(stop)
-	if err != nil {
+	if err := srv.Shutdown(stop); err != nil {
 		// Abort the remaining requests. None of them has been acknowledged.
-		err = errors.Join(errs.E("serve", errs.Timeout, "some requests did not finish within the shutdown timeout and were aborted"), srv.Close())
+		timeout := errs.E("serve", errs.Timeout, "some requests did not finish within the shutdown timeout and were aborted")
+		return errors.Join(timeout, srv.Close())
 	}
-	<-failed
-	return err
+	return nil
 }
 
 // httpLog forwards the messages of net/http at debug level, because most are caused by clients.
 func httpLog(to *slog.Logger) *log.Logger { return log.New(httpWriter{to}, "", 0) }
 
+// httpWriter logs each write as one debug message.
 type httpWriter struct{ log *slog.Logger }
 
 func (h httpWriter) Write(p []byte) (int, error) {

@@ -60,10 +60,10 @@ func (k *KeyManager) Encrypt(ctx context.Context, at Location, s *Settings, cust
 	return &encryption{e, wrapped, s, customer}, nil
 }
 
-// Keeps implements object.ReusableTransform. It reports whether existing encrypted data can be reused as it
-// is. That requires the same encryption method, and either the same customer key or a data key
-// wrapped by the same master key. For an external KMS, the master key cannot be determined, so the
-// data is not reused.
+// Keeps implements object.ReusableTransform. It reports whether existing encrypted data can be
+// reused as it is. That requires the same encryption method, and either the same customer key or a
+// data key wrapped by the same master key. For an external KMS, the master key cannot be
+// determined, so the data is not reused.
 func (b *encryption) Keeps(of *object.Info, t metadata.Transform, _ int64) bool {
 	was, err := Parse(of.Encryption)
 	if err != nil || was == nil || t.Kind != object.TransformEncryption || was.Method != b.settings.Method {
@@ -126,7 +126,9 @@ func WrappedKey(d *metadata.Data) ([]byte, error) {
 
 // Decrypt returns the object.Inverse that decrypts data that was stored with the transform t. size
 // is the length of the plaintext in bytes.
-func (k *KeyManager) Decrypt(ctx context.Context, at Location, s *Settings, customer crypt.Key, t metadata.Transform, size int64) (object.Inverse, error) {
+func (k *KeyManager) Decrypt(
+	ctx context.Context, at Location, s *Settings, customer crypt.Key, t metadata.Transform, size int64,
+) (object.Inverse, error) {
 	r, err := readRecord(t)
 	if err == nil && s == nil {
 		err = errs.E("sse.Decrypt", errs.Corrupt, "the object's encryption metadata is missing")

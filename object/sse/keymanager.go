@@ -29,8 +29,8 @@ type Config struct {
 	Buffers   *bufpool.Pool // if nil, a new pool is created
 }
 
-// KeyManager encrypts and decrypts object data. It caches data keys for up to a minute, so that many
-// small objects do not each need a KMS call. It is safe for concurrent use.
+// KeyManager encrypts and decrypts object data. It caches data keys for up to a minute, so that
+// many small objects do not each need a KMS call. It is safe for concurrent use.
 type KeyManager struct {
 	c Config
 
@@ -131,7 +131,9 @@ func (k *KeyManager) unwrap(ctx context.Context, at *Location, s *Settings, wrap
 }
 
 // cachedKey returns the cached key for q, or calls f to get it. Concurrent callers share one call.
-func (k *KeyManager) cachedKey(ctx context.Context, q cacheKey, f func(context.Context) (crypt.Key, []byte, error)) (crypt.Key, []byte, error) {
+func (k *KeyManager) cachedKey(
+	ctx context.Context, q cacheKey, f func(context.Context) (crypt.Key, []byte, error),
+) (crypt.Key, []byte, error) {
 	a, created := k.find(q)
 	if created {
 		go func() { // The goroutine runs for at most kmsTimeout, and may outlive the first caller.

@@ -196,8 +196,8 @@ func (b *Buckets) write(ctx context.Context, due []*bufferedLog) {
 	}
 }
 
-// requeue requeues a log after a failed write, separately from any newer log for the same subject. The
-// retry uses the same object key, because a write that reported failure may still have been
+// requeue requeues a log after a failed write, separately from any newer log for the same subject.
+// The retry uses the same object key, because a write that reported failure may still have been
 // applied.
 func (b *Buckets) requeue(g *bufferedLog) {
 	b.mu.Lock()
