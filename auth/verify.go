@@ -1,27 +1,19 @@
 package auth
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/subtle"
 	"io"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-
-	"github.com/ostraka/ostraka/internal/checksum"
 )
 
 // DefaultMaxSkew is the maximum difference that S3 allows between a request's date and the server's
 // clock.
 const DefaultMaxSkew = 15 * time.Minute
-
-// maxFormBody limits the body size of IAM and STS requests. Their clients do not send the payload
-// hash, so the body must be read before the signature can be checked.
-const maxFormBody = 1 << 20
 
 // Config configures a Verifier.
 type Config struct {
@@ -240,97 +232,6 @@ func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service st
 	return out, nil
 }
 
-const notSupportedText = "The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256."
-
-// findClaim parses the signature of r, which may use at most one authentication mechanism. allowV2
-// accepts Signature Version 2 in the Authorization header, and presignedV2 accepts it in the query.
-func findClaim(r *http.Request, params []param, allowV2, presignedV2 bool) (c claim, anonymous bool, err *Error) {
-	const op = "auth.findClaim"
-	var v4, v2ID, v2Signature bool
-	for _, p := range params {
-		switch p.name {
-		case "X-Amz-Algorithm", "X-Amz-Credential", "X-Amz-Signature":
-			v4 = true
-		case "AWSAccessKeyId":
-			v2ID = true
-		case "Signature":
-			v2Signature = true
-		}
-	}
-
-	headers := r.Header.Values("Authorization")
-	v2 := v2ID && v2Signature || presignedV2 && (v2ID || v2Signature)
-	mechanisms := len(headers)
-	if v4 {
-		mechanisms++
-	}
-	if v2 {
-		mechanisms++
-	}
-	if mechanisms > 1 {
-		return c, false, refuse(op, ReasonInvalidArgument, "Only one auth mechanism allowed; only the X-Amz-Algorithm query "+
-			"parameter, Signature query string parameter or the Authorization header should be specified")
-	}
-
-	switch {
-	case mechanisms == 0:
-		return c, true, nil
-	case v2 && presignedV2:
-		c.v2, err = parsePresignedV2(params)
-		return c, false, err
-	case v2:
-		return c, false, refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
-	case v4:
-		c, err = parsePresigned(params)
-		if err == nil && c.time.Format(dayFormat) != c.scope.day {
-			err = refuse(op, ReasonAuthorizationQueryParametersError, "Invalid credential date. This date is not the same as X-Amz-Date.")
-		}
-		return c, false, err
-	}
-	c, err = parseHeaderClaim(r, headers[0], allowV2)
-	return c, false, err
-}
-
-// parseHeaderClaim parses the claim of a request that has the given Authorization header.
-func parseHeaderClaim(r *http.Request, header string, allowV2 bool) (c claim, err *Error) {
-	const op = "auth.findClaim"
-	value := strings.Trim(header, " \t")
-	scheme, _, _ := strings.Cut(value, " ")
-	switch {
-	case scheme == algorithmV2 && allowV2:
-		c.v2, err = parseAuthorizationV2(r, value)
-		return c, err
-	case scheme == algorithmV2, strings.HasPrefix(scheme, "AWS4-ECDSA-"):
-		return c, refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
-	case !strings.HasPrefix(scheme, algorithmV4):
-		return c, refuse(op, ReasonInvalidArgument, "Unsupported Authorization Type")
-	}
-
-	c, err = parseAuthorization(value)
-	if err != nil {
-		return c, err
-	}
-	c.token = r.Header.Get("X-Amz-Security-Token")
-	c.time, err = headerTime(r, c.signed)
-	if err != nil {
-		return c, err
-	}
-	if c.time.Format(dayFormat) != c.scope.day {
-		return c, refuse(op, ReasonAuthorizationHeaderMalformed,
-			"The authorization header is malformed; Invalid credential date. This date is not the same as X-Amz-Date.")
-	}
-	return c, nil
-}
-
-// malformed returns the Reason for an invalid claim, which differs between headers and presigned
-// URLs.
-func (c claim) malformed() Reason {
-	if c.presigned {
-		return ReasonAuthorizationQueryParametersError
-	}
-	return ReasonAuthorizationHeaderMalformed
-}
-
 // checkScope checks the service and the region of the credential scope.
 func (v *Verifier) checkScope(c claim, service string) *Error {
 	const op = "auth.checkScope"
@@ -405,154 +306,6 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 	return e
 }
 
-// withHeadersFromQuery returns a copy of r in which the query supplies the signed x-amz-* headers
-// that r lacks, and the names of those headers. Version 2 of the AWS SDK for JavaScript puts such
-// values in the query of a presigned URL, and also signs them as headers.
-func withHeadersFromQuery(r *http.Request, signed []string, params []param) (with *http.Request, names []string) {
-	with = r.WithContext(r.Context())
-	with.Header = r.Header.Clone()
-	for _, p := range params {
-		name := strings.ToLower(p.name)
-		if strings.HasPrefix(name, amzPrefix) && len(valuesOf(with.Header, name)) == 0 && slices.Contains(signed, name) {
-			with.Header.Set(name, p.value)
-			names = append(names, name)
-		}
-	}
-	return with, names
-}
-
-// payloadsOf returns the payload hashes that the client may have signed. form is the body, if it
-// had to be read to compute the hash.
-func payloadsOf(r *http.Request, c claim, params []param, service string) (payloads []string, form []byte, err *Error) {
-	const op = "auth.payloadsOf"
-	headers := r.Header.Values("X-Amz-Content-Sha256")
-	if len(headers) > 1 {
-		return nil, nil, refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
-	}
-	if c.presigned {
-		// A signed header takes precedence, then the query parameter, then UNSIGNED-PAYLOAD. Some
-		// SDKs sign the header's value without listing the header as signed.
-		if len(headers) == 1 && slices.Contains(c.signed, "x-amz-content-sha256") {
-			return headers, nil, nil
-		}
-		for _, p := range params {
-			if strings.EqualFold(p.name, "X-Amz-Content-Sha256") {
-				return []string{p.value}, nil, nil
-			}
-		}
-		payloads = append([]string{UnsignedPayload}, headers...)
-		if service != "s3" {
-			// Services other than S3 do not use UNSIGNED-PAYLOAD. Their presigned URLs sign the
-			// hash of an empty body.
-			payloads = append(payloads, emptySHA256)
-		}
-		return payloads, nil, nil
-	}
-
-	if len(headers) == 1 {
-		return headers, nil, nil
-	}
-	if service == "s3" {
-		return nil, nil, refuse(op, ReasonMissingSecurityHeader, "Missing required header for this request: x-amz-content-sha256")
-	}
-
-	if r.Body != nil {
-		var e error
-		if form, e = io.ReadAll(io.LimitReader(r.Body, maxFormBody+1)); e != nil {
-			return nil, nil, bodyError(op, e)
-		}
-		if len(form) > maxFormBody {
-			return nil, nil, refuse(op, ReasonEntityTooLarge, "Your request is larger than the maximum allowed size")
-		}
-	}
-	if form == nil {
-		form = []byte{}
-	}
-	return []string{HashPayload(form)}, form, nil
-}
-
-// matchWithQuery is like match, but also accepts a presigned URL that has signed headers in its
-// query. inQuery lists them.
-func (v *Verifier) matchWithQuery(
-	r *http.Request, c claim, params []param, key []byte, payloads []string,
-) (payload, host string, inQuery []string, err *Error) {
-	payload, host, err = v.match(r, c, params, key, payloads)
-	if err != nil && c.presigned {
-		if with, names := withHeadersFromQuery(r, c.signed, params); names != nil {
-			inQuery = names
-			payload, host, err = v.match(with, c, params, key, payloads)
-		}
-	}
-	return payload, host, inQuery, err
-}
-
-// match verifies the signature against each variant of the canonical request that the client may
-// have signed. It returns the payload hash and host of the variant that matches.
-func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, payloads []string) (payload, host string, err *Error) {
-	const op = "auth.Verify"
-	uris, ok := canonicalURIs(r.URL.EscapedPath())
-	if !ok {
-		return "", "", refuse(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
-	}
-	skip := ""
-	if c.presigned {
-		skip = "X-Amz-Signature"
-	}
-	queries := canonicalQueries(params, skip)
-	names := strings.Join(c.signed, ";")
-
-	// A mismatch reports the first variant, which is the standard one.
-	var firstToSign, firstRequest string
-	for _, host := range v.hosts(r.Host) {
-		for _, headers := range headerForms(r, host, c.signed) {
-			for _, uri := range uris {
-				for _, payload := range payloads {
-					for _, query := range queries {
-						request := canonicalRequest(r.Method, uri, query, headers, names, payload)
-						toSign := stringToSign(c.time, c.scope, request)
-						if sameSignature(signature(key, toSign), c.signature) {
-							return payload, v.effectiveHost(r.Host, host), nil
-						}
-						if firstToSign == "" {
-							firstToSign = toSign
-							firstRequest = request
-						}
-					}
-				}
-			}
-		}
-	}
-
-	e := refuse(op, ReasonSignatureDoesNotMatch,
-		"The request signature we calculated does not match the signature you provided. Check your key and signing method.")
-	e.AccessKeyID = c.accessKeyID
-	e.StringToSign = firstToSign
-	e.CanonicalRequest = hideSecrets(firstRequest)
-	e.SignatureProvided = c.signature
-	return "", "", e
-}
-
-// hosts returns the host names that the client may have signed: the Host header, the public names,
-// and the Host header without its port or with a default port. Some clients sign the port
-// incorrectly, which goes unnoticed on AWS because it uses only default ports. For example,
-// git-annex omits the port, and others sign a port that their HTTP library does not send.
-func (v *Verifier) hosts(host string) []string {
-	out := append([]string{host}, v.cfg.PublicHosts...)
-	if i := strings.LastIndexByte(host, ':'); i > 0 && strings.IndexByte(host[i:], ']') < 0 {
-		return append(out, host[:i])
-	}
-	return append(out, host+":80", host+":443")
-}
-
-// effectiveHost returns the host name that the client used: the signed name, unless its port was
-// wrong.
-func (v *Verifier) effectiveHost(sent, signed string) string {
-	if slices.Contains(v.cfg.PublicHosts, signed) || sent == signed+":80" || sent == signed+":443" {
-		return signed
-	}
-	return sent
-}
-
 // checkToken verifies the session token and rejects expired credentials. It runs after signature
 // verification, so only a holder of the secret learns about expiry.
 func (v *Verifier) checkToken(id Identity, token string) *Error {
@@ -585,120 +338,6 @@ func (v *Verifier) anonymous(r *http.Request, service string) (*Request, *Error)
 		return nil, err
 	}
 	return out, nil
-}
-
-// setBody sets out.Body. payload is the signed payload hash. form is the body if it has already
-// been read and verified. sig is nil if there is no seed signature for chunks.
-func setBody(out *Request, r *http.Request, payload string, form []byte, sig *chunkSignature) *Error {
-	const op = "auth.setBody"
-	body := r.Body
-	if body == nil {
-		body = http.NoBody
-	}
-	mode, err := parsePayload(payload)
-	if err != nil {
-		return err
-	}
-
-	// An unsigned hash header on a presigned URL can restrict an unsigned payload, but cannot
-	// replace a signed hash.
-	if h := r.Header.Get("X-Amz-Content-Sha256"); h != "" && h != payload {
-		if mode != ModeUnsigned {
-			return refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 differs from the payload hash that was signed")
-		}
-		if mode, err = parsePayload(h); err != nil {
-			return err
-		}
-		payload = h
-	}
-	if mode.signedChunks() && (sig == nil || out.Presigned) {
-		return refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 specifies signed chunks, which require an Authorization header")
-	}
-	out.Mode = mode
-	if mode == ModeSHA256 {
-		out.PayloadSHA256 = strings.ToLower(payload)
-	}
-
-	announced, err := announcedTrailers(r)
-	if err != nil {
-		return err
-	}
-	// The AWS SDK for Java can announce a trailer and then send that checksum as a header.
-	required := slices.DeleteFunc(slices.Clone(announced), func(name string) bool { return r.Header.Get(name) != "" })
-	if len(required) > 0 && !mode.hasTrailers() {
-		return refuse(op, ReasonInvalidRequest, "x-amz-trailer requires a STREAMING-...-TRAILER value in x-amz-content-sha256")
-	}
-
-	if mode.streaming() {
-		length, err := decodedLength(r)
-		if err != nil {
-			return err
-		}
-		if !mode.signedChunks() {
-			sig = nil
-		}
-		b := newChunkedBody(body, length, sig, mode.hasTrailers(), announced)
-		b.required = required
-		out.Body = b
-		out.DecodedLength = length
-		out.trailers = b.Trailers
-		return nil
-	}
-	if form != nil {
-		out.Body = formBody{bytes.NewReader(form), body}
-		out.DecodedLength = int64(len(form))
-		out.PayloadSHA256 = HashPayload(form)
-		return nil
-	}
-
-	out.DecodedLength = r.ContentLength
-	if body == http.NoBody {
-		out.DecodedLength = 0
-	}
-	if mode == ModeSHA256 && out.DecodedLength == 0 && out.PayloadSHA256 != emptySHA256 {
-		return refuse(op, ReasonXAmzContentSHA256Mismatch, mismatchText)
-	}
-	out.Body = newPlainBody(body, out.DecodedLength, out.PayloadSHA256)
-	return nil
-}
-
-// formBody is a body that was read already.
-type formBody struct {
-	*bytes.Reader
-	io.Closer
-}
-
-// announcedTrailers parses x-amz-trailer. Only checksums can be trailers.
-func announcedTrailers(r *http.Request) ([]string, *Error) {
-	var names []string
-	for _, line := range r.Header.Values("X-Amz-Trailer") {
-		for name := range strings.SplitSeq(line, ",") {
-			name = strings.ToLower(strings.Trim(name, " \t"))
-			if name == "" {
-				continue
-			}
-			if _, ok := checksum.FromHeader(name); !ok || slices.Contains(names, name) {
-				return nil, refuse("auth.announcedTrailers", ReasonInvalidRequest,
-					"The value specified in the x-amz-trailer header is not supported")
-			}
-			names = append(names, name)
-		}
-	}
-	return names, nil
-}
-
-// decodedLength parses x-amz-decoded-content-length.
-func decodedLength(r *http.Request) (int64, *Error) {
-	const op = "auth.decodedLength"
-	values := r.Header.Values("X-Amz-Decoded-Content-Length")
-	if len(values) == 0 {
-		return 0, refuse(op, ReasonMissingContentLength, "You must provide the x-amz-decoded-content-length HTTP header.")
-	}
-	n, err := strconv.ParseUint(values[0], 10, 63)
-	if err != nil || len(values) > 1 {
-		return 0, refuse(op, ReasonInvalidArgument, "x-amz-decoded-content-length is invalid")
-	}
-	return int64(n), nil
 }
 
 // lookup returns an access key's secret and its identity, with AccessKeyID set.

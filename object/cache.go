@@ -3,7 +3,6 @@ package object
 import (
 	"encoding/binary"
 	"math/rand/v2"
-	"sync"
 	"sync/atomic"
 
 	"github.com/dgraph-io/ristretto/v2"
@@ -173,116 +172,5 @@ func (b *blockCache) reader(n int64) erasure.BlockCache {
 func (b *blockCache) close() {
 	if b.blocks != nil {
 		b.blocks.Close()
-	}
-}
-
-// manifestCache is an LRU cache of decoded manifests. Its memory is limited to the equivalent of
-// maxManifestParts parts; a part with transforms counts as more than one. The manifest of a data ID
-// never changes.
-type manifestCache struct {
-	mu      sync.Mutex // guards the fields below
-	entries map[erasure.DataID]*manifestEntry
-	clock   uint64 // counts accesses
-	parts   int    // the total size of all entries
-}
-
-type manifestEntry struct {
-	parts []manifestPart
-	size  int    // in units of one part without transforms
-	used  uint64 // the value of manifestCache.clock at the last access
-}
-
-const (
-	maxManifestParts = 100_000 // about 20 MB
-	bytesPerPart     = 200     // the approximate memory of a part without transforms
-)
-
-func (m *manifestCache) get(id erasure.DataID) ([]manifestPart, bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	e := m.entries[id]
-	if e == nil {
-		return nil, false
-	}
-	m.clock++
-	e.used = m.clock
-	return e.parts, true
-}
-
-func (m *manifestCache) put(id erasure.DataID, parts []manifestPart) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.entries == nil {
-		m.entries = make(map[erasure.DataID]*manifestEntry)
-	}
-	if m.entries[id] != nil {
-		return
-	}
-
-	m.clock++
-	e := &manifestEntry{parts: parts, size: len(parts), used: m.clock}
-	for i := range parts {
-		for _, t := range parts[i].data.Transforms {
-			e.size += 1 + len(t.Params)/bytesPerPart
-		}
-	}
-	m.entries[id] = e
-	m.parts += e.size
-
-	for m.parts > maxManifestParts && len(m.entries) > 1 {
-		m.evictOldest()
-	}
-}
-
-// evictOldest removes the least recently used entry. The caller must hold mu.
-func (m *manifestCache) evictOldest() {
-	var oldest erasure.DataID
-	oldestUse := ^uint64(0)
-	for id, e := range m.entries {
-		if e.used < oldestUse {
-			oldest = id
-			oldestUse = e.used
-		}
-	}
-	m.parts -= m.entries[oldest].size
-	delete(m.entries, oldest)
-}
-
-// counters holds the counters behind Stats.
-type counters struct {
-	repairsQueued atomic.Uint64
-	damaged       atomic.Uint64
-	rereads       atomic.Uint64
-	followed      atomic.Uint64
-	droppedEvents atomic.Uint64
-}
-
-// Stats is a snapshot of a Store's counters.
-type Stats struct {
-	CacheHits     uint64 // blocks found in the cache
-	CacheMisses   uint64 // blocks not found in the cache
-	CacheHitBytes uint64 // bytes served from the cache
-	CacheAdded    uint64 // blocks offered to the cache
-	RepairsAsked  uint64 // repairs queued by reads and writes
-	DamagedShards uint64 // shards found missing or corrupt by reads
-	Rereads       uint64 // reads that restarted from the record
-	// Followed counts the request steps that were retried in a newer layout or bucket epoch.
-	Followed uint64
-	// UntoldEvents counts the events that were dropped because too many were pending for one key.
-	UntoldEvents uint64
-}
-
-// Stats returns a snapshot of the counters.
-func (s *Store) Stats() Stats {
-	return Stats{
-		CacheHits:     s.cache.hits.Load(),
-		CacheMisses:   s.cache.misses.Load(),
-		CacheHitBytes: s.cache.hitBytes.Load(),
-		CacheAdded:    s.cache.added.Load(),
-		RepairsAsked:  s.stats.repairsQueued.Load(),
-		DamagedShards: s.stats.damaged.Load(),
-		Rereads:       s.stats.rereads.Load(),
-		Followed:      s.stats.followed.Load(),
-		UntoldEvents:  s.stats.droppedEvents.Load(),
 	}
 }

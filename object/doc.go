@@ -33,22 +33,23 @@
 //
 // # Where to read
 //
-// Start with store.go (the Store and its configuration), place.go (locating the registers of a
+// Start with store.go (the Store and its configuration), location.go (locating the registers of a
 // key), register.go (reading and updating a register), round.go (the rules for an update's callback)
 // and record.go (the changes that requests make to a record). The requests are in these files:
 //
-//	put.go            PUT; write.go writes the shards, commit.go commits them, and
-//	                  origin.go handles versions imported from another store
+//	put.go            PUT; write.go and writechunks.go write the shards, commit.go commits
+//	                  them, and origin.go handles versions imported from another store
 //	append.go         PUT with a write offset
-//	get.go            GET and HEAD; read.go reads data from the drives
+//	get.go            GET and HEAD; getplan.go selects the bytes, getstream.go sends them,
+//	                  and read.go and readinline.go read them from the drives
 //	delete.go         DELETE; modify.go changes a version in place; lock.go is Object Lock
-//	upload.go         multipart uploads; see also part.go, complete.go and complete_apply.go
+//	upload.go         multipart uploads; multipart.go has the handle that their steps share
 //	copy.go           copies; selfcopy.go copies an object onto itself without moving data
 //	annotation.go     annotations; annotation_copy.go copies them with their object
 //	merge.go          deduplication of identical versions
 //	transform.go      the interface for encryption and compression
 //	estimatedsize.go  uploads whose size is only estimated
-//	list.go           listings
+//	list.go           listings; see also listversions.go, and scan.go for the scans below them
 //	recode.go         re-encoding with another profile; recode_parts.go for multipart objects
 //
 // # Re-encoding

@@ -3,9 +3,7 @@ package object
 import (
 	"cmp"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -19,41 +17,6 @@ import (
 // A record's state contains the current version. Each noncurrent version is a separate row, and a
 // round sees only the rows that it has requested. Versions are ordered by sequence number. The null
 // version is the one that was written while versioning was not enabled; a key has at most one.
-
-// needRow is the error that a decide callback returns to be called again with the version row seq.
-type needRow struct{ seq uint64 }
-
-func (e *needRow) Error() string {
-	return fmt.Sprintf("internal error: version %d of the object has not been loaded", e.seq)
-}
-
-// needRows is like needRow for several rows.
-type needRows []uint64
-
-func (e needRows) Error() string {
-	return fmt.Sprintf("internal error: versions %v of the object have not been loaded", []uint64(e))
-}
-
-// needNewestRow is like needRow for the newest noncurrent version.
-type needNewestRow struct{}
-
-func (needNewestRow) Error() string {
-	return "internal error: the newest noncurrent version of the object has not been loaded"
-}
-
-// needCompleted is the error that a decide callback returns if it would remove a version created by
-// a multipart upload. The upload must first be marked completed, so that a late retry of the
-// completion can tell that the completion was applied.
-type needCompleted struct{ upload metadata.UploadID }
-
-func (e *needCompleted) Error() string {
-	return fmt.Sprintf("object: upload %x must be marked as completed before its object version is removed", e.upload)
-}
-
-// noChange is the error that a decide callback returns if the record needs no change.
-type noChange struct{}
-
-func (noChange) Error() string { return "object: nothing to do" }
 
 // versionRows holds the version rows that were read with a record.
 type versionRows []metadata.Version
@@ -78,48 +41,6 @@ func (r versionRows) below(seq uint64) *metadata.Version {
 	}
 	return best
 }
-
-// parseVersionID parses a client's version ID, which is "null" or 32 hex digits.
-func parseVersionID(s string) (metadata.VersionID, bool) {
-	var id metadata.VersionID
-	if s == NullVersion {
-		return id, true
-	}
-	if len(s) != 2*len(id) || strings.ToLower(s) != s {
-		return id, false
-	}
-	if _, err := hex.Decode(id[:], []byte(s)); err != nil {
-		return id, false
-	}
-	return id, id != metadata.VersionID{}
-}
-
-// formatVersionID formats id for clients.
-func formatVersionID(id metadata.VersionID) string {
-	if id == (metadata.VersionID{}) {
-		return NullVersion
-	}
-	return hex.EncodeToString(id[:])
-}
-
-// versionIDOf returns the ID by which clients know v.
-func versionIDOf(v *metadata.Version) string {
-	if v.ForeignID != "" {
-		return v.ForeignID
-	}
-	return formatVersionID(v.ID)
-}
-
-// newVersionID returns a version ID, which consists of the sequence number and a random salt.
-func newVersionID(seq uint64, salt [8]byte) metadata.VersionID {
-	var id metadata.VersionID
-	binary.BigEndian.PutUint64(id[:8], seq)
-	copy(id[8:], salt[:])
-	return id
-}
-
-// seqOf returns the sequence number encoded in a non-null version ID.
-func seqOf(id metadata.VersionID) uint64 { return binary.BigEndian.Uint64(id[:8]) }
 
 // findVersion returns the version with the given ID, which is either current or in r. If the
 // required row is not in r, missingSeq is its sequence number. Otherwise it is 0.

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ostraka/ostraka/metadata"
@@ -56,3 +57,38 @@ func withResult[T any](
 		return result
 	}
 }
+
+// needRow is the error that a decide callback returns to be called again with the version row seq.
+type needRow struct{ seq uint64 }
+
+func (e *needRow) Error() string {
+	return fmt.Sprintf("internal error: version %d of the object has not been loaded", e.seq)
+}
+
+// needRows is like needRow for several rows.
+type needRows []uint64
+
+func (e needRows) Error() string {
+	return fmt.Sprintf("internal error: versions %v of the object have not been loaded", []uint64(e))
+}
+
+// needNewestRow is like needRow for the newest noncurrent version.
+type needNewestRow struct{}
+
+func (needNewestRow) Error() string {
+	return "internal error: the newest noncurrent version of the object has not been loaded"
+}
+
+// needCompleted is the error that a decide callback returns if it would remove a version created by
+// a multipart upload. The upload must first be marked completed, so that a late retry of the
+// completion can tell that the completion was applied.
+type needCompleted struct{ upload metadata.UploadID }
+
+func (e *needCompleted) Error() string {
+	return fmt.Sprintf("object: upload %x must be marked as completed before its object version is removed", e.upload)
+}
+
+// noChange is the error that a decide callback returns if the record needs no change.
+type noChange struct{}
+
+func (noChange) Error() string { return "object: nothing to do" }

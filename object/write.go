@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tracing"
@@ -68,21 +65,6 @@ func (w *stagedData) allChunks(yield func(*chunkShards) bool) {
 		}
 	}
 }
-
-// chunkShards tracks the shard files of one chunk.
-type chunkShards struct {
-	index     uint32             // the chunk's number
-	group     placement.Group    // the drives of the chunk's partition
-	positions []int              // for each shard, the index of its drive in group
-	quorum    int                // the number of shards that must be durable
-	writers   []disk.ShardWriter // for each shard, its writer, or nil if the shard was not written
-}
-
-// persistTimeout is the time limit for a drive to make one shard durable.
-const persistTimeout = time.Minute
-
-// drive returns the number of the drive of shard j.
-func (c *chunkShards) drive(j int) uint16 { return c.group.Drives[c.positions[j]] }
 
 // checkWriteQuorum returns an Unavailable error unless a write quorum of the key's partition is
 // online, so that a request body is not read in vain. It returns Full instead if the quorum is
@@ -283,172 +265,4 @@ func sourceError(err error) error {
 		return err
 	}
 	return errs.As("object.body", errs.Incomplete, err)
-}
-
-// writeChunks encodes large data chunk by chunk. While a chunk is written, the previous one is
-// synced in the background, so that little is left to sync when the commit pins the shards.
-func (w *stagedData) writeChunks(ctx context.Context, loc *keyLocation, stored io.Reader) (err error) {
-	var syncing sync.WaitGroup
-	defer syncing.Wait()
-	for i := range w.data.Chunks() {
-		size := min(w.data.ChunkSize, w.data.Size-int64(i)*w.data.ChunkSize)
-		l := loc.layout
-		if i > 0 {
-			l = w.s.control.Layout() // Members may have changed during the upload.
-		}
-
-		// Record the chunk even after an error, so that abort finds its writers.
-		c, err := w.openChunk(ctx, l.Group(l.ChunkPartition(w.data.ID, i, loc.group.Partition)), i, size)
-		if i == 0 {
-			w.first = c
-		} else {
-			w.later = append(w.later, c)
-		}
-		if err != nil {
-			return err
-		}
-
-		if err := w.encodeChunk(ctx, &c, size, stored); err != nil {
-			return err
-		}
-		if i > 0 { // The commit itself syncs the first chunk.
-			syncing.Wait()
-			syncing.Go(func() { w.syncChunk(ctx, &c) })
-		}
-	}
-
-	w.data.Transforms, err = w.transforms.record()
-	if err != nil {
-		return err
-	}
-
-	w.persist = make([]*metadata.Persist, len(loc.group.Drives))
-	for shard, writer := range w.first.writers {
-		pos := w.first.positions[shard]
-		if writer != nil {
-			w.persist[pos] = &metadata.Persist{Data: *w.data, Index: uint8(shard)}
-		} else {
-			w.unwritten = append(w.unwritten, pos)
-		}
-	}
-	w.quorum = w.first.quorum
-	return nil
-}
-
-// openChunk creates the shard writers of one chunk. It fails if it cannot open a shard quorum.
-func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uint32, size int64) (chunkShards, error) {
-	profile := w.data.Profile
-	c := chunkShards{
-		index:     index,
-		group:     g,
-		positions: g.Places(profile, w.data.Width, w.data.ID),
-		quorum:    placement.ShardQuorum(profile, g.Spread),
-		writers:   make([]disk.ShardWriter, profile.N()),
-	}
-	fileSize := erasure.ShardFileSize(profile, size)
-	mayUseReserve := w.replaced.take(g, c.positions, profile, size)
-
-	var lastErr atomic.Value
-	var fullDrives atomic.Int32
-	each(profile.N(), profile.N(), func(shard int) {
-		drive, online := w.s.drives.Shards(c.drive(shard))
-		if !online {
-			return
-		}
-		// The timeout applies to the CreateShard call, not to the writer that it returns.
-		ctx, cancel := context.WithTimeout(ctx, w.s.c.CallTimeout)
-		defer cancel()
-		writer, err := drive.CreateShard(ctx, disk.ShardSpec{
-			ID:       erasure.ShardID{Data: w.data.ID, Chunk: index, Index: uint8(shard)},
-			FileSize: fileSize,
-			Owner:    shardOwner(w.addr),
-			Recoded:  mayUseReserve[shard],
-		})
-		if err == nil {
-			c.writers[shard] = writer
-			return
-		}
-		lastErr.Store(error(&errs.Error{Op: "object.open", Kind: errs.KindOf(err), Err: err}))
-		if errs.Is(err, errs.Full) {
-			fullDrives.Add(1)
-			w.fullDrive.Store(uint32(c.drive(shard)))
-		}
-	})
-
-	opened := 0
-	for _, writer := range c.writers {
-		if writer != nil {
-			opened++
-		}
-	}
-	if opened >= c.quorum {
-		return c, nil
-	}
-
-	kind := errs.Unavailable
-	if profile.N()-int(fullDrives.Load()) < c.quorum {
-		kind = errs.Full // The quorum is out of reach even if the offline drives return.
-	}
-	cause, _ := lastErr.Load().(error)
-	return c, &errs.Error{
-		Op:   "object.open",
-		Kind: kind,
-		Msg:  fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", opened, index, c.quorum),
-		Err:  cause,
-	}
-}
-
-// shardOwner returns the owner that shard files record for the data of a register.
-func shardOwner(a metadata.Address) erasure.Owner {
-	return erasure.Owner{Bucket: a.Bucket, Key: a.Key, Upload: a.Upload, Part: a.Part}
-}
-
-// encodeChunk streams one chunk into its writers. Failed writers are aborted and set to nil.
-func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64, stored io.Reader) error {
-	sinks := make([]erasure.Sink, len(c.writers))
-	for shard, writer := range c.writers {
-		if writer != nil {
-			sinks[shard] = writer
-		}
-	}
-	chunk := erasure.Chunk{Data: w.data.ID, Index: c.index, Profile: w.data.Profile, Size: size, Owner: shardOwner(w.addr)}
-	result, err := w.s.encoder.EncodeFlow(ctx, chunk, stored, c.quorum, sinks, w.flow)
-
-	for shard, shardErr := range result.Failed {
-		if shardErr == nil || c.writers[shard] == nil {
-			continue
-		}
-		w.s.log.Debug("stopped writing a shard to a slow or failed drive",
-			"drive", c.drive(shard), "data", w.data.ID, "chunk", c.index, "error", shardErr)
-		if errs.Is(shardErr, errs.Full) { // A remote drive reports this only now.
-			w.fullDrive.Store(uint32(c.drive(shard)))
-		}
-		c.writers[shard].Abort()
-		c.writers[shard] = nil
-	}
-
-	reencoding := w.replaced != nil
-	if full := w.fullDrive.Load(); err != nil && reencoding && full != 0 {
-		return errs.E("object.encode", errs.Full, fmt.Sprintf("drive %d is full", full))
-	}
-	return err
-}
-
-// syncChunk syncs the shards of a chunk after the first, ahead of the commit. It ignores failures,
-// because pin reports them during the commit.
-func (w *stagedData) syncChunk(ctx context.Context, c *chunkShards) {
-	each(len(c.writers), len(c.writers), func(shard int) {
-		if c.writers[shard] == nil {
-			return
-		}
-		drive, online := w.s.drives.Shards(c.drive(shard))
-		if !online {
-			return
-		}
-		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
-		defer cancel()
-		if err := drive.PersistChunk(ctx, w.data.ID, c.index); err != nil {
-			w.s.log.Debug("failed to sync a shard before the commit", "drive", c.drive(shard), "data", w.data.ID, "error", err)
-		}
-	})
 }

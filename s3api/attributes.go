@@ -129,3 +129,6 @@ func (c *call) headerCount(name string, missing int) (int, error) {
 	}
 	return int(n), nil
 }
+
+// attributeNames are the values of x-amz-object-attributes.
+var attributeNames = set("ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize")

@@ -7,7 +7,7 @@
 //	limits → address → header size → operation → signature → bucket → permission →
 //	expected owner → unknown parameters and headers → handler → response writer
 //
-// A PUT runs through handler.go (serve, answer), objects.go (putObject) and Store.Put, which reads
+// A PUT runs through handler.go (serve, process), objects.go (putObject) and Store.Put, which reads
 // the body through package auth and calls back (body.go, verifySums) before it commits.
 //
 // The package does not deal with how objects are stored, does not verify signatures itself, and

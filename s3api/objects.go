@@ -219,6 +219,3 @@ func (p *response) setVersion(i *object.Info) *response {
 }
 
 func quote(etag string) string { return `"` + etag + `"` }
-
-// attributeNames are the values of x-amz-object-attributes.
-var attributeNames = set("ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize")

@@ -254,3 +254,7 @@ func requestID() string {
 	}
 	return string(b[:])
 }
+
+// minStreamedSize is the minimum body size at which a response asks proxies to stream the body
+// instead of buffering it.
+const minStreamedSize = 1 << 20

@@ -39,8 +39,8 @@ var plantedRaces = []struct {
 				"if PLANTED { p.state = s }\ns, more = p.state, p.more"},
 	}, `impossible:\s+\S+ ListVersions .* omits`},
 	{"a listing continues after the ID null", []sourceEdit{
-		{"object/list.go", "&& !only {", "&& !only && !PLANTED {"},
-		{"object/list.go", "|| marker == NullVersion:", "|| marker == NullVersion && !PLANTED:"},
+		{"object/listversions.go", "&& !only {", "&& !only && !PLANTED {"},
+		{"object/listversions.go", "|| marker == NullVersion:", "|| marker == NullVersion && !PLANTED:"},
 	}, `impossible:\s+\S+ ListVersions |a listing repeats version`},
 	{"a repeated round reports an existing version as missing", []sourceEdit{
 		{"object/lock.go", "type roundState struct {", "type roundState struct {\nasked uint64"},

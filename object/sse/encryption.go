@@ -46,7 +46,8 @@ func (b *encryption) Record() metadata.Transform {
 // Encrypt returns the transform for one object or part. customer is used only with the Customer
 // method.
 func (k *KeyManager) Encrypt(ctx context.Context, at Location, s *Settings, customer crypt.Key) (object.Transform, error) {
-	key, wrapped := customer, []byte(nil)
+	key := customer
+	var wrapped []byte
 	if s.Method != Customer {
 		var err error
 		if key, wrapped, err = k.dataKey(ctx, &at, s); err != nil {

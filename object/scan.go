@@ -1,0 +1,141 @@
+package object
+
+import (
+	"context"
+	"sync"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/freshness"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
+)
+
+// This file scans the registers of a bucket in key order, for listings and for background work.
+
+// coverCache caches the covers of the current layout. A cover is a set of drives that includes a
+// read quorum of every partition, so a listing needs to query only those. Listings rotate through
+// several covers, each computed with a different salt, to spread their load.
+type coverCache struct {
+	mu           sync.Mutex // guards the fields below
+	layoutNumber uint64     // the layout that bySalt belongs to
+	turn         uint64     // counts the calls of get
+	bySalt       [coverSalts]*placement.Cover
+}
+
+const coverSalts = 8 // number of drive sets that listings rotate through
+
+// get returns the next cover of the layout l.
+func (c *coverCache) get(l *placement.Layout) (placement.Cover, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.layoutNumber != l.Number() {
+		c.layoutNumber = l.Number()
+		clear(c.bySalt[:])
+	}
+
+	c.turn++
+	salt := c.turn % coverSalts
+	if c.bySalt[salt] == nil {
+		cover, err := l.Cover(salt)
+		if err != nil {
+			return placement.Cover{}, err
+		}
+		c.bySalt[salt] = &cover
+	}
+	return *c.bySalt[salt], nil
+}
+
+// scan returns one page of registers or, if versions is set, of versions.
+func (s *Store) scan(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, versions bool) (metadata.ScanPage, error) {
+	if versions {
+		return s.scanWithRetry(ctx, op, b, o, s.meta.ScanVersions)
+	}
+	return s.scanWithRetry(ctx, op, b, o, s.meta.Scan)
+}
+
+// scanEach scans one page of objects or parts and calls visit for every item. If the scan must be
+// retried, it resumes after the last item passed to visit. This is safe because the earlier items
+// were read from a quorum of their epoch, just as if they had been returned in a shorter page.
+func (s *Store) scanEach(
+	ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, visit func(*metadata.ScanItem),
+) (metadata.ScanPage, error) {
+	var last metadata.ScanItem
+	visited := 0
+	o.Each = func(item *metadata.ScanItem) {
+		last.Address = item.Address
+		last.Prefix = item.Prefix
+		visited++
+		visit(item)
+	}
+
+	scanRest := func(ctx context.Context, cover placement.Cover, o metadata.ScanOptions) (metadata.ScanPage, error) {
+		if visited == 0 {
+			return s.meta.Scan(ctx, cover, o)
+		}
+
+		o.After = last.Address.Key
+		o.AfterPrefix = last.Prefix != nil
+		if o.AfterPrefix {
+			o.After = last.Prefix
+		}
+		o.From = last.Address.Part + 1
+		o.Limit -= visited
+		if o.Limit > 0 {
+			return s.meta.Scan(ctx, cover, o)
+		}
+
+		// The page is full. Only check whether more items follow.
+		o.Limit = 1
+		o.Each = nil
+		rest, err := s.meta.Scan(ctx, cover, o)
+		return metadata.ScanPage{Truncated: len(rest.Items) > 0, After: o.After, AfterPrefix: o.AfterPrefix}, err
+	}
+	return s.scanWithRetry(ctx, op, b, o, scanRest)
+}
+
+// scanFunc fetches one page from the drives of a cover.
+type scanFunc func(context.Context, placement.Cover, metadata.ScanOptions) (metadata.ScanPage, error)
+
+// scanWithRetry fetches a page by calling scan. If the bucket or a partition has a newer epoch, it
+// updates b and retries.
+func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, scan scanFunc) (metadata.ScanPage, error) {
+	var wait retryBudget
+	for {
+		l, err := s.layout(op)
+		if err != nil {
+			return metadata.ScanPage{}, err
+		}
+		cover, err := s.covers.get(l)
+		if err != nil {
+			return metadata.ScanPage{}, errs.Wrap("object."+op, err)
+		}
+
+		o.Bucket = b.ID
+		o.BucketEpoch = b.Epoch
+		page, err := scan(ctx, cover, o)
+		if err == nil {
+			// The replies show whether the request was authorized with outdated settings.
+			if _, err := freshness.AfterQuorum(ctx); err != nil {
+				return metadata.ScanPage{}, err
+			}
+			return page, nil
+		}
+
+		layoutReplaced := errs.Is(err, errs.Unavailable) && s.control.Layout().Number() != l.Number()
+		if !errs.Is(err, errs.Stale) && !layoutReplaced {
+			return page, errs.Wrap("object."+op, err)
+		}
+		loc := &keyLocation{bucket: *b, layout: l}
+		if err := s.follow(ctx, op, loc, false, &wait, err); err != nil {
+			return metadata.ScanPage{}, err
+		}
+		*b = loc.bucket
+	}
+}
+
+func bytesOrNil(s string) []byte {
+	if s == "" {
+		return nil
+	}
+	return []byte(s)
+}
