@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"errors"
 	"slices"
 	"time"
 
@@ -121,10 +122,9 @@ func (r *recoding) part(ctx context.Context, id metadata.UploadID, mp *manifestP
 		return nil, err
 	}
 	v := &metadata.Version{Kind: metadata.VersionPart, Size: mp.info.Size, ETag: mp.info.ETag, Checksums: mp.info.Checksums, ModTime: r.v.ModTime, Data: w.data}
-	var other *metadata.Data
 	done, err := w.commit(ctx, r.op, loc, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
-		if other = partData(base); other != nil {
-			return nil, r.conflict("another node has re-encoded the part")
+		if other := partData(base); other != nil {
+			return nil, &storedByOther{other, r.conflict("another node has re-encoded the part")}
 		}
 		next := *v
 		c := emptyChange(base)
@@ -133,10 +133,10 @@ func (r *recoding) part(ctx context.Context, id metadata.UploadID, mp *manifestP
 		c.Current = &next
 		return c, nil
 	})
-	switch {
-	case other != nil && errs.Is(err, errs.Conflict):
+	if other := dataStoredByOther(err); other != nil {
 		return other, nil
-	case err != nil:
+	}
+	if err != nil {
 		return nil, err
 	}
 	// If the upload was removed concurrently, the part is unreferenced and must be removed too.
@@ -153,6 +153,25 @@ func (r *recoding) part(ctx context.Context, id metadata.UploadID, mp *manifestP
 		return nil, r.conflict("the re-encoding was canceled")
 	}
 	return d, r.countRewritten(nil, d.Size)
+}
+
+// storedByOther is the error of a decide callback that finds its work done by another node.
+type storedByOther struct {
+	data     *metadata.Data // the other node's part or manifest
+	conflict error
+}
+
+func (e *storedByOther) Error() string { return e.conflict.Error() }
+func (e *storedByOther) Unwrap() error { return e.conflict }
+
+// dataStoredByOther returns the other node's data if an update has definitely failed with a
+// storedByOther error, and nil otherwise.
+func dataStoredByOther(err error) *metadata.Data {
+	var other *storedByOther
+	if errors.As(err, &other) && errs.Is(err, errs.Conflict) {
+		return other.data
+	}
+	return nil
 }
 
 func partData(st *metadata.State) *metadata.Data {
@@ -191,14 +210,12 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 		w.abort()
 		return nil, r.missingShardError(w, num)
 	}
-	var other *metadata.Data
 	_, err = w.commit(ctx, r.op, loc, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
-		other = nil
 		if base == nil || base.Current == nil || base.Current.Completed == nil {
 			return nil, r.conflict("the re-encoding was canceled")
 		}
-		if other = base.Current.Completed.Manifest; other != nil {
-			return nil, r.conflict("another node has already stored the re-encoded object's list of parts")
+		if other := base.Current.Completed.Manifest; other != nil {
+			return nil, &storedByOther{other, r.conflict("another node has already stored the re-encoded object's list of parts")}
 		}
 		c := emptyChange(base)
 		next, final := *base.Current, *base.Current.Completed
@@ -207,7 +224,7 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 		c.Current = &next
 		return c, nil
 	})
-	if other != nil && errs.Is(err, errs.Conflict) {
+	if other := dataStoredByOther(err); other != nil {
 		return other, nil
 	}
 	return w.data, err

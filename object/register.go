@@ -189,6 +189,7 @@ func (s *Store) updateBody(
 			if err := s.reload(ctx, op, loc, true, nil); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)
 			}
+			loc.checked = true
 		case errors.Is(err, errEventsFull):
 			if err := events.wait(ctx, s, op, loc); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)

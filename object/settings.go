@@ -65,13 +65,14 @@ func (s *Store) reapplyDefaults(ctx context.Context, op string, loc *keyLocation
 }
 
 // checkSettings completes the request's freshness.Check once a round has its promises. It returns
-// errBucketChanged if the round must be repeated with the current revision of the bucket.
+// errBucketChanged if the round must be repeated with the current revision of the bucket. It
+// keeps doing so until the update has reloaded loc, because a round can be repeated before its error
+// reaches the update.
 func (s *Store) checkSettings(ctx context.Context, loc *keyLocation) error {
 	changed, err := freshness.AfterQuorum(ctx)
 	if err != nil || !changed || loc.checked {
 		return err
 	}
-	loc.checked = true
 	b, _ := s.control.BucketByID(loc.bucket.ID)
 	if b.Epoch != loc.bucket.Epoch || b.Versioning != loc.bucket.Versioning || b.Config != loc.bucket.Config {
 		return errBucketChanged
