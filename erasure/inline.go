@@ -214,7 +214,8 @@ func VerifyInline(p Profile, id DataID, size int64, index int, row []byte) error
 	version := row[inlineVersionAt]
 	flags := row[inlineMandatoryAt]
 	if version != inlineVersion || flags&^inlineKnownMandatory != 0 {
-		return errs.E(op, errs.Unsupported, fmt.Sprintf("a shard of a small object has unsupported version %d or flags %#x", version, flags))
+		return errs.E(op, errs.Unsupported,
+			fmt.Sprintf("a shard of a small object has unsupported version %d or flags %#x", version, flags))
 	}
 	isExpectedShard := int(row[inlineIndexAt]) == index && row[inlineDataAt] == p.Data && row[inlineParityAt] == p.Parity
 	if !isExpectedShard || le.Uint16(row[inlineReservedAt:]) != 0 {

@@ -8,7 +8,9 @@ import "github.com/ostraka/ostraka/metadata/record"
 //
 // Until the new row is known to be chosen, it carries an undo record. That record describes the
 // previous state, and lists the data that becomes garbage once the row is chosen (Undo.Lost).
-func (a *Acceptor) replaceState(b *Batch, addr *Address, row *Row, ballot Ballot, s *State, method applyMethod, full []Version) (*Row, Usage, error) {
+func (a *Acceptor) replaceState(
+	b *Batch, addr *Address, row *Row, ballot Ballot, s *State, method applyMethod, full []Version,
+) (*Row, Usage, error) {
 	next := &Row{Ballot: ballot, State: *s}
 	edit := versionEdit{a: a, addr: addr, b: b}
 	var err error

@@ -107,9 +107,11 @@ func (l *listing) addReplies(m *merger, scans []driveScan, replies []*record.Nod
 			failed = append(failed, q.drives()...)
 			m.drop(q.drive)
 		case l.outdated(q, r):
-			return nil, errs.E(op, errs.Stale, "cannot continue the listing: this node and the drives have different versions of the layout")
+			return nil, errs.E(op, errs.Stale,
+				"cannot continue the listing: this node and the drives have different versions of the layout")
 		case r.Page.Truncated && len(r.Page.Entries) == 0: // Continuing would loop forever.
-			return nil, errs.E(op, errs.Unavailable, "cannot continue the listing: a drive returned an empty page but reported more entries")
+			return nil, errs.E(op, errs.Unavailable,
+				"cannot continue the listing: a drive returned an empty page but reported more entries")
 		case q.group == nil:
 			m.add(q.drive, &r.Page)
 		default:
