@@ -200,7 +200,7 @@ func TestSlotsOfADeadDestinationDriveAreReassigned(t *testing.T) {
 	m.must(&command{op: opBeginMoves, id: id, term: m.term(), move: moveCommand{moves: then}})
 	m.must(&command{op: opPublishMoves, id: id, term: m.term(), move: moveCommand{moves: then, spreads: []uint32{1}}})
 	g := m.s.Layout().Group(mv.Partition)
-	if former, _ := g.FormerAt(mv.Position); g.Drives[mv.Position] != successor || former != mv.From {
+	if former, _ := g.SourceAt(mv.Position); g.Drives[mv.Position] != successor || former != mv.From {
 		t.Fatalf("the position has drive %d with the source %d, want drive %d with %d", g.Drives[mv.Position], former, successor, mv.From)
 	}
 	m.must(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: []placement.Move{{Partition: mv.Partition, Position: mv.Position, From: mv.From, To: successor}}}})

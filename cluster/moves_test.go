@@ -88,7 +88,7 @@ func (m *moving) check() {
 				m.t.Fatalf("%s: the move %+v goes to a force-removed drive and has no successor", m.name, x)
 			}
 			g := l.Group(x.Partition)
-			former, _ := g.FormerAt(x.Position)
+			former, _ := g.SourceAt(x.Position)
 			switch {
 			case x.Joins() && x.State != placement.MovePublished:
 				n := 0

@@ -417,7 +417,7 @@ func (s *State) isSuccession(m placement.Move) bool {
 	if !s.Retired(m.From) || m.Partition >= s.layout.Partitions() || s.layout.TakesBack(m) {
 		return false
 	}
-	_, moving := s.layout.Group(m.Partition).FormerAt(m.Position)
+	_, moving := s.layout.Group(m.Partition).SourceAt(m.Position)
 	return moving
 }
 

@@ -73,7 +73,7 @@ func CreatorOf(replacements []Replacement, num uint16) (Replacement, bool) {
 // it existed. However, they and a plan can make it a member while its own replacement has no term.
 func MayHaveServed(l *placement.Layout, replacements []Replacement, num uint16) bool {
 	r, ok := CreatorOf(replacements, num)
-	return !ok || r.Term > 0 || len(l.PartitionsOf(num)) > 0 || len(l.FormerOf(num)) > 0
+	return !ok || r.Term > 0 || len(l.PartitionsOf(num)) > 0 || len(l.MovesFrom(num)) > 0
 }
 
 // Settings returns the operator's settings.

@@ -162,7 +162,7 @@ func (r rerouting) needsSuccessor(m placement.PlannedMove) bool {
 func (r rerouting) sourceOf(m placement.PlannedMove) uint16 {
 	source := m.From
 	if m.State != placement.MovePublished && r.lost(source) {
-		source, _ = r.layout.Group(m.Partition).FormerAt(m.Position)
+		source, _ = r.layout.Group(m.Partition).SourceAt(m.Position)
 	}
 	if r.lost(source) {
 		return 0
@@ -203,7 +203,7 @@ func (r rerouting) prefersSource(m placement.Move, c *chooser) bool {
 		return false
 	}
 	g := r.layout.Group(m.Partition)
-	if _, moving := g.FormerAt(m.Position); moving && m.Canceled() {
+	if _, moving := g.SourceAt(m.Position); moving && m.Canceled() {
 		return true // The slot cannot move elsewhere until its shards have arrived.
 	}
 	// Without a quorum, the source's outdated records may be the only ones left, and a return would
@@ -290,7 +290,7 @@ func (r rerouting) mayTakeSlot(m placement.Move) bool {
 	if r.lost(m.To) || r.isJoining(m.To) {
 		return false
 	}
-	if _, moving := r.layout.Group(m.Partition).FormerAt(m.Position); moving && r.lost(m.From) {
+	if _, moving := r.layout.Group(m.Partition).SourceAt(m.Position); moving && r.lost(m.From) {
 		_, err := r.layout.Swap(m.From, m.To, []uint32{m.Partition})
 		return err == nil
 	}

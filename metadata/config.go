@@ -263,8 +263,8 @@ type RepairRow struct {
 	State Ballot
 }
 
-// NewAsked generates a random nonzero value for RepairRow.Asked.
-func NewAsked() uint64 { return rand.Uint64() | 1 }
+// NewRepairToken generates a random nonzero value for RepairRow.Asked.
+func NewRepairToken() uint64 { return rand.Uint64() | 1 }
 
 // UnsettledRow identifies a register that has an unsettled write on this drive. A write is
 // unsettled until the drive learns whether any member is missing it. The unsettled write is either

@@ -4,3 +4,8 @@ package metadata
 //
 // Deprecated: Use EventHint.
 type Heard = EventHint
+
+// NewAsked is the previous name of NewRepairToken.
+//
+// Deprecated: Use NewRepairToken.
+func NewAsked() uint64 { return NewRepairToken() }

@@ -177,7 +177,7 @@ func (a *Acceptor) AddRepairs(rows []RepairRow) error {
 
 func (a *Acceptor) addRepair(r RepairRow, sync bool) error {
 	if r.Asked == 0 {
-		r.Asked = NewAsked()
+		r.Asked = NewRepairToken()
 	}
 	return a.editRepair("metadata.AddRepair", &r, sync, func(have repairEntry) repairEntry {
 		return repairEntry{positions: union(have.positions, r.Positions), token: r.Asked}

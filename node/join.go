@@ -36,8 +36,8 @@ type nodeFile struct {
 // maxNodeFileSize is the maximum size of the node file in bytes.
 const maxNodeFileSize = 4 << 10
 
-// Newcomer is an empty directory that is about to become a drive.
-type Newcomer struct {
+// PendingDrive is an empty directory that is about to become a drive.
+type PendingDrive struct {
 	Path     string
 	Drive    disk.ID
 	Capacity uint64 // size of its file system in bytes, or 0 if unknown
@@ -219,7 +219,7 @@ func (s *Set) Enter(cluster, node disk.ID) error {
 // Recruit turns empty directories into drives of this node. The callback must return a drive number
 // for each new drive, in order. It must return the same numbers if it is called again. After a
 // crash, call Recruit again to finish.
-func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.Context, []Newcomer) ([]uint16, error)) error {
+func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.Context, []PendingDrive) ([]uint16, error)) error {
 	const op = "node.Recruit"
 	node, cluster := s.Node(), s.Cluster()
 	if node.IsZero() || cluster.IsZero() {
@@ -233,7 +233,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 	if err := s.checkMetadataDirs(paths); err != nil {
 		return err
 	}
-	var list []Newcomer
+	var list []PendingDrive
 	for _, path := range paths {
 		if !slices.ContainsFunc(s.slots, func(sl *slot) bool { return sl.path == path }) {
 			return errs.E(op, errs.NotFound, path+" is not a configured drive path; add it to the configuration and restart")
@@ -260,7 +260,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 				"to use it on this node, delete its file %s",
 				path, b.Node, b.Cluster, disk.NodeFile))
 		}
-		n := Newcomer{Path: path, Drive: b.Drive}
+		n := PendingDrive{Path: path, Drive: b.Drive}
 		if du, err := s.fs.GetDiskUsage(path); err == nil {
 			n.Capacity = du.TotalBytes
 		}

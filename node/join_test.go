@@ -20,7 +20,7 @@ import (
 // numbering is a fake control plane that only assigns drive numbers.
 type numbering map[disk.ID]uint16
 
-func (n numbering) give(_ context.Context, list []node.Newcomer) (nums []uint16, _ error) {
+func (n numbering) give(_ context.Context, list []node.PendingDrive) (nums []uint16, _ error) {
 	for _, c := range list {
 		if n[c.Drive] == 0 {
 			n[c.Drive] = uint16(7 + len(n))
@@ -112,7 +112,7 @@ func TestInterruptedJoinDoesNotCreateACluster(t *testing.T) {
 	if err := s.Enter(disk.NewID(), disk.NewID()); err != nil {
 		t.Fatal(err)
 	}
-	err := s.Recruit(bg, paths, func(context.Context, []node.Newcomer) ([]uint16, error) {
+	err := s.Recruit(bg, paths, func(context.Context, []node.PendingDrive) ([]uint16, error) {
 		return nil, errs.E("test", errs.Unavailable, "no leader")
 	})
 	if !errs.Is(err, errs.Unavailable) {

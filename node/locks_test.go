@@ -29,7 +29,7 @@ func TestDriveLookupTakesNoProcessWideLock(t *testing.T) {
 	defer s.mu.Unlock()
 	fleet := NewFleet(FleetConfig{Local: s})
 	for num, want := range map[uint16]bool{1: true, 3: false} {
-		if _, ok := fleet.Replica(num); ok != want || s.OutOfRoom(num) {
+		if _, ok := fleet.Replica(num); ok != want || s.IsFull(num) {
 			t.Errorf("drive %d: found %v, want %v", num, ok, want)
 		}
 	}

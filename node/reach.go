@@ -105,10 +105,10 @@ func (r *Reach) recordProbe(n *probeState, err error) {
 // Changed returns a channel that receives a value after a node has become reachable or unreachable.
 func (r *Reach) Changed() <-chan struct{} { return r.changed }
 
-// Answers reports whether a node has responded recently. A node counts as reachable until its first
-// probe has finished. For an unreachable node, Answers also returns the error of the last probe.
+// IsReachable reports whether a node has responded recently. A node counts as reachable until its first
+// probe has finished. For an unreachable node, it also returns the error of the last probe.
 // That error can be nil if the node has just reappeared in gossip and has not been probed since.
-func (r *Reach) Answers(id disk.ID) (ok bool, why error) {
+func (r *Reach) IsReachable(id disk.ID) (ok bool, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	n := r.nodes[id]

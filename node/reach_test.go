@@ -31,10 +31,10 @@ func TestNodeIsReachableWhileItResponds(t *testing.T) {
 		}
 		want := func(what string, ok bool, why error) {
 			t.Helper()
-			if is, err := r.Answers(b); is != ok || !errors.Is(err, why) {
+			if is, err := r.IsReachable(b); is != ok || !errors.Is(err, why) {
 				t.Errorf("%s: answers %v, %v; want %v, %v", what, is, err, ok, why)
 			}
-			if is, _ := r.Answers(a); !is {
+			if is, _ := r.IsReachable(a); !is {
 				t.Errorf("%s: the other node is reported as unreachable", what)
 			}
 		}
@@ -69,7 +69,7 @@ func TestNodeDetectsThatItIsIsolated(t *testing.T) {
 			t.Error("Isolated is true before the first probe, want false")
 		}
 		r.Wait()
-		if _, why := r.Answers(disk.ID{2}); !r.Isolated() || !errors.Is(why, context.DeadlineExceeded) {
+		if _, why := r.IsReachable(disk.ID{2}); !r.Isolated() || !errors.Is(why, context.DeadlineExceeded) {
 			t.Errorf("with two unresponsive nodes: Isolated is %v and the cause %v, want true and a timeout", r.Isolated(), why)
 		}
 	})

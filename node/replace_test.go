@@ -451,7 +451,7 @@ func TestFullDriveReturnsWhenSpaceIsFreed(t *testing.T) {
 	for range 3 {
 		s.Check()
 	}
-	if p := s.Status()[1]; p.State != node.PathFull || p.Open || !s.OutOfRoom(2) || s.OutOfRoom(1) || ev.String() != "lost 2" {
+	if p := s.Status()[1]; p.State != node.PathFull || p.Open || !s.IsFull(2) || s.IsFull(1) || ev.String() != "lost 2" {
 		t.Fatalf("status: %+v, events: %v, want PathFull and \"lost 2\"", p, &ev)
 	}
 	if _, err := mem.Stat(leftover); !vfsx.IsNotExist(err) {

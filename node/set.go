@@ -238,8 +238,8 @@ func (s *Set) Shards(num uint16) (Drive, bool) {
 	return nil, false // Return an untyped nil, not an interface that holds a nil *disk.Drive.
 }
 
-// OutOfRoom reports whether the drive of that number is out of service because its disk is full.
-func (s *Set) OutOfRoom(num uint16) bool {
+// IsFull reports whether the drive of that number is out of service because its disk is full.
+func (s *Set) IsFull(num uint16) bool {
 	sl := s.claimant(num)
 	if sl == nil {
 		return false

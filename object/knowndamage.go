@@ -50,7 +50,7 @@ func ReportsDamage(row *metadata.RepairRow, parity uint8) bool {
 // NewVerifiedRequest returns a RepairRow.Asked for a register whose shards are intact on all online
 // drives. Such a row lists all members if the offline drive is in another partition, but reports no
 // damage. The value is even, and that of every other request is odd, so a later request overrides it.
-func NewVerifiedRequest() uint64 { return metadata.NewAsked() << 1 }
+func NewVerifiedRequest() uint64 { return metadata.NewRepairToken() << 1 }
 
 // damageKnowledge is the result of findDamage.
 type damageKnowledge uint8

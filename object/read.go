@@ -132,7 +132,7 @@ func (s *Store) callWithFallback(g placement.Group, position int, f func(node.Dr
 	if err == nil {
 		return nil
 	}
-	source, moving := g.FormerAt(position)
+	source, moving := g.SourceAt(position)
 	if !moving {
 		return err
 	}

@@ -253,8 +253,8 @@ func (l *Layout) Moved(moves []Move) *Layout {
 	return n
 }
 
-// FormerOf returns the unfinished moves whose source is the given drive.
-func (l *Layout) FormerOf(drive uint16) (list []Move) {
+// MovesFrom returns the unfinished moves whose source is the given drive.
+func (l *Layout) MovesFrom(drive uint16) (list []Move) {
 	for i, num := range l.sources {
 		if num == drive && num != 0 {
 			list = append(list, Move{uint32(i / l.N()), i % l.N(), num, l.table[i]})
@@ -285,7 +285,7 @@ func (l *Layout) WithoutLost(num uint16) (*Layout, error) {
 // is not in the layout, and Invalid if it is still a member or a source drive of any partition.
 func (l *Layout) Without(num uint16) (*Layout, error) {
 	const op = "placement.Without"
-	if list := l.FormerOf(num); len(list) > 0 {
+	if list := l.MovesFrom(num); len(list) > 0 {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d might still hold data: %d shard moves to other drives have not finished", num, len(list)))
 	}
 	return l.without(op, num)

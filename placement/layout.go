@@ -45,9 +45,9 @@ type Group struct {
 	Former []uint16
 }
 
-// FormerAt returns the source drive of the member with the given index. A source drive is the
+// SourceAt returns the source drive of the member with the given index. A source drive is the
 // previous member, and may still have some of the current member's shards.
-func (g Group) FormerAt(position int) (drive uint16, ok bool) {
+func (g Group) SourceAt(position int) (drive uint16, ok bool) {
 	if position >= len(g.Former) || g.Former[position] == 0 {
 		return 0, false
 	}

@@ -68,7 +68,7 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 				for p, row := range table {
 					g := x.Group(uint32(p))
 					for pos, want := range row {
-						if source, _ := g.FormerAt(pos); g.Drives[pos] != want.member || source != want.source {
+						if source, _ := g.SourceAt(pos); g.Drives[pos] != want.member || source != want.source {
 							t.Fatalf("seed %d: partition %d is %+v, want %v", seed, p, g, row)
 						}
 					}
@@ -84,8 +84,8 @@ func TestRandomMovesAgreeWithANaiveTable(t *testing.T) {
 			member := slices.ContainsFunc(table, func(row []naiveMoved) bool {
 				return slices.ContainsFunc(row, func(x naiveMoved) bool { return x.member == d.Num })
 			})
-			if len(l.FormerOf(d.Num)) > 0 != source {
-				t.Fatalf("seed %d: drive %d is the source of the moves %v, which differs from the model", seed, d.Num, l.FormerOf(d.Num))
+			if len(l.MovesFrom(d.Num)) > 0 != source {
+				t.Fatalf("seed %d: drive %d is the source of the moves %v, which differs from the model", seed, d.Num, l.MovesFrom(d.Num))
 			}
 			_, err := l.Without(d.Num)
 			_, lost := l.WithoutLost(d.Num)

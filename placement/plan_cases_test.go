@@ -384,7 +384,7 @@ func TestPlanKeepsPositionsWhoseShardsAreMoving(t *testing.T) {
 			begun := map[uint32]bool{}
 			for _, mv := range p.Moves {
 				was := l.Group(mv.Partition)
-				if _, waits := was.FormerAt(mv.Position); waits {
+				if _, waits := was.SourceAt(mv.Position); waits {
 					t.Fatalf("seed %d: the plan has the move %+v for a position whose shards are still moving", seed, mv)
 				}
 				if slices.Contains(was.Former, mv.To) {

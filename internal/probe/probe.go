@@ -43,7 +43,7 @@ func Locate(g placement.Group, d *metadata.Data) ([]Holders, error) {
 	holders := make([]Holders, len(positions))
 	for index, pos := range positions {
 		holders[index].Member = g.Drives[pos]
-		holders[index].Source, _ = g.FormerAt(pos)
+		holders[index].Source, _ = g.SourceAt(pos)
 	}
 	return holders, nil
 }

@@ -78,7 +78,7 @@ func New(c Config) *Engine {
 		u.CheckClock = control.CheckClock
 		u.ClockAhead = control.ClockAhead
 	}
-	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.OutOfRoom, e.Meta, c.Logger, c.Now
+	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.IsFull, e.Meta, c.Logger, c.Now
 	o.Events = eventSender{e}
 	o.OnRepair = func() { e.Healer.Nudge() }
 	o.Held = func(ctx context.Context) (*object.UsageReport, error) { return c.Cluster.Held(ctx, e.collectUsage) }

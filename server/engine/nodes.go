@@ -57,7 +57,7 @@ func (n *Nodes) Here(num uint16) bool {
 	if !far {
 		return true
 	}
-	ok, _ := n.Reach.Answers(at.Node)
+	ok, _ := n.Reach.IsReachable(at.Node)
 	return ok
 }
 
@@ -89,7 +89,7 @@ func Others(v *gossip.View) (list []disk.ID) {
 
 // Number registers new drives of this node with the control plane, and returns the drive numbers
 // that the control plane assigned to them.
-func (n *Nodes) Number(ctx context.Context, list []node.Newcomer) ([]uint16, error) {
+func (n *Nodes) Number(ctx context.Context, list []node.PendingDrive) ([]uint16, error) {
 	var drives []cluster.NewDrive
 	for _, d := range list {
 		drives = append(drives, cluster.NewDrive{ID: d.Drive, Capacity: d.Capacity})

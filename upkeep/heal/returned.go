@@ -333,7 +333,7 @@ func positionsToRepair(register *sweep.Register, comparedDrives []node.Drive, re
 
 	// If a member is the destination of an unfinished move, the move job copies its rows.
 	isMoveDestination := func(driveNum uint16) bool {
-		_, ok := register.Group.FormerAt(register.Group.Position(driveNum))
+		_, ok := register.Group.SourceAt(register.Group.Position(driveNum))
 		return ok
 	}
 	isMember := register.Group.Position(returnedDrive) >= 0

@@ -272,7 +272,7 @@ func (p *Passes) queueCrossDriveGarbage(
 				Address:   garbage.Address,
 				Partition: garbage.Partition,
 				Positions: []uint8{0},
-				Asked:     metadata.NewAsked(),
+				Asked:     metadata.NewRepairToken(),
 			}
 			if err := drive.AddRepair(ctx, row); err != nil {
 				return err

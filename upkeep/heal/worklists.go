@@ -92,7 +92,7 @@ func (l *Lists) queueForAllMembers(ctx context.Context, task *repairTask, group 
 // queueForPositions is like Lists.queueForAllMembers, but the repair row lists only the members
 // with the given indexes.
 func (l *Lists) queueForPositions(ctx context.Context, task *repairTask, group placement.Group, positions []uint8) error {
-	return l.queueRequest(ctx, task, group, positions, metadata.NewAsked())
+	return l.queueRequest(ctx, task, group, positions, metadata.NewRepairToken())
 }
 
 // withdrawDamageReport keeps a verified register listed, but lets its rows report no damage. Otherwise

@@ -210,7 +210,7 @@ func (l *Leaving) removeDisplaced(
 	if int(row.ID.Index) >= len(positions) {
 		return false, errs.E(op, errs.Corrupt, "a shard's index is out of range for its erasure profile")
 	}
-	if _, moving := chunkGroup.FormerAt(positions[row.ID.Index]); moving {
+	if _, moving := chunkGroup.SourceAt(positions[row.ID.Index]); moving {
 		return false, errs.E(op, errs.Busy, "cannot delete the old copy of a shard: it is still being moved to another drive")
 	}
 	dest, ok := l.Drive(chunkGroup.Drives[positions[row.ID.Index]])

@@ -14,7 +14,7 @@ import (
 // replacesRemovedDestination reports whether move assigns a successor to a force-removed drive that
 // was still receiving shards for that position.
 func (control *fakeMoveControl) replacesRemovedDestination(move placement.Move) bool {
-	_, moving := control.w.Control.Layout().Group(move.Partition).FormerAt(move.Position)
+	_, moving := control.w.Control.Layout().Group(move.Partition).SourceAt(move.Position)
 	return moving && control.w.Replaces.IsRetired(move.From)
 }
 

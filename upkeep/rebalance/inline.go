@@ -140,7 +140,7 @@ func (f *Filler) fetchMovingShards(ctx context.Context, dest node.Drive, shards 
 	bySource := make(map[uint16][]*inlineShardTask)
 	for _, shard := range shards {
 		positions := shard.Group.Places(shard.Data.Profile, shard.Data.Width, shard.Data.ID)
-		if driveNum, ok := shard.Group.FormerAt(positions[shard.Index]); ok {
+		if driveNum, ok := shard.Group.SourceAt(positions[shard.Index]); ok {
 			bySource[driveNum] = append(bySource[driveNum], shard)
 		}
 	}
@@ -199,7 +199,7 @@ func (f *Filler) fetchSources(ctx context.Context, dest node.Drive, shards []*in
 		for offset := 0; offset < totalShards && (mode != fetchMinimumSources || sourceCount < dataShards); offset++ {
 			shardIndex := (i + offset) % totalShards // spreads the load
 			driveNum := shard.Group.Drives[positions[shardIndex]]
-			source, moving := shard.Group.FormerAt(positions[shardIndex])
+			source, moving := shard.Group.SourceAt(positions[shardIndex])
 			if moving && mode != fetchAllMembers {
 				driveNum = source // the source drive still has most of its shards
 			}

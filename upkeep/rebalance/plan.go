@@ -45,7 +45,7 @@ func (p *MovePlan) pendingMoves(layout *placement.Layout) []placement.PlannedMov
 
 // continuesMove reports whether a move takes over a slot whose shards are still moving.
 func continuesMove(layout *placement.Layout, move placement.Move) bool {
-	_, moving := layout.Group(move.Partition).FormerAt(move.Position)
+	_, moving := layout.Group(move.Partition).SourceAt(move.Position)
 	return moving
 }
 
@@ -81,7 +81,7 @@ func (p *MovePlan) layoutAllowsMove(layout *placement.Layout, move placement.Mov
 	if !p.isLost(move.From) {
 		return false
 	}
-	if _, moving := group.FormerAt(move.Position); !moving {
+	if _, moving := group.SourceAt(move.Position); !moving {
 		return p.restoresQuorum(layout, move) && layout.MayMove(move) == nil
 	}
 	_, err := layout.Swap(move.From, move.To, []uint32{move.Partition})

@@ -160,7 +160,7 @@ func (b *spaceBudget) sample(ctx context.Context, driveNum uint16) *driveContent
 		return nil
 	}
 	if !complete {
-		slots := len(b.layout.PartitionsOf(driveNum)) + len(b.layout.FormerOf(driveNum))
+		slots := len(b.layout.PartitionsOf(driveNum)) + len(b.layout.MovesFrom(driveNum))
 		contents.byPartition = nil
 		contents.average = total / uint64(max(slots, 1))
 	}

@@ -186,7 +186,7 @@ func randomDeployment(rng *rand.Rand, l *placement.Layout) (*Facts, []modelObjec
 		o, missed := modelObject{group: l.Group(p)}, []uint16(nil)
 		for i, pos := range rng.Perm(l.N())[:profile.N()] {
 			num := o.group.Drives[pos]
-			if former, moving := o.group.FormerAt(pos); i >= placement.ShardQuorum(profile, o.group.Spread) && rng.IntN(8) == 0 {
+			if former, moving := o.group.SourceAt(pos); i >= placement.ShardQuorum(profile, o.group.Spread) && rng.IntN(8) == 0 {
 				missed = append(missed, num)
 			} else if moving && rng.IntN(2) == 0 {
 				o.holders = append(o.holders, former)

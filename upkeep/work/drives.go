@@ -247,7 +247,7 @@ func (b *BoundedDrives) Members(l *placement.Layout) (here []node.Drive, away []
 
 // Placed reports whether a drive is a member of any partition or the source of a move.
 func Placed(l *placement.Layout, num uint16) bool {
-	return len(l.PartitionsOf(num)) > 0 || len(l.FormerOf(num)) > 0
+	return len(l.PartitionsOf(num)) > 0 || len(l.MovesFrom(num)) > 0
 }
 
 // IsFull reports whether a local drive is full.

@@ -114,7 +114,7 @@ func (e *Env) VerifyShard(ctx context.Context, d node.Drive, c erasure.Chunk, j 
 // MoveSource returns the drive from which shards are still being moved to the member with the given
 // index. It returns nil if there is no such drive or the drive is offline.
 func (e *Env) MoveSource(g placement.Group, position int) node.Drive {
-	if num, ok := g.FormerAt(position); ok {
+	if num, ok := g.SourceAt(position); ok {
 		if d, ok := e.Drive(num); ok {
 			return d
 		}

@@ -140,7 +140,7 @@ func (m *Mesh) storageNodes() (list []disk.ID) {
 	}
 	var reachable, unreachable []disk.ID
 	for _, id := range list {
-		if ok, _ := m.reach.Answers(id); ok {
+		if ok, _ := m.reach.IsReachable(id); ok {
 			reachable = append(reachable, id)
 		} else {
 			unreachable = append(unreachable, id)

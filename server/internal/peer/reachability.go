@@ -22,7 +22,7 @@ func (m *Member) Reachable(id disk.ID) (ok bool, why string) {
 	if id == m.mesh.self {
 		return true, ""
 	}
-	ok, err := m.mesh.reach.Answers(id)
+	ok, err := m.mesh.reach.IsReachable(id)
 	if ok {
 		return true, ""
 	}
