@@ -1,44 +1,30 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
-	"sync"
+
+	"github.com/ostraka/ostraka/internal/parallel"
 )
 
 // resolveCandidates resolves undecided candidates, a few at a time. For each common prefix, it
 // looks for a live key under the prefix, which proves that the prefix must be listed.
 func (l *listing) resolveCandidates(ctx context.Context, list []candidate) error {
-	isResolved := func(c *candidate) bool {
-		return c.row != nil && c.chosen && (c.prefix == nil || l.live(&c.row.State))
+	var unresolved []*candidate
+	for i := range list {
+		c := &list[i]
+		isResolved := c.row != nil && c.chosen && (c.prefix == nil || l.live(&c.row.State))
+		if !isResolved {
+			unresolved = append(unresolved, c)
+		}
 	}
-	for len(list) > 0 && isResolved(&list[0]) {
-		list = list[1:]
-	}
-	if len(list) == 0 {
+	if len(unresolved) == 0 {
 		return nil
 	}
 
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxResolve)
-	failures := make([]error, len(list))
-	for i := range list {
-		cand := &list[i]
-		if isResolved(cand) {
-			continue
-		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			failures[i] = l.resolveCandidate(ctx, cand)
-		})
-	}
-	wg.Wait()
-	for _, err := range failures {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	failures := make([]error, len(unresolved))
+	parallel.For(len(unresolved), maxResolve, func(i int) { failures[i] = l.resolveCandidate(ctx, unresolved[i]) })
+	return cmp.Or(failures...)
 }
 
 // resolveCandidate determines the chosen state of one candidate. Afterward, the candidate's row is
