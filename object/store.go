@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/live"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
@@ -262,22 +263,7 @@ func (s *Store) cleanup(f func(ctx context.Context)) {
 }
 
 // each runs f for i in [0, n), at most limit at a time, and waits for all.
-func each(n, limit int, f func(i int)) {
-	if n == 1 {
-		f(0)
-		return
-	}
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, limit)
-	for i := range n {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			f(i)
-		})
-	}
-	wg.Wait()
-}
+func each(n, limit int, f func(i int)) { parallel.For(n, limit, f) }
 
 // Flush waits for the background cleanups of finished requests.
 func (s *Store) Flush(ctx context.Context) error {
