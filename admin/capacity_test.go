@@ -106,9 +106,9 @@ func TestDoubtfulRecordsAreNotReportedAsReadable(t *testing.T) {
 		doubtful int
 	}{
 		{"three nodes, all here", hosts(t, p, 1, 1, 1, 1, 1, 1), nil, 0},
-		{"three nodes, one drive away", hosts(t, p, 1, 1, 1, 1, 1, 1), []uint16{1}, 342},
-		{"one machine, one drive away", layoutOf(t, p, 6), []uint16{1}, 0},
-		{"one machine, two drives away", layoutOf(t, p, 6), []uint16{1, 4}, 342},
+		{"three nodes, one drive offline", hosts(t, p, 1, 1, 1, 1, 1, 1), []uint16{1}, 342},
+		{"one machine, one drive offline", layoutOf(t, p, 6), []uint16{1}, 0},
+		{"one machine, two drives offline", layoutOf(t, p, 6), []uint16{1, 4}, 342},
 	} {
 		r := assessRedundancy(c.l, func(num uint16) bool { return !slices.Contains(c.away, num) }, all, o)
 		if r.Doubtful != c.doubtful || (c.doubtful > 0) == strings.Contains(r.String(), "all data can be read") ||

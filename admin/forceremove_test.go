@@ -81,10 +81,10 @@ func TestForceRemoveRequiresAcceptingDataLoss(t *testing.T) {
 		{name: "with a loss that is accepted", body: `{"drives":[2],"accept_loss":true}`,
 			change: func(_ *fake, p *fakePlanner) { p.losses = []string{"much"} }, status: 200,
 			has: []string{`"much"`}, did: []string{"give up [2]"}},
-		{name: "what has shards that others lack", body: `{"drives":[2]}`, change: func(f *fake, _ *fakePlanner) {
+		{name: "a drive with shards that others lack", body: `{"drives":[2]}`, change: func(f *fake, _ *fakePlanner) {
 			f.outstanding.Wants = []health.Want{{Partition: 1, Drives: []uint16{3, 4}, Registers: 9}}
 		}, status: 412, has: []string{"9 records might be unreadable without drive 2"}},
-		{name: "what lacks shards itself", body: `{"drives":[2]}`, change: func(f *fake, _ *fakePlanner) {
+		{name: "a drive that lacks shards itself", body: `{"drives":[2]}`, change: func(f *fake, _ *fakePlanner) {
 			f.outstanding.Wants = []health.Want{{Partition: 1, Drives: []uint16{2}, Registers: 9}}
 		}, status: 200, did: []string{"give up [2]"}},
 		{name: "while too few others are up to date", body: `{"drives":[2]}`,

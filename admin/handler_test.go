@@ -150,9 +150,9 @@ func TestResponses(t *testing.T) {
 	}{
 		{name: "live", target: "/-/live", status: 200, has: []string{`"live"`}},
 		{name: "ready", target: "/-/ready", status: 200, has: []string{`"ready"`}},
-		{name: "ready without a leader says so", target: "/-/ready", change: func(f *fake) { f.leaderless = true }, status: 200, has: []string{`"ready"`, `"no_leader"`, "drive 3 is away"}},
+		{name: "ready without a leader reports it", target: "/-/ready", change: func(f *fake) { f.leaderless = true }, status: 200, has: []string{`"ready"`, `"no_leader"`, "drive 3 is away"}},
 		{name: "metrics without a leader", target: "/-/metrics", change: func(f *fake) { f.leaderless = true }, status: 200, has: []string{"ostraka_control_plane_leader 0"}},
-		{name: "not ready says why", target: "/-/ready", change: func(f *fake) { f.ready = errs.E("x", errs.Unavailable, "too few drives") }, status: 503, has: []string{"too few drives"}},
+		{name: "not ready reports the reason", target: "/-/ready", change: func(f *fake) { f.ready = errs.E("x", errs.Unavailable, "too few drives") }, status: 503, has: []string{"too few drives"}},
 		{name: "metrics of buckets", target: "/-/metrics", change: func(f *fake) {
 			at := time.Unix(50, 0)
 			f.known = &Usage{Exact: &at, Buckets: []BucketUsage{{Bucket: "b", Objects: 2, Versions: 3, Bytes: 30, Noncurrent: 1, NoncurrentBytes: 10, DeleteMarkers: 4, Uploads: 5, UploadBytes: 6}}}
@@ -164,12 +164,12 @@ func TestResponses(t *testing.T) {
 			`ostraka_requests_total{code="SlowDown",operation="PutObject",status="503"} 1`, `ostraka_quorum_failures_total{kind="unavailable"} 1`,
 			`ostraka_quorum_failures_total{kind="outcome unknown"} 0`, "go_goroutines"}},
 		{name: "status", target: "/-/admin/v1/status", status: 200, has: []string{`"path": "/d2"`, `"absent"`, "its directory is gone", `"repair_backlog": 7`}},
-		{name: "status of nobody", target: "/-/admin/v1/status", change: func(f *fake) { f.id = auth.Identity{Anonymous: true} }, status: 403},
+		{name: "status for an anonymous caller", target: "/-/admin/v1/status", change: func(f *fake) { f.id = auth.Identity{Anonymous: true} }, status: 403},
 		{name: "status of a user that is not root", target: "/-/admin/v1/status", change: func(f *fake) { f.id.Root = false }, status: 403},
 		{name: "status with a bad signature", target: "/-/admin/v1/status", change: func(f *fake) { f.signed = errs.E("auth", errs.Denied, "no") }, status: 403},
 		{name: "an object", target: "/-/admin/v1/object?bucket=b&key=k", change: func(f *fake) { f.inspect = inspection }, status: 200,
 			has: []string{`"whole": false`, `"state": "offline"`, `"path": "/d2"`, `"detail": "gone"`}},
-		{name: "an object that is not there", target: "/-/admin/v1/object?bucket=b&key=k", status: 404, has: []string{"no such object"}},
+		{name: "a missing object", target: "/-/admin/v1/object?bucket=b&key=k", status: 404, has: []string{"no such object"}},
 		{name: "an object without key", target: "/-/admin/v1/object?bucket=b", status: 400},
 		{name: "nothing", target: "/-/other", status: 404},
 	} {

@@ -55,9 +55,9 @@ func TestCallerCanQueryOwnPermissions(t *testing.T) {
 	}{
 		{name: "in a bucket, and of the store", query: "actions=s3:PutObject,s3:GetObject,s3:DeleteObject,s3:GetBucketTagging,admin:GetInfo,admin:GetUsage&resource=arn:aws:s3:::photos/x/*", status: 200,
 			may: map[string]bool{"s3:PutObject": true, "s3:GetObject": true, "s3:DeleteObject": false, "s3:GetBucketTagging": false, "admin:GetInfo": true, "admin:GetUsage": false}},
-		{name: "a bucket that is not there", query: "actions=s3:CreateBucket&resource=arn:aws:s3:::new", status: 200, may: map[string]bool{"s3:CreateBucket": true}},
+		{name: "a missing bucket", query: "actions=s3:CreateBucket&resource=arn:aws:s3:::new", status: 200, may: map[string]bool{"s3:CreateBucket": true}},
 		{name: "without a resource", query: "actions=iam:CreateUser", status: 200, may: map[string]bool{"iam:CreateUser": true}},
-		{name: "what cannot be decided is no refusal", query: "actions=s3:ListBucket&resource=arn:aws:s3:::photos/x/*", status: 503},
+		{name: "an undecidable request is not denied", query: "actions=s3:ListBucket&resource=arn:aws:s3:::photos/x/*", status: 503},
 		{name: "no action", query: "actions=", status: 400},
 		{name: "another parameter", query: "actions=iam:CreateUser&user=root", status: 400},
 		{name: "too many", query: "actions=" + strings.Repeat("s3:x,", 64) + "s3:x", status: 400},

@@ -47,14 +47,14 @@ func TestStartedMembershipChangeBlocksWithoutItsDrives(t *testing.T) {
 		stands  bool
 		until   string
 	}{
-		{"all are here", nil, nil, false, ""},
-		{"the newcomer is away, and the members hold", []uint16{to}, nil, false, ""},
-		{"two are away that stay", g.Drives[4:6], nil, false, ""},
-		{"three are away that stay", g.Drives[3:6], nil, true, "one of drives"},
-		{"two that stay are away, and the newcomer", []uint16{g.Drives[4], g.Drives[5], to}, nil, true, "one of drives"},
-		{"who leaves is away, and one that stays, and the newcomer", []uint16{g.Drives[0], g.Drives[5], to}, nil, false, ""},
-		{"who leaves never comes back", []uint16{g.Drives[0]}, g.Drives[:1], false, ""},
-		{"five of six are away", g.Drives[:5], nil, true, "enough of drives"},
+		{"all drives online", nil, nil, false, ""},
+		{"the destination drive is offline, and the members have a quorum", []uint16{to}, nil, false, ""},
+		{"two remaining members are offline", g.Drives[4:6], nil, false, ""},
+		{"three remaining members are offline", g.Drives[3:6], nil, true, "one of drives"},
+		{"two remaining members and the destination are offline", []uint16{g.Drives[4], g.Drives[5], to}, nil, true, "one of drives"},
+		{"the source, one remaining member and the destination are offline", []uint16{g.Drives[0], g.Drives[5], to}, nil, false, ""},
+		{"the source drive never returns", []uint16{g.Drives[0]}, g.Drives[:1], false, ""},
+		{"five of six are offline", g.Drives[:5], nil, true, "enough of drives"},
 		{"all others never come back", g.Drives[1:], g.Drives[1:], true, ""},
 	} {
 		here := func(num uint16) bool { return !slices.Contains(c.away, num) }

@@ -61,7 +61,7 @@ func TestTamperedRequestsAreRejected(t *testing.T) {
 		"two payload hashes":  {func(r *http.Request) { r.Header.Add("X-Amz-Content-Sha256", UnsignedPayload) }, ReasonInvalidRequest},
 		"date":                {func(r *http.Request) { r.Header.Set("X-Amz-Date", "20130524T000001Z") }, ReasonSignatureDoesNotMatch},
 		"date of another day": {func(r *http.Request) { r.Header.Set("X-Amz-Date", "20130523T235959Z") }, ReasonAuthorizationHeaderMalformed},
-		"date that is none":   {func(r *http.Request) { r.Header.Set("X-Amz-Date", "yesterday") }, ReasonAccessDenied},
+		"invalid date":        {func(r *http.Request) { r.Header.Set("X-Amz-Date", "yesterday") }, ReasonAccessDenied},
 		"no date":             {func(r *http.Request) { r.Header.Del("X-Amz-Date") }, ReasonAccessDenied},
 		"unsigned Date": {func(r *http.Request) {
 			r.Header.Del("X-Amz-Date")
@@ -429,11 +429,11 @@ func TestPlainBodies(t *testing.T) {
 }
 
 var readers = map[string]func(io.Reader) io.Reader{
-	"whole":        func(r io.Reader) io.Reader { return r },
-	"by bytes":     iotest.OneByteReader,
-	"by halves":    iotest.HalfReader,
-	"EOF at once":  iotest.DataErrReader,
-	"byte and EOF": func(r io.Reader) io.Reader { return iotest.DataErrReader(iotest.OneByteReader(r)) },
+	"whole":         func(r io.Reader) io.Reader { return r },
+	"by bytes":      iotest.OneByteReader,
+	"by halves":     iotest.HalfReader,
+	"immediate EOF": iotest.DataErrReader,
+	"byte and EOF":  func(r io.Reader) io.Reader { return iotest.DataErrReader(iotest.OneByteReader(r)) },
 }
 
 func TestChunkedBodies(t *testing.T) {

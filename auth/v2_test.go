@@ -115,7 +115,7 @@ func TestAWSVersion2PresignedExample(t *testing.T) {
 	for name, r := range map[string]*http.Request{
 		"another operation":   request("&acl"),
 		"another version":     request("&versionId=1"),
-		"an answer's header":  request("&response-content-type=text/html"),
+		"a response header":   request("&response-content-type=text/html"),
 		"a header":            request("", "X-Amz-Copy-Source: /other/secret"),
 		"a header in query":   request("&x-amz-copy-source=/other/secret"),
 		"a header in capital": request("&X-Amz-Acl=public-read"),
@@ -204,7 +204,7 @@ func TestTamperedVersion2RequestsAreRejected(t *testing.T) {
 		"added payload hash":  {set("X-Amz-Content-Sha256", UnsignedPayload), ReasonSignatureDoesNotMatch},
 		"date":                {set("Date", "Fri, 24 May 2013 00:00:01 GMT"), ReasonSignatureDoesNotMatch},
 		"the same in x-amz-":  {set("X-Amz-Date", v2Now), ReasonSignatureDoesNotMatch},
-		"date that is none":   {set("Date", "1369353600"), ReasonAccessDenied},
+		"invalid date":        {set("Date", "1369353600"), ReasonAccessDenied},
 		"no date":             {func(r *http.Request) { r.Header.Del("Date") }, ReasonAccessDenied},
 		"two dates":           {func(r *http.Request) { r.Header.Add("Date", v2Now) }, ReasonAccessDenied},
 		"a token":             {set("X-Amz-Security-Token", "token+/="), ReasonSignatureDoesNotMatch},

@@ -78,7 +78,7 @@ func TestGateRedirectsBrowsersToTheConsole(t *testing.T) {
 		{name: "a person behind a proxy", places: proxied(), to: "https://console.example.net/"},
 		{name: "a proxy without a public console", places: &Places{Scheme: "http", ConsolePort: "9001", S3Port: "9000", PublicHosts: []string{"store.lan:9000"}}},
 		{name: "a client that lists buckets", signed: "AWS4-HMAC-SHA256 …"},
-		{name: "a client that does not say what it reads", accept: "*/*"},
+		{name: "a client without an Accept header", accept: "*/*"},
 		{name: "a presigned list of buckets", path: "/?X-Amz-Signature=x"},
 		{name: "an object", path: "/bucket/index.html"},
 		{name: "the website of a bucket", host: "site.s3.store.lan"},

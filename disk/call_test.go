@@ -50,7 +50,7 @@ func TestStartedCallsAreBoundedAndCompleteOnce(t *testing.T) {
 			close(c.letGo)
 			synctest.Wait()
 			if len(c.done) != limit || len(d.gate.workers) != maxIdleWorkers {
-				t.Errorf("%d answers and %d workers, want %d and %d", len(c.done), len(d.gate.workers), limit, maxIdleWorkers)
+				t.Errorf("%d results and %d workers, want %d and %d", len(c.done), len(d.gate.workers), limit, maxIdleWorkers)
 			}
 			for range len(c.done) {
 				if err := <-c.done; errs.Is(err, errs.Drive) != fails {
@@ -82,7 +82,7 @@ func TestAbandonedResultIsReleased(t *testing.T) {
 			close(letGo)
 			synctest.Wait()
 			if wantKind(t, err, kind); got != 0 || dropped != 7 {
-				t.Errorf("got %d, and %d was given back; want 0 and 7", got, dropped)
+				t.Errorf("got %d, and %d was released; want 0 and 7", got, dropped)
 			}
 		})
 	}

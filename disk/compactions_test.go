@@ -55,7 +55,7 @@ func (b *backlog) want(t *testing.T, when string, begun int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.begun != begun {
-		t.Errorf("%s: %d of those that waited have begun, want %d", when, b.begun, begun)
+		t.Errorf("%s: %d waiting compactions have started, want %d", when, b.begun, begun)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestCompactionsAreDelayedAfterOpen(t *testing.T) {
 		}
 		time.Sleep(compactionStartDelay - time.Millisecond)
 		synctest.Wait()
-		b.want(t, "before the time", 0)
+		b.want(t, "before the delay has passed", 0)
 		time.Sleep(compactionPollInterval)
 		synctest.Wait()
 		b.want(t, "after it", 1)

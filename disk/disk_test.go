@@ -408,7 +408,7 @@ func TestOnlyWritersIdleForADayAreAborted(t *testing.T) {
 		return d.Info().Writing == 2 && err == nil && !slices.Contains(names, shardName(left.spec().ID))
 	})
 	if err := slow.Write(bg, make([]byte, 4096)); err != nil {
-		t.Errorf("one that was touched two minutes ago: %v", err)
+		t.Errorf("a writer that was used two minutes ago: %v", err)
 	}
 	if _, err := erasure.NewEncoder(erasure.EncoderOptions{}).Encode(bg, b.chunk(), bytes.NewReader(b.bytes), 1, []erasure.Sink{fresh}); err != nil {
 		t.Fatalf("a writer that was created two minutes ago: %v", err)
@@ -586,7 +586,7 @@ func TestSweepRemovesOnlyUnpersistedFiles(t *testing.T) {
 		}
 	}
 	if _, err := fs.Stat(stray); err != nil {
-		t.Errorf("a file that is no shard was removed: %v", err)
+		t.Errorf("a file that is not a shard was removed: %v", err)
 	}
 	if n := d.Info().Swept; n > uint64(len(unfinished)) || n == 0 {
 		t.Errorf("swept %d files, want up to %d", n, len(unfinished))
@@ -851,7 +851,7 @@ func TestDeadManifestIsLeftToRepair(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := manifest.check(d); err != nil {
-				t.Errorf("the manifest, which the upload still names: %v", err)
+				t.Errorf("the manifest that the upload still references: %v", err)
 			}
 			if rows, err := d.Garbage(bg, clock.Now().Add(time.Hour), 10); err != nil || len(rows) != 0 {
 				t.Errorf("garbage left: %+v, %v, want none", rows, err)

@@ -315,7 +315,7 @@ func TestAFailedReadIsNotSticky(t *testing.T) {
 }
 
 func TestAFullDisk(t *testing.T) {
-	t.Run("under a shard file costs that shard", func(t *testing.T) {
+	t.Run("under a shard file loses only that shard", func(t *testing.T) {
 		for _, kind := range []errorfs.OpKind{errorfs.OpFileWrite, errorfs.OpCreate, errorfs.OpFileSyncData} {
 			var on atomic.Bool
 			d := makeDrive(t, wrapFaults(vfs.NewMem(), failWhile(&on, shardsDir, syscall.ENOSPC, kind)), testOptions())
@@ -477,7 +477,7 @@ func everyFlip(t *testing.T, rng *rand.Rand, image *vfs.MemFS, o Options, acked 
 			mustClose(t, d)
 		}
 	}
-	t.Logf("retired %d, refused %d, served in full %d; found in %v", retired, refused, served, kinds)
+	t.Logf("retired %d, rejected %d, fully readable %d; found in %v", retired, refused, served, kinds)
 	if retired == 0 || kinds[".log"] == 0 || kinds[".sst"]+kinds[".blob"] == 0 {
 		t.Error("the test did not reach damage in both a log and a table")
 	}
@@ -505,7 +505,7 @@ func TestOpenFailsWithoutDatabase(t *testing.T) {
 			}
 		})
 	}
-	t.Run("that of another drive", func(t *testing.T) {
+	t.Run("the database of another drive", func(t *testing.T) {
 		fs := vfs.NewMem()
 		mustClose(t, makeDrive(t, fs, testOptions()))
 		id := testIdentity(3)
@@ -669,7 +669,7 @@ func TestOpenFailsCleanlyIfAListingFails(t *testing.T) {
 			mustClose(t, openDrive(t, fs.FS, testOptions()))
 		}
 		if !hit {
-			t.Logf("an opening lists %d times", i)
+			t.Logf("opening the drive made only %d directory listings", i)
 			if i < 2 {
 				t.Error("the last listing was not failed")
 			}

@@ -454,7 +454,7 @@ func (m *opImage) checkAfter(t *testing.T, where string, fs vfs.FS, r *opRequest
 			if _, err := r.run(fs, d); err != nil && !errs.Is(err, errs.Exists) {
 				t.Errorf("%s, then a crash: repeating the request: %v", where, err)
 			}
-			m.checkState(t, where+", made again", d, r, true)
+			m.checkState(t, where+", recreated", d, r, true)
 		}
 		mustClose(t, d)
 		return

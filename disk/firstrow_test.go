@@ -81,7 +81,7 @@ func TestDeletedRowsAreSkippedOnlyOnce(t *testing.T) {
 	for look, want := range []uint64{100, 0, 0} {
 		it := iterTo(t, s, "y")
 		if found, passed := it.First(), it.it.Stats().InternalStats.PointCount; found || passed != want {
-			t.Errorf("look %d: found a row: %v, behind %d deleted ones; want none, and %d", look, found, passed, want)
+			t.Errorf("lookup %d: found a row: %v, after %d deleted ones; want none, and %d", look, found, passed, want)
 		}
 		it.Close()
 	}

@@ -85,7 +85,7 @@ func TestSpaceUsedByOthersIsDetectedBeforeTheReserveIsGone(t *testing.T) {
 	}
 	wantKind(t, err, errs.Full)
 	if n > 10 {
-		t.Errorf("after %d shards of 16 KB, want a look once a sixteenth of 1.6 MB is taken", n)
+		t.Errorf("after %d shards of 16 KB, want a free space check once a sixteenth of 1.6 MB is used", n)
 	}
 }
 
@@ -144,7 +144,8 @@ func TestShardsLeaveSpaceForCompactions(t *testing.T) {
 		clock.Add(2 * time.Second)
 		err := newBody(rng, 9000, false).put(d)
 		if got := errs.Is(err, errs.Full); got != c.full || d.Full() != c.full || !c.full && err != nil {
-			t.Errorf("with %d bytes free, and 2.4 MB of small bodies to compact here and %d beside: %v, full %v; want full %v", c.avail, c.beside, err, d.Full(), c.full)
+			t.Errorf("with %d bytes free, 2.4 MB of inline data to compact here and %d on other drives: %v, full %v; want full %v",
+				c.avail, c.beside, err, d.Full(), c.full)
 		}
 	}
 }

@@ -112,7 +112,7 @@ func TestInspectClassifiesDirectories(t *testing.T) {
 		{"nothing there", func(*vfs.MemFS) {}, Missing, "mount"},
 		{"an empty directory", func(fs *vfs.MemFS) { mkdir(t, fs, "d") }, Empty, ""},
 		{"a fresh file system", func(fs *vfs.MemFS) { mkdir(t, fs, "d/lost+found") }, Empty, ""},
-		{"what a crashed Format leaves", func(fs *vfs.MemFS) {
+		{"the leftovers of a crashed Format", func(fs *vfs.MemFS) {
 			mkdir(t, fs, "d")
 			writeFile(t, fs, "d/x", nil)
 			fs.Rename("d/x", "d/"+identityFile+".tmp")
@@ -203,7 +203,7 @@ func TestDriveSwappedInAtTheSamePathIsNotRetired(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.SetRetired(bg, "rows are damaged"); StatusOf(err) != WrongDrive {
-		t.Errorf("%v, want that another drive is there", err)
+		t.Errorf("got %v, want an error about another drive in the directory", err)
 	}
 	if in := Inspect(fs, "d"); in.Identity == nil || in.Identity.Drive != next.Drive || in.Identity.Retired != "" {
 		t.Errorf("the identity of the other drive was replaced: %+v", in.Identity)

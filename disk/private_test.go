@@ -41,6 +41,6 @@ func TestDirectoriesArePrivate(t *testing.T) {
 		}
 	}
 	if dirs < 2 {
-		t.Errorf("%d directories on a drive, want the records and the shards", dirs)
+		t.Errorf("the drive has %d directories, want those for the records and the shards", dirs)
 	}
 }

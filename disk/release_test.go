@@ -64,7 +64,7 @@ func TestACloseLeavesNoShardFileOpen(t *testing.T) {
 			t.Errorf("%d shard files are open, want 0", n)
 		}
 	}
-	t.Run("while the file is made", func(t *testing.T) {
+	t.Run("while the file is created", func(t *testing.T) {
 		h, d, b := start(t, "create")
 		created, closed := make(chan error, 1), make(chan error, 1)
 		go func() { _, err := d.CreateShard(bg, b.spec()); created <- err }()

@@ -47,7 +47,7 @@ func TestScrubFindsEveryDamage(t *testing.T) {
 		inline bool
 		kind   errs.Kind
 	}{
-		{"the file is gone", func(t *testing.T, fs *vfs.MemFS, d *Drive, b, _ body) {
+		{"the file is missing", func(t *testing.T, fs *vfs.MemFS, d *Drive, b, _ body) {
 			if err := fs.Remove(d.shardPath(b.spec().ID)); err != nil {
 				t.Fatal(err)
 			}

@@ -280,7 +280,7 @@ func TestCopyInlineDerivesAnyRowFromAnyOther(t *testing.T) {
 	}
 	first, err := EncodeCopy(p, id, body)
 	if err != nil || !bytes.Equal(first, want[0]) {
-		t.Fatalf("the first is %x, %v, want %x", first, err, want[0])
+		t.Fatalf("the first copy is %x, %v, want %x", first, err, want[0])
 	}
 	for of, row := range want {
 		for index := range want {

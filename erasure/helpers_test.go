@@ -131,7 +131,7 @@ func sample(t testing.TB, n int) (skip func() bool) {
 		return func() bool { return false }
 	}
 	at := rand.IntN(n)
-	t.Logf("one of %d, from %d on", n, at)
+	t.Logf("testing one of every %d cases, starting at %d", n, at)
 	return func() bool { at++; return at%n != 0 }
 }
 

@@ -38,7 +38,7 @@ func TestReaddressedNodesSuggestJoinFlags(t *testing.T) {
 		}
 		for _, what := range []string{"z2", "at " + was, "--join HOST:PORT", "--cluster-secret-file"} {
 			if status != 503 || !strings.Contains(r.Reason, what) {
-				return fmt.Errorf("status %d, and %q says nothing of %s", status, r.Reason, what)
+				return fmt.Errorf("status %d, and %q does not mention %s", status, r.Reason, what)
 			}
 		}
 		return nil

@@ -138,7 +138,7 @@ func awsCompletions(t *testing.T, s *server) {
 	}{
 		{"written meanwhile", nothing, write("a"), "", "PreconditionFailed", 412},
 		{"deleted meanwhile", write("a"), remove, "", "ConditionalRequestConflict", 409},
-		{"the former ETag", write("a"), write("b"), "before", "PreconditionFailed", 412},
+		{"the previous ETag", write("a"), write("b"), "before", "PreconditionFailed", 412},
 		{"the ETag of a write that came between", write("a"), write("b"), "during", "ConditionalRequestConflict", 409},
 		{"deleted, and If-Match", write("a"), remove, "before", "NoSuchKey", 404},
 		{"nothing came", write("a"), nothing, "before", "", 0},
@@ -186,7 +186,7 @@ func awsNewBuckets(t *testing.T, s *server) {
 		}
 		_, err := c.CreateBucket(t.Context(), in)
 		if x.code != "" {
-			wants(t, x.client+" asks for "+x.constraint, err, x.code, 400)
+			wants(t, x.client+" requests the region "+x.constraint, err, x.code, 400)
 			continue
 		}
 		if err != nil {

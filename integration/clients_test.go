@@ -78,7 +78,7 @@ func TestPresignedURLsFromClients(t *testing.T) {
 	}{
 		{"the JavaScript SDK's checksum of an empty body", "PUT", "X-Amz-Expires=60&x-amz-checksum-crc32=AAAAAA%3D%3D&x-amz-sdk-checksum-algorithm=CRC32", region, 200, ""},
 		{"a parameter of the program's own", "GET", "X-Amz-Expires=60&v=3", region, 200, "a body"},
-		{"a sub-resource that is not there", "GET", "X-Amz-Expires=60&torrent=", region, 501, "NotImplemented"},
+		{"an unknown sub-resource", "GET", "X-Amz-Expires=60&torrent=", region, 501, "NotImplemented"},
 		{"a life of no time", "GET", "X-Amz-Expires=0", region, 403, "AccessDenied"},
 		{"no region", "GET", "X-Amz-Expires=60", "", 200, "a body"},
 	} {

@@ -575,7 +575,7 @@ func TestIdentityDamaged(t *testing.T) {
 				}
 			}
 		}, nil},
-		{"both copies of one drive are gone", []int{2}, 1, func(t *testing.T, s *server, i int) {
+		{"both copies of one drive are missing", []int{2}, 1, func(t *testing.T, s *server, i int) {
 			for _, f := range []string{first(s, i), second(s, i)} {
 				if err := os.Remove(f); err != nil {
 					t.Fatal(err)
@@ -628,7 +628,7 @@ func TestIdentityDamaged(t *testing.T) {
 				}
 			}
 		}},
-		{"the record store of one drive is gone", []int{2}, 1, func(t *testing.T, s *server, i int) {
+		{"the metadata database of one drive is missing", []int{2}, 1, func(t *testing.T, s *server, i int) {
 			if err := os.RemoveAll(filepath.Join(s.dirs[i], "meta")); err != nil {
 				t.Fatal(err)
 			}

@@ -306,7 +306,7 @@ func TestMistakesAtTheFirstStartAreFoundBeforeAnythingIsWritten(t *testing.T) {
 		{"two mistakes", []string{"d1", "readable", "locked"}, []string{"locked", "permission"}},
 		{"one inside another, by a link", []string{"d1", "d3", "below"}, []string{"d3", "below", "not empty"}},
 		{"a file", []string{"d1", "file"}, []string{"file", "not a directory"}},
-		{"one that is not there", []string{"d1", "none"}, []string{"none", "does not exist"}},
+		{"a missing directory", []string{"d1", "none"}, []string{"none", "does not exist"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			args := []string{"server", "--address", freeAddress(t)}

@@ -125,7 +125,7 @@ func TestExpectContinueWithEmptyBody(t *testing.T) {
 		}{
 			{"an empty body", head(target("empty"), "1.1", expect+"Content-Length: 0\r\n"), "", []int{100, 200}},
 			{"a body", head(target("full"), "1.1", expect+"Content-Length: 3\r\n"), "abc", []int{100, 200}},
-			{"an empty body that is refused", head("/expect/refused", "1.1", expect+"Content-Length: 0\r\n"), "", []int{100, 403}},
+			{"a rejected empty body", head("/expect/refused", "1.1", expect+"Content-Length: 0\r\n"), "", []int{100, 403}},
 			{"an empty body without Expect", head(target("plain"), "1.1", "Content-Length: 0\r\n"), "", []int{200}},
 			{"an empty body again", head(target("again"), "1.1", expect+"Content-Length: 0\r\n"), "", []int{100, 200}},
 		} {

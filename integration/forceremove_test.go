@@ -54,7 +54,7 @@ func TestDeadNodeIsForceRemoved(t *testing.T) {
 	poll(t, 5*time.Minute, time.Second, "the plan to finish", func() error {
 		out, err := admin(second, "layout", "show", "--json")
 		if err == nil && !strings.Contains(out, `"plan": null`) {
-			err = fmt.Errorf("it goes on: %s", out)
+			err = fmt.Errorf("still in progress: %s", out)
 		}
 		return err
 	})

@@ -188,7 +188,7 @@ func lookAt(ctx context.Context, c *s3.Client, bucket string, o s3types.Object) 
 		}
 		part, err := readWhole(p.Body, aws.ToInt64(p.ContentLength))
 		if err == nil && !bytes.Equal(part, body[from:min(to+1, len(body))]) {
-			err = errors.New("a range is not what the whole body has there")
+			err = errors.New("a range differs from the same bytes of the whole object")
 		}
 		if err != nil {
 			return is, err

@@ -110,7 +110,7 @@ func (e *keyState) String() string {
 	if len(e.maybe) == 0 {
 		return e.is.String()
 	}
-	return fmt.Sprintf("%v, or of a request without answer %v", e.is, e.maybe)
+	return fmt.Sprintf("%v, or of a request without a response %v", e.is, e.maybe)
 }
 
 // seen records that a read returned c. Reads are monotonic, so earlier contents are ruled out.

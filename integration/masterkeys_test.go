@@ -229,7 +229,7 @@ func TestAClusterHasOneRingOfMasterKeys(t *testing.T) {
 		}
 		poll(t, time.Minute, 50*time.Millisecond, "the files to go", func() error {
 			if _, err := os.Stat(filepath.Join(m.dirs[0], "master-keys")); !os.IsNotExist(err) {
-				return errors.New("it is there still")
+				return errors.New("the file still exists")
 			}
 			return nil
 		})

@@ -191,7 +191,7 @@ func (s *server) limitMemory(t *testing.T, bytes int64) (outer string) {
 		}
 	}
 	if outer == "" {
-		lacking(t, "a control group with a limit: none can be made here")
+		lacking(t, "a control group with a limit: this machine cannot create one")
 	}
 	s.exe = filepath.Join(t.TempDir(), "in-group")
 	text := fmt.Sprintf("#!/bin/sh\necho $$ > %s/inner/cgroup.procs && exec %s \"$@\"\n", outer, *exe)

@@ -59,7 +59,7 @@ func inOwnNetwork(t *testing.T) bool {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) {
-		lacking(t, fmt.Sprintf("nodes in network namespaces, because this machine makes none: %v", err))
+		lacking(t, fmt.Sprintf("nodes in network namespaces, because this machine cannot create them: %v", err))
 	} else if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,7 @@ func TestLeaderlessStoreServesAndReportsIt(t *testing.T) {
 				return err
 			}
 			if want && !strings.Contains(r.NoLeader, "drive 1, drive 2") {
-				return fmt.Errorf("it says %q, and not who is away", r.NoLeader)
+				return fmt.Errorf("got %q, want the offline nodes", r.NoLeader)
 			}
 			if status != 200 || r.Status != "ready" || (r.NoLeader != "") != want || (led == 0) != want {
 				return fmt.Errorf("status %d, %+v, metric %v", status, r, led)

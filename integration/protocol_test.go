@@ -192,7 +192,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 		if strings.Contains(nodes[0].log.String(), "no common protocol version: this node supports 2 to 7, the peer 1 to 1") {
 			return nil
 		}
-		return errors.New("nothing is said of it")
+		return errors.New("the log does not mention it")
 	})
 	relic.kill()
 	l.advance(50, 2*time.Minute)

@@ -316,7 +316,7 @@ func sameStream(got io.Reader, want *body) error {
 		n, err := io.ReadFull(got, a)
 		m, _ := io.ReadFull(want, b) // A short read at the end is expected.
 		if !bytes.Equal(a[:n], b[:m]) {
-			return fmt.Errorf("it differs within %d bytes behind %d: %d are there, %d were wanted, %w", len(a), at, n, m, cmp.Or(err, io.ErrUnexpectedEOF))
+			return fmt.Errorf("the data differs within %d bytes after offset %d: got %d bytes, want %d: %w", len(a), at, n, m, cmp.Or(err, io.ErrUnexpectedEOF))
 		}
 		at += int64(n)
 		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {

@@ -52,7 +52,7 @@ func without(t *testing.T, name, reason string, others ...*member) {
 			}
 			status, r, err := m.readiness()
 			if err != nil || status != 200 || !strings.Contains(strings.Join(r.Missing, ";"), "node "+name) {
-				return fmt.Errorf("ready answers %d, %+v, %v", status, r, err)
+				return fmt.Errorf("readiness returned %d, %+v, %v", status, r, err)
 			}
 			return nil
 		})

@@ -31,7 +31,7 @@ func (s *server) hangup(t *testing.T, says string) {
 			t.Fatalf("SIGHUP ended the process: %v", s.proc.Err)
 		}
 		if now := s.log.String()[before:]; !strings.Contains(now, says) {
-			return fmt.Errorf("it says %q", now)
+			return fmt.Errorf("the response is %q", now)
 		}
 		return nil
 	})

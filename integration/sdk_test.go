@@ -78,7 +78,7 @@ var sdkSuite = []struct {
 	{"versions", sdkVersions, false, false},
 	{"presigned", sdkPresigned, false, false},
 	{"virtual host", sdkVirtualHost, false, true},
-	{"what is not there", sdkNotImplemented, false, false},
+	{"a missing object", sdkNotImplemented, false, false},
 }
 
 func TestClientSDK(t *testing.T) {
@@ -299,7 +299,7 @@ func sdkChecksums(t *testing.T, s *server) {
 	_, err = c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("wrong"), Body: bytes.NewReader(raw), ContentMD5: aws.String("AAAAAAAAAAAAAAAAAAAAAA==")})
 	wants(t, "a wrong MD5", err, "BadDigest", 400)
 	_, err = c.GetObject(t.Context(), &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("wrong")})
-	wants(t, "what was refused", err, "NoSuchKey", 404)
+	wants(t, "the rejected object", err, "NoSuchKey", 404)
 
 	t.Log("an unseekable body travels in chunks with a trailer")
 	secure := s.s3(func(o *s3.Options) { o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenSupported })
@@ -324,11 +324,11 @@ func sdkConditions(t *testing.T, s *server) {
 	ctx := t.Context()
 	first := put(t, c, bucket, key, []byte("one"), func(in *s3.PutObjectInput) { in.IfNoneMatch = aws.String("*") })
 	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader("x"), IfNoneMatch: aws.String("*")})
-	wants(t, "creating what exists", err, "PreconditionFailed", 412)
+	wants(t, "creating an existing object", err, "PreconditionFailed", 412)
 	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader("x"), IfMatch: aws.String(`"00000000000000000000000000000000"`)})
 	wants(t, "replacing another etag", err, "PreconditionFailed", 412)
 	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("absent"), Body: strings.NewReader("x"), IfMatch: first.ETag})
-	wants(t, "replacing what is not there", err, "NoSuchKey", 404)
+	wants(t, "replacing a missing object", err, "NoSuchKey", 404)
 	second := put(t, c, bucket, key, []byte("two"), func(in *s3.PutObjectInput) { in.IfMatch = first.ETag })
 	if raw, _ := get(t, c, &s3.GetObjectInput{Bucket: &bucket, Key: &key, IfMatch: second.ETag}); string(raw) != "two" {
 		t.Errorf("got %q, want two", raw)
@@ -336,7 +336,7 @@ func sdkConditions(t *testing.T, s *server) {
 	_, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, IfMatch: first.ETag})
 	wants(t, "get of an old etag", err, "PreconditionFailed", 412)
 	_, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, IfNoneMatch: second.ETag})
-	wants(t, "get of what is known", err, "", 304)
+	wants(t, "a conditional get of an unchanged object", err, "", 304)
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key, IfMatch: first.ETag})
 	wants(t, "deleting another etag", err, "PreconditionFailed", 412)
 	if _, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key, IfMatch: second.ETag}); err != nil {
@@ -401,7 +401,7 @@ func sdkCopies(t *testing.T, s *server) {
 	_, err = c.CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &bucket, Key: &src, CopySource: from})
 	wants(t, "a copy onto itself", err, "InvalidRequest", 400)
 	_, err = c.CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &other, Key: aws.String("x"), CopySource: from, CopySourceIfNoneMatch: out.ETag})
-	wants(t, "a copy of what is known", err, "PreconditionFailed", 412)
+	wants(t, "a conditional copy of an unchanged object", err, "PreconditionFailed", 412)
 	_, err = c.CopyObject(t.Context(), &s3.CopyObjectInput{Bucket: &other, Key: aws.String("x"), CopySource: aws.String(bucket + "/absent")})
 	wants(t, "a copy of nothing", err, "NoSuchKey", 404)
 	if _, err := c.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: &bucket, Key: &src}); err != nil {
@@ -521,7 +521,7 @@ func sdkMultipart(t *testing.T, s *server) {
 	_, err = complete(one, types.CompletedPart{PartNumber: aws.Int32(5), ETag: one.ETag})
 	wants(t, "a part with another etag", err, "InvalidPart", 400)
 	_, err = complete(one, types.CompletedPart{PartNumber: aws.Int32(10), ETag: one.ETag})
-	wants(t, "a part that is not there", err, "InvalidPart", 400)
+	wants(t, "a missing part", err, "InvalidPart", 400)
 	done, err := complete(one, five, last)
 	if err != nil {
 		t.Fatal(err)
@@ -713,7 +713,7 @@ func sdkNotImplemented(t *testing.T, s *server) {
 	c, bucket := s.s3(), s.bucket(t, "not-there")
 	_, err := c.PutBucketNotificationConfiguration(t.Context(), &s3.PutBucketNotificationConfigurationInput{Bucket: &bucket, NotificationConfiguration: &types.NotificationConfiguration{
 		QueueConfigurations: []types.QueueConfiguration{{QueueArn: aws.String("arn:aws:sqs:us-east-1:123456789012:q"), Events: []types.Event{types.EventS3ObjectCreated}}}}})
-	wants(t, "notifications to what nobody made", err, "InvalidArgument", 400)
+	wants(t, "notifications to a missing target", err, "InvalidArgument", 400)
 	_, err = c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("k"), Body: strings.NewReader("x"), ServerSideEncryption: types.ServerSideEncryptionAwsKmsDsse})
 	wants(t, "two layers of encryption", err, "NotImplemented", 501)
 	var re interface{ ServiceRequestID() string }

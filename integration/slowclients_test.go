@@ -197,7 +197,7 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 				responses := answered.Load()
 				waiting, err := s.metric("ostraka_budget_waiting_streams")
 				if pending := int64(i) - responses - int64(waiting); err == nil && pending > 0 {
-					err = fmt.Errorf("%d requests are neither queued nor answered", pending)
+					err = fmt.Errorf("%d requests are neither queued nor finished", pending)
 				}
 				return err
 			})
@@ -214,7 +214,7 @@ func surviveSlowClients(t *testing.T, s, operator *server, group string) {
 	}
 	poll(t, time.Minute, 100*time.Millisecond, "a response to every request", func() error {
 		if n := answered.Load(); n < total {
-			return fmt.Errorf("%d of %d requests are answered", n, total)
+			return fmt.Errorf("%d of %d requests have a response", n, total)
 		}
 		return nil
 	})

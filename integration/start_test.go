@@ -157,14 +157,14 @@ func TestWhatCannotServeIsRefusedWithAReason(t *testing.T) {
 		{"no drive", []string{"server", at}, "drive"},
 		{"an unknown flag", []string{"server", at, "--drives", "x"}, "unknown flag"},
 		{"an unknown command", []string{"serve"}, "unknown command"},
-		{"a range that is none", []string{"server", at, "/d{1..4}"}, "range"},
+		{"an invalid range", []string{"server", at, "/d{1..4}"}, "range"},
 		{"a profile that does not fit", []string{"server", at, "--profile", "4+4", t.TempDir(), t.TempDir()}, "4+4"},
 		{"a directory that holds something else", []string{"server", at, full}, full},
 		{"a file", []string{"server", at, file}, file},
 		{"drives of two stores", []string{"server", at, dirs[0], other.dirs[0]}, other.dirs[0]},
 		{"the same drive twice", []string{"server", at, dirs[0], dirs[0]}, "twice"},
 		{"a test setting", []string{"server", at, "--unsafe-test-min-part-size", "1", full}, "reserved"},
-		{"a certificate that is not there", []string{"server", at, "--tls-cert", "/none", "--tls-key", "/none", t.TempDir()}, "/none"},
+		{"a missing certificate", []string{"server", at, "--tls-cert", "/none", "--tls-key", "/none", t.TempDir()}, "/none"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if out := refused(t, nil, c.args...); !strings.Contains(out, c.says) {

@@ -98,7 +98,7 @@ func TestStatusReportsOfflineDrives(t *testing.T) {
 		writable, err := s.metric("ostraka_writable")
 		lose, err2 := s.metric("ostraka_drives_may_be_lost")
 		if err = errors.Join(err, err2); err == nil && (writable != 0 || lose != 0) {
-			err = errors.New("they say that writes are possible, or that a drive more may be lost")
+			err = errors.New("the status reports that writes are possible, or that another drive may fail")
 		}
 		return err
 	})

@@ -51,7 +51,7 @@ func (s *server) tamper(t *testing.T, calls, how string, paths ...string) *injec
 	t.Helper()
 	strace, err := exec.LookPath("strace")
 	if err != nil {
-		lacking(t, "no system call was made to fail: it needs strace")
+		lacking(t, "injecting system call failures needs strace")
 	}
 	i := &injection{t: t, file: filepath.Join(t.TempDir(), "strace"), said: new(harness.Log)}
 	args := []string{"-f", "-qq", "-p", strconv.Itoa(s.proc.Pid), "-o", i.file, "-e", "trace=" + calls, "-e", "inject=" + calls + ":" + how}
@@ -63,7 +63,7 @@ func (s *server) tamper(t *testing.T, calls, how string, paths ...string) *injec
 	pid := s.proc.Pid
 	poll(t, time.Minute, 10*time.Millisecond, "strace to attach", func() error {
 		if !i.proc.Running() {
-			lacking(t, fmt.Sprintf("no system call was made to fail: strace cannot attach (%v): %s", i.proc.Err, i.said.Tail()))
+			lacking(t, fmt.Sprintf("injecting system call failures: strace cannot attach (%v): %s", i.proc.Err, i.said.Tail()))
 		}
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 		if err != nil || len(threads) == 0 {
@@ -101,7 +101,7 @@ func (i *injection) waitHit() {
 	i.t.Helper()
 	poll(i.t, time.Minute, 10*time.Millisecond, "a call to fail", func() error {
 		if i.hits() == 0 {
-			return errors.New("none was met")
+			return errors.New("no call has hit the fault")
 		}
 		return nil
 	})
@@ -162,7 +162,7 @@ func (s *server) comeBack(i int) {
 	s.takeDrive(i)
 	poll(s.t, time.Minute, 20*time.Millisecond, "the server to report the drive offline", func() error {
 		if now := reason(); now == before {
-			return fmt.Errorf("it says %s", now)
+			return fmt.Errorf("the output is %s", now)
 		}
 		return nil
 	})

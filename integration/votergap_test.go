@@ -56,7 +56,7 @@ func TestDrivesThatWereSentASnapshotVoteAfterARestart(t *testing.T) {
 				}
 			}
 			if len(cut) < 2 {
-				return fmt.Errorf("%d buckets were made, and %d voters cut their logs", made-before, len(cut))
+				return fmt.Errorf("%d buckets were created, and %d voters truncated their logs", made-before, len(cut))
 			}
 			return nil
 		})

@@ -76,7 +76,7 @@ func TestAWebsiteWithItsLogAndInventory(t *testing.T) {
 					return nil
 				}
 			}
-			return fmt.Errorf("%d others are there", len(list.Contents))
+			return fmt.Errorf("found %d other objects", len(list.Contents))
 		})
 		return key
 	}

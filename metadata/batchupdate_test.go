@@ -113,13 +113,13 @@ func TestBatchedUpdatesMatchIndividualResults(t *testing.T) {
 		want   errs.Kind // expected error for all keys except "not"; 0 means success
 	}{
 		{"nothing", func(*testing.T, *cluster, *Client) {}, 0},
-		{"a drive is gone", func(_ *testing.T, c *cluster, _ *Client) { c.set(1, func(d *testDrive) { d.gone = true }) }, 0},
+		{"a drive is offline", func(_ *testing.T, c *cluster, _ *Client) { c.set(1, func(d *testDrive) { d.gone = true }) }, 0},
 		{"a drive hangs", func(_ *testing.T, c *cluster, _ *Client) { c.set(2, func(d *testDrive) { d.hang = true }) }, 0},
-		{"two drives are gone", func(_ *testing.T, c *cluster, _ *Client) {
+		{"two drives are offline", func(_ *testing.T, c *cluster, _ *Client) {
 			c.set(1, func(d *testDrive) { d.gone = true })
 			c.set(2, func(d *testDrive) { d.gone = true })
 		}, errs.Unavailable},
-		{"records are too long for one answer", func(_ *testing.T, c *cluster, _ *Client) {
+		{"the records are too long for one response", func(_ *testing.T, c *cluster, _ *Client) {
 			for i := range 2 {
 				c.set(i, func(d *testDrive) { d.room = 2 })
 			}

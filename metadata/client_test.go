@@ -452,7 +452,7 @@ func TestResyncReportsADriveThatIsStillBehind(t *testing.T) {
 		}
 		each(func(d *testDrive) { d.unlisted = true })
 		if err := cl.Resync(t.Context(), c.group("a"), addr("a"), nil); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("a drive lacks a record, whose version rows cannot be had: %v, want unavailable", err)
+			t.Errorf("a drive lacks a record whose version rows are unavailable: got %v, want unavailable", err)
 		}
 		each(func(d *testDrive) { d.unlisted = false })
 		must(t, cl.Resync(t.Context(), c.group("a"), addr("a"), nil))
@@ -555,7 +555,7 @@ func TestFullDrivesAreReportedAsFull(t *testing.T) {
 			return &Change{NextSeq: 9}, nil
 		}})
 		if !errs.Is(err, errs.Full) || sent {
-			t.Errorf("what frees nothing: %v, want full before anything is sent", err)
+			t.Errorf("a write that frees no space returned %v, want full before anything is sent", err)
 		}
 		must(t, cl.Close(t.Context()))
 	})

@@ -203,7 +203,7 @@ func TestRowsPagesThroughRegisters(t *testing.T) {
 				want++
 			}
 			if ok != got[key] {
-				t.Errorf("%s: %q is there: %v, want %v", name, key, got[key], ok)
+				t.Errorf("%s: %q is listed: %v, want %v", name, key, got[key], ok)
 			}
 		}
 		if want == 0 || want == len(all) && name != "all" {

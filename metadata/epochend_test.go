@@ -21,15 +21,15 @@ func TestOperationInterruptedByEpochEndReportsItsSentBallot(t *testing.T) {
 		want    errs.Kind
 		sent    bool
 	}{
-		"wedged before the promises":           {[3]error{stale, stale, stale}, [3]error{}, errs.Stale, false},
-		"one is gone, another wedged":          {[3]error{nil, errOffline, stale}, [3]error{}, errs.Stale, false},
-		"gone, without a wedge":                {[3]error{nil, errOffline, timeout}, [3]error{}, errs.Unavailable, false},
-		"wedged before any took it":            {[3]error{}, [3]error{stale, stale, stale}, errs.Stale, false},
-		"wedged before any took it, one gone":  {[3]error{}, [3]error{stale, errOffline, stale}, errs.Stale, false},
-		"one took it":                          {[3]error{}, [3]error{nil, stale, stale}, errs.Stale, true},
-		"one may have taken it":                {[3]error{}, [3]error{timeout, stale, stale}, errs.Stale, true},
-		"enough took it":                       {[3]error{}, [3]error{nil, stale, nil}, 0, true},
-		"too few took it, and there is no end": {[3]error{}, [3]error{nil, timeout, timeout}, errs.Unknown, true},
+		"wedged before the promises":                    {[3]error{stale, stale, stale}, [3]error{}, errs.Stale, false},
+		"one drive is offline, another wedged":          {[3]error{nil, errOffline, stale}, [3]error{}, errs.Stale, false},
+		"offline, without a wedge":                      {[3]error{nil, errOffline, timeout}, [3]error{}, errs.Unavailable, false},
+		"wedged before any took it":                     {[3]error{}, [3]error{stale, stale, stale}, errs.Stale, false},
+		"wedged before any drive accepted, one offline": {[3]error{}, [3]error{stale, errOffline, stale}, errs.Stale, false},
+		"one took it":                                   {[3]error{}, [3]error{nil, stale, stale}, errs.Stale, true},
+		"one may have taken it":                         {[3]error{}, [3]error{timeout, stale, stale}, errs.Stale, true},
+		"enough took it":                                {[3]error{}, [3]error{nil, stale, nil}, 0, true},
+		"too few took it, and there is no end":          {[3]error{}, [3]error{nil, timeout, timeout}, errs.Unknown, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			op := &Operation{ID: 7, Apply: func(*State, []Version) (*Change, error) { return &Change{Current: &Version{Seq: 1}}, nil }}

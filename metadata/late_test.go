@@ -54,7 +54,7 @@ func TestSlowDriveIsQueriedLast(t *testing.T) {
 		r := cl.newQuorumRead(t.Context(), &g, &a, &ReadOptions{})
 		r.cancel()
 		if !slices.Equal(r.order, tt.want) {
-			t.Errorf("after %v positions are asked in the order %v, want %v", tt.after, r.order, tt.want)
+			t.Errorf("after %v, the positions are queried in the order %v, want %v", tt.after, r.order, tt.want)
 		}
 	}
 	if err := cl.Close(t.Context()); err != nil {

@@ -31,7 +31,7 @@ func TestReadsQueryLocalDrivesFirst(t *testing.T) {
 		r := cl.newQuorumRead(t.Context(), &g, &a, &ReadOptions{Inline: tt.inline})
 		r.cancel()
 		if !slices.Equal(r.order, tt.want) {
-			t.Errorf("%s: positions are asked in the order %v, want %v", tt.name, r.order, tt.want)
+			t.Errorf("%s: the positions are queried in the order %v, want %v", tt.name, r.order, tt.want)
 		}
 	}
 }

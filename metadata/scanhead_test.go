@@ -59,7 +59,7 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 		}
 		sent := (&ScanReply{Entries: []ScanEntry{e}}).AppendTo(nil)
 		if eager := (&ScanReply{Entries: []ScanEntry{{Address: a, Row: &want}}}).AppendTo(nil); !bytes.Equal(sent, eager) {
-			t.Errorf("row %d travels as %x, want %x", i, sent, eager)
+			t.Errorf("row %d is encoded as %x, want %x", i, sent, eager)
 		}
 		var came record.UndecodedScanReply
 		must(t, came.Unmarshal(sent))
@@ -68,7 +68,7 @@ func TestScanEntryIsTheSlimRow(t *testing.T) {
 			t.Errorf("row %d was decoded with the heading %v %v %v, want that of the stored row", i, ballot, id, decided)
 		}
 		if got, err := came.Entries[0].Decoded(new(Row), false); err != nil || !reflect.DeepEqual(got, &want) {
-			t.Errorf("row %d comes as %+v, %v\nwant %+v", i, got, err, &want)
+			t.Errorf("row %d is decoded as %+v, %v\nwant %+v", i, got, err, &want)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func (s *sim) chained(reg *register, b Ballot, w int) {
 			return // The simulation has no record of this ancestor, so it cannot check further.
 		}
 		if id = at.Prev; id.IsZero() {
-			s.fail("%s: what was chosen at %v does not follow from what was at %v", reg.addr.Key, b, old.ID)
+			s.fail("%s: the state chosen at %v does not follow from the state at %v", reg.addr.Key, b, old.ID)
 			return
 		}
 	}

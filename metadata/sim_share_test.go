@@ -124,19 +124,20 @@ func (s *sim) checkSharing(reg *register, st *State) {
 	}
 	for _, d := range st.Dead {
 		if seqs[d.Data.ID] != nil {
-			s.fail("%s: data of op%d are listed as dead, and a version names them", reg.addr.Key, int(d.Data.ID[0])|int(d.Data.ID[1])<<8)
+			s.fail("%s: the data of op%d is listed as dead, but a version references it",
+				reg.addr.Key, int(d.Data.ID[0])|int(d.Data.ID[1])<<8)
 		}
 	}
 	for id, list := range seqs {
 		i := slices.IndexFunc(st.Shared, func(d SharedData) bool { return d.ID == id })
 		slices.Sort(list)
 		if i < 0 && len(list) > 1 || i >= 0 && !slices.Equal(st.Shared[i].Seqs, list) {
-			s.fail("%s: versions %v name the same data, and the state knows of %v", reg.addr.Key, list, st.Shared)
+			s.fail("%s: versions %v reference the same data, but the state lists %v as shared", reg.addr.Key, list, st.Shared)
 		}
 	}
 	for _, d := range st.Shared {
 		if seqs[d.ID] == nil {
-			s.fail("%s: no version names data that are listed as shared: %v", reg.addr.Key, st.Shared)
+			s.fail("%s: no version references the data that is listed as shared: %v", reg.addr.Key, st.Shared)
 		}
 	}
 }

@@ -591,12 +591,12 @@ func (s *sim) settleSwaps() {
 			s.deliver(0, 0, 0)
 		}
 		if !c.done {
-			s.fail("a change of membership does not come to an end")
+			s.fail("a membership change does not finish")
 		}
 	}
 	for try := 0; s.moving != nil; try++ {
 		if try > 5 {
-			s.fail("transition %d cannot be ended", s.moving.id)
+			s.fail("transition %d cannot be finished", s.moving.id)
 			return
 		}
 		c := s.newProc(opSwap, nil)
@@ -613,12 +613,12 @@ func (s *sim) settleSwaps() {
 		play(c)
 		for _, d := range s.layout[p].Drives {
 			if s.drives[d].gone {
-				s.fail("drive %d is gone, and a member of partition %d", d, p)
+				s.fail("drive %d was removed, but is still a member of partition %d", d, p)
 				return
 			}
 			e, err := s.drives[d].acc.Installed(context.Background(), []uint32{uint32(p)})
 			if err != nil || s.layout[p].Epoch > 1 && e[0] != s.layout[p].Epoch {
-				s.fail("drive %d is no member of partition %d in epoch %d: %v, %v", d, p, s.layout[p].Epoch, e, err)
+				s.fail("drive %d is not a member of partition %d in epoch %d: %v, %v", d, p, s.layout[p].Epoch, e, err)
 			}
 		}
 	}

@@ -517,7 +517,7 @@ func (c *proc) complete(st *State) {
 func (c *proc) completed(v *Version) {
 	s, u := c.s, c.up
 	if !c.names(v) {
-		s.fail("upload %d was acknowledged with parts that the client did not name", u.op)
+		s.fail("upload %d was acknowledged with parts that the client did not list", u.op)
 	}
 	s.clock++
 	if u.ret == 0 {

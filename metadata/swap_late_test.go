@@ -170,7 +170,7 @@ func TestLongerTimeoutWaitsForARequiredSlowDrive(t *testing.T) {
 			begun := time.Now()
 			report, err := cl.Swap(t.Context(), w.widen())
 			if !errs.Is(err, errs.Unavailable) || len(report.Skipped) != 4 || len(report.Wedged) != 4 || !w.stands() {
-				t.Fatalf("term %d: %v, %+v; want 4 partitions that stand still", term, err, report)
+				t.Fatalf("term %d: %v, %+v; want 4 blocked partitions", term, err, report)
 			}
 			if d := time.Since(begun); d > 2*defaultRequiredTimeout {
 				t.Errorf("term %d: partitions were blocked for %v by a drive that had timed out, want at most two timeouts", term, d)

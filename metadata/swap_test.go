@@ -197,7 +197,7 @@ func TestADeadDriveIsReplaced(t *testing.T) {
 				}
 				w.check(want)
 				if _, err := w.cl.Read(t.Context(), before, addr("k0"), ReadOptions{}); !errs.Is(err, errs.Stale) {
-					t.Errorf("the epoch before answers %v, want stale", err)
+					t.Errorf("the previous epoch returned %v, want stale", err)
 				}
 				w.rewrite(want)
 				w.check(want)
@@ -1017,8 +1017,8 @@ func TestEvaluateWedge(t *testing.T) {
 		{"by an older term", epochRow{wedged: 1, transition: 5, term: 2}, 1, 5, 1, false, 0},
 		{"by another transition that has not ended", epochRow{wedged: 1, transition: 4, term: 1}, 1, 5, 1, false, 0},
 		{"by another transition in a later epoch", epochRow{installed: 2, wedged: 1, transition: 4, term: 1}, 2, 5, 1, true, 2},
-		{"what a lower term installed is void", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 2, true, 0},
-		{"what the same term installed may be published yet", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 1, false, 2},
+		{"an epoch that a lower term installed is void", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 2, true, 0},
+		{"an epoch that the same term installed may still be published", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 1, false, 2},
 		{"joined concurrently", epochRow{installed: 2, wedged: 1}, 1, 5, 9, false, 2},
 	} {
 		next, ok := evaluateWedge(c.r, c.epoch, c.transition, c.term, f)

@@ -88,7 +88,7 @@ func TestPartitionsBecomeWider(t *testing.T) {
 				}
 				w.check(want)
 				if _, err := w.cl.Read(t.Context(), before, addr("k0"), ReadOptions{}); !errs.Is(err, errs.Stale) {
-					t.Errorf("the epoch before answers %v, want stale", err)
+					t.Errorf("the previous epoch returned %v, want stale", err)
 				}
 				w.rewrite(want)
 				w.check(want)

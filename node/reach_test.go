@@ -32,23 +32,23 @@ func TestNodeIsReachableWhileItResponds(t *testing.T) {
 		want := func(what string, ok bool, why error) {
 			t.Helper()
 			if is, err := r.IsReachable(b); is != ok || !errors.Is(err, why) {
-				t.Errorf("%s: answers %v, %v; want %v, %v", what, is, err, ok, why)
+				t.Errorf("%s: got %v, %v; want %v, %v", what, is, err, ok, why)
 			}
 			if is, _ := r.IsReachable(a); !is {
 				t.Errorf("%s: the other node is reported as unreachable", what)
 			}
 		}
-		want("before it was asked", true, nil)
+		want("before the first probe", true, nil)
 		pass(5*time.Second, a, b)
-		want("when it answers", true, nil)
+		want("when it responds", true, nil)
 		bad.Store(true)
 		pass(5*time.Second, a, b)
-		want("when it missed some", true, nil)
+		want("when it missed some probes", true, nil)
 		pass(10*time.Second, a, b)
-		want("when it has not answered for long", false, refused)
+		want("when it has not responded for a long time", false, refused)
 		bad.Store(false)
 		pass(2*time.Second, a, b)
-		want("when it answers again", true, nil)
+		want("when it responds again", true, nil)
 
 		// The node leaves, then rejoins gossip with its RPC port closed.
 		pass(2*time.Second, a)

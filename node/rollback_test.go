@@ -39,7 +39,7 @@ func TestRolledBackDriveIsOutOfService(t *testing.T) {
 	want("it was rolled back", "d1=open d2=quarantined d3=open d4=empty", "lost 2")
 	ceilings[3]++
 	s.Check()
-	want("it is found out later", "d1=open d2=quarantined d3=quarantined d4=empty", "lost 2, lost 3")
+	want("the rollback is detected later", "d1=open d2=quarantined d3=quarantined d4=empty", "lost 2, lost 3")
 	if p := s.Status()[1]; p.By != node.ByDrive || p.Why == "" {
 		t.Errorf("the status is %+v, want a quarantine by the drive, with a reason", p)
 	}

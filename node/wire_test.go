@@ -75,7 +75,7 @@ func TestMessageEncodingsAreStable(t *testing.T) {
 			t.Fatal(err)
 		}
 		if old := fresh(m); old.Unmarshal(b) != nil || !reflect.DeepEqual(old, m) {
-			t.Errorf("%s of then is read as %+v, want %+v", sampleNames[i], old, m)
+			t.Errorf("the stored encoding of %s is decoded as %+v, want %+v", sampleNames[i], old, m)
 		}
 	}
 }

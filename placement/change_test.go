@@ -82,7 +82,8 @@ func TestRandomReplacementsAgreeWithANaiveTable(t *testing.T) {
 			last := l.Number()
 			l = must(t, seed)(l.Without(old))
 			if _, ok := l.Drive(old); ok || l.Number() != last+1 || last <= number {
-				t.Fatalf("seed %d: drive %d is still there, or the numbers %d, %d, %d do not rise", seed, old, number, last, l.Number())
+				t.Fatalf("seed %d: drive %d is still in the layout, or the numbers %d, %d, %d do not increase",
+					seed, old, number, last, l.Number())
 			}
 		}
 	}
@@ -123,7 +124,7 @@ func TestInvalidChangesAreRejected(t *testing.T) {
 		"a partition that has the replacement drive": {func() (*Layout, error) { return with.Swap(1, 2, both[:1]) }, errs.Invalid},
 		"a drive for itself":                         {func() (*Layout, error) { return with.Swap(1, 1, has) }, errs.Invalid},
 		"a member that leaves":                       {func() (*Layout, error) { return with.Without(1) }, errs.Invalid},
-		"a drive that is not there, out":             {func() (*Layout, error) { return l.Without(9) }, errs.NotFound},
+		"an unknown drive, out":                      {func() (*Layout, error) { return l.Without(9) }, errs.NotFound},
 	} {
 		if got, err := c.f(); !errs.Is(err, c.want) {
 			t.Errorf("%s: got %v %v, want %v", name, got, err, c.want)

@@ -39,7 +39,7 @@ func TestAnyRDrivesCoverIfEveryDriveIsInEveryPartition(t *testing.T) {
 	}
 	for d := uint16(1); d <= 12; d++ {
 		if asked[d] != 7 {
-			t.Errorf("drive %d was asked %d times of 12, want 7: %v", d, asked[d], asked)
+			t.Errorf("drive %d was selected %d times of 12, want 7: %v", d, asked[d], asked)
 		}
 	}
 }

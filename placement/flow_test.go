@@ -196,7 +196,7 @@ func TestTreeFlowEqualsMaximumNetworkFlow(t *testing.T) {
 			}
 			got := min(s.network().whole(level), float64(n*parts))
 			if want := naiveFlow(goal, room, parts, n, s.nodeCap, s.zoneCap); int(got) != want {
-				t.Fatalf("seed %d: %v for room %v in %d partitions of %d, want %d", seed, got, room, parts, n, want)
+				t.Fatalf("seed %d: got %v for the capacities %v in %d partitions of %d, want %d", seed, got, room, parts, n, want)
 			}
 		}
 	}

@@ -72,7 +72,7 @@ func TestEachDriveHasEachPositionEquallyOften(t *testing.T) {
 			for d, positions := range counts(t, l) {
 				for pos, got := range positions {
 					if float64(got) < whole-1 || float64(got) > whole+1 {
-						t.Errorf("drive %d stands %d times in position %d, want %.1f ± 1", d, got, pos, whole)
+						t.Errorf("drive %d occurs %d times in position %d, want %.1f ± 1", d, got, pos, whole)
 					}
 				}
 			}
@@ -100,7 +100,7 @@ func TestDrivesGetSlotsInProportionToCapacity(t *testing.T) {
 			for d, positions := range counts(t, l) {
 				got := float64(positions[0] + positions[1])
 				if want := c.want[d-1]; got < want-1.5 || got > want+1.5 {
-					t.Errorf("drive %d has %.0f places, want %.1f", d, got, want)
+					t.Errorf("drive %d has %.0f slots, want %.1f", d, got, want)
 				}
 				if diff := positions[0] - positions[1]; diff < -1 || diff > 1 {
 					t.Errorf("drive %d has the positions %v times each, want a difference of at most 1", d, positions)

@@ -266,7 +266,7 @@ func TestInvalidGoalsAreRejected(t *testing.T) {
 		"number 0":                           func(g *Goal) { g.add(host(0, 7, "a", 1<<40)) },
 		"another id":                         func(g *Goal) { g.Drives[0].ID[9]++ },
 		"too few drives stay":                func(g *Goal) { g.Drives[0].Leaving, g.Drives[1].Leaving = true, true },
-		"who is not there leaves":            func(g *Goal) { g.Drives = append(g.Drives, GoalDrive{host(9, 1, "", 1), true}) },
+		"an unknown drive is drained":        func(g *Goal) { g.Drives = append(g.Drives, GoalDrive{host(9, 1, "", 1), true}) },
 		"sizes of other partitions":          func(g *Goal) { g.Bytes = make([]uint64, 7) },
 		"more drives than a layout can have": func(g *Goal) { g.add(cluster(1, equal(MaxDrives)...)...) },
 	} {

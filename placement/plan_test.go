@@ -138,13 +138,14 @@ func checkPlan(t *testing.T, seed uint64, l *Layout, g Goal, p *Plan) *Layout {
 	}
 	for _, c := range p.Changes {
 		if c.After != places[c.Drive] || c.BytesIn != ins[c.Drive] || c.BytesOut != outs[c.Drive] || c.Before-c.Out+c.In != c.After {
-			fail("drive %d: %+v, and it has %d places, gets %d bytes, gives %d", c.Drive, c, places[c.Drive], ins[c.Drive], outs[c.Drive])
+			fail("drive %d: the report is %+v, but it has %d slots, receives %d bytes and sends %d",
+				c.Drive, c, places[c.Drive], ins[c.Drive], outs[c.Drive])
 		}
 	}
 	usable := ^uint64(0)
 	for _, d := range g.Drives {
 		if d.Leaving && places[d.Num] > 0 {
-			fail("drive %d leaves, and has %d places", d.Num, places[d.Num])
+			fail("drive %d is drained, but has %d slots", d.Num, places[d.Num])
 		}
 		if places[d.Num] > 0 {
 			usable = min(usable, d.Capacity/uint64(places[d.Num]))
@@ -152,7 +153,7 @@ func checkPlan(t *testing.T, seed uint64, l *Layout, g Goal, p *Plan) *Layout {
 	}
 	limit := usableWithinLimits(g.Drives, int(l.Partitions()), n, m)
 	if float64(usable) < 0.95*float64(limit) {
-		fail("%d bytes a member can be used, of %d that the greatest flow allows", usable, limit)
+		fail("%d bytes per member are usable, of the %d that the maximum flow allows", usable, limit)
 	}
 	if len(p.Moves) < p.Least {
 		fail("%d moves, but the plan reports a minimum of %d", len(p.Moves), p.Least)
@@ -346,7 +347,7 @@ func planRandomClusters(t *testing.T, seed uint64, most float64) {
 			}
 		}
 	}
-	t.Logf("%d moves, %d are the least: %.3f", made, least, float64(made)/float64(max(least, 1)))
+	t.Logf("%d moves, against a minimum of %d: %.3f", made, least, float64(made)/float64(max(least, 1)))
 	if float64(made) > 1.05*float64(least) {
 		t.Errorf("seed %d: got %d moves in total, want at most 5%% more than %d", seed, made, least)
 	}

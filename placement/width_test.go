@@ -148,10 +148,10 @@ func TestInvalidWideningsAreRejected(t *testing.T) {
 		"too few joining drives":      joins(l, 3, 50, 51),
 		"a joining drive twice":       joins(l, 3, 50, 51, 50),
 		"a member":                    joins(l, 3, 50, 51, 1),
-		"a drive that is not there":   joins(l, 3, 50, 51, 99),
+		"an unknown drive":            joins(l, 3, 50, 51, 99),
 		"drive number 0":              joins(l, 3, 50, 51, 0),
 		"a position twice":            {{3, 1, 0, 50}, {3, 1, 0, 51}, {3, 2, 0, 52}},
-		"a position that is there":    {{3, 0, 0, 50}, {3, 1, 0, 51}, {3, 2, 0, 52}},
+		"an occupied position":        {{3, 0, 0, 50}, {3, 1, 0, 51}, {3, 2, 0, 52}},
 		"a partition that is wide":    {{5, 3, 0, 51}},
 		"a move of a new position":    {{3, 1, 50, 51}},
 		"a move and a widening":       append([]Move{{3, 0, 1, 50}}, joins(l, 3, 51, 52, 53)...),
@@ -244,7 +244,7 @@ func TestEncodedWidthsAreGolden(t *testing.T) {
 	b := l.Append(nil)
 	const want = "4f4c415901080710031a02020222020201"
 	if got := hex.EncodeToString(b[:17]); got != want {
-		t.Errorf("it begins with %s, want %s", got, want)
+		t.Errorf("the encoding starts with %s, want %s", got, want)
 	}
 	// The encoding ends with the earlier profiles (1+0 and 1+0) and the run-length encoded stages:
 	// five partitions at stage 0, one at stage 1, and two at stage 0.

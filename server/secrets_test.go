@@ -86,7 +86,7 @@ func TestControlPlaneSecretsAreEncrypted(t *testing.T) {
 		t.Fatal(err)
 	}
 	reencrypt(t, s)
-	allSealed(t, s, "a store of before", 4)
+	allSealed(t, s, "a store from an earlier release", 4)
 	plain, err := s.keys.DecryptTrust([]byte(keptSecrets(s)["trust"]))
 	if err != nil {
 		t.Fatal(err)

@@ -574,7 +574,7 @@ func (o *session) badPut() {
 		n := o.intn(len(junk))
 		r := io.MultiReader(bytes.NewReader(junk[:n]), iotest.ErrReader(context.Canceled))
 		_, err := o.s.store.Put(ctx, o.bucket, o.key, r, object.PutOptions{Size: full, Owner: rootAccount})
-		o.mustFail("a client that went away", err, errs.Incomplete, errs.Canceled)
+		o.mustFail("a client that disconnected", err, errs.Incomplete, errs.Canceled)
 	case 2: // The checksum does not match.
 		_, err := o.s.store.Put(o.ctx, o.bucket, o.key, bytes.NewReader(junk), object.PutOptions{Size: full, Owner: rootAccount,
 			Verify: func(object.Sums) error { return errChecksum }})

@@ -95,7 +95,7 @@ func TestRequests(t *testing.T) {
 		form    string
 		want    any
 	}{
-		{"what is missing is nil", iam, "Action=CreateUser&Version=2010-05-08&UserName=ann", &iamapi.CreateUserRequest{UserName: "ann"}},
+		{"a missing parameter is nil", iam, "Action=CreateUser&Version=2010-05-08&UserName=ann", &iamapi.CreateUserRequest{UserName: "ann"}},
 		{"an empty list is no missing one", iam, "Action=CreateUser&Version=2010-05-08&UserName=ann&Tags=", &iamapi.CreateUserRequest{UserName: "ann", Tags: []iamapi.Tag{}}},
 		{"an empty value is a value", iam, "Action=TagUser&Version=2010-05-08&UserName=ann&Tags.member.1.Key=team&Tags.member.1.Value=",
 			&iamapi.TagUserRequest{UserName: "ann", Tags: []iamapi.Tag{{Key: "team"}}}},
@@ -130,7 +130,7 @@ func TestRefusals(t *testing.T) {
 		want    string
 	}{
 		{"an empty form", iam, "", "MissingAction: The request is missing an action."},
-		{"an operation that nobody has", iam, "Action=MakeTea&Version=2010-05-08", "InvalidAction: Could not find operation MakeTea for version 2010-05-08"},
+		{"an unknown operation", iam, "Action=MakeTea&Version=2010-05-08", "InvalidAction: Could not find operation MakeTea for version 2010-05-08"},
 		{"an operation of the other service", sts, "Action=GetUser&Version=2011-06-15", "InvalidAction: Could not find operation GetUser for version 2011-06-15"},
 		{"another version", iam, "Action=GetUser&Version=2009-01-01", "InvalidAction: Could not find operation GetUser for version 2009-01-01"},
 		{"an empty operation", iam, "Action=&Version=2010-05-08", "InvalidAction: Could not find operation  for version 2010-05-08"},
@@ -278,7 +278,7 @@ func TestFaults(t *testing.T) {
 		namespace, origin, code, message string
 	}{
 		{"a refusal", missing, 404, iam, "Sender", "NoSuchEntity", "The user with name a&amp;b cannot be found."},
-		{"a wrapped refusal", fmt.Errorf("deleting: %w", missing), 404, iam, "Sender", "NoSuchEntity", "The user with name a&amp;b cannot be found."},
+		{"a wrapped rejection", fmt.Errorf("deleting: %w", missing), 404, iam, "Sender", "NoSuchEntity", "The user with name a&amp;b cannot be found."},
 		{"an unknown operation", unknown, 400, "http://webservices.amazon.com/AWSFault/2005-15-09", "Sender", "InvalidAction", "Could not find operation MakeTea for version 2010-05-08"},
 		{"the service's own failure", iamapi.ServiceFailure.Errorf("Try again."), 500, iam, "Receiver", "ServiceFailure", "Try again."},
 		{"a cause that is for the log", errors.New("drive 3: secret"), 500, iam, "Receiver", "InternalFailure", internal},

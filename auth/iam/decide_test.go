@@ -59,7 +59,7 @@ func TestUserPermissions(t *testing.T) {
 			u.Attached, u.Boundary = []string{p.ID}, iam.ProvidedPrefix+"IAMFullAccess"
 			return nil
 		}, false},
-		{"within a boundary that is gone", func(_ *iam.Store, u *iam.User, _ *iam.Group, p *iam.Managed) error {
+		{"within a deleted boundary", func(_ *iam.Store, u *iam.User, _ *iam.Group, p *iam.Managed) error {
 			u.Attached, u.Boundary = []string{p.ID}, "ANPA0"
 			return nil
 		}, false},
@@ -67,7 +67,7 @@ func TestUserPermissions(t *testing.T) {
 			u.Attached, u.Inline = []string{p.ID}, []iam.Inline{{Name: "old", Text: "{"}}
 			return nil
 		}, false},
-		{"by a group that is gone", func(_ *iam.Store, u *iam.User, _ *iam.Group, _ *iam.Managed) error {
+		{"by a deleted group", func(_ *iam.Store, u *iam.User, _ *iam.Group, _ *iam.Managed) error {
 			u.Groups = []string{"AGPA0"}
 			return nil
 		}, false},

@@ -496,7 +496,7 @@ var scenes = []scene{
 		cases:    []ask{{"s3:DeleteBucketPolicy", "arn:aws:s3:::b", ExplicitDeny}},
 	},
 	{
-		name: "a team has its bucket, and who has none the common one", source: pageVariables + "#policy-vars-default-values", who: "ann",
+		name: "a team has its own bucket, and other users have the common one", source: pageVariables + "#policy-vars-default-values", who: "ann",
 		identity: `"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::b-${aws:PrincipalTag/team, 'company-wide'}","arn:aws:s3:::c-${aws:PrincipalTag/none, 'company-wide'}"]`,
 		cases: []ask{
 			{"s3:ListBucket", "arn:aws:s3:::b-blue", Allowed},
@@ -535,13 +535,13 @@ var scenes = []scene{
 		},
 	},
 	{
-		name: "nobody writes without the right acl", source: "https://docs.aws.amazon.com/AmazonS3/latest/userguide/amazon-s3-policy-keys.html", who: "ann",
+		name: "writes require the right ACL", source: "https://docs.aws.amazon.com/AmazonS3/latest/userguide/amazon-s3-policy-keys.html", who: "ann",
 		identity: `"Effect":"Allow","Action":"s3:PutObject","Resource":"arn:aws:s3:::b/*","Condition":{"StringEquals":{"s3:x-amz-acl":"bucket-owner-full-control"},"Bool":{"aws:SecureTransport":"true"}}`,
 		keys:     someKeys{"s3:x-amz-acl": has("bucket-owner-full-control"), "aws:SecureTransport": has("false")},
 		cases:    []ask{{"s3:PutObject", "arn:aws:s3:::b/k", ImplicitDeny}},
 	},
 	{
-		name: "a service that acts for itself says so", source: pageGlobalKeys + "#condition-keys-principalisawsservice", who: "logging",
+		name: "a service that acts for itself is identified as one", source: pageGlobalKeys + "#condition-keys-principalisawsservice", who: "logging",
 		bucket: `"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::b/*"},
 			{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*","Condition":{"Bool":{"aws:PrincipalIsAWSService":"true"}}},
 			{"Effect":"Deny","Principal":"*","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::b/*","Condition":{"StringEquals":{"aws:PrincipalServiceName":"logging.s3.amazonaws.com"}}},
@@ -555,7 +555,7 @@ var scenes = []scene{
 		},
 	},
 	{
-		name: "whoever does not sign is neither a service nor none", source: pageGlobalKeys + "#condition-keys-principalisawsservice", who: "nobody",
+		name: "an anonymous caller is neither a service nor a non-service", source: pageGlobalKeys + "#condition-keys-principalisawsservice", who: "nobody",
 		bucket: `"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*","Condition":{"Bool":{"aws:PrincipalIsAWSService":"false"}}`,
 		cases:  []ask{{"s3:GetObject", "arn:aws:s3:::b/k", ImplicitDeny}},
 	},
@@ -647,7 +647,7 @@ func TestIncompleteRequestsAreDenied(t *testing.T) {
 	for name, spoil := range map[string]func(r *Request){
 		"no owner":                           func(r *Request) { r.Owner = "" },
 		"no resource":                        func(r *Request) { r.Resource = "" },
-		"no owner, and nobody asks":          func(r *Request) { r.Owner, r.Principal = "", &Principal{Identity: ann.Identity} },
+		"no owner, and no principal":         func(r *Request) { r.Owner, r.Principal = "", &Principal{Identity: ann.Identity} },
 		"no principal":                       func(r *Request) { r.Principal = nil },
 		"an unknown action":                  func(r *Request) { r.Action = "s3:GetObjects" },
 		"an action in other case":            func(r *Request) { r.Action = "S3:getobject" },
@@ -668,7 +668,7 @@ func TestIncompleteRequestsAreDenied(t *testing.T) {
 			r.Principal, r.Action, r.Resource = people("root"), "s3:PutBucketPolicy", "arn:aws:s3:::b"
 			r.Principal.Session = some(t, Session, "allow")
 		},
-		"policies of nobody":             func(r *Request) { r.Principal = &Principal{Identity: ann.Identity} },
+		"policies without a principal":   func(r *Request) { r.Principal = &Principal{Identity: ann.Identity} },
 		"a root user without an account": func(r *Request) { r.Principal = &Principal{Type: Root} },
 	} {
 		r := good

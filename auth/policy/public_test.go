@@ -13,11 +13,11 @@ func TestAPolicyIsPublicUnlessFixedValuesLimitIt(t *testing.T) {
 		name, statement string
 		public          bool
 	}{
-		{"everybody may read", `"Effect":"Allow","Principal":"*"`, true},
-		{"everybody among others", `"Effect":"Allow","Principal":{"AWS":["111111111111","*"]}`, true},
+		{"everyone may read", `"Effect":"Allow","Principal":"*"`, true},
+		{"everyone among other principals", `"Effect":"Allow","Principal":{"AWS":["111111111111","*"]}`, true},
 		{"an account may read", `"Effect":"Allow","Principal":{"AWS":"111111111111"}`, false},
 		{"a service may read", `"Effect":"Allow","Principal":{"Service":"cloudtrail.amazonaws.com"}`, false},
-		{"nobody may read", `"Effect":"Deny","Principal":"*"`, false},
+		{"everyone is denied", `"Effect":"Deny","Principal":"*"`, false},
 		{"from one network", `"Effect":"Allow","Principal":"*","Condition":{"IpAddress":{"aws:SourceIp":"203.0.113.0/24"}}`, false},
 		{"from half the internet", `"Effect":"Allow","Principal":"*","Condition":{"IpAddress":{"aws:SourceIp":["203.0.113.0/24","0.0.0.0/1"]}}`, true},
 		{"from a large network of IPv6", `"Effect":"Allow","Principal":"*","Condition":{"IpAddress":{"aws:SourceIp":"2001::/16"}}`, true},
@@ -26,18 +26,18 @@ func TestAPolicyIsPublicUnlessFixedValuesLimitIt(t *testing.T) {
 		{"from a VPC of any name", `"Effect":"Allow","Principal":"*","Condition":{"StringLike":{"aws:SourceVpc":"vpc-*"}}`, true},
 		{"from one VPC", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:SourceVpc":"vpc-91237329"}}`, false},
 		{"from one VPC, or from none", `"Effect":"Allow","Principal":"*","Condition":{"StringEqualsIfExists":{"aws:SourceVpc":"vpc-91237329"}}`, true},
-		{"what a variable says", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:SourceAccount":"${aws:PrincipalAccount}"}}`, true},
+		{"a value from a variable", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:SourceAccount":"${aws:PrincipalAccount}"}}`, true},
 		{"any role of an account", `"Effect":"Allow","Principal":"*","Condition":{"ArnLike":{"aws:PrincipalArn":"arn:aws:iam::111111111111:role/*"}}`, true},
 		{"any access point of an account", `"Effect":"Allow","Principal":"*","Condition":{"StringLike":{"s3:DataAccessPointArn":"arn:aws:s3:us-west-2:111111111111:accesspoint/*"}}`, false},
 		{"any access point", `"Effect":"Allow","Principal":"*","Condition":{"StringLike":{"s3:DataAccessPointArn":"arn:aws:s3:us-west-2:*:accesspoint/*"}}`, true},
-		{"a condition that limits nobody", `"Effect":"Allow","Principal":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}`, true},
+		{"a condition that excludes no caller", `"Effect":"Allow","Principal":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}`, true},
 		{"a KMS key ID, which any caller can send", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"s3:x-amz-server-side-encryption-aws-kms-key-id":"k"}}`, true},
 		{"one user ID", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:userid":"AIDAEXAMPLE"}}`, false},
 		{"the anonymous user ID", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:userid":["AIDAEXAMPLE","anonymous"]}}`, true},
 		{"the anonymous account", `"Effect":"Allow","Principal":"*","Condition":{"StringEqualsIgnoreCase":{"aws:PrincipalAccount":"ANONYMOUS"}}`, true},
 		{"anonymous with a set operator", `"Effect":"Allow","Principal":"*","Condition":{"ForAnyValue:StringLike":{"aws:userid":"anonymous"}}`, true},
 		{"anonymous from one network", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:userid":"anonymous"},"IpAddress":{"aws:SourceIp":"203.0.113.0/24"}}`, false},
-		{"by a referer, which anybody can send", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:Referer":"https://example.com"}}`, true},
+		{"by a referer, which any client can send", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:Referer":"https://example.com"}}`, true},
 	} {
 		p, err := Parse(Bucket, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"111111111111"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"},{`+
 			c.statement+`,"Action":["s3:GetObject","s3:PutObject"],"Resource":"arn:aws:s3:::b/*"}]}`)

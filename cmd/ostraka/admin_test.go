@@ -197,16 +197,16 @@ func TestTheAdminCommandsAgainstAServer(t *testing.T) {
 		{"a new drive where one serves", []string{"drive", "replace", s.dirs[0]}, 1, "in service"},
 		{"a new drive at a strange path", []string{"drive", "replace", "/no/such/path", "--old", "1"}, 2, "not one of the server's drive paths"},
 		{"a new drive without need", []string{"drive", "replace", "/no/such/path"}, 2, "all drives are online"},
-		{"a drive that is none", []string{"drive", "quarantine", "77"}, 2, "drive 77 does not exist"},
+		{"an invalid drive", []string{"drive", "quarantine", "77"}, 2, "drive 77 does not exist"},
 		{"waiting and not waiting", []string{"drive", "replace", s.dirs[0], "--wait", "--no-wait"}, 2, "cannot be combined"},
-		{"a rate that is none", []string{"heal", "limit", "fast"}, 2, "50MiB"},
+		{"an invalid rate", []string{"heal", "limit", "fast"}, 2, "50MiB"},
 		{"a rate that is too low", []string{"heal", "limit", "10"}, 2, "64 KiB"},
-		{"a period that is none", []string{"scrub", "period", "soon"}, 2, "14d"},
+		{"an invalid period", []string{"scrub", "period", "soon"}, 2, "14d"},
 		{"a period that is too short", []string{"scrub", "period", "1m"}, 2, "1h"},
-		{"an object that is not there", []string{"object", "inspect", "no-bucket/key"}, 2, "bucket"},
-		{"a scrub of a drive that is none", []string{"scrub", "start", "/no/such/drive"}, 2, "drive list"},
-		{"a flag that is none", []string{"drive", "list", "--colour"}, 2, "ostraka: unknown flag: --colour; see ostraka admin drive list --help\n"},
-		{"a command that is none", []string{"drive", "destroy"}, 2, "destroy"},
+		{"a missing object", []string{"object", "inspect", "no-bucket/key"}, 2, "bucket"},
+		{"a scrub of an invalid drive", []string{"scrub", "start", "/no/such/drive"}, 2, "drive list"},
+		{"an unknown flag", []string{"drive", "list", "--colour"}, 2, "ostraka: unknown flag: --colour; see ostraka admin drive list --help\n"},
+		{"an unknown command", []string{"drive", "destroy"}, 2, "destroy"},
 	} {
 		code, stdout, stderr := s.admin(c.args...)
 		if code != c.code || !strings.Contains(stderr, c.says) || stdout != "" {
@@ -364,12 +364,12 @@ func TestDrainWithoutTerminalRequiresConfirmation(t *testing.T) {
 			says  string
 			asked int
 		}{
-			{"a pipe that says no", process{terminal: none, stdin: strings.NewReader("n\n")}, nil, 2, "--yes", 0},
-			{"a pipe that says yes", process{terminal: none, stdin: strings.NewReader("y\n")}, nil, 2, "outside a terminal", 0},
+			{"no from a pipe", process{terminal: none, stdin: strings.NewReader("n\n")}, nil, 2, "--yes", 0},
+			{"yes from a pipe", process{terminal: none, stdin: strings.NewReader("y\n")}, nil, 2, "outside a terminal", 0},
 			{"nothing to read from", process{terminal: is}, nil, 2, "--yes", 0},
 			{"sure", process{terminal: none, stdin: strings.NewReader("n\n")}, []string{"--yes"}, 0, "", 2},
-			{"a terminal that says no", process{terminal: is, stdin: strings.NewReader("n\n")}, nil, 4, "nothing was changed", 1},
-			{"a terminal that says yes", process{terminal: is, stdin: strings.NewReader("y\n")}, nil, 0, "Continue?", 2},
+			{"no from a terminal", process{terminal: is, stdin: strings.NewReader("n\n")}, nil, 4, "nothing was changed", 1},
+			{"yes from a terminal", process{terminal: is, stdin: strings.NewReader("y\n")}, nil, 0, "Continue?", 2},
 		} {
 			script := draining()
 			h := httptest.NewServer(script)
@@ -503,7 +503,7 @@ func TestWatchingExitsWithCode1IfRepairsRemain(t *testing.T) {
 		{"nothing is known to be wrong", admin.HealStatus{State: "unknown"}, 0},
 		{"data is lost, and nothing waits", admin.HealStatus{State: "degraded", Backlog: 2, Lost: []admin.LostData{{Bucket: 1, Key: "a"}, {Bucket: 1, Key: "b"}}}, 1},
 		{"more is lost than is named", admin.HealStatus{State: "degraded", Backlog: 20, Lost: []admin.LostData{{Bucket: 1, Key: "a"}}, MoreLost: true}, 1},
-		{"a drive is away", admin.HealStatus{State: "degraded", Why: []string{"drive 2 is away"}, Backlog: 3, Blocked: 3}, 1},
+		{"a drive is offline", admin.HealStatus{State: "degraded", Why: []string{"drive 2 is away"}, Backlog: 3, Blocked: 3}, 1},
 	} {
 		h := httptest.NewServer(&scripted{next: map[string][]any{
 			"drives": {admin.DriveList{}, admin.DriveList{Replacements: []admin.Replacement{{ID: 1, Old: 2, New: 7}}}, admin.DriveList{}},
@@ -579,11 +579,11 @@ func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
 		kind string
 		says string
 	}{
-		{"what the server refuses", []string{"drive", "quarantine", "2", "--json"}, 3, "precondition failed", "data <would be> away"},
+		{"a request that the server rejects", []string{"drive", "quarantine", "2", "--json"}, 3, "precondition failed", "data <would be> away"},
 		{"a server that cannot", []string{"heal", "status", "--json"}, 1, "unavailable", "503"},
 		{"an argument that is wrong", []string{"heal", "limit", "fast", "--json"}, 2, "invalid", "50MiB"},
 		{"an argument too many", []string{"heal", "start", "x", "--json"}, 2, "invalid", "no argument"},
-		{"a flag that is none", []string{"drive", "list", "--colour", "--json"}, 2, "invalid", "--colour"},
+		{"an unknown flag", []string{"drive", "list", "--colour", "--json"}, 2, "invalid", "--colour"},
 		{"no drive to drain", []string{"drive", "drain", "--json"}, 2, "invalid", "drive list"},
 	} {
 		code, out, stderr := adminAt(t, h.URL, process{}, c.args...)

@@ -37,12 +37,12 @@ func TestAnAdminCommandFindsTheServerOfThisMachine(t *testing.T) {
 		environ []string
 		want    endpoint
 	}{
-		{"what the environment says",
+		{"values from the environment",
 			[]string{"OSTRAKA_CONFIG=" + cfg, "OSTRAKA_ENDPOINT=http://e", "AWS_ACCESS_KEY_ID=a",
 				"AWS_SECRET_ACCESS_KEY=b", "AWS_SESSION_TOKEN=c"},
 			endpoint{url: "http://e", access: "a", secret: "b", session: "c"}},
 		{"the profile that is named", []string{"OSTRAKA_CONFIG=" + cfg, "HOME=" + home, "AWS_PROFILE=work"}, endpoint{url: "http://localhost:9123", access: "work", secret: "s", session: "t"}},
-		{"what the server keeps", []string{"OSTRAKA_CONFIG=" + cfg, "HOME=" + home}, endpoint{url: "http://localhost:9123", access: kept.Access, secret: kept.Secret}},
+		{"values that the server stores", []string{"OSTRAKA_CONFIG=" + cfg, "HOME=" + home}, endpoint{url: "http://localhost:9123", access: kept.Access, secret: kept.Secret}},
 		{"the default profile", []string{"HOME=" + home}, endpoint{url: "http://127.0.0.1:9000", access: "default", secret: "s"}},
 		{"the default profile, on Windows", []string{"USERPROFILE=" + home}, endpoint{url: "http://127.0.0.1:9000", access: "default", secret: "s"}},
 		{"the address variable", []string{"OSTRAKA_ADDRESS=:9124"}, endpoint{url: "http://localhost:9124"}},

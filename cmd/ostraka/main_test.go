@@ -45,14 +45,14 @@ func TestInvalidCommandLinesExitWithCode2AndAReason(t *testing.T) {
 		{"no object at all", []string{"admin", "object", "inspect"}, nil, 2, "BUCKET/KEY"},
 		{"no keys", []string{"admin", "status"}, nil, 2, "OSTRAKA_ACCESS_KEY"},
 		{"an endpoint that is no URL", []string{"admin", "status", "--endpoint", "localhost:9000"}, nil, 2, "URL"},
-		{"a server that is not there", []string{"admin", "status", "--endpoint", "http://127.0.0.1:1"}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 1, "cannot reach the server"},
-		{"a certificate that nobody here trusts", []string{"admin", "status", "--endpoint", unknown.URL}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 1, "--ca"},
-		{"rules that are not there", []string{"admin", "lifecycle", "try", "logs", "--file", "no-rules.json"}, nil, 2, "no-rules.json cannot be read"},
+		{"an unreachable server", []string{"admin", "status", "--endpoint", "http://127.0.0.1:1"}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 1, "cannot reach the server"},
+		{"an untrusted certificate", []string{"admin", "status", "--endpoint", unknown.URL}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 1, "--ca"},
+		{"a missing rules file", []string{"admin", "lifecycle", "try", "logs", "--file", "no-rules.json"}, nil, 2, "no-rules.json cannot be read"},
 		{"an argument too many", []string{"admin", "lifecycle", "try", "logs", "rules.json"}, nil, 2, `unexpected argument "rules.json"`},
-		{"a size that is none", []string{"bench", "--sizes", "big"}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 2, "big"},
+		{"an invalid size", []string{"bench", "--sizes", "big"}, []string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 2, "big"},
 		{"a benchmark of a missing process", []string{"bench", "--endpoint", "http://127.0.0.1:1", "--server-pid", "99999999"},
 			[]string{"OSTRAKA_ACCESS_KEY=abc", "OSTRAKA_SECRET_KEY=12345678"}, 2, "cannot read the server's CPU time"},
-		{"keys of a directory that has none", []string{"admin", "keys", t.TempDir()}, nil, 2, rootkeys.FileName},
+		{"keys of a directory without keys", []string{"admin", "keys", t.TempDir()}, nil, 2, rootkeys.FileName},
 	} {
 		code, stdout, stderr := command(t, c.env, c.args...)
 		if code != c.code || !strings.Contains(stderr, c.says) || stdout != "" {

@@ -94,7 +94,7 @@ func TestInvalidSettingsAreRejectedByName(t *testing.T) {
 		{name: "an unknown key in the file", args: []string{"--config", "o.yaml", "/d"}, file: "adress: x\n", says: `"adress"`},
 		{name: "a nested key in the file", args: []string{"--config", "o.yaml", "/d"}, file: "tls:\n  cert: x\n", says: "tls.cert"},
 		{name: "a file that is not YAML", args: []string{"--config", "o.yaml", "/d"}, file: "a: b: c", says: "not valid YAML"},
-		{name: "a file that is not there", args: []string{"--config", "p.yaml", "/d"}, says: "cannot read"},
+		{name: "a missing file", args: []string{"--config", "p.yaml", "/d"}, says: "cannot read"},
 		{name: "an address without port", args: []string{"--address", "localhost", "/d"}, says: "HOST:PORT"},
 		{name: "a region with a space", args: []string{"--region", "a b", "/d"}, says: "region"},
 		{name: "a domain with a port", args: []string{"--domain", "a:80", "/d"}, says: "domain"},
@@ -107,11 +107,11 @@ func TestInvalidSettingsAreRejectedByName(t *testing.T) {
 		{name: "a certificate without key", args: []string{"--tls-cert", "c", "/d"}, says: "must be set together"},
 		{name: "a switch that is neither on nor off", env: []string{"OSTRAKA_SIGV2=perhaps"}, args: []string{"/d"}, says: "sigv2: \"perhaps\" is neither true nor false (sigv2 is set by OSTRAKA_SIGV2)"},
 		{name: "version 2 on and off", args: []string{"--sigv2", "--sigv2-presigned=false", "/d"}, says: "remove one of the two settings"},
-		{name: "a log level nobody knows", args: []string{"--log-level", "loud", "/d"}, says: "log-level"},
-		{name: "a log format nobody knows", args: []string{"--log-format", "xml", "/d"}, says: "log-format"},
+		{name: "an unknown log level", args: []string{"--log-level", "loud", "/d"}, says: "log-level"},
+		{name: "an unknown log format", args: []string{"--log-format", "xml", "/d"}, says: "log-format"},
 		{name: "a negative timeout", args: []string{"--shutdown-timeout", "-1s", "/d"}, says: "shutdown-timeout"},
 		{name: "a timeout without unit", args: []string{"--shutdown-timeout", "soon", "/d"}, says: "shutdown-timeout: \"soon\""},
-		{name: "a size that is none", args: []string{"--cache-size", "big", "/d"}, says: "cache-size: \"big\""},
+		{name: "an invalid size", args: []string{"--cache-size", "big", "/d"}, says: "cache-size: \"big\""},
 		{name: "a tiny memory limit", args: []string{"--memory-limit", "1MiB", "/d"}, says: "memory-limit"},
 		{name: "a secret alone", args: []string{"/d"}, env: []string{"OSTRAKA_ROOT_SECRET_KEY=12345678"}, says: "must be set together"},
 		{name: "a short access key", args: []string{"/d"}, env: []string{"OSTRAKA_ROOT_ACCESS_KEY=ab", "OSTRAKA_ROOT_SECRET_KEY=12345678"}, says: "access key"},
@@ -250,7 +250,7 @@ func TestSettingsOfANodeOfACluster(t *testing.T) {
 		{"joining without the secret", []string{"--node-address", "127.0.0.1:7000", "--join", "127.0.0.1:8000", "/d"}, "cluster-secret-file"},
 		{"every interface without another address", []string{"--node-address", ":7000", "/d"}, "advertise"},
 		{"a port that is a name", []string{"--node-address", "127.0.0.1:http", "/d"}, "node-address"},
-		{"who joins waits for nobody", []string{"--node-address", "127.0.0.1:7000", "--join", "127.0.0.1:8000", "--cluster-secret-file", "s", "--expect", "3", "/d"}, "expect"},
+		{"a joining node expects no node count", []string{"--node-address", "127.0.0.1:7000", "--join", "127.0.0.1:8000", "--cluster-secret-file", "s", "--expect", "3", "/d"}, "expect"},
 	} {
 		if _, _, err := load(t, c.args, nil, ""); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.says)

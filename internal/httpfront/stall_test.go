@@ -219,7 +219,7 @@ func TestUnreadBodyIsNotParsedAsARequest(t *testing.T) {
 		head  string // the request header, starting at the HTTP version
 	}{
 		"it stalled while it was read": {"12345", "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n", true, "1.1\r\nContent-Length: 100"},
-		"nobody read it":               {"12345", "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n", false, "1.1\r\nContent-Length: 100"},
+		"the body was never read":      {"12345", "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n", false, "1.1\r\nContent-Length: 100"},
 		"in chunks":                    {"40\r\n12345", "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n", true, "1.1\r\nTransfer-Encoding: chunked"},
 		"the client did not wait":      {"12345", "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n", false, "1.1\r\nExpect: 100-continue\r\nContent-Length: 100"},
 		"a version without 100": {"12345", "GET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n", false,

@@ -18,9 +18,9 @@ func TestClient(t *testing.T) {
 		want       Client
 	}{
 		{name: "no proxy", peer: "198.51.100.1:5", want: Client{Addr: "198.51.100.1"}},
-		{name: "who is not trusted is not believed", peer: "198.51.100.1:5", by: []string{"1.2.3.4"}, proto: []string{"https"}, want: Client{Addr: "198.51.100.1"}},
+		{name: "the header of an untrusted peer is ignored", peer: "198.51.100.1:5", by: []string{"1.2.3.4"}, proto: []string{"https"}, want: Client{Addr: "198.51.100.1"}},
 		{name: "a trusted proxy is", peer: "10.1.1.1:5", by: []string{"203.0.113.9"}, proto: []string{"https"}, want: Client{"203.0.113.9", true}},
-		{name: "what the client invented stands to the left", peer: "10.1.1.1:5", by: []string{"1.1.1.1, 203.0.113.9"}, proto: []string{"http"}, want: Client{Addr: "203.0.113.9"}},
+		{name: "addresses that the client forged are on the left", peer: "10.1.1.1:5", by: []string{"1.1.1.1, 203.0.113.9"}, proto: []string{"http"}, want: Client{Addr: "203.0.113.9"}},
 		{name: "two proxies, both add", peer: "10.1.1.1:5", by: []string{"1.1.1.1", "203.0.113.9, 192.0.2.7"}, proto: []string{"https, http"}, want: Client{"203.0.113.9", true}},
 		{name: "two proxies, the first sets the protocol", peer: "10.1.1.1:5", by: []string{"203.0.113.9, 192.0.2.7"}, proto: []string{"https"}, want: Client{"203.0.113.9", true}},
 		{name: "an invented protocol", peer: "10.1.1.1:5", by: []string{"203.0.113.9"}, proto: []string{"https, http"}, want: Client{Addr: "203.0.113.9"}},
@@ -28,7 +28,7 @@ func TestClient(t *testing.T) {
 		{name: "nonsense ends it", peer: "10.1.1.1:5", by: []string{"1.1.1.1, unknown, 10.3.3.3"}, want: Client{Addr: "10.3.3.3"}},
 		{name: "ports, and IPv6", peer: "[::1]:5", by: []string{"[2001:db8::1]:443"}, want: Client{Addr: "2001:db8::1"}},
 		{name: "a mapped address", peer: "[::ffff:10.1.1.1]:5", by: []string{"203.0.113.9:8080"}, want: Client{Addr: "203.0.113.9"}},
-		{name: "a proxy that says nothing", peer: "10.1.1.1:5", tls: true, want: Client{"10.1.1.1", true}},
+		{name: "a proxy without a header", peer: "10.1.1.1:5", tls: true, want: Client{"10.1.1.1", true}},
 	} {
 		r := &http.Request{RemoteAddr: c.peer, Header: http.Header{"X-Forwarded-For": c.by, "X-Forwarded-Proto": c.proto}}
 		if c.tls {

@@ -344,7 +344,7 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 		{"a version that is too new", Identity{Cluster: cluster, Node: nodeA.Node, Oldest: 98, Newest: 99}, nodeB.Node, nodeA.Node,
 			fmt.Sprintf("this node supports 1 to %d, the peer 98 to 99", NewestVersion)},
 		{"not the expected node", nodeA, [16]byte{0xc}, nodeA.Node, "not the expected node"},
-		{"another node than the certificate says", nodeA, nodeB.Node, [16]byte{0xc}, "not the expected node"},
+		{"a node other than the certificate's", nodeA, nodeB.Node, [16]byte{0xc}, "not the expected node"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, nil)
@@ -480,7 +480,7 @@ func TestInvalidFramesAreRejected(t *testing.T) {
 		{"a call above the limit", appendFrame(nil, frameCall, 1, 0, MaxMessage+1)},
 		{"data above the limit", appendFrame(nil, frameData, 1, 0, MaxData+1)},
 		{"a head longer than the frame", appendFrame(nil, frameCall, 1, 9, -5)},
-		{"a type that nobody knows", appendFrame(nil, 77, 1, 0, 0)},
+		{"an unknown type", appendFrame(nil, 77, 1, 0, 0)},
 		{"an answer", appendFrame(nil, frameReply, 1, 0, 0)},
 		{"an id that was used", append(call(1, mEcho), call(1, mEcho)...)},
 		{"more than the window", func() []byte {

@@ -381,7 +381,7 @@ func TestAllowReceivesThePeersStart(t *testing.T) {
 		return id
 	}
 	for _, c := range []struct{ client, server, refuses string }{{"new", "new", ""}, {"old", "new", "server"}, {"new", "old", "client"}, {"", "", ""}} {
-		t.Run(c.client+" asks "+c.server, func(t *testing.T) {
+		t.Run(c.client+" calls "+c.server, func(t *testing.T) {
 			allow := func(by string) func(Peer, Method) error {
 				return func(p Peer, m Method) error {
 					if p.Start == "old" && m == mEcho {

@@ -112,12 +112,12 @@ func TestOnlyTrustedClientsControlSampling(t *testing.T) {
 		part               float64
 		traced, joins      bool
 	}{
-		{"a stranger wants to be traced", sampled, "192.0.2.1:1", 0, false, false},
-		{"a stranger wants not to be", not, "192.0.2.1:1", 1, true, false},
+		{"an untrusted client requests tracing", sampled, "192.0.2.1:1", 0, false, false},
+		{"an untrusted client declines tracing", not, "192.0.2.1:1", 1, true, false},
 		{"an application wants to be traced", sampled, "10.1.2.3:1", 0, true, true},
 		{"an application wants not to be", not, "10.1.2.3:1", 1, false, false},
-		{"an application says nothing", "", "10.1.2.3:1", 1, true, false},
-		{"an application says nonsense", "00-0-0-01", "10.1.2.3:1", 0, false, false},
+		{"an application sends no header", "", "10.1.2.3:1", 1, true, false},
+		{"an application sends an invalid header", "00-0-0-01", "10.1.2.3:1", 0, false, false},
 	} {
 		r := newReceiver(t)
 		x := r.traces(c.part)

@@ -96,10 +96,10 @@ func claimWhatIsDurable(t *testing.T, seed uint64) (claims int) {
 			}
 			b, err := ReadFile(left, "d/"+s.Name, 1<<20)
 			if err != nil {
-				fatal("the sum of %s is there, and after a power cut %v", s.Name, err)
+				fatal("the checksum of %s exists, but after a power cut: %v", s.Name, err)
 			}
 			if int64(len(b)) < s.Length || crc32.Checksum(b[:s.Length], castagnoli) != s.CRC {
-				fatal("the sum of %s says %d bytes; a power cut leaves %d bytes, or others", s.Name, s.Length, len(b))
+				fatal("the checksum of %s covers %d bytes; a power cut leaves %d bytes, or different ones", s.Name, s.Length, len(b))
 			}
 			claims++
 		}

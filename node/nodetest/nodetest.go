@@ -114,7 +114,7 @@ func record(t *testing.T, d node.Drive) {
 	r, err = d.Read(ctx, &metadata.ReadRequest{Header: head, Address: address("other")})
 	must(t, err)
 	if r.Row != nil {
-		t.Fatalf("an absent register has a row: %+v", r.Row)
+		t.Fatalf("an absent record has a row: %+v", r.Row)
 	}
 }
 
@@ -293,7 +293,7 @@ func scrub(t *testing.T, d node.Drive) {
 		}
 	}
 	if want := erasure.ShardFileSize(profile, c.Size) + 3*(erasure.InlineOverhead+6); shards != 4 || size != want || int64(asked) < want {
-		t.Errorf("%d shards, %d bytes (want %d), throttle asked for %d", shards, size, want, asked)
+		t.Errorf("%d shards, %d bytes (want %d), %d bytes passed to the throttle", shards, size, want, asked)
 	}
 	writer.Abort() // This releases the buffer in which the shard arrived, before the next call.
 	_, err := d.StatShard(ctx, unfinished.Shard(0))

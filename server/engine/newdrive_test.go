@@ -114,13 +114,13 @@ func TestNewDriveIsFormattedAfterARestartOnlyIfItNeverServed(t *testing.T) {
 		before    func(n *replacingNode)
 		formatted bool
 	}{
-		{"the replacement has only begun", func(n *replacingNode) { n.begin(1) }, true},
+		{"the replacement has only started", func(n *replacingNode) { n.begin(1) }, true},
 		{"the drive was formatted", func(n *replacingNode) {
 			n.begin(1)
 			n.replacer.Prepare(n.t.Context())
 		}, false},
 		{"the drive is a member", func(n *replacingNode) { n.join(n.begin(1)) }, false},
-		{"a chained replacement has only begun", func(n *replacingNode) {
+		{"a chained replacement has only started", func(n *replacingNode) {
 			first := n.begin(1)
 			n.join(first)
 			n.begin(first.New)

@@ -49,7 +49,7 @@ func TestAccessKeys(t *testing.T) {
 		}
 	}
 	there, absent := w.as(ann, "GetAccessKeyLastUsed", "AccessKeyId", first), w.as(w.account("other"), "GetAccessKeyLastUsed", "AccessKeyId", first)
-	there.refused("AccessDenied", "who may not ask")
+	there.refused("AccessDenied", "an unauthorized caller")
 	absent.refused("AccessDenied", "another account")
 	w.must("UpdateAccessKey", "UserName", "ann", "AccessKeyId", first, "Status", "Inactive")
 	if w.works(first) != "" {
@@ -69,7 +69,7 @@ func TestAccessKeys(t *testing.T) {
 	}
 	w.as(root, "DeleteAccessKey", "UserName", "ann", "AccessKeyId", first).refused("NoSuchEntity", "deleted twice")
 	w.as(root, "UpdateAccessKey", "UserName", "ann", "AccessKeyId", first, "Status", "Active").refused("NoSuchEntity", "a deleted key is activated")
-	w.as(root, "CreateAccessKey", "UserName", "nobody").refused("NoSuchEntity", "a key of nobody")
+	w.as(root, "CreateAccessKey", "UserName", "nobody").refused("NoSuchEntity", "an unknown key")
 	if n := w.secrets(); n != 2 {
 		t.Errorf("%d secrets are stored, want 2", n)
 	}
@@ -91,8 +91,8 @@ func TestAUserManagesItsOwnKeys(t *testing.T) {
 		`{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"iam:*AccessKey*","Resource":"arn:aws:iam::*:user/${aws:username}"}}`)
 	ann := w.user("ann")
 	key := w.as(ann, "CreateAccessKey").one("AccessKey.AccessKeyId")
-	w.as(ann, "CreateAccessKey", "UserName", "bob").refused("AccessDenied", "a key of somebody else")
-	w.as(ann, "CreateAccessKey", "UserName", "nobody").refused("AccessDenied", "a key of nobody, which tells nothing")
+	w.as(ann, "CreateAccessKey", "UserName", "bob").refused("AccessDenied", "another user's key")
+	w.as(ann, "CreateAccessKey", "UserName", "nobody").refused("AccessDenied", "an unknown key, without revealing that")
 
 	// The new key has exactly ann's permissions.
 	secret, with, ok := w.store.Secret(t.Context(), auth.KeyClaim{AccessKeyID: key})
@@ -152,7 +152,7 @@ func TestDeleteUserRacesWithCreateAccessKey(t *testing.T) {
 			}
 			return nil
 		}
-		w.as(root, "CreateAccessKey", "UserName", "ann").refused("NoSuchEntity", "a key of who is gone")
+		w.as(root, "CreateAccessKey", "UserName", "ann").refused("NoSuchEntity", "a key of a deleted user")
 		if w.secrets() != 0 {
 			t.Error("the secret of a key without an owner is still stored")
 		}
@@ -181,6 +181,6 @@ func TestKeyOfADeletedUserIsRejected(t *testing.T) {
 	if w.works(key) != "" {
 		t.Error("the key of a deleted user works")
 	}
-	w.as(ann, "GetUser").refused("ValidationError", "a deleted user, whom a gateway still knows")
-	w.as(ann, "GetUser", "UserName", "ann").refused("AccessDenied", "a deleted user, whom a gateway still knows")
+	w.as(ann, "GetUser").refused("ValidationError", "a deleted user that a gateway still caches")
+	w.as(ann, "GetUser", "UserName", "ann").refused("AccessDenied", "a deleted user that a gateway still caches")
 }

@@ -61,5 +61,5 @@ func TestUnsupportedCredentialTypesAreListedAsEmpty(t *testing.T) {
 	if got := w.must("ListVirtualMFADevices", "AssignmentStatus", "Assigned"); !got.has("VirtualMFADevices") || got.has("VirtualMFADevices.member") {
 		t.Errorf("ListVirtualMFADevices returned %+v, want an empty list", got.fields)
 	}
-	w.as(root, "ListServiceSpecificCredentials", "UserName", "ann", "ServiceName", "s3.amazonaws.com").refused("NoSuchEntity", "a service that has none")
+	w.as(root, "ListServiceSpecificCredentials", "UserName", "ann", "ServiceName", "s3.amazonaws.com").refused("NoSuchEntity", "a service without credentials")
 }

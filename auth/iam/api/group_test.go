@@ -54,7 +54,7 @@ func TestGroups(t *testing.T) {
 		w.must("RemoveUserFromGroup", "GroupName", "ops", "UserName", name)
 	}
 	w.as(root, "RemoveUserFromGroup", "GroupName", "ops", "UserName", "ann").refused("NoSuchEntity", "removed twice")
-	w.as(root, "AddUserToGroup", "GroupName", "ops", "UserName", "nobody").refused("NoSuchEntity", "nobody is added")
+	w.as(root, "AddUserToGroup", "GroupName", "ops", "UserName", "nobody").refused("NoSuchEntity", "adding a missing user")
 	w.must("DeleteGroup", "GroupName", "ops")
 	w.as(root, "AddUserToGroup", "GroupName", "ops", "UserName", "ann").refused("NoSuchEntity", "added to a deleted group")
 }

@@ -23,14 +23,14 @@ func TestInlinePolicies(t *testing.T) {
 			with := func(more ...string) []string { return slices.Concat(holder, more) }
 			for _, action := range []string{"Get", "Delete", "Put"} {
 				a := w.as(root, action+kind+"Policy", with("PolicyName", "p", "PolicyDocument", readAll)...)
-				a.refused("NoSuchEntity", action+" for nobody")
+				a.refused("NoSuchEntity", action+" for a missing identity")
 				if want := "The " + strings.ToLower(kind) + " with name it cannot be found."; a.text != want {
 					t.Errorf("%s: %s", action, a.text)
 				}
 			}
 			w.make(kind, "it")
-			w.as(root, "Get"+kind+"Policy", with("PolicyName", "p")...).refused("NoSuchEntity", "a policy that is not there")
-			w.as(root, "Delete"+kind+"Policy", with("PolicyName", "p")...).refused("NoSuchEntity", "a policy that is not there")
+			w.as(root, "Get"+kind+"Policy", with("PolicyName", "p")...).refused("NoSuchEntity", "a missing policy")
+			w.as(root, "Delete"+kind+"Policy", with("PolicyName", "p")...).refused("NoSuchEntity", "a missing policy")
 
 			spaced := " " + readAll
 			w.as(root, "Put"+kind+"Policy", with("PolicyName", "p", "PolicyDocument", spaced)...).refused("MalformedPolicyDocument", "a policy that begins with a space")
@@ -61,7 +61,7 @@ func TestInlinePolicies(t *testing.T) {
 			if !slices.Equal(names, []string{"P", "a", "p"}) {
 				t.Errorf("the pages contain %v, want P, a and p", names)
 			}
-			w.as(root, "Delete"+kind, holder...).refused("DeleteConflict", "who has policies is deleted")
+			w.as(root, "Delete"+kind, holder...).refused("DeleteConflict", "deleting an identity that has policies")
 			for _, name := range names {
 				w.must("Delete"+kind+"Policy", with("PolicyName", name)...)
 			}
@@ -118,7 +118,7 @@ func TestPoliciesCanBePutOnlyWithinTheBoundaryThatAConditionDemands(t *testing.T
 	for who, code := range map[string]string{"lead": "AccessDenied", "free": "AccessDenied", "other": "AccessDenied", "nobody": "AccessDenied", "bound": ""} {
 		w.as(lead, "PutUserPolicy", "UserName", who, "PolicyName", "p", "PolicyDocument", everything).refused(code, "a policy for "+who)
 	}
-	w.as(lead, "DeleteUserPolicy", "UserName", "lead", "PolicyName", "lead").refused("AccessDenied", "his own policy is deleted")
+	w.as(lead, "DeleteUserPolicy", "UserName", "lead", "PolicyName", "lead").refused("AccessDenied", "deleting the caller's own policy")
 	w.as(lead, "CreateUser", "UserName", "new").refused("AccessDenied", "a user without boundary")
 	w.as(lead, "CreateUser", "UserName", "new", "PermissionsBoundary", boundary).refused("", "a user with the boundary")
 }

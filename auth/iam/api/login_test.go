@@ -53,7 +53,7 @@ func TestChangePassword(t *testing.T) {
 	change := func(from, to string) *reply {
 		return w.as(ann, "ChangePassword", "OldPassword", from, "NewPassword", to)
 	}
-	change("Open-Sesame", "Another-One").refused("AccessDenied", "nobody allowed it")
+	change("Open-Sesame", "Another-One").refused("AccessDenied", "no policy allows it")
 	w.must("UpdateAccountPasswordPolicy", "AllowUsersToChangePassword", "true", "MinimumPasswordLength", "9", "PasswordReusePrevention", "2")
 	change("wrong", "Another-One").refused("AccessDenied", "a wrong old password")
 	change("Open-Sesame", "short").refused("PasswordPolicyViolation", "a short one")
@@ -67,7 +67,7 @@ func TestChangePassword(t *testing.T) {
 		t.Errorf("the login profile is %+v, want no required reset", got.fields)
 	}
 	w.as(root, "ChangePassword", "OldPassword", "x", "NewPassword", "Another-One").refused("InvalidUserType", "the root user")
-	w.as(ann, "UpdateLoginProfile", "UserName", "ann", "Password", "Another-Two").refused("AccessDenied", "her own profile without the old password")
+	w.as(ann, "UpdateLoginProfile", "UserName", "ann", "Password", "Another-Two").refused("AccessDenied", "the caller's own profile without the old password")
 
 	// An administrator sets a new password during the change, so the old password that the user
 	// supplied is no longer valid.
@@ -86,8 +86,8 @@ func TestChangePassword(t *testing.T) {
 
 func TestPasswordPolicyOfAnAccount(t *testing.T) {
 	w := newWorld(t)
-	w.as(root, "GetAccountPasswordPolicy").refused("NoSuchEntity", "none is set")
-	w.as(root, "DeleteAccountPasswordPolicy").refused("NoSuchEntity", "none is set")
+	w.as(root, "GetAccountPasswordPolicy").refused("NoSuchEntity", "no password policy is set")
+	w.as(root, "DeleteAccountPasswordPolicy").refused("NoSuchEntity", "no password policy is set")
 	w.must("UpdateAccountPasswordPolicy", "MinimumPasswordLength", "12", "RequireSymbols", "true", "MaxPasswordAge", "90", "HardExpiry", "true")
 	if got := w.must(
 		"GetAccountPasswordPolicy",

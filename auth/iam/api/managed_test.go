@@ -34,7 +34,7 @@ func TestManagedPoliciesHaveVersions(t *testing.T) {
 	}
 	w.as(root, "CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", readAll).refused("LimitExceeded", "a sixth version")
 	w.as(root, "DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v3").refused("DeleteConflict", "the version in force")
-	w.as(root, "DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v9").refused("NoSuchEntity", "a version that is not there")
+	w.as(root, "DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v9").refused("NoSuchEntity", "a missing version")
 	w.must("DeletePolicyVersion", "PolicyArn", arn, "VersionId", "v5")
 	changed := strings.Replace(readAll, "Get", "Put", 1)
 	if v := w.must("CreatePolicyVersion", "PolicyArn", arn, "PolicyDocument", changed); v.one("PolicyVersion.VersionId") != "v6" {
@@ -123,7 +123,7 @@ func TestManagedPoliciesAreAttached(t *testing.T) {
 			w.as(root, "Attach"+kind+"Policy", with("PolicyArn", own)...).refused("NoSuchEntity", "to nobody")
 			w.as(root, "ListAttached"+kind+"Policies", holder...).refused("NoSuchEntity", "of nobody")
 			w.make(kind, "it")
-			w.as(root, "Detach"+kind+"Policy", with("PolicyArn", own)...).refused("NoSuchEntity", "what is not attached")
+			w.as(root, "Detach"+kind+"Policy", with("PolicyArn", own)...).refused("NoSuchEntity", "a policy that is not attached")
 			if a := w.as(root, "Attach"+kind+"Policy", with("PolicyArn", "a-name-that-is-no-arn")...); a.code != "ValidationError" || a.text != "Invalid ARN:  Could not be parsed!" {
 				t.Errorf("attaching an invalid ARN returned %s %s, want ValidationError", a.code, a.text)
 			}
@@ -165,7 +165,7 @@ func TestBoundaries(t *testing.T) {
 			holder := []string{kind + "Name", "it"}
 			w.make(kind, "it")
 			put := append(slices.Clone(holder), "PermissionsBoundary", arn)
-			w.as(root, "Put"+kind+"PermissionsBoundary", put...).refused("NoSuchEntity", "a policy that is not there")
+			w.as(root, "Put"+kind+"PermissionsBoundary", put...).refused("NoSuchEntity", "a missing policy")
 			w.must("CreatePolicy", "PolicyName", "limit", "PolicyDocument", readAll)
 			w.must("Put"+kind+"PermissionsBoundary", put...)
 			if it := w.must("Get"+kind, holder...); it.one(kind+".PermissionsBoundary.PermissionsBoundaryArn") != arn || it.one(kind+".PermissionsBoundary.PermissionsBoundaryType") != "Policy" {
@@ -210,6 +210,6 @@ func TestAttachingIsAllowedByPolicy(t *testing.T) {
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"iam:AttachUserPolicy","Resource":"*","Condition":{"ArnEquals":{"iam:PolicyARN":"`+readOnly+`"}}}]}`)
 	ann := w.user("ann")
 	w.as(ann, "AttachUserPolicy", "UserName", "ann", "PolicyArn", "arn:aws:iam::aws:policy/AdministratorAccess").refused("AccessDenied", "everything, for oneself")
-	w.as(ann, "AttachUserPolicy", "UserName", "ann", "PolicyArn", policyPrefix+"none").refused("AccessDenied", "a policy that is not there")
+	w.as(ann, "AttachUserPolicy", "UserName", "ann", "PolicyArn", policyPrefix+"none").refused("AccessDenied", "a missing policy")
 	w.as(ann, "AttachUserPolicy", "UserName", "ann", "PolicyArn", readOnly).refused("", "the one that is allowed")
 }

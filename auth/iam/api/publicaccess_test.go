@@ -37,9 +37,9 @@ func TestAnAccountBlocksPublicAccess(t *testing.T) {
 		says            string
 		then            bucket.PublicAccessBlock
 	}{
-		{"nobody set any", root, iamtest.Operator, "GET", "", 404, "NoSuchPublicAccessBlockConfiguration", bucket.PublicAccessBlock{}},
+		{"no block is set", root, iamtest.Operator, "GET", "", 404, "NoSuchPublicAccessBlockConfiguration", bucket.PublicAccessBlock{}},
 		{"a user without permissions", w.user("ann"), iamtest.Operator, "PUT", some, 403, "AccessDenied", bucket.PublicAccessBlock{}},
-		{"somebody who signs nothing", auth.Identity{Anonymous: true}, "", "PUT", some, 403, "AccessDenied", bucket.PublicAccessBlock{}},
+		{"an anonymous caller", auth.Identity{Anonymous: true}, "", "PUT", some, 403, "AccessDenied", bucket.PublicAccessBlock{}},
 		{"another account", root, "210987654321", "PUT", some, 403, "AccessDenied", bucket.PublicAccessBlock{}},
 		{"the root user", root, iamtest.Operator, "PUT", some, 200, "", blocked},
 		{"an unknown element", root, iamtest.Operator, "PUT", strings.Replace(some, "<Ignore", "<Other/><Ignore", 1), 400, "MalformedXML", blocked},
@@ -47,7 +47,7 @@ func TestAnAccountBlocksPublicAccess(t *testing.T) {
 		{"a setting without a value", root, iamtest.Operator, "PUT", strings.Replace(some, ">true<", "><", 1), 400, "MalformedXML", blocked},
 		{"a repeated setting", root, iamtest.Operator, "PUT", strings.ReplaceAll(some, "RestrictPublicBuckets", "IgnorePublicAcls"), 400, "MalformedXML", blocked},
 		{"no document", root, iamtest.Operator, "PUT", "", 400, "MalformedXML", blocked},
-		{"what was put", root, iamtest.Operator, "GET", "", 200, "<BlockPublicAcls>false</BlockPublicAcls><IgnorePublicAcls>true</IgnorePublicAcls>", blocked},
+		{"the stored block", root, iamtest.Operator, "GET", "", 200, "<BlockPublicAcls>false</BlockPublicAcls><IgnorePublicAcls>true</IgnorePublicAcls>", blocked},
 		{"another method", root, iamtest.Operator, "POST", "", 405, "MethodNotAllowed", blocked},
 		{"its end", root, iamtest.Operator, "DELETE", "", 204, "", bucket.PublicAccessBlock{}},
 	} {

@@ -50,7 +50,7 @@ func TestRoles(t *testing.T) {
 	if w.must("ListInstanceProfilesForRole", "RoleName", "other").has("InstanceProfiles.member") {
 		t.Error("the role has instance profiles, want none")
 	}
-	w.as(root, "ListInstanceProfilesForRole", "RoleName", "nobody").refused("NoSuchEntity", "instance profiles of nobody")
+	w.as(root, "ListInstanceProfilesForRole", "RoleName", "nobody").refused("NoSuchEntity", "instance profiles of a missing role")
 
 	w.must("TagRole", "RoleName", "deploy", "Tags.member.1.Key", "Team", "Tags.member.1.Value", "red", "Tags.member.2.Key", "app", "Tags.member.2.Value", "")
 	if tags := w.must("ListRoleTags", "RoleName", "deploy"); !slices.Equal(tags.all("Tags.member.Key"), []string{"app", "Team"}) || !slices.Equal(tags.all("Tags.member.Value"), []string{"", "red"}) {
@@ -72,7 +72,7 @@ func TestTrustPolicyIsBoundToUniqueIDs(t *testing.T) {
 	w := newWorld(t)
 	const arn = "arn:aws:iam::" + iamtest.Operator + ":user/ann"
 	trust := strings.Replace(trustEC2, `"Service":"ec2.amazonaws.com"`, `"AWS":"`+arn+`"`, 1)
-	w.as(root, "CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust).refused("MalformedPolicyDocument", "a role trusts nobody")
+	w.as(root, "CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust).refused("MalformedPolicyDocument", "a role that trusts a missing principal")
 	w.make("User", "ann")
 	w.must("CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust)
 	trusts := func() string {
@@ -115,11 +115,11 @@ func TestDenialsDoNotRevealEntities(t *testing.T) {
 	w.must("CreateRole", "RoleName", "r", "Path", "/hidden/", "AssumeRolePolicyDocument", trustEC2)
 	ann := w.user("ann")
 	there, absent := w.as(ann, "GetRole", "RoleName", "r"), w.as(ann, "GetRole", "RoleName", "s")
-	there.refused("AccessDenied", "a role that is there")
-	absent.refused("AccessDenied", "a role that is not there")
+	there.refused("AccessDenied", "an existing role")
+	absent.refused("AccessDenied", "a missing role")
 	if strings.ReplaceAll(there.text, "role r", "role s") != absent.text {
 		t.Errorf("the errors for an existing and a missing role differ: %q and %q", there.text, absent.text)
 	}
-	w.as(ann, "DeleteRole", "RoleName", "s").refused("AccessDenied", "delete a role that is not there")
+	w.as(ann, "DeleteRole", "RoleName", "s").refused("AccessDenied", "delete a missing role")
 	w.as(ann, "ListRoles").refused("AccessDenied", "list roles")
 }

@@ -113,7 +113,7 @@ func TestSimulateCustomPolicy(t *testing.T) {
 		!slices.Equal(b, []string{"s3:PutObject"}) || second.one("IsTruncated") != "false" {
 		t.Errorf("the pages are %v and %v, want s3:GetObject and s3:PutObject", a, b)
 	}
-	w.as(root, "SimulateCustomPolicy", "ActionNames.member.1", "s3:Nothing", input, readAll).refused("InvalidInput", "an action that is not there")
+	w.as(root, "SimulateCustomPolicy", "ActionNames.member.1", "s3:Nothing", input, readAll).refused("InvalidInput", "an unknown action")
 	w.as(root, "SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", input, "{").refused("InvalidInput", "no policy")
 	w.as(root, "SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", input, readAll, "ResourcePolicy", bucketPolicy).refused("InvalidInput", "a resource policy without caller")
 	w.as(w.user("ann"), "SimulateCustomPolicy", "ActionNames.member.1", "s3:GetObject", input, readAll).refused("AccessDenied", "ann may not simulate")

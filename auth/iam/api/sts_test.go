@@ -206,7 +206,7 @@ func TestSessionsEndWithTheirCreator(t *testing.T) {
 		"the user is deleted": func(s *shop) error {
 			return s.store.Users.Delete(s.t.Context(), iamtest.Operator, "ann", func(*iam.User) error { return nil })
 		},
-		"the user is deleted and made anew": func(s *shop) error {
+		"the user is deleted and recreated": func(s *shop) error {
 			err := s.store.Users.Delete(s.t.Context(), iamtest.Operator, "ann", func(*iam.User) error { return nil })
 			s.user("ann", allow(`"*"`, "*"))
 			return err
@@ -317,7 +317,7 @@ func TestOnlyTrustedPrincipalsAssumeARole(t *testing.T) {
 		{"a tag that the role does not accept", bob, onlyBob, []string{"Tags.member.1.Key", "team", "Tags.member.1.Value", "blue"}, "AccessDenied"},
 		{"a source identity", ann, account, []string{"SourceIdentity", "ann@work"}, ""},
 		{"a source identity that the role does not accept", bob, onlyBob, []string{"SourceIdentity", "bob@work"}, "AccessDenied"},
-		{"a code of a device that nobody has", ann, account, []string{"SerialNumber", "arn:aws:iam::1:mfa/x", "TokenCode", "123456"}, "AccessDenied"},
+		{"a code of an unknown device", ann, account, []string{"SerialNumber", "arn:aws:iam::1:mfa/x", "TokenCode", "123456"}, "AccessDenied"},
 		{"a policy that does not parse", ann, account, []string{"Policy", "{"}, "MalformedPolicyDocument"},
 		{"a policy that does not exist", ann, account, []string{"PolicyArns.member.1.arn", "arn:aws:iam::" + iamtest.Operator + ":policy/none"}, "MalformedPolicyDocument"},
 		{"two spellings of a tag", ann, account, []string{"Tags.member.1.Key", "team", "Tags.member.1.Value", "a", "Tags.member.2.Key", "TEAM", "Tags.member.2.Value", "b"}, "InvalidParameterValue"},

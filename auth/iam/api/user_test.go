@@ -34,7 +34,7 @@ func TestUsers(t *testing.T) {
 	w.as(root, "GetUser", "UserName", "ann").refused("NoSuchEntity", "the old name")
 	w.make("User", "cat")
 	w.as(root, "UpdateUser", "UserName", "cat", "NewUserName", "Bea").refused("EntityAlreadyExists", "renamed to a name that is taken")
-	w.as(root, "UpdateUser", "UserName", "nobody", "NewUserName", "x").refused("NoSuchEntity", "nobody is renamed")
+	w.as(root, "UpdateUser", "UserName", "nobody", "NewUserName", "x").refused("NoSuchEntity", "renaming a missing user")
 	w.must("DeleteUser", "UserName", "bea")
 	w.as(root, "DeleteUser", "UserName", "bea").refused("NoSuchEntity", "deleted twice")
 }

@@ -87,8 +87,8 @@ func TestTokensOfAnIssuerAreVerified(t *testing.T) {
 	}
 	stranger := newProvider(t)
 	for name, token := range map[string]string{
-		"signed by somebody else":            oidctest.SignIDToken(stranger.key, "one", "RS256", fmt.Sprintf(`{"iss":%q,"exp":%d,%s}`, p.URL, now.Add(time.Hour).Unix(), ann)),
-		"of somebody else":                   stranger.token("one", ann, now.Add(time.Hour)),
+		"signed with another key":            oidctest.SignIDToken(stranger.key, "one", "RS256", fmt.Sprintf(`{"iss":%q,"exp":%d,%s}`, p.URL, now.Add(time.Hour).Unix(), ann)),
+		"from another issuer":                stranger.token("one", ann, now.Add(time.Hour)),
 		"with other claims than were signed": strings.Replace(good, ".", ".e30", 1),
 		"nothing that is one":                "a.b.c",
 	} {
@@ -163,7 +163,7 @@ func TestInvalidIssuersAreRejected(t *testing.T) {
 	}{
 		{"a private address", false, Issuer{URL: p.URL, Thumbprints: []string{p.thumbprint()}}, errs.Unavailable},
 		{"no HTTPS", false, Issuer{URL: plain.URL}, errs.Denied},
-		{"a certificate of nobody", true, Issuer{URL: p.URL}, errs.Unavailable},
+		{"an untrusted certificate", true, Issuer{URL: p.URL}, errs.Unavailable},
 		{"a certificate with another thumbprint", true, Issuer{URL: p.URL, Thumbprints: []string{other}}, errs.Unavailable},
 		{"a certificate of another host", true, Issuer{URL: strings.Replace(p.URL, "127.0.0.1", "localhost", 1), Thumbprints: []string{p.thumbprint()}}, errs.Unavailable},
 	} {

@@ -36,15 +36,15 @@ func TestLayoutChangeRequiresSupportOnAllNodes(t *testing.T) {
 		waits  bool
 	}{
 		{"all know it", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 2)}, nil, false},
-		{"one that is here does not", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
-		{"one that is away does not", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, true},
+		{"an online node lacks support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
+		{"an offline node lacks support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, true},
 		{"one that left does not", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Left, 1)}, nil, true},
-		{"one that is away, and knows it", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 2)}, nil, false},
+		{"an offline node has support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 2)}, nil, false},
 		{"one that never comes back", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, []disk.ID{two}, false},
-		{"one of which nobody has heard", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, nil, true},
-		{"one of which nobody has heard, and that never comes back", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, []disk.ID{two}, false},
-		{"a gateway that is away does not", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, false},
-		{"a gateway that is here does not", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
+		{"a node that was never seen", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, nil, true},
+		{"a node that was never seen, and never returns", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, []disk.ID{two}, false},
+		{"an offline gateway lacks support", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, false},
+		{"an online gateway lacks support", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
 	} {
 		nodes := []cluster.Node{{ID: one, Roles: cluster.RoleStorage}, {ID: two, Roles: c.second}}
 		err := checkSupport(0, nodes, &gossip.View{Members: c.view}, "it", c.never)
@@ -138,8 +138,8 @@ func TestOnlyTheReviewedPlanIsApplied(t *testing.T) {
 		{"a profile", func(p *placement.Plan) { p.Profiles.Standard = erasure.Profile{Data: 4, Parity: 4} }, number, false},
 		{"nobody leaves", func(p *placement.Plan) { p.Leaving = nil }, number, false},
 		{"another layout", func(p *placement.Plan) { p.Layout++ }, number, false},
-		{"another plan, and only the layout was said", func(p *placement.Plan) { p.Moves[1].To = 4 }, "", true},
-		{"another layout, and only the layout was said", func(p *placement.Plan) { p.Layout++ }, "", false},
+		{"another plan, identified only by its layout", func(p *placement.Plan) { p.Moves[1].To = 4 }, "", true},
+		{"another layout, identified only by its number", func(p *placement.Plan) { p.Layout++ }, "", false},
 	} {
 		p := shown()
 		c.change(p)
@@ -168,7 +168,7 @@ func TestAddDriveFindsOfflineDrivesAtItsPath(t *testing.T) {
 		{"it was at another path", []node.PathStatus{eight, {Path: "/d1", Num: 9, Known: true}, {Path: "/new"}}, 5, false, nil},
 		{"it serves at this path", []node.PathStatus{eight, {Path: "/new", Num: 9, Known: true, Open: true}}, 5, false, nil},
 		{"it has no places", []node.PathStatus{eight, {Path: "/new"}}, 0, false, nil},
-		{"it was given up", []node.PathStatus{eight, {Path: "/new"}}, 5, true, nil},
+		{"it was force-removed", []node.PathStatus{eight, {Path: "/new"}}, 5, true, nil},
 	} {
 		places := func(num uint16) int { return map[uint16]int{8: 7, 9: c.places}[num] }
 		if away := offlineDrivesAt("/new", own, c.paths, places, func(num uint16) bool { return c.retired && num == 9 }); !slices.Equal(away, c.away) {

@@ -26,10 +26,10 @@ func TestFinalizeWaitsForMembersThatAreOrMayBeOlder(t *testing.T) {
 	}{
 		{"all are new", storage, []gossip.Member{is(two, gossip.Alive, current)}, nil, ""},
 		{"one is older", storage, []gossip.Member{is(two, gossip.Alive, current-1)}, nil, "second (02000000) runs an older version"},
-		{"one that is away was seen to be new", storage, []gossip.Member{is(two, gossip.Failed, current)}, nil, ""},
+		{"an offline node was last seen upgraded", storage, []gossip.Member{is(two, gossip.Failed, current)}, nil, ""},
 		{"one that stopped was seen to be new", storage, []gossip.Member{is(two, gossip.Left, current+1)}, nil, ""},
-		{"one that is away was older", storage, []gossip.Member{is(two, gossip.Left, current-1)}, nil, "second (02000000) runs an older version"},
-		{"one that is away was never seen", storage, nil, nil, "second (02000000) is offline"},
+		{"an offline node was older", storage, []gossip.Member{is(two, gossip.Left, current-1)}, nil, "second (02000000) runs an older version"},
+		{"an offline node was never seen", storage, nil, nil, "second (02000000) is offline"},
 		{"one never comes back", storage, nil, []disk.ID{two}, ""},
 		{"a gateway is older", gateway, []gossip.Member{is(two, gossip.Alive, current-1)}, nil, "second (02000000) runs an older version"},
 		{"a gateway that failed was older", gateway, []gossip.Member{is(two, gossip.Failed, current-1)}, nil, "second (02000000) runs an older version"},
@@ -56,10 +56,10 @@ func TestEndingsRequireSupportOnAllGateways(t *testing.T) {
 		gossip.Member
 		want bool
 	}{
-		"a gateway of this version":           {is(gossip.Alive, true, formatWithEndings), true},
-		"a gateway of before":                 {is(gossip.Alive, true, 1), false},
-		"a gateway of before, which is away":  {is(gossip.Failed, true, 1), true},
-		"a node of before that has no client": {is(gossip.Alive, false, 1), true},
+		"a gateway of this version":        {is(gossip.Alive, true, formatWithEndings), true},
+		"an older gateway":                 {is(gossip.Alive, true, 1), false},
+		"an older gateway that is offline": {is(gossip.Failed, true, 1), true},
+		"an older node that has no client": {is(gossip.Alive, false, 1), true},
 	} {
 		view := &gossip.View{Members: []gossip.Member{is(gossip.Alive, true, formatWithEndings), c.Member}}
 		if got := gatewaysSupport(view, formatWithEndings); got != c.want {
