@@ -188,11 +188,11 @@ func TestResponses(t *testing.T) {
 			}
 			for _, want := range c.has {
 				if !strings.Contains(body, want) {
-					t.Errorf("the answer does not have %s:\n%s", want, body)
+					t.Errorf("the response does not contain %s:\n%s", want, body)
 				}
 			}
 			if len(f.did) > 0 {
-				t.Errorf("something was changed: %q", f.did)
+				t.Errorf("the requests performed the actions %q, want none", f.did)
 			}
 		})
 	}
@@ -203,11 +203,11 @@ func TestObjectIsWholeOnlyWithAllRowsAndShards(t *testing.T) {
 		object.ShardCorrupt: false, object.ShardOffline: false} {
 		r := objectReport("b", "k", true, &object.Inspection{Rows: []object.RowLocation{{Drive: 1, Present: true}}, Shards: []object.ShardLocation{{Drive: 1, Status: status}}}, nil)
 		if r.Whole != want || r.Shards[0].State == "" {
-			t.Errorf("with a shard that is %v: whole %v, state %q; want %v", status, r.Whole, r.Shards[0].State, want)
+			t.Errorf("with a shard that is %v: Whole is %v, state %q; want %v", status, r.Whole, r.Shards[0].State, want)
 		}
 	}
 	if r := objectReport("b", "k", true, &object.Inspection{Rows: []object.RowLocation{{Drive: 1, Behind: true}}}, nil); r.Whole || r.Rows[0].State != "behind" {
-		t.Errorf("with a row that is behind: %+v", r)
+		t.Errorf("with an outdated replica, the report is %+v, want the state behind", r)
 	}
 }
 
@@ -227,27 +227,27 @@ func TestHungDriveIsQueriedOnceAndReportedAsStale(t *testing.T) {
 			},
 		})
 		if got := s.Sample(t.Context()); got[2].Stale || got[2].Info.Total != 1 {
-			t.Errorf("a drive that answers: %+v", got[2])
+			t.Errorf("the sample of a responsive drive is %+v, want a fresh one", got[2])
 		}
 		hang.Store(true)
 		for range 3 {
 			begin := time.Now()
 			got := s.Sample(t.Context())
 			if took := time.Since(begin); took > sampleWait {
-				t.Errorf("sampling took %v", took)
+				t.Errorf("sampling took %v, want at most sampleWait", took)
 			}
 			if !got[2].Stale || got[2].Info.Total != 1 || got[1].Stale {
-				t.Errorf("with one that hangs: %+v", got)
+				t.Errorf("with a hung drive, the samples are %+v, want only that drive's to be stale", got)
 			}
 		}
 		if n := asked.Load(); n != 2 {
-			t.Errorf("the drive that hangs was asked %d times, want 2", n)
+			t.Errorf("the hung drive was queried %d times, want 2", n)
 		}
 		hang.Store(false)
 		close(release)
 		synctest.Wait()
 		if got := s.Sample(t.Context()); got[2].Stale || got[2].Info.Total != 3 {
-			t.Errorf("after it came back: %+v", got[2])
+			t.Errorf("after the drive recovered, its sample is %+v, want a fresh one", got[2])
 		}
 	})
 }
@@ -257,7 +257,7 @@ func TestEveryAdminResponseIsJSON(t *testing.T) {
 	for _, target := range []string{"/-/live", "/-/ready", "/-/admin/v1/status", "/-/admin/v1/object", "/-/none"} {
 		_, body := ask(t, f.handler(), http.MethodGet, target)
 		if !json.Valid([]byte(body)) {
-			t.Errorf("%s answers %q", target, body)
+			t.Errorf("%s returned %q, want valid JSON", target, body)
 		}
 	}
 }

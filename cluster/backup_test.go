@@ -19,7 +19,7 @@ func TestALostControlPlaneIsRestored(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { done = restoreOne(t, n, dies) })
 			})
 			if t.Failed() || dies > 100 {
-				t.Fatal("it does not end")
+				t.Fatal("the restore still crashes after 100 attempts, or an earlier check failed")
 			}
 		}
 	}

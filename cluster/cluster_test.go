@@ -400,7 +400,7 @@ func TestManyBucketsAndCompaction(t *testing.T) {
 		again := openTest(t, false, kvs[0].crash())
 		list := again.State().Buckets()
 		if len(list) != n || !slices.IsSortedFunc(list, func(a, b bucket.Bucket) int { return bytes.Compare([]byte(a.Name), []byte(b.Name)) }) {
-			t.Fatalf("%d buckets, sorted or not", len(list))
+			t.Fatalf("got %d buckets, want all of them, sorted by name", len(list))
 		}
 	})
 }

@@ -148,7 +148,7 @@ func TestConfigurationsFromBeforeTheClusterWasFinalized(t *testing.T) {
 		}
 	}
 	if s, err := decodeState(before); err != nil || configuredWith(t, s, "aaa") != "cors=old " {
-		t.Errorf("a state from before: %v", err)
+		t.Errorf("decoding a state of an earlier release: %v", err)
 	}
 }
 

@@ -49,7 +49,7 @@ func TestDocumentChangeRequiresCurrentRevision(t *testing.T) {
 		for what, d := range map[string]Document{
 			"one that exists already": {Collection: "users", Key: "ann", Value: []byte("x")},
 			"an older revision":       {Collection: "users", Key: "ann", Revision: first.Revision - 1, Value: []byte("x")},
-			"one that is not there":   {Collection: "users", Key: "bob", Revision: first.Revision, Value: []byte("x")},
+			"a missing document":      {Collection: "users", Key: "bob", Revision: first.Revision, Value: []byte("x")},
 		} {
 			if _, err := k.PutDocument(ctx, d); !errs.Is(err, errs.Stale) {
 				t.Errorf("put over %s: %v", what, err)
@@ -112,11 +112,11 @@ func TestDocumentsHaveLimits(t *testing.T) {
 		full := *s
 		full.documents.bytes = hardCapacity
 		if _, result := full.apply(s.Applied+1, &command{op: opPutDocument, collection: "c", document: "k", value: []byte("v")}); !errs.Is(result.(error), errs.Invalid) {
-			t.Errorf("beyond the size of all: %v", result)
+			t.Errorf("a document beyond the total size limit returned %v, want Invalid", result)
 		}
 		for d := range full.Documents(strings.Repeat("c", maxCollection)) {
 			if _, result := full.apply(s.Applied+1, &command{op: opPutDocument, collection: d.Collection, document: d.Key, epoch: d.Revision, value: []byte("v")}); asError(result) != nil {
-				t.Errorf("a smaller one at the limit: %v", result)
+				t.Errorf("shrinking a document at the limit failed: %v", result)
 			}
 		}
 	})
@@ -152,7 +152,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 			}
 			for key, v := range kv.rows {
 				if kind := key[1]; !strings.ContainsRune("CDLSNV", rune(kind)) {
-					t.Errorf("a row %q, which older builds do not know", key)
+					t.Errorf("found the row %q, which older builds do not support", key)
 				} else if body, _ := open([]byte(key), v); kind == rowCopy {
 					err := eachField(body, func(f field) (bool, error) { return f.num < fieldDocuments || f.num >= 40, nil })
 					if err != nil {
@@ -254,7 +254,7 @@ func TestDocumentsSurviveStartsFromCopiesAndFromSnapshots(t *testing.T) {
 			k := openTest(t, round == 0, kvs...)
 			defer k.Close()
 			if !maps.Equal(contents(k.State()), want) {
-				t.Fatalf("round %d begins with %d documents, %d were there", round, len(contents(k.State())), len(want))
+				t.Fatalf("round %d starts with %d documents, want the previous %d", round, len(contents(k.State())), len(want))
 			}
 			for range rnd.IntN(700) {
 				key := fmt.Sprint(rnd.IntN(200))
@@ -340,7 +340,7 @@ func TestANewProcessLearnsManyDocuments(t *testing.T) {
 		list = append(list, gateway)
 		settled(t)
 		if !maps.Equal(contents(gateway.State()), want) {
-			t.Errorf("a new process knows %d documents of %d", len(contents(gateway.State())), len(want))
+			t.Errorf("a new process has %d documents, want %d", len(contents(gateway.State())), len(want))
 		}
 	})
 }

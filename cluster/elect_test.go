@@ -20,10 +20,10 @@ func TestVotersOfOneProcessElectImmediately(t *testing.T) {
 			}
 		}
 		k := openTest(t, true, kvs...)
-		led("the store was made", k)
+		led("after the store was created", k)
 		num := k.leader().num
 		k.DriveLost(num)
-		led("the leader's drive is gone", k)
+		led("after the leader's drive was lost", k)
 		if k.leader().num == num {
 			t.Error("the lost drive's voter is the leader")
 		}

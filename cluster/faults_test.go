@@ -414,7 +414,7 @@ func TestADriveThatReturnsWithANewerCopyIsServedFrom(t *testing.T) {
 		}
 		defer k.Close()
 		if _, ok := k.State().Bucket("bbb"); ok {
-			t.Fatal("bbb is known already: the test shows nothing")
+			t.Fatal("test setup: the node already has the bucket bbb")
 		}
 		first := kvs[0].crash()
 		k.DriveReturned(DriveStore{1, first})

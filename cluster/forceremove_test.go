@@ -39,7 +39,7 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 		t.Errorf("a nonexistent drive: %v", err)
 	}
 	if err := forceRemove(1, 2, 3, 4); !errs.Is(err, errs.Precondition) {
-		t.Errorf("so many that too few are left: %v", err)
+		t.Errorf("force-removing so many drives that too few remain returned %v, want Precondition", err)
 	}
 	for range 2 { // The second call is a retry after a lost response.
 		if err := forceRemove(1, 2); err != nil {
@@ -81,7 +81,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 		name  string
 		begun bool
 		taken int // number of partitions already swapped to the replacement drive
-	}{{"nobody moves it yet", false, 0}, {"it was begun", true, 0}, {"it is half done", true, 3}, {"all partitions are taken", true, 99}} {
+	}{{"the move has not started", false, 0}, {"the move has started", true, 0}, {"it is half done", true, 3}, {"all partitions are taken", true, 99}} {
 		m := newMoving(t, c.name, 9, 2, 2)
 		m.must(&command{op: opBeginReplace, old: 1, drive: newDrive(99)})
 		r := m.s.Replacements()[0]

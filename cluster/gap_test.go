@@ -135,7 +135,7 @@ func TestAVoterWhoseLogWasReplacedStartsAgain(t *testing.T) {
 		is := k.voters[2]
 		k.mu.Unlock()
 		if is == nil || is == was || is.id != was.id {
-			t.Fatalf("the voter was not started again under its id: %v, then %v", was, is)
+			t.Fatalf("the voter was not restarted with its ID: %v, then %v", was, is)
 		}
 		k.DriveLost(1)
 		createWithin(t, k, 12*time.Second, "after")

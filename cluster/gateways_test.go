@@ -63,18 +63,18 @@ func TestAGatewayFollowsWithoutSecrets(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, ok := g.State().Bucket(name); !ok {
-				t.Errorf("%s is not known", name)
+				t.Errorf("the gateway does not have the bucket %s", name)
 			}
 		}
 		s := g.State()
 		if raw := s.encode(); bytes.Contains(raw, []byte("hidden")) || bytes.Contains(raw, []byte(testKey.Secret)) {
-			t.Error("the gateway knows a secret")
+			t.Error("the gateway's state contains a secret")
 		}
 		if is, ok := s.Document(d.Collection, d.Key); !ok || is.Revision != d.Revision {
 			t.Errorf("the gateway has revision %d of the secret document, want %d", is.Revision, d.Revision)
 		}
 		if is, _ := s.Document("open", "k"); string(is.Value) != "seen" {
-			t.Errorf("the gateway has %q of an open document", is.Value)
+			t.Errorf("the gateway has %q for a document that is not secret, want seen", is.Value)
 		}
 		if _, revision := s.Trust(); revision != 2 {
 			t.Errorf("the gateway has revision %d of the certificates' state, want 2", revision)
@@ -86,13 +86,13 @@ func TestAGatewayFollowsWithoutSecrets(t *testing.T) {
 			t.Error("a redacted state is not distinguished from a complete one")
 		}
 		if raw := n.fetchState(t.Context(), g.self()); len(raw) != 0 {
-			t.Error("a node takes the state of a gateway")
+			t.Error("a node accepts the state of a gateway")
 		}
 		f.mu.Lock()
 		f.tells = g.self()
 		f.mu.Unlock()
 		if raw := n.fetchState(t.Context(), g.self()); len(raw) == 0 || n.pullState(t.Context(), g.self()) {
-			t.Errorf("a node takes the state of a gateway of an earlier build, of %d bytes", len(raw))
+			t.Errorf("a node accepts the %d-byte state of a gateway of an earlier build", len(raw))
 		}
 	})
 }
@@ -162,7 +162,7 @@ func TestAGatewayIsALearnerUntilTheClusterIsFinalized(t *testing.T) {
 		createOn(t, first, "after")
 		time.Sleep(time.Second)
 		if _, ok := g.State().Bucket("after"); !ok {
-			t.Error("the gateway does not follow any more")
+			t.Error("the gateway no longer receives changes")
 		}
 	})
 }
@@ -176,11 +176,11 @@ func TestGatewayChangePermissions(t *testing.T) {
 	}{
 		{"make a bucket", command{op: opCreateBucket, bucket: bucket.Bucket{Name: "b"}}, true},
 		{"suspend versioning", command{op: opSetVersioning, id: 1, versioning: bucket.Suspended}, true},
-		{"say where it is", command{op: opPutNode, node: Node{ID: self, Roles: RoleGateway}}, true},
-		{"say that it has drives", command{op: opPutNode, node: Node{ID: self, Roles: RoleGateway | RoleStorage}}, false},
+		{"report its address", command{op: opPutNode, node: Node{ID: self, Roles: RoleGateway}}, true},
+		{"claim to have drives", command{op: opPutNode, node: Node{ID: self, Roles: RoleGateway | RoleStorage}}, false},
 		{"speak for another", command{op: opPutNode, node: Node{ID: disk.ID{2}, Roles: RoleGateway}}, false},
 		{"make itself a key", command{op: opPutKey, key: AccessKey{ID: "x", Secret: "y", Root: true}}, false},
-		{"change who is trusted", command{op: opPutTrust, value: []byte("x")}, false},
+		{"change the trust state", command{op: opPutTrust, value: []byte("x")}, false},
 		{"write documents", command{op: opPutDocument, collection: "c", document: "k", value: []byte("x")}, false},
 		{"configure a bucket", command{op: opPutDocument, collection: bucketCollection, document: configurationKey(1, "cors"), value: []byte("x")}, true},
 		{"remove a node", command{op: opRemoveNode, node: Node{ID: self}}, false},

@@ -229,7 +229,7 @@ func TestControlPlaneEncodingsAreUnchanged(t *testing.T) {
 	if !maps.Equal(got, want) {
 		for name := range want {
 			if got[name] != want[name] {
-				t.Errorf("%s: written now\n%s\n, and then\n%s", name, got[name], want[name])
+				t.Errorf("%s: encoded as\n%s\nwant\n%s", name, got[name], want[name])
 			}
 		}
 		if len(got) != len(want) {

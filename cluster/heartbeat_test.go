@@ -20,7 +20,7 @@ func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
 					want = ofLeader
 				}
 				if c := v.raft.ReloadableConfig(); c.HeartbeatTimeout != want || c.ElectionTimeout != want {
-					t.Errorf("%s the voter of drive %d (leads: %v) has %+v, want %v", when, v.num, v == leader, c, want)
+					t.Errorf("%s, the voter of drive %d (leader: %v) has %+v, want %v", when, v.num, v == leader, c, want)
 				}
 			}
 		}
@@ -34,6 +34,6 @@ func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
 		check("at rest", leader, idleHeartbeatTimeout)
 		k.DriveLost(leader.num%3 + 1)
 		time.Sleep(2 * voterCheckInterval)
-		check("with a voter away", leader, raftHeartbeatTimeout)
+		check("with a voter offline", leader, raftHeartbeatTimeout)
 	})
 }

@@ -188,7 +188,7 @@ func (m *moving) finish() {
 			m.must(&command{op: opReleaseDrive, id: p.ID, term: p.Term, old: num})
 		}
 	}
-	m.t.Fatalf("%s: the plan does not end: %+v", m.name, m.s.moves.plan)
+	m.t.Fatalf("%s: the plan does not finish: %+v", m.name, m.s.moves.plan)
 }
 
 // The test applies moves, drive losses and reverts in random order. The plan must stay consistent
@@ -259,7 +259,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 			}
 			_, err := m.do(c)
 			if c.op == opApplyPlan && err == nil && m.s.moves.plan.Layout != m.s.Layout().Number() {
-				t.Fatalf("%s: a stale plan was taken", m.name)
+				t.Fatalf("%s: a stale plan was accepted", m.name)
 			}
 			seen[fmt.Sprint(c.op, " ", err == nil)]++
 			if now := m.s.moves.plan; now != nil && slices.ContainsFunc(now.Moves, func(x placement.PlannedMove) bool { return m.s.isSuccession(x.Move) }) {
@@ -269,7 +269,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 		m.replace()
 		m.finish()
 		if list := m.s.Layout().Moving(); len(list) > 0 {
-			t.Fatalf("%s: the plan is over, and shards are to move: %v", m.name, list)
+			t.Fatalf("%s: the plan has finished, but shards are still moving: %v", m.name, list)
 		}
 	}
 	for _, op := range []opCode{opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opForceRemove} {
@@ -347,13 +347,13 @@ func TestDrainedDriveLeavesTheLayout(t *testing.T) {
 	spreads := slices.Repeat([]uint32{1}, len(list))
 	m.must(&command{op: opBeginMoves, id: id, term: m.term(), move: moveCommand{moves: list}})
 	m.must(&command{op: opPublishMoves, id: id, term: m.term(), move: moveCommand{moves: list, spreads: spreads}})
-	refused("as a former member")
+	refused("as a previous member")
 	m.must(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: list[1:]}})
-	refused("as a former member of one partition")
+	refused("as a previous member of one partition")
 	m.must(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: list}})
 	m.must(release)
 	if _, ok := m.s.Layout().Drive(1); ok || !m.s.Retired(1) {
-		t.Error("the drive is still in the layout, or its number may be given again")
+		t.Error("the drive is still in the layout, or its number is not retired")
 	}
 	if _, ok := m.s.Plan(); ok || len(m.s.EndedPlans()) != 1 || m.s.EndedPlans()[0].Done != len(list) {
 		t.Errorf("the plan is not over: %+v", m.s.moves)

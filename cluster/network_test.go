@@ -446,7 +446,7 @@ func TestGatewayLearnsInMemoryAndQueriesTheLeaderBeforeRejecting(t *testing.T) {
 				t.Fatal(err)
 			}
 			if _, ok := g.State().Bucket(name); !ok {
-				t.Errorf("%s is not known", name)
+				t.Errorf("the gateway does not have the bucket %s", name)
 			}
 		}
 		// On a partitioned gateway Refresh must fail, so that an existing bucket is not reported as
@@ -733,7 +733,7 @@ func TestTheVoterLeavesADriveThatIsReplacedFromAnotherNode(t *testing.T) {
 			}
 			for _, x := range configuration(list) {
 				if driveOf(x.ID) == old && x.Suffrage == raft.Voter {
-					t.Errorf("the voter is on drive %d still: %v", old, x.ID)
+					t.Errorf("a voter is still on drive %d: %v", old, x.ID)
 				}
 			}
 			p.DriveLost(old)
@@ -863,7 +863,7 @@ func TestAClusterWithoutAMajorityIsRecoveredFromTheNodesThatAreLeft(t *testing.T
 		settled(t)
 		voters, _ := nodesOf(list)
 		if _, err := list[3].PlanRecovery(); !errs.Is(err, errs.Precondition) {
-			t.Errorf("a recovery while all is well: %v", err)
+			t.Errorf("planning a recovery of a healthy cluster returned %v, want Precondition", err)
 		}
 		var left, gone []*process
 		for _, p := range list {
@@ -906,7 +906,7 @@ func TestAClusterWithoutAMajorityIsRecoveredFromTheNodesThatAreLeft(t *testing.T
 		for _, p := range list {
 			wantBuckets(t, p, want)
 			if p.State().gen.number != 1 {
-				t.Errorf("node %d is of generation %d", p.node.ID[0], p.State().gen.number)
+				t.Errorf("node %d is in generation %d, want 1", p.node.ID[0], p.State().gen.number)
 			}
 		}
 		now, learners := nodesOf(list)
@@ -1066,7 +1066,7 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 func TestVoterOfARetiredDriveIsRemovedFirst(t *testing.T) {
 	for retired := uint16(1); retired <= 3; retired++ {
 		if st, _ := threeVoters(t, retired, 0).next(); st.kind != remove || driveOf(st.id) != retired {
-			t.Errorf("drive %d is retired, and the next step is: %v %s; want its voter to go", retired, st.kind, st.id)
+			t.Errorf("drive %d is retired, and the next step is %v %s; want its voter to be removed", retired, st.kind, st.id)
 		}
 	}
 }
@@ -1157,7 +1157,7 @@ func TestMembershipConverges(t *testing.T) {
 			}
 		}
 		if !rest {
-			t.Fatalf("%d nodes: no rest: %v", nodes, m.servers)
+			t.Fatalf("%d nodes: the voters do not stabilize: %v", nodes, m.servers)
 		}
 		alive, zonesAlive := map[disk.ID]bool{}, map[string]bool{}
 		for _, n := range s.Nodes() {

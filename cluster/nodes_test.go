@@ -170,7 +170,7 @@ func TestRepeatedChangeHasTheSameResult(t *testing.T) {
 				}
 				was, _ := ExistingBucket(e)
 				if is, _ := ExistingBucket(got); is.ID != was.ID {
-					t.Errorf("change %d: bucket %d was in the way, and then %d", i, was.ID, is.ID)
+					t.Errorf("change %d: the conflicting bucket was %d, and %d on repetition", i, was.ID, is.ID)
 				}
 			} else if !reflect.DeepEqual(first, second) {
 				t.Errorf("change %d: %+v, and then %+v", i, first, second)
@@ -191,7 +191,7 @@ func TestRetainedResultsAreBounded(t *testing.T) {
 		s, _ = applyAll(s, &command{op: opSetSettings, settings: Settings{HealRate: uint64(i)}, change: id(i)})
 	}
 	if n := s.recent.byID.Len(); n != maxRetainedResults || n != s.recent.byIndex.Len() {
-		t.Errorf("%d are remembered", n)
+		t.Errorf("%d results are retained, want maxRetainedResults", n)
 	}
 	if _, ok := s.recent.find(id(9)); ok {
 		t.Error("the oldest result is still retained")

@@ -145,7 +145,7 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 	}
 	wantContent(t, "after recovering", k, want)
 	if on := votersOn(t, k); !slices.Equal(on, done.Drives) {
-		t.Fatalf("the voters are on %v, and not on %v", on, done.Drives)
+		t.Fatalf("the voters are on %v, want %v", on, done.Drives)
 	}
 	if _, err := k.Recover(ctx); !errs.Is(err, errs.Precondition) {
 		t.Fatalf("a second time: %v, want Precondition", err)
@@ -183,7 +183,7 @@ func recoverOne(t *testing.T, n int, lost []uint16, cold bool) {
 			t.Errorf("drive %d still has its previous voter", num)
 		}
 		if s, err := readCopy(kv); err != nil || s.gen != k.State().gen {
-			t.Errorf("the copy of drive %d is of another generation: %v", num, err)
+			t.Errorf("the copy on drive %d has another generation: %v", num, err)
 		}
 	}
 	createWithin(t, k, 10*time.Second, "eee")
@@ -266,7 +266,7 @@ func TestRecoveryIsRejectedWhileAMajorityIsOnline(t *testing.T) {
 		}
 		defer none.Close()
 		if _, err := none.Recover(context.Background()); !errs.Is(err, errs.Unavailable) {
-			t.Errorf("of nothing: got %v, want Unavailable", err)
+			t.Errorf("recovering without any copy: got %v, want Unavailable", err)
 		}
 	})
 }
@@ -611,7 +611,7 @@ func TestTheOrderOfStates(t *testing.T) {
 		}
 	}
 	if !at(11, x).hasCommitted() == at(12, x).hasCommitted() == false {
-		t.Error("a generation is proven by its first command")
+		t.Error("a generation must count as committed only after its first command")
 	}
 	if g := at(11, x).nextGeneration(unproven.generationID).gen; g != unproven {
 		t.Errorf("the generation that started from an uncommitted one is %+v", g)

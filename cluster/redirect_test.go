@@ -45,7 +45,7 @@ func TestStartedMoveIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := m.s.moves.plan.Moves; len(got) != 1 || got[0].Move != mv || got[0].State != placement.MoveBegun {
-		t.Fatalf("five of six are left, and the move is %+v", got)
+		t.Fatalf("with five of six members left, the move is %+v, want it unchanged", got)
 	}
 	if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: []uint16{two}, moves: []placement.Move{{Partition: 0, Position: 1, From: one, To: from}}}}); !errs.Is(err, errs.Stale) {
 		t.Errorf("moving a member to another slot: %v", err)
@@ -59,7 +59,7 @@ func TestStartedMoveIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 	}
 	want := placement.Move{Partition: 0, Position: 1, From: one, To: mv.To}
 	if got := m.s.moves.plan.Moves; len(got) != 1 || got[0].Move != want || got[0].State != placement.MoveBegun {
-		t.Fatalf("four of six are left, and the move is %+v, want %+v", got, want)
+		t.Fatalf("with four of six members left, the move is %+v, want %+v", got, want)
 	}
 	m.finish()
 	if g := m.s.Layout().Group(0); g.Drives[0] != from || g.Drives[1] != mv.To {
@@ -86,7 +86,7 @@ func TestRedirectKeepsMovesWhoseShardsAreBeingCopied(t *testing.T) {
 	}
 	m.finish()
 	if left := m.s.Layout().Moving(); len(left) > 0 {
-		t.Errorf("the plan is over, and shards are to move: %v", left)
+		t.Errorf("the plan has finished, but shards are still moving: %v", left)
 	}
 }
 
@@ -106,7 +106,7 @@ func TestRedirectDropsPublishedJoins(t *testing.T) {
 	}
 	turned := placement.Move{Position: 1, From: g.Drives[1], To: mv.To}
 	if p := m.s.moves.plan; p.Total != 1 || len(p.Moves) != 1 || p.Moves[0].Move != turned {
-		t.Fatalf("the plan is %+v, want %+v alone", p, turned)
+		t.Fatalf("the plan is %+v, want only %+v", p, turned)
 	}
 	m.finish()
 	if now := m.s.Layout().Group(0).Drives; len(now) != 6 || now[5] != joins[0].To {
@@ -125,11 +125,11 @@ func TestADriveThatStaysIsNotWaitedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := m.s.moves.plan.Leaving; len(got) != 0 {
-		t.Errorf("%v are to leave, and %d is a member to the end", got, from)
+		t.Errorf("the drives %v are being drained, want none, because drive %d stays a member", got, from)
 	}
 	m.finish()
 	if _, there := m.s.Layout().Drive(from); !there || m.s.Retired(from) {
-		t.Error("a drive that is a member has left")
+		t.Error("a drive that is still a member was removed")
 	}
 }
 
@@ -141,14 +141,14 @@ func TestStartedWideningIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 	members := m.s.Layout().Group(3).Drives
 	// Replacing the dead drive must be rejected, because the widening could then never finish.
 	if _, err := m.do(&command{op: opBeginReplace, old: members[1], drive: newDrive(99)}); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "--dead") {
-		t.Errorf("it is replaced: %v", err)
+		t.Errorf("replacing the drive returned %v, want Precondition with advice to use --dead", err)
 	}
 	if err := m.abandon(members[1]); err != nil {
 		t.Fatal(err)
 	}
 	want := placement.Move{Partition: 3, Position: 1, From: members[1], To: list[0].To}
 	if got := m.s.moves.plan.Moves; len(got) != 1 || got[0].Move != want || got[0].State != placement.MoveBegun {
-		t.Fatalf("one of two is left, and the moves are %+v, want %+v", got, want)
+		t.Fatalf("with one of two members left, the moves are %+v, want %+v", got, want)
 	}
 	if l := m.s.Layout(); l.Widening() || l.Profile() != (erasure.Profile{Data: 1, Parity: 1}) {
 		t.Errorf("no partition is being widened, but the layout has the profile %s", l.Profile())

@@ -205,7 +205,7 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 			next, result := s.apply(s.Applied+1, back)
 			twin, _ := s.apply(s.Applied+1, c)
 			if !bytes.Equal(twin.encode(), next.encode()) {
-				t.Fatalf("%s: applied twice to one state, it gave two", name)
+				t.Fatalf("%s: applying the command to equal states gave different results", name)
 			}
 			failed, _ := result.(error)
 			if ok && failed != nil || !ok && !errs.Is(failed, want) {
@@ -226,7 +226,7 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 	}
 	for op := opBeginReplace; op <= opFinishReplace; op++ {
 		if seen[fmt.Sprint(op, " true")] < 20 || op != opTakeOver && seen[fmt.Sprint(op, " false")] < 20 {
-			t.Errorf("seed %d: op %d was hardly tried: %v", seed, op, seen)
+			t.Errorf("seed %d: op %d ran too rarely: %v", seed, op, seen)
 		}
 	}
 }
@@ -265,7 +265,7 @@ func TestAReplacementFromItsBeginningToItsEnd(t *testing.T) {
 			t.Errorf("another replacement drive: got %+v, %v; want Exists and the existing replacement", other, err)
 		}
 		if _, err := k.BeginReplace(ctx, 9, newDrive(3), "/mnt/f"); !errs.Is(err, errs.NotFound) {
-			t.Errorf("a drive that is not there: %v, want NotFound", err)
+			t.Errorf("an unknown drive: %v, want NotFound", err)
 		}
 		first, err := k.TakeOver(ctx, r.ID)
 		if err != nil || first.Term != 1 {
@@ -294,7 +294,7 @@ func TestAReplacementFromItsBeginningToItsEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := k.FinishReplace(ctx, r.ID, second.Term); !errs.Is(err, errs.Invalid) {
-			t.Errorf("ended before its time: %v, want Invalid", err)
+			t.Errorf("finishing the replacement too early: %v, want Invalid", err)
 		}
 		for range 2 {
 			if err := k.FinishMembership(ctx, r.ID, second.Term); err != nil {

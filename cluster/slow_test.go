@@ -47,7 +47,7 @@ func TestVotersOnSlowDisksElect(t *testing.T) {
 			k, _ := onSlow(t, takes)
 			defer k.Close()
 			if took := time.Since(begun); took > 40*takes {
-				t.Errorf("with writes of %s the first state was there after %s", takes, took)
+				t.Errorf("with writes of %s, the first state took %s, want at most 40 writes", takes, took)
 			}
 		})
 	}

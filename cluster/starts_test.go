@@ -37,7 +37,7 @@ func TestACopyOfANodeDoesNotStartInItsPlace(t *testing.T) {
 		{"the original runs", true, false, true},
 		{"the original has started again, and runs", true, true, true},
 		{"the original has started again, and is stopped", false, true, true},
-		{"the original is gone for good", false, false, false},
+		{"the original has failed permanently", false, false, false},
 	} {
 		t.Run(c.name, inBubble(func(t *testing.T) {
 			_, list := testCluster(t, "a", "b", "c", "d")
@@ -275,7 +275,7 @@ func TestOnlyCurrentRunReportsCeilings(t *testing.T) {
 		if err := list[0].Readmit(t.Context(), p.node.ID); err != nil {
 			t.Fatal(err)
 		}
-		is("once an operator takes the drives as they are", 0)
+		is("after an operator accepts the drives' current state", 0)
 		if err := p.Superseded(); err != nil {
 			t.Errorf("the run continues: %v", err)
 		}
@@ -333,7 +333,7 @@ func TestASupersededRunIsKnownToTheOthers(t *testing.T) {
 		list[3] = twin
 		twin.run(t)
 		if !peer.PeerSuperseded(id, twin.StartProof()) {
-			t.Error("a copy of the first run may be the node")
+			t.Error("a clone of the first run is not treated as superseded")
 		}
 		if peer.PeerSuperseded(id, "") || peer.PeerSuperseded(id, "\xff") {
 			t.Error("a peer without a readable start proof is rejected")

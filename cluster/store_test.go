@@ -82,7 +82,7 @@ func TestALogMayHaveAGapThatItsNewestSnapshotCovers(t *testing.T) {
 			first: 20, last: 20, lastTerm: 2},
 		{name: "entries before the snapshot, and after it", entries: slices.Concat(span(3, 6, 1), span(21, 23, 2)), snapshots: [][2]uint64{{20, 2}},
 			log: []uint64{21, 22, 23}, first: 21, last: 23, lastTerm: 2, prior: 2},
-		{name: "a newer snapshot was made behind the gap", entries: slices.Concat(span(3, 6, 1), span(21, 25, 2)), snapshots: [][2]uint64{{20, 2}, {23, 2}},
+		{name: "a newer snapshot was taken after the gap", entries: slices.Concat(span(3, 6, 1), span(21, 25, 2)), snapshots: [][2]uint64{{20, 2}, {23, 2}},
 			log: []uint64{21, 22, 23, 24, 25}, first: 21, last: 25, lastTerm: 2},
 		{name: "two snapshots were sent", entries: slices.Concat(span(3, 6, 1), span(21, 25, 2), span(41, 42, 3)), snapshots: [][2]uint64{{20, 2}, {40, 3}},
 			log: []uint64{41, 42}, first: 41, last: 42, lastTerm: 3, prior: 3},
@@ -95,7 +95,7 @@ func TestALogMayHaveAGapThatItsNewestSnapshotCovers(t *testing.T) {
 		{name: "a snapshot from before the gap", entries: slices.Concat(span(3, 6, 1), span(21, 23, 2)), snapshots: [][2]uint64{{5, 1}}, corrupt: true},
 		{name: "a snapshot from within the gap", entries: slices.Concat(span(3, 6, 1), span(21, 23, 2)), snapshots: [][2]uint64{{19, 2}}, corrupt: true},
 		{name: "the log begins behind its snapshot", entries: span(22, 23, 2), snapshots: [][2]uint64{{20, 2}}, corrupt: true},
-		{name: "the beginning is missing, and no snapshot is there", entries: span(2, 5, 1), corrupt: true},
+		{name: "the start is missing, and there is no snapshot", entries: span(2, 5, 1), corrupt: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			kv := voterRows(t, c.entries, c.snapshots, raft.Configuration{})

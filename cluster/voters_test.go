@@ -29,16 +29,16 @@ func TestPlanVoters(t *testing.T) {
 		add       uint16
 		remove    raft.ServerID
 	}{
-		"all is well":                    {ids(1, 2, 3), 3, nil, []uint16{1, 2, 3, 4}, 0, ""},
-		"first another comes":            {ids(1, 2, 3), 3, []uint16{2}, []uint16{1, 3, 4, 5}, 4, ""},
-		"then the bad one goes":          {ids(1, 2, 3, 4), 3, []uint16{2}, []uint16{1, 3, 4, 5}, 0, "drive-2-1"},
-		"no drive is free: it stays":     {ids(1, 2, 3), 3, []uint16{2}, []uint16{1, 3}, 0, ""},
-		"the free ones are bad":          {ids(1, 2, 3), 3, []uint16{2, 4}, []uint16{1, 3, 4}, 0, ""},
-		"the only voter moves":           {ids(1), 1, []uint16{1}, []uint16{1, 2}, 2, ""},
-		"the only voter has moved":       {ids(1, 2), 1, []uint16{1}, []uint16{1, 2}, 0, "drive-1-1"},
-		"a third drive makes three":      {ids(1), 3, nil, []uint16{1, 2, 3}, 2, ""},
-		"two are bad, one at a time":     {ids(1, 2, 3), 3, []uint16{2, 3}, []uint16{1, 4, 5}, 4, ""},
-		"two are bad, a second newcomer": {ids(1, 2, 3, 4), 3, []uint16{2, 3}, []uint16{1, 4, 5}, 5, ""},
+		"all is well":                     {ids(1, 2, 3), 3, nil, []uint16{1, 2, 3, 4}, 0, ""},
+		"first another comes":             {ids(1, 2, 3), 3, []uint16{2}, []uint16{1, 3, 4, 5}, 4, ""},
+		"then the bad one goes":           {ids(1, 2, 3, 4), 3, []uint16{2}, []uint16{1, 3, 4, 5}, 0, "drive-2-1"},
+		"no drive is free: it stays":      {ids(1, 2, 3), 3, []uint16{2}, []uint16{1, 3}, 0, ""},
+		"the free ones are bad":           {ids(1, 2, 3), 3, []uint16{2, 4}, []uint16{1, 3, 4}, 0, ""},
+		"the only voter moves":            {ids(1), 1, []uint16{1}, []uint16{1, 2}, 2, ""},
+		"the only voter has moved":        {ids(1, 2), 1, []uint16{1}, []uint16{1, 2}, 0, "drive-1-1"},
+		"a third drive makes three":       {ids(1), 3, nil, []uint16{1, 2, 3}, 2, ""},
+		"two are bad, one at a time":      {ids(1, 2, 3), 3, []uint16{2, 3}, []uint16{1, 4, 5}, 4, ""},
+		"two are bad, a second new drive": {ids(1, 2, 3, 4), 3, []uint16{2, 3}, []uint16{1, 4, 5}, 5, ""},
 	} {
 		add, remove := planVoters(c.servers, c.want, func(n uint16) bool { return slices.Contains(c.bad, n) }, c.free)
 		if add != c.add || remove != c.remove {

@@ -191,7 +191,7 @@ func TestWideningSurvivesLossOfDestinations(t *testing.T) {
 		// Execute the rest of the plan.
 		for step := 0; m.s.moves.plan != nil; step++ {
 			if step > 100 {
-				t.Fatalf("%s: the plan does not end: %+v", m.name, m.s.moves.plan)
+				t.Fatalf("%s: the plan does not finish: %+v", m.name, m.s.moves.plan)
 			}
 			m.must(&command{op: opTakeOverPlan, id: id})
 			by := map[uint32][]placement.PlannedMove{}
@@ -213,7 +213,7 @@ func TestWideningSurvivesLossOfDestinations(t *testing.T) {
 				}
 				if len(joins) > 0 {
 					if len(joins) != 3 {
-						t.Fatalf("%s: partition %d is to become wider by %v", m.name, p, joins)
+						t.Fatalf("%s: partition %d is widened by %v, want 3 drives", m.name, p, joins)
 					}
 					m.must(&command{op: opBeginMoves, id: id, term: m.term(), move: moveCommand{moves: joins}})
 					m.must(&command{op: opPublishMoves, id: id, term: m.term(), move: moveCommand{moves: joins, spreads: ones}})

@@ -162,7 +162,7 @@ func TestAnnotationsBelongToOneVersion(t *testing.T) {
 	}
 	vs, err := s.ListVersions(ctx, "bkt", ListVersionsOptions{Limit: 1000})
 	if err != nil || slices.ContainsFunc(vs.Versions, func(i Info) bool { return i.Annotations > 0 }) {
-		t.Errorf("a listing carries annotations, or %v", err)
+		t.Errorf("a listing includes annotations, or failed: %v", err)
 	}
 }
 
@@ -216,23 +216,23 @@ func TestInvalidAnnotationsAreRejected(t *testing.T) {
 		_, err := s.annotate("k", name, text, o)
 		return err
 	}
-	want("a locked object gets one", annotate("a", "1", AnnotationOptions{}), nil)
+	want("a locked object gets an annotation", annotate("a", "1", AnnotationOptions{}), nil)
 	want("it is replaced", annotate("a", "2", AnnotationOptions{}), ErrLocked)
 	remove := func(o AnnotationOptions) error {
 		_, err := s.DeleteAnnotation(t.Context(), "bkt", "k", "a", o)
 		return err
 	}
 	want("it is deleted", remove(AnnotationOptions{}), ErrLocked)
-	want("it is replaced by who may", annotate("a", "3", AnnotationOptions{BypassGovernance: true}), nil)
+	want("an authorized caller replaces it", annotate("a", "3", AnnotationOptions{BypassGovernance: true}), nil)
 	want("another ETag", annotate("a", "4", AnnotationOptions{BypassGovernance: true, IfMatch: []string{"x"}}), ErrPrecondition)
 	want("another ETag", remove(AnnotationOptions{BypassGovernance: true, IfMatch: []string{"x"}}), ErrPrecondition)
 	want("its ETag", annotate("b", "4", AnnotationOptions{IfMatch: []string{i.ETag}}), nil)
 	want("no text", annotate("c", "\xff", AnnotationOptions{}), ErrAnnotationText)
-	want("no text, behind 100 KiB", annotate("c", words(1, 100<<10)+"\xe2\x82", AnnotationOptions{}), ErrAnnotationText)
-	want("one that is not there", remove(AnnotationOptions{VersionID: ptr(i.VersionID), BypassGovernance: true}), nil)
-	want("a version that is not there", remove(AnnotationOptions{VersionID: ptr(strings.Repeat("0", 31) + "1")}), ErrNoSuchVersion)
+	want("binary data after 100 KiB of text", annotate("c", words(1, 100<<10)+"\xe2\x82", AnnotationOptions{}), ErrAnnotationText)
+	want("a missing annotation", remove(AnnotationOptions{VersionID: ptr(i.VersionID), BypassGovernance: true}), nil)
+	want("a missing version", remove(AnnotationOptions{VersionID: ptr(strings.Repeat("0", 31) + "1")}), ErrNoSuchVersion)
 	_, err = s.GetAnnotation(t.Context(), "bkt", "k", "a", GetOptions{})
-	want("what was deleted", err, ErrNoSuchAnnotation)
+	want("a deleted annotation", err, ErrNoSuchAnnotation)
 	denied := errors.New("denied")
 	if err := annotate("b", "5", AnnotationOptions{BypassGovernance: true, Allow: func(*Info) error { return denied }}); !errors.Is(err, denied) {
 		t.Errorf("an unauthorized change: got %v, want denied", err)
@@ -251,8 +251,8 @@ func TestInvalidAnnotationsAreRejected(t *testing.T) {
 		return nil
 	})
 	errOf(t, err)
-	want("a thousand and one", annotate("a", "5", AnnotationOptions{}), ErrAnnotationLimit)
-	want("one of a thousand", annotate("b", "5", AnnotationOptions{BypassGovernance: true}), nil)
+	want("the 1001st annotation", annotate("a", "5", AnnotationOptions{}), ErrAnnotationLimit)
+	want("replacing one of 1000 annotations", annotate("b", "5", AnnotationOptions{BypassGovernance: true}), nil)
 }
 
 func TestUTF8ValidationAcrossReads(t *testing.T) {
@@ -338,7 +338,7 @@ func TestSelfCopyKeepsConcurrentAnnotation(t *testing.T) {
 			}})
 		errOf(t, err)
 		if got := s.annotations("k", NullVersion, nil); !maps.Equal(got, want) {
-			t.Errorf("it has %v, want %v", got, want)
+			t.Errorf("the annotations are %v, want %v", got, want)
 		}
 	}
 }

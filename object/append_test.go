@@ -215,7 +215,7 @@ func TestAppendingChangesNothingElse(t *testing.T) {
 	after, err := s.put("bkt", "k", []byte("two"), is)
 	errOf(t, err)
 	if after.ETag == before.ETag || !after.ModTime.After(before.ModTime) || after.Class != before.Class || len(after.Meta) != 1 || len(after.Tags) != 1 {
-		t.Errorf("%+v was %+v", after, before)
+		t.Errorf("after the append, the object is %+v; want a new ETag and time, and the other fields of %+v", after, before)
 	}
 	rests = false
 	if _, err := s.put("bkt", "k", []byte("three"), PutOptions{Append: ptr(int64(6))}); !errs.Is(err, errs.Unsupported) {

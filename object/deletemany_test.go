@@ -57,7 +57,7 @@ func TestDeleteManyMatchesIndividualDeletes(t *testing.T) {
 			want, err := s.Delete(ctx, "single", r.Key, r.DeleteOptions)
 			got := out[i]
 			if errs.KindOf(got.Err) != errs.KindOf(err) || got.DeleteMarker != want.DeleteMarker || got.Versioning != want.Versioning || (got.VersionID == "") != (want.VersionID == "") {
-				t.Errorf("%v, %+v: %+v, and alone %+v, %v", v, r, got, want, err)
+				t.Errorf("%v, %+v: DeleteMany returned %+v, want %+v as from Delete (%v)", v, r, got, want, err)
 			}
 			if err != nil {
 				kinds[errs.KindOf(err)]++

@@ -29,7 +29,7 @@ func TestVersionIDIsAnnouncedBeforeCommit(t *testing.T) {
 		told := ""
 		res, err := s.Copy(ctx, "bkt", "src", "bkt", name, CopyOptions{Begun: func(u *PendingWrite) {
 			if u.SourceVersionID == "" {
-				t.Error("the source has no id")
+				t.Error("the source version ID is empty")
 			}
 			for range 3 {
 				if _, err := s.put("bkt", name, []byte("meanwhile"), PutOptions{}); err != nil {
@@ -37,7 +37,7 @@ func TestVersionIDIsAnnouncedBeforeCommit(t *testing.T) {
 				}
 			}
 			if told = u.VersionID(); u.VersionID() != told {
-				t.Error("two calls return two ids")
+				t.Error("two calls of VersionID return different IDs")
 			}
 			if _, err := s.put("bkt", name, []byte("and after"), PutOptions{}); err != nil {
 				t.Fatal(err)
@@ -82,17 +82,17 @@ func TestCopyFailsIfAnnouncedIDIsOvertaken(t *testing.T) {
 		u.VersionID()
 		res, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *PendingWrite) { inner = u.VersionID() }})
 		if err != nil || res.Info.VersionID != inner {
-			t.Errorf("the copy within: %+v, %v", res, err)
+			t.Errorf("the inner copy returned %+v, %v; want its announced version", res, err)
 		}
 	}})
 	if !errs.Is(err, errs.Busy) {
-		t.Errorf("the copy without: %v, want Busy", err)
+		t.Errorf("the outer copy returned %v, want Busy", err)
 	}
 	if info, _, err := s.get("bkt", "k", GetOptions{}); err != nil || info.VersionID != inner {
 		t.Errorf("%+v, %v", info, err)
 	}
 	if _, err := s.Copy(ctx, "bkt", "src", "bkt", "k", CopyOptions{Begun: func(u *PendingWrite) { u.VersionID() }}); err != nil {
-		t.Errorf("the next one: %v", err)
+		t.Errorf("the next copy failed: %v", err)
 	}
 }
 

@@ -23,21 +23,21 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 	const try = 3 * time.Millisecond
 	long := func(d time.Duration) bool { return d >= maxRetryWait && d <= maxRetryWait+maxPause }
 
-	t.Run("a step alone", func(t *testing.T) {
+	t.Run("a single step", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			if d := waitOut(t, nil, try); !long(d) {
-				t.Errorf("it was patient for %v, want %v", d, maxRetryWait)
+				t.Errorf("the step waited for %v, want %v", d, maxRetryWait)
 			}
 		})
 	})
-	t.Run("a step that meets a wedged partition long after another waited a moment", func(t *testing.T) {
+	t.Run("a step that finds a wedged partition long after another step waited briefly", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var all sharedRetryBudget
 			first := retryBudget{shared: &all}
 			first.pause(t.Context())
 			time.Sleep(3 * maxRetryWait)
 			if d := waitOut(t, &all, try); !long(d + time.Millisecond) {
-				t.Errorf("it was patient for %v, want %v less the first pause", d, maxRetryWait)
+				t.Errorf("the step waited for %v, want %v less the first pause", d, maxRetryWait)
 			}
 			if d := waitOut(t, &all, try); d != 0 {
 				t.Errorf("with an exhausted budget, the next step waited for %v, want no wait", d)
@@ -52,7 +52,7 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 				wg.Go(func() {
 					time.Sleep(time.Duration(i) * time.Millisecond)
 					if d := waitOut(t, &all, try); !long(d + 32*time.Millisecond) {
-						t.Errorf("step %d was patient for %v, want %v", i, d, maxRetryWait)
+						t.Errorf("step %d waited for %v, want %v", i, d, maxRetryWait)
 					}
 				})
 			}
@@ -75,13 +75,13 @@ func TestRetryBudgetCountsOnlyWaitingTime(t *testing.T) {
 			}
 		})
 	})
-	t.Run("a request that is over", func(t *testing.T) {
+	t.Run("a canceled request", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
 			var w retryBudget
 			if started := time.Now(); w.pause(ctx) || time.Since(started) != 0 {
-				t.Errorf("it paused for %v", time.Since(started))
+				t.Errorf("a canceled request paused for %v, want no pause", time.Since(started))
 			}
 		})
 	})

@@ -23,11 +23,11 @@ func TestWriteDistinguishesFullFromOfflineDrives(t *testing.T) {
 		says                string // expected part of the error message for a small write
 	}{
 		{name: "two drives are full", full: []uint16{1, 2}, want: errs.Full},
-		{name: "one is full and one away", full: []uint16{1}, down: []uint16{2}, want: errs.Unavailable,
+		{name: "one is full and one offline", full: []uint16{1}, down: []uint16{2}, want: errs.Unavailable,
 			says: "3 of the 4 drives for this key responded, 1 of those are full, and 3 are required"},
-		{name: "two are away", down: []uint16{1, 2}, want: errs.Unavailable, says: "2 of the 4 drives"},
+		{name: "two are offline", down: []uint16{1, 2}, want: errs.Unavailable, says: "2 of the 4 drives"},
 		{name: "all have no byte left", stuffed: []uint16{1, 2, 3, 4}, want: errs.Full, says: "out of service"},
-		{name: "one has no byte left and two are away", stuffed: []uint16{1}, down: []uint16{2, 3}, want: errs.Unavailable, says: "1 of the 4 drives"},
+		{name: "one has no free space and two are offline", stuffed: []uint16{1}, down: []uint16{2, 3}, want: errs.Unavailable, says: "1 of the 4 drives"},
 	} {
 		unserved = c.stuffed
 		for _, num := range append(c.down, c.stuffed...) {

@@ -45,7 +45,8 @@ func TestSmallObjectsAreCopiedToEveryMember(t *testing.T) {
 			t.Fatal(err)
 		}
 		if drives, p := s.copiesOf("k"); p != c.want || len(drives) < 3 {
-			t.Errorf("%d bytes, finalized %v: drives %v have it, in profile %v, want %v", c.size, c.finalized, drives, p, c.want)
+			t.Errorf("%d bytes, finalized %v: drives %v have copies with the profile %v, want at least 3 with %v",
+				c.size, c.finalized, drives, p, c.want)
 		}
 		for num := range s.down {
 			s.down[num].Store(true)
@@ -65,14 +66,14 @@ func TestRecoveringPartialWriteReplicatesItsData(t *testing.T) {
 		meet func(t *testing.T, s *stack) error
 	}{
 		{"a reader", func(_ *testing.T, s *stack) error { _, _, err := s.get("bkt", "k", GetOptions{}); return err }},
-		{"who tags it", func(t *testing.T, s *stack) error {
+		{"a concurrent tagging", func(t *testing.T, s *stack) error {
 			_, err := s.Modify(context.Background(), "bkt", "k", nil, func(v *metadata.Version) error {
 				v.Tags = []metadata.Field{{Name: "a", Value: "b"}}
 				return nil
 			})
 			return err
 		}},
-		{"who writes a version above it", func(t *testing.T, s *stack) error {
+		{"a concurrent write of a newer version", func(t *testing.T, s *stack) error {
 			if _, err := s.put("bkt", "k", body(3, 10), PutOptions{}); err != nil {
 				return err
 			}
@@ -118,7 +119,7 @@ func TestRecoveringPartialWriteReplicatesItsData(t *testing.T) {
 			}
 			drives, _ := s.copiesOf("k")
 			if _, got, err := s.get("bkt", "k", GetOptions{}); len(drives) < 3 || err != nil || !bytes.Equal(got, want) {
-				t.Errorf("drives %v have it; read %d bytes, %v", drives, len(got), err)
+				t.Errorf("drives %v have copies; read %d bytes, %v; want at least 3 copies and the original data", drives, len(got), err)
 			}
 		})
 	}

@@ -57,7 +57,7 @@ func TestRetriedListPageResumes(t *testing.T) {
 			}
 			s.listed.Store(&change)
 			if got, err := list(); err != nil || !reflect.DeepEqual(got, want) {
-				t.Errorf("%s, answer %d is stale: %v\ngot  %+v\nwant %+v", name, stale, err, got, want)
+				t.Errorf("%s, response %d is stale: %v\ngot  %+v\nwant %+v", name, stale, err, got, want)
 			}
 			if answers.Load() <= stale { // Every reply has had its turn to fail.
 				if stale < 4 {

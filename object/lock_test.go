@@ -91,7 +91,7 @@ func TestNoRequestRemovesALockedVersion(t *testing.T) {
 		}, false},
 		{"the deletion of the bucket", nil, func(s *stack) error {
 			if err := s.DeleteBucket(ctx, "bkt"); !errors.Is(err, ErrBucketNotEmpty) {
-				return errors.Join(errors.New("it was not refused"), err)
+				return errors.Join(errors.New("it was not rejected"), err)
 			}
 			return nil
 		}, true},

@@ -59,15 +59,15 @@ func TestMergeChangesOnlyDataReferences(t *testing.T) {
 	after := s.versionsAt(t, "bkt", "k")
 	for i := range after {
 		if after[i].Data.ID != after[0].Data.ID {
-			t.Errorf("version %d has data of its own", after[i].Seq)
+			t.Errorf("version %d was not deduplicated", after[i].Seq)
 		}
 		after[i].Data = before[i].Data
 		if a, b := after[i].AppendTo(nil), before[i].AppendTo(nil); !bytes.Equal(a, b) {
-			t.Errorf("version %d was %+v and is %+v", after[i].Seq, before[i], after[i])
+			t.Errorf("version %d changed from %+v to %+v", after[i].Seq, before[i], after[i])
 		}
 	}
 	if done, err = s.merge(t, "bkt", "k"); err != nil || done != (Merged{}) {
-		t.Errorf("once more: %+v, %v", done, err)
+		t.Errorf("a second merge returned %+v, %v; want no change", done, err)
 	}
 }
 

@@ -312,7 +312,7 @@ func TestUploadCanBeAbortedAfterFailedCondition(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.multipart("test", pl, id).finishCompletion(ctx, st, &CompleteOptions{}, nil); !errors.Is(err, ErrNoSuchUpload) {
-		t.Fatalf("a helper after the abort: %v", err)
+		t.Fatalf("finishing the completion after the abort returned %v, want NoSuchUpload", err)
 	}
 	if _, got, err := s.get("bkt", "k", GetOptions{}); err != nil || string(got) != "other" {
 		t.Fatalf("get: %q, %v", got, err)

@@ -272,12 +272,12 @@ func TestPreemptedWriteReturnsItsChosenVersion(t *testing.T) {
 	}{
 		{"a small body", put(100), metadata.VersionObject, false},
 		{"a body of three chunks", put(600 << 10), metadata.VersionObject, false},
-		{"a small body that is gone again", put(100), metadata.VersionObject, true},
+		{"a small object that is deleted again", put(100), metadata.VersionObject, true},
 		{"a delete marker", remove, metadata.VersionDeleteMarker, false},
-		{"a delete marker that is gone again", remove, metadata.VersionDeleteMarker, true},
+		{"a delete marker that is deleted again", remove, metadata.VersionDeleteMarker, true},
 		{"a copy", copied, metadata.VersionObject, false},
 		{"a completed upload", complete, metadata.VersionObject, false},
-		{"a completed upload that is gone again", complete, metadata.VersionObject, true},
+		{"a completed upload that is deleted again", complete, metadata.VersionObject, true},
 		{"tags of the current version", tag, metadata.VersionObject, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -313,7 +313,7 @@ func TestPreemptedWriteReturnsItsChosenVersion(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got.id != want.VersionID || got.etag != want.ETag || !got.time.IsZero() && !got.time.Equal(want.ModTime) {
-					t.Errorf("the answer is %+v, the version %s %v %s", got, want.VersionID, want.ModTime, want.ETag)
+					t.Errorf("the result is %+v, want the version %s %v %s", got, want.VersionID, want.ModTime, want.ETag)
 				}
 			})
 			after := newestVersions(t, s.Named, key)
@@ -328,7 +328,7 @@ func TestPreemptedWriteReturnsItsChosenVersion(t *testing.T) {
 				return v.VersionID == want.VersionID && v.DeleteMarker == (c.kind == metadata.VersionDeleteMarker)
 			})
 			if stands == c.gone {
-				t.Errorf("version %s stands: %v", want.VersionID, stands)
+				t.Errorf("version %s exists: %v, want the opposite", want.VersionID, stands)
 			}
 		})
 	}

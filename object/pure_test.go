@@ -279,20 +279,20 @@ func TestBlockCacheAdmitsOnSecondMiss(t *testing.T) {
 	for i := range 3 {
 		if p, release, ok := c.Get(id, 1, 2); ok {
 			if i < 2 {
-				t.Errorf("round %d: a hit", i)
+				t.Errorf("round %d: got a cache hit, want a miss", i)
 			}
 			if !bytes.Equal(p, want) {
 				t.Error("the cached block has the wrong content")
 			}
 			release()
 		} else if i == 2 {
-			t.Error("the third read missed")
+			t.Error("the third read missed the cache, want a hit")
 		}
 		c.Put(id, 1, 2, want)
 		c.blocks.Wait()
 	}
 	if _, _, ok := c.Get(id, 2, 1); ok {
-		t.Error("another block was found")
+		t.Error("the cache returned a block that was never stored")
 	}
 	if c.reader(1<<20) != nil || c.reader(1000) == nil {
 		t.Error("want only short responses to use the cache")

@@ -118,7 +118,7 @@ func TestQuotaRejectsExcessWrites(t *testing.T) {
 		}
 	}
 	_, err = w.Copy(ctx, "ckt", "k", "bkt", "copy", CopyOptions{})
-	w.wants("a copy once there is room", err, nil)
+	w.wants("a copy once there is free quota", err, nil)
 
 	// The bucket now uses 9000 of its 10000 bytes. Uploaded parts count against the quota, and
 	// completing the upload adds nothing.
@@ -130,7 +130,7 @@ func TestQuotaRejectsExcessWrites(t *testing.T) {
 	one, err := part(1, 900)
 	w.wants("a part", err, nil)
 	_, err = part(2, 900)
-	w.wants("a part without room", err, ErrQuotaExceeded)
+	w.wants("a part without free quota", err, ErrQuotaExceeded)
 	complete := func() error {
 		_, err := w.CompleteUpload(ctx, "bkt", "up", up.UploadID, []CompletedPart{{Number: 1, ETag: one.ETag}}, CompleteOptions{})
 		return err
@@ -139,7 +139,7 @@ func TestQuotaRejectsExcessWrites(t *testing.T) {
 	w.wants("a completion beyond the quota", complete(), ErrQuotaExceeded)
 	w.quota("bkt", 9900)
 	w.wants("a completion", complete(), nil)
-	w.wants("a byte more than the object that it made", put("bkt", "l", 1), ErrQuotaExceeded)
+	w.wants("a byte more than the completed object", put("bkt", "l", 1), ErrQuotaExceeded)
 
 	w.quota("bkt", 0)
 	w.account.Store(15000) // Together, the two buckets use 14900 bytes.
@@ -178,5 +178,5 @@ func TestQuotaCountsWritesOfOtherProcesses(t *testing.T) {
 	w.wants("elsewhere", err, nil)
 	w.now.Add(int64(maxUsageAge / time.Second))
 	_, err = w.put("bkt", "m", body(1, 300), PutOptions{})
-	w.wants("beyond the quota with what was written elsewhere", err, ErrQuotaExceeded)
+	w.wants("beyond the quota, counting writes by other processes", err, ErrQuotaExceeded)
 }

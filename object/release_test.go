@@ -65,7 +65,7 @@ func TestLateShardWritersAreLimited(t *testing.T) {
 	}
 	for i, l := range all {
 		if l.aborted != (i < 200) {
-			t.Fatalf("of 300 late shards number %d: let go %v, want the last 100 kept", i, l.aborted)
+			t.Fatalf("late shard %d of 300: aborted = %v, want only the first 200 aborted", i, l.aborted)
 		}
 	}
 }

@@ -68,7 +68,8 @@ func testEncryptedReadSkipsDamagedShards(t *testing.T) {
 	read := func(r *Range, want []byte) {
 		t.Helper()
 		if _, got, err := s.get("bkt", "k", GetOptions{Invert: opener(transformtest.Key), Range: r}); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%d bad drives: %d bytes of %d, the same: %v, %v", bad.Load(), len(got), len(want), bytes.Equal(got, want), err)
+			t.Errorf("%d bad drives: read %d of %d bytes, equal: %v, %v; want the original data",
+				bad.Load(), len(got), len(want), bytes.Equal(got, want), err)
 		}
 	}
 	read(nil, b)

@@ -57,7 +57,7 @@ func TestACopyOntoItselfMovesNoBytes(t *testing.T) {
 		}{
 			{"new metadata", "k", want, CopyOptions{ReplaceMeta: true, Put: PutOptions{Meta: text}}, false},
 			{"a class with the same profile", "k", want, CopyOptions{Put: PutOptions{Class: "STANDARD_IA"}}, false},
-			{"a checksum that is there", "k", want, CopyOptions{ReplaceTags: true, Put: PutOptions{Tags: text, Checksums: []checksum.Algorithm{checksum.CRC32}}}, false},
+			{"an existing checksum", "k", want, CopyOptions{ReplaceTags: true, Put: PutOptions{Tags: text, Checksums: []checksum.Algorithm{checksum.CRC32}}}, false},
 			{"parts", "parts", parts, CopyOptions{ReplaceMeta: true}, false},
 			{"another checksum", "k", want, CopyOptions{ReplaceMeta: true, Put: PutOptions{Checksums: []checksum.Algorithm{checksum.SHA256}}}, true},
 		} {

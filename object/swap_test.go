@@ -506,7 +506,7 @@ func replaceUnderLoad(t *testing.T, prof erasure.Profile, replaced int) {
 			t.Errorf("seed %d: %s: %d bytes, %v; want value %d", seed, key, len(got), err, k.acked)
 		}
 	}
-	t.Logf("%d requests, %d calls refused, %d times followed", ops.Load(), total, s.Stats().Followed)
+	t.Logf("%d requests, %d calls rejected, %d layout changes followed", ops.Load(), total, s.Stats().Followed)
 	if total == 0 || s.Stats().Followed == 0 {
 		t.Errorf("seed %d: no request overlapped a layout change", seed)
 	}
@@ -704,7 +704,7 @@ func TestRetryBudgetIsBounded(t *testing.T) {
 	l := s.control.Layout()
 	b, _ := s.control.Bucket("bkt")
 	if err := s.follow(context.Background(), "Test", newKeyLocation(l, b, []byte("k")), true, &w, errWedged); !errs.Is(err, errs.Unavailable) {
-		t.Errorf("the patience is over: %v, want Unavailable", err)
+		t.Errorf("with an exhausted retry budget: got %v, want Unavailable", err)
 	}
 }
 

@@ -83,7 +83,7 @@ func TestUsageCountsStoredData(t *testing.T) {
 	now = now.Add(usageCacheTime)
 	want[0] = BucketUsage{Bucket: "empty", Owner: "o", Objects: 2, Versions: 2, Bytes: 2, Classes: one(2, 2)}
 	if u, err = s.Usage(ctx, false); err != nil || !reflect.DeepEqual(u.Buckets, want) {
-		t.Errorf("after all the time: %+v, %v", u.Buckets, err)
+		t.Errorf("after the cache expired, the usage is %+v, %v; want a fresh count", u.Buckets, err)
 	}
 	stop, cancel := context.WithCancel(ctx)
 	cancel()

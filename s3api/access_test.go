@@ -56,10 +56,10 @@ func TestOnlyTheAuthorizedBucketIsChanged(t *testing.T) {
 					t.Errorf("%d %s, want NoSuchBucket", a.StatusCode, a.body)
 				}
 				if a := w.doAs(otherKey, "GET", "/bucket?list-type=2", ""); !strings.Contains(a.body, "<KeyCount>1</KeyCount>") || !strings.Contains(a.body, "theirs") {
-					t.Errorf("their bucket has %s", a.body)
+					t.Errorf("the other account's bucket lists %s, want only its own object", a.body)
 				}
 				if a := w.doAs(otherKey, "GET", "/bucket?versioning", ""); strings.Contains(a.body, "Enabled") {
-					t.Error("their bucket has versions now")
+					t.Error("versioning was enabled on the other account's bucket")
 				}
 			}, func(cfg *Config) { cfg.Authorizer = &taken })
 		})
@@ -123,7 +123,7 @@ func TestConditionsOnStoredTags(t *testing.T) {
 			{"other tags", "PUT", "KEY?tagging", "<Tagging><TagSet/></Tagging>", nil, 200},
 			{"a copy", "PUT", "copy", "", []string{"X-Amz-Copy-Source", "bucket/KEY"}, 200},
 			{"a copy on a condition that fails", "PUT", "copy", "", []string{"X-Amz-Copy-Source", "bucket/KEY", "X-Amz-Copy-Source-If-None-Match", etag}, 412},
-			{"a part that is not there", "GET", "KEY?partNumber=7", "", nil, 416},
+			{"a missing part", "GET", "KEY?partNumber=7", "", nil, 416},
 			{"a part", "PUT", "upload?partNumber=1&uploadId=none", "", []string{"X-Amz-Copy-Source", "bucket/KEY"}, 404},
 			{"a part of it", "PUT", "upload?partNumber=1&uploadId=" + upload, "", []string{"X-Amz-Copy-Source", "bucket/KEY"}, 200},
 			{"a part from behind its end", "PUT", "upload?partNumber=1&uploadId=" + upload, "", []string{"X-Amz-Copy-Source", "bucket/KEY", "X-Amz-Copy-Source-Range", "bytes=100-200"}, 400},
@@ -194,7 +194,7 @@ func TestCopyRevealsNoMoreAboutMissingKeysThanARead(t *testing.T) {
 			{"a read", "GET", "/source/none", nil, 403},
 			{"a copy", "PUT", "/bucket/copy", []string{"X-Amz-Copy-Source", "source/none"}, 403},
 			{"a copy within", "PUT", "/source/copy", []string{"X-Amz-Copy-Source", "source/none"}, 403},
-			{"a copy of what is there", "PUT", "/bucket/copy", []string{"X-Amz-Copy-Source", "source/k"}, 200},
+			{"a copy of an existing object", "PUT", "/bucket/copy", []string{"X-Amz-Copy-Source", "source/k"}, 200},
 			{"a copy in place of nothing", "PUT", "/bucket/new", []string{"X-Amz-Copy-Source", "source/k", "If-Match", "x"}, 404},
 		} {
 			if a := w.do(c.method, c.target, "", c.headers...); a.StatusCode != c.status {

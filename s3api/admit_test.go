@@ -61,7 +61,7 @@ func TestAnonymousFormsDoNotBlockUsers(t *testing.T) {
 		t.Errorf("an anonymous form: %d %s", a.StatusCode, a.body)
 	}
 	if r := <-records; r.BytesIn > maxPreAuthBytes || r.BytesIn == 0 {
-		t.Errorf("%d bytes of it were read", r.BytesIn)
+		t.Errorf("%d bytes of the form were read, want 1 to maxPreAuthBytes", r.BytesIn)
 	}
 
 	reading := make(chan bool, 10)

@@ -92,7 +92,7 @@ func TestAnnotationsOnTheWire(t *testing.T) {
 	w.want(204, "DELETE", note+"a", "")
 	w.wantCode(404, "NoSuchAnnotation", "GET", note+"a", "")
 	if a := w.want(200, "GET", "/bkt/k", ""); a.body != "text" || a.Header.Get("Etag") != etag {
-		t.Errorf("the object is %q now", a.body)
+		t.Errorf("the object is %q, want its data and ETag unchanged", a.body)
 	}
 }
 

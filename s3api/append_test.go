@@ -18,6 +18,6 @@ func TestAppendWithCustomerKey(t *testing.T) {
 	w.wantCode(400, "EncryptionTypeMismatch", "PUT", "/bkt/k", "two", at(3, nil)...)
 	w.want(200, "PUT", "/bkt/k", "two", at(3, mine)...)
 	if got := w.want(200, "GET", "/bkt/k", "", mine...).body; got != "onetwo" {
-		t.Errorf("it is %q", got)
+		t.Errorf("the object is %q, want onetwo", got)
 	}
 }

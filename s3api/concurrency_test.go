@@ -68,11 +68,11 @@ func TestOneAccountCannotStarveOthers(t *testing.T) {
 		c.send("b", 3)
 		c.runs(map[string]int{"b": 0}, "nothing has ended yet")
 		c.end("a", 4)
-		c.runs(map[string]int{"a": 60, "b": 2}, "what ends goes to who has less, before the hundreds who wait longer, and some stays free")
+		c.runs(map[string]int{"a": 60, "b": 2}, "freed slots go to the account with fewer, ahead of longer waiters, and some stay free")
 		c.send("c", 1)
 		c.runs(map[string]int{"c": 1}, "a third account finds a place free")
 		c.end("a", 30)
-		c.runs(map[string]int{"a": 56, "b": 3, "c": 1}, "nobody else waits, and the account gets its places back, but for some that stay free")
+		c.runs(map[string]int{"a": 56, "b": 3, "c": 1}, "without other waiters, the account gets its slots back, except for the reserve")
 		time.Sleep(slotWait)
 		synctest.Wait()
 		if c.failed["a"] == 0 || c.failed["b"]+c.failed["c"] > 0 {

@@ -35,10 +35,10 @@ func TestConditionKeysReflectTheRequest(t *testing.T) {
 		resource                   string // the suffix after the bucket's ARN
 		want                       answers
 	}{
-		{"an empty prefix is there", "GET", "/bucket?prefix=&delimiter=/", "", nil, "s3:ListBucket", "", answers{"s3:prefix": "", "s3:delimiter": "/", "s3:max-keys": "-"}},
+		{"an empty prefix is present", "GET", "/bucket?prefix=&delimiter=/", "", nil, "s3:ListBucket", "", answers{"s3:prefix": "", "s3:delimiter": "/", "s3:max-keys": "-"}},
 		{"a page", "GET", "/bucket?list-type=2&max-keys=7&prefix=home%2Fann%2F", "", nil, "s3:ListBucket", "", answers{"s3:prefix": "home/ann/", "s3:max-keys": "7"}},
 		{"a prefix that means nothing", "GET", "/bucket?location&prefix=a", "", nil, "s3:GetBucketLocation", "", answers{"s3:prefix": "-"}},
-		{"whether a missing key may be told", "GET", "/bucket/none?prefix=a", "", nil, "s3:ListBucket", "", answers{"s3:prefix": "none", "s3:delimiter": "-"}},
+		{"whether a missing key may be revealed", "GET", "/bucket/none?prefix=a", "", nil, "s3:ListBucket", "", answers{"s3:prefix": "none", "s3:delimiter": "-"}},
 		{"how it is signed", "GET", "/bucket/k", "", nil, "s3:GetObject", "/k",
 			answers{"s3:authType": "REST-HEADER", "s3:signatureversion": "AWS4-HMAC-SHA256", "s3:TlsVersion": "-",
 				"aws:SecureTransport": "false", "aws:RequestedRegion": "us-east-1"}},
@@ -54,7 +54,7 @@ func TestConditionKeysReflectTheRequest(t *testing.T) {
 		{"a copy with tags of its own", "PUT", "/bucket/l", "",
 			[]string{"X-Amz-Copy-Source", "/bucket/k", "X-Amz-Tagging-Directive", "REPLACE", "X-Amz-Tagging",
 				"team=b"}, "s3:PutObject", "/l", answers{"s3:RequestObjectTag/team": "b"}},
-		{"tags in a body, and those that are there", "PUT", "/bucket/k?tagging", tagDoc("team", "c"), nil,
+		{"tags in the body, and existing tags", "PUT", "/bucket/k?tagging", tagDoc("team", "c"), nil,
 			"s3:PutObjectTagging", "/k", answers{"s3:RequestObjectTag/team": "?", "s3:ExistingObjectTag/team": "?"}},
 		{"a deletion by version", "POST", "/bucket?delete", deletion, nil, "s3:DeleteObjectVersion", "/k", answers{"s3:VersionId": "null", "s3:if-match": "-"}},
 		{"a deletion on a condition", "POST", "/bucket?delete", deletion, nil, "s3:DeleteObject", "/l", answers{"s3:VersionId": "-", "s3:if-match": "e"}},

@@ -217,7 +217,7 @@ func FuzzCORS(f *testing.F) {
 		}
 		again, err := bucket.DecodeCORS(rules.Encode())
 		if err != nil || !reflect.DeepEqual(rules, again) {
-			t.Fatalf("%+v came back as %+v, %v", rules, again, err)
+			t.Fatalf("%+v was decoded as %+v, %v", rules, again, err)
 		}
 		rule, as := rules.Match(origin, "GET", []string{header})
 		if rule == nil {

@@ -140,7 +140,7 @@ func TestCustomerKeyIsRequiredAndValidated(t *testing.T) {
 		{"another key", "GET", "/bkt/k", other, 403, "AccessDenied"},
 		{"a key of another length", "GET", "/bkt/k", append(without(without(mine, "-key"), "-md5"), key, "MTIz"), 403, "AccessDenied"},
 		{"a key without its MD5", "GET", "/bkt/k", without(mine, "-md5"), 200, ""},
-		{"a key for what is not encrypted", "GET", "/bkt/open", mine, 400, "InvalidRequest"},
+		{"a key for an unencrypted object", "GET", "/bkt/open", mine, 400, "InvalidRequest"},
 		{"no key, attributes", "GET", "/bkt/k?attributes", []string{"x-amz-object-attributes", "ETag"}, 400, "InvalidRequest"},
 		{"a key, attributes", "GET", "/bkt/k?attributes", append(mine[:len(mine):len(mine)], "x-amz-object-attributes", "ETag"), 200, ""},
 		{"no HTTPS", "GET", "/bkt/k", without(mine, "Proto"), 400, "InvalidArgument"},
@@ -157,8 +157,8 @@ func TestCustomerKeyIsRequiredAndValidated(t *testing.T) {
 		{"no such encryption", "PUT", "/bkt/x", []string{"x-amz-server-side-encryption", "aes:kms"}, 400, "InvalidArgument"},
 		{"two layers", "PUT", "/bkt/x", []string{"x-amz-server-side-encryption", "aws:kms:dsse"}, 501, "NotImplemented"},
 		{"a named key without its method", "PUT", "/bkt/x", []string{"x-amz-server-side-encryption", "AES256", "x-amz-server-side-encryption-aws-kms-key-id", "named"}, 400, "InvalidArgument"},
-		{"a key that is not there", "PUT", "/bkt/x", []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "gone"}, 400, "KMS.NotFoundException"},
-		{"a key that is not there", "POST", "/bkt/x?uploads", []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "gone"}, 400, "KMS.NotFoundException"},
+		{"an unknown key", "PUT", "/bkt/x", []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "gone"}, 400, "KMS.NotFoundException"},
+		{"an unknown key", "POST", "/bkt/x?uploads", []string{"x-amz-server-side-encryption", "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id", "gone"}, 400, "KMS.NotFoundException"},
 		{"an encryption for a read", "GET", "/bkt/open", []string{"x-amz-server-side-encryption", "AES256"}, 400, "InvalidArgument"},
 	} {
 		a := w.do(c.method, c.path, "", c.headers...)

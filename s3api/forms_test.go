@@ -151,12 +151,12 @@ func testForms(t *testing.T, w *world) {
 			nil, []string{"X-Amz-Tagging-Count", "2"}},
 		{"with a document of no tags", fields{"key", "t", "tagging", "<Other></Other>"}.signed(`["starts-with","$tagging",""]`), "x", nil, "t", 204, nil, []string{"X-Amz-Tagging-Count", ""}},
 		{"with a checksum", fields{"key", "c", "x-amz-checksum-crc32c", "mnG7TA=="}.signed(), "hello", nil, "c", 204, []string{"X-Amz-Checksum-Crc32c", "mnG7TA==", "X-Amz-Checksum-Crc64nvme", ""}, nil},
-		{"that goes on elsewhere", fields{"key", "a/b c", "success_action_redirect", "http://page.test/done?x=1#top"}.signed(), "hello", nil, "a/b%20c", 303,
+		{"with a redirect", fields{"key", "a/b c", "success_action_redirect", "http://page.test/done?x=1#top"}.signed(), "hello", nil, "a/b%20c", 303,
 			[]string{"Location", "http://page.test/done?x=1&bucket=bucket&key=a/b%20c&etag=%225d41402abc4b2a76b9719d911017c592%22#top"}, nil},
-		{"that goes on nowhere", fields{"key", "k", "success_action_redirect", "/relative", "success_action_status", "200"}.signed(), "x", nil, "k", 200, nil, nil},
+		{"with an invalid redirect", fields{"key", "k", "success_action_redirect", "/relative", "success_action_status", "200"}.signed(), "x", nil, "k", 200, nil, nil},
 		{"that wants a status that there is not", fields{"key", "k", "success_action_status", "404"}.signed(), "x", nil, "k", 204, nil, nil},
 		{"of version 2", fields{"key", "v2"}.signedV2(), "x", nil, "v2", 204, nil, nil},
-		{"with fields that nobody looks at", fields{"key", "k", "x-ignore-me", "1", "whatever", "2"}.signed(), "", nil, "k", 204, nil, nil},
+		{"with ignored fields", fields{"key", "k", "x-ignore-me", "1", "whatever", "2"}.signed(), "", nil, "k", 204, nil, nil},
 		{"with a range that fits", fields{"key", "r"}.signed(`["content-length-range", 5, "10"]`), "0123456789", []string{"submit", "x"}, "r", 204, nil, nil},
 	} {
 		a := c.form.post(w, c.file, c.behind...)
@@ -170,7 +170,7 @@ func testForms(t *testing.T, w *world) {
 		}
 		for i := 0; i < len(c.want); i += 2 {
 			if v := a.Header.Get(c.want[i]); v != c.want[i+1] {
-				t.Errorf("%s: the answer has %s: %q, want %q", c.name, c.want[i], v, c.want[i+1])
+				t.Errorf("%s: the response has %s: %q, want %q", c.name, c.want[i], v, c.want[i+1])
 			}
 		}
 		for i := 0; i < len(c.kept); i += 2 {
@@ -218,7 +218,7 @@ func testRefusedForms(t *testing.T, w *world) {
 		says string
 	}{
 		{"by nobody", plain, "x", "403 AccessDenied", "<Message>Access Denied</Message>"},
-		{"with a policy that nobody signed", plain.signed().without("x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"), "x", "403 AccessDenied", "<Message>Access Denied</Message>"},
+		{"with an unsigned policy", plain.signed().without("x-amz-algorithm", "x-amz-credential", "x-amz-date", "x-amz-signature"), "x", "403 AccessDenied", "<Message>Access Denied</Message>"},
 		{"without key", fields{"acl", "private"}.signed(), "x", "400 InvalidArgument", lacks("key")},
 		{"with an empty key", fields{"key", ""}.signed(), "x", "400 InvalidArgument", "User key must have a length greater than 0."},
 		{"with a long key", fields{"key", strings.Repeat("k", 1025)}.signed(), "x", "400 KeyTooLongError", ""},
@@ -243,7 +243,7 @@ func testRefusedForms(t *testing.T, w *world) {
 		{"with a file that is too small", plain.signed(`["content-length-range", 5, 10]`), "1",
 			"400 EntityTooSmall", "<Message>Your proposed upload is smaller than the minimum allowed size</Message>" +
 				"<ProposedSize>1</ProposedSize><MinSizeAllowed>5</MinSizeAllowed>"},
-		{"with a range that is none", plain.signed(`["content-length-range", "test", "10"]`), "x", "403 AccessDenied", failed(`["content-length-range", "test", "10"]`)},
+		{"with an invalid range", plain.signed(`["content-length-range", "test", "10"]`), "x", "403 AccessDenied", failed(`["content-length-range", "test", "10"]`)},
 		{"with tags that are no XML", fields{"key", "k", "tagging", "not-xml"}.signed(), "x", "400 MalformedXML", ""},
 		{"with tags in another document", fields{"key", "k", "tagging", "<Tags><Tag/></Tags>"}.signed(), "x", "400 MalformedXML", ""},
 		{"with a storage class that there is not",
@@ -252,10 +252,10 @@ func testRefusedForms(t *testing.T, w *world) {
 		{"with a wrong checksum", fields{"key", "k", "x-amz-checksum-crc32c", "mnG7TA=="}.signed(), "x", "400 BadDigest", ""},
 		{"with a wrong MD5", fields{"key", "k", "Content-MD5", "XUFAKrxLKna5cZ2REBfFkg=="}.signed(), "x", "400 BadDigest", ""},
 		{"with a line in a header", fields{"key", "k", "Content-Type", "a\r\nb"}.signed(`["starts-with", "$Content-Type", ""]`), "x", "400 InvalidArgument", ""},
-		{"that asks for what is not there", fields{"key", "k", "x-amz-object-unheard-of", "/"}.signed(), "x", "501 NotImplemented", ""},
+		{"that requests an unsupported feature", fields{"key", "k", "x-amz-object-unheard-of", "/"}.signed(), "x", "501 NotImplemented", ""},
 		{"with a field twice", append(plain.signed(), "KEY", "l"), "x", "400 MalformedPOSTRequest", "<Field>key</Field>"},
 		{"with fields that are no UTF-8", append(plain.signed(), "x-ignore-a", "\xff"), "x", "400 MalformedPOSTRequest", ""},
-		{"with more before the file than anybody needs", append(plain.signed(), "x-ignore-a", strings.Repeat("x", maxPreAuthBytes)), "x", "400 MaxPostPreDataLengthExceededError", ""},
+		{"with too much data before the file", append(plain.signed(), "x-ignore-a", strings.Repeat("x", maxPreAuthBytes)), "x", "400 MaxPostPreDataLengthExceededError", ""},
 		{"that grows by the name of its file", append(plain.signed(), "x-ignore-a", strings.Repeat("${filename}", 11000)), strings.Repeat("x", 10), "400 MaxPostPreDataLengthExceededError", ""},
 	} {
 		a := c.form.request(w, "/bucket", c.file, strings.Repeat("n", 12))

@@ -41,7 +41,7 @@ func TestInventoryConfiguration(t *testing.T) {
 		}
 		for _, method := range []string{"GET", "DELETE"} {
 			if a := w.do(method, "/bucket?inventory&id=a", ""); a.StatusCode != 404 || a.code() != "NoSuchConfiguration" {
-				t.Errorf("%s of none: %d %s", method, a.StatusCode, a.body)
+				t.Errorf("%s of a missing configuration returned %d %s, want NoSuchConfiguration", method, a.StatusCode, a.body)
 			}
 		}
 		full := "<Filter><Prefix>p/</Prefix></Filter>" + target(
@@ -55,12 +55,12 @@ func TestInventoryConfiguration(t *testing.T) {
 			t.Errorf("the configuration: %s", a.body)
 		}
 		if a := w.want(200, "GET", "/bucket?inventory", ""); !strings.Contains(a.body, inventoryDoc("a", full)+inventoryDoc("z", plain)+"<IsTruncated>false</IsTruncated>") {
-			t.Errorf("all: %s", a.body)
+			t.Errorf("the list is %s, want both configurations", a.body)
 		}
 		w.want(204, "DELETE", "/bucket?inventory&id=a", "")
 		w.want(204, "DELETE", "/bucket?inventory&id=z", "")
 		if a := w.want(200, "GET", "/bucket?inventory", ""); strings.Contains(a.body, "<Id>") {
-			t.Errorf("after the end: %s", a.body)
+			t.Errorf("after the deletion, the list is %s, want it empty", a.body)
 		}
 	})
 }

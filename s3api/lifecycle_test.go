@@ -28,7 +28,7 @@ func TestInvalidLifecycleRulesAreRejected(t *testing.T) {
 	for _, c := range []struct{ name, doc, code, says string }{
 		{"no rules", "<LifecycleConfiguration/>", "MalformedXML", ""},
 		{"too many", lifecycleRules(strings.Split(strings.Repeat(","+all+oneDay, bucket.MaxLifecycleRules+1), ",")[1:]...), "MalformedXML", ""},
-		{"an element that is none", lifecycleRules(all + oneDay + "<Expiry/>"), "MalformedXML", ""},
+		{"an unknown element", lifecycleRules(all + oneDay + "<Expiry/>"), "MalformedXML", ""},
 		{"no status", lifecycleRules("<Filter/>" + oneDay), "MalformedXML", ""},
 		{"a status in small letters", lifecycleRules("<Filter/><Status>enabled</Status>" + oneDay), "MalformedXML", ""},
 		{"neither filter nor prefix", lifecycleRules(enabled + oneDay), "MalformedXML", ""},
@@ -67,7 +67,7 @@ func TestInvalidLifecycleRulesAreRejected(t *testing.T) {
 		{"the new form, then the old", lifecycleRules(all+oneDay, "<Prefix>a</Prefix>"+enabled+oneDay), "InvalidRequest", "Base level prefix cannot be used"},
 		{"prefixes that overlap", lifecycleRules("<Prefix/>"+enabled+oneDay, "<Prefix>a</Prefix>"+enabled+oneDay),
 			"InvalidRequest", "Found overlapping prefixes '' and 'a' for same action type 'Expiration'"},
-		{"a class that is none to change to", lifecycleRules(all + "<Transition><Days>1</Days><StorageClass>STANDARD</StorageClass></Transition>"), "MalformedXML", ""},
+		{"an invalid transition class", lifecycleRules(all + "<Transition><Days>1</Days><StorageClass>STANDARD</StorageClass></Transition>"), "MalformedXML", ""},
 		{"a class twice", lifecycleRules(all + strings.Repeat("<Transition><Days>1</Days><StorageClass>GLACIER</StorageClass></Transition>", 2)), "InvalidRequest", "'StorageClass' must be different"},
 		{"days and dates", lifecycleRules(all +
 			"<Expiration><Date>2027-01-01</Date></Expiration><Transition><Days>1</Days>" +

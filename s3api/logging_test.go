@@ -101,7 +101,7 @@ func TestDeliveryRequiresPermissionOnTheTarget(t *testing.T) {
 		}
 
 		if err := deliver("listed", testAccount, auth.LogDelivery); !errs.Is(err, errs.Denied) {
-			t.Errorf("without a list: %v", err)
+			t.Errorf("delivery without an ACL returned %v, want Denied", err)
 		}
 		w.want(200, "PUT", "/listed?acl", "", "X-Amz-Acl", "log-delivery-write")
 		if err := deliver("listed", testAccount, auth.LogDelivery); err != nil {

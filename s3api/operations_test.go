@@ -260,7 +260,7 @@ func TestNothingIsAcceptedAndIgnored(t *testing.T) {
 		q, _ := parseQuery(u.RawQuery)
 		r := table.find(m.method, levelOf(u.Path), q, h)
 		if err := r.check(q, h); err != nil {
-			t.Errorf("%s as the model has it: %v", m.name, err)
+			t.Errorf("%s with the model's parameters is rejected: %v", m.name, err)
 		}
 		for _, p := range m.params {
 			p = strings.TrimSuffix(p, "!")

@@ -281,7 +281,7 @@ func FuzzEscape(f *testing.F) {
 		}
 		clean := utf8.ValidString(s) && !strings.ContainsAny(s, "\uFFFE\uFFFF")
 		if clean && e.text != s {
-			t.Fatalf("%q came back as %q", s, e.text)
+			t.Fatalf("%q was decoded as %q", s, e.text)
 		}
 		b := appendURLEncoded(nil, s)
 		if bytes.ContainsAny(b, " <>&+\"") {

@@ -228,7 +228,7 @@ func TestContentEncodingRoundTrip(t *testing.T) {
 	for sent, want := range map[string]string{"gzip, deflate": "gzip, deflate", "GZIP": "GZIP", "br ,gzip": "br ,gzip", "aws-chunked, gzip": "gzip", "aws-chunked": ""} {
 		w.want(200, "PUT", "/bucket/k", "body", "Content-Encoding", sent)
 		if got := w.want(200, "HEAD", "/bucket/k", "").Header.Get("Content-Encoding"); got != want {
-			t.Errorf("%q came back as %q, want %q", sent, got, want)
+			t.Errorf("%q was returned as %q, want %q", sent, got, want)
 		}
 	}
 }

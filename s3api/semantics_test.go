@@ -41,7 +41,7 @@ func TestMetadataNamesAreInLowerCaseOnTheWire(t *testing.T) {
 			found = found || strings.HasPrefix(line, "x-amz-meta-some-name: Value")
 		}
 		if !found {
-			t.Errorf("%s: there is no line x-amz-meta-some-name: Value", method)
+			t.Errorf("%s: the response lacks the header line x-amz-meta-some-name: Value", method)
 		}
 	}
 }

@@ -212,8 +212,8 @@ func TestInvalidPoliciesAreRejected(t *testing.T) {
 		{"a text", "invalid json", "Policies must be valid JSON and the first byte must be '{'"},
 		{"no statements", "{}", "Missing required field Statement"},
 		{"another bucket", strings.ReplaceAll(policyDoc(readsAll), ":::bucket", ":::another"), "Policy has invalid resource"},
-		{"an action that is not there", strings.Replace(policyDoc(readsAll), "GetObject", "GetNothing", 1), "Policy has invalid action"},
-		{"a user who is not there", strings.Replace(policyDoc(readsAll), `"*"`, `{"AWS":"arn:aws:iam::222222222222:user/bob"}`, 1), "Invalid principal in policy"},
+		{"an unknown action", strings.Replace(policyDoc(readsAll), "GetObject", "GetNothing", 1), "Policy has invalid action"},
+		{"a missing user", strings.Replace(policyDoc(readsAll), `"*"`, `{"AWS":"arn:aws:iam::222222222222:user/bob"}`, 1), "Invalid principal in policy"},
 		{"a long one", strings.Replace(policyDoc(readsAll), "2012", strings.Repeat(" ", 20<<10)+"2012", 1), "20480"},
 	} {
 		a := w.do("PUT", "/bucket?policy", c.text)

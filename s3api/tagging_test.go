@@ -586,7 +586,7 @@ func FuzzTagging(f *testing.F) {
 			}
 			byKey := func(a, b metadata.Field) int { return strings.Compare(a.Name, b.Name) }
 			if got, err := again(kv); err != nil || !slices.Equal(slices.SortedFunc(slices.Values(got), byKey), slices.SortedFunc(slices.Values(fields), byKey)) {
-				t.Fatalf("%q: %v comes back as %v, %v", in, fields, got, err)
+				t.Fatalf("%q: %v is decoded as %v, %v", in, fields, got, err)
 			}
 		}
 		byXML := func(kv []string) ([]metadata.Field, error) { return parseTagging(tagDoc(kv...)) }

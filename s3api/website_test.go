@@ -108,14 +108,15 @@ func TestBucketsAsWebsites(t *testing.T) {
 			visit{"GET", "none.web.test:80", "/x", "404 Not Found Code: NoSuchBucket;BucketName: none;"},
 			visit{"GET", "www.example.test", "/", "404 Not Found Code: NoSuchWebsiteConfiguration;BucketName: www.example.test;"})
 		w.want(200, "PUT", "/bucket?website", websiteDoc(indexed))
-		check("nobody may read it", visit{"GET", site, "/", "403 Forbidden Code: AccessDenied;"}, visit{"GET", site, "/docs", "403 Forbidden Code: AccessDenied;"})
+		check("the bucket is private",
+			visit{"GET", site, "/", "403 Forbidden Code: AccessDenied;"}, visit{"GET", site, "/docs", "403 Forbidden Code: AccessDenied;"})
 		public := `"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::bucket/*"`
 		private := `"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::bucket/private/*"`
 		w.want(204, "PUT", "/bucket?policy", policyDoc(public, private))
 		check("its pages are public, and its listing is not", visit{"GET", site, "/", "200 OK home"}, visit{"GET", site, "/nothing", "403 Forbidden Code: AccessDenied;"},
 			visit{"GET", site, "/docs", "302 Found /docs/"}, visit{"GET", site, "/private", "403 Forbidden Code: AccessDenied;"})
 		w.want(204, "PUT", "/bucket?policy", policyDoc(public, private, `"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::bucket"`))
-		check("all is public",
+		check("everything is public",
 			visit{"GET", site + ":9000", "/index.html?x=1&versionId=none&uploads", "200 OK home"},
 			visit{"HEAD", site, "/", "200 OK"},
 			visit{"GET", site, "/docs/", "200 OK docs"},
@@ -138,14 +139,15 @@ func TestBucketsAsWebsites(t *testing.T) {
 			t.Errorf("a condition on a missing page: %s", got)
 		}
 		w.want(204, "DELETE", "/bucket/error.html", "")
-		check("whose page is missing", visit{"GET", site, "/nothing", "404 Not Found Code: NoSuchKey;Key: nothing;Code: NoSuchKey;Key: error.html;"})
+		check("the error page is missing",
+			visit{"GET", site, "/nothing", "404 Not Found Code: NoSuchKey;Key: nothing;Code: NoSuchKey;Key: error.html;"})
 
 		home := w.anybody("GET", "/", "", "Host", site)
 		if tag := home.Header.Get(
 			"ETag",
 		); w.visit("GET", site, "/", "If-None-Match", tag) != "304 Not Modified" ||
 			w.visit("GET", site, "/", "If-Match", `"x"`) != "412 Precondition Failed Code: PreconditionFailed;Condition: If-Match;Code: NoSuchKey;Key: error.html;" {
-			t.Errorf("conditions do not hold: %s", tag)
+			t.Errorf("conditional requests with the ETag %s gave the wrong responses", tag)
 		}
 		if got := w.visit("GET", site, "/", "Range", "bytes=1-2"); got != "206 Partial Content om" || home.Header.Get("Content-Type") != "text/html" {
 			t.Errorf("a range: %s", got)

@@ -110,7 +110,7 @@ func TestRequestSurvivesAnyFailedOperation(t *testing.T) {
 			m.w.Stop()
 			_, total := r.try(t, m, run, after, -1)
 			if total == 0 {
-				t.Fatal("it changes nothing in the file system")
+				t.Fatal("test setup: the request changes nothing in the file system")
 			}
 			steps := max(*faultSome, 1)
 			if testing.Short() {
@@ -148,7 +148,7 @@ func (r *faultRequest) try(t *testing.T, m *image, run request, after []byte, at
 	ops = f.n.Load()
 	name := fmt.Sprintf("operation %d of %d failed (%s), answered with %v", at, ops, f.hit(), failed)
 	if failed != nil && (!r.recodes || at < 0) {
-		t.Errorf("%s: one drive of four is spare", name)
+		t.Errorf("%s: the request failed although only one of four drives did", name)
 	}
 	look := func(when string) {
 		t.Helper()

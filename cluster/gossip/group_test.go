@@ -130,13 +130,13 @@ func group(t *testing.T, n byte, alter ...func(*Config)) (all []*node) {
 func TestNodesDiscoverEachOtherAndTheirTags(t *testing.T) {
 	all := group(t, 4)
 	for i, nd := range all {
-		v := nd.until(t, "all are there", func(v *View) bool { return v.Alive() == 4 })
+		v := nd.until(t, "all nodes are visible", func(v *View) bool { return v.Alive() == 4 })
 		if v.Alive() != 4 || v.Foreign != 0 || len(v.Duplicates) != 0 {
 			t.Errorf("node %d sees %d alive, %d foreign, %d duplicates", i+1, v.Alive(), v.Foreign, len(v.Duplicates))
 		}
 		for j, m := range v.Members {
 			if m.Self != (i == j) || m.Address != all[j].Address() || m.Tags.Name != fmt.Sprintf("node-%d", j+1) {
-				t.Errorf("node %d sees %+v in place %d", i+1, m, j)
+				t.Errorf("node %d sees the wrong member %+v at index %d", i+1, m, j)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func TestNewTagsReachAllMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, nd := range all {
-		v := nd.until(t, "the layout number is told", func(v *View) bool {
+		v := nd.until(t, "the layout number is propagated", func(v *View) bool {
 			m, _ := v.Member(id(1))
 			return m.Tags.Layout == 99 && len(m.Tags.Drives) == 2
 		})
@@ -177,7 +177,7 @@ func TestGracefulLeaveIsNotAFailure(t *testing.T) {
 		}
 		return n
 	}
-	waitFor(t, "the clock of who leaves", func() bool { return clock(2) >= max(clock(0), clock(1)) && clock(2) > 1 })
+	waitFor(t, "the clock of the leaving node", func() bool { return clock(2) >= max(clock(0), clock(1)) && clock(2) > 1 })
 	if err := all[2].Leave(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -209,7 +209,7 @@ func TestStoppedMemberFailsAndRejoins(t *testing.T) {
 	for _, nd := range all[:2] {
 		m := nd.is(t, 3, Alive)
 		if m.Tags.Zone != "z9" || m.Address != back.Address() {
-			t.Errorf("it is seen as %+v", m)
+			t.Errorf("the restarted member is %+v, want its new zone and address", m)
 		}
 		if v := nd.View(); len(v.Members) != 3 || len(v.Duplicates) != 0 {
 			t.Errorf("%d members, %d duplicates", len(v.Members), len(v.Duplicates))
@@ -230,7 +230,7 @@ func TestJoinRetriesUnreachableAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.Join([]string{"127.0.0.99:1", "no such address", address})
-	a.until(t, "it is there itself", func(v *View) bool { return v.Alive() == 1 })
+	a.until(t, "the node sees itself", func(v *View) bool { return v.Alive() == 1 })
 	b := begin(t, 2, func(c *Config) { c.Bind = address })
 	a.is(t, 2, Alive)
 	b.is(t, 1, Alive)
@@ -257,7 +257,7 @@ func TestAnotherKeyIsNotAdmitted(t *testing.T) {
 	all := group(t, 2)
 	stranger := begin(t, 3, func(c *Config) { c.Keys = [][]byte{key(9)} })
 	stranger.Join([]string{all[0].Address()})
-	waitFor(t, "both sides say why", func() bool {
+	waitFor(t, "both sides log the reason", func() bool {
 		return strings.Contains(stranger.log.String(), "uses a different gossip key") && strings.Contains(all[0].log.String(), "gossip encrypted with a different key")
 	})
 	// Further join attempts must not repeat the log message.
@@ -346,7 +346,7 @@ func TestTheKeyOfARunningGroupIsChanged(t *testing.T) {
 	// A node that has only the original key can no longer join.
 	late := begin(t, 4)
 	late.Join([]string{all[0].Address()})
-	waitFor(t, "it is told why", func() bool { return strings.Contains(late.log.String(), "uses a different gossip key") })
+	waitFor(t, "the node receives the reason", func() bool { return strings.Contains(late.log.String(), "uses a different gossip key") })
 	for _, bad := range [][][]byte{nil, {key(1)[:16]}, {key(1), key(2), key(3), key(4), key(5)}} {
 		if err := all[0].UpdateKeys(bad); !errs.Is(err, errs.Invalid) {
 			t.Errorf("%d keys: got %v", len(bad), err)
@@ -369,7 +369,7 @@ func TestTwoProcessesOfOneNodeAreReported(t *testing.T) {
 	if err := twin.Close(); err != nil {
 		t.Fatal(err)
 	}
-	all[0].until(t, "the duplicate is gone", func(v *View) bool { return len(v.Duplicates) == 0 })
+	all[0].until(t, "the duplicate is removed", func(v *View) bool { return len(v.Duplicates) == 0 })
 }
 
 func TestForeignMemberIsIgnored(t *testing.T) {
@@ -396,7 +396,7 @@ func TestSlowWatcherMissesNothingAndDoesNotBlock(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	a.until(t, "the last tags are there", func(v *View) bool {
+	a.until(t, "the last tags arrive", func(v *View) bool {
 		m, _ := v.Member(id(1))
 		return m.Tags.Layout == 199
 	})
@@ -424,7 +424,7 @@ func TestStartErrorsStateTheCause(t *testing.T) {
 		alter      func(*Config)
 	}{
 		{"no port", "host:port", errs.Invalid, func(c *Config) { c.Bind = "127.0.0.1" }},
-		{"a port that is none", "port", errs.Invalid, func(c *Config) { c.Bind = "127.0.0.1:99999" }},
+		{"an invalid port", "port", errs.Invalid, func(c *Config) { c.Bind = "127.0.0.1:99999" }},
 		{"an advertised address without a port", "host:port", errs.Invalid, func(c *Config) { c.Advertise = "somewhere" }},
 		{"an address that is taken", taken.Addr().String(), errs.Unavailable, func(c *Config) { c.Bind = taken.Addr().String() }},
 		{"no key", "keys", errs.Invalid, func(c *Config) { c.Keys = nil }},

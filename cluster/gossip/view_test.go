@@ -136,7 +136,7 @@ func TestForeignTagsAreRejected(t *testing.T) {
 		{"drives that overlap", "d", "1-5,3", errs.Invalid},
 		{"too many drives", "d", "0-1ekf", errs.Invalid},
 		{"drives beyond their numbers", "d", "zzzz", errs.Invalid},
-		{"a count that is none", "d", "*x", errs.Invalid},
+		{"an invalid count", "d", "*x", errs.Invalid},
 	} {
 		m := maps.Clone(good)
 		m[c.key] = c.value
@@ -146,7 +146,7 @@ func TestForeignTagsAreRejected(t *testing.T) {
 	}
 	for _, m := range []map[string]string{nil, {}, {"role": "web"}} {
 		if _, err := decode(m, cluster); err == nil {
-			t.Errorf("%v: read", m)
+			t.Errorf("the invalid tags %v were accepted", m)
 		}
 	}
 	good["x"] = "what a later version says"
@@ -221,7 +221,7 @@ func TestOneNodeHasOneMember(t *testing.T) {
 		{"it failed and came back", []step{{"a", "1:1", 1, Alive, 0, 0}, {"a", "1:1", 1, Failed, 0, 1}, {"a", "1:1", 1, Alive, 0, 1}}, Alive, "1:1", 1, 0},
 		{"it left", []step{{"a", "1:1", 1, Alive, 0, 0}, {"a", "1:1", 1, Left, 0, 1}}, Left, "1:1", 0, 0},
 		{"it left, and its end was noticed first", []step{{"a", "1:1", 1, Alive, 0, 0}, {"a", "1:1", 1, Failed, 0, 1}, {"a", "1:1", 1, Left, 0, 1}}, Left, "1:1", 0, 0},
-		{"it started again, and the former run failed", []step{{"a", "1:1", 1, Alive, 0, 0}, {"b", "1:1", 1, Alive, 5, 1}, {"a", "1:1", 1, Failed, 0, 1}}, Alive, "1:1", 1, 0},
+		{"it restarted, and the previous run failed", []step{{"a", "1:1", 1, Alive, 0, 0}, {"b", "1:1", 1, Alive, 5, 1}, {"a", "1:1", 1, Failed, 0, 1}}, Alive, "1:1", 1, 0},
 		{"it started again at the same address a moment ago", []step{{"a", "1:1", 1, Alive, 0, 0}, {"b", "1:1", 1, Alive, time.Second, 1}}, Alive, "1:1", 0, 0},
 		{"two of it are alive", []step{{"b", "2:2", 1, Alive, time.Second, 0}, {"a", "1:1", 1, Alive, 0, 1}}, Alive, "2:2", 0, 1},
 		{"of two one went", []step{{"b", "2:2", 1, Alive, time.Second, 0}, {"a", "1:1", 1, Alive, 0, 1}, {"b", "2:2", 1, Left, time.Second, 1}}, Alive, "1:1", 0, 0},
@@ -238,7 +238,7 @@ func TestOneNodeHasOneMember(t *testing.T) {
 		}
 	}
 	if _, ok := (&View{}).Member(id(1)); ok {
-		t.Error("found in an empty view")
+		t.Error("a member was found in an empty view")
 	}
 }
 
@@ -274,7 +274,7 @@ func TestForeignMembersAreCountedAndRemoved(t *testing.T) {
 		t.Error("foreign tags were accepted")
 	}
 	if bad := r.seen("x", "9:9", map[string]string{"role": "web"}, Alive, start); bad != nil {
-		t.Error("the same is reported twice")
+		t.Error("the same invalid member is reported twice")
 	}
 	if v := r.view(2, start); v.Foreign != 1 || len(v.Members) != 1 {
 		t.Errorf("%d foreign, %d members", v.Foreign, len(v.Members))
@@ -295,6 +295,6 @@ func TestForeignMembersAreCountedAndRemoved(t *testing.T) {
 		r.seen(fmt.Sprint("run", i), "1:1", nil, Alive, start)
 	}
 	if v := r.view(5, start); len(r.runs) != maxRuns || v.Dropped == 0 || len(v.Members) != 1 {
-		t.Errorf("%d are remembered, %d dropped", len(r.runs), v.Dropped)
+		t.Errorf("%d runs are retained and %d dropped, want maxRuns and some", len(r.runs), v.Dropped)
 	}
 }

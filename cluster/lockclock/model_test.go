@@ -169,7 +169,7 @@ func TestLocksEndInTime(t *testing.T) {
 		t.Errorf("%d changes for a lock of 100 hours", n)
 	}
 	if err := p.clock.Cover(ctx, begin.Add(w.now+time.Hour)); err != nil || p.clock.Now().Sub(begin.Add(w.now)).Abs() > time.Second {
-		t.Errorf("the next lock begins at %v, not with the wall clock at %v: %v", p.clock.Now(), begin.Add(w.now), err)
+		t.Errorf("the next lock starts at %v, want the wall clock's %v: %v", p.clock.Now(), begin.Add(w.now), err)
 	}
 }
 
@@ -183,15 +183,15 @@ func TestUncoveredLockLastsAndEventuallyEnds(t *testing.T) {
 	until := begin.Add(10 * time.Hour)
 	w.now += time.Hour
 	if !p.clock.Now().Before(until) {
-		t.Fatalf("it has ended at %v", p.clock.Now())
+		t.Fatalf("the lock expired early, at %v", p.clock.Now())
 	}
 	p.clock.Uncovered(until)
 	p.clock.tick(ctx, writeEvery)
 	if w.now += 8 * time.Hour; !p.clock.Now().Before(until) {
-		t.Errorf("it has ended at %v", p.clock.Now())
+		t.Errorf("the lock expired early, at %v", p.clock.Now())
 	}
 	if w.now += time.Hour; p.clock.Now().Before(until) {
-		t.Errorf("it never ends: it is %v", p.clock.Now())
+		t.Errorf("the lock has not expired at %v", p.clock.Now())
 	}
 }
 

@@ -54,7 +54,7 @@ func TestACertificateIsRenewedWhenTheClockIsSet(t *testing.T) {
 					return err == nil
 				}
 				if good() {
-					t.Error("the certificate is good while the clock is wrong")
+					t.Error("the certificate is valid while the clock is wrong")
 				}
 				ahead.Store(0)
 				if c.doubts {
@@ -63,7 +63,7 @@ func TestACertificateIsRenewedWhenTheClockIsSet(t *testing.T) {
 				time.Sleep(c.within)
 				synctest.Wait()
 				if !good() {
-					t.Errorf("the certificate is not good %v after the clock is right", c.within)
+					t.Errorf("the certificate is still invalid %v after the clock was corrected", c.within)
 				}
 				cancel()
 				running.Wait()

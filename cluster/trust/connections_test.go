@@ -83,13 +83,13 @@ func TestTheGossipKeyIsReplacedAfterARevocation(t *testing.T) {
 					break
 				}
 				if step(); steps > 12 {
-					t.Fatalf("%s, skew %v: the key is replaced for ever", name, skew)
+					t.Fatalf("%s, skew %v: the key rotation does not finish", name, skew)
 				}
 				steps++
 			}
 			keys := s.GossipKeys()
 			if len(keys) != 1 || knows[string(keys[0])] {
-				t.Errorf("%s, skew %v: after %d steps the node that was removed knows the key", name, skew, steps)
+				t.Errorf("%s, skew %v: after %d steps, the removed node still has the key", name, skew, steps)
 			}
 			if want := map[string]int{"settled": 3, "introduced": 2, "switched": 4}[name]; steps != want {
 				t.Errorf("%s, skew %v: %d steps, want %d", name, skew, steps, want)

@@ -181,7 +181,7 @@ func TestTheLimiterIsBoundedItself(t *testing.T) {
 		}
 	}
 	if want := maxSources + otherSources; let != want || len(l.sources) != maxSources {
-		t.Errorf("%d attempts of %d sources were let through, %d remembered; want %d", let, 3*maxSources, len(l.sources), want)
+		t.Errorf("%d attempts from %d sources were admitted, and %d sources are tracked; want %d", let, 3*maxSources, len(l.sources), want)
 	}
 	// Addresses count as one source if they differ only in the port or are in the same IPv6
 	// network.
@@ -206,7 +206,7 @@ func TestTheLimiterIsBoundedItself(t *testing.T) {
 		}
 	}
 	if ok, _ := l.begin(remote(maxJoins), now); ok {
-		t.Error("too many at a time")
+		t.Error("an attempt beyond the concurrency limit was admitted")
 	}
 }
 
@@ -456,7 +456,7 @@ func TestSecretsAreNeitherLoggedNorPrinted(t *testing.T) {
 	all := printed.String() + mb.log.String() + joiner.String()
 	for _, s := range secretsOf(g.State, g.Certificate, mb.cert) {
 		if i := strings.Index(all, s); i >= 0 {
-			t.Errorf("a secret is seen: %q", all[max(0, i-60):min(len(all), i+len(s)+20)])
+			t.Errorf("a secret is exposed: %q", all[max(0, i-60):min(len(all), i+len(s)+20)])
 		}
 	}
 	// Verify that the search can detect a secret that is present.

@@ -131,7 +131,7 @@ func TestARevocationOfANodeDoesNotRunOut(t *testing.T) {
 		}
 	}
 	if s.Revoked(nodeB) {
-		t.Error("a gateway is remembered although its certificate has run out long ago")
+		t.Error("a gateway is still listed as revoked long after its certificate expired")
 	}
 }
 
@@ -141,10 +141,10 @@ func TestDamagedStateIsRejected(t *testing.T) {
 		bad := slices.Clone(b)
 		bad[i] ^= 0x10
 		if _, err := Decode(bad); err == nil {
-			t.Fatalf("byte %d changed: it was read", i)
+			t.Fatalf("a state with byte %d corrupted was accepted", i)
 		}
 		if _, err := Decode(b[:i]); err == nil {
-			t.Fatalf("cut to %d bytes: it was read", i)
+			t.Fatalf("a state truncated to %d bytes was accepted", i)
 		}
 	}
 	later := slices.Clone(b)
@@ -322,7 +322,7 @@ func TestASecretMustLookRandom(t *testing.T) {
 		{"a password", "correct horse", false},
 		{"one character many times", "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", false},
 		{"several words", "d0a1f3b2c4956e7788 d0a1f3b2c4956e7788", false},
-		{"what is too long", string(bytes.Repeat([]byte("0123456789"), 30)), false},
+		{"an oversized value", string(bytes.Repeat([]byte("0123456789"), 30)), false},
 	} {
 		if _, err := ParseSecret([]byte(c.text)); (err == nil) != c.ok {
 			t.Errorf("%s: got %v", c.name, err)

@@ -85,7 +85,7 @@ func (s *shelf) only(t *testing.T, pattern string) []byte {
 	fits := regexp.MustCompile(pattern)
 	keys := slices.DeleteFunc(slices.Collect(maps.Keys(s.delivered)), func(k string) bool { return !fits.MatchString(k) })
 	if len(keys) != 1 {
-		t.Fatalf("%q fit %s", keys, pattern)
+		t.Fatalf("%q match %s, want exactly one key", keys, pattern)
 	}
 	return s.delivered[keys[0]]
 }
@@ -223,7 +223,7 @@ func TestReportSchedule(t *testing.T) {
 	// later. A process that is not responsible for the reports must generate none.
 	now, s.refuse, s.listings = now.Add(24*time.Hour), errors.New("no"), 0
 	if made(); s.listings != 0 {
-		t.Errorf("%d listings for nothing", s.listings)
+		t.Errorf("%d listings ran although no report is due, want 0", s.listings)
 	}
 	s.refuse = nil
 	if got := made(); got != "" {

@@ -150,11 +150,11 @@ func TestNothingIsRemovedByAClockThatIsAheadOfOthers(t *testing.T) {
 		return len(list.Objects)
 	}
 	if n := left(); n != 1 {
-		t.Errorf("%d objects are left while the clock is two hours ahead, not 1", n)
+		t.Errorf("%d objects remain while the clock is two hours ahead, want 1", n)
 	}
 	ahead = time.Minute
 	if n := left(); n != 0 {
-		t.Errorf("%d objects are left once the clock is right", n)
+		t.Errorf("%d objects remain after the clock was corrected, want 0", n)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestDryRunMatchesAppliedActions(t *testing.T) {
 	age(t, w)
 	s := w.Healer.Parts.Aging.Status(ctx)
 	if d := s.Done; d.Versions != 109 || d.Bytes != 119 || d.Locked != 1 || d.Uploads != 1 || d.Marked != 10 || d.Transitions != 100 || d.Failed != 0 {
-		t.Errorf("it did %+v", d)
+		t.Errorf("the walk's counters are %+v, want 109 versions, 100 transitions and no failure", d)
 	}
 }
 
@@ -298,7 +298,7 @@ func TestManyKeysExpireInFewRounds(t *testing.T) {
 	// Expect about one Expire call per drive. A drive that has not yet seen the deletion of a key
 	// may cause an extra call.
 	if calls, n := s.calls.Load(), s.keys.Load(); n < keys || calls > keys/2 {
-		t.Errorf("%d keys went in %d rounds", n, calls)
+		t.Errorf("%d keys were deleted in %d rounds, want all of them, in batches", n, calls)
 	}
 	w.Same(map[string][]byte{})
 }

@@ -33,7 +33,7 @@ func TestHundredIdenticalUploadsShareOneCopy(t *testing.T) {
 	}
 	w.Put("other", 75<<10)
 	if n := shards(w); n < 100*one {
-		t.Fatalf("%d shards of 101 uploads, and %d of one", n, one)
+		t.Fatalf("101 uploads have %d shards, want at least 100 times the %d of one", n, one)
 	}
 	w.Merge()
 	w.Collected()

@@ -195,7 +195,7 @@ func TestInterruptedReencoding(t *testing.T) {
 				}
 				for at := int64(0); !cutShort(t, at, sizes, remove); at += step {
 					if at > 500 {
-						t.Fatal("it never runs to its end")
+						t.Fatal("the re-encoding does not finish within 500 steps")
 					}
 				}
 			})

@@ -20,10 +20,10 @@ func TestWhenAWalkIsDue(t *testing.T) {
 		{"just met", recodeState{Since: t0}, t0, true, false},
 		{"never walked", recodeState{Since: t0}, t0.Add(time.Minute), false, true},
 		{"under way", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0}}, t0.Add(day), true, false},
-		{"clean, and writes of before may be under way", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(day - 1), true, false},
+		{"clean, and earlier writes may be in flight", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(day - 1), true, false},
 		{"clean, a day later", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(day), false, true},
 		{"something is left", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(time.Second + minRetryDelay - 1), false, false},
-		{"something is left, and somebody asks", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(2 * time.Second), true, true},
+		{"data is left, and a walk is requested", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(2 * time.Second), true, true},
 		{"something is left, for long enough", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Second)}, Left: 1}, t0.Add(time.Second + minRetryDelay), false, true},
 		{"something is left of half a minute", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(30 * time.Second)}, Left: 1}, t0.Add(330*time.Second - 1), false, false},
 		{"something is left of half a minute, for ten times as long",
@@ -45,10 +45,10 @@ func TestWhenAWalkIsDue(t *testing.T) {
 	}
 	s := recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0.Add(day - 1)}}
 	if s.updateDone(day); s.Done {
-		t.Error("a walk that started within the day counts as the last")
+		t.Error("a walk that started within the first day counts as final")
 	}
 	s = recodeState{Since: t0, Walk: sweep.Walk{Round: 2, Begun: t0.Add(day)}}
 	if s.updateDone(day); !s.Done {
-		t.Error("a clean walk after the day is not the last")
+		t.Error("a clean walk after the first day does not count as final")
 	}
 }

@@ -36,7 +36,7 @@ func TestDataIsReencodedOnce(t *testing.T) {
 		w.Clock.Pass(25 * time.Hour)
 	}
 	if s := w.Healer.Status(); len(s.Jobs) != 0 {
-		t.Fatalf("nothing was to be done: %+v", s.Jobs)
+		t.Fatalf("the jobs are %+v, want none", s.Jobs)
 	}
 	w.Reduce(2, 2)
 	before := w.versions()
@@ -92,7 +92,7 @@ func TestDataIsReencodedOnce(t *testing.T) {
 	w.Heal()
 	w.Healer.StartCheck()
 	if s := w.Check(); s.State != health.StateHealthy {
-		t.Errorf("after it all: %+v", s)
+		t.Errorf("the final status is %+v, want healthy", s)
 	}
 	if n := w.Repairs(); n != 0 {
 		t.Errorf("%d repair rows are left: %+v", n, w.Healer.Progress())
@@ -126,7 +126,7 @@ func TestAClassGetsAnotherProfile(t *testing.T) {
 		}
 		w.Heal()
 		if n := w.Old(); n != 0 {
-			t.Errorf("with %v: %d rows name data in another profile", classes, n)
+			t.Errorf("with %v: %d rows reference data with another profile, want 0", classes, n)
 		}
 		put(fmt.Sprint("with ", classes))
 		if n := w.Old(); n != 0 {
@@ -415,7 +415,7 @@ func TestPauseInterruptsReencoding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := r.n.Load(); n < 6 || n > 20 {
-		t.Errorf("%d versions were given out", n)
+		t.Errorf("%d versions were handed out, want 6 to 20", n)
 	}
 	if s := w.Healer.Status(); len(s.Jobs) != 1 || s.Jobs[0].State != health.JobPaused || s.Jobs[0].Shards == 0 {
 		t.Errorf("jobs: %+v", s.Jobs)

@@ -13,7 +13,7 @@ func TestSavedStateStaysReadable(t *testing.T) {
 		v    any
 		want string
 	}{
-		{"a sweep that is made once in a period", new(Periodic), `{"Last":"2027-01-15T08:00:02Z"}`},
+		{"a sweep that runs once per period", new(Periodic), `{"Last":"2027-01-15T08:00:02Z"}`},
 	} {
 		if err := json.Unmarshal([]byte(c.want), c.v); err != nil {
 			t.Errorf("%s: %v", c.name, err)

@@ -232,7 +232,7 @@ func TestFirstOnlineMemberOwnsPartition(t *testing.T) {
 	} {
 		first, own := Owner(e, placement.Group{Drives: c.members})
 		if own != c.own || (first == nil) != (c.first == 0) || first != nil && first.Num() != c.first {
-			t.Errorf("of %v: %v, own %v", c.members, first, own)
+			t.Errorf("for the members %v: got the first drive %v and own = %v, want those of this case", c.members, first, own)
 		}
 	}
 }

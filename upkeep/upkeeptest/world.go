@@ -379,7 +379,7 @@ func (w *World) Rebuilt() {
 			w.T.Fatal(err)
 		}
 	}
-	w.T.Fatalf("the replacement does not end: %+v", w.Healer.Status())
+	w.T.Fatalf("the replacement does not finish: %+v", w.Healer.Status())
 }
 
 // Until waits, in virtual time, for a condition.

@@ -161,7 +161,7 @@ func TestUsageMatchesListing(t *testing.T) {
 					o.Down[o.away].Store(false)
 					o.Healer.Returned(o.away)
 					o.away = 0
-					o.compare(ctx, "with a drive that was away, before it knows what it missed")
+					o.compare(ctx, "with a drive that was offline, before it has caught up")
 				case round%3 == 0:
 					o.Stop()
 					o.Start(o.FS)

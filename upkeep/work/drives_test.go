@@ -20,7 +20,7 @@ func TestTimeoutGrowsWithSize(t *testing.T) {
 	for size := int64(0); size < 1<<50; size = 2*size + 1 {
 		got := b.Bound(size)
 		if least := time.Duration(size/minBytesPerSecond) * time.Second; got < last || got < least {
-			t.Errorf("%d bytes may take %v, and less %v: want at least %v", size, got, last, least)
+			t.Errorf("the timeout for %d bytes is %v, and %v for fewer; want it to grow, and to be at least %v", size, got, last, least)
 		}
 		last = got
 	}
@@ -46,7 +46,7 @@ func TestHungDriveTimesOutOncePerTombstoneBatch(t *testing.T) {
 		begun := time.Now()
 		metadata.DropTombstones(t.Context(), b, list)
 		if took := time.Since(begun); took != time.Second {
-			t.Errorf("a drive that may take a second was waited for %v", took)
+			t.Errorf("the call waited %v, want the timeout of 1s", took)
 		}
 		if _, ok := b.Replica(1); ok {
 			t.Error("an unresponsive drive was queried again")

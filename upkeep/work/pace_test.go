@@ -22,19 +22,19 @@ func TestPaceDecides(t *testing.T) {
 		{"the first one never waits for the load", pacing{}, 100, 0},
 		{"under load it rests four times as long as it worked", pacing{last: at.Add(-10 * time.Millisecond)}, 1, 40 * time.Millisecond},
 		{"no rest is longer than a second", pacing{last: at.Add(-time.Hour)}, 50, time.Second},
-		{"what was waited for counts as rest", pacing{last: at.Add(-50 * time.Millisecond), asked: at.Add(-40 * time.Millisecond), seen: at.Add(-30 * time.Millisecond), owed: 30 * time.Millisecond}, 1, 0},
-		{"a rest that was begun is rested to its end",
+		{"waiting time counts as a pause", pacing{last: at.Add(-50 * time.Millisecond), asked: at.Add(-40 * time.Millisecond), seen: at.Add(-30 * time.Millisecond), owed: 30 * time.Millisecond}, 1, 0},
+		{"a started pause runs to its end",
 			pacing{last: at.Add(-50 * time.Millisecond), asked: at.Add(-40 * time.Millisecond),
 				seen: at.Add(-30 * time.Millisecond), owed: 40 * time.Millisecond}, 1, 10 * time.Millisecond},
 		{"short rests are put together", pacing{last: at.Add(-time.Millisecond), owed: 5 * time.Millisecond}, 1, 0},
-		{"what was put together is rested", pacing{last: at.Add(-time.Millisecond), owed: 17 * time.Millisecond}, 1, 21 * time.Millisecond},
-		{"what was rested too long is made up for", pacing{last: at.Add(-10 * time.Millisecond), owed: -30 * time.Millisecond}, 1, 0},
+		{"accumulated work is followed by a pause", pacing{last: at.Add(-time.Millisecond), owed: 17 * time.Millisecond}, 1, 21 * time.Millisecond},
+		{"an overlong pause is compensated", pacing{last: at.Add(-10 * time.Millisecond), owed: -30 * time.Millisecond}, 1, 0},
 		{"work that has rested for long rests less", pacing{last: at.Add(-20 * time.Millisecond), pressed: pressedAfter}, 1, 30 * time.Millisecond},
 		{"the limit holds when idle", pacing{rate: 1 << 20, free: at.Add(3 * time.Second)}, 0, 3 * time.Second},
 		{"the longer of both holds", pacing{rate: 1 << 20, free: at.Add(time.Millisecond), last: at.Add(-10 * time.Millisecond)}, 1, 40 * time.Millisecond},
 	} {
 		if _, wait := tc.p.decide(at, tc.load, 1<<20); wait != tc.wait {
-			t.Errorf("%s: waits %v, not %v", tc.name, wait, tc.wait)
+			t.Errorf("%s: the wait is %v, want %v", tc.name, wait, tc.wait)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func TestPaceKeepsTheLimit(t *testing.T) {
 		now = now.Add(wait)
 	}
 	if got := float64(bytes) / (10 << 20); got < 9.5 || got > 10.5 {
-		t.Errorf("%.2f seconds' worth went through in 10 seconds", got)
+		t.Errorf("10 seconds admitted %.2f seconds' worth of bytes, want about 10", got)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestPaceKeepsItsShareDespiteLateWakeups(t *testing.T) {
 		for _, late := range []time.Duration{0, 10 * time.Millisecond, 80 * time.Millisecond} {
 			now := time.Unix(1_800_000_000, 0)
 			if got := new(pacing).worksUnderLoad(&now, 30*time.Second, piece, late); got < 0.18 || got > 0.23 {
-				t.Errorf("pieces of %v, woken up late by %v: %.3f of the time is worked, want a fifth", piece, late, got)
+				t.Errorf("pieces of %v, woken %v late: the duty cycle is %.3f, want a fifth", piece, late, got)
 			}
 		}
 	}
@@ -93,19 +93,19 @@ func TestPaceShareGrowsUnderBacklogButStaysBelowHalf(t *testing.T) {
 	for i := range 20 {
 		got := minute()
 		if got < last-0.01 || got > 0.42 {
-			t.Errorf("minute %d: %.3f of the time is worked, after %.3f in the one before; want not less, and two fifths at most", i+1, got, last)
+			t.Errorf("minute %d: the duty cycle is %.3f after %.3f; want no decrease, and at most two fifths", i+1, got, last)
 		}
 		last = got
 	}
 	if first > 0.23 || last < 0.38 {
-		t.Errorf("%.3f of the time was worked at first and %.3f at last, want a fifth and two fifths", first, last)
+		t.Errorf("the duty cycle was %.3f at first and %.3f at the end, want a fifth and two fifths", first, last)
 	}
 	for range 12 { // Simulate a period without client requests.
 		*p, _ = p.decide(now, 0, 1)
 		now = now.Add(time.Second)
 	}
 	if got := minute(); got > 0.24 {
-		t.Errorf("%.3f of the time is worked after a pause of the requests, want a fifth again", got)
+		t.Errorf("after a pause in the requests, the duty cycle is %.3f, want a fifth again", got)
 	}
 	// The rate limit must apply no matter how long the background work has already been paused in
 	// favor of requests.
@@ -119,7 +119,7 @@ func TestPaceShareGrowsUnderBacklogButStaysBelowHalf(t *testing.T) {
 		now = now.Add(wait)
 	}
 	if n > 605 {
-		t.Errorf("%d bytes went through in a minute with a limit of 10 a second", n)
+		t.Errorf("%d bytes were admitted in a minute with a limit of 10 per second", n)
 	}
 }
 
