@@ -55,14 +55,14 @@ type Decider interface {
 // ErrUndecided means that the decision depends on the object's record. A caller that can read the
 // record without disclosing it should do so and call Decide again. All other callers treat the
 // error as a denial.
-var ErrUndecided error = refuse("auth.Decide", ReasonAccessDenied, accessDenied)
+var ErrUndecided error = reject("auth.Decide", ReasonAccessDenied, accessDenied)
 
 // ErrDenied is returned by a Decider that denies a request.
-var ErrDenied error = refuse("auth.Decide", ReasonAccessDenied, accessDenied)
+var ErrDenied error = reject("auth.Decide", ReasonAccessDenied, accessDenied)
 
 // ErrExplicitDeny is in the chain of a denial that a Deny statement caused. It wraps ErrDenied, and
 // has the same message.
-var ErrExplicitDeny error = refuseFor("auth.Decide", ReasonAccessDenied, accessDenied, ErrDenied)
+var ErrExplicitDeny error = rejectWithCause("auth.Decide", ReasonAccessDenied, accessDenied, ErrDenied)
 
 const accessDenied = "Access Denied"
 
@@ -93,7 +93,7 @@ func Denial(r *AccessRequest, p *policy.Principal, d policy.Decision) error {
 	default:
 		text += " because no " + kind.name + " allows the " + action + " action"
 	}
-	return refuseFor("auth.Decide", ReasonAccessDenied, text, cause)
+	return rejectWithCause("auth.Decide", ReasonAccessDenied, text, cause)
 }
 
 // policyKinds are the names that AWS's denial messages use for the kinds of policies.
@@ -107,7 +107,7 @@ var policyKinds = map[policy.Source]struct{ article, name string }{
 // Decide calls d.Decide. A resource without a known owner is always denied.
 func Decide(ctx context.Context, d Decider, r *AccessRequest) error {
 	if r.Resource.Owner == "" {
-		return refuse("auth.Decide", ReasonAccessDenied, accessDenied)
+		return reject("auth.Decide", ReasonAccessDenied, accessDenied)
 	}
 	return d.Decide(ctx, r)
 }
@@ -122,7 +122,7 @@ func (RootOnly) Decide(_ context.Context, r *AccessRequest) error {
 	if id := r.Identity; id.Root && id.Session == nil && !id.Anonymous && id.AccountID != "" && r.Resource.Owner == id.AccountID {
 		return nil
 	}
-	return refuse("auth.Authorize", ReasonAccessDenied, accessDenied)
+	return reject("auth.Authorize", ReasonAccessDenied, accessDenied)
 }
 
 // Authorize implements Authorizer.

@@ -59,9 +59,9 @@ func parsePayload(value string) (PayloadMode, *Error) {
 		return ModeSHA256, nil
 	}
 	if strings.HasPrefix(value, "STREAMING-AWS4-ECDSA-") {
-		return 0, refuse(op, ReasonSignatureVersionNotSupported, "Signature Version 4A is not supported")
+		return 0, reject(op, ReasonSignatureVersionNotSupported, "Signature Version 4A is not supported")
 	}
-	return 0, refuse(op, ReasonInvalidArgument, "x-amz-content-sha256 must be "+UnsignedPayload+", "+StreamingUnsignedTrailer+", "+
+	return 0, reject(op, ReasonInvalidArgument, "x-amz-content-sha256 must be "+UnsignedPayload+", "+StreamingUnsignedTrailer+", "+
 		StreamingSigned+", "+StreamingSignedTrailer+" or a valid sha256 value.")
 }
 
@@ -93,7 +93,7 @@ func bodyError(op string, err error) *Error {
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF // A truncated body must not look like a normal end of input.
 	}
-	return refuseFor(op, ReasonIncompleteBody,
+	return rejectWithCause(op, ReasonIncompleteBody,
 		"You did not provide the number of bytes specified by the Content-Length HTTP header", err)
 }
 
@@ -154,7 +154,7 @@ func (b *plainBody) Read(p []byte) (int, error) {
 // end returns io.EOF if the digest matches, and an error otherwise.
 func (b *plainBody) end() error {
 	if b.h != nil && !sameSignature(hex.EncodeToString(b.h.Sum(nil)), b.want) {
-		return refuse("auth.Read", ReasonXAmzContentSHA256Mismatch, mismatchText)
+		return reject("auth.Read", ReasonXAmzContentSHA256Mismatch, mismatchText)
 	}
 	return io.EOF
 }

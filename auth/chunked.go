@@ -145,7 +145,7 @@ func (b *chunkedBody) next() error {
 	case size == 0 || size > b.left:
 		return incomplete("the total size of the chunks differs from x-amz-decoded-content-length")
 	case b.short:
-		return refuse("auth.Read", ReasonInvalidChunkSize, "Only the last chunk is allowed to have a size less than 8192 bytes")
+		return reject("auth.Read", ReasonInvalidChunkSize, "Only the last chunk is allowed to have a size less than 8192 bytes")
 	}
 	b.chunk, b.short = size, size < minChunk
 	return nil
@@ -166,7 +166,7 @@ func (b *chunkedBody) verifyChunk() error {
 	digest := hex.EncodeToString(b.h.Sum(nil))
 	b.h.Reset()
 	if !b.sig.verify(digest, b.declared) {
-		return refuse("auth.Read", ReasonSignatureDoesNotMatch, "The signature of a chunk does not match")
+		return reject("auth.Read", ReasonSignatureDoesNotMatch, "The signature of a chunk does not match")
 	}
 	return nil
 }
@@ -288,17 +288,17 @@ func (b *chunkedBody) readTrailers() error {
 		return badTrailer("a trailer that x-amz-trailer announced is missing")
 	}
 	if b.sig != nil && !b.sig.verifyTrailer(HashPayload([]byte(canonical.String())), declared) {
-		return refuse("auth.Read", ReasonSignatureDoesNotMatch, "The signature of the trailers does not match")
+		return reject("auth.Read", ReasonSignatureDoesNotMatch, "The signature of the trailers does not match")
 	}
 	b.trailers = trailers
 	return io.EOF
 }
 
 func incomplete(what string) error {
-	return refuse("auth.Read", ReasonIncompleteBody, "The request body terminated unexpectedly: "+what)
+	return reject("auth.Read", ReasonIncompleteBody, "The request body terminated unexpectedly: "+what)
 }
 
 func badTrailer(what string) error {
-	return refuse("auth.Read", ReasonMalformedTrailer,
+	return reject("auth.Read", ReasonMalformedTrailer,
 		"The request contained trailing data that was not well-formed or did not conform to our published schema: "+what)
 }

@@ -28,7 +28,7 @@ func parseAuthorization(value string) (claim, *Error) {
 	const op = "auth.parseAuthorization"
 	var c claim
 	bad := func(what string) (claim, *Error) {
-		return claim{}, refuse(op, ReasonAuthorizationHeaderMalformed, "The authorization header is malformed; "+what)
+		return claim{}, reject(op, ReasonAuthorizationHeaderMalformed, "The authorization header is malformed; "+what)
 	}
 	rest, ok := strings.CutPrefix(value, algorithmV4)
 	if !ok || rest == "" || rest[0] != ' ' && rest[0] != '\t' {
@@ -75,7 +75,7 @@ func parseAuthorization(value string) (claim, *Error) {
 func parsePresigned(params []param) (claim, *Error) {
 	const op = "auth.parsePresigned"
 	bad := func(what string) (claim, *Error) {
-		return claim{}, refuse(op, ReasonAuthorizationQueryParametersError, what)
+		return claim{}, reject(op, ReasonAuthorizationQueryParametersError, what)
 	}
 	var algorithm, credential, date, expires, signed, sig, token string
 	fields := map[string]*string{
@@ -96,7 +96,7 @@ func parsePresigned(params []param) (claim, *Error) {
 	}
 	switch {
 	case algorithm == "AWS4-ECDSA-P256-SHA256":
-		return claim{}, refuse(op, ReasonSignatureVersionNotSupported, "Signature Version 4A is not supported; use "+algorithmV4)
+		return claim{}, reject(op, ReasonSignatureVersionNotSupported, "Signature Version 4A is not supported; use "+algorithmV4)
 	case algorithm != "" && algorithm != algorithmV4:
 		return bad(`X-Amz-Algorithm only supports "AWS4-HMAC-SHA256"`)
 	case algorithm == "" || credential == "" || date == "" || expires == "" || signed == "" || sig == "":
@@ -195,7 +195,7 @@ func headerTime(r *http.Request, signed []string) (time.Time, *Error) {
 			}
 		}
 	}
-	return time.Time{}, refuse(op, ReasonAccessDenied, "AWS authentication requires a valid Date or x-amz-date header")
+	return time.Time{}, reject(op, ReasonAccessDenied, "AWS authentication requires a valid Date or x-amz-date header")
 }
 
 // parseDate parses a date in the Signature Version 4 format or one of the HTTP formats.

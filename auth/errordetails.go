@@ -31,7 +31,7 @@ func hideSecrets(canonical string) string {
 // expired returns the error for an expired presigned URL. life is X-Amz-Expires, or 0 for Signature
 // Version 2.
 func expired(op string, end, now time.Time, life time.Duration) *Error {
-	e := refuse(op, ReasonExpired, "Request has expired")
+	e := reject(op, ReasonExpired, "Request has expired")
 	e.Expires, e.ServerTime, e.Life = end, now, life
 	return e
 }

@@ -33,7 +33,7 @@ func findClaim(r *http.Request, params []param, allowV2, presignedV2 bool) (c cl
 		mechanisms++
 	}
 	if mechanisms > 1 {
-		return c, false, refuse(op, ReasonInvalidArgument, "Only one auth mechanism allowed; only the X-Amz-Algorithm query "+
+		return c, false, reject(op, ReasonInvalidArgument, "Only one auth mechanism allowed; only the X-Amz-Algorithm query "+
 			"parameter, Signature query string parameter or the Authorization header should be specified")
 	}
 
@@ -44,11 +44,11 @@ func findClaim(r *http.Request, params []param, allowV2, presignedV2 bool) (c cl
 		c.v2, err = parsePresignedV2(params)
 		return c, false, err
 	case v2:
-		return c, false, refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
+		return c, false, reject(op, ReasonSignatureVersionNotSupported, notSupportedText)
 	case v4:
 		c, err = parsePresigned(params)
 		if err == nil && c.time.Format(dayFormat) != c.scope.day {
-			err = refuse(op, ReasonAuthorizationQueryParametersError, "Invalid credential date. This date is not the same as X-Amz-Date.")
+			err = reject(op, ReasonAuthorizationQueryParametersError, "Invalid credential date. This date is not the same as X-Amz-Date.")
 		}
 		return c, false, err
 	}
@@ -66,9 +66,9 @@ func parseHeaderClaim(r *http.Request, header string, allowV2 bool) (c claim, er
 		c.v2, err = parseAuthorizationV2(r, value)
 		return c, err
 	case scheme == algorithmV2, strings.HasPrefix(scheme, "AWS4-ECDSA-"):
-		return c, refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
+		return c, reject(op, ReasonSignatureVersionNotSupported, notSupportedText)
 	case !strings.HasPrefix(scheme, algorithmV4):
-		return c, refuse(op, ReasonInvalidArgument, "Unsupported Authorization Type")
+		return c, reject(op, ReasonInvalidArgument, "Unsupported Authorization Type")
 	}
 
 	c, err = parseAuthorization(value)
@@ -81,7 +81,7 @@ func parseHeaderClaim(r *http.Request, header string, allowV2 bool) (c claim, er
 		return c, err
 	}
 	if c.time.Format(dayFormat) != c.scope.day {
-		return c, refuse(op, ReasonAuthorizationHeaderMalformed,
+		return c, reject(op, ReasonAuthorizationHeaderMalformed,
 			"The authorization header is malformed; Invalid credential date. This date is not the same as X-Amz-Date.")
 	}
 	return c, nil

@@ -46,7 +46,7 @@ func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, p
 	const op = "auth.Verify"
 	uris, ok := canonicalURIs(r.URL.EscapedPath())
 	if !ok {
-		return "", "", refuse(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
+		return "", "", reject(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
 	}
 	skip := ""
 	if c.presigned {
@@ -77,7 +77,7 @@ func (v *Verifier) match(r *http.Request, c claim, params []param, key []byte, p
 		}
 	}
 
-	e := refuse(op, ReasonSignatureDoesNotMatch,
+	e := reject(op, ReasonSignatureDoesNotMatch,
 		"The request signature we calculated does not match the signature you provided. Check your key and signing method.")
 	e.AccessKeyID = c.accessKeyID
 	e.StringToSign = firstToSign

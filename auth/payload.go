@@ -24,7 +24,7 @@ func payloadsOf(r *http.Request, c claim, params []param, service string) (paylo
 	const op = "auth.payloadsOf"
 	headers := r.Header.Values("X-Amz-Content-Sha256")
 	if len(headers) > 1 {
-		return nil, nil, refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
+		return nil, nil, reject(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
 	}
 	if c.presigned {
 		// A signed header takes precedence, then the query parameter, then UNSIGNED-PAYLOAD. Some
@@ -50,7 +50,7 @@ func payloadsOf(r *http.Request, c claim, params []param, service string) (paylo
 		return headers, nil, nil
 	}
 	if service == "s3" {
-		return nil, nil, refuse(op, ReasonMissingSecurityHeader, "Missing required header for this request: x-amz-content-sha256")
+		return nil, nil, reject(op, ReasonMissingSecurityHeader, "Missing required header for this request: x-amz-content-sha256")
 	}
 
 	if r.Body != nil {
@@ -59,7 +59,7 @@ func payloadsOf(r *http.Request, c claim, params []param, service string) (paylo
 			return nil, nil, bodyError(op, e)
 		}
 		if len(form) > maxFormBody {
-			return nil, nil, refuse(op, ReasonEntityTooLarge, "Your request is larger than the maximum allowed size")
+			return nil, nil, reject(op, ReasonEntityTooLarge, "Your request is larger than the maximum allowed size")
 		}
 	}
 	if form == nil {
@@ -85,7 +85,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 	// replace a signed hash.
 	if h := r.Header.Get("X-Amz-Content-Sha256"); h != "" && h != payload {
 		if mode != ModeUnsigned {
-			return refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 differs from the payload hash that was signed")
+			return reject(op, ReasonInvalidRequest, "x-amz-content-sha256 differs from the payload hash that was signed")
 		}
 		if mode, err = parsePayload(h); err != nil {
 			return err
@@ -93,7 +93,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 		payload = h
 	}
 	if mode.signedChunks() && (sig == nil || out.Presigned) {
-		return refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 specifies signed chunks, which require an Authorization header")
+		return reject(op, ReasonInvalidRequest, "x-amz-content-sha256 specifies signed chunks, which require an Authorization header")
 	}
 	out.Mode = mode
 	if mode == ModeSHA256 {
@@ -107,7 +107,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 	// The AWS SDK for Java can announce a trailer and then send that checksum as a header.
 	required := slices.DeleteFunc(slices.Clone(announced), func(name string) bool { return r.Header.Get(name) != "" })
 	if len(required) > 0 && !mode.hasTrailers() {
-		return refuse(op, ReasonInvalidRequest, "x-amz-trailer requires a STREAMING-...-TRAILER value in x-amz-content-sha256")
+		return reject(op, ReasonInvalidRequest, "x-amz-trailer requires a STREAMING-...-TRAILER value in x-amz-content-sha256")
 	}
 
 	if mode.streaming() {
@@ -137,7 +137,7 @@ func setBody(out *Request, r *http.Request, payload string, form []byte, sig *ch
 		out.DecodedLength = 0
 	}
 	if mode == ModeSHA256 && out.DecodedLength == 0 && out.PayloadSHA256 != emptySHA256 {
-		return refuse(op, ReasonXAmzContentSHA256Mismatch, mismatchText)
+		return reject(op, ReasonXAmzContentSHA256Mismatch, mismatchText)
 	}
 	out.Body = newPlainBody(body, out.DecodedLength, out.PayloadSHA256)
 	return nil
@@ -159,7 +159,7 @@ func announcedTrailers(r *http.Request) ([]string, *Error) {
 				continue
 			}
 			if _, ok := checksum.FromHeader(name); !ok || slices.Contains(names, name) {
-				return nil, refuse("auth.announcedTrailers", ReasonInvalidRequest,
+				return nil, reject("auth.announcedTrailers", ReasonInvalidRequest,
 					"The value specified in the x-amz-trailer header is not supported")
 			}
 			names = append(names, name)
@@ -173,11 +173,11 @@ func decodedLength(r *http.Request) (int64, *Error) {
 	const op = "auth.decodedLength"
 	values := r.Header.Values("X-Amz-Decoded-Content-Length")
 	if len(values) == 0 {
-		return 0, refuse(op, ReasonMissingContentLength, "You must provide the x-amz-decoded-content-length HTTP header.")
+		return 0, reject(op, ReasonMissingContentLength, "You must provide the x-amz-decoded-content-length HTTP header.")
 	}
 	n, err := strconv.ParseUint(values[0], 10, 63)
 	if err != nil || len(values) > 1 {
-		return 0, refuse(op, ReasonInvalidArgument, "x-amz-decoded-content-length is invalid")
+		return 0, reject(op, ReasonInvalidArgument, "x-amz-decoded-content-length is invalid")
 	}
 	return int64(n), nil
 }

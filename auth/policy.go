@@ -28,9 +28,9 @@ type PostPolicy struct {
 func (p *PostPolicy) CheckLength(n int64) error {
 	switch {
 	case n < p.MinLength:
-		return refuse("auth.CheckLength", ReasonEntityTooSmall, "Your proposed upload is smaller than the minimum allowed size")
+		return reject("auth.CheckLength", ReasonEntityTooSmall, "Your proposed upload is smaller than the minimum allowed size")
 	case p.MaxLength >= 0 && n > p.MaxLength:
-		return refuse("auth.CheckLength", ReasonEntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
+		return reject("auth.CheckLength", ReasonEntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
 	return nil
 }
@@ -52,11 +52,11 @@ func (v *Verifier) VerifyPostPolicy(ctx context.Context, bucket string, form map
 	case !signedV4 && !signedV2: // An unsigned policy is ignored.
 		return &PostPolicy{Identity: Identity{Anonymous: true}, MaxLength: -1}, nil
 	case signedV4 && signedV2:
-		return nil, refuse(op, ReasonInvalidArgument, "Only one auth mechanism allowed")
+		return nil, reject(op, ReasonInvalidArgument, "Only one auth mechanism allowed")
 	case !hasPolicy:
 		return nil, missingFieldError("policy")
 	case len(policy) > maxPolicy:
-		return nil, refuse(op, ReasonInvalidPolicyDocument, "Invalid Policy: it is too long.")
+		return nil, reject(op, ReasonInvalidPolicyDocument, "Invalid Policy: it is too long.")
 	}
 	var id Identity
 	var err *Error
@@ -74,7 +74,7 @@ func (v *Verifier) VerifyPostPolicy(ctx context.Context, bucket string, form map
 		return nil, err
 	}
 	if !v.cfg.Now().Before(doc.expiration) {
-		return nil, refuse(op, ReasonExpired, "Invalid according to Policy: Policy expired.")
+		return nil, reject(op, ReasonExpired, "Invalid according to Policy: Policy expired.")
 	}
 	if err := doc.evaluate(bucket, form, v.cfg.FormChecksums || v.cfg.FormChecksumsIf != nil && v.cfg.FormChecksumsIf()); err != nil {
 		return nil, err
@@ -100,15 +100,15 @@ func (v *Verifier) postV4(ctx context.Context, form map[string]string, policy st
 		}
 	}
 	if form["x-amz-algorithm"] != algorithmV4 {
-		return Identity{}, refuse(op, ReasonSignatureVersionNotSupported, "X-Amz-Algorithm only supports \""+algorithmV4+"\"")
+		return Identity{}, reject(op, ReasonSignatureVersionNotSupported, "X-Amz-Algorithm only supports \""+algorithmV4+"\"")
 	}
 	key, s, ok := parseCredential(form["x-amz-credential"])
 	if !ok {
-		return Identity{}, refuse(op, ReasonInvalidArgument, "The X-Amz-Credential field is mal-formed")
+		return Identity{}, reject(op, ReasonInvalidArgument, "The X-Amz-Credential field is mal-formed")
 	}
 	t, e := time.Parse(timeFormat, form["x-amz-date"])
 	if e != nil || t.Format(dayFormat) != s.day {
-		return Identity{}, refuse(op, ReasonInvalidArgument, "The X-Amz-Date field is mal-formed or differs from the credential's date")
+		return Identity{}, reject(op, ReasonInvalidArgument, "The X-Amz-Date field is mal-formed or differs from the credential's date")
 	}
 	if err := v.checkScope(claim{scope: s}, "s3"); err != nil {
 		return Identity{}, err
@@ -129,7 +129,7 @@ func (v *Verifier) postV4(ctx context.Context, form map[string]string, policy st
 func (v *Verifier) postV2(ctx context.Context, form map[string]string, policy string) (Identity, *Error) {
 	const op = "auth.VerifyPostPolicy"
 	if !v.cfg.PostV2 {
-		return Identity{}, refuse(op, ReasonSignatureVersionNotSupported,
+		return Identity{}, reject(op, ReasonSignatureVersionNotSupported,
 			"The authorization mechanism you have provided is not supported. Please use AWS4-HMAC-SHA256.")
 	}
 	for _, n := range []string{"AWSAccessKeyId", "Signature"} {
@@ -150,14 +150,14 @@ func (v *Verifier) postV2(ctx context.Context, form map[string]string, policy st
 
 // missingFieldError returns the error for a missing form field.
 func missingFieldError(field string) *Error {
-	e := refuse("auth.VerifyPostPolicy", ReasonInvalidArgument,
+	e := reject("auth.VerifyPostPolicy", ReasonInvalidArgument,
 		"Bucket POST must contain a field named '"+field+"'.  If it is specified, please check the order of the fields.")
 	e.Field = field
 	return e
 }
 
 func postMismatch(key, policy, signature string) *Error {
-	e := refuse("auth.VerifyPostPolicy", ReasonSignatureDoesNotMatch,
+	e := reject("auth.VerifyPostPolicy", ReasonSignatureDoesNotMatch,
 		"The request signature we calculated does not match the signature you provided. Check your key and signing method.")
 	e.AccessKeyID, e.StringToSign, e.SignatureProvided = key, policy, signature
 	return e
@@ -194,7 +194,7 @@ type policyDocument struct {
 func parsePolicy(text string) (policyDocument, *Error) {
 	doc := policyDocument{max: -1}
 	bad := func(what string) (policyDocument, *Error) {
-		return policyDocument{}, refuse("auth.parsePolicy", ReasonInvalidPolicyDocument, "Invalid Policy: "+what)
+		return policyDocument{}, reject("auth.parsePolicy", ReasonInvalidPolicyDocument, "Invalid Policy: "+what)
 	}
 	raw, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
@@ -312,7 +312,7 @@ func (d *policyDocument) evaluate(bucket string, form map[string]string, checksu
 			v = bucket
 		}
 		if !c.holds(v) {
-			return refuse(op, ReasonPolicyConditionFailed, "Invalid according to Policy: Policy Condition failed: "+describe(c))
+			return reject(op, ReasonPolicyConditionFailed, "Invalid according to Policy: Policy Condition failed: "+describe(c))
 		}
 		covered[c.field] = true
 	}
@@ -332,7 +332,7 @@ func (d *policyDocument) evaluate(bucket string, form map[string]string, checksu
 		return nil
 	}
 	slices.Sort(extra)
-	return refuse(op, ReasonPolicyConditionFailed, "Invalid according to Policy: Extra input fields: "+strings.Join(extra, ", "))
+	return reject(op, ReasonPolicyConditionFailed, "Invalid according to Policy: Extra input fields: "+strings.Join(extra, ", "))
 }
 
 // describe formats a condition in policy syntax, hiding any session token.

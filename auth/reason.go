@@ -128,13 +128,13 @@ func (e *Error) Error() string { return e.err.Error() }
 // Unwrap returns the *errs.Error.
 func (e *Error) Unwrap() error { return e.err }
 
-// refuse returns an Error. msg is sent to the client.
-func refuse(op string, r Reason, msg string) *Error {
+// reject returns an Error. msg is sent to the client.
+func reject(op string, r Reason, msg string) *Error {
 	return &Error{Reason: r, err: errs.E(op, r.Kind(), msg)}
 }
 
-// refuseFor is refuse with a cause for the log.
-func refuseFor(op string, r Reason, msg string, cause error) *Error {
+// rejectWithCause is reject with a cause for the log.
+func rejectWithCause(op string, r Reason, msg string, cause error) *Error {
 	return &Error{Reason: r, err: &errs.Error{Op: op, Kind: r.Kind(), Msg: msg, Err: cause}}
 }
 

@@ -36,7 +36,7 @@ func (v *Verifier) recheck(ctx context.Context, id *Identity) *Error {
 	}
 	newSecret := now.Origin != nil && id.Origin != nil && now.Origin.AsOf != id.Origin.AsOf
 	if newSecret || now.AccountID != id.AccountID || now.UniqueID != id.UniqueID || now.UserARN != id.UserARN {
-		return refuse(op, ReasonUnavailable, "The credentials changed during the request. Please try again.")
+		return reject(op, ReasonUnavailable, "The credentials changed during the request. Please try again.")
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func (v *Verifier) confirm(r *http.Request, id *Identity) *Error {
 		return nil
 	}
 	if err := v.cfg.Refresh(r, id); err != nil {
-		return refuseFor("auth.Verify", ReasonUnavailable,
+		return rejectWithCause("auth.Verify", ReasonUnavailable,
 			"This server cannot verify that its settings are current. Please try again, or use another server.", err)
 	}
 	return v.recheck(r.Context(), id)

@@ -105,7 +105,7 @@ func known(op string, c KeyClaim, id Identity, err error) (Identity, *Error) {
 	case errs.Is(err, errs.NotFound):
 		return Identity{}, unknownKey(op, c)
 	case err != nil:
-		return Identity{}, refuseFor(op, ReasonUnavailable, "The access key cannot be verified at the moment. Please try again.", err)
+		return Identity{}, rejectWithCause(op, ReasonUnavailable, "The access key cannot be verified at the moment. Please try again.", err)
 	}
 	id.Anonymous, id.AccessKeyID = false, c.AccessKeyID
 	return id, nil
@@ -115,9 +115,9 @@ func known(op string, c KeyClaim, id Identity, err error) (Identity, *Error) {
 // error reports an invalid token instead, because a temporary key exists only in its token.
 func unknownKey(op string, c KeyClaim) *Error {
 	if c.SessionToken != "" {
-		return refuse(op, ReasonInvalidToken, invalidToken)
+		return reject(op, ReasonInvalidToken, invalidToken)
 	}
-	e := refuse(op, ReasonInvalidAccessKeyID, "The AWS Access Key Id you provided does not exist in our records.")
+	e := reject(op, ReasonInvalidAccessKeyID, "The AWS Access Key Id you provided does not exist in our records.")
 	e.AccessKeyID = c.AccessKeyID
 	return e
 }

@@ -28,16 +28,16 @@ func (v *Verifier) verifyREST(r *http.Request, body []byte, services []string) (
 	const op = "auth.VerifyREST"
 	params, ok := parseQuery(r.URL.RawQuery)
 	if !ok {
-		return nil, refuse(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
+		return nil, reject(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
 	}
 	c, anonymous, err := findClaim(r, params, false, false)
 	switch {
 	case err != nil:
 		return nil, err
 	case anonymous || c.presigned:
-		return nil, refuse(op, ReasonAccessDenied, "The request must be signed in its Authorization header.")
+		return nil, reject(op, ReasonAccessDenied, "The request must be signed in its Authorization header.")
 	case !slices.Contains(services, c.scope.service):
-		return nil, refuse(op, c.malformed(), "The credential scope must specify one of these services: "+strings.Join(services, ", ")+".")
+		return nil, reject(op, c.malformed(), "The credential scope must specify one of these services: "+strings.Join(services, ", ")+".")
 	}
 	if err := v.checkScope(c, c.scope.service); err != nil {
 		return nil, err

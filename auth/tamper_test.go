@@ -608,7 +608,7 @@ type readOnly struct{ RootOnly }
 
 func (r readOnly) Authorize(ctx context.Context, id Identity, a Action, on Resource, c Conditions) error {
 	if a != "s3:GetObject" || c["aws:SourceIp"] == nil {
-		return refuse("test", ReasonAccessDenied, "")
+		return reject("test", ReasonAccessDenied, "")
 	}
 	return r.RootOnly.Authorize(ctx, id, a, on, c)
 }

@@ -70,7 +70,7 @@ func parseAuthorizationV2(r *http.Request, value string) (*claimV2, *Error) {
 	rest := strings.Trim(strings.TrimPrefix(value, algorithmV2), " \t")
 	i := strings.LastIndexByte(rest, ':')
 	if i < 1 || i == len(rest)-1 || strings.ContainsAny(rest, " \t") {
-		return nil, refuse(op, ReasonInvalidArgument, "AWS authorization header is invalid. Expected AwsAccessKeyId:signature")
+		return nil, reject(op, ReasonInvalidArgument, "AWS authorization header is invalid. Expected AwsAccessKeyId:signature")
 	}
 	c := &claimV2{accessKeyID: rest[:i], signature: rest[i+1:]}
 	var err *Error
@@ -101,16 +101,16 @@ func parsePresignedV2(params []param) (*claimV2, *Error) {
 			continue
 		}
 		if *to != "" {
-			return nil, refuse(op, ReasonAccessDenied, p.name+" occurs more than once.")
+			return nil, reject(op, ReasonAccessDenied, p.name+" occurs more than once.")
 		}
 		*to = p.value
 	}
 	if c.accessKeyID == "" || c.signature == "" || c.date == "" {
-		return nil, refuse(op, ReasonAccessDenied, "Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters")
+		return nil, reject(op, ReasonAccessDenied, "Query-string authentication requires the Signature, Expires and AWSAccessKeyId parameters")
 	}
 	seconds, err := strconv.ParseUint(c.date, 10, 62)
 	if err != nil {
-		return nil, refuse(op, ReasonAccessDenied, "Invalid date (should be seconds since epoch)")
+		return nil, reject(op, ReasonAccessDenied, "Invalid date (should be seconds since epoch)")
 	}
 	c.expiry = time.Unix(int64(seconds), 0) //nolint:gosec // 62 bits
 	return c, nil
@@ -199,10 +199,10 @@ func tokenV2(r *http.Request, params []param, presigned bool) string {
 func (v *Verifier) checkObjectOnly(r *http.Request, c *claimV2) *Error {
 	const op = "auth.checkObjectOnly"
 	if r.Method != http.MethodGet && r.Method != http.MethodHead && r.Method != http.MethodPut {
-		return refuse(op, ReasonSignatureVersionNotSupported, notSupportedText)
+		return reject(op, ReasonSignatureVersionNotSupported, notSupportedText)
 	}
 	if c.expiry.Sub(v.cfg.Now()) > maxExpires*time.Second+v.cfg.MaxSkew {
-		return refuse(op, ReasonAuthorizationQueryParametersError, "Expires must be less than a week in the future")
+		return reject(op, ReasonAuthorizationQueryParametersError, "Expires must be less than a week in the future")
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func amzHeadersV2(r *http.Request, params []param, presigned bool) ([]param, *Er
 			continue
 		}
 		if name == "x-amz-content-sha256" && len(values) > 1 {
-			return nil, refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
+			return nil, reject(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
 		}
 		trimmed := make([]string, len(values))
 		for i, value := range values {
@@ -235,15 +235,15 @@ func amzHeadersV2(r *http.Request, params []param, presigned bool) ([]param, *Er
 			case !strings.HasPrefix(name, "x-amz-"), name == "x-amz-date":
 				continue
 			case name == "x-amz-expires", name == "x-amz-signedheaders":
-				return nil, refuse(op, ReasonInvalidArgument, p.name+" belongs to Signature Version 4 and cannot be used with Version 2")
+				return nil, reject(op, ReasonInvalidArgument, p.name+" belongs to Signature Version 4 and cannot be used with Version 2")
 			case slices.Contains(amz[:headers], param{name, value}):
 				continue // botocore copies signed headers into the query, and uploaders send both.
 			case slices.ContainsFunc(amz, func(h param) bool { return h.name == name }):
-				return nil, refuse(op, ReasonInvalidRequest, p.name+" occurs twice in the query, or differs from the header of that name")
+				return nil, reject(op, ReasonInvalidRequest, p.name+" occurs twice in the query, or differs from the header of that name")
 			case strings.ContainsFunc(name, notToken), strings.ContainsFunc(p.value, notPrintable):
 				// A value with a line break could be mistaken for several headers in the string to
 				// sign.
-				return nil, refuse(op, ReasonInvalidRequest, "An x-amz-* query parameter has a character that HTTP headers do not allow")
+				return nil, reject(op, ReasonInvalidRequest, "An x-amz-* query parameter has a character that HTTP headers do not allow")
 			}
 			amz = append(amz, param{name, value})
 		}
@@ -259,7 +259,7 @@ func (v *Verifier) matchV2(r *http.Request, c *claimV2, by KeyClaim, params []pa
 	const op = "auth.Verify"
 	uris, ok := canonicalURIs(r.URL.EscapedPath())
 	if !ok {
-		return "", id, refuse(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
+		return "", id, reject(op, ReasonInvalidURI, "Couldn't parse the specified URI.")
 	}
 	slices.Reverse(uris) // version 2 signs the path as it was sent
 	query := signedQueryV2(params)
@@ -292,7 +292,7 @@ func (v *Verifier) matchV2(r *http.Request, c *claimV2, by KeyClaim, params []pa
 	if which >= 0 {
 		return hosts[which], id, nil
 	}
-	e := refuse(op, ReasonSignatureDoesNotMatch,
+	e := reject(op, ReasonSignatureDoesNotMatch,
 		"The request signature we calculated does not match the signature you provided. Check your key and signing method.")
 	e.AccessKeyID, e.StringToSign = c.accessKeyID, head+joinHeadersV2(amz, true)+first
 	e.SignatureProvided = c.signature

@@ -149,7 +149,7 @@ func (v *Verifier) VerifyService(r *http.Request, service string) (*Request, err
 func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 	params, ok := parseQuery(r.URL.RawQuery)
 	if !ok {
-		return nil, refuse("auth.Verify", ReasonInvalidURI, "Couldn't parse the specified URI.")
+		return nil, reject("auth.Verify", ReasonInvalidURI, "Couldn't parse the specified URI.")
 	}
 
 	allowV2 := service == "s3" && v.cfg.V2
@@ -236,13 +236,13 @@ func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service st
 func (v *Verifier) checkScope(c claim, service string) *Error {
 	const op = "auth.checkScope"
 	if c.scope.service != service {
-		return refuse(op, c.malformed(), "The credential scope specifies an incorrect service; this endpoint belongs to \""+service+"\".")
+		return reject(op, c.malformed(), "The credential scope specifies an incorrect service; this endpoint belongs to \""+service+"\".")
 	}
 	if !v.cfg.AnyRegion && v.cfg.Region != "" && c.scope.region != v.cfg.Region {
-		e := refuse(op, ReasonAuthorizationHeaderMalformed,
+		e := reject(op, ReasonAuthorizationHeaderMalformed,
 			"The authorization header is malformed; the region in the credential scope is wrong; expecting '"+v.cfg.Region+"'")
 		if c.presigned {
-			e = refuse(op, ReasonAuthorizationQueryParametersError,
+			e = reject(op, ReasonAuthorizationQueryParametersError,
 				"Error parsing the X-Amz-Credential parameter; the region is wrong; expecting '"+v.cfg.Region+"'")
 		}
 		e.Region = v.cfg.Region
@@ -260,11 +260,11 @@ func (v *Verifier) checkTime(c claim) *Error {
 
 	switch {
 	case c.presigned && ahead > v.cfg.MaxSkew:
-		return refuse(op, ReasonNotYetValid, "Request is not yet valid")
+		return reject(op, ReasonNotYetValid, "Request is not yet valid")
 	case c.presigned && (c.expires == 0 || -ahead > c.expires):
 		return expired(op, c.time.Add(c.expires), now, c.expires)
 	case !c.presigned && (ahead > v.cfg.MaxSkew || -ahead > v.cfg.MaxSkew):
-		e := refuse(op, ReasonRequestTimeTooSkewed, "The difference between the request time and the current time is too large.")
+		e := reject(op, ReasonRequestTimeTooSkewed, "The difference between the request time and the current time is too large.")
 		e.RequestTime = c.time
 		e.ServerTime = now
 		e.MaxSkew = v.cfg.MaxSkew
@@ -301,7 +301,7 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 		return nil
 	}
 	slices.Sort(unsigned)
-	e := refuse("auth.checkUnsigned", ReasonHeadersNotSigned, "There were headers present in the request which were not signed")
+	e := reject("auth.checkUnsigned", ReasonHeadersNotSigned, "There were headers present in the request which were not signed")
 	e.Headers = unsigned
 	return e
 }
@@ -312,9 +312,9 @@ func (v *Verifier) checkToken(id Identity, token string) *Error {
 	const op = "auth.checkToken"
 	switch {
 	case subtle.ConstantTimeCompare([]byte(id.SessionToken), []byte(token)) != 1:
-		return refuse(op, ReasonInvalidToken, invalidToken)
+		return reject(op, ReasonInvalidToken, invalidToken)
 	case id.Session != nil && !v.cfg.Now().Before(id.Session.Expires):
-		return refuse(op, ReasonExpiredToken, "The provided token has expired.")
+		return reject(op, ReasonExpiredToken, "The provided token has expired.")
 	}
 	return nil
 }
@@ -331,7 +331,7 @@ func (v *Verifier) anonymous(r *http.Request, service string) (*Request, *Error)
 	case 1:
 		payload = headers[0]
 	default:
-		return nil, refuse(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
+		return nil, reject(op, ReasonInvalidRequest, "x-amz-content-sha256 occurs more than once")
 	}
 	out := &Request{Identity: Identity{Anonymous: true}, Host: r.Host, Region: v.cfg.Region, Service: service}
 	if err := setBody(out, r, payload, nil, nil); err != nil {

@@ -227,7 +227,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	defer drain()
 	accepts := httpfront.Config{
 		MaxConns: shares.conns,
-		Handler:  web.gate(cfg, entry), TLS: secure, Patience: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
+		Handler:  web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
 		Leaving: func() {
 			entry.beginShutdown(set.current.Load().ShutdownDelay)
 			drain()
@@ -293,11 +293,11 @@ func stopCause(ctx, serving context.Context) error {
 }
 
 // clientTimeouts returns the timeouts for stalled clients. Tests can shorten them.
-func clientTimeouts(cfg *config.Server) httpfront.Patience {
+func clientTimeouts(cfg *config.Server) httpfront.StallTimeouts {
 	if t := cfg.TestPatience; t > 0 {
-		return httpfront.Patience{Send: t, Take: 20 * t, Crowded: t}
+		return httpfront.StallTimeouts{Send: t, Take: 20 * t, Crowded: t}
 	}
-	return httpfront.DefaultPatience
+	return httpfront.DefaultStallTimeouts
 }
 
 // physicalDisks returns the physical disk of each open local drive, if known.

@@ -40,7 +40,7 @@ func rejectRequest(c *conns, conn net.Conn) {
 
 func TestBurstOfRejectedClientsDoesNotEvictIdleConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConns(2, newWatch(DefaultPatience), slog.New(slog.DiscardHandler))
+		c := newConns(2, newWatch(DefaultStallTimeouts), slog.New(slog.DiscardHandler))
 		idle := admitted(t, c)
 		unread := admitted(t, c)
 		time.AfterFunc(20*time.Millisecond, func() { rejectRequest(c, unread) })
@@ -53,7 +53,7 @@ func TestBurstOfRejectedClientsDoesNotEvictIdleConnections(t *testing.T) {
 
 func TestFloodOfConnectionsDelaysTheListenerOnlyBriefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConns(2, newWatch(DefaultPatience), slog.New(slog.DiscardHandler))
+		c := newConns(2, newWatch(DefaultStallTimeouts), slog.New(slog.DiscardHandler))
 		const flood = 1000
 		start := time.Now()
 		for range flood {

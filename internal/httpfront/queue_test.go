@@ -12,7 +12,7 @@ import (
 // A slow client can take minutes to drain the kernel's send queue, during which no write completes.
 func TestDrainingTheSendQueueCountsAsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWatch(DefaultPatience)
+		w := newWatch(DefaultStallTimeouts)
 		left := 4 << 20
 		w.queued = func(net.Conn) int { return left }
 		conn, other := net.Pipe()

@@ -18,7 +18,7 @@ func TestAcceptedConnectionsLimitUnsentData(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	all := newConns(wideShare, newWatch(DefaultPatience), slog.New(slog.DiscardHandler))
+	all := newConns(wideShare, newWatch(DefaultStallTimeouts), slog.New(slog.DiscardHandler))
 	accept := func() net.Conn {
 		client, err := net.Dial("tcp", l.Addr().String())
 		if err != nil {

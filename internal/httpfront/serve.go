@@ -35,8 +35,8 @@ type Config struct {
 	// MaxConns limits both connections and concurrent requests, since HTTP/2 multiplexes many
 	// requests on one connection. Zero means no limit. See conns.
 	MaxConns int
-	// Patience holds the timeouts for clients that stop sending or receiving.
-	Patience Patience
+	// StallTimeouts holds the timeouts for clients that stop sending or receiving.
+	StallTimeouts StallTimeouts
 	// Leaving, if set, is called when shutdown starts. The listener stays open, and requests are
 	// served, until it returns.
 	Leaving func()
@@ -59,13 +59,13 @@ func New(c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	w := newWatch(c.Patience.withDefaults())
+	w := newWatch(c.StallTimeouts.withDefaults())
 	return &Server{c: c, watch: w, conns: newConns(c.MaxConns, w, c.Logger)}
 }
 
 // EvictStalled frees resources by aborting the request whose client has gone longest without
-// reading its response, if that is longer than Patience.Crowded. It reports whether it aborted a
-// request.
+// reading its response, if that is longer than StallTimeouts.Crowded. It reports whether it aborted
+// a request.
 func (s *Server) EvictStalled() bool { return s.watch.evictStalled() }
 
 // EvictLongStalled is like EvictStalled, but waits five times as long. It is for a request that

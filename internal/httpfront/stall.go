@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// Patience holds the timeouts for stalled clients. Time that a client spends waiting for the server
-// does not count, since a copy can take hours.
-type Patience struct {
+// StallTimeouts holds the timeouts for stalled clients. Time that a client spends waiting for the
+// server does not count, since a copy can take hours.
+type StallTimeouts struct {
 	// Send is how long the server waits for the client to send more of a request body.
 	Send time.Duration
 	// Take is how long a client may go without reading any of its response. Clients pause for good
@@ -23,18 +23,18 @@ type Patience struct {
 	Crowded time.Duration
 }
 
-// DefaultPatience provides the defaults for unset fields of Config.Patience.
-var DefaultPatience = Patience{Send: time.Minute, Take: time.Hour, Crowded: time.Minute}
+// DefaultStallTimeouts provides the defaults for unset fields of Config.StallTimeouts.
+var DefaultStallTimeouts = StallTimeouts{Send: time.Minute, Take: time.Hour, Crowded: time.Minute}
 
-func (p Patience) withDefaults() Patience {
+func (p StallTimeouts) withDefaults() StallTimeouts {
 	if p.Send <= 0 {
-		p.Send = DefaultPatience.Send
+		p.Send = DefaultStallTimeouts.Send
 	}
 	if p.Take <= 0 {
-		p.Take = DefaultPatience.Take
+		p.Take = DefaultStallTimeouts.Take
 	}
 	if p.Crowded <= 0 {
-		p.Crowded = min(DefaultPatience.Crowded, p.Take)
+		p.Crowded = min(DefaultStallTimeouts.Crowded, p.Take)
 	}
 	return p
 }
@@ -46,7 +46,7 @@ func (p Patience) withDefaults() Patience {
 // Setting deadlines in advance would work for HTTP/1, where they affect only calls in progress.
 // With HTTP/2, an expired deadline resets the stream even if nothing is being written.
 type watch struct {
-	Patience
+	StallTimeouts
 	epoch  time.Time
 	queued func(net.Conn) int // the queued function, replaceable in tests
 
@@ -94,8 +94,8 @@ func (x *exchange) stalledSince() int64 {
 // passed is a deadline in the past. Setting it interrupts a blocked read or write.
 var passed = time.Unix(1, 0)
 
-func newWatch(p Patience) *watch {
-	return &watch{Patience: p, epoch: time.Now(), queued: queued, running: make(map[*exchange]struct{})}
+func newWatch(p StallTimeouts) *watch {
+	return &watch{StallTimeouts: p, epoch: time.Now(), queued: queued, running: make(map[*exchange]struct{})}
 }
 
 func (w *watch) now() int64 { return int64(time.Since(w.epoch)) + 1 }

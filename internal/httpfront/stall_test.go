@@ -60,7 +60,7 @@ func (r *trickle) Read(p []byte) (int, error) {
 
 func TestLongRequestsAreNotMistakenForStalls(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, h2 bool) {
-		addr, client := https(t, Config{Patience: Patience{Send: short, Take: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		addr, client := https(t, Config{StallTimeouts: StallTimeouts{Send: short, Take: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			n, err := io.Copy(io.Discard, r.Body)
 			if n != 12 || err != nil {
 				t.Errorf("a slow sender: %d bytes, %v", n, err)
@@ -93,7 +93,7 @@ func TestLongRequestsAreNotMistakenForStalls(t *testing.T) {
 func TestStalledUploadGetsAnErrorResponse(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, h2 bool) {
 		ended := make(chan error, 1)
-		addr, client := https(t, Config{Patience: Patience{Send: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		addr, client := https(t, Config{StallTimeouts: StallTimeouts{Send: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, err := io.Copy(io.Discard, r.Body)
 			ended <- err
 			w.Header().Set("Content-Length", "0")
@@ -132,7 +132,7 @@ func stalling(ended chan<- error) http.Handler {
 func TestStalledDownloadTimesOut(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, h2 bool) {
 		ended := make(chan error, 1)
-		addr, client := https(t, Config{Patience: Patience{Take: short}, Handler: stalling(ended)}, h2)
+		addr, client := https(t, Config{StallTimeouts: StallTimeouts{Take: short}, Handler: stalling(ended)}, h2)
 		resp, err := client.Get("https://" + addr)
 		if err != nil {
 			t.Fatal(err)
@@ -149,7 +149,7 @@ func TestStalledDownloadTimesOut(t *testing.T) {
 func TestStalledDownloadIsEvictedUnderLoad(t *testing.T) {
 	eachProtocol(t, func(t *testing.T, h2 bool) {
 		ended := make(chan error, 1)
-		s := New(Config{Patience: Patience{Crowded: short}})
+		s := New(Config{StallTimeouts: StallTimeouts{Crowded: short}})
 		w := s.watch
 		addr, client := https(t, Config{Handler: http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 			rc := http.NewResponseController(rw)
@@ -191,7 +191,7 @@ func (c *taker) Write(p []byte) (int, error) {
 
 func TestSlowDownloadCountsAsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := &exchange{w: newWatch(DefaultPatience)}
+		x := &exchange{w: newWatch(DefaultStallTimeouts)}
 		slow, fast := &taker{ResponseWriter: httptest.NewRecorder(), rate: 8 << 10}, &taker{ResponseWriter: httptest.NewRecorder(), rate: 64 << 20}
 		for _, c := range []*taker{slow, fast} {
 			a := &responseWriter{ResponseWriter: c, x: x}
@@ -201,7 +201,7 @@ func TestSlowDownloadCountsAsProgress(t *testing.T) {
 				}
 			}
 		}
-		if most := int(DefaultPatience.Crowded / time.Second); slow.longest >= most {
+		if most := int(DefaultStallTimeouts.Crowded / time.Second); slow.longest >= most {
 			t.Errorf("one write takes a slow client %d s, want less than the eviction timeout of %d", slow.longest, most)
 		}
 		if fast.largest != maxWrite {
@@ -228,7 +228,7 @@ func TestUnreadBodyIsNotParsedAsARequest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			smuggled := make(chan bool, 1)
-			addr := servingAs(t, Config{Patience: Patience{Send: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			addr := servingAs(t, Config{StallTimeouts: StallTimeouts{Send: short}, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/smuggled" {
 					smuggled <- true
 				}
