@@ -242,7 +242,7 @@ func TestAdminAPI(t *testing.T) {
 		{name: "recover a cluster that has a leader", method: "POST", path: "recover",
 			change: func(f *fake) { f.fails = errs.E("x", errs.Precondition, "a leader") }, status: 412,
 			has: []string{"a leader"}, did: []string{"recover"}},
-		{name: "recover by an unauthorized user", method: "POST", path: "recover", change: func(f *fake) { f.id.Root = false }, status: 403},
+		{name: "recover without permission", method: "POST", path: "recover", change: func(f *fake) { f.id.Root = false }, status: 403},
 		{name: "recover by GET", path: "recover", status: 404},
 
 		{name: "healing", path: "heal", change: func(f *fake) { f.heal = status }, status: 200, has: []string{`"state": "working"`, "drive 2 is away", `"kind": "rebuild"`,
@@ -286,7 +286,7 @@ func TestAdminAPI(t *testing.T) {
 		{name: "usage recounted", path: "usage?fresh=true", status: 200, did: []string{"count"}},
 		{name: "usage that is somewhat fresh", path: "usage?fresh=somewhat", status: 400},
 		{name: "usage that cannot be counted", path: "usage", change: func(f *fake) { f.fails = errs.E("x", errs.Unavailable, "too few drives") }, status: 503},
-		{name: "usage for an anonymous caller", path: "usage", change: func(f *fake) { f.id = auth.Identity{Anonymous: true} }, status: 403},
+		{name: "anonymous usage request", path: "usage", change: func(f *fake) { f.id = auth.Identity{Anonymous: true} }, status: 403},
 		{name: "an object with a strange parameter", path: "object?bucket=b&key=k&version=1", status: 400, has: []string{"version"}},
 		{name: "an object that is read", method: "POST", path: "object/verify", body: `{"bucket":"b","key":"k"}`,
 			change: func(f *fake) { f.inspect = &object.Inspection{} }, status: 200,

@@ -1018,7 +1018,8 @@ func TestEvaluateWedge(t *testing.T) {
 		{"by another transition that has not ended", epochRow{wedged: 1, transition: 4, term: 1}, 1, 5, 1, false, 0},
 		{"by another transition in a later epoch", epochRow{installed: 2, wedged: 1, transition: 4, term: 1}, 2, 5, 1, true, 2},
 		{"an epoch that a lower term installed is void", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 2, true, 0},
-		{"an epoch that the same term installed may still be published", epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 1, false, 2},
+		{"an epoch that the same term installed may still be published",
+			epochRow{installed: 2, wedged: 1, transition: 5, term: 1}, 1, 5, 1, false, 2},
 		{"joined concurrently", epochRow{installed: 2, wedged: 1}, 1, 5, 9, false, 2},
 	} {
 		next, ok := evaluateWedge(c.r, c.epoch, c.transition, c.term, f)

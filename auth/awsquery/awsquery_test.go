@@ -95,7 +95,7 @@ func TestRequests(t *testing.T) {
 		form    string
 		want    any
 	}{
-		{"a missing parameter is nil", iam, "Action=CreateUser&Version=2010-05-08&UserName=ann", &iamapi.CreateUserRequest{UserName: "ann"}},
+		{"a missing value is nil", iam, "Action=CreateUser&Version=2010-05-08&UserName=ann", &iamapi.CreateUserRequest{UserName: "ann"}},
 		{"an empty list is no missing one", iam, "Action=CreateUser&Version=2010-05-08&UserName=ann&Tags=", &iamapi.CreateUserRequest{UserName: "ann", Tags: []iamapi.Tag{}}},
 		{"an empty value is a value", iam, "Action=TagUser&Version=2010-05-08&UserName=ann&Tags.member.1.Key=team&Tags.member.1.Value=",
 			&iamapi.TagUserRequest{UserName: "ann", Tags: []iamapi.Tag{{Key: "team"}}}},

@@ -496,7 +496,8 @@ var scenes = []scene{
 		cases:    []ask{{"s3:DeleteBucketPolicy", "arn:aws:s3:::b", ExplicitDeny}},
 	},
 	{
-		name: "a team has its own bucket, and other users have the common one", source: pageVariables + "#policy-vars-default-values", who: "ann",
+		name:   "a team has its own bucket, and other users have the common one",
+		source: pageVariables + "#policy-vars-default-values", who: "ann",
 		identity: `"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::b-${aws:PrincipalTag/team, 'company-wide'}","arn:aws:s3:::c-${aws:PrincipalTag/none, 'company-wide'}"]`,
 		cases: []ask{
 			{"s3:ListBucket", "arn:aws:s3:::b-blue", Allowed},
@@ -541,7 +542,8 @@ var scenes = []scene{
 		cases:    []ask{{"s3:PutObject", "arn:aws:s3:::b/k", ImplicitDeny}},
 	},
 	{
-		name: "a service that acts for itself is identified as one", source: pageGlobalKeys + "#condition-keys-principalisawsservice", who: "logging",
+		name:   "a service that acts for itself is identified as one",
+		source: pageGlobalKeys + "#condition-keys-principalisawsservice", who: "logging",
 		bucket: `"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::b/*"},
 			{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*","Condition":{"Bool":{"aws:PrincipalIsAWSService":"true"}}},
 			{"Effect":"Deny","Principal":"*","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::b/*","Condition":{"StringEquals":{"aws:PrincipalServiceName":"logging.s3.amazonaws.com"}}},

@@ -30,7 +30,7 @@ func TestAPolicyIsPublicUnlessFixedValuesLimitIt(t *testing.T) {
 		{"any role of an account", `"Effect":"Allow","Principal":"*","Condition":{"ArnLike":{"aws:PrincipalArn":"arn:aws:iam::111111111111:role/*"}}`, true},
 		{"any access point of an account", `"Effect":"Allow","Principal":"*","Condition":{"StringLike":{"s3:DataAccessPointArn":"arn:aws:s3:us-west-2:111111111111:accesspoint/*"}}`, false},
 		{"any access point", `"Effect":"Allow","Principal":"*","Condition":{"StringLike":{"s3:DataAccessPointArn":"arn:aws:s3:us-west-2:*:accesspoint/*"}}`, true},
-		{"a condition that excludes no caller", `"Effect":"Allow","Principal":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}`, true},
+		{"a condition that all callers meet", `"Effect":"Allow","Principal":"*","Condition":{"Bool":{"aws:SecureTransport":"true"}}`, true},
 		{"a KMS key ID, which any caller can send", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"s3:x-amz-server-side-encryption-aws-kms-key-id":"k"}}`, true},
 		{"one user ID", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:userid":"AIDAEXAMPLE"}}`, false},
 		{"the anonymous user ID", `"Effect":"Allow","Principal":"*","Condition":{"StringEquals":{"aws:userid":["AIDAEXAMPLE","anonymous"]}}`, true},

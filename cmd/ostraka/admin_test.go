@@ -579,7 +579,7 @@ func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
 		kind string
 		says string
 	}{
-		{"a request that the server rejects", []string{"drive", "quarantine", "2", "--json"}, 3, "precondition failed", "data <would be> away"},
+		{"a rejected request", []string{"drive", "quarantine", "2", "--json"}, 3, "precondition failed", "data <would be> away"},
 		{"a server that cannot", []string{"heal", "status", "--json"}, 1, "unavailable", "503"},
 		{"an argument that is wrong", []string{"heal", "limit", "fast", "--json"}, 2, "invalid", "50MiB"},
 		{"an argument too many", []string{"heal", "start", "x", "--json"}, 2, "invalid", "no argument"},

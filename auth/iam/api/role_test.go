@@ -72,7 +72,8 @@ func TestTrustPolicyIsBoundToUniqueIDs(t *testing.T) {
 	w := newWorld(t)
 	const arn = "arn:aws:iam::" + iamtest.Operator + ":user/ann"
 	trust := strings.Replace(trustEC2, `"Service":"ec2.amazonaws.com"`, `"AWS":"`+arn+`"`, 1)
-	w.as(root, "CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust).refused("MalformedPolicyDocument", "a role that trusts a missing principal")
+	w.as(root, "CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust).refused("MalformedPolicyDocument",
+		"a role that trusts a missing principal")
 	w.make("User", "ann")
 	w.must("CreateRole", "RoleName", "r", "AssumeRolePolicyDocument", trust)
 	trusts := func() string {

@@ -36,8 +36,8 @@ func TestLayoutChangeRequiresSupportOnAllNodes(t *testing.T) {
 		waits  bool
 	}{
 		{"all know it", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 2)}, nil, false},
-		{"an online node lacks support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
-		{"an offline node lacks support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, true},
+		{"an older online node", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
+		{"an older offline node", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, true},
 		{"one that left does not", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Left, 1)}, nil, true},
 		{"an offline node has support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 2)}, nil, false},
 		{"one that never comes back", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, []disk.ID{two}, false},
