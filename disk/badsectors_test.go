@@ -212,7 +212,7 @@ func TestReadDelayFollowsTheCostOfTheRead(t *testing.T) {
 	}
 }
 
-func TestReplacementOfAnUnreadableShardIsReadAtOnce(t *testing.T) {
+func TestReplacementOfAnUnreadableShardIsReadImmediately(t *testing.T) {
 	inFileAndPack(t, func(t *testing.T, o Options) {
 		var bad sectortest.Sectors
 		o.Now = newClock().Now

@@ -120,7 +120,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidRequestsAreRejected(t *testing.T) {
 	iam, sts := iamapi.Service, stsapi.Service
 	const user, role = "Action=GetUser&Version=2010-05-08&", "Action=AssumeRole&Version=2011-06-15&RoleArn=arn:aws:iam::123456789012:role/r&"
 	for _, c := range []struct {
