@@ -81,7 +81,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 		name  string
 		begun bool
 		taken int // number of partitions already swapped to the replacement drive
-	}{{"the move has not started", false, 0}, {"the move has started", true, 0}, {"it is half done", true, 3}, {"all partitions are taken", true, 99}} {
+	}{{"not started", false, 0}, {"started", true, 0}, {"it is half done", true, 3}, {"all partitions are taken", true, 99}} {
 		m := newMoving(t, c.name, 9, 2, 2)
 		m.must(&command{op: opBeginReplace, old: 1, drive: newDrive(99)})
 		r := m.s.Replacements()[0]

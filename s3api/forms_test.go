@@ -252,7 +252,7 @@ func testRefusedForms(t *testing.T, w *world) {
 		{"with a wrong checksum", fields{"key", "k", "x-amz-checksum-crc32c", "mnG7TA=="}.signed(), "x", "400 BadDigest", ""},
 		{"with a wrong MD5", fields{"key", "k", "Content-MD5", "XUFAKrxLKna5cZ2REBfFkg=="}.signed(), "x", "400 BadDigest", ""},
 		{"with a line in a header", fields{"key", "k", "Content-Type", "a\r\nb"}.signed(`["starts-with", "$Content-Type", ""]`), "x", "400 InvalidArgument", ""},
-		{"that requests an unsupported feature", fields{"key", "k", "x-amz-object-unheard-of", "/"}.signed(), "x", "501 NotImplemented", ""},
+		{"with an unsupported field", fields{"key", "k", "x-amz-object-unheard-of", "/"}.signed(), "x", "501 NotImplemented", ""},
 		{"with a field twice", append(plain.signed(), "KEY", "l"), "x", "400 MalformedPOSTRequest", "<Field>key</Field>"},
 		{"with fields that are no UTF-8", append(plain.signed(), "x-ignore-a", "\xff"), "x", "400 MalformedPOSTRequest", ""},
 		{"with too much data before the file", append(plain.signed(), "x-ignore-a", strings.Repeat("x", maxPreAuthBytes)), "x", "400 MaxPostPreDataLengthExceededError", ""},

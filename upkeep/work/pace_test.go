@@ -27,7 +27,7 @@ func TestPaceDecides(t *testing.T) {
 			pacing{last: at.Add(-50 * time.Millisecond), asked: at.Add(-40 * time.Millisecond),
 				seen: at.Add(-30 * time.Millisecond), owed: 40 * time.Millisecond}, 1, 10 * time.Millisecond},
 		{"short rests are put together", pacing{last: at.Add(-time.Millisecond), owed: 5 * time.Millisecond}, 1, 0},
-		{"accumulated work is followed by a pause", pacing{last: at.Add(-time.Millisecond), owed: 17 * time.Millisecond}, 1, 21 * time.Millisecond},
+		{"owed pauses are added up", pacing{last: at.Add(-time.Millisecond), owed: 17 * time.Millisecond}, 1, 21 * time.Millisecond},
 		{"an overlong pause is compensated", pacing{last: at.Add(-10 * time.Millisecond), owed: -30 * time.Millisecond}, 1, 0},
 		{"work that has rested for long rests less", pacing{last: at.Add(-20 * time.Millisecond), pressed: pressedAfter}, 1, 30 * time.Millisecond},
 		{"the limit holds when idle", pacing{rate: 1 << 20, free: at.Add(3 * time.Second)}, 0, 3 * time.Second},
