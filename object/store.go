@@ -262,7 +262,7 @@ func (s *Store) cleanup(f func(ctx context.Context)) {
 	})
 }
 
-// each runs f for i in [0, n), at most limit at a time, and waits for all.
+// each is short for parallel.For.
 func each(n, limit int, f func(i int)) { parallel.For(n, limit, f) }
 
 // Flush waits for the background cleanups of finished requests.
