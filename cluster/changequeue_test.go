@@ -87,8 +87,9 @@ func TestChangesInOneProcessDoNotConflict(t *testing.T) {
 			})
 		}
 		running.Wait()
-		if got := attempts.Load(); got != clients {
-			t.Errorf("%d changes took %d attempts", clients, got)
+		// In tests, each attempt calls the callback twice.
+		if got := attempts.Load(); got != 2*clients {
+			t.Errorf("%d changes called the callback %d times, want twice each", clients, got)
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/callback"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -223,7 +224,7 @@ func (k *Control) ChangeBucketConfig(ctx context.Context, id uint64, name string
 func (k *Control) changeBucketConfig(ctx context.Context, id uint64, name string, change func(is *bucket.Config) ([]byte, error)) error {
 	s := k.State()
 	b, known := s.BucketByID(id)
-	value, err := change(b.Config)
+	value, err := callback.Run(func() ([]byte, error) { return change(b.Config) })
 	if err == nil && len(value) > maxDocument {
 		err = errs.E("cluster.ChangeBucketConfig", errs.Invalid, "a bucket's configuration of one kind must not exceed 1 MiB: use fewer or shorter rules")
 	}

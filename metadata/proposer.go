@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/callback"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
@@ -401,7 +402,7 @@ func (p *proposer) choose() step {
 	if p.op.Round != nil {
 		p.op.Round(p.ballot)
 	}
-	change, err := p.op.Apply(p.base, p.versions)
+	change, err := callback.Run(func() (*Change, error) { return p.op.Apply(p.base, p.versions) })
 	if err != nil {
 		if chosen && !p.sent && !p.overrules() || p.mut.noFinish {
 			p.phase, p.err = phaseDone, err

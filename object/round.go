@@ -9,7 +9,8 @@ import (
 
 // An update calls its decide callback once per round, on any number of rounds, and the change that
 // is committed is not always the last one computed. A callback must therefore keep no state between
-// calls, and must repeat every check that its change depends on:
+// calls, and must repeat every check that its change depends on. Tests run every callback twice to
+// expose one that keeps state (see package callback). In particular:
 //
 //   - Look up a version with roundState.version. It requests a row that has not been read, so that nil
 //     always means that the version does not exist.

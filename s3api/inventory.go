@@ -31,18 +31,19 @@ func (h *Handler) putBucketInventory(c *call) (*response, error) {
 		return nil, fail("IdMismatch", "")
 	}
 	return &response{status: http.StatusNoContent}, c.reconfigure(bucket.InventoryDocument, func(is *bucket.Config) ([]byte, error) {
+		next := *i
 		all := is.Inventories()
 		switch at := slices.IndexFunc(all, func(x bucket.Inventory) bool { return x.ID == i.ID }); {
 		case at >= 0:
 			// Keep the report layout, so that tables defined over the existing reports keep
 			// working.
-			i.AWSLayout = all[at].AWSLayout
+			next.AWSLayout = all[at].AWSLayout
 		case len(all) >= bucket.MaxInventories:
 			return nil, fail("TooManyConfigurations", "")
 		default:
-			i.AWSLayout = h.Features.Supports(upgrade.InventoryLayout)
+			next.AWSLayout = h.Features.Supports(upgrade.InventoryLayout)
 		}
-		return is.WithInventory(*i), nil
+		return is.WithInventory(next), nil
 	})
 }
 

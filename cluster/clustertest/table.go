@@ -12,6 +12,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/callback"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -176,7 +177,7 @@ func (c *Table) SetBucketConfig(ctx context.Context, id uint64, doc string, valu
 // ChangeBucketConfig implements object.Control.
 func (c *Table) ChangeBucketConfig(_ context.Context, id uint64, doc string, change func(is *bucket.Config) ([]byte, error)) error {
 	return c.edit(id, func(b *bucket.Bucket) error {
-		value, err := change(b.Config)
+		value, err := callback.Run(func() ([]byte, error) { return change(b.Config) })
 		if err != nil {
 			return err
 		}

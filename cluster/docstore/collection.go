@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/callback"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -166,11 +167,14 @@ const maxAttempts = 32
 // with kind Stale.
 func (c *Collection[T]) Update(ctx context.Context, s Store, key string, change func(current *T) (*T, error)) error {
 	return retry(ctx, s, func(from Reader) error {
-		current, revision, err := c.Get(from, key)
-		if err != nil {
-			return err
-		}
-		next, err := change(current)
+		var revision uint64
+		next, err := callback.Run(func() (current *T, err error) {
+			current, revision, err = c.Get(from, key) // The callback may modify its copy.
+			if err != nil {
+				return nil, err
+			}
+			return change(current)
+		})
 		if err != nil || next == nil {
 			return err
 		}

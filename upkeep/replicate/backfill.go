@@ -176,8 +176,9 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 	}
 	return s.changeRecord(ctx, b, destination, func(_ *bucket.Config, stored *backfillRecord) error {
 		if stored.Resync == r.Resync { // Otherwise a new resync has replaced this backfill.
-			r.State = stored.State
-			*stored = r
+			next := r
+			next.State = stored.State
+			*stored = next
 		}
 		return nil
 	})

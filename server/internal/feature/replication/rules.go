@@ -77,6 +77,7 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 	}
 	err = s.changeRules(ctx, b, func(rules *bucket.Replication) error {
 		// The authorization depends on the stored rules, which may have changed.
+		rule := rule // authorizeRule modifies it.
 		now := b
 		now.Config = b.Config.With(bucket.ReplicationDocument, rules.Encode())
 		if err := s.authorizeRule(ctx, now, &rule); err != nil {
