@@ -194,4 +194,7 @@ func belongsToGeneration(kv metadata.KV, g generationID) bool {
 	return err != nil || id == "" || of == g
 }
 
-var errNotRecovered = errs.E("cluster.Recover", errs.Unavailable, "no online drive can store the control plane")
+// ErrNoRecoveryDrive means that this process cannot recover the control plane, because it has no drive
+// for a new voter.
+var ErrNoRecoveryDrive = errs.E("cluster.Recover", errs.Unavailable,
+	"no online drive of this node can store the control plane; in a cluster, send the request to a node that has an online drive")

@@ -21,11 +21,13 @@ type voterCandidate struct {
 	zone  string
 	voter bool // The drive has a voter.
 	ready bool // The drive has a Raft member.
+	// drained is true if the drive is about to leave the layout.
+	drained bool
 }
 
 // chooseVoters returns the drives that should host the voters, spread over as many zones as
 // possible and then over as many nodes. Ties favor existing voters, to avoid needless moves, and
-// then learners, which already have the log.
+// then learners, which already have the log. A drained drive is the last resort.
 func chooseVoters(seats []voterCandidate, want int) (nums []uint16) {
 	zones, nodes := map[string]int{}, map[disk.ID]int{}
 	seats = slices.Clone(seats)
@@ -45,7 +47,8 @@ func chooseVoters(seats []voterCandidate, want int) (nums []uint16) {
 }
 
 func compareVoterCandidates(a, b voterCandidate, zones map[string]int, nodes map[disk.ID]int) int {
-	return cmp.Or(cmp.Compare(zones[a.zone], zones[b.zone]), cmp.Compare(nodes[a.node], nodes[b.node]),
+	return cmp.Or(compareBool(a.drained, b.drained),
+		cmp.Compare(zones[a.zone], zones[b.zone]), cmp.Compare(nodes[a.node], nodes[b.node]),
 		compareBool(b.voter, a.voter), compareBool(b.ready, a.ready), cmp.Compare(a.num, b.num))
 }
 
@@ -163,7 +166,14 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 		x, member := has[num]
 		voter := member && x.Suffrage == raft.Voter
 		if !m.bad(num) && (here || voter) {
-			seats = append(seats, voterCandidate{num, d.Node, d.Zone, voter, member})
+			seats = append(seats, voterCandidate{
+				num:     num,
+				node:    d.Node,
+				zone:    d.Zone,
+				voter:   voter,
+				ready:   member,
+				drained: m.s.isDrained(num),
+			})
 		}
 	}
 	want := m.s.clusterVoters()

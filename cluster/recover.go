@@ -169,7 +169,7 @@ func (k *Control) planRecovery(others peerStatus) (Recovery, error) {
 		r.Drives = append(r.Drives, c.num)
 	}
 	if len(r.Drives) == 0 {
-		return r, errNotRecovered
+		return r, ErrNoRecoveryDrive
 	}
 	return r, nil
 }
@@ -274,7 +274,7 @@ func (k *Control) makeVoters(ctx context.Context, r Recovery) (Recovery, error) 
 		s := k.State() // No voter is running, so only a returning drive can change the state.
 		chosen := k.candidates(s, failed)
 		if len(chosen) == 0 {
-			return r, errNotRecovered
+			return r, ErrNoRecoveryDrive
 		}
 		k.mu.Lock()
 		k.attemptedGeneration = max(k.attemptedGeneration, s.gen.number) + 1

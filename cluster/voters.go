@@ -214,7 +214,8 @@ func (k *Control) addVoter(leader *voter, num uint16) error {
 // evacuate moves the voter off a drive that is being retired, so that the drive can be closed. If
 // the move does not finish in time, the background loop that maintains the voters
 // (Control.maintainVoters) completes it later. However, if the drive still has the only voter, the
-// error is of kind Unavailable.
+// error is of kind Unavailable. If the other running voters are no majority, it is of kind
+// Precondition.
 func (k *Control) evacuate(ctx context.Context, num uint16) error {
 	s := k.State()
 	if !s.Initialized() || s.Retired(num) {
@@ -248,11 +249,12 @@ func (k *Control) evacuateHere(ctx context.Context, num uint16) error {
 		var done bool
 		var err error
 		if k.clustered() {
-			if k.leader() == nil {
+			leader := k.leader()
+			if leader == nil {
 				// Leadership moved, perhaps because the leader was on that drive.
 				return raft.ErrNotLeader
 			}
-			done, err = k.moveVoterOff(num)
+			done, err = k.tryEvacuation(leader, num)
 		} else {
 			done, err = k.moveVoter(bad)
 		}
@@ -268,20 +270,9 @@ func (k *Control) evacuateHere(ctx context.Context, num uint16) error {
 			return errs.Wrap("cluster.evacuate", ctx.Err())
 		}
 	}
-	v := k.leader()
-	if v == nil && k.clustered() {
-		return raft.ErrNotLeader
-	} else if v == nil {
-		return errNoLeader
+	census, err := k.countVoters(num)
+	if err != nil {
+		return err
 	}
-	f := v.raft.GetConfiguration()
-	if err := f.Error(); err != nil {
-		return errs.As("cluster.evacuate", errs.Unavailable, err)
-	}
-	for _, s := range f.Configuration().Servers {
-		if s.Suffrage == raft.Voter && driveOf(s.ID) != num {
-			return nil
-		}
-	}
-	return errs.E("cluster.evacuate", errs.Unavailable, "the drive is the control plane's only voting member, and no other drive can take over that role")
+	return census.checkRetirement()
 }

@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/placement"
+)
+
+// singleDriveNodes creates a cluster in which node n has only drive n. The first three are the voters.
+func singleDriveNodes(t *testing.T, nodes int) (*fabric, []*process) {
+	t.Helper()
+	f := newFabric(t)
+	list := []*process{found(t, f, 1, "", 1)}
+	for n := 2; n <= nodes; n++ {
+		list = append(list, join(t, f, byte(n), "", 1))
+		settled(t)
+	}
+	return f, list
+}
+
+// The leader's drive fails just before another voter's drive is retired. The new leader has no report
+// from the fourth node yet, and must not conclude that the voter has nowhere to go.
+func TestNewLeaderMovesTheVoterOffADriveBeforeRetiringIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, list := singleDriveNodes(t, 4)
+		defer stopAll(list)
+		loseCalls := func(method uint16) {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.loses = method
+		}
+		loseCalls(methodReport)
+		failed := leading(list)
+		failed.DriveLost(uint16(failed.node.ID[0]))
+		leader := leading(list)
+		for deadline := time.Now().Add(time.Minute); leader == nil; leader = leading(list) {
+			if time.Now().After(deadline) {
+				t.Fatal("no new leader was elected")
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		loseCalls(0)
+
+		old := uint16(leader.node.ID[0])
+		if _, err := leader.BeginReplace(t.Context(), old, newDrive(40), "/p"); err != nil {
+			t.Fatal(err)
+		}
+		leader.DriveLost(old)
+		createOn(t, list[3], "bucket")
+	})
+}
+
+func TestDriveIsNotRetiredWhileTheMajorityNeedsItsVoter(t *testing.T) {
+	// Drive 3 has failed, and drives 1 and 2 are the other voters.
+	check := func(t *testing.T, k *Control) {
+		_, err := k.BeginReplace(t.Context(), 2, newDrive(40), "/p")
+		if !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "lose its majority") || k.State().Retired(2) {
+			t.Errorf("replacing a drive that the majority needs: got %v, want a rejection", err)
+		}
+		if _, err := k.BeginReplace(t.Context(), 3, newDrive(41), "/p"); err != nil {
+			t.Errorf("replacing the failed drive: %v", err)
+		}
+	}
+	t.Run("cluster", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			_, list := singleDriveNodes(t, 3)
+			defer stopAll(list)
+			list[2].DriveLost(3)
+			settled(t)
+			check(t, list[1].Control)
+		})
+	})
+	t.Run("standalone", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			stores := map[uint16]*memKV{1: newMemKV(), 2: newMemKV(), 3: newMemKV()}
+			k, err := Open(t.Context(), Config{Drives: storesOf(stores)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer k.Close()
+			if err := k.Init(t.Context(), [16]byte{9}, testLayout(t, 3), Account{ID: "a"}, testKey); err != nil {
+				t.Fatal(err)
+			}
+			k.DriveLost(3)
+			settled(t)
+			check(t, k)
+		})
+	})
+}
+
+// A drained drive is the last one of its zone. If it got its voter back for the sake of that zone, it
+// could be retired with a voter that the majority needs.
+func TestDrainedDriveDoesNotGetItsVoterBack(t *testing.T) {
+	const drained, spare = 3, 4
+	m := threeVoters(t, 0, 0)
+	node := disk.ID{2}
+	m.s, _ = applyAll(m.s, &command{op: opAddDrives, node: Node{ID: node}, drives: []placement.Drive{newDrive(13)}})
+	m.reports[node].drives[spare] = onDrive{}
+	if _, _, target := m.nextVoter(); !slices.Contains(target, drained) {
+		t.Fatalf("without a plan, the voters belong on drives %v, want one on drive %d", target, drained)
+	}
+
+	m.s, _ = applyAll(m.s, &command{op: opApplyPlan, move: moveCommand{layout: m.s.layout.Number(), leaving: []uint16{drained}}})
+	if _, _, target := m.nextVoter(); !slices.Equal(target, []uint16{1, 2, spare}) {
+		t.Errorf("the voters belong on drives %v, want 1, 2 and %d", target, spare)
+	}
+}
