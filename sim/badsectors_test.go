@@ -11,6 +11,7 @@ func (l *liveness) spoilSectors(transient bool) bool {
 			continue
 		}
 		l.tracef("drive %d gets bad sectors", d.num)
+		l.spoiled = append(l.spoiled, d)
 		d.armed.arm("bad-sector", func() { l.count("bad sector read") })
 		for _, shard := range shards {
 			if shard.Length > 0 && l.rng.IntN(2) == 0 {

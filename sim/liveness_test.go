@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -64,6 +65,7 @@ type liveness struct {
 	// The job and the faults set these fields.
 	lost    map[uint16]bool // the drives of layout whose data may never return
 	offline map[uint16]bool // those of them that no process can reach
+	spoiled []*simDrive     // the slots whose drives have bad sectors
 	broken  []*simDrive     // the slots that need a new disk
 	culprit *machine        // the machine that has a lost drive, in a cluster
 	peer    *machine        // the other end of a cut link of culprit
@@ -263,6 +265,17 @@ func (l *liveness) lose(slots ...*simDrive) bool {
 	return true
 }
 
+// readsNeedRepair reports whether more shards of an object can be out of a process's reach than the
+// profile tolerates. The store as a whole tolerates bad sectors at one end of a cut link. That end,
+// however, also misses the shards of the other end, until a third node has repaired its own.
+func (l *liveness) readsNeedRepair(s *server) bool {
+	if l.peer == nil || s.member.m != l.culprit || len(l.spoiled) == 0 {
+		return false
+	}
+	hasParity := func(g placement.Group, missing int) bool { return missing <= int(g.Profile.Parity) }
+	return !everyPartition(l.layout, l.offline, slices.Concat(l.peer.drives, l.spoiled), hasParity)
+}
+
 // hasQuorum reports whether a process can reach a write quorum of every partition. A replacement's
 // new drive does not count. A plan can move a quorum to the other end of a cut link.
 func (l *liveness) hasQuorum(s *server) bool {
@@ -281,16 +294,27 @@ func (l *liveness) hasQuorum(s *server) bool {
 	return everyPartition(l.layout, l.offline, unreachable, enough)
 }
 
-// awaitRequests checks that requests succeed through every process that has a quorum.
+// awaitRequests checks that requests succeed through every process that has a quorum. A read that
+// needs a repair gets as much time as any other job under the heal limit.
 func (l *liveness) awaitRequests() {
-	deadline := time.Now().Add(requestPatience)
+	start := time.Now()
+	deadline := start.Add(requestPatience)
 	sleep(2 * suspectAfter)
-	for _, s := range l.processes() {
+	processes := l.processes()
+	if i := slices.IndexFunc(processes, l.readsNeedRepair); i >= 0 {
+		last := len(processes) - 1
+		processes[i], processes[last] = processes[last], processes[i] // The others do not get its extra time.
+	}
+	for _, s := range processes {
 		if !l.hasQuorum(s) {
 			continue
 		}
 		err := l.tryRequests(s)
 		for err != nil && time.Now().Before(deadline) {
+			if errors.Is(err, errReadFails) && l.readsNeedRepair(s) {
+				l.count("read waits for a repair")
+				deadline = start.Add(jobPatience)
+			}
 			sleep(10 * time.Second)
 			err = l.tryRequests(s)
 		}
@@ -312,7 +336,10 @@ func (s *server) name() string {
 	return s.member.m.name
 }
 
-// tryRequests lists, reads and writes through one process. A wrong result fails the run.
+// errReadFails means that the listing and the writes of tryRequests have succeeded, but a read has not.
+var errReadFails = errors.New("a read fails")
+
+// tryRequests lists, writes and reads through one process. A wrong result fails the run.
 func (l *liveness) tryRequests(s *server) error {
 	ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
 	defer cancel()
@@ -323,18 +350,20 @@ func (l *liveness) tryRequests(s *server) error {
 	if len(page.Objects) != len(l.objects) {
 		l.failf("%s lists %d of %d objects", s.name(), len(page.Objects), len(l.objects))
 	}
+	for i := range l.objects {
+		if _, err := l.put(ctx, s, fmt.Sprint("probe-", i), []byte("probe")); err != nil {
+			return fmt.Errorf("writing: %w", err)
+		}
+	}
 	c := &client{w: l.world, num: 400, rng: rand.New(rand.NewPCG(l.seed, 10))}
-	for i, x := range l.objects {
+	for _, x := range l.objects {
 		o := &session{client: c, s: s, ctx: ctx, bucket: lastingBucket, key: x.key, quick: true}
 		v, result := o.fetch(ctx, object.GetOptions{})
 		if result == "unknown" {
-			return fmt.Errorf("reading %s fails", x.key)
+			return fmt.Errorf("%w: %s", errReadFails, x.key)
 		}
 		if v != x.v {
 			l.failf("%s reads %s as %v (%s)", s.name(), x.key, v, result)
-		}
-		if _, err := l.put(ctx, s, fmt.Sprint("probe-", i), []byte("probe")); err != nil {
-			return fmt.Errorf("writing: %w", err)
 		}
 	}
 	return nil
