@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -129,6 +130,7 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 	if x.NoLeader != "" && may("admin:GetStatus") { // Only the advice depends on this.
 		_, err := h.Operator.PlanRecovery(ctx)
 		x.VotersLost = err == nil
+		x.NoRecoveryDrive = errors.Is(err, cluster.ErrNoRecoveryDrive)
 	}
 	if h.Warnings != nil {
 		x.Warnings = h.Warnings()
@@ -315,6 +317,8 @@ func (x *examination) addRemoval(ctx context.Context, pending health.Outstanding
 	unfinished := f.Audit == nil || !f.Audit.Complete || len(f.Audit.Silent)+len(f.Outstanding.Silent)+v.Margin.Behind > 0
 	// A record is unverified after a timeout. Only without a write quorum can it stay so forever.
 	unfinished = unfinished || f.Audit.Unverified.Count > 0 && !x.Unwritable
+	// Without a leader, the check must assume that objects of the weakest storage class exist.
+	unfinished = unfinished || x.NoLeader != ""
 	if x.Removal = doctor.RemovalLossy; copying || x.awaited || x.HealingPaused || v.Answer == safety.Unknown && unfinished {
 		x.Removal = doctor.RemovalUndecided
 	}

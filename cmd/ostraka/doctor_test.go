@@ -56,7 +56,7 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 		Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
 		Paused: doctor.Items{Count: number()}, Private: doctor.Items{Count: number()}, HealingPaused: is(), Failing: number(), Working: is(),
 		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), Warnings: list(), NotFinalized: is(),
-		WriteOffsUnsupported: is()}
+		WriteOffsUnsupported: is(), NoRecoveryDrive: is()}
 	shortages := func() []doctor.Shortage { return []doctor.Shortage{{Drive: 7, Bytes: 1}}[:number()/2] }
 	f.LayoutFacts = doctor.LayoutFacts{Narrow: number(), Shortfalls: list(), Obstacles: list(), Replacing: is(), Undrained: drives(),
 		MoveShortages: shortages(), FullDestinations: drives(), ReturnsUnsupported: is(), RecodingShortages: shortages(), MayDrain: is()}

@@ -73,6 +73,11 @@ NODE_NOT_REMOVED: admin node remove n1`},
 		"voters on full disks": {Facts{NoLeader: "x", VotersLost: true, Full: []uint16{1, 2}, OfflineFull: true}, `
 NO_LEADER: wait
 DRIVES_FULL: admin usage; review`},
+		"no leader, seen from a node without online drives": {Facts{NoLeader: "x", NoRecoveryDrive: true,
+			Offline: []Drive{{Number: 1}}, Removal: RemovalSafe, LayoutFacts: LayoutFacts{MayDrain: true}}, `
+NO_LEADER: review
+DRIVE_OFFLINE can_return: bring_back
+DRIVE_OFFLINE: wait`},
 		"not ready although the offline drive is tolerated": {Facts{NotReady: "x", Offline: mixed[:1]}, `
 NODE_OFFLINE can_return: bring_back
 NODE_OFFLINE: shut_down; admin node drain n1 --dead --yes

@@ -116,6 +116,9 @@ func bringBack(condition string, outages ...outage) Branch {
 
 // retire returns the branch that retires the outages' drives, and rebuilds their data.
 func (d *diagnosis) retire(outages ...outage) Branch {
+	if d.NoRecoveryDrive {
+		return wait("Resolve " + NoLeader + " first.")
+	}
 	var force, acceptLoss []string
 	if d.Removal == RemovalLossy {
 		force, acceptLoss = []string{"--force"}, []string{"--accept-loss"}
@@ -173,6 +176,9 @@ func (d *diagnosis) checkLeader() {
 	}
 	switch {
 	case d.NoLeader == "":
+	case d.NoRecoveryDrive:
+		d.add(x, branch(manual(Review, "This node has no online drive, so it cannot recover the control plane. "+
+			"Bring a drive back, or run `ostraka doctor` on a node that has an online drive.")))
 	case !d.VotersLost:
 		d.add(x, wait("The voters elect a leader within seconds if they can reach each other."))
 	case len(d.Offline) == 0:

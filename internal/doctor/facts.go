@@ -14,6 +14,9 @@ type Facts struct {
 	Unreadable bool   // Some reads fail.
 	Unwritable bool   // Some writes fail.
 	NoParity   bool   // The erasure profile has no parity shards.
+	// NoRecoveryDrive is true if there is no leader, and this node has no online drive. It then cannot
+	// tell whether the voters are lost, and cannot replace them.
+	NoRecoveryDrive bool
 	// SharedDisks is the number of physical disks if the drives tolerate a failure, but the disks do not.
 	SharedDisks int
 	Unknown     []string // the parts of the state that could not be determined

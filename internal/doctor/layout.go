@@ -145,7 +145,7 @@ func (d *diagnosis) checkTolerance() {
 // drainInstead returns the branch that rebuilds a failed drive on the remaining drives, if it is an
 // alternative to a replacement.
 func (d *diagnosis) drainInstead(o outage) []Branch {
-	if !d.MayDrain || d.MustDrain || o.isNode() || o[0].Spare != "" || d.Removal != RemovalSafe {
+	if !d.MayDrain || d.MustDrain || d.NoRecoveryDrive || o.isNode() || o[0].Spare != "" || d.Removal != RemovalSafe {
 		return nil
 	}
 	drain := admin("drive", "drain", fmt.Sprint(o[0].Number), "--dead", "--yes").on(o[0].Node, o...).saying(d.drainEffect())
