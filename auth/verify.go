@@ -173,8 +173,8 @@ func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service st
 		return nil, err
 	}
 
-	// An unknown key is reported before a wrong time, unless fetching the signing key takes an RPC.
-	// That key is also not available for every date.
+	// An unknown key is normally reported before a wrong time. If signing keys come from another
+	// process, the time is reported first: a lookup takes an RPC, and fails for a date that is far off.
 	timeErr := v.checkTime(c)
 	if timeErr != nil && v.cfg.SessionSigningKeys != nil {
 		return nil, timeErr

@@ -73,7 +73,7 @@ func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	k.copies[d.Num] = cp
 	upToDate := hasState && loaded.state.gen == s.gen && loaded.state.Applied == s.Applied
 	if upToDate {
-		cp.has = s.Applied // The next write stores the whole state.
+		cp.has = s.Applied // Write nothing now. The next change stores the whole state.
 	} else if s.Initialized() {
 		var drop func(*metadata.Batch)
 		if readable && !belongsToGeneration(d.KV, s.gen.generationID) {

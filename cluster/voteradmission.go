@@ -13,7 +13,8 @@ import (
 // the leader does that; see agent.go.
 
 // admitVoter adds a drive's voter to the Raft configuration if the drive should have one. It waits
-// for a leader, and returns early if the drive goes offline.
+// for a leader, and returns early if the drive goes offline or is reopened, which replaces cp. See
+// tryAdmitVoter for id and damaged.
 func (k *Control) admitVoter(d DriveStore, cp *stateCopy, id raft.ServerID, damaged bool) {
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()

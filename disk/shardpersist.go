@@ -90,7 +90,7 @@ func (d *Drive) commitShard(w *shardWriter, file vfsx.Writer, addr metadata.Addr
 	return d.putRow(w.row(addr))
 }
 
-// useComplete is like use, but fails unless the whole file has been written.
+// useComplete is like shardWriter.use, but fails unless the whole file has been written.
 func (w *shardWriter) useComplete() (vfsx.Writer, error) {
 	file, err := w.use()
 	if err == nil && w.written != w.spec.FileSize {

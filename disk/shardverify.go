@@ -55,7 +55,7 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 		return st, d.missingFileError(name, errs.E(op, errs.Corrupt, "the shard file is missing"))
 	case err != nil:
 		return st, d.readFailed(name, err)
-	case row.isRemnant():
+	case row.isRemnant(): // The startup sweep has adopted a damaged file.
 		return st, errs.E(op, errs.Corrupt, "the shard file is damaged or incomplete")
 	case row.isPacked() && fi.Size() < row.at.end():
 		d.packs.noticeLoss(row.at.pack)

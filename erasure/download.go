@@ -81,7 +81,7 @@ func (d *download) send(ctx context.Context, s *segment) (took time.Duration, er
 	return took, err
 }
 
-// plan starts the next segment if there is none, and more to read ahead.
+// plan makes sure that the next segment is being read, and starts up to ReadAhead more.
 func (d *download) plan() {
 	for len(d.ahead) <= max(d.r.o.ReadAhead, 0) {
 		off := d.sent
@@ -159,8 +159,8 @@ func (d *download) emit(s *segment, now time.Time) error {
 	return s.emit(d)
 }
 
-// Write implements io.Writer for segment.emit. It returns errShed if it wrote p, but the segment is
-// finished.
+// Write implements io.Writer for segment.emit. It returns errShed if it wrote all of p, but the
+// download was shed during the write. The rest of the segment must then be read again.
 func (d *download) Write(p []byte) (n int, err error) {
 	if d.flow == nil {
 		n, err = d.w.Write(p)
@@ -249,9 +249,10 @@ func (s *segment) keepEmitting() func() {
 	}
 }
 
-// mayWiden reports whether the segment may read more shards than those that it wants. A single block
-// needs memory for that, from the budget or else with a decoder slot. If the result is false, the
-// caller can wait for a slot by sending to the returned channel, and must then set s.decoding.
+// mayWiden reports whether the segment may read other shards to reconstruct its blocks. A segment of
+// a single block has memory for only that block, so it first needs more from the budget, or else one
+// of the budget's decoder slots. If the result is false, the caller can wait for a slot by sending to
+// the returned channel, and must then set s.decoding.
 func (s *segment) mayWiden() (ok bool, slots chan struct{}) {
 	if !s.single || s.widened || s.decoding {
 		return true, nil

@@ -22,7 +22,7 @@ var ErrLagging = errors.New("stopped writing this shard because its drive fell b
 var errAbsent = errs.E("erasure.Encode", errs.Unavailable, "no drive is available to store this shard")
 
 // EncoderOptions configures an Encoder. The zero value is valid. Group and Memory apply only to
-// streams without a Flow.
+// streams without a Flow, because a Flow sizes a stream's buffers by the speed of its client.
 type EncoderOptions struct {
 	// Coders is the state shared with other encoders and readers. If nil, a private one is created.
 	Coders *Coders

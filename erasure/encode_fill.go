@@ -9,6 +9,11 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
+// This file is the input side of a stream: it reads and encodes one group of stripes at a time.
+//
+// Without a Flow, all groups have the same size. With one, a group holds about what the client sends
+// in stepTime, and its buffer is charged to the memory budget. If the client slows down, the group
+// ends early, and the stripe that was being read is carried over into the next group.
 // nextGroup waits until the stream may fill a group that starts at the stripe first, and returns
 // its number of stripes. With a flow, it also charges the group's buffer.
 func (s *stream) nextGroup(first int) (stripes int, err error) {
@@ -18,7 +23,9 @@ func (s *stream) nextGroup(first int) (stripes int, err error) {
 
 	stripes = max(s.flow.stripes(s.g), 1)
 	depth := s.depth
-	if stripes == maxStripes { // Such a group takes long enough to even out the drives' delays.
+	if stripes == maxStripes {
+		// Extra groups in flight absorb the short delays of single drives. With the largest groups,
+		// two are enough for that.
 		depth = 2
 	}
 	if err := s.waitForSlot(depth); err != nil {
@@ -31,7 +38,8 @@ func (s *stream) nextGroup(first int) (stripes int, err error) {
 		}
 	}
 
-	// The admission covers one stripe, which is available once all earlier groups are written.
+	// The budget has no free memory. Memory for one stripe was reserved when the request was
+	// admitted, and the stream can reuse it once all earlier groups are written.
 	if err := s.waitForSlot(1); err != nil {
 		return 0, err
 	}
@@ -81,7 +89,8 @@ func (s *stream) fill(r io.Reader, first, end int) (next int, err error) {
 	} else {
 		s.dispatch(gr)
 	}
-	if s.flow != nil && (endedEarly || s.flow.stripes(s.g) == 0) {
+	clientIsSlow := s.flow != nil && (endedEarly || s.flow.stripes(s.g) == 0)
+	if clientIsSlow {
 		s.reclaimBorrowed() // A slow client must not hold more than the stripe that it is sending.
 	}
 	return next, nil
@@ -137,7 +146,8 @@ func (s *stream) fillGroup(r io.Reader, gr *group, first, end int, deadline time
 func (s *stream) readStripe(r io.Reader, gr *group, stripe int, blocks [][]byte, deadline time.Time) (complete bool, err error) {
 	for j, block := range blocks[:s.g.k] {
 		size := s.g.content(stripe, j)
-		// All carried blocks but the last were complete, and so have been lent.
+		// s.read takes this block from the front of s.carried. If another carried block follows, this
+		// one was complete in the previous group, and was lent then.
 		alreadyLent := len(s.carried) > 1
 		got, err := s.read(r, block[:size], deadline)
 		if err != nil {

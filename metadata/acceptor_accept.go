@@ -7,6 +7,11 @@ import (
 	"github.com/ostraka/ostraka/metadata/record"
 )
 
+// This file decides and stores an Accept. Two kinds of locks order it: a.fence excludes the fencing
+// of a bucket, and the register's lock stripe (see stripe) excludes its other requests.
+//
+// Here and in the other acceptor files, a.mut holds faults that tests inject. All of its fields are
+// false in production.
 // Accept handles the second phase of a consensus round. In one synced batch, it writes the head
 // row, the version rows and an unsettled mark. The mark records that other members may still be
 // missing this write.
@@ -46,6 +51,8 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 	}
 
 	if err := a.checkMembership(op, &m.Header); err != nil {
+		// The request's epoch has ended if a membership change has stopped (wedged) it on this drive,
+		// or has published a later one. Otherwise the drive may still enter that epoch.
 		published, _ := a.epoch(m.Partition)
 		hasEnded := a.epochRow(m.Partition).wedged >= m.Epoch || published > m.Epoch
 		return nil, a.lateAcceptError(op, m, row, hasEnded, err)
@@ -70,7 +77,7 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 		return &AcceptReply{Hint: state.threshold()}, nil
 	case verdictDuplicate:
 		return &AcceptReply{Accepted: true}, nil
-	case verdictBehind:
+	case verdictBehind: // The drive lacks the previous state, so the proposer must send all rows.
 		return &AcceptReply{Behind: true}, nil
 	}
 	if a.needsBody(method, &m.State, m.Body, m.Whole) {
@@ -112,6 +119,7 @@ func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row 
 	if err := a.writeRow(st, &m.Address, head, row, next, usage, &b, sync); err != nil {
 		return err
 	}
+	// The mark covers only this Accept, unless it has inherited entries; see hasOwnMarkOnly.
 	st.markIsOwn = len(mark.inherited) == 0
 	return nil
 }
@@ -125,6 +133,8 @@ func (a *Acceptor) writeAccepted(st *stripe, m *AcceptRequest, head []byte, row 
 // Otherwise the error is errs.Unknown. The drive may have applied a duplicate of the message
 // earlier. If the rejection is not permanent, the drive may also apply a duplicate later.
 func (a *Acceptor) lateAcceptError(op string, m *AcceptRequest, row *Row, permanent bool, stale error) error {
+	// A row or a dropped tombstone at m's ballot or later may have replaced the row that m wrote. A
+	// void ballot (see asVoid) cannot be compared with m's, so it proves nothing.
 	rowIsOlder := row == nil || !isVoid(row.Ballot) && row.Ballot.Less(m.Ballot)
 	neverApplied := permanent && a.droppedBallot(m.Partition).Less(m.Ballot) && rowIsOlder
 	if neverApplied || a.mut.hastyRefusal {

@@ -37,7 +37,7 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 			reply.Have = true
 		}
 	}
-	if m.Room {
+	if m.Room { // The data follows with the Accept, so only check for free space.
 		if err := a.shards.Room(); err != nil {
 			reply.PersistKind = uint8(errs.KindOf(err))
 		} else {
@@ -52,7 +52,7 @@ func (a *Acceptor) Prepare(ctx context.Context, m *PrepareRequest) (*PrepareRepl
 	if err := a.checkMembership(op, &m.Header); err != nil {
 		return nil, err
 	}
-	if m.Grows {
+	if m.Grows { // The change frees no space, so a nearly full drive rejects it.
 		if err := a.shards.RowRoom(); err != nil {
 			return nil, errs.Wrap(op, err)
 		}

@@ -92,7 +92,7 @@ func (a *Acceptor) RunFromMemory(c Call) bool {
 
 	m := &call.m
 	st := a.stripeOf(&call.m.Address)
-	// Writers hold both of the following locks during I/O, which can hang.
+	// Do not wait for st.mu or a.floorMu. Writers hold them during I/O, which can hang.
 	if !st.mu.TryRLock() {
 		return false
 	}

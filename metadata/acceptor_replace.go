@@ -8,6 +8,7 @@ import "github.com/ostraka/ostraka/metadata/record"
 //
 // Until the new row is known to be chosen, it carries an undo record. That record describes the
 // previous state, and lists the data that becomes garbage once the row is chosen (Undo.Lost).
+// If the previous state cannot be restored, the record is marked as Lossy and has only that list.
 func (a *Acceptor) replaceState(
 	b *Batch, addr *Address, row *Row, ballot Ballot, s *State, method applyMethod, full []Version,
 ) (*Row, Usage, error) {
@@ -15,25 +16,25 @@ func (a *Acceptor) replaceState(
 	edit := versionEdit{a: a, addr: addr, b: b}
 	var err error
 	switch method {
-	case applyBallot:
+	case applyBallot: // s is the stored state, so only the ballot changes.
 		next.Decided = row.Decided
 		next.State = row.State
 		next.Undo = row.Undo
-	case applyDelta:
+	case applyDelta: // s follows the stored state.
 		next.Undo = newUndo(addr.Kind, row)
 		err = edit.apply(&s.Delta, next.Undo)
-	case applyRedo:
+	case applyRedo: // s follows the stored state's predecessor, so undo the stored state first.
 		edit.revert(row.Undo)
 		next.Undo = &Undo{Row: row.Undo.Row, Lost: row.Undo.Lost, Guarded: row.Undo.Guarded}
 		err = edit.apply(&s.Delta, next.Undo)
-	case applyRevert:
+	case applyRevert: // s is the stored state's predecessor, whose own undo record was not kept.
 		edit.revert(row.Undo)
 		next.State = row.Undo.Row.State
 		next.Decided = row.Undo.Row.Decided
 		if !next.Decided {
 			next.Undo = &Undo{Lossy: true, Lost: row.Undo.Lost}
 		}
-	case applyReplace, applyWhole:
+	case applyReplace, applyWhole: // s does not depend on the stored rows, so all are replaced.
 		next.Undo = &Undo{Lossy: true}
 		next.Undo.Lost, err = edit.deleteAll(row, s, full)
 	}
@@ -52,7 +53,7 @@ func (a *Acceptor) replaceState(
 		if !a.mut.keepNamed {
 			undo.Lost = unreferenced(addr.Kind, undo.Lost, &next.State, full)
 		}
-		undo.Lost = undo.Lost[:min(len(undo.Lost), maxLost)]
+		undo.Lost = undo.Lost[:min(len(undo.Lost), maxLost)] // Orphan collection finds the rest.
 		next.Undo = &undo
 	}
 
@@ -72,6 +73,8 @@ func newUndo(kind RegisterKind, row *Row) *Undo {
 		// The old row is being replaced before it was marked as chosen, so the data that it
 		// released was never recorded as garbage. Carry that data over into the new undo record.
 		undo.Lost, _ = garbageOf(kind, row)
+		// If the old row had skipped states, some of that data may be proposed again. Its deletion
+		// must then yield to newer ballots; see garbageOf.
 		undo.Guarded = row.Undo == nil || row.Undo.Lossy || row.Undo.Guarded
 	}
 	return undo

@@ -21,7 +21,7 @@ const (
 //
 // Scan needs no locks. Decided rows are durable on a quorum, and the caller resolves undecided
 // rows. Scan also checks no epoch, because it reads all partitions of the drive. Instead, the
-// caller uses the reply's Over field to detect that the caller's layout is out of date.
+// reply lists the epochs that have ended (Over), which shows whether the caller's layout is outdated.
 func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (*ScanReply, error) {
 	const op = "metadata.Scan"
 	lower, upper, err := scanSpan(m)

@@ -57,7 +57,7 @@ func (a *Acceptor) queryVersions(addr *Address, row *Row, q *Query) (list []Vers
 		}
 		for _, v := range below {
 			if q.Page > 0 {
-				v.Listed()
+				v.Listed() // Remove the fields that listings do not show.
 			}
 			if !slices.Contains(q.Seqs, v.Seq) {
 				list = append(list, v)

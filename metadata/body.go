@@ -54,6 +54,7 @@ func (a *Acceptor) putBody(b *Batch, addr *Address, method applyMethod, s *State
 	if err != nil {
 		return err
 	}
+	// Always true in production. The mutation makes a test lose the first copy.
 	if !a.mut.lostBody || body.Index != 0 {
 		b.Ops = append(b.Ops, row)
 	}

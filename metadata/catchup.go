@@ -32,7 +32,7 @@ func (r *round) catchUp(ctx context.Context) step {
 			full, body, err = r.c.fullState(ctx, r.g, r.a, p.state, p.acks, needsCopy)
 			if err != nil {
 				next := r.reportLoadError(pos, err)
-				if p.phase != phaseAccept {
+				if p.phase != phaseAccept { // Too few members are left, so the round has ended.
 					return next
 				}
 				continue

@@ -37,6 +37,9 @@ func (b *pageBuilder) fill(ctx context.Context) error {
 		batchSize = maxDecoded
 	}
 	for {
+		// Take the candidates for the missing items, and one more to see whether the page is truncated.
+		// With SkipDeleted, the extra one waits until the page is full, because the search for it may
+		// then end early; see mayEndEarly.
 		wanted := b.limit - b.found + 1
 		if l.o.SkipDeleted {
 			wanted = max(b.limit-b.found, 1)
@@ -76,7 +79,8 @@ func (b *pageBuilder) addLive(candidates []candidate) (complete bool) {
 	}
 	for i := range candidates {
 		cand := &candidates[i]
-		// A common prefix is listed if the search for a live key under it has ended early.
+		// If the search for a live key under a common prefix has ended early, the prefix may be live.
+		// That happens only if the page is full, so the prefix just marks the page as truncated.
 		if !cand.unknown && (cand.row == nil || !l.live(&cand.row.State)) {
 			continue
 		}
@@ -141,7 +145,8 @@ func (b *pageBuilder) planRequest() {
 }
 
 // mayEndEarly reports whether the page has skipped so many deleted keys that it may be returned
-// before it is full. The client must have received an item to continue from.
+// before it is full. The client must have received an item to continue from. The search under a
+// common prefix has no items of its own, and inherits l.full from the page that started it.
 func (b *pageBuilder) mayEndEarly() bool {
 	hasItems := b.found > 0 || b.l.full
 	return hasItems && b.sparseRequested > max(minSkipBudget, skipBudgetPerItem*b.limit)

@@ -15,14 +15,17 @@ import (
 // belong to, and the paths that must be formatted.
 type formationPlan struct {
 	cluster  disk.ID
-	founders []disk.Founder
-	formed   bool
+	founders []disk.Founder        // the drives that the cluster is created with
+	formed   bool                  // the creation of the cluster has finished
 	format   map[int]disk.Identity // by index of path
 }
 
 // planFormation decides what to do with the inspected paths. They either contain a fully
 // initialized cluster, need a new cluster, or contain a cluster whose creation was interrupted and
 // must be resumed.
+//
+// The argument want is the expected cluster, or zero. noForm forbids creating a cluster, and join
+// means that empty directories will join an existing one.
 func planFormation(found []disk.Inspection, want disk.ID, noForm, join bool) (*formationPlan, error) {
 	const op = "node.OpenSet"
 	p := &formationPlan{cluster: want, format: map[int]disk.Identity{}}

@@ -17,6 +17,9 @@ var errNoDrives = errs.E("node.OpenSet", errs.Drive, "no drive could be opened")
 
 // open inspects all paths, starts or resumes the creation of a cluster if necessary, and opens
 // every usable drive.
+//
+// The drives that a cluster is created with are its founders. The cluster is formed once its control
+// plane has a first state; see formation.go.
 func (s *Set) open(ctx context.Context) error {
 	// Omit the unused spares. Spares come last, so every other path keeps the index of its slot.
 	var found []disk.Inspection
@@ -63,13 +66,14 @@ func (s *Set) openSlots(ctx context.Context) (anyOpen bool) {
 	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
 	for i, sl := range s.slots {
 		opening.Go(func() {
-			sl.check <- struct{}{}
+			sl.check <- struct{}{} // Acquire the slot's semaphore.
 			results[i] = s.openSlot(ctx, sl)
 			<-sl.check
 		})
 	}
 	opening.Wait()
 	if !slices.Contains(results, nil) {
+		// No drive has opened. Verify the retired ones again, in case they were retired in error.
 		s.reinstateAll(ctx, results)
 	}
 
@@ -119,7 +123,7 @@ func (s *Set) noDrivesError(joining bool) error {
 func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	d, err := s.openDrive(ctx, sl)
 	if disk.StatusOf(err) == disk.Retired && sl.recheckErr != nil {
-		err = sl.recheckErr
+		err = sl.recheckErr // This explains why the drive could not be reinstated.
 	}
 	if vfsx.NoRoom(err) {
 		s.removeLeftovers(sl.path)
@@ -147,7 +151,9 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	d.Place()
 	d.MetadataPlace()
 	if w := s.witness.Load(); w != nil {
-		w.observe(ctx, d) // This drive must not form a quorum with one that it knows to be rolled back.
+		// The drive may store evidence that another drive was rolled back. Report it now, so that the
+		// two never form a quorum together.
+		w.observe(ctx, d)
 	}
 	if s.o.BeforeService != nil {
 		s.o.BeforeService(d)
@@ -157,7 +163,8 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 }
 
 // recordOpenFailure stores why the slot's drive did not open. If the drive is present, it also
-// keeps the watcher from retrying every second.
+// keeps the watcher from retrying every second: a full drive waits for free space (sl.full), and
+// most other failures wait for an operator (sl.sticky).
 func (s *Set) recordOpenFailure(sl *slot, err error) {
 	status := disk.StatusOf(err)
 	isPresent := status == disk.Mismatched ||
@@ -203,7 +210,7 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	o.Layout = s.currentLayout
 	o.Beside = func() uint64 { return s.compactingBeside(sl) }
 	sl.mu.Lock()
-	if sl.bound {
+	if sl.bound { // A drive has been open at this path, so accept no other.
 		o.Drive = sl.id
 	}
 	sl.mu.Unlock()

@@ -206,6 +206,8 @@ func (s *Set) Reopen(ctx context.Context, path string) error {
 
 // reopen is like Reopen, for a caller that holds sl.check.
 func (s *Set) reopen(ctx context.Context, op string, sl *slot) error {
+	// The first check closes a drive that has just failed. The second opens the drive, once nothing
+	// holds it back.
 	sl.rechecked = false
 	s.checkPathLocked(sl)
 	sl.mu.Lock()

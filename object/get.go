@@ -175,14 +175,14 @@ func (s *Store) readVersion(
 		if err != nil {
 			return nil, nil, err
 		}
-		v, need := findVersion(view.State, versionRows(view.Versions), id)
-		if need == 0 || slices.Contains(ro.Query.Seqs, need) {
+		v, missingSeq := findVersion(view.State, versionRows(view.Versions), id)
+		if missingSeq == 0 || slices.Contains(ro.Query.Seqs, missingSeq) {
 			return v, view, nil
 		}
 		if i == maxAttempts {
 			return nil, nil, errs.E("object."+op, errs.Busy, "the null version was replaced during every attempt to read it")
 		}
-		ro.Query.Seqs = []uint64{need}
+		ro.Query.Seqs = []uint64{missingSeq}
 	}
 }
 

@@ -48,7 +48,7 @@ func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	sent := counter{w: w}
 	for attempt := 0; ; attempt++ {
 		err := o.writePieces(&sent)
-		replaced := o.countMissing()
+		replaced := o.countMissing() // Missing shards are no damage if the version was replaced.
 		if err == nil {
 			return sent.n, nil
 		}

@@ -83,7 +83,7 @@ func (g *hashScheduler) newHasher(body io.Reader, size int64, algos []checksum.A
 
 // enableETagHash enables the XXH3 hash if the ETag will be derived from it. See etagOf.
 func (h *hasher) enableETagHash(o *PutOptions) {
-	if o.NoMD5 && !o.DrawnETag {
+	if o.NoMD5 && !o.DrawnETag { // With DrawnETag, the ETag is random.
 		h.etagHash = xxh3.New()
 	}
 }
@@ -142,8 +142,8 @@ type borrower struct{ *hasher }
 // read.
 func withoutCopy(r io.Reader) io.Reader {
 	h, ok := r.(*hasher)
-	// A body that fits into the ring is copied, because it can then wait for others to fill a
-	// round.
+	// A body that fits into the ring is copied. Its blocks can then wait to be hashed in one round
+	// with those of other requests, without holding up the encoder.
 	if !ok || h.scheduler == nil || h.size <= hashBlocks*blockSize {
 		return r
 	}

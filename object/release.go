@@ -35,7 +35,7 @@ func (s *Store) scheduleRelease(w *stagedData) {
 		return // Inline data has no writers.
 	}
 	limit := maxReleases
-	if s.c.Late > 0 {
+	if s.c.Late > 0 { // Config.Late lowers the limit, because waiting writes keep files open.
 		limit = min(limit, s.c.Late)
 	}
 	for _, e := range s.releases.add(w, s.now(), limit) {

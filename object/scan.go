@@ -114,7 +114,8 @@ func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metad
 		o.BucketEpoch = b.Epoch
 		page, err := scan(ctx, cover, o)
 		if err == nil {
-			// The replies show whether the request was authorized with outdated settings.
+			// The replies report the revision of the cluster's settings. If the request was authorized
+			// with an older one, it must be authorized again before it sees the page.
 			if _, err := freshness.AfterQuorum(ctx); err != nil {
 				return metadata.ScanPage{}, err
 			}
@@ -125,6 +126,7 @@ func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metad
 		if !errs.Is(err, errs.Stale) && !layoutReplaced {
 			return page, errs.Wrap("object."+op, err)
 		}
+		// Load the newer layout or bucket, or pause until there is one.
 		loc := &keyLocation{bucket: *b, layout: l}
 		if err := s.follow(ctx, op, loc, false, &wait, err); err != nil {
 			return metadata.ScanPage{}, err

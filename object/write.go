@@ -47,10 +47,10 @@ type stagedData struct {
 
 	// The commit sets the flags below.
 	sent     atomic.Bool // a record that references the data has been sent to drives
-	unpinned atomic.Bool // a shard of a later chunk is not known to be durable
+	unpinned atomic.Bool // the last call of pin did not make every shard of the later chunks durable
 	lost     atomic.Bool // a shard's drive is no longer a member
 
-	replaced  replacedShares // nil unless the data is being re-encoded
+	replaced  replacedShares // the space that the old data takes on each drive; nil unless re-encoding
 	fullDrive atomic.Uint32  // a drive that rejected its shard because it is full, or 0
 }
 

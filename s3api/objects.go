@@ -113,7 +113,7 @@ func (c *call) announcedSize() (int64, error) {
 	return n, nil
 }
 
-// newObjectHeaders parses the options for an object that is created from the request body.
+// newObject parses the options for an object that is created from the request body.
 func (c *call) newObject() (o object.PutOptions, err error) {
 	o.Size, err = c.announcedSize()
 	if err != nil {

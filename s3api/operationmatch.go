@@ -22,8 +22,8 @@ type row struct {
 // table maps requests to operations. Its rows are grouped by HTTP method and level, and each group
 // is sorted with the most specific operation first.
 type table struct {
-	rows   map[string][5][]*row
-	levels map[string]level // level of each operation, keyed by operation name
+	rows   map[string][5][]*row // by method, and then by level
+	levels map[string]level     // level of each operation, keyed by operation name
 }
 
 // newTable indexes the given operations.

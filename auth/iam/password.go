@@ -209,12 +209,12 @@ func (g *guessing) pass(user string) {
 	delete(g.failed, user)
 }
 
-// MayGuess applies the sign-in rate limit to a password that is verified externally. The attempt
-// counts as failed until Guessed is called.
-func (s *Store) MayGuess(who string) bool { return s.guessing.may(who, s.now()) }
+// AllowSignIn applies the sign-in rate limit to a password that is verified externally. The attempt
+// counts as failed until RecordSignIn is called.
+func (s *Store) AllowSignIn(user string) bool { return s.guessing.may(user, s.now()) }
 
-// Guessed records a successful sign-in and resets the rate limit.
-func (s *Store) Guessed(who string) { s.guessing.pass(who) }
+// RecordSignIn records a successful sign-in and resets the rate limit.
+func (s *Store) RecordSignIn(user string) { s.guessing.pass(user) }
 
 // dummyPassword is a dummy hash that is checked for nonexistent users, so that timing does not
 // reveal whether a user exists.

@@ -30,7 +30,7 @@ type verification struct {
 type Passes struct {
 	*work.Env
 	workLists        *Lists
-	Tombs            *TombstoneCollector // removes tombstones
+	Tombs            *TombstoneCollector // "Tombs" is short for tombstones, which it removes
 	garbageCollector *Garbage
 	Lost             *Lost
 	Repairs          *Repairs

@@ -81,7 +81,9 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 
-	// If the register changes, further rounds examine the data that was added since.
+	// Each round repairs one state, and then reads the register again. If the register is unchanged,
+	// the repair is complete. Otherwise the next round examines only the data that was added since.
+	// A register that keeps changing is finished with the last state that was repaired.
 	var shards shardReport
 	var last *repairedState // the last round that succeeded
 	for range maxRepairRounds {
@@ -90,7 +92,7 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		if last != nil && onlyOtherWriters(err) {
 			break // The newest write is still storing its last shard.
 		}
-		if err != nil && !errors.Is(err, errRowsRaced) {
+		if err != nil && !errors.Is(err, errRowsRaced) { // After a race, try the newer state.
 			return repairFailed, errs.Wrap(opRepair, err)
 		}
 		if plan.damageRemains {
@@ -121,8 +123,9 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return changedConcurrently, nil
 	}
 	if !last.current {
-		// A request that this repair queued after reading the state may have replaced the request of a
-		// later write. It must stay, because that write is not verified.
+		// Clear only the repair rows that were known before the repaired state was read. A drive keeps
+		// one repair row per register, so a row that this repair has written since then may also stand
+		// for a later write, which is not verified.
 		task.repairRows = task.repairRows[:last.earlierRows]
 	}
 	task.verified = last.verification
@@ -252,10 +255,10 @@ func (r *Repairs) updateRows(
 
 // finishRepair deletes the released data of a verified state, and updates the work lists.
 //
-// If the register has changed since, the later writes need not hold up the repair. Each has an
-// unsettled mark of its own, or has replaced the request in the repair row (RepairRow.Asked). The
-// requests that were made before the verified state was read are then cleared in any state, and the
-// marks are left alone.
+// If the register has changed since, finishRepair still clears the repair rows that were known
+// before the verified state was read, but leaves the unsettled marks. This loses no later write that
+// needs repair. Such a write has an unsettled mark, or has changed the token of the repair row
+// (RepairRow.Asked), which keeps the row from being cleared.
 func (r *Repairs) finishRepair(
 	ctx context.Context, task *repairTask, group placement.Group, repaired *repairedState,
 ) (repairOutcome, error) {
@@ -265,6 +268,7 @@ func (r *Repairs) finishRepair(
 	if repaired.current {
 		requiredState = repaired.view
 	}
+	// With keepListed, each repair row keeps one member, so that the register stays on the work list.
 	clearRows := func(keepListed bool) error {
 		return r.Lists.clearRepairRows(ctx, task, group, requiredState, plan.verifiedPositions, keepListed)
 	}
@@ -285,12 +289,12 @@ func (r *Repairs) finishRepair(
 	case update == removeVerifiedMembers:
 		// If released data remains, a repair row must remain too.
 		err = errors.Join(err, clearRows(!deadDataDeleted))
-	case repaired.current:
+	case repaired.current: // Nothing is left to do, so remove the repair rows and the marks.
 		if state != nil && state.Current == nil {
 			r.tombstoneCollector.Hint(&task.Addr)
 		}
 		err = r.Lists.clearEntries(ctx, task, group, repaired.view, plan.verifiedPositions)
-	default:
+	default: // The register has changed, so its marks must stay.
 		err = clearRows(false)
 		if len(task.drivesWithUnsettledMark) > 0 {
 			outcome = verifiedWhileChanging
@@ -350,8 +354,8 @@ func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placem
 	return errors.Join(ErrLost, errTooFewShards)
 }
 
-// recordDamage leaves a repair row that lists all members on every online member, because replicated
-// deletions look for it there.
+// recordDamage leaves a repair row that lists all members on every online member. Such a row reports
+// that data may be unreadable (object.ReportsDamage), which a replicated deletion checks first.
 func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group placement.Group) error {
 	drivesReportingDamage := 0
 	queuedTasks, _ := r.Lists.readRepairTasksOfKey(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.
@@ -395,7 +399,7 @@ func (r *Repairs) Classify(ctx context.Context, addr metadata.Address) loss.Stat
 // verifiedOnRemainingDrives reports whether a repair has verified a register on all drives that are
 // not retired.
 func (r *Repairs) verifiedOnRemainingDrives(task *repairTask, result repairOutcome) bool {
-	if result >= Verified {
+	if result >= Verified { // Outcomes are ordered from worst to best.
 		return true
 	}
 	if result != repairBlocked || len(task.verified.offline) == 0 {

@@ -34,7 +34,8 @@ type Returned struct {
 	workLists       *Lists
 	Passes          *Passes
 	orphanCollector *Orphans
-	// Doubts receives the drive outages, which invalidate the last integrity check.
+	// Doubts collects the reasons why the last integrity check is no longer valid. Returned reports
+	// drive outages to it.
 	Doubts *Invalidations
 	// JoinEpochs installs the epochs that began while a member was offline.
 	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
@@ -74,7 +75,7 @@ func NewReturned(
 func (r *Returned) recordReturn(driveNum uint16) {
 	r.awaitingComparison[driveNum] = true
 	r.returnCounts[driveNum]++
-	r.Came.Store(true) // Long scans yield to the comparison.
+	r.Came.Store(true) // This flag makes long scans yield to the comparison.
 }
 
 // MarkReturned records that a local drive has returned after being offline.

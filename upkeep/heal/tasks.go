@@ -271,7 +271,7 @@ func (p *Passes) queueCrossDriveGarbage(
 			row := metadata.RepairRow{
 				Address:   garbage.Address,
 				Partition: garbage.Partition,
-				Positions: []uint8{0},
+				Positions: []uint8{0}, // A row must list a member, and any one will do.
 				Asked:     metadata.NewRepairToken(),
 			}
 			if err := drive.AddRepair(ctx, row); err != nil {

@@ -95,7 +95,8 @@ func (r *Repairs) classifyPart(
 	}
 
 	if len(chunks) == 0 {
-		// Recheck the owners first, because only the part's mark leads here again after a failure.
+		// Nothing is lost any more. Remove the part's write-off last: if this repair fails, only that
+		// write-off makes the next one check the owners again.
 		for i := range owners {
 			if _, err := r.recheckWriteOff(ctx, objectAddr, &owners[i]); err != nil {
 				return loss.Readable, err

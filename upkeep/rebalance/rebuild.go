@@ -38,6 +38,9 @@ const swapBatchSize = 256
 //     although all drives are online does not block the rebuild. It is repaired as far as possible
 //     and reported (heal/lost.go).
 //
+// A swap first stops (wedges) the partition's old epoch. If it then cannot finish, the partition is
+// blocked: it serves no requests until a later attempt, under a higher term, completes the swap.
+//
 // Progress is stored on the replacement drive after each page. After a restart, the work since the
 // last save is repeated, and finds that its results already exist. A concurrent overwrite or
 // deletion leaves at most an unreferenced shard. Orphan collection treats that shard like one from
@@ -45,7 +48,7 @@ const swapBatchSize = 256
 type rebuildJob struct {
 	Replacement
 	// Term increases each time a process takes over the replacement, which invalidates the changes
-	// of earlier terms. It is 0 if this process must take over first.
+	// of earlier terms. Setting it to 0 makes the next attempt take over, and so get a higher term.
 	Term uint64
 	// resumeOnly restricts the job to the partitions that an earlier term has blocked.
 	resumeOnly bool
@@ -112,8 +115,9 @@ type rebuildState struct {
 	Begun       time.Time
 	copyProgress
 	Partial partialRebuildState `json:",omitzero"`
-	// OnlyFailure means that every chunk of the old drive is known to have shards on other drives,
-	// unless it was lost before. The rebuild then finds all chunks, and needs no full check.
+	// OnlyFailure means that the old drive was the only failed drive throughout the rebuild. Every
+	// chunk that was readable before then has shards on other drives, so the rebuild finds all chunks
+	// and needs no full check.
 	OnlyFailure bool `json:",omitempty"`
 	Verified    bool `json:",omitempty"` // Only the check that follows the rebuild remains.
 }
@@ -130,7 +134,7 @@ func (r *Rebuilds) Work(ctx context.Context, shouldYield func() bool) error {
 	var joined, awaitingQuorum []*rebuildJob
 	for _, rebuild := range jobs {
 		r.checkInvalidations.RecordOffline(rebuild.Replacement.New)
-		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() })
+		r.updateStatus(rebuild, func(*health.Job) { rebuild.lastAttempt = r.Now() }) // This runs under r.mu.
 		if rebuild.Replacement.Joined && r.Paused() {
 			r.updateStatus(rebuild, func(job *health.Job) { job.State = health.JobPaused })
 			continue
@@ -227,7 +231,7 @@ func (r *Rebuilds) countFailedAttempt(rebuild *rebuildJob) {
 	defer r.mu.Unlock()
 	rebuild.failedAttempts++
 	if rebuild.retriesImmediately() {
-		r.AskJobs.Kick()
+		r.AskJobs.Kick() // Run Work again without the usual delay.
 	}
 }
 
@@ -272,7 +276,7 @@ func (r *Rebuilds) startRebuild(ctx context.Context, rebuild *rebuildJob) error 
 	if r.InService(rebuild.Replacement.Old) {
 		return errs.E(op, errs.Busy, "cannot start the rebuild: the drive being replaced is still in service")
 	}
-	r.NewPass()
+	r.NewPass() // Use the drives that timed out earlier again.
 	dest, ok := r.Drive(rebuild.Replacement.New)
 	if !ok {
 		return errs.E(op, errs.Unavailable, "cannot copy shards: the new drive is not in service")
@@ -504,7 +508,8 @@ func (r *Rebuilds) replaceMemberInPartitions(
 ) (report metadata.SwapReport, err error) {
 	acceptedLosses := r.Losses()
 	replacements := r.Replacements()
-	// A partition is left to an older replacement that must change it too.
+	// The swap skips a partition for which mustYield is true, unless this replacement has already
+	// blocked it. In particular, an older replacement that must change the partition goes first.
 	mustYield := func(group placement.Group) bool {
 		isOlderInGroup := func(other Replacement) bool { return other.ID < rebuild.ID && group.Position(other.Old) >= 0 }
 		return rebuild.resumeOnly || acceptedLosses.MustYield(rebuild.ID, group) || slices.ContainsFunc(replacements, isOlderInGroup)
@@ -536,7 +541,7 @@ func (r *Rebuilds) replaceMemberInPartitions(
 	r.mu.Unlock()
 	swap.Patience = swapTimeout(failedAttempts, r.Timeout)
 
-	r.deletionWaiter.waitForDeletions(ctx)
+	r.deletionWaiter.waitForDeletions(ctx) // Bucket deletions have priority over the swap.
 	if r.Fences != nil {
 		swap.Fences = r.Fences()
 	}

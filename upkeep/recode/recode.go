@@ -52,7 +52,8 @@ type Recoder interface {
 // first member has finished its walk, any process that still finds outdated data re-encodes it.
 // Concurrent attempts are safe, because the register lets only one of them commit.
 
-// recodeState is the re-encoding progress that is stored on each drive.
+// recodeState is the re-encoding progress that is stored on each drive. Its field names are part of
+// the stored format.
 type recodeState struct {
 	Mark  string    // fingerprint of the layout that the state applies to
 	Since time.Time // when the drive first saw that layout
@@ -75,7 +76,8 @@ type recodeState struct {
 	Clean string
 }
 
-// Recoding schedules the re-encoding of the data on the local drives.
+// Recoding schedules the re-encoding of the data on the local drives. Its methods Due, Begin, May,
+// Visit and End implement sweep.Work, and the sweep calls them for each walk of a drive.
 type Recoding struct {
 	*work.Env
 	Recoder       Recoder
@@ -126,7 +128,9 @@ const (
 // retryDelay returns the delay after a walk that left versions to re-encode.
 func (s *recodeState) retryDelay() time.Duration {
 	walk := s.Ended.Sub(s.Begun)
-	return min(max(10*walk, minRetryDelay), max(walk, usualRetryLimit), maxRetryDelay)
+	preferred := max(10*walk, minRetryDelay)
+	limit := max(walk, usualRetryLimit)
+	return min(preferred, limit, maxRetryDelay)
 }
 
 // fingerprint returns a fingerprint of a layout and of the storage class profiles.
@@ -276,6 +280,7 @@ func profilesOf(layout *placement.Layout) string {
 // recordClean publishes the result of a local drive's walks for Pending and OldProfiles.
 func (r *Recoding) recordClean(num uint16, s *recodeState) {
 	layout := r.Layout()
+	// The last walk for this layout has left only data that must wait, such as incomplete uploads.
 	onlyLate := s.Mark == r.fingerprint(layout) && !s.Ended.IsZero() && s.Left+s.Others == 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -391,6 +396,9 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 		case metadata.KindUpload:
 			// The walk visits objects before uploads. If a re-encoding's upload is still unfinished
 			// at this point, the re-encoding was interrupted.
+			//
+			// A re-encoding's upload stores the version that it replaces, which belongs to another
+			// upload. A client's upload stores its own result there.
 			completed := row.Row.State.Current.Completed
 			fromReencoding := completed != nil && completed.Upload != row.Address.Upload
 			if fromReencoding && r.isResponsible(ctx, group, s) {
@@ -431,7 +439,8 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 // walk.
 func (r *Recoding) isResponsible(ctx context.Context, g placement.Group, s *recodeState) bool {
 	first, isLocal := sweep.Owner(r.Env, g)
-	if isLocal || first == nil || s.Round < 2 {
+	isFirstWalk := s.Round < 2 // The first walk never takes over from another process.
+	if isLocal || first == nil || isFirstWalk {
 		return isLocal
 	}
 	finished, known := r.remoteWalkDone[first.Num()]
@@ -445,7 +454,8 @@ func (r *Recoding) isResponsible(ctx context.Context, g placement.Group, s *reco
 // updateStatus updates the job's status, and finishes the job if no work remains.
 func (r *Recoding) updateStatus(state string, err error) {
 	job := health.Job{Kind: health.KindRecode, State: state}
-	var walking, found bool
+	walking := false // A local drive is being walked.
+	found := false   // This process has re-encoded data, or has failed to.
 	var shortages []health.Shortage
 	for _, s := range r.sweep.States() {
 		if s.Mark != r.layoutFingerprint {

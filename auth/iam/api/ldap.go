@@ -77,7 +77,7 @@ func assumeRoleWithLDAPIdentity(c *call, q *assumeRoleWithLDAPIdentityRequest) (
 	}
 	p, err := c.h.SignIns.SignIn(c.ctx, q.LDAPUsername, q.LDAPPassword, func(dn string) bool {
 		c.identified("", dn)
-		return c.store().MayGuess("ldap " + dn)
+		return c.store().AllowSignIn("ldap " + dn)
 	})
 	switch {
 	case errs.Is(err, errs.Denied):
@@ -86,7 +86,7 @@ func assumeRoleWithLDAPIdentity(c *call, q *assumeRoleWithLDAPIdentityRequest) (
 		c.h.Logger.Error("LDAP sign-in is unavailable", "err", err)
 		return nil, stsapi.IDPCommunicationError.Errorf("%s", errs.Public(err))
 	}
-	c.store().Guessed("ldap " + p.DN)
+	c.store().RecordSignIn("ldap " + p.DN)
 	c.trail.Principal = p.DN
 	// Other implementations of SignIns may leave Name empty.
 	p.Name = cmp.Or(p.Name, q.LDAPUsername)
