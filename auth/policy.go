@@ -122,7 +122,7 @@ func (v *Verifier) postV4(ctx context.Context, form map[string]string, policy st
 	if !matches() && (!v.updateSigningKey(ctx, op, signer, s, &by) || !matches()) {
 		return Identity{}, postMismatch(key, policy, form["x-amz-signature"])
 	}
-	by.good()
+	by.onVerified()
 	return by.id, v.checkToken(by.id, form["x-amz-security-token"])
 }
 

@@ -41,9 +41,9 @@ func SignedV2(secret, signature string, texts []string) int {
 
 // proof contains the key and identity for verifying a Signature Version 4 signature.
 type proof struct {
-	id   Identity
-	key  []byte
-	good func() // called after a signature has been verified with key
+	id         Identity
+	key        []byte
+	onVerified func() // called after a signature has been verified with key
 }
 
 // findSigningKey looks up the signing key of an access key for a scope.

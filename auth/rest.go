@@ -60,7 +60,7 @@ func (v *Verifier) verifyREST(r *http.Request, body []byte, services []string) (
 	if err != nil {
 		return nil, err
 	}
-	by.good()
+	by.onVerified()
 	return &Request{
 		Identity: by.id, Host: host, Region: c.scope.region, Service: c.scope.service, SignedHeaders: c.signed, Time: c.time,
 	}, v.checkToken(by.id, c.token)

@@ -174,7 +174,8 @@ func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service st
 	}
 
 	// An unknown key is normally reported before a wrong time. If signing keys come from another
-	// process, the time is reported first: a lookup takes an RPC, and fails for a date that is far off.
+	// process, the time is reported first: a lookup takes an RPC, and fails for a date that is far
+	// off.
 	timeErr := v.checkTime(c)
 	if timeErr != nil && v.cfg.SessionSigningKeys != nil {
 		return nil, timeErr
@@ -206,7 +207,7 @@ func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service st
 	if err != nil {
 		return nil, err
 	}
-	signer.good()
+	signer.onVerified()
 	if err := v.checkToken(signer.id, c.token); err != nil {
 		return nil, err
 	}

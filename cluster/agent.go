@@ -140,7 +140,7 @@ func (k *Control) runAgent() {
 			without = 0
 		}
 		if k.c.Gateway {
-			k.arrangeGateway()
+			k.manageGatewayServer()
 		} else if without >= withoutServer && k.clustered() {
 			k.startInMemoryServer()
 		}
@@ -223,10 +223,10 @@ func (k *Control) sendHellos(ctx context.Context, round int) {
 		n = min(maxPeersQueried, len(peers))
 	}
 	own := k.State().gen.generationID
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for i := range n {
 		node := peers[(round*n+i)%len(peers)]
-		asking.Go(func() {
+		queries.Go(func() {
 			sent := time.Now()
 			r, err := k.call(ctx, node, methodHello, appendGenerationID(nil, own), callTimeout/2)
 			if err == nil {
@@ -238,7 +238,7 @@ func (k *Control) sendHellos(ctx context.Context, round int) {
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 }
 
 // peers returns the other nodes, sorted by ID.
@@ -277,7 +277,7 @@ func (k *Control) pullState(ctx context.Context, node disk.ID) bool {
 	}
 	own := k.State()
 	switch {
-	case !k.c.Gateway && s.lacksSecrets():
+	case !k.c.Gateway && s.isMissingSecrets():
 		// The state has no secrets. A gateway that runs an older version serves such a redacted
 		// state.
 		return false
@@ -505,7 +505,7 @@ func (k *Control) recordReport(ctx context.Context, from disk.ID, rep *report, r
 		r.servers = append(r.servers, string(id))
 	}
 	for _, num := range append(start, k.starting...) {
-		if is, here := m.reports[from].drives[num]; here && is.server == "" && !slices.Contains(r.drives, num) {
+		if is, online := m.reports[from].drives[num]; online && is.server == "" && !slices.Contains(r.drives, num) {
 			r.drives = append(r.drives, num)
 		}
 	}
@@ -584,27 +584,27 @@ func (k *Control) membershipNow(leader *voter, bad func(num uint16) bool) (*memb
 	if err := f.Error(); err != nil {
 		return nil, err
 	}
-	silent := func(node disk.ID) bool {
+	isUnresponsive := func(node disk.ID) bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		r, ok := k.nodeReports[node]
 		return time.Since(k.leaderSince) >= voterOfflineTimeout && (!ok || time.Since(r.at) >= voterOfflineTimeout)
 	}
-	return &membership{s: k.State(), servers: f.Configuration().Servers, reports: k.recentReports(), bad: bad, silent: silent}, nil
+	return &membership{s: k.State(), servers: f.Configuration().Servers, reports: k.recentReports(), bad: bad, silent: isUnresponsive}, nil
 }
 
 // isBad returns a predicate that matches the drives that must not host a Raft server. These are
 // retired drives, and drives that have been offline for the duration voterOfflineTimeout. The
 // caller may pass an optional predicate that marks further drives as bad.
-func (k *Control) isBad(also func(num uint16) bool) func(num uint16) bool {
+func (k *Control) isBad(alsoBad func(num uint16) bool) func(num uint16) bool {
 	s := k.State()
 	k.mu.Lock()
-	away := maps.Clone(k.offlineSince)
+	offlineSince := maps.Clone(k.offlineSince)
 	k.mu.Unlock()
 	now := time.Now()
 	return func(num uint16) bool {
-		at, gone := away[num]
-		return s.Retired(num) || gone && now.Sub(at) >= voterOfflineTimeout || also != nil && also(num)
+		at, offline := offlineSince[num]
+		return s.Retired(num) || offline && now.Sub(at) >= voterOfflineTimeout || alsoBad != nil && alsoBad(num)
 	}
 }
 
@@ -614,7 +614,7 @@ func (k *Control) isBad(also func(num uint16) bool) func(num uint16) bool {
 func (k *Control) reviewMembership(leader *voter) {
 	s := k.State()
 	term := leader.raft.CurrentTerm()
-	here := k.onlineDriveNums()
+	online := k.onlineDriveNums()
 	now := time.Now()
 	k.mu.Lock()
 	if k.leaderTerm != term {
@@ -623,7 +623,7 @@ func (k *Control) reviewMembership(leader *voter) {
 		k.leaderTerm, k.leaderSince, k.offlineSince, k.gatewayFirstSeen = term, now, map[uint16]time.Time{}, map[disk.ID]time.Time{}
 	}
 	for _, num := range s.unretiredDrives() {
-		if slices.Contains(here, num) {
+		if slices.Contains(online, num) {
 			delete(k.offlineSince, num)
 		} else if _, ok := k.offlineSince[num]; !ok {
 			k.offlineSince[num] = now
@@ -658,8 +658,8 @@ func (k *Control) removeInactiveGateways(s *State, now time.Time) {
 			continue
 		}
 		k.mu.Lock()
-		last, met := k.gatewayFirstSeen[n.ID]
-		if !met {
+		last, seen := k.gatewayFirstSeen[n.ID]
+		if !seen {
 			last = now
 			k.gatewayFirstSeen[n.ID] = now
 		}
@@ -703,21 +703,21 @@ func (k *Control) moveVoterOff(num uint16) (done bool, err error) {
 
 // stepMembership performs the next step toward the desired Raft membership. The result named
 // pending is true if a server must start or catch up before the next step.
-func (k *Control) stepMembership(also func(num uint16) bool) (did stepKind, pending bool, err error) {
+func (k *Control) stepMembership(alsoBad func(num uint16) bool) (did stepKind, pending bool, err error) {
 	leader := k.leader()
 	if leader == nil {
 		return noStep, false, errNoLeader
 	}
 	k.membership.Lock()
 	defer k.membership.Unlock()
-	m, err := k.membershipNow(leader, k.isBad(also))
+	m, err := k.membershipNow(leader, k.isBad(alsoBad))
 	if err != nil {
 		return noStep, false, err
 	}
 	st, start := m.next()
 	k.starting = start
 	for _, num := range start {
-		if is, here := m.reports[k.self()].drives[num]; here && is.server == "" {
+		if is, online := m.reports[k.self()].drives[num]; online && is.server == "" {
 			if err := k.startOn(num, m.s.gen.generationID); err != nil {
 				return noStep, true, err
 			}

@@ -61,9 +61,9 @@ func (k *Control) LayOut(ctx context.Context, l *placement.Layout, number uint64
 }
 
 func (s *State) applyBootstrap(next *State, c *command) (any, error) {
-	refuse := func(k errs.Kind, msg string) (any, error) { return nil, errs.E("cluster.apply", k, msg) }
+	reject := func(k errs.Kind, msg string) (any, error) { return nil, errs.E("cluster.apply", k, msg) }
 	if !s.pristine() {
-		return refuse(errs.Precondition, "the cluster has already stored data; use a layout plan to change its layout")
+		return reject(errs.Precondition, "the cluster has already stored data; use a layout plan to change its layout")
 	}
 	if c.op == opExpect {
 		e, err := decodeExpectation(c.value)
@@ -75,11 +75,11 @@ func (s *State) applyBootstrap(next *State, c *command) (any, error) {
 	}
 	switch {
 	case s.expects.Nodes == 0:
-		return refuse(errs.Precondition, "the cluster already has its first layout")
+		return reject(errs.Precondition, "the cluster already has its first layout")
 	case c.layout == nil || c.layout.Bits() != s.layout.Bits():
-		return refuse(errs.Invalid, "the new layout must have as many partitions as the current layout")
+		return reject(errs.Invalid, "the new layout must have as many partitions as the current layout")
 	case c.epoch != s.layout.Number():
-		return refuse(errs.Stale, fmt.Sprintf("the current layout is %d, but the request was made for layout %d", s.layout.Number(), c.epoch))
+		return reject(errs.Stale, fmt.Sprintf("the current layout is %d, but the request was made for layout %d", s.layout.Number(), c.epoch))
 	}
 	l, err := c.layout.Succeeding(s.layout)
 	if err != nil {

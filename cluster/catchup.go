@@ -32,11 +32,11 @@ func (s *State) isStorageNode(id disk.ID) bool {
 // report a newer revision, and fetches their changes. These changes are committed, because a node
 // applies no others. They bypass the local Raft servers, which apply the same changes later.
 type Follower struct {
-	k       *Control
-	reports atomic.Uint64 // see freshness.Mark; raised with mu held
-	waiting atomic.Int32  // running calls of CatchUp
-	wake    chan struct{} // signals a new report
-	hurry   chan struct{} // signals a new call of CatchUp
+	k                *Control
+	reports          atomic.Uint64 // see freshness.Mark; raised with mu held
+	waiting          atomic.Int32  // running calls of CatchUp
+	wake             chan struct{} // signals a new report
+	catchUpRequested chan struct{} // signals a new call of CatchUp
 
 	mu sync.Mutex // guards the fields below
 	// ahead holds the newest report of each node, until the local state has reached its revision.
@@ -55,7 +55,7 @@ type newerRevision struct {
 }
 
 func newFollower(k *Control) *Follower {
-	return &Follower{k: k, wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1),
+	return &Follower{k: k, wake: make(chan struct{}, 1), catchUpRequested: make(chan struct{}, 1),
 		ahead: map[disk.ID]newerRevision{}, failed: make(chan struct{})}
 }
 
@@ -117,7 +117,7 @@ func (f *Follower) CatchUp(ctx context.Context, since freshness.Mark) error {
 	f.mu.Unlock()
 	f.waiting.Add(1)
 	defer f.waiting.Add(-1)
-	signal(f.hurry)
+	signal(f.catchUpRequested)
 	for {
 		changed := f.k.Changed()
 		failed, available := f.availability(want)
@@ -237,7 +237,7 @@ func (f *Follower) awaitRaft(ctx context.Context, r freshness.Revision) {
 		}
 		select {
 		case <-changed:
-		case <-f.hurry:
+		case <-f.catchUpRequested:
 		case <-ctx.Done():
 		}
 	}
@@ -258,8 +258,8 @@ func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revis
 		}
 		if gen := (generationID{want.Generation, want.Started, want.Tag}); gen == k.State().gen.generationID && k.HasLeader() {
 			// The whole state can be large, and the leader is probably about to send the changes.
-			soon, cancel := context.WithTimeout(ctx, catchUpDelay)
-			err = k.waitFor(soon, gen, want.Index)
+			delayCtx, cancel := context.WithTimeout(ctx, catchUpDelay)
+			err = k.waitFor(delayCtx, gen, want.Index)
 			cancel()
 			if err == nil {
 				return

@@ -39,31 +39,31 @@ var errNoLeader = errs.E("cluster", errs.Unavailable, "the control plane has no 
 // withLeader retries for up to ChangeTimeout in two cases: the local leader lost leadership before
 // the operation had any effect, or the second callback returned done == false. In the latter case,
 // the callback returns an error if the node did not respond.
-func (k *Control) withLeader(ctx context.Context, here func(v *voter, timeout time.Duration) error,
-	there func(node disk.ID, timeout time.Duration) (done bool, err error)) error {
+func (k *Control) withLeader(ctx context.Context, local func(v *voter, timeout time.Duration) error,
+	remote func(node disk.ID, timeout time.Duration) (done bool, err error)) error {
 	end := time.Now().Add(k.c.ChangeTimeout)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	var responded disk.ID // the last node that responded, but was not the leader
 	for {
-		var silent disk.ID
+		var unresponsive disk.ID
 		if v := k.leader(); v != nil {
-			if err := here(v, time.Until(end)); !hadNoEffect(err) {
+			if err := local(v, time.Until(end)); !hadNoEffect(err) {
 				return outcome(err)
 			}
-		} else if node := k.leaderNode(); there != nil && node != (disk.ID{}) && node != k.self() {
-			done, err := there(node, time.Until(end))
+		} else if node := k.leaderNode(); remote != nil && node != (disk.ID{}) && node != k.self() {
+			done, err := remote(node, time.Until(end))
 			switch {
 			case done:
 				return err
 			case err == nil:
 				responded = node
 			case node != responded: // The last attempt can time out even if the node is reachable.
-				silent = node
+				unresponsive = node
 			}
 		}
 		if time.Now().After(end) {
-			return k.missingLeaderError(silent)
+			return k.missingLeaderError(unresponsive)
 		}
 		select {
 		case <-tick.C:
@@ -76,8 +76,8 @@ func (k *Control) withLeader(ctx context.Context, here func(v *voter, timeout ti
 // missingLeaderError explains why no leader has served an operation. silent is the last known leader
 // if it has not responded, and otherwise zero. If gossip still sees that node, possibly through other
 // nodes, only the link to it has failed.
-func (k *Control) missingLeaderError(silent disk.ID) error {
-	if silent != (disk.ID{}) && k.c.Peers != nil && slices.Contains(k.c.Peers(), silent) {
+func (k *Control) missingLeaderError(unresponsive disk.ID) error {
+	if unresponsive != (disk.ID{}) && k.c.Peers != nil && slices.Contains(k.c.Peers(), unresponsive) {
 		return freshness.ErrLeaderUnreachable
 	}
 	return errNoLeader
@@ -124,23 +124,23 @@ func (k *Control) changeOnce(ctx context.Context, c *command) (any, error) {
 		return k.applyToDraft(decoded)
 	}
 	var result any
-	maybe := false // A remote leader may have applied the change.
+	mayBeApplied := false // A remote leader may have applied the change.
 	err := k.withLeader(ctx, func(v *voter, timeout time.Duration) (err error) {
 		result, _, err = k.applyAt(ctx, v, raw, timeout)
 		return err
 	}, func(node disk.ID, timeout time.Duration) (done bool, err error) {
 		result, done, err = k.changeAt(ctx, node, raw, timeout)
-		maybe = maybe || !done && err != nil
+		mayBeApplied = mayBeApplied || !done && err != nil
 		return done, err
 	})
-	if err != nil && maybe && !errs.Is(err, errs.Unknown) {
+	if err != nil && mayBeApplied && !errs.Is(err, errs.Unknown) {
 		err = errs.As("cluster", errs.Unknown, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if refused, ok := result.(error); ok {
-		return nil, refused
+	if rejection, ok := result.(error); ok {
+		return nil, rejection
 	}
 	return result, nil
 }
@@ -210,8 +210,8 @@ func (k *Control) catchUp(ctx context.Context, node disk.ID, r *reply, timeout t
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, copyTimeout))
 	defer cancel()
 	if k.State().Initialized() && !k.awaitsStartNumber.Load() {
-		soon, cancel := context.WithTimeout(ctx, catchUpDelay)
-		err := k.waitFor(soon, r.gen, r.index)
+		delayCtx, cancel := context.WithTimeout(ctx, catchUpDelay)
+		err := k.waitFor(delayCtx, r.gen, r.index)
 		cancel()
 		if err == nil {
 			return nil
@@ -287,7 +287,7 @@ func retryableReadError(err error) error {
 // example after a leader failure, it retries for up to twice ChangeTimeout. The boolean result is
 // true if an earlier attempt may have taken effect. A change of settings is also confirmed; see
 // confirm.go.
-func (k *Control) changeIdempotent(ctx context.Context, c *command) (result any, asked bool, err error) {
+func (k *Control) changeIdempotent(ctx context.Context, c *command) (result any, resubmitted bool, err error) {
 	if k.networked() && c.change == (changeID{}) {
 		rand.Read(c.change[:]) //nolint:errcheck // never fails
 	}
@@ -295,12 +295,12 @@ func (k *Control) changeIdempotent(ctx context.Context, c *command) (result any,
 	for {
 		result, err = k.changeOnce(ctx, c)
 		if err == nil && c.changesSettings() {
-			return result, asked, k.ConfirmSettings(ctx)
+			return result, resubmitted, k.ConfirmSettings(ctx)
 		}
 		if !errs.Is(err, errs.Unknown) || ctx.Err() != nil || time.Now().After(end) {
-			return result, asked, err
+			return result, resubmitted, err
 		}
-		asked = true
+		resubmitted = true
 		if !retry.Sleep(ctx, heartbeat/10) {
 			return nil, true, err
 		}
@@ -318,7 +318,7 @@ func bucketOf(result any, err error) (bucket.Bucket, error) {
 // CreateBucket creates a bucket and assigns its ID and Epoch. If the name is taken, the error is of
 // kind Exists, and ExistingBucket extracts the existing bucket from it.
 func (k *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Bucket, error) {
-	if k.State().named(b.Name) == nil {
+	if k.State().bucketByName(b.Name) == nil {
 		// Skip the limit check if the name is taken, so that the command fails with kind Exists
 		// even if the account is at its limit.
 		done, err := k.admitGrowth(ctx, bucketUsage(&b))
@@ -327,8 +327,8 @@ func (k *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Buc
 		}
 		defer done()
 	}
-	result, asked, err := k.changeIdempotent(ctx, &command{op: opCreateBucket, bucket: b})
-	if was, ok := ExistingBucket(err); ok && asked && was.Created.Equal(b.Created) && was.Owner == b.Owner {
+	result, resubmitted, err := k.changeIdempotent(ctx, &command{op: opCreateBucket, bucket: b})
+	if was, ok := ExistingBucket(err); ok && resubmitted && was.Created.Equal(b.Created) && was.Owner == b.Owner {
 		return was, nil // An earlier attempt with an unknown outcome created it.
 	}
 	return bucketOf(result, err)
@@ -351,8 +351,8 @@ func (k *Control) BeginDeleteBucket(ctx context.Context, id uint64) (epoch uint6
 
 // FinishDeleteBucket removes a bucket whose deletion began at epoch.
 func (k *Control) FinishDeleteBucket(ctx context.Context, id, epoch uint64) error {
-	_, asked, err := k.changeIdempotent(ctx, &command{op: opFinishDelete, id: id, epoch: epoch})
-	if asked && errs.Is(err, errs.NotFound) {
+	_, resubmitted, err := k.changeIdempotent(ctx, &command{op: opFinishDelete, id: id, epoch: epoch})
+	if resubmitted && errs.Is(err, errs.NotFound) {
 		return nil // IDs are never reused, so an earlier attempt removed the bucket.
 	}
 	return err

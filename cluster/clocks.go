@@ -154,13 +154,13 @@ func (k *Control) ReadClocks(ctx context.Context) {
 	s := k.State()
 	hello := appendGenerationID(nil, s.gen.generationID)
 	slots := make(chan struct{}, maxPeersQueried)
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	for _, n := range s.nodes {
 		if n.ID == k.self() || n.Roles&RoleStorage == 0 || ctx.Err() != nil {
 			continue
 		}
 		slots <- struct{}{}
-		asking.Go(func() {
+		queries.Go(func() {
 			defer func() { <-slots }()
 			sent := time.Now()
 			r, err := k.call(ctx, n.ID, methodHello, hello, callTimeout/2)
@@ -173,7 +173,7 @@ func (k *Control) ReadClocks(ctx context.Context) {
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 }
 
 // AgreedTime returns the latest time that the clocks of a majority of the nodes have reached. In a

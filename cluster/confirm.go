@@ -101,11 +101,11 @@ func (k *Control) confirmOnLeader(ctx context.Context, gen generationID, index u
 		}
 		// Nodes that have not reported yet may be online. Once they are known to be missing, further
 		// changes do not wait for them.
-		asked := s.unretiredDrives()
+		queried := s.unretiredDrives()
 		if s.HasUnconfirmedSettings() {
-			asked = online
+			queried = online
 		}
-		have, confirmed := k.storedInEveryQuorum(waiting, index, asked)
+		have, confirmed := k.storedInEveryQuorum(waiting, index, queried)
 		if confirmed {
 			return nil
 		}
@@ -118,13 +118,13 @@ func (k *Control) confirmOnLeader(ctx context.Context, gen generationID, index u
 
 // storedInEveryQuorum asks the nodes of the given drives once which drives have stored a log index.
 // It uses the layout of the current state, which must include that index.
-func (k *Control) storedInEveryQuorum(ctx context.Context, index uint64, asked []uint16) (have []uint16, confirmed bool) {
+func (k *Control) storedInEveryQuorum(ctx context.Context, index uint64, queried []uint16) (have []uint16, confirmed bool) {
 	c := newCoverage(k.State())
 	have = k.driveNumbers(k.awaitCopies(index))
 	if c.add(have) {
 		return have, true
 	}
-	return k.copiesElsewhere(ctx, index, asked, have, c.add)
+	return k.copiesElsewhere(ctx, index, queried, have, c.add)
 }
 
 // markUnconfirmed makes sure that the document in UnconfirmedCollection is newer than a log index.

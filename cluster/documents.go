@@ -176,7 +176,7 @@ func (s documents) with(list ...*Document) documents {
 	txn := s.tree.Txn()
 	growth := map[string]int{} // by ledgerKey
 	for _, d := range list {
-		if was, had := txn.Insert(documentName(d.Collection, d.Key), d); had {
+		if was, existed := txn.Insert(documentName(d.Collection, d.Key), d); existed {
 			growth[was.(*Document).ledgerKey()] -= was.(*Document).size()
 		}
 		growth[d.ledgerKey()] += d.size()
@@ -190,8 +190,8 @@ func (s documents) with(list ...*Document) documents {
 }
 
 func (s documents) without(name []byte) documents {
-	tree, was, had := s.tree.Delete(name)
-	if had {
+	tree, was, existed := s.tree.Delete(name)
+	if existed {
 		d := was.(*Document)
 		s.bytes -= d.size()
 		s.usage = s.usage.add(d.ledgerKey(), Usage{Bytes: -int64(d.size())})

@@ -51,15 +51,15 @@ func (k *Control) elect() {
 // without a majority would have to wait for its election to time out before it could win another.
 // The caller holds mu.
 func (k *Control) electable(v *voter) bool {
-	here, all := 0, 0
+	local, all := 0, 0
 	for _, s := range v.raft.GetConfiguration().Configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			continue
 		}
 		all++
 		if is := k.voters[driveOf(s.ID)]; is != nil && is.id == s.ID {
-			here++
+			local++
 		}
 	}
-	return 2*here > all
+	return 2*local > all
 }

@@ -46,17 +46,17 @@ type Losses struct {
 
 // LossesOf computes the effect of force-removing drives.
 func (s *State) LossesOf(drives []uint16) (x Losses) {
-	gone := func(num uint16) bool { return num != 0 && (s.Retired(num) || slices.Contains(drives, num)) }
+	isRemoved := func(num uint16) bool { return num != 0 && (s.Retired(num) || slices.Contains(drives, num)) }
 	l, begun := s.layout, s.startedMoves()
 	for p := range l.Partitions() {
 		g := l.Group(p)
-		members := len(slices.DeleteFunc(slices.Clone(g.Drives), gone))
+		members := len(slices.DeleteFunc(slices.Clone(g.Drives), isRemoved))
 		is := reconfig.SurvivalOf(g.Quorum, members)
 		if !is.Replaceable {
 			x.Stuck = append(x.Stuck, p)
 		}
 		if list := begun[p]; list != nil && is.Replaceable {
-			if _, ends := s.redirectChange(list, gone); !ends {
+			if _, ends := s.redirectChange(list, isRemoved); !ends {
 				x.Begun = append(x.Begun, p)
 			}
 		}

@@ -70,14 +70,14 @@ type recentChanges struct {
 }
 
 // add appends a change. It is called for every published change, with Control.mu held.
-func (r *recentChanges) add(prev uint64, raw []byte, s *State, conceal func([]byte) []byte) {
+func (r *recentChanges) add(prev uint64, raw []byte, s *State, redact func([]byte) []byte) {
 	if n := len(r.list); n > 0 && r.list[n-1].index != prev || raw == nil {
 		*r = recentChanges{}
 	}
 	if raw == nil {
 		return
 	}
-	x := recentChange{prev, s.Applied, raw, redactChange(raw, s, conceal)}
+	x := recentChange{prev, s.Applied, raw, redactChange(raw, s, redact)}
 	r.list = append(r.list, x)
 	for r.bytes += len(x.raw); len(r.list) > 1 && (len(r.list) > maxRecent || r.bytes > recentBytes); r.list = r.list[1:] {
 		r.bytes -= len(r.list[0].raw)
@@ -105,7 +105,7 @@ func (r *recentChanges) since(index uint64) (list []recentChange, ok bool) {
 // has the same effect as applying the original change to the full state. If the original is a
 // document write that was rejected, the result is a no-op. Otherwise the gateway might accept the
 // write, because the smaller redacted value could pass the size limits.
-func redactChange(raw []byte, s *State, conceal func([]byte) []byte) []byte {
+func redactChange(raw []byte, s *State, redact func([]byte) []byte) []byte {
 	c, err := decodeCommand(raw)
 	if err != nil {
 		return raw // The gateway will fail to decode it too.
@@ -114,7 +114,7 @@ func redactChange(raw []byte, s *State, conceal func([]byte) []byte) []byte {
 	case opInit, opPutKey:
 		c.key.Secret = ""
 	case opPutTrust:
-		c.value = conceal(c.value)
+		c.value = redact(c.value)
 	case opPutDocument:
 		if d, _ := s.Document(c.collection, c.document); c.value != nil && d.Revision != s.Applied {
 			c = &command{op: opBarrier}
@@ -130,7 +130,7 @@ func redactChange(raw []byte, s *State, conceal func([]byte) []byte) []byte {
 }
 
 // public returns the state without its secret keys and trust secrets. It does not redact documents.
-func (s *State) public(conceal func([]byte) []byte) *State {
+func (s *State) public(redact func([]byte) []byte) *State {
 	p := *s
 	p.keys = map[string]AccessKey{}
 	for id, k := range s.keys {
@@ -138,7 +138,7 @@ func (s *State) public(conceal func([]byte) []byte) *State {
 		p.keys[id] = k
 	}
 	if s.trust != nil {
-		p.trust = conceal(s.trust)
+		p.trust = redact(s.trust)
 	}
 	return &p
 }
@@ -300,8 +300,9 @@ func (k *Control) recordUnsupportedChange(err error) {
 	}
 }
 
-// arrangeGateway runs a gateway's Raft server until the cluster is finalized, and then stops it.
-func (k *Control) arrangeGateway() {
+// manageGatewayServer runs a gateway's Raft server until the cluster is finalized, and then stops
+// it.
+func (k *Control) manageGatewayServer() {
 	switch s := k.State(); {
 	case !s.Initialized():
 	case s.Supports(upgrade.GatewayRole):

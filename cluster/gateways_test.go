@@ -82,7 +82,7 @@ func TestAGatewayFollowsWithoutSecrets(t *testing.T) {
 		// A starting node fetches the state from any peer that is ahead of it. It must not accept a
 		// gateway's state, which has no secrets.
 		n := leading(list[:3])
-		if !s.lacksSecrets() || n.State().lacksSecrets() {
+		if !s.isMissingSecrets() || n.State().isMissingSecrets() {
 			t.Error("a redacted state is not distinguished from a complete one")
 		}
 		if raw := n.fetchState(t.Context(), g.self()); len(raw) != 0 {

@@ -195,7 +195,7 @@ func goldenEncodings(t testing.TB) encodings {
 		h, err := decodeDriveStartRecord(b)
 		return h.encode(), err
 	})
-	add("question who is heard", runStatusRequest{start: 3, refused: true, node: disk.ID{4}}.encode(), nil)
+	add("question who is heard", runStatusRequest{start: 3, rejected: true, node: disk.ID{4}}.encode(), nil)
 	return list
 }
 

@@ -27,12 +27,12 @@ func (k *Control) paceHeartbeats() {
 		}
 	}
 	for _, v := range k.voters {
-		beat := raftHeartbeatTimeout
+		heartbeatTimeout := raftHeartbeatTimeout
 		if v.raft.State() == raft.Leader && following+1 == len(v.raft.GetConfiguration().Configuration().Servers) {
-			beat = idleHeartbeatTimeout
+			heartbeatTimeout = idleHeartbeatTimeout
 		}
-		if c := v.raft.ReloadableConfig(); c.HeartbeatTimeout != beat {
-			c.HeartbeatTimeout, c.ElectionTimeout = beat, beat
+		if c := v.raft.ReloadableConfig(); c.HeartbeatTimeout != heartbeatTimeout {
+			c.HeartbeatTimeout, c.ElectionTimeout = heartbeatTimeout, heartbeatTimeout
 			if err := v.raft.ReloadConfig(c); err != nil {
 				k.log.Warn("failed to change the Raft heartbeat interval on a drive", "drive", v.num, "err", err)
 			}

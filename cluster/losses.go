@@ -69,9 +69,9 @@ func (s *State) Losses() (list []Loss) {
 }
 
 // Survivors counts the members of g that are not gone.
-func Survivors(g placement.Group, gone func(uint16) bool) (n int) {
+func Survivors(g placement.Group, isRemoved func(uint16) bool) (n int) {
 	for _, num := range g.Drives {
-		if !gone(num) {
+		if !isRemoved(num) {
 			n++
 		}
 	}
@@ -80,9 +80,9 @@ func Survivors(g placement.Group, gone func(uint16) bool) (n int) {
 
 // ShortPartitions returns the partitions that have too few members left to replace one that is
 // gone.
-func (s *State) ShortPartitions(gone func(uint16) bool) (short PartitionSet) {
+func (s *State) ShortPartitions(isRemoved func(uint16) bool) (short PartitionSet) {
 	check := func(g placement.Group, next placement.Quorum) {
-		if left := Survivors(g, gone); left < g.Quorum.N && !reconfig.Ends(g.Quorum, next, left, true) {
+		if left := Survivors(g, isRemoved); left < g.Quorum.N && !reconfig.Ends(g.Quorum, next, left, true) {
 			short.add(g.Partition)
 		}
 	}
@@ -92,7 +92,7 @@ func (s *State) ShortPartitions(gone func(uint16) bool) (short PartitionSet) {
 	}
 	if plan := s.moves.plan; plan != nil { // A move can raise the write quorum.
 		for _, m := range plan.Moves {
-			if m.State != placement.MovePublished && !m.Joins() && gone(m.From) {
+			if m.State != placement.MovePublished && !m.Joins() && isRemoved(m.From) {
 				check(s.layout.Group(m.Partition), s.layout.Next([]placement.Move{m.Move}).Quorum)
 			}
 		}

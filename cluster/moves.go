@@ -157,17 +157,17 @@ func (m moves) with(p *MovePlan) moves {
 // applyPlan opens a plan, if the layout is still the one that it was computed from.
 func (s *State) applyPlan(next *State, c *command) (any, error) {
 	const op = "cluster.ApplyPlan"
-	refuse := func(k errs.Kind, format string, args ...any) (any, error) {
+	reject := func(k errs.Kind, format string, args ...any) (any, error) {
 		return nil, errs.E(op, k, fmt.Sprintf(format, args...))
 	}
 	l := s.layout
 	switch {
 	case s.moves.plan != nil:
-		return refuse(errs.Exists, "plan %d is still in progress; wait for it to finish, or revert it (see `ostraka admin layout show`)", s.moves.plan.ID)
+		return reject(errs.Exists, "plan %d is still in progress; wait for it to finish, or revert it (see `ostraka admin layout show`)", s.moves.plan.ID)
 	case c.move.layout != l.Number():
-		return refuse(errs.Stale, "the plan was created for layout %d, but the current layout is %d; create a new plan", c.move.layout, l.Number())
+		return reject(errs.Stale, "the plan was created for layout %d, but the current layout is %d; create a new plan", c.move.layout, l.Number())
 	case len(c.move.moves) == 0 && len(c.move.leaving) == 0:
-		return refuse(errs.Invalid, "the plan has no moves")
+		return reject(errs.Invalid, "the plan has no moves")
 	}
 	l, err := s.widerLayout(c)
 	if err != nil {
@@ -177,30 +177,30 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 	slices.Sort(p.Leaving)
 	for i, num := range p.Leaving {
 		if _, ok := l.Drive(num); !ok || s.replaced(num) || i > 0 && p.Leaving[i-1] == num {
-			return refuse(errs.Invalid, "cannot remove drive %d: it is not in the layout, is being replaced, or is listed twice", num)
+			return reject(errs.Invalid, "cannot remove drive %d: it is not in the layout, is being replaced, or is listed twice", num)
 		}
 	}
 	type role struct {
 		partition uint32
 		drive     uint16
 	}
-	places := make(map[slot]bool, len(c.move.moves))
+	slots := make(map[slot]bool, len(c.move.moves))
 	from, to := make(map[role]bool, len(c.move.moves)), make(map[role]bool, len(c.move.moves))
 	for _, m := range c.move.moves {
 		if err := l.MayMove(m); err != nil {
 			return nil, errs.As(op, errs.Invalid, err)
 		}
 		if s.replaced(m.From) || s.Retired(m.To) {
-			return refuse(errs.Invalid, "cannot move a shard: either source drive %d is being replaced, or destination drive %d is lost", m.From, m.To)
+			return reject(errs.Invalid, "cannot move a shard: either source drive %d is being replaced, or destination drive %d is lost", m.From, m.To)
 		}
 		if s.isJoining(m.To) {
-			return refuse(errs.Invalid, "drive %d is replacing another drive", m.To)
+			return reject(errs.Invalid, "drive %d is replacing another drive", m.To)
 		}
 		at := slot{m.Partition, m.Position}
-		if places[at] || to[role{m.Partition, m.To}] {
-			return refuse(errs.Invalid, "the plan has two moves with the same shard or the same destination drive in partition %d", m.Partition)
+		if slots[at] || to[role{m.Partition, m.To}] {
+			return reject(errs.Invalid, "the plan has two moves with the same shard or the same destination drive in partition %d", m.Partition)
 		}
-		places[at], to[role{m.Partition, m.To}] = true, true
+		slots[at], to[role{m.Partition, m.To}] = true, true
 		if !m.Joins() {
 			from[role{m.Partition, m.From}] = true
 		}
@@ -208,7 +208,7 @@ func (s *State) applyPlan(next *State, c *command) (any, error) {
 	}
 	for r := range to {
 		if from[r] {
-			return refuse(errs.Invalid, "invalid plan: drive %d would both leave and join partition %d", r.drive, r.partition)
+			return reject(errs.Invalid, "invalid plan: drive %d would both leave and join partition %d", r.drive, r.partition)
 		}
 	}
 	// Plans and replacements take their IDs from one sequence, because drives identify a membership
@@ -365,12 +365,12 @@ func (s *State) retire(num uint16) {
 // planReplaced adjusts the open plan when a lost drive is replaced; see inheritMoves. Without
 // upgrade.ReturningMoves, unstarted moves that involve the old drive are dropped, and started moves
 // to it are redirected to the replacement drive.
-func (s *State) planReplaced(old, newcomer uint16) {
+func (s *State) planReplaced(old, replacement uint16) {
 	if s.moves.plan == nil {
 		return
 	}
 	if s.Supports(upgrade.ReturningMoves) {
-		s.inheritMoves(old, newcomer)
+		s.inheritMoves(old, replacement)
 		return
 	}
 	p := *s.moves.plan
@@ -383,7 +383,7 @@ func (s *State) planReplaced(old, newcomer uint16) {
 	s.layout = s.narrowed(&p)
 	for i := range p.Moves {
 		if m := &p.Moves[i]; m.To == old && m.State != placement.MovePublished {
-			m.To = newcomer
+			m.To = replacement
 		}
 	}
 	p.Leaving = slices.DeleteFunc(slices.Clone(p.Leaving), func(num uint16) bool { return num == old })
@@ -396,7 +396,7 @@ func (s *State) planReplaced(old, newcomer uint16) {
 // the replacement drive becomes its destination. Otherwise the replacement drive becomes its
 // source, and the move starts over, because the swap has ended its epoch. Without
 // upgrade.ReturningMoves, such a move is dropped.
-func (s *State) planSwapped(was *placement.Layout, old, newcomer uint16, partitions []uint32) {
+func (s *State) planSwapped(was *placement.Layout, old, replacement uint16, partitions []uint32) {
 	if s.moves.plan == nil {
 		return
 	}
@@ -408,9 +408,9 @@ func (s *State) planSwapped(was *placement.Layout, old, newcomer uint16, partiti
 			changed = true
 			switch {
 			case m.State == placement.MovePublished:
-				m.To = newcomer
-			case s.Supports(upgrade.ReturningMoves) && m.To != newcomer:
-				m.From = newcomer
+				m.To = replacement
+			case s.Supports(upgrade.ReturningMoves) && m.To != replacement:
+				m.From = replacement
 				m.State = placement.MovePlanned
 			default:
 				p.Total--

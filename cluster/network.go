@@ -447,27 +447,27 @@ func (k *Control) waitFor(ctx context.Context, gen generationID, index uint64) e
 func (k *Control) copiesElsewhere(ctx context.Context, index uint64, online, have []uint16, enough func(have []uint16) bool) ([]uint16, bool) {
 	s := k.State()
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
-	var asking sync.WaitGroup
-	defer asking.Wait()
+	var queries sync.WaitGroup
+	defer queries.Wait()
 	defer cancel()
-	answers := make(chan []uint16, len(s.nodes))
+	replies := make(chan []uint16, len(s.nodes))
 	waiting := 0
 	for _, n := range s.nodes {
 		if n.ID == k.self() || !slices.ContainsFunc(s.DrivesOf(n.ID), func(d drive) bool { return slices.Contains(online, d.Num) }) {
 			continue
 		}
 		waiting++
-		asking.Go(func() {
+		queries.Go(func() {
 			r, err := k.call(ctx, n.ID, methodCopied, copiedRequest(s.gen.generationID, index), copyTimeout)
 			if err != nil {
-				answers <- nil
+				replies <- nil
 				return
 			}
-			answers <- r.drives
+			replies <- r.drives
 		})
 	}
 	for ; waiting > 0; waiting-- {
-		have = append(have, <-answers...)
+		have = append(have, <-replies...)
 		if enough(have) {
 			return have, true
 		}

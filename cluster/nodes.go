@@ -110,14 +110,14 @@ func (s *State) topDrive() uint16 {
 
 // applyNodes applies the node, drive and trust commands.
 func (s *State) applyNodes(next *State, c *command) (any, error) {
-	refuse := func(k errs.Kind, format string, args ...any) (any, error) {
+	reject := func(k errs.Kind, format string, args ...any) (any, error) {
 		return nil, errs.E("cluster.apply", k, fmt.Sprintf(format, args...))
 	}
 	at, known := s.searchNode(c.node.ID)
 	switch c.op {
 	case opBecomeCluster:
 		if len(s.nodes) > 0 && !known {
-			return refuse(errs.Exists, "these drives already belong to a cluster that does not include this node")
+			return reject(errs.Exists, "these drives already belong to a cluster that does not include this node")
 		}
 		zone := c.node.Zone
 		if known && s.nodes[at].ZoneSet {
@@ -129,15 +129,15 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		return nil, next.putNode(at, known, c)
 	case opPutNode:
 		if len(s.nodes) == 0 {
-			return refuse(errs.Precondition, "this server is standalone, not part of a cluster")
+			return reject(errs.Precondition, "this server is standalone, not part of a cluster")
 		}
 		if !known && len(s.nodes) == maxNodes {
-			return refuse(errs.Invalid, "a cluster can have at most %d nodes", maxNodes)
+			return reject(errs.Invalid, "a cluster can have at most %d nodes", maxNodes)
 		}
 		return nil, next.putNode(at, known, c)
 	case opSetZone:
 		if !known {
-			return refuse(errs.NotFound, "no such node")
+			return reject(errs.NotFound, "no such node")
 		}
 		n := s.nodes[at]
 		n.Zone, n.ZoneSet = c.node.Zone, true
@@ -146,7 +146,7 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		return nil, next.ownDrives(s.DrivesOf(n.ID), n.ID, n.Zone)
 	case opRemoveNode:
 		if drives := s.DrivesOf(c.node.ID); len(drives) > 0 {
-			return refuse(errs.Precondition, "the node still has %d drives in the layout", len(drives))
+			return reject(errs.Precondition, "the node still has %d drives in the layout", len(drives))
 		}
 		if known {
 			next.nodes = slices.Delete(slices.Clone(s.nodes), at, at+1)
@@ -154,7 +154,7 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		return nil, nil
 	case opAddDrives:
 		if !known {
-			return refuse(errs.NotFound, "no such node")
+			return reject(errs.NotFound, "no such node")
 		}
 		return s.addDrives(next, c)
 	}
@@ -162,7 +162,7 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		if c.epoch+1 == s.trustRevision && bytes.Equal(c.value, s.trust) {
 			return nil, nil
 		}
-		return refuse(errs.Stale, "the cluster's certificate and key data was modified concurrently: its revision is now %d, but the update expected %d", s.trustRevision, c.epoch)
+		return reject(errs.Stale, "the cluster's certificate and key data was modified concurrently: its revision is now %d, but the update expected %d", s.trustRevision, c.epoch)
 	}
 	next.trust, next.trustRevision = c.value, s.trustRevision+1
 	return nil, nil

@@ -70,18 +70,18 @@ func (s *State) startedMoves() map[uint32][]placement.Move {
 // each set, and these majorities intersect. The mover (the worker that carries out the change)
 // therefore obtains a floor above every ballot that earlier movers carried over.
 // docs/internals/protocol.md defines wedge, floor and ballot.
-func (s *State) redirectChange(begun []placement.Move, gone func(uint16) bool) (to *placement.Move, ends bool) {
+func (s *State) redirectChange(begun []placement.Move, isRemoved func(uint16) bool) (to *placement.Move, ends bool) {
 	l := s.layout
 	g := l.Group(begun[0].Partition)
 	left, lost := 0, -1
 	for pos, num := range g.Drives {
-		if !gone(num) {
+		if !isRemoved(num) {
 			left++
 		} else if lost < 0 {
 			lost = pos
 		}
 	}
-	dead := !begun[0].Joins() && gone(begun[0].From)
+	dead := !begun[0].Joins() && isRemoved(begun[0].From)
 	if lost < 0 || reconfig.Ends(g.Quorum, l.Next(begun).Quorum, left, dead) {
 		return nil, true
 	}
@@ -90,7 +90,7 @@ func (s *State) redirectChange(begun []placement.Move, gone func(uint16) bool) (
 	}
 	to = &placement.Move{Partition: g.Partition, Position: lost, From: g.Drives[lost]}
 	for _, m := range begun {
-		if to.To == 0 && !gone(m.To) && !l.TakesBack(m) {
+		if to.To == 0 && !isRemoved(m.To) && !l.TakesBack(m) {
 			to.To = m.To
 		}
 	}
@@ -113,7 +113,7 @@ func (s *State) redirectChange(begun []placement.Move, gone func(uint16) bool) (
 // With upgrade.ReturningMoves, a successor can be the move's own source drive; see takeback.go.
 func (s *State) forceRemove(next *State, c *command) (any, error) {
 	const op = "cluster.GiveUp"
-	refuse := func(k errs.Kind, format string, args ...any) (any, error) {
+	reject := func(k errs.Kind, format string, args ...any) (any, error) {
 		return nil, errs.E(op, k, fmt.Sprintf(format, args...))
 	}
 	var drives []uint16 // the drives that are not retired yet
@@ -121,12 +121,12 @@ func (s *State) forceRemove(next *State, c *command) (any, error) {
 		if s.Retired(num) {
 			if s.replaced(num) &&
 				!slices.ContainsFunc(s.replacements, func(r Replacement) bool { return r.Old == num && slices.Contains(c.move.leaving, r.New) }) {
-				return refuse(errs.Invalid, "drive %d is being replaced", num)
+				return reject(errs.Invalid, "drive %d is being replaced", num)
 			}
 			continue
 		}
 		if _, ok := s.layout.Drive(num); !ok {
-			return refuse(errs.NotFound, "drive %d is not in the layout", num)
+			return reject(errs.NotFound, "drive %d is not in the layout", num)
 		}
 		drives = append(drives, num)
 	}
@@ -134,19 +134,19 @@ func (s *State) forceRemove(next *State, c *command) (any, error) {
 		return nil, nil // A retry after a lost response.
 	}
 	if left := len(s.unretiredDrives()) - len(drives); left < s.layout.N() {
-		return refuse(errs.Precondition, "erasure profile %s requires %d drives, but only %d would remain", s.layout.Profile(), s.layout.N(), left)
+		return reject(errs.Precondition, "erasure profile %s requires %d drives, but only %d would remain", s.layout.Profile(), s.layout.N(), left)
 	}
 	switch x := s.LossesOf(drives); {
 	case s.Supports(upgrade.LostPartitions): // Such partitions wait until the loss is accepted.
 	case len(x.Stuck) > 0:
-		return refuse(errs.Precondition, "%d partitions would have too few drives left to rebuild their metadata", len(x.Stuck))
+		return reject(errs.Precondition, "%d partitions would have too few drives left to rebuild their metadata", len(x.Stuck))
 	case len(x.Begun) > 0:
-		return refuse(errs.Precondition, "%d partitions are switching to new drives, and the switch needs the drives that you want to remove", len(x.Begun))
+		return reject(errs.Precondition, "%d partitions are switching to new drives, and the switch needs the drives that you want to remove", len(x.Begun))
 	}
-	gone := s.without(drives)
+	isRemoved := s.without(drives)
 	abandons := s.Abandons(drives) && s.Supports(upgrade.LostPartitions)
 	if list := s.interruptedReplacements(drives); len(list) > 0 && !abandons {
-		p, err := s.takenOver(list, gone, c)
+		p, err := s.takenOver(list, isRemoved, c)
 		if err != nil {
 			return nil, errs.Wrap(op, err)
 		}
@@ -161,10 +161,10 @@ func (s *State) forceRemove(next *State, c *command) (any, error) {
 			}
 		} else {
 			var err error
-			if p.Moves, err = s.redirectMoves(&p, gone, c.move.moves); err != nil {
+			if p.Moves, err = s.redirectMoves(&p, isRemoved, c.move.moves); err != nil {
 				return nil, errs.Wrap(op, err)
 			}
-			if p.Moves, err = s.withSuccessions(&p, gone, c.move.moves); err != nil {
+			if p.Moves, err = s.withSuccessions(&p, isRemoved, c.move.moves); err != nil {
 				return nil, errs.Wrap(op, err)
 			}
 			s.wholeJoins(&p)
@@ -182,7 +182,7 @@ func (s *State) forceRemove(next *State, c *command) (any, error) {
 		}
 	}
 	// Cancel replacements whose destination is removed. Their source drives stay retired.
-	next.replacements = slices.DeleteFunc(slices.Clone(s.replacements), func(r Replacement) bool { return gone(r.New) })
+	next.replacements = slices.DeleteFunc(slices.Clone(s.replacements), func(r Replacement) bool { return isRemoved(r.New) })
 	for _, num := range drives {
 		next.retire(num) // the commit point: the drives are never used again
 	}
@@ -191,27 +191,27 @@ func (s *State) forceRemove(next *State, c *command) (any, error) {
 
 // redirectMoves returns the moves of the open plan after redirecting those that cannot finish
 // without the force-removed drives.
-func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
+func (s *State) redirectMoves(p *MovePlan, isRemoved func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
 	const op = "cluster.turn"
-	lost := func(num uint16) bool { return num != 0 && (gone(num) || s.Retired(num)) }
-	begun, turned := s.startedMoves(), make(map[uint32]*placement.Move)
+	lost := func(num uint16) bool { return num != 0 && (isRemoved(num) || s.Retired(num)) }
+	begun, redirected := s.startedMoves(), make(map[uint32]*placement.Move)
 	for partition, list := range begun {
 		if x, _ := s.redirectChange(list, lost); x != nil {
-			turned[partition] = x
+			redirected[partition] = x
 		}
 	}
-	if len(turned) == 0 {
+	if len(redirected) == 0 {
 		return p.Moves, nil
 	}
 	for _, x := range successors {
-		if m := turned[x.Partition]; m != nil && m.Position == x.Position && m.From == x.From {
+		if m := redirected[x.Partition]; m != nil && m.Position == x.Position && m.From == x.From {
 			m.To = x.To
 		}
 	}
 	var list []placement.PlannedMove
 	done := make(map[uint32]bool)
 	for _, m := range p.Moves {
-		x := turned[m.Partition]
+		x := redirected[m.Partition]
 		switch {
 		case x == nil || m.State == placement.MovePlanned && m.Position != x.Position:
 			list = append(list, m)
@@ -230,11 +230,11 @@ func (s *State) redirectMoves(p *MovePlan, gone func(uint16) bool, successors []
 			p.Total--
 		}
 	}
-	for _, partition := range slices.Sorted(maps.Keys(turned)) {
-		x, g := turned[partition], s.layout.Group(partition)
-		named := func(m placement.PlannedMove) bool { return m.Partition == partition && m.To == x.To && m.Move != *x }
+	for _, partition := range slices.Sorted(maps.Keys(redirected)) {
+		x, g := redirected[partition], s.layout.Group(partition)
+		isPlanned := func(m placement.PlannedMove) bool { return m.Partition == partition && m.To == x.To && m.Move != *x }
 		_, ok := s.layout.Drive(x.To)
-		if !ok || lost(x.To) || s.isJoining(x.To) || slices.Contains(p.Leaving, x.To) || slices.ContainsFunc(list, named) || s.layout.MayMove(*x) != nil {
+		if !ok || lost(x.To) || s.isJoining(x.To) || slices.Contains(p.Leaving, x.To) || slices.ContainsFunc(list, isPlanned) || s.layout.MayMove(*x) != nil {
 			return nil, errs.E(op, errs.Stale,
 				fmt.Sprintf("cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
 					x.Position, partition, x.From, x.To))
@@ -304,18 +304,18 @@ func (s *State) Abandoned() []uint64 { return s.moves.abandoned }
 // force-removed. Partition members may already be wedged (blocked) for the replacement's membership
 // change, and they identify that change only by its number. The plan therefore reuses the
 // replacement's ID, with a higher term. All of its moves count as started.
-func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command) (*MovePlan, error) {
+func (s *State) takenOver(list []Replacement, isRemoved func(uint16) bool, c *command) (*MovePlan, error) {
 	const op = "cluster.takenOver"
-	refuse := func(k errs.Kind, format string, args ...any) (*MovePlan, error) {
+	reject := func(k errs.Kind, format string, args ...any) (*MovePlan, error) {
 		return nil, errs.E(op, k, fmt.Sprintf(format, args...))
 	}
 	r := list[0]
 	switch {
 	case len(list) > 1:
-		return refuse(errs.Precondition, "drives %d and %d are both new drives in unfinished replacements; "+
+		return reject(errs.Precondition, "drives %d and %d are both new drives in unfinished replacements; "+
 			"force-remove them one at a time, so that no partition stays blocked", r.New, list[1].New)
 	case s.moves.plan != nil:
-		return refuse(
+		return reject(
 			errs.Precondition,
 			"drive %d was replacing drive %d, and some partitions might be blocked until that replacement finishes; "+
 				"revert plan %d first, and wait for its running moves to finish",
@@ -329,18 +329,18 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 		to[slot{m.Partition, m.Position}] = m.To
 	}
 	p := &MovePlan{ID: r.ID, Term: r.Term + 1, Layout: s.layout.Number(), Begun: c.time}
-	lost := func(num uint16) bool { return gone(num) || s.Retired(num) }
+	lost := func(num uint16) bool { return isRemoved(num) || s.Retired(num) }
 	for _, partition := range s.layout.PartitionsOf(r.Old) {
 		g := s.layout.Group(partition)
 		m := placement.Move{Partition: partition, Position: g.Position(r.Old), From: r.Old}
 		m.To = to[slot{m.Partition, m.Position}]
 		if _, ok := s.layout.Drive(m.To); !ok || lost(m.To) || s.isJoining(m.To) || s.layout.MayMove(m) != nil {
-			return refuse(errs.Stale, "cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
+			return reject(errs.Stale, "cannot move shard %d of partition %d from drive %d to drive %d; a different destination drive is needed",
 				m.Position, partition, m.From, m.To)
 		}
 		left := Survivors(g, lost)
 		if !s.Supports(upgrade.LostPartitions) && !reconfig.Ends(g.Quorum, s.layout.Next([]placement.Move{m}).Quorum, left, true) {
-			return refuse(errs.Precondition, "partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition)
+			return reject(errs.Precondition, "partition %d is switching to new drives, and the switch needs the drives that you want to remove", partition)
 		}
 		p.Moves = append(p.Moves, placement.PlannedMove{Move: m, State: placement.MoveBegun})
 	}
@@ -352,7 +352,7 @@ func (s *State) takenOver(list []Replacement, gone func(uint16) bool, c *command
 // drive is either dropped or given a new destination (a successor) from the last argument. It
 // applies only without upgrade.ReturningMoves, and must not change, because older builds apply it
 // too.
-func (s *State) withSuccessions(p *MovePlan, gone func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
+func (s *State) withSuccessions(p *MovePlan, isRemoved func(uint16) bool, successors []placement.Move) ([]placement.PlannedMove, error) {
 	to := make(map[slot]uint16)
 	for _, m := range successors {
 		to[slot{m.Partition, m.Position}] = m.To
@@ -364,12 +364,12 @@ func (s *State) withSuccessions(p *MovePlan, gone func(uint16) bool, successors 
 	taken := make(map[role]bool) // destinations already assigned to each partition
 	var list, first []placement.PlannedMove
 	for _, m := range p.Moves {
-		if !gone(m.To) {
+		if !isRemoved(m.To) {
 			taken[role{m.Partition, m.To}] = true
 		}
 	}
 	for _, m := range p.Moves {
-		if !gone(m.To) {
+		if !isRemoved(m.To) {
 			list = append(list, m)
 			continue
 		}
@@ -384,19 +384,19 @@ func (s *State) withSuccessions(p *MovePlan, gone func(uint16) bool, successors 
 			p.Done++
 			continue
 		}
-		newcomer := to[slot{m.Partition, m.Position}]
-		switch _, ok := s.layout.Drive(newcomer); {
-		case !ok || gone(newcomer) || s.Retired(newcomer) || s.isJoining(newcomer) || taken[role{m.Partition, newcomer}] || slices.Contains(p.Leaving, newcomer):
+		destination := to[slot{m.Partition, m.Position}]
+		switch _, ok := s.layout.Drive(destination); {
+		case !ok || isRemoved(destination) || s.Retired(destination) || s.isJoining(destination) || taken[role{m.Partition, destination}] || slices.Contains(p.Leaving, destination):
 			return nil, errs.E("cluster.succeed", errs.Stale,
-				fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d", m.Position, m.Partition, m.To, newcomer))
+				fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d", m.Position, m.Partition, m.To, destination))
 		case m.State != placement.MovePublished:
-			m.To = newcomer
+			m.To = destination
 			if err := s.mayMove(m.Move); err != nil {
 				return nil, errs.As("cluster.succeed", errs.Stale, err)
 			}
 			list = append(list, m)
 		default:
-			x := placement.Move{Partition: m.Partition, Position: m.Position, From: m.To, To: newcomer}
+			x := placement.Move{Partition: m.Partition, Position: m.Position, From: m.To, To: destination}
 			if _, err := s.layout.Swap(x.From, x.To, []uint32{x.Partition}); err != nil {
 				return nil, errs.As("cluster.succeed", errs.Stale, err)
 			}
@@ -405,7 +405,7 @@ func (s *State) withSuccessions(p *MovePlan, gone func(uint16) bool, successors 
 			first, list = append(first, placement.PlannedMove{Move: x}), append(list, m)
 			p.Total++
 		}
-		taken[role{m.Partition, newcomer}] = true
+		taken[role{m.Partition, destination}] = true
 	}
 	return append(first, list...), nil
 }
@@ -488,7 +488,7 @@ func (s *State) NeedsReturningMoves(drives []uint16, usable func(num uint16) boo
 
 // successors implements Successors. If mayReturn is set, it follows the rules of State.reroute.
 func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayReturn bool) ([]placement.Move, error) {
-	plan, gone := s.moves.plan, s.without(drives)
+	plan, isRemoved := s.moves.plan, s.without(drives)
 	if plan == nil {
 		plan = new(MovePlan)
 	}
@@ -497,7 +497,7 @@ func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayRet
 		leaving = s.LeavingAfter(drives)
 	}
 	c := s.newChooser(func(num uint16) bool {
-		return !s.Retired(num) && !gone(num) && !s.isJoining(num) && !slices.Contains(leaving, num) && usable(num)
+		return !s.Retired(num) && !isRemoved(num) && !s.isJoining(num) && !slices.Contains(leaving, num) && usable(num)
 	})
 	for _, m := range plan.Moves {
 		if !mayReturn || !s.droppable(m) {
@@ -516,13 +516,13 @@ func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayRet
 			list = append(list, m)
 		}
 	}
-	turned, begun := make(map[uint32]bool), s.startedMoves()
+	redirected, begun := make(map[uint32]bool), s.startedMoves()
 	for _, partition := range slices.Sorted(maps.Keys(begun)) {
-		x, _ := s.redirectChange(begun[partition], func(num uint16) bool { return num != 0 && (gone(num) || s.Retired(num)) })
+		x, _ := s.redirectChange(begun[partition], func(num uint16) bool { return num != 0 && (isRemoved(num) || s.Retired(num)) })
 		if x == nil {
 			continue
 		}
-		turned[partition] = true
+		redirected[partition] = true
 		if x.To == 0 {
 			var err error
 			if x.To, err = c.choose(partition, x.Position, x.From); err != nil {
@@ -532,11 +532,11 @@ func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayRet
 		list = append(list, *x)
 	}
 	if mayReturn {
-		more, err := s.chooseReroutes(plan, c, gone, turned)
+		more, err := s.chooseReroutes(plan, c, isRemoved, redirected)
 		return append(list, more...), err
 	}
 	for _, m := range plan.Moves {
-		if !gone(m.To) || s.droppable(m) || m.State == placement.MovePublished && m.Joins() || m.State == placement.MoveBegun && turned[m.Partition] {
+		if !isRemoved(m.To) || s.droppable(m) || m.State == placement.MovePublished && m.Joins() || m.State == placement.MoveBegun && redirected[m.Partition] {
 			continue
 		}
 		to, err := c.choose(m.Partition, m.Position, m.To)
@@ -554,17 +554,17 @@ func (s *State) successors(drives []uint16, usable func(num uint16) bool, mayRet
 
 // chooser picks destination drives for slots.
 type chooser struct {
-	l      *placement.Layout
-	may    func(num uint16) bool
-	places map[uint16]int
-	taken  map[uint32][]uint16 // incoming drives, by partition
+	l          *placement.Layout
+	may        func(num uint16) bool
+	slotCounts map[uint16]int
+	taken      map[uint32][]uint16 // incoming drives, by partition
 }
 
 func (s *State) newChooser(may func(num uint16) bool) *chooser {
-	c := &chooser{l: s.layout, may: may, places: make(map[uint16]int), taken: make(map[uint32][]uint16)}
+	c := &chooser{l: s.layout, may: may, slotCounts: make(map[uint16]int), taken: make(map[uint32][]uint16)}
 	for p := range c.l.Partitions() {
 		for _, num := range c.l.Group(p).Drives {
-			c.places[num]++
+			c.slotCounts[num]++
 		}
 	}
 	return c
@@ -572,7 +572,7 @@ func (s *State) newChooser(may func(num uint16) bool) *chooser {
 
 // choose returns a destination drive for one slot (position) of a partition. The last argument is
 // the drive that the result replaces; it is used only in the error message.
-func (c *chooser) choose(partition uint32, position int, instead uint16) (uint16, error) {
+func (c *chooser) choose(partition uint32, position int, replaced uint16) (uint16, error) {
 	g := c.l.Group(partition)
 	others := slices.Concat(g.Drives, g.Former, c.taken[partition])
 	// near scores how many other members share a failure domain with d. Exceeding the parity count
@@ -600,15 +600,15 @@ func (c *chooser) choose(partition uint32, position int, instead uint16) (uint16
 		if slices.Contains(others, d.Num) || !c.may(d.Num) {
 			continue
 		}
-		if a, b := near(d), near(best); best.Num == 0 || a < b || a == b && fuller(c.places[best.Num], best, c.places[d.Num], d) {
+		if a, b := near(d), near(best); best.Num == 0 || a < b || a == b && fuller(c.slotCounts[best.Num], best, c.slotCounts[d.Num], d) {
 			best = d
 		}
 	}
 	if best.Num == 0 {
 		return 0, errs.E("cluster.Successors", errs.Invalid,
-			fmt.Sprintf("no drive can take over shard %d of partition %d from drive %d", position, partition, instead))
+			fmt.Sprintf("no drive can take over shard %d of partition %d from drive %d", position, partition, replaced))
 	}
-	c.places[best.Num]++
+	c.slotCounts[best.Num]++
 	c.taken[partition] = append(c.taken[partition], best.Num)
 	return best.Num, nil
 }

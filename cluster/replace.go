@@ -144,7 +144,7 @@ func (s *State) applyReplace(next *State, c *command) (any, error) {
 // If the retired drive was itself the destination of an unfinished replacement, the new drive
 // inherits that replacement, and takes the remaining slots directly.
 func (s *State) beginReplace(next *State, c *command) (any, error) {
-	refuse := func(k errs.Kind, format string, args ...any) (any, error) {
+	reject := func(k errs.Kind, format string, args ...any) (any, error) {
 		return nil, errs.E("cluster.apply", k, fmt.Sprintf(format, args...))
 	}
 	d := c.drive
@@ -159,23 +159,23 @@ func (s *State) beginReplace(next *State, c *command) (any, error) {
 	old, ok := s.layout.Drive(c.old)
 	switch {
 	case !ok:
-		return refuse(errs.NotFound, "drive %d is not in the layout", c.old)
+		return reject(errs.NotFound, "drive %d is not in the layout", c.old)
 	case s.Retired(c.old):
 		// The drive is not being replaced, or the loop above would have returned.
-		return refuse(errs.Invalid, "drive %d is retired", c.old)
+		return reject(errs.Invalid, "drive %d is retired", c.old)
 	case d.Num != 0 || d.ID == [16]byte{}:
-		return refuse(errs.Invalid, "a new drive must have an ID, and must not have a drive number yet")
+		return reject(errs.Invalid, "a new drive must have an ID, and must not have a drive number yet")
 	case d.Node != [16]byte{} && d.Node != old.Node:
-		return refuse(errs.Invalid, "a replacement drive must be on the same node as the drive that it replaces")
+		return reject(errs.Invalid, "a replacement drive must be on the same node as the drive that it replaces")
 	}
-	if stand := s.ChangesThatNeed(c.old); stand > 0 {
-		return refuse(errs.Precondition, "cannot replace the drive yet: %d partitions are switching to new drives, and need drive %d to finish; "+
-			"if the drive is dead, force-remove it instead with `ostraka admin drive drain %d --dead`", stand, c.old, c.old)
+	if blocked := s.ChangesThatNeed(c.old); blocked > 0 {
+		return reject(errs.Precondition, "cannot replace the drive yet: %d partitions are switching to new drives, and need drive %d to finish; "+
+			"if the drive is dead, force-remove it instead with `ostraka admin drive drain %d --dead`", blocked, c.old, c.old)
 	}
 	d.Node, d.Zone, d.Class = old.Node, old.Zone, old.Class
 	top := s.topDrive()
 	if top == ^uint16(0) {
-		return refuse(errs.Invalid, "cannot add a drive: all drive numbers have been used")
+		return reject(errs.Invalid, "cannot add a drive: all drive numbers have been used")
 	}
 	d.Num = top + 1
 	l, err := s.layout.WithDrive(d)

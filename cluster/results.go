@@ -49,9 +49,9 @@ func (r retainedResults) with(id changeID, index uint64, result []byte) retained
 	r.byIndex, _, _ = r.byIndex.Insert(key, id)
 	if r.byIndex.Len() > maxRetainedResults {
 		oldest, was, _ := r.byIndex.Root().Minimum()
-		gone := was.(changeID)
+		evicted := was.(changeID)
 		r.byIndex, _, _ = r.byIndex.Delete(oldest)
-		r.byID, _, _ = r.byID.Delete(gone[:])
+		r.byID, _, _ = r.byID.Delete(evicted[:])
 	}
 	return r
 }
@@ -90,12 +90,12 @@ func (s *State) applyOnce(index uint64, c *command) (*State, any) {
 	}
 	next, result := s.apply(index, c)
 	if next.Initialized() {
-		kept := result
+		retained := result
 		if b, ok := result.(bucket.Bucket); ok {
 			b.Config = nil
-			kept = b
+			retained = b
 		}
-		next.recent = next.recent.with(c.change, index, encodeResult(kept))
+		next.recent = next.recent.with(c.change, index, encodeResult(retained))
 	}
 	return next, result
 }
@@ -148,11 +148,11 @@ func decodeResult(b []byte) (any, error) {
 	case resultEncoded:
 		return encoded(bytes.Clone(b)), nil
 	case resultError:
-		refused, err := decodeRejection(b)
+		rejection, err := decodeRejection(b)
 		if err != nil {
 			return nil, err
 		}
-		return refused, nil
+		return rejection, nil
 	}
 	return nil, errs.E("cluster.decode", errs.Unsupported, "decoding the control plane's response requires a newer version of Ostraka")
 }
@@ -176,7 +176,7 @@ func appendRejection(b []byte, err error) []byte {
 	return b
 }
 
-func decodeRejection(b []byte) (refused, err error) {
+func decodeRejection(b []byte) (rejection, err error) {
 	e := &errs.Error{Op: "cluster.apply"}
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
@@ -191,20 +191,20 @@ func decodeRejection(b []byte) (refused, err error) {
 		case 4:
 			var was bucket.Bucket
 			was, err = decodeBucket(f.bytes)
-			refused = &existsError{was}
+			rejection = &existsError{was}
 		case 5:
 			var r Replacement
 			r, err = decodeReplacement(f.bytes)
-			refused = &replacingError{r}
+			rejection = &replacingError{r}
 		default:
 			return false, nil
 		}
 		return true, err
 	})
-	if refused == nil {
-		refused = e
+	if rejection == nil {
+		rejection = e
 	}
-	return refused, err
+	return rejection, err
 }
 
 func appendRetainedResults(b []byte, id changeID, index uint64, result []byte) []byte {
@@ -230,10 +230,10 @@ func (r retainedResults) decodeOne(b []byte) (retainedResults, error) {
 		}
 		return true, err
 	})
-	if _, twice := r.find(id); err == nil && (twice || id == (changeID{}) || r.byIndex.Len() == maxRetainedResults) {
+	if _, duplicate := r.find(id); err == nil && (duplicate || id == (changeID{}) || r.byIndex.Len() == maxRetainedResults) {
 		err = errMalformed()
 	}
-	if _, twice := r.byIndex.Get(idKey(index)); err == nil && twice {
+	if _, duplicate := r.byIndex.Get(idKey(index)); err == nil && duplicate {
 		err = errMalformed()
 	}
 	if err == nil {

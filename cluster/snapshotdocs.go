@@ -70,15 +70,15 @@ func writeAllDocuments(b *metadata.Batch, docs documents) {
 // nextDocuments adds to b the rows for a snapshot at index, writing only the differences from the
 // previous snapshot. If the new snapshot does not descend from the previous one, it returns false
 // and b must be discarded.
-func nextDocuments(b *metadata.Batch, former documents, formerIndex uint64, docs documents, index uint64) bool {
-	ok := formerIndex < index
-	docs.changed(former, func(name []byte, _, is *Document) {
+func nextDocuments(b *metadata.Batch, previous documents, previousIndex uint64, docs documents, index uint64) bool {
+	ok := previousIndex < index
+	docs.changed(previous, func(name []byte, _, is *Document) {
 		if is == nil {
 			k := versionKey(name, index)
 			b.Set(k, withSum(k, nil))
 			return
 		}
-		ok = ok && is.Revision > formerIndex && is.Revision <= index
+		ok = ok && is.Revision > previousIndex && is.Revision <= index
 		setVersion(b, name, is)
 	})
 	return ok

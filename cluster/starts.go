@@ -153,9 +153,9 @@ func (k *Control) ClaimStart(ctx context.Context) error {
 		return nil
 	}
 	// heard is the sequence number of the last report from the node's previous process.
-	var heard uint64
-	for led := time.Now(); ; {
-		done, err := k.claimOnce(ctx, &heard)
+	var lastReportSeq uint64
+	for lastHadLeader := time.Now(); ; {
+		done, err := k.claimOnce(ctx, &lastReportSeq)
 		if errs.Is(err, errs.Denied) {
 			if _, _, err := k.queryRunStatus(ctx, 0, true); err != nil {
 				k.log.Debug("this node's startup was rejected, but the other nodes could not be notified", "err", err)
@@ -170,15 +170,15 @@ func (k *Control) ClaimStart(ctx context.Context) error {
 			k.log.Debug("failed to register this startup with the control plane; will retry", "err", err)
 		}
 		if !errs.Is(err, errs.Unavailable) {
-			led = time.Now()
+			lastHadLeader = time.Now()
 		}
-		switch without := time.Since(led); {
+		switch without := time.Since(lastHadLeader); {
 		case len(k.State().nodes) <= 1:
 			k.startWaitingVoters()
 			return nil
-		case k.awaitsStartNumber.Load() && (without >= electsAfter || len(k.somePeers()) == 0):
+		case k.awaitsStartNumber.Load() && (without >= electsAfter || len(k.peersToQuery()) == 0):
 			k.startWaitingVoters() // An election may need this node's votes.
-			led = time.Now()
+			lastHadLeader = time.Now()
 		case !k.awaitsStartNumber.Load() && without >= leaderless:
 			return errNoNumber()
 		}
@@ -223,7 +223,7 @@ func errNoNumber() error {
 // claimOnce makes one attempt to register this process start (see ClaimStart). It writes the token
 // to the drives before it submits the change. If the outcome of the change is unknown, the next
 // attempt finds the token there.
-func (k *Control) claimOnce(ctx context.Context, heard *uint64) (done bool, err error) {
+func (k *Control) claimOnce(ctx context.Context, lastReportSeq *uint64) (done bool, err error) {
 	const op = "cluster.ClaimStart"
 	behind := k.refreshBeforeClaim(ctx) // Even a stale state may be enough to reject the start.
 	last, revision, err := k.State().lastStartOf(k.self())
@@ -240,14 +240,14 @@ func (k *Control) claimOnce(ctx context.Context, heard *uint64) (done bool, err 
 			"Do not serve from them. If the newer drives are permanently lost, run `ostraka admin node readmit` on another node to accept these drives", k.self(), last.number))
 	}
 	if revision != 0 && !last.over {
-		seq, lately, err := k.queryRunStatus(ctx, last.run, false)
+		seq, mayBeAlive, err := k.queryRunStatus(ctx, last.run, false)
 		if err != nil {
 			return false, err
 		}
-		if *heard != 0 && seq > *heard {
+		if *lastReportSeq != 0 && seq > *lastReportSeq {
 			return false, errs.E(op, errs.Denied, fmt.Sprintf("node %s is already running elsewhere (startup number %d); these drives are a copy of its drives and will not be used", k.self(), last.number))
 		}
-		if *heard = seq; lately {
+		if *lastReportSeq = seq; mayBeAlive {
 			// The node's previous process reported recently. Wait until it either times out or
 			// reports again.
 			return false, nil
@@ -299,20 +299,20 @@ func (k *Control) refreshBeforeClaim(ctx context.Context) error {
 // discoverLeader queries other nodes for the leader, and adopts their states if they are newer.
 func (k *Control) discoverLeader(ctx context.Context) {
 	own := appendGenerationID(nil, k.State().gen.generationID)
-	var asking sync.WaitGroup
-	for _, node := range k.somePeers() {
-		asking.Go(func() {
+	var queries sync.WaitGroup
+	for _, node := range k.peersToQuery() {
+		queries.Go(func() {
 			r, err := k.call(ctx, node, methodHello, own, callTimeout/2)
 			if err == nil && r.index > k.State().Applied {
 				k.pullState(ctx, node)
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 }
 
-// somePeers returns up to maxPeersQueried peers.
-func (k *Control) somePeers() []disk.ID {
+// peersToQuery returns up to maxPeersQueried peers.
+func (k *Control) peersToQuery() []disk.ID {
 	list := k.peers()
 	return list[:min(len(list), maxPeersQueried)]
 }
@@ -402,13 +402,13 @@ func (k *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64
 		node, ok := s.NodeOfDrive(num)
 		return s.Retired(num) || ok && node != k.self()
 	})
-	rose := false
+	increased := false
 	for num, c := range ceilings {
 		if c > g.ceilings[num] && !s.Retired(num) {
-			g.ceilings[num], rose = c, true
+			g.ceilings[num], increased = c, true
 		}
 	}
-	if !rose {
+	if !increased {
 		return nil
 	}
 	_, err = k.PutDocument(ctx, Document{Collection: startsCollection, Key: k.self().String(), Revision: revision, Value: g.encode()})
@@ -460,15 +460,15 @@ func (k *Control) deleteStartRecords(ctx context.Context, node disk.ID) {
 // that the control plane has, whether or not the request succeeded.
 type driveStartRecord struct {
 	number, token uint64
-	// tokens used to request the next number; only the last maxAsks are stored
+	// tokens used to request the next number; only the last maxRequestTokens are stored
 	next []uint64
 }
 
-const maxAsks = 16
+const maxRequestTokens = 16
 
 func (h driveStartRecord) encode() []byte {
 	b := fields.AppendUint(fields.AppendUint(nil, 1, h.number), 2, h.token)
-	for _, token := range h.next[max(0, len(h.next)-maxAsks):] {
+	for _, token := range h.next[max(0, len(h.next)-maxRequestTokens):] {
 		b = fields.AppendUint(b, 3, token)
 	}
 	return b
@@ -614,7 +614,7 @@ func (k *Control) isDuplicateRun(s *State, node disk.ID, run uint64) bool {
 // runStatus looks up one process of a node. It returns the sequence number of that process's last
 // report to this leader, and whether the process may still be alive. A new leader assumes that
 // every process is alive until all nodes have had time to report.
-func (k *Control) runStatus(node disk.ID, start uint64) (seq uint64, lately bool) {
+func (k *Control) runStatus(node disk.ID, start uint64) (seq uint64, mayBeAlive bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	h := k.reportingRuns[runOf{node, start}]
@@ -623,13 +623,13 @@ func (k *Control) runStatus(node disk.ID, start uint64) (seq uint64, lately bool
 
 // runStatusRequest asks the leader whether a certain process of a node is still reporting.
 type runStatusRequest struct {
-	start   uint64
-	refused bool    // Record that this start was rejected.
-	node    disk.ID // Zero means the sender.
+	start    uint64
+	rejected bool    // Record that this start was rejected.
+	node     disk.ID // Zero means the sender.
 }
 
 func (q runStatusRequest) encode() []byte {
-	b := fields.AppendBool(fields.AppendUint(nil, 1, q.start), 2, q.refused)
+	b := fields.AppendBool(fields.AppendUint(nil, 1, q.start), 2, q.rejected)
 	if q.node != (disk.ID{}) {
 		b = fields.AppendBytes(b, 3, q.node[:])
 	}
@@ -639,18 +639,18 @@ func (q runStatusRequest) encode() []byte {
 // queryRunStatus asks the leader whether another process of this node is still reporting. It
 // returns the leader's result of runStatus. If this node is a clone of the leader and shares its
 // ID, other nodes relay the query.
-func (k *Control) queryRunStatus(ctx context.Context, start uint64, refused bool) (seq uint64, lately bool, err error) {
-	q := runStatusRequest{start: start, refused: refused}
+func (k *Control) queryRunStatus(ctx context.Context, start uint64, rejected bool) (seq uint64, mayBeAlive bool, err error) {
+	q := runStatusRequest{start: start, rejected: rejected}
 	if k.leader() != nil {
 		r := new(reply)
 		k.replyRunStatus(k.self(), q, r)
 		return r.index, r.known, nil
 	}
-	ask := k.somePeers()
+	targets := k.peersToQuery()
 	if node := k.leaderNode(); node != (disk.ID{}) && node != k.self() {
-		ask = []disk.ID{node}
+		targets = []disk.ID{node}
 	}
-	for _, node := range ask {
+	for _, node := range targets {
 		r, failed := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout)
 		if failed == nil && len(r.result) > 0 {
 			return r.index, r.known, nil
@@ -670,7 +670,7 @@ func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []b
 		case 1:
 			q.start = f.u
 		case 2:
-			q.refused = f.u != 0
+			q.rejected = f.u != 0
 		case 3:
 			if copy(q.node[:], f.bytes) != len(q.node) {
 				return true, errMalformed()
@@ -696,8 +696,8 @@ func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []b
 		return nil // The query was already relayed, or there is no leader.
 	}
 	q.node = from
-	if answer, err := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout/2); err == nil {
-		r.index, r.known, r.result = answer.index, answer.known, answer.result
+	if response, err := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout/2); err == nil {
+		r.index, r.known, r.result = response.index, response.known, response.result
 	}
 	return nil
 }
@@ -706,7 +706,7 @@ func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []b
 func (k *Control) replyRunStatus(node disk.ID, q runStatusRequest, r *reply) {
 	r.index, r.known = k.runStatus(node, q.start)
 	r.result = []byte{1} // marks the reply as coming from the leader
-	if q.refused {
+	if q.rejected {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if !k.closed {

@@ -81,12 +81,12 @@ func (s *State) unretiredDrives() (nums []uint16) {
 }
 
 // Bucket returns the bucket with the given name.
-func (s *State) Bucket(name string) (bucket.Bucket, bool) { return deref(s.named(name)) }
+func (s *State) Bucket(name string) (bucket.Bucket, bool) { return deref(s.bucketByName(name)) }
 
 // BucketByID returns the bucket with the given ID.
 func (s *State) BucketByID(id uint64) (bucket.Bucket, bool) { return deref(s.numbered(id)) }
 
-func (s *State) named(name string) *bucket.Bucket {
+func (s *State) bucketByName(name string) *bucket.Bucket {
 	b, _ := s.byName.Get([]byte(name))
 	x, _ := b.(*bucket.Bucket)
 	return x
@@ -139,9 +139,9 @@ func (s *State) RootKey() (AccessKey, bool) {
 func (s *State) apply(index uint64, c *command) (*State, any) {
 	next := *s
 	next.Applied = index
-	refuse := func(k errs.Kind, msg string) (*State, any) { return &next, errs.E("cluster.apply", k, msg) }
+	reject := func(k errs.Kind, msg string) (*State, any) { return &next, errs.E("cluster.apply", k, msg) }
 	if !s.Initialized() && c.op != opInit {
-		return refuse(errs.Unavailable, "the cluster has not been initialized yet")
+		return reject(errs.Unavailable, "the cluster has not been initialized yet")
 	}
 	switch c.op {
 	case opInit:
@@ -163,9 +163,9 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		return &next, result
 	case opCreateBucket:
 		if s.expects.Nodes > 0 {
-			return refuse(errs.Unavailable, s.expects.waiting())
+			return reject(errs.Unavailable, s.expects.waiting())
 		}
-		if b := s.named(c.bucket.Name); b != nil {
+		if b := s.bucketByName(c.bucket.Name); b != nil {
 			return &next, &existsError{*b}
 		}
 		b := c.bucket
@@ -215,7 +215,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 	}
 	was := s.numbered(c.id)
 	if was == nil {
-		return refuse(errs.NotFound, "no such bucket")
+		return reject(errs.NotFound, "no such bucket")
 	}
 	b := *was
 	switch c.op {
@@ -224,13 +224,13 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		b.Epoch++
 	case opReopen:
 		if !b.Deleting || b.Epoch != c.epoch {
-			return refuse(errs.Stale, "another deletion of the bucket has started")
+			return reject(errs.Stale, "another deletion of the bucket has started")
 		}
 		b.Deleting = false
 		b.Epoch++
 	case opFinishDelete:
 		if !b.Deleting || b.Epoch != c.epoch {
-			return refuse(errs.Stale, "the bucket deletion was canceled, or a newer request to delete the bucket has replaced it")
+			return reject(errs.Stale, "the bucket deletion was canceled, or a newer request to delete the bucket has replaced it")
 		}
 		next.remove(&b)
 		for d := range s.configurations(b.ID) {
@@ -239,30 +239,30 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		return &next, nil
 	case opSetVersioning:
 		if b.ObjectLock && c.versioning != bucket.Enabled && s.Supports(upgrade.ObjectLock) {
-			return refuse(errs.Precondition, "versioning cannot be suspended on a bucket with Object Lock")
+			return reject(errs.Precondition, "versioning cannot be suspended on a bucket with Object Lock")
 		}
 		if b.Config.Replication() != nil && c.versioning != b.Versioning && s.Supports(upgrade.Replication) {
-			return refuse(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
+			return reject(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
 		}
 		s.raiseEpochIf(&b, b.Versioning != c.versioning)
 		b.Versioning = c.versioning
 	case opSetConfig:
 		if _, documented := s.Document(bucketCollection, configurationKey(b.ID, c.document)); documented {
-			return refuse(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
+			return reject(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
 		}
 		s.raiseEpochFor(&b, c.document, c.value)
 		b.Config = b.Config.With(c.document, c.value)
 		if err := s.configureWarehouse(&b, c.document); err != nil {
-			return refuse(errs.Precondition, errs.Public(err))
+			return reject(errs.Precondition, errs.Public(err))
 		}
 		if c.document == bucket.ReplicationDocument && s.Supports(upgrade.Replication) { // A restore stores the rules inline.
 			if s.replicatesSuspended(&b) {
-				return refuse(errs.Precondition, suspendedReplication)
+				return reject(errs.Precondition, suspendedReplication)
 			}
 			b.Epoch++
 		}
 	default:
-		return refuse(errs.Unsupported, "the control plane command requires a newer version of Ostraka")
+		return reject(errs.Unsupported, "the control plane command requires a newer version of Ostraka")
 	}
 	next.put(&b)
 	return &next, b

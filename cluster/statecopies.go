@@ -240,15 +240,15 @@ func (k *Control) driveNumbers(copies []*stateCopy) (nums []uint16) {
 // loss of whole nodes. One node holds up to Layout.Spread members of a partition, so a node counts
 // for at most that many copies.
 func (s *State) enoughCopies(online, have []uint16) bool {
-	lasting := s.unretiredDrives()
+	unretired := s.unretiredDrives()
 	parity := int(s.layout.Profile().Parity)
-	if len(have) < requiredCopies(len(lasting), len(online), parity) {
+	if len(have) < requiredCopies(len(unretired), len(online), parity) {
 		return false
 	}
 
 	// Apply the same rule to the loss of whole nodes.
 	onlineWeight := s.weight(online)
-	lostWeight := s.weight(lasting) - onlineWeight
+	lostWeight := s.weight(unretired) - onlineWeight
 	return s.weight(have) >= min(onlineWeight, max(1, parity+1-lostWeight))
 }
 

@@ -126,13 +126,13 @@ func (k *Control) handleStateFor(s *State, payload []byte, r *reply, public bool
 	return nil
 }
 
-// lacksSecrets reports whether s is a gateway's redacted state.
-func (s *State) lacksSecrets() (lacks bool) {
+// isMissingSecrets reports whether s is a gateway's redacted state.
+func (s *State) isMissingSecrets() (missing bool) {
 	s.documents.tree.Root().WalkPrefix([]byte(SecretCollection), func(_ []byte, v any) bool {
-		lacks = len(v.(*Document).Value) == 0
-		return lacks
+		missing = len(v.(*Document).Value) == 0
+		return missing
 	})
-	return lacks
+	return missing
 }
 
 // retainedState returns the state of a transfer in progress, or nil if it is no longer retained.

@@ -140,16 +140,16 @@ func (s *State) LeavingAfter(drives []uint16) []uint16 {
 // rerouting decides what becomes of the moves whose destination is being force-removed.
 type rerouting struct {
 	*State
-	gone    func(uint16) bool // matches the drives that are being force-removed
-	pending map[slot]bool
+	isRemoved func(uint16) bool // matches the drives that are being force-removed
+	pending   map[slot]bool
 }
 
-func (r rerouting) lost(num uint16) bool { return r.gone(num) || r.Retired(num) }
+func (r rerouting) lost(num uint16) bool { return r.isRemoved(num) || r.Retired(num) }
 
 // needsSuccessor reports whether m needs another destination.
 func (r rerouting) needsSuccessor(m placement.PlannedMove) bool {
 	switch {
-	case !r.gone(m.To) || r.droppable(m):
+	case !r.isRemoved(m.To) || r.droppable(m):
 		return false
 	case m.State == placement.MovePublished:
 		return !m.Joins() && !r.pending[slot{m.Partition, m.Position}]
@@ -172,10 +172,10 @@ func (r rerouting) sourceOf(m placement.PlannedMove) uint16 {
 
 // chooseReroutes chooses the successors for State.reroute. The argument turned holds the partitions
 // whose started move is redirected to another slot.
-func (s *State) chooseReroutes(p *MovePlan, c *chooser, gone func(uint16) bool, turned map[uint32]bool) (list []placement.Move, err error) {
-	r := rerouting{s, gone, s.pendingSlots(p)}
+func (s *State) chooseReroutes(p *MovePlan, c *chooser, isRemoved func(uint16) bool, redirected map[uint32]bool) (list []placement.Move, err error) {
+	r := rerouting{s, isRemoved, s.pendingSlots(p)}
 	for _, m := range p.Moves {
-		if !r.needsSuccessor(m) || m.State == placement.MoveBegun && turned[m.Partition] {
+		if !r.needsSuccessor(m) || m.State == placement.MoveBegun && redirected[m.Partition] {
 			continue
 		}
 		next := m.Move
@@ -214,7 +214,7 @@ func (r rerouting) prefersSource(m placement.Move, c *chooser) bool {
 
 // reroute adjusts p to the forced removal of drives. The successors come from State.Successors.
 func (s *State) reroute(p *MovePlan, drives []uint16, successors []placement.Move) error {
-	gone := s.without(drives)
+	isRemoved := s.without(drives)
 	p.Leaving = s.LeavingAfter(drives)
 	to := make(map[slot]uint16)
 	rerouted := make(map[uint32]bool)
@@ -229,10 +229,10 @@ func (s *State) reroute(p *MovePlan, drives []uint16, successors []placement.Mov
 	p.Total -= n - len(p.Moves)
 
 	var err error
-	if p.Moves, err = s.redirectMoves(p, gone, successors); err != nil {
+	if p.Moves, err = s.redirectMoves(p, isRemoved, successors); err != nil {
 		return err
 	}
-	if p.Moves, err = (rerouting{s, gone, s.pendingSlots(p)}).assignSuccessors(p, to); err != nil {
+	if p.Moves, err = (rerouting{s, isRemoved, s.pendingSlots(p)}).assignSuccessors(p, to); err != nil {
 		return err
 	}
 	s.wholeJoins(p)
@@ -251,7 +251,7 @@ func (r rerouting) assignSuccessors(p *MovePlan, successors map[slot]uint16) ([]
 		published := m.State == placement.MovePublished
 		if !r.needsSuccessor(m) {
 			switch {
-			case !r.gone(m.To) || published && !m.Joins():
+			case !r.isRemoved(m.To) || published && !m.Joins():
 				list = append(list, m)
 			case published: // No shards were moving to the drive, so it is lost like any other member.
 				p.Done++
@@ -266,8 +266,8 @@ func (r rerouting) assignSuccessors(p *MovePlan, successors map[slot]uint16) ([]
 		if published {
 			next.From = m.To
 		}
-		goesBack := next.To != 0 && next.To == r.sourceOf(m)
-		if !goesBack && (slices.Contains(taken[m.Partition], next.To) || slices.Contains(p.Leaving, next.To) || !r.mayTakeSlot(next)) {
+		returnsToSource := next.To != 0 && next.To == r.sourceOf(m)
+		if !returnsToSource && (slices.Contains(taken[m.Partition], next.To) || slices.Contains(p.Leaving, next.To) || !r.mayTakeSlot(next)) {
 			return nil, errs.E("cluster.reroute", errs.Stale, fmt.Sprintf(
 				"cannot change the destination of shard %d of partition %d from drive %d to drive %d",
 				m.Position, m.Partition, m.To, next.To))
@@ -299,14 +299,14 @@ func (r rerouting) mayTakeSlot(m placement.Move) bool {
 
 // inheritMoves gives a replacement drive the old drive's part in the open plan. Moves off the old
 // drive follow when their slot is swapped; see planSwapped.
-func (s *State) inheritMoves(old, newcomer uint16) {
+func (s *State) inheritMoves(old, replacement uint16) {
 	p := *s.moves.plan
 	p.Moves = make([]placement.PlannedMove, 0, len(p.Moves))
 	for _, m := range s.moves.plan.Moves {
 		switch {
 		case m.To != old || m.State == placement.MovePublished:
 		case !s.layout.IsReturn(m.Move) || s.Retired(m.From):
-			m.To = newcomer
+			m.To = replacement
 		case m.State == placement.MoveBegun: // The return has lost its purpose, so the original continues.
 			m.To = m.From
 		default:
@@ -317,7 +317,7 @@ func (s *State) inheritMoves(old, newcomer uint16) {
 	}
 	if i := slices.Index(p.Leaving, old); i >= 0 {
 		// The list stays sorted, because the new drive has the highest number.
-		p.Leaving = append(slices.Delete(slices.Clone(p.Leaving), i, i+1), newcomer)
+		p.Leaving = append(slices.Delete(slices.Clone(p.Leaving), i, i+1), replacement)
 	}
 	p.Term++ // The mover must reload the plan.
 	s.moves = s.moves.with(&p)

@@ -27,21 +27,21 @@ const raftTimeout = 3 * time.Second
 // other servers. A server's address is always its ID.
 type transport struct {
 	*raft.InmemTransport
-	remote *raft.NetworkTransport // nil in a standalone process
-	wire   *wire
-	here   func(raft.ServerAddress) *transport // returns a local server's transport, or nil
-	rpcs   chan raft.RPC                       // merged local and remote requests
-	beat   func(raft.RPC)                      // heartbeat handler; set before the first heartbeat
-	server atomic.Pointer[raft.Raft]           // the owning server; nil until it runs
-	ended  chan struct{}                       // closed by cut
-	once   sync.Once
+	remote         *raft.NetworkTransport // nil in a standalone process
+	wire           *wire
+	localTransport func(raft.ServerAddress) *transport // returns a local server's transport, or nil
+	rpcs           chan raft.RPC                       // merged local and remote requests
+	onHeartbeat    func(raft.RPC)                      // heartbeat handler; set before the first heartbeat
+	server         atomic.Pointer[raft.Raft]           // the owning server; nil until it runs
+	ended          chan struct{}                       // closed by cut
+	once           sync.Once
 }
 
 // newTransport creates the transport of a Raft server. The dialer is nil in a standalone process.
 // The owner must call the cut method when it no longer needs the transport.
-func newTransport(id raft.ServerID, dial dialer, here func(raft.ServerAddress) *transport, log *slog.Logger) *transport {
+func newTransport(id raft.ServerID, dial dialer, localTransport func(raft.ServerAddress) *transport, log *slog.Logger) *transport {
 	_, mem := raft.NewInmemTransportWithTimeout(raft.ServerAddress(id), heartbeat)
-	t := &transport{InmemTransport: mem, here: here, ended: make(chan struct{})}
+	t := &transport{InmemTransport: mem, localTransport: localTransport, ended: make(chan struct{})}
 	if dial == nil {
 		return t
 	}
@@ -92,7 +92,7 @@ func (t *transport) to(target raft.ServerAddress) interface {
 	raft.Transport
 	raft.WithPreVote
 } {
-	if t.remote == nil || t.here(target) != nil {
+	if t.remote == nil || t.localTransport(target) != nil {
 		return t.InmemTransport
 	}
 	return t.remote
@@ -117,7 +117,7 @@ func (t *transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && len(args.Entries) == 0 && args.LeaderCommitIndex == 0 {
 		// The condition above is how raft's network transport recognizes a heartbeat.
-		if to := t.here(target); to != nil && to.follows(args.Term) {
+		if to := t.localTransport(target); to != nil && to.follows(args.Term) {
 			return t.heartbeat(to, args, resp)
 		}
 	}
@@ -134,10 +134,10 @@ func (t *transport) heartbeat(to *transport, args *raft.AppendEntriesRequest, re
 		default:
 		}
 	}
-	answer := make(chan raft.RPCResponse, 1)
-	to.beat(raft.RPC{Command: args, RespChan: answer})
+	response := make(chan raft.RPCResponse, 1)
+	to.onHeartbeat(raft.RPC{Command: args, RespChan: response})
 	select {
-	case r := <-answer:
+	case r := <-response:
 		*resp = *r.Response.(*raft.AppendEntriesResponse)
 		return r.Error
 	default:
@@ -178,7 +178,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 // SetHeartbeatHandler implements raft.Transport. Heartbeats bypass the queue of requests that are
 // waiting for the drive, except for heartbeats that would change the term.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
-	t.beat = f
+	t.onHeartbeat = f
 	if t.remote == nil {
 		return
 	}

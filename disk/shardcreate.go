@@ -116,8 +116,9 @@ func (d *Drive) createFile(w *shardWriter) error {
 	}
 	// A file without a row is kept too, because it may have been acknowledged; see recoverFile.
 	if row != nil || errs.Is(err, errs.Exists) {
-		// If the database is on the drive itself (d.location is empty), a missing row proves that the
-		// file was never acknowledged. A database elsewhere may have been restored from an older copy.
+		// If the database is on the drive itself (d.location is empty), a missing row proves that
+		// the file was never acknowledged. A database elsewhere may have been restored from an
+		// older copy.
 		mayBeAcknowledged := row != nil || d.location != ""
 		if mayBeAcknowledged && !w.spec.Replace {
 			return errs.E("disk.CreateShard", errs.Exists, "shard already exists")

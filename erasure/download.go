@@ -249,10 +249,10 @@ func (s *segment) keepEmitting() func() {
 	}
 }
 
-// mayWiden reports whether the segment may read other shards to reconstruct its blocks. A segment of
-// a single block has memory for only that block, so it first needs more from the budget, or else one
-// of the budget's decoder slots. If the result is false, the caller can wait for a slot by sending to
-// the returned channel, and must then set s.decoding.
+// mayWiden reports whether the segment may read other shards to reconstruct its blocks. A segment
+// of a single block has memory for only that block, so it first needs more from the budget, or else
+// one of the budget's decoder slots. If the result is false, the caller can wait for a slot by
+// sending to the returned channel, and must then set s.decoding.
 func (s *segment) mayWiden() (ok bool, slots chan struct{}) {
 	if !s.single || s.widened || s.decoding {
 		return true, nil

@@ -11,9 +11,9 @@ import (
 
 // This file is the input side of a stream: it reads and encodes one group of stripes at a time.
 //
-// Without a Flow, all groups have the same size. With one, a group holds about what the client sends
-// in stepTime, and its buffer is charged to the memory budget. If the client slows down, the group
-// ends early, and the stripe that was being read is carried over into the next group.
+// Without a Flow, all groups have the same size. With one, a group holds about what the client
+// sends in stepTime, and its buffer is charged to the memory budget. If the client slows down, the
+// group ends early, and the stripe that was being read is carried over into the next group.
 // nextGroup waits until the stream may fill a group that starts at the stripe first, and returns
 // its number of stripes. With a flow, it also charges the group's buffer.
 func (s *stream) nextGroup(first int) (stripes int, err error) {
@@ -146,8 +146,8 @@ func (s *stream) fillGroup(r io.Reader, gr *group, first, end int, deadline time
 func (s *stream) readStripe(r io.Reader, gr *group, stripe int, blocks [][]byte, deadline time.Time) (complete bool, err error) {
 	for j, block := range blocks[:s.g.k] {
 		size := s.g.content(stripe, j)
-		// s.read takes this block from the front of s.carried. If another carried block follows, this
-		// one was complete in the previous group, and was lent then.
+		// s.read takes this block from the front of s.carried. If another carried block follows,
+		// this one was complete in the previous group, and was lent then.
 		alreadyLent := len(s.carried) > 1
 		got, err := s.read(r, block[:size], deadline)
 		if err != nil {

@@ -51,8 +51,8 @@ func (a *Acceptor) accept(st *stripe, m *AcceptRequest, sync bool) (*AcceptReply
 	}
 
 	if err := a.checkMembership(op, &m.Header); err != nil {
-		// The request's epoch has ended if a membership change has stopped (wedged) it on this drive,
-		// or has published a later one. Otherwise the drive may still enter that epoch.
+		// The request's epoch has ended if a membership change has stopped (wedged) it on this
+		// drive, or has published a later one. Otherwise the drive may still enter that epoch.
 		published, _ := a.epoch(m.Partition)
 		hasEnded := a.epochRow(m.Partition).wedged >= m.Epoch || published > m.Epoch
 		return nil, a.lateAcceptError(op, m, row, hasEnded, err)

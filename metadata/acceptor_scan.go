@@ -21,7 +21,8 @@ const (
 //
 // Scan needs no locks. Decided rows are durable on a quorum, and the caller resolves undecided
 // rows. Scan also checks no epoch, because it reads all partitions of the drive. Instead, the
-// reply lists the epochs that have ended (Over), which shows whether the caller's layout is outdated.
+// reply lists the epochs that have ended (Over), which shows whether the caller's layout is
+// outdated.
 func (a *Acceptor) Scan(ctx context.Context, m *ScanRequest) (*ScanReply, error) {
 	const op = "metadata.Scan"
 	lower, upper, err := scanSpan(m)

@@ -37,9 +37,9 @@ func (b *pageBuilder) fill(ctx context.Context) error {
 		batchSize = maxDecoded
 	}
 	for {
-		// Take the candidates for the missing items, and one more to see whether the page is truncated.
-		// With SkipDeleted, the extra one waits until the page is full, because the search for it may
-		// then end early; see mayEndEarly.
+		// Take the candidates for the missing items, and one more to see whether the page is
+		// truncated. With SkipDeleted, the extra one waits until the page is full, because the
+		// search for it may then end early; see mayEndEarly.
 		wanted := b.limit - b.found + 1
 		if l.o.SkipDeleted {
 			wanted = max(b.limit-b.found, 1)
@@ -79,8 +79,9 @@ func (b *pageBuilder) addLive(candidates []candidate) (complete bool) {
 	}
 	for i := range candidates {
 		cand := &candidates[i]
-		// If the search for a live key under a common prefix has ended early, the prefix may be live.
-		// That happens only if the page is full, so the prefix just marks the page as truncated.
+		// If the search for a live key under a common prefix has ended early, the prefix may be
+		// live. That happens only if the page is full, so the prefix just marks the page as
+		// truncated.
 		if !cand.unknown && (cand.row == nil || !l.live(&cand.row.State)) {
 			continue
 		}

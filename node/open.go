@@ -18,8 +18,8 @@ var errNoDrives = errs.E("node.OpenSet", errs.Drive, "no drive could be opened")
 // open inspects all paths, starts or resumes the creation of a cluster if necessary, and opens
 // every usable drive.
 //
-// The drives that a cluster is created with are its founders. The cluster is formed once its control
-// plane has a first state; see formation.go.
+// The drives that a cluster is created with are its founders. The cluster is formed once its
+// control plane has a first state; see formation.go.
 func (s *Set) open(ctx context.Context) error {
 	// Omit the unused spares. Spares come last, so every other path keeps the index of its slot.
 	var found []disk.Inspection
@@ -151,8 +151,8 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	d.Place()
 	d.MetadataPlace()
 	if w := s.witness.Load(); w != nil {
-		// The drive may store evidence that another drive was rolled back. Report it now, so that the
-		// two never form a quorum together.
+		// The drive may store evidence that another drive was rolled back. Report it now, so that
+		// the two never form a quorum together.
 		w.observe(ctx, d)
 	}
 	if s.o.BeforeService != nil {

@@ -72,10 +72,10 @@ const MaxAcks = 64
 // one error, possibly nil, for each key. A mark is cleared only if it has not changed.
 func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 	const op = "Acknowledge"
-	fails := make([]error, len(list))
+	failures := make([]error, len(list))
 	r.s.updateBatch(len(list), func(i int, turn *metadata.Turn) {
 		loc, _, err := r.locate(ctx, op, list[i].Address)
-		if fails[i] = err; err != nil {
+		if failures[i] = err; err != nil {
 			return
 		}
 		loc.turn = turn
@@ -101,9 +101,9 @@ func (r Replicator) Acknowledge(ctx context.Context, list []KeyAcks) []error {
 			}
 			return e.change()
 		}
-		_, fails[i] = r.s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: q}, apply)
+		_, failures[i] = r.s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: q}, apply)
 	})
-	return fails
+	return failures
 }
 
 // markEdit accumulates changes to the replication states in one record.

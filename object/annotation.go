@@ -218,9 +218,9 @@ func (s *Store) annotate(
 		}
 		next, list := *at, slices.Clone(at.Annotations)
 		info := infoOf(loc.bucket, string(loc.key), at, base.Current.Seq == at.Seq)
-		i, had := annotationOf(at, name)
+		i, existed := annotationOf(at, name)
 		var dead []metadata.DeadData
-		if had {
+		if existed {
 			// Deleting and replacing both destroy the old text, so Object Lock applies to both.
 			round.bypass = o.BypassGovernance
 			if err := round.checkUnlocked(at); err != nil {
@@ -229,9 +229,9 @@ func (s *Store) annotate(
 			dead = []metadata.DeadData{{Data: list[i].Data}}
 		}
 		switch {
-		case had && created != nil:
+		case existed && created != nil:
 			list[i] = *created
-		case had:
+		case existed:
 			list = slices.Delete(list, i, i+1)
 		case created == nil:
 			return nil, info, unchanged{base}

@@ -369,7 +369,7 @@ type EventAck struct {
 // possibly nil, for each entry.
 func (s *Store) AckEvents(ctx context.Context, list []EventAck) []error {
 	const op = "AckEvents"
-	fails := make([]error, len(list))
+	failures := make([]error, len(list))
 	s.updateBatch(len(list), func(i int, turn *metadata.Turn) {
 		a := list[i].Address
 		loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
@@ -379,18 +379,18 @@ func (s *Store) AckEvents(ctx context.Context, list []EventAck) []error {
 			loc, err = s.locateIn(op, Bucket{ID: a.Bucket, Epoch: ^uint64(0)}, a.Key)
 		}
 		if err != nil {
-			fails[i] = err
+			failures[i] = err
 			return
 		}
 		loc.turn = turn
-		_, fails[i] = s.update(ctx, op, loc, a, metadata.Operation{}, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
+		_, failures[i] = s.update(ctx, op, loc, a, metadata.Operation{}, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if c := list[i].change(base); c != nil {
 				return c, nil
 			}
 			return nil, noChange{}
 		})
 	})
-	return fails
+	return failures
 }
 
 // BucketsWithNotifications returns the buckets that have a notification configuration.

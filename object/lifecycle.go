@@ -75,9 +75,9 @@ const maxExpiredPerRound = 100
 // batched. A Conflict error means that the record has changed and must be evaluated again. Versions
 // that were removed before an error are still reported.
 func (s *Store) Expire(ctx context.Context, list []Expiry) ([]Expired, []error) {
-	results, fails := make([]Expired, len(list)), make([]error, len(list))
-	s.updateBatch(len(list), func(i int, turn *metadata.Turn) { results[i], fails[i] = s.expire(ctx, &list[i], turn) })
-	return results, fails
+	results, failures := make([]Expired, len(list)), make([]error, len(list))
+	s.updateBatch(len(list), func(i int, turn *metadata.Turn) { results[i], failures[i] = s.expire(ctx, &list[i], turn) })
+	return results, failures
 }
 
 func (s *Store) expire(ctx context.Context, x *Expiry, turn *metadata.Turn) (all Expired, err error) {

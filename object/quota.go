@@ -153,12 +153,12 @@ func (s *Store) trackWrite(id uint64, size int64) func(done bool) {
 }
 
 // estimateUsage returns the estimated total usage of the selected buckets.
-func (s *Store) estimateUsage(h *UsageReport, which func(*Bucket) bool) (sum int64) {
+func (s *Store) estimateUsage(h *UsageReport, include func(*Bucket) bool) (sum int64) {
 	q := &s.quotas
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, b := range s.control.Buckets() {
-		if which(&b) {
+		if include(&b) {
 			sum += bytesOf(h.Buckets[b.ID]) + q.open[b.ID] + q.since[b.ID] + q.before[b.ID]
 		}
 	}

@@ -188,9 +188,9 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 		// Mark the oldest versions first, so that a destination that orders versions by their
 		// arrival never gets an old one after a newer one.
 		slices.Reverse(seqs)
-		for some := range slices.Chunk(seqs, MaxAcks) {
+		for batch := range slices.Chunk(seqs, MaxAcks) {
 			if err == nil {
-				err = flush(some)
+				err = flush(batch)
 			}
 		}
 		if err != nil && r.s.isStaleLocation(loc, err) {

@@ -113,8 +113,8 @@ func CheckRewindable(ctx context.Context, b Bucket) error {
 
 // Page rewinds up to limit keys that follow the given key. If it is called again for the same keys, it
 // retries those that failed, and reports its earlier changes again.
-func (r *Rewind) Page(ctx context.Context, s *Store, meant Bucket, after string, limit int) (RewindPage, error) {
-	b, err := s.bucket(ctx, rewindOp, meant, true)
+func (r *Rewind) Page(ctx context.Context, s *Store, handle Bucket, after string, limit int) (RewindPage, error) {
+	b, err := s.bucket(ctx, rewindOp, handle, true)
 	if err == nil {
 		err = CheckRewindable(ctx, b)
 	}

@@ -114,8 +114,8 @@ func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metad
 		o.BucketEpoch = b.Epoch
 		page, err := scan(ctx, cover, o)
 		if err == nil {
-			// The replies report the revision of the cluster's settings. If the request was authorized
-			// with an older one, it must be authorized again before it sees the page.
+			// The replies report the revision of the cluster's settings. If the request was
+			// authorized with an older one, it must be authorized again before it sees the page.
 			if _, err := freshness.AfterQuorum(ctx); err != nil {
 				return metadata.ScanPage{}, err
 			}

@@ -272,15 +272,15 @@ func (u multipartUpload) clear(ctx context.Context) error {
 // dropParts replaces part registers with tombstones, which releases their data, and returns the
 // first error. It continues after a failed part, but stops if a whole batch fails.
 func (u multipartUpload) dropParts(ctx context.Context, numbers []int) (first error) {
-	for some := range slices.Chunk(numbers, metadata.MaxManyOfKey) {
+	for batch := range slices.Chunk(numbers, metadata.MaxManyOfKey) {
 		if err := ctx.Err(); err != nil { // a batched round does not check ctx
 			return errs.Wrap("object."+u.op, err)
 		}
-		failed := make([]error, len(some))
-		u.s.updateBatch(len(some), func(i int, turn *metadata.Turn) {
+		failed := make([]error, len(batch))
+		u.s.updateBatch(len(batch), func(i int, turn *metadata.Turn) {
 			own := *u.loc // an update may move the location to a newer epoch
 			own.turn = turn
-			_, failed[i] = u.s.update(ctx, u.op, &own, u.loc.partAddress(u.id, some[i]), metadata.Operation{}, dropRegister)
+			_, failed[i] = u.s.update(ctx, u.op, &own, u.loc.partAddress(u.id, batch[i]), metadata.Operation{}, dropRegister)
 		})
 		if first = cmp.Or(first, cmp.Or(failed...)); !slices.Contains(failed, nil) {
 			break

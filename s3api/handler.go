@@ -216,7 +216,8 @@ func (c *call) process(to route) (*response, error) {
 	if err := c.parseAddress(to); err != nil {
 		return nil, err
 	}
-	// Replication requests get an allowance, which is computed only if the normal limit is exceeded.
+	// Replication requests get an allowance, which is computed only if the normal limit is
+	// exceeded.
 	if n := headerBytes(c.r.Header); n > h.MaxHeaderBytes && n > h.MaxHeaderBytes+c.replicaHeaderBytes() {
 		return nil, fail("RequestHeaderSectionTooLarge", "").with("MaxSizeAllowed", strconv.Itoa(h.MaxHeaderBytes))
 	}

@@ -310,7 +310,9 @@ func (r *Runner) StartCheck() {
 
 // CheckAnswer handles a message from another process about the integrity check. It returns an
 // Unavailable error if this process is not the coordinator or has not loaded the check's state yet.
-func (r *Runner) CheckAnswer(note []byte) ([]byte, error) { return r.Parts.Check.CheckAnswer(note) }
+func (r *Runner) CheckAnswer(request []byte) ([]byte, error) {
+	return r.Parts.Check.CheckAnswer(request)
+}
 
 // StartScrub starts a scrub of one local drive immediately, or of all if drive is 0. A scrub in
 // progress continues at the full background rate.
@@ -334,8 +336,8 @@ func (r *Runner) Orphans(ctx context.Context, age time.Duration) (removed int, e
 // Recoded reports whether every drive of the layout has finished a walk that found nothing to
 // re-encode. It skips drives for which the callback returns true. It returns false if any other
 // drive does not respond.
-func (r *Runner) Recoded(ctx context.Context, gone func(num uint16) bool) bool {
-	return r.Parts.Recoding.Recoded(ctx, gone)
+func (r *Runner) Recoded(ctx context.Context, skip func(num uint16) bool) bool {
+	return r.Parts.Recoding.Recoded(ctx, skip)
 }
 
 // Lost returns the first few records that have too few intact shards. The result more is true if

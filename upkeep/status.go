@@ -12,18 +12,18 @@ import (
 
 // Status returns a snapshot of the health state. It does not query the drives.
 func (r *Runner) Status() health.Status {
-	var away []uint16
+	var offline []uint16
 	if l := r.Config.Layout(); l != nil {
 		for _, d := range l.Drives() {
 			if _, ok := r.Drive(d.Num); !ok && work.Placed(l, d.Num) {
-				away = append(away, d.Num)
+				offline = append(offline, d.Num)
 			}
 		}
 	}
 	// First read the components that find work, and then the work lists to which they add it. Work
 	// that moves from a component to a list in the meantime is then seen at least once.
 	set := r.Settings()
-	doubt, _ := r.Parts.Doubts.UnsavedReason()
+	unsavedReason, _ := r.Parts.Doubts.UnsavedReason()
 	behind := r.Parts.Returned.Pending()
 	rebuilds := r.Parts.Rebuilds.Running()
 	move, moves := r.Parts.Moves.Running()
@@ -53,76 +53,76 @@ func (r *Runner) Status() health.Status {
 	}
 	running := len(s.Jobs) > 0
 	s.Jobs = append(s.Jobs, r.Parts.Check.EndedJobs()...)
-	why := func(format string, args ...any) { s.Why = append(s.Why, fmt.Sprintf(format, args...)) }
-	for _, num := range away {
+	addReason := func(format string, args ...any) { s.Why = append(s.Why, fmt.Sprintf(format, args...)) }
+	for _, num := range offline {
 		if r.Config.Retired(num) {
-			why("drive %d was replaced or force-removed, and its data has not been fully rebuilt on other drives yet", num)
+			addReason("drive %d was replaced or force-removed, and its data has not been fully rebuilt on other drives yet", num)
 		} else {
-			why("drive %d is offline", num)
+			addReason("drive %d is offline", num)
 		}
 	}
 	blockedPartitions := r.Parts.Blocked.Count()
 	if blockedPartitions > 0 {
-		why("%d partitions are blocked while switching to new drives", blockedPartitions)
+		addReason("%d partitions are blocked while switching to new drives", blockedPartitions)
 	}
 	if at.Failing > 0 {
-		why("%d records could not be repaired although their drives are online", at.Failing)
+		addReason("%d records could not be repaired although their drives are online", at.Failing)
 	}
 	if s.Blocked > 0 {
-		why("%d records or shards are waiting for offline drives or for a retry", s.Blocked)
+		addReason("%d records or shards are waiting for offline drives or for a retry", s.Blocked)
 	}
 	for i := range lost {
 		a := &lost[i]
-		why("bucket %s, key %q: data is lost, too few intact shards remain", r.BucketName(a.Bucket), a.Key)
+		addReason("bucket %s, key %q: data is lost, too few intact shards remain", r.BucketName(a.Bucket), a.Key)
 	}
 	for _, a := range r.Parts.Passes.Lost.WrittenOff() {
 		s.AddWrittenOff(health.Key{Bucket: a.Bucket, Name: string(a.Key)}, heal.MaxLost)
 	}
 	if moreLost {
-		why("more objects have lost data than are listed here")
+		addReason("more objects have lost data than are listed here")
 	}
 	keys := c.KeyFindings()
 	s.MissingKeys, s.Why = keys.Missing, append(s.Why, keys.Describe()...)
 	if len(rebuilds) > 0 {
-		why("a drive is being rebuilt")
+		addReason("a drive is being rebuilt")
 	}
 	if moves {
-		why("data is moving to other drives")
+		addReason("data is moving to other drives")
 	}
 	if recodes {
-		why("objects are being re-encoded to their storage class's erasure profile")
+		addReason("objects are being re-encoded to their storage class's erasure profile")
 	} else if s.AwaitsRecoding {
-		why(health.AwaitingRecoding)
+		addReason(health.AwaitingRecoding)
 	}
 	if s.Backlog > 0 {
-		why("%s", s.DescribeBacklog())
+		addReason("%s", s.DescribeBacklog())
 	}
 	if at.Unread {
-		why("the repair queues have not been read yet")
+		addReason("the repair queues have not been read yet")
 	}
 	if behind {
-		why("drives that came back online have not been checked for missed writes yet")
+		addReason("drives that came back online have not been checked for missed writes yet")
 	}
-	tainted := c.Tainted
-	if tainted == "" {
-		tainted = doubt
+	invalidReason := c.Tainted
+	if invalidReason == "" {
+		invalidReason = unsavedReason
 	}
 	if c.Verified.IsZero() {
-		why("no integrity check has finished yet")
-	} else if tainted == heal.ReasonDriveOffline && len(away) == 0 {
-		why("drives were offline, and their contents have not been checked yet")
-	} else if tainted != "" {
-		why("%s, and no integrity check has finished since", tainted)
+		addReason("no integrity check has finished yet")
+	} else if invalidReason == heal.ReasonDriveOffline && len(offline) == 0 {
+		addReason("drives were offline, and their contents have not been checked yet")
+	} else if invalidReason != "" {
+		addReason("%s, and no integrity check has finished since", invalidReason)
 	}
 	now, period := r.Config.Now(), set.ScrubPeriod
 	if !c.Verified.IsZero() && now.Sub(c.Verified) > period {
-		why("the last integrity check finished on %s, more than one scrub period ago", day(c.Verified))
+		addReason("the last integrity check finished on %s, more than one scrub period ago", day(c.Verified))
 	}
 	if !s.Read.IsZero() && now.Sub(s.Read) > 5*period/2 {
-		why("a drive was last fully read on %s, more than 2.5 scrub periods ago", day(s.Read))
+		addReason("a drive was last fully read on %s, more than 2.5 scrub periods ago", day(s.Read))
 	}
 	switch {
-	case len(away) > 0 || blockedPartitions > 0 || at.Failing > 0 || s.Blocked > 0 || len(lost) > 0 || moreLost || keys.Missing > 0:
+	case len(offline) > 0 || blockedPartitions > 0 || at.Failing > 0 || s.Blocked > 0 || len(lost) > 0 || moreLost || keys.Missing > 0:
 		s.State = health.StateDegraded
 	case len(s.Why) == 0:
 		s.State = health.StateHealthy

@@ -310,7 +310,7 @@ func (g *Group) apply(r *roster, e serf.Event) bool {
 		case serf.EventMemberLeave:
 			state = Left
 		case serf.EventMemberReap:
-			r.gone(m.Name)
+			r.remove(m.Name)
 			continue
 		}
 		address := net.JoinHostPort(m.Addr.String(), strconv.Itoa(int(m.Port)))

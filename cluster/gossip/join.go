@@ -98,7 +98,7 @@ func (j *joiner) due(now time.Time) (address string, wait time.Duration) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	wait = j.g.cfg.Timing.JoinLast
-	if len(j.pending) == 0 && j.g.alone() {
+	if len(j.pending) == 0 && j.g.isOnlyMember() {
 		// No other member is alive. Retry the known addresses in case they return.
 		for _, a := range j.known {
 			j.pending[a] = &attempt{delay: wait, next: now.Add(wait)}
@@ -119,8 +119,8 @@ func (j *joiner) due(now time.Time) (address string, wait time.Duration) {
 	return "", wait
 }
 
-// alone reports whether no other member is alive.
-func (g *Group) alone() bool {
+// isOnlyMember reports whether no other member is alive.
+func (g *Group) isOnlyMember() bool {
 	return !slices.ContainsFunc(g.View().Members, func(m Member) bool { return !m.Self && m.State == Alive })
 }
 

@@ -51,12 +51,12 @@ func wrongKey(text string) bool {
 func (l *serfLog) warn(text string) {
 	now := l.now()
 	l.mu.Lock()
-	quiet := !l.warned.IsZero() && now.Sub(l.warned) < warnEvery
-	if !quiet {
+	suppressed := !l.warned.IsZero() && now.Sub(l.warned) < warnEvery
+	if !suppressed {
 		l.warned = now
 	}
 	l.mu.Unlock()
-	if quiet {
+	if suppressed {
 		return
 	}
 	from := "unknown"

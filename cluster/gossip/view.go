@@ -168,9 +168,9 @@ func (r *roster) seen(name, address string, tags map[string]string, state State,
 	return bad
 }
 
-// gone removes the serf member with the given name. If no other serf member has the same node ID,
+// remove removes the serf member with the given name. If no other serf member has the same node ID,
 // the node's failure history is removed too.
-func (r *roster) gone(name string) {
+func (r *roster) remove(name string) {
 	x := r.runs[name]
 	if x == nil {
 		return

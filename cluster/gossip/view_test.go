@@ -286,8 +286,8 @@ func TestForeignMembersAreCountedAndRemoved(t *testing.T) {
 	if v := r.view(3, start); v.Foreign != 0 || len(v.Members) != 2 {
 		t.Errorf("%d foreign, %d members", v.Foreign, len(v.Members))
 	}
-	r.gone("x")
-	r.gone("never seen")
+	r.remove("x")
+	r.remove("never seen")
 	if v := r.view(4, start); len(v.Members) != 1 {
 		t.Errorf("%d members", len(v.Members))
 	}

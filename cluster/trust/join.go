@@ -31,11 +31,11 @@ func JoinFor(version uint64) byte { return oldestJoin + byte(version) }
 
 // Messages of the join protocol; see the package doc.
 const (
-	msgHello   = 1
-	msgWelcome = 2
-	msgRequest = 3
-	msgGrant   = 4
-	msgRefused = 5
+	msgHello    = 1
+	msgWelcome  = 2
+	msgRequest  = 3
+	msgGrant    = 4
+	msgRejected = 5
 )
 
 // Limits of the join protocol.
@@ -169,16 +169,16 @@ func (r *Request) joinAt(ctx context.Context, address string, key *ecdsa.Private
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, errs.As(op, errs.Unavailable, err)
 	}
-	cluster, err := r.greet(conn)
+	cluster, err := r.authenticate(conn)
 	if err != nil {
 		return nil, err
 	}
 	return r.apply(conn, cluster, key)
 }
 
-// greet proves to the member that this process knows the secret, and verifies the member's proof.
-// It returns the cluster ID.
-func (r *Request) greet(conn *tls.Conn) (cluster [16]byte, err error) {
+// authenticate proves to the member that this process knows the secret, and verifies the member's
+// proof. It returns the cluster ID.
+func (r *Request) authenticate(conn *tls.Conn) (cluster [16]byte, err error) {
 	const op = "trust.greet"
 	p, err := newProver(conn, r.Secret.verifier())
 	if err != nil {
@@ -193,10 +193,10 @@ func (r *Request) greet(conn *tls.Conn) (cluster [16]byte, err error) {
 	if err != nil {
 		return cluster, errs.As(op, errs.Unavailable, err)
 	}
-	if typ == msgRefused {
+	if typ == msgRejected {
 		// The sender is unauthenticated, so use only the error kind and ignore the text.
 		rd := reader{b: body}
-		return cluster, refusedEarly(errs.Kind(rd.byte()))
+		return cluster, unauthenticatedRejection(errs.Kind(rd.byte()))
 	}
 	rd := reader{b: body}
 	version := rd.byte()
@@ -214,8 +214,9 @@ func (r *Request) greet(conn *tls.Conn) (cluster [16]byte, err error) {
 	return cluster, nil
 }
 
-// refusedEarly returns the error for a rejection from a member that is not yet authenticated.
-func refusedEarly(kind errs.Kind) error {
+// unauthenticatedRejection returns the error for a rejection from a member that is not yet
+// authenticated.
+func unauthenticatedRejection(kind errs.Kind) error {
 	const op = "trust.greet"
 	switch kind {
 	case errs.Denied:
@@ -243,8 +244,8 @@ func (r *Request) apply(conn *tls.Conn, cluster [16]byte, key *ecdsa.PrivateKey)
 	if err != nil {
 		return nil, errs.As(op, errs.Unavailable, err)
 	}
-	if typ == msgRefused {
-		return nil, refusal(body)
+	if typ == msgRejected {
+		return nil, decodeRejection(body)
 	}
 	der, encoded, addresses, ok := parseGrant(body)
 	if typ != msgGrant || !ok {
@@ -261,8 +262,8 @@ func (r *Request) apply(conn *tls.Conn, cluster [16]byte, key *ecdsa.PrivateKey)
 	return r.accept(conn, &Grant{State: state, Certificate: cert, Addresses: addresses}, cluster)
 }
 
-// refusal decodes a rejection from an authenticated member.
-func refusal(body []byte) error {
+// decodeRejection decodes a rejection from an authenticated member.
+func decodeRejection(body []byte) error {
 	const op = "trust.apply"
 	rd := reader{b: body}
 	kind := errs.Kind(rd.byte())
@@ -349,14 +350,14 @@ func (m *Manager) ServeJoin(ctx context.Context, conn *tls.Conn, _ [16]byte) {
 		// lose the rejection.
 		_ = conn.SetReadDeadline(time.Now().Add(time.Second))
 		_, _, _ = readMessage(conn, maxRequest)
-		refuse(conn, errs.E("trust.ServeJoin", errs.Busy, "too many join attempts"))
+		sendRejection(conn, errs.E("trust.ServeJoin", errs.Busy, "too many join attempts"))
 		return
 	}
 	a, proven, err := m.admit(ctx, conn)
 	m.joins.end(remote, proven)
 	if err != nil {
 		m.cfg.Logger.Warn("rejected a join request", "remote", remote, "err", err)
-		refuse(conn, err)
+		sendRejection(conn, err)
 		return
 	}
 	m.cfg.Logger.Info("a node or gateway joined the cluster", "remote", remote, "node", fmt.Sprintf("%x", a.Node), "full", a.Full)
@@ -367,7 +368,7 @@ func (m *Manager) ServeJoin(ctx context.Context, conn *tls.Conn, _ [16]byte) {
 // not exchanged proofs yet, the joiner uses only the kind of that error and ignores its text.
 func (m *Manager) admit(ctx context.Context, conn *tls.Conn) (a Applicant, proven bool, err error) {
 	const op = "trust.ServeJoin"
-	version, gateways, err := welcome(conn, m.State())
+	version, gateways, err := authenticateJoiner(conn, m.State())
 	if err != nil {
 		return a, false, err
 	}
@@ -438,10 +439,10 @@ func parseRequest(body []byte) (a Applicant, csr []byte, ok bool) {
 	return a, csr, !rd.bad && len(rd.b) == 0 && full <= 1
 }
 
-// welcome verifies the joiner's proof and then sends the member's own proof. It returns the
-// negotiated protocol version, and whether the joiner used the gateway secret rather than the
+// authenticateJoiner verifies the joiner's proof and then sends the member's own proof. It returns
+// the negotiated protocol version, and whether the joiner used the gateway secret rather than the
 // cluster secret.
-func welcome(conn *tls.Conn, state *State) (version byte, gateways bool, err error) {
+func authenticateJoiner(conn *tls.Conn, state *State) (version byte, gateways bool, err error) {
 	const op = "trust.ServeJoin"
 	p, err := newProver(conn, state.verifier)
 	if err != nil {
@@ -468,20 +469,20 @@ func welcome(conn *tls.Conn, state *State) (version byte, gateways bool, err err
 	if version < max(oldest, oldestJoin) {
 		return 0, false, errs.E(op, errs.Unsupported, "the peer uses an unsupported version of the join protocol")
 	}
-	answer := append([]byte{version}, state.cluster[:]...)
-	answer = append(answer, p.proof(labelMember, answer)...)
-	return version, gateways, errs.As(op, errs.Unavailable, writeMessage(conn, msgWelcome, answer))
+	response := append([]byte{version}, state.cluster[:]...)
+	response = append(response, p.proof(labelMember, response)...)
+	return version, gateways, errs.As(op, errs.Unavailable, writeMessage(conn, msgWelcome, response))
 }
 
-// refuse sends a rejection on a best-effort basis.
-func refuse(conn *tls.Conn, err error) {
+// sendRejection sends a rejection on a best-effort basis.
+func sendRejection(conn *tls.Conn, err error) {
 	text := errs.Public(err)
 	if len(text) > maxText {
 		text = text[:maxText]
 	}
 	body := []byte{byte(errs.KindOf(err))}
 	body = binary.BigEndian.AppendUint16(body, uint16(len(text)))
-	_ = writeMessage(conn, msgRefused, append(body, text...))
+	_ = writeMessage(conn, msgRejected, append(body, text...))
 }
 
 // prover computes the proofs for one TLS channel.

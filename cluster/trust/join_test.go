@@ -325,7 +325,7 @@ func TestMalformedJoinMessagesAreRejected(t *testing.T) {
 			// message.
 			typ, body, err = readMessage(conn, maxRequest)
 		}
-		if err == nil && (typ != msgRefused || len(body) > 3+maxText) {
+		if err == nil && (typ != msgRejected || len(body) > 3+maxText) {
 			t.Errorf("%s: got message %d with %d bytes", c.name, typ, len(body))
 		}
 		conn.Close()
@@ -337,7 +337,7 @@ func TestCommonProtocolVersionIsNegotiated(t *testing.T) {
 	for _, c := range []struct {
 		oldest, newest byte
 		want           byte
-	}{{1, 1, msgWelcome}, {1, 9, msgWelcome}, {0, 1, msgWelcome}, {2, 2, msgWelcome}, {newestJoin, 9, msgWelcome}, {newestJoin + 1, 9, msgRefused}, {0, 0, msgRefused}} {
+	}{{1, 1, msgWelcome}, {1, 9, msgWelcome}, {0, 1, msgWelcome}, {2, 2, msgWelcome}, {newestJoin, 9, msgWelcome}, {newestJoin + 1, 9, msgRejected}, {0, 0, msgRejected}} {
 		conn := must(tls.Dial("tcp", mb.addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}}))(t)
 		conn.SetDeadline(time.Now().Add(30 * time.Second))
 		p := must(newProver(conn, mb.State().verifier))(t)
@@ -379,7 +379,7 @@ func FuzzMessages(f *testing.F) {
 		if der, state, addresses, ok := parseGrant(body); ok && string(appendGrant(nil, der, state, addresses)) != string(body) {
 			t.Error("a grant prints as another one")
 		}
-		refusal(body) // must not panic
+		decodeRejection(body) // must not panic
 	})
 }
 

@@ -50,10 +50,10 @@ type Config struct {
 // Manager holds this process's trust state and certificate, and keeps both current. It is safe for
 // concurrent use.
 type Manager struct {
-	cfg   Config
-	wake  chan struct{} // capacity 1; wakes Run
-	doubt chan struct{} // capacity 1; signals a failed handshake
-	joins *limiter
+	cfg             Config
+	wake            chan struct{} // capacity 1; wakes Run
+	handshakeFailed chan struct{} // capacity 1; signals a failed handshake
+	joins           *limiter
 
 	mu          sync.Mutex // guards the fields below
 	state       *State
@@ -73,7 +73,7 @@ func NewManager(cfg Config) (*Manager, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), doubt: make(chan struct{}, 1), joins: newLimiter(), state: cfg.State, cert: cfg.Certificate, connections: map[io.Closer][16]byte{}}
+	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), handshakeFailed: make(chan struct{}, 1), joins: newLimiter(), state: cfg.State, cert: cfg.Certificate, connections: map[io.Closer][16]byte{}}
 	m.cfg.State, m.cfg.Certificate = nil, nil // The Manager's own fields hold the current values.
 	if m.cert != nil && (!m.state.Full() || roleOf(m.cert.Leaf) == Node) {
 		// An older member may have issued a certificate without a role.
@@ -189,7 +189,7 @@ const (
 // process's certificate is valid according to the local clock. Doubt does not block.
 func (m *Manager) Doubt() {
 	select {
-	case m.doubt <- struct{}{}:
+	case m.handshakeFailed <- struct{}{}:
 	default:
 	}
 }
@@ -242,7 +242,7 @@ func (m *Manager) Run(ctx context.Context) {
 		case <-timer.C:
 		case <-m.wake:
 			next = time.Time{}
-		case <-m.doubt:
+		case <-m.handshakeFailed:
 			if !m.good() && time.Since(tried) >= recheckInterval {
 				next = time.Time{}
 			}
@@ -274,7 +274,7 @@ func (m *Manager) renew(ctx context.Context) error {
 	if state.Full() {
 		cert, err = m.issuer(state).issueOwn(m.cfg.Node, m.cfg.Now())
 	} else {
-		cert, err = m.ask(ctx)
+		cert, err = m.requestCertificate(ctx)
 		if err != nil && m.cfg.Enter != nil && !m.good() {
 			cert, err = m.cfg.Enter(ctx)
 		}
@@ -296,9 +296,9 @@ func (m *Manager) renew(ctx context.Context) error {
 	return nil
 }
 
-// ask generates a private key, and obtains a certificate for it from another node through
-// Config.Renew.
-func (m *Manager) ask(ctx context.Context) (*tls.Certificate, error) {
+// requestCertificate generates a private key, and obtains a certificate for it from another node
+// through Config.Renew.
+func (m *Manager) requestCertificate(ctx context.Context) (*tls.Certificate, error) {
 	const op = "trust.Renew"
 	if m.cfg.Renew == nil {
 		return nil, errs.E(op, errs.Unsupported, "this process cannot renew its certificate")

@@ -66,9 +66,9 @@ func (s *State) revokedSince(at int64) bool {
 // previous CA have expired. If a requirement is not met, the error is of kind Precondition.
 //
 // A process that was offline for the whole rotation rejoins with the secret.
-func (s *State) AdvanceAuthority(now time.Time, everyone bool) (*State, error) {
+func (s *State) AdvanceAuthority(now time.Time, appliedByAll bool) (*State, error) {
 	const op = "trust.AdvanceAuthority"
-	if err := ready(op, s.authorityStep, everyone); err != nil {
+	if err := ready(op, s.authorityStep, appliedByAll); err != nil {
 		return nil, err
 	}
 	if age := s.authorityStep.age(now); s.authorityStep.phase == Switched && age < NodeLife {
@@ -113,9 +113,9 @@ func (s *State) advanceAuthority(op string, now time.Time) (*State, error) {
 // AdvanceGossip performs the next step of a gossip key rotation: add the new key, use it, or remove
 // the old key. The boolean argument must be true only if all processes have this exact state. Every
 // step but the first requires that, and otherwise fails with kind Precondition.
-func (s *State) AdvanceGossip(now time.Time, everyone bool) (*State, error) {
+func (s *State) AdvanceGossip(now time.Time, appliedByAll bool) (*State, error) {
 	const op = "trust.AdvanceGossip"
-	if err := ready(op, s.gossipStep, everyone); err != nil {
+	if err := ready(op, s.gossipStep, appliedByAll); err != nil {
 		return nil, err
 	}
 	c, err := s.change(op, now)
@@ -145,8 +145,8 @@ func (s *State) AdvanceGossip(now time.Time, everyone bool) (*State, error) {
 }
 
 // ready checks that all processes have seen the previous step. The first step needs no check.
-func ready(op string, r rotation, everyone bool) error {
-	if r.phase == Settled || everyone {
+func ready(op string, r rotation, appliedByAll bool) error {
+	if r.phase == Settled || appliedByAll {
 		return nil
 	}
 	return errs.E(op, errs.Precondition, "the rotation cannot continue until all nodes and gateways have applied its previous step")

@@ -181,14 +181,14 @@ func (m *Manager) Serve(ctx context.Context, ln net.Listener, handlers map[strin
 }
 
 // serveConn performs the handshake with a timeout, and then calls the protocol's handler.
-func (m *Manager) serveConn(ctx context.Context, conn *tls.Conn, handlers map[string]Handler, shaken func()) {
+func (m *Manager) serveConn(ctx context.Context, conn *tls.Conn, handlers map[string]Handler, handshakeDone func()) {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.NetConn().Close() })
 	defer stop()
 	hctx, cancel := context.WithTimeout(ctx, handshakeTime)
 	err := conn.HandshakeContext(hctx)
 	cancel()
-	shaken()
+	handshakeDone()
 	if err != nil {
 		if ctx.Err() == nil {
 			m.Doubt()

@@ -78,8 +78,8 @@ func (b *encryption) Keeps(of *object.Info, t metadata.Transform, _ int64) bool 
 		return false
 	}
 	has, err := crypt.SealedBy(r.wrapped)
-	wants, err2 := crypt.SealedBy(b.wrapped)
-	return err == nil && err2 == nil && has == wants
+	requiredKey, err2 := crypt.SealedBy(b.wrapped)
+	return err == nil && err2 == nil && has == requiredKey
 }
 
 // Continues implements object.Continuer. The stored proof of a customer key differs for each

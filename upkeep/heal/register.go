@@ -81,9 +81,10 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return repairFailed, errs.Wrap(opRepair, err)
 	}
 
-	// Each round repairs one state, and then reads the register again. If the register is unchanged,
-	// the repair is complete. Otherwise the next round examines only the data that was added since.
-	// A register that keeps changing is finished with the last state that was repaired.
+	// Each round repairs one state, and then reads the register again. If the register is
+	// unchanged, the repair is complete. Otherwise the next round examines only the data that was
+	// added since. A register that keeps changing is finished with the last state that was
+	// repaired.
 	var shards shardReport
 	var last *repairedState // the last round that succeeded
 	for range maxRepairRounds {
@@ -123,9 +124,9 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 		return changedConcurrently, nil
 	}
 	if !last.current {
-		// Clear only the repair rows that were known before the repaired state was read. A drive keeps
-		// one repair row per register, so a row that this repair has written since then may also stand
-		// for a later write, which is not verified.
+		// Clear only the repair rows that were known before the repaired state was read. A drive
+		// keeps one repair row per register, so a row that this repair has written since then may
+		// also stand for a later write, which is not verified.
 		task.repairRows = task.repairRows[:last.earlierRows]
 	}
 	task.verified = last.verification
@@ -256,8 +257,8 @@ func (r *Repairs) updateRows(
 // finishRepair deletes the released data of a verified state, and updates the work lists.
 //
 // If the register has changed since, finishRepair still clears the repair rows that were known
-// before the verified state was read, but leaves the unsettled marks. This loses no later write that
-// needs repair. Such a write has an unsettled mark, or has changed the token of the repair row
+// before the verified state was read, but leaves the unsettled marks. This loses no later write
+// that needs repair. Such a write has an unsettled mark, or has changed the token of the repair row
 // (RepairRow.Asked), which keeps the row from being cleared.
 func (r *Repairs) finishRepair(
 	ctx context.Context, task *repairTask, group placement.Group, repaired *repairedState,
@@ -268,7 +269,8 @@ func (r *Repairs) finishRepair(
 	if repaired.current {
 		requiredState = repaired.view
 	}
-	// With keepListed, each repair row keeps one member, so that the register stays on the work list.
+	// With keepListed, each repair row keeps one member, so that the register stays on the work
+	// list.
 	clearRows := func(keepListed bool) error {
 		return r.Lists.clearRepairRows(ctx, task, group, requiredState, plan.verifiedPositions, keepListed)
 	}
@@ -354,8 +356,9 @@ func (r *Repairs) recordLoss(ctx context.Context, task *repairTask, group placem
 	return errors.Join(ErrLost, errTooFewShards)
 }
 
-// recordDamage leaves a repair row that lists all members on every online member. Such a row reports
-// that data may be unreadable (object.ReportsDamage), which a replicated deletion checks first.
+// recordDamage leaves a repair row that lists all members on every online member. Such a row
+// reports that data may be unreadable (object.ReportsDamage), which a replicated deletion checks
+// first.
 func (r *Repairs) recordDamage(ctx context.Context, task *repairTask, group placement.Group) error {
 	drivesReportingDamage := 0
 	queuedTasks, _ := r.Lists.readRepairTasksOfKey(ctx, group, task.Addr, task.Addr.Kind) // An unread row is written again.

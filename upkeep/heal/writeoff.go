@@ -95,8 +95,8 @@ func (r *Repairs) classifyPart(
 	}
 
 	if len(chunks) == 0 {
-		// Nothing is lost any more. Remove the part's write-off last: if this repair fails, only that
-		// write-off makes the next one check the owners again.
+		// Nothing is lost any more. Remove the part's write-off last: if this repair fails, only
+		// that write-off makes the next one check the owners again.
 		for i := range owners {
 			if _, err := r.recheckWriteOff(ctx, objectAddr, &owners[i]); err != nil {
 				return loss.Readable, err

@@ -116,8 +116,8 @@ type rebuildState struct {
 	copyProgress
 	Partial partialRebuildState `json:",omitzero"`
 	// OnlyFailure means that the old drive was the only failed drive throughout the rebuild. Every
-	// chunk that was readable before then has shards on other drives, so the rebuild finds all chunks
-	// and needs no full check.
+	// chunk that was readable before then has shards on other drives, so the rebuild finds all
+	// chunks and needs no full check.
 	OnlyFailure bool `json:",omitempty"`
 	Verified    bool `json:",omitempty"` // Only the check that follows the rebuild remains.
 }
