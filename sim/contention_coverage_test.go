@@ -22,7 +22,7 @@ var unracedOperations = map[string][]string{
 	"it reads no record of a key": {
 		"CheckClock", "Close", "Draft", "Flush", "ListBuckets", "ProfileOf", "Stats"},
 	"it returns an estimate, which TestSim checks once the store is idle": {
-		"Held", "KnownUsage", "ListUsage", "QuotaSpace", "Usage"},
+		"Held", "KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
 	"TestSimReplication covers the Replicator":                        {"NewReplicator"},
 	"it acts on lost data, which the contention simulation never has": {"NewLosses"},
 	"the model has no imports, catalogs or point-in-time restores; only directed tests cover them": {
