@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"time"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -54,3 +56,8 @@ func (k *Control) TellCeilings(ctx context.Context, ceilings map[uint16]uint64) 
 func (k *Control) Shown() string {
 	return k.StartProof()
 }
+
+// RefusedCopy is the previous name of RejectedClone.
+//
+// Deprecated: Use RejectedClone.
+func (s *State) RefusedCopy(node disk.ID) (at time.Time, ok bool) { return s.RejectedClone(node) }

@@ -326,7 +326,7 @@ const rejectedStartsCollection = "starts-refused"
 // because a supervisor may restart the process every few seconds. It runs on the leader.
 func (k *Control) recordRejectedStart(node disk.ID) {
 	s, key := k.State(), node.String()
-	if at, ok := s.RefusedCopy(node); ok && time.Since(at).Abs() < time.Hour {
+	if at, ok := s.RejectedClone(node); ok && time.Since(at).Abs() < time.Hour {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
@@ -338,9 +338,9 @@ func (k *Control) recordRejectedStart(node disk.ID) {
 	}
 }
 
-// RefusedCopy returns when a clone of a node was last rejected, if that happened since the node's
+// RejectedClone returns when a clone of a node was last rejected, if that happened since the node's
 // last start.
-func (s *State) RefusedCopy(node disk.ID) (at time.Time, ok bool) {
+func (s *State) RejectedClone(node disk.ID) (at time.Time, ok bool) {
 	d, ok := s.Document(rejectedStartsCollection, node.String())
 	if !ok {
 		return at, false

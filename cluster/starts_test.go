@@ -71,8 +71,8 @@ func TestACopyOfANodeDoesNotStartInItsPlace(t *testing.T) {
 			if now := list[0].State().StartNumber(original.node.ID); (now == number) != c.refused {
 				t.Errorf("start %d was the last, and now %d is", number, now)
 			}
-			if _, told := list[0].State().RefusedCopy(original.node.ID); told != c.refused {
-				t.Errorf("a rejected clone is reported to the operator: %v", told)
+			if _, reported := list[0].State().RejectedClone(original.node.ID); reported != c.refused {
+				t.Errorf("a rejected clone is reported to the operator: %v", reported)
 			}
 			if c.running && real.Superseded() != nil {
 				t.Errorf("the original: %v", real.Superseded())
@@ -390,7 +390,7 @@ func TestACopyOfTheLeaderDoesNotStart(t *testing.T) {
 				t.Errorf("started since %v: the clone got %v", since, err)
 			}
 			settled(t)
-			if _, told := list[1].State().RefusedCopy(id); !told {
+			if _, reported := list[1].State().RejectedClone(id); !reported {
 				t.Error("the rejected clone is not reported to the operator")
 			}
 			twin.Close()

@@ -104,7 +104,7 @@ func (s readiness) copyWarnings() (list []string) {
 			"so a node that is cut off might still use the old settings; bring the offline nodes back or remove them")
 	}
 	for _, n := range st.Nodes() {
-		if at, ok := st.RefusedCopy(n.ID); ok {
+		if at, ok := st.RejectedClone(n.ID); ok {
 			list = append(list, fmt.Sprintf("a copy of node %s, or an older snapshot of its drives, was started at %s and rejected", controlplane.NodeName(n), at.UTC().Format("2006-01-02 15:04:05 UTC")))
 		}
 	}

@@ -58,7 +58,7 @@ func TestACertificateIsRenewedWhenTheClockIsSet(t *testing.T) {
 				}
 				ahead.Store(0)
 				if c.doubts {
-					m.Doubt()
+					m.ReportHandshakeFailure()
 				}
 				time.Sleep(c.within)
 				synctest.Wait()

@@ -185,9 +185,9 @@ const (
 	lastRetry       = time.Hour
 )
 
-// Doubt tells the Manager that a handshake has failed. Run then immediately checks whether this
-// process's certificate is valid according to the local clock. Doubt does not block.
-func (m *Manager) Doubt() {
+// ReportHandshakeFailure makes Run check immediately whether this process's certificate is valid
+// according to the local clock. Call it after a failed handshake. It does not block.
+func (m *Manager) ReportHandshakeFailure() {
 	select {
 	case m.handshakeFailed <- struct{}{}:
 	default:

@@ -191,7 +191,7 @@ func (m *Manager) serveConn(ctx context.Context, conn *tls.Conn, handlers map[st
 	handshakeDone()
 	if err != nil {
 		if ctx.Err() == nil {
-			m.Doubt()
+			m.ReportHandshakeFailure()
 			m.cfg.Logger.Debug("rejected a connection from a node", "remote", conn.RemoteAddr(), "err", err)
 		}
 		return
@@ -228,7 +228,7 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 	defer cancel()
 	if err := conn.HandshakeContext(hctx); err != nil {
 		raw.Close()
-		m.Doubt()
+		m.ReportHandshakeFailure()
 		if _, ok := errors.AsType[*errs.Error](err); ok {
 			return nil, errs.Wrap(op, err)
 		}

@@ -40,7 +40,7 @@ func (m *Mesh) checkRejection(err error) {
 		return
 	}
 	if manager := m.manager.Load(); manager != nil {
-		manager.Doubt()
+		manager.ReportHandshakeFailure()
 	}
 	if m.reach == nil || m.reach.Isolated() {
 		m.handleRejection()

@@ -1,0 +1,6 @@
+package trust
+
+// Doubt is the previous name of ReportHandshakeFailure.
+//
+// Deprecated: Use ReportHandshakeFailure.
+func (m *Manager) Doubt() { m.ReportHandshakeFailure() }
