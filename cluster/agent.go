@@ -590,7 +590,7 @@ func (k *Control) membershipNow(leader *voter, bad func(num uint16) bool) (*memb
 		r, ok := k.nodeReports[node]
 		return time.Since(k.leaderSince) >= voterOfflineTimeout && (!ok || time.Since(r.at) >= voterOfflineTimeout)
 	}
-	return &membership{s: k.State(), servers: f.Configuration().Servers, reports: k.recentReports(), bad: bad, silent: isUnresponsive}, nil
+	return &membership{s: k.State(), servers: f.Configuration().Servers, reports: k.recentReports(), bad: bad, isUnresponsive: isUnresponsive}, nil
 }
 
 // isBad returns a predicate that matches the drives that must not host a Raft server. These are

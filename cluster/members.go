@@ -65,15 +65,15 @@ func compareBool(a, b bool) int {
 // clusterVoters returns the desired number of voters, which is five if at least five nodes have
 // drives that are not retired.
 func (s *State) clusterVoters() int {
-	lasting, nodes := s.unretiredDrives(), map[disk.ID]bool{}
-	for _, num := range lasting {
+	unretired, nodes := s.unretiredDrives(), map[disk.ID]bool{}
+	for _, num := range unretired {
 		node, _ := s.NodeOfDrive(num)
 		nodes[node] = true
 	}
 	if len(nodes) >= 5 {
 		return 5
 	}
-	return desiredVoters(len(lasting))
+	return desiredVoters(len(unretired))
 }
 
 // recentReport is a node's recent report.
@@ -91,11 +91,11 @@ type onDrive struct {
 
 // membership holds the information needed to decide the next change to the Raft configuration.
 type membership struct {
-	s       *State
-	servers []raft.Server // raft's configuration
-	reports map[disk.ID]recentReport
-	bad     func(num uint16) bool // true for a drive that is retired or has long been offline
-	silent  func(node disk.ID) bool
+	s              *State
+	servers        []raft.Server // raft's configuration
+	reports        map[disk.ID]recentReport
+	bad            func(num uint16) bool // true for a drive that is retired or has long been offline
+	isUnresponsive func(node disk.ID) bool
 }
 
 // stepKind is the type of a membership change.
@@ -141,7 +141,7 @@ func (m *membership) serverWithoutRows() raft.ServerID {
 			if h.memory != x.ID {
 				return x.ID
 			}
-		} else if is, here := h.drives[num]; here && is.server != x.ID {
+		} else if is, online := h.drives[num]; online && is.server != x.ID {
 			return x.ID
 		}
 	}
@@ -162,10 +162,10 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 	var seats []voterCandidate
 	for _, num := range m.s.unretiredDrives() {
 		d, _ := m.s.layout.Drive(num)
-		_, here := m.onDrive(num)
+		_, online := m.onDrive(num)
 		x, member := has[num]
 		voter := member && x.Suffrage == raft.Voter
-		if !m.bad(num) && (here || voter) {
+		if !m.bad(num) && (online || voter) {
 			seats = append(seats, voterCandidate{
 				num:     num,
 				node:    d.Node,
@@ -187,7 +187,7 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 	bad := func(num uint16) bool {
 		return m.bad(num) || len(target) == want && !slices.Contains(target, num)
 	}
-	add, gone := planVoters(voters, want, bad, free)
+	add, toRemove := planVoters(voters, want, bad, free)
 	switch {
 	case add != 0:
 		st = m.towardsVoter(add, has[add])
@@ -196,20 +196,20 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 			st = step{remove, stopped}
 		}
 		return st, m.pending(add), target
-	case gone == "":
+	case toRemove == "":
 		return step{}, nil, target
 	}
 	// There are too many voters. First remove those that are not running or whose drive is about to
 	// close. Otherwise a majority could depend on a vote that is never cast.
 	for _, id := range voters {
-		if m.removalRank(id) > m.removalRank(gone) {
-			gone = id
+		if m.removalRank(id) > m.removalRank(toRemove) {
+			toRemove = id
 		}
 	}
-	if num := driveOf(gone); m.stays(gone) && !m.bad(num) {
-		return step{demote, gone}, nil, target
+	if num := driveOf(toRemove); m.stays(toRemove) && !m.bad(num) {
+		return step{demote, toRemove}, nil, target
 	}
-	return step{remove, gone}, nil, target
+	return step{remove, toRemove}, nil, target
 }
 
 // removalRank ranks a voter for removal. Voters with a higher rank are removed first:
@@ -219,10 +219,10 @@ func (m *membership) nextVoter() (st step, start, target []uint16) {
 //   - 2: the drive may not host a voter, and the voter is not running.
 func (m *membership) removalRank(id raft.ServerID) int {
 	num := driveOf(id)
-	switch on, here := m.reports[m.s.nodeOf(id)].drives[num]; {
+	switch on, online := m.reports[m.s.nodeOf(id)].drives[num]; {
 	case !m.bad(num):
 		return 0
-	case here && on.runs && on.server == id:
+	case online && on.runs && on.server == id:
 		return 1
 	}
 	return stoppedRank
@@ -233,8 +233,8 @@ const stoppedRank = 2
 // stays reports whether a demoted voter should remain as its node's learner.
 func (m *membership) stays(id raft.ServerID) bool {
 	node := m.s.nodeOf(id)
-	_, here := m.onDrive(driveOf(id))
-	return here && !slices.ContainsFunc(m.servers, func(x raft.Server) bool { return x.ID != id && m.s.nodeOf(x.ID) == node })
+	_, online := m.onDrive(driveOf(id))
+	return online && !slices.ContainsFunc(m.servers, func(x raft.Server) bool { return x.ID != id && m.s.nodeOf(x.ID) == node })
 }
 
 // onDrive returns the latest report for a drive, or false if the drive is offline.
@@ -247,7 +247,7 @@ func (m *membership) onDrive(num uint16) (onDrive, bool) {
 // pending returns a list containing num if that drive is online, and nil otherwise. The caller
 // reports the result as the drives whose Raft server must start or catch up.
 func (m *membership) pending(num uint16) []uint16 {
-	if _, here := m.onDrive(num); here {
+	if _, online := m.onDrive(num); online {
 		return []uint16{num}
 	}
 	return nil
@@ -280,9 +280,9 @@ func (m *membership) nextLearner(target []uint16) (st step, start []uint16) {
 			continue
 		}
 		num := driveOf(x.ID)
-		_, lasts := m.s.layout.Drive(num)
+		_, inLayout := m.s.layout.Drive(num)
 		_, known := m.s.Node(node)
-		if !known || num != 0 && (!lasts || m.bad(num)) || num == 0 && m.silent(node) {
+		if !known || num != 0 && (!inLayout || m.bad(num)) || num == 0 && m.isUnresponsive(node) {
 			return step{remove, x.ID}, nil
 		}
 	}
@@ -304,7 +304,7 @@ func (m *membership) learnerOf(h recentReport, servers []raft.Server, target []u
 	onDrives := slices.ContainsFunc(servers, func(x raft.Server) bool { return driveOf(x.ID) != 0 })
 	if !onDrives {
 		for _, num := range slices.Sorted(maps.Keys(h.drives)) {
-			if _, lasts := m.s.layout.Drive(num); !lasts || m.bad(num) {
+			if _, inLayout := m.s.layout.Drive(num); !inLayout || m.bad(num) {
 				continue
 			}
 			if on := h.drives[num]; on.runs {
@@ -342,7 +342,7 @@ func (m *membership) dropped(node disk.ID, wanted func(num uint16) bool) (ids []
 		if on.server == "" || member(on.server) || wanted(num) {
 			continue
 		}
-		if _, lasts := m.s.layout.Drive(num); has || !lasts || m.bad(num) {
+		if _, inLayout := m.s.layout.Drive(num); has || !inLayout || m.bad(num) {
 			ids = append(ids, on.server)
 		}
 	}

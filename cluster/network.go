@@ -486,6 +486,6 @@ func (k *Control) handleEvacuate(ctx context.Context, payload []byte, r *reply) 
 	if k.leader() == nil {
 		return nil
 	}
-	k.setReplyResult(r, k.evacuateHere(ctx, uint16(v)))
+	k.setReplyResult(r, k.evacuateLocally(ctx, uint16(v)))
 	return nil
 }

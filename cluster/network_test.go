@@ -1041,7 +1041,7 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 		&command{op: opPutNode, node: testNode(3, "c")}, &command{op: opAddDrives, node: Node{ID: disk.ID{3}}, drives: []placement.Drive{newDrive(12)}})
 	next := *s
 	next.retire(retired)
-	m := &membership{s: &next, reports: map[disk.ID]recentReport{}, silent: func(disk.ID) bool { return false },
+	m := &membership{s: &next, reports: map[disk.ID]recentReport{}, isUnresponsive: func(disk.ID) bool { return false },
 		bad: func(num uint16) bool { return next.Retired(num) || num == away }}
 	for _, n := range next.Nodes() {
 		h := recentReport{drives: map[uint16]onDrive{}, current: true}
@@ -1106,7 +1106,7 @@ func TestMembershipConverges(t *testing.T) {
 			s, _ = applyAll(s, &command{op: opPutNode, node: testNode(byte(n), fmt.Sprint("z", rnd.IntN(zones)))},
 				&command{op: opAddDrives, node: Node{ID: disk.ID{byte(n)}}, drives: fresh})
 		}
-		m := &membership{s: s, reports: map[disk.ID]recentReport{}, silent: func(disk.ID) bool { return false }}
+		m := &membership{s: s, reports: map[disk.ID]recentReport{}, isUnresponsive: func(disk.ID) bool { return false }}
 		away := map[uint16]bool{}
 		m.bad = func(num uint16) bool { return away[num] }
 		for _, n := range s.Nodes() {

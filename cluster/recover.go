@@ -47,15 +47,15 @@ type Recovery struct {
 
 // String returns a human-readable summary.
 func (r *Recovery) String() string {
-	var former []string
+	var previous []string
 	for _, v := range r.Former {
 		is := "online"
 		if !v.Here {
 			is = "offline"
 		}
-		former = append(former, fmt.Sprintf("drive %d (%s)", v.Drive, is))
+		previous = append(previous, fmt.Sprintf("drive %d (%s)", v.Drive, is))
 	}
-	return fmt.Sprintf("control plane recovery %d, with new voters on drives %v; previous voters: %s", r.Generation, r.Drives, strings.Join(former, ", "))
+	return fmt.Sprintf("control plane recovery %d, with new voters on drives %v; previous voters: %s", r.Generation, r.Drives, strings.Join(previous, ", "))
 }
 
 // currentVoters returns the voters according to the most up-to-date local voter, and the size of a
@@ -85,8 +85,8 @@ func (k *Control) currentVoters() (list []Voter, majority int) {
 		}
 	}
 	for _, id := range ids {
-		here := slices.ContainsFunc(running, func(v *voter) bool { return v.id == id })
-		list = append(list, Voter{driveOf(id), string(id), here})
+		isRunning := slices.ContainsFunc(running, func(v *voter) bool { return v.id == id })
+		list = append(list, Voter{driveOf(id), string(id), isRunning})
 	}
 	slices.SortFunc(list, func(a, b Voter) int {
 		return cmp.Or(cmp.Compare(a.Drive, b.Drive), cmp.Compare(a.ID, b.ID))
@@ -121,10 +121,10 @@ func (k *Control) queryPeers(ctx context.Context) (c peerStatus) {
 	}
 	c.runs = map[string]bool{}
 	var mu sync.Mutex // guards c
-	var asking sync.WaitGroup
+	var queries sync.WaitGroup
 	own := appendGenerationID(nil, k.State().gen.generationID)
 	for _, node := range k.peers() {
-		asking.Go(func() {
+		queries.Go(func() {
 			r, err := k.call(ctx, node, methodHello, own, callTimeout)
 			if err != nil {
 				return
@@ -138,7 +138,7 @@ func (k *Control) queryPeers(ctx context.Context) (c peerStatus) {
 			}
 		})
 	}
-	asking.Wait()
+	queries.Wait()
 	return c
 }
 
@@ -151,14 +151,14 @@ func (k *Control) planRecovery(others peerStatus) (Recovery, error) {
 	}
 	var majority int
 	r.Former, majority = k.currentVoters()
-	here := 0
+	online := 0
 	for i := range r.Former {
 		v := &r.Former[i]
 		if v.Here = v.Here || others.runs[v.ID]; v.Here {
-			here++
+			online++
 		}
 	}
-	if others.leads || here > 0 && here >= majority {
+	if others.leads || online > 0 && online >= majority {
 		why := "a majority of its voters is online; wait for them to elect a leader"
 		if others.leads || k.leader() != nil {
 			why = "it has a leader"

@@ -87,18 +87,18 @@ func (k *Control) maintainVoters() {
 			}
 			continue
 		}
-		here := k.localDriveNums()
+		local := k.localDriveNums()
 		now := time.Now()
 		for _, d := range s.Layout().Drives() {
-			if slices.Contains(here, d.Num) {
+			if slices.Contains(local, d.Num) {
 				delete(since, d.Num)
 			} else if _, ok := since[d.Num]; !ok {
 				since[d.Num] = now
 			}
 		}
 		bad := func(num uint16) bool {
-			at, away := since[num]
-			return s.Retired(num) || away && now.Sub(at) >= voterOfflineTimeout
+			at, offline := since[num]
+			return s.Retired(num) || offline && now.Sub(at) >= voterOfflineTimeout
 		}
 		if _, err := k.moveVoter(bad); err != nil {
 			k.log.Debug("failed to change the control plane's voting members; will retry", "err", err)
@@ -222,10 +222,10 @@ func (k *Control) evacuate(ctx context.Context, num uint16) error {
 		return nil
 	}
 	if !k.clustered() {
-		return k.evacuateHere(ctx, num)
+		return k.evacuateLocally(ctx, num)
 	}
 	return k.withLeader(ctx, func(*voter, time.Duration) error {
-		return k.evacuateHere(ctx, num)
+		return k.evacuateLocally(ctx, num)
 	}, func(node disk.ID, _ time.Duration) (done bool, err error) {
 		r, err := k.callLeader(ctx, node, methodEvacuate, evacuateRequest(num), 2*k.c.ChangeTimeout+callTimeout)
 		switch {
@@ -238,13 +238,13 @@ func (k *Control) evacuate(ctx context.Context, num uint16) error {
 	})
 }
 
-// evacuateHere implements evacuate on the leader.
-func (k *Control) evacuateHere(ctx context.Context, num uint16) error {
+// evacuateLocally implements evacuate on the leader.
+func (k *Control) evacuateLocally(ctx context.Context, num uint16) error {
 	s := k.State()
 	bad := func(n uint16) bool { return n == num || s.Retired(n) }
 	end := time.Now().Add(2 * k.c.ChangeTimeout)
-	look := time.NewTicker(10 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(10 * time.Millisecond)
+	defer poll.Stop()
 	for {
 		var done bool
 		var err error
@@ -265,7 +265,7 @@ func (k *Control) evacuateHere(ctx context.Context, num uint16) error {
 			k.log.Debug("failed to move a control plane member to another drive; will retry", "drive", num, "err", err)
 		}
 		select {
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 			return errs.Wrap("cluster.evacuate", ctx.Err())
 		}
