@@ -106,6 +106,7 @@ type Client struct {
 	posting  int // Posts waiting for queue space
 	// Posts waiting for the small-call connection; sent first once it is established
 	posts []posted
+	ping  pingState
 }
 
 // posted is a request queued by Post.
@@ -427,6 +428,7 @@ func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
 
 // drop takes a connection out of use. The caller holds mu.
 func (cl *Client) drop(c *clientConn) {
+	cl.ping.noteHeard(c)
 	if cl.small == c {
 		cl.small = nil
 	}
