@@ -5,6 +5,7 @@ package controlplane
 
 import (
 	"context"
+	"slices"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
@@ -18,7 +19,7 @@ import (
 type Control struct {
 	engine.Control
 	refresher    *refresher
-	syncGateways func(context.Context) // nil in a standalone server
+	syncGateways GatewaySync // nil in a standalone server
 }
 
 var (
@@ -41,13 +42,13 @@ func (c *Control) Close() {
 func (c *Control) Cluster() *cluster.Control { return c.Control.Control }
 
 // SetGatewaySync sets the implementation of SyncGateways. Call it before c is used concurrently.
-func (c *Control) SetGatewaySync(sync func(context.Context)) { c.syncGateways = sync }
+func (c *Control) SetGatewaySync(sync GatewaySync) { c.syncGateways = sync }
 
 // SyncGateways waits until the reachable gateways have applied all committed changes. It does
 // nothing in a standalone server.
 func (c *Control) SyncGateways(ctx context.Context) {
 	if c.syncGateways != nil {
-		c.syncGateways(ctx)
+		c.syncGateways(ctx, func() bool { return false })
 	}
 }
 
@@ -63,9 +64,10 @@ func (c *Control) Refresh(ctx context.Context) error {
 // the change or timed out. A gateway with the old state would overwrite objects whose versions must
 // be kept.
 func (c *Control) SetVersioning(ctx context.Context, id uint64, v object.Versioning) error {
+	covered := c.checksRevisions()
 	err := c.Control.SetVersioning(ctx, id, v)
 	if err == nil {
-		c.SyncGateways(ctx)
+		c.syncBucketChange(ctx, covered)
 	}
 	return err
 }
@@ -79,9 +81,10 @@ func (c *Control) SetBucketConfig(ctx context.Context, id uint64, document strin
 // ChangeBucketConfig is like SetBucketConfig, but computes the document from the current
 // configuration, so that concurrent changes are not lost.
 func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, document string, change func(is *bucket.Config) ([]byte, error)) error {
+	covered := c.checksRevisions() && slices.Contains(requestDocuments, document)
 	err := c.Control.ChangeBucketConfig(ctx, id, document, change)
 	if err == nil && document != placement.NoReduced { // Gateways do not use this document.
-		c.SyncGateways(ctx)
+		c.syncBucketChange(ctx, covered)
 	}
 	return err
 }

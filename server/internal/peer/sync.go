@@ -7,6 +7,8 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/rpc"
+	"github.com/ostraka/ostraka/internal/silence"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 )
 
@@ -15,8 +17,8 @@ const syncTimeout = 5 * time.Second
 
 // syncGateways asks all other live gateways to apply the committed control plane changes, and waits
 // for them. If a gateway times out, the changes remain committed, and the gateway applies them when
-// it recovers.
-func (m *Member) syncGateways(ctx context.Context) {
+// it recovers. It implements controlplane.GatewaySync.
+func (m *Member) syncGateways(ctx context.Context, maySkipSilent func() bool) {
 	mesh := m.mesh
 	if mesh.group.Load() == nil {
 		return
@@ -29,7 +31,7 @@ func (m *Member) syncGateways(ctx context.Context) {
 			continue
 		}
 		asking.Go(func() {
-			_, err := mesh.Client(n.ID).Call(ctx, MethodSync, nil)
+			err := syncGateway(ctx, mesh.Client(n.ID), maySkipSilent)
 			if err != nil && !errs.Is(err, errs.Unsupported) {
 				// Older versions do not support the method.
 				mesh.log.Warn("failed to notify a gateway of a configuration change; the gateway might briefly use the previous configuration", "gateway", controlplane.NodeName(n), "err", err)
@@ -37,4 +39,15 @@ func (m *Member) syncGateways(ctx context.Context) {
 		})
 	}
 	asking.Wait()
+}
+
+// syncGateway asks one gateway to apply the changes. It returns nil without a response if the
+// gateway is silent and may be skipped.
+func syncGateway(ctx context.Context, client *rpc.Client, maySkipSilent func() bool) error {
+	call, watch := silence.StartWatch(ctx, func() bool { return maySkipSilent() && client.IsSilent() })
+	_, err := client.Call(call, MethodSync, nil)
+	if watch.Stop() {
+		return nil
+	}
+	return err
 }
