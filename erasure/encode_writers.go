@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/silence"
 )
 
 // writer feeds one sink from its queue.
@@ -127,7 +128,7 @@ func (s *stream) waitWritten() error {
 //
 // A writer is dropped if it takes longer than the given duration to finish the oldest group. That
 // time is measured from the start of the wait or from when another writer finished the group,
-// whichever is later.
+// whichever is later. A writer whose node is silent can be dropped sooner; see dropSilent.
 func (s *stream) wait(lag time.Duration, ready func() bool) error {
 	var timer *time.Timer
 	var began time.Time
@@ -159,6 +160,11 @@ func (s *stream) wait(lag time.Duration, ready func() bool) error {
 				s.mu.Unlock()
 				continue
 			}
+			if now.Sub(since) >= silence.CheckInterval && s.dropSilent(oldest) {
+				s.mu.Unlock()
+				continue
+			}
+			left = min(left, silence.CheckInterval)
 		}
 		s.mu.Unlock()
 

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -68,12 +69,12 @@ func (t *Turn) Update(ctx context.Context, g placement.Group, a Address, op Oper
 	}
 	// Do not wait for the key's lock. Another batch may hold that lock while it waits for a key
 	// that this batch holds, which would deadlock.
-	unlock := c.keys.try(string(headKey(&a)))
-	if unlock == nil {
+	lock := c.keys.try(string(headKey(&a)))
+	if lock == nil {
 		t.Leave()
 		return c.Update(ctx, g, a, op)
 	}
-	defer unlock()
+	defer c.finishWrite(ctx, lock)
 	if err := c.enter("metadata.Update"); err != nil {
 		t.Leave()
 		return nil, err
@@ -86,7 +87,7 @@ func (t *Turn) Update(ctx context.Context, g placement.Group, a Address, op Oper
 	t.m.arrive(func() { t.m.list = append(t.m.list, j) })
 	<-j.done
 	if p.phase != phaseDone {
-		c.propose(ctx, &g, &a, p, op.BucketEpoch)
+		c.propose(ctx, lock, &g, &a, p, op.BucketEpoch)
 	}
 	return c.result(p)
 }
@@ -236,7 +237,10 @@ func (d *bundle) send(ctx context.Context, rep Replica) bundleResponse {
 // updates get a short grace period. An update that is still waiting for a drive after that period
 // leaves the batch and continues individually.
 func (x *batchPhase) wait() {
-	if x.collect(x.c.CallTimeout, func() bool { return x.open < len(x.list) }) {
+	canProceed := func() bool {
+		return x.open < len(x.list) || slices.ContainsFunc(x.list, func(j *joined) bool { return j.p.isStalled() })
+	}
+	if x.collect(x.c.CallTimeout, canProceed) {
 		x.collect(10*x.c.HedgeAfter, func() bool { return x.open == 0 })
 		return
 	}

@@ -144,9 +144,9 @@ func TestBatchedUpdatesMatchIndividualResults(t *testing.T) {
 			must(t, ahead.Close(t.Context()))
 		}, 0},
 		{"another writer in this process holds a key", func(t *testing.T, c *cluster, cl *Client) {
-			unlock, err := cl.keys.lock(t.Context(), string(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("d")})))
+			lock, err := cl.keys.lock(t.Context(), string(headKey(&Address{Kind: KindObject, Bucket: 7, Key: []byte("d")})))
 			must(t, err)
-			time.AfterFunc(time.Second, unlock)
+			time.AfterFunc(time.Second, lock.unlock)
 		}, 0},
 	} {
 		t.Run(x.name, func(t *testing.T) {

@@ -140,55 +140,72 @@ func (all *keyLocks) enter(name string) *keyStripe {
 	return k
 }
 
+// keyLock is the lock of one key. It exists while a goroutine holds it or waits for it.
 type keyLock struct {
-	turn chan struct{} // holds one element while the lock is held
-	refs int           // number of goroutines that hold the lock or wait for it
+	stripe  *keyStripe
+	name    string
+	turn    chan struct{} // holds one element while the lock is held
+	refs    int           // number of goroutines that hold the lock or wait for it
+	history keyHistory    // only the holder may use it
 }
 
 // try is like lock but does not wait. It returns nil if the key is already locked.
-func (all *keyLocks) try(name string) (unlock func()) {
+func (all *keyLocks) try(name string) *keyLock {
 	k := all.enter(name)
 	defer k.mu.Unlock()
 	if k.held[name] != nil {
 		return nil
 	}
-	l := &keyLock{turn: make(chan struct{}, 1), refs: 1}
+	l := &keyLock{stripe: k, name: name, turn: make(chan struct{}, 1), refs: 1}
 	l.turn <- struct{}{}
 	k.held[name] = l
-	return func() { <-l.turn; k.leave(name, l) }
+	return l
 }
 
-func (k *keyStripe) leave(name string, l *keyLock) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if l.refs--; l.refs == 0 {
-		delete(k.held, name)
-	}
-}
-
-// lock waits for the key's lock. The caller must call unlock exactly once.
-func (all *keyLocks) lock(ctx context.Context, name string) (unlock func(), err error) {
+// lock waits for the key's lock. The caller must unlock the result exactly once.
+func (all *keyLocks) lock(ctx context.Context, name string) (*keyLock, error) {
 	k := all.enter(name)
 	l := k.held[name]
 	if l == nil {
-		l = &keyLock{turn: make(chan struct{}, 1)}
+		l = &keyLock{stripe: k, name: name, turn: make(chan struct{}, 1)}
 		k.held[name] = l
 	}
 	l.refs++
 	k.mu.Unlock()
-	leave := func() { k.leave(name, l) }
+
 	select {
 	case l.turn <- struct{}{}:
-		return func() { <-l.turn; leave() }, nil
+		return l, nil
 	default:
 	}
 	select {
 	case l.turn <- struct{}{}:
-		return func() { <-l.turn; leave() }, nil
+		return l, nil
 	case <-ctx.Done():
-		leave()
+		l.leave()
 		return nil, errs.Wrap("metadata.Client", ctx.Err())
 	}
+}
+
+func (l *keyLock) unlock() {
+	<-l.turn
+	l.leave()
+}
+
+func (l *keyLock) leave() {
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
+	l.refs--
+	if l.refs == 0 {
+		delete(l.stripe.held, l.name)
+	}
+}
+
+// queued returns the number of goroutines that hold the lock or wait for it.
+func (l *keyLock) queued() int {
+	l.stripe.mu.Lock()
+	defer l.stripe.mu.Unlock()
+	return l.refs
 }
 
 // decider queues the Decide messages for one drive and sends them in batches, one batch at a time.

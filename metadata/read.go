@@ -37,11 +37,11 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	}
 
 	// A writer in this process may be updating the key, so wait for it to finish.
-	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
+	lock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer lock.unlock()
 
 	// Read again, this time from all drives.
 	second := c.newQuorumRead(ctx, &g, &a, &o)
@@ -62,7 +62,7 @@ func (c *Client) resolve(ctx context.Context, g *placement.Group, a *Address, o 
 	p := newProposer(g.Quorum, a.Kind, nil, mutations{})
 	p.seen = seen
 	p.query = o.Query
-	c.propose(ctx, g, a, p, o.BucketEpoch)
+	c.propose(ctx, new(keyLock), g, a, p, o.BucketEpoch) // A read never yields, so it needs no history.
 
 	v, err := c.result(p)
 	if err != nil {

@@ -45,11 +45,11 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 	}
 	defer c.work.Done()
 
-	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
+	lock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return err
 	}
-	defer unlock()
+	defer lock.unlock()
 	if positions == nil {
 		for pos := range g.Drives {
 			positions = append(positions, pos)

@@ -38,7 +38,8 @@ type listing struct {
 
 	shares *shares
 	byNode bool // Other nodes merge the pages of their drives.
-	// fallback is the cover from before a node first left out a drive, or nil. That drive may only
+	hedged bool // The current page has queried substitutes for late drives.
+	// fallback is the cover from before a late drive was first left out, or nil. That drive may only
 	// be slow, so the listing returns to this cover if it runs out of substitutes.
 	fallback *placement.Cover
 }
@@ -93,6 +94,7 @@ func (c *Client) Scan(ctx context.Context, cover placement.Cover, o ScanOptions)
 // expected to contribute. If that is not enough, it requests more, starting after the drive's last
 // entry. Undecided rows are resolved before they are listed.
 func (l *listing) page(ctx context.Context) (ScanPage, error) {
+	l.hedged = false
 	limit := pageLimit(l.o.Limit)
 	b := pageBuilder{
 		l:      l,

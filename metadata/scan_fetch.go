@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata/record"
@@ -72,11 +71,11 @@ func (l *listing) fetchMore(ctx context.Context, m *merger, need int) error {
 // partition is between two epochs.
 func (l *listing) gather(ctx context.Context, m *merger, scans []driveScan, need int) error {
 	for len(scans) > 0 {
-		replies := l.sendAll(ctx, scans, need)
+		sent, replies := l.sendAll(ctx, scans, m.last, need)
 		if ctx.Err() != nil {
 			return errs.Wrap("metadata.Scan", ctx.Err())
 		}
-		failed, err := l.addReplies(m, scans, replies)
+		failed, err := l.addReplies(m, sent, replies)
 		if err != nil || len(failed) == 0 {
 			return err
 		}
@@ -118,9 +117,8 @@ func (l *listing) addReplies(m *merger, scans []driveScan, replies []*record.Nod
 			m.addGroup(q.group, r)
 			leftOut := q.group.update(r)
 			failed = append(failed, leftOut...)
-			if len(leftOut) > 0 && l.fallback == nil {
-				cover := l.cover
-				l.fallback = &cover
+			if len(leftOut) > 0 {
+				l.saveFallback()
 			}
 		}
 	}
@@ -158,28 +156,6 @@ func epochEnded(over []EndedEpoch, drive uint16, group func(partition uint32) (p
 		}
 	}
 	return false
-}
-
-// sendAll sends the requests concurrently and returns the replies, with nil for requests that
-// failed.
-func (l *listing) sendAll(ctx context.Context, scans []driveScan, need int) []*record.NodeScanReply {
-	replies := make([]*record.NodeScanReply, len(scans))
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxGather)
-	for i := range scans {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			r, err := l.send(ctx, &scans[i], need)
-			if err != nil {
-				l.c.Logger.Debug("listing failed on drives", "drives", scans[i].drives(), "err", err)
-				return
-			}
-			replies[i] = r
-		})
-	}
-	wg.Wait()
-	return replies
 }
 
 // send sends one request. For a single drive, only the Page of the result is set.

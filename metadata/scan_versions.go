@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/silence"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -153,15 +154,13 @@ func (c *Client) readVersions(
 	ctx context.Context, g placement.Group, bucketEpoch uint64, a *Address, s *State, below uint64, limit int,
 ) (versionPage, error) {
 	limit = min(limit, maxPage)
-	for pos, drive := range g.Drives {
-		rep, ok := c.Replicas.Replica(drive)
-		if !ok {
-			continue
-		}
-		call, cancel := context.WithTimeout(ctx, c.CallTimeout)
-		h := c.header(call, &g, pos, bucketEpoch)
-		r, err := rep.Versions(call, &VersionsRequest{Header: h, Address: *a, Below: below, Limit: limit, Listed: true})
-		cancel()
+	order := make([]int, len(g.Drives))
+	for pos := range order {
+		order[pos] = pos
+	}
+	c.late.moveLast(order, g.Drives, c.Now)
+	for _, pos := range order {
+		r, err := c.requestVersions(ctx, &g, pos, bucketEpoch, &VersionsRequest{Address: *a, Below: below, Limit: limit, Listed: true})
 		if err == nil && r.Row != nil && (r.Row.State.ID == s.ID || r.Row.Decided && s.Index < r.Row.State.Index) {
 			return versionPage{&r.Row.State, r.Versions, r.More && len(r.Versions) > 0}, nil
 		}
@@ -179,4 +178,29 @@ func (c *Client) readVersions(
 	// A short page does not show that the rows have ended; see Query.Page.
 	n := uint64(len(v.Versions))
 	return versionPage{&row.State, v.Versions, n > 0 && n < v.State.Older}, nil
+}
+
+// requestVersions sets the header of m, and sends m to the member at pos. It stops waiting if the
+// member's node is silent.
+func (c *Client) requestVersions(
+	ctx context.Context, g *placement.Group, pos int, bucketEpoch uint64, m *VersionsRequest,
+) (*VersionsReply, error) {
+	rep, ok := c.Replicas.Replica(g.Drives[pos])
+	if !ok {
+		return nil, errOffline
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.CallTimeout)
+	defer cancel()
+	m.Header = c.header(ctx, g, pos, bucketEpoch)
+
+	node, remote := rep.(silence.Reporter)
+	if !remote {
+		return rep.Versions(ctx, m)
+	}
+	ctx, watch := silence.StartWatch(ctx, node.IsSilent)
+	reply, err := rep.Versions(ctx, m)
+	if watch.Stop() {
+		c.late.record(m.Drive, c.Now)
+	}
+	return reply, err
 }

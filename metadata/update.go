@@ -6,8 +6,8 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tracing"
+	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -37,14 +37,14 @@ func (c *Client) Update(ctx context.Context, g placement.Group, a Address, op Op
 	}
 	defer c.work.Done()
 
-	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
+	lock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer c.finishWrite(ctx, lock)
 
 	p := c.newWriter(g.Quorum, a.Kind, &op)
-	c.propose(ctx, &g, &a, p, op.BucketEpoch)
+	c.propose(ctx, lock, &g, &a, p, op.BucketEpoch)
 	return c.result(p)
 }
 
@@ -80,15 +80,15 @@ func (c *Client) Orphan(
 	}
 	defer c.work.Done()
 
-	unlock, err := c.keys.lock(ctx, string(headKey(&a)))
+	lock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return Ballot{}, false, err
 	}
-	defer unlock()
+	defer lock.unlock()
 
 	p := newProposer(g.Quorum, a.Kind, nil, mutations{})
 	p.orphan = id
-	c.propose(ctx, &g, &a, p, bucketEpoch)
+	c.propose(ctx, lock, &g, &a, p, bucketEpoch)
 	if p.err != nil || p.referenced {
 		return Ballot{}, false, p.err
 	}
@@ -96,24 +96,17 @@ func (c *Client) Orphan(
 }
 
 // propose runs p to completion. The caller holds the key's lock.
-func (c *Client) propose(ctx context.Context, g *placement.Group, a *Address, p *proposer, bucketEpoch uint64) {
+func (c *Client) propose(ctx context.Context, lock *keyLock, g *placement.Group, a *Address, p *proposer, bucketEpoch uint64) {
 	if len(g.Drives) != g.Quorum.N || g.Quorum.W > g.Quorum.N {
 		p.abortWith(errs.E("metadata.Update", errs.Internal,
 			"internal error: the partition's drive count does not match its quorum settings"))
 		return
 	}
-	var took time.Duration // duration of the last round
-	for try := 0; ; try++ {
-		if try >= c.Attempts {
-			p.abortWith(ErrContention)
-			return
-		}
-		if try > 0 && !c.pause(ctx, try, took) {
-			p.abortWith(ctx.Err())
-			return
-		}
 
-		p.begin(c.ballot(p.seen))
+	retries := contender{c: c, g: g, a: a, p: p, bucketEpoch: bucketEpoch, lock: lock}
+	b := c.ballot(record.MaxBallot(p.seen, lock.history.ballot))
+	for attempt := 1; ; attempt++ {
+		p.begin(b)
 		r := &round{
 			c:           c,
 			g:           g,
@@ -124,21 +117,25 @@ func (c *Client) propose(ctx context.Context, g *placement.Group, a *Address, p 
 		}
 		start := time.Now()
 		r.run(ctx)
+		took := time.Since(start)
+		if p.chosen {
+			lock.history.recordCommit(b, took)
+		}
 		if p.phase == phaseDone {
 			return
 		}
-		took = time.Since(start)
-	}
-}
 
-// pause waits for a random time. The upper limit doubles with each attempt, up to about half a
-// second. If rounds are slow, the limit can grow to two seconds. Competing writers avoid each other
-// only if they wait longer than a round takes. It returns false if ctx is done first.
-func (c *Client) pause(ctx context.Context, try int, took time.Duration) bool {
-	byAttempt := retry.Backoff{First: time.Millisecond, Max: 512 * time.Millisecond}
-	byDuration := retry.Backoff{First: took, Max: min(8*took, 2*time.Second)}
-	limit := max(byAttempt.Delay(try), byDuration.Delay(try))
-	return retry.Sleep(ctx, time.Duration(c.Rand()%uint64(limit)))
+		if attempt >= c.Attempts {
+			p.abortWith(ErrContention)
+			return
+		}
+		var ok bool
+		b, ok = retries.nextBallot(ctx, took)
+		if !ok {
+			p.abortWith(ctx.Err())
+			return
+		}
+	}
 }
 
 // round holds the state of one attempt at an operation, under a single ballot.
@@ -177,10 +174,18 @@ func (r *round) run(ctx context.Context) {
 	timer := time.NewTimer(r.timeout(phasePrepare))
 	defer timer.Stop()
 
+	start := time.Now()
+	var stalled <-chan time.Time // nil unless the current phase is stalled; see stalled.go
 	r.broadcast(ctx, phasePrepare)
 	next := stepWait
 	for next != stepDone && next != stepRetry {
+		if stalled == nil && p.isStalled() {
+			stalled = time.After(max(stallWait, time.Since(start)))
+		}
 		select {
+		case <-stalled:
+			stalled = nil
+			next = r.stopWaiting()
 		case e := <-r.events:
 			next = r.handleEvent(e)
 		case <-timer.C:
@@ -199,6 +204,7 @@ func (r *round) run(ctx context.Context) {
 			next = p.pinned(p.op.Pin(ctx, p.ballot))
 		}
 		if next == stepAccept {
+			stalled = nil
 			timer.Reset(r.timeout(phaseAccept))
 			r.broadcast(ctx, phaseAccept)
 			next = stepWait
