@@ -26,13 +26,14 @@ func (s *stream) dropSilent(gr *group) (dropped bool) {
 			finished++
 		}
 	}
-	enough := finished >= s.c.Profile.QuorumWithoutSilent(s.need)
+	quorum := s.c.Profile.QuorumWithoutSilent(s.need)
 
 	for _, w := range s.writers {
 		late := w.err == nil && w.wrote <= gr.seq
 		// Check for silence even if too few have finished, so that the ping is sent early.
-		if late && silence.Is(w.sink) && enough {
+		if late && silence.Is(w.sink) && finished >= quorum {
 			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrSilent))
+			s.need = quorum
 			dropped = true
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 )
 
 // This file copies annotations together with their object. A single consensus round commits the
@@ -158,11 +159,7 @@ func sameAnnotationWrite(a, b metadata.Annotation) bool {
 
 // persist makes the data of one annotation durable.
 func (c *annotationCopy) persist(ctx context.Context, w *stagedData) error {
-	return c.forEachShard(ctx, w, func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error) {
-		d, ok := c.s.drives.Shards(num)
-		if !ok {
-			return false, nil
-		}
+	return c.forEachShard(ctx, w, func(ctx context.Context, d node.Drive, m *metadata.Persist) (bool, error) {
 		return true, d.PersistShard(ctx, w.addr, m)
 	})
 }
@@ -189,13 +186,14 @@ func (c *annotationCopy) pin(ctx context.Context, b metadata.Ballot) error {
 	failed := make([]error, len(c.bodies))
 	each(len(c.bodies), annotationCopyConcurrency, func(i int) {
 		w := c.bodies[i]
-		failed[i] = c.forEachShard(ctx, w, func(ctx context.Context, num uint16, _ *metadata.Persist) (bool, error) {
-			d, ok := c.s.drives.Shards(num)
-			if !ok {
-				return false, nil
+		failed[i] = c.forEachShard(ctx, w, func(ctx context.Context, d node.Drive, _ *metadata.Persist) (bool, error) {
+			header := metadata.Header{
+				Drive:       d.Num(),
+				Partition:   c.loc.group.Partition,
+				Epoch:       c.loc.group.Epoch,
+				BucketEpoch: c.loc.bucket.Epoch,
 			}
-			r, err := d.Pin(ctx, &metadata.PinRequest{Header: metadata.Header{Drive: num, Partition: c.loc.group.Partition, Epoch: c.loc.group.Epoch, BucketEpoch: c.loc.bucket.Epoch},
-				Data: w.data.ID, Ballot: b})
+			r, err := d.Pin(ctx, &metadata.PinRequest{Header: header, Data: w.data.ID, Ballot: b})
 			return err == nil && r.Have, err
 		})
 	})
@@ -210,22 +208,21 @@ func (c *annotationCopy) pin(ctx context.Context, b metadata.Ballot) error {
 // forEachShard calls f for the drive of each shard of w. It fails if too few drives report that
 // they have their shard.
 func (c *annotationCopy) forEachShard(
-	ctx context.Context, w *stagedData, f func(ctx context.Context, num uint16, m *metadata.Persist) (bool, error),
+	ctx context.Context, w *stagedData, f func(ctx context.Context, d node.Drive, m *metadata.Persist) (bool, error),
 ) error {
-	var have atomic.Int32
+	drives := c.loc.group.Drives
+	written := driveCalls{
+		count: min(len(w.persist), len(drives)),
+		drive: func(pos int) (uint16, bool) { return drives[pos], w.persist[pos] != nil },
+	}
 	failed := make([]error, len(w.persist))
-	each(len(w.persist), len(w.persist), func(pos int) {
-		if w.persist[pos] == nil || pos >= len(c.loc.group.Drives) {
-			return
-		}
+	n, _ := w.callShards(ctx, w.quorum, written, func(ctx context.Context, pos int, d node.Drive) bool {
 		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
 		defer cancel()
-		ok, err := f(ctx, c.loc.group.Drives[pos], w.persist[pos])
-		if failed[pos] = err; ok && err == nil {
-			have.Add(1)
-		}
+		ok, err := f(ctx, d, w.persist[pos])
+		failed[pos] = err
+		return ok && err == nil
 	})
-	n := int(have.Load())
 	if n < w.data.Profile.N() {
 		c.lost.Store(true)
 	}

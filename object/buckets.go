@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -444,12 +445,8 @@ func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, 
 	fenced := make(map[uint16]bool, len(drives))
 	var next uint32 // The partitions below this one have enough fences.
 	var grace *time.Timer
-	each(len(drives), driveConcurrency, func(i int) {
+	fenceDrive := func(ctx context.Context, i int, d node.Drive) {
 		num := drives[i].Num
-		d, ok := s.drives.Shards(num)
-		if !ok {
-			return
-		}
 		call, end := context.WithTimeout(ctx, s.c.CallTimeout)
 		defer end()
 		err := d.Fence(call, &metadata.FenceRequest{Header: metadata.Header{Drive: num}, Bucket: b.ID, Epoch: b.Epoch})
@@ -462,6 +459,17 @@ func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, 
 		if next == l.Partitions() && !all && grace == nil {
 			grace = time.AfterFunc(fenceGrace, cancel)
 		}
+	}
+	s.callDrives(ctx, driveCalls{
+		count: len(drives),
+		drive: func(i int) (uint16, bool) { return drives[i].Num, true },
+		call:  fenceDrive,
+		enough: func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			// The listing that follows the fence needs a read quorum of fenced members.
+			return next == l.Partitions() && readQuorumsFenced(l, fenced)
+		},
 	})
 	if grace != nil {
 		grace.Stop()
@@ -472,14 +480,28 @@ func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, 
 	return false, nil
 }
 
-func fencedEnough(g placement.Group, yes map[uint16]bool) bool {
-	n := 0
+// fencedEnough reports whether the members of g that are not fenced are too few for a write quorum.
+func fencedEnough(g placement.Group, fenced map[uint16]bool) bool {
+	return countFenced(g, fenced) >= g.Quorum.N-g.Quorum.W+1
+}
+
+// readQuorumsFenced reports whether every partition has a read quorum of fenced members.
+func readQuorumsFenced(l *placement.Layout, fenced map[uint16]bool) bool {
+	for p := range l.Partitions() {
+		if g := l.Group(p); countFenced(g, fenced) < g.Quorum.R {
+			return false
+		}
+	}
+	return true
+}
+
+func countFenced(g placement.Group, fenced map[uint16]bool) (n int) {
 	for _, d := range g.Drives {
-		if yes[d] {
+		if fenced[d] {
 			n++
 		}
 	}
-	return n >= g.Quorum.N-g.Quorum.W+1
+	return n
 }
 
 // requireEmpty returns ErrBucketNotEmpty if the bucket has any version or delete marker. If fenced

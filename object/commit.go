@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -66,31 +67,32 @@ func mayHaveCommitted(err error) bool {
 // pin makes the shards of every chunk after the first durable, and protects them from garbage
 // collection for the round with ballot b. It succeeds if each chunk reaches its shard quorum.
 func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballot) error {
-	pinned := make([]atomic.Int32, len(w.later)) // the number of pinned shards, indexed like w.later
-	var causes sync.Map                          // an error of each chunk, by index in w.later
-	var stale atomic.Bool                        // a chunk's partition may have changed members
+	pinned := make([]int, len(w.later)) // the number of pinned shards, indexed like w.later
+	var causes sync.Map                 // an error of each chunk, by index in w.later
+	var stale atomic.Bool               // a chunk's partition may have changed members
 	w.unpinned.Store(false)
 
 	shardsPerChunk := w.data.Profile.N()
-	each(len(w.later)*shardsPerChunk, driveConcurrency, func(i int) {
-		chunk := i / shardsPerChunk
-		ok, err := w.pinShard(ctx, loc, &w.later[chunk], i%shardsPerChunk, b)
-		if ok {
-			pinned[chunk].Add(1)
-			return
-		}
-		w.unpinned.Store(true)
-		if err != nil {
-			causes.Store(chunk, err)
-		}
-		if errs.Is(err, errs.Stale) {
-			stale.Store(true)
+	each(len(w.later), max(driveConcurrency/shardsPerChunk, 1), func(chunk int) {
+		c := &w.later[chunk]
+		pinned[chunk] = w.callWritten(ctx, c, func(ctx context.Context, shard int, drive node.Drive) bool {
+			ok, err := w.pinShard(ctx, loc, c, shard, drive, b)
+			if err != nil {
+				causes.Store(chunk, err)
+			}
+			if errs.Is(err, errs.Stale) {
+				stale.Store(true)
+			}
+			return ok
+		})
+		if pinned[chunk] < shardsPerChunk {
+			w.unpinned.Store(true)
 		}
 	})
 
 	for i := range w.later {
 		c := &w.later[i]
-		got := int(pinned[i].Load())
+		got := pinned[i]
 		if got >= c.quorum {
 			continue
 		}
@@ -110,22 +112,15 @@ func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballo
 	return nil
 }
 
-// pinShard pins one shard of the chunk c. It returns false and no error if the shard was not
-// written, if its drive is offline, or if the drive does not have it.
-func (w *stagedData) pinShard(ctx context.Context, loc *keyLocation, c *chunkShards, shard int, b metadata.Ballot) (bool, error) {
-	if c.writers[shard] == nil {
-		return false, nil
-	}
-	num := c.drive(shard)
-	drive, online := w.s.drives.Shards(num)
-	if !online {
-		return false, nil
-	}
-
+// pinShard pins one shard of the chunk c on its drive. It returns false and no error if the drive
+// does not have the shard.
+func (w *stagedData) pinShard(
+	ctx context.Context, loc *keyLocation, c *chunkShards, shard int, drive node.Drive, b metadata.Ballot,
+) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, persistTimeout)
 	defer cancel()
 	reply, err := drive.Pin(ctx, &metadata.PinRequest{
-		Header: metadata.Header{Drive: num, Partition: c.group.Partition, Epoch: c.group.Epoch, BucketEpoch: loc.bucket.Epoch},
+		Header: metadata.Header{Drive: c.drive(shard), Partition: c.group.Partition, Epoch: c.group.Epoch, BucketEpoch: loc.bucket.Epoch},
 		Data:   w.data.ID,
 		Chunk:  c.index,
 		Ballot: b,

@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -45,8 +47,11 @@ func (w *stagedData) writeChunks(ctx context.Context, loc *keyLocation, stored i
 			l = w.s.control.Layout() // Members may have changed during the upload.
 		}
 
-		// Record the chunk even after an error, so that abort finds its writers.
 		c, err := w.openChunk(ctx, l.Group(l.ChunkPartition(w.data.ID, i, loc.group.Partition)), i, size)
+		if err == nil {
+			err = w.encodeChunk(ctx, &c, size, stored) // This can raise c.quorum.
+		}
+		// Record the chunk even after an error, so that abort finds its writers.
 		if i == 0 {
 			w.first = c
 		} else {
@@ -56,9 +61,6 @@ func (w *stagedData) writeChunks(ctx context.Context, loc *keyLocation, stored i
 			return err
 		}
 
-		if err := w.encodeChunk(ctx, &c, size, stored); err != nil {
-			return err
-		}
 		if i > 0 { // The commit itself syncs the first chunk.
 			syncing.Wait()
 			syncing.Go(func() { w.syncChunk(ctx, &c) })
@@ -98,11 +100,8 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 
 	var lastErr atomic.Value
 	var fullDrives atomic.Int32
-	each(profile.N(), profile.N(), func(shard int) {
-		drive, online := w.s.drives.Shards(c.drive(shard))
-		if !online {
-			return
-		}
+	all := driveCalls{count: profile.N(), drive: func(shard int) (uint16, bool) { return c.drive(shard), true }}
+	opened, abandoned := w.callShards(ctx, c.quorum, all, func(ctx context.Context, shard int, drive node.Drive) bool {
 		// The timeout applies to the CreateShard call, not to the writer that it returns.
 		ctx, cancel := context.WithTimeout(ctx, w.s.c.CallTimeout)
 		defer cancel()
@@ -114,20 +113,17 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 		})
 		if err == nil {
 			c.writers[shard] = writer
-			return
+			return true
 		}
 		lastErr.Store(error(&errs.Error{Op: "object.open", Kind: errs.KindOf(err), Err: err}))
 		if errs.Is(err, errs.Full) {
 			fullDrives.Add(1)
 			w.fullDrive.Store(uint32(c.drive(shard)))
 		}
+		return false
 	})
-
-	opened := 0
-	for _, writer := range c.writers {
-		if writer != nil {
-			opened++
-		}
+	if abandoned {
+		c.quorum = profile.QuorumWithoutSilent(c.quorum)
 	}
 	if opened >= c.quorum {
 		return c, nil
@@ -171,6 +167,9 @@ func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64
 		if errs.Is(shardErr, errs.Full) { // A remote drive reports this only now.
 			w.fullDrive.Store(uint32(c.drive(shard)))
 		}
+		if errors.Is(shardErr, erasure.ErrSilent) {
+			c.quorum = w.data.Profile.QuorumWithoutSilent(c.quorum)
+		}
 		c.writers[shard].Abort()
 		c.writers[shard] = nil
 	}
@@ -185,18 +184,13 @@ func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64
 // syncChunk syncs the shards of a chunk after the first, ahead of the commit. It ignores failures,
 // because pin reports them during the commit.
 func (w *stagedData) syncChunk(ctx context.Context, c *chunkShards) {
-	each(len(c.writers), len(c.writers), func(shard int) {
-		if c.writers[shard] == nil {
-			return
-		}
-		drive, online := w.s.drives.Shards(c.drive(shard))
-		if !online {
-			return
-		}
+	w.callWritten(ctx, c, func(ctx context.Context, shard int, drive node.Drive) bool {
 		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
 		defer cancel()
-		if err := drive.PersistChunk(ctx, w.data.ID, c.index); err != nil {
+		err := drive.PersistChunk(ctx, w.data.ID, c.index)
+		if err != nil {
 			w.s.log.Debug("failed to sync a shard before the commit", "drive", c.drive(shard), "data", w.data.ID, "error", err)
 		}
+		return err == nil
 	})
 }
