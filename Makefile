@@ -315,15 +315,15 @@ bench: bench-peers ## run bench-peers and the Go benchmarks, then measure server
 	go run ./integration/bench -ostraka $(CURDIR)/bin/ostraka -cluster
 
 .PHONY: bench-peers
-bench-peers: build ## compare with MinIO, SeaweedFS and Garage if installed; PEERS='-suites single -rounds 3' shortens the run
+bench-peers: build ## compare with MinIO, SeaweedFS, Garage and versitygw if installed; PEERS='-suites single' shortens the run
 	go build -o bin/bench ./integration/bench
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -peers $(PEERS)
 
 .PHONY: bench-hard-disks
-bench-hard-disks: build ## count I/O at 8+4 (beside the binary BASELINE), and compare with MinIO at 150 IOPS; needs root, minio and mkfs.xfs
+bench-hard-disks: build ## count I/O at 8+4, and compare with MinIO and the binary BASELINE at 150 IOPS; needs root, minio and mkfs.xfs
 	go build -o bin/bench ./integration/bench
 	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -io-counts -file-system ext4 -baseline '$(BASELINE)'
-	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -hard-disks $(PEERS)
+	integration/bench/isolated bin/bench -ostraka $(CURDIR)/bin/ostraka -peers -suites hard-disks -baseline '$(BASELINE)' $(PEERS)
 
 .PHONY: bench-compare
 bench-compare: build ## compare this tree with commit BASE in alternating runs; BENCH='--sizes 4KiB' selects workloads

@@ -50,6 +50,7 @@ Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 
   get-once     Reads each object at most once, for measurements with cold caches.
   multipart    Uploads four parts of the given size, or one part if the size is below 5 MiB.
+  cli-upload   Uploads an object as the AWS CLI does: in 8 MiB parts with CRC64NVME checksums.
   mixed        Sends 45% GET, 30% HEAD, 15% PUT and 10% DELETE requests.
   delete-many  Deletes 1000 objects of at most 1 MiB in one request.
   list         Reads a page of 1000 keys without owners, or fewer if --max-ops is lower.`,

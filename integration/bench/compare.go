@@ -26,7 +26,9 @@ type phase struct {
 	P50       float64   `json:"p50_us"`
 	P99       float64   `json:"p99_us"`
 
-	IOs float64 `json:"-"` // I/O operations of all drives per request; set only on loop devices
+	// The following fields are set only on hard disks.
+	IOs           float64 `json:"ios,omitempty"`            // I/O operations of all drives per request
+	MissingShards int     `json:"missing_shards,omitempty"` // acknowledged writes that needed a repair
 
 	condition condition
 }

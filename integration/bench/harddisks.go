@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -17,6 +18,10 @@ const hardDiskIOPS = 150
 // startupWork is the time between a server's start and a measurement. It lets the server finish the
 // scan of its drives that follows a start.
 const startupWork = 7 * time.Second
+
+// lateWriteWait is the time that drives get, once their limit is lifted, to complete the acknowledged
+// writes or to queue their repair.
+const lateWriteWait = 1500 * time.Millisecond
 
 const ostrakaWithSSD = "Ostraka with SSD"
 
@@ -38,29 +43,36 @@ type hardDiskServer struct {
 	started time.Time
 }
 
-// compareOnHardDisks measures MinIO, Ostraka, and Ostraka with its metadata on the unlimited disk
-// that holds dir. It prints a Markdown table. The args are passed to `ostraka bench`.
-func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rounds int, args []string) (err error) {
+// measureHardDisks measures MinIO, Ostraka, the baseline, and Ostraka with its metadata on the
+// unlimited disk that holds dir.
+func (c comparison) measureHardDisks(ctx context.Context, dir string) (rows []*row, err error) {
 	if os.Geteuid() != 0 {
-		return errors.New("-hard-disks must run as root, because it mounts loop devices")
+		return nil, errors.New("mounting loop devices needs root")
 	}
 	if !canLimit() {
 		fmt.Println("IOPS are not limited, because cgroup v1 is not available. Compare only the I/O operations per request.")
 	}
+	names := []string{ostraka, ostrakaWithSSD, minioName}
+	if c.baseline != "" {
+		names = slices.Insert(names, 1, baselineName)
+	}
 	var all []*hardDiskServer
-	for _, name := range []string{ostraka, ostrakaWithSSD, minioName} {
-		s := &hardDiskServer{contender: contender{name: name, bed: &testbed{binary: binary, dir: filepath.Join(dir, fmt.Sprint(len(all)))}}}
+	for i, name := range names {
+		bed := &testbed{binary: c.binary, client: c.binary, dir: filepath.Join(dir, fmt.Sprint(i))}
+		if name == baselineName {
+			bed.binary = c.baseline
+		}
+		s := &hardDiskServer{contender: contender{name: name, bed: bed}}
 		defer func() { err = errors.Join(err, s.stop()) }()
-		if err := s.create(ctx, fileSystem); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+		if err := s.create(ctx, c.fileSystem); err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		all = append(all, s)
 	}
-	var rows []*row
 	for _, w := range hardDiskWorkloads {
 		r := &row{Nodes: 1, Size: w.size, Rounds: map[string][]phase{}}
-		for round := range rounds {
-			fmt.Fprintf(os.Stderr, "%s %s, round %d of %d\n", w.op, w.size, round+1, rounds)
+		for round := range c.rounds {
+			fmt.Fprintf(os.Stderr, "%s %s, round %d of %d\n", w.op, w.size, round+1, c.rounds)
 			for _, s := range all {
 				// This run writes the dataset if necessary, while the drives are not limited.
 				_, err := s.bed.phases(ctx, s.store, w.size, []string{"--dataset", w.dataset, "--ops", "head", "--max-ops", "1"})
@@ -68,22 +80,26 @@ func compareOnHardDisks(ctx context.Context, binary, dir, fileSystem string, rou
 					err = s.restart(ctx)
 				}
 				if err != nil {
-					return fmt.Errorf("%s: %w", s.name, err)
+					return nil, fmt.Errorf("%s: %w", s.name, err)
 				}
 			}
 			for _, s := range all {
-				p, err := s.measure(ctx, w.size, append([]string{"--dataset", w.dataset, "--ops", w.op, "--max-ops", w.maxOps}, args...))
-				if err != nil {
-					return fmt.Errorf("%s: %w", s.name, err)
+				measure := s.measure
+				if w.op == "put" && isOstraka(s.name) {
+					measure = s.measureWrites
 				}
-				r.Op, r.Rounds[s.name] = p.Op, append(r.Rounds[s.name], p)
+				p, err := measure(ctx, w.size, append([]string{"--dataset", w.dataset, "--ops", w.op, "--max-ops", w.maxOps}, c.args...))
+				if err != nil {
+					return nil, fmt.Errorf("%s: %w", s.name, err)
+				}
+				r.Op = p.Op
+				r.Rounds[s.name] = append(r.Rounds[s.name], p)
 			}
 			slices.Reverse(all)
 		}
 		rows = append(rows, r)
 	}
-	fmt.Print(hardDiskTable(rows))
-	return nil
+	return rows, nil
 }
 
 func (s *hardDiskServer) create(ctx context.Context, fileSystem string) error {
@@ -150,6 +166,43 @@ func (s *hardDiskServer) measure(ctx context.Context, size string, args []string
 	return phases[0], err
 }
 
+// measureWrites is like measure, and also counts the writes that a drive has missed. Healing is
+// paused, so that their repairs stay queued.
+func (s *hardDiskServer) measureWrites(ctx context.Context, size string, args []string) (phase, error) {
+	if _, err := s.bed.admin(ctx, s.endpoint, "heal", "pause"); err != nil {
+		return phase{}, err
+	}
+	before, err := s.queuedRepairs(ctx)
+	if err != nil {
+		return phase{}, err
+	}
+	p, err := s.measure(ctx, size, args)
+	if err != nil {
+		return phase{}, err
+	}
+	time.Sleep(lateWriteWait)
+	after, err := s.queuedRepairs(ctx)
+	if err != nil {
+		return phase{}, err
+	}
+	p.MissingShards = (max(after-before, 0) + nodes - 1) / nodes // Each drive queues the repair.
+	_, err = s.bed.admin(ctx, s.endpoint, "heal", "resume")
+	return p, err
+}
+
+// queuedRepairs returns the sum of the repair queues of all drives.
+func (s *hardDiskServer) queuedRepairs(ctx context.Context) (n int, err error) {
+	metrics, err := fetch(ctx, s.endpoint+"/-/metrics")
+	if err != nil {
+		return 0, err
+	}
+	_, value, _ := strings.Cut(metrics, "\nostraka_repair_backlog ")
+	if _, err := fmt.Sscan(value, &n); err != nil {
+		return 0, fmt.Errorf("reading the metric ostraka_repair_backlog: %w", err)
+	}
+	return n, nil
+}
+
 // operations writes back all cached data, and returns the number of I/O operations of all drives.
 func (s *hardDiskServer) operations() (sum int, err error) {
 	syscall.Sync()
@@ -186,4 +239,24 @@ func hardDiskTable(rows []*row) string {
 	}
 	return markdown(1, []string{"Operation", "MinIO, requests/s", "Ostraka ÷ MinIO", "With SSD ÷ MinIO",
 		"I/Os: MinIO", "I/Os: Ostraka", "I/Os: with SSD"}, lines)
+}
+
+// missingShardTable shows how many of the acknowledged writes a drive has missed.
+func missingShardTable(rows []*row, servers []string) string {
+	head := []string{"Operation"}
+	var lines [][]string
+	for _, r := range rows {
+		if r.Op != "PUT" {
+			continue
+		}
+		head = head[:1]
+		cells := []string{r.name()}
+		for _, name := range r.measured(servers) {
+			head = append(head, name)
+			missing := r.total(name, func(p phase) int { return p.MissingShards })
+			cells = append(cells, fraction(missing, r.total(name, successes)))
+		}
+		lines = append(lines, cells)
+	}
+	return markdown(1, head, lines)
 }

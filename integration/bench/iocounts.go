@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	mathrand "math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -101,12 +100,8 @@ func (c *ioCounter) start(ctx context.Context) (err error) {
 }
 
 func (c *ioCounter) admin(ctx context.Context, args ...string) error {
-	cmd := exec.CommandContext(ctx, c.bed.binary, append(append([]string{"admin"}, args...), "--endpoint", c.endpoint)...)
-	cmd.Env = c.bed.environ()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("admin %v: %w: %s", args, err, out)
-	}
-	return nil
+	_, err := c.bed.admin(ctx, c.endpoint, args...)
+	return err
 }
 
 // each calls f for the keys with the given numbers, from 16 clients.

@@ -73,6 +73,11 @@ func (d *loopDisk) limit(iops int) error {
 	return errors.Join(os.WriteFile(throttleFiles+"read_iops_device", rule, 0), os.WriteFile(throttleFiles+"write_iops_device", rule, 0))
 }
 
+// limitReadRate allows the given number of bytes to be read per second. Zero removes the limit.
+func (d *loopDisk) limitReadRate(bytes int) error {
+	return os.WriteFile(throttleFiles+"read_bps_device", fmt.Appendf(nil, "%s %d", d.device, bytes), 0)
+}
+
 // diskIO counts completed operations and their bytes. The kernel counts a request that only flushes
 // the device's cache as a write.
 type diskIO struct{ reads, writes, bytes float64 }

@@ -5,9 +5,8 @@
 // With -cluster, it compares a standalone server with a gateway and four nodes on the loopback
 // interface, using the same number of drives and the same erasure profile. With -versus, it
 // compares two binaries. With -peers, it compares Ostraka with the other S3 servers that are
-// installed. With -hard-disks, it compares Ostraka with MinIO on drives with limited IOPS. With
-// -io-counts, it measures the space and I/O of writes, scrubs and rebuilds. Run the last three
-// modes through the script `isolated`.
+// installed, in the suites of suites.go. With -io-counts, it measures the space and I/O of writes,
+// scrubs and rebuilds. Run the last two modes through the script `isolated`.
 package main
 
 import (
@@ -31,21 +30,21 @@ func main() {
 	cluster := flag.Bool("cluster", false, "compare one process with a gateway and four nodes")
 	other := flag.String("versus", "", "another binary to compare with")
 	sizes := flag.String("sizes", "4KiB,1MiB,64MiB", "with -cluster: sizes of the objects")
-	withPeers := flag.Bool("peers", false, "compare with MinIO, SeaweedFS and Garage, if they are on PATH")
-	hardDisks := flag.Bool("hard-disks", false, "compare with MinIO on loop devices with limited IOPS; needs root")
+	withPeers := flag.Bool("peers", false, "compare with MinIO, SeaweedFS, Garage and versitygw, if they are on PATH")
 	ioCounts := flag.Bool("io-counts", false, "count space and I/O operations on twelve loop devices with 8+4; needs root")
-	fileSystem := flag.String("file-system", "xfs", "with -hard-disks or -io-counts: the file system of the drives")
-	rounds := flag.Int("rounds", 5, "with -peers or -hard-disks: number of times that each server is measured")
 	var c comparison
-	selected := flag.String("suites", "single,cluster,https,latency", "with -peers: the suites to measure")
+	flag.StringVar(&c.fileSystem, "file-system", "xfs", "with the suite hard-disks or -io-counts: the file system of the drives")
+	flag.IntVar(&c.rounds, "rounds", 5, "with -peers: number of times that each server is measured")
+	selected := flag.String("suites", "single,cluster,https,limited-disk,one-key,latency,paused",
+		"with -peers: the suites to measure; hard-disks is also available")
 	flag.StringVar(&c.baseline, "baseline", "", "with -peers or -io-counts: another Ostraka binary to compare with, such as the last release")
 	flag.BoolVar(&c.loopback, "loopback", false, "with -peers: run all nodes on the loopback interface instead of in network namespaces")
 	flag.StringVar(&c.chart, "chart", "bin/performance.svg", "with -peers: file for the chart")
-	flag.StringVar(&c.results, "results", "", "with -peers: JSON file that keeps each suite's latest measurements, so that suites can run separately")
+	flag.StringVar(&c.results, "results", "", "with -peers: directory that keeps each suite's latest measurements, so that suites can run separately")
 	flag.BoolVar(&c.update, "update", false, "with -peers: replace the tables and the chart in the README and the manual")
 	flag.Parse()
-	applies := map[string]bool{"sizes": *cluster, "file-system": *hardDisks || *ioCounts, "rounds": *withPeers || *hardDisks, "hard-disks": !*withPeers}
-	for _, name := range []string{"suites", "baseline", "loopback", "chart", "results", "update"} {
+	applies := map[string]bool{"sizes": *cluster, "file-system": *withPeers || *ioCounts}
+	for _, name := range []string{"suites", "rounds", "loopback", "chart", "results", "update"} {
 		applies[name] = *withPeers
 	}
 	applies["baseline"] = *withPeers || *ioCounts
@@ -66,21 +65,17 @@ func main() {
 		measure = func(dir string) error { return versus(ctx, *binary, *other, dir, *drives, flag.Args()) }
 	}
 	if *withPeers {
-		c.binary, c.rounds, c.args = *binary, *rounds, flag.Args()
+		c.binary = *binary
+		c.args = flag.Args()
 		c.suites = strings.Fields(strings.ReplaceAll(*selected, ",", " "))
 		measure = func(dir string) error { return c.run(ctx, dir) }
-	}
-	if *hardDisks {
-		measure = func(dir string) error {
-			return compareOnHardDisks(ctx, *binary, dir, *fileSystem, *rounds, flag.Args())
-		}
 	}
 	if *ioCounts {
 		binaries := []string{*binary}
 		if c.baseline != "" {
 			binaries = append(binaries, c.baseline)
 		}
-		measure = func(dir string) error { return countIO(ctx, binaries, dir, *fileSystem) }
+		measure = func(dir string) error { return countIO(ctx, binaries, dir, c.fileSystem) }
 	}
 	err := within(*dir, measure)
 	stop()

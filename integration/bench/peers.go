@@ -25,6 +25,7 @@ var peers = []peer{
 	{minioName, "minio", singleMinIO, minioCluster},
 	{"SeaweedFS", "weed", singleSeaweedFS, nil}, // It applies erasure coding only to full volumes.
 	{"Garage", "garage", garage(1), garage(nodes)},
+	{"versitygw", "versitygw", singleVersityGW, nil}, // It is a gateway to one file system.
 }
 
 func ostrakaPeer(name, binary string) peer {
@@ -87,7 +88,7 @@ func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &store{b.url(at[0]), []*harness.Process{p}}
+	s := &store{endpoint: b.url(at[0]), processes: []*harness.Process{p}}
 	return s, b.untilServing(ctx, s)
 }
 
@@ -108,6 +109,7 @@ func minioCluster(ctx context.Context, b *testbed) (*store, error) {
 			return nil, err
 		}
 		s.processes = append(s.processes, p)
+		s.nodes = append(s.nodes, b.url(at[i][0]))
 	}
 	return s, b.untilServing(ctx, s)
 }
@@ -134,7 +136,26 @@ func singleSeaweedFS(ctx context.Context, b *testbed) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &store{"http://" + at[0], []*harness.Process{p}}
+	s := &store{endpoint: "http://" + at[0], processes: []*harness.Process{p}}
+	return s, b.untilServing(ctx, s)
+}
+
+func singleVersityGW(ctx context.Context, b *testbed) (*store, error) {
+	at, err := harness.FreeAddresses(1)
+	if err != nil {
+		return nil, err
+	}
+	data := filepath.Join(b.dir, "data")
+	if err := os.Mkdir(data, 0o755); err != nil {
+		return nil, err
+	}
+	// By default, it logs every request and closes the connection afterwards.
+	args := []string{"--port", at[0], "--access", accessKey, "--secret", secretKey, "--quiet", "--keep-alive", "posix", data}
+	p, err := b.startPeer(0, nil, "versitygw", args...)
+	if err != nil {
+		return nil, err
+	}
+	s := &store{endpoint: "http://" + at[0], processes: []*harness.Process{p}}
 	return s, b.untilServing(ctx, s)
 }
 

@@ -27,21 +27,22 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 	get := func(nodes int, c condition, p99 float64) *row {
 		own := slices.Repeat([]phase{{PerSecond: 700, CPU: 300, P50: 1000, P99: p99}}, publishedRounds)
 		other := slices.Repeat([]phase{{PerSecond: 100, CPU: 100, P50: 2000, P99: 12000}}, publishedRounds)
-		return &row{nodes, "GET", "4KiB", c, map[string][]phase{ostraka: own, minioName: other, baselineName: other}}
+		rounds := map[string][]phase{ostraka: own, minioName: other, baselineName: other}
+		return &row{Nodes: nodes, Op: "GET", Size: "4KiB", Condition: c, Rounds: rounds}
 	}
 	cluster := []*row{get(nodes, condition{}, 2000)}
-	first := report{singleSuite: {get(1, condition{}, 2000)}, clusterSuite: cluster, latencySuite: {get(nodes, nearby, 2000), get(nodes, degraded, 6000)}}
+	first := report{singleSuite: {get(1, condition{}, 2000)}, latencySuite: {get(nodes, nearby, 2000), get(nodes, degraded, 6000)}}
 	if err := first.publish(root); err == nil || read(root, readme) != read("../..", readme) {
 		t.Fatalf("an incomplete report was published; error: %v", err)
 	}
 
-	results := filepath.Join(root, "results.json")
-	saveErr := first.save(results)
+	results := filepath.Join(root, "results")
+	saveErr := errors.Join(first.save(results, singleSuite), first.save(results, latencySuite))
 	second, err := loadReport(results)
 	if err := errors.Join(saveErr, err); err != nil {
 		t.Fatal(err)
 	}
-	second[httpsSuite] = cluster
+	second[clusterSuite] = cluster
 	if err := errors.Join(second.publish(root), second.publish(root)); err != nil {
 		t.Fatal(err)
 	}
@@ -53,11 +54,12 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 			t.Errorf("%s contains %q %d times, want once", name, line, n)
 		}
 	}
-	if want := "| 4 (1 ms, one slow node) | GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) |\n"; !strings.Contains(second.String(), want) {
+	want := "| latency (1 ms, one slow node) | GET 4 KiB | 7.0 (7.0–7.0) | **3.0** (3.0–3.0) | 0.50 (0.50–0.50) |\n"
+	if !strings.Contains(second.String(), want) {
 		t.Errorf("the printed report does not contain the baseline row %q:\n%s", want, second)
 	}
 	prose := func(text string) []string {
-		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" || line[0] == '|' || line == "Not measured." })
+		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" || line[0] == '|' })
 	}
 	for _, name := range []string{readme, manualPage} {
 		if !slices.Equal(prose(read(root, name)), prose(read("../..", name))) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,10 +18,15 @@ type row struct {
 	Nodes     int
 	Op, Size  string
 	Condition condition
+	Pause     string             // describes the paused node, if there is one
 	Rounds    map[string][]phase // by server name, in the order of the rounds
 }
 
 const ostraka, baselineName, minioName = "Ostraka", "baseline", "MinIO"
+
+func isOstraka(name string) bool {
+	return name == ostraka || name == baselineName || name == ostrakaWithSSD
+}
 
 // contender is a running server with its name.
 type contender struct {
@@ -38,8 +44,10 @@ type comparison struct {
 	loopback bool     // All nodes share one network namespace.
 	args     []string // passed to `ostraka bench`
 	chart    string   // file name
-	results  string   // file that keeps the measurements between runs; optional
+	results  string   // directory that keeps the measurements between runs; optional
 	update   bool     // The results replace those in the documentation.
+
+	fileSystem string // of the hard disks
 }
 
 // run measures Ostraka and every installed peer, prints Markdown tables, and writes the chart.
@@ -72,13 +80,17 @@ func (c comparison) run(ctx context.Context, dir string) error {
 			fmt.Fprintf(os.Stderr, "the suite %s is skipped, because it needs one network namespace per node\n", s.name)
 			continue
 		}
+		if s.limited && (os.Geteuid() != 0 || !canLimit()) {
+			fmt.Fprintf(os.Stderr, "the suite %s is skipped, because it needs root and cgroup v1\n", s.name)
+			continue
+		}
 		failed = errors.Join(failed, within(dir, func(dir string) error {
 			rows, err := c.measureSuite(ctx, dir, s, servers, net)
 			if err != nil {
 				return fmt.Errorf("suite %s: %w", s.name, err)
 			}
 			measured[s.name] = rows
-			return measured.save(c.results)
+			return measured.save(c.results, s.name)
 		}))
 	}
 	fmt.Print(measured)
@@ -106,6 +118,20 @@ func (c comparison) servers() []peer {
 
 // measureSuite starts the servers that the suite includes, and measures them in turn.
 func (c comparison) measureSuite(ctx context.Context, dir string, s suite, servers []peer, net *network) (rows []*row, err error) {
+	if s.name == hardDisksSuite {
+		return c.measureHardDisks(ctx, dir)
+	}
+	if s.limited {
+		dir = filepath.Join(dir, "disk")
+		var disk *loopDisk
+		if disk, err = mountLoopDisk(dir, "ext4"); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, disk.limitReadRate(0), disk.unmount()) }()
+		if err := disk.limitReadRate(limitedDiskRate); err != nil {
+			return nil, err
+		}
+	}
 	certificates := ""
 	if s.secure {
 		certificates = filepath.Join(dir, "certificates")
@@ -140,37 +166,74 @@ func (c comparison) measureSuite(ctx context.Context, dir string, s suite, serve
 		}
 		all = append(all, contender{p.name, running, b})
 	}
+	if s.measure != nil {
+		return s.measure(ctx, all, c.rounds)
+	}
 	for _, w := range s.workloads {
-		first := len(rows)
-		for round := range c.rounds {
-			for _, server := range all {
-				began := time.Now()
-				phases, err := c.measure(ctx, server, w, delays)
-				if err != nil {
-					return nil, fmt.Errorf("%s: %w", server.name, err)
-				}
-				for i, p := range phases {
-					if p.Errors > 0 {
-						return nil, fmt.Errorf("%s: %d %s requests of %s failed", server.name, p.Errors, p.Op, w.size)
-					}
-					if first+i == len(rows) {
-						rows = append(rows, &row{s.nodes, p.Op, w.size, p.condition, map[string][]phase{}})
-					}
-					rows[first+i].Rounds[server.name] = append(rows[first+i].Rounds[server.name], p)
-				}
-				fmt.Fprintf(os.Stderr, "%s, %s, round %d of %d, %s: %.1f s\n", s.name, w.size, round+1, c.rounds, server.name, time.Since(began).Seconds())
-			}
-			slices.Reverse(all) // No server always runs after the same other one.
+		measured, err := c.measureWorkload(ctx, s, w, all, delays)
+		if err != nil {
+			return nil, err
 		}
+		rows = append(rows, measured...)
+	}
+	return rows, nil
+}
+
+// measureWorkload runs all rounds of a workload. If a peer fails a request, its results for that
+// operation are left out.
+func (c comparison) measureWorkload(ctx context.Context, s suite, w workload, all []contender, delays *relay) (rows []*row, err error) {
+	for round := range c.rounds {
+		for _, server := range all {
+			began := time.Now()
+			phases, err := c.measure(ctx, server, w, round, delays)
+			if err != nil && (isOstraka(server.name) || ctx.Err() != nil) {
+				return nil, fmt.Errorf("%s: %w", server.name, err)
+			}
+			if err != nil {
+				fmt.Fprintf(os.Stderr, "%s is left out of %s %s: %v\n", server.name, w.ops, w.size, err)
+			}
+			for i, p := range phases {
+				if w.repeated {
+					p.Op += " repeated"
+				}
+				if i == len(rows) {
+					rows = append(rows, &row{Nodes: s.nodes, Op: p.Op, Size: w.size, Condition: p.condition, Rounds: map[string][]phase{}})
+				}
+				switch {
+				case p.Errors == 0:
+					rows[i].Rounds[server.name] = append(rows[i].Rounds[server.name], p)
+				case isOstraka(server.name):
+					return nil, fmt.Errorf("%s: %d %s requests of %s failed", server.name, p.Errors, p.Op, w.size)
+				default:
+					fmt.Fprintf(os.Stderr, "%s is left out of %s %s: %d requests failed\n", server.name, p.Op, w.size, p.Errors)
+				}
+			}
+			took := time.Since(began).Seconds()
+			fmt.Fprintf(os.Stderr, "%s, %s %s, round %d of %d, %s: %.1f s\n", s.name, w.ops, w.size, round+1, c.rounds, server.name, took)
+		}
+		slices.Reverse(all) // No server always runs after the same other one.
+	}
+	for _, r := range rows {
+		maps.DeleteFunc(r.Rounds, func(_ string, phases []phase) bool { return len(phases) < c.rounds })
 	}
 	return rows, nil
 }
 
 // measure runs one round of a workload on one server.
-func (c comparison) measure(ctx context.Context, server contender, w workload, delays *relay) (all []phase, err error) {
+func (c comparison) measure(ctx context.Context, server contender, w workload, round int, delays *relay) (all []phase, err error) {
 	if w.ops == coldOp {
+		if round > 0 && isOstraka(server.name) { // It remembers which files have been read before.
+			w.args = slices.Concat(w.args, []string{"--bucket", fmt.Sprint("cold-", round)})
+		}
 		if err := server.bed.prepareCold(ctx, server.store, w); err != nil {
 			return nil, err
+		}
+	}
+	if w.repeated && round == 0 {
+		for range warmUpReads {
+			if _, err := server.bed.phases(ctx, server.store, w.size, append([]string{"--ops", "get-once"}, w.args...)); err != nil {
+				return nil, err
+			}
 		}
 	}
 	syscall.Sync() // A server that does not sync must not leave its writes to the next one.

@@ -1,17 +1,22 @@
 package main
 
 import (
-	"slices"
+	"context"
 	"time"
 )
 
 // A suite is a way to deploy the servers, and the workloads that are measured on that deployment.
 type suite struct {
-	name      string
-	nodes     int
-	secure    bool // The servers use HTTPS.
-	delayed   bool // The workloads have conditions.
+	name     string
+	nodes    int
+	allPeers bool // If false, MinIO is the only peer.
+	secure   bool // The servers use HTTPS.
+	delayed  bool // The workloads have conditions.
+	limited  bool // The servers' disk reads at most limitedDiskRate.
+
 	workloads []workload
+	// measure, if set, runs instead of workloads.
+	measure func(ctx context.Context, servers []contender, rounds int) ([]*row, error)
 }
 
 // A workload is one run of `ostraka bench`.
@@ -20,39 +25,64 @@ type workload struct {
 	args      []string
 	// conditions are measured in turn within each round, so that they can be compared.
 	conditions []condition
+	// repeated is set if the dataset is read warmUpReads times before the first round.
+	repeated bool
 }
 
 // coldOp is the operation that runs after the server's files were evicted from the page cache.
 const coldOp = "get-once"
 
-const singleSuite, clusterSuite, httpsSuite, latencySuite = "single", "cluster", "https", "latency"
+// warmUpReads is the number of times that each object is read before repeated reads are measured.
+const warmUpReads = 3
+
+// limitedDiskRate is the speed of a SATA SSD, in bytes per second.
+const limitedDiskRate = 500e6
+
+const (
+	singleSuite    = "single"
+	clusterSuite   = "cluster"
+	httpsSuite     = "https"
+	limitedSuite   = "limited-disk"
+	oneKeySuite    = "one-key"
+	latencySuite   = "latency"
+	pausedSuite    = "paused"
+	hardDisksSuite = "hard-disks"
+)
 
 var (
 	nearby   = condition{RoundTrip: time.Millisecond}
 	degraded = condition{RoundTrip: time.Millisecond, SlowNode: true}
 	distant  = condition{RoundTrip: 20 * time.Millisecond}
 
-	transfers = []workload{{size: "4KiB", ops: "put,get"}, {size: "1MiB", ops: "put,get"}, {size: "64MiB", ops: "put,get"}}
-	coldGet   = workload{size: "64MiB", ops: coldOp, args: []string{"--dataset", "12"}}
+	allSmall    = workload{size: "4KiB", ops: "put,get,head,list,delete-many,delete"}
+	small       = workload{size: "4KiB", ops: "put,get"}
+	medium      = workload{size: "1MiB", ops: "put,get"}
+	large       = workload{size: "64MiB", ops: "put,get,cli-upload"}
+	coldGet     = workload{size: "64MiB", ops: coldOp, args: []string{"--dataset", "8"}}
+	repeatedGet = workload{size: "64MiB", ops: "get", args: []string{"--dataset", "4"}, repeated: true}
 	// With two clients, requests rarely wait for a CPU. The dataset of large objects exceeds Ostraka's
 	// cache. The warm-up keeps the change of conditions out of the measurement.
 	latencyArgs = []string{"--clients", "2", "--dataset", "200", "--warm-up", "100ms"}
 )
 
 var suites = []suite{
-	{name: singleSuite, nodes: 1, workloads: []workload{{size: "4KiB", ops: "put,get,head,list,delete-many,delete"}, transfers[1], transfers[2], coldGet}},
-	{name: clusterSuite, nodes: nodes, workloads: append(slices.Clone(transfers), coldGet)},
-	{name: httpsSuite, nodes: nodes, secure: true, workloads: transfers},
+	{name: singleSuite, nodes: 1, allPeers: true, workloads: []workload{allSmall, medium, large, coldGet, repeatedGet}},
+	{name: clusterSuite, nodes: nodes, allPeers: true, workloads: []workload{small, medium, large, coldGet}},
+	{name: httpsSuite, nodes: nodes, secure: true, workloads: []workload{small, medium, large}},
+	{name: limitedSuite, nodes: 1, limited: true, workloads: []workload{repeatedGet}},
+	{name: oneKeySuite, nodes: nodes, measure: measureOneKey},
 	{name: latencySuite, nodes: nodes, delayed: true, workloads: []workload{
-		{"4KiB", "put,get,head", latencyArgs, []condition{nearby, degraded, distant}},
-		{"1MiB", "get", latencyArgs, []condition{nearby, degraded}},
+		{size: "4KiB", ops: "put,get,head", args: latencyArgs, conditions: []condition{nearby, degraded, distant}},
+		{size: "1MiB", ops: "get", args: latencyArgs, conditions: []condition{nearby, degraded}},
 	}},
+	{name: pausedSuite, nodes: nodes, measure: measurePauses},
+	{name: hardDisksSuite, nodes: 1}, // It deploys its own servers; see harddisks.go.
 }
 
 // includes reports whether the suite measures the server.
 func (s suite) includes(p peer) bool {
-	if s.secure || s.delayed {
-		return p.name == ostraka || p.name == minioName || p.name == baselineName && s.delayed
+	if !s.allPeers {
+		return isOstraka(p.name) || p.name == minioName
 	}
 	return s.nodes == 1 || p.cluster != nil
 }

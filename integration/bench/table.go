@@ -26,6 +26,26 @@ func cpu(p phase) float64  { return p.CPU / 1e3 } // in ms
 func p50(p phase) float64  { return p.P50 / 1e3 } // in ms
 func p99(p phase) float64  { return p.P99 / 1e3 } // in ms
 
+func successes(p phase) int { return p.Ops }
+func failures(p phase) int  { return p.Errors }
+
+// total adds up a count over all rounds of one server.
+func (r *row) total(server string, count func(phase) int) (sum int) {
+	for _, p := range r.Rounds[server] {
+		sum += count(p)
+	}
+	return sum
+}
+
+func fraction(part, whole int) string {
+	return humanize.Comma(int64(part)) + " of " + humanize.Comma(int64(whole))
+}
+
+// measured returns those of the servers for which r has results.
+func (r *row) measured(servers []string) []string {
+	return slices.DeleteFunc(slices.Clone(servers), func(name string) bool { return len(r.Rounds[name]) == 0 })
+}
+
 // figure returns a figure of one server.
 func (r *row) figure(server string, figure func(phase) float64) spread {
 	var values []float64
@@ -42,7 +62,7 @@ func (r *row) ratio(server, peer string, figure func(phase) float64) spread {
 
 func divide(dividends, divisors []phase, figure func(phase) float64) spread {
 	var values []float64
-	for i, p := range divisors {
+	for i, p := range divisors[:min(len(divisors), len(dividends))] {
 		if divisor := figure(p); divisor > 0 {
 			values = append(values, figure(dividends[i])/divisor)
 		}
@@ -71,6 +91,10 @@ func (r *row) name() string {
 	switch r.Op {
 	case "GET once":
 		return "GET " + size + ", cold"
+	case "GET repeated":
+		return "GET " + size + ", repeated"
+	case "CLI UPLOAD":
+		return "Multipart " + size
 	case "HEAD", "DELETE":
 		return r.Op
 	case "LIST":
@@ -174,27 +198,31 @@ func latencyTable(rows []*row) string {
 	return markdown(2, []string{"Round trip", "Operation", "p50 ms", "p99 ms", "p50 ÷ MinIO", "p99 ÷ MinIO", "p99 ÷ healthy", "MinIO's p99 ÷ healthy"}, lines)
 }
 
-// baselineTable compares two Ostraka binaries.
-func baselineTable(rows []*row) string {
+// baselineTable compares two Ostraka binaries. The tables of the suites that are left out here have
+// their own lines or columns for the baseline.
+func baselineTable(measured report) string {
 	var lines [][]string
-	for _, r := range rows {
-		if len(r.Rounds[baselineName]) == 0 {
-			continue
+	for _, name := range []string{singleSuite, clusterSuite, httpsSuite, limitedSuite, latencySuite, hardDisksSuite} {
+		for _, r := range measured[name] {
+			if len(r.Rounds[baselineName]) == 0 {
+				continue
+			}
+			setup := name
+			if r.Condition != (condition{}) {
+				setup += fmt.Sprintf(" (%v)", r.Condition)
+			}
+			tail := r.ratio(ostraka, baselineName, p99)
+			lines = append(lines, slices.Concat([]string{setup, r.name()}, r.versus(baselineName), []string{tail.cell(tail.median > 1)}))
 		}
-		setup := fmt.Sprint(r.Nodes)
-		if r.Condition != (condition{}) {
-			setup += fmt.Sprintf(" (%v)", r.Condition)
-		}
-		lines = append(lines, append([]string{setup, r.name()}, r.versus(baselineName)...))
 	}
-	return markdown(2, []string{"Nodes", "Operation", "Rate ÷ baseline", "CPU ÷ baseline"}, lines)
+	return markdown(2, []string{"Suite", "Operation", "Rate ÷ baseline", "CPU ÷ baseline", "p99 ÷ baseline"}, lines)
 }
 
 // rateChart returns an SVG chart of Ostraka's request rate relative to each peer, on a logarithmic
 // scale from 1/8 to 64.
 func rateChart(rows []*row, peers []string) string {
 	const left, top, doubling, bar, lowest, highest = 260, 70, 70, 10, -3, 6
-	colors := []string{"#0072b2", "#e69f00", "#009e73"}
+	colors := []string{"#0072b2", "#e69f00", "#009e73", "#cc79a7"}
 	x := func(ratio float64) float64 {
 		return left + doubling*(min(max(math.Log2(ratio), lowest), highest)-lowest)
 	}

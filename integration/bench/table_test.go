@@ -21,3 +21,23 @@ func TestTableShowsMediansOfRatiosWithinRounds(t *testing.T) {
 		t.Errorf("want a valid chart with one bar, got the error %v for\n%s", err, chart)
 	}
 }
+
+func TestTablesShowFailuresAndMissingShards(t *testing.T) {
+	rounds := map[string][]phase{
+		ostraka:      {{Ops: 1000, PerSecond: 250, P50: 1.2e6, P99: 2e6, MissingShards: 3}},
+		baselineName: {{Ops: 1, P50: 10e6}},
+		minioName:    {{Ops: 2, Errors: 1, PerSecond: 0.5, P50: 30e6, P99: 30e6}},
+	}
+	rows := []*row{{Op: "PUT", Size: "1MiB", Pause: pause{idle: true}.String(), Rounds: rounds}}
+	servers := []string{ostraka, minioName}
+	for _, c := range []struct{ got, want string }{
+		{pausedTable(rows, servers), "| Request | Ostraka: follower, idle | MinIO: any node, idle |\n"},
+		{pausedTable(rows, servers), "| PUT | 1.2 (1.2–1.2) | 30 (30–30), 1 of 3 failed |\n"},
+		{oneKeyTable(rows, servers), "| Ostraka | 250 (250–250) | 1,200 (1,200–1,200) | 2,000 (2,000–2,000) | 0 of 1,000 |\n"},
+		{missingShardTable(rows, []string{ostraka, baselineName, ostrakaWithSSD}), "| PUT 1 MiB | 3 of 1,000 | 0 of 1 |\n"},
+	} {
+		if !strings.Contains(c.got, c.want) {
+			t.Errorf("got\n%swant the line\n%s", c.got, c.want)
+		}
+	}
+}

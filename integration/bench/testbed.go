@@ -46,7 +46,10 @@ func (b *testbed) url(address string) string {
 type store struct {
 	endpoint  string
 	processes []*harness.Process
+	nodes     []string // the S3 endpoint of each process of a cluster without a gateway
 }
+
+func nodeName(node int) string { return fmt.Sprint("n", node+1) }
 
 func (b *testbed) environ() []string {
 	return append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+accessKey, "OSTRAKA_ROOT_SECRET_KEY="+secretKey)
@@ -101,7 +104,7 @@ func (b *testbed) startStandalone(ctx context.Context, drives int, args ...strin
 	if err != nil {
 		return nil, err
 	}
-	s := &store{b.url(at[0]), []*harness.Process{p}}
+	s := &store{endpoint: b.url(at[0]), processes: []*harness.Process{p}}
 	return s, b.untilServing(ctx, s)
 }
 
@@ -118,7 +121,8 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 	}
 	secret := filepath.Join(b.dir, "secret")
 	start := func(i int, role string, drives int) (*harness.Process, error) {
-		name, args := fmt.Sprint("n", i+1), []string{"--join", at[0][1]}
+		name := nodeName(i)
+		args := []string{"--join", at[0][1]}
 		if i == 0 {
 			args = []string{"--expect", strconv.Itoa(nodes), "--profile", profile}
 		}
@@ -132,6 +136,7 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 			return nil, err
 		}
 		s.processes = append(s.processes, p)
+		s.nodes = append(s.nodes, b.url(at[i][0]))
 		if err := until(ctx, "the cluster secret", func(context.Context) error { _, err := os.Stat(secret); return err }); err != nil {
 			return nil, err
 		}
@@ -141,7 +146,7 @@ func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gatewa
 		if err != nil {
 			return nil, err
 		}
-		s = &store{b.url(at[nodes][0]), append([]*harness.Process{p}, s.processes...)}
+		s = &store{endpoint: b.url(at[nodes][0]), processes: append([]*harness.Process{p}, s.processes...)}
 	}
 	return s, b.untilServing(ctx, s)
 }

@@ -7,15 +7,16 @@
 // The package is responsible for the load and the report. It knows nothing about the server's
 // internals, imports no other package of this project, and works with any S3 endpoint.
 //
-//	bench.go    options and the order of phases
-//	ops.go      the operations
-//	dataset.go  objects that are kept between runs
-//	phase.go    timing one operation with many clients
-//	syncs.go    counting the server's syncs
-//	report.go   results as tables and JSON
-//	versus.go   comparing two endpoints
-//	plot.go     latency plots
-//	floor.go    the cost of each stage in isolation
+//	bench.go      options and the order of phases
+//	ops.go        the operations
+//	cliupload.go  multipart uploads as the AWS CLI sends them
+//	dataset.go    objects that are kept between runs
+//	phase.go      timing one operation with many clients
+//	syncs.go      counting the server's syncs
+//	report.go     results as tables and JSON
+//	versus.go     comparing two endpoints
+//	plot.go       latency plots
+//	floor.go      the cost of each stage in isolation
 //
 // Every phase is limited both by time and by a number of operations.
 package bench

@@ -33,6 +33,8 @@ type set struct {
 	prefix  string
 	body    []byte
 	written int // number of PUTs attempted; their keys are numbered from 0
+
+	cliParts []cliPart
 }
 
 func (s *set) key(i int) string { return fmt.Sprintf("%s%08d", s.prefix, i) }
@@ -77,6 +79,7 @@ var operations = []operation{
 	{name: "head", shown: "HEAD", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.head(ctx, s.pick(c)) }},
 	{name: "list", shown: "LIST", before: fillPage, do: list},
 	{name: "multipart", shown: "MULTIPART", do: upload},
+	{name: "cli-upload", shown: "CLI UPLOAD", before: splitIntoCLIParts, do: uploadLikeCLI},
 	{name: "mixed", shown: "MIXED", do: mixed},
 	{name: "delete-many", shown: "DELETE 1000", largest: manySize, before: writeMany, most: func(s *set) (int, int) { return 1, s.batches() }, do: deleteMany},
 	{name: "delete", shown: "DELETE", most: func(s *set) (int, int) { return s.clients, s.written }, do: func(ctx context.Context, s *set, _ *client, i int) error {
