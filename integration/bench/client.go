@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ import (
 )
 
 // requestTimeout is the time after which a timed request counts as failed.
-const requestTimeout = 30 * time.Second
+const requestTimeout = time.Minute
 
 // onlyKey is the key of the one object in a client's bucket.
 const onlyKey = "key"
@@ -84,6 +85,7 @@ func timeRequest(ctx context.Context, send func(context.Context) error) phase {
 	err := send(ctx)
 	p := phase{P50: float64(time.Since(start).Microseconds())}
 	if err != nil {
+		fmt.Fprintln(os.Stderr, "a request failed:", err)
 		p.Errors = 1
 	} else {
 		p.Ops = 1

@@ -66,7 +66,8 @@ func compare(ctx context.Context, binary, dir string, sizes, args []string) (err
 			if was[i].CPU > 0 {
 				ratio = fmt.Sprintf("%.2f", p.CPU/was[i].CPU)
 			}
-			fmt.Fprintf(w, "%s\t%s\t%.0f µs\t%.0f µs\t%.0f µs\t%.0f µs\t%s\t%.0f\t%.0f\t%.1f ms\t%.1f ms\t%d\t\n", p.Op, size, was[i].CPU, p.CPU, p.ByPID[0], p.CPU-p.ByPID[0],
+			fmt.Fprintf(w, "%s\t%s\t%.0f µs\t%.0f µs\t%.0f µs\t%.0f µs\t%s\t%.0f\t%.0f\t%.1f ms\t%.1f ms\t%d\t\n",
+				p.Op, size, was[i].CPU, p.CPU, p.ByPID[0], p.CPU-p.ByPID[0],
 				ratio, was[i].PerSecond, p.PerSecond, was[i].P50/1e3, p.P50/1e3, was[i].Errors+p.Errors)
 		}
 	}

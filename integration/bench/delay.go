@@ -101,7 +101,8 @@ func (r *relay) forward(in, out *os.File, from, to int) {
 		if err != nil {
 			return
 		}
-		p.size, p.due = size, time.Now().Add(r.condition.Load().delay(from, to))
+		p.size = size
+		p.due = time.Now().Add(r.condition.Load().delay(from, to))
 		queue <- p
 	}
 }

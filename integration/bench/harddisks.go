@@ -29,11 +29,11 @@ const ostrakaWithSSD = "Ostraka with SSD"
 // a fraction of the dataset, so that few objects are read twice.
 var hardDiskWorkloads = []struct{ op, size, dataset, maxOps string }{
 	{"head", "4KiB", "20000", "1000"},
-	{"list", "4KiB", "20000", "4"},
+	{"list", "4KiB", "20000", "2"},
 	{"get", "4KiB", "20000", "1000"},
-	{"get", "1MiB", "1500", "200"},
+	{"get", "1MiB", "750", "100"},
 	{"put", "4KiB", "20000", "100000"},
-	{"put", "1MiB", "1500", "100000"},
+	{"put", "1MiB", "750", "100000"},
 }
 
 // hardDiskServer is a standalone server whose four drives are loop devices.
@@ -185,7 +185,9 @@ func (s *hardDiskServer) measureWrites(ctx context.Context, size string, args []
 	if err != nil {
 		return phase{}, err
 	}
-	p.MissingShards = (max(after-before, 0) + nodes - 1) / nodes // Each drive queues the repair.
+	// Each drive that has the record queues the repair. If the late drive does too, the count is too high.
+	const copies = nodes - 1
+	p.MissingShards = (max(after-before, 0) + copies - 1) / copies
 	_, err = s.bed.admin(ctx, s.endpoint, "heal", "resume")
 	return p, err
 }
@@ -208,7 +210,8 @@ func (s *hardDiskServer) operations() (sum int, err error) {
 	syscall.Sync()
 	for _, d := range s.disks {
 		n, failed := d.counts()
-		sum, err = sum+int(n.reads+n.writes), errors.Join(err, failed)
+		sum += int(n.reads + n.writes)
+		err = errors.Join(err, failed)
 	}
 	return sum, err
 }

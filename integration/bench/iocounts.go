@@ -135,7 +135,8 @@ func (c *ioCounter) during(f func() error) (first, others diskIO, err error) {
 		for i, d := range c.disks {
 			n, failed := d.counts()
 			sum := &others
-			if err = errors.Join(err, failed); i == 0 {
+			err = errors.Join(err, failed)
+			if i == 0 {
 				sum = &first
 			}
 			*sum = sum.plus(weight, n)
@@ -221,8 +222,10 @@ func (c *ioCounter) countRepairs(ctx context.Context) error {
 	c.report("Days for a check of the worked example", exampleDays(check.reads+check.writes, check.bytes))
 
 	all, err := c.rebuild(ctx, newDrive)
-	filled, sources := all.filled.plus(-1, fixed.filled), all.sources.plus(-1, fixed.sources)
-	filledSeeks, sourceSeeks := all.filledSeeks-fixed.filledSeeks, all.sourceSeeks-fixed.sourceSeeks
+	filled := all.filled.plus(-1, fixed.filled)
+	sources := all.sources.plus(-1, fixed.sources)
+	filledSeeks := all.filledSeeks - fixed.filledSeeks
+	sourceSeeks := all.sourceSeeks - fixed.sourceSeeks
 	days := func(filledIOs, sourceIOs float64) float64 {
 		return max(exampleDays(filledIOs, filled.bytes), exampleDays(sourceIOs, sources.bytes)/(exampleDrives-1))
 	}
@@ -242,7 +245,8 @@ func (c *ioCounter) usage() (allocated, files float64) {
 		_ = filepath.WalkDir(d.dir, func(name string, _ fs.DirEntry, _ error) error {
 			var st syscall.Stat_t
 			if syscall.Lstat(name, &st) == nil && !strings.HasSuffix(name, ".log") { // The file may have been removed.
-				allocated, files = allocated+512*float64(st.Blocks), files+1
+				allocated += 512 * float64(st.Blocks)
+				files++
 			}
 			return nil
 		})

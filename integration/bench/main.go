@@ -122,7 +122,8 @@ func floor(ctx context.Context, binary, dir string, drives int, args []string) (
 
 // versus benchmarks two binaries in turn. It passes args to `ostraka bench`.
 func versus(ctx context.Context, binary, other, dir string, drives int, args []string) (err error) {
-	is, was := &testbed{binary: binary, dir: filepath.Join(dir, "is")}, &testbed{binary: other, dir: filepath.Join(dir, "was")}
+	is := &testbed{binary: binary, dir: filepath.Join(dir, "is")}
+	was := &testbed{binary: other, dir: filepath.Join(dir, "was")}
 	defer func() { err = errors.Join(err, is.end(), was.end()) }()
 	a, err := is.startStandalone(ctx, drives)
 	if err != nil {
@@ -148,6 +149,7 @@ func (b *testbed) load(ctx context.Context, s *store, args []string) *exec.Cmd {
 		all = append(all, "--server-pid", fmt.Sprint(p.Pid))
 	}
 	load := exec.CommandContext(ctx, cmp.Or(b.client, b.binary), append(all, args...)...)
-	load.Env, load.Stderr = b.environ(), os.Stderr
+	load.Env = b.environ()
+	load.Stderr = os.Stderr
 	return load
 }

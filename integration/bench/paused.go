@@ -37,8 +37,8 @@ func (p pause) String() string {
 	return role
 }
 
-const publicReadPolicy = `{"Version": "2012-10-17", "Statement": [
-	{"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::%s/*"}]}`
+const denyPolicy = `{"Version": "2012-10-17", "Statement": [
+	{"Effect": "Deny", "Principal": "*", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::%s/*"}]}`
 
 // pauseRequests are sent at the instant of a pause, each to its own bucket.
 var pauseRequests = []struct {
@@ -58,7 +58,7 @@ var pauseRequests = []struct {
 		return c.EnableVersioning(ctx, bucket)
 	}},
 	{name: "PutBucketPolicy", send: func(c client, ctx context.Context, bucket string) error {
-		return c.SetBucketPolicy(ctx, bucket, fmt.Sprintf(publicReadPolicy, bucket))
+		return c.SetBucketPolicy(ctx, bucket, fmt.Sprintf(denyPolicy, bucket))
 	}},
 	{name: "DeleteBucket", emptyBucket: true, send: func(c client, ctx context.Context, bucket string) error {
 		return c.RemoveBucket(ctx, bucket)

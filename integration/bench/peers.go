@@ -44,7 +44,10 @@ func (b *testbed) startPeer(node int, env []string, program string, args ...stri
 	}
 	defer log.Close()
 	cmd := b.network.command(node, program, args...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr, cmd.Env = b.dir, log, log, append(append(os.Environ(), "HOME="+b.dir), env...)
+	cmd.Dir = b.dir
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Env = append(append(os.Environ(), "HOME="+b.dir), env...)
 	p, err := harness.Start(cmd)
 	if err != nil {
 		return nil, err

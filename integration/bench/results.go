@@ -154,7 +154,8 @@ func (c comparison) measureSuite(ctx context.Context, dir string, s suite, serve
 		b := &testbed{binary: p.program, client: c.binary, dir: filepath.Join(dir, p.name), certificates: certificates}
 		start := p.single
 		if s.nodes > 1 {
-			start, b.network = p.cluster, net
+			start = p.cluster
+			b.network = net
 		}
 		if err := os.Mkdir(b.dir, 0o755); err != nil {
 			return nil, err

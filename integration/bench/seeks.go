@@ -49,7 +49,8 @@ func countSeeks(trace string) (map[string]float64, error) {
 		sector int64
 		read   bool
 	}
-	seeks, next := map[string]float64{}, map[string]position{}
+	seeks := map[string]float64{}
+	next := map[string]position{}
 	for line := range strings.Lines(trace) {
 		var kept, written int
 		if n, _ := fmt.Sscanf(line, "# entries-in-buffer/entries-written: %d/%d", &kept, &written); n == 2 && kept != written {
@@ -69,7 +70,8 @@ func countSeeks(trace string) (map[string]float64, error) {
 		if sectors == 0 || next[device] != (position{sector, read}) {
 			seeks[device]++
 		}
-		if next[device] = (position{sector + sectors, read}); sectors == 0 {
+		next[device] = position{sector + sectors, read}
+		if sectors == 0 {
 			next[device] = position{sector: -1} // The next request waits for the disk to turn.
 		}
 	}

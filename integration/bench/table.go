@@ -72,7 +72,8 @@ func divide(dividends, divisors []phase, figure func(phase) float64) spread {
 
 // versus returns two cells: Ostraka's rate and CPU time, divided by those of a peer.
 func (r *row) versus(peer string) []string {
-	rates, cpus := r.ratio(ostraka, peer, rate), r.ratio(ostraka, peer, cpu)
+	rates := r.ratio(ostraka, peer, rate)
+	cpus := r.ratio(ostraka, peer, cpu)
 	return []string{rates.cell(rates.median < 1), cpus.cell(cpus.median > 1)}
 }
 
@@ -190,8 +191,10 @@ func latencyTable(rows []*row) string {
 		if r.Condition.SlowNode {
 			healthy = r.under(condition{RoundTrip: r.Condition.RoundTrip}, rows)
 		}
-		median, tail := r.ratio(ostraka, minioName, p50), r.ratio(ostraka, minioName, p99)
-		own, theirs := divide(r.Rounds[ostraka], healthy.Rounds[ostraka], p99), divide(r.Rounds[minioName], healthy.Rounds[minioName], p99)
+		median := r.ratio(ostraka, minioName, p50)
+		tail := r.ratio(ostraka, minioName, p99)
+		own := divide(r.Rounds[ostraka], healthy.Rounds[ostraka], p99)
+		theirs := divide(r.Rounds[minioName], healthy.Rounds[minioName], p99)
 		lines = append(lines, []string{r.Condition.String(), r.name(), r.figure(ostraka, p50).cell(false), r.figure(ostraka, p99).cell(false),
 			median.cell(median.median > 1), tail.cell(tail.median > 1), own.cell(own.median > 2), theirs.cell(false)})
 	}
@@ -227,7 +230,8 @@ func rateChart(rows []*row, peers []string) string {
 		return left + doubling*(min(max(math.Log2(ratio), lowest), highest)-lowest)
 	}
 	step := bar*len(peers) + 12
-	width, bottom := x(math.Inf(1))+30, top+step*len(rows)
+	width := x(math.Inf(1)) + 30
+	bottom := top + step*len(rows)
 	var b strings.Builder
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %.0f %d" font-family="sans-serif" font-size="13">`+"\n", width, bottom+30)
 	fmt.Fprintf(&b, `<rect width="100%%" height="100%%" fill="#fff"/>`+"\n")
@@ -238,7 +242,8 @@ func rateChart(rows []*row, peers []string) string {
 	}
 	for power := lowest; power <= highest; power++ {
 		at := math.Pow(2, float64(power))
-		fmt.Fprintf(&b, `<path d="M%.0f %dV%d" stroke="#ddd"/><text x="%.0f" y="%d" text-anchor="middle">%g×</text>`+"\n", x(at), top-6, bottom, x(at), bottom+18, at)
+		fmt.Fprintf(&b, `<path d="M%.0f %dV%d" stroke="#ddd"/><text x="%.0f" y="%d" text-anchor="middle">%g×</text>`+"\n",
+			x(at), top-6, bottom, x(at), bottom+18, at)
 	}
 	for i, r := range rows {
 		label := r.name()

@@ -8,7 +8,11 @@ import (
 
 func TestTableShowsMediansOfRatiosWithinRounds(t *testing.T) {
 	rows := []*row{{Nodes: 1, Op: "PUT", Size: "4KiB", Rounds: map[string][]phase{
-		ostraka: {{PerSecond: 1000, CPU: 600, P50: 2000, P99: 9000}, {PerSecond: 4240, CPU: 300, P50: 1000, P99: 8000}, {PerSecond: 2000, CPU: 400, P50: 1500, P99: 12400}},
+		ostraka: {
+			{PerSecond: 1000, CPU: 600, P50: 2000, P99: 9000},
+			{PerSecond: 4240, CPU: 300, P50: 1000, P99: 8000},
+			{PerSecond: 2000, CPU: 400, P50: 1500, P99: 12400},
+		},
 		"MinIO": {{PerSecond: 500, CPU: 300}, {PerSecond: 4240, CPU: 200}, {PerSecond: 500, CPU: 400}},
 	}}}
 	peers := []string{"MinIO", "Garage"}

@@ -69,7 +69,8 @@ func (b *testbed) start(node int, role, name, address string, drives int, args .
 		args = append(args, d)
 	}
 	cmd := b.network.command(node, b.binary, args...)
-	cmd.Env, cmd.Stderr = b.environ(), os.Stderr
+	cmd.Env = b.environ()
+	cmd.Stderr = os.Stderr
 	p, err := harness.Start(cmd)
 	if err != nil {
 		return nil, err
@@ -90,7 +91,8 @@ func (b *testbed) end() (err error) {
 	for _, p := range b.all {
 		err = errors.Join(err, p.Wait())
 	}
-	b.all, b.peers = nil, nil
+	b.all = nil
+	b.peers = nil
 	return err
 }
 
@@ -111,9 +113,11 @@ func (b *testbed) startStandalone(ctx context.Context, drives int, args ...strin
 // cluster starts nodes with one drive each. Clients use a gateway if gateway is set, and otherwise
 // the first node.
 func (b *testbed) cluster(ctx context.Context, nodes int, profile string, gateway bool) (*store, error) {
-	role, count := "server", nodes
+	role := "server"
+	count := nodes
 	if gateway {
-		role, count = "node", nodes+1
+		role = "node"
+		count++
 	}
 	at, err := b.network.addresses(count, 3) // S3 or health, node, gossip
 	if err != nil {
