@@ -51,8 +51,8 @@ type Options struct {
 	// Buffered keeps shard files in the page cache even where direct I/O works.
 	Buffered bool
 	// PageCache is the number of bytes of this drive's shard files that the page cache is expected
-	// to hold. A file that is read again before that many bytes of other files have been read may
-	// be read through the page cache. Zero disables this.
+	// to hold. Shards that clients read repeatedly are read through the page cache, up to this total
+	// size. Zero disables this.
 	PageCache int64
 	// ReserveBytes is the free space below which new shards are rejected. A negative value disables
 	// the reserve, and that of inodes.

@@ -60,14 +60,12 @@ type latencyRecorder struct {
 	total   atomic.Int64
 }
 
-// record adds an operation that started at the given time and has just finished. It returns the
-// operation's duration.
-func (r *latencyRecorder) record(began time.Time) time.Duration {
+// record adds an operation that started at the given time and has just finished.
+func (r *latencyRecorder) record(began time.Time) {
 	took := time.Since(began)
 	i, _ := slices.BinarySearch(LatencyBounds[:], took)
 	r.buckets[i].Add(1)
 	r.total.Add(int64(took))
-	return took
 }
 
 func (r *latencyRecorder) load() (l Latency) {

@@ -1,107 +1,94 @@
 package disk
 
 import (
+	"container/list"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/ostraka/ostraka/erasure"
 )
 
-// rereads tracks which shard files were read recently, how much of each, and how fast.
-//
-// Shard reads normally bypass the page cache. Most shards are not read again soon, and a direct
-// read from a fast disk uses less CPU than a copy from the cache. However, once a file has been
-// read completely from a slow or busy disk, later reads go through the page cache and run at memory
-// speed.
-//
-// A file's entry is evicted after between budget/2 and budget bytes of other files have been read.
-// By then the page cache would have evicted the file too.
+const (
+	// hotAfter is the number of complete reads after which a shard is hot. Filling the page cache
+	// costs about as much CPU time as two direct reads.
+	hotAfter = 2
+	// minTrackedSize is the minimum number of bytes that a shard counts against the budget, however
+	// small it is. This limits the number of entries.
+	minTrackedSize = 256 << 10
+)
+
+// rereads decides which shards are read through the page cache: those that clients have recently
+// read hotAfter times. All other reads bypass it.
 type rereads struct {
+	// budget is the maximum total size of the shards in each of the two lists. If it is 0, no shard
+	// becomes hot.
 	budget int64
-	// credit is the number of slow reads that must still follow the last fast one before the disk
-	// counts as slow.
-	credit atomic.Int32
 
-	// mu guards all fields below.
-	mu sync.Mutex
-	// The entries are kept in two maps. When the young map is full, it replaces the old map.
-	young, old map[erasure.ShardID]readHistory
-	youngBytes int64 // total size of the files in young
+	mu sync.Mutex // guards the fields below
+	// The lists are separate, so that shards that are read once cannot displace hot ones.
+	cold, hot recentShards
 }
 
-// readHistory records how much of a file has been read.
-type readHistory struct {
-	bytes, size int64
-	slow        bool // the disk was slow when the file was last read from it
-}
-
-// slowRead is the time that a busy or seeking disk takes to read 1 MiB. Fast disks take a tenth of
-// that.
-const slowRead = 10 * time.Millisecond
-
-// slowStreak is the number of consecutive slow reads after which a fast disk counts as slow. Waiting
-// for a CPU can make a read look slow, but never fast. One fast read therefore proves that the disk is
-// fast, whereas an average would also measure the load on the CPUs.
-const slowStreak = 32
-
-// observe records one read of n bytes that bypassed the page cache.
-func (r *rereads) observe(n int, took time.Duration) {
-	isFast := took.Seconds()*(1<<20) <= slowRead.Seconds()*float64(n)
-	if isFast {
-		r.credit.Store(slowStreak)
-	} else if r.credit.Load() > 0 {
-		r.credit.Add(-1)
-	}
-}
-
-// shouldCache reports whether the file should be read through the page cache, because it has
-// already been read completely and slowly.
+// shouldCache reports whether the shard is hot.
 func (r *rereads) shouldCache(id erasure.ShardID) bool {
-	if r.budget <= 0 {
-		return false
-	}
-
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, ok := r.young[id]
-	if !ok {
-		e, ok = r.old[id]
-	}
-	wasReadCompletely := e.bytes >= e.size-e.size/8 // Readers skip the header and padding.
-	return ok && e.slow && wasReadCompletely
+	return r.hot.byID[id] != nil
 }
 
-// recordRead updates the entry of a shard file after a read. The arguments give the number of bytes
-// read, the size of the file, and whether the read went through the page cache.
-func (r *rereads) recordRead(id erasure.ShardID, read, size int64, cached bool) {
+// recordRead adds a client's read of the given number of bytes to the history of a shard.
+func (r *rereads) recordRead(id erasure.ShardID, read, size int64) {
 	if r.budget <= 0 || read <= 0 {
 		return
 	}
-
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, ok := r.young[id]
-	if !ok {
-		charge := max(size, minTrackedSize)
-		if r.youngBytes+charge > r.budget/2 {
-			r.old = r.young
-			r.young = nil
-			r.youngBytes = 0
-		}
-		if r.young == nil {
-			r.young = make(map[erasure.ShardID]readHistory)
-		}
-		r.youngBytes += charge
-		e = r.old[id]
+	history := readHistory{id: id, charge: max(size, minTrackedSize)}
+	history.bytes = read + r.cold.remove(id) + r.hot.remove(id)
+	if history.bytes >= hotAfter*(size-size/8) { // Readers skip the header and padding.
+		r.hot.add(history, r.budget)
+	} else {
+		r.cold.add(history, r.budget)
 	}
-
-	if !cached {
-		e.slow = r.credit.Load() <= 0
-	}
-	r.young[id] = readHistory{bytes: min(e.bytes+read, size), size: size, slow: e.slow}
 }
 
-// minTrackedSize is the minimum number of bytes that a file counts against the budget, however
-// small it is. This limits the number of entries in the maps.
-const minTrackedSize = 256 << 10
+// readHistory records how much of a shard has been read.
+type readHistory struct {
+	id     erasure.ShardID
+	bytes  int64 // total size of all reads
+	charge int64 // bytes that the shard counts against the budget
+}
+
+// recentShards is a list of histories that drops the least recently added ones. The zero value is
+// empty.
+type recentShards struct {
+	order   list.List // of readHistory, newest first
+	byID    map[erasure.ShardID]*list.Element
+	charged int64
+}
+
+// add inserts the history of a shard that is not in the list.
+func (s *recentShards) add(history readHistory, budget int64) {
+	if history.charge > budget {
+		return
+	}
+	for s.charged+history.charge > budget {
+		s.remove(s.order.Back().Value.(readHistory).id)
+	}
+	if s.byID == nil {
+		s.byID = make(map[erasure.ShardID]*list.Element)
+	}
+	s.byID[history.id] = s.order.PushFront(history)
+	s.charged += history.charge
+}
+
+// remove drops the history of a shard, if there is one, and returns the number of bytes read.
+func (s *recentShards) remove(id erasure.ShardID) int64 {
+	element := s.byID[id]
+	if element == nil {
+		return 0
+	}
+	history := s.order.Remove(element).(readHistory)
+	delete(s.byID, id)
+	s.charged -= history.charge
+	return history.bytes
+}

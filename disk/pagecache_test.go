@@ -1,90 +1,95 @@
 package disk
 
 import (
+	"context"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/rpc"
 )
 
-func TestFilesRereadFromASlowDiskAreCached(t *testing.T) {
-	const size, direct, cached = 32 << 20, false, true
-	id := func(n int) erasure.ShardID { return erasure.ShardID{Data: erasure.DataID{byte(n), byte(n >> 8)}} }
-	r := rereads{budget: 10 * size}
+const trackedShardSize = 32 << 20
 
-	r.recordRead(id(0), size/2, size, direct)
-	if r.shouldCache(id(0)) {
-		t.Error("shouldCache is true after half of the file was read, want false")
-	}
-	r.recordRead(id(0), size/2-4096, size, direct)
-	if !r.shouldCache(id(0)) {
-		t.Error("shouldCache is false after two requests read the whole file, want true")
-	}
-	r.recordRead(id(0), size, size, cached)
-	if !r.shouldCache(id(0)) {
-		t.Error("shouldCache is false after a read from the page cache, want true")
-	}
-	r.observe(size, time.Millisecond)
-	r.recordRead(id(1), size, size, direct)
-	if r.shouldCache(id(1)) {
-		t.Error("shouldCache is true on a fast disk, want false")
-	}
+func trackedShard(n int) erasure.ShardID { return erasure.ShardID{Chunk: uint32(n)} }
 
-	r.credit.Store(0)
-	for n := range 4 { // other files that also fit in the page cache
-		r.recordRead(id(2+n), size, size, direct)
+// readShards reads count whole shards, starting at first, and returns how many of them were hot.
+func readShards(r *rereads, first, count int) (hot int) {
+	for n := first; n < first+count; n++ {
+		if r.shouldCache(trackedShard(n)) {
+			hot++
+		}
+		r.recordRead(trackedShard(n), trackedShardSize-4096, trackedShardSize)
 	}
-	if !r.shouldCache(id(0)) {
-		t.Error("shouldCache is false within the budget, want true")
-	}
-	for n := range 12 {
-		r.recordRead(id(6+n), size, size, direct)
-	}
-	if r.shouldCache(id(0)) {
-		t.Error("shouldCache is true for a file that the page cache has evicted, want false")
-	}
-	for n := range 10_000 {
-		r.recordRead(id(n), 1, 1, direct)
-	}
-	if n := len(r.young) + len(r.old); n > 10*size/minTrackedSize {
-		t.Errorf("%d small files are tracked, want no more than the budget allows", n)
-	}
-
-	none := rereads{}
-	none.recordRead(id(0), size, size, direct)
-	if none.shouldCache(id(0)) {
-		t.Error("shouldCache is true without a budget, want false")
-	}
+	return hot
 }
 
-func TestBusyCPUsDoNotEnableCaching(t *testing.T) {
-	const size = 1 << 20
-	r := rereads{budget: 1 << 30}
-	read := func(n int, took time.Duration) (cached bool) {
-		id := erasure.ShardID{Chunk: uint32(n)}
-		r.observe(size, took)
-		r.recordRead(id, size, size, false)
-		return r.shouldCache(id)
-	}
-	for n := range 201 {
-		took := time.Millisecond
-		if n%10 != 0 { // Nine of ten reads wait for a CPU.
-			took += 50 * time.Millisecond
+func TestShardsAreHotFromTheirThirdRead(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		budget int64
+		want   [4]int // hot shards in each pass over ten shards
+	}{
+		{"they fit", 10 * trackedShardSize, [4]int{0, 0, 10, 10}},
+		{"they would evict each other", 9 * trackedShardSize, [4]int{}},
+		{"each exceeds the budget", trackedShardSize - 1, [4]int{}},
+		{"caching is disabled", 0, [4]int{}},
+	} {
+		r := &rereads{budget: c.budget}
+		var got [4]int
+		for pass := range got {
+			got[pass] = readShards(r, 0, 10)
 		}
-		if read(n, took) {
-			t.Fatalf("read %d enabled caching, although the disk is fast", n)
-		}
-	}
-	for n := 1; n <= slowStreak; n++ {
-		if got := read(1000+n, time.Second); got != (n == slowStreak) {
-			t.Errorf("slow read %d in a row: cached %v", n, got)
+		if got != c.want {
+			t.Errorf("%s: got %v hot shards per pass, want %v", c.name, got, c.want)
 		}
 	}
 }
 
-func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
+func TestRangeReadsAddUp(t *testing.T) {
+	r := &rereads{budget: trackedShardSize}
+	for reads := 1; reads <= 4; reads++ {
+		r.recordRead(trackedShard(0), trackedShardSize/2, trackedShardSize)
+		if got := r.shouldCache(trackedShard(0)); got != (reads == 4) {
+			t.Errorf("after %d reads of half a shard, hot is %v", reads, got)
+		}
+	}
+}
+
+func TestOnlyHotShardsDisplaceHotShards(t *testing.T) {
+	r := &rereads{budget: 10 * trackedShardSize}
+	readShards(r, 0, 10)
+	readShards(r, 0, 10)
+	if hot := readShards(r, 100, 1000); hot != 0 {
+		t.Errorf("%d shards of a scan were hot, want 0", hot)
+	}
+	if hot := readShards(r, 0, 10); hot != 10 {
+		t.Errorf("%d shards are hot after a scan, want 10", hot)
+	}
+
+	readShards(r, 0, 1)
+	readShards(r, 10, 1)
+	readShards(r, 10, 1)
+	for n, want := range map[int]bool{0: true, 1: false, 2: true, 10: true} {
+		if got := r.shouldCache(trackedShard(n)); got != want {
+			t.Errorf("after shard 10 became hot, shard %d is hot: %v, want %v", n, got, want)
+		}
+	}
+}
+
+func TestReadHistoryIsBounded(t *testing.T) {
+	const limit = 100
+	r := &rereads{budget: limit * minTrackedSize}
+	for n := range 10 * limit {
+		r.recordRead(trackedShard(n), int64(1+n%2)<<10, 1<<10)
+	}
+	if cold, hot := len(r.cold.byID), len(r.hot.byID); cold != limit || hot != limit {
+		t.Errorf("%d cold and %d hot shards are tracked, want %d of each", cold, hot, limit)
+	}
+}
+
+func TestOnlyClientsReadThroughThePageCache(t *testing.T) {
 	path := t.TempDir()
 	if err := Format(vfs.Default, path, testIdentity(1)); err != nil {
 		t.Fatal(err)
@@ -103,25 +108,24 @@ func TestAShardIsReadThroughThePageCacheAndVerifiedWithoutIt(t *testing.T) {
 	if err := b.put(d); err != nil {
 		t.Fatal(err)
 	}
-	id, size := b.chunk().Shard(0), b.spec().FileSize
-	d.rereads.recordRead(id, size, size, false)
-	src, err := d.OpenShard(bg, id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer src.Close()
-	if s := src.(*shardSource); !s.cached {
-		t.Error("a file that is read again from a slow disk is not cached")
-	}
-	if err := b.checkSource(src); err != nil {
-		t.Error(err)
-	}
-	scrubbed, err := d.openShard(bg, id, d.files.Open)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer scrubbed.Close()
-	if err := b.checkSource(scrubbed); err != nil || scrubbed.cached {
-		t.Errorf("verified with the page cache: %v, %v, want an uncached read", scrubbed.cached, err)
+
+	repair := rpc.WithMeta(bg, rpc.Meta{Priority: rpc.Background})
+	for step, c := range []struct {
+		ctx    context.Context
+		cached bool
+	}{{repair, false}, {repair, false}, {bg, false}, {bg, false}, {bg, true}, {repair, false}, {bg, true}} {
+		src, err := d.OpenShard(c.ctx, b.chunk().Shard(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := src.(*shardSource).cached; got != c.cached {
+			t.Errorf("read %d uses the page cache: %v, want %v", step, got, c.cached)
+		}
+		if err := b.checkSource(src); err != nil {
+			t.Error(err)
+		}
+		if err := src.Close(); err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -27,7 +28,18 @@ func (d *Drive) InlineShard(ctx context.Context, id erasure.DataID) ([]byte, err
 // OpenShard opens a shard file for reading. It stays readable after the shard was deleted. The
 // error is errs.NotFound when the file is absent. Unreadable blocks read as damaged ones; see
 // badsectors.go.
+//
+// A hot shard is read through the page cache; see pagecache.go. Background work, such as a repair,
+// always reads the disk, and does not make a shard hot.
 func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
+	if rpc.MetaOf(ctx).Priority >= rpc.Background {
+		src, err := d.openShard(ctx, id, d.files.Open)
+		if err != nil {
+			return nil, err
+		}
+		return src, nil
+	}
+
 	open := d.files.Open
 	cached := d.rereads.shouldCache(id)
 	if cached {
@@ -96,7 +108,7 @@ type shardSource struct {
 	name string
 	id   erasure.ShardID
 
-	tracker *rereads // If not nil, it is notified of the duration and the size of the reads.
+	tracker *rereads // If not nil, Close notifies it of the number of bytes read.
 	cached  bool     // read through the page cache
 	read    atomic.Int64
 }
@@ -114,10 +126,7 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	start := time.Now()
 	n, err := s.r.ReadAt(p, off)
 	s.read.Add(int64(n))
-	took := s.d.stats.reads.record(start)
-	if s.tracker != nil && !s.cached {
-		s.tracker.observe(n, took)
-	}
+	s.d.stats.reads.record(start)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		err = s.d.readFailed(s.name, err)
 	}
@@ -126,7 +135,7 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 
 func (s *shardSource) Close() error {
 	if s.tracker != nil {
-		s.tracker.recordRead(s.id, s.read.Load(), s.r.Size(), s.cached)
+		s.tracker.recordRead(s.id, s.read.Load(), s.r.Size())
 	}
 	return s.r.Close()
 }
