@@ -31,7 +31,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	if err := r.collect(ctx); err != nil {
 		return nil, err
 	}
-	r.probe()
+	r.probe() // Occasionally measure the response time of a drive that the read did not need.
 	if r.top.chosen {
 		return r.view(ctx)
 	}
@@ -98,7 +98,7 @@ type quorumRead struct {
 	events   chan readEvent // buffered for all replies
 	replies  []*ReadReply   // by member index
 	errs     []error        // by member index
-	shared   sharedRow
+	shared   sharedRow      // lets the local drives decode the row only once
 
 	// The remaining fields are the result.
 	top      topRow // the newest row
@@ -131,7 +131,8 @@ func (c *Client) newQuorumRead(ctx context.Context, g *placement.Group, a *Addre
 }
 
 // readOrder returns the member indexes in the order in which a read queries them. Local drives
-// precede remote ones, and slow or late drives come last.
+// precede remote ones. Drives that usually respond slowly (Client.SlowLast), and those that have
+// just delayed a read (lateDrives), come last.
 func (c *Client) readOrder(g *placement.Group, o *ReadOptions) []int {
 	n := g.Quorum.N
 	first := 0
@@ -171,7 +172,8 @@ func (r *quorumRead) queryMore(count int) {
 			Address: *r.a,
 			Query:   r.o.Query,
 			Inline:  r.o.Inline,
-			// Of the drives that are queried initially, only the first needs to send a full copy.
+			// Of the drives that are queried initially, only the first needs to send an object
+			// that is stored as a full copy on each drive.
 			Spare:       r.waiting > 0 && r.next < r.initial,
 			Unannotated: r.o.Unannotated,
 		}
@@ -219,10 +221,12 @@ func (r *quorumRead) collect(ctx context.Context) error {
 		allQueried := r.next >= len(r.order)
 		allResponded := allQueried && r.waiting == 0
 		switch {
-		case hasQuorum && top.chosen && !r.queryAll:
+		case hasQuorum && top.chosen && !r.queryAll: // The row is chosen, so further replies add nothing.
 			r.setResult(top)
 			return nil
 		case hasQuorum && (allResponded || idleTicks > 1):
+			// The drives that have not responded have had a full hedge interval. The row may not be
+			// chosen, which the caller checks.
 			r.setResult(top)
 			return nil
 		case hasQuorum && !top.chosen && !allQueried:
@@ -283,7 +287,8 @@ func (r *quorumRead) quorumError() error {
 	return tooFewDrivesError(op, responses, len(r.replies), r.g.Quorum.R)
 }
 
-// setResult stores the result of the read and its version rows.
+// setResult stores the result of the read and its version rows. It takes those from a member that
+// has the state, and prefers one that has it under the newest ballot.
 func (r *quorumRead) setResult(top topRow) {
 	r.top = top
 	for _, pos := range top.holders {

@@ -31,7 +31,6 @@ func (c *Client) ResyncVerified(ctx context.Context, g placement.Group, a Addres
 
 // ErrResyncRaced means that concurrent writes kept Resync from updating the members.
 var ErrResyncRaced = errs.E("metadata.Resync", errs.Unavailable,
-
 	"failed to synchronize a metadata record between drives: the record changed during every attempt")
 
 // resync implements Resync and ResyncVerified. If verified is nil, any state counts as verified.

@@ -36,9 +36,9 @@ type listing struct {
 	stopAtFirst bool // The listing looks for one live key under a common prefix.
 	full        bool // The page is full, so the scan only decides whether it is truncated.
 
-	shares *shares
-	byNode bool // Other nodes merge the pages of their drives.
-	hedged bool // The current page has queried substitutes for late drives.
+	shares *shares // predicts the fraction of the keys that each drive has
+	byNode bool    // Other nodes merge the pages of their drives.
+	hedged bool    // The current page has queried substitutes for late drives.
 	// fallback is the cover from before a late drive was first left out, or nil. That drive may only
 	// be slow, so the listing returns to this cover if it runs out of substitutes.
 	fallback *placement.Cover

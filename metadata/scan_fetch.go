@@ -82,6 +82,7 @@ func (l *listing) gather(ctx context.Context, m *merger, scans []driveScan, need
 
 		next, substitutes, err := l.cover.Extend(l.c.Rand(), failed...)
 		if err != nil && l.fallback != nil {
+			// No substitutes are left. Query the earlier cover again, one drive per request.
 			l.cover = *l.fallback
 			l.fallback = nil
 			l.byNode = false

@@ -276,12 +276,12 @@ func (c *annotationCopy) attach(base *metadata.State, change *metadata.Change, a
 	if c == nil {
 		return nil
 	}
-	goes := slices.Contains(change.Drop, at.Seq) ||
+	sourceRemoved := slices.Contains(change.Drop, at.Seq) ||
 		base.Current.Seq == at.Seq && !slices.ContainsFunc(change.Put, func(v metadata.Version) bool { return v.Seq == at.Seq })
-	if goes != c.moves() {
+	if sourceRemoved != c.moves() {
 		return errSourceChanged
 	}
-	if goes {
+	if sourceRemoved {
 		created.Annotate(at.Annotations)
 	} else {
 		created.Annotate(c.list)

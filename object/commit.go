@@ -32,6 +32,7 @@ func (w *stagedData) operation(loc *keyLocation) metadata.Operation {
 		Unwritten: w.unwritten,
 	}
 	if !w.data.Inline() {
+		// If shards are missing, the update queues a repair.
 		o.Lacking = func() bool { return w.lost.Load() || w.unpinned.Load() }
 	}
 	if len(w.later) > 0 {

@@ -36,7 +36,7 @@ const persistTimeout = time.Minute
 func (c *chunkShards) drive(j int) uint16 { return c.group.Drives[c.positions[j]] }
 
 // writeChunks encodes large data chunk by chunk. While a chunk is written, the previous one is
-// synced in the background, so that little is left to sync when the commit pins the shards.
+// synced in the background, so that little is left to sync at the commit (see stagedData.pin).
 func (w *stagedData) writeChunks(ctx context.Context, loc *keyLocation, stored io.Reader) (err error) {
 	var syncing sync.WaitGroup
 	defer syncing.Wait()
@@ -96,6 +96,7 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 		writers:   make([]disk.ShardWriter, profile.N()),
 	}
 	fileSize := erasure.ShardFileSize(profile, size)
+	// A re-encoding frees its old shards later, so it may use part of a drive's reserved space.
 	mayUseReserve := w.replaced.take(g, c.positions, profile, size)
 
 	var lastErr atomic.Value
