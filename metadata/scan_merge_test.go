@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -208,6 +209,11 @@ func TestScanOverManyDrivesEqualsTheNaiveList(t *testing.T) {
 // However the keys are distributed over partitions, listing a page must take only a few requests
 // per drive, and no drive may send the same entry twice.
 func TestScanSendsNoEntryTwice(t *testing.T) {
+	// In virtual time, a stall of the machine causes no hedged requests.
+	synctest.Test(t, testScanSendsNoEntryTwice)
+}
+
+func testScanSendsNoEntryTwice(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, skewed := range []bool{false, true} {
 		s := newSortedStore(t, 90, erasure.Profile{Data: 4, Parity: 2}, 7)
@@ -245,6 +251,11 @@ func TestScanSendsNoEntryTwice(t *testing.T) {
 // All parts of an upload are in one partition, so listing them must query only that partition's
 // members.
 func TestPartListingQueriesOnlyItsPartition(t *testing.T) {
+	// In virtual time, a stall of the machine causes no hedged requests.
+	synctest.Test(t, testPartListingQueriesOnlyItsPartition)
+}
+
+func testPartListingQueriesOnlyItsPartition(t *testing.T) {
 	s := newSortedStore(t, 90, erasure.Profile{Data: 4, Parity: 2}, 7)
 	var addrs []Address
 	for p := range uint32(300) {

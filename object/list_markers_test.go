@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -35,6 +36,11 @@ func (s *stack) putEmpty(keys ...string) {
 }
 
 func TestListEndsEarlyBeforeManyDeleteMarkers(t *testing.T) {
+	// In virtual time, a stall of the machine causes no hedged requests.
+	synctest.Test(t, testListEndsEarlyBeforeManyDeleteMarkers)
+}
+
+func testListEndsEarlyBeforeManyDeleteMarkers(t *testing.T) {
 	const markers = 1500
 	ctx := context.Background()
 	s := newStack(t, stackOptions{})

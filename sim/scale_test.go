@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/metadata"
@@ -116,6 +117,11 @@ func (d remoteListDrive) ScanNode(ctx context.Context, m *record.NodeScanRequest
 // TestScaleOfLists measures the cost of listing a page of 1,000 keys or common prefixes in clusters
 // of increasing size. It uses the real cover selection, metadata client, encodings and merges.
 func TestScaleOfLists(t *testing.T) {
+	// In virtual time, a stall of the machine causes no hedged requests.
+	synctest.Test(t, testScaleOfLists)
+}
+
+func testScaleOfLists(t *testing.T) {
 	rows := [][3]int{{4, 4, 1}, {12, 3, 3}, {24, 6, 3}}
 	if *flagScale {
 		rows = append(rows, [][3]int{{100, 20, 4}, {250, 25, 5}, {1000, 50, 5}}...)
