@@ -32,8 +32,9 @@ func (c voterCensus) checkRetirement() error {
 		return errs.E(op, errs.Unavailable,
 			"the drive is the control plane's only voting member, and no other drive can take over that role")
 	case c.needsDrive():
-		return errs.E(op, errs.Precondition, "the control plane would lose its majority without this drive, "+
-			"because other voting drives are offline; bring them back or replace them first")
+		// The kind is not Precondition, after which the CLI assumes an outdated plan and starts again.
+		return errs.E(op, errs.Busy, "the control plane would lose its majority without this drive; "+
+			"bring the offline drives back or replace them first (see `ostraka doctor`)")
 	}
 	return nil
 }
@@ -74,7 +75,8 @@ func (k *Control) countVoters(num uint16) (census voterCensus, err error) {
 // tryEvacuation performs the next step of an evacuation in a cluster. It returns true if no further
 // step is needed, or if none is possible and the drive's voter can stay.
 func (k *Control) tryEvacuation(leader *voter, num uint16) (done bool, err error) {
-	informed := k.knowsOnlineDrives(leader) // The step must be based on at least these reports.
+	// This check precedes the step, so that a report that arrives after the step does not count.
+	informed := k.knowsOnlineDrives(leader)
 	if done, err := k.moveVoterOff(num); !done {
 		return false, err
 	}
@@ -82,8 +84,12 @@ func (k *Control) tryEvacuation(leader *voter, num uint16) (done bool, err error
 	if err != nil {
 		return false, err
 	}
+	if !census.onDrive {
+		return true, nil
+	}
 	// Waiting can help a drive that the majority needs, because another voter's report may be late.
-	return !census.onDrive || informed && (census.total == 1 || !census.needsDrive()), nil
+	awaitsVoter := census.total > 1 && census.needsDrive()
+	return informed && !awaitsVoter, nil
 }
 
 // knowsOnlineDrives reports whether every node has had time to report to the leader. Until then, a new

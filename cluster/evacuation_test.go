@@ -58,12 +58,14 @@ func TestNewLeaderMovesTheVoterOffADriveBeforeRetiringIt(t *testing.T) {
 
 func TestDriveIsNotRetiredWhileTheMajorityNeedsItsVoter(t *testing.T) {
 	// Drive 3 has failed, and drives 1 and 2 are the other voters.
-	check := func(t *testing.T, k *Control) {
-		_, err := k.BeginReplace(t.Context(), 2, newDrive(40), "/p")
-		if !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "lose its majority") || k.State().Retired(2) {
-			t.Errorf("replacing a drive that the majority needs: got %v, want a rejection", err)
+	check := func(t *testing.T, controls ...*Control) {
+		for _, k := range controls {
+			_, err := k.BeginReplace(t.Context(), 2, newDrive(40), "/p")
+			if !errs.Is(err, errs.Busy) || !strings.Contains(err.Error(), "lose its majority") || k.State().Retired(2) {
+				t.Errorf("replacing a drive that the majority needs: got %v, want a rejection of kind Busy", err)
+			}
 		}
-		if _, err := k.BeginReplace(t.Context(), 3, newDrive(41), "/p"); err != nil {
+		if _, err := controls[0].BeginReplace(t.Context(), 3, newDrive(41), "/p"); err != nil {
 			t.Errorf("replacing the failed drive: %v", err)
 		}
 	}
@@ -73,7 +75,7 @@ func TestDriveIsNotRetiredWhileTheMajorityNeedsItsVoter(t *testing.T) {
 			defer stopAll(list)
 			list[2].DriveLost(3)
 			settled(t)
-			check(t, list[1].Control)
+			check(t, list[1].Control, list[0].Control) // One is the leader, and the other a follower.
 		})
 	})
 	t.Run("standalone", func(t *testing.T) {
@@ -91,6 +93,34 @@ func TestDriveIsNotRetiredWhileTheMajorityNeedsItsVoter(t *testing.T) {
 			settled(t)
 			check(t, k)
 		})
+	})
+}
+
+// Two of three drives have been drained, and one of them then fails. The working one can leave
+// after it.
+func TestWorkingDriveIsReleasedAfterTheFailedOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, list := singleDriveNodes(t, 3)
+		defer stopAll(list)
+		k := list[0].Control
+		plan := &command{op: opApplyPlan, move: moveCommand{layout: k.State().layout.Number(), leaving: []uint16{2, 3}}}
+		if _, err := k.change(t.Context(), plan); err != nil {
+			t.Fatal(err)
+		}
+		open, _ := k.State().Plan()
+		list[2].DriveLost(3)
+		settled(t)
+
+		if err := k.ReleaseDrive(t.Context(), open.ID, open.Term, 2); !errs.Is(err, errs.Busy) {
+			t.Fatalf("releasing the working drive first: got %v, want a rejection of kind Busy", err)
+		}
+		for _, num := range []uint16{3, 2} {
+			if err := k.ReleaseDrive(t.Context(), open.ID, open.Term, num); err != nil {
+				t.Fatalf("releasing drive %d: %v", num, err)
+			}
+		}
+		list[1].DriveLost(2)
+		createOn(t, list[0], "bucket")
 	})
 }
 

@@ -214,8 +214,7 @@ func (k *Control) addVoter(leader *voter, num uint16) error {
 // evacuate moves the voter off a drive that is being retired, so that the drive can be closed. If
 // the move does not finish in time, the background loop that maintains the voters
 // (Control.maintainVoters) completes it later. However, if the drive still has the only voter, the
-// error is of kind Unavailable. If the other running voters are no majority, it is of kind
-// Precondition.
+// error is of kind Unavailable. If the other running voters are no majority, it is of kind Busy.
 func (k *Control) evacuate(ctx context.Context, num uint16) error {
 	s := k.State()
 	if !s.Initialized() || s.Retired(num) {
