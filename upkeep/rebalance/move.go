@@ -277,7 +277,11 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, onlyStartedMoves 
 			membershipErr = errs.E(op, errs.Busy, "cannot remove the drained drive yet: it is still replacing another drive")
 			continue
 		}
-		if err := m.Plans.ReleaseDrive(ctx, plan.ID, run.Term, driveNum); err != nil {
+		err := m.Plans.ReleaseDrive(ctx, plan.ID, run.Term, driveNum)
+		if errs.Is(err, errs.Busy) {
+			// The control plane may need this drive's voter only until a later, offline drive has left.
+			membershipErr = errs.Wrap(op, err)
+		} else if err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
