@@ -27,6 +27,7 @@ func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 	known["ostraka_control_plane_lag_seconds"], known["ostraka_settings_unconfirmed"] = true, true // added by package server
 	known["ostraka_budget_rejected_total"] = true                                                  // defined by the bodies module
 	known["ostraka_backup_failing"] = true                                                         // defined by the backup module
+	known["ostraka_findings"] = true
 	for _, name := range []string{"lost_total", "abandoned_total"} {
 		known["ostraka_notifications_"+name] = true // These metrics are defined by the notify module.
 	}

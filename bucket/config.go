@@ -22,6 +22,7 @@ type Config struct {
 	retention Retention
 	website   *Website
 
+	undoWindow  UndoWindow
 	encryption  *Encryption
 	logging     *Logging
 	inventories []Inventory
@@ -42,6 +43,7 @@ func Parse(documents map[string][]byte) *Config {
 		lifecycle: lifecycleOf(documents), retention: retentionOf(documents), website: websiteOf(documents), encryption: encryptionOf(documents),
 		logging: loggingOf(documents), inventories: inventoriesOf(documents), notification: notificationOf(documents),
 		replication: replicationOf(documents)}
+	c.undoWindow = undoWindowOf(documents)
 	c.destinations = destinationStatesOf(documents, c.replication)
 	return c
 }

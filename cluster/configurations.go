@@ -80,9 +80,9 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 }
 
 // raiseEpochFor starts a new epoch of b if setting a document to value changes the retention or
-// encryption of new objects.
+// encryption of new objects, or the undo window.
 func (s *State) raiseEpochFor(b *bucket.Bucket, name string, value []byte) {
-	if name == bucket.LockDocument || name == bucket.EncryptionDocument {
+	if name == bucket.LockDocument || name == bucket.EncryptionDocument || name == bucket.UndoWindowDocument {
 		was := b.Config.Document(name)
 		s.raiseEpochIf(b, !bytes.Equal(was, value) || (was == nil) != (value == nil))
 	}

@@ -93,6 +93,11 @@ func (s *shelf) setCompression(ctx context.Context, name string, on bool) error 
 	return s.SetBucketConfig(ctx, s.all[s.at(name)], bucket.CompressionDocument, map[bool][]byte{true: []byte("zstd")}[on])
 }
 
+func (s *shelf) setUndoWindow(ctx context.Context, name string, days int) error {
+	b := s.all[s.at(name)]
+	return s.SetBucketConfig(ctx, b, bucket.UndoWindowDocument, b.Config.UndoWindow().Request(uint32(days), 1).Document())
+}
+
 func (s *shelf) setIceberg(ctx context.Context, name string, on bool) error {
 	b, state := s.all[s.at(name)], map[bool][]byte{true: []byte(bucket.IcebergEnabled)}[on]
 	if why := b.Config.With(bucket.IcebergDocument, state).WarehouseConflict(); why != "" {
@@ -139,7 +144,7 @@ func storeOf(people *iam.Store, docs *clustertest.Documents, s *shelf) *Store {
 		S3: s3api.New(s3api.Config{Store: s, Verifier: Sender{}, Decider: Everything{}, AnyRegion: true, Accounts: people, Targets: s,
 			Replication: anyDestination{}}),
 		Buckets: func() []bucket.Bucket { return s.all }, Quotas: s, RateLimits: unlimited{}, SetCompression: s.setCompression,
-		SetIceberg: s.setIceberg,
+		SetIceberg: s.setIceberg, SetUndoWindow: s.setUndoWindow,
 		Draft: func() *Store {
 			docs := docs.Clone()
 			return storeOf(people.WithDocuments(documents{docs}), docs, &shelf{all: slices.Clone(s.all), full: s.full, quotas: maps.Clone(s.quotas)})

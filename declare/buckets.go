@@ -85,6 +85,7 @@ func (r *run) bucket(p place, x *Bucket) {
 		c.put("set accelerate suspended", "accelerate", "<AccelerateConfiguration><Status>Suspended</Status></AccelerateConfiguration>")
 	}
 	r.settings(c, x, false)
+	r.undoWindow(c, x, is)
 	r.bucketTags(c, x, is)
 	if x.Compression != nil && *x.Compression != is.Config.Compresses() {
 		r.do(x.Line, c.thing, "set compression "+strconv.FormatBool(*x.Compression), func() error {

@@ -284,6 +284,7 @@ func (r *reader) bucket(name, value *yaml.Node) Bucket {
 		"abac":        func(n *yaml.Node) { b.ABAC = new(one(r, n, what+": abac", switches)) },
 		"iceberg":     func(n *yaml.Node) { b.Iceberg = new(one(r, n, what+": iceberg", switches)) },
 		"compression": func(n *yaml.Node) { b.Compression = new(one(r, n, what+": compression", switches)) },
+		"undo-window": func(n *yaml.Node) { b.UndoWindow = r.undoWindow(n, what+": undo-window") },
 		"mfa-delete": func(n *yaml.Node) {
 			b.MFADeleteDisabled = one(r, n, what+": mfa-delete", map[string]bool{"disabled": true})
 		},

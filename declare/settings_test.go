@@ -34,6 +34,7 @@ buckets:
     mfa-delete: disabled
     accelerate: suspended
     compression: true
+    undo-window: 30
     object-lock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: GOVERNANCE, Days: 30}}}
     encryption: {Rules: [{ApplyServerSideEncryptionByDefault: {SSEAlgorithm: AES256}}]}
     website:
@@ -178,7 +179,8 @@ func TestBucketSettingsCanBeChangedAndRemoved(t *testing.T) {
 	}
 	c := w.found("all").Config
 	want := []string{"accelerate", "acl", "cors", "lifecycle", "mfa-delete", "object-lock", "ownership", "policy", "public-access-block", "quota",
-		"replication"} // It still lists the former destinations.
+		"replication", // It still lists the former destinations.
+		"undo-window"}
 	if c.Replication() != nil {
 		t.Errorf("the replication rules are %+v", c.Replication())
 	}

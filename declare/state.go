@@ -141,6 +141,7 @@ type Bucket struct {
 	ABAC                  *bool
 	Compression           *bool
 	Iceberg               *bool
+	UndoWindow            *int // in days; 0 disables the window
 	// MFADeleteDisabled and AccelerateSuspended declare the only status that these features can have.
 	MFADeleteDisabled, AccelerateSuspended bool
 	// Settings contains the declared settings of settings.go by field name, each as JSON in which

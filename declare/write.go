@@ -267,6 +267,7 @@ func (w writer) bucket(b *Bucket) {
 		w.add("accelerate", word("suspended"))
 	}
 	w.settings(b.Settings)
+	w.undoWindow(b.UndoWindow)
 	if b.CORS == nil {
 		return
 	}

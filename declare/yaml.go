@@ -177,7 +177,7 @@ func blankHint(field string) string {
 	case "users", "roles", "buckets", "keys", "oidc-providers", "accounts", "notification-targets":
 		return "write [] to declare that there are none, or delete the line"
 	case "boundary", "policy", "public-access-block", "password-policy", "alias", "quota", "rate-limit", "ownership",
-		"encryption", "website", "notifications", "logging", "replication":
+		"encryption", "website", "notifications", "logging", "replication", "undo-window":
 		return "write the word none to remove the setting, or " + keep
 	}
 	return "give it one, or delete the line"

@@ -168,9 +168,9 @@ func (s *Store) SetBucketConfig(ctx context.Context, handle Bucket, document str
 
 // fenceRules is called after a document has changed. If the document holds replication rules, it
 // fences the bucket, so that every write that starts afterwards is marked according to them. It
-// does the same for Object Lock and default encryption.
+// does the same for Object Lock, default encryption and the undo window.
 func (s *Store) fenceRules(ctx context.Context, op string, b Bucket, document string) error {
-	if document == bucket.LockDocument || document == bucket.EncryptionDocument {
+	if document == bucket.LockDocument || document == bucket.EncryptionDocument || document == bucket.UndoWindowDocument {
 		return s.fenceSettings(ctx, op, b)
 	}
 	if document != bucket.ReplicationDocument || s.drives == nil { // A draft has no drives.

@@ -13,6 +13,7 @@ import (
 // ignore default encryption. A document that is not listed requires upgrade.Documents.
 var documentFeatures = map[string]*upgrade.Feature{
 	bucket.LockDocument:         upgrade.ObjectLock,
+	bucket.UndoWindowDocument:   upgrade.UndoWindow,
 	bucket.ImportDocument:       upgrade.Import,
 	bucket.IcebergDocument:      upgrade.Iceberg,
 	bucket.ClosedDocument:       upgrade.ClosedBuckets,

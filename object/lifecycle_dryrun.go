@@ -100,7 +100,7 @@ func (s *Store) simulateRules(
 	key string, versions []metadata.Version, b *Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day,
 	report func(*bucket.Due, *metadata.Version, bool),
 ) {
-	locks := &roundState{locks: retentionClock{s}}
+	locks := &roundState{locks: retentionClock{s}, windows: NewUndoWindows(s), bucket: b}
 	stay := map[uint64]bool{} // locked versions
 	for {
 		aged := make([]bucket.Aged, len(versions))
@@ -119,6 +119,7 @@ func (s *Store) simulateRules(
 		done := false
 		for _, d := range due {
 			v := versions[d.Version]
+			locks.currentSeq = versions[0].Seq
 			_, err := locks.releaseData(&v)
 			locked := errors.Is(err, ErrLocked)
 			replaced := b.Versioning != Enabled && v.ID == (metadata.VersionID{})

@@ -13,7 +13,7 @@ import (
 // Object Lock is enforced inside the record update that would remove a version, so it applies to
 // every caller, whatever the reason for the removal. An update cannot bypass the check: the update
 // must list the version's data as dead, and the only source of that list is roundState.releaseData,
-// which checks the lock.
+// which checks the lock, and the bucket's undo window (see undowindow.go).
 //
 // Bucket deletion and re-encoding need no check. A bucket can be deleted only if it has no
 // versions, and re-encoding replaces only the data of a version.
@@ -67,12 +67,15 @@ func errLocked(op string, v *metadata.Version, now time.Time) error {
 // roundState holds the state that a request needs to remove and add versions.
 type roundState struct {
 	locks     LockClock
+	windows   UndoWindows
 	peers     PeerClocks                 // nil if the Control does not implement it
 	bypass    bool                       // bypass governance retention
 	completed map[metadata.UploadID]bool // uploads that are known to be completed
 
 	ballot        metadata.Ballot // of the current round
 	requestedRows []uint64        // the version rows that the current round has requested
+	// currentSeq is the sequence number of the version that is current in the round, or 0.
+	currentSeq uint64
 	// requestedNewest is true if the current round has also requested the newest version row.
 	requestedNewest bool
 	// timedSeqs makes the sequence numbers of new versions comparable across sites. See nextSeq.
@@ -88,6 +91,9 @@ type roundState struct {
 // caller must list as dead in the change that removes v.
 func (r *roundState) releaseData(v *metadata.Version) ([]metadata.DeadData, error) {
 	if err := r.checkUnlocked(v); err != nil {
+		return nil, err
+	}
+	if err := r.checkUndoWindow(v); err != nil {
 		return nil, err
 	}
 	if err := r.requireCompleted(v); err != nil {

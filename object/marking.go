@@ -169,7 +169,8 @@ func pendingAfter(base *metadata.State, r versionRows, c *metadata.Change) (n ui
 // version stamps and marks is, which replaces was. The argument was is nil for a new version.
 func (m *marking) version(was, is *metadata.Version) error {
 	if was == nil {
-		var s ReplicationState
+		imported, _ := parseReplication(is.Replication) // A new version has at most an arrival time.
+		s := ReplicationState{Arrived: imported.Arrived}
 		for _, rule := range m.rules.Match(string(m.loc.key), tagTest(is)) {
 			if is.IsLive() || rule.DeleteMarkers {
 				s.mark(rule.Destination(), m.ballot, m.now)

@@ -62,7 +62,12 @@ func nextModTime(base *metadata.State, r versionRows, replaces bool, now time.Ti
 	if previous == nil || isFarAhead(previous, now, round.peers) && !mayOrderByTime(round.bucket) {
 		return now.UnixNano(), nil
 	}
-	return max(now.UnixNano(), previous.ModTime), nil
+	inherited := previous.ModTime
+	if round.undoWindow().IsEnabled() && !mayOrderByTime(round.bucket) {
+		// A rewind skips a version from the future, so a forged replica must not pass its time on.
+		inherited = min(inherited, storedAt(previous).UnixNano())
+	}
+	return max(now.UnixNano(), inherited), nil
 }
 
 // appendedModTime returns the modification time of v after an append. It differs from the current

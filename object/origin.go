@@ -95,6 +95,10 @@ func (g *Origin) describe(ctx context.Context, s *Store, op string, loc *keyLoca
 		v.ForeignID = g.VersionID
 	}
 	v.RetainMode, v.RetainUntil, v.LegalHold, v.HoldOff = g.Lock.RetainMode, lockSeconds(g.Lock.RetainUntil), g.Lock.LegalHold, g.Lock.HoldOff
+	if g.Replica == nil && loc.bucket.Config.UndoWindow().IsEnabled() {
+		// A rewind must be able to ignore the source's time, which an attacker may have chosen.
+		v.Replication = (&ReplicationState{Arrived: s.now()}).encode()
+	}
 	if g.Replica != nil && v.IsLive() {
 		if s.evadesDefaultRetention(&loc.bucket, &g.Lock) {
 			v.RetainMode, v.RetainUntil = 0, 0

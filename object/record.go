@@ -224,6 +224,7 @@ func removeVersion(base *metadata.State, r versionRows, v *metadata.Version, rou
 			return nil, fmt.Errorf("internal error: the object should have %d older versions, but none was found", c.Older)
 		}
 		promoted := *next
+		promoted.NoncurrentSince = 0
 		c.Current = &promoted
 		c.Drop = append(c.Drop, next.Seq)
 		c.Older--

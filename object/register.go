@@ -110,6 +110,7 @@ func (s *Store) updateBody(
 ) (outcome, error) {
 	round := &roundState{locks: retentionClock{s}, bucket: &loc.bucket, timedSeqs: s.c.Features.Supports(upgrade.Replication)}
 	round.peers, _ = s.control.(PeerClocks)
+	round.windows = NewUndoWindows(s)
 	round.slowClock = s.checkNotBehind(ctx, op)
 	wait := retryBudget{shared: loc.retryBudget}
 	var created proposals
@@ -127,7 +128,11 @@ func (s *Store) updateBody(
 		if err := s.checkSettings(ctx, loc); err != nil {
 			return nil, err
 		}
+		round.currentSeq = metadata.HeldBy(base).Seq
 		c, err = d(base, versionRows(named), round)
+		if err == nil && a.Kind == metadata.KindObject {
+			round.stampNoncurrent(base, versionRows(named), c)
+		}
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(loc, base, c) {
 			m := marking{loc: loc, ballot: round.ballot, now: s.now(), rules: loc.bucket.Config.Replication(),
 				checks: s.c.Features.Supports(upgrade.ReplicationChecks), withholds: s.c.Features.Supports(upgrade.WriteOffs)}

@@ -388,7 +388,7 @@ func (c *call) lockKey(name string) (value string, unread bool) {
 // retention date has passed on the system clock but not yet on the cluster's Object Lock clock (see
 // docs/internals/decisions).
 func (c *call) lockMessage(of *object.Failure) string {
-	text := of.Reason.Error() + "."
+	text := of.Error() + "."
 	if of.RetainUntil.IsZero() || of.RetainUntil.After(c.h.Now()) {
 		return text
 	}

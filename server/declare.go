@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
@@ -45,6 +46,7 @@ func (s *stack) openDeclared(iamHandler *api.Handler, s3Config s3api.Config) *de
 	}
 	store.RateLimits = ratelimit.New(s.env)
 	store.SetCompression = compression.Setter(s.env)
+	store.SetUndoWindow = object.NewUndoWindows(s.engine.Objects).Set
 	store.SetIceberg = s.catalog.Set
 	store.Draft = draftOf(store, s.catalog, s.control.Draft, s.env, iamHandler.Config, s3Config)
 	return store

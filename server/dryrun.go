@@ -49,6 +49,7 @@ func draftOf(
 		accountlimits.Enforce(draftEnv)
 		d.Quotas, d.SetCompression = quota.New(draftEnv), compression.Setter(draftEnv)
 		d.RateLimits = ratelimit.New(draftEnv)
+		d.SetUndoWindow = object.NewUndoWindows(objects).Set
 		d.SetIceberg = catalog.DraftSetter(draftEnv)
 		d.Draft = draftOf(&d, catalog, plane.Draft, env, iamConfig, s3)
 		return &d

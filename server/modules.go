@@ -28,6 +28,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
 	"github.com/ostraka/ostraka/server/internal/feature/rewind"
 	"github.com/ostraka/ostraka/server/internal/feature/storageclass"
+	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
 	"github.com/ostraka/ostraka/server/internal/ops"
 )
 
@@ -55,6 +56,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		rewind.Module(rewind.Config{Env: env, Encryption: s.encryption, Compression: s.compressor}),
 		storageclass.Module(env, s.classes),
 		s.streams.Module(env, s.drives.Open),
+		undowindow.Module(env),
 	}
 }
 

@@ -42,7 +42,7 @@ func TestAdminRoutes(t *testing.T) {
 	// a new POST route with WithSecrets, or add it to this list.
 	t.Run("each change is classified as secret or not", func(t *testing.T) {
 		withoutSecrets := strings.Fields(`
-			clock/set-back clock/admit-replicas
+			clock/set-back clock/admit-replicas undo-windows/set undo-windows/cancel
 			notify/remove notify/test quotas/set rate-limits/set compression/set paused/resume lifecycle/try iceberg/enable iceberg/disable
 			remotes/remove remotes/test imports/start imports/check imports/finish imports/cancel imports/open imports/delete-minio-files compare
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait

@@ -23,6 +23,7 @@ var unracedOperations = map[string][]string{
 		"CheckClock", "Close", "Draft", "Flush", "ListBuckets", "ProfileOf", "Stats"},
 	"it returns an estimate, which TestSim checks once the store is idle": {
 		"Held", "KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
+	"TestSimUndoWindow covers the UndoWindows":                        {"NewUndoWindows"},
 	"TestSimReplication covers the Replicator":                        {"NewReplicator"},
 	"it acts on lost data, which the contention simulation never has": {"NewLosses"},
 	"the model has no imports, catalogs or point-in-time restores; only directed tests cover them": {

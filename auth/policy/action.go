@@ -15,6 +15,7 @@ TraceRequests GetTop
 GetIceberg SetIceberg
 ListPausedBuckets ResumeBuckets
 GetClock SetBackLockTime AdmitFutureReplicas
+GetUndoWindows SetUndoWindow
 GetReplication SetReplication GrantRemote
 ListNodes SetNodeZone ReadmitNode RemoveNode ReserveNode
 ListLost AcceptLoss ReleaseLoss WriteOffLoss
@@ -177,6 +178,7 @@ const version5Actions = `admin:WriteOffLoss`
 
 // version6Actions lists the actions that were added with cluster version 6.
 const version6Actions = `admin:GetClock admin:SetBackLockTime admin:AdmitFutureReplicas
+admin:GetUndoWindows admin:SetUndoWindow
 s3:GetBucketDefaultStorageClass s3:PutBucketDefaultStorageClass s3:GetIncompleteUpload`
 
 var (

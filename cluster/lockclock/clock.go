@@ -8,6 +8,8 @@
 //     processes. Wall clock changes and downtime of the whole cluster do not count.
 //   - While no object is retained, nothing is written, and the next lock restarts lock time from
 //     the wall clock. In a cluster, that is the time on which most nodes agree.
+//   - While a bucket has a started undo window, its objects count as retained. The leader keeps
+//     extending the covered date. If that fails for too long, lock time stops, but never restarts.
 //
 // Each process computes lock time as the stored value plus the time elapsed locally since it read
 // that value. The leader saves lock time periodically, so that a full restart loses little. A
@@ -69,6 +71,9 @@ type Clock struct {
 	wall func(context.Context) (time.Time, error)
 	// passed returns the elapsed time according to a monotonic clock.
 	passed func() time.Duration
+	// keepsRunning reports whether lock time must not restart, even after the covered date.
+	keepsRunning func() bool
+	hasLeader    func() bool
 
 	mu       sync.Mutex // guards the fields below
 	revision uint64     // revision of the last document read
@@ -113,12 +118,18 @@ func New(c Control, log *slog.Logger) *Clock {
 	if agreeing, ok := c.(agreeingControl); ok {
 		k.wall = agreeing.AgreedTime
 	}
+	if led, ok := c.(leaderControl); ok {
+		k.hasLeader = led.HasLeader
+	}
+	k.keepsRunning = func() bool { return hasStartedUndoWindow(c.State()) }
 	return k
 }
 
 func newClock(c documents, wall func() time.Time, passed func() time.Duration) *Clock {
 	k := &Clock{c: c, log: slog.New(slog.DiscardHandler), passed: passed}
 	k.wall = func(context.Context) (time.Time, error) { return wall(), nil }
+	k.keepsRunning = func() bool { return false }
+	k.hasLeader = func() bool { return true }
 	k.Now()
 	return k
 }
@@ -185,12 +196,17 @@ func (k *Clock) Cover(ctx context.Context, until time.Time) error {
 	if !until.Truncate(time.Millisecond).After(k.Covered()) {
 		return nil
 	}
+	if !k.Now().Before(k.Covered()) { // A restart must not overlook a new undo window.
+		if err := k.c.refresh(ctx); err != nil {
+			return errs.Wrap(op, err)
+		}
+	}
 	wall, disputed := k.wall(ctx)
 	return errs.Wrap(op, k.change(ctx, func(r reading, now int64) (*reading, error) {
 		switch {
 		case until.UnixMilli() <= r.covered:
 			return nil, nil
-		case !r.isIdle(now):
+		case !r.isIdle(now), r.covered != 0 && k.keepsRunning():
 			r.time = now
 		case disputed != nil: // A start in the past would be permanent.
 			return nil, errs.E(op, errs.Unavailable,

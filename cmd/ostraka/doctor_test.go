@@ -33,6 +33,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.UnfreedSpace(1, 1<<20, nil)},
 		[]doctor.Finding{doctor.SlowClock("a reason"), doctor.FastClock("a reason"), doctor.ClocksDisagree()},
 		[]doctor.Finding{doctor.FastLockTime("2 days", false), doctor.FastLockTime("2 days", true)},
+		doctor.ChangingUndoWindows([]doctor.UndoWindowChange{{Bucket: "photos", Days: 7}}),
 	)
 }
 

@@ -41,6 +41,7 @@ rate-limit: list remove set
 remote: grant list remove revoke set
 replication: remove status
 scrub: pause period resume status window
+undo-window: cancel disable list set
 `
 
 func TestEveryLongOperationAcceptsWait(t *testing.T) {

@@ -202,6 +202,12 @@ groups:
         annotations:
           summary: "{{ $value }} changes cannot be replicated"
           description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
+      - alert: OstrakaUndoWindowChanging
+        expr: max by (job) (ostraka_findings{code="UNDO_WINDOW_CHANGING"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: An undo window is about to be shortened or disabled
+          description: If you did not request this, credentials may be stolen. Run `ostraka doctor`, and cancel the change.
       - alert: OstrakaBackupFailing
         expr: ostraka_backup_failing > 0
         for: 15m

@@ -181,6 +181,19 @@ tests:
             exp_annotations:
               summary: 3 changes cannot be replicated
               description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
+  - name: an undo window is about to be disabled
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_findings{job="s3",instance="a",code="UNDO_WINDOW_CHANGING",severity="warning"}', values: "1x5"}
+      - {series: 'ostraka_findings{job="other",instance="b",code="NOT_VERIFIED",severity="info"}', values: "1x5"}
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: OstrakaUndoWindowChanging
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s3}
+            exp_annotations:
+              summary: An undo window is about to be shortened or disabled
+              description: If you did not request this, credentials may be stolen. Run `ostraka doctor`, and cancel the change.
   - name: backups fail on one node
     interval: 1m
     input_series:

@@ -56,6 +56,7 @@ func Codes() []string {
 		PartitionsBlocked,
 		NotReady,
 		LockTimeAhead,
+		UndoWindowChanging,
 		ObjectsLost,
 		KeysMissing,
 		BucketsPrivate,

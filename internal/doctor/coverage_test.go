@@ -42,6 +42,7 @@ var findingOfAlert = map[string]string{
 	"OstrakaControlPlaneAlmostFull": ControlPlaneAlmostFull,
 	"OstrakaReplicationBehind":      ReplicationBehind,
 	"OstrakaReplicationFailed":      DeliveryFailing,
+	"OstrakaUndoWindowChanging":     UndoWindowChanging,
 	"OstrakaBackupFailing":          ServerWarning,
 	"OstrakaNotificationsDropped":   DeliveryFailing,
 	"OstrakaBudgetExhausted":        ServerWarning,

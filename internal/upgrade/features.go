@@ -89,4 +89,6 @@ var (
 	StorageClassActions = define(6, "policy actions for default storage classes and incomplete uploads")
 
 	ClockSafety = define(6, "the protection of locks and session revocations against wrong clocks")
+
+	UndoWindow = define(6, "undo windows")
 )

@@ -233,6 +233,7 @@ func (v *Version) AppendTo(b []byte) []byte {
 	if v.WriteOff != nil {
 		b = fields.AppendMessage(b, fieldWriteOff, v.WriteOff.appendTo)
 	}
+	b = fields.AppendUint(b, fieldNoncurrentSince, uint64(v.NoncurrentSince))
 	return append(b, v.Extra...)
 }
 
@@ -367,6 +368,8 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 			v.Encryption = f.Bytes(maxOpaque)
 		case fieldFirstModTime:
 			v.FirstModTime = int64(f.Uint64())
+		case fieldNoncurrentSince:
+			v.NoncurrentSince = f.Int63()
 		case fieldWriteOff:
 			v.WriteOff = new(WriteOff)
 			f.Message(v.WriteOff.unmarshal)

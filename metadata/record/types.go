@@ -212,6 +212,9 @@ type Version struct {
 	Since *Held
 	// WriteOff is nil unless an operator has written off the data. Use IsWrittenOff to test it.
 	WriteOff *WriteOff
+	// NoncurrentSince is when the version became noncurrent at this site, in Unix seconds. It is 0
+	// unless the bucket had an undo window at that time.
+	NoncurrentSince int64
 	// Extra holds optional fields that this build does not know, byte for byte.
 	Extra []byte
 }

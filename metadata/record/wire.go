@@ -39,6 +39,10 @@ const fieldFirstModTime = 1005
 // version 5. It is optional, so that `ostraka salvage` of an older build can still read the record.
 const fieldWriteOff = 1006
 
+// fieldNoncurrentSince is the field number of Version.NoncurrentSince. The field is written only
+// from cluster version 6, and is optional for the same reason as fieldWriteOff.
+const fieldNoncurrentSince = 1007
+
 // Decoder limits. They bound memory and work, and each is far above the values that the rest of the
 // system produces.
 const (

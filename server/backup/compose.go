@@ -128,6 +128,7 @@ func (c *composer) buckets() (list []bucket.Bucket, reasons map[uint64]string) {
 		if b.Config = withBackupSettings(b.Config, saved.Config); b.Config.WarehouseConflict() != "" {
 			b.Config = b.Config.With(bucket.LifecycleDocument, nil) // The rules are older than the warehouse.
 		}
+		b.Config = withRecoveredUndoWindow(b.Config, newest.Config)
 		reason := c.accessDoubt(b, saved.ID != 0)
 		if b.Config.ImportedFrom() != "" && c.isOutdated(importsSubject) {
 			b.Config, reason = b.Config.With(bucket.ImportDocument, nil), "a restore has canceled its unfinished import"

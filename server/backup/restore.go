@@ -116,6 +116,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	if !x.Config.IsClosedByRestore() {         // Only settings that were never reviewed stay paused.
 		delete(documents, bucket.PausedDocument)
 	}
+	setRestoredUndoWindow(documents, nil, x.Config)
 	is, there := to.State().Bucket(x.Name)
 	if !there {
 		r.add(docstore.Step{Action: docstore.Create, Noun: "bucket", Name: x.Name})
@@ -174,6 +175,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	if keepSetting(is, documents, bucket.PausedDocument); is.Config.IsClosedByRestore() {
 		keepSetting(is, documents, bucket.ClosedDocument)
 	}
+	setRestoredUndoWindow(documents, is.Config, x.Config)
 	rules := is.Config
 	if setVersioning { // This requires the removal of the bucket's current rules.
 		rules = rules.With(bucket.ReplicationDocument, rules.WithReplication(nil))
@@ -212,7 +214,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(documents)) {
-		if name != bucket.PublicAccessBlockDocument && name != bucket.IcebergDocument {
+		if name != bucket.PublicAccessBlockDocument && name != bucket.IcebergDocument && name != bucket.UndoWindowDocument {
 			names = append(names, name)
 		}
 	}
@@ -220,6 +222,9 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 		if err := to.SetBucketConfig(ctx, is.ID, name, documents[name]); err != nil {
 			return err
 		}
+	}
+	if err := restoreUndoWindow(ctx, to, is, x); err != nil {
+		return err
 	}
 	if block == nil {
 		return nil
@@ -234,9 +239,12 @@ func keepSetting(existing bucket.Bucket, saved map[string][]byte, name string) {
 	}
 }
 
-// lacksProtection reports whether an existing bucket is missing the versioning, Object Lock or default retention
-// of the saved one.
+// lacksProtection reports whether an existing bucket is missing the versioning, Object Lock, default
+// retention or undo window of the saved one.
 func lacksProtection(existing, saved bucket.Bucket) bool {
+	if saved.Config.UndoWindow().Days > existing.Config.UndoWindow().Days {
+		return true
+	}
 	return saved.Versioning == bucket.Enabled && existing.Versioning != bucket.Enabled || saved.ObjectLock && !existing.ObjectLock ||
 		saved.Config.Document(bucket.LockDocument) != nil && existing.Config.Document(bucket.LockDocument) == nil
 }

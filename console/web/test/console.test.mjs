@@ -1016,13 +1016,34 @@ const steps = {
     })
   },
 
+  async 'an undo window is enabled after a confirmation, and its pending change can be canceled'() {
+    await s3.send(new CreateBucketCommand({ Bucket: 'undoable', ObjectLockEnabledForBucket: true }))
+    await page.goto(`${afar(store.console)}/settings/undoable`)
+    const card = page.locator('#undoWindow')
+    const toggle = async (question) => {
+      await card.getByRole('switch', { name: 'Enable the undo window' }).click()
+      await card.getByRole('button', { name: 'Save' }).click()
+      await page.getByRole('dialog').getByText(question).waitFor()
+      await page.getByRole('dialog').getByRole('button', { name: 'Confirm' }).click()
+      await page.getByRole('dialog').waitFor({ state: 'detached' })
+    }
+    await toggle('Shortening or disabling this window takes 30 days')
+    await card.getByText('30 days', { exact: true }).waitFor()
+    await toggle('The change takes effect in 30 days')
+    await card.getByText('The window will be disabled on').waitFor()
+    await usable('a pending change of an undo window', '#undoWindow')
+    await card.getByRole('button', { name: 'Cancel the change' }).click()
+    await card.getByText('The window will be disabled on').waitFor({ state: 'detached' })
+    await card.getByText('30 days', { exact: true }).waitFor()
+  },
+
   async 'bucket settings are grouped'() {
     await s3.send(new CreateBucketCommand({ Bucket: 'grouped' }))
     await page.goto(`${afar(store.console)}/settings/grouped`)
     await heading('Compression')
     await heading('Inventory')
     assert.deepEqual(await page.getByRole('heading', { level: 2 }).allInnerTexts(), ['Data protection', 'Storage management', 'Permissions', 'Web access', 'Events and reports'])
-    assert.equal(await page.locator('.o-settings-group > .o-setting').count(), 17)
+    assert.equal(await page.locator('.o-settings-group > .o-setting').count(), 18)
     await atBothWidths(async () => {
       await usable('grouped settings', '.o-contents')
       await page.getByRole('link', { name: 'Web access' }).click()

@@ -38,6 +38,7 @@ export type GetResponses = {
   status: Status
   top: Top
   trace: Record<string, never>
+  'undo-windows': UndoWindowList
   usage: Usage
   'usage/history': Growth
   'usage/mine': Mine
@@ -120,6 +121,8 @@ export type PostRequests = {
   'scrub/settings': ScrubSettings
   'scrub/start': ScrubStart
   'state/apply': StateRequest
+  'undo-windows/cancel': CancelUndoWindowChangeRequest
+  'undo-windows/set': UndoWindowRequest
 }
 
 export type PostResponses = {
@@ -199,6 +202,8 @@ export type PostResponses = {
   'scrub/settings': ScrubReport
   'scrub/start': ScrubReport
   'state/apply': DeclareReport
+  'undo-windows/cancel': UndoWindowList
+  'undo-windows/set': UndoWindowList
 }
 
 export type AcceptLossRequest = {
@@ -324,6 +329,10 @@ export type BucketUsage = {
   upload_bytes: number
   uploads: number
   versions: number
+}
+
+export type CancelUndoWindowChangeRequest = {
+  bucket?: string
 }
 
 export type CatchUp = {
@@ -1653,6 +1662,27 @@ export type TraceRequest = {
 export type TrustRequest = {
   now?: boolean
   what?: string
+}
+
+export type UndoWindow = {
+  bucket: string
+  days: number
+  pending?: UndoWindowChange
+  starting?: boolean
+}
+
+export type UndoWindowChange = {
+  at: string
+  days: number
+}
+
+export type UndoWindowList = {
+  windows: UndoWindow[] | null
+}
+
+export type UndoWindowRequest = {
+  bucket?: string
+  days?: number | null
 }
 
 export type Unreserved = {

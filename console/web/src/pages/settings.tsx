@@ -28,6 +28,7 @@ import { Quota } from './settings/Quota'
 import { Replication } from './settings/Replication'
 import type { Id, SettingProps } from './settings/Setting'
 import { BucketTags } from './settings/Tags'
+import { UndoWindow } from './settings/UndoWindow'
 import { Versioning } from './settings/Versioning'
 import { Website } from './settings/Website'
 import './settings/settings.css'
@@ -36,6 +37,7 @@ import './settings/settings.css'
 const settings: { id: Id; group: keyof typeof t.groups; readAction: string; change: string; shows: ComponentType<SettingProps> }[] = [
   { id: 'versioning', group: 'protection', readAction: 's3:GetBucketVersioning', change: 's3:PutBucketVersioning', shows: Versioning },
   { id: 'lock', group: 'protection', readAction: 's3:GetBucketObjectLockConfiguration', change: 's3:PutBucketObjectLockConfiguration', shows: ObjectLock },
+  { id: 'undoWindow', group: 'protection', readAction: 'admin:GetUndoWindows', change: 'admin:SetUndoWindow', shows: UndoWindow },
   { id: 'replication', group: 'protection', readAction: 's3:GetReplicationConfiguration', change: 's3:PutReplicationConfiguration', shows: Replication },
   { id: 'encryption', group: 'protection', readAction: 's3:GetEncryptionConfiguration', change: 's3:PutEncryptionConfiguration', shows: Encryption },
   { id: 'lifecycle', group: 'storage', readAction: 's3:GetLifecycleConfiguration', change: 's3:PutLifecycleConfiguration', shows: Lifecycle },

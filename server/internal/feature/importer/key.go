@@ -176,7 +176,8 @@ func (c *copier) remove(ctx context.Context, l *object.Info, replaced bool) erro
 	}
 	_, err := c.Objects.Delete(ctx, c.Local, l.Key, object.DeleteOptions{VersionID: &l.VersionID, BypassGovernance: true})
 	if errors.Is(err, object.ErrLocked) {
-		return errs.E(op, errs.Denied, "this version was deleted or changed at the remote, but a COMPLIANCE lock protects the local copy")
+		return errs.E(op, errs.Denied,
+			"this version was deleted or changed at the remote, but the local copy has a COMPLIANCE lock or an undo window")
 	}
 	return err
 }

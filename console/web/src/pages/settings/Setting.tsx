@@ -11,7 +11,7 @@ import { useUnsaved } from '../../components/unsaved'
 /** The props of every setting: the bucket, and the user's permissions by action. */
 export type SettingProps = { bucket: string; may: Record<string, boolean> }
 
-export type Id = 'versioning' | 'lifecycle' | 'replication' | 'lock' | 'encryption' | 'compression' | 'quota' | 'block' | 'policy' | 'ownership' | 'acl' | 'cors' | 'website' | 'logging' | 'notifications' | 'inventory' | 'tags'
+export type Id = 'versioning' | 'lifecycle' | 'replication' | 'lock' | 'undoWindow' | 'encryption' | 'compression' | 'quota' | 'block' | 'policy' | 'ownership' | 'acl' | 'cors' | 'website' | 'logging' | 'notifications' | 'inventory' | 'tags'
 
 /**
  * Returns the result of a call, or `none` if it fails with the code that means "not configured".

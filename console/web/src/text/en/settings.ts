@@ -86,6 +86,26 @@ export default {
     yes: 'Confirm',
     incomplete: 'Enter a retention period.',
   },
+  undoWindow: {
+    title: 'Undo window',
+    why:
+      'Keeps every version while it is current, and for a number of days after it was overwritten or deleted. ' +
+      'Not even the root user can remove it earlier, so you can restore the bucket after a ransomware attack.',
+    on: 'Enable the undo window',
+    needs: 'Requires Object Lock. Protected versions count toward quotas.',
+    days: 'Window in days',
+    length: (days: number) => (days === 1 ? '1 day' : `${days} days`),
+    incomplete: 'Enter 1 to 3,650 days.',
+    confirmLonger: (length: string) =>
+      `No user can remove a version until ${length} after it was overwritten or deleted. ` +
+      `Shortening or disabling this window takes ${length}, even if the drives are full.`,
+    confirmShorter: (length: string) =>
+      `The change takes effect in ${length}. Until then, the current window applies, and you can cancel the change.`,
+    yes: 'Confirm',
+    shortening: (length: string, date: string) => `The window will be shortened to ${length} on ${date}.`,
+    disabling: (date: string) => `The window will be disabled on ${date}.`,
+    cancel: 'Cancel the change',
+  },
   encryption: {
     title: 'Encryption',
     why: 'Encrypts new objects at rest, transparently to clients. Existing objects are not changed.',

@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+)
+
+// UndoWindowChanging is the code of the finding about undo windows that are about to be weakened.
+const UndoWindowChanging = "UNDO_WINDOW_CHANGING"
+
+// IfChangeUnexpected is the value of Branch.If for a change that the operator has not requested.
+const IfChangeUnexpected = "change_unexpected"
+
+// maxUndoWindowChanges limits the buckets that the finding names.
+const maxUndoWindowChanges = 10
+
+// UndoWindowChange is a pending change of a bucket's undo window.
+type UndoWindowChange struct {
+	Bucket         string
+	Days, NextDays int // NextDays is 0 if the change disables the window.
+	At             time.Time
+}
+
+// ChangingUndoWindows returns the finding for the given pending changes, if there are any.
+func ChangingUndoWindows(changes []UndoWindowChange) []Finding {
+	if len(changes) == 0 {
+		return nil
+	}
+	x := Finding{Code: UndoWindowChanging, Severity: Warning, Summary: "An undo window is about to be shortened or disabled."}
+	steps := []Step{
+		manual(Review, "Treat the credentials as stolen: find the request in the audit log, and replace its access key."),
+	}
+	for _, c := range changes[:min(len(changes), maxUndoWindowChanges)] {
+		effect := "is disabled"
+		if c.NextDays != 0 {
+			effect = fmt.Sprintf("is shortened from %d days to %d", c.Days, c.NextDays)
+		}
+		x.Details = append(x.Details, fmt.Sprintf("bucket %s: the window %s on %s", c.Bucket, effect, c.At.UTC().Format(time.RFC3339)))
+		steps = append(steps, admin("undo-window", "cancel", c.Bucket))
+	}
+	steps = append(steps, admin("undo-window", "list").saying("Check that no other change is pending."))
+	x.Branches = []Branch{
+		branch(steps...).when(IfChangeUnexpected, "you did not request the change"),
+		wait("Wait until the change has taken effect."),
+	}
+	return []Finding{x}
+}

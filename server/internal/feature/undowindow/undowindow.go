@@ -1,0 +1,113 @@
+// Package undowindow provides the admin routes, the background job and the doctor's finding for the
+// undo windows of buckets. Package bucket decides how a window may change, and package object
+// enforces it.
+package undowindow
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/server/internal/feature"
+)
+
+// maintainEvery is how often the leader maintains the windows.
+const maintainEvery = time.Minute
+
+// Module returns the feature.
+func Module(env feature.Env) feature.Module {
+	s := service{Env: env, windows: object.NewUndoWindows(env.Engine.Objects)}
+	return feature.Module{
+		Name: "undo-window", Requires: upgrade.UndoWindow,
+		Routes: []admin.Route{
+			// Lists the buckets that have an undo window, with their pending changes.
+			admin.Get("undo-windows", "admin:GetUndoWindows", s.list),
+			// Sets the undo window of a bucket. A window that is not shorter than the one in force applies
+			// immediately, and cancels any pending change. A shorter one takes effect after the window in
+			// force has passed. Errors: 404 for an unknown bucket, and 412 if it does not have Object Lock.
+			admin.Post("undo-windows/set", "admin:SetUndoWindow", s.set),
+			// Cancels the pending change of a bucket's undo window. Errors: 404 for an unknown bucket, and
+			// 412 if no change is pending.
+			admin.Post("undo-windows/cancel", "admin:SetUndoWindow", s.cancel),
+		},
+		Jobs:     []feature.Job{s.maintain},
+		Findings: s.findings,
+	}
+}
+
+type service struct {
+	feature.Env
+	windows object.UndoWindows
+}
+
+func (s service) describe() []admin.UndoWindow {
+	list := []admin.UndoWindow{}
+	for _, b := range s.Control.State().Buckets() {
+		w := b.Config.UndoWindow()
+		if !w.IsEnabled() {
+			continue
+		}
+		entry := admin.UndoWindow{Bucket: b.Name, Days: int(w.Days), Starting: !w.IsStarted()}
+		if w.IsChanging() {
+			entry.Pending = &admin.UndoWindowChange{Days: int(w.NextDays), At: time.Unix(w.ChangeAt, 0).UTC()}
+		}
+		list = append(list, entry)
+	}
+	return list
+}
+
+func (s service) list(*http.Request) (*admin.UndoWindowList, error) {
+	return &admin.UndoWindowList{Windows: s.describe()}, nil
+}
+
+func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWindowList, error) {
+	if q.Bucket == "" || q.Days == nil {
+		return nil, errs.E("undowindow.set", errs.Invalid, `specify "bucket" and "days"; 0 days disables the window`)
+	}
+	if err := s.windows.Set(r.Context(), q.Bucket, *q.Days); err != nil {
+		return nil, err
+	}
+	return s.list(r)
+}
+
+func (s service) cancel(r *http.Request, q *admin.CancelUndoWindowChangeRequest) (*admin.UndoWindowList, error) {
+	if q.Bucket == "" {
+		return nil, errs.E("undowindow.cancel", errs.Invalid, `specify "bucket"`)
+	}
+	if err := s.windows.Cancel(r.Context(), q.Bucket); err != nil {
+		return nil, err
+	}
+	return s.list(r)
+}
+
+func (s service) maintain(ctx context.Context) {
+	ticker := time.NewTicker(maintainEvery)
+	defer ticker.Stop()
+	for {
+		if s.Control.Leads() {
+			if err := s.windows.Maintain(ctx); err != nil && ctx.Err() == nil {
+				s.Logger.Warn("failed to maintain the undo windows, so versions may stay protected for longer; will retry", "err", err)
+			}
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s service) findings() []admin.Finding {
+	var changes []doctor.UndoWindowChange
+	for _, w := range s.describe() {
+		if w.Pending != nil {
+			changes = append(changes, doctor.UndoWindowChange{Bucket: w.Bucket, Days: w.Days, NextDays: w.Pending.Days, At: w.Pending.At})
+		}
+	}
+	return doctor.ChangingUndoWindows(changes)
+}
