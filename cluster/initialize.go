@@ -14,7 +14,7 @@ import (
 
 // Init creates the cluster: it chooses the voters and applies the initial state. It is idempotent,
 // even after a crash partway through; the first initialization wins.
-func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a Account, key AccessKey) error {
+func (k *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layout, account Account, key AccessKey) error {
 	const op = "cluster.Init"
 	if k.State().Initialized() {
 		return nil
@@ -33,8 +33,8 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 
 	var conf raft.Configuration
 	for _, d := range drives {
-		id := voterID(d.Num)
-		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+		voter := voterID(d.Num)
+		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(voter), Address: raft.ServerAddress(voter)})
 	}
 	for _, d := range drives {
 		if err := bootstrap(d, conf); err != nil {
@@ -48,7 +48,7 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 	}
 	k.elect()
 
-	c := &command{op: opInit, cluster: id, layout: l, account: a, key: key, version: Version - k.c.Behind}
+	c := &command{op: opInit, cluster: id, layout: layout, account: account, key: key, version: Version - k.c.Behind}
 	// The first election may take several rounds, and slow drives may exceed ChangeTimeout.
 	// Applying the command twice is harmless.
 	for {
@@ -60,7 +60,8 @@ func (k *Control) Init(ctx context.Context, id [16]byte, l *placement.Layout, a 
 	}
 }
 
-// bootstrap writes the first raft configuration to a drive, unless it has one.
+// bootstrap writes the first Raft configuration to a drive, unless it has one. It then writes the
+// row that identifies the drive as a voter.
 func bootstrap(d DriveStore, conf raft.Configuration) error {
 	s, err := openStorage(d.KV, func(error, <-chan error) {})
 	if err != nil {

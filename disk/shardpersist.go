@@ -101,7 +101,8 @@ func (w *shardWriter) useComplete() (vfsx.Writer, error) {
 	return file, err
 }
 
-// endPersist releases the file after an attempt to persist it, whose result it returns.
+// endPersist releases the file after an attempt to persist it. err is the result of that attempt,
+// and is returned unchanged.
 func (w *shardWriter) endPersist(file vfsx.Writer, err error) error {
 	w.mu.Lock()
 	if err == nil {
@@ -111,7 +112,8 @@ func (w *shardWriter) endPersist(file vfsx.Writer, err error) error {
 		w.err = err
 	}
 	w.busy = false
-	// Remove a failed replacement or buffer. That is safe, because no row refers to it.
+	// Remove a failed replacement, or a failed pack buffer, which has no path. That is safe,
+	// because no row refers to it.
 	if err != nil && (w.replacing || w.path == "") {
 		w.aborted = true
 	}

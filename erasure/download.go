@@ -16,6 +16,9 @@ import (
 // A write blocks for as long as the client does not read. If a segment takes too long, a timer
 // therefore sheds the download: it releases all buffers but the one that is being written. The
 // download then continues with smaller segments.
+//
+// If the download has a Flow, each segment's memory is charged to the memory budget (see package
+// budget) before the segment starts. The segment's charge is the number of bytes counted there.
 type download struct {
 	r         *ChunkReader
 	w         io.Writer
@@ -66,7 +69,7 @@ func (d *download) run(ctx context.Context) error {
 // other shards and continues. The result took is the time spent on writing. ctx is the caller's
 // context.
 func (d *download) send(ctx context.Context, s *segment) (took time.Duration, err error) {
-	err = errDamaged
+	err = errDamaged // Run the loop at least once.
 	for err == errDamaged {
 		if err := s.collect(d.fetching); err != nil {
 			if ctx.Err() != nil {
@@ -106,7 +109,8 @@ func (d *download) plan() {
 }
 
 // largestSegment returns the largest segment at off that suits the client's speed and the budget, or
-// nil if there is none. Its charge allows for hedged reads and decoded blocks.
+// nil if there is none. The segment is charged for the blocks of all k+m shards, which leaves
+// memory for hedged reads and decoded blocks.
 func (d *download) largestSegment(off int64) *segment {
 	r := d.r
 	if d.flow == nil {
@@ -170,7 +174,8 @@ func (d *download) Write(p []byte) (n int, err error) {
 
 	d.mu.Lock()
 	d.writing = true
-	// A single block may have been decoded from a whole stripe, which must not wait for the client.
+	// A single-block segment may have read a whole stripe to decode its block. Release that memory
+	// before the write, which can block on the client.
 	if d.ahead[0].single || d.overdue() {
 		d.shed()
 	}
@@ -208,7 +213,7 @@ func (d *download) overdue() bool { return !time.Now().Before(d.deadline) }
 // shed finishes all segments, and keeps only the buffer of the block that is being written. The
 // caller holds mu.
 func (d *download) shed() {
-	d.releaseBlock = d.ahead[0].keepEmitting()
+	d.releaseBlock = d.ahead[0].detachEmittingBlock()
 	d.release()
 }
 
@@ -220,9 +225,9 @@ func (d *download) release() {
 	d.ahead = nil
 }
 
-// keepEmitting makes the block that emit is writing outlive the segment, and returns a function that
-// releases it. The charge for its buffer goes with it.
-func (s *segment) keepEmitting() func() {
+// detachEmittingBlock makes the block that emit is writing outlive the segment. The block's buffer
+// stays charged to the budget until the caller releases the block with the returned function.
+func (s *segment) detachEmittingBlock() func() {
 	var release func()
 	size := BlockSize
 	if hit, ok := s.hits[s.emitting]; ok { // The block is in the cache.
@@ -232,6 +237,7 @@ func (s *segment) keepEmitting() func() {
 		stripe := s.emitting / s.r.g.k
 		shard := s.emitting % s.r.g.k
 		buf := s.decoded
+		// asRead has k+m entries per stripe, starting at the segment's first stripe, s.a.
 		if s.asRead[(stripe-s.a)*s.r.g.n+shard] {
 			buf = s.tries[shard].buf
 		}

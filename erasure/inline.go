@@ -56,8 +56,8 @@ func (c *Coders) EncodeInline(p Profile, id DataID, body []byte) ([][]byte, erro
 
 	n := p.N()
 	k := int(p.Data)
-	payload := (len(body) + k - 1) / k
-	rowLen := InlineOverhead + payload
+	payloadLen := (len(body) + k - 1) / k
+	rowLen := InlineOverhead + payloadLen
 	mem := make([]byte, n*rowLen)
 	rows := make([][]byte, n)
 	shards := make([][]byte, n)
@@ -65,7 +65,7 @@ func (c *Coders) EncodeInline(p Profile, id DataID, body []byte) ([][]byte, erro
 		rows[j] = mem[j*rowLen : (j+1)*rowLen : (j+1)*rowLen]
 		shards[j] = rows[j][InlineOverhead:]
 		if j < k {
-			copy(shards[j], body[min(j*payload, len(body)):])
+			copy(shards[j], body[min(j*payloadLen, len(body)):])
 		}
 	}
 
@@ -98,11 +98,11 @@ func (c *Coders) DecodeInline(p Profile, id DataID, size int64, rows [][]byte) (
 		return shards[i][:size:size], damaged, nil
 	}
 
-	payload := int(size+int64(k)-1) / k
-	body = make([]byte, k*payload)
+	payloadLen := int(size+int64(k)-1) / k
+	body = make([]byte, k*payloadLen)
 	required := make([]bool, len(shards))
 	for j := range k {
-		part := body[j*payload : (j+1)*payload : (j+1)*payload]
+		part := body[j*payloadLen : (j+1)*payloadLen : (j+1)*payloadLen]
 		if shards[j] != nil {
 			copy(part, shards[j])
 			continue
@@ -110,7 +110,7 @@ func (c *Coders) DecodeInline(p Profile, id DataID, size int64, rows [][]byte) (
 		shards[j] = part[:0] // The codec decodes into the capacity of an empty shard.
 		required[j] = true
 	}
-	if payload > 0 && slices.Contains(required, true) {
+	if payloadLen > 0 && slices.Contains(required, true) {
 		if err := c.reconstruct(p, shards, required); err != nil {
 			return nil, damaged, errs.Wrap(op, err)
 		}
@@ -127,14 +127,14 @@ func (c *Coders) RebuildInline(p Profile, id DataID, size int64, rows [][]byte, 
 		return nil, err
 	}
 
-	payload := int(size+int64(p.Data)-1) / int(p.Data)
+	payloadLen := int(size+int64(p.Data)-1) / int(p.Data)
 	out := make(map[int][]byte, len(missing))
 	required := make([]bool, len(shards))
 	for _, j := range missing {
 		if j < 0 || j >= len(shards) {
 			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("invalid shard index %d for profile %s", j, p))
 		}
-		row := make([]byte, InlineOverhead+payload)
+		row := make([]byte, InlineOverhead+payloadLen)
 		out[j] = row
 		if shards[j] != nil {
 			copy(row[InlineOverhead:], shards[j])
@@ -143,7 +143,7 @@ func (c *Coders) RebuildInline(p Profile, id DataID, size int64, rows [][]byte, 
 		shards[j] = row[InlineOverhead:InlineOverhead] // The codec decodes into the capacity.
 		required[j] = true
 	}
-	if payload > 0 && slices.Contains(required, true) {
+	if payloadLen > 0 && slices.Contains(required, true) {
 		if err := c.reconstruct(p, shards, required); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
@@ -203,8 +203,8 @@ func VerifyInline(p Profile, id DataID, size int64, index int, row []byte) error
 			fmt.Sprintf("internal error: invalid shard of a small object (index %d, %d bytes, erasure profile %s)", index, size, p))
 	}
 
-	payload := (size + int64(p.Data) - 1) / int64(p.Data)
-	if int64(len(row)) != InlineOverhead+payload {
+	payloadLen := (size + int64(p.Data) - 1) / int64(p.Data)
+	if int64(len(row)) != InlineOverhead+payloadLen {
 		return errs.E(op, errs.Corrupt, "a shard of a small object has the wrong length")
 	}
 	if getSum(row[inlineSumAt:]) != inlineSum(row[:InlineOverhead], row[InlineOverhead:], id, size) {

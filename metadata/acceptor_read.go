@@ -10,7 +10,8 @@ import (
 	"github.com/ostraka/ostraka/metadata/record"
 )
 
-// Read returns the head row and, if requested, version rows and an inline shard.
+// Read returns the head row, which is the register's main row and holds its current version. If
+// requested, it also returns the rows of older versions and an inline shard.
 func (a *Acceptor) Read(ctx context.Context, m *ReadRequest) (*ReadReply, error) {
 	return a.readSharing(ctx, m, nil)
 }
@@ -38,6 +39,7 @@ func (a *Acceptor) readSharing(ctx context.Context, m *ReadRequest, shared *shar
 // requestedInline returns the ID of the inline shard that belongs in the reply to m, or zero.
 func requestedInline(m *ReadRequest, reply *ReadReply) erasure.DataID {
 	if m.InlineID == (erasure.DataID{}) && m.Inline {
+		// A spare request also went to another drive, which returns any full copy.
 		return inlineData(reply, &m.Query, m.Spare)
 	}
 	return m.InlineID
@@ -102,15 +104,16 @@ func (a *Acceptor) RunFromMemory(c Call) bool {
 	if !ok || a.checkMembership(op, &m.Header) != nil {
 		return false
 	}
+	// Compute the same floor as a.floor, but without waiting for its lock.
 	if !a.floorMu.TryRLock() {
 		return false
 	}
-	dropped := a.floors[m.Partition]
+	droppedBallot := a.floors[m.Partition]
 	a.floorMu.RUnlock()
 
 	reply := &ReadReply{
 		Row:   record.Bare(row),
-		Floor: record.MaxBallot(dropped, a.epochRow(m.Partition).floor),
+		Floor: record.MaxBallot(droppedBallot, a.epochRow(m.Partition).floor),
 	}
 	if requestedInline(m, reply) != (erasure.DataID{}) {
 		return false
@@ -197,8 +200,8 @@ func inlineData(reply *ReadReply, q *Query, skipFullCopies bool) erasure.DataID 
 	return v.Data.ID
 }
 
-// requestedVersion returns the version that a read requests: the first version that q selects or,
-// if q selects none, the current version.
+// requestedVersion returns the version that a read requests: the current version if q is empty, and
+// otherwise the first version that q selects. It returns nil if that version does not exist.
 func requestedVersion(row *Row, versions []Version, q *Query) *Version {
 	if row == nil {
 		return nil

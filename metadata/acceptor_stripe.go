@@ -11,7 +11,8 @@ import (
 
 // stripe is one lock of a striped lock, together with the state that it guards. All registers (or
 // pins) that hash to the stripe share it. An Accept holds the lock while it syncs its batch, so
-// readers never see a row that is not durable.
+// readers never see a row that is not durable. Lock stripes are unrelated to the stripes of erasure
+// coding.
 type stripe struct {
 	mu        sync.RWMutex
 	promises  promises // guarded by mu
@@ -52,11 +53,12 @@ func (st *stripe) deletionCount() uint64 {
 	return st.deletions
 }
 
-// hasOwnMarkOnly reports whether the register's unsettled mark is known to cover only the current
-// row. An unsettled mark is a database row that each Accept writes. It stays until the drive learns
-// whether any member is missing the write. A mark can also inherit entries from earlier Accepts,
-// and then hasOwnMarkOnly returns false. The argument head is the database key of the register's
-// head row.
+// hasOwnMarkOnly reports whether the register's unsettled mark is known to list only the latest
+// Accept. The mark is a database row that lists the Accepts that some member may have missed (see
+// unsettledMark). It can also list earlier Accepts whose data the register still references.
+//
+// The argument head is the database key of the register's head row. If the stripe's cache does not
+// have that row, the result is false.
 func (st *stripe) hasOwnMarkOnly(head []byte) bool {
 	return st.hasCache && st.markIsOwn && st.head == string(head)
 }
@@ -85,8 +87,9 @@ func (a *Acceptor) stripeNum(addr *Address) int {
 	return a.sliceStripe(placement.Slice(addr.Bucket, addr.Key))
 }
 
-// sliceStripe returns the index of the lock stripe for a slice of the key hash space. A partition's
-// slices are consecutive, so even a few partitions spread over all stripes.
+// sliceStripe returns the index of the lock stripe for a slice, which is a range of key hashes (see
+// placement.Slice). A partition's slices are consecutive, so even a few partitions spread over all
+// stripes.
 func (a *Acceptor) sliceStripe(slice uint16) int { return int(slice) % len(a.keys) }
 
 // pinStripe returns the stripe that guards the pin with the given name; see pinName.

@@ -23,7 +23,7 @@ var ErrContention = errs.E("metadata.Update", errs.Busy, "too many concurrent wr
 //
 //   - Unavailable: nothing was changed.
 //   - Unknown: the change may have been applied, or may still be.
-//   - Stale: reload the layout or the bucket, and see SentBallot.
+//   - Stale: reload the layout or the bucket. To retry, pass SentBallot(err) as Operation.Sent.
 //   - Full, Busy, Canceled or Timeout.
 func (c *Client) Update(ctx context.Context, g placement.Group, a Address, op Operation) (*View, error) {
 	if err := a.Check(); err != nil {

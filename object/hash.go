@@ -159,7 +159,7 @@ func (b borrower) Borrow(p []byte, release func()) {
 
 // ReturnAll implements erasure.Borrower.
 func (b borrower) ReturnAll() {
-	b.slots <- struct{}{}
+	b.slots <- struct{}{} // drain requires its caller to hold one slot.
 	b.scheduler.drain(b.hasher)
 	<-b.slots
 }

@@ -74,7 +74,7 @@ func (g *hashScheduler) leave(h *hasher) {
 	}
 }
 
-// drain blocks until all of h's pending blocks are hashed. The caller must hold one slot in h.places.
+// drain blocks until all of h's pending blocks are hashed. The caller must hold one of h.slots.
 func (g *hashScheduler) drain(h *hasher) {
 	g.mu.Lock()
 	h.ended = true
@@ -91,7 +91,7 @@ func (g *hashScheduler) drain(h *hasher) {
 	g.mu.Unlock()
 }
 
-// add queues a block. The caller must have acquired a slot in h.places for it.
+// add queues a block. The caller must have acquired one of h.slots for it.
 func (g *hashScheduler) add(h *hasher, b hashBlock) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -95,7 +95,7 @@ func (c *inverseChain) write(w io.Writer, writeStored func(w io.Writer) error) e
 	}
 	err := writeStored(w)
 
-	// Close the outermost writer first, because it buffers input for the others.
+	// Close the writer of the stored bytes first, because it buffers input for the others.
 	for _, writer := range slices.Backward(writers) {
 		closeErr := writer.Close()
 		if err == nil {

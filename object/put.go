@@ -83,7 +83,7 @@ func (o *PutOptions) checkSize(op string) error {
 // preparePut runs the checks that need no body, so that a body is not uploaded in vain. It returns
 // the new version, without its data.
 func (s *Store) preparePut(ctx context.Context, op string, loc *keyLocation, o *PutOptions) (*metadata.Version, error) {
-	if o.Origin != nil {
+	if o.Origin != nil { // The write imports a version.
 		if o.Append != nil || o.Lock != (Lock{}) {
 			return nil, errs.E("object."+op, errs.Invalid,
 				"an import request cannot append to an object or override the source version's lock settings")
@@ -237,7 +237,7 @@ func (s *Store) commitPut(
 		if err := checkWrite(op, loc, &o.If, base); err != nil {
 			return nil, err
 		}
-		// A copy of an object onto itself must not overwrite a change of its source.
+		// A copy of an object onto itself fails if the object has changed since the copy read it.
 		if _, err := o.selfSource.resolve(base, r, round); err != nil {
 			return nil, err
 		}

@@ -24,7 +24,7 @@ type chunkReader struct {
 func (c *chunkReader) close() { c.r.Close() } //nolint:errcheck // files that were only read
 
 // openAt opens the chunk that contains the first byte of p. length is the length of the whole
-// response, which decides whether the block cache is used. Missing shards are added to missing.
+// response, which decides whether the block cache is used. missing counts the missing shards.
 func (s *Store) openAt(ctx context.Context, loc *keyLocation, p *piece, length int64, missing *atomic.Uint64) (*chunkReader, error) {
 	d := p.data
 	index := uint32(p.off / d.ChunkSize)
@@ -144,8 +144,8 @@ func (s *Store) callWithFallback(g placement.Group, position int, f func(node.Dr
 	return err
 }
 
-// readAll reads all of d, which may have at most limit bytes. It is used for manifests. have is as
-// in readInline.
+// readAll reads all of d, which may have at most limit bytes. It is used for manifests. have holds
+// the inline shards that were already read, indexed by position.
 func (s *Store) readAll(
 	ctx context.Context, loc *keyLocation, addr metadata.Address, d *metadata.Data, limit int64, have [][]byte,
 ) ([]byte, error) {

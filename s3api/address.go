@@ -13,7 +13,7 @@ import (
 // parseAddress decodes the bucket name, object key and query parameters from the request's URL.
 func (c *call) parseAddress(to route) (err error) {
 	c.level = to.level
-	if c.level == levelTags {
+	if c.level == levelTags { // An S3 Control tagging request specifies its bucket by an ARN.
 		return c.addressResource(to.key)
 	}
 

@@ -116,7 +116,7 @@ type call struct {
 	customer   *customerKey // the SSE-C key from the request, or nil
 	undecided  []string     // actions that depend on the object's record or the body; see allowRead
 	listDenied error        // the denial of s3:ListAllMyBuckets, if ListBuckets shows only usable buckets
-	checked    *checkedCall // nil unless Config.Freshness is set
+	checked    *checkedCall // detects outdated settings (see recheck.go); nil unless Config.Freshness is set
 
 	// Values from the request body for condition keys. They are valid once bodyRead is set.
 	bodyRead        bool
@@ -127,7 +127,8 @@ type call struct {
 	constraint      string           // the region of a new bucket
 	document        string           // the result of readDocument, for the audit log
 
-	// Limits.
+	// Limits. If the handler completes the authorization, the request counts against its rate
+	// limits only afterward, and only if it was allowed; see settleRateLimits.
 	usage     usage    // the request's concurrency slot and buffered bodies
 	throttle  Throttle // the request's rate limits, or nil
 	uncharged bool     // whether the request has yet to be counted against its rate limits
@@ -216,8 +217,8 @@ func (c *call) process(to route) (*response, error) {
 	if err := c.parseAddress(to); err != nil {
 		return nil, err
 	}
-	// Replication requests get an allowance, which is computed only if the normal limit is
-	// exceeded.
+	// Replication requests may have larger headers. Look up their extra bytes only if the normal
+	// limit is exceeded.
 	if n := headerBytes(c.r.Header); n > h.MaxHeaderBytes && n > h.MaxHeaderBytes+c.replicaHeaderBytes() {
 		return nil, fail("RequestHeaderSectionTooLarge", "").with("MaxSizeAllowed", strconv.Itoa(h.MaxHeaderBytes))
 	}
@@ -270,8 +271,8 @@ func (c *call) dispatch() (*response, error) {
 		return nil, err
 	}
 	if c.op.action == "" && c.untrusted() {
-		// The operation is DeleteObjects, which authorizes each key. Every key listed in the body
-		// would be denied, so do not read it.
+		// An operation without an action, such as DeleteObjects, is authorized by its handler. For
+		// an untrusted caller, every key in the body would be denied, so do not read the body.
 		return nil, fail("AccessDenied", "")
 	}
 	fullyAuthorized := c.op.action != "" && len(c.undecided) == 0 && c.listDenied == nil
@@ -297,7 +298,8 @@ func (c *call) dispatch() (*response, error) {
 	return c.op.handler(h, c)
 }
 
-// admit authenticates the request and acquires a concurrency slot.
+// admit authenticates the request and acquires a concurrency slot. An anonymous request gets an
+// untrusted slot, unless its bucket is known to allow anonymous access.
 func (c *call) admit() (release func(), err error) {
 	slots := c.h.limiter
 	if c.r.ContentLength != 0 {

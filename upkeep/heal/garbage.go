@@ -55,7 +55,8 @@ func (g *Garbage) collectDeadList(ctx context.Context, addr metadata.Address, st
 		return true, nil
 	}
 	if addr.Kind == metadata.KindPart && state.Current != nil {
-		// While the upload is open, a completion may reference a part's replaced data.
+		// The dead list of a part holds the data that later uploads of the same part number have
+		// replaced. A completion may still reference that data, so there is nothing to collect.
 		return true, nil
 	}
 
@@ -155,7 +156,7 @@ func (g *Garbage) deleteUpload(
 			offline = append(offline, member.Num)
 		}
 	}
-	drivesToScan, err := layout.Cover(0, offline...)
+	drivesToScan, err := layout.Cover(0, offline...) // The salt 0 only breaks ties.
 	if err != nil {
 		return err
 	}
@@ -205,8 +206,8 @@ func (g *Garbage) writeTombstone(ctx context.Context, group placement.Group, epo
 			if addr.Kind == metadata.KindObject {
 				return &metadata.Change{NextSeq: base.NextSeq, Dead: base.Current.Dead()}, nil
 			}
-			// Data in a part's State.Dead list is not collected while the part exists. Clear the
-			// list, so that the data becomes garbage.
+			// The register is a part or an upload. A part keeps its replaced data in State.Dead,
+			// where it is not collected. The drives collect it once it is removed from the list.
 			change := &metadata.Change{NextSeq: base.NextSeq}
 			for i := range base.Dead {
 				change.ClearDead = append(change.ClearDead, base.Dead[i].Data.ID)

@@ -17,7 +17,7 @@ import (
 // This file decides whether lost chunks count as a loss, and keeps write-offs up to date. A
 // write-off is a mark on a version, by which an operator has accepted that its data is lost.
 
-// lostChunks holds a lost chunk of each affected data ID of a register.
+// lostChunks maps each data ID of a register that has lost chunks to the evidence for one of them.
 type lostChunks map[erasure.DataID]loss.Chunk
 
 // classify returns the state of v, which must have been read after the chunks were examined. Unless
@@ -78,11 +78,12 @@ func (r *Repairs) recheckWriteOff(ctx context.Context, addr metadata.Address, v 
 }
 
 // classifyPart is classifyRegister for a part or an upload. Once the upload is completed, the
-// write-offs of the resulting object versions apply.
+// write-offs of its owners apply. The owners are the object versions that consist of its parts.
 func (r *Repairs) classifyPart(
 	ctx context.Context, group placement.Group, addr metadata.Address, part *metadata.State, chunks lostChunks,
 ) (loss.State, error) {
-	// Read the upload first, so that a concurrent completion cannot hide it from both reads.
+	// Read the upload before the object. In the other order, a completion between the two reads
+	// would make it seem that the part has neither an owner nor an open upload.
 	uploadAddr := metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: addr.Upload}
 	upload, err := r.readForRepair(ctx, group, uploadAddr)
 	if err != nil {
@@ -117,7 +118,8 @@ func (r *Repairs) classifyPart(
 
 	hasNoWriteOff := func(v metadata.Version) bool { return !v.IsWrittenOff() }
 	if slices.ContainsFunc(owners, hasNoWriteOff) {
-		// The manifest may list an earlier upload of the part, which is in State.Dead.
+		// If the part number was uploaded more than once, the manifest may reference the replaced
+		// data, which is in State.Dead.
 		if state != loss.Readable || slices.ContainsFunc(part.Dead, chunks.affects) {
 			return loss.Lost, nil
 		}
@@ -206,9 +208,11 @@ func (p *Passes) AfterWriteOff(ctx context.Context, bucket uint64, key []byte) e
 	return err
 }
 
-// recheckListedLosses notices when the listed records are deleted, overwritten or written off by
-// another process. It adds a task for each lost register, because its repair rows may all be on
-// other nodes.
+// recheckListedLosses reads the registers in p.Lost again, because another process may have
+// deleted, overwritten or written off their versions.
+//
+//   - For a lost register, it adds a task, because the repair rows may all be on other nodes.
+//   - A written-off register is no longer listed as such if none of its versions has a write-off.
 func (p *Passes) recheckListedLosses(ctx context.Context, tasks map[string]*repairTask) {
 	layout := p.Layout()
 	lost, _ := p.Lost.Addresses()
@@ -245,8 +249,8 @@ func (p *Passes) hasNoWriteOff(ctx context.Context, group placement.Group, addr 
 	return err == nil
 }
 
-// refillLostList lists the lost registers that did not fit into the list earlier. The argument
-// complete means that every register on the work lists has been attempted.
+// refillLostList adds to p.Lost, whose size is limited, the lost registers that did not fit
+// earlier. The argument complete means that every register on the work lists has been attempted.
 func (p *Passes) refillLostList(complete bool) {
 	var lost []metadata.Address
 	p.mu.Lock()
