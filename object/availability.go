@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/internal/probe"
-	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -88,12 +87,9 @@ func withTimeout(check probe.Check, timeout time.Duration) probe.Check {
 	}
 }
 
-// decode reads every stripe of a chunk. It uses background priority, so that the drives read their
-// disks and not the page cache.
+// decode reads every stripe of a chunk. It bypasses the page cache, which could hide damage.
 func (x ShardExaminer) decode(ctx context.Context, c erasure.Chunk, holders []node.Drive) loss.Decoding {
-	meta := rpc.MetaOf(ctx)
-	meta.Priority = rpc.Background
-	ctx, cancel := context.WithTimeout(rpc.WithMeta(ctx, meta), time.Duration(len(holders))*x.Timeout)
+	ctx, cancel := context.WithTimeout(probe.Uncached(ctx), time.Duration(len(holders))*x.Timeout)
 	defer cancel()
 	r, err := erasure.OpenChunk(ctx, c, func(ctx context.Context, index int) (erasure.Source, error) {
 		if holders[index] == nil {

@@ -322,6 +322,7 @@ func (discardSink) Write(context.Context, []byte) error { return nil }
 // verified.
 func sourceOpener(chunk erasure.Chunk, shards []ShardState) func(context.Context, int) (erasure.Source, error) {
 	return func(ctx context.Context, shardIndex int) (erasure.Source, error) {
+		ctx = probe.Uncached(ctx)
 		shard := &shards[shardIndex]
 		err := errs.E("heal.sourceOpener", errs.NotFound, "the shard is unavailable and cannot be used for the rebuild")
 		if shard.Good || shard.damaged {
@@ -439,7 +440,7 @@ func (s *Shards) writeFiles(
 func (s *Shards) copyShard(ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shardIndex int, shard *ShardState,
 	open func(context.Context, erasure.ShardID) (erasure.Source, error),
 ) error {
-	src, err := open(ctx, chunk.Shard(shardIndex))
+	src, err := open(probe.Uncached(ctx), chunk.Shard(shardIndex))
 	if err != nil {
 		return err
 	}
