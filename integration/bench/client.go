@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
@@ -53,8 +54,9 @@ func (c client) createBucket(ctx context.Context, bucket string) error {
 }
 
 func (c client) put(ctx context.Context, bucket string, size int64) error {
-	body := bytes.NewReader(make([]byte, size))
-	_, err := c.PutObject(ctx, bucket, onlyKey, body, size, minio.PutObjectOptions{DisableContentSha256: true})
+	data := make([]byte, size)
+	_, _ = rand.Read(data) // It never fails. Servers could compress or deduplicate constant data.
+	_, err := c.PutObject(ctx, bucket, onlyKey, bytes.NewReader(data), size, minio.PutObjectOptions{DisableContentSha256: true})
 	return err
 }
 

@@ -89,6 +89,10 @@ func (c comparison) measureHardDisks(ctx context.Context, dir string) (rows []*r
 					measure = s.measureWrites
 				}
 				p, err := measure(ctx, w.size, append([]string{"--dataset", w.dataset, "--ops", w.op, "--max-ops", w.maxOps}, c.args...))
+				if err != nil && !isOstraka(s.name) && ctx.Err() == nil {
+					fmt.Fprintf(os.Stderr, "%s is left out of %s %s: %v\n", s.name, w.op, w.size, err)
+					continue
+				}
 				if err != nil {
 					return nil, fmt.Errorf("%s: %w", s.name, err)
 				}
@@ -97,6 +101,7 @@ func (c comparison) measureHardDisks(ctx context.Context, dir string) (rows []*r
 			}
 			slices.Reverse(all)
 		}
+		r.dropIncomplete(c.rounds)
 		rows = append(rows, r)
 	}
 	return rows, nil

@@ -66,7 +66,8 @@ var pauseRequests = []struct {
 }
 
 // measurePauses times requests that are sent at the instant when one node stops. The servers are
-// measured concurrently, because they spend nearly all of the time waiting.
+// measured concurrently, because they spend nearly all of the time waiting. If a server other than
+// Ostraka does not recover from a pause, it is left out of the remaining trials.
 func measurePauses(ctx context.Context, servers []contender, rounds int) ([]*row, error) {
 	var rows []*row
 	for _, p := range pauses {
@@ -87,6 +88,10 @@ func measurePauses(ctx context.Context, servers []contender, rounds int) ([]*row
 				}
 				fmt.Fprintf(os.Stderr, "%s, round %d of %d, %s: %v\n", pausedSuite, trial/len(pauses)+1, rounds, server.name, p)
 				phases, err := p.measure(ctx, server, trial)
+				if err != nil && server.name != ostraka && ctx.Err() == nil {
+					fmt.Fprintf(os.Stderr, "%s is left out of the remaining pauses: %v\n", server.name, err)
+					return
+				}
 				if err != nil {
 					failed[i] = fmt.Errorf("%s: %w", server.name, err)
 					return

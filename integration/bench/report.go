@@ -102,7 +102,7 @@ func (r report) publish(root string) (err error) {
 		if len(rows) == 0 && !s.allPeers {
 			continue
 		}
-		if len(rows) == 0 || len(rows[0].Rounds[minioName]) < publishedRounds {
+		if !slices.Contains(peersIn(rows), minioName) || len(rows[0].Rounds[ostraka]) < publishedRounds {
 			return fmt.Errorf("-update needs %d rounds of the suite %s, with MinIO", publishedRounds, s.name)
 		}
 	}

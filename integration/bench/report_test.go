@@ -30,7 +30,10 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 		rounds := map[string][]phase{ostraka: own, minioName: other, baselineName: other}
 		return &row{Nodes: nodes, Op: "GET", Size: "4KiB", Condition: c, Rounds: rounds}
 	}
-	cluster := []*row{get(nodes, condition{}, 2000)}
+	failedOnMinIO := get(nodes, condition{}, 2000)
+	failedOnMinIO.Op = "PUT"
+	delete(failedOnMinIO.Rounds, minioName)
+	cluster := []*row{failedOnMinIO, get(nodes, condition{}, 2000)}
 	first := report{singleSuite: {get(1, condition{}, 2000)}, latencySuite: {get(nodes, nearby, 2000), get(nodes, degraded, 6000)}}
 	if err := first.publish(root); err == nil || read(root, readme) != read("../..", readme) {
 		t.Fatalf("an incomplete report was published; error: %v", err)

@@ -22,6 +22,11 @@ type row struct {
 	Rounds    map[string][]phase // by server name, in the order of the rounds
 }
 
+// dropIncomplete removes the servers that have missed a round, because ratios are computed by round.
+func (r *row) dropIncomplete(rounds int) {
+	maps.DeleteFunc(r.Rounds, func(_ string, phases []phase) bool { return len(phases) < rounds })
+}
+
 const ostraka, baselineName, minioName = "Ostraka", "baseline", "MinIO"
 
 func isOstraka(name string) bool {
@@ -215,7 +220,7 @@ func (c comparison) measureWorkload(ctx context.Context, s suite, w workload, al
 		slices.Reverse(all) // No server always runs after the same other one.
 	}
 	for _, r := range rows {
-		maps.DeleteFunc(r.Rounds, func(_ string, phases []phase) bool { return len(phases) < c.rounds })
+		r.dropIncomplete(c.rounds)
 	}
 	return rows, nil
 }
