@@ -75,19 +75,23 @@ func (l *listing) sendAll(ctx context.Context, scans []driveScan, last *ScanEntr
 	defer stop()
 
 	batch := l.startBatch(calls, &running, scans, need)
-	if l.waitUntilLate(batch) {
+	for l.waitUntilLate(batch) {
 		cover, added, ok := l.coverWithoutLate(batch)
-		if ok {
-			l.hedged = true
-			withoutLate := slices.Clone(batch.replies)
-			hedge := l.startBatch(calls, &running, l.planScans(added, last, need), need)
-			if succeedsFirst(hedge, batch) {
-				stop() // The requests read l.cover.
-				l.saveFallback()
-				l.cover = cover
-				return slices.Concat(scans, hedge.scans), slices.Concat(withoutLate, hedge.replies)
-			}
+		if !ok { // After another reply, the substitutes may suffice.
+			batch.add(<-batch.results)
+			continue
 		}
+
+		l.hedged = true
+		withoutLate := slices.Clone(batch.replies)
+		hedge := l.startBatch(calls, &running, l.planScans(added, last, need), need)
+		if !succeedsFirst(hedge, batch) {
+			break
+		}
+		stop() // The requests read l.cover.
+		l.saveFallback()
+		l.cover = cover
+		return slices.Concat(scans, hedge.scans), slices.Concat(withoutLate, hedge.replies)
 	}
 	for batch.pending > 0 {
 		batch.add(<-batch.results)
@@ -145,6 +149,8 @@ func (l *listing) waitsForSilentNode(b *scanBatch) bool {
 
 // coverWithoutLate returns a cover without the drives that have not answered b or are offline, and
 // the drives that it adds. The result ok is false if there is no such cover.
+//
+// A late drive's whole node may be paused, so drives on other nodes are preferred as substitutes.
 func (l *listing) coverWithoutLate(b *scanBatch) (cover placement.Cover, added []uint16, ok bool) {
 	var excluded []uint16
 	for i := range b.scans {
@@ -152,12 +158,30 @@ func (l *listing) coverWithoutLate(b *scanBatch) (cover placement.Cover, added [
 			excluded = append(excluded, b.scans[i].drives()...)
 		}
 	}
-	for _, d := range l.cover.Layout().Drives() {
-		if _, online := l.c.Replicas.Replica(d.Num); !online && !slices.Contains(l.cover.Drives(), d.Num) {
-			excluded = append(excluded, d.Num)
+	drives := l.cover.Layout().Drives()
+	lateNodes := map[[16]byte]bool{}
+	for _, d := range drives {
+		if slices.Contains(excluded, d.Num) {
+			lateNodes[d.Node] = true
 		}
 	}
-	cover, added, err := l.cover.Extend(l.c.Rand(), excluded...)
+
+	var onLateNodes []uint16
+	for _, d := range drives {
+		if slices.Contains(l.cover.Drives(), d.Num) {
+			continue
+		}
+		if _, online := l.c.Replicas.Replica(d.Num); !online {
+			excluded = append(excluded, d.Num)
+		} else if lateNodes[d.Node] {
+			onLateNodes = append(onLateNodes, d.Num)
+		}
+	}
+
+	cover, added, err := l.cover.Extend(l.c.Rand(), slices.Concat(excluded, onLateNodes)...)
+	if err != nil {
+		cover, added, err = l.cover.Extend(l.c.Rand(), excluded...)
+	}
 	return cover, added, err == nil
 }
 
