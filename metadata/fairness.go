@@ -90,7 +90,7 @@ func (w *contender) nextBallot(ctx context.Context, took time.Duration) (b Ballo
 	round = max(round, time.Millisecond)
 
 	isWrite := w.p.op != nil
-	if w.p.preempted && isWrite && !w.yielded {
+	if w.p.preempted && isWrite && !w.yielded && w.suspectsRival() {
 		w.yielded = true
 		w.yield(ctx, round)
 	} else {
@@ -110,6 +110,13 @@ func (w *contender) nextBallot(ctx context.Context, took time.Duration) (b Ballo
 		b.Counter += uint64(lead.Microseconds())
 	}
 	return b, true
+}
+
+// suspectsRival reports whether the write should attribute its preemption to another writer. After
+// a restart or a fast clock, drives reject the first ballot of every write with one that is far in
+// the future. A single write must not wait for a turn in that case.
+func (w *contender) suspectsRival() bool {
+	return w.lock.queued() > 1 || w.p.seen.Time().Sub(w.c.Now()) <= 2*maxLead
 }
 
 // backOff waits for a random time, whose limit doubles with each retry. Competing writers avoid

@@ -169,3 +169,31 @@ func TestWriteIsNotAcknowledgedBeforeTheTimeOfItsBallot(t *testing.T) {
 		must(t, cl.Close(t.Context()))
 	})
 }
+
+// After a restart, the drives reject the ballots of the next seconds, although there is no rival.
+func TestWriteDoesNotYieldToThePromiseCeiling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const phase = 10 * time.Millisecond
+		c := newCluster(t, 1, erasure.Profile{Data: 1}, 1)
+		delay := func(_ uint16, request any) {
+			if _, isRead := request.(*ReadRequest); !isRead {
+				time.Sleep(phase)
+			}
+		}
+		cl := NewClient(ClientConfig{Replicas: intercepted{c, delay}})
+		_, err := c.increment(cl, 1, true)
+		must(t, err)
+		must(t, cl.Close(t.Context()))
+		c.restart(0)
+
+		cl = NewClient(ClientConfig{Replicas: intercepted{c, delay}})
+		began := time.Now()
+		_, err = c.increment(cl, 2, true)
+		must(t, err)
+		// The write has a rejected Prepare, a backoff of at most two phases, and a round.
+		if took := time.Since(began); took < 3*phase || took > 5*phase {
+			t.Errorf("the write took %v, want between %v and %v", took, 3*phase, 5*phase)
+		}
+		must(t, cl.Close(t.Context()))
+	})
+}
