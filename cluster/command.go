@@ -468,7 +468,7 @@ func decodeBase(b []byte, docs documents) (*State, error) {
 		case 6:
 			var x bucket.Bucket
 			if x, err = decodeBucket(f.bytes); err == nil {
-				if s.bucketByName(x.Name) != nil || s.numbered(x.ID) != nil || x.ID >= s.nextID {
+				if s.bucketByName(x.Name) != nil || s.bucketByID(x.ID) != nil || x.ID >= s.nextID {
 					return true, errMalformed()
 				}
 				s.put(&x)

@@ -52,7 +52,7 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 	if !ok {
 		return nil, errs.E(op, errs.Invalid, "a bucket document's key must consist of the bucket ID and a name")
 	}
-	is := s.numbered(id)
+	is := s.bucketByID(id)
 	if is == nil {
 		return nil, errs.E(op, errs.NotFound, "no such bucket")
 	}
@@ -146,7 +146,7 @@ func (s *State) configure() {
 	of := map[uint64]map[string][]byte{}
 	for d := range s.Documents(bucketCollection) {
 		id, name, _ := configures(d.Key)
-		b := s.numbered(id)
+		b := s.bucketByID(id)
 		if b == nil {
 			continue
 		}
@@ -157,7 +157,7 @@ func (s *State) configure() {
 		of[id][name] = d.Value
 	}
 	for _, id := range sortedKeys(of) {
-		b := *s.numbered(id)
+		b := *s.bucketByID(id)
 		b.Config = bucket.Parse(of[id])
 		s.put(&b)
 	}

@@ -169,13 +169,13 @@ func TestWriteSettingsRaiseTheBucketEpochOnceFinalized(t *testing.T) {
 			change *command
 			raises bool
 		}{{versioning, true}, {versioning, false}, {inline, true}, {inline, false}, {document(bucket.LockDocument), true}, {document(bucket.CORSDocument), false}} {
-			want := s.numbered(1).Epoch
+			want := s.bucketByID(1).Epoch
 			if c.raises && s.Supports(upgrade.CurrentSettings) {
 				want++
 			}
 			var result any
-			if s, result = applyAll(s, c.change); s.numbered(1).Epoch != want {
-				t.Errorf("version %d, change %d: the epoch is %d, want %d; result %v", version, i, s.numbered(1).Epoch, want, result)
+			if s, result = applyAll(s, c.change); s.bucketByID(1).Epoch != want {
+				t.Errorf("version %d, change %d: the epoch is %d, want %d; result %v", version, i, s.bucketByID(1).Epoch, want, result)
 			}
 		}
 	}

@@ -81,7 +81,7 @@ func (s *State) applyOnce(index uint64, c *command) (*State, any) {
 		}
 		if b, ok := result.(bucket.Bucket); ok {
 			// Retained results omit the bucket's configuration.
-			if is := s.numbered(b.ID); is != nil {
+			if is := s.bucketByID(b.ID); is != nil {
 				b.Config = is.Config
 			}
 			result = b

@@ -84,7 +84,7 @@ func (s *State) unretiredDrives() (nums []uint16) {
 func (s *State) Bucket(name string) (bucket.Bucket, bool) { return deref(s.bucketByName(name)) }
 
 // BucketByID returns the bucket with the given ID.
-func (s *State) BucketByID(id uint64) (bucket.Bucket, bool) { return deref(s.numbered(id)) }
+func (s *State) BucketByID(id uint64) (bucket.Bucket, bool) { return deref(s.bucketByID(id)) }
 
 func (s *State) bucketByName(name string) *bucket.Bucket {
 	b, _ := s.byName.Get([]byte(name))
@@ -92,7 +92,7 @@ func (s *State) bucketByName(name string) *bucket.Bucket {
 	return x
 }
 
-func (s *State) numbered(id uint64) *bucket.Bucket {
+func (s *State) bucketByID(id uint64) *bucket.Bucket {
 	b, _ := s.byID.Get(idKey(id))
 	x, _ := b.(*bucket.Bucket)
 	return x
@@ -213,7 +213,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		}
 		return &next, result
 	}
-	was := s.numbered(c.id)
+	was := s.bucketByID(c.id)
 	if was == nil {
 		return reject(errs.NotFound, "no such bucket")
 	}
@@ -270,7 +270,7 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 
 // put stores b in s without modifying the trees of earlier states.
 func (s *State) put(b *bucket.Bucket) {
-	s.owners = s.owners.add(b.Owner, bucketUsage(b).minus(bucketUsage(s.numbered(b.ID))))
+	s.owners = s.owners.add(b.Owner, bucketUsage(b).minus(bucketUsage(s.bucketByID(b.ID))))
 	s.byName, _, _ = s.byName.Insert([]byte(b.Name), b)
 	s.byID, _, _ = s.byID.Insert(idKey(b.ID), b)
 }

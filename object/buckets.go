@@ -345,7 +345,7 @@ func (d *deletions) stale(all []Bucket, now time.Time) (list []Bucket) {
 // joined errors.
 func (s *Store) ResumeDeletions(ctx context.Context) error {
 	const op = "ResumeDeletions"
-	var fails []error
+	var failures []error
 	for _, b := range s.deletions.stale(s.control.Buckets(), s.now()) {
 		err := s.finishDelete(ctx, op, b, b.Epoch)
 		switch {
@@ -355,10 +355,10 @@ func (s *Store) ResumeDeletions(ctx context.Context) error {
 		case errors.Is(err, ErrBucketNotEmpty):
 			s.log.Info("canceled an interrupted bucket deletion because the bucket is not empty", "bucket", b.Name)
 		default:
-			fails = append(fails, err)
+			failures = append(failures, err)
 		}
 	}
-	return errors.Join(fails...)
+	return errors.Join(failures...)
 }
 
 // endUploads removes all multipart uploads of a bucket that has no objects.

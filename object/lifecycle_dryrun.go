@@ -94,14 +94,14 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 	return list, err
 }
 
-// simulateRules simulates the rules on the versions of one key and calls tell for each action. It
+// simulateRules simulates the rules on the versions of one key and calls report for each action. It
 // repeats until no action is due, because one action can make another due.
 func (s *Store) simulateRules(
 	key string, versions []metadata.Version, b *Bucket, l *bucket.Lifecycle, at time.Time, day bucket.Day,
 	report func(*bucket.Due, *metadata.Version, bool),
 ) {
 	locks := &roundState{locks: retentionClock{s}, windows: NewUndoWindows(s), bucket: b}
-	stay := map[uint64]bool{} // locked versions
+	lockedVersions := map[uint64]bool{} // locked versions
 	for {
 		aged := make([]bucket.Aged, len(versions))
 		for i := range versions {
@@ -124,12 +124,12 @@ func (s *Store) simulateRules(
 			locked := errors.Is(err, ErrLocked)
 			replaced := b.Versioning != Enabled && v.ID == (metadata.VersionID{})
 			switch {
-			case stay[v.Seq]:
+			case lockedVersions[v.Seq]:
 				continue
 			case d.Action == bucket.Transition:
 				versions[d.Version].Class = d.Class
 			case locked && (d.Action == bucket.Remove || replaced):
-				stay[v.Seq] = true
+				lockedVersions[v.Seq] = true
 				report(&d, &v, true)
 				continue
 			case d.Action == bucket.Remove || replaced:

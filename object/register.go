@@ -124,20 +124,20 @@ func (s *Store) updateBody(
 		round.requestedRows = o.Query.Seqs
 		round.requestedNewest = o.Query.Below == ^uint64(0)
 	}
-	o.Apply = func(base *metadata.State, named []metadata.Version) (c *metadata.Change, err error) {
+	o.Apply = func(base *metadata.State, requested []metadata.Version) (c *metadata.Change, err error) {
 		if err := s.checkSettings(ctx, loc); err != nil {
 			return nil, err
 		}
 		round.currentSeq = metadata.HeldBy(base).Seq
-		c, err = d(base, versionRows(named), round)
+		c, err = d(base, versionRows(requested), round)
 		if err == nil && a.Kind == metadata.KindObject {
-			round.stampNoncurrent(base, versionRows(named), c)
+			round.stampNoncurrent(base, versionRows(requested), c)
 		}
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(loc, base, c) {
 			m := marking{loc: loc, ballot: round.ballot, now: s.now(), rules: loc.bucket.Config.Replication(),
 				checks: s.c.Features.Supports(upgrade.ReplicationChecks), withholds: s.c.Features.Supports(upgrade.WriteOffs)}
 			if m.removesLost, err = loss.removesLost(s, loc, base, c); err == nil {
-				err = m.apply(base, versionRows(named), c)
+				err = m.apply(base, versionRows(requested), c)
 			}
 		}
 		if err == nil {
@@ -177,7 +177,7 @@ func (s *Store) updateBody(
 			return outcome{v, c}, nil
 		}
 		var row *needRow
-		var some needRows
+		var missingRows needRows
 		var up *needCompleted
 		var same unchanged
 		switch {
@@ -218,9 +218,9 @@ func (s *Store) updateBody(
 			if !slices.Contains(o.Query.Seqs, row.seq) {
 				o.Query.Seqs = append(slices.Clip(o.Query.Seqs), row.seq)
 			}
-		case errors.As(err, &some):
+		case errors.As(err, &missingRows):
 			i++
-			o.Query.Seqs = slices.Concat(o.Query.Seqs, some)
+			o.Query.Seqs = slices.Concat(o.Query.Seqs, missingRows)
 		case errors.As(err, &needNewestRow{}):
 			i++
 			o.Query.Below = ^uint64(0)

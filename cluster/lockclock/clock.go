@@ -44,11 +44,11 @@ const (
 
 	writeEvery    = time.Hour   // interval for saving lock time while any object is retained
 	checkInterval = time.Minute // interval for checking whether a save is due
-	// farther is the margin that Cover adds to a retention date. With this margin, a bucket's
+	// coverMargin is the margin that Cover adds to a retention date. With this margin, a bucket's
 	// default retention causes only one write of the document per day.
-	farther   = 24 * time.Hour
-	tries     = 16 // retries after a conflicting write
-	lastWrite = 2 * time.Second
+	coverMargin = 24 * time.Hour
+	tries       = 16 // retries after a conflicting write
+	lastWrite   = 2 * time.Second
 )
 
 // Control is the part of the control plane that a Clock uses. *cluster.Control implements it.
@@ -81,8 +81,8 @@ type Clock struct {
 	known    reading
 	// at is the monotonic time (the result of k.passed) at which lock time had the value
 	// k.known.time.
-	at  time.Duration
-	met time.Time // latest retention date reported to Uncovered
+	at              time.Duration
+	latestUncovered time.Time // latest retention date reported to Uncovered
 }
 
 // documents is a narrower form of Control that is easier to fake in the model test.
@@ -215,7 +215,7 @@ func (k *Clock) Cover(ctx context.Context, until time.Time) error {
 			// No object is retained, so a wall clock that is set ahead cannot end a lock early.
 			r.time = max(now, wall.UnixMilli())
 		}
-		r.covered = until.Add(farther).UnixMilli()
+		r.covered = until.Add(coverMargin).UnixMilli()
 		return &r, nil
 	}))
 }
@@ -259,8 +259,8 @@ func (k *Clock) change(ctx context.Context, f func(r reading, now int64) (*readi
 func (k *Clock) Uncovered(until time.Time) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.now(); until.UnixMilli() > k.known.covered && until.After(k.met) {
-		k.met = until
+	if k.now(); until.UnixMilli() > k.known.covered && until.After(k.latestUncovered) {
+		k.latestUncovered = until
 	}
 }
 
@@ -291,12 +291,12 @@ func (k *Clock) Run(ctx context.Context) {
 // the last retention period has ended since the last save, or the document has lost a set-back.
 func (k *Clock) tick(ctx context.Context, every time.Duration) {
 	k.mu.Lock()
-	met := k.met
-	k.met = time.Time{}
+	latestUncovered := k.latestUncovered
+	k.latestUncovered = time.Time{}
 	k.mu.Unlock()
 	var err error
-	if !met.IsZero() {
-		err = k.Cover(ctx, met)
+	if !latestUncovered.IsZero() {
+		err = k.Cover(ctx, latestUncovered)
 	}
 	if err == nil && k.c.leads() {
 		err = k.change(ctx, func(r reading, now int64) (*reading, error) {

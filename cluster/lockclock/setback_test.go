@@ -56,7 +56,7 @@ func TestSetBackReachesEveryProcess(t *testing.T) {
 	// This process skips the revision that set the time back.
 	cutOff.heard = len(w.docs)
 	wantLead(t, "in a process that was cut off", cutOff, -2*time.Hour)
-	if got, want := cutOff.clock.Covered(), begin.Add(tenYears+time.Hour+farther); !got.Equal(want) {
+	if got, want := cutOff.clock.Covered(), begin.Add(tenYears+time.Hour+coverMargin); !got.Equal(want) {
 		t.Errorf("the covered date is %v, want %v", got, want)
 	}
 }

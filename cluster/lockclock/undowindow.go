@@ -34,7 +34,7 @@ func (k *Clock) Latest(wall time.Time, margin time.Duration) time.Time {
 	k.now()
 	latest := k.known.time + (k.passed() - k.at).Milliseconds()
 	if !hasLeader || wall.Add(wallclock.Tolerance).UnixMilli() < latest {
-		latest = max(latest, min(k.known.covered, latest+(margin+farther).Milliseconds()))
+		latest = max(latest, min(k.known.covered, latest+(margin+coverMargin).Milliseconds()))
 	}
 	return time.UnixMilli(max(latest, wall.UnixMilli())).UTC()
 }

@@ -74,7 +74,7 @@ func TestLatestIgnoresLongRetentions(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader.clock.hasLeader = func() bool { return false }
-	if got, want := leader.clock.Latest(begin, week), begin.Add(week+farther); !got.Equal(want) {
+	if got, want := leader.clock.Latest(begin, week), begin.Add(week+coverMargin); !got.Equal(want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
