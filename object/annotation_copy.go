@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 )
@@ -108,7 +109,7 @@ func (c *annotationCopy) writeRemaining(ctx context.Context, loc *keyLocation, l
 		}
 	}
 	failed := make([]error, len(list))
-	each(len(list), annotationCopyConcurrency, func(i int) {
+	parallel.For(len(list), annotationCopyConcurrency, func(i int) {
 		if from[i] == nil {
 			return
 		}
@@ -184,7 +185,7 @@ func (c *annotationCopy) join(o *metadata.Operation) {
 // pin pins the annotation shards for the round with ballot b.
 func (c *annotationCopy) pin(ctx context.Context, b metadata.Ballot) error {
 	failed := make([]error, len(c.bodies))
-	each(len(c.bodies), annotationCopyConcurrency, func(i int) {
+	parallel.For(len(c.bodies), annotationCopyConcurrency, func(i int) {
 		w := c.bodies[i]
 		failed[i] = c.forEachShard(ctx, w, func(ctx context.Context, d node.Drive, _ *metadata.Persist) (bool, error) {
 			header := metadata.Header{

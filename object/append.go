@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/checksum"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -264,7 +265,7 @@ func (a *inlinePrefetch) at(o *Object, i int) ([]byte, error) {
 		}
 		a.from, a.got = i, make([]inlineResult, n)
 		missing := o.missingTally()
-		each(n, n, func(j int) {
+		parallel.For(n, n, func(j int) {
 			p := &o.pieces[i+j]
 			a.got[j].body, a.got[j].err = o.s.readInline(o.ctx, o.loc.group, p.addr, p.data, nil, missing)
 		})

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -74,7 +75,7 @@ func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballo
 	w.unpinned.Store(false)
 
 	shardsPerChunk := w.data.Profile.N()
-	each(len(w.later), max(driveConcurrency/shardsPerChunk, 1), func(chunk int) {
+	parallel.For(len(w.later), max(driveConcurrency/shardsPerChunk, 1), func(chunk int) {
 		c := &w.later[chunk]
 		pinned[chunk] = w.callWritten(ctx, c, func(ctx context.Context, shard int, drive node.Drive) bool {
 			ok, err := w.pinShard(ctx, loc, c, shard, drive, b)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -279,7 +280,7 @@ func (u multipartUpload) pickParts(ctx context.Context, list []CompletedPart, an
 	}
 	parts := make([]manifestPart, len(list))
 	failed := make([]error, (len(list)+partsPage-1)/partsPage)
-	each(len(failed), len(failed), func(i int) {
+	parallel.For(len(failed), len(failed), func(i int) {
 		own := *u.loc // Use a copy of the location, because a scan may update it to a newer bucket epoch.
 		from, to := i*partsPage, min((i+1)*partsPage, len(list))
 		failed[i] = u.s.multipart(u.op, &own, u.id).pickPage(ctx, list[from:to], parts[from:to], smallFrom)

@@ -8,6 +8,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/probe"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -88,7 +89,7 @@ const maxInspected = 1000
 // inspectRows returns the status of the record row on each member.
 func (s *Store) inspectRows(ctx context.Context, loc *keyLocation, view *metadata.View) []RowLocation {
 	out := make([]RowLocation, len(loc.group.Drives))
-	each(len(out), len(out), func(i int) {
+	parallel.For(len(out), len(out), func(i int) {
 		num := loc.group.Drives[i]
 		out[i] = RowLocation{Drive: num, Offline: true}
 		d, ok := s.drives.Shards(num)
@@ -119,7 +120,7 @@ func (s *Store) inspectShards(
 	holders, _ := probe.Locate(g, d) // With an outdated layout, no shard is listed.
 	prober := probe.Prober{Drive: s.drives.Shards, Check: shardCheck(verify)}
 	out := make([]ShardLocation, len(holders))
-	each(len(holders), len(holders), func(j int) {
+	parallel.For(len(holders), len(holders), func(j int) {
 		results := prober.Find(ctx, holders[j].All(), probe.ChunkOf(d, chunk), j)
 		// The shard is on the source drive until the move has copied it.
 		result, ok := results.Last(probe.Intact)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 )
@@ -78,7 +79,7 @@ func (s *Store) findDamage(ctx context.Context, loc *keyLocation) bool {
 		}
 		return ofKey && !found.Load()
 	}
-	each(len(loc.group.Drives), len(loc.group.Drives), func(i int) {
+	parallel.For(len(loc.group.Drives), len(loc.group.Drives), func(i int) {
 		d, ok := s.drives.Shards(loc.group.Drives[i])
 		if ok && EachRepair(ctx, d, metadata.KindObject, loc.bucket.ID, loc.key, 2, inspect) == nil &&
 			EachRepair(ctx, d, metadata.KindPart, loc.bucket.ID, loc.key, 8, inspect) == nil &&

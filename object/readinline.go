@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -59,7 +60,7 @@ func (s *Store) fetchInline(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	failures := make([]error, len(shards))
-	each(len(shards), len(shards), func(shard int) {
+	parallel.For(len(shards), len(shards), func(shard int) {
 		if shards[shard] != nil {
 			return
 		}

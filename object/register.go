@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -51,12 +52,12 @@ func (s *Store) update(
 // not support batched updates.
 func (s *Store) updateBatch(n int, f func(i int, turn *metadata.Turn)) {
 	if n == 1 || !s.c.Features.Supports(upgrade.BatchedUpdates) {
-		each(n, driveConcurrency, func(i int) { f(i, nil) })
+		parallel.For(n, driveConcurrency, func(i int) { f(i, nil) })
 		return
 	}
 	for from := 0; from < n; from += metadata.MaxMany {
 		turns := s.meta.Together(min(n-from, metadata.MaxMany))
-		each(len(turns), len(turns), func(i int) {
+		parallel.For(len(turns), len(turns), func(i int) {
 			defer turns[i].Leave()
 			f(from+i, turns[i])
 		})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -144,7 +145,7 @@ func (r *Rewind) Page(ctx context.Context, s *Store, handle Bucket, after string
 	if listing.Truncated {
 		page.Next = string(listing.After)
 	}
-	each(len(changed), rewindConcurrency, func(i int) {
+	parallel.For(len(changed), rewindConcurrency, func(i int) {
 		result := &page.Results[changed[i]]
 		if result.Err = r.rewindKey(ctx, s, b, result); result.Err != nil {
 			result.Outcome = RewindFailed

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/silence"
 	"github.com/ostraka/ostraka/node"
 )
@@ -39,7 +40,7 @@ func (s *Store) callDrives(ctx context.Context, calls driveCalls) (abandoned boo
 		return silent > 0 && silent+finished == calls.count && calls.enough()
 	})
 
-	each(calls.count, driveConcurrency, func(i int) {
+	parallel.For(calls.count, driveConcurrency, func(i int) {
 		defer func() {
 			mu.Lock()
 			defer mu.Unlock()

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/live"
-	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
@@ -261,9 +260,6 @@ func (s *Store) cleanup(f func(ctx context.Context)) {
 		f(ctx)
 	})
 }
-
-// each is short for parallel.For.
-func each(n, limit int, f func(i int)) { parallel.For(n, limit, f) }
 
 // Flush waits for the background cleanups of finished requests.
 func (s *Store) Flush(ctx context.Context) error {

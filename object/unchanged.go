@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -31,7 +32,7 @@ func (s *Store) checkMembers(ctx context.Context, loc *keyLocation, a metadata.A
 	defer cancel()
 	var differs, unknown atomic.Bool
 	g := loc.group
-	each(len(g.Drives), len(g.Drives), func(i int) {
+	parallel.For(len(g.Drives), len(g.Drives), func(i int) {
 		num := g.Drives[i]
 		d, ok := s.drives.Shards(num)
 		if !ok || s.slowMembers.has(num) {
