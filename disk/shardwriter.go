@@ -21,6 +21,16 @@ type ShardWriter interface {
 	Abort()
 }
 
+// LocalShardWriter is the ShardWriter of a drive in this process. A writer to another node does not
+// learn when its shard is persisted.
+type LocalShardWriter interface {
+	ShardWriter
+	// Persisted reports whether the shard is durable. From then on, Abort has no effect.
+	Persisted() bool
+}
+
+var _ LocalShardWriter = (*shardWriter)(nil)
+
 // shardWriter is a shard file being written.
 type shardWriter struct {
 	d    *Drive

@@ -8,12 +8,23 @@ import (
 	"github.com/ostraka/ostraka/internal/fields"
 )
 
+// spaceReporter is a drive that reports its free space. Drive does not include the method, because
+// that would break its implementations in other modules.
+type spaceReporter interface {
+	Space(ctx context.Context) (disk.Space, error)
+}
+
+var (
+	_ spaceReporter = (*disk.Drive)(nil)
+	_ spaceReporter = (*Remote)(nil)
+	_ spaceReporter = (*supervisedDrive)(nil)
+	_ spaceReporter = codec{}
+)
+
 // SpaceOf returns the free space of a drive. The error is of kind Unsupported if the drive, or the
 // build of its node, cannot report it.
 func SpaceOf(ctx context.Context, d Drive) (disk.Space, error) {
-	reporter, ok := d.(interface {
-		Space(context.Context) (disk.Space, error)
-	})
+	reporter, ok := d.(spaceReporter)
 	if !ok {
 		return disk.Space{}, errs.E("node.SpaceOf", errs.Unsupported, "the drive does not report its free space")
 	}

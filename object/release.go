@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/ostraka/ostraka/disk"
 )
 
 // releaseQueue is a queue of committed writes whose shard writers are kept open for a while. This
@@ -76,7 +78,7 @@ func (w *stagedData) persisted() bool {
 			if writer == nil {
 				continue
 			}
-			local, ok := writer.(interface{ Persisted() bool })
+			local, ok := writer.(disk.LocalShardWriter)
 			if !ok || !local.Persisted() {
 				return false
 			}
