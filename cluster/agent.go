@@ -119,7 +119,7 @@ func (k *Control) runAgent() {
 	defer tick.Stop()
 	without := 0 // consecutive rounds without a local Raft server
 	for round := 0; ; round++ {
-		if k.awaitsStartNumber.Load() {
+		if k.startClaim.awaitsNumber.Load() {
 			select {
 			case <-tick.C:
 				continue

@@ -73,7 +73,7 @@ func (k *Control) Replace(ctx context.Context, s *State) error {
 	k.lifecycle.Unlock()
 	_, err := k.makeVoters(ctx, Recovery{})
 	if err == nil {
-		k.awaitsStartNumber.Store(false) // No clone can have the IDs of the new voters.
+		k.startClaim.awaitsNumber.Store(false) // No clone can have the IDs of the new voters.
 		k.startVoters()
 	}
 	k.membership.Unlock()

@@ -209,7 +209,7 @@ const catchUpDelay = time.Second
 func (k *Control) catchUp(ctx context.Context, node disk.ID, r *reply, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, max(timeout, copyTimeout))
 	defer cancel()
-	if k.State().Initialized() && !k.awaitsStartNumber.Load() {
+	if k.State().Initialized() && !k.startClaim.awaitsNumber.Load() {
 		delayCtx, cancel := context.WithTimeout(ctx, catchUpDelay)
 		err := k.waitFor(delayCtx, r.gen, r.index)
 		cancel()

@@ -49,7 +49,8 @@ type Control struct {
 	// If draft is true, changes are applied only to the in-memory state and bypass Raft. See Draft.
 	draft bool
 
-	clocks *clockTracker
+	clocks     *clockTracker
+	startClaim *startClaim
 
 	admission     admission    // see limits.go
 	configChanges changeQueues // see ChangeBucketConfig
@@ -93,16 +94,6 @@ type Control struct {
 	applyErr        atomic.Pointer[error]
 	closing         chan struct{} // closed by Close
 	supersededCache verdicts      // see superseded.go
-	// claimed is true once the cluster has given this process its start number. Start numbers count
-	// a node's process starts to detect clones; see starts.go.
-	claimed atomic.Bool
-	// awaitsStartNumber is true while the Raft servers must not start, because this process has no
-	// start number yet.
-	awaitsStartNumber atomic.Bool
-	cachedStarts      atomic.Pointer[[]driveStartRecord]
-	// lastCeilingReport is the time, in Unix nanoseconds, when this node last reported the promise
-	// ceilings of its drives (see Config.Ceiling).
-	lastCeilingReport atomic.Int64
 	// barrier is the newest Raft term in which the local leader is known to have applied all
 	// committed changes.
 	barrier atomic.Uint64
@@ -139,12 +130,13 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 		wake:           make(chan struct{}, 1),
 	}
 	k.Follower = newFollower(k)
+	k.startClaim = &startClaim{control: k}
 	k.state.Store(emptyState())
 	if err := k.loadCopies(c.Drives); err != nil {
 		return nil, err
 	}
 
-	k.awaitsStartNumber.Store(c.Claims && k.needsNumber())
+	k.startClaim.awaitsNumber.Store(c.Claims && k.startClaim.needsNumber())
 	for _, d := range c.Drives {
 		k.useVoter(d)
 	}
@@ -196,7 +188,7 @@ func (k *Control) DriveLost(num uint16) {
 func (k *Control) DriveReturned(d DriveStore) {
 	k.DriveLost(d.Num)
 	k.addCopy(d)
-	k.copyStartRecord(d)
+	k.startClaim.copyStartRecord(d)
 	k.useVoter(d)
 	k.elect()
 }

@@ -5,6 +5,7 @@ package cluster
 // k never sees its changes. Use it for bucket and document changes only. It need not be closed.
 func (k *Control) Draft() *Control {
 	d := &Control{log: k.log, draft: true, clocks: newClockTracker(nil)}
+	d.startClaim = &startClaim{control: d}
 	d.state.Store(k.State())
 	return d
 }

@@ -71,7 +71,7 @@ func driveOf(id raft.ServerID) uint16 {
 // useVoter starts the voter stored on a drive. If the drive should have a voter but the voter's
 // rows are lost or damaged, the drive gets a voter with a new ID as soon as there is a leader.
 func (k *Control) useVoter(d DriveStore) {
-	if k.awaitsStartNumber.Load() {
+	if k.startClaim.awaitsNumber.Load() {
 		return
 	}
 	rolledBack := k.c.Ceiling != nil && k.networked() && k.c.Ceiling(d.Num) < k.State().Ceiling(k.self(), d.Num)

@@ -5,14 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/metadata"
 )
 
 // This file prevents a cloned node from serving in place of the original. A "run" is the lifetime
@@ -26,6 +23,8 @@ import (
 // Each run also reports the promise ceiling of each of its drives. The ceiling is a number that the
 // drive persists and only ever increases. If a drive's ceiling is lower than the one reported
 // earlier, the drive was rolled back.
+//
+// startclaim.go has the steps by which a process obtains its number.
 //
 // See docs/internals/decisions/0015-start-numbers.md for the rationale and the remaining
 // gaps.
@@ -147,175 +146,7 @@ func (s *State) StartNumber(node disk.ID) uint64 {
 //
 // If this node is the only one in the cluster, ClaimStart returns without waiting, and the node
 // gets its number later. This is safe because a clone could harm no other node.
-func (k *Control) ClaimStart(ctx context.Context) error {
-	if k.claimed.Load() || !k.needsNumber() {
-		k.startWaitingVoters()
-		return nil
-	}
-	// heard is the sequence number of the last report from the node's previous process.
-	var lastReportSeq uint64
-	for lastHadLeader := time.Now(); ; {
-		done, err := k.claimOnce(ctx, &lastReportSeq)
-		if errs.Is(err, errs.Denied) {
-			if _, _, err := k.queryRunStatus(ctx, 0, true); err != nil {
-				k.log.Debug("this node's startup was rejected, but the other nodes could not be notified", "err", err)
-			}
-			return err
-		}
-		if done {
-			k.startWaitingVoters()
-			return nil
-		}
-		if err != nil {
-			k.log.Debug("failed to register this startup with the control plane; will retry", "err", err)
-		}
-		if !errs.Is(err, errs.Unavailable) {
-			lastHadLeader = time.Now()
-		}
-		switch without := time.Since(lastHadLeader); {
-		case len(k.State().nodes) <= 1:
-			k.startWaitingVoters()
-			return nil
-		case k.awaitsStartNumber.Load() && (without >= electsAfter || len(k.peersToQuery()) == 0):
-			k.startWaitingVoters() // An election may need this node's votes.
-			lastHadLeader = time.Now()
-		case !k.awaitsStartNumber.Load() && without >= leaderless:
-			return errNoNumber()
-		}
-		select {
-		case <-time.After(runPollInterval):
-		case <-ctx.Done():
-			k.startWaitingVoters()
-			return errNoNumber()
-		case <-k.closing:
-			return errs.E("cluster.ClaimStart", errs.Unavailable, "the control plane is closed")
-		}
-	}
-}
-
-// needsNumber reports whether this process must register its start (see ClaimStart), according to
-// the local state.
-func (k *Control) needsNumber() bool {
-	return k.clustered() && !k.c.Gateway && k.State().Supports(upgrade.CloneDetection) && (len(k.c.Drives) > 0 || len(k.kvs()) > 0)
-}
-
-// startWaitingVoters starts the Raft servers on the drives if they were waiting for ClaimStart.
-func (k *Control) startWaitingVoters() {
-	if !k.awaitsStartNumber.Swap(false) {
-		return
-	}
-	k.mu.Lock()
-	var list []DriveStore
-	for num, cp := range k.copies {
-		list = append(list, DriveStore{num, cp.kv})
-	}
-	k.mu.Unlock()
-	for _, d := range list {
-		k.useVoter(d)
-	}
-	k.wakeAgent()
-}
-
-func errNoNumber() error {
-	return errs.E("cluster.ClaimStart", errs.Unavailable, "cannot register this node's startup: the control plane leader is unreachable")
-}
-
-// claimOnce makes one attempt to register this process start (see ClaimStart). It writes the token
-// to the drives before it submits the change. If the outcome of the change is unknown, the next
-// attempt finds the token there.
-func (k *Control) claimOnce(ctx context.Context, lastReportSeq *uint64) (done bool, err error) {
-	const op = "cluster.ClaimStart"
-	behind := k.refreshBeforeClaim(ctx) // Even a stale state may be enough to reject the start.
-	last, revision, err := k.State().lastStartOf(k.self())
-	if err != nil {
-		return false, err
-	}
-	if revision != 0 && last.run == k.start {
-		// An earlier attempt with an unknown outcome succeeded.
-		k.claimed.Store(true)
-		return true, nil
-	}
-	if revision != 0 && !k.hasStartToken(last) {
-		return false, errs.E(op, errs.Denied, fmt.Sprintf("these drives are a copy of node %s or were rolled back: the node has started since the copy or snapshot was taken (startup number %d), so recent writes may be missing here. "+
-			"Do not serve from them. If the newer drives are permanently lost, run `ostraka admin node readmit` on another node to accept these drives", k.self(), last.number))
-	}
-	if revision != 0 && !last.over {
-		seq, mayBeAlive, err := k.queryRunStatus(ctx, last.run, false)
-		if err != nil {
-			return false, err
-		}
-		if *lastReportSeq != 0 && seq > *lastReportSeq {
-			return false, errs.E(op, errs.Denied, fmt.Sprintf("node %s is already running elsewhere (startup number %d); these drives are a copy of its drives and will not be used", k.self(), last.number))
-		}
-		if *lastReportSeq = seq; mayBeAlive {
-			// The node's previous process reported recently. Wait until it either times out or
-			// reports again.
-			return false, nil
-		}
-	}
-	if behind != nil {
-		return false, behind
-	}
-	next := registeredStart{number: last.number + 1, token: random() | 1, run: k.start, ceilings: last.ceilings}
-	if err := k.writeStart(driveStartRecord{last.number, last.token, append(k.tokensSentAfter(last), next.token)}); err != nil {
-		return false, err
-	}
-	if _, err := k.PutDocument(ctx, Document{Collection: startsCollection, Key: k.self().String(), Revision: revision, Value: next.encode()}); err != nil {
-		return false, err
-	}
-	k.claimed.Store(true) // The document write was the commit point.
-	k.log.Info("registered this node's startup with the control plane", "start", next.number)
-	return true, nil
-}
-
-// refreshBeforeClaim brings the local state up to date. If this node is a clone, its Raft log
-// entries may be delivered to the original node, so learn falls back to fetching the state. A
-// slightly stale state is safe, because ClaimStart registers the start with a compare-and-swap.
-//
-// If the original node is the leader, a clone cannot reach it, because both have the same node ID.
-// learn then adopts the state of other nodes, and returns an error because that state may be stale.
-func (k *Control) refreshBeforeClaim(ctx context.Context) error {
-	far := func() disk.ID {
-		if node := k.leaderNode(); node != k.self() {
-			return node
-		}
-		return disk.ID{}
-	}
-	if k.leader() == nil && far() == (disk.ID{}) {
-		k.discoverLeader(ctx)
-	}
-	if k.leader() == nil && far() == (disk.ID{}) {
-		return errNoLeader
-	}
-	short, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	err := k.Refresh(short)
-	if node := far(); err != nil && node != (disk.ID{}) && k.pullState(ctx, node) {
-		return ctx.Err()
-	}
-	return err
-}
-
-// discoverLeader queries other nodes for the leader, and adopts their states if they are newer.
-func (k *Control) discoverLeader(ctx context.Context) {
-	own := appendGenerationID(nil, k.State().gen.generationID)
-	var queries sync.WaitGroup
-	for _, node := range k.peersToQuery() {
-		queries.Go(func() {
-			r, err := k.call(ctx, node, methodHello, own, callTimeout/2)
-			if err == nil && r.index > k.State().Applied {
-				k.pullState(ctx, node)
-			}
-		})
-	}
-	queries.Wait()
-}
-
-// peersToQuery returns up to maxPeersQueried peers.
-func (k *Control) peersToQuery() []disk.ID {
-	list := k.peers()
-	return list[:min(len(list), maxPeersQueried)]
-}
+func (k *Control) ClaimStart(ctx context.Context) error { return k.startClaim.claim(ctx) }
 
 // rejectedStartsCollection holds one document for each node whose clone was rejected. The document
 // records when the rejection happened, and the number of the node's latest registered start at that
@@ -362,12 +193,12 @@ func (s *State) RejectedClone(node disk.ID) (at time.Time, ok bool) {
 
 // Claimed reports whether ClaimStart has registered this process start. It returns false if no
 // registration is needed.
-func (k *Control) Claimed() bool { return k.claimed.Load() }
+func (k *Control) Claimed() bool { return k.startClaim.claimed.Load() }
 
 // Superseded returns an error of kind Denied if another process of this node has registered a later
 // start (see ClaimStart).
 func (k *Control) Superseded() error {
-	if !k.claimed.Load() {
+	if !k.startClaim.claimed.Load() {
 		return nil
 	}
 	last, revision, err := k.State().lastStartOf(k.self())
@@ -380,8 +211,8 @@ func (k *Control) Superseded() error {
 // CeilingsDue reports whether it is time to call ReportCeilings. It returns false if ClaimStart has
 // not registered this process start.
 func (k *Control) CeilingsDue() bool {
-	elapsed := time.Since(time.Unix(0, k.lastCeilingReport.Load())).Abs() // The clock may have been set back.
-	return k.claimed.Load() && elapsed >= max(ceilingReportInterval, time.Duration(len(k.State().nodes))*time.Second)
+	elapsed := time.Since(time.Unix(0, k.startClaim.lastCeilingReport.Load())).Abs() // The clock may have been set back.
+	return k.startClaim.claimed.Load() && elapsed >= max(ceilingReportInterval, time.Duration(len(k.State().nodes))*time.Second)
 }
 
 // ReportCeilings records the promise ceilings of the open local drives in the control plane, so
@@ -390,10 +221,10 @@ func (k *Control) CeilingsDue() bool {
 // has increased.
 func (k *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
 	s := k.State()
-	if !k.claimed.Load() {
+	if !k.startClaim.claimed.Load() {
 		return nil
 	}
-	k.lastCeilingReport.Store(time.Now().UnixNano())
+	k.startClaim.lastCeilingReport.Store(time.Now().UnixNano())
 	g, revision, err := s.lastStartOf(k.self())
 	if err != nil || revision == 0 || g.run != k.start {
 		return err
@@ -419,7 +250,7 @@ func (k *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64
 // waiting. Call it after the final ReportCeilings.
 func (k *Control) EndStart(ctx context.Context) error {
 	g, revision, err := k.State().lastStartOf(k.self())
-	if err != nil || revision == 0 || g.run != k.start || !k.claimed.Load() {
+	if err != nil || revision == 0 || g.run != k.start || !k.startClaim.claimed.Load() {
 		return err
 	}
 	g.over = true
@@ -495,95 +326,6 @@ func (h driveStartRecord) is(g registeredStart) bool {
 	return g.number == h.number && g.token == h.token || g.number == h.number+1 && slices.Contains(h.next, g.token)
 }
 
-// tokensSentAfter returns the tokens that this node has already sent to request the start number
-// that follows g. The outcome of each request may still be unknown.
-func (k *Control) tokensSentAfter(g registeredStart) (tokens []uint64) {
-	for _, h := range k.driveStartRecords() {
-		if h.number == g.number && h.token == g.token && len(h.next) > len(tokens) {
-			tokens = slices.Clone(h.next)
-		}
-	}
-	return tokens
-}
-
-// hasStartToken reports whether a local drive has the token of the registered start g. It also
-// returns true if no drive has a start record. Such drives are new, or were last used before starts
-// were registered. A rollback of those drives can be detected only by their promise ceilings (see
-// State.Ceiling).
-func (k *Control) hasStartToken(g registeredStart) bool {
-	list := k.driveStartRecords()
-	return g.token == 0 || len(list) == 0 || slices.ContainsFunc(list, func(h driveStartRecord) bool { return h.is(g) })
-}
-
-// driveStartRecords returns the start records on the local drives. If no online drive has one, it
-// returns the records that it last read. A drive that was offline during a start has the record of
-// an earlier start.
-func (k *Control) driveStartRecords() (list []driveStartRecord) {
-	for _, kv := range k.kvs() {
-		b, err := get(kv, rowKey(rowStart))
-		if err == nil && b == nil {
-			continue
-		}
-		var h driveStartRecord
-		if err == nil {
-			h, err = decodeDriveStartRecord(b)
-		}
-		if err != nil {
-			k.log.Warn("a drive's record of this node's last startup is unreadable", "err", err)
-		}
-		list = append(list, h) // An unreadable record matches no start.
-	}
-	if len(list) > 0 {
-		k.cachedStarts.Store(&list)
-	} else if was := k.cachedStarts.Load(); was != nil {
-		return *was
-	}
-	return list
-}
-
-// writeStart writes the start record h to all drives. It is called before the next start number is
-// requested, and succeeds if at least one write succeeds.
-func (k *Control) writeStart(h driveStartRecord) (err error) {
-	wrote := false
-	for _, kv := range k.kvs() {
-		if e := putStart(kv, h); e != nil {
-			err = errs.Wrap("cluster.ClaimStart", e)
-		} else {
-			wrote = true
-		}
-	}
-	if wrote {
-		return nil
-	}
-	return err
-}
-
-func putStart(kv metadata.KV, h driveStartRecord) error {
-	var b metadata.Batch
-	key := rowKey(rowStart)
-	b.Set(key, withSum(key, h.encode()))
-	return kv.Apply(&b, true)
-}
-
-// copyStartRecord writes the current start record to a drive that comes online later, so that the
-// node can restart with only that drive.
-func (k *Control) copyStartRecord(d DriveStore) {
-	if g, revision, err := k.State().lastStartOf(k.self()); err == nil && revision != 0 && g.run == k.start && k.claimed.Load() {
-		if err := putStart(d.KV, driveStartRecord{number: g.number, token: g.token}); err != nil {
-			k.log.Warn("failed to record this node's startup on a drive", "drive", d.Num, "err", err)
-		}
-	}
-}
-
-func (k *Control) kvs() (list []metadata.KV) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, cp := range k.copies {
-		list = append(list, cp.kv)
-	}
-	return list
-}
-
 // runOf identifies a run: one process of a node, from its start to its exit.
 type runOf struct {
 	node  disk.ID
@@ -634,32 +376,6 @@ func (q runStatusRequest) encode() []byte {
 		b = fields.AppendBytes(b, 3, q.node[:])
 	}
 	return b
-}
-
-// queryRunStatus asks the leader whether another process of this node is still reporting. It
-// returns the leader's result of runStatus. If this node is a clone of the leader and shares its
-// ID, other nodes relay the query.
-func (k *Control) queryRunStatus(ctx context.Context, start uint64, rejected bool) (seq uint64, mayBeAlive bool, err error) {
-	q := runStatusRequest{start: start, rejected: rejected}
-	if k.leader() != nil {
-		r := new(reply)
-		k.replyRunStatus(k.self(), q, r)
-		return r.index, r.known, nil
-	}
-	targets := k.peersToQuery()
-	if node := k.leaderNode(); node != (disk.ID{}) && node != k.self() {
-		targets = []disk.ID{node}
-	}
-	for _, node := range targets {
-		r, failed := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout)
-		if failed == nil && len(r.result) > 0 {
-			return r.index, r.known, nil
-		}
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return 0, false, errNoLeader
 }
 
 // handleRunStatus serves queryRunStatus, or relays the query to the leader.

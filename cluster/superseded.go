@@ -28,7 +28,7 @@ func (k *Control) StartProof() string {
 	}
 	b := fields.AppendUint(nil, 1, k.start)
 	shown := map[string]bool{}
-	for _, h := range k.driveStartRecords() {
+	for _, h := range k.startClaim.driveStartRecords() {
 		if row := h.encode(); !shown[string(row)] && len(shown) < maxShown {
 			shown[string(row)] = true
 			b = fields.AppendBytes(b, 2, row)
