@@ -101,12 +101,6 @@ func decodeReport(b []byte) (*report, error) {
 	})
 }
 
-// reported is a node's latest report and its arrival time.
-type reported struct {
-	*report
-	at time.Time
-}
-
 // wakeAgent wakes the agent for an immediate round.
 func (k *Control) wakeAgent() { signal(k.wake) }
 
@@ -461,19 +455,14 @@ func (k *Control) recordReport(ctx context.Context, from disk.ID, rep *report, r
 	}
 	s := k.State()
 	k.mu.Lock()
-	k.recordRun(from, rep)
-	if k.isDuplicateRun(s, from, rep.start) {
-		k.mu.Unlock()
+	accepted := k.reports.record(s, from, rep)
+	k.mu.Unlock()
+	if !accepted {
 		r.leads = true
 		// Another process is running with the same node ID. Ignore the duplicate's report, or its
 		// drives would be mistaken for those of the real node.
 		return nil
 	}
-	last, ok := k.nodeReports[from]
-	if !ok || last.start != rep.start || last.seq < rep.seq {
-		k.nodeReports[from] = reported{rep, time.Now()}
-	}
-	k.mu.Unlock()
 	select {
 	case k.membership <- struct{}{}:
 		defer k.membership.Unlock()
@@ -499,7 +488,9 @@ func (k *Control) recordReport(ctx context.Context, from disk.ID, rep *report, r
 		if err := v.await(v.raft.VerifyLeader()); err != nil {
 			return errs.As("cluster.report", errs.Unavailable, err)
 		}
-		k.pruneReport(from, drop)
+		k.mu.Lock()
+		k.reports.pruneReport(from, drop)
+		k.mu.Unlock()
 	}
 	for _, id := range drop {
 		r.servers = append(r.servers, string(id))
@@ -513,44 +504,14 @@ func (k *Control) recordReport(ctx context.Context, from disk.ID, rep *report, r
 	return nil
 }
 
-// pruneReport removes dropped servers from a node's last report, so that the leader does not add
-// them to the Raft configuration again. The caller holds the k.membership lock.
-func (k *Control) pruneReport(node disk.ID, ids []raft.ServerID) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	was, ok := k.nodeReports[node]
-	if !ok {
-		return
-	}
-	now := *was.report
-	now.drives = maps.Clone(now.drives)
-	for num, on := range now.drives {
-		if slices.Contains(ids, on.server) {
-			now.drives[num] = onDrive{server: on.server}
-		}
-	}
-	if slices.Contains(ids, now.memory) {
-		now.memory = ""
-	}
-	was.report = &now
-	k.nodeReports[node] = was
-}
-
 // recentReports returns the recent reports of all nodes, including a fresh one for this node.
 func (k *Control) recentReports() map[disk.ID]recentReport {
 	own := k.makeReport()
 	s := k.State()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.nodeReports[k.self()] = reported{own, time.Now()}
-	out := map[disk.ID]recentReport{}
-	for node, r := range k.nodeReports {
-		if time.Since(r.at) <= reportLifetime {
-			behind := r.gen != s.gen.generationID || r.applied+lagAllowed < s.Applied
-			out[node] = recentReport{r.drives, r.memory, !behind}
-		}
-	}
-	return out
+	k.reports.nodeReports[k.self()] = reported{own, time.Now()}
+	return k.reports.recent(s)
 }
 
 // onlineDriveNums returns the layout's drives that are online on this node or in a recent report,
@@ -561,20 +522,11 @@ func (k *Control) onlineDriveNums() (nums []uint16) {
 	defer k.mu.Unlock()
 	for _, num := range s.unretiredDrives() {
 		node, _ := s.NodeOfDrive(num)
-		r, ok := k.nodeReports[node]
-		_, reported := r.drivesOrNone()[num]
-		if k.copies[num] != nil || ok && node != k.self() && reported && time.Since(r.at) <= reportLifetime {
+		if k.copies[num] != nil || node != k.self() && k.reports.isDriveOnline(node, num) {
 			nums = append(nums, num)
 		}
 	}
 	return nums
-}
-
-func (r reported) drivesOrNone() map[uint16]onDrive {
-	if r.report == nil {
-		return nil
-	}
-	return r.drives
 }
 
 // membershipNow collects the information needed to choose the next change to the Raft
@@ -587,8 +539,7 @@ func (k *Control) membershipNow(leader *voter, bad func(num uint16) bool) (*memb
 	isUnresponsive := func(node disk.ID) bool {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		r, ok := k.nodeReports[node]
-		return time.Since(k.leaderSince) >= voterOfflineTimeout && (!ok || time.Since(r.at) >= voterOfflineTimeout)
+		return k.reports.isUnresponsive(node)
 	}
 	return &membership{s: k.State(), servers: f.Configuration().Servers, reports: k.recentReports(), bad: bad, isUnresponsive: isUnresponsive}, nil
 }
@@ -599,7 +550,7 @@ func (k *Control) membershipNow(leader *voter, bad func(num uint16) bool) (*memb
 func (k *Control) isBad(alsoBad func(num uint16) bool) func(num uint16) bool {
 	s := k.State()
 	k.mu.Lock()
-	offlineSince := maps.Clone(k.offlineSince)
+	offlineSince := maps.Clone(k.reports.offlineSince)
 	k.mu.Unlock()
 	now := time.Now()
 	return func(num uint16) bool {
@@ -617,18 +568,8 @@ func (k *Control) reviewMembership(leader *voter) {
 	online := k.onlineDriveNums()
 	now := time.Now()
 	k.mu.Lock()
-	if k.leaderTerm != term {
-		// This is a new term. Start tracking from scratch, because the previous leader's
-		// observations are not available.
-		k.leaderTerm, k.leaderSince, k.offlineSince, k.gatewayFirstSeen = term, now, map[uint16]time.Time{}, map[disk.ID]time.Time{}
-	}
-	for _, num := range s.unretiredDrives() {
-		if slices.Contains(online, num) {
-			delete(k.offlineSince, num)
-		} else if _, ok := k.offlineSince[num]; !ok {
-			k.offlineSince[num] = now
-		}
-	}
+	k.reports.observeTerm(term, now)
+	k.reports.observeDrives(s.unretiredDrives(), online, now)
 	k.mu.Unlock()
 	for range maxSteps {
 		kind, _, err := k.stepMembership(nil)
@@ -658,21 +599,12 @@ func (k *Control) removeInactiveGateways(s *State, now time.Time) {
 			continue
 		}
 		k.mu.Lock()
-		last, seen := k.gatewayFirstSeen[n.ID]
-		if !seen {
-			last = now
-			k.gatewayFirstSeen[n.ID] = now
-		}
-		if r, ok := k.nodeReports[n.ID]; ok && r.at.After(last) {
-			last = r.at
-		}
+		last, replaced := k.reports.observeGateway(s, n, now)
+		k.mu.Unlock()
 		limit := k.c.gatewayExpiry
-		if slices.ContainsFunc(s.nodes, func(o Node) bool {
-			return o.ID != n.ID && o.Address == n.Address && o.Address != "" && k.nodeReports[o.ID].at.After(last)
-		}) {
+		if replaced {
 			limit = min(limit, voterOfflineTimeout)
 		}
-		k.mu.Unlock()
 		if n.ID != k.self() && n.Roles&RoleStorage == 0 && now.Sub(last) >= limit && len(s.DrivesOf(n.ID)) == 0 {
 			ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
 			var err error

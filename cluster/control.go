@@ -69,23 +69,17 @@ type Control struct {
 	changed             chan struct{} // closed and replaced when the state changes
 
 	// The following fields are used in a multi-node cluster; see agent.go.
-	leaderHint       disk.ID                  // the leader, according to a peer
-	lastLeaderReply  time.Time                // when a node last replied as the leader
-	nodeReports      map[disk.ID]reported     // latest report from each node
-	reportCount      uint64                   // number of reports created by this process
-	serverIDs        map[uint16]raft.ServerID // server ID stored on each drive
-	offlineSince     map[uint16]time.Time     // when the leader first saw each drive offline
-	gatewayFirstSeen map[disk.ID]time.Time    // when the leader first saw each node without drives
-	leaderTerm       uint64                   // term in which this process became the leader
-	leaderSince      time.Time
+	leaderHint      disk.ID                  // the leader, according to a peer
+	lastLeaderReply time.Time                // when a node last replied as the leader
+	reports         reportTracker            // what the leader has learned from the nodes
+	reportCount     uint64                   // number of reports created by this process
+	serverIDs       map[uint16]raft.ServerID // server ID stored on each drive
 	// retainedStates holds the states that peers are currently fetching; see statepages.go.
 	retainedStates []*State
 	recent         recentChanges // recent holds the latest changes, which gateways and lagging nodes fetch.
-	// reportingRuns lists the node processes that have reported to this leader; see starts.go.
-	reportingRuns map[runOf]lastReport
-	starting      []uint16 // drives that should start a server; guarded by membership, not mu
-	start         uint64   // identifies this run of the process; immutable
-	wake          chan struct{}
+	starting       []uint16      // drives that should start a server; guarded by membership, not mu
+	start          uint64        // identifies this run of the process; immutable
+	wake           chan struct{}
 
 	// tasks tracks background goroutines, such as those that write state copies to drives or that
 	// shut down or replace voters.
@@ -121,11 +115,9 @@ func Open(ctx context.Context, c Config) (*Control, error) {
 		lifecycle:      newTurn(),
 		closing:        make(chan struct{}),
 		changed:        make(chan struct{}),
-		reportingRuns:  map[runOf]lastReport{},
-		nodeReports:    map[disk.ID]reported{},
+		reports:        newReportTracker(),
 		clocks:         newClockTracker(c.Now),
 		serverIDs:      map[uint16]raft.ServerID{},
-		offlineSince:   map[uint16]time.Time{},
 		start:          random(),
 		wake:           make(chan struct{}, 1),
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -101,7 +100,7 @@ func (k *Control) knowsOnlineDrives(leader *voter) bool {
 	term := leader.raft.CurrentTerm()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.leaderTerm == term && time.Since(k.leaderSince) >= reportLifetime
+	return k.reports.hasAwaitedReports(term)
 }
 
 // isDrained reports whether the open plan removes a drive, and has taken it out of all partitions.

@@ -326,43 +326,6 @@ func (h driveStartRecord) is(g registeredStart) bool {
 	return g.number == h.number && g.token == h.token || g.number == h.number+1 && slices.Contains(h.next, g.token)
 }
 
-// runOf identifies a run: one process of a node, from its start to its exit.
-type runOf struct {
-	node  disk.ID
-	start uint64
-}
-
-// lastReport describes the last report that the leader received from one process of a node.
-type lastReport struct {
-	seq uint64
-	at  time.Time
-}
-
-// recordRun records on the leader that a process of a node has reported. The caller holds mu.
-func (k *Control) recordRun(from disk.ID, rep *report) {
-	now := time.Now()
-	maps.DeleteFunc(k.reportingRuns, func(_ runOf, h lastReport) bool { return now.Sub(h.at) > voterOfflineTimeout })
-	k.reportingRuns[runOf{from, rep.start}] = lastReport{rep.seq, now}
-}
-
-// isDuplicateRun reports whether the process with the given run ID is a duplicate. This is the case
-// if a different process registered the node's latest start and is still reporting. The caller
-// holds mu.
-func (k *Control) isDuplicateRun(s *State, node disk.ID, run uint64) bool {
-	g, revision, err := s.lastStartOf(node)
-	return err == nil && revision != 0 && g.run != run && time.Since(k.reportingRuns[runOf{node, g.run}].at) < reportLifetime
-}
-
-// runStatus looks up one process of a node. It returns the sequence number of that process's last
-// report to this leader, and whether the process may still be alive. A new leader assumes that
-// every process is alive until all nodes have had time to report.
-func (k *Control) runStatus(node disk.ID, start uint64) (seq uint64, mayBeAlive bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	h := k.reportingRuns[runOf{node, start}]
-	return h.seq, time.Since(h.at) < reportLifetime || k.leaderSince.IsZero() || time.Since(k.leaderSince) < reportLifetime
-}
-
 // runStatusRequest asks the leader whether a certain process of a node is still reporting.
 type runStatusRequest struct {
 	start    uint64
@@ -420,7 +383,9 @@ func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []b
 
 // replyRunStatus fills in the leader's reply to q.
 func (k *Control) replyRunStatus(node disk.ID, q runStatusRequest, r *reply) {
-	r.index, r.known = k.runStatus(node, q.start)
+	k.mu.Lock()
+	r.index, r.known = k.reports.runStatus(node, q.start)
+	k.mu.Unlock()
 	r.result = []byte{1} // marks the reply as coming from the leader
 	if q.rejected {
 		k.mu.Lock()
