@@ -1,9 +1,7 @@
 package s3api
 
 import (
-	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
@@ -11,109 +9,8 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// This file parses and formats ACLs: canned ACLs in x-amz-acl, grant headers, and XML documents.
+// This file implements the ACL operations, and the ACLs of new objects. aclparser.go parses ACLs.
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/acl-overview.html
-
-// grantHeaders lists the grant headers, in the order in which their grants are reported.
-var grantHeaders = []struct {
-	header string // canonical header name
-	gives  bucket.Permission
-}{
-	{"X-Amz-Grant-Read", bucket.Read}, {"X-Amz-Grant-Write", bucket.Write}, {"X-Amz-Grant-Read-Acp", bucket.ReadACP},
-	{"X-Amz-Grant-Write-Acp", bucket.WriteACP}, {"X-Amz-Grant-Full-Control", bucket.FullControl},
-}
-
-// headerACL parses the ACL in the request's headers for a resource with the given owner. It returns
-// nil if there is none.
-func (c *call) headerACL(owner string) (*bucket.ACL, error) {
-	canned := c.r.Header.Get("X-Amz-Acl")
-	var list *bucket.ACL
-	for _, h := range grantHeaders {
-		v := strings.Join(c.r.Header[h.header], ",")
-		if v == "" {
-			continue
-		}
-		if canned != "" {
-			return nil, fail("InvalidRequest", "Specifying both Canned ACLs and Header Grants is not allowed")
-		}
-		if list == nil {
-			list = &bucket.ACL{Owner: owner}
-		}
-		grants, err := c.parseGrants(strings.ToLower(h.header), v, h.gives)
-		if err != nil {
-			return nil, err
-		}
-		list.Grants = append(list.Grants, grants...)
-	}
-	if list != nil && len(list.Grants) > bucket.MaxGrants {
-		return nil, fail("InvalidRequest", "An access control list can have at most 100 grants.")
-	}
-	if canned == "" {
-		return list, nil
-	}
-	if canned == "aws-exec-read" {
-		return nil, fail("NotImplemented", "The value of a header you provided implies functionality that is not implemented.").with("Header", "x-amz-acl")
-	}
-	list, ok := bucket.CannedACL(canned, owner, c.bucketOwner())
-	if !ok || canned == "log-delivery-write" && c.level == levelObject {
-		return nil, invalid("x-amz-acl", canned, "")
-	}
-	return list, nil
-}
-
-// bucketOwner returns the bucket's owner, or the caller's account if the bucket is being created.
-func (c *call) bucketOwner() string {
-	return cmp.Or(c.info.Owner, c.auth.Identity.AccountID)
-}
-
-// parseGrants reads a header such as x-amz-grant-read: id="…", uri="…".
-func (c *call) parseGrants(header, value string, gives bucket.Permission) (grants []bucket.Grant, err error) {
-	for part := range strings.SplitSeq(value, ",") {
-		kind, who, ok := strings.Cut(strings.TrimSpace(part), "=")
-		if len(who) > 1 && who[0] == '"' && who[len(who)-1] == '"' {
-			who = who[1 : len(who)-1]
-		}
-		g := bucket.Grant{Permission: gives}
-		switch {
-		case !ok:
-			return nil, invalid(header, value, "Argument format not recognized")
-		case strings.EqualFold(kind, "id"):
-			g.Account, err = c.grantee("id", who)
-		case strings.EqualFold(kind, "uri"):
-			g.Group, err = group("uri", who)
-		case strings.EqualFold(kind, "emailAddress"):
-			err = noEmail(who)
-		default:
-			return nil, invalid(header, value, "Argument format not recognized")
-		}
-		if err != nil {
-			return nil, err
-		}
-		grants = append(grants, g)
-	}
-	return grants, nil
-}
-
-// grantee validates a grantee's canonical ID and returns it.
-func (c *call) grantee(argument, id string) (string, error) {
-	if id != c.bucketOwner() && id != c.auth.Identity.AccountID && (c.h.Accounts == nil || c.h.Accounts.AccountID(id) == "") {
-		return "", invalid(argument, id, "Invalid id")
-	}
-	return id, nil
-}
-
-func group(argument, uri string) (bucket.Group, error) {
-	g := bucket.GroupOf(uri)
-	if g == bucket.NoGroup {
-		return 0, invalid(argument, uri, "Invalid group uri")
-	}
-	return g, nil
-}
-
-// noEmail returns the error for a grant by email address. Accounts have no email addresses.
-func noEmail(address string) error {
-	return fail("UnresolvableGrantByEmailAddress", "").withText("Email", address)
-}
 
 // parseRequestACL parses the ACL in a request's headers or body. It returns a function that builds
 // the ACL once the resource's owner is known.
@@ -122,18 +19,19 @@ func (c *call) parseRequestACL() (func(owner string) (*bucket.ACL, error), error
 	if err != nil {
 		return nil, err
 	}
-	given, err := c.headerACL(c.bucketOwner())
+	parser := c.aclParser()
+	given, err := parser.parseHeaders(parser.bucketOwner)
 	switch {
 	case err != nil:
 		return nil, err
 	case given != nil && text != "":
 		return nil, fail("UnexpectedContent", "")
 	case given != nil:
-		return c.headerACL, nil
+		return func(owner string) (*bucket.ACL, error) { return c.aclParser().parseHeaders(owner) }, nil
 	case text == "":
 		return nil, fail("MissingSecurityHeader", "Your request was missing a required header").with("MissingHeaderName", "x-amz-acl")
 	}
-	list, err := c.parseACL(text)
+	list, err := parser.parseDocument(text)
 	if err != nil {
 		return nil, err
 	}
@@ -143,106 +41,6 @@ func (c *call) parseRequestACL() (func(owner string) (*bucket.ACL, error), error
 		}
 		return list, nil
 	}, nil
-}
-
-var errACL = fail("MalformedACLError", "")
-
-// parseACL reads the document of an access control list.
-func (c *call) parseACL(text string) (*bucket.ACL, error) {
-	root, err := parseXML(text)
-	if err != nil || root.name != "AccessControlPolicy" {
-		return nil, errACL
-	}
-	list, once := &bucket.ACL{}, onceSet{}
-	var owner, grants *element
-	for i := range root.children {
-		kid := &root.children[i]
-		switch {
-		case !once.first(kid):
-			return nil, errACL
-		case kid.name == "Owner":
-			owner = kid
-		case kid.name == "AccessControlList":
-			grants = kid
-		default:
-			return nil, errACL
-		}
-	}
-	if owner == nil || grants == nil {
-		return nil, errACL
-	}
-	if len(grants.children) > bucket.MaxGrants {
-		return nil, fail("MalformedACLError", "An access control list can have at most 100 grants.")
-	}
-	id, _, err := grantTarget(owner, "ID")
-	if err != nil {
-		return nil, err
-	}
-	if list.Owner, err = c.grantee("CanonicalUser/ID", id); err != nil {
-		return nil, err
-	}
-	for i := range grants.children {
-		g, err := c.parseGrant(&grants.children[i])
-		if err != nil {
-			return nil, err
-		}
-		list.Grants = append(list.Grants, g)
-	}
-	return list, nil
-}
-
-func (c *call) parseGrant(e *element) (g bucket.Grant, err error) {
-	var who *element
-	if e.name != "Grant" || len(e.children) != 2 {
-		return g, errACL
-	}
-	for i := range e.children {
-		switch kid := &e.children[i]; kid.name {
-		case "Grantee":
-			who = kid
-		case "Permission":
-			g.Permission = bucket.PermissionOf(kid.trimmed())
-		}
-	}
-	if who == nil || g.Permission == 0 {
-		return g, errACL
-	}
-	value, kind, err := grantTarget(who, "ID", "URI", "EmailAddress")
-	if err != nil {
-		return g, err
-	}
-	// The child element identifies the grantee. The type attribute, if present, must agree with it.
-	if who.kind != "" && who.kind != map[string]string{"ID": "CanonicalUser", "URI": "Group", "EmailAddress": "AmazonCustomerByEmail"}[kind] {
-		return g, errACL
-	}
-	switch kind {
-	case "ID":
-		g.Account, err = c.grantee("CanonicalUser/ID", value)
-	case "URI":
-		g.Group, err = group("Group/URI", value)
-	default:
-		err = noEmail(value)
-	}
-	return g, err
-}
-
-// grantTarget returns the value and name of the single child of e that has one of the given names.
-// A DisplayName child is ignored.
-func grantTarget(e *element, names ...string) (value, name string, err error) {
-	for i := range e.children {
-		kid := &e.children[i]
-		if kid.name == "DisplayName" {
-			continue
-		}
-		if !slices.Contains(names, kid.name) || name != "" || !kid.leaf() {
-			return "", "", errACL
-		}
-		value, name = kid.trimmed(), kid.name
-	}
-	if name == "" {
-		return "", "", errACL
-	}
-	return value, name, nil
 }
 
 // aclDocument returns the XML response for an ACL.
@@ -408,7 +206,7 @@ func (c *call) newACL() (owner string, stored []byte, err error) {
 		// grant of full control to the writer is then not mistaken for the owner's private ACL.
 		writer = c.auth.Identity.AccountID
 	}
-	list, err := c.headerACL(writer)
+	list, err := c.aclParser().parseHeaders(writer)
 	if err != nil || list == nil || canned == "private" && c.h.minioMode() { // An object without an ACL is private.
 		return c.newOwner(), nil, err
 	}

@@ -76,7 +76,7 @@ func (c *call) parseLogging(doc *element) (*bucket.Logging, error) {
 			l.Prefix = e.text
 		case "TargetGrants":
 			for j := range e.children {
-				g, err := c.parseGrant(&e.children[j])
+				g, err := c.aclParser().parseGrant(&e.children[j])
 				if errors.Is(err, errACL) {
 					err = errXML
 				}

@@ -166,7 +166,7 @@ func (c *call) newBucketAccess() (map[string][]byte, error) {
 	if ownership != bucket.BucketOwnerEnforced {
 		documents[bucket.OwnershipDocument] = ownership.Encode()
 	}
-	list, err := c.headerACL(on.bucket.Owner)
+	list, err := c.aclParser().parseHeaders(on.bucket.Owner)
 	if err != nil || list == nil || list.IsPrivate() {
 		return documents, err
 	}

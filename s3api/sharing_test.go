@@ -609,12 +609,12 @@ func FuzzParseACL(f *testing.F) {
 	f.Add("<AccessControlPolicy/>")
 	f.Fuzz(func(t *testing.T, text string) {
 		c := &call{h: h, auth: &auth.Request{}}
-		list, err := c.parseACL(text)
+		list, err := c.aclParser().parseDocument(text)
 		if err != nil {
 			return
 		}
 		told := string(h.aclDocument(list).body)
-		again, err := c.parseACL(told)
+		again, err := c.aclParser().parseDocument(told)
 		if err != nil || !slices.Equal(list.Grants, again.Grants) || list.Owner != again.Owner {
 			t.Errorf("%q was parsed as %+v, encoded as %s, and parsed again as %+v, %v", text, list, told, again, err)
 		}
