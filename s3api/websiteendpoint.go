@@ -43,46 +43,75 @@ func (h *Handler) serveWebsitePage(c *call) (*response, error) {
 	if c.bucketErr != nil {
 		return nil, c.bucketErr
 	}
-	site, path := c.info.Config.Website(), c.key
+	site := c.info.Config.Website()
 	if site == nil {
 		return nil, c.noWebsite()
 	}
-	if to, rest := site.Route(path, 0); to != nil {
-		return c.redirect(to, rest), nil
+	return websiteRequest{call: c, site: site, path: c.key}.serve()
+}
+
+// websiteRequest resolves one request to a website. It may read several objects: the page, a
+// folder's index document and the error document.
+type websiteRequest struct {
+	call *call
+	site *bucket.Website
+	path string // the requested path; call.key is the key of the object that is being read
+}
+
+// serve returns the requested page, a redirect, or the error document.
+func (w websiteRequest) serve() (*response, error) {
+	if to, rest := w.site.Route(w.path, 0); to != nil {
+		return w.redirect(to, rest), nil
 	}
-	c.query = nil
-	p, err := c.readPage(site.Page(path))
+
+	w.call.query = nil
+	p, err := w.readPage(w.site.Page(w.path))
 	if err == nil {
 		return p, nil
 	}
-	if path != "" && !strings.HasSuffix(path, "/") && c.isFolder(site, path, err) {
-		folder := string(appendURLEncoded(nil, path))
-		if rest, ok := strings.CutPrefix(folder, "/"); ok {
-			// A Location that starts with "//" would be read as a host name.
-			folder = "%2F" + rest
-		}
-		return (&response{status: http.StatusFound}).set("Location", "/"+folder+"/"), nil
+	if w.path != "" && !strings.HasSuffix(w.path, "/") && w.isFolder(err) {
+		return w.redirectToFolder(), nil
 	}
-	f := h.explain(c, err)
+	return w.serveError(w.call.h.explain(w.call, err))
+}
+
+// redirectToFolder returns a redirect to the requested path with a trailing slash.
+func (w websiteRequest) redirectToFolder() *response {
+	folder := string(appendURLEncoded(nil, w.path))
+	if rest, ok := strings.CutPrefix(folder, "/"); ok {
+		// A Location that starts with "//" would be read as a host name.
+		folder = "%2F" + rest
+	}
+	return (&response{status: http.StatusFound}).set("Location", "/"+folder+"/")
+}
+
+// serveError returns the redirect or the error document that the website specifies for f. If there
+// is none, or the document cannot be read, it returns f.
+func (w websiteRequest) serveError(f *failure) (*response, error) {
 	status := f.httpStatus()
 	if status < http.StatusBadRequest {
 		return nil, f
 	}
-	if to, rest := site.Route(path, status); to != nil {
-		return c.redirect(to, rest), nil
+	if to, rest := w.site.Route(w.path, status); to != nil {
+		return w.redirect(to, rest), nil
 	}
-	if site.Error == "" || status >= http.StatusInternalServerError {
+	if w.site.Error == "" || status >= http.StatusInternalServerError {
 		return nil, f
 	}
+
+	c := w.call
 	key := c.key
 	for _, name := range []string{"Range", "If-Range", "If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since"} {
 		// These headers apply to the requested page, not to the error page.
 		c.r.Header.Del(name)
 	}
-	if p, err = c.readPage(site.Error); err != nil {
-		c.errorPageErr, c.key = h.explain(c, err), key
+	p, err := w.readPage(w.site.Error)
+	if err != nil {
+		c.errorPageErr = c.h.explain(c, err)
+		c.key = key
 		return nil, f
 	}
+
 	if p.status == 0 {
 		p.status = status
 	}
@@ -102,7 +131,8 @@ func websiteErrorHeaders(f *failure) []field {
 }
 
 // readPage returns a publicly readable object, or its redirect.
-func (c *call) readPage(key string) (*response, error) {
+func (w websiteRequest) readPage(key string) (*response, error) {
+	c := w.call
 	c.key, c.rec.Key, c.undecided = key, key, nil
 	if err := c.allowBefore("s3:GetObject", target{bucket: &c.info, key: key, readsRecord: true}); err != nil {
 		return nil, err
@@ -128,17 +158,19 @@ func (c *call) readPage(key string) (*response, error) {
 	return p, nil
 }
 
-// isFolder reports whether err means that path was not found, and path is a folder with a publicly
-// readable index document.
-func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
+// isFolder reports whether err means that the path was not found, and the path is a folder with a
+// publicly readable index document.
+func (w websiteRequest) isFolder(err error) bool {
 	var f *failure
 	if !isMissingObject(err) && !(errors.As(err, &f) && f.code == "AccessDenied") {
 		// Without list permission, a missing key is reported as AccessDenied.
 		return false
 	}
+	c := w.call
 	key, undecided := c.key, c.undecided
 	defer func() { c.key, c.undecided = key, undecided }()
-	c.key, c.undecided = path+"/"+site.Index, nil
+	c.key = w.path + "/" + w.site.Index
+	c.undecided = nil
 	if c.allowBefore("s3:GetObject", target{bucket: &c.info, key: c.key, readsRecord: true}) != nil {
 		return false
 	}
@@ -147,7 +179,8 @@ func (c *call) isFolder(site *bucket.Website, path string, err error) bool {
 }
 
 // redirect returns the response for a redirect that Website.Route has selected.
-func (c *call) redirect(to *bucket.Redirect, rest string) *response {
+func (w websiteRequest) redirect(to *bucket.Redirect, rest string) *response {
+	c := w.call
 	host, scheme := cmp.Or(to.Host, c.r.Host), c.scheme()
 	if to.Protocol != "" {
 		scheme = to.Protocol + "://"
