@@ -192,6 +192,11 @@ func (l siteLink) Send(ctx context.Context, t *replicate.Transfer) (note string,
 				_, err = object.NewReplicator(to.store.Store).Update(ctx, b, t.Key, v.VersionID, update)
 			}
 		}
+		isMissing := errors.Is(err, object.ErrNoSuchKey) || errors.Is(err, object.ErrNoSuchVersion)
+		if isMissing && t.AttributesOnly { // As in the real transport, a removed version needs no attributes.
+			l.to.w.count("attributes of a removed version")
+			return nil
+		}
 		return err
 	}, func() {
 		switch p := from.pair; {

@@ -241,7 +241,7 @@ func (r *undoRun) attack() {
 	case n < 3:
 		r.write(true)
 	case n < 4:
-		r.other().write(false) // The simulated link cannot send tags for a version that has expired here.
+		r.other().write(true)
 	case n < 6:
 		r.forgeReplica()
 	case n < 7:
@@ -331,7 +331,7 @@ func (r *undoRun) requireExpiry() {
 	r.verify()
 
 	r.mustSetWindow(0)
-	r.skipTime(3*oneDay + time.Hour)
+	r.skipTime(4*oneDay + 2*time.Hour) // A node that has just started adds up to 25 hours.
 	for _, v := range r.list() {
 		r.must("deleting a version without a window", func(ctx context.Context, s *server) error {
 			_, err := s.store.Delete(ctx, replicatedBucket, v.Key, object.DeleteOptions{VersionID: &v.VersionID})

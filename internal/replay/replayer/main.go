@@ -21,7 +21,7 @@ import (
 )
 
 // simulations lists the simulations that run by default. The test of "cluster" is TestSimCluster.
-const simulations = "server,cluster,contention,replication,disaster,liveness"
+const simulations = "server,cluster,contention,replication,disaster,liveness,undoWindow"
 
 // packages are the directories whose tests can use package replay.
 var packages = []string{"sim", "cmd/ostraka"}
