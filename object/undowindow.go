@@ -35,6 +35,7 @@ const (
 // boundedClock is a LockClock whose time may differ between processes. See lockclock.Clock.Latest.
 type boundedClock interface {
 	Latest(wall time.Time, margin time.Duration) time.Time
+	Earliest() time.Time
 }
 
 // UndoWindows changes and maintains the undo windows of a Store's buckets.
@@ -52,6 +53,17 @@ func (u UndoWindows) periodStart() int64 {
 		latest = lockTime
 	}
 	return lockSeconds(latest.Add(undoMargin))
+}
+
+// periodNow returns the time by which periods end.
+func (u UndoWindows) periodNow() time.Time {
+	now := retentionClock{u.s}.Now()
+	if locks, ok := u.s.c.Locks.(boundedClock); ok {
+		if earliest := locks.Earliest(); earliest.Before(now) {
+			return earliest
+		}
+	}
+	return now
 }
 
 // cover makes lock time run for another undoCover. If lock time has stopped and no window has
@@ -152,7 +164,7 @@ func (u UndoWindows) Maintain(ctx context.Context) error {
 }
 
 func (u UndoWindows) advanced(w bucket.UndoWindow) bucket.UndoWindow {
-	return w.Advance(retentionClock{u.s}.Now().Unix(), u.periodStart())
+	return w.Advance(u.periodNow().Unix(), u.periodStart())
 }
 
 // advance starts the window of b, which must be fenced, or applies its pending change if it is due.
@@ -204,7 +216,7 @@ func (r *roundState) checkUndoWindow(v *metadata.Version) error {
 		since = r.windows.periodStart()
 	}
 	until := time.Unix(w.ProtectsUntil(since), 0).UTC()
-	now := r.locks.Now()
+	now := r.windows.periodNow()
 	if !until.After(now) {
 		return nil
 	}

@@ -44,6 +44,8 @@ const (
 
 	writeEvery    = time.Hour   // interval for saving lock time while any object is retained
 	checkInterval = time.Minute // interval for checking whether a save is due
+	// idleDelay is how much longer a save waits while the drives should stay asleep.
+	idleDelay = 24 * time.Hour
 	// coverMargin is the margin that Cover adds to a retention date. With this margin, a bucket's
 	// default retention causes only one write of the document per day.
 	coverMargin = 24 * time.Hour
@@ -74,6 +76,11 @@ type Clock struct {
 	// keepsRunning reports whether lock time must not restart, even after the covered date.
 	keepsRunning func() bool
 	hasLeader    func() bool
+	hasPeers     func() bool // reports whether other processes share the control plane
+
+	// Only Run uses these two fields. See followReadings.
+	isGateway   bool
+	oldRevision uint64
 
 	mu       sync.Mutex // guards the fields below
 	revision uint64     // revision of the last document read
@@ -83,6 +90,9 @@ type Clock struct {
 	// k.known.time.
 	at              time.Duration
 	latestUncovered time.Time // latest retention date reported to Uncovered
+	// syncedAt is the monotonic time from which no peer's lock time is more than syncMargin ahead.
+	// It is never until synchronize has succeeded.
+	syncedAt time.Duration
 }
 
 // documents is a narrower form of Control that is easier to fake in the model test.
@@ -122,14 +132,16 @@ func New(c Control, log *slog.Logger) *Clock {
 		k.hasLeader = led.HasLeader
 	}
 	k.keepsRunning = func() bool { return hasStartedUndoWindow(c.State()) }
+	k.hasPeers = func() bool { return len(c.State().Nodes()) > 1 }
 	return k
 }
 
 func newClock(c documents, wall func() time.Time, passed func() time.Duration) *Clock {
-	k := &Clock{c: c, log: slog.New(slog.DiscardHandler), passed: passed}
+	k := &Clock{c: c, log: slog.New(slog.DiscardHandler), passed: passed, syncedAt: never}
 	k.wall = func(context.Context) (time.Time, error) { return wall(), nil }
 	k.keepsRunning = func() bool { return false }
 	k.hasLeader = func() bool { return true }
+	k.hasPeers = func() bool { return false }
 	k.Now()
 	return k
 }
@@ -202,7 +214,9 @@ func (k *Clock) Cover(ctx context.Context, until time.Time) error {
 		}
 	}
 	wall, disputed := k.wall(ctx)
-	return errs.Wrap(op, k.change(ctx, func(r reading, now int64) (*reading, error) {
+	var restarted bool
+	err := k.change(ctx, func(r reading, now int64) (*reading, error) {
+		restarted = false
 		switch {
 		case until.UnixMilli() <= r.covered:
 			return nil, nil
@@ -214,10 +228,15 @@ func (k *Clock) Cover(ctx context.Context, until time.Time) error {
 		default:
 			// No object is retained, so a wall clock that is set ahead cannot end a lock early.
 			r.time = max(now, wall.UnixMilli())
+			restarted = true
 		}
 		r.covered = until.Add(coverMargin).UnixMilli()
 		return &r, nil
-	}))
+	})
+	if err == nil && restarted { // Every peer starts from this reading.
+		k.setSyncedAt(k.passed())
+	}
+	return errs.Wrap(op, err)
 }
 
 // change updates the document with the result of f, unless that is nil. f receives the current
@@ -274,7 +293,7 @@ func (k *Clock) Run(ctx context.Context) {
 		case <-t.C:
 			every := writeEvery
 			if k.Idle != nil && k.Idle(k.c.read().Revision) {
-				every += 24 * time.Hour
+				every += idleDelay
 			}
 			k.tick(ctx, every)
 		case <-ctx.Done():
@@ -286,9 +305,10 @@ func (k *Clock) Run(ctx context.Context) {
 	}
 }
 
-// tick calls Cover for the date reported to Uncovered, if any. On the leader, it then saves lock
-// time in three cases: lock time has advanced by at least the given interval since the last save,
-// the last retention period has ended since the last save, or the document has lost a set-back.
+// tick calls Cover for the date reported to Uncovered, if any, and synchronizes with the peers. On
+// the leader, it then saves lock time in three cases: lock time has advanced by at least the given
+// interval since the last save, the last retention period has ended since the last save, or the
+// document has lost a set-back.
 func (k *Clock) tick(ctx context.Context, every time.Duration) {
 	k.mu.Lock()
 	latestUncovered := k.latestUncovered
@@ -297,6 +317,9 @@ func (k *Clock) tick(ctx context.Context, every time.Duration) {
 	var err error
 	if !latestUncovered.IsZero() {
 		err = k.Cover(ctx, latestUncovered)
+	}
+	if err == nil {
+		err = k.synchronize(ctx)
 	}
 	if err == nil && k.c.leads() {
 		err = k.change(ctx, func(r reading, now int64) (*reading, error) {

@@ -1,15 +1,40 @@
 package lockclock
 
 import (
+	"context"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/wallclock"
 )
 
 // This file serves the undo windows of buckets, whose periods start without a call to Cover.
+//
+// A period must not start before the lock time of any process. A process that has just started is
+// behind its peers by the age of the saved reading, and a slow wall clock does not reveal that. It
+// therefore assumes the greatest age, and saves its own lock time. Any peer that is ahead of a new
+// reading replaces it, so all processes reach the latest lock time within a few checks.
+//
+// A gateway may not save lock time. It waits for a new reading instead, and if it is ahead of that
+// reading, its lead does not count toward the end of a period (see Earliest).
+
+const (
+	// maxReadingAge is the longest time between two saves of lock time.
+	maxReadingAge = writeEvery + idleDelay + checkInterval
+	// syncTolerance is how far a process can be ahead of a new reading without replacing it. It exceeds
+	// the delay with which a process notices the reading.
+	syncTolerance = 2 * checkInterval
+	// syncMargin is how far a synchronized process can be behind a peer.
+	syncMargin = syncTolerance + checkInterval
+	// syncWait is how long a process waits for the peers to replace its reading.
+	syncWait = 3 * checkInterval
+
+	never = time.Duration(math.MaxInt64)
+)
 
 // hasStartedUndoWindow reports whether any bucket counts periods in lock time.
 func hasStartedUndoWindow(s *cluster.State) bool {
@@ -26,15 +51,93 @@ type leaderControl interface {
 //
 // A correct wall clock makes up for that. If the process has no leader, its reading may be days
 // old. If the wall clock is behind even that reading, it is no help. In both cases the result is
-// the covered date, unless a retention has put that more than the given margin ahead.
+// the covered date, unless a retention has put that more than the given margin ahead. Otherwise,
+// the result allows for the peers' lead.
 func (k *Clock) Latest(wall time.Time, margin time.Duration) time.Time {
 	hasLeader := k.hasLeader()
+	hasPeers := k.hasPeers()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.now()
-	latest := k.known.time + (k.passed() - k.at).Milliseconds()
-	if !hasLeader || wall.Add(wallclock.Tolerance).UnixMilli() < latest {
-		latest = max(latest, min(k.known.covered, latest+(margin+coverMargin).Milliseconds()))
+	own := k.known.time + (k.passed() - k.at).Milliseconds()
+
+	var lead time.Duration
+	switch {
+	case !hasLeader || wall.Add(wallclock.Tolerance).UnixMilli() < own:
+		lead = margin + coverMargin
+	case hasPeers && k.passed() < k.syncedAt:
+		lead = maxReadingAge
+	case hasPeers:
+		lead = syncMargin
 	}
+	latest := max(own, min(k.known.covered, own+lead.Milliseconds()))
 	return time.UnixMilli(max(latest, wall.UnixMilli())).UTC()
+}
+
+// Earliest returns Now without this process's lead over the saved reading, which its peers may not
+// share.
+func (k *Clock) Earliest() time.Time {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	now := k.now()
+	lead := max(k.known.time-k.written.time, 0)
+	return time.UnixMilli(now - lead).UTC()
+}
+
+// synchronize saves lock time if this process has not done so since it started or had no leader, or
+// if the saved reading is behind. It writes only while a bucket has an undo window.
+func (k *Clock) synchronize(ctx context.Context) error {
+	k.Now() // A reading that is noticed late looks older than it is.
+	if !k.hasLeader() {
+		k.setSyncedAt(never)
+		k.oldRevision = 0
+		return nil
+	}
+	if !k.hasPeers() || !k.keepsRunning() {
+		return nil
+	}
+	if k.isGateway {
+		return k.followReadings(ctx)
+	}
+
+	var isFirst bool
+	err := k.change(ctx, func(r reading, now int64) (*reading, error) {
+		isFirst = k.syncedAt == never
+		if !isFirst && r.time-k.written.time <= syncTolerance.Milliseconds() {
+			return nil, nil
+		}
+		r.time = now
+		return &r, nil
+	})
+	if errs.Is(err, errs.Denied) {
+		k.isGateway = true
+		return k.followReadings(ctx)
+	}
+	if err == nil && isFirst {
+		k.setSyncedAt(k.passed() + syncWait)
+	}
+	return err
+}
+
+// followReadings synchronizes a gateway. It records the latest revision, because any later one is a
+// new reading.
+func (k *Clock) followReadings(ctx context.Context) error {
+	if k.oldRevision == 0 {
+		if err := k.c.refresh(ctx); err != nil {
+			return err
+		}
+		k.oldRevision = k.c.read().Revision
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.syncedAt == never && k.revision > k.oldRevision {
+		k.syncedAt = k.passed() + syncWait
+	}
+	return nil
+}
+
+func (k *Clock) setSyncedAt(at time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.syncedAt = at
 }

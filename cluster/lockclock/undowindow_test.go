@@ -1,8 +1,12 @@
 package lockclock
 
 import (
+	"context"
 	"testing"
 	"time"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 const week = 7 * 24 * time.Hour
@@ -76,5 +80,113 @@ func TestLatestIgnoresLongRetentions(t *testing.T) {
 	leader.clock.hasLeader = func() bool { return false }
 	if got, want := leader.clock.Latest(begin, week), begin.Add(week+coverMargin); !got.Equal(want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+// joinPeers makes p one of several processes, and gives a bucket an undo window.
+func (p *process) joinPeers() {
+	p.clock.hasPeers = func() bool { return true }
+	p.clock.keepsRunning = func() bool { return true }
+}
+
+func TestLatestAfterARestartWithASlowWallClock(t *testing.T) {
+	for _, restartsLeader := range []bool{false, true} {
+		for _, age := range []time.Duration{0, writeEvery, writeEvery + idleDelay} {
+			w, peer, restarted := coveredForAWeek(t)
+			if restartsLeader {
+				peer, restarted = restarted, peer
+			}
+			w.now += age
+			restarted.start()
+			restarted.joinPeers()
+			peer.joinPeers()
+
+			// The wall clock shows the time of the saved reading, so the two seem to confirm each other.
+			for minute := range 10 {
+				lead := restarted.clock.Latest(begin.Add(w.now-age), week).Sub(peer.clock.Now())
+				if lead < 0 {
+					t.Fatalf("leader %v, reading %v old: after %d minutes, the bound is %v behind", restartsLeader, age, minute, -lead)
+				}
+				w.now += checkInterval
+				for _, p := range []*process{peer, restarted} {
+					p.heard = len(w.docs)
+					p.clock.tick(t.Context(), writeEvery+idleDelay+time.Hour)
+				}
+			}
+			lead := restarted.clock.Latest(begin.Add(w.now), week).Sub(peer.clock.Now())
+			if lead > syncMargin {
+				t.Errorf("leader %v, reading %v old: the bound stays %v ahead, want at most %v", restartsLeader, age, lead, syncMargin)
+			}
+			if len(w.docs) > 4 {
+				t.Errorf("leader %v, reading %v old: got %d writes, want at most 4", restartsLeader, age, len(w.docs))
+			}
+		}
+	}
+}
+
+func TestLockTimeIsSynchronizedOnlyForAnUndoWindow(t *testing.T) {
+	w, _, follower := coveredForAWeek(t)
+	follower.clock.hasPeers = func() bool { return true }
+	follower.clock.tick(t.Context(), writeEvery)
+	if len(w.docs) != 1 {
+		t.Errorf("got %d writes, want only the one that started lock time", len(w.docs))
+	}
+}
+
+// gatewayReader may not write the document.
+type gatewayReader struct{ reader }
+
+func (gatewayReader) write(context.Context, cluster.Document) (cluster.Document, error) {
+	return cluster.Document{}, errs.E("write", errs.Denied, "a gateway is not allowed to request this change")
+}
+
+func (p *process) becomeGateway() {
+	p.joinPeers()
+	p.clock.c = gatewayReader{reader{p}}
+}
+
+// tickFor runs the periodic checks of the processes for a time.
+func (w *world) tickFor(ctx context.Context, d time.Duration, processes ...*process) {
+	for range d / checkInterval {
+		w.now += checkInterval
+		for _, p := range processes {
+			p.heard = len(w.docs)
+			p.clock.tick(ctx, writeEvery)
+		}
+	}
+}
+
+func TestRestartedGatewayWaitsForANewReading(t *testing.T) {
+	w, leader, gateway := coveredForAWeek(t)
+	const age = 40 * time.Minute
+	w.tickFor(t.Context(), age, leader)
+	gateway.start()
+	gateway.becomeGateway()
+
+	var lead time.Duration
+	for minute := range 30 {
+		lead = gateway.clock.Latest(begin.Add(w.now-age), week).Sub(leader.clock.Now())
+		if lead < 0 {
+			t.Fatalf("after %d minutes, the bound is %v behind", minute, -lead)
+		}
+		w.tickFor(t.Context(), checkInterval, leader, gateway)
+	}
+	if lead > syncMargin {
+		t.Errorf("the bound stays %v ahead, want at most %v", lead, syncMargin)
+	}
+}
+
+func TestGatewayThatOutlivesTheNodesEndsNoPeriodEarly(t *testing.T) {
+	w, leader, gateway := coveredForAWeek(t)
+	gateway.becomeGateway()
+	const age = 40 * time.Minute
+	w.tickFor(t.Context(), age, leader, gateway)
+	leader.start()
+	leader.joinPeers()
+	w.tickFor(t.Context(), 10*time.Minute, leader, gateway)
+
+	start := leader.clock.Latest(begin.Add(w.now-age), week)
+	if now := gateway.clock.Earliest(); now.After(start) {
+		t.Errorf("the gateway's time is %v after the start of a new period", now.Sub(start))
 	}
 }
