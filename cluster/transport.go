@@ -54,10 +54,12 @@ func newTransport(id raft.ServerID, dial dialer, localTransport func(raft.Server
 	return t
 }
 
+// pass forwards requests to the server until the transport is cut.
 func (t *transport) pass(from <-chan raft.RPC) {
 	for {
 		select {
 		case rpc := <-from:
+			rpc.Command = t.admitCandidate(rpc.Command)
 			select {
 			case t.rpcs <- rpc:
 			case <-t.ended: // The sender times out, as for a lost message.
@@ -149,7 +151,9 @@ func (t *transport) heartbeat(to *transport, args *raft.AppendEntriesRequest, re
 // drive takes longer than the in-memory transport's timeout. A request to a local server is
 // therefore retried, and the server repeats its response.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	to, end := t.to(target), time.Now().Add(raftTimeout)
+	args = admitAtLocalServer(t, target, args)
+	to := t.to(target)
+	end := time.Now().Add(raftTimeout)
 	for {
 		begun := time.Now()
 		err := to.RequestVote(id, target, args, resp)
@@ -162,6 +166,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote sends a pre-vote request.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	args = admitAtLocalServer(t, target, args)
 	return t.to(target).RequestPreVote(id, target, args, resp)
 }
 
