@@ -476,6 +476,9 @@ func (l *liveness) follow(diagnosis doctor.Diagnosis) bool {
 		return l.followFirst(diagnosis)
 	}
 	namesCulprit := func(f doctor.Finding) bool {
+		if f.Code == doctor.NodeUnreachable && l.isDrained(culprit) {
+			return strings.Contains(strings.ToLower(f.Summary), "node "+culprit.name)
+		}
 		return slices.ContainsFunc(l.disksOf(culprit), func(d *simDisk) bool { return slices.Contains(f.Drives, d.num) })
 	}
 	if !slices.ContainsFunc(diagnosis.Findings, namesCulprit) {
@@ -485,4 +488,11 @@ func (l *liveness) follow(diagnosis doctor.Diagnosis) bool {
 	l.powerOff(culprit)
 	time.Sleep(2 * consultWait)
 	return true
+}
+
+// isDrained reports whether no partition uses a drive of the machine any longer. Findings can then
+// name the node, but none of its drives.
+func (l *liveness) isDrained(m *simMachine) bool {
+	layout := l.readLayout()
+	return !slices.ContainsFunc(l.disksOf(m), func(d *simDisk) bool { return len(layout.PartitionsOf(d.num)) > 0 })
 }
