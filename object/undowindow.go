@@ -57,7 +57,7 @@ func (u UndoWindows) periodStart() int64 {
 
 // periodNow returns the time by which periods end.
 func (u UndoWindows) periodNow() time.Time {
-	now := retentionClock{u.s}.Now()
+	now := retentionClock(u).Now()
 	if locks, ok := u.s.c.Locks.(boundedClock); ok {
 		if earliest := locks.Earliest(); earliest.Before(now) {
 			return earliest
