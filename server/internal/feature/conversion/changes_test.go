@@ -158,7 +158,9 @@ func TestARunningMinIOIsWatchedForAnHour(t *testing.T) {
 		}()
 		<-time.After(watchPause + time.Second)
 		synctest.Wait()
+		c.mu.Lock()
 		first := c.record.Seen.Changes
+		c.mu.Unlock()
 		addKey(t, c.dirs[0], "late")
 		<-done
 		if took := time.Since(started); first == 0 || c.record.Seen.Changes != first+1 || took != 3*watchPause || warningOf(c) == "" {
