@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/bytesize"
@@ -130,7 +131,7 @@ func (h *Handler) healStatus() *HealStatus {
 	out := &HealStatus{State: s.State, Why: s.Why, Verified: optionalTime(s.Verified), VerifiedRegisters: s.VerifiedRegisters,
 		VerifiedShards: s.VerifiedShards, VerifiedBytes: s.VerifiedBytes, VerifiedFrom: optionalTime(s.VerifiedFrom), WrittenSince: s.Since,
 		ReadFrom: optionalTime(s.Read), Backlog: s.Backlog, MoreBacklog: s.MoreBacklog, Blocked: s.Blocked, Active: s.Active,
-		Failures: s.Failed, LastError: s.LastErr, Jobs: []Job{}, Paused: s.Settings.Paused, Rate: s.Settings.Rate,
+		Failures: s.Failed, LastError: singleLine(s.LastErr), Jobs: []Job{}, Paused: s.Settings.Paused, Rate: s.Settings.Rate,
 		Lost: []LostData{}}
 	var lost []metadata.Address
 	lost, out.MoreLost = h.Healer.Lost()
@@ -146,7 +147,7 @@ func (h *Handler) healStatus() *HealStatus {
 	for _, j := range s.Jobs {
 		job := Job{Kind: j.Kind, Drive: j.Drive, Path: at[j.Drive], State: j.State, Phase: j.Phase, Begun: optionalTime(j.Begun), Ended: optionalTime(j.Ended),
 			Done: j.Done, Total: j.Total, Shards: j.Shards, Bytes: j.Bytes, BytesPerSecond: finite(j.BytesPerSecond),
-			RecordsPerSecond: finite(j.RegistersPerSecond), Bad: j.Bad, Repaired: j.Repaired, Lost: j.Lost, LastError: j.LastErr,
+			RecordsPerSecond: finite(j.RegistersPerSecond), Bad: j.Bad, Repaired: j.Repaired, Lost: j.Lost, LastError: singleLine(j.LastErr),
 			Moves: j.Moves, MovesDone: j.MovesDone, Swaps: j.Swaps, Pause: j.Pause.Seconds(), LongestPause: j.LongestPause.Seconds()}
 		if j.Remaining > 0 {
 			sec := j.Remaining.Seconds()
@@ -156,6 +157,10 @@ func (h *Handler) healStatus() *HealStatus {
 	}
 	return out
 }
+
+// singleLine separates the messages of joined errors with semicolons. The CLI shows a line break in
+// a value as an escape sequence.
+func singleLine(message string) string { return strings.ReplaceAll(message, "\n", "; ") }
 
 // bucketName returns the name of the bucket with an ID, or "" if there is none.
 func (h *Handler) bucketName(id uint64) string {

@@ -161,7 +161,7 @@ func (h *Handler) warnings(after Redundancy) (list []string) {
 	// A membership change needs enough online drives to recover every earlier decision.
 	if need := max(after.Members-after.WritesNeed+1, after.WritesNeed-1); after.Here < need {
 		list = append(list,
-			fmt.Sprintf("the replacement cannot proceed until each partition has %d drives online, not counting the drive being replaced", need))
+			fmt.Sprintf("some partitions cannot be rebuilt yet: each needs %d drives online, not counting the drive being replaced", need))
 	}
 	if h.Healer.Status().Settings.Paused {
 		list = append(list, "healing is paused: the drive will not be rebuilt until you resume healing")
