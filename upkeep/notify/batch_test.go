@@ -63,12 +63,13 @@ func brokerNotifier(w *upkeeptest.World, brokers fakeBrokers) *notify.Notifier {
 	return notify.New(notifier(w, nil).Env, w.Store.Store, brokers, func() bool { return true })
 }
 
-// deliverAll runs enough steps to walk all drives and to outlast several backoffs.
+// deliverAll runs enough steps to walk all drives and to outlast several backoffs. After each step,
+// it waits for the drives. A drive that lagged by a whole walk would cause a second delivery.
 func deliverAll(t *testing.T, w *upkeeptest.World, n *notify.Notifier) {
 	w.Heal() // Repair the drive that the notifier reads, in case it missed a write.
 	for range 100 {
 		n.Step(t.Context())
-		w.Clock.Pass(10 * time.Second)
+		w.Pass(10 * time.Second)
 	}
 }
 
@@ -89,7 +90,7 @@ func TestBrokerReceivesEventsOfEachKeyInOrder(t *testing.T) {
 		}
 		w.Settle()
 		n.Step(t.Context())
-		w.Clock.Pass(time.Second)
+		w.Pass(time.Second)
 	}
 	deliverAll(t, w, n)
 	b.fails = nil
