@@ -6,15 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// This file lets a Raft server vote for a candidate that it does not know as a voter.
+// This file lets a Raft server vote for a candidate that is not a voter in its latest configuration.
 //
 // The raft library rejects such a candidate. If a voter has missed a change of the voters and the
 // leader then fails, that rule can block every election although a majority is running: the voter
 // rejects the new voter, and the other servers reject it, because its log is older.
 //
-// Raft does not need the rule for safety (Ongaro, "Consensus: Bridging Theory and Practice", section
-// 4.1). A removed server still cannot disrupt the others, because its older log fails the pre-vote.
-// A server of another generation cannot reach this one, because a recovery gives all voters new IDs.
+// Raft does not need the rule for safety (Ongaro, "Consensus: Bridging Theory and Practice",
+// section 4.1). A server that has missed its own removal cannot win a pre-vote, because its log is
+// older. TimeoutNow skips the pre-vote, so if it reaches a removed server, it can cost one extra
+// election. A server of another generation cannot reach this one: requests are routed by the
+// receiver's ID, and a recovery gives all voters new IDs.
 
 // admitCandidate returns the command that the transport's server must receive instead of the given
 // one. The library uses the ID in a vote request only for the rule above, and records the vote under
