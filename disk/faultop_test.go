@@ -359,10 +359,13 @@ func (m *opImage) try(t *testing.T, rng *rand.Rand, r *opRequest, cause opCause,
 	}
 	mem := base.CrashClone(vfs.CrashCloneCfg{})
 	fs := &opFS{FS: mem, cause: cause, at: i}
+	clock := newClock()
 	var d *Drive
 	if !r.drive {
+		options := testOptions()
+		options.Now = clock.Now
 		var err error
-		if d, err = Open(bg, fs, "d", testOptions()); err != nil {
+		if d, err = Open(bg, fs, "d", options); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -380,6 +383,7 @@ func (m *opImage) try(t *testing.T, rng *rand.Rand, r *opRequest, cause opCause,
 	case hit == nil && i >= 0:
 		where = fmt.Sprintf("without an operation %d", i) // The amount of background work varies.
 	case d != nil && hit != nil:
+		clock.Add(minReadDelay) // After a failed read, the drive waits before it reads the file again.
 		m.checkLive(t, where, d, r, cause, hit)
 	}
 	var percent int
