@@ -89,7 +89,11 @@ func TestPlansMakePartitionsWider(t *testing.T) {
 				usable = min(usable, d.Capacity/uint64(places[d.Num]))
 			}
 		}
-		if limit := usableBound(g.Drives, int(l.Partitions()), wide.N(), wantNode, wantZone); float64(usable) < 0.95*float64(limit) && l.Partitions() >= 64 {
+		// The plan may give up capacity for lower caps. Rounding to whole members costs more if
+		// there are few partitions, so the two losses are checked separately.
+		checkCaps(t, seed, g.Drives, wide.N(), int(wide.Parity), p.NodeCap, p.ZoneCap)
+		limit := usableWithinLimits(g.Drives, int(l.Partitions()), wide.N(), int(wide.Parity))
+		if float64(usable) < 0.95*float64(limit) && l.Partitions() >= 64 {
 			t.Errorf("%s: %d bytes per member are usable, want 95%% of the maximum flow of %d: %v", name, usable, limit, p.Reasons)
 		}
 		if again := mustPlan(t, next, goalOf(next)); len(again.Moves) > 0 || again.Profiles != (Profiles{}) {
