@@ -8,7 +8,7 @@ import (
 )
 
 // A voter is offline while another one moves to a fourth drive. When it returns, the leader has
-// failed. It must vote for the fourth drive, which is not a voter in its own configuration.
+// failed. It must vote for the fourth drive, although its configuration has no such voter.
 func TestVoterThatMissedAChangeOfVotersElectsTheNewVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, list := singleDriveNodes(t, 4)
