@@ -17,10 +17,10 @@ func recoverCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "recover",
 		Short: "Recover the control plane after losing a majority of its voters",
 		Long: `Configuration changes, such as replacing a drive, need a majority of the control plane's Raft
-voters. There are up to three voters, each with a copy of the configuration on a different
-drive. If a majority of the voters is permanently lost, this command creates new voters on the
-online drives, from the latest known configuration. Objects are not changed and remain
-available. The command is rejected while a majority of the voters is online.
+voters. There are up to three voters, or five if at least five nodes have drives. Each has a copy
+of the configuration on a different drive. If a majority of the voters is permanently lost, this
+command creates new voters on the online drives, from the latest known configuration. Objects are
+not changed and remain available. The command is rejected while a majority of the voters is online.
 
 Offline drives that return later receive the recovered configuration.
 
