@@ -25,7 +25,7 @@ for (const [i, zone] of ['north', 'north', 'east', 'east', 'west'].entries()) {
   const n = i + 1
   const drives = [1, 2, 3].map((d) => join(dir, `node${n}`, 'd' + d))
   drives.forEach((d) => mkdirSync(d, { recursive: true }))
-  const args = [n === 1 ? 'server' : 'node', '--address', address(n) + ':9000', '--node-address', address(n) + ':7000', '--name', 'node' + n, '--zone', zone, '--cluster-secret-file', join(dir, 'secret')]
+  const args = ['server', '--address', address(n) + ':9000', '--node-address', address(n) + ':7000', '--name', 'node' + n, '--zone', zone, '--cluster-secret-file', join(dir, 'secret')]
   args.push(...(n === 1 ? ['--expect', '5', '--profile', '4+2'] : ['--join', address(1) + ':7000']), ...drives)
   children.push(spawn(binary, args, { env, stdio: 'ignore' }))
   await sleep(n === 1 ? 3000 : 300)
@@ -100,6 +100,7 @@ await signIn(page)
 await page.getByRole('link', { name: 'Cluster', exact: true }).click()
 await page.getByText('Requests per second').waitFor()
 await page.getByText(/^Verified [\d,]+ metadata records$/).waitFor({ timeout: 120_000 })
+await page.getByText('Safe to stop', { exact: true }).nth(4).waitFor({ timeout: 120_000 })
 await sleep(1500)
 mkdirSync(out, { recursive: true })
 const shot = (name) => page.screenshot({ path: join(out, name + '.png') })
