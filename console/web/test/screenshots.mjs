@@ -1,5 +1,6 @@
 // Takes the pictures of the README: node screenshots.mjs path/to/ostraka directory. It fills a cluster of five nodes on addresses of the loopback
 // interface, and gives it some minutes of traffic, so that the charts have something to show.
+// The pictures show the usage of the temporary directory's file system. If that is nearly full, set TMPDIR to another one, such as /dev/shm.
 import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
