@@ -774,6 +774,11 @@ func (o *session) httpPut(v *value, cond *object.Conditions) string {
 func (o *session) httpGet() {
 	o.begin()
 	code, answer := o.http(http.MethodGet, name(o.bucket, o.key), nil, nil)
+	if o.w.mayLoseObjects() && reportsLoss(code, answer) {
+		o.recordLostRead()
+		o.end(input{op: "get"}, "unknown", 0)
+		return
+	}
 	res, id := o.status(code, http.StatusOK), uint32(0)
 	if res == "404" {
 		res = "ok"

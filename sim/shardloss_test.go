@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,6 +47,16 @@ func (d *simDrive) durableCopy() *vfs.MemFS {
 	return image
 }
 
+// recordOwner records the key that a shard belongs to.
+func (w *world) recordOwner(r *disk.ShardRow) {
+	if w.owners == nil {
+		w.owners = map[erasure.DataID]string{}
+	}
+	if len(r.Address.Key) > 0 {
+		w.owners[r.ID.Data] = string(r.Address.Key)
+	}
+}
+
 // storedChunks returns the chunks of which a disk would have a shard after a power cut. Unlike
 // durableShards, it also works for a retired drive, which disk.Open rejects.
 func (w *world) storedChunks(d *simDrive) (chunks []chunkID) {
@@ -59,12 +71,14 @@ func (w *world) storedChunks(d *simDrive) (chunks []chunkID) {
 	}
 	for first := range disk.ShardDirs {
 		for _, id := range must(drive.Shards(byte(first))) {
-			if must(drive.ShardRow(id.Data, id.Chunk)) != nil {
+			if r := must(drive.ShardRow(id.Data, id.Chunk)); r != nil {
+				w.recordOwner(r)
 				chunks = append(chunks, chunkID{id.Data, id.Chunk})
 			}
 		}
 	}
 	must(0, drive.EachInlineShard(erasure.DataID{}, func(r *disk.ShardRow) bool {
+		w.recordOwner(r)
 		chunks = append(chunks, chunkID{r.ID.Data, r.ID.Chunk})
 		return true
 	}))
@@ -87,6 +101,7 @@ func (w *world) durableShards(d *simDrive) map[chunkID]bool {
 		rows := must(drive.ShardRows(ctx, last.Data, last.Chunk, 500))
 		for _, r := range rows {
 			last = r.ID
+			w.recordOwner(&r)
 			err := drive.VerifyShard(ctx, erasure.Chunk{Data: last.Data, Index: last.Chunk}, int(last.Index), nil)
 			shards[chunkID{last.Data, last.Chunk}] = err == nil
 		}
@@ -177,6 +192,45 @@ func (w *world) prepareRetirement(d *simDrive) (record func()) {
 			counts[chunk] = max(counts[chunk], n)
 		}
 		w.recordRemaining(w.storedChunks(d), counts)
+	}
+}
+
+// A lostRead is a GET whose response said that the object is lost.
+type lostRead struct {
+	bucket, key string
+	needed      int // the number of data shards at that time
+}
+
+// reportsLoss reports whether a response is the error for an object that has too few shards.
+func reportsLoss(code int, answer *httptest.ResponseRecorder) bool {
+	return code == http.StatusInternalServerError && strings.Contains(answer.Body.String(), "too many of its shards are lost")
+}
+
+// recordLostRead records that the store has reported the session's key as lost.
+func (o *session) recordLostRead() {
+	read := lostRead{bucket: o.bucket, key: o.key, needed: int(o.s.control.Layout().Profile().Data)}
+	o.w.mu.Lock()
+	defer o.w.mu.Unlock()
+	o.w.lostReads = append(o.w.lostReads, read)
+}
+
+// checkLostReads checks that a fault is to blame for each GET that reported a loss. It runs after the
+// clients have stopped, because a client can notice a loss before the fault has recorded it.
+func (w *world) checkLostReads() {
+	w.mu.Lock()
+	reads := slices.Clone(w.lostReads)
+	w.mu.Unlock()
+	for _, read := range reads {
+		explained := false
+		for chunk, left := range w.remaining {
+			if w.owners[chunk.data] == read.key && left < read.needed {
+				explained = true
+			}
+		}
+		if !explained {
+			w.failf("a GET reported %s/%s as lost, but no fault left fewer than %d of its shards", read.bucket, read.key, read.needed)
+		}
+		w.count("lost object read")
 	}
 }
 
@@ -402,6 +456,47 @@ func TestReplacingAWorkingDriveMayLoseObjectsWithoutASpareShard(t *testing.T) {
 		w.checkSurvivors(&client{w: w, rng: w.rng})
 		if len(w.problems) > 0 || w.faults["object lost"] != 1 {
 			t.Errorf("got the problems %q and %d lost objects, want none and 1", w.problems, w.faults["object lost"])
+		}
+	})
+	if left != "" {
+		t.Error(left)
+	}
+}
+
+func TestAGetMayReportALossOnlyIfAFaultCausedIt(t *testing.T) {
+	left := bubble(t, func() {
+		const seed = 1
+		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1, Parity: 1}, 2, false)
+		w.cache, w.raft = -1, false
+		defer w.bury()
+		defer w.shutDown()
+		if !w.boot() {
+			t.Fatal(w.problems)
+		}
+		ctx, s := context.Background(), w.cur.store
+		must(s.CreateBucket(ctx, plainBucket, object.CreateBucketOptions{Owner: rootAccount}))
+		put := func(key string) {
+			v := w.values.single(chunkSize/2, 0)
+			must(s.Put(ctx, plainBucket, key, bytes.NewReader(v.body), object.PutOptions{Size: int64(len(v.body)), Owner: rootAccount}))
+			sleep(time.Minute)
+		}
+		put("redundant")
+		w.drives[1].low.Store(true)
+		sleep(time.Minute)
+		put("exposed")
+		wrecked := shardFiles(w.drives[0])
+		wreck(t, w.drives[0])
+		w.recordLoss(wrecked, nil)
+		wreck(t, w.drives[1]) // No fault records this damage, as if a bug in the store had caused it.
+		c := &client{w: w, rng: w.rng}
+		w.session(c, plainBucket, "exposed").httpGet()
+		w.session(c, plainBucket, "redundant").httpGet()
+		w.checkLostReads()
+		if n := w.faults["lost object read"]; n != 2 {
+			t.Errorf("%d GETs reported a loss, want 2", n)
+		}
+		if len(w.problems) != 1 || !strings.Contains(w.problems[0], "a GET reported plain/redundant as lost") {
+			t.Errorf("got the problems %q, want only the loss of the redundant object", w.problems)
 		}
 	})
 	if left != "" {

@@ -143,6 +143,7 @@ func play(t *testing.T, seed uint64, o options) (w *world, virtual time.Duration
 			w.enableFeatures()
 			w.run(o)
 		}
+		w.checkLostReads()
 		w.bury()
 		virtual = time.Since(w.began)
 	})

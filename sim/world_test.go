@@ -50,6 +50,9 @@ type world struct {
 	// remaining holds, for each chunk that a fault has taken a shard from, the lowest number of intact
 	// shards that a fault has left. It is used only if m = 1, and only by the main goroutine.
 	remaining map[chunkID]int
+	// owners holds the key of each object data that was on a disk during such a fault. It is also used
+	// only by the main goroutine.
+	owners map[erasure.DataID]string
 
 	features *features // nil in most runs; see enableFeatures
 	site     *site     // nil unless the run replicates between two stores
@@ -65,6 +68,8 @@ type world struct {
 	wins     int // acknowledged increments of the counter
 	maybe    int // increments with an unknown outcome
 	flipped  int // number of corrupted shard files
+
+	lostReads []lostRead // see checkLostReads
 }
 
 // version is an acknowledged version in the versioned bucket.
