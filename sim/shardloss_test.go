@@ -467,13 +467,15 @@ func TestAGetMayReportALossOnlyIfAFaultCausedIt(t *testing.T) {
 	left := bubble(t, func() {
 		const seed = 1
 		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1, Parity: 1}, 2, false)
-		w.cache, w.raft = -1, false
+		w.cache = -1
+		w.raft = false
 		defer w.bury()
 		defer w.shutDown()
 		if !w.boot() {
 			t.Fatal(w.problems)
 		}
-		ctx, s := context.Background(), w.cur.store
+		ctx := context.Background()
+		s := w.cur.store
 		must(s.CreateBucket(ctx, plainBucket, object.CreateBucketOptions{Owner: rootAccount}))
 		put := func(key string) {
 			v := w.values.single(chunkSize/2, 0)
