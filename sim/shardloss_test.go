@@ -358,6 +358,25 @@ func (o *session) removeLost(id string) {
 	w.versions = slices.DeleteFunc(w.versions, func(v version) bool { return v.id == id })
 }
 
+// putWithAndWithoutSpareShard writes the object "redundant" to all drives. It then makes the second
+// drive report too little space, and writes the object "exposed", which gets no shard on that drive.
+func (w *world) putWithAndWithoutSpareShard() {
+	s := w.cur
+	for _, name := range []string{plainBucket, versionedBucket} {
+		must(s.store.CreateBucket(s.ctx, name, object.CreateBucketOptions{Owner: rootAccount}))
+	}
+	put := func(key string) {
+		v := w.values.single(chunkSize/2, 0)
+		options := object.PutOptions{Size: int64(len(v.body)), Owner: rootAccount}
+		must(s.store.Put(s.ctx, plainBucket, key, bytes.NewReader(v.body), options))
+		sleep(time.Minute)
+	}
+	put("redundant")
+	w.drives[1].low.Store(true)
+	sleep(time.Minute)
+	put("exposed")
+}
+
 func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -379,19 +398,7 @@ func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 				if !w.boot() {
 					t.Fatal(w.problems)
 				}
-				ctx, s := context.Background(), w.cur.store
-				for _, name := range []string{plainBucket, versionedBucket} {
-					must(s.CreateBucket(ctx, name, object.CreateBucketOptions{Owner: rootAccount}))
-				}
-				put := func(key string) {
-					v := w.values.single(chunkSize/2, 0)
-					must(s.Put(ctx, plainBucket, key, bytes.NewReader(v.body), object.PutOptions{Size: int64(len(v.body))}))
-					sleep(time.Minute)
-				}
-				put("redundant")
-				w.drives[1].low.Store(true)
-				sleep(time.Minute)
-				put("exposed")
+				w.putWithAndWithoutSpareShard()
 				wrecked := shardFiles(w.drives[0])
 				wreck(t, w.drives[0])
 				if w.recordLoss(wrecked, nil); c.unrecorded {
@@ -410,7 +417,7 @@ func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 				if len(w.problems) > 0 || w.faults["object lost"] != 1 {
 					t.Errorf("got the problems %q and %d lost objects, want none and 1", w.problems, w.faults["object lost"])
 				}
-				o := must(s.Get(ctx, plainBucket, "redundant", object.GetOptions{}))
+				o := must(w.cur.store.Get(context.Background(), plainBucket, "redundant", object.GetOptions{}))
 				defer o.Close()
 				must(o.WriteTo(io.Discard))
 			})
@@ -436,19 +443,7 @@ func TestReplacingAWorkingDriveMayLoseObjectsWithoutASpareShard(t *testing.T) {
 		if w.shutDown(); !w.boot() {
 			t.Fatal(w.problems)
 		}
-		ctx, s := context.Background(), w.cur.store
-		for _, name := range []string{plainBucket, versionedBucket} {
-			must(s.CreateBucket(ctx, name, object.CreateBucketOptions{Owner: rootAccount}))
-		}
-		put := func(key string) {
-			v := w.values.single(chunkSize/2, 0)
-			must(s.Put(ctx, plainBucket, key, bytes.NewReader(v.body), object.PutOptions{Size: int64(len(v.body))}))
-			sleep(time.Minute)
-		}
-		put("redundant")
-		w.drives[1].low.Store(true)
-		sleep(time.Minute)
-		put("exposed")
+		w.putWithAndWithoutSpareShard()
 		w.wanted = &wanted{old: w.drives[0].num, at: spare, id: disk.NewID()}
 		w.pursue()
 		w.drives[1].low.Store(false)
@@ -474,18 +469,7 @@ func TestAGetMayReportALossOnlyIfAFaultCausedIt(t *testing.T) {
 		if !w.boot() {
 			t.Fatal(w.problems)
 		}
-		ctx := context.Background()
-		s := w.cur.store
-		must(s.CreateBucket(ctx, plainBucket, object.CreateBucketOptions{Owner: rootAccount}))
-		put := func(key string) {
-			v := w.values.single(chunkSize/2, 0)
-			must(s.Put(ctx, plainBucket, key, bytes.NewReader(v.body), object.PutOptions{Size: int64(len(v.body)), Owner: rootAccount}))
-			sleep(time.Minute)
-		}
-		put("redundant")
-		w.drives[1].low.Store(true)
-		sleep(time.Minute)
-		put("exposed")
+		w.putWithAndWithoutSpareShard()
 		wrecked := shardFiles(w.drives[0])
 		wreck(t, w.drives[0])
 		w.recordLoss(wrecked, nil)

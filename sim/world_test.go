@@ -50,8 +50,7 @@ type world struct {
 	// remaining holds, for each chunk that a fault has taken a shard from, the lowest number of intact
 	// shards that a fault has left. It is used only if m = 1, and only by the main goroutine.
 	remaining map[chunkID]int
-	// owners holds the key of each object data that was on a disk during such a fault. It is also used
-	// only by the main goroutine.
+	// owners maps the data IDs in remaining to their objects' keys. Only the main goroutine uses it.
 	owners map[erasure.DataID]string
 
 	features *features // nil in most runs; see enableFeatures
