@@ -104,6 +104,27 @@ func TestInterruptedDeletionOfNonEmptyBucketIsCanceled(t *testing.T) {
 	}
 }
 
+func TestRepeatingAnInterruptedDeletionReopensANonEmptyBucketImmediately(t *testing.T) {
+	ctx := t.Context()
+	s, control, _ := newDeletionStack(t)
+	if _, err := s.put("bkt", "k", []byte("body"), PutOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	// Simulate a process that was killed right after BeginDeleteBucket.
+	b, _ := control.Bucket("bkt")
+	if _, err := control.BeginDeleteBucket(ctx, b.ID); err != nil {
+		t.Fatal(err)
+	}
+	var failure *Failure
+	err := s.DeleteBucket(ctx, "bkt")
+	if !errors.As(err, &failure) || failure.Reason != ErrBucketNotEmpty {
+		t.Fatalf("the repeated DeleteBucket returned %v, want BucketNotEmpty", err)
+	}
+	if _, err := s.put("bkt", "k2", []byte("body"), PutOptions{}); err != nil {
+		t.Fatalf("the bucket was not reopened: %v", err)
+	}
+}
+
 func TestRunningBucketDeletionIsNotResumed(t *testing.T) {
 	var d deletions
 	d.init()
