@@ -31,6 +31,7 @@ var releases = []*release{
 	{version: "0.3.0", commit: "9f32b1271d33c04fe75be11195d6b238adae2d78", clusterVersion: 3},
 	{version: "0.4.0", commit: "6efc50d66d691df2120f6ac6a1b72c2ccb859092", clusterVersion: 4},
 	{version: "0.5.0", commit: "1dae634da5376c3eaf405a9f73be3b56f9c6cef7", clusterVersion: 5},
+	{version: "0.6.0", commit: "c57a984ca9a6b7ee8882c53dff1de0deb347346d", clusterVersion: 6},
 }
 
 // previousRelease is the only release that tests use without -long.

@@ -2,7 +2,7 @@ package upgrade
 
 // Version is the cluster version at which this build creates and finalizes a store. Version 0 is a
 // cluster that may contain nodes from before cluster versions existed.
-const Version = 6
+const Version = 7
 
 // The feature table. To add a feature, add one line with the current Version. If that version has
 // been released, increase Version first. Never change the version of a released feature.

@@ -17,6 +17,7 @@ func TestReleasedFeaturesKeepTheirVersion(t *testing.T) {
 			RemoteSettings, EncryptedQueries, ReplicationChecks, RewindTimes, ClosedBuckets, BlockRepair},
 		5: {CurrentSettings, MinIODefaults, VersionChecks, WriteOffs, LocalFills, Packs, DamagedFiles, ScrubChecks,
 			MaintenanceWindow, KeyReactivation},
+		6: {ReturningMoves, StorageClassActions, ClockSafety, UndoWindow},
 	}
 	for version, features := range released {
 		for _, f := range features {
