@@ -11,7 +11,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/s3access"
+	"github.com/ostraka/ostraka/s3api/s3access"
 )
 
 // Some routes concern one bucket. The bucket's users can call them without an admin permission.

@@ -10,9 +10,9 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
-	"github.com/ostraka/ostraka/internal/probe"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/node/probe"
 	"github.com/ostraka/ostraka/placement"
 )
 

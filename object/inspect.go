@@ -9,9 +9,9 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
-	"github.com/ostraka/ostraka/internal/probe"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/node/probe"
 )
 
 // Inspect reports the location and status of the record rows and shards of the current version. If

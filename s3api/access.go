@@ -8,8 +8,8 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/s3access"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/s3api/s3access"
 )
 
 // This file authorizes requests. The allow method checks every operation, every key of

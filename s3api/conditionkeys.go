@@ -5,8 +5,8 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/internal/s3access"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/s3api/s3access"
 )
 
 // This file describes the actions of S3 requests for package s3access, and provides the condition

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/internal/s3access/accesstest"
+	"github.com/ostraka/ostraka/s3api/s3access/accesstest"
 )
 
 func TestConditionKeysReflectTheRequest(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/internal/s3access"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/s3api/s3access"
 )
 
 // One endpoint serves all regions. A bucket stores the region that it was created for, and a

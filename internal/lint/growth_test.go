@@ -76,7 +76,8 @@ func TestNoNewNolintDirectives(t *testing.T) {
 	}
 }
 
-// The importable packages of the releases must not move, and all later ones must be internal.
+// The importable packages of the releases must not move, and all later ones must be internal. The
+// list also has the two exceptions that CONTRIBUTING.md explains.
 func TestImportablePackagesAreThoseOfTheReleases(t *testing.T) {
 	released := strings.Fields(readText(t, os.DirFS("testdata"), "offered/packages"))
 	found := map[string]bool{}

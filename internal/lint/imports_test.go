@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -107,5 +108,22 @@ func TestImportsPointToEarlierRows(t *testing.T) {
 			t.Errorf("row %s is a duplicate or gives no reason", r.Dir)
 		}
 		seen[r.Dir] = true
+	}
+}
+
+// The top-level internal directory is the lowest layer, so no row may let one of its packages import
+// a package outside of it. Test helpers are exempt.
+func TestTopLevelInternalImportsNoHigherLayer(t *testing.T) {
+	testHelpers := []string{"internal/shardtest"}
+	isInternal := func(dir string) bool { return strings.HasPrefix(dir+"/", "internal/") }
+	for _, rule := range Table {
+		if !isInternal(rule.Dir) || slices.Contains(testHelpers, rule.Dir) {
+			continue
+		}
+		for _, imported := range rule.May {
+			if !isInternal(imported) || slices.Contains(testHelpers, imported) {
+				t.Errorf("%s may import %s, which is a higher layer: move the package next to its owner", rule.Dir, imported)
+			}
+		}
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/probe"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/node/probe"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/work"

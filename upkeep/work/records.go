@@ -6,9 +6,9 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/probe"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/node/probe"
 	"github.com/ostraka/ostraka/placement"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/internal/s3access/accesstest"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/s3api/s3access/accesstest"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/internal/s3access/accesstest"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/s3api/s3access/accesstest"
 )
 
 // The check for starting or canceling a rewind passes if a condition key is unknown. A bucket tag
