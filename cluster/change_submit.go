@@ -286,7 +286,7 @@ func retryableReadError(err error) error {
 // changeIdempotent applies a change that is safe to submit twice. While the outcome is unknown, for
 // example after a leader failure, it retries for up to twice ChangeTimeout. The boolean result is
 // true if an earlier attempt may have taken effect. A change of settings is also confirmed; see
-// confirm.go.
+// change_confirm.go.
 func (k *Control) changeIdempotent(ctx context.Context, c *command) (result any, resubmitted bool, err error) {
 	if k.networked() && c.change == (changeID{}) {
 		rand.Read(c.change[:]) //nolint:errcheck // never fails

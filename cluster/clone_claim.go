@@ -15,7 +15,7 @@ import (
 )
 
 // startClaim obtains this process's start number, and maintains the start records on the local
-// drives. See starts.go for how they detect clones.
+// drives. See clone_starts.go for how they detect clones.
 type startClaim struct {
 	control *Control
 

@@ -24,7 +24,7 @@ import (
 // drive persists and only ever increases. If a drive's ceiling is lower than the one reported
 // earlier, the drive was rolled back.
 //
-// startclaim.go has the steps by which a process obtains its number.
+// clone_claim.go has the steps by which a process obtains its number.
 //
 // See docs/internals/decisions/0015-start-numbers.md for the rationale and the remaining
 // gaps.

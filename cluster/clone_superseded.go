@@ -12,7 +12,7 @@ import (
 
 // This file detects superseded processes: those whose node has since been started again elsewhere.
 //
-// Each process start normally gets a new number from the control plane (see starts.go). A process
+// Each process start normally gets a new number from the control plane (see clone_starts.go). A process
 // that cannot obtain one continues under the old number, and a clone would do the same. When two
 // nodes connect, each therefore presents the ID of its process and the start records on its drives.
 // If the peer knows of a later start of that node, the peer limits the connection to control plane

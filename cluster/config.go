@@ -30,7 +30,7 @@ type Config struct {
 	// Forgets, if set, is called before the leader removes an inactive gateway from the cluster. If
 	// it returns an error, the removal is postponed.
 	Forgets func(ctx context.Context, node disk.ID) error
-	// Gateway is set if this process has no drives and must not receive secrets. See gateways.go.
+	// Gateway is set if this process has no drives and must not receive secrets. See peer_gateways.go.
 	Gateway bool
 	// PublicTrust receives the trust state (the document stored by PutTrust) and returns the part
 	// that gateways may receive. If PublicTrust is nil, gateways receive no trust state.
@@ -43,7 +43,7 @@ type Config struct {
 	// Claims must be set if the caller will call ClaimStart right after Open.
 	//
 	// A cluster can number each process start of a node in order to detect cloned nodes (see
-	// starts.go). If it does, Claims keeps the Raft servers on the drives from starting until
+	// clone_starts.go). If it does, Claims keeps the Raft servers on the drives from starting until
 	// ClaimStart has a result. Without this delay, a cloned node would vote under the server IDs of
 	// the original node.
 	Claims bool

@@ -37,8 +37,8 @@ const (
 )
 
 // Control is this process's part of the control plane. It runs the Raft servers on the local drives
-// (raftserver.go), applies their log to the State (fsm.go), and keeps a copy of that state on every
-// local drive (statecopies.go).
+// (raft_server.go), applies their log to the State (raft_fsm.go), and keeps a copy of that state on every
+// local drive (copy_quorum.go).
 type Control struct {
 	// Follower catches up without the leader. It is nil in a draft.
 	Follower *Follower
@@ -52,7 +52,7 @@ type Control struct {
 	clocks     *clockTracker
 	startClaim *startClaim
 
-	admission     admission    // see limits.go
+	admission     admission    // see state_limits.go
 	configChanges changeQueues // see ChangeBucketConfig
 
 	membership     turn       // held while the Raft configuration changes; acquired before lifecycle
@@ -68,13 +68,13 @@ type Control struct {
 	closed              bool
 	changed             chan struct{} // closed and replaced when the state changes
 
-	// The following fields are used in a multi-node cluster; see agent.go.
+	// The following fields are used in a multi-node cluster; see voters_agent.go.
 	leaderHint      disk.ID                  // the leader, according to a peer
 	lastLeaderReply time.Time                // when a node last replied as the leader
 	reports         reportTracker            // what the leader has learned from the nodes
 	reportCount     uint64                   // number of reports created by this process
 	serverIDs       map[uint16]raft.ServerID // server ID stored on each drive
-	// retainedStates holds the states that peers are currently fetching; see statepages.go.
+	// retainedStates holds the states that peers are currently fetching; see peer_statepages.go.
 	retainedStates []*State
 	recent         recentChanges // recent holds the latest changes, which gateways and lagging nodes fetch.
 	starting       []uint16      // drives that should start a server; guarded by membership, not mu
@@ -87,7 +87,7 @@ type Control struct {
 	// applyErr holds an error if this build cannot apply a log entry; see Control.withdraw.
 	applyErr        atomic.Pointer[error]
 	closing         chan struct{} // closed by Close
-	supersededCache verdicts      // see superseded.go
+	supersededCache verdicts      // see clone_superseded.go
 	// barrier is the newest Raft term in which the local leader is known to have applied all
 	// committed changes.
 	barrier atomic.Uint64

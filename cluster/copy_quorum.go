@@ -14,7 +14,7 @@ import (
 )
 
 // This file keeps a copy of the applied state on every local drive, and decides when enough drives
-// have a change for it to be acknowledged. copies.go has the writer and the format of one copy.
+// have a change for it to be acknowledged. copy_writer.go has the writer and the format of one copy.
 
 // loadCopies makes the newest copy on the drives the current state, and then brings the other
 // copies up to date.

@@ -13,7 +13,7 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// This file applies a forced removal (see forceremove.go), and redirects the moves that it affects.
+// This file applies a forced removal (see layout_forceremove.go), and redirects the moves that it affects.
 
 // without returns a predicate that matches the given drives. If one of them is a replacement drive,
 // the predicate also matches the old drive that it was replacing, because the old drive then has no
@@ -110,7 +110,7 @@ func (s *State) redirectChange(begun []placement.Move, isRemoved func(uint16) bo
 //   - If shards were already moving to one of these drives, its successor first takes over its
 //     slot.
 //
-// With upgrade.ReturningMoves, a successor can be the move's own source drive; see takeback.go.
+// With upgrade.ReturningMoves, a successor can be the move's own source drive; see layout_takeback.go.
 func (s *State) forceRemove(next *State, c *command) (any, error) {
 	const op = "cluster.GiveUp"
 	reject := func(k errs.Kind, format string, args ...any) (any, error) {

@@ -43,13 +43,13 @@ const (
 	methodCopied   = 1004
 	methodState    = 1005 // get the whole state; see statePage
 	methodEvacuate = 1006 // have the leader move the voter off a drive
-	methodFollow   = 1007 // get the changes since an index; see gateways.go
+	methodFollow   = 1007 // get the changes since an index; see peer_gateways.go
 	methodPublic   = 1008 // get the redacted state for a gateway
 	// methodRunStatus checks whether another process with this node's ID reports to the leader; see
-	// starts.go.
+	// clone_starts.go.
 	methodRunStatus = 1009
 	methodChanges   = 1010 // like methodFollow, but for nodes, so the changes include secrets
-	methodConfirm   = 1011 // have the leader confirm a log index; see confirm.go
+	methodConfirm   = 1011 // have the leader confirm a log index; see change_confirm.go
 )
 
 // callTimeout limits a request to another node, so that a request to a hung leader is retried.

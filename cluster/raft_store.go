@@ -23,11 +23,11 @@ import (
 //	'c' 'C'          copy: the base state
 //	'c' 'D' index    copy: a command after the base state
 //	'c' 'O' name     copy: a document of the state
-//	'c' 'T'          tokens of the node's last start; see starts.go
+//	'c' 'T'          tokens of the node's last start; see clone_starts.go
 //	'c' 'L' index    voter: log entry
 //	'c' 'S' name     voter: stable value
 //	'c' 'N' id       voter: snapshot metadata, then the state without documents
-//	'c' 'M' name n   voter: a snapshot document; see snapshotdocs.go
+//	'c' 'M' name n   voter: a snapshot document; see raft_snapshot.go
 //	'c' 'V'          voter: Raft ID and generation
 const (
 	rowCopy     = 'C'

@@ -104,7 +104,7 @@ func (s *State) restored(drives []uint16) *State {
 		next.moves.plan.Term += restoredGap
 	}
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
-	// Drop the records that count each node's process starts (see starts.go). The drives have
+	// Drop the records that count each node's process starts (see clone_starts.go). The drives have
 	// recorded more starts than the backup has. If the records were kept, the cluster would mistake
 	// the nodes for clones. The drives' ceilings stay, because they are still lower bounds.
 	for _, collection := range []string{startsCollection, rejectedStartsCollection} {

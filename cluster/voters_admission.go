@@ -10,7 +10,7 @@ import (
 )
 
 // This file adds a drive's voter to the Raft configuration of a standalone process. In a cluster,
-// the leader does that; see agent.go.
+// the leader does that; see voters_agent.go.
 
 // admitVoter adds a drive's voter to the Raft configuration if the drive should have one. It waits
 // for a leader, and returns early if the drive goes offline or is reopened, which replaces cp. See

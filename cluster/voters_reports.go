@@ -10,12 +10,12 @@ import (
 	"github.com/ostraka/ostraka/disk"
 )
 
-// reportTracker records what the leader has learned from the nodes' reports (see agent.go): which
+// reportTracker records what the leader has learned from the nodes' reports (see voters_agent.go): which
 // nodes, processes and drives are online, and since when the others are not. It does no I/O.
 // Control.mu guards it, so the caller of every method holds that mutex.
 type reportTracker struct {
 	nodeReports map[disk.ID]reported // latest report from each node
-	// reportingRuns lists the node processes that have reported to this leader; see starts.go.
+	// reportingRuns lists the node processes that have reported to this leader; see clone_starts.go.
 	reportingRuns map[runOf]lastReport
 
 	// The following fields are reset when this process becomes the leader.
