@@ -156,7 +156,8 @@ const rejectedStartsCollection = "starts-refused"
 // recordRejectedStart records a rejected start for the operator. It writes at most once an hour,
 // because a supervisor may restart the process every few seconds. It runs on the leader.
 func (k *Control) recordRejectedStart(node disk.ID) {
-	s, key := k.State(), node.String()
+	s := k.State()
+	key := node.String()
 	if at, ok := s.RejectedClone(node); ok && time.Since(at).Abs() < time.Hour {
 		return
 	}
@@ -205,7 +206,8 @@ func (k *Control) Superseded() error {
 	if err != nil || revision == 0 || last.number == 0 || last.run == k.start { // A restore resets the number.
 		return nil
 	}
-	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started with this node's identity (startup number %d) while this process was unreachable; this process has stopped serving", last.number))
+	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started with this node's identity (startup number %d) "+
+		"while this process was unreachable; this process has stopped serving", last.number))
 }
 
 // CeilingsDue reports whether it is time to call ReportCeilings. It returns false if ClaimStart has
@@ -236,7 +238,8 @@ func (k *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64
 	increased := false
 	for num, c := range ceilings {
 		if c > g.ceilings[num] && !s.Retired(num) {
-			g.ceilings[num], increased = c, true
+			g.ceilings[num] = c
+			increased = true
 		}
 	}
 	if !increased {
@@ -269,7 +272,8 @@ func (k *Control) Readmit(ctx context.Context, node disk.ID) error {
 	if err != nil || revision == 0 {
 		return err
 	}
-	g.token, g.ceilings = 0, nil
+	g.token = 0
+	g.ceilings = nil
 	_, err = k.PutDocument(ctx, Document{Collection: startsCollection, Key: node.String(), Revision: revision, Value: g.encode()})
 	return err
 }
@@ -376,7 +380,9 @@ func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []b
 	}
 	q.node = from
 	if response, err := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout/2); err == nil {
-		r.index, r.known, r.result = response.index, response.known, response.result
+		r.index = response.index
+		r.known = response.known
+		r.result = response.result
 	}
 	return nil
 }
