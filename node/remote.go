@@ -18,8 +18,8 @@ import (
 // if it definitely did not arrive (rpc.NotSent).
 //
 // Errors from the drive keep their kind. The transport never produces errs.Stale, errs.NotFound or
-// errs.Corrupt. If the response is lost, the error is errs.Unavailable or the error of ctx, and the
-// request may have been executed.
+// errs.Corrupt, or an error that matches io.EOF. If the response is lost, the error is
+// errs.Unavailable or the error of ctx, and the request may have been executed.
 type Remote struct {
 	stub
 	client  *rpc.Client
@@ -209,13 +209,14 @@ func (r *Remote) verify(ctx context.Context, method rpc.Method, request []byte, 
 	defer s.Close()
 	var stopped error
 	var answer []byte
+	hasResult := false // An empty answer would parse as a success.
 	for {
 		p, err := s.Recv(ctx)
-		if errors.Is(err, io.EOF) {
+		if hasResult && errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
-			return nil, firstError(stopped, err)
+			return nil, firstError(stopped, earlyEOF(err))
 		}
 		switch {
 		case len(p) == 5 && p[0] == askBytes && throttle != nil && stopped == nil:
@@ -228,6 +229,7 @@ func (r *Remote) verify(ctx context.Context, method rpc.Method, request []byte, 
 			}
 		case len(p) > 0 && p[0] == result && len(answer)+len(p) <= rpc.MaxMessage:
 			answer = append(answer, p[1:]...)
+			hasResult = true
 		default:
 			return nil, badResponse(errs.E("node.verify", errs.Invalid, "unexpected message"))
 		}

@@ -419,7 +419,7 @@ func throttle(st rpc.Stream, wanted bool) func(context.Context, int) error {
 		p, err := st.Recv(ctx)
 		switch {
 		case err != nil:
-			return err
+			return earlyEOF(err) // The drive would take io.EOF for the end of the shard's file.
 		case len(p) == 1 && p[0] == grantBytes:
 			return nil
 		case len(p) > 1 && p[0] == stopBytes:

@@ -78,6 +78,9 @@
 // have been executed, or may still be. A call is retried, on another connection, only if it was not
 // sent.
 //
+// A stream returns io.EOF only after an eos frame, or an end frame without an error. No other error
+// matches io.EOF or io.ErrUnexpectedEOF, so a closed connection never looks like a clean end.
+//
 // # Flow control
 //
 // The window of a stream is Window bytes, or two messages of the largest size if that is more. A

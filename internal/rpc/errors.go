@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"io"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
@@ -21,8 +22,14 @@ func NotSent(err error) bool {
 	return errors.As(err, &u)
 }
 
-// unavailable returns a connection error.
+var errPeerClosed = errors.New("the other side closed the connection")
+
+// unavailable returns a connection error. It never matches io.EOF or io.ErrUnexpectedEOF, which
+// callers take to mean that a stream has ended cleanly, or that a file is too short.
 func unavailable(op, msg string, cause error) error {
+	if errors.Is(cause, io.EOF) || errors.Is(cause, io.ErrUnexpectedEOF) {
+		cause = errPeerClosed
+	}
 	return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: msg, Err: cause}
 }
 

@@ -181,8 +181,7 @@ func (z zeroPadded) ReadAt(ctx context.Context, p []byte, off int64) (int, error
 }
 
 func isEndOfFile(err error) bool {
-	// An interrupted transfer can wrap these errors, but has another kind.
-	return (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) && !errors.As(err, new(*errs.Error))
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // isResponsive reports whether a drive that failed to read a shard is otherwise working. A failed
