@@ -26,6 +26,8 @@ type Delivery struct {
 	Failing []FailingTarget `json:"failing,omitempty"`
 	// Unknown lists the online nodes that did not report their failures.
 	Unknown []string `json:"unknown_nodes,omitempty"`
+
+	ofTenants map[string]int // counts the failures of tenants, by kind
 }
 
 // FailingTarget is a replication destination or a notification target to which delivery fails.
@@ -34,6 +36,7 @@ type FailingTarget struct {
 	Bucket string `json:"bucket,omitempty"` // the source bucket of a replication destination
 	Name   string `json:"name"`             // REMOTE/BUCKET or ACCOUNT/TARGET
 	Error  string `json:"error,omitempty"`  // omitted by gateways
+	Tenant bool   `json:"tenant,omitempty"` // true if an account other than the operator's owns the bucket or target
 }
 
 // infoRoute returns GET info. Its Delivery field depends on the caller's permissions.
@@ -64,7 +67,12 @@ func (h *Handler) delivery(ctx context.Context, may func(auth.Action) bool) *Del
 	}
 	slices.SortFunc(list, func(a, b FailingTarget) int { return cmp.Or(compare(a, b), cmp.Compare(a.Error, b.Error)) })
 	list = slices.CompactFunc(list, func(a, b FailingTarget) bool { return compare(a, b) == 0 })
-	d := &Delivery{Unknown: unknown}
+	d := &Delivery{Unknown: unknown, ofTenants: map[string]int{}}
+	for _, x := range list {
+		if x.Tenant {
+			d.ofTenants[x.Kind]++
+		}
+	}
 	add := func(kind string, action auth.Action) int {
 		failing := slices.DeleteFunc(slices.Clone(list), func(x FailingTarget) bool { return x.Kind != kind })
 		if len(failing) > 0 && may(action) {

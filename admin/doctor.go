@@ -82,11 +82,14 @@ func (h *Handler) diagnose(ctx context.Context, may func(auth.Action) bool, chec
 
 // Findings returns the doctor's findings without the names of buckets and keys. It runs no safety check,
 // and reads only what a metrics scrape reads anyway.
-func (h *Handler) Findings(ctx context.Context) []Finding {
+func (h *Handler) Findings(ctx context.Context) []Finding { return h.Diagnosis(ctx).Findings }
+
+// Diagnosis is like Findings, but returns the whole diagnosis.
+func (h *Handler) Diagnosis(ctx context.Context) *Diagnosis {
 	if h.State == nil {
-		return nil
+		return &Diagnosis{}
 	}
-	return h.diagnose(ctx, noPermission, false).Findings
+	return h.diagnose(ctx, noPermission, false)
 }
 
 func (h *Handler) processReports(ctx context.Context) []ProcessReport {
@@ -131,9 +134,6 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 		_, err := h.Operator.PlanRecovery(ctx)
 		x.VotersLost = err == nil
 		x.NoRecoveryDrive = errors.Is(err, cluster.ErrNoRecoveryDrive)
-	}
-	if h.Warnings != nil {
-		x.Warnings = h.Warnings()
 	}
 	pending, status := h.outstanding(ctx, false), h.Healer.Status()
 	r := h.reportedRedundancy(pending)

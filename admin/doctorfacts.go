@@ -32,6 +32,8 @@ func (x *examination) addDelivery(d *Delivery) {
 	}
 	x.FailingDestinations = d.FailingDestinations
 	x.FailingTargets = d.FailingTargets
+	x.TenantDestinations = d.ofTenants[TargetReplication]
+	x.TenantTargets = d.ofTenants[TargetNotification]
 	for _, t := range d.Failing {
 		list, text := &x.TargetErrors, "target "+t.Name
 		if t.Kind == TargetReplication {

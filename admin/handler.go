@@ -128,7 +128,7 @@ type Config struct {
 	TrustRotator TrustRotator
 	// Finalizer finalizes the cluster. If nil, the cluster counts as finalized.
 	Finalizer Finalizer
-	// Warnings, if set, returns human-readable warnings about the nodes.
+	// Warnings, if set, returns the texts of the `warnings` fields. The doctor does not use them.
 	Warnings func() []string
 	// Backup, if set, returns the status of this node's automatic backups, or nil if it has none.
 	Backup func() *BackupStatus

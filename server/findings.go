@@ -32,19 +32,29 @@ type selfCheck struct {
 	healer admin.Healer // covers the whole cluster
 	memory int64        // of the machine or control group at startup, when the limits are derived from it
 
+	started  time.Time
 	stalls   doctor.Stalls
 	badFiles atomic.Pointer[[]string] // the last result of unusableFiles
 }
 
 // shareFindings makes the findings of all processes available to the doctor of each.
 func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Spares) {
-	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: machineMemory()}
+	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: machineMemory(), started: time.Now()}
 	s.background(x.watch)
 	if s.member == nil {
 		c.Reports = func(context.Context) []doctor.Report { return []doctor.Report{x.report()} }
 		return
 	}
-	c.Reports = peer.NewReports(s.member, x.report).Collect
+	collect := peer.NewReports(s.member, x.report).Collect
+	c.Reports = func(ctx context.Context) []doctor.Report {
+		reports := collect(ctx)
+		for i, r := range reports {
+			if r.Uptime == 0 { // Nodes up to 0.6.0 share their key problems only through the control plane.
+				reports[i].Warnings = append(r.Warnings, s.monitor.SharedBy(r.ID)...)
+			}
+		}
+		return reports
+	}
 }
 
 // report returns this process's report. It does not wait for drives or other nodes.
@@ -52,19 +62,14 @@ func (x *selfCheck) report() doctor.Report {
 	s := x.s
 	r := doctor.Report{
 		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), doctor.Memory(x.memory), s.process.problems.list()),
-		Warnings: slices.Concat(moduleList(s.modules).warnings(), x.spares.Warnings(), s.engine.Healer.WindowWarnings()),
 		Stalls:   x.stalls.List(),
+		Uptime:   time.Since(x.started) + 1, // Zero identifies an older release.
 	}
-	if s.gateway { // Nodes share these through the control plane, which a gateway may not change.
-		r.Warnings = append(r.Warnings, s.monitor.Own()...)
-	}
-	for _, m := range s.modules {
-		if m.Findings != nil {
-			r.Findings = append(r.Findings, m.Findings()...)
-		}
-	}
+	r.Findings = slices.Concat(r.Findings, moduleList(s.modules).findings(), s.monitor.Findings(), copyFindings(s.control.State()),
+		doctor.Warn(doctor.SparePending, x.spares.Warnings()...),
+		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
 	if files := x.badFiles.Load(); files != nil {
-		r.Warnings = append(r.Warnings, *files...)
+		r.Findings = append(r.Findings, doctor.Warn(doctor.StartFileUnusable, *files...)...)
 	}
 	r.Findings = append(r.Findings, x.repeatedWarnings()...)
 	return r

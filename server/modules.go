@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/accountlimits"
 	"github.com/ostraka/ostraka/server/internal/feature/accounts"
@@ -101,15 +102,18 @@ func (modules moduleList) failingTargets(ctx context.Context) (list []admin.Fail
 	return list
 }
 
-// warnings returns the warnings of the modules of this process.
-func (modules moduleList) warnings() (list []string) {
+// findings returns the findings of the modules of this process.
+func (modules moduleList) findings() (list []doctor.Finding) {
 	for _, m := range modules {
-		if m.Warnings != nil {
-			list = append(list, m.Warnings()...)
+		if m.Findings != nil {
+			list = append(list, m.Findings()...)
 		}
 	}
 	return list
 }
+
+// warnings returns the modules' part of the `warnings` fields of the admin API.
+func (modules moduleList) warnings() []string { return doctor.WarningTexts(modules.findings()) }
 
 // collections returns the declarations of all collections in the control plane.
 func (s *stack) collections() docstore.Catalog {

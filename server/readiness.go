@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/peer"
@@ -94,19 +96,19 @@ func (s readiness) noLeader() string {
 	return "these voting drives are offline: " + strings.Join(away, ", ")
 }
 
-// copyWarnings returns a warning for each node for which, since its last start, the cluster has
+// copyFindings warns of each node for which, since its last start, the cluster has
 // rejected a process that was running on a copy of the node's drives. It also warns of
 // unconfirmed settings, which are missing from too many copies of the control plane.
-func (s readiness) copyWarnings() (list []string) {
-	st := s.control.State()
+func copyFindings(st *cluster.State) (list []doctor.Finding) {
 	if st.HasUnconfirmedSettings() {
-		list = append(list, "a change of access or bucket settings is unconfirmed: too few drives have stored it, "+
+		list = doctor.Warn(doctor.SettingsUnconfirmed, "a change of access or bucket settings is unconfirmed: too few drives have stored it, "+
 			"so a node that is cut off might still use the old settings; bring the offline nodes back or remove them")
 	}
+	var copies []string
 	for _, n := range st.Nodes() {
 		if at, ok := st.RejectedClone(n.ID); ok {
-			list = append(list, fmt.Sprintf("a copy of node %s, or an older snapshot of its drives, was started at %s and rejected", controlplane.NodeName(n), at.UTC().Format("2006-01-02 15:04:05 UTC")))
+			copies = append(copies, fmt.Sprintf("a copy of node %s, or an older snapshot of its drives, was started at %s and rejected", controlplane.NodeName(n), at.UTC().Format("2006-01-02 15:04:05 UTC")))
 		}
 	}
-	return list
+	return append(list, doctor.Warn(doctor.NodeCopyRejected, copies...)...)
 }

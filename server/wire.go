@@ -29,6 +29,7 @@ import (
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/live"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -582,7 +583,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	adminConfig.Finalizer = ops.Finalizer{Control: s.control, OlderMembers: s.peers.olderMembers, Logger: log}
 	adminConfig.Backup = s.lastBackup.Status
 	adminConfig.Warnings = func() []string {
-		return slices.Concat(status.copyWarnings(), s.monitor.Warnings(), moduleList(s.modules).warnings(),
+		return slices.Concat(doctor.WarningTexts(copyFindings(s.control.State())), s.monitor.Warnings(), moduleList(s.modules).warnings(),
 			s.engine.Healer.WindowWarnings())
 	}
 	iamHandler := api.New(api.Config{MinIO: s.minioMode, Store: s.iam, Verifier: adminVerifier, Decider: decider, Refresh: s.control.Refresh, Proxies: cfg.Proxies, Logger: log,

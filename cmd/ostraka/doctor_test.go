@@ -22,7 +22,12 @@ import (
 
 // exampleFindings returns an example of each finding that a process reports about itself.
 func exampleFindings() []doctor.Finding {
+	var warnings []doctor.Finding
+	for _, code := range doctor.WarningCodes() {
+		warnings = append(warnings, doctor.Warn(code, "a reason")...)
+	}
 	return slices.Concat(
+		warnings,
 		doctor.Expiry(doctor.Authority, time.Unix(0, 0), time.Unix(1, 0)),
 		doctor.Memory(1),
 		[]doctor.Finding{doctor.InvalidSettings(), doctor.UnwritableAuditLog(), doctor.LowFileLimit(1, 1), doctor.PausedScrub()},
@@ -56,7 +61,7 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 		HeldLosses: []uint64{1, 2}[:number()], UncheckedLoss: is(), Checking: is(), BlockedPartitions: number(),
 		Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
 		Paused: doctor.Items{Count: number()}, Private: doctor.Items{Count: number()}, HealingPaused: is(), Failing: number(), Working: is(),
-		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), Warnings: list(), NotFinalized: is(),
+		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), NotFinalized: is(),
 		WriteOffsUnsupported: is(), NoRecoveryDrive: is()}
 	shortages := func() []doctor.Shortage { return []doctor.Shortage{{Drive: 7, Bytes: 1}}[:number()/2] }
 	f.LayoutFacts = doctor.LayoutFacts{Narrow: number(), Shortfalls: list(), Obstacles: list(), Replacing: is(), Undrained: drives(),
@@ -73,7 +78,7 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 	}
 	if is() {
 		f.Reports = []doctor.Report{
-			{Node: "n2", Findings: exampleFindings(), Isolated: true,
+			{Node: "n2", Findings: exampleFindings(), Isolated: true, Warnings: list(),
 				Stalls: []doctor.Stall{{Kind: doctor.PlanWork}, {Behind: true, Growing: is()}}},
 			{Node: "n3", Ahead: time.Hour, Settled: true, Unreachable: map[string]string{"": "refused"}},
 		}[:number()]

@@ -39,7 +39,7 @@ func Diagnose(f *Facts) *Diagnosis {
 		d.sortFindings()
 	}
 	urgent := slices.ContainsFunc(d.findings, func(x Finding) bool { return x.Severity != Info })
-	return &Diagnosis{NeedsAttention: urgent, Findings: d.findings}
+	return &Diagnosis{NeedsAttention: urgent, Findings: d.findings, Uptimes: d.uptimes()}
 }
 
 // diagnosis is a call of Diagnose in progress.
@@ -168,7 +168,8 @@ func (d *diagnosis) checkAftermath() {
 			finish(branches...)...)
 	}
 	for _, n := range d.IdleNodes {
-		d.add(Finding{Code: NodeNotRemoved, Severity: Warning, Summary: fmt.Sprintf("Node %s is offline, and has no drives in the layout.", n.Name)},
+		d.add(Finding{Code: NodeNotRemoved, Severity: Warning, Nodes: []string{n.Name},
+			Summary: fmt.Sprintf("Node %s is offline, and has no drives in the layout.", n.Name)},
 			branch(Step{Action: BringBack, Text: "Start it, and check its network and clock."}.on(n)).when(IfCanReturn, "you still want to use the node"),
 			irreversible(admin("node", "remove", n.Ref).on(n).saying("The node can then join only as a new one.")))
 	}
@@ -182,12 +183,12 @@ func (d *diagnosis) checkServices() {
 			branch(admin("heal", "status").saying("Read the latest failure, and fix its cause."), admin("heal", "start")))
 	}
 	if n := d.FailingDestinations; n > 0 {
-		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Details: d.DestinationErrors,
+		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Details: d.DestinationErrors, Tenant: n == d.TenantDestinations,
 			Summary: fmt.Sprintf("Replication to %s fails.", count(n, "destination"))},
 			branch(admin("replication", "status")))
 	}
 	if n := d.FailingTargets; n > 0 {
-		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Details: d.TargetErrors,
+		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Details: d.TargetErrors, Tenant: n == d.TenantTargets,
 			Summary: fmt.Sprintf("Event delivery to %s fails.", count(n, "target"))},
 			branch(admin("notify", "status")))
 	}

@@ -72,7 +72,7 @@ type Facts struct {
 
 	FailingDestinations, FailingTargets int      // of replication and of event notifications
 	DestinationErrors, TargetErrors     []string // the first ones, if the caller may see them
-	Warnings                            []string
+	TenantDestinations, TenantTargets   int      // how many of the failing ones belong to tenants
 	NotFinalized                        bool
 	WriteOffsUnsupported                bool // The cluster version is too old for write-offs.
 

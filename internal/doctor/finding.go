@@ -20,6 +20,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Diagnosis is the response of GET doctor, and the output of `ostraka doctor --json`.
@@ -27,6 +28,9 @@ type Diagnosis struct {
 	// NeedsAttention is true if a finding has the severity error or warning.
 	NeedsAttention bool      `json:"needs_attention"`
 	Findings       []Finding `json:"findings"` // in the order in which to resolve them
+	// Uptimes has the age of each process that sent a report, by its name. The name of a standalone
+	// server is empty.
+	Uptimes map[string]time.Duration `json:"-"`
 }
 
 // Finding is one problem, or one piece of work in progress.
@@ -37,6 +41,15 @@ type Finding struct {
 	Summary  string   `json:"summary"`           // one sentence
 	Details  []string `json:"details,omitempty"` // causes and affected items
 	Drives   []uint16 `json:"drives,omitempty"`  // the drives that the finding concerns
+	// Nodes names the nodes or gateways that the finding concerns. It is omitted for a standalone
+	// server, and for a finding about the whole deployment.
+	Nodes []string `json:"nodes,omitempty"`
+	// Tenant is true if the finding concerns only tenants' own targets and destinations, or if any
+	// client can cause it. Such a finding causes no alert.
+	Tenant bool `json:"tenant,omitempty"`
+	// Event is set if the finding records a past change instead of a condition. It identifies that
+	// change on every node. Such a finding is sent as an alert immediately, whatever its severity.
+	Event string `json:"event,omitempty"`
 	// Branches are alternatives. Follow the first one whose condition is true, and then run the
 	// doctor again.
 	Branches []Branch `json:"branches"`

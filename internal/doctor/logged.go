@@ -52,13 +52,25 @@ var explainedWarnings = map[string][]string{
 	AuditLogFailing: {
 		"failed to write an entry to the audit log",
 	},
-	ServerWarning: {
+	KMSFailing: { // Depending on its kind, the problem can also have one of the other codes of the key monitor.
 		"a problem with an encryption key or certificate needs attention",
+	},
+	ACMEFailing: {
 		"failed to obtain an HTTPS certificate",
+	},
+	BackupFailing: {
 		"failed to write an automatic backup",
+	},
+	RecoveryFileOutdated: {
 		"failed to update a drive's recovery file",
+	},
+	SparePending: {
 		"cannot replace a failed drive with a hot spare",
+	},
+	MaintenanceWindowShort: {
 		"the maintenance window is too short",
+	},
+	RequestsRejected: {
 		"this server recently rejected ",
 	},
 	byOperator: {

@@ -48,7 +48,9 @@ func (d *diagnosis) checkClocks() {
 			d.findings = slices.DeleteFunc(d.findings, isClockDisagreement)
 		}
 		if !slices.ContainsFunc(r.Findings, isRejectedClock) {
-			d.findings = append(d.findings, SkewedClock("node "+r.Node, "the other nodes", ahead))
+			x := SkewedClock("node "+r.Node, "the other nodes", ahead)
+			x.Nodes = []string{r.Node}
+			d.findings = append(d.findings, x)
 		}
 	}
 }
@@ -86,7 +88,7 @@ func (d *diagnosis) checkLinks() {
 		}
 		text := fmt.Sprintf("Check that the --advertise address of node %s is its current address, and restart the node if you change it. "+
 			"Then check the firewall for both node ports.", target.Node)
-		d.add(Finding{Code: NodeUnreachable, Severity: Warning, Details: details,
+		d.add(Finding{Code: NodeUnreachable, Severity: Warning, Details: details, Nodes: []string{target.Node},
 			Summary: fmt.Sprintf("Node %s is running, but %s cannot reach it.", target.Node, named("node", peers))},
 			branch(manual(Review, text)))
 	}

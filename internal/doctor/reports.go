@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +31,10 @@ type Report struct {
 	// Findings are the problems that the process has detected. Every caller with admin:GetStatus
 	// sees them, so they name no keys of objects.
 	Findings []Finding `json:",omitempty"`
-	// Warnings are messages that state their own remedy. They become details of SERVER_WARNING.
+	// Uptime is the age of the process. Releases up to 0.6.0 omit it.
+	Uptime time.Duration `json:",omitempty"`
+	// Warnings are the problems for which releases up to 0.6.0 have no finding. They become details
+	// of SERVER_WARNING.
 	Warnings []string `json:",omitempty"`
 }
 
@@ -49,6 +53,10 @@ func (r Report) WithoutDetails() Report {
 	}
 	return r
 }
+
+// sharedCodes lists the findings that every process derives from shared state. They do not concern
+// the nodes that report them.
+var sharedCodes = []string{UndoWindowChanging, LockTimeAhead, ControlPlaneAlmostFull, SettingsUnconfirmed, NodeCopyRejected}
 
 // addReported adds the findings of the processes. A finding that several of them report appears once.
 func (d *diagnosis) addReported() {
@@ -71,22 +79,32 @@ func (d *diagnosis) addReported() {
 		if len(nodes[i]) > 0 {
 			x.Details = append(slices.Clone(x.Details), "reported by "+named("node", nodes[i]))
 		}
+		if len(x.Nodes) == 0 && x.Event == "" && !slices.Contains(sharedCodes, x.Code) {
+			x.Nodes = nodes[i]
+		}
 		d.findings = append(d.findings, x)
 	}
 }
 
 func (x Finding) sameAs(y Finding) bool {
-	return x.Code == y.Code && x.Severity == y.Severity && x.Summary == y.Summary && slices.Equal(x.Details, y.Details)
+	return x.Code == y.Code && x.Severity == y.Severity && x.Summary == y.Summary && x.Event == y.Event && slices.Equal(x.Details, y.Details)
 }
 
-// allWarnings returns Facts.Warnings, followed by the other warnings of the reports.
-func (d *diagnosis) allWarnings() []string {
-	list := slices.Clone(d.Warnings)
+// uptimes returns the value of Diagnosis.Uptimes. A process that omits its age counts as old.
+func (d *diagnosis) uptimes() map[string]time.Duration {
+	ages := map[string]time.Duration{}
+	for _, r := range d.Reports {
+		if !r.Silent {
+			ages[r.Node] = cmp.Or(r.Uptime, math.MaxInt64)
+		}
+	}
+	return ages
+}
+
+// allWarnings returns the warnings of the reports.
+func (d *diagnosis) allWarnings() (list []string) {
 	for _, r := range d.Reports {
 		for _, text := range r.Warnings {
-			if slices.Contains(d.Warnings, text) {
-				continue
-			}
 			if r.Node != "" {
 				text = "node " + r.Node + ": " + text
 			}

@@ -9,15 +9,15 @@ import (
 
 func TestReportedFindingsAreMergedAndOrdered(t *testing.T) {
 	full := Finding{Code: DrivesFull, Severity: Warning, Summary: "Full.", Details: []string{"/d1"}}
-	d := Diagnose(&Facts{HealingPaused: true, Warnings: []string{"shared"}, Reports: []Report{
-		{Node: "n1", Findings: []Finding{full}, Warnings: []string{"shared"}},
+	d := Diagnose(&Facts{HealingPaused: true, Reports: []Report{
+		{Node: "n1", Findings: []Finding{full}},
 		{Node: "n2", Findings: []Finding{full}, Warnings: []string{"own"}},
 	}})
 	var got []string
 	for _, x := range d.Findings {
 		got = append(got, x.Code+" "+strings.Join(x.Details, "; "))
 	}
-	want := []string{"HEALING_PAUSED ", "DRIVES_FULL /d1; reported by nodes n1, n2", "SERVER_WARNING shared; node n2: own"}
+	want := []string{"HEALING_PAUSED ", "DRIVES_FULL /d1; reported by nodes n1, n2", "SERVER_WARNING node n2: own"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

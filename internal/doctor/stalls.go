@@ -37,6 +37,8 @@ const (
 type Work struct {
 	Kind string
 	Name string // distinguishes the work from others of its kind
+	// Tenant is true if the work belongs to a tenant. See Finding.Tenant.
+	Tenant bool
 	// The work has made progress if one of its Counters exceeds its highest value in the same Phase.
 	// Attempts that start over therefore do not count.
 	Phase    string
@@ -54,6 +56,7 @@ type Work struct {
 type Stall struct {
 	Kind            string
 	Name, LastError string `json:",omitempty"`
+	Tenant          bool   `json:",omitempty"`
 	Minutes         int
 	// If Behind is true, the work is not stalled, and Minutes is its lag. Growing then refers to its backlog.
 	Behind, Growing bool `json:",omitempty"`
@@ -115,9 +118,10 @@ func (s *Stalls) Observe(now time.Time, sample []Work) {
 			limit = FailingStall
 		}
 		if idle := now.Sub(p.advanced); idle >= limit {
-			s.stalled = append(s.stalled, Stall{Kind: w.Kind, Name: w.Name, LastError: p.lastError, Minutes: int(idle.Minutes())})
+			s.stalled = append(s.stalled, Stall{Kind: w.Kind, Name: w.Name, Tenant: w.Tenant, LastError: p.lastError, Minutes: int(idle.Minutes())})
 		} else if p.lag.behind {
-			s.stalled = append(s.stalled, Stall{Kind: w.Kind, Name: w.Name, Minutes: int(w.Lag.Minutes()), Behind: true, Growing: p.lag.growing})
+			s.stalled = append(s.stalled, Stall{Kind: w.Kind, Name: w.Name, Tenant: w.Tenant,
+				Minutes: int(w.Lag.Minutes()), Behind: true, Growing: p.lag.growing})
 		}
 	}
 	s.watched = watched
@@ -170,7 +174,7 @@ func (d *diagnosis) checkStalls() {
 				d.findings = append(d.findings, laggingReplication(s))
 				continue
 			}
-			x := Finding{Code: WorkStalled, Severity: Warning,
+			x := Finding{Code: WorkStalled, Severity: Warning, Tenant: s.Tenant,
 				Summary: fmt.Sprintf("%s has made no progress for %s.", s.Kind, count(s.Minutes, "minute"))}
 			if s.Name != "" {
 				x.Details = append(x.Details, s.Name)
@@ -180,6 +184,9 @@ func (d *diagnosis) checkStalls() {
 			}
 			if r.Node != "" {
 				x.Details = append(x.Details, "reported by node "+r.Node)
+			}
+			if r.Node != "" && s.Kind == RebuildWork { // The other kinds move with the leader.
+				x.Nodes = []string{r.Node}
 			}
 			status := "heal"
 			if s.Kind == ReplicationWork {
@@ -194,7 +201,7 @@ func (d *diagnosis) checkStalls() {
 
 // laggingReplication returns the finding for a lag. A backlog that does not grow needs only time.
 func laggingReplication(s Stall) Finding {
-	x := Finding{Code: ReplicationBehind, Severity: Info,
+	x := Finding{Code: ReplicationBehind, Severity: Info, Tenant: s.Tenant,
 		Summary:  fmt.Sprintf("%s is %s behind.", s.Kind, count(s.Minutes, "minute")),
 		Branches: []Branch{wait("The backlog is not growing. Follow it with `ostraka admin replication status`.")}}
 	if s.Name != "" {

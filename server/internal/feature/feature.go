@@ -45,8 +45,6 @@ type Module struct {
 	Jobs []Job
 	// Metrics are added to the server's Prometheus registry.
 	Metrics []prometheus.Collector
-	// Warnings, if set, returns messages for `ostraka admin info` and `status`. It must not block.
-	Warnings func() []string
 	// Findings, if set, returns the problems that this process reports to the doctor. It must not block
 	// or read a drive. See docs/internals/findings.md.
 	Findings func() []admin.Finding

@@ -8,9 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
 )
 
@@ -147,15 +149,44 @@ func (m *Monitor) Count(kind string) (n int) {
 
 // Warnings returns the problems of this process, followed by those that other nodes have shared.
 func (m *Monitor) Warnings() []string {
-	warnings, snapshot := m.Own(), m.c.Store.Snapshot()
+	warnings := m.Own()
 	for _, n := range m.c.Nodes() {
-		shared, _, _ := ProblemCollection.Get(snapshot, n.ID.String())
-		if shared == nil || n.ID == m.c.Node {
+		if n.ID == m.c.Node {
 			continue
 		}
-		for _, problem := range *shared {
+		for _, problem := range m.SharedBy(n.ID.String()) {
 			warnings = append(warnings, "node "+cmp.Or(n.Name, n.ID.String())+": "+problem)
 		}
 	}
 	return warnings
+}
+
+// SharedBy returns the problems that the node with the given ID has stored in the control plane.
+func (m *Monitor) SharedBy(node string) []string {
+	shared, _, _ := ProblemCollection.Get(m.c.Store.Snapshot(), node)
+	if shared == nil {
+		return nil
+	}
+	return *shared
+}
+
+// findingOfKind has the doctor's code for each of admin.KeyProblemKinds.
+var findingOfKind = map[string]string{
+	admin.MasterKeyFileProblem: doctor.MasterKeyFileUnusable,
+	admin.KMSProblem:           doctor.KMSFailing,
+	admin.ACMEProblem:          doctor.ACMEFailing,
+}
+
+// Findings returns one finding for each kind of problem that this process has.
+func (m *Monitor) Findings() (list []doctor.Finding) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, kind := range admin.KeyProblemKinds {
+		var problems []string
+		for i := range m.c.Probes[kind] {
+			problems = append(problems, m.found[probeID{kind, i}]...)
+		}
+		list = append(list, doctor.Warn(findingOfKind[kind], problems...)...)
+	}
+	return list
 }

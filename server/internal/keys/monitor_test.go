@@ -44,9 +44,12 @@ func TestMonitorLogsCountsAndSharesProblems(t *testing.T) {
 		if got := gateway.Warnings(); !slices.Equal(got, []string{"node one: the token has expired"}) {
 			t.Errorf("another process warns of %q", got)
 		}
+		if got := m.Findings(); len(got) != 1 || got[0].Code != "KMS_FAILING" || !slices.Equal(got[0].Details, m.Own()) {
+			t.Errorf("the findings are %+v, want KMS_FAILING with the problem", got)
+		}
 		broken.Store(false)
 		advance(time.Minute)
-		if got := append(m.Warnings(), gateway.Warnings()...); len(got) > 0 || m.Count("kms") != 0 {
+		if got := append(m.Warnings(), gateway.Warnings()...); len(got)+len(m.Findings()) > 0 || m.Count("kms") != 0 {
 			t.Errorf("after the fix: warnings %q, count %d", got, m.Count("kms"))
 		}
 		stop()

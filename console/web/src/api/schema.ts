@@ -468,6 +468,7 @@ export type FailingTarget = {
   error?: string
   kind: string
   name: string
+  tenant?: boolean
 }
 
 export type Failure = {
@@ -1768,8 +1769,11 @@ export type DoctorFinding = {
   code: string
   details?: string[]
   drives?: number[]
+  event?: string
+  nodes?: string[]
   severity: string
   summary: string
+  tenant?: boolean
 }
 
 export type DoctorStep = {

@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -59,8 +60,10 @@ func Module(s Service) feature.Module {
 	}
 	return feature.Module{
 		Name: "backup", Jobs: jobs, Collections: docstore.Catalog{backup.Restores},
-		Warnings: func() []string { return append(s.Recorder.Warnings(), s.Outcome.warnings()...) },
-		Metrics:  s.Outcome.metrics(),
+		Findings: func() []doctor.Finding {
+			return append(doctor.Warn(doctor.RecoveryFileOutdated, s.Recorder.Warnings()...), s.Outcome.findings()...)
+		},
+		Metrics: s.Outcome.metrics(),
 		Routes: []admin.Route{
 			// Returns a backup of the control plane. Package server/backup documents the format.
 			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()).WithSecrets(),

@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/devices"
+	"github.com/ostraka/ostraka/internal/doctor"
 )
 
 // Outcome holds the results of this node's automatic backups. It is safe for concurrent use.
@@ -46,14 +47,15 @@ func (o *Outcome) record(err error) (wasFailing bool) {
 	return wasFailing
 }
 
-func (o *Outcome) warnings() (list []string) {
+func (o *Outcome) findings() (list []doctor.Finding) {
 	b := o.Status()
 	if b != nil && b.Error != "" {
-		list = append(list, fmt.Sprintf("automatic backups to %s are failing: %s", b.Dir, b.Error))
+		list = doctor.Warn(doctor.BackupFailing, fmt.Sprintf("automatic backups to %s are failing: %s", b.Dir, b.Error))
 	}
 	if b != nil && b.OnDrive != "" {
-		list = append(list, fmt.Sprintf("the backup directory %s shares a disk with drive %s, "+
-			"and would be lost with it: set --backup-dir to other storage", b.Dir, b.OnDrive))
+		text := fmt.Sprintf("the backup directory %s shares a disk with drive %s, "+
+			"and would be lost with it: set --backup-dir to other storage", b.Dir, b.OnDrive)
+		list = append(list, doctor.Warn(doctor.BackupSharesDisk, text)...)
 	}
 	return list
 }

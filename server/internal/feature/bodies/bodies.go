@@ -1,6 +1,5 @@
 // Package bodies reports on the process's budget for request and response bodies, and on its request
-// slots: in metrics, in the warnings of `ostraka admin info`, and in the log. Package budget enforces
-// the limits.
+// slots: in metrics, in a finding, and in the log. Package budget enforces the limits.
 package bodies
 
 import (
@@ -10,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/internal/budget"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
@@ -47,7 +47,7 @@ func Module(env feature.Env) feature.Module {
 		Name:     "bodies",
 		Metrics:  []prometheus.Collector{r},
 		Jobs:     []feature.Job{logExhaustion},
-		Warnings: func() []string { return r.exhausted(warnFor) },
+		Findings: func() []doctor.Finding { return doctor.Warn(doctor.RequestsRejected, r.exhausted(warnFor)...) },
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/server/internal/feature"
@@ -45,9 +46,9 @@ func Module(env feature.Env, c *Conversion) feature.Module {
 		},
 	}
 	if c != nil {
-		m.Warnings = func() []string {
+		m.Findings = func() []doctor.Finding {
 			if text := c.warning.Load(); text != nil {
-				return []string{*text}
+				return doctor.Warn(doctor.MinIOFilesChanged, *text)
 			}
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -84,7 +85,8 @@ func (s service) failingTargets(context.Context) (list []admin.FailingTarget) {
 	state := s.Control.State()
 	for _, status := range s.notifier.Status() {
 		if _, exists := state.Document(Collection.Name, status.Name); exists && status.Error != "" {
-			list = append(list, admin.FailingTarget{Kind: admin.TargetNotification, Name: status.Name, Error: status.Error})
+			list = append(list, admin.FailingTarget{Kind: admin.TargetNotification, Name: status.Name, Error: status.Error,
+				Tenant: !strings.HasPrefix(status.Name, s.Operator.ID+"/")})
 		}
 	}
 	return list

@@ -29,9 +29,15 @@ func (s *Service) failingTargets(ctx context.Context) (list []admin.FailingTarge
 				problem = s.sender.LaneError(b, destination)
 			}
 			if problem != "" {
-				list = append(list, admin.FailingTarget{Kind: admin.TargetReplication, Bucket: b.Name, Name: destination, Error: problem})
+				list = append(list, admin.FailingTarget{Kind: admin.TargetReplication, Bucket: b.Name, Name: destination, Error: problem,
+					Tenant: s.isOfTenant(b)})
 			}
 		}
 	}
 	return list
+}
+
+// isOfTenant reports whether an account other than the operator's owns a bucket.
+func (s *Service) isOfTenant(b object.Bucket) bool {
+	return b.Owner != "" && b.Owner != s.env.Operator.Canonical
 }

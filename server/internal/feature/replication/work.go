@@ -25,6 +25,7 @@ func (s *Service) work() (list []doctor.Work) {
 				continue
 			}
 			if w, ok := laneWork(&survey, rule.Bandwidth, s.sender.LaneError(b, survey.Destination)); ok {
+				w.Tenant = s.isOfTenant(b)
 				list = append(list, w)
 			}
 		}
