@@ -13,18 +13,10 @@ import (
 // policy would deny every request to which it applies.
 func CheckNewActions(p *policy.Policy, features upgrade.Gate) error {
 	const op = "auth.CheckNewActions"
-	for _, added := range []struct {
-		action  string
-		feature *upgrade.Feature
-	}{
-		{p.NewAction(), upgrade.NewActions},
-		{p.Version4Action(), upgrade.Iceberg},
-		{p.Version5Action(), upgrade.WriteOffs},
-		{p.Version6Action(), upgrade.StorageClassActions},
-	} {
-		if added.action != "" && !features.Supports(added.feature) {
-			why := errs.Public(added.feature.NotFinalized(op, errs.Precondition))
-			return errs.E(op, errs.Precondition, fmt.Sprintf("the action %q cannot be used yet: %s", added.action, why))
+	for _, required := range p.Requirements() {
+		if !features.Supports(required.Feature) {
+			why := errs.Public(required.Feature.NotFinalized(op, errs.Precondition))
+			return errs.E(op, errs.Precondition, fmt.Sprintf("the action %q cannot be used yet: %s", required.Element, why))
 		}
 	}
 	return nil

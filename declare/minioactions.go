@@ -103,8 +103,10 @@ func s3Names(names string) (actions []string) {
 }
 
 // spelledActions returns the S3 actions that a translation may put in place of a wildcard. It omits
-// those of cluster version 6, which MinIO lacks. A cluster rejects them until it is finalized.
-func spelledActions() []string { return slices.DeleteFunc(policy.S3Actions(), policy.IsVersion6Action) }
+// those from cluster version 6 on, which MinIO lacks. A cluster rejects them until it is finalized.
+func spelledActions() []string {
+	return slices.DeleteFunc(policy.S3Actions(), func(name string) bool { return policy.ActionVersion(name) >= 6 })
+}
 
 // expand returns the S3 actions that l covers, except for the excluded ones. It keeps each pattern
 // that matches no excluded action. It never spells out an action that a wildcard does not grant here.

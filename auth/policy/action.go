@@ -3,30 +3,12 @@ package policy
 import (
 	"slices"
 	"strings"
+
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// adminActions lists the actions of the admin API. Their resource is the whole deployment,
-// storeARN.
-const (
-	adminActions = `
-GetInfo GetStatus GetProfile GetUsage GetQuotas SetQuota GetLifecycle TryLifecycle InspectObject VerifyObject
-ListDrives AddDrive ReplaceDrive QuarantineDrive ReleaseDrive ReopenDrive GiveUpDrives
-TraceRequests GetTop
-GetIceberg SetIceberg
-ListPausedBuckets ResumeBuckets
-GetClock SetBackLockTime AdmitFutureReplicas
-GetUndoWindows SetUndoWindow
-GetReplication SetReplication GrantRemote
-ListNodes SetNodeZone ReadmitNode RemoveNode ReserveNode
-ListLost AcceptLoss ReleaseLoss WriteOffLoss
-GetLayout PlanLayout ApplyLayout RevertLayout
-ListNotificationTargets PutNotificationTarget RemoveNotificationTarget TestNotificationTarget
-ListRemotes SetRemote RemoveRemote ListImports CheckImport StartImport FinishImport CancelImport CompareBuckets
-GetHealing StartCheck SetHealing GetScrubbing StartScrub SetScrubbing
-RotateRootKeys ListMasterKeys ExportMasterKeys ImportMasterKeys RotateMasterKey GetCompression SetCompression ListEncryptionKeys CreateEncryptionKey RotateEncryptionKey RotateTrust Finalize RecoverControlPlane BackUpControlPlane RestoreControlPlane
-ListAccounts CreateAccount CreateAccountKey CloseAccount OpenAccount RemoveAccount EndSessions ExportState ApplyState`
-	storeARN = "arn:ostraka:admin:::store"
-)
+// storeARN is the resource of every admin action: the whole deployment.
+const storeARN = "arn:ostraka:admin:::store"
 
 // action is an action that policies can refer to.
 type action struct {
@@ -35,6 +17,146 @@ type action struct {
 	// bucket and object report whether an S3 action applies to buckets and to objects. This server
 	// has no resource policies for other resource types.
 	bucket, object bool
+	// requires is the feature that the cluster must support before a policy can name the action,
+	// because an older node cannot parse such a policy. It is nil only for the actions from before
+	// cluster version 3.
+	requires *upgrade.Feature
+}
+
+func adminAction(name string, requires *upgrade.Feature) action {
+	return action{name: "admin:" + name, requires: requires}
+}
+
+// version returns the cluster version that added a, or 0 if a is from before cluster version 3.
+func (a *action) version() uint64 {
+	if a.requires == nil {
+		return 0
+	}
+	return a.requires.Version()
+}
+
+// appliesTo reports whether a applies to a statement's resource types: the bucket itself or its objects.
+func (a *action) appliesTo(itself, objects bool) bool {
+	return itself && a.bucket || objects && a.object
+}
+
+// ownActions declares the actions that data.go does not list. Give a new action a feature of the
+// unreleased cluster version.
+var ownActions = []action{
+	// These two actions are MinIO's extensions for listening to changes.
+	{name: "s3:ListenBucketNotification", bucket: true, requires: upgrade.NewActions},
+	{name: "s3:ListenNotification", requires: upgrade.NewActions},
+
+	// The AWS SDK documents these actions, but the source of data.go does not list them yet.
+	{name: "s3:GetBucketDefaultStorageClass", bucket: true, requires: upgrade.StorageClassActions},
+	{name: "s3:PutBucketDefaultStorageClass", bucket: true, requires: upgrade.StorageClassActions},
+	{name: "s3:GetIncompleteUpload", object: true, requires: upgrade.StorageClassActions},
+
+	adminAction("GetInfo", nil),
+	adminAction("GetStatus", nil),
+	adminAction("GetProfile", nil),
+	adminAction("GetUsage", nil),
+	adminAction("GetQuotas", nil),
+	adminAction("SetQuota", nil),
+	adminAction("GetLifecycle", nil),
+	adminAction("TryLifecycle", nil),
+	adminAction("InspectObject", nil),
+	adminAction("VerifyObject", nil),
+
+	adminAction("ListDrives", nil),
+	adminAction("AddDrive", nil),
+	adminAction("ReplaceDrive", nil),
+	adminAction("QuarantineDrive", nil),
+	adminAction("ReleaseDrive", nil),
+	adminAction("ReopenDrive", nil),
+	adminAction("GiveUpDrives", nil),
+
+	adminAction("TraceRequests", upgrade.NewActions),
+	adminAction("GetTop", upgrade.NewActions),
+
+	adminAction("GetIceberg", upgrade.Iceberg),
+	adminAction("SetIceberg", upgrade.Iceberg),
+
+	adminAction("ListPausedBuckets", upgrade.PausedBuckets),
+	adminAction("ResumeBuckets", upgrade.PausedBuckets),
+
+	adminAction("GetClock", upgrade.ClockSafety),
+	adminAction("SetBackLockTime", upgrade.ClockSafety),
+	adminAction("AdmitFutureReplicas", upgrade.ClockSafety),
+
+	adminAction("GetUndoWindows", upgrade.UndoWindow),
+	adminAction("SetUndoWindow", upgrade.UndoWindow),
+
+	adminAction("GetReplication", upgrade.NewActions),
+	adminAction("SetReplication", upgrade.NewActions),
+	adminAction("GrantRemote", upgrade.NewActions),
+
+	adminAction("ListNodes", nil),
+	adminAction("SetNodeZone", nil),
+	adminAction("ReadmitNode", nil),
+	adminAction("RemoveNode", nil),
+	adminAction("ReserveNode", upgrade.NewActions),
+
+	adminAction("ListLost", upgrade.LostPartitions),
+	adminAction("AcceptLoss", upgrade.LostPartitions),
+	adminAction("ReleaseLoss", upgrade.LostPartitions),
+	adminAction("WriteOffLoss", upgrade.WriteOffs),
+
+	adminAction("GetLayout", nil),
+	adminAction("PlanLayout", nil),
+	adminAction("ApplyLayout", nil),
+	adminAction("RevertLayout", nil),
+
+	adminAction("ListNotificationTargets", nil),
+	adminAction("PutNotificationTarget", nil),
+	adminAction("RemoveNotificationTarget", nil),
+	adminAction("TestNotificationTarget", nil),
+
+	adminAction("ListRemotes", upgrade.NewActions),
+	adminAction("SetRemote", upgrade.NewActions),
+	adminAction("RemoveRemote", upgrade.NewActions),
+	adminAction("ListImports", upgrade.NewActions),
+	adminAction("CheckImport", upgrade.NewActions),
+	adminAction("StartImport", upgrade.NewActions),
+	adminAction("FinishImport", upgrade.NewActions),
+	adminAction("CancelImport", upgrade.NewActions),
+	adminAction("CompareBuckets", upgrade.NewActions),
+
+	adminAction("GetHealing", nil),
+	adminAction("StartCheck", nil),
+	adminAction("SetHealing", nil),
+	adminAction("GetScrubbing", nil),
+	adminAction("StartScrub", nil),
+	adminAction("SetScrubbing", nil),
+
+	adminAction("RotateRootKeys", nil),
+	adminAction("ListMasterKeys", nil),
+	adminAction("ExportMasterKeys", nil),
+	adminAction("ImportMasterKeys", nil),
+	adminAction("RotateMasterKey", nil),
+
+	adminAction("GetCompression", nil),
+	adminAction("SetCompression", nil),
+
+	adminAction("ListEncryptionKeys", nil),
+	adminAction("CreateEncryptionKey", nil),
+	adminAction("RotateEncryptionKey", nil),
+
+	adminAction("RotateTrust", nil),
+	adminAction("Finalize", nil),
+	adminAction("RecoverControlPlane", nil),
+	adminAction("BackUpControlPlane", nil),
+	adminAction("RestoreControlPlane", nil),
+
+	adminAction("ListAccounts", nil),
+	adminAction("CreateAccount", nil),
+	adminAction("CreateAccountKey", nil),
+	adminAction("CloseAccount", nil),
+	adminAction("OpenAccount", nil),
+	adminAction("RemoveAccount", nil),
+	adminAction("EndSessions", nil),
+	adminAction("ExportState", nil),
+	adminAction("ApplyState", nil),
 }
 
 // actions lists all known actions. An actionSet has one bit for each.
@@ -44,23 +166,14 @@ var actions = func() (all []action) {
 		for _, name := range strings.Fields(group.names) {
 			all = append(all, action{
 				name:   group.service + ":" + name,
-				lower:  strings.ToLower(group.service + ":" + name),
 				bucket: strings.Contains(on, " bucket "),
 				object: strings.Contains(on, " object "),
 			})
 		}
 	}
-	// These two actions are MinIO's extensions for listening to changes.
-	all = append(all,
-		action{name: "s3:ListenBucketNotification", lower: "s3:listenbucketnotification", bucket: true},
-		action{name: "s3:ListenNotification", lower: "s3:listennotification"})
-	// The AWS SDK documents these actions, but the source of data.go does not list them yet.
-	all = append(all,
-		action{name: "s3:GetBucketDefaultStorageClass", lower: "s3:getbucketdefaultstorageclass", bucket: true},
-		action{name: "s3:PutBucketDefaultStorageClass", lower: "s3:putbucketdefaultstorageclass", bucket: true},
-		action{name: "s3:GetIncompleteUpload", lower: "s3:getincompleteupload", object: true})
-	for _, name := range strings.Fields(adminActions) {
-		all = append(all, action{name: "admin:" + name, lower: "admin:" + strings.ToLower(name)})
+	all = append(all, ownActions...)
+	for i := range all {
+		all[i].lower = strings.ToLower(all[i].name)
 	}
 	return all
 }()
@@ -160,59 +273,33 @@ func NeedsExplicitAllow(action string) bool {
 	return known && replicaActionSet.has(i)
 }
 
-// newActions lists the actions that were added since cluster version 3. An older node cannot parse a
-// policy that names one of them.
-const newActions = `
-admin:GetReplication admin:SetReplication admin:GrantRemote
-admin:ListRemotes admin:SetRemote admin:RemoveRemote admin:CompareBuckets
-admin:ListImports admin:CheckImport admin:StartImport admin:FinishImport admin:CancelImport
-s3:ListenBucketNotification s3:ListenNotification admin:TraceRequests admin:GetTop
-admin:ReserveNode ` + version4Actions + " " + version5Actions + " " + version6Actions
-
-// version4Actions lists the actions that were added with cluster version 4.
-const version4Actions = `admin:GetIceberg admin:SetIceberg admin:ListPausedBuckets admin:ResumeBuckets
-admin:ListLost admin:AcceptLoss admin:ReleaseLoss`
-
-// version5Actions lists the actions that were added with cluster version 5.
-const version5Actions = `admin:WriteOffLoss`
-
-// version6Actions lists the actions that were added with cluster version 6.
-const version6Actions = `admin:GetClock admin:SetBackLockTime admin:AdmitFutureReplicas
-admin:GetUndoWindows admin:SetUndoWindow
-s3:GetBucketDefaultStorageClass s3:PutBucketDefaultStorageClass s3:GetIncompleteUpload`
-
-var (
-	newActionSet      = actionsNamed(newActions)
-	version6ActionSet = actionsNamed(version6Actions)
-)
-
-// actionsNamed returns the set of the actions in a list that is separated by white space.
-func actionsNamed(names string) (set actionSet) {
-	for _, name := range strings.Fields(names) {
-		set.add(actionByName[name])
-	}
-	return set
-}
-
-// IsVersion6Action reports whether the action with this name was added with cluster version 6.
-func IsVersion6Action(name string) bool {
+// ActionVersion returns the cluster version that added the named action. It returns 0 if the action is
+// from before cluster version 3, or does not exist.
+func ActionVersion(name string) uint64 {
 	i, known := actionByName[name]
-	return known && version6ActionSet.has(i)
+	if !known {
+		return 0
+	}
+	return actions[i].version()
 }
 
-// onlyNew reports whether s has actions, and all of them are in newActions.
-func onlyNew(s actionSet) bool {
-	some := s != actionSet{}
-	s.subtract(&newActionSet)
-	return some && s == actionSet{}
-}
-
-// onlyAmong reports whether s has actions, and all of them are among the given names.
-func onlyAmong(s actionSet, names string) bool {
-	added := actionsNamed(names)
-	some := s != actionSet{}
-	s.subtract(&added)
-	return some && s == actionSet{}
+// requiredFeature returns the feature that a node needs to recognize at least one action in set. It
+// returns nil if every node recognizes one. Only the actions for which counts is true are considered.
+func requiredFeature(set *actionSet, counts func(*action) bool) *upgrade.Feature {
+	var oldest *upgrade.Feature
+	for i := range actions {
+		a := &actions[i]
+		if !set.has(i) || !counts(a) {
+			continue
+		}
+		if a.requires == nil {
+			return nil
+		}
+		if oldest == nil || a.version() < oldest.Version() {
+			oldest = a.requires
+		}
+	}
+	return oldest
 }
 
 // actionSet is a set of actions.

@@ -7,18 +7,17 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // Policy is a parsed policy. It is immutable and safe for concurrent use.
 type Policy struct {
-	source     string
-	kind       Kind
-	statements []statement
-	unknown    []string // see UnknownActions
-	newAction  string   // see NewAction
-	version4   string   // see Version4Action
-	version5   string   // see Version5Action
-	version6   string   // see Version6Action
+	source       string
+	kind         Kind
+	statements   []statement
+	unknown      []string // see UnknownActions
+	requirements []Requirement
 }
 
 // statement is a compiled policy statement.
@@ -67,27 +66,23 @@ func parse(p *parser, source string, siblings ...string) (*Policy, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Policy{source: source, kind: p.kind, statements: statements, unknown: p.unknown, newAction: p.newAction, version4: p.version4,
-		version5: p.version5, version6: p.version6}, nil
+	return &Policy{source: source, kind: p.kind, statements: statements, unknown: p.unknown, requirements: p.requirements}, nil
 }
 
 // UnknownActions returns the nonexistent actions that ParseLenient accepted. Do not modify the
 // result.
 func (p *Policy) UnknownActions() []string { return p.unknown }
 
-// NewAction returns an element of Action or NotAction that matches only actions that were added
-// with cluster version 3, or "" if there is none.
-func (p *Policy) NewAction() string { return p.newAction }
+// Requirement is an element of Action or NotAction that older nodes reject.
+type Requirement struct {
+	Element string
+	Feature *upgrade.Feature // the feature from which all nodes accept the element
+}
 
-// Version4Action is like NewAction for the actions that were added with cluster version 4.
-func (p *Policy) Version4Action() string { return p.version4 }
-
-// Version5Action is like NewAction for the actions that were added with cluster version 5.
-func (p *Policy) Version5Action() string { return p.version5 }
-
-// Version6Action is like NewAction for the actions that were added with cluster version 6. In a bucket
-// policy, it also returns an element of which only such actions apply to the statement's resources.
-func (p *Policy) Version6Action() string { return p.version6 }
+// Requirements returns the elements that match only actions of a cluster version from 3 on. In a
+// bucket policy, only the actions that apply to the statement's resources count. Do not modify the
+// result.
+func (p *Policy) Requirements() []Requirement { return p.requirements }
 
 // String returns the policy's original text.
 func (p *Policy) String() string { return p.source }
@@ -127,12 +122,9 @@ type parser struct {
 	siblingSize int // sizes of the policies that share the limit
 	with        syntax
 
-	lenient   bool     // see ParseLenient
-	unknown   []string // the nonexistent actions found so far
-	newAction string   // see Policy.NewAction
-	version4  string   // see Policy.Version4Action
-	version5  string   // see Policy.Version5Action
-	version6  string   // see Policy.Version6Action
+	lenient      bool          // see ParseLenient
+	unknown      []string      // the nonexistent actions found so far
+	requirements []Requirement // those found so far
 }
 
 // reject returns a parse error. about is AWS's phrase for the problem, or "" for the generic
@@ -427,6 +419,7 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 	if err != nil {
 		return err
 	}
+	isApplicable := func(a *action) bool { return p.kind != Bucket || not || a.appliesTo(itself, objects) }
 	for i, v := range values {
 		set, own, problem := matchActions(v)
 		switch {
@@ -443,22 +436,9 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 		case p.kind == Bucket && !not && !applies(&set, itself, objects):
 			return p.reject("Action does not apply to any resource(s) in statement", places[i], "%q", v)
 		}
-		if onlyNew(set) {
-			p.newAction = v
-			if onlyAmong(set, version4Actions+" "+version5Actions+" "+version6Actions) {
-				p.version4 = v
-			}
-			if onlyAmong(set, version5Actions+" "+version6Actions) {
-				p.version5 = v
-			}
-		}
-		if set.meets(&version6ActionSet) {
-			// An older node validates the element as above, but without these actions.
-			older := set
-			older.subtract(&version6ActionSet)
-			if older == (actionSet{}) || p.kind == Bucket && !not && !applies(&older, itself, objects) {
-				p.version6 = v
-			}
+		// An older node validates the element as above, but without the newer actions.
+		if feature := requiredFeature(&set, isApplicable); feature != nil {
+			p.requirements = append(p.requirements, Requirement{Element: v, Feature: feature})
 		}
 		if !not && strings.Contains(strings.ToLower(v), "replicate") {
 			withheld.subtract(&set)
@@ -480,7 +460,7 @@ func (p *parser) actions(s *statement, m map[string]*node, place string, itself,
 // itself or its objects.
 func applies(set *actionSet, itself, objects bool) bool {
 	for i := range actions {
-		if set.has(i) && (itself && actions[i].bucket || objects && actions[i].object) {
+		if set.has(i) && actions[i].appliesTo(itself, objects) {
 			return true
 		}
 	}
