@@ -244,22 +244,24 @@ func (s *State) apply(index uint64, c *command) (*State, any) {
 		if b.Config.Replication() != nil && c.versioning != b.Versioning && s.Supports(upgrade.Replication) {
 			return reject(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
 		}
-		s.raiseEpochIf(&b, b.Versioning != c.versioning)
+		if b.Versioning != c.versioning && b.SettingStartsEpoch(s.Supports) {
+			b.Epoch++
+		}
 		b.Versioning = c.versioning
 	case opSetConfig:
 		if _, documented := s.Document(bucketCollection, configurationKey(b.ID, c.document)); documented {
 			return reject(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
 		}
-		s.raiseEpochFor(&b, c.document, c.value)
+		// No release starts an epoch for an inline import document, and old log entries must replay alike.
+		if c.document != bucket.ImportDocument && b.DocumentStartsEpoch(c.document, c.value, s.Supports) {
+			b.Epoch++
+		}
 		b.Config = b.Config.With(c.document, c.value)
-		if err := s.configureWarehouse(&b, c.document); err != nil {
+		if err := s.checkWarehouse(&b); err != nil {
 			return reject(errs.Precondition, errs.Public(err))
 		}
-		if c.document == bucket.ReplicationDocument && s.Supports(upgrade.Replication) { // A restore stores the rules inline.
-			if s.replicatesSuspended(&b) {
-				return reject(errs.Precondition, suspendedReplication)
-			}
-			b.Epoch++
+		if c.document == bucket.ReplicationDocument && s.replicatesSuspended(&b) { // A restore stores the rules inline.
+			return reject(errs.Precondition, suspendedReplication)
 		}
 	default:
 		return reject(errs.Unsupported, "the control plane command requires a newer version of Ostraka")

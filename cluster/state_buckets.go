@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"encoding/hex"
 	"maps"
@@ -66,47 +65,23 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 		}
 		b.ObjectLock = true // Object Lock can never be disabled.
 	}
-	if name == bucket.ImportDocument && s.Supports(upgrade.Import) ||
-		name == bucket.ReplicationDocument && s.Supports(upgrade.Replication) {
-		// A new epoch lets the drives reject writes from processes that have not seen this change.
+	if b.DocumentStartsEpoch(name, value, s.Supports) {
 		b.Epoch++
 	}
-	s.raiseEpochFor(&b, name, value)
 	b.Config = b.Config.With(name, value)
 	if name == bucket.ReplicationDocument && s.replicatesSuspended(&b) {
 		return nil, errs.E(op, errs.Precondition, suspendedReplication)
 	}
-	return &b, s.configureWarehouse(&b, name)
+	return &b, s.checkWarehouse(&b)
 }
 
-// raiseEpochFor starts a new epoch of b if setting a document to value changes the retention or
-// encryption of new objects, or the undo window.
-func (s *State) raiseEpochFor(b *bucket.Bucket, name string, value []byte) {
-	if name == bucket.LockDocument || name == bucket.EncryptionDocument || name == bucket.UndoWindowDocument {
-		was := b.Config.Document(name)
-		s.raiseEpochIf(b, !bytes.Equal(was, value) || (was == nil) != (value == nil))
-	}
-}
-
-// raiseEpochIf starts a new epoch of b if a setting that decides what a write does has changed. A
-// deletion in progress keeps its epoch, and raises it if it is canceled.
-func (s *State) raiseEpochIf(b *bucket.Bucket, changed bool) {
-	if changed && !b.Deleting && s.Supports(upgrade.CurrentSettings) {
-		b.Epoch++
-	}
-}
-
-// configureWarehouse is called after the named document of b has changed. It rejects a combination that
-// would corrupt Iceberg tables, and starts a new epoch if the reservation of the catalog's prefix changed.
-func (s *State) configureWarehouse(b *bucket.Bucket, name string) error {
+// checkWarehouse rejects a configuration of b that would corrupt Iceberg tables.
+func (s *State) checkWarehouse(b *bucket.Bucket) error {
 	if !s.Supports(upgrade.Iceberg) {
 		return nil
 	}
 	if why := b.Config.WarehouseConflict(); why != "" {
 		return errs.E("cluster.apply", errs.Precondition, why)
-	}
-	if name == bucket.IcebergDocument {
-		b.Epoch++
 	}
 	return nil
 }

@@ -143,7 +143,7 @@ func storeOf(people *iam.Store, docs *clustertest.Documents, s *shelf) *Store {
 		People: people, IAM: api.New(api.Config{Store: people, Decider: people, Refresh: docs.Refresh}), Refresh: docs.Refresh,
 		S3: s3api.New(s3api.Config{Store: s, Verifier: Sender{}, Decider: Everything{}, AnyRegion: true, Accounts: people, Targets: s,
 			Replication: anyDestination{}}),
-		Buckets: func() []bucket.Bucket { return s.all }, Quotas: s, RateLimits: unlimited{}, SetCompression: s.setCompression,
+		Buckets: func() []bucket.Bucket { return s.all }, Quotas: s, RateLimits: bucketRateLimits{shelf: s}, SetCompression: s.setCompression,
 		SetIceberg: s.setIceberg, SetUndoWindow: s.setUndoWindow,
 		Draft: func() *Store {
 			docs := docs.Clone()

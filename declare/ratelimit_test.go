@@ -1,17 +1,37 @@
 package declare
 
 import (
+	"context"
+	"encoding/json"
 	"strings"
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
 )
 
-// unlimited is a store without rate limits. The tests of package server apply real ones.
-type unlimited struct{ RateLimits }
+// bucketRateLimits stores the rate limits of buckets only. The tests of package server apply those of
+// accounts and users.
+type bucketRateLimits struct {
+	RateLimits
+	shelf *shelf
+}
 
-func (unlimited) OfPrincipal(string, string) RateLimit { return RateLimit{} }
-func (unlimited) OfBucket(*bucket.Bucket) RateLimit    { return RateLimit{} }
+func (bucketRateLimits) OfPrincipal(string, string) RateLimit { return RateLimit{} }
+
+func (bucketRateLimits) OfBucket(b *bucket.Bucket) (limit RateLimit) {
+	if err := json.Unmarshal(b.Config.Document(bucket.RateLimitDocument), &limit); err != nil {
+		return RateLimit{}
+	}
+	return limit
+}
+
+func (l bucketRateLimits) SetBucket(ctx context.Context, name string, limit RateLimit) error {
+	document, err := json.Marshal(limit)
+	if err != nil {
+		return err
+	}
+	return l.shelf.SetBucketConfig(ctx, l.shelf.all[l.shelf.at(name)], bucket.RateLimitDocument, document)
+}
 
 func TestInvalidRateLimitsAreRejected(t *testing.T) {
 	for value, want := range map[string]string{

@@ -1,21 +1,17 @@
 package declare
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"maps"
-	"path/filepath"
 	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
 )
 
-// everySetting declares every setting of the bucket "all".
+// everySetting declares every setting of the bucket "all". The Iceberg catalog needs a bucket of its
+// own, because it excludes expiration rules.
 const everySetting = `
 buckets:
   all:
@@ -35,6 +31,7 @@ buckets:
     accelerate: suspended
     compression: true
     undo-window: 30
+    rate-limit: {requests: 100}
     object-lock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: GOVERNANCE, Days: 30}}}
     encryption: {Rules: [{ApplyServerSideEncryptionByDefault: {SSEAlgorithm: AES256}}]}
     website:
@@ -71,47 +68,10 @@ buckets:
           DropTags: true
           UnversionedDestination: true
   logs: {region: eu-west-1, ownership: ObjectWriter, website: {RedirectAllRequestsTo: {HostName: example.net}}}
+  warehouse: {iceberg: true}
 `
 
-// bucketDocuments returns the values of all constants in package bucket whose name ends in
-// Document.
-func bucketDocuments(t *testing.T) (names []string) {
-	files, err := filepath.Glob("../bucket/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range files {
-		f, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for n := range ast.Preorder(f) {
-			if v, ok := n.(*ast.ValueSpec); ok && len(v.Values) == 1 && v.Names[0].IsExported() && strings.HasSuffix(v.Names[0].Name, "Document") {
-				if literal, ok := v.Values[0].(*ast.BasicLit); ok && literal.Kind == token.STRING {
-					value, _ := strconv.Unquote(literal.Value)
-					names = append(names, value)
-				}
-			}
-		}
-	}
-	if !slices.Contains(names, bucket.PolicyDocument) {
-		t.Fatalf("found only the documents %q in package bucket", names)
-	}
-	return names
-}
-
 func TestEveryBucketSettingIsDeclarable(t *testing.T) {
-	notSettings := []string{
-		bucket.PausedDocument,      // A recovery writes this.
-		bucket.InventoriedDocument, // The server writes this itself.
-		bucket.ImportDocument,      // An import writes this while it runs.
-		bucket.ClosedDocument,      // An import writes this.
-		bucket.BackfillDocument,    // Replication writes this itself.
-		bucket.IcebergDocument,     // It excludes expiration rules; see TestIcebergIsSwitchedAroundLifecycleRules.
-
-		// These features are always off. Their documents only record that a client disabled them.
-		bucket.MFADeleteDocument, bucket.AccelerateDocument,
-	}
 	w := newWorld(t)
 	w.apply(everySetting, Options{})
 	if again := w.apply(everySetting, Options{}); len(again.Changes) > 0 {
@@ -124,12 +84,22 @@ func TestEveryBucketSettingIsDeclarable(t *testing.T) {
 	other := newWorld(t)
 	other.apply(exported, Options{})
 	got, copied := *w.found("all"), *other.found("all")
-	for _, name := range bucketDocuments(t) {
-		a, b := got.Config.Document(name), copied.Config.Document(name)
+	for _, declaration := range bucket.Declarations() {
+		name := declaration.Name
+		holder := "all"
+		if name == bucket.IcebergDocument {
+			holder = "warehouse"
+		}
+		a := w.found(holder).Config.Document(name)
+		b := other.found(holder).Config.Document(name)
 		switch {
-		case slices.Contains(notSettings, name):
+		case declaration.WhyNotInState != "":
+			if a != nil {
+				t.Errorf("the declared state sets the document %q, but its declaration has WhyNotInState", name)
+			}
 		case a == nil:
-			t.Errorf("the bucket setting %q is not declarable: add it to this package and to everySetting", name)
+			t.Errorf("the declared state cannot set the bucket document %q: add it to this package and to everySetting, "+
+				"or give the reason in WhyNotInState in bucket/documents.go", name)
 		case name == bucket.NotificationDocument:
 			// This document also records the request that stored it, so compare only the rules.
 			if b == nil || !reflect.DeepEqual(got.Config.Notification().Rules, copied.Config.Notification().Rules) {
@@ -179,6 +149,7 @@ func TestBucketSettingsCanBeChangedAndRemoved(t *testing.T) {
 	}
 	c := w.found("all").Config
 	want := []string{"accelerate", "acl", "cors", "lifecycle", "mfa-delete", "object-lock", "ownership", "policy", "public-access-block", "quota",
+		"rate-limit",
 		"replication", // It still lists the former destinations.
 		"undo-window"}
 	if c.Replication() != nil {

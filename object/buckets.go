@@ -48,7 +48,7 @@ func (s *Store) CreateBucket(ctx context.Context, name string, o CreateBucketOpt
 	}
 	if len(o.Documents) > 0 {
 		for name := range o.Documents {
-			if err := s.requireFeature(op, documentFeature(name)); err != nil {
+			if err := s.requireFeature(op, bucket.DeclarationOf(name).Requires); err != nil {
 				return Bucket{}, err
 			}
 		}
@@ -147,7 +147,7 @@ func (s *Store) SetVersioning(ctx context.Context, bucket Bucket, v Versioning) 
 func (s *Store) SetBucketConfig(ctx context.Context, handle Bucket, document string, value []byte) error {
 	const op = "SetBucketConfig"
 	if value != nil {
-		if err := s.requireFeature(op, documentFeature(document)); err != nil {
+		if err := s.requireFeature(op, bucket.DeclarationOf(document).Requires); err != nil {
 			return err
 		}
 	}
@@ -163,17 +163,25 @@ func (s *Store) SetBucketConfig(ctx context.Context, handle Bucket, document str
 	if err != nil {
 		return errs.Wrap("object."+op, err)
 	}
-	return s.fenceRules(ctx, op, b, document)
+	return s.fenceAfterChange(ctx, op, b, document)
 }
 
-// fenceRules is called after a document has changed. If the document holds replication rules, it
-// fences the bucket, so that every write that starts afterwards is marked according to them. It
-// does the same for Object Lock, default encryption and the undo window.
-func (s *Store) fenceRules(ctx context.Context, op string, b Bucket, document string) error {
-	if document == bucket.LockDocument || document == bucket.EncryptionDocument || document == bucket.UndoWindowDocument {
+// fenceAfterChange fences the drives after a document has changed, if its declaration requires that.
+func (s *Store) fenceAfterChange(ctx context.Context, op string, b Bucket, document string) error {
+	switch bucket.DeclarationOf(document).Fence {
+	case bucket.FenceSetting:
 		return s.fenceSettings(ctx, op, b)
+	case bucket.FenceReplication:
+		return s.fenceReplication(ctx, op, b)
+	default:
+		return nil
 	}
-	if document != bucket.ReplicationDocument || s.drives == nil { // A draft has no drives.
+}
+
+// fenceReplication fences a bucket that has replication rules, so that every write that starts
+// afterwards is marked according to them.
+func (s *Store) fenceReplication(ctx context.Context, op string, b Bucket) error {
+	if s.drives == nil { // A draft has no drives.
 		return nil
 	}
 	b, err := s.bucket(ctx, op, b, true)
@@ -187,7 +195,7 @@ func (s *Store) fenceRules(ctx context.Context, op string, b Bucket, document st
 // change computes the new document from the current configuration and may be called several times.
 func (s *Store) ChangeBucketConfig(ctx context.Context, handle Bucket, document string, change func(is *bucket.Config) ([]byte, error)) error {
 	const op = "ChangeBucketConfig"
-	if err := s.requireFeature(op, documentFeature(document)); err != nil {
+	if err := s.requireFeature(op, bucket.DeclarationOf(document).Requires); err != nil {
 		return err
 	}
 	b, err := s.bucket(ctx, op, handle, true)
@@ -197,7 +205,7 @@ func (s *Store) ChangeBucketConfig(ctx context.Context, handle Bucket, document 
 	if err := s.control.ChangeBucketConfig(ctx, b.ID, document, change); err != nil {
 		return errs.Wrap("object."+op, err)
 	}
-	return s.fenceRules(ctx, op, b, document)
+	return s.fenceAfterChange(ctx, op, b, document)
 }
 
 // DeleteBucket deletes an empty bucket. Incomplete multipart uploads do not prevent this and are

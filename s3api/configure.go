@@ -29,10 +29,10 @@ func (c *call) reconfigure(document string, change func(is *bucket.Config) ([]by
 // its limit.
 func (c *call) charged(document string) context.Context {
 	charge := cluster.Charge{Owner: c.info.Owner}
-	switch document {
-	case bucket.PublicAccessBlockDocument, bucket.OwnershipDocument, bucket.LockDocument, bucket.ABACDocument:
-		return c.ctx // These documents have a small fixed size.
-	case bucket.ACLDocument, bucket.EncryptionDocument:
+	switch bucket.DeclarationOf(document).Charge {
+	case bucket.ChargeNever:
+		return c.ctx
+	case bucket.ChargeAsRestriction:
 		charge.Restricts = true
 	}
 	return cluster.WithCharge(c.ctx, charge)

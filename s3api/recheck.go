@@ -23,10 +23,6 @@ import (
 var listsOrChangesKeys = set("ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads", "SearchObjects",
 	"DeleteObjects", "PostObject")
 
-// earlyDocuments lists the settings, other than encryption, that a write applies before it reads the
-// body. The object store detects a change of the default encryption itself.
-var earlyDocuments = []string{bucket.OwnershipDocument, bucket.PublicAccessBlockDocument, bucket.CompressionDocument}
-
 // errOutdated means that a request has used outdated settings, and has had no effect.
 var errOutdated = errs.E("s3api.recheck", errs.Unavailable, "access or bucket settings changed during the request; send the request again")
 
@@ -136,10 +132,11 @@ func (c *checkedCall) Recheck() error {
 // canContinueWith reports whether a request that cannot start over may finish with a changed bucket.
 func (c *checkedCall) canContinueWith(b *bucket.Bucket) bool {
 	changed := func(name string) bool { return !bytes.Equal(c.info.Config.Document(name), b.Config.Document(name)) }
+	appliedOldValue := func(d bucket.Declaration) bool { return d.AppliedBeforeBody && changed(d.Name) }
 	// A write selects the notification rules when it commits, but only if the bucket had some at its start.
 	missesEvent := c.info.Config.Notification() == nil && b.Config.Notification() != nil
 	return !c.repeatable() && !c.finished && b.ID == c.info.ID && !missesEvent &&
-		!slices.ContainsFunc(earlyDocuments, changed) &&
+		!slices.ContainsFunc(bucket.Declarations(), appliedOldValue) &&
 		(c.customer == nil || !changed(bucket.EncryptionDocument)) // The bucket may now block SSE-C.
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/callback"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -161,10 +162,10 @@ func (c *Table) ReopenBucket(_ context.Context, id, epoch uint64) error {
 // SetVersioning implements object.Control.
 func (c *Table) SetVersioning(_ context.Context, id uint64, v bucket.Versioning) error {
 	return c.edit(id, func(b *bucket.Bucket) error {
-		if b.Versioning != v {
-			b.Versioning = v
+		if b.Versioning != v && b.SettingStartsEpoch(upgrade.At(upgrade.Version)) {
 			b.Epoch++
 		}
+		b.Versioning = v
 		return nil
 	})
 }
@@ -181,8 +182,7 @@ func (c *Table) ChangeBucketConfig(_ context.Context, id uint64, doc string, cha
 		if err != nil {
 			return err
 		}
-		switch doc {
-		case bucket.ImportDocument, bucket.IcebergDocument, bucket.ReplicationDocument, bucket.LockDocument, bucket.EncryptionDocument:
+		if b.DocumentStartsEpoch(doc, value, upgrade.At(upgrade.Version)) {
 			b.Epoch++
 		}
 		b.Config = b.Config.With(doc, value)

@@ -53,14 +53,6 @@ func IsVolatile(collection string) bool {
 		slices.Contains([]string{startsCollection, "usage-history", "import-bucket", "import-keys"}, collection)
 }
 
-// backupSettings lists the bucket settings that only a backup contains. Replication rules are not among
-// them, because changes must be marked for replication even while it is paused.
-var backupSettings = []string{
-	bucket.PolicyDocument, bucket.ACLDocument, bucket.OwnershipDocument, bucket.PublicAccessBlockDocument, bucket.CORSDocument,
-	bucket.WebsiteDocument, bucket.TagsDocument, bucket.ABACDocument, bucket.LifecycleDocument, bucket.NotificationDocument,
-	bucket.LoggingDocument, bucket.InventoryDocument,
-}
-
 // A subject is a part of the control plane that a recovery file represents only by a digest.
 const (
 	accountSubject = "account/" // followed by the account ID: its users, groups, roles, policies and providers
@@ -113,9 +105,9 @@ func Extract(s *cluster.State) *Recovery {
 	}
 	buckets := s.Buckets()
 	for i, b := range buckets {
-		for _, name := range backupSettings {
-			if value := b.Config.Document(name); value != nil {
-				r.digests.add(bucketSubject(b.ID), name, value)
+		for _, d := range bucket.Declarations() {
+			if value := b.Config.Document(d.Name); value != nil && d.Backup == bucket.BackupOnly {
+				r.digests.add(bucketSubject(b.ID), d.Name, value)
 			}
 		}
 		if r.digests[bucketSubject(b.ID)] != "" {
@@ -126,13 +118,17 @@ func Extract(s *cluster.State) *Recovery {
 	return r
 }
 
-// withBackupSettings returns c with the backupSettings of saved in place of its own.
+// withBackupSettings returns c with the bucket.BackupOnly documents of saved in place of its own.
 func withBackupSettings(c, saved *bucket.Config) *bucket.Config {
 	settings := map[string][]byte{}
 	maps.Copy(settings, c.Documents())
-	for _, name := range backupSettings {
-		if settings[name] = saved.Document(name); settings[name] == nil {
-			delete(settings, name)
+	for _, d := range bucket.Declarations() {
+		if d.Backup != bucket.BackupOnly {
+			continue
+		}
+		delete(settings, d.Name)
+		if value := saved.Document(d.Name); value != nil {
+			settings[d.Name] = value
 		}
 	}
 	return bucket.Parse(settings)

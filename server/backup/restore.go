@@ -109,11 +109,11 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Operator, rename func(string) string, o Options, r *Result) error {
 	documents := map[string][]byte{}
 	for name, value := range x.Config.Documents() {
-		documents[name] = []byte(rename(string(value)))
+		if bucket.DeclarationOf(name).Backup != bucket.NotRestored {
+			documents[name] = []byte(rename(string(value)))
+		}
 	}
-	delete(documents, bucket.ImportDocument)   // An import belongs to the cluster that runs it.
-	delete(documents, bucket.BackfillDocument) // It describes the objects of the backup's cluster.
-	if !x.Config.IsClosedByRestore() {         // Only settings that were never reviewed stay paused.
+	if !x.Config.IsClosedByRestore() { // Only settings that were never reviewed stay paused.
 		delete(documents, bucket.PausedDocument)
 	}
 	setRestoredUndoWindow(documents, nil, x.Config)

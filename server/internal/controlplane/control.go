@@ -5,7 +5,6 @@ package controlplane
 
 import (
 	"context"
-	"slices"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
@@ -81,7 +80,7 @@ func (c *Control) SetBucketConfig(ctx context.Context, id uint64, document strin
 // ChangeBucketConfig is like SetBucketConfig, but computes the document from the current
 // configuration, so that concurrent changes are not lost.
 func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, document string, change func(is *bucket.Config) ([]byte, error)) error {
-	covered := c.checksRevisions() && slices.Contains(requestDocuments, document)
+	covered := c.checksRevisions() && bucket.DeclarationOf(document).DecidesRequests
 	err := c.Control.ChangeBucketConfig(ctx, id, document, change)
 	if err == nil && document != placement.NoReduced { // Gateways do not use this document.
 		c.syncBucketChange(ctx, covered)

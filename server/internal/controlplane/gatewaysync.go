@@ -3,7 +3,6 @@ package controlplane
 import (
 	"context"
 
-	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -11,22 +10,6 @@ import (
 // timeout. While maySkipSilent returns true, it does not wait for a gateway that is silent (see
 // rpc.Client.IsSilent). It always waits for one that responds but is slow.
 type GatewaySync func(ctx context.Context, maySkipSilent func() bool)
-
-// requestDocuments lists the bucket documents whose purpose is to decide client requests. The
-// revision check stops a request that would use an old value, so a change need not wait for a
-// silent gateway. Documents that direct background work, which has no such check, are not listed.
-var requestDocuments = []string{
-	bucket.ABACDocument,
-	bucket.ACLDocument,
-	bucket.CORSDocument,
-	bucket.EncryptionDocument,
-	bucket.LockDocument,
-	bucket.OwnershipDocument,
-	bucket.PolicyDocument,
-	bucket.PublicAccessBlockDocument,
-	bucket.TagsDocument,
-	bucket.WebsiteDocument,
-}
 
 // checksRevisions reports whether all servers run the revision check, and changes are confirmed for
 // it. Call it before the change.

@@ -129,7 +129,7 @@ func (e *Enforcer) Throttle(id *auth.Identity, b *bucket.Bucket) s3api.Throttle 
 			add(s, limits[s])
 		}
 	}
-	if b.Config.Document(bucketDocument) != nil {
+	if b.Config.Document(bucket.RateLimitDocument) != nil {
 		add(subject{bucket: b.ID, anonymous: id.Anonymous}, bucketLimit(b))
 	}
 	if all == nil {
@@ -161,7 +161,7 @@ func newLimiter(perSecond int64) *rate.Limiter {
 func (e *Enforcer) dropUnused() {
 	principals, buckets := e.principals(), map[uint64]bool{}
 	for _, b := range e.state().Buckets() {
-		if b.Config.Document(bucketDocument) != nil {
+		if b.Config.Document(bucket.RateLimitDocument) != nil {
 			buckets[b.ID] = true
 		}
 	}

@@ -28,12 +28,8 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
-const (
-	// bucketDocument is the name of the bucket document that stores a limit as JSON.
-	bucketDocument = "rate-limit"
-	// cleanupInterval is the time between searches for the limits of deleted accounts and users.
-	cleanupInterval = 5 * time.Minute
-)
+// cleanupInterval is the time between searches for the limits of deleted accounts and users.
+const cleanupInterval = 5 * time.Minute
 
 type limit = declare.RateLimit
 
@@ -112,7 +108,7 @@ func (s *Service) OfPrincipal(account, user string) limit {
 func (*Service) OfBucket(b *bucket.Bucket) limit { return bucketLimit(b) }
 
 func bucketLimit(b *bucket.Bucket) (l limit) {
-	if document := b.Config.Document(bucketDocument); document != nil && json.Unmarshal(document, &l) != nil {
+	if document := b.Config.Document(bucket.RateLimitDocument); document != nil && json.Unmarshal(document, &l) != nil {
 		return limit{}
 	}
 	return l
@@ -162,7 +158,7 @@ func (s *Service) SetBucket(ctx context.Context, name string, l limit) error {
 			return errs.As("ratelimit.SetBucket", errs.Internal, err)
 		}
 	}
-	return s.env.Engine.Objects.SetBucketConfig(ctx, b, bucketDocument, document)
+	return s.env.Engine.Objects.SetBucketConfig(ctx, b, bucket.RateLimitDocument, document)
 }
 
 // list returns the limits of buckets, and then those of accounts and their users.

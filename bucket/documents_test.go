@@ -1,0 +1,114 @@
+package bucket
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/placement"
+)
+
+// documentConstants returns the values of this package's constants whose names end in Document.
+func documentConstants(t *testing.T) (names []string) {
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range files {
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(file) {
+			spec, ok := node.(*ast.ValueSpec)
+			if !ok || len(spec.Values) != 1 || !spec.Names[0].IsExported() || !strings.HasSuffix(spec.Names[0].Name, "Document") {
+				continue
+			}
+			if literal, ok := spec.Values[0].(*ast.BasicLit); ok && literal.Kind == token.STRING {
+				value, _ := strconv.Unquote(literal.Value)
+				names = append(names, value)
+			}
+		}
+	}
+	return names
+}
+
+func TestEveryDocumentIsDeclaredOnce(t *testing.T) {
+	counts := map[string]int{}
+	for _, d := range declarations {
+		counts[d.Name]++
+		if d.Requires == nil || d.Fence == 0 || d.Backup == 0 {
+			t.Errorf("the declaration of %q must set Requires, Fence and Backup", d.Name)
+		}
+	}
+	for _, name := range append(documentConstants(t), placement.NoReduced) {
+		if counts[name] != 1 {
+			t.Errorf("the document %q has %d declarations in documents.go, want 1", name, counts[name])
+		}
+		delete(counts, name)
+	}
+	for name := range counts {
+		t.Errorf("the declared document %q has no constant in this package whose name ends in Document", name)
+	}
+}
+
+// Nodes of a release store a document that they do not recognize, but do not enforce it. They also
+// compute epochs and the digests of recovery files from these properties, in this order.
+func TestReleasedDocumentsKeepTheirDeclaration(t *testing.T) {
+	const lastReleased = 6
+	type properties struct {
+		name    string
+		version uint64
+		fence   Fence
+		backup  Backup
+	}
+	released := []properties{
+		{"policy", 1, NoFence, BackupOnly},
+		{"acl", 1, NoFence, BackupOnly},
+		{"ownership", 1, NoFence, BackupOnly},
+		{"public-access-block", 1, NoFence, BackupOnly},
+		{"cors", 1, NoFence, BackupOnly},
+		{"website", 2, NoFence, BackupOnly},
+		{"tags", 1, NoFence, BackupOnly},
+		{"abac", 2, NoFence, BackupOnly},
+		{"lifecycle", 2, NoFence, BackupOnly},
+		{"notification", 2, NoFence, BackupOnly},
+		{"logging", 2, NoFence, BackupOnly},
+		{"inventory", 2, NoFence, BackupOnly},
+		{"inventoried", 2, NoFence, InRecoveryFile},
+		{"object-lock", 2, FenceSetting, InRecoveryFile},
+		{"encryption", 2, FenceSetting, InRecoveryFile},
+		{"undo-window", 6, FenceSetting, InRecoveryFile},
+		{"compression", 2, NoFence, InRecoveryFile},
+		{"quota", 1, NoFence, InRecoveryFile},
+		{"rate-limit", 3, NoFence, InRecoveryFile},
+		{"mfa-delete", 1, NoFence, InRecoveryFile},
+		{"accelerate", 1, NoFence, InRecoveryFile},
+		{"replication", 3, FenceReplication, InRecoveryFile},
+		{"replication-backfill", 3, NoFence, NotRestored},
+		{"iceberg", 4, FenceByFeature, InRecoveryFile},
+		{"import", 3, FenceByFeature, NotRestored},
+		{"closed", 4, NoFence, InRecoveryFile},
+		{"paused", 4, NoFence, InRecoveryFile},
+		{"no-reduced-redundancy", 1, NoFence, InRecoveryFile},
+	}
+	var declared []properties
+	for _, d := range declarations {
+		if d.Requires != nil && d.Requires.Version() <= lastReleased {
+			declared = append(declared, properties{d.Name, d.Requires.Version(), d.Fence, d.Backup})
+		}
+	}
+	for _, p := range declared {
+		if !slices.Contains(released, p) {
+			t.Errorf("no release has the declaration %+v: a new document must require a feature of the unreleased cluster version", p)
+		}
+	}
+	if !t.Failed() && !slices.Equal(declared, released) {
+		t.Errorf("the released documents are\n%v, want\n%v", declared, released)
+	}
+}
