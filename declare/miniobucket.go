@@ -14,7 +14,8 @@ import (
 )
 
 // This file translates bucket policies. MinIO applies a bucket policy only to anonymous requests, so
-// only statements for the principal * have an effect there.
+// only statements for the principal * have an effect there. Unlike in a user's policy, the resource
+// BUCKET/* never matches the bucket itself.
 //
 // `mc anonymous` edits a policy by removing the actions that it knows. If it saw the version actions
 // that a policy implies, it would keep them, and versions would stay public after
@@ -26,13 +27,28 @@ const impliedSid = "ImpliedByMinIOMode"
 
 const principalTypeKey = "aws:PrincipalType"
 
+// bucketRules selects the rules by which a bucket policy is translated.
+type bucketRules uint8
+
+const (
+	currentRules bucketRules = iota
+	// rulesOf060 are the rules of releases up to 0.6.0, which wrongly let an Allow on BUCKET/* list
+	// the bucket. They serve only to recognize the policies that those releases stored.
+	rulesOf060
+)
+
 // TranslateMinIOBucketPolicy translates a bucket policy from a MinIO server. minioMode tells whether
 // the store runs with --compat minio. The result is empty if no statement is left. notes describes
 // each difference in meaning. It fails with errs.Invalid if the policy does not parse or a Deny
 // cannot be expressed.
 func TranslateMinIOBucketPolicy(bucket, text string, minioMode bool) (translated string, notes []string, err error) {
+	return currentRules.translate(bucket, text, minioMode)
+}
+
+func (rules bucketRules) translate(bucket, text string, minioMode bool) (translated string, notes []string, err error) {
 	const op = "declare.TranslateMinIOBucketPolicy"
 	t := translation{what: "the policy of bucket " + bucket, explicit: true, note: collectNotes(&notes)}
+	t.bucketPolicy = rules == currentRules
 	from, ok := statementsOf(text)
 	if !ok {
 		return "", nil, errs.E(op, errs.Invalid, t.what+" cannot be parsed")
@@ -55,7 +71,8 @@ func TranslateMinIOBucketPolicy(bucket, text string, minioMode bool) (translated
 		}
 		var list []*yaml.Node
 		for _, x := range t.statement(s) {
-			if list = append(list, x); !isDeny(x) {
+			list = append(list, x)
+			if rules == rulesOf060 && !isDeny(x) {
 				list = append(list, impliedListing(x, actionsOf(x))...)
 			}
 		}
@@ -79,7 +96,7 @@ func TranslateMinIOBucketPolicy(bucket, text string, minioMode bool) (translated
 		return "", notes, nil
 	}
 	if translated = policyOf(all...); minioMode {
-		translated = withImplied(bucket, translated)
+		translated = rules.withImplied(bucket, translated)
 	}
 	_, err = policy.ParseBucket(bucket, translated)
 	return translated, notes, err
@@ -87,9 +104,14 @@ func TranslateMinIOBucketPolicy(bucket, text string, minioMode bool) (translated
 
 // StoredBucketPolicy returns the text to store for a policy that a client sends in MinIO mode: the
 // policy without the actions that only MinIO has, followed by the statements that it implies on
-// MinIO. It returns an invalid policy unchanged, for the caller to reject.
-func StoredBucketPolicy(bucket, text string) (stored string, notes []string) {
+// MinIO. It returns an invalid policy unchanged, for the caller to reject. current is the bucket's
+// stored policy, or "".
+func StoredBucketPolicy(bucket, text, current string) (stored string, notes []string) {
+	if kept, ok := keepTranslation(bucket, text, current); ok {
+		return kept, nil
+	}
 	t := translation{what: "the policy of bucket " + bucket, note: collectNotes(&notes)}
+	text = ShownBucketPolicy(bucket, text) // The text may come from an export.
 	from, ok := statementsOf(text)
 	if !ok {
 		return text, nil
@@ -97,7 +119,7 @@ func StoredBucketPolicy(bucket, text string) (stored string, notes []string) {
 	var kept []*yaml.Node
 	changed := false
 	for _, s := range from {
-		if isDeny(s) && isForEveryone(s) && !isLimitedToAnonymous(s) {
+		if deniesUsers(s) {
 			t.noteEveryone(s)
 		}
 		actions := stringsOf(member(s, "Action"))
@@ -115,52 +137,149 @@ func StoredBucketPolicy(bucket, text string) (stored string, notes []string) {
 	if changed && len(kept) > 0 {
 		text = policyOf(kept...)
 	}
-	return withImplied(bucket, text), notes
+	return currentRules.withImplied(bucket, text), notes
 }
 
-// ShownBucketPolicy returns a stored policy without the statements that StoredBucketPolicy added. It
-// hides them only if they follow from the other statements.
-func ShownBucketPolicy(bucket, stored string) string {
-	start := strings.Index(stored, `,{"Sid":"`+impliedSid+`1"`)
-	if end := endOfStatements(stored); start > 0 && end > start {
-		if sent := stored[:start] + stored[end:]; withImplied(bucket, sent) == stored {
-			return sent
+// keepTranslation recognizes the original of a converted or imported policy, which setup jobs send
+// again at every start. If it were stored as it is, its Deny for * would lock out all users, so the
+// bucket keeps the translation. Valid statements for named principals are taken from the sent policy.
+func keepTranslation(bucket, sent, current string) (stored string, ok bool) {
+	from, _ := statementsOf(sent)
+	if current == "" || !slices.ContainsFunc(from, deniesUsers) {
+		return "", false
+	}
+	shown := ShownBucketPolicy(bucket, current)
+	existing, _ := statementsOf(shown)
+	kept := slices.DeleteFunc(existing, func(s *yaml.Node) bool { return !isForEveryone(s) })
+	if !isTranslationOf(bucket, sent, kept) {
+		return "", false
+	}
+	kept = append(kept, forNamedPrincipals(bucket, from)...)
+	if text := policyOf(kept...); normalForm(text) != normalForm(shown) {
+		shown = text
+	}
+	return currentRules.withImplied(bucket, shown), true
+}
+
+// forNamedPrincipals returns the valid statements that are not for the principal *.
+func forNamedPrincipals(bucket string, statements []*yaml.Node) (named []*yaml.Node) {
+	for _, s := range statements {
+		if _, err := policy.ParseBucket(bucket, policyOf(s)); err == nil && !isForEveryone(s) {
+			named = append(named, s)
 		}
 	}
-	return stored
+	return named
 }
 
-// withImplied appends the statements that a valid policy implies on MinIO, and leaves the rest of
-// its text unchanged.
-func withImplied(bucket, text string) string {
-	if _, err := policy.ParseBucket(bucket, text); err != nil {
-		return text
+// isTranslationOf reports whether statements are a translation of the original policy: today's, that
+// of 0.6.0, or the latter after the correction that ReviewBucketPolicy proposes.
+func isTranslationOf(bucket, original string, statements []*yaml.Node) bool {
+	current, _, _ := currentRules.translate(bucket, original, false) // A failed translation matches no valid policy.
+	earlier, _, _ := rulesOf060.translate(bucket, original, false)
+	corrected, _ := statementsOf(earlier)
+	corrected = slices.DeleteFunc(corrected, isUnmarkedListing(bucket, corrected))
+
+	want := normalForm(SortPolicyValues(policyOf(statements...)))
+	return want != "" && slices.ContainsFunc([]string{current, earlier, policyOf(corrected...)}, func(text string) bool {
+		return normalForm(SortPolicyValues(text)) == want
+	})
+}
+
+// ShownBucketPolicy returns a stored policy without the statements that StoredBucketPolicy added, in
+// this release or an earlier one. It hides them only if they follow from the other statements.
+func ShownBucketPolicy(bucket, stored string) string {
+	sent, added, ok := cutImplied(stored)
+	if !ok {
+		return stored
 	}
-	from, _ := statementsOf(text) // The policy is valid.
-	var added strings.Builder
-	n := 0
+	from, _ := statementsOf(sent)
+	derived := formsOf(rulesOf060.implied(bucket, from)) // These include the current ones.
+	if slices.ContainsFunc(added, func(s *yaml.Node) bool { return !isMarked(s) || !derived[formOf(s)] }) {
+		return stored
+	}
+	return sent
+}
+
+// cutImplied splits a policy into its text before withImplied, and the statements that were appended.
+// It returns false if the policy has no such statements.
+func cutImplied(stored string) (sent string, added []*yaml.Node, ok bool) {
+	start := strings.Index(stored, `,{"Sid":"`+impliedSid)
+	end := endOfStatements(stored)
+	if start < 0 || end < start {
+		return "", nil, false
+	}
+	added, ok = statementsOf(`{"Statement":[` + stored[start+1:end] + `]}`)
+	return stored[:start] + stored[end:], added, ok
+}
+
+// isMarked reports whether a statement has the ID of an implied statement.
+func isMarked(s *yaml.Node) bool {
+	sid := member(s, "Sid")
+	return sid != nil && strings.HasPrefix(sid.Value, impliedSid)
+}
+
+// formOf returns the normal form of one statement.
+func formOf(s *yaml.Node) string { return normalForm(policyOf(s)) }
+
+func formsOf(statements []*yaml.Node) map[string]bool {
+	forms := map[string]bool{}
+	for _, s := range statements {
+		forms[formOf(s)] = true
+	}
+	return forms
+}
+
+// implied returns the statements that those of a bucket policy imply on MinIO.
+func (rules bucketRules) implied(bucket string, from []*yaml.Node) (all []*yaml.Node) {
 	for _, s := range from {
 		if !isForEveryone(s) {
 			continue
 		}
 		actions := actionsOf(s)
-		list := slices.Concat(impliedVersions(s, actions), impliedListing(s, actions))
+		list := impliedVersions(s, actions)
 		if isDeny(s) {
-			list = slices.DeleteFunc(widenDeny(s, actions), func(x *yaml.Node) bool { return normalForm(policyOf(x)) == normalForm(policyOf(s)) })
+			list = slices.DeleteFunc(widenDeny(s, actions), func(x *yaml.Node) bool { return formOf(x) == formOf(s) })
+		} else if rules == rulesOf060 {
+			list = append(list, impliedListing(s, actions)...)
 		}
-		for _, x := range list {
-			// An error means that the condition keys do not apply to the implied actions.
-			if x, _ := fitToBucket(bucket, x); x != nil {
-				n++
-				added.WriteString(`,{"Sid":"` + impliedSid + strconv.Itoa(n) + `",` + toJSON(with(x, "Sid", nil), false)[1:])
-			}
+		all = append(all, fitAll(bucket, list)...)
+	}
+	return all
+}
+
+// fitAll applies fitToBucket to derived statements. It drops a statement whose condition keys do not
+// apply to the derived actions.
+func fitAll(bucket string, derived []*yaml.Node) (all []*yaml.Node) {
+	for _, s := range derived {
+		if fitted, _ := fitToBucket(bucket, s); fitted != nil {
+			all = append(all, fitted)
 		}
 	}
-	if n == 0 {
+	return all
+}
+
+// withImplied appends the statements that a valid policy implies on MinIO, and leaves the rest of
+// its text unchanged.
+func (rules bucketRules) withImplied(bucket, text string) string {
+	if _, err := policy.ParseBucket(bucket, text); err != nil {
 		return text
 	}
-	if endOfStatements(text) < 0 { // Statement is a single object.
+	from, _ := statementsOf(text) // The policy is valid.
+	added := rules.implied(bucket, from)
+	if len(added) > 0 && endOfStatements(text) < 0 { // Statement is a single object.
 		text = policyOf(from...)
+	}
+	return appendMarked(text, added)
+}
+
+// appendMarked appends statements to a policy's list, with the IDs of implied statements.
+func appendMarked(text string, statements []*yaml.Node) string {
+	if len(statements) == 0 {
+		return text
+	}
+	var added strings.Builder
+	for i, s := range statements {
+		added.WriteString(`,{"Sid":"` + impliedSid + strconv.Itoa(i+1) + `",` + toJSON(with(s, "Sid", nil), false)[1:])
 	}
 	end := endOfStatements(text)
 	return text[:end] + added.String() + text[end:]
@@ -207,6 +326,11 @@ func limitToAnonymous(s *yaml.Node) *yaml.Node {
 // isLimitedToAnonymous reports whether s has the condition that limitToAnonymous adds.
 func isLimitedToAnonymous(s *yaml.Node) bool {
 	return slices.Equal(stringsOf(member(stringEquals(s), principalTypeKey)), []string{policy.Anonymous.String()})
+}
+
+// deniesUsers reports whether s is a Deny for * that also applies to signed requests.
+func deniesUsers(s *yaml.Node) bool {
+	return isDeny(s) && isForEveryone(s) && !isLimitedToAnonymous(s)
 }
 
 // noteEveryone reports that a statement for the principal * is not limited to anonymous requests.

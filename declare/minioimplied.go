@@ -209,7 +209,7 @@ func impliedBuckets(s *yaml.Node) []string {
 }
 
 // impliedListing returns the statement that allows listing the buckets that the Allow s names only
-// as BUCKET/*.
+// as BUCKET/*. MinIO allows that only in users' policies.
 func impliedListing(s *yaml.Node, actions actionList) []*yaml.Node {
 	buckets, candidates := impliedBuckets(s), s3Names(listingActions)
 	if slices.Contains(buckets, s3ARN+"*") {
@@ -230,7 +230,7 @@ func (t translation) noteLosses(s *yaml.Node, actions actionList) {
 	settings := slices.ContainsFunc(policy.BucketActions(), func(a string) bool {
 		return actions.covers(a) && !slices.Contains(s3Names(listingActions), a)
 	})
-	if buckets := impliedBuckets(s); len(buckets) > 0 && settings {
+	if buckets := impliedBuckets(s); len(buckets) > 0 && settings && !t.bucketPolicy {
 		t.note("%s applies only to the objects in %s. It does not allow creating, deleting or configuring the bucket, or reading bucket settings; "+
 			"to allow that, add the bucket as a resource", t.what, strings.Join(buckets, ", "))
 	}

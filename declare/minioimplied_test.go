@@ -80,7 +80,7 @@ func TestBucketPoliciesAreTranslated(t *testing.T) {
 		forEveryone(stmt("Allow", "Action", "s3:GetObject s3:PutObjectFanOut", "Resource", "bkt/*")),
 		forEveryone(stmt("Allow", "Action", "s3:List*", "Resource", "bkt/*")),
 		forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/secret/*")))
-	stored, storedNotes := StoredBucketPolicy("bkt", text)
+	stored, storedNotes := StoredBucketPolicy("bkt", text, "")
 	text = strings.Replace(text, "[", `[{"Principal":{"AWS":["ann"]},"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::bkt/*"},`, 1)
 	inMode, _, err1 := TranslateMinIOBucketPolicy("bkt", text, true)
 	plain, notes, err2 := TranslateMinIOBucketPolicy("bkt", text, false)
@@ -89,7 +89,7 @@ func TestBucketPoliciesAreTranslated(t *testing.T) {
 	}
 	for name, text := range map[string]string{"sent": stored, "imported in the mode": inMode, "imported": plain} {
 		for request, want := range map[string]bool{
-			"s3:GetObject bkt/k": true, "s3:GetObjectVersion bkt/k": name != "imported", "s3:ListBucket bkt": true,
+			"s3:GetObject bkt/k": true, "s3:GetObjectVersion bkt/k": name != "imported", "s3:ListBucket bkt": false,
 			"s3:GetObject bkt/secret/k": false, "s3:GetObjectVersion bkt/secret/k": false, "s3:PutObject bkt/k": false,
 		} {
 			if got := anonymousMay(t, text, request); got != want {
@@ -107,11 +107,11 @@ func TestBucketPoliciesAreTranslated(t *testing.T) {
 
 func TestOnlyImpliedStatementsAreHidden(t *testing.T) {
 	sent := "{ \"Statement\": [\n" + forEveryone(stmt("Allow", "Action", "s3:GetObject", "Resource", "bkt/*")) + "\n], \"Version\": \"2012-10-17\" }"
-	stored, _ := StoredBucketPolicy("bkt", sent)
+	stored, _ := StoredBucketPolicy("bkt", sent, "")
 	if shown := ShownBucketPolicy("bkt", stored); stored == sent || shown != sent {
 		t.Errorf("sent\n%s\nstored\n%s\nshown\n%s", sent, stored, shown)
 	}
-	forged, _ := StoredBucketPolicy("bkt", strings.Replace(stored, "s3:GetObjectVersion", "s3:PutObject", 1))
+	forged, _ := StoredBucketPolicy("bkt", strings.Replace(stored, "s3:GetObjectVersion", "s3:PutObject", 1), "")
 	if shown := ShownBucketPolicy("bkt", forged); !strings.Contains(shown, "s3:PutObject") {
 		t.Errorf("a statement that is not implied is hidden:\n%s", shown)
 	}
@@ -128,8 +128,8 @@ func FuzzMinIOPolicies(f *testing.F) {
 			}
 		}
 		_, _, _ = TranslateMinIOBucketPolicy("bkt", text, true) // It validates its own result.
-		stored, _ := StoredBucketPolicy("bkt", text)
-		if shown := ShownBucketPolicy("bkt", stored); shown != stored && withImplied("bkt", shown) != stored {
+		stored, _ := StoredBucketPolicy("bkt", text, "")
+		if shown := ShownBucketPolicy("bkt", stored); shown != stored && currentRules.withImplied("bkt", shown) != stored && stored != text {
 			t.Errorf("the shown policy\n%s\ndoes not imply the stored one\n%s", shown, stored)
 		}
 	})

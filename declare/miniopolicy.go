@@ -23,7 +23,9 @@ type translation struct {
 	strict bool
 	// explicit omits the statements that an Allow implies on MinIO.
 	explicit bool
-	note     func(format string, args ...any)
+	// bucketPolicy applies MinIO's rules for bucket policies instead of those for users' policies.
+	bucketPolicy bool
+	note         func(format string, args ...any)
 	// loss, if set, replaces note for a policy or statement that is dropped.
 	loss func(format string, args ...any)
 }

@@ -25,15 +25,20 @@ func (c *call) requirePolicyOwner() error {
 
 func (c *call) noPolicy() error { return fail("NoSuchBucketPolicy", "").with("BucketName", c.bucket) }
 
+// policyText returns the bucket's policy with the current ARNs of its principals, or "".
+func (c *call) policyText() string {
+	now := func(arn, _ string) string { return arn }
+	if c.h.Accounts != nil {
+		now = c.h.Accounts.NameNow
+	}
+	return c.info.Config.PolicyText(now)
+}
+
 func (h *Handler) getBucketPolicy(c *call) (*response, error) {
 	if err := c.requirePolicyOwner(); err != nil {
 		return nil, err
 	}
-	now := func(arn, _ string) string { return arn }
-	if h.Accounts != nil {
-		now = h.Accounts.NameNow
-	}
-	text := c.info.Config.PolicyText(now)
+	text := c.policyText()
 	if text == "" {
 		return nil, c.noPolicy()
 	}
@@ -82,7 +87,7 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	}
 	text = c.accountsByID(text)
 	if h.Policies != nil {
-		text = h.Policies.StoredPolicy(c.bucket, text)
+		text = h.Policies.StoredPolicy(c.bucket, text, c.policyText())
 	}
 	put, bound, err := c.parsePolicy(text)
 	if err != nil {
@@ -109,7 +114,8 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 // PolicyDialect gives bucket policies the meaning that they have on another store.
 type PolicyDialect interface {
 	// StoredPolicy returns the policy to validate and store for the one that a client sent.
-	StoredPolicy(bucket, text string) string
+	// current is the stored policy, or "".
+	StoredPolicy(bucket, text, current string) string
 	// ShownPolicy returns the policy to show to a client for the stored one.
 	ShownPolicy(bucket, stored string) string
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/internal/feature/bodies"
 	"github.com/ostraka/ostraka/server/internal/feature/clock"
+	"github.com/ostraka/ostraka/server/internal/feature/compat"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
 	"github.com/ostraka/ostraka/server/internal/feature/conversion"
 	"github.com/ostraka/ostraka/server/internal/feature/dataloss"
@@ -42,6 +43,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		bodies.Module(env),
 		clock.Module(env, s.control, s.locks),
 		s.compat.Module(env),
+		s.policies.Module(),
 		compression.Module(env),
 		conversion.RemainsModule(s.conversion),
 		dataloss.Module(env, s.control.Cluster()),
@@ -72,6 +74,7 @@ func (s *stack) openModules(cfg *config.Server, log *slog.Logger) {
 	s.rates = ratelimit.NewEnforcer(s.control.State)
 	s.catalog = iceberg.New(iceberg.Config{Env: s.env, Encryption: s.encryption, Compression: s.compressor, RateLimits: s.rates,
 		MinIOMode: s.minioMode, Rewinding: rewind.InProgress(s.env)})
+	s.policies = compat.NewPolicies(s.env)
 	s.monitor = s.keys.NewMonitor(s.process.pair)
 	for _, m := range append(s.listModules(s.env), remoteModules(s, s.env)...) {
 		s.modules = append(s.modules, m.Gated(s.supports))

@@ -133,8 +133,9 @@ type stack struct {
 	s3              *s3api.Handler
 	creatingBuckets atomic.Bool // whether startup buckets are still missing
 
-	classes *storageclass.Profiles
-	compat  *compat.Mode
+	classes  *storageclass.Profiles
+	compat   *compat.Mode
+	policies *compat.Policies
 	// bucketDirs is nil unless directories in the drive stand for buckets.
 	bucketDirs *directoryBuckets
 	rates      *ratelimit.Enforcer
@@ -254,6 +255,7 @@ func open(
 	s.encryption = s.keys.ObjectEncryption(s.buffers)
 	s.openModules(cfg, log)
 	s.startUpkeep(ctx, cfg, log)
+	s.policies.RepairAtStartup(ctx)
 	s.openHandlers(cfg, log)
 	s.hub.AwaitSubscribers(ctx)
 	if err := finishConversion(ctx, s); err != nil {

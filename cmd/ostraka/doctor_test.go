@@ -34,6 +34,8 @@ func exampleFindings() []doctor.Finding {
 		doctor.ControlPlaneUsage(1, 1),
 		doctor.RepeatedDamage(1, "/d1", 2),
 		[]doctor.Finding{doctor.RemainingMinIOFiles()},
+		doctor.ListableBuckets([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),
+		doctor.PoliciesThatDenyUsers([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),
 		[]doctor.Finding{doctor.RepeatedWarnings([]string{"failed"})},
 		[]doctor.Finding{doctor.UnfreedSpace(1, 1<<20, nil)},
 		[]doctor.Finding{doctor.SlowClock("a reason"), doctor.FastClock("a reason"), doctor.ClocksDisagree()},

@@ -61,6 +61,7 @@ func Codes() []string {
 		KeysMissing,
 		BucketsPrivate,
 		BucketsPaused,
+		PolicyAllowsListing,
 		LossNotReleased,
 		NodeNotRemoved,
 		GatewayOffline,
@@ -100,6 +101,7 @@ func Codes() []string {
 		FileLimitLow,
 		NoRedundancy,
 		DrivesShareDisk,
+		PolicyDeniesUsers,
 		MinIOFilesRemain,
 		NotFinalized,
 	}

@@ -1,6 +1,7 @@
 // Package compat stores the compatibility mode of a cluster, which --compat selects, and copies it
 // to the local drives for the next start. The packages whose behavior depends on the mode read it
-// with feature.MinIOMode.
+// with feature.MinIOMode. The package also aborts abandoned uploads, and watches the bucket policies
+// that come from MinIO.
 package compat
 
 import (

@@ -97,6 +97,13 @@ func hasPolicyWithDigest(c *bucket.Config, digest string) bool {
 	return c.Policy() != nil && digestOf([]byte(c.Policy().String())) == digest
 }
 
+// isRepairedPolicy reports whether a bucket's policy is the document with the given digest, after the
+// server has removed the listing that 0.6.0 implied. That is no change by the operator.
+func isRepairedPolicy(b *bucket.Bucket, digest string) bool {
+	p := b.Config.Policy()
+	return p != nil && digestOf(b.Config.PolicyWithText(declare.WithImpliedListing(b.Name, p.String()))) == digest
+}
+
 // differentTags reports whether the tags of two buckets differ in more than their order.
 func differentTags(a, b *bucket.Config) bool {
 	x, y := a.Tags(), b.Tags()

@@ -1,9 +1,11 @@
 package importer
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/declare"
 )
 
 // MinIO 2025-01 returns the two actions of `mc anonymous set download` in either order.
@@ -31,6 +33,18 @@ func TestPoliciesThatDifferOnlyInOrderAreEqual(t *testing.T) {
 	} {
 		if got := differentPolicies(config(list+","+read), config(tt.statements)); got != tt.want {
 			t.Errorf("%s: differentPolicies returned %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestARepairedPolicyStillBelongsToTheImport(t *testing.T) {
+	const text = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":"arn:aws:s3:::site/*"}]}`
+	earlier := declare.WithImpliedListing("site", text)
+	recorded := digestOf(bucket.EncodePolicy(earlier, nil))
+	for local, want := range map[string]bool{declare.RemoveImpliedListing("site", earlier): true, strings.Replace(text, "s3:*", "s3:Get*", 1): false} {
+		b := &bucket.Bucket{Name: "site", Config: bucket.Parse(map[string][]byte{bucket.PolicyDocument: bucket.EncodePolicy(local, nil)})}
+		if got := isRepairedPolicy(b, recorded); got != want {
+			t.Errorf("%s: got %t, want %t", local, got, want)
 		}
 	}
 }

@@ -240,6 +240,8 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 	switch {
 	case s.Stored == "" && s.Digest != "" && (!kind.protects || hasPolicyWithDigest(local, s.Digest)):
 		s.Stored = digestOf(existing) // Earlier releases did not record Stored.
+	case digestOf(existing) != s.Stored && kind.subresource == policySetting && isRepairedPolicy(r.local(), s.Stored):
+		s.Stored = digestOf(existing)
 	case digestOf(existing) != s.Stored:
 		s.Stored = setLocally
 	}

@@ -352,11 +352,11 @@ func setPolicies(c *call) (any, error) {
 }
 
 // StoredPolicy implements s3api.PolicyDialect.
-func (h *Handler) StoredPolicy(bucket, text string) string {
+func (h *Handler) StoredPolicy(bucket, text, current string) string {
 	if !h.MinIOMode() {
 		return text
 	}
-	stored, notes := declare.StoredBucketPolicy(bucket, text)
+	stored, notes := declare.StoredBucketPolicy(bucket, text, current)
 	h.logNotes(notes)
 	return stored
 }
