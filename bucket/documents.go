@@ -22,8 +22,8 @@ type Declaration struct {
 	Backup Backup
 
 	// AppliedBeforeBody is set if a write applies the setting before it reads the request body. If
-	// the setting turns out to be outdated, the write fails instead of continuing. Default encryption
-	// does not need this, because the object store detects its changes itself.
+	// the setting turns out to be outdated, the write fails instead of continuing. Default
+	// encryption does not need this, because the object store detects its changes itself.
 	AppliedBeforeBody bool
 	// DecidesRequests is set if the document's purpose is to decide client requests. The revision
 	// check stops a request that would use an old value, so a change does not wait for a silent
@@ -64,11 +64,11 @@ type Backup uint8
 const (
 	// BackupOnly means that a recovery file contains only a digest of the document.
 	BackupOnly Backup = iota + 1
-	// InRecoveryFile means that a recovery file contains the document. Use it if objects must not be
-	// written or deleted without the setting.
+	// InRecoveryFile means that a recovery file contains the document. Use it if objects must not
+	// be written or deleted without the setting.
 	InRecoveryFile
-	// NotRestored is like InRecoveryFile, for a document that describes work of the cluster that wrote
-	// it. Restoring a backup into a running cluster does not copy it.
+	// NotRestored is like InRecoveryFile, for a document that describes work of the cluster that
+	// wrote it. Restoring a backup into a running cluster does not copy it.
 	NotRestored
 )
 
@@ -78,8 +78,8 @@ type Charge uint8
 const (
 	// ChargeAlways rejects growth above the limit. It is the default.
 	ChargeAlways Charge = iota
-	// ChargeAsRestriction is for a document that can protect objects. A change is accepted even if the
-	// account is above its limit.
+	// ChargeAsRestriction is for a document that can protect objects. A change is accepted even if
+	// the account is above its limit.
 	ChargeAsRestriction
 	// ChargeNever is for a protective document of a small, fixed size. The limit is not checked.
 	ChargeNever

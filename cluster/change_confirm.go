@@ -12,9 +12,9 @@ import (
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// This file confirms changes of access and bucket settings. A change is confirmed once n−R+1 members
-// of every partition have stored it, because every quorum then includes a node that reports it. See
-// docs/internals/decisions/0032-current-settings.md.
+// This file confirms changes of access and bucket settings. A change is confirmed once n−R+1
+// members of every partition have stored it, because every quorum then includes a node that reports
+// it. See docs/internals/decisions/0032-current-settings.md.
 
 // UnconfirmedCollection has one empty document while an acknowledged change is unconfirmed. The
 // document's revision is above that of every such change.
@@ -26,15 +26,17 @@ const (
 	confirmTimeout = 4 * time.Second
 )
 
-// HasUnconfirmedSettings reports whether too few drives have stored an acknowledged change of access or
-// bucket settings. A node that is cut off from the others may then still use the old value.
+// HasUnconfirmedSettings reports whether too few drives have stored an acknowledged change of
+// access or bucket settings. A node that is cut off from the others may then still use the old
+// value.
 func (s *State) HasUnconfirmedSettings() bool {
 	_, ok := s.Document(UnconfirmedCollection, unconfirmedKey)
 	return ok
 }
 
-// settingCollections lists the collections, other than IAM's, that decide the outcome of requests: bucket
-// settings, root keys, named encryption keys, and the compatibility mode, which changes access rules.
+// settingCollections lists the collections, other than IAM's, that decide the outcome of requests:
+// bucket settings, root keys, named encryption keys, and the compatibility mode, which changes
+// access rules.
 var settingCollections = []string{bucketCollection, "keys", "named-keys", "compat"}
 
 // changesSettings reports whether c changes access or a bucket's settings.
@@ -44,7 +46,8 @@ func (c *command) changesSettings() bool {
 		return true
 	case opPutDocument:
 		name := strings.TrimPrefix(c.collection, SecretCollection)
-		return slices.Contains(settingCollections, name) || strings.HasPrefix(name, "iam-") && !strings.HasPrefix(name, "iam-used-")
+		isIAM := strings.HasPrefix(name, "iam-") && !strings.HasPrefix(name, "iam-used-")
+		return isIAM || slices.Contains(settingCollections, name)
 	}
 	return false
 }
@@ -55,92 +58,112 @@ func (c *command) changesSettings() bool {
 //
 // It waits until the leader has confirmed the local state, or has recorded that it cannot.
 // Otherwise the error is of kind Unknown.
-func (k *Control) ConfirmSettings(ctx context.Context) error {
-	s := k.State()
-	if !k.clustered() || !s.Supports(upgrade.CurrentSettings) || len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives()) {
+func (c *Control) ConfirmSettings(ctx context.Context) error {
+	s := c.State()
+	if !c.isClustered() || !s.Supports(upgrade.CurrentSettings) {
+		return nil
+	}
+	if len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives()) {
 		return nil // If one node has all drives, every quorum reports that node's state.
 	}
+
 	gen := s.gen.generationID
-	err := k.withLeader(ctx, func(*voter, time.Duration) error {
-		return k.confirmOnLeader(ctx, gen, s.Applied)
-	}, func(node disk.ID, timeout time.Duration) (done bool, err error) {
-		r, err := k.callLeader(ctx, node, methodConfirm, copiedRequest(gen, s.Applied), max(timeout, callTimeout))
-		if err != nil || !r.leads {
+	local := func(*voter, time.Duration) error { return c.confirmOnLeader(ctx, gen, s.Applied) }
+	remote := func(node disk.ID, timeout time.Duration) (done bool, err error) {
+		response, err := c.callLeader(ctx, node, methodConfirm, encodeLogPosition(gen, s.Applied), max(timeout, callTimeout))
+		if err != nil || !response.isLeader {
 			return false, err
 		}
-		return true, r.failed
-	})
-	if err != nil {
-		return &errs.Error{Op: "cluster.confirm", Kind: errs.Unknown, Err: err,
-			Msg: "the change was accepted, but might not be in effect on all servers yet; repeat the request"}
+		return true, response.err
+	}
+	if err := c.withLeader(ctx, local, remote); err != nil {
+		return &errs.Error{
+			Op:   "cluster.confirm",
+			Kind: errs.Unknown,
+			Err:  err,
+			Msg:  "the change was accepted, but might not be in effect on all servers yet; repeat the request",
+		}
 	}
 	return nil
 }
 
 // handleConfirm confirms a log index if this process is the leader.
-func (k *Control) handleConfirm(ctx context.Context, payload []byte, r *reply) error {
-	gen, index, err := decodeCopiedRequest(payload)
-	if err == nil && k.leader() != nil {
-		k.setReplyResult(r, k.confirmOnLeader(ctx, gen, index))
+func (c *Control) handleConfirm(ctx context.Context, payload []byte, response *reply) error {
+	gen, index, err := decodeLogPosition(payload)
+	if err == nil && c.localLeader() != nil {
+		c.setReplyResult(response, c.confirmOnLeader(ctx, gen, index))
 	}
 	return err
 }
 
 // confirmOnLeader waits until a log index is confirmed. If that is impossible or takes too long, it
 // records the change as unconfirmed.
-func (k *Control) confirmOnLeader(ctx context.Context, gen generationID, index uint64) error {
-	waiting, cancel := context.WithTimeout(ctx, confirmTimeout)
+func (c *Control) confirmOnLeader(ctx context.Context, gen generationID, index uint64) error {
+	waitCtx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
-	if err := k.waitFor(waiting, gen, index); err != nil {
+	if err := c.waitForIndex(waitCtx, gen, index); err != nil {
 		return err
 	}
+
 	for {
-		s, online := k.State(), k.onlineDriveNums()
+		s := c.State()
+		online := c.onlineDriveNums()
 		if s.gen.generationID != gen {
 			return errs.E("cluster.confirm", errs.Unavailable, "the control plane has been recovered since the change")
 		}
-		// Nodes that have not reported yet may be online. Once they are known to be missing, further
-		// changes do not wait for them.
+		// Nodes that have not reported yet may be online. Once they are known to be missing,
+		// further changes do not wait for them.
 		queried := s.unretiredDrives()
 		if s.HasUnconfirmedSettings() {
 			queried = online
 		}
-		have, confirmed := k.storedInEveryQuorum(waiting, index, queried)
+		stored, confirmed := c.storedInEveryQuorum(waitCtx, index, queried)
 		if confirmed {
 			return nil
 		}
-		if s.HasUnconfirmedSettings() || waiting.Err() != nil || !newCoverage(s).add(slices.Concat(have, k.onlineDriveNums())) {
-			return k.markUnconfirmed(index)
+		if s.HasUnconfirmedSettings() || waitCtx.Err() != nil {
+			return c.markUnconfirmed(index)
 		}
-		retry.Sleep(waiting, heartbeat/10)
+		canBeConfirmed := newCoverage(s).add(slices.Concat(stored, c.onlineDriveNums()))
+		if !canBeConfirmed {
+			return c.markUnconfirmed(index)
+		}
+		retry.Sleep(waitCtx, baseInterval/10)
 	}
 }
 
 // storedInEveryQuorum asks the nodes of the given drives once which drives have stored a log index.
 // It uses the layout of the current state, which must include that index.
-func (k *Control) storedInEveryQuorum(ctx context.Context, index uint64, queried []uint16) (have []uint16, confirmed bool) {
-	c := newCoverage(k.State())
-	have = k.driveNumbers(k.awaitCopies(index))
-	if c.add(have) {
-		return have, true
+func (c *Control) storedInEveryQuorum(ctx context.Context, index uint64,
+	queried []uint16) (stored []uint16, confirmed bool) {
+	covered := newCoverage(c.State())
+	stored = c.driveNumbers(c.awaitCopies(index))
+	if covered.add(stored) {
+		return stored, true
 	}
-	return k.copiesElsewhere(ctx, index, queried, have, c.add)
+	return c.queryRemoteCopies(ctx, index, queried, stored, covered.add)
 }
 
 // markUnconfirmed makes sure that the document in UnconfirmedCollection is newer than a log index.
 // It continues even if the client has disconnected.
-func (k *Control) markUnconfirmed(index uint64) error {
-	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
+func (c *Control) markUnconfirmed(index uint64) error {
+	ctx, cancel := context.WithTimeout(context.Background(), c.config.ChangeTimeout)
 	defer cancel()
 	for {
-		d, exists := k.State().Document(UnconfirmedCollection, unconfirmedKey)
+		d, exists := c.State().Document(UnconfirmedCollection, unconfirmedKey)
 		if d.Revision > index {
 			return nil
 		}
-		_, err := k.changeDocument(ctx, "cluster.confirm",
-			&command{op: opPutDocument, collection: UnconfirmedCollection, document: unconfirmedKey, epoch: d.Revision, value: []byte{}})
+		_, err := c.submitDocumentChange(ctx, "cluster.confirm",
+			&command{
+				op:         opPutDocument,
+				collection: UnconfirmedCollection,
+				document:   unconfirmedKey,
+				epoch:      d.Revision,
+				value:      []byte{},
+			})
 		if err == nil && !exists {
-			k.log.Warn("too few drives have stored a change of access or bucket settings; a node that is cut off might use the old settings")
+			c.log.Warn("too few drives have stored a change of access or bucket settings; a node that is cut off might use the old settings")
 		}
 		if !errs.Is(err, errs.Stale) || ctx.Err() != nil {
 			return err
@@ -150,29 +173,33 @@ func (k *Control) markUnconfirmed(index uint64) error {
 
 // retryConfirmation deletes the document in UnconfirmedCollection once its revision is confirmed.
 // The leader calls it periodically.
-func (k *Control) retryConfirmation() {
-	s, online := k.State(), k.onlineDriveNums()
+func (c *Control) retryConfirmation() {
+	s := c.State()
+	online := c.onlineDriveNums()
 	d, exists := s.Document(UnconfirmedCollection, unconfirmedKey)
 	if !exists || !newCoverage(s).add(online) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), c.config.ChangeTimeout)
 	defer cancel()
-	if _, confirmed := k.storedInEveryQuorum(ctx, d.Revision, online); confirmed && k.DeleteDocument(ctx, d.Collection, d.Key, d.Revision) == nil {
-		k.log.Info("all changes of access and bucket settings are confirmed")
+	if _, confirmed := c.storedInEveryQuorum(ctx, d.Revision, online); !confirmed {
+		return
+	}
+	if err := c.DeleteDocument(ctx, d.Collection, d.Key, d.Revision); err == nil {
+		c.log.Info("all changes of access and bucket settings are confirmed")
 	}
 }
 
 // coverage decides whether a growing set of drives intersects every read quorum of a layout.
 type coverage struct {
-	s    *State
-	has  []bool // by drive number
-	next uint32 // The partitions below this one are covered.
+	state          *State
+	drives         []bool // by drive number
+	firstUncovered uint32 // The partitions below this one are covered.
 }
 
 // newCoverage starts with the retired drives, which take part in no quorum.
 func newCoverage(s *State) *coverage {
-	c := &coverage{s: s, has: make([]bool, int(s.topDrive())+1)}
+	c := &coverage{state: s, drives: make([]bool, int(s.highestDriveNum())+1)}
 	c.add(s.retired)
 	return c
 }
@@ -180,18 +207,21 @@ func newCoverage(s *State) *coverage {
 // add adds drives, and reports whether the set now has n−R+1 members of every partition.
 func (c *coverage) add(nums []uint16) bool {
 	for _, num := range nums {
-		if int(num) < len(c.has) {
-			c.has[num] = true
+		if int(num) < len(c.drives) {
+			c.drives[num] = true
 		}
 	}
-	for l := c.s.layout; c.next < l.Partitions(); c.next++ {
-		g, missing := l.Group(c.next), 0
-		for _, num := range g.Drives {
-			if !c.has[num] {
+
+	layout := c.state.layout
+	for ; c.firstUncovered < layout.Partitions(); c.firstUncovered++ {
+		group := layout.Group(c.firstUncovered)
+		missing := 0
+		for _, num := range group.Drives {
+			if !c.drives[num] {
 				missing++
 			}
 		}
-		if missing >= g.Quorum.R {
+		if missing >= group.Quorum.R {
 			return false
 		}
 	}

@@ -6,15 +6,15 @@ import (
 )
 
 // changeQueues makes the callers in one process take turns in changing a document, so that they do
-// not invalidate each other's revisions. Correctness never depends on it. The zero value is ready to
-// use.
+// not invalidate each other's revisions. Correctness never depends on it. The zero value is ready
+// to use.
 type changeQueues struct {
 	mu     sync.Mutex
 	queues map[string]*changeQueue // by document key; only those with callers
 }
 
 type changeQueue struct {
-	turn    turn
+	lock    blockingMutex
 	callers int // guarded by changeQueues.mu
 }
 
@@ -31,7 +31,7 @@ func (c *changeQueues) acquire(ctx context.Context, key string) bool {
 	c.mu.Lock()
 	q := c.queues[key]
 	if q == nil {
-		q = &changeQueue{turn: newTurn()}
+		q = &changeQueue{lock: newBlockingMutex()}
 		if c.queues == nil {
 			c.queues = map[string]*changeQueue{}
 		}
@@ -41,7 +41,7 @@ func (c *changeQueues) acquire(ctx context.Context, key string) bool {
 	c.mu.Unlock()
 
 	select {
-	case q.turn <- struct{}{}:
+	case q.lock <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		c.leave(key)
@@ -50,7 +50,7 @@ func (c *changeQueues) acquire(ctx context.Context, key string) bool {
 }
 
 // release passes the turn to the caller that has waited longest.
-func (c *changeQueues) release(key string) { c.leave(key).turn.Unlock() }
+func (c *changeQueues) release(key string) { c.leave(key).lock.Unlock() }
 
 // leave removes a caller from a document's queue, and returns the queue.
 func (c *changeQueues) leave(key string) *changeQueue {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"math"
 
 	iradix "github.com/hashicorp/go-immutable-radix"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -31,7 +32,9 @@ type retainedResults struct {
 	byIndex *iradix.Tree // index, big endian → id
 }
 
-func newRetainedResults() retainedResults { return retainedResults{iradix.New(), iradix.New()} }
+func newRetainedResults() retainedResults {
+	return retainedResults{byID: iradix.New(), byIndex: iradix.New()}
+}
 
 // find returns the encoded result of a change.
 func (r retainedResults) find(id changeID) ([]byte, bool) {
@@ -39,7 +42,7 @@ func (r retainedResults) find(id changeID) ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	return v.([]byte)[8:], true
+	return v.([]byte)[8:], true // Skip the index.
 }
 
 // with returns r with one more result, evicting the oldest if r is full.
@@ -48,60 +51,67 @@ func (r retainedResults) with(id changeID, index uint64, result []byte) retained
 	r.byID, _, _ = r.byID.Insert(id[:], append(bytes.Clone(key), result...))
 	r.byIndex, _, _ = r.byIndex.Insert(key, id)
 	if r.byIndex.Len() > maxRetainedResults {
-		oldest, was, _ := r.byIndex.Root().Minimum()
-		evicted := was.(changeID)
+		oldest, value, _ := r.byIndex.Root().Minimum()
+		evicted := value.(changeID)
 		r.byIndex, _, _ = r.byIndex.Delete(oldest)
 		r.byID, _, _ = r.byID.Delete(evicted[:])
 	}
 	return r
 }
 
-// each calls f for every retained result, oldest first.
-func (r retainedResults) each(f func(id changeID, index uint64, result []byte)) {
+// each calls visit for every retained result, oldest first.
+func (r retainedResults) each(visit func(id changeID, index uint64, result []byte)) {
 	r.byIndex.Root().Walk(func(key []byte, v any) bool {
 		id := v.(changeID)
 		result, _ := r.find(id)
-		f(id, binary.BigEndian.Uint64(key), result)
+		visit(id, binary.BigEndian.Uint64(key), result)
 		return false
 	})
 }
 
-// applyOnce applies c. If a change with the same ID was already applied, it returns that change's
+// applyOnce applies cmd. If a change with the same ID was already applied, it returns that change's
 // result instead.
-func (s *State) applyOnce(index uint64, c *command) (*State, any) {
-	if c.change == (changeID{}) {
-		return s.apply(index, c)
+func (s *State) applyOnce(index uint64, cmd *command) (*State, any) {
+	if cmd.changeID == (changeID{}) {
+		return s.apply(index, cmd)
 	}
-	if raw, ok := s.recent.find(c.change); ok {
+	if raw, ok := s.results.find(cmd.changeID); ok {
 		next := *s
 		next.Applied = index
-		result, err := decodeResult(raw)
-		if err != nil {
-			return &next, err
-		}
-		if b, ok := result.(bucket.Bucket); ok {
-			// Retained results omit the bucket's configuration.
-			if is := s.bucketByID(b.ID); is != nil {
-				b.Config = is.Config
-			}
-			result = b
-		}
-		return &next, result
+		return &next, s.repeatResult(raw)
 	}
-	next, result := s.apply(index, c)
+
+	next, result := s.apply(index, cmd)
 	if next.Initialized() {
 		retained := result
 		if b, ok := result.(bucket.Bucket); ok {
 			b.Config = nil
 			retained = b
 		}
-		next.recent = next.recent.with(c.change, index, encodeResult(retained))
+		next.results = next.results.with(cmd.changeID, index, encodeResult(retained))
 	}
 	return next, result
 }
 
-// encoded is a result that the command has already encoded.
-type encoded []byte
+// repeatResult decodes a retained result. A retained bucket has no configuration, so it gets the
+// current one.
+func (s *State) repeatResult(raw []byte) any {
+	result, err := decodeResult(raw)
+	if err != nil {
+		return err
+	}
+	b, isBucket := result.(bucket.Bucket)
+	if !isBucket {
+		return result
+	}
+	if current := s.bucketByID(b.ID); current != nil {
+		b.Config = current.Config
+	}
+	return b
+}
+
+// encodedResult is a result that the command has already encoded.
+type encodedResult []byte
 
 // The kinds of results. The numbers are part of the format.
 const (
@@ -114,18 +124,24 @@ const (
 )
 
 func encodeResult(result any) []byte {
-	kind, body := uint64(resultNone), []byte(nil)
+	kind := uint64(resultNone)
+	var body []byte
 	switch x := result.(type) {
 	case bucket.Bucket:
-		kind, body = resultBucket, appendBucket(nil, &x)
+		kind = resultBucket
+		body = appendBucket(nil, &x)
 	case Replacement:
-		kind, body = resultReplacement, appendReplacement(nil, &x)
+		kind = resultReplacement
+		body = appendReplacement(nil, &x)
 	case []uint16:
-		kind, body = resultNumbers, appendNumbers(nil, x)
-	case encoded:
-		kind, body = resultEncoded, x
+		kind = resultNumbers
+		body = appendNumbers(nil, x)
+	case encodedResult:
+		kind = resultEncoded
+		body = x
 	case error:
-		kind, body = resultError, appendRejection(nil, x)
+		kind = resultError
+		body = appendRejection(nil, x)
 	}
 	return append(protowire.AppendVarint(nil, kind), body...)
 }
@@ -144,9 +160,9 @@ func decodeResult(b []byte) (any, error) {
 	case resultReplacement:
 		return decodeReplacement(b)
 	case resultNumbers:
-		return decodeNumbers[uint16](b, 1<<16, 1<<16-1)
+		return decodeNumbers[uint16](b, 1<<16, math.MaxUint16)
 	case resultEncoded:
-		return encoded(bytes.Clone(b)), nil
+		return encodedResult(bytes.Clone(b)), nil
 	case resultError:
 		rejection, err := decodeRejection(b)
 		if err != nil {
@@ -154,7 +170,8 @@ func decodeResult(b []byte) (any, error) {
 		}
 		return rejection, nil
 	}
-	return nil, errs.E("cluster.decode", errs.Unsupported, "decoding the control plane's response requires a newer version of Ostraka")
+	return nil, errs.E("cluster.decode", errs.Unsupported,
+		"decoding the control plane's response requires a newer version of Ostraka")
 }
 
 // appendRejection encodes an error's kind and public message, and the conflicting bucket or
@@ -166,32 +183,33 @@ func appendRejection(b []byte, err error) []byte {
 	b = fields.AppendUint(b, 2, uint64(errs.KindOf(err)))
 	b = fields.AppendString(b, 3, errs.Public(err))
 	if exists, ok := errors.AsType[*existsError](err); ok {
-		was := exists.bucket
-		was.Config = nil
-		b = fields.AppendBytes(b, 4, appendBucket(nil, &was))
+		existing := exists.bucket
+		existing.Config = nil
+		b = fields.AppendBytes(b, 4, appendBucket(nil, &existing))
 	}
 	if replacing, ok := errors.AsType[*replacingError](err); ok {
-		b = fields.AppendBytes(b, 5, appendReplacement(nil, &replacing.r))
+		b = fields.AppendBytes(b, 5, appendReplacement(nil, &replacing.replacement))
 	}
 	return b
 }
 
 func decodeRejection(b []byte) (rejection, err error) {
-	e := &errs.Error{Op: "cluster.apply"}
+	plain := &errs.Error{Op: "cluster.apply"}
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			e.Op = string(f.bytes)
+			plain.Op = string(f.bytes)
 		case 2:
-			if e.Kind = errs.Kind(f.u); f.u > 255 {
+			plain.Kind = errs.Kind(f.integer)
+			if f.integer > math.MaxUint8 {
 				err = errMalformed()
 			}
 		case 3:
-			e.Msg = string(f.bytes)
+			plain.Msg = string(f.bytes)
 		case 4:
-			var was bucket.Bucket
-			was, err = decodeBucket(f.bytes)
-			rejection = &existsError{was}
+			var existing bucket.Bucket
+			existing, err = decodeBucket(f.bytes)
+			rejection = &existsError{existing}
 		case 5:
 			var r Replacement
 			r, err = decodeReplacement(f.bytes)
@@ -202,27 +220,28 @@ func decodeRejection(b []byte) (rejection, err error) {
 		return true, err
 	})
 	if rejection == nil {
-		rejection = e
+		rejection = plain
 	}
 	return rejection, err
 }
 
-func appendRetainedResults(b []byte, id changeID, index uint64, result []byte) []byte {
+func appendRetainedResult(b []byte, id changeID, index uint64, result []byte) []byte {
 	b = fields.AppendBytes(b, 1, id[:])
 	b = fields.AppendUint(b, 2, index)
 	return fields.AppendBytes(b, 3, result)
 }
 
-func (r retainedResults) decodeOne(b []byte) (retainedResults, error) {
+// withEncoded decodes the output of appendRetainedResult, and returns r with that result added.
+func (r retainedResults) withEncoded(b []byte) (retainedResults, error) {
 	var id changeID
 	var index uint64
 	var result []byte
 	err := eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			err = fixed(id[:], f.bytes)
+			err = decodeFixed(id[:], f.bytes)
 		case 2:
-			index = f.u
+			index = f.integer
 		case 3:
 			result = f.bytes
 		default:
@@ -230,18 +249,16 @@ func (r retainedResults) decodeOne(b []byte) (retainedResults, error) {
 		}
 		return true, err
 	})
-	if _, duplicate := r.find(id); err == nil && (duplicate || id == (changeID{}) || r.byIndex.Len() == maxRetainedResults) {
-		err = errMalformed()
-	}
-	if _, duplicate := r.byIndex.Get(idKey(index)); err == nil && duplicate {
-		err = errMalformed()
-	}
-	if err == nil {
-		if _, e := decodeResult(result); e != nil {
-			err = e
-		}
-	}
 	if err != nil {
+		return r, err
+	}
+
+	_, repeatsID := r.find(id)
+	_, repeatsIndex := r.byIndex.Get(idKey(index))
+	if repeatsID || repeatsIndex || id == (changeID{}) || r.byIndex.Len() == maxRetainedResults {
+		return r, errMalformed()
+	}
+	if _, err := decodeResult(result); err != nil {
 		return r, err
 	}
 	return r.with(id, index, result), nil

@@ -39,7 +39,8 @@ func (c *startClaim) claim(ctx context.Context) error {
 	}
 	// lastReportSeq is the sequence number of the last report from the node's previous process.
 	var lastReportSeq uint64
-	for lastHadLeader := time.Now(); ; {
+	lastHadLeader := time.Now()
+	for {
 		done, err := c.claimOnce(ctx, &lastReportSeq)
 		if errs.Is(err, errs.Denied) {
 			if _, _, err := c.queryRunStatus(ctx, 0, true); err != nil {
@@ -57,14 +58,16 @@ func (c *startClaim) claim(ctx context.Context) error {
 		if !errs.Is(err, errs.Unavailable) {
 			lastHadLeader = time.Now()
 		}
-		switch without := time.Since(lastHadLeader); {
+
+		withoutLeader := time.Since(lastHadLeader)
+		switch {
 		case len(c.control.State().nodes) <= 1:
 			c.startWaitingVoters()
 			return nil
-		case c.awaitsNumber.Load() && (without >= electsAfter || len(c.peersToQuery()) == 0):
+		case c.awaitsNumber.Load() && (withoutLeader >= startVotersAfter || len(c.peersToQuery()) == 0):
 			c.startWaitingVoters() // An election may need this node's votes.
 			lastHadLeader = time.Now()
-		case !c.awaitsNumber.Load() && without >= leaderless:
+		case !c.awaitsNumber.Load() && withoutLeader >= leaderlessTimeout:
 			return errNoNumber()
 		}
 		select {
@@ -81,11 +84,11 @@ func (c *startClaim) claim(ctx context.Context) error {
 // needsNumber reports whether this process must register its start (see ClaimStart), according to
 // the local state.
 func (c *startClaim) needsNumber() bool {
-	k := c.control
-	if !k.clustered() || k.c.Gateway || !k.State().Supports(upgrade.CloneDetection) {
+	control := c.control
+	if !control.isClustered() || control.config.Gateway || !control.State().Supports(upgrade.CloneDetection) {
 		return false
 	}
-	return len(k.c.Drives) > 0 || len(c.kvs()) > 0
+	return len(control.config.Drives) > 0 || len(c.driveDatabases()) > 0
 }
 
 // startWaitingVoters starts the Raft servers on the drives if they were waiting for ClaimStart.
@@ -95,39 +98,41 @@ func (c *startClaim) startWaitingVoters() {
 	}
 	c.control.mu.Lock()
 	var list []DriveStore
-	for num, cp := range c.control.copies {
-		list = append(list, DriveStore{num, cp.kv})
+	for num, writer := range c.control.copies {
+		list = append(list, DriveStore{Num: num, KV: writer.kv})
 	}
 	c.control.mu.Unlock()
 	for _, d := range list {
-		c.control.useVoter(d)
+		c.control.activateVoter(d)
 	}
 	c.control.wakeAgent()
 }
 
-// claimOnce makes one attempt to register this process start (see ClaimStart). It writes the token
-// to the drives before it submits the change. If the outcome of the change is unknown, the next
-// attempt finds the token there.
+// claimOnce makes one attempt to register this process start (see ClaimStart). It returns true if
+// the start is registered. It updates lastReportSeq, so that the next attempt can tell whether the
+// node's previous process is still reporting.
 func (c *startClaim) claimOnce(ctx context.Context, lastReportSeq *uint64) (done bool, err error) {
 	const op = "cluster.ClaimStart"
-	behind := c.refreshBeforeClaim(ctx) // Even a stale state may be enough to reject the start.
+	refreshErr := c.refreshBeforeClaim(ctx) // Even a stale state may be enough to reject the start.
 	last, revision, err := c.control.State().lastStartOf(c.control.self())
 	if err != nil {
 		return false, err
 	}
-	if revision != 0 && last.run == c.control.start {
+
+	hasStartedBefore := revision != 0
+	if hasStartedBefore && last.runID == c.control.runID {
 		// An earlier attempt with an unknown outcome succeeded.
 		c.claimed.Store(true)
 		return true, nil
 	}
-	if revision != 0 && !c.hasStartToken(last) {
+	if hasStartedBefore && !c.hasStartToken(last) {
 		return false, errs.E(op, errs.Denied, fmt.Sprintf("these drives are a copy of node %s or were rolled back: "+
 			"the node has started since the copy or snapshot was taken (startup number %d), so recent writes may be missing here. "+
 			"Do not serve from them. If the newer drives are permanently lost, "+
 			"run `ostraka admin node readmit` on another node to accept these drives", c.control.self(), last.number))
 	}
-	if revision != 0 && !last.over {
-		seq, mayBeAlive, err := c.queryRunStatus(ctx, last.run, false)
+	if hasStartedBefore && !last.stoppedCleanly {
+		seq, mayBeAlive, err := c.queryRunStatus(ctx, last.runID, false)
 		if err != nil {
 			return false, err
 		}
@@ -142,13 +147,30 @@ func (c *startClaim) claimOnce(ctx context.Context, lastReportSeq *uint64) (done
 			return false, nil
 		}
 	}
-	if behind != nil {
-		return false, behind
+	if refreshErr != nil {
+		return false, refreshErr
 	}
-	next := registeredStart{number: last.number + 1, token: random() | 1, run: c.control.start, ceilings: last.ceilings}
-	if err := c.writeStart(driveStartRecord{last.number, last.token, append(c.tokensSentAfter(last), next.token)}); err != nil {
-		return false, err
+
+	err = c.register(ctx, last, revision)
+	return err == nil, err
+}
+
+// register requests the start number after last, which has the given document revision. It writes
+// the new token to the drives first. If the outcome of the request is unknown, the next attempt
+// finds the token there.
+func (c *startClaim) register(ctx context.Context, last registeredStart, revision uint64) error {
+	next := registeredStart{
+		number:   last.number + 1,
+		token:    randomUint64() | 1, // A token is never 0.
+		runID:    c.control.runID,
+		ceilings: last.ceilings,
 	}
+	tokens := append(c.tokensSentAfter(last), next.token)
+	record := driveStartRecord{number: last.number, token: last.token, requestTokens: tokens}
+	if err := c.writeStart(record); err != nil {
+		return err
+	}
+
 	doc := Document{
 		Collection: startsCollection,
 		Key:        c.control.self().String(),
@@ -156,11 +178,11 @@ func (c *startClaim) claimOnce(ctx context.Context, lastReportSeq *uint64) (done
 		Value:      next.encode(),
 	}
 	if _, err := c.control.PutDocument(ctx, doc); err != nil {
-		return false, err
+		return err
 	}
 	c.claimed.Store(true) // The document write was the commit point.
 	c.control.log.Info("registered this node's startup with the control plane", "start", next.number)
-	return true, nil
+	return nil
 }
 
 // refreshBeforeClaim brings the local state up to date. If this node is a clone, its Raft log
@@ -170,22 +192,23 @@ func (c *startClaim) claimOnce(ctx context.Context, lastReportSeq *uint64) (done
 // If the original node is the leader, a clone cannot reach it, because both have the same node ID.
 // It then adopts the state of other nodes, and returns an error because that state may be stale.
 func (c *startClaim) refreshBeforeClaim(ctx context.Context) error {
-	far := func() disk.ID {
+	remoteLeader := func() disk.ID {
 		if node := c.control.leaderNode(); node != c.control.self() {
 			return node
 		}
 		return disk.ID{}
 	}
-	if c.control.leader() == nil && far() == (disk.ID{}) {
+	if c.control.localLeader() == nil && remoteLeader() == (disk.ID{}) {
 		c.discoverLeader(ctx)
 	}
-	if c.control.leader() == nil && far() == (disk.ID{}) {
+	if c.control.localLeader() == nil && remoteLeader() == (disk.ID{}) {
 		return errNoLeader
 	}
-	short, cancel := context.WithTimeout(ctx, callTimeout)
+
+	refreshCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	err := c.control.Refresh(short)
-	if node := far(); err != nil && node != (disk.ID{}) && c.control.pullState(ctx, node) {
+	err := c.control.Refresh(refreshCtx)
+	if node := remoteLeader(); err != nil && node != (disk.ID{}) && c.control.pullState(ctx, node) {
 		return ctx.Err()
 	}
 	return err
@@ -197,8 +220,8 @@ func (c *startClaim) discoverLeader(ctx context.Context) {
 	var queries sync.WaitGroup
 	for _, node := range c.peersToQuery() {
 		queries.Go(func() {
-			r, err := c.control.call(ctx, node, methodHello, own, callTimeout/2)
-			if err == nil && r.index > c.control.State().Applied {
+			response, err := c.control.call(ctx, node, methodHello, own, callTimeout/2)
+			if err == nil && response.index > c.control.State().Applied {
 				c.control.pullState(ctx, node)
 			}
 		})
@@ -215,21 +238,23 @@ func (c *startClaim) peersToQuery() []disk.ID {
 // queryRunStatus asks the leader whether another process of this node is still reporting. It
 // returns the leader's result of runStatus. If this node is a clone of the leader and shares its
 // ID, other nodes relay the query.
-func (c *startClaim) queryRunStatus(ctx context.Context, start uint64, rejected bool) (seq uint64, mayBeAlive bool, err error) {
-	q := runStatusRequest{start: start, rejected: rejected}
-	if c.control.leader() != nil {
-		r := new(reply)
-		c.control.replyRunStatus(c.control.self(), q, r)
-		return r.index, r.known, nil
+func (c *startClaim) queryRunStatus(ctx context.Context, runID uint64,
+	rejected bool) (seq uint64, mayBeAlive bool, err error) {
+	request := runStatusRequest{runID: runID, rejected: rejected}
+	if c.control.localLeader() != nil {
+		response := new(reply)
+		c.control.replyRunStatus(c.control.self(), request, response)
+		return response.index, response.known, nil
 	}
+
 	targets := c.peersToQuery()
-	if node := c.control.leaderNode(); node != (disk.ID{}) && node != c.control.self() {
+	if node := c.control.leaderNode(); c.control.isOtherNode(node) {
 		targets = []disk.ID{node}
 	}
 	for _, node := range targets {
-		r, failed := c.control.call(ctx, node, methodRunStatus, q.encode(), callTimeout)
-		if failed == nil && len(r.result) > 0 {
-			return r.index, r.known, nil
+		response, callErr := c.control.call(ctx, node, methodRunStatus, request.encode(), callTimeout)
+		if callErr == nil && len(response.result) > 0 {
+			return response.index, response.known, nil
 		}
 		if ctx.Err() != nil {
 			break
@@ -239,58 +264,61 @@ func (c *startClaim) queryRunStatus(ctx context.Context, start uint64, rejected 
 }
 
 // tokensSentAfter returns the tokens that this node has already sent to request the start number
-// that follows g. The outcome of each request may still be unknown.
-func (c *startClaim) tokensSentAfter(g registeredStart) (tokens []uint64) {
-	for _, h := range c.driveStartRecords() {
-		if h.number == g.number && h.token == g.token && len(h.next) > len(tokens) {
-			tokens = slices.Clone(h.next)
+// that follows the given start. The outcome of each request may still be unknown.
+func (c *startClaim) tokensSentAfter(start registeredStart) (tokens []uint64) {
+	for _, record := range c.driveStartRecords() {
+		if record.number == start.number && record.token == start.token && len(record.requestTokens) > len(tokens) {
+			tokens = slices.Clone(record.requestTokens)
 		}
 	}
 	return tokens
 }
 
-// hasStartToken reports whether a local drive has the token of the registered start g. It also
+// hasStartToken reports whether a local drive has the token of a registered start. It also
 // returns true if no drive has a start record. Such drives are new, or were last used before starts
 // were registered. A rollback of those drives can be detected only by their promise ceilings (see
 // State.Ceiling).
-func (c *startClaim) hasStartToken(g registeredStart) bool {
+func (c *startClaim) hasStartToken(start registeredStart) bool {
 	list := c.driveStartRecords()
-	return g.token == 0 || len(list) == 0 || slices.ContainsFunc(list, func(h driveStartRecord) bool { return h.is(g) })
+	return start.token == 0 || len(list) == 0 || slices.ContainsFunc(list, func(record driveStartRecord) bool {
+		return record.matches(start)
+	})
 }
 
 // driveStartRecords returns the start records on the local drives. If no online drive has one, it
 // returns the records that it last read. A drive that was offline during a start has the record of
 // an earlier start.
 func (c *startClaim) driveStartRecords() (list []driveStartRecord) {
-	for _, kv := range c.kvs() {
-		b, err := get(kv, rowKey(rowStart))
+	for _, kv := range c.driveDatabases() {
+		b, err := getRow(kv, rowKey(rowStart))
 		if err == nil && b == nil {
 			continue
 		}
-		var h driveStartRecord
+		var record driveStartRecord
 		if err == nil {
-			h, err = decodeDriveStartRecord(b)
+			record, err = decodeDriveStartRecord(b)
 		}
 		if err != nil {
 			c.control.log.Warn("a drive's record of this node's last startup is unreadable", "err", err)
 		}
-		list = append(list, h) // An unreadable record matches no start.
+		list = append(list, record) // An unreadable record matches no start.
 	}
+
 	if len(list) > 0 {
 		c.cachedRecords.Store(&list)
-	} else if was := c.cachedRecords.Load(); was != nil {
-		return *was
+	} else if cached := c.cachedRecords.Load(); cached != nil {
+		return *cached
 	}
 	return list
 }
 
-// writeStart writes the start record h to all drives. It is called before the next start number is
+// writeStart writes a start record to all drives. It is called before the next start number is
 // requested, and succeeds if at least one write succeeds.
-func (c *startClaim) writeStart(h driveStartRecord) (err error) {
+func (c *startClaim) writeStart(record driveStartRecord) (err error) {
 	wrote := false
-	for _, kv := range c.kvs() {
-		if e := putStart(kv, h); e != nil {
-			err = errs.Wrap("cluster.ClaimStart", e)
+	for _, kv := range c.driveDatabases() {
+		if writeErr := writeStartRecord(kv, record); writeErr != nil {
+			err = errs.Wrap("cluster.ClaimStart", writeErr)
 		} else {
 			wrote = true
 		}
@@ -304,32 +332,33 @@ func (c *startClaim) writeStart(h driveStartRecord) (err error) {
 // copyStartRecord writes the current start record to a drive that comes online later, so that the
 // node can restart with only that drive.
 func (c *startClaim) copyStartRecord(d DriveStore) {
-	g, revision, err := c.control.State().lastStartOf(c.control.self())
-	if err != nil || revision == 0 || g.run != c.control.start || !c.claimed.Load() {
+	start, revision, err := c.control.State().lastStartOf(c.control.self())
+	if err != nil || revision == 0 || start.runID != c.control.runID || !c.claimed.Load() {
 		return
 	}
-	if err := putStart(d.KV, driveStartRecord{number: g.number, token: g.token}); err != nil {
+	if err := writeStartRecord(d.KV, driveStartRecord{number: start.number, token: start.token}); err != nil {
 		c.control.log.Warn("failed to record this node's startup on a drive", "drive", d.Num, "err", err)
 	}
 }
 
-// kvs returns the databases of the online local drives.
-func (c *startClaim) kvs() (list []metadata.KV) {
+// driveDatabases returns the databases of the online local drives.
+func (c *startClaim) driveDatabases() (list []metadata.KV) {
 	c.control.mu.Lock()
 	defer c.control.mu.Unlock()
-	for _, cp := range c.control.copies {
-		list = append(list, cp.kv)
+	for _, writer := range c.control.copies {
+		list = append(list, writer.kv)
 	}
 	return list
 }
 
 func errNoNumber() error {
-	return errs.E("cluster.ClaimStart", errs.Unavailable, "cannot register this node's startup: the control plane leader is unreachable")
+	return errs.E("cluster.ClaimStart", errs.Unavailable,
+		"cannot register this node's startup: the control plane leader is unreachable")
 }
 
-func putStart(kv metadata.KV, h driveStartRecord) error {
-	var b metadata.Batch
-	key := rowKey(rowStart)
-	b.Set(key, withSum(key, h.encode()))
-	return kv.Apply(&b, true)
+// writeStartRecord writes a start record to one drive.
+func writeStartRecord(kv metadata.KV, record driveStartRecord) error {
+	var batch metadata.Batch
+	setRow(&batch, rowKey(rowStart), record.encode())
+	return kv.Apply(&batch, true)
 }

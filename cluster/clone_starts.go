@@ -36,12 +36,12 @@ const (
 	// runPollInterval is the interval for checking whether the node's previous process still
 	// reports to the leader.
 	runPollInterval = 250 * time.Millisecond
-	// electsAfter is how long a starting node waits for a leader before it starts its own Raft
+	// startVotersAfter is how long a starting node waits for a leader before it starts its own Raft
 	// servers. It is longer than a typical election.
-	electsAfter = 2 * time.Second
-	// leaderless is how much longer a starting node waits for a leader after it has started its
-	// Raft servers. It then continues without a start number (see ClaimStart).
-	leaderless = 5 * time.Second
+	startVotersAfter = 2 * time.Second
+	// leaderlessTimeout is how much longer a starting node waits for a leader after it has started
+	// its Raft servers. It then continues without a start number (see ClaimStart).
+	leaderlessTimeout = 5 * time.Second
 	// ceilingReportInterval is the minimum interval between two reports of the drives' promise
 	// ceilings (see ReportCeilings). In a large cluster, the interval is one second per node if
 	// that is longer.
@@ -55,65 +55,72 @@ type registeredStart struct {
 	// token is a random value that the process chose and wrote to its drives. Readmit sets it to 0,
 	// which lets the node start with any of its drives.
 	token uint64
-	run   uint64 // identifies the process; see Control.start
+	runID uint64 // identifies the process; see Control.runID
 	// ceilings holds each drive's promise ceiling (see State.Ceiling), by drive number. Each value
 	// was already durable on its drive when it was reported.
 	ceilings map[uint16]uint64
-	// over is true if the process shut down cleanly. The node's next start then need not wait for
-	// it.
-	over bool
+	// stoppedCleanly is true if the process shut down cleanly. The node's next start then need not
+	// wait for it.
+	stoppedCleanly bool
 }
 
-func (g registeredStart) encode() []byte {
-	b := fields.AppendBool(fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, 1, g.number), 2, g.token), 3, g.run), 5, g.over)
-	for _, num := range slices.Sorted(maps.Keys(g.ceilings)) {
-		b = fields.AppendBytes(b, 4, fields.AppendUint(fields.AppendUint(nil, 1, uint64(num)), 2, g.ceilings[num]))
+func (s registeredStart) encode() []byte {
+	b := fields.AppendUint(nil, 1, s.number)
+	b = fields.AppendUint(b, 2, s.token)
+	b = fields.AppendUint(b, 3, s.runID)
+	b = fields.AppendBool(b, 5, s.stoppedCleanly)
+	for _, num := range slices.Sorted(maps.Keys(s.ceilings)) {
+		entry := fields.AppendUint(nil, 1, uint64(num))
+		entry = fields.AppendUint(entry, 2, s.ceilings[num])
+		b = fields.AppendBytes(b, 4, entry)
 	}
 	return b
 }
 
-func decodeRegisteredStart(b []byte) (g registeredStart, err error) {
-	g.ceilings = map[uint16]uint64{}
+func decodeRegisteredStart(b []byte) (start registeredStart, err error) {
+	start.ceilings = map[uint16]uint64{}
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			g.number = f.u
+			start.number = f.integer
 		case 2:
-			g.token = f.u
+			start.token = f.integer
 		case 3:
-			g.run = f.u
+			start.runID = f.integer
 		case 4:
 			var num uint16
 			var ceiling uint64
 			err = eachField(f.bytes, func(f field) (known bool, err error) {
 				switch f.num {
 				case 1:
-					num, err = driveNum(f.u)
+					num, err = decodeDriveNum(f.integer)
 				case 2:
-					ceiling = f.u
+					ceiling = f.integer
 				default:
 					return false, nil
 				}
 				return true, err
 			})
-			g.ceilings[num] = ceiling
+			start.ceilings[num] = ceiling
 		case 5:
-			g.over = f.u != 0
+			start.stoppedCleanly = f.integer != 0
 		default:
 			return false, nil
 		}
 		return true, err
 	})
-	return g, err
+	return start, err
 }
 
-func (s *State) lastStartOf(node disk.ID) (g registeredStart, revision uint64, err error) {
+// lastStartOf returns a node's latest start and the revision of its document. The revision is 0 if
+// the node has registered no start.
+func (s *State) lastStartOf(node disk.ID) (start registeredStart, revision uint64, err error) {
 	d, ok := s.Document(startsCollection, node.String())
 	if !ok {
-		return g, 0, nil
+		return start, 0, nil
 	}
-	g, err = decodeRegisteredStart(d.Value)
-	return g, d.Revision, err
+	start, err = decodeRegisteredStart(d.Value)
+	return start, d.Revision, err
 }
 
 // Ceiling returns the last reported promise ceiling of a node's drive, or 0 if there is none. The
@@ -121,16 +128,16 @@ func (s *State) lastStartOf(node disk.ID) (g registeredStart, revision uint64, e
 // ceiling, it was rolled back and has lost promises.
 func (s *State) Ceiling(node disk.ID, num uint16) uint64 {
 	// The error can be ignored here, because ClaimStart rejects an unparsable document.
-	g, _, _ := s.lastStartOf(node)
-	return g.ceilings[num]
+	start, _, _ := s.lastStartOf(node)
+	return start.ceilings[num]
 }
 
 // StartNumber returns the number that the control plane assigned to a node's latest process start,
 // or 0 if there is none. See ClaimStart.
 func (s *State) StartNumber(node disk.ID) uint64 {
 	// The error can be ignored here, because ClaimStart rejects an unparsable document.
-	g, _, _ := s.lastStartOf(node)
-	return g.number
+	start, _, _ := s.lastStartOf(node)
+	return start.number
 }
 
 // ClaimStart registers this process start with the control plane, so that a clone of the node can
@@ -146,7 +153,7 @@ func (s *State) StartNumber(node disk.ID) uint64 {
 //
 // If this node is the only one in the cluster, ClaimStart returns without waiting, and the node
 // gets its number later. This is safe because a clone could harm no other node.
-func (k *Control) ClaimStart(ctx context.Context) error { return k.startClaim.claim(ctx) }
+func (c *Control) ClaimStart(ctx context.Context) error { return c.startClaim.claim(ctx) }
 
 // rejectedStartsCollection holds one document for each node whose clone was rejected. The document
 // records when the rejection happened, and the number of the node's latest registered start at that
@@ -155,18 +162,21 @@ const rejectedStartsCollection = "starts-refused"
 
 // recordRejectedStart records a rejected start for the operator. It writes at most once an hour,
 // because a supervisor may restart the process every few seconds. It runs on the leader.
-func (k *Control) recordRejectedStart(node disk.ID) {
-	s := k.State()
+func (c *Control) recordRejectedStart(node disk.ID) {
+	s := c.State()
 	key := node.String()
 	if at, ok := s.RejectedClone(node); ok && time.Since(at).Abs() < time.Hour {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), k.c.ChangeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), c.config.ChangeTimeout)
 	defer cancel()
-	was, _ := s.Document(rejectedStartsCollection, key)
-	value := fields.AppendUint(fields.AppendUint(nil, 1, s.StartNumber(node)), 2, uint64(time.Now().Unix()))
-	if _, err := k.PutDocument(ctx, Document{Collection: rejectedStartsCollection, Key: key, Revision: was.Revision, Value: value}); err != nil {
-		k.log.Debug("a node's startup was rejected, but the rejection could not be recorded in the control plane", "node", node, "err", err)
+	previous, _ := s.Document(rejectedStartsCollection, key)
+	value := fields.AppendUint(nil, 1, s.StartNumber(node))
+	value = fields.AppendUint(value, 2, uint64(time.Now().Unix()))
+	rejection := Document{Collection: rejectedStartsCollection, Key: key, Revision: previous.Revision, Value: value}
+	if _, err := c.PutDocument(ctx, rejection); err != nil {
+		c.log.Debug("a node's startup was rejected, but the rejection could not be recorded in the control plane",
+			"node", node, "err", err)
 	}
 }
 
@@ -181,9 +191,9 @@ func (s *State) RejectedClone(node disk.ID) (at time.Time, ok bool) {
 	err := eachField(d.Value, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
-			number = f.u
+			number = f.integer
 		case 2:
-			seconds = f.u
+			seconds = f.integer
 		default:
 			return false, nil
 		}
@@ -194,96 +204,111 @@ func (s *State) RejectedClone(node disk.ID) (at time.Time, ok bool) {
 
 // Claimed reports whether ClaimStart has registered this process start. It returns false if no
 // registration is needed.
-func (k *Control) Claimed() bool { return k.startClaim.claimed.Load() }
+func (c *Control) Claimed() bool { return c.startClaim.claimed.Load() }
 
 // Superseded returns an error of kind Denied if another process of this node has registered a later
 // start (see ClaimStart).
-func (k *Control) Superseded() error {
-	if !k.startClaim.claimed.Load() {
+func (c *Control) Superseded() error {
+	if !c.startClaim.claimed.Load() {
 		return nil
 	}
-	last, revision, err := k.State().lastStartOf(k.self())
-	if err != nil || revision == 0 || last.number == 0 || last.run == k.start { // A restore resets the number.
+	last, revision, err := c.State().lastStartOf(c.self())
+	if err != nil || revision == 0 || last.number == 0 || last.runID == c.runID { // A restore resets the number.
 		return nil
 	}
-	return errs.E("cluster.Superseded", errs.Denied, fmt.Sprintf("another process started with this node's identity (startup number %d) "+
-		"while this process was unreachable; this process has stopped serving", last.number))
+	return errs.E("cluster.Superseded", errs.Denied,
+		fmt.Sprintf("another process started with this node's identity (startup number %d) "+
+			"while this process was unreachable; this process has stopped serving", last.number))
 }
 
 // CeilingsDue reports whether it is time to call ReportCeilings. It returns false if ClaimStart has
 // not registered this process start.
-func (k *Control) CeilingsDue() bool {
-	elapsed := time.Since(time.Unix(0, k.startClaim.lastCeilingReport.Load())).Abs() // The clock may have been set back.
-	return k.startClaim.claimed.Load() && elapsed >= max(ceilingReportInterval, time.Duration(len(k.State().nodes))*time.Second)
+func (c *Control) CeilingsDue() bool {
+	reportedAt := time.Unix(0, c.startClaim.lastCeilingReport.Load())
+	elapsed := time.Since(reportedAt).Abs() // The clock may have been set back.
+	interval := max(ceilingReportInterval, time.Duration(len(c.State().nodes))*time.Second)
+	return c.startClaim.claimed.Load() && elapsed >= interval
 }
 
 // ReportCeilings records the promise ceilings of the open local drives in the control plane, so
 // that a later rollback of a drive can be detected (see State.Ceiling). The map is keyed by drive
 // number, and its values must be durable on the drives. ReportCeilings writes nothing if no ceiling
 // has increased.
-func (k *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
-	s := k.State()
-	if !k.startClaim.claimed.Load() {
+func (c *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
+	s := c.State()
+	if !c.startClaim.claimed.Load() {
 		return nil
 	}
-	k.startClaim.lastCeilingReport.Store(time.Now().UnixNano())
-	g, revision, err := s.lastStartOf(k.self())
-	if err != nil || revision == 0 || g.run != k.start {
+	c.startClaim.lastCeilingReport.Store(time.Now().UnixNano())
+	start, revision, err := s.lastStartOf(c.self())
+	if err != nil || revision == 0 || start.runID != c.runID {
 		return err
 	}
-	maps.DeleteFunc(g.ceilings, func(num uint16, _ uint64) bool {
+
+	maps.DeleteFunc(start.ceilings, func(num uint16, _ uint64) bool {
 		node, ok := s.NodeOfDrive(num)
-		return s.Retired(num) || ok && node != k.self()
+		hasMoved := ok && node != c.self()
+		return s.Retired(num) || hasMoved
 	})
 	increased := false
-	for num, c := range ceilings {
-		if c > g.ceilings[num] && !s.Retired(num) {
-			g.ceilings[num] = c
+	for num, ceiling := range ceilings {
+		if ceiling > start.ceilings[num] && !s.Retired(num) {
+			start.ceilings[num] = ceiling
 			increased = true
 		}
 	}
+
 	if !increased {
 		return nil
 	}
-	_, err = k.PutDocument(ctx, Document{Collection: startsCollection, Key: k.self().String(), Revision: revision, Value: g.encode()})
+	return c.putRegisteredStart(ctx, c.self(), start, revision)
+}
+
+// putRegisteredStart replaces the record of a node's latest start, if it still has the given
+// revision.
+func (c *Control) putRegisteredStart(ctx context.Context, node disk.ID, start registeredStart, revision uint64) error {
+	_, err := c.PutDocument(ctx, Document{
+		Collection: startsCollection,
+		Key:        node.String(),
+		Revision:   revision,
+		Value:      start.encode(),
+	})
 	return err
 }
 
 // EndStart records that this process is shutting down cleanly, so that the node can restart without
 // waiting. Call it after the final ReportCeilings.
-func (k *Control) EndStart(ctx context.Context) error {
-	g, revision, err := k.State().lastStartOf(k.self())
-	if err != nil || revision == 0 || g.run != k.start || !k.startClaim.claimed.Load() {
+func (c *Control) EndStart(ctx context.Context) error {
+	start, revision, err := c.State().lastStartOf(c.self())
+	if err != nil || revision == 0 || start.runID != c.runID || !c.startClaim.claimed.Load() {
 		return err
 	}
-	g.over = true
-	_, err = k.PutDocument(ctx, Document{Collection: startsCollection, Key: k.self().String(), Revision: revision, Value: g.encode()})
-	return err
+	start.stoppedCleanly = true
+	return c.putRegisteredStart(ctx, c.self(), start, revision)
 }
 
 // Readmit lets a node start with its current drives, even if they are a clone or were rolled back.
 // It clears the recorded promise ceilings that would reveal a rollback. By calling Readmit, the
 // operator accepts that the data missing from those drives is lost.
-func (k *Control) Readmit(ctx context.Context, node disk.ID) error {
-	if err := k.Refresh(ctx); err != nil {
+func (c *Control) Readmit(ctx context.Context, node disk.ID) error {
+	if err := c.Refresh(ctx); err != nil {
 		return err
 	}
-	g, revision, err := k.State().lastStartOf(node)
+	start, revision, err := c.State().lastStartOf(node)
 	if err != nil || revision == 0 {
 		return err
 	}
-	g.token = 0
-	g.ceilings = nil
-	_, err = k.PutDocument(ctx, Document{Collection: startsCollection, Key: node.String(), Revision: revision, Value: g.encode()})
-	return err
+	start.token = 0
+	start.ceilings = nil
+	return c.putRegisteredStart(ctx, node, start, revision)
 }
 
 // deleteStartRecords deletes the start records of a removed node on a best-effort basis.
-func (k *Control) deleteStartRecords(ctx context.Context, node disk.ID) {
+func (c *Control) deleteStartRecords(ctx context.Context, node disk.ID) {
 	for _, collection := range []string{startsCollection, rejectedStartsCollection} {
-		if d, ok := k.State().Document(collection, node.String()); ok {
-			if err := k.DeleteDocument(ctx, collection, d.Key, d.Revision); err != nil {
-				k.log.Debug("failed to delete the startup records of a removed node", "node", node, "err", err)
+		if d, ok := c.State().Document(collection, node.String()); ok {
+			if err := c.DeleteDocument(ctx, collection, d.Key, d.Revision); err != nil {
+				c.log.Debug("failed to delete the startup records of a removed node", "node", node, "err", err)
 			}
 		}
 	}
@@ -295,67 +320,72 @@ func (k *Control) deleteStartRecords(ctx context.Context, node disk.ID) {
 // that the control plane has, whether or not the request succeeded.
 type driveStartRecord struct {
 	number, token uint64
-	// tokens used to request the next number; only the last maxRequestTokens are stored
-	next []uint64
+	// requestTokens holds the tokens sent to request the next number. Only the last
+	// maxRequestTokens are stored.
+	requestTokens []uint64
 }
 
 const maxRequestTokens = 16
 
-func (h driveStartRecord) encode() []byte {
-	b := fields.AppendUint(fields.AppendUint(nil, 1, h.number), 2, h.token)
-	for _, token := range h.next[max(0, len(h.next)-maxRequestTokens):] {
+func (r driveStartRecord) encode() []byte {
+	b := fields.AppendUint(nil, 1, r.number)
+	b = fields.AppendUint(b, 2, r.token)
+	skipped := max(0, len(r.requestTokens)-maxRequestTokens)
+	for _, token := range r.requestTokens[skipped:] {
 		b = fields.AppendUint(b, 3, token)
 	}
 	return b
 }
 
-func decodeDriveStartRecord(b []byte) (h driveStartRecord, err error) {
+func decodeDriveStartRecord(b []byte) (record driveStartRecord, err error) {
 	err = eachField(b, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
-			h.number = f.u
+			record.number = f.integer
 		case 2:
-			h.token = f.u
+			record.token = f.integer
 		case 3:
-			h.next = append(h.next, f.u)
+			record.requestTokens = append(record.requestTokens, f.integer)
 		default:
 			return false, nil
 		}
 		return true, nil
 	})
-	return h, err
+	return record, err
 }
 
-func (h driveStartRecord) is(g registeredStart) bool {
-	return g.number == h.number && g.token == h.token || g.number == h.number+1 && slices.Contains(h.next, g.token)
+// matches reports whether the record has the token of a registered start.
+func (r driveStartRecord) matches(start registeredStart) bool {
+	isRecorded := start.number == r.number && start.token == r.token
+	wasRequested := start.number == r.number+1 && slices.Contains(r.requestTokens, start.token)
+	return isRecorded || wasRequested
 }
 
 // runStatusRequest asks the leader whether a certain process of a node is still reporting.
 type runStatusRequest struct {
-	start    uint64
+	runID    uint64
 	rejected bool    // Record that this start was rejected.
 	node     disk.ID // Zero means the sender.
 }
 
 func (q runStatusRequest) encode() []byte {
-	b := fields.AppendBool(fields.AppendUint(nil, 1, q.start), 2, q.rejected)
+	b := fields.AppendUint(nil, 1, q.runID)
+	b = fields.AppendBool(b, 2, q.rejected)
 	if q.node != (disk.ID{}) {
 		b = fields.AppendBytes(b, 3, q.node[:])
 	}
 	return b
 }
 
-// handleRunStatus serves queryRunStatus, or relays the query to the leader.
-func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []byte, r *reply) error {
-	q := runStatusRequest{}
-	err := eachField(payload, func(f field) (bool, error) {
+func decodeRunStatusRequest(payload []byte) (request runStatusRequest, err error) {
+	err = eachField(payload, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
-			q.start = f.u
+			request.runID = f.integer
 		case 2:
-			q.rejected = f.u != 0
+			request.rejected = f.integer != 0
 		case 3:
-			if copy(q.node[:], f.bytes) != len(q.node) {
+			if copy(request.node[:], f.bytes) != len(request.node) {
 				return true, errMalformed()
 			}
 		default:
@@ -363,41 +393,48 @@ func (k *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []b
 		}
 		return true, nil
 	})
-	r.known = false
+	return request, err
+}
+
+// handleRunStatus serves queryRunStatus, or relays the query to the leader.
+func (c *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []byte, response *reply) error {
+	request, err := decodeRunStatusRequest(payload)
+	response.known = false // For this request, the field reports whether the process may be alive.
 	if err != nil {
 		return err
 	}
-	if k.leader() != nil {
-		if q.node != (disk.ID{}) {
-			from = q.node
+	if c.localLeader() != nil {
+		if request.node != (disk.ID{}) {
+			from = request.node
 		}
-		k.replyRunStatus(from, q, r)
+		c.replyRunStatus(from, request, response)
 		return nil
 	}
-	node := k.leaderNode()
-	if q.node != (disk.ID{}) || node == (disk.ID{}) || node == k.self() {
+
+	node := c.leaderNode()
+	if request.node != (disk.ID{}) || !c.isOtherNode(node) {
 		return nil // The query was already relayed, or there is no leader.
 	}
-	q.node = from
-	if response, err := k.call(ctx, node, methodRunStatus, q.encode(), callTimeout/2); err == nil {
-		r.index = response.index
-		r.known = response.known
-		r.result = response.result
+	request.node = from
+	if fromLeader, err := c.call(ctx, node, methodRunStatus, request.encode(), callTimeout/2); err == nil {
+		response.index = fromLeader.index
+		response.known = fromLeader.known
+		response.result = fromLeader.result
 	}
 	return nil
 }
 
-// replyRunStatus fills in the leader's reply to q.
-func (k *Control) replyRunStatus(node disk.ID, q runStatusRequest, r *reply) {
-	k.mu.Lock()
-	r.index, r.known = k.reports.runStatus(node, q.start)
-	k.mu.Unlock()
-	r.result = []byte{1} // marks the reply as coming from the leader
-	if q.rejected {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if !k.closed {
-			k.tasks.Go(func() { k.recordRejectedStart(node) })
+// replyRunStatus fills in the leader's reply to request.
+func (c *Control) replyRunStatus(node disk.ID, request runStatusRequest, response *reply) {
+	c.mu.Lock()
+	response.index, response.known = c.reports.runStatus(node, request.runID)
+	c.mu.Unlock()
+	response.result = []byte{1} // marks the reply as coming from the leader
+	if request.rejected {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !c.closed {
+			c.tasks.Go(func() { c.recordRejectedStart(node) })
 		}
 	}
 }

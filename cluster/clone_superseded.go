@@ -12,94 +12,104 @@ import (
 
 // This file detects superseded processes: those whose node has since been started again elsewhere.
 //
-// Each process start normally gets a new number from the control plane (see clone_starts.go). A process
-// that cannot obtain one continues under the old number, and a clone would do the same. When two
-// nodes connect, each therefore presents the ID of its process and the start records on its drives.
-// If the peer knows of a later start of that node, the peer limits the connection to control plane
-// traffic. The superseded process learns of the later start through that traffic, and exits.
+// Each process start normally gets a new number from the control plane (see clone_starts.go). A
+// process that cannot obtain one continues under the old number, and a clone would do the same.
+// When two nodes connect, each therefore presents the ID of its process and the start records on
+// its drives. If the peer knows of a later start of that node, the peer limits the connection to
+// control plane traffic. The superseded process learns of the later start through that traffic, and
+// exits.
 
-const maxShown = 8 // maximum number of distinct start records presented
+// maxProofRecords is the maximum number of distinct start records in a StartProof.
+const maxProofRecords = 8
 
 // StartProof returns the ID of this process and the start records on its drives. Peers pass this
 // value to PeerSuperseded. StartProof returns "" on a gateway and before the cluster is finalized.
-func (k *Control) StartProof() string {
-	if !k.State().Supports(upgrade.CloneDetection) || k.c.Gateway {
+func (c *Control) StartProof() string {
+	if !c.State().Supports(upgrade.CloneDetection) || c.config.Gateway {
 		return ""
 	}
-	b := fields.AppendUint(nil, 1, k.start)
-	shown := map[string]bool{}
-	for _, h := range k.startClaim.driveStartRecords() {
-		if row := h.encode(); !shown[string(row)] && len(shown) < maxShown {
-			shown[string(row)] = true
+	b := fields.AppendUint(nil, 1, c.runID)
+	included := map[string]bool{}
+	for _, record := range c.startClaim.driveStartRecords() {
+		if row := record.encode(); !included[string(row)] && len(included) < maxProofRecords {
+			included[string(row)] = true
 			b = fields.AppendBytes(b, 2, row)
 		}
 	}
 	return string(b)
 }
 
-// verdicts caches the results of PeerSuperseded until the state changes, because it is called for
-// every request.
-type verdicts struct {
-	of    sync.Map // peerClaim → verdict
-	count atomic.Int32
+// verdictCache caches the results of PeerSuperseded until the state changes, because it is called
+// for every request.
+type verdictCache struct {
+	byClaim sync.Map // peerClaim → verdict
+	count   atomic.Int32
 }
 
+// peerClaim is a peer with the StartProof that it has presented.
 type peerClaim struct {
 	node  disk.ID
-	shown string
+	proof string
 }
 
+// verdict is the result of PeerSuperseded for the state with the given index and generation.
 type verdict struct {
-	applied uint64
-	gen     generation
-	past    bool
+	applied    uint64
+	gen        generation
+	superseded bool
 }
 
-// PeerSuperseded reports whether a peer is known to be superseded. The string argument is the
+// PeerSuperseded reports whether a peer is known to be superseded. proof is the
 // result of the peer's StartProof method. A peer is superseded if a later start of the same node
 // has been registered. This means that the peer's drives are a clone or were rolled back.
-func (k *Control) PeerSuperseded(node disk.ID, shown string) (superseded bool) {
-	if shown == "" {
+func (c *Control) PeerSuperseded(node disk.ID, proof string) (superseded bool) {
+	if proof == "" {
 		return false
 	}
-	s, key := k.State(), peerClaim{node, shown}
-	if v, ok := k.supersededCache.of.Load(key); ok {
-		if v := v.(verdict); v.applied == s.Applied && v.gen == s.gen {
-			return v.past
+	s := c.State()
+	key := peerClaim{node: node, proof: proof}
+	if value, ok := c.supersededCache.byClaim.Load(key); ok {
+		cached := value.(verdict)
+		if cached.applied == s.Applied && cached.gen == s.gen {
+			return cached.superseded
 		}
-	} else if k.supersededCache.count.Add(1) > maxNodes { // Evict the entries of old connections.
-		k.supersededCache.of.Clear()
-		k.supersededCache.count.Store(1)
+	} else if c.supersededCache.count.Add(1) > maxNodes { // Evict the entries of old connections.
+		c.supersededCache.byClaim.Clear()
+		c.supersededCache.count.Store(1)
 	}
-	past := s.isSuperseded(node, shown)
-	k.supersededCache.of.Store(key, verdict{s.Applied, s.gen, past})
-	return past
+	superseded = s.isSuperseded(node, proof)
+	c.supersededCache.byClaim.Store(key, verdict{applied: s.Applied, gen: s.gen, superseded: superseded})
+	return superseded
 }
 
 // isSuperseded implements PeerSuperseded for one state. A peer that may have newer information than
 // s is not superseded.
-func (s *State) isSuperseded(node disk.ID, shown string) bool {
-	g, revision, err := s.lastStartOf(node)
-	if err != nil || revision == 0 || g.token == 0 {
+func (s *State) isSuperseded(node disk.ID, proof string) bool {
+	start, revision, err := s.lastStartOf(node)
+	if err != nil || revision == 0 || start.token == 0 {
 		return false
 	}
-	var run uint64
-	var rows []driveStartRecord
-	err = eachField([]byte(shown), func(f field) (known bool, err error) {
+	var runID uint64
+	var records []driveStartRecord
+	err = eachField([]byte(proof), func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			run = f.u
+			runID = f.integer
 		case 2:
-			var h driveStartRecord
-			h, err = decodeDriveStartRecord(f.bytes)
-			rows = append(rows, h)
+			var record driveStartRecord
+			record, err = decodeDriveStartRecord(f.bytes)
+			records = append(records, record)
 		default:
 			return false, nil
 		}
 		return true, err
 	})
-	if err != nil || run == g.run || len(rows) == 0 {
+	if err != nil || runID == start.runID || len(records) == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(rows, func(h driveStartRecord) bool { return h.is(g) || h.number > g.number })
+
+	isCurrentOrNewer := func(record driveStartRecord) bool {
+		return record.matches(start) || record.number > start.number
+	}
+	return !slices.ContainsFunc(records, isCurrentOrNewer)
 }

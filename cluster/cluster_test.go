@@ -412,10 +412,10 @@ func TestCommandsRoundTripAndRejectUnknownFields(t *testing.T) {
 		{op: opCreateBucket, bucket: bucket.Bucket{Name: "n", Owner: "o", Region: "r", Created: time.Unix(0, 7), ObjectLock: true, Config: bucket.Parse(map[string][]byte{"p": []byte("v")})}},
 		{op: opSetConfig, id: 3, document: "cors", value: []byte{}},
 		{op: opFinishDelete, id: 4, epoch: 5},
-		{op: opBeginReplace, old: 3, drive: placement.Drive{ID: [16]byte{1}, Node: [16]byte{2}, Zone: "z", Capacity: 1 << 40, Class: "c"}, path: "/d", time: 9},
+		{op: opBeginReplace, oldDrive: 3, drive: placement.Drive{ID: [16]byte{1}, Node: [16]byte{2}, Zone: "z", Capacity: 1 << 40, Class: "c"}, path: "/d", time: 9},
 		{op: opPublishSwap, id: 4, term: 5, partitions: []uint32{0, 65535, 1}},
 		{op: opSetSettings, settings: Settings{true, true, 1 << 60, time.Hour, "22:00-04:00 UTC"}},
-		{op: opPutNode, node: testNode(3, "z"), time: 4, change: changeID{7}},
+		{op: opPutNode, node: testNode(3, "z"), time: 4, changeID: changeID{7}},
 		{op: opAddDrives, node: Node{ID: disk.ID{3}}, drives: []placement.Drive{newDrive(1), newDrive(2)}},
 		{op: opPutTrust, value: []byte("opaque"), epoch: 3},
 		{op: opPutDocument, collection: "users", document: "ann", value: []byte{}, epoch: 3},
@@ -442,15 +442,15 @@ func TestCommandsRoundTripAndRejectUnknownFields(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	f.Add((&command{op: opSetConfig, id: 3, document: "cors", value: []byte("x")}).encode())
 	f.Add(emptyState().encode())
-	f.Add((&command{op: opBeginReplace, old: 1, drive: newDrive(1), path: "/p", time: 3}).encode())
+	f.Add((&command{op: opBeginReplace, oldDrive: 1, drive: newDrive(1), path: "/p", time: 3}).encode())
 	f.Add((&command{op: opPublishSwap, id: 1, term: 1, partitions: []uint32{1, 2, 3}}).encode())
 	f.Add((&command{op: opSetSettings, settings: Settings{HealPaused: true, HealRate: 5, ScrubPeriod: 7}}).encode())
 	made, _ := emptyState().apply(1, &command{op: opInit, layout: testLayout(f, 3), account: Account{"a", "b"}, key: testKey})
-	made, _ = made.apply(2, &command{op: opBeginReplace, old: 2, drive: newDrive(1), path: "/p", time: 3})
+	made, _ = made.apply(2, &command{op: opBeginReplace, oldDrive: 2, drive: newDrive(1), path: "/p", time: 3})
 	f.Add(made.encode())
-	made, _ = made.applyOnce(3, &command{op: opBecomeCluster, node: testNode(1, "z"), change: changeID{1}})
-	made, _ = made.applyOnce(4, &command{op: opAddDrives, node: testNode(1, ""), drives: []placement.Drive{newDrive(9)}, change: changeID{2}})
-	made, _ = made.applyOnce(5, &command{op: opPutTrust, value: []byte("t"), change: changeID{3}})
+	made, _ = made.applyOnce(3, &command{op: opBecomeCluster, node: testNode(1, "z"), changeID: changeID{1}})
+	made, _ = made.applyOnce(4, &command{op: opAddDrives, node: testNode(1, ""), drives: []placement.Drive{newDrive(9)}, changeID: changeID{2}})
+	made, _ = made.applyOnce(5, &command{op: opPutTrust, value: []byte("t"), changeID: changeID{3}})
 	f.Add(made.encode())
 	f.Add((&command{op: opLayOut, layout: testLayout(f, 3)}).encode())
 	final, _ := made.apply(6, &command{op: opFinalize, version: Version})
@@ -477,8 +477,8 @@ func FuzzDecode(f *testing.F) {
 			// Applying commands to any decodable state must be safe.
 			for op := opBeginReplace; op <= opPutTrust; op++ {
 				for id := range uint64(3) {
-					s, _ = s.applyOnce(s.Applied+1, &command{op: op, id: id, old: uint16(id), drive: newDrive(id), partitions: []uint32{0, 1 << 15},
-						node: testNode(byte(id+1), "z"), drives: []placement.Drive{newDrive(id)}, change: changeID{byte(op), byte(id)}})
+					s, _ = s.applyOnce(s.Applied+1, &command{op: op, id: id, oldDrive: uint16(id), drive: newDrive(id), partitions: []uint32{0, 1 << 15},
+						node: testNode(byte(id+1), "z"), drives: []placement.Drive{newDrive(id)}, changeID: changeID{byte(op), byte(id)}})
 				}
 			}
 			if _, err := decodeState(s.encode()); err != nil {

@@ -30,7 +30,8 @@ type Config struct {
 	// Forgets, if set, is called before the leader removes an inactive gateway from the cluster. If
 	// it returns an error, the removal is postponed.
 	Forgets func(ctx context.Context, node disk.ID) error
-	// Gateway is set if this process has no drives and must not receive secrets. See peer_gateways.go.
+	// Gateway is set if this process has no drives and must not receive secrets. See
+	// peer_gateways.go.
 	Gateway bool
 	// PublicTrust receives the trust state (the document stored by PutTrust) and returns the part
 	// that gateways may receive. If PublicTrust is nil, gateways receive no trust state.
@@ -68,11 +69,13 @@ type Config struct {
 	// EarliestTime, if set, is a time that has certainly passed. See CheckClock.
 	EarliestTime time.Time
 
-	// gatewayExpiry is how long a gateway may go without reporting before it is removed. The
-	// default is gatewayExpiry.
-	gatewayExpiry time.Duration
-	unknown       opCode // for tests: a command to treat as unsupported
-	statePage     int    // document bytes per response; defaults to the constant statePage
+	// The following fields are for tests.
+
+	// defaultGatewayExpiry is how long a gateway may go without reporting before it is removed. The
+	// default is defaultGatewayExpiry.
+	gatewayExpiry  time.Duration
+	unsupportedOp  opCode // a command to treat as unsupported
+	statePageBytes int    // document bytes per response; the default is defaultStatePageBytes
 }
 
 // setDefaults replaces the unset fields with their defaults.
@@ -86,14 +89,15 @@ func (c *Config) setDefaults() {
 			c.ChangeTimeout = 4 * raftHeartbeatTimeout // long enough to elect a new leader
 		}
 	}
-	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, snapshotAfter)
+
+	c.SnapshotAfter = cmp.Or(c.SnapshotAfter, defaultSnapshotAfter)
 	if c.SnapshotEvery <= 0 {
 		c.SnapshotEvery = time.Minute
 	}
 	if c.gatewayExpiry <= 0 {
-		c.gatewayExpiry = gatewayExpiry
+		c.gatewayExpiry = defaultGatewayExpiry
 	}
-	if c.statePage <= 0 {
-		c.statePage = statePage
+	if c.statePageBytes <= 0 {
+		c.statePageBytes = defaultStatePageBytes
 	}
 }

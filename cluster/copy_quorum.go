@@ -14,11 +14,12 @@ import (
 )
 
 // This file keeps a copy of the applied state on every local drive, and decides when enough drives
-// have a change for it to be acknowledged. copy_writer.go has the writer and the format of one copy.
+// have a change for it to be acknowledged. copy_writer.go has the writer and the format of one
+// copy.
 
 // loadCopies makes the newest copy on the drives the current state, and then brings the other
 // copies up to date.
-func (k *Control) loadCopies(drives []DriveStore) error {
+func (c *Control) loadCopies(drives []DriveStore) error {
 	loader := copyLoader{}
 	loaded := make([]loadedCopy, len(drives))
 	for i, d := range drives {
@@ -30,14 +31,15 @@ func (k *Control) loadCopies(drives []DriveStore) error {
 			return errs.E("cluster.Open", errs.Unsupported,
 				fmt.Sprintf("the control plane copy on drive %d was written by a newer version; upgrade this node (%v)", d.Num, stored.err))
 		case stored.err != nil:
-			k.log.Error("a drive's copy of the control plane is damaged and will be ignored", "drive", d.Num, "err", stored.err)
-		case stored.state != nil && stored.state.newerThan(k.State()):
-			k.state.Store(stored.state)
+			c.log.Error("a drive's copy of the control plane is damaged and will be ignored",
+				"drive", d.Num, "err", stored.err)
+		case stored.state != nil && stored.state.newerThan(c.State()):
+			c.state.Store(stored.state)
 		}
 	}
 
 	for i, d := range drives {
-		k.addLoadedCopy(d, loaded[i])
+		c.addLoadedCopy(d, loaded[i])
 	}
 	return nil
 }
@@ -46,96 +48,96 @@ func (k *Control) loadCopies(drives []DriveStore) error {
 // up to date. If the drive's copy is newer than the current state, the copy becomes the current
 // state. If the drive belongs to another generation (Raft cluster; see generationID), addCopy
 // deletes the drive's voter and its old copy.
-func (k *Control) addCopy(d DriveStore) {
+func (c *Control) addCopy(d DriveStore) {
 	s, docs, err := readCopyRows(d.KV)
-	k.addLoadedCopy(d, loadedCopy{state: s, docs: docs, err: err})
+	c.addLoadedCopy(d, loadedCopy{state: s, docs: docs, err: err})
 }
 
 // addLoadedCopy is like addCopy, but the caller has already read the state from the drive.
-func (k *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
+func (c *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	if errs.Is(loaded.err, errs.Unsupported) {
-		k.log.Error("a drive's copy of the control plane was written by a newer version and is left unchanged; upgrade this node",
+		c.log.Error("a drive's copy of the control plane was written by a newer version and is left unchanged; upgrade this node",
 			"drive", d.Num, "err", loaded.err)
 		return
 	}
 	readable := loaded.err == nil
 	hasState := readable && loaded.state != nil
 	if hasState {
-		k.adoptIfNewer(loaded.state)
+		c.adoptIfNewer(loaded.state)
 	}
 
-	k.mu.Lock()
-	s := k.State()
-	cp := &stateCopy{kv: d.KV, log: k.log.With("drive", d.Num), tasks: &k.tasks, gen: s.gen}
+	c.mu.Lock()
+	s := c.State()
+	writer := &copyWriter{kv: d.KV, log: c.log.With("drive", d.Num), tasks: &c.tasks, gen: s.gen}
 	if readable {
-		cp.docs = loaded.docs
+		writer.docs = loaded.docs
 	}
-	k.copies[d.Num] = cp
+	c.copies[d.Num] = writer
 	upToDate := hasState && loaded.state.gen == s.gen && loaded.state.Applied == s.Applied
 	if upToDate {
-		cp.has = s.Applied // Write nothing now. The next change stores the whole state.
+		writer.storedIndex = s.Applied // Write nothing now. The next change stores the whole state.
 	} else if s.Initialized() {
 		var drop func(*metadata.Batch)
 		if readable && !belongsToGeneration(d.KV, s.gen.generationID) {
-			drop = dropRows
+			drop = dropVoterRows
 		}
-		cp.submitWith(s, drop)
+		writer.submitWhole(s, drop)
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 
-	k.awaitCopies(s.Applied, cp)
+	c.awaitCopies(s.Applied, writer)
 }
 
 // adoptIfNewer makes the state from a drive's copy the current state if it is newer.
-func (k *Control) adoptIfNewer(s *State) {
-	if own := k.State(); s.gen != own.gen && s.newerThan(own) {
-		k.enter(s)
+func (c *Control) adoptIfNewer(s *State) {
+	if own := c.State(); s.gen != own.gen && s.newerThan(own) {
+		c.adoptGeneration(s)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if s.newerThan(k.State()) {
-		k.installState(s)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.newerThan(c.State()) {
+		c.installState(s)
 	}
 }
 
 // AdoptCopy loads the copy on a returning drive if it is newer than the current state. Call it
 // before the drive serves requests: its replies carry the node's revision, which must include every
 // change that the drive has stored. DriveReturned reports a damaged copy later.
-func (k *Control) AdoptCopy(kv metadata.KV) {
-	if !k.clustered() {
+func (c *Control) AdoptCopy(kv metadata.KV) {
+	if !c.isClustered() {
 		return
 	}
 	if s, err := readCopy(kv); err == nil && s != nil {
-		k.adoptIfNewer(s)
+		c.adoptIfNewer(s)
 	}
 }
 
 // copyOn returns the writer that maintains a drive's copy of the control plane state. It returns
 // nil if the drive is not online on this node.
-func (k *Control) copyOn(num uint16) *stateCopy {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.copies[num]
+func (c *Control) copyOn(num uint16) *copyWriter {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.copies[num]
 }
 
 // publish installs s as the current state if s is newer, and starts writing s to every local drive.
 // If raw is set, it is the command that led from index prev to s. A command never changes the
 // generation, so it is ignored if the process has entered another one in the meantime.
-func (k *Control) publish(prev uint64, raw []byte, s *State) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	own := k.State()
+func (c *Control) publish(prev uint64, raw []byte, s *State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	own := c.State()
 	isObsoleteCommand := raw != nil && s.gen != own.gen
 	if !s.newerThan(own) || isObsoleteCommand {
 		return
 	}
 
-	k.installState(s)
-	if !k.c.Gateway {
-		k.recent.add(prev, raw, s, k.redactTrust)
+	c.installState(s)
+	if !c.config.Gateway {
+		c.recentChanges.add(prev, raw, s, c.redactTrust)
 	}
-	for _, cp := range k.copies {
-		cp.submit(prev, raw, s)
+	for _, writer := range c.copies {
+		writer.submit(prev, raw, s)
 	}
 }
 
@@ -145,58 +147,58 @@ func (k *Control) publish(prev uint64, raw []byte, s *State) {
 //
 // A hung drive delays one call by copyTimeout. Later calls do not wait for that drive until it has
 // caught up.
-func (k *Control) awaitCopies(index uint64, copies ...*stateCopy) (have []*stateCopy) {
+func (c *Control) awaitCopies(index uint64, copies ...*copyWriter) (stored []*copyWriter) {
 	if copies == nil {
-		k.mu.Lock()
-		copies = slices.Collect(maps.Values(k.copies))
-		k.mu.Unlock()
+		c.mu.Lock()
+		copies = slices.Collect(maps.Values(c.copies))
+		c.mu.Unlock()
 	}
 
 	timer := time.NewTimer(copyTimeout)
 	defer timer.Stop()
 	timedOut := false
-	for _, cp := range copies {
-		done := cp.reached(index)
+	for _, writer := range copies {
+		done := writer.reached(index)
 		ok := false
 		if timedOut {
 			select {
 			case ok = <-done:
 			default:
-				cp.markSlow()
+				writer.markSlow()
 			}
 		} else {
 			select {
 			case ok = <-done:
 			case <-timer.C:
 				timedOut = true
-				cp.markSlow()
+				writer.markSlow()
 			}
 		}
 		if ok {
-			have = append(have, cp)
+			stored = append(stored, writer)
 		}
 	}
-	return have
+	return stored
 }
 
 // awaitEnoughCopies waits until enough drives have the change at index in their copy of the state,
 // so that the change can be acknowledged. It reports whether that happened. It checks the local
 // drives first, and the drives of other nodes if necessary. It waits up to ChangeTimeout for slow
 // drives.
-func (k *Control) awaitEnoughCopies(ctx context.Context, index uint64) bool {
-	deadline := time.Now().Add(k.c.ChangeTimeout)
+func (c *Control) awaitEnoughCopies(ctx context.Context, index uint64) bool {
+	deadline := time.Now().Add(c.config.ChangeTimeout)
 	for {
-		have := k.driveNumbers(k.awaitCopies(index))
-		s := k.State()
+		local := c.driveNumbers(c.awaitCopies(index))
+		s := c.State()
 		if !s.Initialized() {
 			return true
 		}
 
-		online := k.onlineDriveNums()
-		enough := func(have []uint16) bool { return s.enoughCopies(online, have) }
-		done := enough(have)
-		if !done && k.clustered() {
-			_, done = k.copiesElsewhere(ctx, index, online, have, enough)
+		online := c.onlineDriveNums()
+		enough := func(stored []uint16) bool { return s.enoughCopies(online, stored) }
+		done := enough(local)
+		if !done && c.isClustered() {
+			_, done = c.queryRemoteCopies(ctx, index, online, local, enough)
 		}
 		if done {
 			return true
@@ -205,7 +207,7 @@ func (k *Control) awaitEnoughCopies(ctx context.Context, index uint64) bool {
 		if time.Now().After(deadline) {
 			return false
 		}
-		if !retry.Sleep(ctx, heartbeat/2) {
+		if !retry.Sleep(ctx, baseInterval/2) {
 			return false
 		}
 	}
@@ -213,23 +215,23 @@ func (k *Control) awaitEnoughCopies(ctx context.Context, index uint64) bool {
 
 // driveNumbers returns the drive numbers of the given copies, omitting drives that are retired or
 // not in the layout.
-func (k *Control) driveNumbers(copies []*stateCopy) (nums []uint16) {
-	s := k.State()
+func (c *Control) driveNumbers(copies []*copyWriter) (nums []uint16) {
+	s := c.State()
 	if !s.Initialized() {
 		return nil
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, num := range s.unretiredDrives() {
-		if cp := k.copies[num]; cp != nil && slices.Contains(copies, cp) {
+		if writer := c.copies[num]; writer != nil && slices.Contains(copies, writer) {
 			nums = append(nums, num)
 		}
 	}
 	return nums
 }
 
-// enoughCopies reports whether enough drives store a change for it to be acknowledged. The argument
-// online lists the online drives, and have lists the drives whose copy of the state includes the
+// enoughCopies reports whether enough drives store a change for it to be acknowledged. online
+// lists the online drives, and stored lists the drives whose copy of the state includes the
 // change.
 //
 // At least one of those copies must survive the maximum loss that the erasure profile tolerates.
@@ -239,17 +241,18 @@ func (k *Control) driveNumbers(copies []*stateCopy) (nums []uint16) {
 // The profile tolerates the loss of as many drives as it has parity shards. It also tolerates the
 // loss of whole nodes. One node holds up to Layout.Spread members of a partition, so a node counts
 // for at most that many copies.
-func (s *State) enoughCopies(online, have []uint16) bool {
+func (s *State) enoughCopies(online, stored []uint16) bool {
 	unretired := s.unretiredDrives()
 	parity := int(s.layout.Profile().Parity)
-	if len(have) < requiredCopies(len(unretired), len(online), parity) {
+	if len(stored) < requiredCopies(len(unretired), len(online), parity) {
 		return false
 	}
 
 	// Apply the same rule to the loss of whole nodes.
 	onlineWeight := s.weight(online)
 	lostWeight := s.weight(unretired) - onlineWeight
-	return s.weight(have) >= min(onlineWeight, max(1, parity+1-lostWeight))
+	requiredWeight := min(onlineWeight, max(1, parity+1-lostWeight))
+	return s.weight(stored) >= requiredWeight
 }
 
 // weight counts the drives in nums, but at most Layout.Spread drives per node. Layout.Spread is the
@@ -272,5 +275,6 @@ func requiredCopies(drives, online, parity int) int {
 	if drives <= 2 {
 		return online
 	}
-	return min(online, max(1, parity+1-(drives-online)))
+	offline := drives - online
+	return min(online, max(1, parity+1-offline))
 }

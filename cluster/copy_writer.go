@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 
@@ -17,48 +18,48 @@ import (
 // base state and the commands applied since. Compaction merges those commands into the base state.
 //
 // Compaction runs once there are at least compactAfter commands and their total size has reached
-// the size of the state. This keeps the amortized cost of a change constant. With compactAtLast
+// the size of the state. This keeps the amortized cost of a change constant. With compactAtMost
 // commands it runs regardless of size, because replaying more commands would delay startup.
 const (
 	compactAfter  = 256
-	compactAtLast = 16 * compactAfter
+	compactAtMost = 16 * compactAfter
 )
 
-// stateCopy maintains one drive's copy of the applied control plane state. The copy consists of a
+// copyWriter maintains one drive's copy of the applied control plane state. The copy consists of a
 // base state, one row per document, and the commands applied since the base state. Compaction
 // rewrites only the documents that changed. At most one write is in flight. Changes that arrive
 // during a write are written as the next batch.
-type stateCopy struct {
+type copyWriter struct {
 	kv    metadata.KV
 	log   *slog.Logger
 	tasks *sync.WaitGroup
 
 	// Only the goroutine that performs the current write may access these fields.
-	at    uint64     // stored applied index; if 0, the next write stores the whole state
-	count int        // commands stored after the base state
-	size  int        // bytes of the state, without documents
-	since int        // bytes of the commands
-	docs  *documents // documents stored with the base state; nil if unknown
+	writtenIndex uint64     // index after the last write; if 0, the next write stores the whole state
+	commandCount int        // commands stored after the base state
+	baseBytes    int        // bytes of the state, without documents
+	commandBytes int        // bytes of the commands
+	docs         *documents // documents stored with the base state; nil if unknown
 
-	mu   sync.Mutex // guards the fields below
-	has  uint64     // stored applied index
-	busy bool       // A write is in flight.
+	mu          sync.Mutex // guards the fields below
+	storedIndex uint64     // highest index that the drive is known to store
+	writing     bool       // A write is in flight.
 	// If slow is true, changes do not wait for this drive. It is reset when the drive has caught
 	// up.
 	slow    bool
 	gen     generation // generation of the last submitted state
-	pending []applied
+	pending []copyUpdate
 	waiters []waiter
 }
 
-// applied describes one applied change. Applying the encoded command raw to the state at log index
-// prev produced the state s. If raw is nil, only the resulting state is known.
-type applied struct {
-	prev uint64
-	raw  []byte
-	s    *State
-	// with is an optional callback that adds operations to the batch that stores the state.
-	with func(*metadata.Batch)
+// copyUpdate describes one applied change. Applying the encoded command raw to the state at log
+// index prev produced the state s. If raw is nil, only the resulting state is known.
+type copyUpdate struct {
+	prevIndex uint64
+	raw       []byte
+	state     *State
+	// with, if set, adds operations to the batch that stores the state.
+	extraOps func(*metadata.Batch)
 }
 
 // waiter represents a caller that waits until the drive's copy of the state has reached a log
@@ -69,109 +70,123 @@ type waiter struct {
 }
 
 // submit queues s to be written in the background and returns immediately.
-func (c *stateCopy) submit(prev uint64, raw []byte, s *State) {
-	c.enqueue(applied{prev: prev, raw: raw, s: s})
+func (w *copyWriter) submit(prev uint64, raw []byte, s *State) {
+	w.enqueue(copyUpdate{prevIndex: prev, raw: raw, state: s})
 }
 
-// submitWith queues a write of the whole state s. The optional callback can add operations to the
+// submitWhole queues a write of the whole state s. If extraOps is set, it adds operations to the
 // same batch.
-func (c *stateCopy) submitWith(s *State, with func(*metadata.Batch)) {
-	c.enqueue(applied{s: s, with: with})
+func (w *copyWriter) submitWhole(s *State, extraOps func(*metadata.Batch)) {
+	w.enqueue(copyUpdate{state: s, extraOps: extraOps})
 }
 
-func (c *stateCopy) enqueue(a applied) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if a.s.gen != c.gen {
+// enqueue adds an update to the queue, and starts the writing goroutine if it is not running.
+func (w *copyWriter) enqueue(update copyUpdate) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if update.state.gen != w.gen {
 		// The state belongs to another generation (Raft cluster). Reset the progress, because log
 		// indexes from different generations are not comparable.
-		c.gen, c.has = a.s.gen, 0
-		for _, w := range c.waiters {
-			w.done <- false
+		w.gen = update.state.gen
+		w.storedIndex = 0
+		for _, waiting := range w.waiters {
+			waiting.done <- false
 		}
-		c.waiters = nil
+		w.waiters = nil
 	}
-	if len(c.pending) > compactAfter { // Write a longer backlog as one whole state.
-		c.pending = slices.DeleteFunc(c.pending, func(p applied) bool { return p.with == nil })
-		a.prev, a.raw = 0, nil
+
+	if len(w.pending) > compactAfter { // Write a longer backlog as one whole state.
+		w.pending = slices.DeleteFunc(w.pending, func(queued copyUpdate) bool { return queued.extraOps == nil })
+		update.prevIndex = 0
+		update.raw = nil
 	}
-	c.pending = append(c.pending, a)
-	if !c.busy {
-		c.busy = true
-		c.tasks.Go(c.run)
+
+	w.pending = append(w.pending, update)
+	if !w.writing {
+		w.writing = true
+		w.tasks.Go(w.run)
 	}
 }
 
 // run writes until nothing is pending.
-func (c *stateCopy) run() {
+func (w *copyWriter) run() {
 	for {
-		c.mu.Lock()
-		list := c.pending
-		c.pending = nil
+		w.mu.Lock()
+		list := w.pending
+		w.pending = nil
 		if len(list) == 0 {
-			c.busy, c.slow = false, false
-			c.mu.Unlock()
+			w.writing = false
+			w.slow = false
+			w.mu.Unlock()
 			return
 		}
-		c.mu.Unlock()
-		err := c.write(list)
-		last := list[len(list)-1].s.Applied
+		w.mu.Unlock()
+
+		err := w.write(list)
 		if err != nil {
-			c.log.Warn("failed to write the control plane copy to a drive", "err", err)
+			w.log.Warn("failed to write the control plane copy to a drive", "err", err)
 		}
-		c.mu.Lock()
-		of := list[len(list)-1].s.gen == c.gen
-		if err == nil && of {
-			c.has = last
-		}
-		c.waiters = slices.DeleteFunc(c.waiters, func(w waiter) bool {
-			if !of {
-				return false
-			}
-			if w.index <= last {
-				w.done <- err == nil
-			}
-			return w.index <= last
-		})
-		c.mu.Unlock()
+		w.finishWrite(list[len(list)-1].state, err == nil)
 	}
+}
+
+// finishWrite records the outcome of a write that ended with the state last, and notifies the
+// waiters.
+func (w *copyWriter) finishWrite(last *State, succeeded bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if last.gen != w.gen {
+		return // The waiters belong to a later generation.
+	}
+	if succeeded {
+		w.storedIndex = last.Applied
+	}
+	var remaining []waiter
+	for _, waiting := range w.waiters {
+		if waiting.index <= last.Applied {
+			waiting.done <- succeeded
+		} else {
+			remaining = append(remaining, waiting)
+		}
+	}
+	w.waiters = remaining
 }
 
 // reached returns a channel that receives true once the drive has stored the state up to the given
 // log index. The state at that index must already have been submitted. The channel receives false
 // if the write fails or the drive is stuck.
-func (c *stateCopy) reached(index uint64) <-chan bool {
+func (w *copyWriter) reached(index uint64) <-chan bool {
 	done := make(chan bool, 1)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.has >= index || !c.busy || c.slow {
-		done <- c.has >= index
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.storedIndex >= index || !w.writing || w.slow {
+		done <- w.storedIndex >= index
 	} else {
-		c.waiters = append(c.waiters, waiter{index, done})
+		w.waiters = append(w.waiters, waiter{index: index, done: done})
 	}
 	return done
 }
 
 // markSlow marks the drive as slow, so that changes do not wait for it until it has caught up.
-func (c *stateCopy) markSlow() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.busy || c.slow {
+func (w *copyWriter) markSlow() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.writing || w.slow {
 		return
 	}
-	c.log.Warn("a drive is not responding, so its copy of the control plane is out of date")
-	c.slow = true
-	for _, w := range c.waiters {
-		w.done <- false
+	w.log.Warn("a drive is not responding, so its copy of the control plane is out of date")
+	w.slow = true
+	for _, waiting := range w.waiters {
+		waiting.done <- false
 	}
-	c.waiters = nil
+	w.waiters = nil
 }
 
 // isSlow reports whether the drive is marked as slow.
-func (c *stateCopy) isSlow() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.slow
+func (w *copyWriter) isSlow() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.slow
 }
 
 // readCopy returns the control plane state stored on a drive, or nil if there is none.
@@ -183,13 +198,15 @@ func readCopy(kv metadata.KV) (*State, error) {
 // ReadState returns the newest control plane state that is stored on the drives, without starting
 // the control plane. It skips damaged copies, and fails if there is no readable one.
 func ReadState(drives []DriveStore) (*State, error) {
-	newest, loader := emptyState(), copyLoader{}
+	newest := emptyState()
+	loader := copyLoader{}
 	for _, d := range drives {
-		switch c := loader.load(d.KV); {
-		case errs.Is(c.err, errs.Unsupported):
-			return nil, c.err
-		case c.err == nil && c.state != nil && c.state.newerThan(newest):
-			newest = c.state
+		loaded := loader.load(d.KV)
+		switch {
+		case errs.Is(loaded.err, errs.Unsupported):
+			return nil, loaded.err
+		case loaded.err == nil && loaded.state != nil && loaded.state.newerThan(newest):
+			newest = loaded.state
 		}
 	}
 	if !newest.Initialized() {
@@ -210,42 +227,46 @@ type loadedCopy struct {
 // row of every drive.
 type copyLoader map[[sha256.Size]byte]loadedCopy
 
+// load is like readCopyRows, but reuses the result of an earlier drive with identical rows.
 func (l copyLoader) load(kv metadata.KV) loadedCopy {
-	h := sha256.New()
+	hash := sha256.New()
 	var head []byte
 	for _, kind := range []byte{rowCopy, rowCommand, rowDocument} {
-		err := each(kv, kind, func(key, value []byte) error {
-			head = protowire.AppendVarint(protowire.AppendBytes(append(head[:0], kind), key), uint64(len(value)))
-			h.Write(head)  //nolint:errcheck // A hash never fails.
-			h.Write(value) //nolint:errcheck // A hash never fails.
+		err := eachRow(kv, kind, func(key, value []byte) error {
+			head = append(head[:0], kind)
+			head = protowire.AppendBytes(head, key)
+			head = protowire.AppendVarint(head, uint64(len(value)))
+			hash.Write(head)  //nolint:errcheck // A hash never fails.
+			hash.Write(value) //nolint:errcheck // A hash never fails.
 			return nil
 		})
 		if err != nil { // Let readCopyRows decide what the damage means.
 			s, docs, err := readCopyRows(kv)
-			return loadedCopy{s, docs, err}
+			return loadedCopy{state: s, docs: docs, err: err}
 		}
 	}
-	sum := [sha256.Size]byte(h.Sum(nil))
-	c, ok := l[sum]
-	if !ok || c.err != nil {
+
+	sum := [sha256.Size]byte(hash.Sum(nil))
+	loaded, ok := l[sum]
+	if !ok || loaded.err != nil {
 		// Do not reuse a cached error. It may have been specific to the drive that was read
 		// earlier.
-		c.state, c.docs, c.err = readCopyRows(kv)
-		l[sum] = c
+		loaded.state, loaded.docs, loaded.err = readCopyRows(kv)
+		l[sum] = loaded
 	}
-	return c
+	return loaded
 }
 
 // readCopyRows is like readCopy, but also returns the documents as stored in their own rows, before
 // the later commands are replayed.
 func readCopyRows(kv metadata.KV) (s *State, docs *documents, err error) {
-	body, err := get(kv, rowKey(rowCopy))
+	body, err := getRow(kv, rowKey(rowCopy))
 	if err != nil || body == nil {
 		return nil, nil, err
 	}
 	var list []*Document
-	err = each(kv, rowDocument, func(name, v []byte) error {
-		d, err := decodeDocument(v, namedDocument(name))
+	err = eachRow(kv, rowDocument, func(name, value []byte) error {
+		d, err := decodeDocument(value, namedDocument(name))
 		list = append(list, d)
 		return err
 	})
@@ -256,26 +277,29 @@ func readCopyRows(kv metadata.KV) (s *State, docs *documents, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	err = each(kv, rowCommand, func(rest, v []byte) error {
-		if len(rest) != 8 {
+
+	// Replay the commands that follow the base state.
+	err = eachRow(kv, rowCommand, func(key, value []byte) error {
+		if len(key) != 8 {
 			return errMalformed()
 		}
-		index := binary.BigEndian.Uint64(rest)
-		prev, n := protowire.ConsumeVarint(v)
-		if n < 0 {
+		index := binary.BigEndian.Uint64(key)
+		prev, size := protowire.ConsumeVarint(value)
+		if size < 0 {
 			return errMalformed()
 		}
 		if index <= s.Applied {
 			return nil
 		}
 		if prev != s.Applied {
-			return errs.E("cluster.readCopy", errs.Corrupt, "a drive's copy of the control plane is missing a Raft log entry")
+			return errs.E("cluster.readCopy", errs.Corrupt,
+				"a drive's copy of the control plane is missing a Raft log entry")
 		}
-		c, err := decodeCommand(v[n:])
+		cmd, err := decodeCommand(value[size:])
 		if err != nil {
 			return err
 		}
-		s, _ = s.applyOnce(index, c)
+		s, _ = s.applyOnce(index, cmd)
 		return nil
 	})
 	return s, &stored, err
@@ -283,59 +307,87 @@ func readCopyRows(kv metadata.KV) (s *State, docs *documents, err error) {
 
 // write stores list in one synced batch. It appends the commands if they continue the stored
 // sequence and no compaction is due. Otherwise it writes the last state in full.
-func (c *stateCopy) write(list []applied) error {
-	var b metadata.Batch
-	last := list[len(list)-1].s
-	at := c.at
-	whole := at == 0 || c.count+len(list) > compactAfter && c.since >= c.size || c.count+len(list) > compactAtLast
-	for _, a := range list {
-		whole = whole || a.raw == nil || a.prev != at
-		at = a.s.Applied
-		if a.with != nil {
-			a.with(&b)
+func (w *copyWriter) write(list []copyUpdate) error {
+	var batch metadata.Batch
+	for _, update := range list {
+		if update.extraOps != nil {
+			update.extraOps(&batch)
 		}
 	}
-	if whole {
-		k := rowKey(rowCopy)
-		b.DeleteRange(indexKey(rowCommand, 0), indexKey(rowCommand, ^uint64(0)))
-		base := last.encodeBase()
-		b.Set(k, withSum(k, base))
-		c.foldDocuments(&b, last.documents)
-		c.count, c.since, c.size = 0, 0, len(base)
+
+	last := list[len(list)-1].state
+	docs := w.docs
+	if w.canAppend(list) {
+		w.addCommands(&batch, list)
 	} else {
-		for _, a := range list {
-			k := indexKey(rowCommand, a.s.Applied)
-			b.Set(k, withSum(k, append(protowire.AppendVarint(nil, a.prev), a.raw...)))
-			c.since += len(a.raw)
-		}
-		c.count += len(list)
-	}
-	docs := c.docs
-	if whole {
+		w.addWholeState(&batch, last)
 		docs = &last.documents
 	}
-	c.at, c.docs = 0, nil
-	if err := c.kv.Apply(&b, true); err != nil {
+
+	// If the write fails, the drive's contents are unknown, and the next write replaces them.
+	w.writtenIndex = 0
+	w.docs = nil
+	if err := w.kv.Apply(&batch, true); err != nil {
 		return errs.Wrap("cluster.copy", err)
 	}
-	c.at, c.docs = last.Applied, docs
+	w.writtenIndex = last.Applied
+	w.docs = docs
 	return nil
 }
 
-// foldDocuments adds to b the operations that make the stored document rows match docs.
-func (c *stateCopy) foldDocuments(b *metadata.Batch, docs documents) {
-	stored := noDocuments()
-	if c.docs != nil {
-		stored = *c.docs
-	} else {
-		b.DeleteRange(rowKey(rowDocument), rowKey(rowDocument+1))
+// canAppend reports whether the updates continue the stored commands, and no compaction is due.
+func (w *copyWriter) canAppend(list []copyUpdate) bool {
+	commands := w.commandCount + len(list)
+	compactionDue := commands > compactAtMost || (commands > compactAfter && w.commandBytes >= w.baseBytes)
+	if w.writtenIndex == 0 || compactionDue {
+		return false
 	}
-	docs.changed(stored, func(name []byte, _, is *Document) {
-		k := rowKey(rowDocument, name...)
-		if is == nil {
-			b.Delete(k)
+	index := w.writtenIndex
+	for _, update := range list {
+		if update.raw == nil || update.prevIndex != index {
+			return false
+		}
+		index = update.state.Applied
+	}
+	return true
+}
+
+// addCommands adds one row to batch for each update.
+func (w *copyWriter) addCommands(batch *metadata.Batch, list []copyUpdate) {
+	for _, update := range list {
+		value := protowire.AppendVarint(nil, update.prevIndex)
+		value = append(value, update.raw...)
+		setRow(batch, indexKey(rowCommand, update.state.Applied), value)
+		w.commandBytes += len(update.raw)
+	}
+	w.commandCount += len(list)
+}
+
+// addWholeState adds to batch the operations that replace the base state and its commands with s.
+func (w *copyWriter) addWholeState(batch *metadata.Batch, s *State) {
+	batch.DeleteRange(indexKey(rowCommand, 0), indexKey(rowCommand, math.MaxUint64))
+	base := s.encodeBase()
+	setRow(batch, rowKey(rowCopy), base)
+	w.addDocumentChanges(batch, s.documents)
+	w.commandCount = 0
+	w.commandBytes = 0
+	w.baseBytes = len(base)
+}
+
+// addDocumentChanges adds to batch the operations that make the stored document rows match docs.
+func (w *copyWriter) addDocumentChanges(batch *metadata.Batch, docs documents) {
+	stored := noDocuments()
+	if w.docs != nil {
+		stored = *w.docs
+	} else {
+		batch.DeleteRange(rowKey(rowDocument), rowKey(rowDocument+1))
+	}
+	docs.diff(stored, func(name []byte, _, doc *Document) {
+		key := rowKey(rowDocument, name...)
+		if doc == nil {
+			batch.Delete(key)
 		} else {
-			b.Set(k, withSum(k, appendDocument(nil, is)))
+			setRow(batch, key, appendDocument(nil, doc))
 		}
 	})
 }

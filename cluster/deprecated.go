@@ -32,8 +32,8 @@ func AdoptCopy(k *Control, kv metadata.KV) { k.AdoptCopy(kv) }
 // GiveUp is the previous name of ForceRemove.
 //
 // Deprecated: Use ForceRemove.
-func (k *Control) GiveUp(ctx context.Context, drives []uint16, successors []placement.Move) error {
-	return k.ForceRemove(ctx, drives, successors)
+func (c *Control) GiveUp(ctx context.Context, drives []uint16, successors []placement.Move) error {
+	return c.ForceRemove(ctx, drives, successors)
 }
 
 // GivenUp is the previous name of ForceRemoved.
@@ -46,15 +46,15 @@ func (s *State) GivenUp() (list []uint16) {
 // TellCeilings is the previous name of ReportCeilings.
 //
 // Deprecated: Use ReportCeilings.
-func (k *Control) TellCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
-	return k.ReportCeilings(ctx, ceilings)
+func (c *Control) TellCeilings(ctx context.Context, ceilings map[uint16]uint64) error {
+	return c.ReportCeilings(ctx, ceilings)
 }
 
 // Shown is the previous name of StartProof.
 //
 // Deprecated: Use StartProof.
-func (k *Control) Shown() string {
-	return k.StartProof()
+func (c *Control) Shown() string {
+	return c.StartProof()
 }
 
 // RefusedCopy is the previous name of RejectedClone.

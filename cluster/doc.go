@@ -3,11 +3,15 @@
 // replacements, operator settings and documents form a state machine replicated with
 // hashicorp/raft. The package stores no object data and does not determine liveness.
 //
+// # Documents
+//
 // Features store their configuration as documents. A document has a collection, a key, a revision
 // and an opaque value, and is updated by compare-and-swap on its revision (PutDocument). Builds
 // before cluster version 1 support neither documents nor any later command, message or row. These
 // are therefore used only after the cluster is finalized (State.Supports). A new cluster starts
 // finalized.
+//
+// # Voters
 //
 // A standalone process runs three voters on distinct drives, or one voter if it has fewer than
 // three drives, connected by an in-memory transport. A voter's log, term and snapshots are synced
@@ -21,7 +25,27 @@
 // originating node as soon as it is acknowledged. See
 // docs/internals/decisions/0012-control-plane-over-nodes.md.
 //
-// Invariants:
+// # Files
+//
+// Start with control.go (Control, this process's part of the control plane) and state.go (State,
+// the replicated value). The prefix of every other file names its subject:
+//
+//	state_*   the contents of the State, and the commands that change it
+//	change_*  submitting a command to the leader, retrying it, and confirming it
+//	copy_*    the copy of the State on every drive
+//	raft_*    running Raft servers: storage, transport, elections and recovery
+//	voters_*  Raft membership: which drives host the voters and learners
+//	peer_*    requests between nodes: catching up, gateways and clocks
+//	layout_*  partition membership: plans, replacements, forced removals and losses
+//	clone_*   detecting nodes that were cloned or rolled back
+//
+// config.go has the options, rows.go the rows on a drive, and encoding.go the shared decoders.
+//
+// A change passes through change_submit.go to the leader. Every Raft server then applies it
+// (raft_fsm.go calls State.apply), and copy_quorum.go writes it to the drives before it is
+// acknowledged.
+//
+// # Invariants
 //
 //   - An acknowledged change is in the synced logs of a majority of voters. It is also in enough
 //     copies that one survives the maximum drive loss that the erasure profile tolerates, counting

@@ -82,7 +82,7 @@ func createWithin(t *testing.T, k *Control, d time.Duration, name string) {
 // members returns the server IDs in the Raft configuration.
 func members(t *testing.T, k *Control) (ids []string) {
 	t.Helper()
-	v := k.leader()
+	v := k.localLeader()
 	if v == nil {
 		t.Fatal("no leader")
 	}
@@ -237,7 +237,7 @@ func TestAVoterWhoseRowsAreLostIsReplacedUnderANewID(t *testing.T) {
 				k.DriveReturned(DriveStore{lost, empty})
 				time.Sleep(10 * time.Second)
 				ids := members(t, k)
-				if len(ids) != 3 || slices.Contains(ids, voterID(lost)) {
+				if len(ids) != 3 || slices.Contains(ids, firstVoterID(lost)) {
 					t.Fatalf("members are %v", ids)
 				}
 				// The new voter is part of the quorum, so the cluster survives losing another
@@ -276,7 +276,7 @@ func TestAVoterWithADamagedRowIsReplaced(t *testing.T) {
 			k := openOn(t, bad, kvs[1].crash(), kvs[2].crash())
 			defer k.Close()
 			time.Sleep(10 * time.Second)
-			if ids := members(t, k); len(ids) != 3 || slices.Contains(ids, voterID(1)) {
+			if ids := members(t, k); len(ids) != 3 || slices.Contains(ids, firstVoterID(1)) {
 				t.Errorf("row %q: members are %v", key, ids)
 			}
 			k.DriveLost(2)
@@ -313,7 +313,7 @@ func TestNoChangeIsAppliedTwiceWhenLeadersComeAndGo(t *testing.T) {
 		}
 		wg.Go(func() {
 			for range 15 {
-				if v := k.leader(); v != nil {
+				if v := k.localLeader(); v != nil {
 					k.DriveLost(v.num)
 					k.DriveReturned(DriveStore{v.num, kvs[v.num-1]})
 				}
@@ -393,7 +393,7 @@ func TestALeaderStopsUnderManyChanges(t *testing.T) {
 			})
 			time.Sleep(copyTimeout / 400)
 		}
-		k.DriveLost(k.leader().num)
+		k.DriveLost(k.localLeader().num)
 		wg.Wait()
 		createWithin(t, k, 5*time.Second, "bbb")
 	})

@@ -39,7 +39,7 @@ func goldenCommands(t testing.TB) map[string]*command {
 	moves := []placement.Move{{Partition: 5, Position: 1, From: 2, To: 300}, {Partition: 63, Position: 3, From: 1, To: 2}}
 	return map[string]*command{
 		"init":              {op: opInit, cluster: [16]byte{1}, layout: l, account: Account{"x", "y"}, key: testKey},
-		"create bucket":     {op: opCreateBucket, bucket: full, change: id},
+		"create bucket":     {op: opCreateBucket, bucket: full, changeID: id},
 		"begin delete":      {op: opBeginDelete, id: 3},
 		"finish delete":     {op: opFinishDelete, id: 4, epoch: 5},
 		"reopen":            {op: opReopen, id: 4, epoch: 5},
@@ -48,14 +48,14 @@ func goldenCommands(t testing.TB) map[string]*command {
 		"put key":           {op: opPutKey, key: AccessKey{ID: "a", Secret: "s", Account: "x"}},
 		"delete key":        {op: opDeleteKey, key: AccessKey{ID: "a"}},
 		"barrier":           {op: opBarrier},
-		"begin replace":     {op: opBeginReplace, old: 3, drive: placement.Drive{ID: [16]byte{1}, Node: [16]byte{2}, Zone: "z", Capacity: 1 << 40, Class: "c"}, path: "/d", time: 9},
+		"begin replace":     {op: opBeginReplace, oldDrive: 3, drive: placement.Drive{ID: [16]byte{1}, Node: [16]byte{2}, Zone: "z", Capacity: 1 << 40, Class: "c"}, path: "/d", time: 9},
 		"take over":         {op: opTakeOver, id: 4},
 		"publish swap":      {op: opPublishSwap, id: 4, term: 5, partitions: []uint32{0, 65535, 1}},
 		"finish membership": {op: opFinishMembership, id: 4, term: 5},
 		"finish replace":    {op: opFinishReplace, id: 4, term: 5},
 		"set settings":      {op: opSetSettings, settings: Settings{true, true, 1 << 60, time.Hour, ""}},
 		"become cluster":    {op: opBecomeCluster, node: testNode(1, "z")},
-		"put node":          {op: opPutNode, node: testNode(3, "z"), time: 4, change: id},
+		"put node":          {op: opPutNode, node: testNode(3, "z"), time: 4, changeID: id},
 		"remove node":       {op: opRemoveNode, node: Node{ID: disk.ID{3}}},
 		"add drives":        {op: opAddDrives, node: Node{ID: disk.ID{3}}, drives: []placement.Drive{newDrive(1), newDrive(2)}},
 		"put trust":         {op: opPutTrust, value: []byte("opaque"), epoch: 3},
@@ -65,7 +65,7 @@ func goldenCommands(t testing.TB) map[string]*command {
 			profile: placement.Profiles{Standard: erasure.Profile{Data: 4, Parity: 2}, Reduced: erasure.Profile{Data: 3, Parity: 1}}}},
 		"publish moves":   {op: opPublishMoves, id: 4, term: 5, partitions: []uint32{5}, move: moveCommand{fences: []metadata.Fence{{Bucket: 3, Epoch: 1}, {Bucket: 300, Epoch: 2}}}},
 		"revert plan":     {op: opRevertPlan, id: 4},
-		"release drive":   {op: opReleaseDrive, id: 4, term: 5, old: 3},
+		"release drive":   {op: opReleaseDrive, id: 4, term: 5, oldDrive: 3},
 		"put document":    {op: opPutDocument, collection: "users", document: "ann", value: []byte{}, epoch: 3},
 		"delete document": {op: opPutDocument, collection: "users", document: "ann", epoch: 3},
 		"finalize":        {op: opFinalize, version: 1},
@@ -79,12 +79,12 @@ func goldenState(t testing.TB) *State {
 		&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "two", Owner: "a"}},
 		&command{op: opPutKey, key: AccessKey{ID: "k", Secret: "secret-of-k", Account: "a"}},
 		&command{op: opSetSettings, settings: Settings{true, false, 1 << 20, time.Hour, ""}},
-		&command{op: opBecomeCluster, node: testNode(1, "z"), change: changeID{1}, time: 5},
-		&command{op: opPutNode, node: testNode(2, "y"), change: changeID{2}, time: 6},
-		&command{op: opAddDrives, node: testNode(2, ""), drives: []placement.Drive{newDrive(9)}, change: changeID{3}},
-		&command{op: opPutTrust, value: []byte("t"), change: changeID{4}},
+		&command{op: opBecomeCluster, node: testNode(1, "z"), changeID: changeID{1}, time: 5},
+		&command{op: opPutNode, node: testNode(2, "y"), changeID: changeID{2}, time: 6},
+		&command{op: opAddDrives, node: testNode(2, ""), drives: []placement.Drive{newDrive(9)}, changeID: changeID{3}},
+		&command{op: opPutTrust, value: []byte("t"), changeID: changeID{4}},
 		// This command fails, and the state records the failure as its result.
-		&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "two", Owner: "b"}, change: changeID{5}},
+		&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "two", Owner: "b"}, changeID: changeID{5}},
 	)
 	return s
 }
@@ -117,14 +117,14 @@ func goldenEncodings(t testing.TB) encodings {
 	s := goldenState(t)
 	state("empty", emptyState())
 	state("of a cluster", s)
-	replacing, _ := applyAll(s, &command{op: opBeginReplace, old: 2, drive: newDrive(1), path: "/p", time: 3}, &command{op: opTakeOver, id: 1})
+	replacing, _ := applyAll(s, &command{op: opBeginReplace, oldDrive: 2, drive: newDrive(1), path: "/p", time: 3}, &command{op: opTakeOver, id: 1})
 	state("with a replacement", replacing)
-	gen, _ := applyAll(s, &command{op: opFinalize, version: 1}, &command{op: opPutDocument, collection: "users", document: "ann", value: []byte("v"), change: changeID{6}})
-	gen.gen = generation{generationID: generationID{number: 2, at: 1790000000123456789, tag: 1 << 63}, began: 3, from: generationID{number: 1, at: 4, tag: 5}, fromApplied: 2}
+	gen, _ := applyAll(s, &command{op: opFinalize, version: 1}, &command{op: opPutDocument, collection: "users", document: "ann", value: []byte("v"), changeID: changeID{6}})
+	gen.gen = generation{generationID: generationID{number: 2, startedAt: 1790000000123456789, tag: 1 << 63}, initialIndex: 3, parent: generationID{number: 1, startedAt: 4, tag: 5}, parentApplied: 2}
 	state("finalized, of a second generation", gen)
 	planned, _ := applyAll(s)
 	planned.lastReplacement = 7
-	planned.moves = moves{ended: []PlanRecord{{ID: 3, Layout: 1, Begun: 4, Done: 5, Reverted: true}}, plan: &MovePlan{
+	planned.moves = planState{ended: []PlanRecord{{ID: 3, Layout: 1, Begun: 4, Done: 5, Reverted: true}}, plan: &MovePlan{
 		ID:       7,
 		Term:     2,
 		Layout:   1,
@@ -160,34 +160,34 @@ func goldenEncodings(t testing.TB) encodings {
 		return appendDocument(nil, d), err
 	})
 	bucket := *goldenCommands(t)["create bucket"]
-	for name, x := range map[string]any{"none": nil, "bucket": bucket.bucket, "replacement": replacing.replacements[0], "numbers": []uint16{1, 300}, "encoded": encoded("x"),
+	for name, x := range map[string]any{"none": nil, "bucket": bucket.bucket, "replacement": replacing.replacements[0], "numbers": []uint16{1, 300}, "encoded": encodedResult("x"),
 		"error": errs.E("x.Y", errs.Stale, "old"), "exists": error(&existsError{bucket.bucket}), "replacing": error(&replacingError{replacing.replacements[0]})} {
 		add("result "+name, encodeResult(x), func(b []byte) ([]byte, error) {
 			x, err := decodeResult(b)
 			return encodeResult(x), err
 		})
 	}
-	r := reply{leads: true, leader: disk.ID{1}, gen: gen.gen.generationID, index: 7, result: []byte("r"), failed: errs.E("x.Y", errs.Stale, "old"), state: []byte("s"),
-		drives: []uint16{1, 300}, servers: []string{"a", "b"}, known: true, more: []byte("m"), changes: [][]byte{[]byte("c"), []byte("d")}}
+	r := reply{isLeader: true, leader: disk.ID{1}, gen: gen.gen.generationID, index: 7, result: []byte("r"), err: errs.E("x.Y", errs.Stale, "old"), state: []byte("s"),
+		drives: []uint16{1, 300}, servers: []string{"a", "b"}, known: true, nextPageAfter: []byte("m"), changes: [][]byte{[]byte("c"), []byte("d")}}
 	add("reply", r.encode(), func(b []byte) ([]byte, error) {
 		r, err := decodeReply(b)
 		return r.encode(), err
 	})
-	p := report{start: 1 << 63, seq: 4, gen: gen.gen.generationID, applied: 9, drives: map[uint16]onDrive{2: {server: "2-a", runs: true}, 300: {}}, memory: "m"}
+	p := report{runID: 1 << 63, seq: 4, gen: gen.gen.generationID, applied: 9, drives: map[uint16]driveServer{2: {id: "2-a", running: true}, 300: {}}, memoryServer: "m"}
 	add("report", p.encode(), func(b []byte) ([]byte, error) {
 		r, err := decodeReport(b)
 		return r.encode(), err
 	})
-	q := statePageRequest{pages: true, gen: gen.gen.generationID, index: 8, after: []byte("a\x00b")}
+	q := statePageRequest{paged: true, gen: gen.gen.generationID, index: 8, lastDocument: []byte("a\x00b")}
 	add("page of a state", q.encode(), func(b []byte) ([]byte, error) {
 		q, err := decodeStatePageRequest(b)
 		return q.encode(), err
 	})
-	add("copied", copiedRequest(gen.gen.generationID, 9), func(b []byte) ([]byte, error) {
-		gen, index, err := decodeCopiedRequest(b)
-		return copiedRequest(gen, index), err
+	add("copied", encodeLogPosition(gen.gen.generationID, 9), func(b []byte) ([]byte, error) {
+		gen, index, err := decodeLogPosition(b)
+		return encodeLogPosition(gen, index), err
 	})
-	add("given start", registeredStart{number: 4, token: 5, run: 6, ceilings: map[uint16]uint64{1: 1 << 50, 300: 2}, over: true}.encode(), func(b []byte) ([]byte, error) {
+	add("given start", registeredStart{number: 4, token: 5, runID: 6, ceilings: map[uint16]uint64{1: 1 << 50, 300: 2}, stoppedCleanly: true}.encode(), func(b []byte) ([]byte, error) {
 		g, err := decodeRegisteredStart(b)
 		return g.encode(), err
 	})
@@ -195,7 +195,7 @@ func goldenEncodings(t testing.TB) encodings {
 		h, err := decodeDriveStartRecord(b)
 		return h.encode(), err
 	})
-	add("question who is heard", runStatusRequest{start: 3, rejected: true, node: disk.ID{4}}.encode(), nil)
+	add("question who is heard", runStatusRequest{runID: 3, rejected: true, node: disk.ID{4}}.encode(), nil)
 	return list
 }
 

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -29,63 +30,70 @@ type Expectation struct {
 // maxExpected is the maximum value of Expectation.Nodes.
 const maxExpected = maxNodes
 
-func (e Expectation) waiting() string {
+// waitingMessage returns the reason why the cluster rejects new buckets.
+func (e Expectation) waitingMessage() string {
 	return fmt.Sprintf("the new cluster is waiting for %d storage nodes before it creates its first layout", e.Nodes)
 }
 
 // Expects returns the cluster's Expectation, which is zero if the cluster is not waiting for nodes.
-func (s *State) Expects() Expectation { return s.expects }
+func (s *State) Expects() Expectation { return s.expectation }
 
-// pristine reports whether no data has ever been stored under the layout.
-func (s *State) pristine() bool {
-	return s.nextID == 1 && len(s.retired) == 0 && len(s.replacements) == 0 && s.moves.plan == nil
+// isPristine reports whether no data has ever been stored under the layout.
+func (s *State) isPristine() bool {
+	return s.nextBucketID == 1 && len(s.retired) == 0 && len(s.replacements) == 0 && s.moves.plan == nil
 }
 
 // Expect makes a new cluster wait for nodes before it creates its first layout. It may be called
 // again while the cluster is waiting. Once a bucket has been created or a drive replaced, the error
 // is of kind Precondition.
-func (k *Control) Expect(ctx context.Context, e Expectation) error {
+func (c *Control) Expect(ctx context.Context, e Expectation) error {
 	if e.Nodes == 0 || e.Nodes > maxExpected {
-		return errs.E("cluster.Expect", errs.Invalid, fmt.Sprintf("the expected number of nodes must be between 1 and %d", maxExpected))
+		return errs.E("cluster.Expect", errs.Invalid,
+			fmt.Sprintf("the expected number of nodes must be between 1 and %d", maxExpected))
 	}
-	_, _, err := k.changeIdempotent(ctx, &command{op: opExpect, value: e.append(nil)})
+	_, _, err := c.submitIdempotent(ctx, &command{op: opExpect, value: e.append(nil)})
 	return err
 }
 
-// LayOut installs l as the first layout, which ends the wait that Expect started. The drives of l
-// must already have drive numbers. The number argument is the layout number that the caller last
-// saw; if the layout has changed since, the error is of kind Stale.
-func (k *Control) LayOut(ctx context.Context, l *placement.Layout, number uint64) error {
-	_, _, err := k.changeIdempotent(ctx, &command{op: opLayOut, layout: l, epoch: number})
+// LayOut installs layout as the first layout, which ends the wait that Expect started. The drives
+// of layout must already have drive numbers. The number argument is the layout number that the
+// caller last saw; if the layout has changed since, the error is of kind Stale.
+func (c *Control) LayOut(ctx context.Context, layout *placement.Layout, number uint64) error {
+	_, _, err := c.submitIdempotent(ctx, &command{op: opLayOut, layout: layout, epoch: number})
 	return err
 }
 
-func (s *State) applyBootstrap(next *State, c *command) (any, error) {
-	reject := func(k errs.Kind, msg string) (any, error) { return nil, errs.E("cluster.apply", k, msg) }
-	if !s.pristine() {
+// applyBootstrap applies opExpect and opLayOut.
+func (s *State) applyBootstrap(next *State, cmd *command) (any, error) {
+	reject := func(kind errs.Kind, msg string) (any, error) { return nil, errs.E("cluster.apply", kind, msg) }
+	if !s.isPristine() {
 		return reject(errs.Precondition, "the cluster has already stored data; use a layout plan to change its layout")
 	}
-	if c.op == opExpect {
-		e, err := decodeExpectation(c.value)
+	if cmd.op == opExpect {
+		e, err := decodeExpectation(cmd.value)
 		if err != nil {
 			return nil, err
 		}
-		next.expects = e
+		next.expectation = e
 		return nil, nil
 	}
+
 	switch {
-	case s.expects.Nodes == 0:
+	case s.expectation.Nodes == 0:
 		return reject(errs.Precondition, "the cluster already has its first layout")
-	case c.layout == nil || c.layout.Bits() != s.layout.Bits():
+	case cmd.layout == nil || cmd.layout.Bits() != s.layout.Bits():
 		return reject(errs.Invalid, "the new layout must have as many partitions as the current layout")
-	case c.epoch != s.layout.Number():
-		return reject(errs.Stale, fmt.Sprintf("the current layout is %d, but the request was made for layout %d", s.layout.Number(), c.epoch))
+	case cmd.epoch != s.layout.Number():
+		return reject(errs.Stale,
+			fmt.Sprintf("the current layout is %d, but the request was made for layout %d", s.layout.Number(), cmd.epoch))
 	}
-	l, err := c.layout.Succeeding(s.layout)
+
+	layout, err := cmd.layout.Succeeding(s.layout)
 	if err != nil {
 		return nil, err
 	}
-	next.layout, next.expects = l, Expectation{} // the commit point of the first layout
+	next.layout = layout // the commit point of the first layout
+	next.expectation = Expectation{}
 	return nil, nil
 }
 
@@ -99,22 +107,23 @@ func (e Expectation) append(b []byte) []byte {
 
 func decodeExpectation(b []byte) (e Expectation, err error) {
 	err = eachField(b, func(f field) (bool, error) {
-		limit := uint64(255)
+		limit := uint64(math.MaxUint8)
 		switch f.num {
 		case 1:
-			e.Nodes, limit = uint32(f.u), maxExpected
+			e.Nodes = uint32(f.integer)
+			limit = maxExpected
 		case 2:
-			e.Profile.Data = uint8(f.u)
+			e.Profile.Data = uint8(f.integer)
 		case 3:
-			e.Profile.Parity = uint8(f.u)
+			e.Profile.Parity = uint8(f.integer)
 		case 4:
-			e.Reduced.Data = uint8(f.u)
+			e.Reduced.Data = uint8(f.integer)
 		case 5:
-			e.Reduced.Parity = uint8(f.u)
+			e.Reduced.Parity = uint8(f.integer)
 		default:
 			return false, nil
 		}
-		if f.u > limit {
+		if f.integer > limit {
 			return true, errMalformed()
 		}
 		return true, nil

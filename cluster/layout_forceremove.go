@@ -1,9 +1,15 @@
 package cluster
 
 import (
+	"context"
+	"fmt"
 	"slices"
+	"time"
 
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata/reconfig"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // This file implements the forced removal of dead drives that have no replacement on the same node.
@@ -20,20 +26,21 @@ func (s *State) ForceRemoved() (list []uint16) {
 		return nil
 	}
 	for _, num := range s.retired {
-		if _, ok := s.layout.Drive(num); ok && !s.replaced(num) {
+		if _, ok := s.layout.Drive(num); ok && !s.isBeingReplaced(num) {
 			list = append(list, num)
 		}
 	}
 	return list
 }
 
-// replaced reports whether drive num is being replaced.
-func (s *State) replaced(num uint16) bool {
+// isBeingReplaced reports whether drive num is being replaced.
+func (s *State) isBeingReplaced(num uint16) bool {
 	return slices.ContainsFunc(s.replacements, func(r Replacement) bool { return r.Old == num })
 }
 
-// Losses lists the partitions whose members could not be changed if certain drives were force-removed.
-// Drives that are already retired also count as lost. Package safety assesses the risk to objects.
+// Losses lists the partitions whose members could not be changed if certain drives were
+// force-removed. Drives that are already retired also count as lost. Package safety assesses the
+// risk to objects.
 type Losses struct {
 	// Stuck lists the partitions that have too few members left to determine which writes were
 	// committed, so their lost members cannot be replaced.
@@ -45,21 +52,167 @@ type Losses struct {
 }
 
 // LossesOf computes the effect of force-removing drives.
-func (s *State) LossesOf(drives []uint16) (x Losses) {
+func (s *State) LossesOf(drives []uint16) (losses Losses) {
 	isRemoved := func(num uint16) bool { return num != 0 && (s.Retired(num) || slices.Contains(drives, num)) }
-	l, begun := s.layout, s.startedMoves()
-	for p := range l.Partitions() {
-		g := l.Group(p)
-		members := len(slices.DeleteFunc(slices.Clone(g.Drives), isRemoved))
-		is := reconfig.SurvivalOf(g.Quorum, members)
-		if !is.Replaceable {
-			x.Stuck = append(x.Stuck, p)
+	layout := s.layout
+	started := s.startedMoves()
+	for partition := range layout.Partitions() {
+		group := layout.Group(partition)
+		survival := reconfig.SurvivalOf(group.Quorum, Survivors(group, isRemoved))
+		if !survival.Replaceable {
+			losses.Stuck = append(losses.Stuck, partition)
 		}
-		if list := begun[p]; list != nil && is.Replaceable {
-			if _, ends := s.redirectChange(list, isRemoved); !ends {
-				x.Begun = append(x.Begun, p)
+		if list := started[partition]; list != nil && survival.Replaceable {
+			if _, canFinish := s.redirectChange(list, isRemoved); !canFinish {
+				losses.Begun = append(losses.Begun, partition)
 			}
 		}
 	}
-	return x
+	return losses
+}
+
+// ForceRemove force-removes drives that have no replacement. They are retired permanently, and are
+// rejected if they return. successors must be the result of State.Successors. ForceRemove is
+// idempotent.
+//
+// The error is of kind Precondition if too few drives or members would remain, Stale if the
+// successors are no longer valid, and NotFound if a drive is not in the layout.
+func (c *Control) ForceRemove(ctx context.Context, drives []uint16, successors []placement.Move) error {
+	_, err := c.submit(ctx, &command{
+		op:   opForceRemove,
+		time: time.Now().UnixNano(),
+		move: moveCommand{leaving: drives, moves: successors},
+	})
+	return err
+}
+
+// forceRemove applies opForceRemove. It retires drives that have no replacement, and adjusts the
+// open plan:
+//
+//   - Moves to these drives that have not started are dropped.
+//   - Started moves that cannot finish without these drives are redirected (see redirectChange).
+//   - Started moves to these drives get the new destinations (successors) listed in the command.
+//   - If shards were already moving to one of these drives, its successor first takes over its
+//     slot.
+//
+// With upgrade.ReturningMoves, a successor can be the move's own source drive; see
+// layout_takeback.go.
+func (s *State) forceRemove(next *State, cmd *command) (any, error) {
+	drives, err := s.drivesToRetire(cmd.move.leaving)
+	if err != nil {
+		return nil, err
+	}
+	if len(drives) == 0 {
+		return nil, nil // This is a retry after a lost response.
+	}
+	if err := s.checkForceRemoval(drives); err != nil {
+		return nil, err
+	}
+
+	isRemoved := s.removedBy(drives)
+	interrupted := s.interruptedReplacements(drives)
+	abandons := s.Abandons(drives) && s.Supports(upgrade.LostPartitions)
+	if len(interrupted) > 0 && !abandons {
+		plan, err := s.planFromReplacement(interrupted, isRemoved, cmd)
+		if err != nil {
+			return nil, errs.Wrap(forceRemoveOp, err)
+		}
+		next.moves = s.moves.withPlan(plan)
+	}
+	if s.moves.plan != nil {
+		if err := s.adjustPlanToRemoval(next, drives, cmd.move.moves); err != nil {
+			return nil, errs.Wrap(forceRemoveOp, err)
+		}
+	}
+	if abandons {
+		for _, r := range interrupted {
+			next.moves.abandoned = append(slices.Clip(next.moves.abandoned), r.ID)
+		}
+	}
+
+	// Cancel replacements whose destination is removed. Their source drives stay retired.
+	next.replacements = slices.DeleteFunc(slices.Clone(s.replacements), func(r Replacement) bool {
+		return isRemoved(r.New)
+	})
+	for _, num := range drives {
+		next.retire(num) // the commit point: the drives are never used again
+	}
+	return nil, nil
+}
+
+const forceRemoveOp = "cluster.GiveUp"
+
+// errForceRemove returns the error for a forced removal that is not possible.
+func errForceRemove(kind errs.Kind, format string, args ...any) error {
+	return errs.E(forceRemoveOp, kind, fmt.Sprintf(format, args...))
+}
+
+// drivesToRetire validates the drives of a forced removal, and returns those that are not retired
+// yet. A drive that is being replaced can be removed only together with its replacement.
+func (s *State) drivesToRetire(requested []uint16) (drives []uint16, err error) {
+	for _, num := range requested {
+		if s.Retired(num) {
+			losesReplacement := func(r Replacement) bool { return r.Old == num && slices.Contains(requested, r.New) }
+			if s.isBeingReplaced(num) && !slices.ContainsFunc(s.replacements, losesReplacement) {
+				return nil, errForceRemove(errs.Invalid, "drive %d is being replaced", num)
+			}
+			continue
+		}
+		if _, ok := s.layout.Drive(num); !ok {
+			return nil, errForceRemove(errs.NotFound, "drive %d is not in the layout", num)
+		}
+		drives = append(drives, num)
+	}
+	return drives, nil
+}
+
+// checkForceRemoval checks that enough drives and partition members remain without the given
+// drives.
+func (s *State) checkForceRemoval(drives []uint16) error {
+	remaining := len(s.unretiredDrives()) - len(drives)
+	if remaining < s.layout.N() {
+		return errForceRemove(errs.Precondition, "erasure profile %s requires %d drives, but only %d would remain",
+			s.layout.Profile(), s.layout.N(), remaining)
+	}
+	if s.Supports(upgrade.LostPartitions) {
+		return nil // A partition with too few members waits until the loss is accepted.
+	}
+	losses := s.LossesOf(drives)
+	switch {
+	case len(losses.Stuck) > 0:
+		return errForceRemove(errs.Precondition,
+			"%d partitions would have too few drives left to rebuild their metadata", len(losses.Stuck))
+	case len(losses.Begun) > 0:
+		return errForceRemove(errs.Precondition, "%d partitions are switching to new drives, "+
+			"and the switch needs the drives that you want to remove", len(losses.Begun))
+	}
+	return nil
+}
+
+// adjustPlanToRemoval changes the open plan in next, so that it no longer needs the given drives.
+func (s *State) adjustPlanToRemoval(next *State, drives []uint16, successors []placement.Move) (err error) {
+	plan := *s.moves.plan
+	if s.Supports(upgrade.ReturningMoves) {
+		// Enough drives remain for the profile of a widening, so the layout keeps it.
+		if err := s.reroute(&plan, drives, successors); err != nil {
+			return err
+		}
+	} else {
+		isRemoved := s.removedBy(drives)
+		if plan.Moves, err = s.redirectMoves(&plan, isRemoved, successors); err != nil {
+			return err
+		}
+		if plan.Moves, err = s.withSuccessions(&plan, isRemoved, successors); err != nil {
+			return err
+		}
+		s.dropIncompleteJoins(&plan)
+		next.layout = s.layoutWithoutUnusedProfile(&plan)
+	}
+	s.cancelIncompleteDrains(&plan)
+
+	// Start a new term. This forces the mover (the worker that executes the plan) to reload the
+	// plan. Moves that it tries to publish under the old term are rejected.
+	plan.Term++
+	next.moves = s.moves.withPlan(&plan)
+	return nil
 }

@@ -49,7 +49,7 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 	if got := m.s.ForceRemoved(); !slices.Equal(got, []uint16{1, 2}) {
 		t.Fatalf("the force-removed drives are %v", got)
 	}
-	if _, err := m.do(&command{op: opBeginReplace, old: 1, drive: newDrive(50)}); !errs.Is(err, errs.Invalid) {
+	if _, err := m.do(&command{op: opBeginReplace, oldDrive: 1, drive: newDrive(50)}); !errs.Is(err, errs.Invalid) {
 		t.Errorf("replacing a force-removed drive: %v", err)
 	}
 	to := placement.Move{Partition: 0, From: 3, To: 1}
@@ -83,7 +83,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 		taken int // number of partitions already swapped to the replacement drive
 	}{{"not started", false, 0}, {"started", true, 0}, {"it is half done", true, 3}, {"all partitions are taken", true, 99}} {
 		m := newMoving(t, c.name, 9, 2, 2)
-		m.must(&command{op: opBeginReplace, old: 1, drive: newDrive(99)})
+		m.must(&command{op: opBeginReplace, oldDrive: 1, drive: newDrive(99)})
 		r := m.s.Replacements()[0]
 		parts := m.s.Layout().PartitionsOf(1)
 		if c.begun {
@@ -130,7 +130,7 @@ func TestAReplacementOfADeadNodeIsTakenOver(t *testing.T) {
 // Concurrent transitions would have to share one number, but the plan already has a different one.
 func TestReplacementIsNotTakenOverWhileAPlanIsOpen(t *testing.T) {
 	m := newMoving(t, "beside a plan", 9, 2, 2)
-	m.must(&command{op: opBeginReplace, old: 1, drive: newDrive(99)})
+	m.must(&command{op: opBeginReplace, oldDrive: 1, drive: newDrive(99)})
 	r := m.s.Replacements()[0]
 	m.must(&command{op: opTakeOver, id: r.ID})
 	var list []placement.Move

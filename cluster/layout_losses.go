@@ -39,7 +39,9 @@ type Loss struct {
 type PartitionSet []byte
 
 // Has reports whether p is in the set.
-func (s PartitionSet) Has(p uint32) bool { return int(p/8) < len(s) && s[p/8]&(1<<(p%8)) != 0 }
+func (s PartitionSet) Has(p uint32) bool {
+	return int(p/8) < len(s) && s[p/8]&(1<<(p%8)) != 0
+}
 
 // List returns the partitions in ascending order.
 func (s PartitionSet) List() (list []uint32) {
@@ -52,7 +54,9 @@ func (s PartitionSet) List() (list []uint32) {
 }
 
 func (s *PartitionSet) add(p uint32) {
-	*s = append(*s, make([]byte, max(int(p/8)+1-len(*s), 0))...)
+	for len(*s) <= int(p/8) {
+		*s = append(*s, 0)
+	}
 	(*s)[p/8] |= 1 << (p % 8)
 }
 
@@ -61,16 +65,16 @@ func (s *PartitionSet) add(p uint32) {
 func (s *State) Losses() (list []Loss) {
 	for d := range s.Documents(LossCollection) {
 		// Only this file writes the documents, and the state is checksummed.
-		if x, err := decodeLoss(d.Value); err == nil {
-			list = append(list, x)
+		if loss, err := decodeLoss(d.Value); err == nil {
+			list = append(list, loss)
 		}
 	}
 	return list
 }
 
-// Survivors counts the members of g that are not gone.
-func Survivors(g placement.Group, isRemoved func(uint16) bool) (n int) {
-	for _, num := range g.Drives {
+// Survivors counts the members of group that isRemoved does not match.
+func Survivors(group placement.Group, isRemoved func(uint16) bool) (n int) {
+	for _, num := range group.Drives {
 		if !isRemoved(num) {
 			n++
 		}
@@ -78,22 +82,23 @@ func Survivors(g placement.Group, isRemoved func(uint16) bool) (n int) {
 	return n
 }
 
-// ShortPartitions returns the partitions that have too few members left to replace one that is
-// gone.
+// ShortPartitions returns the partitions that have too few members left to replace one that
+// isRemoved matches.
 func (s *State) ShortPartitions(isRemoved func(uint16) bool) (short PartitionSet) {
-	check := func(g placement.Group, next placement.Quorum) {
-		if left := Survivors(g, isRemoved); left < g.Quorum.N && !reconfig.Ends(g.Quorum, next, left, true) {
-			short.add(g.Partition)
+	check := func(group placement.Group, next placement.Quorum) {
+		survivors := Survivors(group, isRemoved)
+		if survivors < group.Quorum.N && !reconfig.Ends(group.Quorum, next, survivors, true) {
+			short.add(group.Partition)
 		}
 	}
-	for p := range s.layout.Partitions() {
-		g := s.layout.Group(p)
-		check(g, g.Quorum)
+	for partition := range s.layout.Partitions() {
+		group := s.layout.Group(partition)
+		check(group, group.Quorum)
 	}
 	if plan := s.moves.plan; plan != nil { // A move can raise the write quorum.
-		for _, m := range plan.Moves {
-			if m.State != placement.MovePublished && !m.Joins() && isRemoved(m.From) {
-				check(s.layout.Group(m.Partition), s.layout.Next([]placement.Move{m.Move}).Quorum)
+		for _, move := range plan.Moves {
+			if move.State != placement.MovePublished && !move.Joins() && isRemoved(move.From) {
+				check(s.layout.Group(move.Partition), s.layout.Next([]placement.Move{move.Move}).Quorum)
 			}
 		}
 	}
@@ -102,49 +107,53 @@ func (s *State) ShortPartitions(isRemoved func(uint16) bool) (short PartitionSet
 
 // PendingLoss returns the loss that AcceptLoss would record, or false if there is nothing to
 // accept. It has no partitions if drives were retired but all partitions can be rebuilt.
-func (s *State) PendingLoss() (x Loss, ok bool) {
+func (s *State) PendingLoss() (loss Loss, ok bool) {
 	earlier := s.Losses()
-	x = Loss{ID: uint64(len(earlier)) + 1, Drives: s.retired, Buckets: s.byID.Len()}
+	loss = Loss{ID: uint64(len(earlier)) + 1, Drives: s.retired, Buckets: s.bucketsByID.Len()}
 	hash := sha256.New()
-	fmt.Fprintln(hash, s.ClusterID, x.Drives)
-	for _, p := range s.ShortPartitions(s.Retired).List() {
-		g := s.layout.Group(p)
-		if s.AcceptedAsLost(g) != nil {
+	fmt.Fprintln(hash, s.ClusterID, loss.Drives)
+	for _, partition := range s.ShortPartitions(s.Retired).List() {
+		group := s.layout.Group(partition)
+		if s.AcceptedAsLost(group) != nil {
 			continue
 		}
-		fmt.Fprintln(hash, p, g.Epoch, g.Drives)
-		if x.Partitions.add(p); Survivors(g, s.Retired) <= g.Quorum.N-g.Quorum.W {
-			x.Uncertain.add(p)
+		fmt.Fprintln(hash, partition, group.Epoch, group.Drives)
+		loss.Partitions.add(partition)
+		if Survivors(group, s.Retired) <= group.Quorum.N-group.Quorum.W {
+			loss.Uncertain.add(partition)
 		}
 	}
-	x.Number = fmt.Sprintf("%d-%x", x.ID, hash.Sum(nil)[:6])
-	known := 0
-	for _, e := range earlier {
-		known = max(known, len(e.Drives))
+	loss.Number = fmt.Sprintf("%d-%x", loss.ID, hash.Sum(nil)[:6])
+
+	known := 0 // number of retired drives that earlier losses cover
+	for _, previous := range earlier {
+		known = max(known, len(previous.Drives))
 	}
-	return x, x.Partitions != nil || len(x.Drives) > known
+	return loss, loss.Partitions != nil || len(loss.Drives) > known
 }
 
-// AcceptedAsLost returns the retired members of g if one accepted loss covers all of them, and
+// AcceptedAsLost returns the retired members of group if one accepted loss covers all of them, and
 // otherwise nil. Losing a further member therefore needs a further confirmation.
-func (s *State) AcceptedAsLost(g placement.Group) (retired []uint16) {
-	for _, num := range g.Drives {
+func (s *State) AcceptedAsLost(group placement.Group) (retired []uint16) {
+	for _, num := range group.Drives {
 		if s.Retired(num) {
 			retired = append(retired, num)
 		}
 	}
-	for _, x := range s.Losses() {
-		if x.Partitions.Has(g.Partition) && !slices.ContainsFunc(retired, func(num uint16) bool { return !slices.Contains(x.Drives, num) }) {
+	for _, loss := range s.Losses() {
+		isUncovered := func(num uint16) bool { return !slices.Contains(loss.Drives, num) }
+		if loss.Partitions.Has(group.Partition) && !slices.ContainsFunc(retired, isUncovered) {
 			return retired
 		}
 	}
 	return nil
 }
 
-// Restarting counts the partitions of x that still have one of its drives as a member.
-func (s *State) Restarting(x Loss) (n int) {
-	for _, p := range x.Partitions.List() {
-		if slices.ContainsFunc(s.layout.Group(p).Drives, func(num uint16) bool { return slices.Contains(x.Drives, num) }) {
+// Restarting counts the partitions of loss that still have one of its drives as a member.
+func (s *State) Restarting(loss Loss) (n int) {
+	isLost := func(num uint16) bool { return slices.Contains(loss.Drives, num) }
+	for _, partition := range loss.Partitions.List() {
+		if slices.ContainsFunc(s.layout.Group(partition).Drives, isLost) {
 			n++
 		}
 	}
@@ -155,26 +164,27 @@ func (s *State) Restarting(x Loss) (n int) {
 // another one goes first. Without a write quorum, a change needs all survivors, so two changes that
 // each stopped some of them would both have to retry. The order is: started moves, replacements by
 // ID, other moves.
-func (s *State) MustYield(id uint64, g placement.Group) bool {
-	if Survivors(g, s.Retired) >= g.Quorum.W {
+func (s *State) MustYield(id uint64, group placement.Group) bool {
+	if Survivors(group, s.Retired) >= group.Quorum.W {
 		return false
 	}
-	started := func(m placement.PlannedMove) bool {
-		return m.Partition == g.Partition && m.State == placement.MoveBegun
+	started := func(move placement.PlannedMove) bool {
+		return move.Partition == group.Partition && move.State == placement.MoveBegun
 	}
-	if p := s.moves.plan; p != nil && p.ID != id && slices.ContainsFunc(p.Moves, started) {
+	if plan := s.moves.plan; plan != nil && plan.ID != id && slices.ContainsFunc(plan.Moves, started) {
 		return true
 	}
-	first := slices.IndexFunc(s.replacements, func(r Replacement) bool { return g.Position(r.Old) >= 0 })
+	first := slices.IndexFunc(s.replacements, func(r Replacement) bool { return group.Position(r.Old) >= 0 })
 	return first >= 0 && s.replacements[first].ID != id
 }
 
 // SupersededAttempts returns the attempts of replacements and plans that can no longer publish an
-// epoch, for a membership change that starts from l. It returns nil if l is older than the layout
-// of s, because the change could then undo an epoch that one of the attempts has published. For the
-// same reason, it never lists an unknown transition: a restore may have forgotten its epochs.
-func (s *State) SupersededAttempts(l *placement.Layout) metadata.Superseded {
-	if !s.Supports(upgrade.LostPartitions) || l.Number() < s.layout.Number() {
+// epoch, for a membership change that starts from layout. It returns nil if layout is older than
+// the layout of s, because the change could then undo an epoch that one of the attempts has
+// published. For the same reason, it never lists an unknown transition: a restore may have
+// forgotten its epochs.
+func (s *State) SupersededAttempts(layout *placement.Layout) metadata.Superseded {
+	if !s.Supports(upgrade.LostPartitions) || layout.Number() < s.layout.Number() {
 		return nil
 	}
 	terms := metadata.Superseded{}
@@ -184,53 +194,62 @@ func (s *State) SupersededAttempts(l *placement.Layout) metadata.Superseded {
 	for _, r := range s.replacements {
 		terms[r.ID] = r.Term
 	}
-	if p := s.moves.plan; p != nil {
-		terms[p.ID] = p.Term
+	if plan := s.moves.plan; plan != nil {
+		terms[plan.ID] = plan.Term
 	}
 	return terms
 }
 
 // HoldsShards reports whether the unreferenced shards of a partition's keys must be kept.
 func (s *State) HoldsShards(partition uint32) bool {
-	return slices.ContainsFunc(s.Losses(), func(x Loss) bool { return x.Released == 0 && x.Partitions.Has(partition) })
+	return slices.ContainsFunc(s.Losses(), func(loss Loss) bool {
+		return loss.Released == 0 && loss.Partitions.Has(partition)
+	})
 }
 
 // HoldsAnyShards reports whether HoldsShards is true for some partition.
 func (s *State) HoldsAnyShards() bool {
-	return slices.ContainsFunc(s.Losses(), func(x Loss) bool { return x.Released == 0 && len(x.Partitions) > 0 })
+	return slices.ContainsFunc(s.Losses(), func(loss Loss) bool {
+		return loss.Released == 0 && len(loss.Partitions) > 0
+	})
 }
 
 // acceptLoss applies opAcceptLoss.
-func (s *State) acceptLoss(next *State, c *command) error {
+func (s *State) acceptLoss(next *State, cmd *command) error {
 	const op = "cluster.AcceptLoss"
 	if !s.Supports(upgrade.LostPartitions) {
 		return errNotFinalized(op)
 	}
-	if _, ok := s.LossByNumber(c.document); ok {
+	if _, ok := s.LossByNumber(cmd.document); ok {
 		return nil // A retry after a lost response.
 	}
-	x, ok := s.PendingLoss()
-	if !ok || x.Number != c.document {
-		return errs.E(op, errs.Precondition, "this is not the number of the current plan; run `ostraka admin lost accept` to review the plan again")
+	loss, ok := s.PendingLoss()
+	if !ok || loss.Number != cmd.document {
+		return errs.E(op, errs.Precondition,
+			"this is not the number of the current plan; run `ostraka admin lost accept` to review the plan again")
 	}
-	x.Accepted = c.time
-	next.documents = s.documents.with(new(x.document(next.Applied))) // the commit point
+	loss.Accepted = cmd.time
+	next.documents = s.documents.with(new(loss.document(next.Applied))) // the commit point
 	next.pauseBuckets(pausedByLoss, nil)
 	return nil
 }
 
 // WithLossesOf returns a copy of s that also has the losses that only other has, under new IDs. If
-// there are any, it pauses all buckets. These losses hold shards as before, but list no drives: they
-// were confirmed for another layout, so they must neither permit nor wait for a restart in this one.
+// there are any, it pauses all buckets. These losses hold shards as before, but list no drives:
+// they were confirmed for another layout, so they must neither permit nor wait for a restart in
+// this one.
 func (s *State) WithLossesOf(other *State) *State {
 	next := *s
-	for _, x := range other.Losses() {
+	for _, loss := range other.Losses() {
 		known := next.Losses()
-		if slices.ContainsFunc(known, func(k Loss) bool { return k.Number == x.Number && k.Accepted == x.Accepted }) {
+		if slices.ContainsFunc(known, func(own Loss) bool {
+			return own.Number == loss.Number && own.Accepted == loss.Accepted
+		}) {
 			continue
 		}
-		x.ID, x.Drives = uint64(len(known))+1, nil
-		next.documents = next.documents.with(new(x.document(next.Applied)))
+		loss.ID = uint64(len(known)) + 1
+		loss.Drives = nil
+		next.documents = next.documents.with(new(loss.document(next.Applied)))
 		next.pauseBuckets(pausedByLoss, nil)
 	}
 	return &next
@@ -238,9 +257,9 @@ func (s *State) WithLossesOf(other *State) *State {
 
 // LossByNumber returns the loss that was accepted with the given plan number.
 func (s *State) LossByNumber(number string) (Loss, bool) {
-	for _, x := range s.Losses() {
-		if x.Number == number {
-			return x, true
+	for _, loss := range s.Losses() {
+		if loss.Number == number {
+			return loss, true
 		}
 	}
 	return Loss{}, false
@@ -248,73 +267,75 @@ func (s *State) LossByNumber(number string) (Loss, bool) {
 
 // AcceptLoss records the result of State.PendingLoss and pauses all buckets. The error is of kind
 // Precondition unless number is that of the pending loss, or of one that is already accepted.
-func (k *Control) AcceptLoss(ctx context.Context, number string) error {
+func (c *Control) AcceptLoss(ctx context.Context, number string) error {
 	const op = "cluster.AcceptLoss"
-	if !k.State().Supports(upgrade.LostPartitions) {
+	if !c.State().Supports(upgrade.LostPartitions) {
 		return errNotFinalized(op)
 	}
-	_, err := k.changeDocument(ctx, op, &command{op: opAcceptLoss, document: number, time: time.Now().UnixNano()})
+	_, err := c.submitDocumentChange(ctx, op, &command{op: opAcceptLoss, document: number, time: time.Now().UnixNano()})
 	return err
 }
 
 // ReleaseLoss allows the deletion of the unreferenced shards that are kept for a loss. It is
 // idempotent.
-func (k *Control) ReleaseLoss(ctx context.Context, id uint64) (Loss, error) {
+func (c *Control) ReleaseLoss(ctx context.Context, id uint64) (Loss, error) {
 	const op = "cluster.ReleaseLoss"
-	s := k.State()
+	s := c.State()
 	d, ok := s.Document(LossCollection, lossKey(id))
 	if !ok {
 		return Loss{}, errs.E(op, errs.NotFound, fmt.Sprintf("loss %d does not exist; see `ostraka admin lost report`", id))
 	}
-	x, err := decodeLoss(d.Value)
-	if err != nil || x.Released != 0 {
-		return x, err
+	loss, err := decodeLoss(d.Value)
+	if err != nil || loss.Released != 0 {
+		return loss, err
 	}
-	if n := s.Restarting(x); n > 0 {
-		return x, errs.E(op, errs.Precondition, fmt.Sprintf("%d partitions are still restarting; wait, and check `ostraka admin lost report`", n))
+	if n := s.Restarting(loss); n > 0 {
+		return loss, errs.E(op, errs.Precondition,
+			fmt.Sprintf("%d partitions are still restarting; wait, and check `ostraka admin lost report`", n))
 	}
-	x.Released = time.Now().UnixNano()
-	_, err = k.PutDocument(ctx, x.document(d.Revision))
-	return x, err
+	loss.Released = time.Now().UnixNano()
+	_, err = c.PutDocument(ctx, loss.document(d.Revision))
+	return loss, err
 }
 
 func lossKey(id uint64) string { return fmt.Sprintf("%010d", id) }
 
-func (x *Loss) document(revision uint64) Document {
-	b := fields.AppendUint(nil, 1, x.ID)
-	b = fields.AppendString(b, 2, x.Number)
-	b = fields.AppendBytes(b, 3, appendNumbers(nil, x.Drives))
-	b = fields.AppendBytes(b, 4, x.Partitions)
-	b = fields.AppendBytes(b, 5, x.Uncertain)
-	b = fields.AppendUint(b, 6, uint64(x.Buckets))
-	b = fields.AppendUint(b, 7, uint64(x.Accepted))
-	b = fields.AppendUint(b, 8, uint64(x.Released))
-	return Document{Collection: LossCollection, Key: lossKey(x.ID), Revision: revision, Value: b}
+// document encodes the loss as a document with the given revision.
+func (l *Loss) document(revision uint64) Document {
+	b := fields.AppendUint(nil, 1, l.ID)
+	b = fields.AppendString(b, 2, l.Number)
+	b = fields.AppendBytes(b, 3, appendNumbers(nil, l.Drives))
+	b = fields.AppendBytes(b, 4, l.Partitions)
+	b = fields.AppendBytes(b, 5, l.Uncertain)
+	b = fields.AppendUint(b, 6, uint64(l.Buckets))
+	b = fields.AppendUint(b, 7, uint64(l.Accepted))
+	b = fields.AppendUint(b, 8, uint64(l.Released))
+	return Document{Collection: LossCollection, Key: lossKey(l.ID), Revision: revision, Value: b}
 }
 
-func decodeLoss(b []byte) (x Loss, err error) {
+func decodeLoss(b []byte) (loss Loss, err error) {
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			x.ID = f.u
+			loss.ID = f.integer
 		case 2:
-			x.Number = string(f.bytes)
+			loss.Number = string(f.bytes)
 		case 3:
-			x.Drives, err = decodeNumbers[uint16](f.bytes, 1<<16, 1<<16-1)
+			loss.Drives, err = decodeNumbers[uint16](f.bytes, 1<<16, math.MaxUint16)
 		case 4:
-			x.Partitions = f.bytes
+			loss.Partitions = f.bytes
 		case 5:
-			x.Uncertain = f.bytes
+			loss.Uncertain = f.bytes
 		case 6:
-			x.Buckets = int(f.u)
+			loss.Buckets = int(f.integer)
 		case 7:
-			x.Accepted = int64(f.u)
+			loss.Accepted = int64(f.integer)
 		case 8:
-			x.Released = int64(f.u)
+			loss.Released = int64(f.integer)
 		default:
 			return false, nil
 		}
 		return true, err
 	})
-	return x, err
+	return loss, err
 }

@@ -19,7 +19,7 @@ func TestAcceptLossCoversExactlyTheConfirmedPlan(t *testing.T) {
 		t.Fatalf("a healthy store has the loss %+v", x)
 	}
 	lose := func(num uint16) Loss {
-		m.must(&command{op: opBeginReplace, old: num, drive: newDrive(90 + uint64(num))})
+		m.must(&command{op: opBeginReplace, oldDrive: num, drive: newDrive(90 + uint64(num))})
 		x, _ := m.s.PendingLoss()
 		return x
 	}
@@ -70,7 +70,7 @@ func TestCarriedLossHoldsShardsButPermitsNoRestart(t *testing.T) {
 	}
 	lose := func(nums ...uint16) {
 		for _, num := range nums {
-			m.must(&command{op: opBeginReplace, old: num, drive: newDrive(90 + uint64(num))})
+			m.must(&command{op: opBeginReplace, oldDrive: num, drive: newDrive(90 + uint64(num))})
 		}
 	}
 	lose(1)
@@ -146,7 +146,7 @@ func TestForcedRemovalAbandonsSeveralReplacements(t *testing.T) {
 	m := newMoving(t, "abandoned", 8, 2, 2)
 	m.must(&command{op: opFinalize, version: Version})
 	for id := uint64(1); id <= 2; id++ {
-		m.must(&command{op: opBeginReplace, old: uint16(id), drive: newDrive(90 + id)})
+		m.must(&command{op: opBeginReplace, oldDrive: uint16(id), drive: newDrive(90 + id)})
 		m.must(&command{op: opTakeOver, id: id})
 	}
 	dead := []uint16{1, 2, 9, 10}
@@ -169,7 +169,7 @@ func TestSupersededAttemptsListOnlyTermsThatCannotPublish(t *testing.T) {
 	}
 	m.must(&command{op: opApplyPlan, move: moveCommand{layout: m.s.Layout().Number(), moves: m.drained(8), leaving: []uint16{8}}})
 	for id := uint64(2); id <= 3; id++ {
-		m.must(&command{op: opBeginReplace, old: uint16(id), drive: newDrive(90 + id)})
+		m.must(&command{op: opBeginReplace, oldDrive: uint16(id), drive: newDrive(90 + id)})
 		m.must(&command{op: opTakeOver, id: id})
 	}
 	check("before finalization", m.s.Layout(), nil)

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/fields"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
@@ -48,8 +46,8 @@ type PlanRecord struct {
 // maxPlanRecords is the number of finished plans that the state retains.
 const maxPlanRecords = 32
 
-// moves is the plan-related part of the state. It is immutable.
-type moves struct {
+// planState is the plan-related part of the state. It is immutable.
+type planState struct {
 	plan      *MovePlan    // nil if no plan is open
 	ended     []PlanRecord // oldest first
 	abandoned []uint64     // see State.Abandoned
@@ -77,8 +75,8 @@ func (s *State) EndedPlans() []PlanRecord { return s.moves.ended }
 // DeletionFences returns a fence (bucket ID and epoch) for each bucket that is being deleted. Pass
 // the result to PublishMoves.
 func (s *State) DeletionFences() (list []metadata.Fence) {
-	s.byID.Root().Walk(func(_ []byte, x any) bool {
-		if b := x.(*bucket.Bucket); b.Deleting {
+	s.bucketsByID.Root().Walk(func(_ []byte, value any) bool {
+		if b := value.(*bucket.Bucket); b.Deleting {
 			list = append(list, metadata.Fence{Bucket: b.ID, Epoch: b.Epoch})
 		}
 		return false
@@ -87,285 +85,350 @@ func (s *State) DeletionFences() (list []metadata.Fence) {
 }
 
 // applyMoves applies the plan commands.
-func (s *State) applyMoves(next *State, c *command) (any, error) {
+func (s *State) applyMoves(next *State, cmd *command) (any, error) {
 	const op = "cluster.apply"
-	switch c.op {
+	switch cmd.op {
 	case opApplyPlan:
-		return s.applyPlan(next, c)
+		return s.applyPlan(next, cmd)
 	case opForceRemove:
-		return s.forceRemove(next, c)
+		return s.forceRemove(next, cmd)
 	}
-	if s.moves.plan == nil || s.moves.plan.ID != c.id {
-		ended := slices.ContainsFunc(s.moves.ended, func(r PlanRecord) bool { return r.ID == c.id })
-		if ended && (c.op == opMovesDone || c.op == opRevertPlan || c.op == opReleaseDrive) {
+
+	if s.moves.plan == nil || s.moves.plan.ID != cmd.id {
+		ended := slices.ContainsFunc(s.moves.ended, func(r PlanRecord) bool { return r.ID == cmd.id })
+		if ended && (cmd.op == opMovesDone || cmd.op == opRevertPlan || cmd.op == opReleaseDrive) {
 			return nil, nil // The plan has finished; this is a retry after a lost response.
 		}
-		return nil, errs.E(op, errs.NotFound, fmt.Sprintf("plan %d is not in progress", c.id))
+		return nil, errs.E(op, errs.NotFound, fmt.Sprintf("plan %d is not in progress", cmd.id))
 	}
-	p := *s.moves.plan
-	p.Moves = slices.Clone(p.Moves)
-	if c.op != opTakeOverPlan && c.op != opRevertPlan && c.op != opReplan && c.term != p.Term {
-		return nil, errs.E(op, errs.Stale, fmt.Sprintf("another worker has taken over layout plan %d; the request is outdated (current term %d, request's term %d)", p.ID, p.Term, c.term))
+
+	plan := *s.moves.plan
+	plan.Moves = slices.Clone(plan.Moves)
+	needsTerm := cmd.op != opTakeOverPlan && cmd.op != opRevertPlan && cmd.op != opReplan
+	if needsTerm && cmd.term != plan.Term {
+		return nil, errs.E(op, errs.Stale, fmt.Sprintf("another worker has taken over layout plan %d; "+
+			"the request is outdated (current term %d, request's term %d)", plan.ID, plan.Term, cmd.term))
 	}
+
 	var result any
 	var err error
-	switch c.op {
+	switch cmd.op {
 	case opTakeOverPlan:
-		p.Term++
-		result = encoded(protowire.AppendVarint(nil, p.Term))
+		plan.Term++
+		result = encodedResult(protowire.AppendVarint(nil, plan.Term))
 	case opBeginMoves:
-		err = s.beginMoves(&p, c.move.moves)
+		err = s.beginMoves(&plan, cmd.move.moves)
 	case opPublishMoves:
-		err = s.publishMoves(next, &p, c)
+		err = s.publishMoves(next, &plan, cmd)
 	case opMovesDone:
-		err = s.movesDone(next, &p, c.move.moves)
+		err = s.movesDone(next, &plan, cmd.move.moves)
 	case opRevertPlan:
-		s.revert(&p)
+		s.revertPlan(&plan)
 		if s.Supports(upgrade.ReturningMoves) {
-			s.takeBack(&p, c.move.moves)
+			s.takeBack(&plan, cmd.move.moves)
 		}
-		next.layout = s.narrowed(&p)
+		next.layout = s.layoutWithoutUnusedProfile(&plan)
 	case opReplan:
-		err = s.replan(&p, c)
+		err = s.replan(&plan, cmd)
 	case opReleaseDrive:
-		err = s.releaseDrive(next, &p, c.old)
+		err = s.releaseDrive(next, &plan, cmd.oldDrive)
 	}
+
 	if err != nil {
 		return nil, err
 	}
-	next.moves = s.moves.with(&p)
-	if c.op == opReleaseDrive && len(next.ForceRemoved()) == 0 {
+	next.moves = s.moves.withPlan(&plan)
+	if cmd.op == opReleaseDrive && len(next.ForceRemoved()) == 0 {
 		next.moves.abandoned = nil
 	}
 	return result, nil
 }
 
-// with returns a copy of m in which p is the open plan. If p has no work left, the copy records p
-// as finished instead.
-func (m moves) with(p *MovePlan) moves {
-	if len(p.Moves) > 0 || len(p.Leaving) > 0 {
-		m.plan = p
+// withPlan returns a copy of m in which plan is the open plan. If plan has no work left, the copy
+// records plan as finished instead.
+func (m planState) withPlan(plan *MovePlan) planState {
+	if len(plan.Moves) > 0 || len(plan.Leaving) > 0 {
+		m.plan = plan
 		return m
 	}
 	m.plan = nil
-	r := PlanRecord{ID: p.ID, Layout: p.Layout, Begun: p.Begun, Done: p.Done, Reverted: p.Reverted}
+	r := PlanRecord{ID: plan.ID, Layout: plan.Layout, Begun: plan.Begun, Done: plan.Done, Reverted: plan.Reverted}
 	from := max(0, len(m.ended)-maxPlanRecords+1)
 	m.ended = append(slices.Clone(m.ended[from:]), r)
 	return m
 }
 
 // applyPlan opens a plan, if the layout is still the one that it was computed from.
-func (s *State) applyPlan(next *State, c *command) (any, error) {
-	const op = "cluster.ApplyPlan"
-	reject := func(k errs.Kind, format string, args ...any) (any, error) {
-		return nil, errs.E(op, k, fmt.Sprintf(format, args...))
-	}
-	l := s.layout
+func (s *State) applyPlan(next *State, cmd *command) (any, error) {
 	switch {
 	case s.moves.plan != nil:
-		return reject(errs.Exists, "plan %d is still in progress; wait for it to finish, or revert it (see `ostraka admin layout show`)", s.moves.plan.ID)
-	case c.move.layout != l.Number():
-		return reject(errs.Stale, "the plan was created for layout %d, but the current layout is %d; create a new plan", c.move.layout, l.Number())
-	case len(c.move.moves) == 0 && len(c.move.leaving) == 0:
-		return reject(errs.Invalid, "the plan has no moves")
+		return nil, errPlan(errs.Exists, "plan %d is still in progress; wait for it to finish, "+
+			"or revert it (see `ostraka admin layout show`)", s.moves.plan.ID)
+	case cmd.move.layout != s.layout.Number():
+		return nil, errPlan(errs.Stale, "the plan was created for layout %d, but the current layout is %d; "+
+			"create a new plan", cmd.move.layout, s.layout.Number())
+	case len(cmd.move.moves) == 0 && len(cmd.move.leaving) == 0:
+		return nil, errPlan(errs.Invalid, "the plan has no moves")
 	}
-	l, err := s.widerLayout(c)
+	layout, err := s.widerLayout(cmd)
 	if err != nil {
-		return nil, errs.As(op, errs.Invalid, err)
+		return nil, errs.As(applyPlanOp, errs.Invalid, err)
 	}
-	p := &MovePlan{Layout: c.move.layout, Begun: c.time, Total: len(c.move.moves), Leaving: slices.Clone(c.move.leaving)}
-	slices.Sort(p.Leaving)
-	for i, num := range p.Leaving {
-		if _, ok := l.Drive(num); !ok || s.replaced(num) || i > 0 && p.Leaving[i-1] == num {
-			return reject(errs.Invalid, "cannot remove drive %d: it is not in the layout, is being replaced, or is listed twice", num)
-		}
+
+	plan := &MovePlan{
+		Layout:  cmd.move.layout,
+		Begun:   cmd.time,
+		Total:   len(cmd.move.moves),
+		Leaving: slices.Clone(cmd.move.leaving),
 	}
-	type role struct {
-		partition uint32
-		drive     uint16
-	}
-	slots := make(map[slot]bool, len(c.move.moves))
-	from, to := make(map[role]bool, len(c.move.moves)), make(map[role]bool, len(c.move.moves))
-	for _, m := range c.move.moves {
-		if err := l.MayMove(m); err != nil {
-			return nil, errs.As(op, errs.Invalid, err)
-		}
-		if s.replaced(m.From) || s.Retired(m.To) {
-			return reject(errs.Invalid, "cannot move a shard: either source drive %d is being replaced, or destination drive %d is lost", m.From, m.To)
-		}
-		if s.isJoining(m.To) {
-			return reject(errs.Invalid, "drive %d is replacing another drive", m.To)
-		}
-		at := slot{m.Partition, m.Position}
-		if slots[at] || to[role{m.Partition, m.To}] {
-			return reject(errs.Invalid, "the plan has two moves with the same shard or the same destination drive in partition %d", m.Partition)
-		}
-		slots[at], to[role{m.Partition, m.To}] = true, true
-		if !m.Joins() {
-			from[role{m.Partition, m.From}] = true
-		}
-		p.Moves = append(p.Moves, placement.PlannedMove{Move: m})
-	}
-	for r := range to {
-		if from[r] {
-			return reject(errs.Invalid, "invalid plan: drive %d would both leave and join partition %d", r.drive, r.partition)
+	slices.Sort(plan.Leaving)
+	for i, num := range plan.Leaving {
+		_, inLayout := layout.Drive(num)
+		isRepeated := i > 0 && plan.Leaving[i-1] == num
+		if !inLayout || s.isBeingReplaced(num) || isRepeated {
+			return nil, errPlan(errs.Invalid,
+				"cannot remove drive %d: it is not in the layout, is being replaced, or is listed twice", num)
 		}
 	}
+	if err := s.checkMoves(layout, cmd.move.moves); err != nil {
+		return nil, err
+	}
+	for _, move := range cmd.move.moves {
+		plan.Moves = append(plan.Moves, placement.PlannedMove{Move: move})
+	}
+
 	// Plans and replacements take their IDs from one sequence, because drives identify a membership
 	// transition only by its number.
 	next.lastReplacement++
-	p.ID = next.lastReplacement
-	next.moves, next.layout = s.moves.with(p), l // the commit point of a plan
-	return encoded(protowire.AppendVarint(nil, p.ID)), nil
+	plan.ID = next.lastReplacement
+	next.layout = layout
+	next.moves = s.moves.withPlan(plan) // the commit point of a plan
+	return encodedResult(protowire.AppendVarint(nil, plan.ID)), nil
+}
+
+const applyPlanOp = "cluster.ApplyPlan"
+
+// errPlan returns the error for a plan that cannot be opened.
+func errPlan(kind errs.Kind, format string, args ...any) error {
+	return errs.E(applyPlanOp, kind, fmt.Sprintf(format, args...))
+}
+
+// checkMoves checks that the moves of a new plan fit the layout layout and each other.
+func (s *State) checkMoves(layout *placement.Layout, list []placement.Move) error {
+	slots := make(map[slot]bool, len(list))
+	sources := make(map[partitionDrive]bool, len(list))
+	destinations := make(map[partitionDrive]bool, len(list))
+	for _, move := range list {
+		if err := layout.MayMove(move); err != nil {
+			return errs.As(applyPlanOp, errs.Invalid, err)
+		}
+		if s.isBeingReplaced(move.From) || s.Retired(move.To) {
+			return errPlan(errs.Invalid, "cannot move a shard: either source drive %d is being replaced, "+
+				"or destination drive %d is lost", move.From, move.To)
+		}
+		if s.isJoining(move.To) {
+			return errPlan(errs.Invalid, "drive %d is replacing another drive", move.To)
+		}
+		destination := partitionDrive{move.Partition, move.To}
+		if slots[slotOf(move)] || destinations[destination] {
+			return errPlan(errs.Invalid, "the plan has two moves with the same shard "+
+				"or the same destination drive in partition %d", move.Partition)
+		}
+		slots[slotOf(move)] = true
+		destinations[destination] = true
+		if !move.Joins() {
+			sources[partitionDrive{move.Partition, move.From}] = true
+		}
+	}
+
+	for _, move := range list {
+		if sources[partitionDrive{move.Partition, move.To}] {
+			return errPlan(errs.Invalid, "invalid plan: drive %d would both leave and join partition %d", move.To, move.Partition)
+		}
+	}
+	return nil
+}
+
+// slot identifies a position in a partition's list of member drives.
+type slot struct {
+	partition uint32
+	position  int
+}
+
+// slotOf returns the slot that move moves.
+func slotOf(move placement.Move) slot { return slot{move.Partition, move.Position} }
+
+// partitionDrive identifies a drive as a member or a destination of one partition.
+type partitionDrive struct {
+	partition uint32
+	drive     uint16
+}
+
+// dropMoves removes the matching moves, and no longer counts them in Total. It modifies p.Moves in
+// place, so the slice must not be shared with a published state.
+func (p *MovePlan) dropMoves(matches func(placement.PlannedMove) bool) {
+	before := len(p.Moves)
+	p.Moves = slices.DeleteFunc(p.Moves, matches)
+	p.Total -= before - len(p.Moves)
 }
 
 // find returns the index of a move, or -1.
-func (p *MovePlan) find(m placement.Move) int {
-	return slices.IndexFunc(p.Moves, func(x placement.PlannedMove) bool { return x.Move == m })
+func (p *MovePlan) find(move placement.Move) int {
+	return slices.IndexFunc(p.Moves, func(planned placement.PlannedMove) bool { return planned.Move == move })
 }
 
 // beginMoves marks moves as started. From then on, the mover (the worker that carries out the plan)
 // may wedge the members of the affected partitions. A wedged member accepts no more writes in the
 // current epoch.
-func (s *State) beginMoves(p *MovePlan, list []placement.Move) error {
-	for _, m := range list {
-		i := p.find(m)
+func (s *State) beginMoves(plan *MovePlan, list []placement.Move) error {
+	for _, move := range list {
+		i := plan.find(move)
 		if i < 0 {
-			return errs.E("cluster.BeginMoves", errs.NotFound, "cannot start a shard move: it is no longer in the layout plan")
+			return errs.E("cluster.BeginMoves", errs.NotFound,
+				"cannot start a shard move: it is no longer in the layout plan")
 		}
-		if p.Moves[i].State != placement.MovePlanned {
+		if plan.Moves[i].State != placement.MovePlanned {
 			continue
 		}
-		if err := s.mayMove(m); err != nil {
+		if err := s.checkMove(move); err != nil {
 			return errs.As("cluster.BeginMoves", errs.Invalid, err)
 		}
-		p.Moves[i].State = placement.MoveBegun
+		plan.Moves[i].State = placement.MoveBegun
 	}
 	return nil
 }
 
 // publishMoves makes the destination drives of started moves members of their partitions. It skips
 // moves that are already published, so that retries are safe.
-func (s *State) publishMoves(next *State, p *MovePlan, c *command) error {
+func (s *State) publishMoves(next *State, plan *MovePlan, cmd *command) error {
 	const op = "cluster.PublishMoves"
-	if len(c.move.spreads) != len(c.move.moves) {
-		return errs.E(op, errs.Invalid, "internal error: the number of quorum settings does not match the number of shard moves")
+	if len(cmd.move.spreads) != len(cmd.move.moves) {
+		return errs.E(op, errs.Invalid,
+			"internal error: the number of quorum settings does not match the number of shard moves")
 	}
 	// The command lists the bucket deletion fences that the members of the next epoch have
 	// received. Reject the command if another bucket deletion has started since. A drive that is
 	// leaving the partition is still alive and accepts fences like any member. The new deletion may
 	// therefore have counted that drive toward its quorum.
-	for _, f := range s.DeletionFences() {
-		if !slices.Contains(c.move.fences, f) {
+	for _, fence := range s.DeletionFences() {
+		if !slices.Contains(cmd.move.fences, fence) {
 			return errs.E(op, errs.Conflict, "a bucket deletion started while shards were being reassigned to other drives")
 		}
 	}
-	var todo, successions []placement.Move
+
+	var ordinary, successions []placement.Move
 	var spreads, successionSpreads []int
-	var changed []int // indexes in p.Moves of the moves in todo
-	for i, m := range c.move.moves {
-		at := p.find(m)
+	var indexes []int // indexes in plan.Moves of the ordinary moves
+	for i, move := range cmd.move.moves {
+		index := plan.find(move)
 		switch {
-		case at < 0:
+		case index < 0:
 			return errs.E(op, errs.NotFound, "cannot finish a shard move: it is no longer in the layout plan")
-		case p.Moves[at].State == placement.MovePublished:
+		case plan.Moves[index].State == placement.MovePublished:
 			continue
-		case p.Moves[at].State != placement.MoveBegun:
+		case plan.Moves[index].State != placement.MoveBegun:
 			return errs.E(op, errs.Invalid, "internal error: a shard move was committed before it started")
 		}
-		if s.isSuccession(m) {
-			successions = append(successions, m)
-			successionSpreads = append(successionSpreads, s.successionSpread(m, int(c.move.spreads[i])))
+		if s.isSuccession(move) {
+			successions = append(successions, move)
+			successionSpreads = append(successionSpreads, s.successionSpread(move, int(cmd.move.spreads[i])))
 			continue
 		}
-		todo, spreads, changed = append(todo, m), append(spreads, int(c.move.spreads[i])), append(changed, at)
+		ordinary = append(ordinary, move)
+		spreads = append(spreads, int(cmd.move.spreads[i]))
+		indexes = append(indexes, index)
 	}
-	l := s.layout
-	if len(todo) > 0 {
+
+	layout := s.layout
+	if len(ordinary) > 0 {
 		var err error
-		if l, err = l.MoveOrTakeBack(todo, spreads); err != nil {
+		if layout, err = layout.MoveOrTakeBack(ordinary, spreads); err != nil {
 			return err
 		}
-		for _, at := range changed {
-			p.Moves[at].State, p.Moves[at].At = placement.MovePublished, l.Number()
+		for _, index := range indexes {
+			plan.Moves[index].State = placement.MovePublished
+			plan.Moves[index].At = layout.Number()
 		}
-		s.dropTakenBack(p, todo)
+		s.dropTakenBack(plan, ordinary)
 	}
-	l, err := p.publishSuccessions(l, successions, successionSpreads)
+	layout, err := plan.publishSuccessions(layout, successions, successionSpreads)
 	if err != nil {
 		return err
 	}
-	next.layout = l // the commit point of the membership change
+	next.layout = layout // the commit point of the membership change
 	return nil
 }
 
 // movesDone finishes moves whose shards have all been verified on their destination drives.
-func (s *State) movesDone(next *State, p *MovePlan, list []placement.Move) error {
+func (s *State) movesDone(next *State, plan *MovePlan, list []placement.Move) error {
 	// A listed move that is no longer in the plan has already finished, and is ignored.
 	done := make(map[placement.Move]bool, len(list))
-	for _, m := range list {
-		done[m] = true
+	for _, move := range list {
+		done[move] = true
 	}
-	left := p.Moves[:0]
-	for _, m := range p.Moves {
+
+	remaining := plan.Moves[:0]
+	for _, move := range plan.Moves {
 		switch {
-		case !done[m.Move]:
-			left = append(left, m)
-		case m.State != placement.MovePublished:
-			return errs.E("cluster.MovesDone", errs.Invalid, "internal error: a shard move was reported as done before it was committed")
-		case s.Retired(m.To):
+		case !done[move.Move]:
+			remaining = append(remaining, move)
+		case move.State != placement.MovePublished:
+			return errs.E("cluster.MovesDone", errs.Invalid,
+				"internal error: a shard move was reported as done before it was committed")
+		case s.Retired(move.To):
 			return errs.E("cluster.MovesDone", errs.Invalid, "the destination drive of a move is lost")
 		default:
-			p.Done++
+			plan.Done++
 		}
 	}
-	p.Moves = left
+
+	plan.Moves = remaining
 	// The commit point: the source drives may now delete their shards.
 	next.layout = s.layout.Moved(list)
 	return nil
 }
 
-// revert drops the moves that have not started. It keeps successions and returns, because they
+// revertPlan drops the moves that have not started. It keeps successions and returns, because they
 // complete a move that has already started.
-func (s *State) revert(p *MovePlan) {
-	n := len(p.Moves)
-	p.Moves = slices.DeleteFunc(p.Moves, s.droppable)
-	p.Total -= n - len(p.Moves)
-	p.Reverted, p.Leaving = true, nil
+func (s *State) revertPlan(plan *MovePlan) {
+	plan.dropMoves(s.isDroppable)
+	plan.Reverted = true
+	plan.Leaving = nil
 }
 
 // releaseDrive permanently removes an unused drive from the layout.
-func (s *State) releaseDrive(next *State, p *MovePlan, num uint16) error {
-	i := slices.Index(p.Leaving, num)
+func (s *State) releaseDrive(next *State, plan *MovePlan, num uint16) error {
+	i := slices.Index(plan.Leaving, num)
 	if i < 0 {
 		return nil // The drive was already released, or the plan was reverted.
 	}
 	if _, rebuilding := CreatorOf(s.replacements, num); rebuilding && s.Supports(upgrade.ReturningMoves) {
-		return errs.E("cluster.ReleaseDrive", errs.Busy, fmt.Sprintf("cannot remove drive %d yet: it is still replacing another drive", num))
+		return errs.E("cluster.ReleaseDrive", errs.Busy,
+			fmt.Sprintf("cannot remove drive %d yet: it is still replacing another drive", num))
 	}
 	if _, ok := s.layout.Drive(num); ok {
-		l, err := s.layout.Without(num)
+		layout, err := s.layout.Without(num)
 		if err != nil {
 			return err
 		}
-		next.layout = l // the commit point of a release
+		next.layout = layout // the commit point of a release
 		next.retire(num)
 	}
-	p.Leaving = slices.Delete(slices.Clone(p.Leaving), i, i+1)
+	plan.Leaving = slices.Delete(slices.Clone(plan.Leaving), i, i+1)
 	return nil
 }
 
 // retire marks a drive number as permanently out of use.
 func (s *State) retire(num uint16) {
-	if at, ok := slices.BinarySearch(s.retired, num); !ok {
-		s.retired = slices.Insert(slices.Clone(s.retired), at, num)
+	if index, ok := slices.BinarySearch(s.retired, num); !ok {
+		s.retired = slices.Insert(slices.Clone(s.retired), index, num)
 	}
 }
 
-// planReplaced adjusts the open plan when a lost drive is replaced; see inheritMoves. Without
-// upgrade.ReturningMoves, unstarted moves that involve the old drive are dropped, and started moves
-// to it are redirected to the replacement drive.
-func (s *State) planReplaced(old, replacement uint16) {
+// adjustPlanToReplacement adjusts the open plan when a lost drive is replaced; see inheritMoves.
+// Without upgrade.ReturningMoves, unstarted moves that involve the old drive are dropped, and
+// started moves to it are redirected to the replacement drive.
+func (s *State) adjustPlanToReplacement(old, replacement uint16) {
 	if s.moves.plan == nil {
 		return
 	}
@@ -373,58 +436,59 @@ func (s *State) planReplaced(old, replacement uint16) {
 		s.inheritMoves(old, replacement)
 		return
 	}
-	p := *s.moves.plan
-	n := len(p.Moves)
-	p.Moves = slices.DeleteFunc(slices.Clone(p.Moves), func(m placement.PlannedMove) bool {
-		return (m.From == old || m.To == old) && s.droppable(m)
+
+	plan := *s.moves.plan
+	plan.Moves = slices.Clone(plan.Moves)
+	plan.dropMoves(func(move placement.PlannedMove) bool {
+		return (move.From == old || move.To == old) && s.isDroppable(move)
 	})
-	p.Total -= n - len(p.Moves)
-	s.wholeJoins(&p)
-	s.layout = s.narrowed(&p)
-	for i := range p.Moves {
-		if m := &p.Moves[i]; m.To == old && m.State != placement.MovePublished {
-			m.To = replacement
+	s.dropIncompleteJoins(&plan)
+	s.layout = s.layoutWithoutUnusedProfile(&plan)
+	for i := range plan.Moves {
+		if move := &plan.Moves[i]; move.To == old && move.State != placement.MovePublished {
+			move.To = replacement
 		}
 	}
-	p.Leaving = slices.DeleteFunc(slices.Clone(p.Leaving), func(num uint16) bool { return num == old })
-	p.Term++ // A new term forces the worker that carries out the plan to reload it.
-	s.moves = s.moves.with(&p)
+	plan.Leaving = slices.DeleteFunc(slices.Clone(plan.Leaving), func(num uint16) bool { return num == old })
+	plan.Term++ // A new term forces the worker that carries out the plan to reload it.
+	s.moves = s.moves.withPlan(&plan)
 }
 
-// planSwapped adjusts the open plan after a replacement drive has taken the old drive's slot in the
-// given partitions. The plan may have its own move for the same slot. If that move is published,
-// the replacement drive becomes its destination. Otherwise the replacement drive becomes its
-// source, and the move starts over, because the swap has ended its epoch. Without
-// upgrade.ReturningMoves, such a move is dropped.
-func (s *State) planSwapped(was *placement.Layout, old, replacement uint16, partitions []uint32) {
+// adjustPlanToSwap adjusts the open plan after a replacement drive has taken the old drive's slot
+// in the given partitions. The plan may have its own move for the same slot. If that move is
+// published, the replacement drive becomes its destination. Otherwise the replacement drive becomes
+// its source, and the move starts over, because the swap has ended its epoch. Without
+// upgrade.ReturningMoves, such a move is dropped. before is the layout before the swap.
+func (s *State) adjustPlanToSwap(before *placement.Layout, old, replacement uint16, partitions []uint32) {
 	if s.moves.plan == nil {
 		return
 	}
-	p := *s.moves.plan
-	list := p.Moves[:0:0]
+	plan := *s.moves.plan
+	list := plan.Moves[:0:0] // The first append allocates, so the published moves stay unchanged.
 	changed := false
-	for _, m := range p.Moves {
-		if slices.Contains(partitions, m.Partition) && was.Group(m.Partition).Position(old) == m.Position {
+	for _, move := range plan.Moves {
+		if slices.Contains(partitions, move.Partition) && before.Group(move.Partition).Position(old) == move.Position {
 			changed = true
 			switch {
-			case m.State == placement.MovePublished:
-				m.To = replacement
-			case s.Supports(upgrade.ReturningMoves) && m.To != replacement:
-				m.From = replacement
-				m.State = placement.MovePlanned
+			case move.State == placement.MovePublished:
+				move.To = replacement
+			case s.Supports(upgrade.ReturningMoves) && move.To != replacement:
+				move.From = replacement
+				move.State = placement.MovePlanned
 			default:
-				p.Total--
+				plan.Total--
 				continue
 			}
 		}
-		list = append(list, m)
+		list = append(list, move)
 	}
+
 	if !changed {
 		return
 	}
-	p.Moves = list
-	p.Term++ // A new term forces the worker that carries out the plan to reload it.
-	s.moves = s.moves.with(&p)
+	plan.Moves = list
+	plan.Term++ // A new term forces the worker that carries out the plan to reload it.
+	s.moves = s.moves.withPlan(&plan)
 }
 
 // ApplyPlan opens a plan that was computed from the given layout number, and returns the plan's ID.
@@ -435,15 +499,20 @@ func (s *State) planSwapped(was *placement.Layout, old, replacement uint16, part
 //
 // The error is of kind Stale if the layout has changed, Exists if another plan is open, and Invalid
 // if a move or the profile is not valid.
-func (k *Control) ApplyPlan(ctx context.Context, layout uint64, list []placement.Move, leaving []uint16, profile placement.Profiles) (id uint64, err error) {
-	c := &command{op: opApplyPlan, time: time.Now().UnixNano(), move: moveCommand{layout: layout, moves: list, leaving: leaving, profile: profile}}
-	return numberOf(k.change(ctx, c))
+func (c *Control) ApplyPlan(ctx context.Context, layout uint64, list []placement.Move,
+	leaving []uint16, profile placement.Profiles) (id uint64, err error) {
+	cmd := &command{
+		op:   opApplyPlan,
+		time: time.Now().UnixNano(),
+		move: moveCommand{layout: layout, moves: list, leaving: leaving, profile: profile},
+	}
+	return numberOf(c.submit(ctx, cmd))
 }
 
 // TakeOverPlan makes the caller the worker that carries out a plan, by starting the plan's next
 // term. Commands from workers of earlier terms are then rejected.
-func (k *Control) TakeOverPlan(ctx context.Context, id uint64) (term uint64, err error) {
-	return numberOf(k.change(ctx, &command{op: opTakeOverPlan, id: id}))
+func (c *Control) TakeOverPlan(ctx context.Context, id uint64) (term uint64, err error) {
+	return numberOf(c.submit(ctx, &command{op: opTakeOverPlan, id: id}))
 }
 
 // BeginMoves records that the worker that carries out the plan is starting the given moves. The
@@ -452,8 +521,8 @@ func (k *Control) TakeOverPlan(ctx context.Context, id uint64) (term uint64, err
 //
 // The error is of kind Stale if another worker has taken the plan over since the given term. It is
 // of kind NotFound if a move was dropped or the plan has finished.
-func (k *Control) BeginMoves(ctx context.Context, id, term uint64, list []placement.Move) error {
-	_, err := k.change(ctx, &command{op: opBeginMoves, id: id, term: term, move: moveCommand{moves: list}})
+func (c *Control) BeginMoves(ctx context.Context, id, term uint64, list []placement.Move) error {
+	_, err := c.submit(ctx, &command{op: opBeginMoves, id: id, term: term, move: moveCommand{moves: list}})
 	return err
 }
 
@@ -464,44 +533,45 @@ func (k *Control) BeginMoves(ctx context.Context, id, term uint64, list []placem
 // node in that epoch. The argument fences lists the bucket deletions that the new members have been
 // informed of. If another deletion has started, the error is of kind Conflict. Other errors are
 // those of BeginMoves, or of kind Invalid.
-func (k *Control) PublishMoves(ctx context.Context, id, term uint64, list []placement.Move, spreads []int, fences []metadata.Fence) error {
-	c := &command{op: opPublishMoves, id: id, term: term, move: moveCommand{moves: list, fences: fences}}
-	for _, f := range spreads {
-		c.move.spreads = append(c.move.spreads, uint32(max(f, 0)))
+func (c *Control) PublishMoves(ctx context.Context, id, term uint64, list []placement.Move,
+	spreads []int, fences []metadata.Fence) error {
+	cmd := &command{op: opPublishMoves, id: id, term: term, move: moveCommand{moves: list, fences: fences}}
+	for _, spread := range spreads {
+		cmd.move.spreads = append(cmd.move.spreads, uint32(max(spread, 0)))
 	}
-	_, err := k.change(ctx, c)
+	_, err := c.submit(ctx, cmd)
 	return err
 }
 
 // MovesDone records that all shards of the moves have been verified on their destination drives, so
 // the source drives' shards are no longer needed.
-func (k *Control) MovesDone(ctx context.Context, id, term uint64, list []placement.Move) error {
-	_, err := k.change(ctx, &command{op: opMovesDone, id: id, term: term, move: moveCommand{moves: list}})
+func (c *Control) MovesDone(ctx context.Context, id, term uint64, list []placement.Move) error {
+	_, err := c.submit(ctx, &command{op: opMovesDone, id: id, term: term, move: moveCommand{moves: list}})
 	return err
 }
 
 // RevertPlan drops the unstarted moves of a plan. Published moves stay in effect, and another plan
 // can undo them. No drive leaves the layout.
-func (k *Control) RevertPlan(ctx context.Context, id uint64) error {
-	return k.RevertPlanAndMoves(ctx, id, nil)
+func (c *Control) RevertPlan(ctx context.Context, id uint64) error {
+	return c.RevertPlanAndMoves(ctx, id, nil)
 }
 
 // RevertPlanAndMoves is like RevertPlan, but also takes the listed started moves back to their
 // source drives. It ignores moves that have finished or have no source to return to. Without
 // upgrade.ReturningMoves, it ignores all of them.
-func (k *Control) RevertPlanAndMoves(ctx context.Context, id uint64, started []placement.Move) error {
-	_, err := k.change(ctx, &command{op: opRevertPlan, id: id, move: moveCommand{moves: started}})
+func (c *Control) RevertPlanAndMoves(ctx context.Context, id uint64, started []placement.Move) error {
+	_, err := c.submit(ctx, &command{op: opRevertPlan, id: id, move: moveCommand{moves: started}})
 	return err
 }
 
 // ReleaseDrive permanently removes a drive from the layout after a plan has drained it. If the
 // drive hosts a Raft voter, the voter is moved first. The error is of kind Invalid while the drive
 // is still a member of a partition, or while a partition's shards are still moving off it.
-func (k *Control) ReleaseDrive(ctx context.Context, id, term uint64, num uint16) error {
-	if err := k.evacuate(ctx, num); err != nil {
+func (c *Control) ReleaseDrive(ctx context.Context, id, term uint64, num uint16) error {
+	if err := c.evacuate(ctx, num); err != nil {
 		return errs.Wrap("cluster.ReleaseDrive", err)
 	}
-	_, err := k.change(ctx, &command{op: opReleaseDrive, id: id, term: term, old: num})
+	_, err := c.submit(ctx, &command{op: opReleaseDrive, id: id, term: term, oldDrive: num})
 	return err
 }
 
@@ -510,204 +580,10 @@ func numberOf(result any, err error) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	b, _ := result.(encoded)
+	b, _ := result.(encodedResult)
 	v, n := protowire.ConsumeVarint(b)
 	if n < 0 {
 		return 0, errMalformed()
 	}
 	return v, nil
-}
-
-// appendMoves appends moves as varints: partition, position, from, to.
-func appendMoves(b []byte, list []placement.Move) []byte {
-	for _, m := range list {
-		b = protowire.AppendVarint(b, uint64(m.Partition))
-		b = protowire.AppendVarint(b, uint64(m.Position))
-		b = protowire.AppendVarint(b, uint64(m.From))
-		b = protowire.AppendVarint(b, uint64(m.To))
-	}
-	return b
-}
-
-// maxMoves limits the moves in one plan to the number of slots in the largest layout with the
-// widest profile.
-const maxMoves = 1 << (placement.MaxBits + 5)
-
-func decodeMoves(b []byte) (list []placement.Move, err error) {
-	v, err := decodeNumbers[uint64](b, 4*maxMoves, math.MaxUint64)
-	if err != nil || len(v)%4 != 0 {
-		return nil, errMalformed()
-	}
-	for ; len(v) > 0; v = v[4:] {
-		m, err := moveOf(v)
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, m)
-	}
-	return list, nil
-}
-
-func moveOf(v []uint64) (placement.Move, error) {
-	if v[0] >= 1<<placement.MaxBits || v[1] > 255 || v[2] > 1<<16-1 || v[3] > 1<<16-1 {
-		return placement.Move{}, errMalformed()
-	}
-	return placement.Move{Partition: uint32(v[0]), Position: int(v[1]), From: uint16(v[2]), To: uint16(v[3])}, nil
-}
-
-// append appends the fields 40 to 45 of a command.
-func (m *moveCommand) append(b []byte) []byte {
-	b = fields.AppendUint(b, 40, m.layout)
-	b = fields.AppendBytes(b, 41, appendMoves(nil, m.moves))
-	b = fields.AppendBytes(b, 42, appendNumbers(nil, m.spreads))
-	b = fields.AppendBytes(b, 43, appendNumbers(nil, m.leaving))
-	var fences []byte
-	for _, f := range m.fences {
-		fences = protowire.AppendVarint(protowire.AppendVarint(fences, f.Bucket), f.Epoch)
-	}
-	b = fields.AppendBytes(b, 44, fences)
-	return fields.AppendBytes(b, 45, appendProfiles(nil, m.profile))
-}
-
-// field decodes one of the fields that append writes.
-func (m *moveCommand) field(f field) (known bool, err error) {
-	switch f.num {
-	case 40:
-		m.layout = f.u
-	case 41:
-		m.moves, err = decodeMoves(f.bytes)
-	case 42:
-		m.spreads, err = decodeNumbers[uint32](f.bytes, maxMoves, 255)
-	case 43:
-		m.leaving, err = decodeNumbers[uint16](f.bytes, placement.MaxDrives, 1<<16-1)
-	case 44:
-		v, e := decodeNumbers[uint64](f.bytes, maxField, math.MaxUint64)
-		if e != nil || len(v)%2 != 0 {
-			return true, errMalformed()
-		}
-		for ; len(v) > 0; v = v[2:] {
-			m.fences = append(m.fences, metadata.Fence{Bucket: v[0], Epoch: v[1]})
-		}
-	case 45:
-		m.profile, err = decodeProfiles(f.bytes)
-	default:
-		return false, nil
-	}
-	return true, err
-}
-
-// append appends fields 40 to 42 of a state. It appends nothing if there has never been a plan.
-func (m *moves) append(b []byte) []byte {
-	if p := m.plan; p != nil {
-		x := fields.AppendUint(nil, 1, p.ID)
-		x = fields.AppendUint(x, 2, p.Term)
-		x = fields.AppendUint(x, 3, p.Layout)
-		x = fields.AppendUint(x, 4, uint64(p.Begun))
-		x = fields.AppendUint(x, 5, uint64(p.Total))
-		x = fields.AppendUint(x, 6, uint64(p.Done))
-		x = fields.AppendBool(x, 7, p.Reverted)
-		var list []byte
-		for _, m := range p.Moves {
-			list = appendMoves(list, []placement.Move{m.Move})
-			list = protowire.AppendVarint(protowire.AppendVarint(list, uint64(m.State)), m.At)
-		}
-		x = fields.AppendBytes(x, 8, list)
-		x = fields.AppendBytes(x, 9, appendNumbers(nil, p.Leaving))
-		b = fields.AppendBytes(b, 40, x)
-	}
-	for _, r := range m.ended {
-		x := fields.AppendUint(nil, 1, r.ID)
-		x = fields.AppendUint(x, 2, r.Layout)
-		x = fields.AppendUint(x, 3, uint64(r.Begun))
-		x = fields.AppendUint(x, 4, uint64(r.Done))
-		b = fields.AppendBytes(b, 41, fields.AppendBool(x, 5, r.Reverted))
-	}
-	for _, id := range m.abandoned {
-		b = fields.AppendUint(b, 42, id)
-	}
-	return b
-}
-
-// field decodes one of the fields that append writes.
-func (m *moves) field(f field) (known bool, err error) {
-	switch f.num {
-	case 40:
-		m.plan, err = decodePlan(f.bytes)
-	case 41:
-		var r PlanRecord
-		err = eachField(f.bytes, func(f field) (bool, error) {
-			switch f.num {
-			case 1:
-				r.ID = f.u
-			case 2:
-				r.Layout = f.u
-			case 3:
-				r.Begun = int64(f.u)
-			case 4:
-				r.Done = int(f.u)
-			case 5:
-				r.Reverted = f.u != 0
-			default:
-				return false, nil
-			}
-			return true, nil
-		})
-		if len(m.ended) == maxPlanRecords || r.ID == 0 {
-			err = errMalformed()
-		}
-		m.ended = append(m.ended, r)
-	case 42:
-		m.abandoned = append(m.abandoned, f.u)
-	default:
-		return false, nil
-	}
-	return true, err
-}
-
-func decodePlan(b []byte) (*MovePlan, error) {
-	p := new(MovePlan)
-	err := eachField(b, func(f field) (known bool, err error) {
-		switch f.num {
-		case 1:
-			p.ID = f.u
-		case 2:
-			p.Term = f.u
-		case 3:
-			p.Layout = f.u
-		case 4:
-			p.Begun = int64(f.u)
-		case 5:
-			p.Total = int(f.u)
-		case 6:
-			p.Done = int(f.u)
-		case 7:
-			p.Reverted = f.u != 0
-		case 8:
-			p.Moves, err = decodePlanned(f.bytes)
-		case 9:
-			p.Leaving, err = decodeNumbers[uint16](f.bytes, placement.MaxDrives, 1<<16-1)
-		default:
-			return false, nil
-		}
-		return true, err
-	})
-	if err == nil && (p.ID == 0 || !slices.IsSorted(p.Leaving) || len(p.Moves) == 0 && len(p.Leaving) == 0) {
-		err = errMalformed()
-	}
-	return p, err
-}
-
-func decodePlanned(b []byte) (list []placement.PlannedMove, err error) {
-	v, err := decodeNumbers[uint64](b, 6*maxMoves, math.MaxUint64)
-	if err != nil || len(v)%6 != 0 {
-		return nil, errMalformed()
-	}
-	for ; len(v) > 0; v = v[6:] {
-		m, err := moveOf(v)
-		if err != nil || v[4] > uint64(placement.MovePublished) {
-			return nil, errMalformed()
-		}
-		list = append(list, placement.PlannedMove{Move: m, State: placement.MoveState(v[4]), At: v[5]})
-	}
-	return list, nil
 }

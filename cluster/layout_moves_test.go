@@ -82,7 +82,7 @@ func (m *moving) check() {
 	p, ok := m.s.Plan()
 	if ok {
 		for _, x := range p.Moves {
-			if x.State == placement.MovePublished && m.s.Retired(x.To) && !m.s.replaced(x.To) && !slices.ContainsFunc(p.Moves, func(o placement.PlannedMove) bool {
+			if x.State == placement.MovePublished && m.s.Retired(x.To) && !m.s.isBeingReplaced(x.To) && !slices.ContainsFunc(p.Moves, func(o placement.PlannedMove) bool {
 				return o.Partition == x.Partition && o.Position == x.Position && o.From == x.To
 			}) {
 				m.t.Fatalf("%s: the move %+v goes to a force-removed drive and has no successor", m.name, x)
@@ -105,7 +105,7 @@ func (m *moving) check() {
 					m.t.Fatalf("%s: %+v is published in %+v", m.name, x, g)
 				}
 				open = slices.DeleteFunc(open, func(o placement.Move) bool { return o == x.Move })
-			case g.Drives[x.Position] != x.From || former != 0 && !m.s.isSuccession(x.Move) && !l.TakesBack(x.Move) && !m.s.droppable(x) ||
+			case g.Drives[x.Position] != x.From || former != 0 && !m.s.isSuccession(x.Move) && !l.TakesBack(x.Move) && !m.s.isDroppable(x) ||
 				m.s.Retired(x.To):
 				m.t.Fatalf("%s: the move %+v is invalid in %+v", m.name, x, g)
 			}
@@ -129,7 +129,7 @@ func (m *moving) plan(rnd *rand.Rand, most int) (list []placement.Move) {
 		clash := slices.ContainsFunc(list, func(o placement.Move) bool {
 			return o.Partition == p && (o.Position == pos || o.To == mv.To || o.To == mv.From || o.From == mv.To)
 		})
-		if !clash && l.MayMove(mv) == nil && !m.s.replaced(mv.From) && !m.s.Retired(mv.To) && (rnd.IntN(9) == 0 || !m.s.isJoining(mv.To)) {
+		if !clash && l.MayMove(mv) == nil && !m.s.isBeingReplaced(mv.From) && !m.s.Retired(mv.To) && (rnd.IntN(9) == 0 || !m.s.isJoining(mv.To)) {
 			list = append(list, mv)
 		}
 	}
@@ -165,13 +165,13 @@ func (m *moving) finish() {
 		for _, x := range p.Moves {
 			switch x.State {
 			case placement.MovePlanned:
-				if m.s.mayMove(x.Move) != nil {
+				if m.s.checkMove(x.Move) != nil {
 					continue // The shards of another position must move first.
 				}
 				m.must(&command{op: opBeginMoves, id: p.ID, term: p.Term, move: moveCommand{moves: []placement.Move{x.Move}}})
 				fallthrough
 			case placement.MoveBegun:
-				if m.s.mayMove(x.Move) == nil {
+				if m.s.checkMove(x.Move) == nil {
 					m.must(&command{op: opPublishMoves, id: p.ID, term: p.Term, move: moveCommand{moves: []placement.Move{x.Move}, spreads: []uint32{1}, fences: m.s.DeletionFences()}})
 				}
 			case placement.MovePublished:
@@ -185,7 +185,7 @@ func (m *moving) finish() {
 			continue
 		}
 		for _, num := range p.Leaving {
-			m.must(&command{op: opReleaseDrive, id: p.ID, term: p.Term, old: num})
+			m.must(&command{op: opReleaseDrive, id: p.ID, term: p.Term, oldDrive: num})
 		}
 	}
 	m.t.Fatalf("%s: the plan does not finish: %+v", m.name, m.s.moves.plan)
@@ -214,7 +214,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 			case x == 0 && len(m.s.Replacements()) < 2:
 				m.ids++
 				drives := m.s.Layout().Drives()
-				c = &command{op: opBeginReplace, old: drives[rnd.IntN(len(drives))].Num, drive: newDrive(m.ids), path: "/p"}
+				c = &command{op: opBeginReplace, oldDrive: drives[rnd.IntN(len(drives))].Num, drive: newDrive(m.ids), path: "/p"}
 			case x == 1 && len(m.s.Replacements()) > 0:
 				r := m.s.Replacements()[0]
 				c = &command{op: opPublishSwap, id: r.ID, term: r.Term}
@@ -227,7 +227,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 			case x == 3 && len(m.s.Layout().Drives()) > 0:
 				var drives []uint16
 				for _, d := range m.s.Layout().Drives() {
-					if !m.s.replaced(d.Num) && rnd.IntN(4) == 0 {
+					if !m.s.isBeingReplaced(d.Num) && rnd.IntN(4) == 0 {
 						drives = append(drives, d.Num)
 					}
 				}
@@ -291,7 +291,7 @@ func TestPlanForAnotherLayoutIsRejected(t *testing.T) {
 		t.Fatal("no moves")
 	}
 	// Starting a replacement changes the layout, which makes the plan stale.
-	m.must(&command{op: opBeginReplace, old: m.s.Layout().Drives()[0].Num, drive: newDrive(99)})
+	m.must(&command{op: opBeginReplace, oldDrive: m.s.Layout().Drives()[0].Num, drive: newDrive(99)})
 	if _, err := m.do(c); !errs.Is(err, errs.Stale) {
 		t.Fatalf("got %v, want stale", err)
 	}
@@ -336,7 +336,7 @@ func TestDrainedDriveLeavesTheLayout(t *testing.T) {
 	m.must(&command{op: opApplyPlan, move: moveCommand{layout: l.Number(), moves: list, leaving: []uint16{1}}})
 	id := m.s.moves.plan.ID
 	m.must(&command{op: opTakeOverPlan, id: id})
-	release := &command{op: opReleaseDrive, id: id, term: m.term(), old: 1}
+	release := &command{op: opReleaseDrive, id: id, term: m.term(), oldDrive: 1}
 	refused := func(when string) {
 		t.Helper()
 		if _, err := m.do(release); !errs.Is(err, errs.Invalid) {

@@ -140,7 +140,7 @@ func TestStartedWideningIsRedirectedIfTooFewMembersRemain(t *testing.T) {
 	m.begun(list, nil, profilesOf(2, 2))
 	members := m.s.Layout().Group(3).Drives
 	// Replacing the dead drive must be rejected, because the widening could then never finish.
-	if _, err := m.do(&command{op: opBeginReplace, old: members[1], drive: newDrive(99)}); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "--dead") {
+	if _, err := m.do(&command{op: opBeginReplace, oldDrive: members[1], drive: newDrive(99)}); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "--dead") {
 		t.Errorf("replacing the drive returned %v, want Precondition with advice to use --dead", err)
 	}
 	if err := m.abandon(members[1]); err != nil {
@@ -187,7 +187,7 @@ func TestReplacementForcesMoverToReloadPlan(t *testing.T) {
 	id := m.s.moves.plan.ID
 	m.must(&command{op: opTakeOverPlan, id: id})
 	before := m.term()
-	m.must(&command{op: opBeginReplace, old: members[1], drive: newDrive(99)})
+	m.must(&command{op: opBeginReplace, oldDrive: members[1], drive: newDrive(99)})
 	if _, err := m.do(&command{op: opBeginMoves, id: id, term: before, move: moveCommand{moves: list}}); !errs.Is(err, errs.Stale) {
 		t.Errorf("starting moves under a superseded term: got %v, want an error of kind Stale", err)
 	}

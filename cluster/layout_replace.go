@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
@@ -71,64 +70,70 @@ func CreatorOf(replacements []Replacement, num uint16) (Replacement, bool) {
 // MayHaveServed reports whether the new drive num of a replacement may have been in service. The
 // terms of the replacements that inherited the drive prove nothing, because they were raised before
 // it existed. However, they and a plan can make it a member while its own replacement has no term.
-func MayHaveServed(l *placement.Layout, replacements []Replacement, num uint16) bool {
+func MayHaveServed(layout *placement.Layout, replacements []Replacement, num uint16) bool {
 	r, ok := CreatorOf(replacements, num)
-	return !ok || r.Term > 0 || len(l.PartitionsOf(num)) > 0 || len(l.MovesFrom(num)) > 0
+	return !ok || r.Term > 0 || len(layout.PartitionsOf(num)) > 0 || len(layout.MovesFrom(num)) > 0
 }
 
 // Settings returns the operator's settings.
 func (s *State) Settings() Settings { return s.settings }
 
 // replacingError is an error of kind Exists that carries the conflicting replacement.
-type replacingError struct{ r Replacement }
+type replacingError struct{ replacement Replacement }
 
 func (e *replacingError) Error() string { return e.Unwrap().Error() }
 func (e *replacingError) Unwrap() error {
-	return errs.E("cluster.BeginReplace", errs.Exists, fmt.Sprintf("drive %d is being replaced by drive %d already", e.r.Old, e.r.New))
+	return errs.E("cluster.BeginReplace", errs.Exists,
+		fmt.Sprintf("drive %d is being replaced by drive %d already", e.replacement.Old, e.replacement.New))
 }
 
 // applyReplace applies the replacement and settings commands.
-func (s *State) applyReplace(next *State, c *command) (any, error) {
-	if c.op == opSetSettings {
-		next.settings = c.settings
+func (s *State) applyReplace(next *State, cmd *command) (any, error) {
+	if cmd.op == opSetSettings {
+		next.settings = cmd.settings
 		return nil, nil
 	}
-	if c.op == opBeginReplace {
-		return s.beginReplace(next, c)
+	if cmd.op == opBeginReplace {
+		return s.beginReplace(next, cmd)
 	}
-	i := slices.IndexFunc(s.replacements, func(r Replacement) bool { return r.ID == c.id })
+
+	i := slices.IndexFunc(s.replacements, func(r Replacement) bool { return r.ID == cmd.id })
 	if i < 0 {
-		if c.op == opFinishReplace && c.id > 0 && c.id <= s.lastReplacement {
+		if cmd.op == opFinishReplace && cmd.id > 0 && cmd.id <= s.lastReplacement {
 			return nil, nil // The replacement has finished; this is a retry after a lost response.
 		}
-		return nil, errs.E("cluster.apply", errs.NotFound, fmt.Sprintf("replacement %d does not exist", c.id))
+		return nil, errs.E("cluster.apply", errs.NotFound, fmt.Sprintf("replacement %d does not exist", cmd.id))
 	}
+
 	r := s.replacements[i]
-	if c.op != opTakeOver && c.term != r.Term {
-		return nil, errs.E("cluster.apply", errs.Stale, fmt.Sprintf("another worker has taken over drive replacement %d; the request is outdated (current term %d, request's term %d)", r.ID, r.Term, c.term))
+	if cmd.op != opTakeOver && cmd.term != r.Term {
+		return nil, errs.E("cluster.apply", errs.Stale, fmt.Sprintf("another worker has taken over drive replacement %d; "+
+			"the request is outdated (current term %d, request's term %d)", r.ID, r.Term, cmd.term))
 	}
-	switch c.op {
+
+	switch cmd.op {
 	case opTakeOver:
 		r.Term++
 	case opPublishSwap:
-		l, err := publishSwap(s.layout, &r, c.partitions)
+		layout, err := publishSwap(s.layout, &r, cmd.partitions)
 		if err != nil {
 			return nil, err
 		}
-		next.layout = l // the commit point of a swap
-		next.planSwapped(s.layout, r.Old, r.New, c.partitions)
+		next.layout = layout // the commit point of a swap
+		next.adjustPlanToSwap(s.layout, r.Old, r.New, cmd.partitions)
 	case opFinishMembership:
 		if _, ok := s.layout.Drive(r.Old); ok {
-			l, err := s.layout.WithoutLost(r.Old)
+			layout, err := s.layout.WithoutLost(r.Old)
 			if err != nil {
 				return nil, err
 			}
-			next.layout = l
+			next.layout = layout
 		}
 		r.Phase = Shards
 	case opFinishReplace:
 		if r.Phase != Shards {
-			return nil, errs.E("cluster.apply", errs.Invalid, fmt.Sprintf("cannot finish the replacement: the old drive %d is still a member of some partitions", r.Old))
+			return nil, errs.E("cluster.apply", errs.Invalid,
+				fmt.Sprintf("cannot finish the replacement: the old drive %d is still a member of some partitions", r.Old))
 		}
 		next.replacements = slices.Delete(slices.Clone(s.replacements), i, i+1)
 		return r, nil
@@ -143,61 +148,77 @@ func (s *State) applyReplace(next *State, c *command) (any, error) {
 //
 // If the retired drive was itself the destination of an unfinished replacement, the new drive
 // inherits that replacement, and takes the remaining slots directly.
-func (s *State) beginReplace(next *State, c *command) (any, error) {
-	reject := func(k errs.Kind, format string, args ...any) (any, error) {
-		return nil, errs.E("cluster.apply", k, fmt.Sprintf(format, args...))
+func (s *State) beginReplace(next *State, cmd *command) (any, error) {
+	reject := func(kind errs.Kind, format string, args ...any) (any, error) {
+		return nil, errs.E("cluster.apply", kind, fmt.Sprintf(format, args...))
 	}
-	d := c.drive
+	d := cmd.drive
 	for _, r := range s.replacements {
 		switch {
-		case r.Old == c.old && r.NewID == d.ID:
+		case r.Old == cmd.oldDrive && r.NewID == d.ID:
 			return r, nil
-		case r.Old == c.old:
+		case r.Old == cmd.oldDrive:
 			return nil, &replacingError{r}
 		}
 	}
-	old, ok := s.layout.Drive(c.old)
+
+	old, ok := s.layout.Drive(cmd.oldDrive)
 	switch {
 	case !ok:
-		return reject(errs.NotFound, "drive %d is not in the layout", c.old)
-	case s.Retired(c.old):
+		return reject(errs.NotFound, "drive %d is not in the layout", cmd.oldDrive)
+	case s.Retired(cmd.oldDrive):
 		// The drive is not being replaced, or the loop above would have returned.
-		return reject(errs.Invalid, "drive %d is retired", c.old)
+		return reject(errs.Invalid, "drive %d is retired", cmd.oldDrive)
 	case d.Num != 0 || d.ID == [16]byte{}:
 		return reject(errs.Invalid, "a new drive must have an ID, and must not have a drive number yet")
 	case d.Node != [16]byte{} && d.Node != old.Node:
 		return reject(errs.Invalid, "a replacement drive must be on the same node as the drive that it replaces")
 	}
-	if blocked := s.ChangesThatNeed(c.old); blocked > 0 {
-		return reject(errs.Precondition, "cannot replace the drive yet: %d partitions are switching to new drives, and need drive %d to finish; "+
-			"if the drive is dead, force-remove it instead with `ostraka admin drive drain %d --dead`", blocked, c.old, c.old)
+	if blocked := s.ChangesThatNeed(cmd.oldDrive); blocked > 0 {
+		return reject(errs.Precondition,
+			"cannot replace the drive yet: %d partitions are switching to new drives, and need drive %d to finish; "+
+				"if the drive is dead, force-remove it instead with `ostraka admin drive drain %d --dead`", blocked, cmd.oldDrive, cmd.oldDrive)
 	}
-	d.Node, d.Zone, d.Class = old.Node, old.Zone, old.Class
-	top := s.topDrive()
-	if top == ^uint16(0) {
+
+	d.Node = old.Node
+	d.Zone = old.Zone
+	d.Class = old.Class
+	highest := s.highestDriveNum()
+	if highest == math.MaxUint16 {
 		return reject(errs.Invalid, "cannot add a drive: all drive numbers have been used")
 	}
-	d.Num = top + 1
-	l, err := s.layout.WithDrive(d)
+	d.Num = highest + 1
+	layout, err := s.layout.WithDrive(d)
 	if err != nil {
 		return nil, err
 	}
-	next.layout = l
+	next.layout = layout
 	next.lastReplacement++
-	at, _ := slices.BinarySearch(s.retired, c.old)
-	next.retired = slices.Insert(slices.Clone(s.retired), at, c.old)
+	next.retire(cmd.oldDrive)
+
+	// The new drive inherits the replacements that were still giving slots to the old drive.
 	next.replacements = slices.DeleteFunc(slices.Clone(s.replacements), func(r Replacement) bool {
-		return r.New == c.old && r.Phase == Shards
+		return r.New == cmd.oldDrive && r.Phase == Shards
 	})
 	for i := range next.replacements {
-		if r := &next.replacements[i]; r.New == c.old {
-			r.New, r.NewID, r.Path = d.Num, d.ID, c.path
+		if r := &next.replacements[i]; r.New == cmd.oldDrive {
+			r.New = d.Num
+			r.NewID = d.ID
+			r.Path = cmd.path
 			r.Term++ // A new term forces the worker that carries out the replacement to reload it.
 		}
 	}
-	r := Replacement{ID: next.lastReplacement, Old: c.old, New: d.Num, NewID: d.ID, Path: c.path, Begun: c.time}
+
+	r := Replacement{
+		ID:    next.lastReplacement,
+		Old:   cmd.oldDrive,
+		New:   d.Num,
+		NewID: d.ID,
+		Path:  cmd.path,
+		Begun: cmd.time,
+	}
 	next.replacements = append(next.replacements, r)
-	next.planReplaced(c.old, d.Num)
+	next.adjustPlanToReplacement(cmd.oldDrive, d.Num)
 	return r, nil
 }
 
@@ -205,12 +226,12 @@ func (s *State) beginReplace(next *State, c *command) (any, error) {
 // prevent its replacement, because only a forced removal can redirect a change to another slot (see
 // State.redirectChange).
 func (s *State) ChangesThatNeed(drive uint16) (n int) {
-	lost := func(num uint16) bool { return num == drive || s.Retired(num) }
+	isLost := func(num uint16) bool { return num == drive || s.Retired(num) }
 	for partition, list := range s.startedMoves() {
 		if s.layout.Group(partition).Position(drive) < 0 {
 			continue
 		}
-		if to, ends := s.redirectChange(list, lost); to != nil || !ends {
+		if redirect, canFinish := s.redirectChange(list, isLost); redirect != nil || !canFinish {
 			n++
 		}
 	}
@@ -219,19 +240,20 @@ func (s *State) ChangesThatNeed(drive uint16) (n int) {
 
 // publishSwap returns the layout in which the new drive of r replaces the old one in partitions. It
 // skips partitions that are already swapped, so that retries are safe.
-func publishSwap(l *placement.Layout, r *Replacement, partitions []uint32) (*placement.Layout, error) {
-	var todo []uint32
-	for _, p := range partitions {
-		if p >= l.Partitions() || l.Group(p).Position(r.New) < 0 {
-			todo = append(todo, p) // Swap rejects partitions that do not exist.
+func publishSwap(layout *placement.Layout, r *Replacement, partitions []uint32) (*placement.Layout, error) {
+	var remaining []uint32
+	for _, partition := range partitions {
+		if partition >= layout.Partitions() || layout.Group(partition).Position(r.New) < 0 {
+			remaining = append(remaining, partition) // Swap rejects partitions that do not exist.
 		}
 	}
-	if len(todo) == 0 {
-		return l, nil
+	if len(remaining) == 0 {
+		return layout, nil
 	}
-	return l.Swap(r.Old, r.New, todo)
+	return layout.Swap(r.Old, r.New, remaining)
 }
 
+// replacementOf converts the result of a command that returns a replacement.
 func replacementOf(result any, err error) (Replacement, error) {
 	if err != nil {
 		return Replacement{}, err
@@ -248,59 +270,59 @@ func replacementOf(result any, err error) (Replacement, error) {
 // a call with a different ID returns the existing replacement and an error of kind Exists. The
 // error is of kind NotFound if the old drive is not in the layout, and Invalid if d is not
 // suitable.
-func (k *Control) BeginReplace(ctx context.Context, old uint16, d placement.Drive, path string) (Replacement, error) {
+func (c *Control) BeginReplace(ctx context.Context, old uint16, d placement.Drive, path string) (Replacement, error) {
 	const op = "cluster.BeginReplace"
 	if len(path) > maxPath {
 		return Replacement{}, errs.E(op, errs.Invalid, "the path is too long")
 	}
-	if err := k.evacuate(ctx, old); err != nil {
+	if err := c.evacuate(ctx, old); err != nil {
 		return Replacement{}, errs.Wrap(op, err)
 	}
-	c := &command{op: opBeginReplace, old: old, drive: d, path: path, time: time.Now().UnixNano()}
-	r, err := replacementOf(k.change(ctx, c))
+	cmd := &command{op: opBeginReplace, oldDrive: old, drive: d, path: path, time: time.Now().UnixNano()}
+	r, err := replacementOf(c.submit(ctx, cmd))
 	if e, ok := errors.AsType[*replacingError](err); ok {
-		return e.r, err
+		return e.replacement, err
 	}
 	return r, err
 }
 
 // TakeOver makes the caller the worker that carries out a replacement, by starting the
 // replacement's next term. Commands from workers of earlier terms are then rejected.
-func (k *Control) TakeOver(ctx context.Context, id uint64) (Replacement, error) {
-	return replacementOf(k.change(ctx, &command{op: opTakeOver, id: id}))
+func (c *Control) TakeOver(ctx context.Context, id uint64) (Replacement, error) {
+	return replacementOf(c.submit(ctx, &command{op: opTakeOver, id: id}))
 }
 
 // PublishSwap replaces the old drive with the new one in the next epoch of the given partitions.
 // The error is of kind Stale if another worker has taken the replacement over since the given term.
 // It is NotFound if the replacement has finished, and Invalid if a partition contains neither
 // drive.
-func (k *Control) PublishSwap(ctx context.Context, id, term uint64, partitions []uint32) error {
-	_, err := k.change(ctx, &command{op: opPublishSwap, id: id, term: term, partitions: partitions})
+func (c *Control) PublishSwap(ctx context.Context, id, term uint64, partitions []uint32) error {
+	_, err := c.submit(ctx, &command{op: opPublishSwap, id: id, term: term, partitions: partitions})
 	return err
 }
 
 // FinishMembership removes the old drive from the layout once no partition contains it.
-func (k *Control) FinishMembership(ctx context.Context, id, term uint64) error {
-	_, err := k.change(ctx, &command{op: opFinishMembership, id: id, term: term})
+func (c *Control) FinishMembership(ctx context.Context, id, term uint64) error {
+	_, err := c.submit(ctx, &command{op: opFinishMembership, id: id, term: term})
 	return err
 }
 
 // FinishReplace completes a replacement. The caller must have verified that the new drive holds all
 // of its data.
-func (k *Control) FinishReplace(ctx context.Context, id, term uint64) error {
-	_, err := k.change(ctx, &command{op: opFinishReplace, id: id, term: term})
+func (c *Control) FinishReplace(ctx context.Context, id, term uint64) error {
+	_, err := c.submit(ctx, &command{op: opFinishReplace, id: id, term: term})
 	return err
 }
 
 // SetSettings stores the operator's settings.
-func (k *Control) SetSettings(ctx context.Context, x Settings) error {
-	if x.ScrubPeriod < 0 {
+func (c *Control) SetSettings(ctx context.Context, settings Settings) error {
+	if settings.ScrubPeriod < 0 {
 		return errs.E("cluster.SetSettings", errs.Invalid, "the scrub period must not be negative")
 	}
-	if x.Window != "" && !k.State().Supports(upgrade.MaintenanceWindow) {
+	if settings.Window != "" && !c.State().Supports(upgrade.MaintenanceWindow) {
 		return upgrade.MaintenanceWindow.NotFinalized("cluster.SetSettings", errs.Precondition)
 	}
-	_, err := k.change(ctx, &command{op: opSetSettings, settings: x})
+	_, err := c.submit(ctx, &command{op: opSetSettings, settings: settings})
 	return err
 }
 
@@ -319,23 +341,24 @@ func decodeReplacement(b []byte) (r Replacement, err error) {
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			r.ID = f.u
+			r.ID = f.integer
 		case 2:
-			r.Term = f.u
+			r.Term = f.integer
 		case 3:
-			r.Old, err = driveNum(f.u)
+			r.Old, err = decodeDriveNum(f.integer)
 		case 4:
-			r.New, err = driveNum(f.u)
+			r.New, err = decodeDriveNum(f.integer)
 		case 5:
-			err = fixed(r.NewID[:], f.bytes)
+			err = decodeFixed(r.NewID[:], f.bytes)
 		case 6:
 			r.Path = string(f.bytes)
 		case 7:
-			if r.Phase = ReplacePhase(f.u); f.u > uint64(Shards) {
+			r.Phase = ReplacePhase(f.integer)
+			if f.integer > uint64(Shards) {
 				err = errMalformed()
 			}
 		case 8:
-			r.Begun = int64(f.u)
+			r.Begun = int64(f.integer)
 		default:
 			return false, nil
 		}
@@ -344,35 +367,36 @@ func decodeReplacement(b []byte) (r Replacement, err error) {
 	return r, err
 }
 
-func appendSettings(b []byte, x *Settings) []byte {
-	b = fields.AppendBool(b, 1, x.HealPaused)
-	b = fields.AppendBool(b, 2, x.ScrubPaused)
-	b = fields.AppendUint(b, 3, x.HealRate)
-	b = fields.AppendUint(b, 4, uint64(x.ScrubPeriod))
-	return fields.AppendString(b, 5, x.Window)
+func appendSettings(b []byte, settings *Settings) []byte {
+	b = fields.AppendBool(b, 1, settings.HealPaused)
+	b = fields.AppendBool(b, 2, settings.ScrubPaused)
+	b = fields.AppendUint(b, 3, settings.HealRate)
+	b = fields.AppendUint(b, 4, uint64(settings.ScrubPeriod))
+	return fields.AppendString(b, 5, settings.Window)
 }
 
-func decodeSettings(b []byte) (x Settings, err error) {
+func decodeSettings(b []byte) (settings Settings, err error) {
 	err = eachField(b, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
-			x.HealPaused = f.u != 0
+			settings.HealPaused = f.integer != 0
 		case 2:
-			x.ScrubPaused = f.u != 0
+			settings.ScrubPaused = f.integer != 0
 		case 3:
-			x.HealRate = f.u
+			settings.HealRate = f.integer
 		case 4:
-			if x.ScrubPeriod = time.Duration(f.u); x.ScrubPeriod < 0 {
+			settings.ScrubPeriod = time.Duration(f.integer)
+			if settings.ScrubPeriod < 0 {
 				return true, errMalformed()
 			}
 		case 5:
-			x.Window = string(f.bytes)
+			settings.Window = string(f.bytes)
 		default:
 			return false, nil
 		}
 		return true, nil
 	})
-	return x, err
+	return settings, err
 }
 
 func appendDrive(b []byte, d *placement.Drive) []byte {
@@ -388,15 +412,15 @@ func decodeDrive(b []byte) (d placement.Drive, err error) {
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			d.Num, err = driveNum(f.u)
+			d.Num, err = decodeDriveNum(f.integer)
 		case 2:
-			err = fixed(d.ID[:], f.bytes)
+			err = decodeFixed(d.ID[:], f.bytes)
 		case 3:
-			err = fixed(d.Node[:], f.bytes)
+			err = decodeFixed(d.Node[:], f.bytes)
 		case 4:
 			d.Zone = string(f.bytes)
 		case 5:
-			d.Capacity = f.u
+			d.Capacity = f.integer
 		case 6:
 			d.Class = string(f.bytes)
 		default:
@@ -405,42 +429,4 @@ func decodeDrive(b []byte) (d placement.Drive, err error) {
 		return true, err
 	})
 	return d, err
-}
-
-// appendNumbers appends list as consecutive varints.
-func appendNumbers[T uint16 | uint32](b []byte, list []T) []byte {
-	for _, v := range list {
-		b = protowire.AppendVarint(b, uint64(v))
-	}
-	return b
-}
-
-// decodeNumbers decodes a list of varints. It fails if the list is longer than the given limit, or
-// if a value is greater than the last argument.
-func decodeNumbers[T uint16 | uint32 | uint64](b []byte, limit int, most uint64) (list []T, err error) {
-	for len(b) > 0 {
-		v, n := protowire.ConsumeVarint(b)
-		if n < 0 || v > most || len(list) == limit {
-			return nil, errMalformed()
-		}
-		list = append(list, T(v))
-		b = b[n:]
-	}
-	return list, nil
-}
-
-func driveNum(v uint64) (uint16, error) {
-	if v > uint64(^uint16(0)) {
-		return 0, errMalformed()
-	}
-	return uint16(v), nil
-}
-
-// fixed copies b into the destination slice, and fails if their lengths differ.
-func fixed(to, b []byte) error {
-	if len(b) != len(to) {
-		return errMalformed()
-	}
-	copy(to, b)
-	return nil
 }

@@ -164,15 +164,15 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 				settings = Settings{rnd.IntN(2) == 0, rnd.IntN(2) == 0, rnd.Uint64N(9), time.Duration(rnd.IntN(9)), "22:00-04:00 UTC"}
 				c.settings = settings
 			case c.op == opBeginReplace:
-				c.old, c.path, c.time = uint16(rnd.IntN(int(h.top)+2)), "/p", 7
+				c.oldDrive, c.path, c.time = uint16(rnd.IntN(int(h.top)+2)), "/p", 7
 				ids++
 				c.drive = newDrive(ids)
 				if len(h.open) > 0 && rnd.IntN(3) == 0 {
 					// Repeat the request for an open replacement.
 					again := h.open[rnd.IntN(len(h.open))]
-					c.old, c.drive.ID = again.Old, again.NewID
+					c.oldDrive, c.drive.ID = again.Old, again.NewID
 				}
-				want, ok = h.begin(c.old, c.drive.ID)
+				want, ok = h.begin(c.oldDrive, c.drive.ID)
 			case r == nil:
 				want = errs.NotFound
 				ok = c.op == opFinishReplace && c.id > 0 && c.id <= h.begun

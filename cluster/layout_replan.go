@@ -9,77 +9,89 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// droppable reports whether a move can be removed from the plan. A succession or a return cannot,
+// isDroppable reports whether a move can be removed from the plan. A succession or a return cannot,
 // because it completes a move that has started.
-func (s *State) droppable(m placement.PlannedMove) bool {
-	return m.State == placement.MovePlanned && !s.isSuccession(m.Move) && !s.layout.IsReturn(m.Move)
+func (s *State) isDroppable(move placement.PlannedMove) bool {
+	return move.State == placement.MovePlanned && !s.isSuccession(move.Move) && !s.layout.IsReturn(move.Move)
 }
 
 // Projected returns the layout as it will be once the started moves of the open plan are published.
 // It is the basis of the moves for Replan.
-func (s *State) Projected() (l *placement.Layout, err error) {
-	if l = s.layout; s.moves.plan == nil {
-		return l, nil
+func (s *State) Projected() (layout *placement.Layout, err error) {
+	layout = s.layout
+	if s.moves.plan == nil {
+		return layout, nil
 	}
 	var returns, started []placement.Move
-	for _, m := range s.moves.plan.Moves {
+	for _, move := range s.moves.plan.Moves {
 		switch {
-		case m.State == placement.MovePublished || s.droppable(m):
-		case s.isSuccession(m.Move):
-			if l, err = l.Swap(m.From, m.To, []uint32{m.Partition}); err != nil {
+		case move.State == placement.MovePublished || s.isDroppable(move): // The move is in the layout, or has not started.
+		case s.isSuccession(move.Move):
+			if layout, err = layout.Swap(move.From, move.To, []uint32{move.Partition}); err != nil {
 				return nil, err
 			}
-		case s.layout.IsReturn(m.Move):
-			returns = append(returns, m.Move)
+		case s.layout.IsReturn(move.Move):
+			returns = append(returns, move.Move)
 		default:
-			started = append(started, m.Move)
+			started = append(started, move.Move)
 		}
 	}
+
 	for _, list := range [][]placement.Move{returns, started} { // A partition can be in both lists.
 		if len(list) == 0 {
 			continue
 		}
 		var spreads []int
-		for _, m := range list {
-			spreads = append(spreads, max(l.Group(m.Partition).Spread, 1))
+		for _, move := range list {
+			spreads = append(spreads, max(layout.Group(move.Partition).Spread, 1))
 		}
-		if l, err = l.MoveOrTakeBack(list, spreads); err != nil {
+		if layout, err = layout.MoveOrTakeBack(list, spreads); err != nil {
 			return nil, err
 		}
 	}
-	return l, nil
+	return layout, nil
 }
 
 // replan applies opReplan. The plan keeps running while the new moves are computed, so some may no
 // longer fit. Their partitions keep the moves that they have.
-func (s *State) replan(p *MovePlan, c *command) error {
+func (s *State) replan(plan *MovePlan, cmd *command) error {
 	if !s.Supports(upgrade.LostPartitions) {
 		return errNotFinalized("cluster.Replan")
 	}
-	l, err := s.Projected()
+	layout, err := s.Projected()
 	if err != nil {
 		return err
 	}
 	outdated := make(map[uint32]bool)
-	for _, m := range c.move.moves {
-		if l.MayMove(m) != nil {
-			outdated[m.Partition] = true
+	for _, move := range cmd.move.moves {
+		if layout.MayMove(move) != nil {
+			outdated[move.Partition] = true
 		}
 	}
-	fresh := command{move: moveCommand{layout: l.Number(), leaving: c.move.leaving}}
-	fresh.move.moves = slices.DeleteFunc(slices.Clone(c.move.moves), func(m placement.Move) bool { return outdated[m.Partition] })
+
+	fresh := command{move: moveCommand{layout: layout.Number(), leaving: cmd.move.leaving}}
+	fresh.move.moves = slices.DeleteFunc(slices.Clone(cmd.move.moves), func(move placement.Move) bool {
+		return outdated[move.Partition]
+	})
+
 	// The new moves must pass the checks of a new plan.
 	projected := *s
-	projected.layout, projected.moves.plan = l, nil
+	projected.layout = layout
+	projected.moves.plan = nil
 	checked := projected
 	if _, err := projected.applyPlan(&checked, &fresh); err != nil {
 		return err
 	}
-	p.Moves = slices.DeleteFunc(p.Moves, func(m placement.PlannedMove) bool { return s.droppable(m) && !outdated[m.Partition] })
-	p.Moves = append(p.Moves, checked.moves.plan.Moves...)
-	p.Leaving, p.Total, p.Reverted = checked.moves.plan.Leaving, p.Done+len(p.Moves), false
-	s.mayLeave(p)
-	p.Term++ // The mover must reload the plan.
+
+	plan.Moves = slices.DeleteFunc(plan.Moves, func(move placement.PlannedMove) bool {
+		return s.isDroppable(move) && !outdated[move.Partition]
+	})
+	plan.Moves = append(plan.Moves, checked.moves.plan.Moves...)
+	plan.Leaving = checked.moves.plan.Leaving
+	plan.Total = plan.Done + len(plan.Moves)
+	plan.Reverted = false
+	s.cancelIncompleteDrains(plan)
+	plan.Term++ // The mover must reload the plan.
 	return nil
 }
 
@@ -87,11 +99,11 @@ func (s *State) replan(p *MovePlan, c *command) error {
 // computed from State.Projected. If the plan has advanced since, a drive can keep some of its
 // partitions, and is then missing from the plan's leaving drives. The error is of kind NotFound if
 // the plan has finished.
-func (k *Control) Replan(ctx context.Context, id uint64, list []placement.Move, leaving []uint16) error {
+func (c *Control) Replan(ctx context.Context, id uint64, list []placement.Move, leaving []uint16) error {
 	const op = "cluster.Replan"
-	if !k.State().Supports(upgrade.LostPartitions) {
+	if !c.State().Supports(upgrade.LostPartitions) {
 		return errNotFinalized(op)
 	}
-	_, err := k.change(ctx, &command{op: opReplan, id: id, move: moveCommand{moves: list, leaving: leaving}})
+	_, err := c.submit(ctx, &command{op: opReplan, id: id, move: moveCommand{moves: list, leaving: leaving}})
 	return errs.Wrap(op, err)
 }

@@ -21,30 +21,31 @@ import (
 //
 // "Taking a move back" in docs/internals/protocol.md explains why both are safe.
 
-// takeBack cancels or returns the listed moves of p, as far as possible.
-func (s *State) takeBack(p *MovePlan, list []placement.Move) {
+// takeBack cancels or returns the listed moves of plan, as far as possible.
+func (s *State) takeBack(plan *MovePlan, list []placement.Move) {
 	listed := make(map[placement.Move]bool, len(list))
-	for _, m := range list {
-		listed[m] = true
+	for _, move := range list {
+		listed[move] = true
 	}
-	pending := s.pendingSlots(p)
+	pending := s.pendingSlots(plan)
 	var returns []placement.PlannedMove
 	changed := false
-	for i, m := range p.Moves {
-		if !listed[m.Move] || !s.canTakeBack(m, pending) {
+	for i, move := range plan.Moves {
+		if !listed[move.Move] || !s.canTakeBack(move, pending) {
 			continue
 		}
 		changed = true
-		if m.State == placement.MoveBegun {
-			p.Moves[i].To = m.From
+		if move.State == placement.MoveBegun {
+			plan.Moves[i].To = move.From
 		} else {
-			returns = append(returns, placement.PlannedMove{Move: afterMove(m.Move, m.From)})
+			returns = append(returns, placement.PlannedMove{Move: onwardMove(move.Move, move.From)})
 		}
 	}
+
 	if changed {
-		p.Moves = append(returns, p.Moves...)
-		p.Total += len(returns)
-		p.Term++ // The mover must reload the plan.
+		plan.Moves = append(returns, plan.Moves...)
+		plan.Total += len(returns)
+		plan.Term++ // The mover must reload the plan.
 	}
 }
 
@@ -56,51 +57,58 @@ func (s *State) BlockedMoves(online, full func(num uint16) bool) (list []placeme
 		return nil
 	}
 	pending := s.pendingSlots(s.moves.plan)
-	for _, m := range s.moves.plan.Moves {
-		if !s.canTakeBack(m, pending) || !online(m.From) {
+	for _, move := range s.moves.plan.Moves {
+		if !s.canTakeBack(move, pending) || !online(move.From) {
 			continue
 		}
-		if m.State == placement.MoveBegun && (full(m.To) || !online(m.To)) || full(m.To) && !full(m.From) {
-			list = append(list, m.Move)
+		cannotBePublished := move.State == placement.MoveBegun && (full(move.To) || !online(move.To))
+		onlySourceHasSpace := full(move.To) && !full(move.From)
+		if cannotBePublished || onlySourceHasSpace {
+			list = append(list, move.Move)
 		}
 	}
 	return list
 }
 
-// DestinationsWithoutReturn returns the full drives with published moves that cannot go back, because
-// their source is retired or also full.
+// DestinationsWithoutReturn returns the full drives with published moves that cannot go back,
+// because their source is retired or also full.
 func (s *State) DestinationsWithoutReturn(full func(num uint16) bool) (drives []uint16) {
 	if s.moves.plan == nil {
 		return nil
 	}
-	for _, m := range s.moves.plan.Moves {
-		if m.State == placement.MovePublished && !m.Joins() && full(m.To) && (s.Retired(m.From) || full(m.From)) {
-			drives = append(drives, m.To)
+	for _, move := range s.moves.plan.Moves {
+		isCopyingShards := move.State == placement.MovePublished && !move.Joins()
+		if isCopyingShards && full(move.To) && (s.Retired(move.From) || full(move.From)) {
+			drives = append(drives, move.To)
 		}
 	}
 	slices.Sort(drives)
 	return slices.Compact(drives)
 }
 
-// canTakeBack reports whether m has started, has a source to go back to, and is not going back yet.
-func (s *State) canTakeBack(m placement.PlannedMove, pending map[slot]bool) bool {
-	if m.State == placement.MovePlanned || m.Joins() || m.Canceled() || s.Retired(m.From) {
+// canTakeBack reports whether move has started, has a source to go back to, and is not going back
+// yet.
+func (s *State) canTakeBack(move placement.PlannedMove, pending map[slot]bool) bool {
+	if move.State == placement.MovePlanned || move.Joins() || move.Canceled() || s.Retired(move.From) {
 		return false
 	}
-	return m.State == placement.MoveBegun || !pending[slot{m.Partition, m.Position}] && !s.Retired(m.To)
+	if move.State == placement.MoveBegun {
+		return true
+	}
+	return !pending[slotOf(move.Move)] && !s.Retired(move.To)
 }
 
-// afterMove returns the move that passes the slot of the published move m on to another drive.
-func afterMove(m placement.Move, to uint16) placement.Move {
-	return placement.Move{Partition: m.Partition, Position: m.Position, From: m.To, To: to}
+// onwardMove returns the move that passes the slot of the published move move on to another drive.
+func onwardMove(move placement.Move, to uint16) placement.Move {
+	return placement.Move{Partition: move.Partition, Position: move.Position, From: move.To, To: to}
 }
 
 // pendingSlots returns the slots with an unpublished move that cannot be dropped.
-func (s *State) pendingSlots(p *MovePlan) map[slot]bool {
+func (s *State) pendingSlots(plan *MovePlan) map[slot]bool {
 	pending := make(map[slot]bool)
-	for _, m := range p.Moves {
-		if m.State != placement.MovePublished && !s.droppable(m) {
-			pending[slot{m.Partition, m.Position}] = true
+	for _, move := range plan.Moves {
+		if move.State != placement.MovePublished && !s.isDroppable(move) {
+			pending[slotOf(move.Move)] = true
 		}
 	}
 	return pending
@@ -108,16 +116,14 @@ func (s *State) pendingSlots(p *MovePlan) map[slot]bool {
 
 // dropTakenBack removes the moves that have ended with the publication of the given moves: canceled
 // moves, and the originals of returns. s is the state before the publication.
-func (s *State) dropTakenBack(p *MovePlan, published []placement.Move) {
+func (s *State) dropTakenBack(plan *MovePlan, published []placement.Move) {
 	ended := make(map[placement.Move]bool)
-	for _, m := range published {
-		if s.layout.TakesBack(m) {
-			ended[afterMove(m, m.From)] = true // A canceled move is its own reverse.
+	for _, move := range published {
+		if s.layout.TakesBack(move) {
+			ended[onwardMove(move, move.From)] = true // A canceled move is its own reverse.
 		}
 	}
-	n := len(p.Moves)
-	p.Moves = slices.DeleteFunc(p.Moves, func(m placement.PlannedMove) bool { return ended[m.Move] })
-	p.Total -= n - len(p.Moves)
+	plan.dropMoves(func(move placement.PlannedMove) bool { return ended[move.Move] })
 }
 
 // LeavingAfter returns the drives that the open plan still removes if the given drives are
@@ -141,50 +147,53 @@ func (s *State) LeavingAfter(drives []uint16) []uint16 {
 type rerouting struct {
 	*State
 	isRemoved func(uint16) bool // matches the drives that are being force-removed
-	pending   map[slot]bool
+	pending   map[slot]bool     // see pendingSlots
 }
 
-func (r rerouting) lost(num uint16) bool { return r.isRemoved(num) || r.Retired(num) }
+// isLost reports whether a drive is retired or is being force-removed.
+func (r rerouting) isLost(num uint16) bool { return r.isRemoved(num) || r.Retired(num) }
 
-// needsSuccessor reports whether m needs another destination.
-func (r rerouting) needsSuccessor(m placement.PlannedMove) bool {
+// needsSuccessor reports whether move needs another destination.
+func (r rerouting) needsSuccessor(move placement.PlannedMove) bool {
 	switch {
-	case !r.isRemoved(m.To) || r.droppable(m):
+	case !r.isRemoved(move.To) || r.isDroppable(move):
 		return false
-	case m.State == placement.MovePublished:
-		return !m.Joins() && !r.pending[slot{m.Partition, m.Position}]
+	case move.State == placement.MovePublished:
+		return !move.Joins() && !r.pending[slotOf(move.Move)]
 	}
 	// If a return that has not started loses its destination, the original move can continue.
-	return m.State == placement.MoveBegun || r.lost(m.From)
+	return move.State == placement.MoveBegun || r.isLost(move.From)
 }
 
-// sourceOf returns the drive to which m's slot can go back, or 0 if there is none.
-func (r rerouting) sourceOf(m placement.PlannedMove) uint16 {
-	source := m.From
-	if m.State != placement.MovePublished && r.lost(source) {
-		source, _ = r.layout.Group(m.Partition).SourceAt(m.Position)
+// sourceOf returns the drive to which move's slot can go back, or 0 if there is none.
+func (r rerouting) sourceOf(move placement.PlannedMove) uint16 {
+	source := move.From
+	if move.State != placement.MovePublished && r.isLost(source) {
+		source, _ = r.layout.Group(move.Partition).SourceAt(move.Position)
 	}
-	if r.lost(source) {
+	if r.isLost(source) {
 		return 0
 	}
 	return source
 }
 
-// chooseReroutes chooses the successors for State.reroute. The argument turned holds the partitions
+// chooseReroutes chooses the successors for State.reroute. redirected holds the partitions
 // whose started move is redirected to another slot.
-func (s *State) chooseReroutes(p *MovePlan, c *chooser, isRemoved func(uint16) bool, redirected map[uint32]bool) (list []placement.Move, err error) {
-	r := rerouting{s, isRemoved, s.pendingSlots(p)}
-	for _, m := range p.Moves {
-		if !r.needsSuccessor(m) || m.State == placement.MoveBegun && redirected[m.Partition] {
+func (s *State) chooseReroutes(plan *MovePlan, choice *chooser, isRemoved func(uint16) bool,
+	redirected map[uint32]bool) (list []placement.Move, err error) {
+	r := rerouting{State: s, isRemoved: isRemoved, pending: s.pendingSlots(plan)}
+	for _, move := range plan.Moves {
+		isRedirected := move.State == placement.MoveBegun && redirected[move.Partition]
+		if !r.needsSuccessor(move) || isRedirected {
 			continue
 		}
-		next := m.Move
-		if m.State == placement.MovePublished {
-			next.From = m.To
+		next := move.Move
+		if move.State == placement.MovePublished {
+			next.From = move.To
 		}
-		next.To = r.sourceOf(m)
-		if !r.prefersSource(next, c) {
-			other, err := c.choose(m.Partition, m.Position, m.To)
+		next.To = r.sourceOf(move)
+		if !r.prefersSource(next, choice) {
+			other, err := choice.choose(move.Partition, move.Position, move.To)
 			if err == nil {
 				next.To = other
 			} else if next.To == 0 {
@@ -196,129 +205,129 @@ func (s *State) chooseReroutes(p *MovePlan, c *chooser, isRemoved func(uint16) b
 	return list, nil
 }
 
-// prefersSource reports whether to use m, which takes a slot back to its source, although another
-// drive could take the slot.
-func (r rerouting) prefersSource(m placement.Move, c *chooser) bool {
-	if m.To == 0 {
+// prefersSource reports whether to use move, which takes a slot back to its source, although
+// another drive could take the slot.
+func (r rerouting) prefersSource(move placement.Move, choice *chooser) bool {
+	if move.To == 0 {
 		return false
 	}
-	g := r.layout.Group(m.Partition)
-	if _, moving := g.SourceAt(m.Position); moving && m.Canceled() {
+	group := r.layout.Group(move.Partition)
+	if _, moving := group.SourceAt(move.Position); moving && move.Canceled() {
 		return true // The slot cannot move elsewhere until its shards have arrived.
 	}
 	// Without a quorum, the source's outdated records may be the only ones left, and a return would
 	// delete them.
-	hasQuorum := reconfig.SurvivalOf(g.Quorum, Survivors(g, r.lost)).Replaceable
-	return c.may(m.To) && (hasQuorum || m.Canceled())
+	hasQuorum := reconfig.SurvivalOf(group.Quorum, Survivors(group, r.isLost)).Replaceable
+	return choice.isEligible(move.To) && (hasQuorum || move.Canceled())
 }
 
-// reroute adjusts p to the forced removal of drives. The successors come from State.Successors.
-func (s *State) reroute(p *MovePlan, drives []uint16, successors []placement.Move) error {
-	isRemoved := s.without(drives)
-	p.Leaving = s.LeavingAfter(drives)
-	to := make(map[slot]uint16)
+// reroute adjusts plan to the forced removal of drives. The successors come from State.Successors.
+func (s *State) reroute(plan *MovePlan, drives []uint16, successors []placement.Move) error {
+	isRemoved := s.removedBy(drives)
+	plan.Leaving = s.LeavingAfter(drives)
 	rerouted := make(map[uint32]bool)
-	for _, m := range successors {
-		to[slot{m.Partition, m.Position}] = m.To
-		rerouted[m.Partition] = true
+	for _, move := range successors {
+		rerouted[move.Partition] = true
 	}
 
 	// The unstarted moves of a rerouted partition were planned for other members.
-	n := len(p.Moves)
-	p.Moves = slices.DeleteFunc(slices.Clone(p.Moves), func(m placement.PlannedMove) bool { return rerouted[m.Partition] && s.droppable(m) })
-	p.Total -= n - len(p.Moves)
+	plan.Moves = slices.Clone(plan.Moves)
+	plan.dropMoves(func(move placement.PlannedMove) bool { return rerouted[move.Partition] && s.isDroppable(move) })
 
 	var err error
-	if p.Moves, err = s.redirectMoves(p, isRemoved, successors); err != nil {
+	if plan.Moves, err = s.redirectMoves(plan, isRemoved, successors); err != nil {
 		return err
 	}
-	if p.Moves, err = (rerouting{s, isRemoved, s.pendingSlots(p)}).assignSuccessors(p, to); err != nil {
+	r := rerouting{State: s, isRemoved: isRemoved, pending: s.pendingSlots(plan)}
+	if plan.Moves, err = r.assignSuccessors(plan, destinationsBySlot(successors)); err != nil {
 		return err
 	}
-	s.wholeJoins(p)
+	s.dropIncompleteJoins(plan)
 	return nil
 }
 
-// assignSuccessors returns the moves of p, in which those to the force-removed drives are dropped,
-// or lead to the given successors.
-func (r rerouting) assignSuccessors(p *MovePlan, successors map[slot]uint16) ([]placement.PlannedMove, error) {
+// assignSuccessors returns the moves of plan, in which those to the force-removed drives are
+// dropped, or lead to the given successors.
+func (r rerouting) assignSuccessors(plan *MovePlan, successors map[slot]uint16) ([]placement.PlannedMove, error) {
 	taken := make(map[uint32][]uint16) // destinations, by partition
-	for _, m := range p.Moves {
-		taken[m.Partition] = append(taken[m.Partition], m.To)
+	for _, move := range plan.Moves {
+		taken[move.Partition] = append(taken[move.Partition], move.To)
 	}
-	var first, list []placement.PlannedMove
-	for _, m := range p.Moves {
-		published := m.State == placement.MovePublished
-		if !r.needsSuccessor(m) {
+	var successions, list []placement.PlannedMove
+	for _, move := range plan.Moves {
+		published := move.State == placement.MovePublished
+		if !r.needsSuccessor(move) {
 			switch {
-			case !r.isRemoved(m.To) || published && !m.Joins():
-				list = append(list, m)
+			case !r.isRemoved(move.To) || (published && !move.Joins()):
+				list = append(list, move)
 			case published: // No shards were moving to the drive, so it is lost like any other member.
-				p.Done++
+				plan.Done++
 			default:
-				p.Total--
+				plan.Total--
 			}
 			continue
 		}
 
-		next := m.Move
-		next.To = successors[slot{m.Partition, m.Position}]
+		next := move.Move
+		next.To = successors[slotOf(move.Move)]
 		if published {
-			next.From = m.To
+			next.From = move.To
 		}
-		returnsToSource := next.To != 0 && next.To == r.sourceOf(m)
-		if !returnsToSource && (slices.Contains(taken[m.Partition], next.To) || slices.Contains(p.Leaving, next.To) || !r.mayTakeSlot(next)) {
+		returnsToSource := next.To != 0 && next.To == r.sourceOf(move)
+		isUnavailable := slices.Contains(taken[move.Partition], next.To) || slices.Contains(plan.Leaving, next.To)
+		if !returnsToSource && (isUnavailable || !r.mayTakeSlot(next)) {
 			return nil, errs.E("cluster.reroute", errs.Stale, fmt.Sprintf(
 				"cannot change the destination of shard %d of partition %d from drive %d to drive %d",
-				m.Position, m.Partition, m.To, next.To))
+				move.Position, move.Partition, move.To, next.To))
 		}
-		taken[m.Partition] = append(taken[m.Partition], next.To)
+		taken[move.Partition] = append(taken[move.Partition], next.To)
 		if published {
-			first = append(first, placement.PlannedMove{Move: next})
-			p.Total++
+			successions = append(successions, placement.PlannedMove{Move: next})
+			plan.Total++
 		} else {
-			m.Move = next
+			move.Move = next
 		}
-		list = append(list, m)
+		list = append(list, move)
 	}
-	return append(first, list...), nil
+	return append(successions, list...), nil
 }
 
-// mayTakeSlot reports whether m is valid once the drives are retired. Its destination is not the
+// mayTakeSlot reports whether move is valid once the drives are retired. Its destination is not the
 // slot's source drive.
-func (r rerouting) mayTakeSlot(m placement.Move) bool {
-	if r.lost(m.To) || r.isJoining(m.To) {
+func (r rerouting) mayTakeSlot(move placement.Move) bool {
+	if r.isLost(move.To) || r.isJoining(move.To) {
 		return false
 	}
-	if _, moving := r.layout.Group(m.Partition).SourceAt(m.Position); moving && r.lost(m.From) {
-		_, err := r.layout.Swap(m.From, m.To, []uint32{m.Partition})
+	if _, moving := r.layout.Group(move.Partition).SourceAt(move.Position); moving && r.isLost(move.From) {
+		_, err := r.layout.Swap(move.From, move.To, []uint32{move.Partition})
 		return err == nil
 	}
-	return r.layout.MayMove(m) == nil
+	return r.layout.MayMove(move) == nil
 }
 
 // inheritMoves gives a replacement drive the old drive's part in the open plan. Moves off the old
-// drive follow when their slot is swapped; see planSwapped.
+// drive follow when their slot is swapped; see adjustPlanToSwap.
 func (s *State) inheritMoves(old, replacement uint16) {
-	p := *s.moves.plan
-	p.Moves = make([]placement.PlannedMove, 0, len(p.Moves))
-	for _, m := range s.moves.plan.Moves {
+	plan := *s.moves.plan
+	plan.Moves = make([]placement.PlannedMove, 0, len(plan.Moves))
+	for _, move := range s.moves.plan.Moves {
 		switch {
-		case m.To != old || m.State == placement.MovePublished:
-		case !s.layout.IsReturn(m.Move) || s.Retired(m.From):
-			m.To = replacement
-		case m.State == placement.MoveBegun: // The return has lost its purpose, so the original continues.
-			m.To = m.From
+		case move.To != old || move.State == placement.MovePublished: // The move stays as it is.
+		case !s.layout.IsReturn(move.Move) || s.Retired(move.From):
+			move.To = replacement
+		case move.State == placement.MoveBegun: // The return has lost its purpose, so the original continues.
+			move.To = move.From
 		default:
-			p.Total--
+			plan.Total--
 			continue
 		}
-		p.Moves = append(p.Moves, m)
+		plan.Moves = append(plan.Moves, move)
 	}
-	if i := slices.Index(p.Leaving, old); i >= 0 {
+
+	if i := slices.Index(plan.Leaving, old); i >= 0 {
 		// The list stays sorted, because the new drive has the highest number.
-		p.Leaving = append(slices.Delete(slices.Clone(p.Leaving), i, i+1), replacement)
+		plan.Leaving = append(slices.Delete(slices.Clone(plan.Leaving), i, i+1), replacement)
 	}
-	p.Term++ // The mover must reload the plan.
-	s.moves = s.moves.with(&p)
+	plan.Term++ // The mover must reload the plan.
+	s.moves = s.moves.withPlan(&plan)
 }

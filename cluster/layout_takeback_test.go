@@ -75,7 +75,7 @@ func TestPublishedMoveReturnsIfItsDestinationDies(t *testing.T) {
 		if err := m.abandon(move.To); err != nil {
 			t.Fatal(err)
 		}
-		back := afterMove(move, move.From)
+		back := onwardMove(move, move.From)
 		m.must(&command{op: opRevertPlan, id: m.s.moves.plan.ID})
 		m.wantMoves(placement.PlannedMove{Move: back}, placement.PlannedMove{Move: move, State: placement.MovePublished})
 		if l, err := m.s.Projected(); err != nil || !slices.Equal(l.Group(0).Drives, before.Drives) {
@@ -152,7 +152,7 @@ func TestMovesGoBackOnlyAfterFinalization(t *testing.T) {
 	m.wantMoves(placement.PlannedMove{Move: move, State: placement.MovePublished})
 	dead := []uint16{move.To}
 	online := func(num uint16) bool { return num != move.To }
-	back := []placement.Move{afterMove(move, move.From)}
+	back := []placement.Move{onwardMove(move, move.From)}
 	if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: dead, moves: back}}); err == nil {
 		t.Error("the slot returned to its source")
 	}
@@ -185,7 +185,7 @@ func TestRevertTakesBlockedMovesBack(t *testing.T) {
 	}
 	canceled := list[1]
 	canceled.To = 1
-	m.wantMoves(placement.PlannedMove{Move: afterMove(list[0], 1)}, placement.PlannedMove{Move: list[0], State: placement.MovePublished},
+	m.wantMoves(placement.PlannedMove{Move: onwardMove(list[0], 1)}, placement.PlannedMove{Move: list[0], State: placement.MovePublished},
 		placement.PlannedMove{Move: canceled, State: placement.MoveBegun})
 	m.finish()
 	if got, want := m.s.Layout().PartitionsOf(1), before.PartitionsOf(1); !slices.Equal(got, want) {
@@ -202,11 +202,11 @@ func TestReplacementKeepsADrain(t *testing.T) {
 		if role == "source" {
 			old, drained = 1, 7
 		}
-		m.must(&command{op: opBeginReplace, old: old, drive: newDrive(99)})
+		m.must(&command{op: opBeginReplace, oldDrive: old, drive: newDrive(99)})
 		if p := m.s.moves.plan; p.Total != len(list) || !slices.Equal(p.Leaving, []uint16{drained}) {
 			t.Fatalf("after replacing the %s, the plan is %+v, want %d moves that drain drive %d", role, p, len(list), drained)
 		}
-		if _, err := m.do(&command{op: opReleaseDrive, id: m.s.moves.plan.ID, term: m.term(), old: drained}); err == nil {
+		if _, err := m.do(&command{op: opReleaseDrive, id: m.s.moves.plan.ID, term: m.term(), oldDrive: drained}); err == nil {
 			t.Fatalf("drive %d was released too early", drained)
 		}
 		m.replace()
@@ -221,7 +221,7 @@ func TestReplacementKeepsAWidening(t *testing.T) {
 	m := newReturning(t, 4, 1, 0)
 	list := m.joining(4)
 	m.begun(list, nil, profilesOf(2, 2))
-	m.must(&command{op: opBeginReplace, old: list[0].To, drive: newDrive(99)})
+	m.must(&command{op: opBeginReplace, oldDrive: list[0].To, drive: newDrive(99)})
 	m.replace()
 	for partition := range m.s.Layout().Partitions() {
 		var joins []placement.Move
@@ -263,7 +263,7 @@ func TestFullDestinationOfARebuildCanBeReplaced(t *testing.T) {
 		t.Errorf("the drives %v need space, want drive %d", got, list[0].To)
 	}
 
-	m.must(&command{op: opBeginReplace, old: list[0].To, drive: newDrive(99)})
+	m.must(&command{op: opBeginReplace, oldDrive: list[0].To, drive: newDrive(99)})
 	m.replace()
 	m.finish()
 	if l := m.s.Layout(); len(l.Drives()) != 4 || len(l.Moving()) > 0 || l.Group(list[0].Partition).Drives[list[0].Position] != 6 {

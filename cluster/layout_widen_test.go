@@ -172,7 +172,7 @@ func TestWideningSurvivesLossOfDestinations(t *testing.T) {
 		lost := uint16(2 + rnd.IntN(3))
 		if rnd.IntN(2) == 0 {
 			m.ids++
-			m.must(&command{op: opBeginReplace, old: lost, drive: newDrive(m.ids)})
+			m.must(&command{op: opBeginReplace, oldDrive: lost, drive: newDrive(m.ids)})
 			r := m.s.Replacements()[0]
 			m.must(&command{op: opTakeOver, id: r.ID})
 			if parts := m.s.Layout().PartitionsOf(lost); len(parts) > 0 {
@@ -244,7 +244,7 @@ func TestAPlanThatLosesAllItsJoinsTakesItsProfileBack(t *testing.T) {
 	for name, lose := range map[string]func(m *moving) error{
 		"given up": func(m *moving) error { return m.abandon(2) },
 		"replaced": func(m *moving) error {
-			_, err := m.do(&command{op: opBeginReplace, old: 2, drive: newDrive(99)})
+			_, err := m.do(&command{op: opBeginReplace, oldDrive: 2, drive: newDrive(99)})
 			return err
 		},
 	} {

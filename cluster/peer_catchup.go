@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// headStart is how long Raft may take to deliver a change before a Follower fetches it from a
-	// node. It does not apply while a request is waiting.
-	headStart = 250 * time.Millisecond
-	// reportLife is how long a node's report of a newer revision counts for Lag.
-	reportLife = 10 * time.Second
+	// raftHeadStart is how long Raft may take to deliver a change before a Follower fetches it from
+	// a node. It does not apply while a request is waiting.
+	raftHeadStart = 250 * time.Millisecond
+	// lagReportLifetime is how long a node's report of a newer revision counts for Lag.
+	lagReportLifetime = 10 * time.Second
 )
 
 var errBehind = errs.E("cluster.CatchUp", errs.Unavailable,
@@ -32,7 +32,7 @@ func (s *State) isStorageNode(id disk.ID) bool {
 // report a newer revision, and fetches their changes. These changes are committed, because a node
 // applies no others. They bypass the local Raft servers, which apply the same changes later.
 type Follower struct {
-	k                *Control
+	control          *Control
 	reports          atomic.Uint64 // see freshness.Mark; raised with mu held
 	waiting          atomic.Int32  // running calls of CatchUp
 	wake             chan struct{} // signals a new report
@@ -43,36 +43,44 @@ type Follower struct {
 	ahead  map[disk.ID]newerRevision
 	failed chan struct{} // closed and replaced when a fetch fails
 	// goal is the first revision that was reported since the process last caught up.
-	goal            freshness.Revision
-	since, reported time.Time // when goal was reported, and the time of the latest report
+	goal           freshness.Revision
+	goalReportedAt time.Time // when goal was reported
+	lastReportAt   time.Time // when the latest report arrived
 }
 
 // newerRevision is a node's report of a revision that is ahead of the local state.
 type newerRevision struct {
 	revision freshness.Revision
-	number   uint64 // value of Follower.reports
+	number   uint64 // value of Follower.reports after this report
 	failed   bool   // A fetch from the node has failed since the report.
 }
 
-func newFollower(k *Control) *Follower {
-	return &Follower{k: k, wake: make(chan struct{}, 1), catchUpRequested: make(chan struct{}, 1),
-		ahead: map[disk.ID]newerRevision{}, failed: make(chan struct{})}
+func newFollower(control *Control) *Follower {
+	return &Follower{
+		control:          control,
+		wake:             make(chan struct{}, 1),
+		catchUpRequested: make(chan struct{}, 1),
+		ahead:            map[disk.ID]newerRevision{},
+		failed:           make(chan struct{}),
+	}
 }
 
 // Observe records the revision in a node's reply. Call it before the reply is used. It ignores
-// gateways, which are not trusted. It takes no lock unless the revision is newer than the local one.
+// gateways, which are not trusted. It takes no lock unless the revision is newer than the local
+// one.
 func (f *Follower) Observe(node disk.ID, r freshness.Revision) {
-	s := f.k.State()
+	s := f.control.State()
 	if !s.Revision().Before(r) || !s.isStorageNode(node) {
 		return
 	}
 	now := time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !s.Revision().Before(f.goal) || now.Sub(f.reported) > reportLife {
-		f.goal, f.since = r, now
+	if !s.Revision().Before(f.goal) || now.Sub(f.lastReportAt) > lagReportLifetime {
+		f.goal = r
+		f.goalReportedAt = now
 	}
-	f.reported = now
+	f.lastReportAt = now
 	if known := f.ahead[node].revision; r.Before(known) { // Replies can overtake each other.
 		r = known
 	}
@@ -83,11 +91,12 @@ func (f *Follower) Observe(node disk.ID, r freshness.Revision) {
 // observeIndex is like Observe for a log index. It ignores other generations, whose indexes are not
 // comparable.
 func (f *Follower) observeIndex(node disk.ID, gen generationID, index uint64) {
-	if s := f.k.State(); gen == s.gen.generationID && index > s.Applied {
+	if s := f.control.State(); gen == s.gen.generationID && index > s.Applied {
 		f.Observe(node, gen.revision(index))
 	}
 }
 
+// signal wakes the receiver of a buffered channel. It never blocks.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -97,7 +106,7 @@ func signal(c chan<- struct{}) {
 
 // Mark returns the current mark. It takes no lock.
 func (f *Follower) Mark() freshness.Mark {
-	return freshness.Mark{Revision: f.k.State().Revision(), Reports: f.reports.Load()}
+	return freshness.Mark{Revision: f.control.State().Revision(), Reports: f.reports.Load()}
 }
 
 // CatchUp waits until the local state has every revision that nodes have reported between the mark
@@ -109,17 +118,18 @@ func (f *Follower) CatchUp(ctx context.Context, since freshness.Mark) error {
 	}
 	var want freshness.Revision
 	f.mu.Lock()
-	for _, n := range f.ahead {
-		if n.number > since.Reports && want.Before(n.revision) {
-			want = n.revision
+	for _, newer := range f.ahead {
+		if newer.number > since.Reports && want.Before(newer.revision) {
+			want = newer.revision
 		}
 	}
 	f.mu.Unlock()
+
 	f.waiting.Add(1)
 	defer f.waiting.Add(-1)
 	signal(f.catchUpRequested)
 	for {
-		changed := f.k.Changed()
+		changed := f.control.Changed()
 		failed, available := f.availability(want)
 		switch {
 		case f.reached(want):
@@ -132,21 +142,24 @@ func (f *Follower) CatchUp(ctx context.Context, since freshness.Mark) error {
 		case <-failed:
 		case <-ctx.Done():
 			return errBehind
-		case <-f.k.closing:
+		case <-f.control.closing:
 			return errBehind
 		}
 	}
 }
 
-func (f *Follower) reached(r freshness.Revision) bool { return !f.k.State().Revision().Before(r) }
+// reached reports whether the local state includes a revision.
+func (f *Follower) reached(r freshness.Revision) bool { return !f.control.State().Revision().Before(r) }
 
 // availability reports whether a node may still deliver a revision, and returns a channel that is
 // closed when the next fetch fails.
 func (f *Follower) availability(r freshness.Revision) (failed <-chan struct{}, available bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, n := range f.ahead {
-		available = available || !n.failed && !n.revision.Before(r)
+	for _, newer := range f.ahead {
+		if !newer.failed && !newer.revision.Before(r) {
+			available = true
+		}
 	}
 	return f.failed, available
 }
@@ -156,18 +169,18 @@ func (f *Follower) availability(r freshness.Revision) (failed <-chan struct{}, a
 func (f *Follower) Lag() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.reached(f.goal) || time.Since(f.reported) > reportLife {
+	if f.reached(f.goal) || time.Since(f.lastReportAt) > lagReportLifetime {
 		return 0
 	}
-	return time.Since(f.since)
+	return time.Since(f.goalReportedAt)
 }
 
 // run fetches the reported revisions until Close.
 func (f *Follower) run() {
-	ctx, cancel := f.k.untilClosed()
+	ctx, cancel := f.control.untilClosed()
 	defer cancel()
 	for ctx.Err() == nil {
-		node, n, ok := f.nextSource()
+		node, newer, ok := f.nextSource()
 		if !ok {
 			select {
 			case <-f.wake:
@@ -175,23 +188,24 @@ func (f *Follower) run() {
 			}
 			continue
 		}
-		f.awaitRaft(ctx, n.revision)
-		if f.fetch(ctx, node, n.revision); !f.reached(n.revision) {
-			f.recordFailure(node, n)
+		f.awaitRaft(ctx, newer.revision)
+		f.fetch(ctx, node, newer.revision)
+		if !f.reached(newer.revision) {
+			f.recordFailure(node, newer)
 			select { // Further reports must not cause a busy loop.
-			case <-time.After(heartbeat / 10):
+			case <-time.After(baseInterval / 10):
 			case <-ctx.Done():
 			}
 		}
 	}
 }
 
-// untilClosed returns a context that ends when k is closed.
-func (k *Control) untilClosed() (context.Context, context.CancelFunc) {
+// untilClosed returns a context that ends when c is closed.
+func (c *Control) untilClosed() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() { // This goroutine exits when ctx is canceled, which happens before Close returns.
 		select {
-		case <-k.closing:
+		case <-c.closing:
 			cancel()
 		case <-ctx.Done():
 		}
@@ -204,23 +218,25 @@ func (k *Control) untilClosed() (context.Context, context.CancelFunc) {
 func (f *Follower) nextSource() (node disk.ID, latest newerRevision, ok bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for id, n := range f.ahead {
-		if f.reached(n.revision) {
+	for id, newer := range f.ahead {
+		if f.reached(newer.revision) {
 			delete(f.ahead, id)
-		} else if !n.failed && n.number > latest.number {
-			node, latest, ok = id, n, true
+		} else if !newer.failed && newer.number > latest.number {
+			node = id
+			latest = newer
+			ok = true
 		}
 	}
 	return node, latest, ok
 }
 
-// recordFailure records that a node has not delivered the revision of report n.
-func (f *Follower) recordFailure(node disk.ID, n newerRevision) {
+// recordFailure records that a node has not delivered the revision that it reported.
+func (f *Follower) recordFailure(node disk.ID, newer newerRevision) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.ahead[node] == n {
-		n.failed = true
-		f.ahead[node] = n
+	if f.ahead[node] == newer {
+		newer.failed = true
+		f.ahead[node] = newer
 	}
 	close(f.failed)
 	f.failed = make(chan struct{})
@@ -228,10 +244,10 @@ func (f *Follower) recordFailure(node disk.ID, n newerRevision) {
 
 // awaitRaft gives the usual replication its head start.
 func (f *Follower) awaitRaft(ctx context.Context, r freshness.Revision) {
-	ctx, cancel := context.WithTimeout(ctx, headStart)
+	ctx, cancel := context.WithTimeout(ctx, raftHeadStart)
 	defer cancel()
 	for ctx.Err() == nil && f.waiting.Load() == 0 {
-		changed := f.k.Changed()
+		changed := f.control.Changed()
 		if f.reached(r) {
 			return
 		}
@@ -246,52 +262,55 @@ func (f *Follower) awaitRaft(ctx context.Context, r freshness.Revision) {
 // fetch tries to reach a revision with the changes that a node retains, or else with its whole
 // state.
 func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revision) {
-	k := f.k
-	for !f.reached(want) && k.Behind() == nil {
-		r, err := k.fetchChanges(ctx, node, callTimeout)
+	control := f.control
+	for !f.reached(want) && control.Behind() == nil {
+		response, err := control.fetchChanges(ctx, node, callTimeout)
 		if err != nil && !errs.Is(err, errs.Unsupported) { // Older versions only send the whole state.
-			k.log.Debug("failed to fetch control plane changes from a node", "node", node, "err", err)
+			control.log.Debug("failed to fetch control plane changes from a node", "node", node, "err", err)
 			return
 		}
-		if err == nil && len(r.changes) > 0 {
+		if err == nil && len(response.changes) > 0 {
 			continue
 		}
-		if gen := (generationID{want.Generation, want.Started, want.Tag}); gen == k.State().gen.generationID && k.HasLeader() {
+		gen := generationID{number: want.Generation, startedAt: want.Started, tag: want.Tag}
+		if gen == control.State().gen.generationID && control.HasLeader() {
 			// The whole state can be large, and the leader is probably about to send the changes.
 			delayCtx, cancel := context.WithTimeout(ctx, catchUpDelay)
-			err = k.waitFor(delayCtx, gen, want.Index)
+			err = control.waitForIndex(delayCtx, gen, want.Index)
 			cancel()
 			if err == nil {
 				return
 			}
 		}
-		k.pullState(ctx, node)
+		control.pullState(ctx, node)
 		return
 	}
 }
 
 // fetchChanges asks a node for the changes after the local state, and publishes them. It stops at
 // a change that this build cannot apply.
-func (k *Control) fetchChanges(ctx context.Context, node disk.ID, timeout time.Duration) (*reply, error) {
-	s, method := k.State(), uint16(methodChanges)
-	if k.follows() {
+func (c *Control) fetchChanges(ctx context.Context, node disk.ID, timeout time.Duration) (*reply, error) {
+	s := c.State()
+	method := uint16(methodChanges)
+	if c.pollsForChanges() {
 		method = methodFollow
 	}
-	r, err := k.call(ctx, node, method, followRequest(s), timeout)
+
+	response, err := c.call(ctx, node, method, followRequest(s), timeout)
 	if err != nil {
 		return nil, err
 	}
-	for _, change := range r.changes {
-		next, raw, err := applyFollowed(s, change, k.c.unknown)
-		if err != nil && k.c.Gateway {
-			k.recordUnsupportedChange(err)
+	for _, change := range response.changes {
+		next, raw, err := applyFollowed(s, change, c.config.unsupportedOp)
+		if err != nil && c.config.Gateway {
+			c.recordUnsupportedChange(err)
 			break
 		}
 		if err != nil {
 			return nil, errs.As("cluster.follow", errs.Unavailable, err)
 		}
-		k.publish(s.Applied, raw, next)
+		c.publish(s.Applied, raw, next)
 		s = next
 	}
-	return r, nil
+	return response, nil
 }

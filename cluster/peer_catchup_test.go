@@ -58,7 +58,7 @@ func TestNodeThatIsCutOffFromTheLeaderCatchesUpFromAnotherNode(t *testing.T) {
 		putSecret(t, leader, "request")
 		synctest.Wait()
 		start := time.Now()
-		if err := catchUpWith(t, cut, other); err != nil || time.Since(start) >= headStart {
+		if err := catchUpWith(t, cut, other); err != nil || time.Since(start) >= raftHeadStart {
 			t.Errorf("a waiting request took %v: %v", time.Since(start), err)
 		}
 		wantSecret(t, cut, "request")
@@ -103,7 +103,7 @@ func TestCatchUpFetchesTheWholeStateIfTheChangesAreGone(t *testing.T) {
 		putSecret(t, leader, "k")
 		synctest.Wait()
 		other.mu.Lock()
-		other.recent = recentChanges{}
+		other.recentChanges = recentChanges{}
 		other.mu.Unlock()
 		if err := catchUpWith(t, cut, other); err != nil {
 			t.Error(err)

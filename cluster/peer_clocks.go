@@ -80,8 +80,8 @@ func (t *clockTracker) record(node disk.ID, unixMilli int64, sent time.Time) {
 func (t *clockTracker) tally(nodes []Node, self disk.ID) *wallclock.Peers {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for node, c := range t.readings {
-		if time.Since(c.at) > clockReadingLifetime {
+	for node, reading := range t.readings {
+		if time.Since(reading.at) > clockReadingLifetime {
 			delete(t.readings, node)
 		}
 	}
@@ -94,8 +94,8 @@ func (t *clockTracker) tally(nodes []Node, self disk.ID) *wallclock.Peers {
 		peers.Nodes++
 		if n.ID == self {
 			peers.IsNode = true
-		} else if c, ok := t.readings[n.ID]; ok {
-			peers.Readings = append(peers.Readings, c.reading)
+		} else if reading, ok := t.readings[n.ID]; ok {
+			peers.Readings = append(peers.Readings, reading.reading)
 		}
 	}
 	slices.Sort(peers.Readings)
@@ -116,58 +116,58 @@ func (t *clockTracker) check(earliest time.Time) wallclock.Status {
 // aheadOfMedian implements Control.ClockAhead.
 func (t *clockTracker) aheadOfMedian() time.Duration {
 	own := t.ownReading()
-	leads := []time.Duration{0}
+	leads := []time.Duration{0} // how far the local clock is ahead of each clock, including itself
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, c := range t.readings {
-		if time.Since(c.at) <= clockReadingLifetime {
-			leads = append(leads, own-c.reading)
+	for _, peer := range t.readings {
+		if time.Since(peer.at) <= clockReadingLifetime {
+			leads = append(leads, own-peer.reading)
 		}
 	}
 	slices.Sort(leads)
 	return leads[len(leads)/2]
 }
 
-// countClocks tallies the clocks of the current storage nodes.
-func (k *Control) countClocks() *wallclock.Peers { return k.clocks.tally(k.State().nodes, k.self()) }
+// tallyClocks tallies the clocks of the current storage nodes.
+func (c *Control) tallyClocks() *wallclock.Peers { return c.clocks.tally(c.State().nodes, c.self()) }
 
 // CheckClock evaluates the local wall clock. It does not block, and is cheap enough for every
 // request.
-func (k *Control) CheckClock() wallclock.Status { return k.clocks.check(k.c.EarliestTime) }
+func (c *Control) CheckClock() wallclock.Status { return c.clocks.check(c.config.EarliestTime) }
 
 // ClocksAgree reports whether the latest readings give AgreedTime a result. It does not block.
-func (k *Control) ClocksAgree() bool {
-	_, ok := k.countClocks().Agreed(k.clocks.ownReading())
+func (c *Control) ClocksAgree() bool {
+	_, ok := c.tallyClocks().Agreed(c.clocks.ownReading())
 	return ok
 }
 
 // ReadClocks reads the clocks of the storage nodes, until a majority confirms the local one or all
 // have been tried. Call it before the process serves requests, because CheckClock accepts a clock
 // that it cannot compare.
-func (k *Control) ReadClocks(ctx context.Context) {
-	confirmed := func() bool { return k.countClocks().Confirms(k.clocks.ownReading()) }
-	if !k.networked() || confirmed() {
+func (c *Control) ReadClocks(ctx context.Context) {
+	confirmed := func() bool { return c.tallyClocks().Confirms(c.clocks.ownReading()) }
+	if !c.hasNetwork() || confirmed() {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := k.State()
+	s := c.State()
 	hello := appendGenerationID(nil, s.gen.generationID)
 	slots := make(chan struct{}, maxPeersQueried)
 	var queries sync.WaitGroup
 	for _, n := range s.nodes {
-		if n.ID == k.self() || n.Roles&RoleStorage == 0 || ctx.Err() != nil {
+		if n.ID == c.self() || n.Roles&RoleStorage == 0 || ctx.Err() != nil {
 			continue
 		}
 		slots <- struct{}{}
 		queries.Go(func() {
 			defer func() { <-slots }()
 			sent := time.Now()
-			r, err := k.call(ctx, n.ID, methodHello, hello, callTimeout/2)
+			response, err := c.call(ctx, n.ID, methodHello, hello, callTimeout/2)
 			if err != nil {
 				return
 			}
-			k.clocks.record(n.ID, r.clock, sent)
+			c.clocks.record(n.ID, response.clock, sent)
 			if confirmed() {
 				cancel()
 			}
@@ -179,17 +179,17 @@ func (k *Control) ReadClocks(ctx context.Context) {
 // AgreedTime returns the latest time that the clocks of a majority of the nodes have reached. In a
 // standalone server, that is the local time. The error is of kind Unavailable if no majority
 // agrees, or if the time is before Config.EarliestTime.
-func (k *Control) AgreedTime(ctx context.Context) (time.Time, error) {
+func (c *Control) AgreedTime(ctx context.Context) (time.Time, error) {
 	const op = "cluster.AgreedTime"
-	k.ReadClocks(ctx) // The readings may be from before a correction.
-	now := k.clocks.now()
-	own := k.clocks.readingOf(now)
-	reading, ok := k.countClocks().Agreed(own)
+	c.ReadClocks(ctx) // The readings may be from before a correction.
+	now := c.clocks.now()
+	own := c.clocks.readingOf(now)
+	reading, ok := c.tallyClocks().Agreed(own)
 	if !ok {
 		return time.Time{}, errs.E(op, errs.Unavailable, "the clocks of the nodes differ by over an hour")
 	}
 	agreed := now.Add(reading - own)
-	if agreed.Before(k.c.EarliestTime) {
+	if agreed.Before(c.config.EarliestTime) {
 		return time.Time{}, errs.E(op, errs.Unavailable, wallclock.Status{TooEarly: true}.Problem())
 	}
 	return agreed, nil
@@ -198,4 +198,4 @@ func (k *Control) AgreedTime(ctx context.Context) (time.Time, error) {
 // ClockAhead returns how far the local clock is ahead of the median of all clocks seen in the last
 // hour, including the local one. With an even number of clocks, the median is the slower of the two
 // in the middle. The result is 0 for a standalone process.
-func (k *Control) ClockAhead() time.Duration { return k.clocks.aheadOfMedian() }
+func (c *Control) ClockAhead() time.Duration { return c.clocks.aheadOfMedian() }

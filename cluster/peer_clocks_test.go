@@ -87,7 +87,7 @@ func TestDelayedReplyIsNoClockReading(t *testing.T) {
 }
 
 func TestClockBeforeTheEarliestTimeIsRejected(t *testing.T) {
-	k := &Control{clocks: newClockTracker(nil), c: Config{EarliestTime: time.Now().AddDate(1, 0, 0)}}
+	k := &Control{clocks: newClockTracker(nil), config: Config{EarliestTime: time.Now().AddDate(1, 0, 0)}}
 	k.state.Store(emptyState())
 	if _, err := k.AgreedTime(t.Context()); !k.CheckClock().IsBehind() || !errs.Is(err, errs.Unavailable) {
 		t.Errorf("got the verdict %+v and the error %v, want a slow clock and no agreed time", k.CheckClock(), err)

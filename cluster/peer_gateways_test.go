@@ -193,7 +193,7 @@ func TestGatewayChangePermissions(t *testing.T) {
 		}
 	}
 	for op := range opCode(255) {
-		if op.known() && gatewayChanges[op] && op > opSetConfig && op != opPutNode {
+		if op.isKnown() && gatewayChanges[op] && op > opSetConfig && op != opPutNode {
 			t.Errorf("a gateway may request change %d, which is not in the expected list", op)
 		}
 	}

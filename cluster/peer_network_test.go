@@ -163,7 +163,7 @@ func (p *process) run(t *testing.T) {
 		list = append(list, DriveStore{num, kv})
 	}
 	slices.SortFunc(list, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
-	k, err := Open(t.Context(), Config{Drives: list, Network: detour{end{p.f, p.node.ID}, &p.detour}, Peers: p.f.running, gatewayExpiry: 2 * voterOfflineTimeout, unknown: p.unknown, statePage: 10_000,
+	k, err := Open(t.Context(), Config{Drives: list, Network: detour{end{p.f, p.node.ID}, &p.detour}, Peers: p.f.running, gatewayExpiry: 2 * voterOfflineTimeout, unsupportedOp: p.unknown, statePageBytes: 10_000,
 		CheckDrives: p.checkDrives,
 		Now:         func() time.Time { return time.Now().Add(time.Duration(p.ahead.Load())) },
 		Claims:      p.claims, Gateway: p.gateway, Behind: p.behind, PublicTrust: func([]byte) []byte { return []byte("public") }})
@@ -285,7 +285,7 @@ func configuration(list []*process) []raft.Server {
 		if p.Control == nil {
 			continue
 		}
-		if v := p.leader(); v != nil {
+		if v := p.localLeader(); v != nil {
 			if f := v.raft.GetConfiguration(); f.Error() == nil && v.raft.VerifyLeader().Error() == nil {
 				return f.Configuration().Servers
 			}
@@ -329,7 +329,7 @@ func wantBuckets(t *testing.T, p *process, n int) {
 func leading(list []*process) *process {
 	for _, p := range list {
 		if p.Control != nil {
-			if v := p.leader(); v != nil && v.raft.VerifyLeader().Error() == nil {
+			if v := p.localLeader(); v != nil && v.raft.VerifyLeader().Error() == nil {
 				return p
 			}
 		}
@@ -933,7 +933,7 @@ func TestAnOldStoreBecomesTheFirstNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		settled(t)
-		if ids := members(t, p.Control); !slices.Equal(ids, []string{voterID(1), voterID(2), voterID(3)}) {
+		if ids := members(t, p.Control); !slices.Equal(ids, []string{firstVoterID(1), firstVoterID(2), firstVoterID(3)}) {
 			t.Errorf("the voters are %v", ids)
 		}
 		list := []*process{p, join(t, f, 2, "y", 2), join(t, f, 3, "x", 2)}
@@ -1041,15 +1041,15 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 		&command{op: opPutNode, node: testNode(3, "c")}, &command{op: opAddDrives, node: Node{ID: disk.ID{3}}, drives: []placement.Drive{newDrive(12)}})
 	next := *s
 	next.retire(retired)
-	m := &membership{s: &next, reports: map[disk.ID]recentReport{}, isUnresponsive: func(disk.ID) bool { return false },
-		bad: func(num uint16) bool { return next.Retired(num) || num == away }}
+	m := &membership{state: &next, reports: map[disk.ID]recentReport{}, isUnresponsive: func(disk.ID) bool { return false },
+		isExcluded: func(num uint16) bool { return next.Retired(num) || num == away }}
 	for _, n := range next.Nodes() {
-		h := recentReport{drives: map[uint16]onDrive{}, current: true}
+		h := recentReport{drives: map[uint16]driveServer{}, caughtUp: true}
 		for _, d := range next.DrivesOf(n.ID) {
-			id := raft.ServerID(voterID(d.Num))
+			id := raft.ServerID(firstVoterID(d.Num))
 			m.servers = append(m.servers, raft.Server{ID: id, Suffrage: raft.Voter})
 			if d.Num != away {
-				h.drives[d.Num] = onDrive{id, true}
+				h.drives[d.Num] = driveServer{id, true}
 			}
 		}
 		m.reports[n.ID] = h
@@ -1065,7 +1065,7 @@ func threeVoters(t *testing.T, retired, away uint16) *membership {
 // no majority once the retired drive is closed.
 func TestVoterOfARetiredDriveIsRemovedFirst(t *testing.T) {
 	for retired := uint16(1); retired <= 3; retired++ {
-		if st, _ := threeVoters(t, retired, 0).next(); st.kind != remove || driveOf(st.id) != retired {
+		if st, _ := threeVoters(t, retired, 0).nextStep(); st.kind != removeServer || driveOf(st.id) != retired {
 			t.Errorf("drive %d is retired, and the next step is %v %s; want its voter to be removed", retired, st.kind, st.id)
 		}
 	}
@@ -1080,7 +1080,7 @@ func TestOfflineVoterIsRemovedBeforeARunningOne(t *testing.T) {
 			if away == retired {
 				continue
 			}
-			if st, _ := threeVoters(t, retired, away).next(); st.kind != remove || driveOf(st.id) != away {
+			if st, _ := threeVoters(t, retired, away).nextStep(); st.kind != removeServer || driveOf(st.id) != away {
 				t.Errorf("drive %d is retired, and drive %d offline: the next step is %v %s; want the offline drive to lose its vote", retired, away, st.kind, st.id)
 			}
 		}
@@ -1106,20 +1106,20 @@ func TestMembershipConverges(t *testing.T) {
 			s, _ = applyAll(s, &command{op: opPutNode, node: testNode(byte(n), fmt.Sprint("z", rnd.IntN(zones)))},
 				&command{op: opAddDrives, node: Node{ID: disk.ID{byte(n)}}, drives: fresh})
 		}
-		m := &membership{s: s, reports: map[disk.ID]recentReport{}, isUnresponsive: func(disk.ID) bool { return false }}
+		m := &membership{state: s, reports: map[disk.ID]recentReport{}, isUnresponsive: func(disk.ID) bool { return false }}
 		away := map[uint16]bool{}
-		m.bad = func(num uint16) bool { return away[num] }
+		m.isExcluded = func(num uint16) bool { return away[num] }
 		for _, n := range s.Nodes() {
-			h := recentReport{drives: map[uint16]onDrive{}, current: true}
+			h := recentReport{drives: map[uint16]driveServer{}, caughtUp: true}
 			dead := n.ID != (disk.ID{1}) && rnd.IntN(5) == 0
 			for _, d := range s.DrivesOf(n.ID) {
-				server := raft.ServerID(voterID(d.Num))
+				server := raft.ServerID(firstVoterID(d.Num))
 				if rnd.IntN(2) == 0 { // Add some servers to the initial configuration.
 					m.servers = append(m.servers, raft.Server{ID: server, Address: raft.ServerAddress(server), Suffrage: raft.ServerSuffrage(rnd.IntN(2))})
 				} else if rnd.IntN(2) == 0 {
 					server = ""
 				}
-				h.drives[d.Num] = onDrive{server, server != ""}
+				h.drives[d.Num] = driveServer{server, server != ""}
 				away[d.Num] = dead
 			}
 			if !dead {
@@ -1128,15 +1128,15 @@ func TestMembershipConverges(t *testing.T) {
 		}
 		if len(m.servers) == 0 {
 			m.servers = []raft.Server{{ID: "drive-1-1"}}
-			m.reports[disk.ID{1}].drives[1] = onDrive{"drive-1-1", true}
+			m.reports[disk.ID{1}].drives[1] = driveServer{"drive-1-1", true}
 		}
 		rest := false
 		for range 100 {
-			st, start := m.next()
+			st, start := m.nextStep()
 			for _, num := range start {
 				node, _ := s.NodeOfDrive(num)
-				if on := m.reports[node].drives[num]; on.server == "" {
-					m.reports[node].drives[num] = onDrive{raft.ServerID(voterID(num) + "-new"), true}
+				if on := m.reports[node].drives[num]; on.id == "" {
+					m.reports[node].drives[num] = driveServer{raft.ServerID(firstVoterID(num) + "-new"), true}
 				}
 			}
 			i := slices.IndexFunc(m.servers, func(x raft.Server) bool { return x.ID == st.id })
@@ -1147,9 +1147,9 @@ func TestMembershipConverges(t *testing.T) {
 				m.servers = append(m.servers, raft.Server{ID: st.id, Suffrage: raft.Nonvoter})
 			case addVoter:
 				m.servers[i].Suffrage = raft.Voter
-			case demote:
+			case demoteVoter:
 				m.servers[i].Suffrage = raft.Nonvoter
-			case remove:
+			case removeServer:
 				m.servers = slices.Delete(m.servers, i, i+1)
 			}
 			if rest {
@@ -1179,7 +1179,7 @@ func TestMembershipConverges(t *testing.T) {
 				t.Errorf("node %d has no server: %v", n[0], m.servers)
 			}
 		}
-		want := s.clusterVoters()
+		want := s.desiredClusterVoters()
 		if voters >= want && len(voterZones) != min(voters, len(zonesAlive)) {
 			t.Errorf("%d voters are in %d of %d zones: %v", voters, len(voterZones), len(zonesAlive), m.servers)
 		}

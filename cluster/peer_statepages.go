@@ -15,113 +15,123 @@ import (
 // state is sent in one message.
 
 const (
-	statePage         = 8 << 20 // bytes of documents per response
-	maxRetainedStates = 4       // states retained for transfers in progress
+	defaultStatePageBytes = 8 << 20 // bytes of documents per response
+	maxRetainedStates     = 4       // states retained for transfers in progress
 )
 
 // statePageRequest requests one page of a state. The gen and index fields identify the state. The
-// field called after holds the name of the last document received, and the page starts with the
-// next one.
+// page starts after the document that lastDocument names.
 type statePageRequest struct {
-	pages bool // The requester supports paging.
-	gen   generationID
-	index uint64
-	after []byte // nil for the first page
+	paged        bool // The requester supports paging.
+	gen          generationID
+	index        uint64
+	lastDocument []byte // nil for the first page
 }
 
 func (q *statePageRequest) encode() []byte {
-	b := fields.AppendBool(nil, 1, q.pages)
+	b := fields.AppendBool(nil, 1, q.paged)
 	b = fields.AppendBytes(b, 2, appendGenerationID(nil, q.gen))
-	return fields.AppendBytes(fields.AppendUint(b, 3, q.index), 4, q.after)
+	b = fields.AppendUint(b, 3, q.index)
+	return fields.AppendBytes(b, 4, q.lastDocument)
 }
 
-func decodeStatePageRequest(b []byte) (q statePageRequest, err error) {
-	return q, eachField(b, func(f field) (known bool, err error) {
+func decodeStatePageRequest(b []byte) (request statePageRequest, err error) {
+	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			q.pages = f.u != 0
+			request.paged = f.integer != 0
 		case 2:
-			q.gen, err = decodeGenerationID(f.bytes)
+			request.gen, err = decodeGenerationID(f.bytes)
 		case 3:
-			q.index = f.u
+			request.index = f.integer
 		case 4:
-			q.after = bytes.Clone(f.bytes)
+			request.lastDocument = bytes.Clone(f.bytes)
 		default:
 			return false, nil
 		}
 		return true, err
 	})
+	return request, err
 }
 
 // fetchState fetches the encoded state of another node. It returns nil on failure.
-func (k *Control) fetchState(ctx context.Context, node disk.ID) (raw []byte) {
-	q := statePageRequest{pages: true}
+func (c *Control) fetchState(ctx context.Context, node disk.ID) (raw []byte) {
+	request := statePageRequest{paged: true}
 	method := uint16(methodState)
-	if k.c.Gateway {
+	if c.config.Gateway {
 		method = methodPublic
 	}
+
 	for {
-		r, err := k.call(ctx, node, method, q.encode(), callTimeout)
+		response, err := c.call(ctx, node, method, request.encode(), callTimeout)
 		if method == methodPublic && errs.Is(err, errs.Unsupported) { // a build before version 1
 			method = methodState
 			continue
 		}
-		if err != nil || len(r.state) == 0 {
+		if err != nil || len(response.state) == 0 {
 			return nil
 		}
-		raw = append(raw, r.state...)
-		if len(r.more) == 0 {
+		raw = append(raw, response.state...)
+		if len(response.nextPageAfter) == 0 {
 			return raw
 		}
-		if bytes.Compare(r.more, q.after) <= 0 {
+		if bytes.Compare(response.nextPageAfter, request.lastDocument) <= 0 {
 			return nil // The peer is not making progress.
 		}
-		q.gen, q.index, q.after = r.gen, r.index, r.more
+		request.gen = response.gen
+		request.index = response.index
+		request.lastDocument = response.nextPageAfter
 	}
 }
 
 // handleState replies with the state, or one page of it. The reply is empty if the requested state
 // is no longer retained. It is also empty on a gateway, because a node that adopted a gateway's
 // redacted state would lose the secrets.
-func (k *Control) handleState(s *State, payload []byte, r *reply) error {
-	if k.follows() {
+func (c *Control) handleState(s *State, payload []byte, response *reply) error {
+	if c.pollsForChanges() {
 		return nil
 	}
-	return k.handleStateFor(s, payload, r, false)
+	return c.replyWithState(s, payload, response, false)
 }
 
-// handleStateFor implements handleState. If public is set, it removes the secrets.
-func (k *Control) handleStateFor(s *State, payload []byte, r *reply, public bool) error {
-	q, err := decodeStatePageRequest(payload)
+// replyWithState implements handleState. If redact is set, it removes the secrets.
+func (c *Control) replyWithState(s *State, payload []byte, response *reply, redact bool) error {
+	request, err := decodeStatePageRequest(payload)
 	if err != nil || !s.Initialized() {
 		return err
 	}
-	if !q.pages {
-		if public { // Only nodes request an unpaged state.
-			return errs.E("cluster.Handle", errs.Invalid, "a gateway must use paginated requests to fetch the control plane state")
+	if !request.paged {
+		if redact { // Only nodes request an unpaged state.
+			return errs.E("cluster.Handle", errs.Invalid,
+				"a gateway must use paginated requests to fetch the control plane state")
 		}
-		r.state = s.encode()
+		response.state = s.encode()
 		return nil
 	}
-	if q.after != nil {
-		if s = k.retainedState(q.gen, q.index); s == nil {
+
+	if request.lastDocument != nil {
+		s = c.retainedState(request.gen, request.index)
+		if s == nil {
 			return nil
 		}
 	} else {
 		base := s
-		if public {
-			base = s.public(k.redactTrust)
+		if redact {
+			base = s.withoutSecrets(c.redactTrust)
 		}
-		r.state = base.encodeBase()
+		response.state = base.encodeBase()
 	}
-	r.gen, r.index = s.gen.generationID, s.Applied
-	page, more := s.documents.page(q.after, k.c.statePage, public)
-	r.state, r.more = append(r.state, page...), more
-	if more != nil && q.after == nil {
-		k.mu.Lock()
-		k.retainedStates = append(k.retainedStates, s)
-		k.retainedStates = k.retainedStates[max(0, len(k.retainedStates)-maxRetainedStates):]
-		k.mu.Unlock()
+
+	response.gen = s.gen.generationID
+	response.index = s.Applied
+	page, more := s.documents.page(request.lastDocument, c.config.statePageBytes, redact)
+	response.state = append(response.state, page...)
+	response.nextPageAfter = more
+	if more != nil && request.lastDocument == nil {
+		c.mu.Lock()
+		c.retainedStates = append(c.retainedStates, s)
+		c.retainedStates = c.retainedStates[max(0, len(c.retainedStates)-maxRetainedStates):]
+		c.mu.Unlock()
 	}
 	return nil
 }
@@ -136,10 +146,10 @@ func (s *State) isMissingSecrets() (missing bool) {
 }
 
 // retainedState returns the state of a transfer in progress, or nil if it is no longer retained.
-func (k *Control) retainedState(gen generationID, index uint64) *State {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, s := range k.retainedStates {
+func (c *Control) retainedState(gen generationID, index uint64) *State {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.retainedStates {
 		if s.gen.generationID == gen && s.Applied == index {
 			return s
 		}
@@ -148,10 +158,10 @@ func (k *Control) retainedState(gen generationID, index uint64) *State {
 }
 
 // page encodes documents in name order, starting after the given name, until the output has reached
-// the given size in bytes. If it stops early, the second result is the name of the last document
+// the given size in bytes. If it stops early, more is the name of the last document
 // that it encoded.
-func (s documents) page(after []byte, size int, public bool) (b, more []byte) {
-	it := s.tree.Root().Iterator()
+func (docs documents) page(after []byte, size int, redact bool) (b, more []byte) {
+	it := docs.tree.Root().Iterator()
 	it.SeekLowerBound(after)
 	for {
 		name, v, ok := it.Next()
@@ -162,10 +172,11 @@ func (s documents) page(after []byte, size int, public bool) (b, more []byte) {
 			continue
 		}
 		d := v.(*Document)
-		if public && strings.HasPrefix(d.Collection, SecretCollection) {
+		if redact && strings.HasPrefix(d.Collection, SecretCollection) {
 			d = &Document{Collection: d.Collection, Key: d.Key, Revision: d.Revision, Value: []byte{}}
 		}
-		if b = d.append(b); len(b) >= size {
+		b = d.append(b)
+		if len(b) >= size {
 			return b, bytes.Clone(name)
 		}
 	}

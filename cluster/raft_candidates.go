@@ -6,7 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// This file lets a Raft server vote for a candidate that is not a voter in its latest configuration.
+// This file lets a Raft server vote for a candidate that is not a voter in its latest
+// configuration.
 //
 // The raft library rejects such a candidate. If a voter has missed a change of the voters and the
 // leader then fails, that rule can block every election although a majority is running: the voter
@@ -19,8 +20,8 @@ import (
 // receiver's ID, and a recovery gives all voters new IDs.
 
 // admitCandidate returns the command that the transport's server must receive instead of the given
-// one. The library uses the ID in a vote request only for the rule above, and records the vote under
-// the candidate's address. The result therefore carries the ID of a known voter.
+// one. The library uses the ID in a vote request only for the rule above, and records the vote
+// under the candidate's address. The result therefore carries the ID of a known voter.
 func (t *transport) admitCandidate(command any) any {
 	// Servers in one process share the request, so it must be copied.
 	switch request := command.(type) {
@@ -38,7 +39,7 @@ func (t *transport) admitCandidate(command any) any {
 }
 
 // admitAtLocalServer applies admitCandidate to a request that t sends to a server of a standalone
-// process. Such a server receives its requests directly, and not through transport.pass.
+// process. Such a server receives its requests directly, and not through transport.forwardRequests.
 func admitAtLocalServer[Request any](t *transport, target raft.ServerAddress, request *Request) *Request {
 	receiver := t.localTransport(target)
 	if t.remote != nil || receiver == nil {

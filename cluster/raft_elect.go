@@ -6,60 +6,69 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// elect makes a voter start an election immediately. In a standalone process, voters need no
-// timeout to detect a missing leader, because the process knows when voters start and when the
+// triggerElection makes a voter start an election immediately. In a standalone process, voters need
+// no timeout to detect a missing leader, because the process knows when voters start and when the
 // leader's drive fails. Their heartbeats can therefore be as infrequent as in a cluster.
 //
-// elect sends TimeoutNow, the leadership transfer message, to the voter with the most recent log,
+// It sends TimeoutNow, the leadership transfer message, to the voter with the most recent log,
 // because no other voter is sure to win. It does nothing in a multi-node cluster, if there is a
 // leader, or if too few voters are running.
-func (k *Control) elect() {
-	if k.networked() {
+func (c *Control) triggerElection() {
+	if c.hasNetwork() {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.closed {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
 		return
 	}
+
 	var best *voter
-	var term, index uint64
-	for _, v := range k.voters {
+	var bestTerm, bestIndex uint64
+	for _, v := range c.voters {
 		if v.raft.State() == raft.Leader {
 			return
 		}
-		t, err := strconv.ParseUint(v.raft.Stats()["last_log_term"], 10, 64)
-		if i := v.raft.LastIndex(); err == nil && (best == nil || t > term || t == term && i > index) {
-			best, term, index = v, t, i
+		term, err := strconv.ParseUint(v.raft.Stats()["last_log_term"], 10, 64)
+		index := v.raft.LastIndex()
+		isMoreRecent := term > bestTerm || (term == bestTerm && index > bestIndex)
+		if err == nil && (best == nil || isMoreRecent) {
+			best = v
+			bestTerm = term
+			bestIndex = index
 		}
 	}
-	if best == nil || !k.electable(best) {
-		return
+	if best != nil && c.hasLocalMajority(best) {
+		c.tasks.Go(func() { c.sendTimeoutNow(best) })
 	}
-	k.tasks.Go(func() {
-		// This goroutine cannot block for long: the transport fails TimeoutNow after ten times the
-		// timeout given here.
-		_, from := raft.NewInmemTransportWithTimeout("", heartbeat/10)
-		from.Connect(best.trans.LocalAddr(), best.trans.InmemTransport)
-		if err := from.TimeoutNow(best.id, best.trans.LocalAddr(), &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, &raft.TimeoutNowResponse{}); err != nil {
-			k.log.Debug("failed to trigger a control plane leader election", "drive", best.num, "err", err)
-		}
-	})
 }
 
-// electable reports whether a majority of the voters in v's configuration are running. A candidate
-// without a majority would have to wait for its election to time out before it could win another.
-// The caller holds mu.
-func (k *Control) electable(v *voter) bool {
-	local, all := 0, 0
-	for _, s := range v.raft.GetConfiguration().Configuration().Servers {
-		if s.Suffrage != raft.Voter {
+// sendTimeoutNow makes a local voter start an election. It cannot block for long: the transport
+// fails the request after ten times its timeout.
+func (c *Control) sendTimeoutNow(v *voter) {
+	_, sender := raft.NewInmemTransportWithTimeout("", baseInterval/10)
+	address := v.transport.LocalAddr()
+	sender.Connect(address, v.transport.InmemTransport)
+	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	if err := sender.TimeoutNow(v.id, address, request, &raft.TimeoutNowResponse{}); err != nil {
+		c.log.Debug("failed to trigger a control plane leader election", "drive", v.num, "err", err)
+	}
+}
+
+// hasLocalMajority reports whether a majority of the voters in v's configuration are running. A
+// candidate without a majority would have to wait for its election to time out before it could win
+// another. The caller holds mu.
+func (c *Control) hasLocalMajority(v *voter) bool {
+	local := 0
+	total := 0
+	for _, server := range v.raft.GetConfiguration().Configuration().Servers {
+		if server.Suffrage != raft.Voter {
 			continue
 		}
-		all++
-		if is := k.voters[driveOf(s.ID)]; is != nil && is.id == s.ID {
+		total++
+		if running := c.voters[driveOf(server.ID)]; running != nil && running.id == server.ID {
 			local++
 		}
 	}
-	return 2*local > all
+	return 2*local > total
 }

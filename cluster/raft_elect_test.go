@@ -13,18 +13,18 @@ func TestVotersOfOneProcessElectImmediately(t *testing.T) {
 		kvs := mem(4)
 		led := func(what string, k *Control) {
 			t.Helper()
-			for begin := time.Now(); k.leader() == nil; time.Sleep(time.Millisecond) {
-				if took := time.Since(begin); took > heartbeat/2 {
+			for begin := time.Now(); k.localLeader() == nil; time.Sleep(time.Millisecond) {
+				if took := time.Since(begin); took > baseInterval/2 {
 					t.Fatalf("%s: no leader after %s", what, took)
 				}
 			}
 		}
 		k := openTest(t, true, kvs...)
 		led("after the store was created", k)
-		num := k.leader().num
+		num := k.localLeader().num
 		k.DriveLost(num)
 		led("after the leader's drive was lost", k)
-		if k.leader().num == num {
+		if k.localLeader().num == num {
 			t.Error("the lost drive's voter is the leader")
 		}
 		k.Close()
@@ -46,8 +46,8 @@ func TestReturningVotersElectImmediately(t *testing.T) {
 			}
 			for num, kv := range kvs {
 				k.DriveReturned(DriveStore{Num: uint16(num + 1), KV: kv})
-				time.Sleep(heartbeat / 2)
-				if back, leads := num+1, k.leader() != nil; leads != (2*back > n) {
+				time.Sleep(baseInterval / 2)
+				if back, leads := num+1, k.localLeader() != nil; leads != (2*back > n) {
 					t.Errorf("with %d of %d drives online, a leader exists: %v", back, n, leads)
 				}
 			}
@@ -66,7 +66,7 @@ func TestRecoveredControlPlaneElectsImmediately(t *testing.T) {
 		if _, err := k.Recover(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(begin); took > heartbeat {
+		if took := time.Since(begin); took > baseInterval {
 			t.Errorf("it took %s", took)
 		}
 	})

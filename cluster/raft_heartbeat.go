@@ -14,27 +14,32 @@ const idleHeartbeatTimeout = 5 * time.Second
 // paceHeartbeats makes the leader of a standalone process send heartbeats less often while all
 // other voters are followers, because each heartbeat wakes an idle server. Followers keep the
 // normal timeouts, so elections are not delayed.
-func (k *Control) paceHeartbeats() {
-	if k.c.Network != nil {
+func (c *Control) paceHeartbeats() {
+	if c.config.Network != nil {
 		return
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	following := 0
-	for _, v := range k.voters {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	followers := 0
+	for _, v := range c.voters {
 		if v.raft.State() == raft.Follower {
-			following++
+			followers++
 		}
 	}
-	for _, v := range k.voters {
+
+	for _, v := range c.voters {
 		heartbeatTimeout := raftHeartbeatTimeout
-		if v.raft.State() == raft.Leader && following+1 == len(v.raft.GetConfiguration().Configuration().Servers) {
-			heartbeatTimeout = idleHeartbeatTimeout
+		if v.raft.State() == raft.Leader {
+			others := len(v.raft.GetConfiguration().Configuration().Servers) - 1
+			if followers == others {
+				heartbeatTimeout = idleHeartbeatTimeout
+			}
 		}
-		if c := v.raft.ReloadableConfig(); c.HeartbeatTimeout != heartbeatTimeout {
-			c.HeartbeatTimeout, c.ElectionTimeout = heartbeatTimeout, heartbeatTimeout
-			if err := v.raft.ReloadConfig(c); err != nil {
-				k.log.Warn("failed to change the Raft heartbeat interval on a drive", "drive", v.num, "err", err)
+		if config := v.raft.ReloadableConfig(); config.HeartbeatTimeout != heartbeatTimeout {
+			config.HeartbeatTimeout = heartbeatTimeout
+			config.ElectionTimeout = heartbeatTimeout
+			if err := v.raft.ReloadConfig(config); err != nil {
+				c.log.Warn("failed to change the Raft heartbeat interval on a drive", "drive", v.num, "err", err)
 			}
 		}
 	}

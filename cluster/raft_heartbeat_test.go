@@ -25,10 +25,10 @@ func TestOnlyALeaderThatAllFollowHasRareHeartbeats(t *testing.T) {
 			}
 		}
 		time.Sleep(2 * voterCheckInterval)
-		leader := k.leader()
+		leader := k.localLeader()
 		term := leader.raft.CurrentTerm()
 		time.Sleep(10 * time.Minute)
-		if k.leader() != leader || leader.raft.CurrentTerm() != term {
+		if k.localLeader() != leader || leader.raft.CurrentTerm() != term {
 			t.Fatal("an idle server held an election")
 		}
 		check("at rest", leader, idleHeartbeatTimeout)

@@ -14,12 +14,12 @@ import (
 
 // Init creates the cluster: it chooses the voters and applies the initial state. It is idempotent,
 // even after a crash partway through; the first initialization wins.
-func (k *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layout, account Account, key AccessKey) error {
+func (c *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layout, account Account, key AccessKey) error {
 	const op = "cluster.Init"
-	if k.State().Initialized() {
+	if c.State().Initialized() {
 		return nil
 	}
-	drives := slices.Clone(k.c.Drives)
+	drives := slices.Clone(c.config.Drives)
 	slices.SortFunc(drives, func(a, b DriveStore) int { return int(a.Num) - int(b.Num) })
 	// Use three voters, or else one, because two would tolerate no failure either.
 	if len(drives) >= 3 {
@@ -33,7 +33,7 @@ func (k *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layou
 
 	var conf raft.Configuration
 	for _, d := range drives {
-		voter := voterID(d.Num)
+		voter := firstVoterID(d.Num)
 		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(voter), Address: raft.ServerAddress(voter)})
 	}
 	for _, d := range drives {
@@ -42,17 +42,24 @@ func (k *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layou
 		}
 	}
 	for _, d := range drives {
-		if _, err := k.startVoter(d); err != nil {
+		if _, err := c.startVoter(d); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
-	k.elect()
+	c.triggerElection()
 
-	c := &command{op: opInit, cluster: id, layout: layout, account: account, key: key, version: Version - k.c.Behind}
+	cmd := &command{
+		op:      opInit,
+		cluster: id,
+		layout:  layout,
+		account: account,
+		key:     key,
+		version: Version - c.config.Behind,
+	}
 	// The first election may take several rounds, and slow drives may exceed ChangeTimeout.
 	// Applying the command twice is harmless.
 	for {
-		_, err := k.change(ctx, c)
+		_, err := c.submit(ctx, cmd)
 		retryable := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown)
 		if !retryable || ctx.Err() != nil {
 			return errs.Wrap(op, err)
@@ -72,7 +79,7 @@ func bootstrap(d DriveStore, conf raft.Configuration) error {
 		return err
 	}
 	if !has {
-		id := voterID(d.Num)
+		id := firstVoterID(d.Num)
 		c := raft.DefaultConfig()
 		c.LocalID = raft.ServerID(id)
 		c.Logger = hclog.NewNullLogger()
@@ -82,7 +89,7 @@ func bootstrap(d DriveStore, conf raft.Configuration) error {
 		}
 	}
 
-	var b metadata.Batch
-	voterRow(&b, raft.ServerID(voterID(d.Num)), generationID{})
-	return d.KV.Apply(&b, true)
+	var batch metadata.Batch
+	setVoterRow(&batch, raft.ServerID(firstVoterID(d.Num)), generationID{})
+	return d.KV.Apply(&batch, true)
 }

@@ -11,10 +11,10 @@ import (
 // changes can then catch up only from a snapshot.
 func manyBuckets(t *testing.T, k *Control, name string) {
 	t.Helper()
-	for i := range trailing + 10 {
+	for i := range defaultTrailingLogs + 10 {
 		createWithin(t, k, 20*time.Second, fmt.Sprintf("%s-%d", name, i))
 	}
-	v := k.leader()
+	v := k.localLeader()
 	if v == nil {
 		t.Fatal("the voter is not the leader")
 	}
@@ -100,7 +100,7 @@ func TestNodesThatWereSentASnapshotCount(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		createOn(t, left[0], "after")
-		wantBuckets(t, left[1], 2*(trailing+10)+1)
+		wantBuckets(t, left[1], 2*(defaultTrailingLogs+10)+1)
 	}))
 }
 
@@ -113,7 +113,7 @@ func sentSnapshot(t *testing.T, p *process) bool {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.covered() > 0 && s.logs[s.covered()] == nil {
+		if s.snapshotIndex() > 0 && s.logs[s.snapshotIndex()] == nil {
 			return true
 		}
 	}
@@ -129,7 +129,7 @@ func TestAVoterWhoseLogWasReplacedStartsAgain(t *testing.T) {
 		k.mu.Lock()
 		was := k.voters[2]
 		k.mu.Unlock()
-		was.store.diverged()
+		was.store.onDivergence()
 		time.Sleep(10 * time.Second)
 		k.mu.Lock()
 		is := k.voters[2]

@@ -49,44 +49,46 @@ type Recovery struct {
 func (r *Recovery) String() string {
 	var previous []string
 	for _, v := range r.Former {
-		is := "online"
+		status := "online"
 		if !v.Here {
-			is = "offline"
+			status = "offline"
 		}
-		previous = append(previous, fmt.Sprintf("drive %d (%s)", v.Drive, is))
+		previous = append(previous, fmt.Sprintf("drive %d (%s)", v.Drive, status))
 	}
-	return fmt.Sprintf("control plane recovery %d, with new voters on drives %v; previous voters: %s", r.Generation, r.Drives, strings.Join(previous, ", "))
+	return fmt.Sprintf("control plane recovery %d, with new voters on drives %v; previous voters: %s",
+		r.Generation, r.Drives, strings.Join(previous, ", "))
 }
 
 // currentVoters returns the voters according to the most up-to-date local voter, and the size of a
 // majority. If no voter is running, it returns the last known list.
-func (k *Control) currentVoters() (list []Voter, majority int) {
-	k.mu.Lock()
-	running := slices.Collect(maps.Values(k.voters))
-	ids := k.members
-	k.mu.Unlock()
+func (c *Control) currentVoters() (list []Voter, majority int) {
+	c.mu.Lock()
+	running := slices.Collect(maps.Values(c.voters))
+	ids := c.knownVoters
+	c.mu.Unlock()
 	if len(running) > 0 {
 		// Only the voter with the most recent log can be elected.
 		best := slices.MaxFunc(running, func(a, b *voter) int {
-			t, i := a.store.lastEntry()
-			u, j := b.store.lastEntry()
-			return cmp.Or(cmp.Compare(t, u), cmp.Compare(i, j))
+			termA, indexA := a.store.lastEntry()
+			termB, indexB := b.store.lastEntry()
+			return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
 		})
-		if f := best.raft.GetConfiguration(); f.Error() == nil {
+		if future := best.raft.GetConfiguration(); future.Error() == nil {
 			ids = nil
-			for _, s := range f.Configuration().Servers {
-				if s.Suffrage == raft.Voter {
-					ids = append(ids, s.ID)
+			for _, server := range future.Configuration().Servers {
+				if server.Suffrage == raft.Voter {
+					ids = append(ids, server.ID)
 				}
 			}
-			k.mu.Lock()
-			k.members = ids
-			k.mu.Unlock()
+			c.mu.Lock()
+			c.knownVoters = ids
+			c.mu.Unlock()
 		}
 	}
+
 	for _, id := range ids {
 		isRunning := slices.ContainsFunc(running, func(v *voter) bool { return v.id == id })
-		list = append(list, Voter{driveOf(id), string(id), isRunning})
+		list = append(list, Voter{Drive: driveOf(id), ID: string(id), Here: isRunning})
 	}
 	slices.SortFunc(list, func(a, b Voter) int {
 		return cmp.Or(cmp.Compare(a.Drive, b.Drive), cmp.Compare(a.ID, b.ID))
@@ -96,99 +98,109 @@ func (k *Control) currentVoters() (list []Voter, majority int) {
 
 // Voters returns the voters as this process knows them. Voter.Here is true only for voters that run
 // in this process.
-func (k *Control) Voters() []Voter {
-	list, _ := k.currentVoters()
+func (c *Control) Voters() []Voter {
+	list, _ := c.currentVoters()
 	return list
 }
 
 // PlanRecovery returns the recovery that Recover would perform, or the error that it would fail
 // with.
-func (k *Control) PlanRecovery() (Recovery, error) {
-	return k.planRecovery(k.queryPeers(context.Background()))
+func (c *Control) PlanRecovery() (Recovery, error) {
+	return c.planRecovery(c.queryPeers(context.Background()))
 }
 
 // peerStatus summarizes the other nodes' status before a recovery.
 type peerStatus struct {
-	runs  map[string]bool // running Raft servers
-	leads bool            // One of the nodes is the leader.
+	running   map[string]bool // running Raft servers
+	hasLeader bool            // One of the nodes is the leader.
 }
 
 // queryPeers queries the other nodes for their running servers, and adopts their states if they are
 // newer.
-func (k *Control) queryPeers(ctx context.Context) (c peerStatus) {
-	if !k.networked() {
-		return c
+func (c *Control) queryPeers(ctx context.Context) (status peerStatus) {
+	if !c.hasNetwork() {
+		return status
 	}
-	c.runs = map[string]bool{}
-	var mu sync.Mutex // guards c
+	status.running = map[string]bool{}
+	var mu sync.Mutex // guards status
 	var queries sync.WaitGroup
-	own := appendGenerationID(nil, k.State().gen.generationID)
-	for _, node := range k.peers() {
+	own := appendGenerationID(nil, c.State().gen.generationID)
+	for _, node := range c.peers() {
 		queries.Go(func() {
-			r, err := k.call(ctx, node, methodHello, own, callTimeout)
+			response, err := c.call(ctx, node, methodHello, own, callTimeout)
 			if err != nil {
 				return
 			}
-			k.pullState(ctx, node)
+			c.pullState(ctx, node)
 			mu.Lock()
 			defer mu.Unlock()
-			c.leads = c.leads || r.leads
-			for _, id := range r.servers {
-				c.runs[id] = true
+			status.hasLeader = status.hasLeader || response.isLeader
+			for _, id := range response.servers {
+				status.running[id] = true
 			}
 		})
 	}
 	queries.Wait()
-	return c
+	return status
 }
 
-func (k *Control) planRecovery(others peerStatus) (Recovery, error) {
+// planRecovery implements PlanRecovery, given the status of the other nodes.
+func (c *Control) planRecovery(others peerStatus) (Recovery, error) {
 	const op = "cluster.Recover"
-	s := k.State()
-	r := Recovery{Generation: s.gen.number + 1, Applied: s.Applied}
+	s := c.State()
+	recovery := Recovery{Generation: s.gen.number + 1, Applied: s.Applied}
 	if !s.Initialized() {
-		return r, errs.E(op, errs.Unavailable, "no online drive has a readable copy of the control plane")
+		return recovery, errs.E(op, errs.Unavailable, "no online drive has a readable copy of the control plane")
 	}
+
 	var majority int
-	r.Former, majority = k.currentVoters()
+	recovery.Former, majority = c.currentVoters()
 	online := 0
-	for i := range r.Former {
-		v := &r.Former[i]
-		if v.Here = v.Here || others.runs[v.ID]; v.Here {
+	for i := range recovery.Former {
+		v := &recovery.Former[i]
+		v.Here = v.Here || others.running[v.ID]
+		if v.Here {
 			online++
 		}
 	}
-	if others.leads || online > 0 && online >= majority {
+
+	hasMajority := online > 0 && online >= majority
+	if others.hasLeader || hasMajority {
 		why := "a majority of its voters is online; wait for them to elect a leader"
-		if others.leads || k.leader() != nil {
+		if others.hasLeader || c.localLeader() != nil {
 			why = "it has a leader"
 		}
-		return r, errs.E(op, errs.Precondition, "the control plane does not need recovery: "+why)
+		return recovery, errs.E(op, errs.Precondition, "the control plane does not need recovery: "+why)
 	}
-	for _, c := range k.candidates(s, nil) {
-		r.Drives = append(r.Drives, c.num)
+
+	for _, candidate := range c.recoveryCandidates(s, nil) {
+		recovery.Drives = append(recovery.Drives, candidate.num)
 	}
-	if len(r.Drives) == 0 {
-		return r, ErrNoRecoveryDrive
+	if len(recovery.Drives) == 0 {
+		return recovery, ErrNoRecoveryDrive
 	}
-	return r, nil
+	return recovery, nil
 }
 
-// candidate is a drive that may take a voter.
-type candidate struct {
-	num uint16
-	cp  *stateCopy
+// recoveryCandidate is a drive that may take a voter.
+type recoveryCandidate struct {
+	num    uint16
+	writer *copyWriter
 }
 
-// candidates returns the drives that host the new voters after a recovery: three online drives, or
-// one if fewer are online. It skips hung drives, because their in-flight writes could complete
-// later and end up among the new rows.
-func (k *Control) candidates(s *State, without map[*stateCopy]bool) (list []candidate) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+// recoveryCandidates returns the drives that host the new voters after a recovery: three online
+// drives, or one if fewer are online. It skips hung drives, because their in-flight writes could
+// complete later and end up among the new rows.
+func (c *Control) recoveryCandidates(s *State, excluded map[*copyWriter]bool) (list []recoveryCandidate) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, num := range s.unretiredDrives() {
-		if cp := k.copies[num]; cp != nil && !without[cp] && !k.timedOutWrites[cp] && !cp.isSlow() {
-			list = append(list, candidate{num, cp})
+		writer := c.copies[num]
+		if writer == nil || excluded[writer] {
+			continue
+		}
+		if hung := c.timedOutWrites[writer] || writer.isSlow(); !hung {
+			list = append(list, recoveryCandidate{num: num, writer: writer})
 		}
 	}
 	return list[:min(len(list), desiredVoters(len(list)))]
@@ -208,201 +220,222 @@ func (k *Control) candidates(s *State, without map[*stateCopy]bool) (list []cand
 // regardless of their content.
 //
 // An error of kind Unknown means that the new generation has started but has no leader yet.
-func (k *Control) Recover(ctx context.Context) (Recovery, error) {
-	r, err := k.beginGeneration(ctx, k.queryPeers(ctx))
+func (c *Control) Recover(ctx context.Context) (Recovery, error) {
+	r, err := c.beginGeneration(ctx, c.queryPeers(ctx))
 	if err != nil {
 		return r, err
 	}
-	k.log.Warn("the control plane was recovered", "generation", r.Generation, "voters", r.Drives, "applied", r.Applied)
-	return r, k.establish(ctx)
+	c.log.Warn("the control plane was recovered", "generation", r.Generation, "voters", r.Drives, "applied", r.Applied)
+	return r, c.commitFirstCommand(ctx)
 }
 
-// establish commits a first command. A new generation (Raft cluster) counts as established only once it
-// has committed one; see proven.
-func (k *Control) establish(ctx context.Context) error {
-	end := time.Now().Add(4 * k.c.ChangeTimeout)
+// commitFirstCommand commits a first command. A new generation (Raft cluster) counts as established
+// only once it has committed one; see hasCommitted.
+func (c *Control) commitFirstCommand(ctx context.Context) error {
+	deadline := time.Now().Add(4 * c.config.ChangeTimeout)
 	for {
-		_, err := k.change(ctx, &command{op: opBarrier})
+		_, err := c.submit(ctx, &command{op: opBarrier})
 		if err == nil {
 			return nil
 		}
-		if again := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown); !again || ctx.Err() != nil || time.Now().After(end) {
-			return &errs.Error{Op: "cluster.Recover", Kind: errs.Unknown, Msg: "the control plane was recovered, but has no leader yet", Err: err}
+		retryable := errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown)
+		if !retryable || ctx.Err() != nil || time.Now().After(deadline) {
+			return &errs.Error{
+				Op:   "cluster.Recover",
+				Kind: errs.Unknown,
+				Msg:  "the control plane was recovered, but has no leader yet",
+				Err:  err,
+			}
 		}
 	}
 }
 
 // beginGeneration stops the voters, then creates and starts new ones.
-func (k *Control) beginGeneration(ctx context.Context, others peerStatus) (Recovery, error) {
-	k.membership.Lock()
-	defer k.membership.Unlock()
-	r, err := k.planRecovery(others)
+func (c *Control) beginGeneration(ctx context.Context, others peerStatus) (Recovery, error) {
+	c.membershipLock.Lock()
+	defer c.membershipLock.Unlock()
+	r, err := c.planRecovery(others)
 	if err != nil {
 		return r, err
 	}
-	r, err = k.makeVoters(ctx, r)
-	k.startVoters()
+	r, err = c.createGeneration(ctx, r)
+	c.startVoters()
 	return r, err
 }
 
 // startVoters starts the voters on all local online drives. Only voters of the current generation
 // (see generationID) are started.
-func (k *Control) startVoters() {
-	k.mu.Lock()
+func (c *Control) startVoters() {
+	c.mu.Lock()
 	var list []DriveStore
-	for num, cp := range k.copies {
-		list = append(list, DriveStore{num, cp.kv})
+	for num, writer := range c.copies {
+		list = append(list, DriveStore{Num: num, KV: writer.kv})
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 	slices.SortFunc(list, func(a, b DriveStore) int { return cmp.Compare(a.Num, b.Num) })
 	for _, d := range list {
-		k.useVoter(d)
+		c.activateVoter(d)
 	}
-	k.elect()
-	if k.networked() && len(list) == 0 {
-		k.startInMemoryServer()
+	c.triggerElection()
+	if c.hasNetwork() && len(list) == 0 {
+		c.startInMemoryServer()
 	}
 }
 
-// makeVoters performs the durable part of a recovery. It skips drives that cannot be written.
-func (k *Control) makeVoters(ctx context.Context, r Recovery) (Recovery, error) {
-	k.lifecycle.Lock()
-	defer k.lifecycle.Unlock()
-	term := k.stopAll() + 1
-	failed := map[*stateCopy]bool{}
+// createGeneration performs the durable part of a recovery. It skips drives that cannot be written.
+func (c *Control) createGeneration(ctx context.Context, recovery Recovery) (Recovery, error) {
+	c.lifecycleLock.Lock()
+	defer c.lifecycleLock.Unlock()
+	term := c.stopAllVoters() + 1
+	failed := map[*copyWriter]bool{}
 	for ctx.Err() == nil {
-		s := k.State() // No voter is running, so only a returning drive can change the state.
-		chosen := k.candidates(s, failed)
+		s := c.State() // No voter is running, so only a returning drive can change the state.
+		chosen := c.recoveryCandidates(s, failed)
 		if len(chosen) == 0 {
-			return r, ErrNoRecoveryDrive
+			return recovery, ErrNoRecoveryDrive
 		}
-		k.mu.Lock()
-		k.attemptedGeneration = max(k.attemptedGeneration, s.gen.number) + 1
-		id := generationID{k.attemptedGeneration, time.Now().UnixNano(), random()}
-		k.mu.Unlock()
+
+		c.mu.Lock()
+		c.attemptedGeneration = max(c.attemptedGeneration, s.gen.number) + 1
+		id := generationID{number: c.attemptedGeneration, startedAt: time.Now().UnixNano(), tag: randomUint64()}
+		c.mu.Unlock()
 		next := s.nextGeneration(id)
 		next.skipBucketNumbers() // The missing drives may have changes that s lacks.
-		r.Generation, r.Applied, r.Drives = id.number, s.Applied, nil
+		recovery.Generation = id.number
+		recovery.Applied = s.Applied
+		recovery.Drives = nil
 		var conf raft.Configuration
-		for _, c := range chosen {
-			id := withNode(raft.ServerID(voterID(c.num)+"-"+rand.Text()), k.self())
-			conf.Servers = append(conf.Servers, raft.Server{ID: id, Address: raft.ServerAddress(id)})
-			r.Drives = append(r.Drives, c.num)
+		for _, candidate := range chosen {
+			server := withNode(newVoterID(candidate.num), c.self())
+			conf.Servers = append(conf.Servers, raft.Server{ID: server, Address: raft.ServerAddress(server)})
+			recovery.Drives = append(recovery.Drives, candidate.num)
 		}
-		written := k.writeVoters(chosen, conf, next, term)
-		for _, c := range chosen {
-			failed[c.cp] = !written[c.cp]
+
+		written := c.writeVoters(chosen, conf, next, term)
+		for _, candidate := range chosen {
+			failed[candidate.writer] = !written[candidate.writer]
 		}
 		// If a majority of the new voters was written, commit the recovery in memory. On disk, it
 		// was already committed by the write that completed the majority.
-		if n := count(written); n >= len(chosen)/2+1 && k.enterNew(s, next, conf, written) {
-			return r, nil
+		hasMajority := countWritten(written) >= len(chosen)/2+1
+		if hasMajority && c.installRecoveredState(s, next, conf, written) {
+			return recovery, nil
 		}
 	}
-	return r, errs.Wrap("cluster.Recover", ctx.Err())
+	return recovery, errs.Wrap("cluster.Recover", ctx.Err())
 }
 
 // writeVoters creates the voters of conf on the chosen drives. Each drive gets one batch that holds
 // both its voter and its copy of the state. writeVoters returns the drives that completed the write
 // in time.
-func (k *Control) writeVoters(chosen []candidate, conf raft.Configuration, s *State, term uint64) map[*stateCopy]bool {
-	for i, c := range chosen {
-		c.cp.submitWith(s, func(b *metadata.Batch) { writeInitialVoter(b, conf.Servers[i].ID, s, term, conf) })
+func (c *Control) writeVoters(chosen []recoveryCandidate, conf raft.Configuration, s *State,
+	term uint64) map[*copyWriter]bool {
+	for i, candidate := range chosen {
+		candidate.writer.submitWhole(s, func(batch *metadata.Batch) {
+			writeInitialVoter(batch, conf.Servers[i].ID, s, term, conf)
+		})
 	}
+
 	timer := time.NewTimer(writeTimeout)
 	defer timer.Stop()
-	written, late := map[*stateCopy]bool{}, false
-	for _, c := range chosen {
-		done := c.cp.reached(s.Applied)
-		if !late {
+	written := map[*copyWriter]bool{}
+	timedOut := false
+	for _, candidate := range chosen {
+		done := candidate.writer.reached(s.Applied)
+		if !timedOut {
 			select {
-			case written[c.cp] = <-done:
+			case written[candidate.writer] = <-done:
 				continue
 			case <-timer.C:
-				late = true
+				timedOut = true
 			}
 		}
 		select {
-		case written[c.cp] = <-done:
+		case written[candidate.writer] = <-done:
 		default:
-			c.cp.markSlow()
+			candidate.writer.markSlow()
 		}
 	}
 	return written
 }
 
-// enterNew switches to the first state of a new generation (Raft cluster), and reports whether it
-// did. It switches only if the current state is still s. It then writes the new state to all drives
-// and deletes the voters of earlier generations.
-func (k *Control) enterNew(s, next *State, conf raft.Configuration, written map[*stateCopy]bool) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.State() != s {
+// installRecoveredState switches to the first state of a new generation (Raft cluster), and reports
+// whether it did. It switches only if the current state is still previous. It then writes the new
+// state to all drives and deletes the voters of earlier generations.
+func (c *Control) installRecoveredState(previous, next *State, conf raft.Configuration, written map[*copyWriter]bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.State() != previous {
 		return false
 	}
-	k.installState(next)
-	k.members = nil
-	for _, x := range conf.Servers {
-		k.members = append(k.members, x.ID)
+	c.installState(next)
+	c.knownVoters = nil
+	for _, server := range conf.Servers {
+		c.knownVoters = append(c.knownVoters, server.ID)
 	}
-	k.barrier.Store(0)
-	for _, cp := range k.copies {
-		if !written[cp] {
-			cp.submitWith(next, dropRows)
+	c.syncedTerm.Store(0)
+	for _, writer := range c.copies {
+		if !written[writer] {
+			writer.submitWhole(next, dropVoterRows)
 		}
 	}
 	return true
 }
 
-// enter adopts s, the state of a later generation (a Raft cluster started by a later Recover). The
-// state was found on a returning drive or received from a peer. The voters of the current
-// generation stop permanently.
-func (k *Control) enter(s *State) {
-	k.membership.Lock()
-	defer k.membership.Unlock()
-	if k.enterLater(s) {
-		k.startVoters()
+// adoptGeneration adopts s, the state of a later generation (a Raft cluster started by a later
+// Recover). The state was found on a returning drive or received from a peer. The voters of the
+// current generation stop permanently.
+func (c *Control) adoptGeneration(s *State) {
+	c.membershipLock.Lock()
+	defer c.membershipLock.Unlock()
+	if c.installLaterGeneration(s) {
+		c.startVoters()
 	}
 }
 
-func (k *Control) enterLater(s *State) bool {
-	k.lifecycle.Lock()
-	defer k.lifecycle.Unlock()
-	if !s.newerThan(k.State()) {
+// installLaterGeneration stops the voters and installs s, unless the local state is at least as
+// new. It reports whether it did.
+func (c *Control) installLaterGeneration(s *State) bool {
+	c.lifecycleLock.Lock()
+	defer c.lifecycleLock.Unlock()
+	if !s.newerThan(c.State()) {
 		return false
 	}
-	k.log.Error("this node missed a control plane recovery; loading the recovered configuration from a drive, and discarding changes that it does not include",
-		"new_recovery", s.gen.number, "old_recovery", k.State().gen.number)
-	k.stopAll()
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.installState(s)
-	k.members = nil
-	k.barrier.Store(0)
-	for _, cp := range k.copies {
+
+	c.log.Error("this node missed a control plane recovery; loading the recovered configuration from a drive, "+
+		"and discarding changes that it does not include",
+		"new_recovery", s.gen.number, "old_recovery", c.State().gen.number)
+	c.stopAllVoters()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.installState(s)
+	c.knownVoters = nil
+	c.syncedTerm.Store(0)
+	for _, writer := range c.copies {
 		var drop func(*metadata.Batch)
-		if !belongsToGeneration(cp.kv, s.gen.generationID) {
-			drop = dropRows
+		if !belongsToGeneration(writer.kv, s.gen.generationID) {
+			drop = dropVoterRows
 		}
-		cp.submitWith(s, drop)
+		writer.submitWhole(s, drop)
 	}
 	return true
 }
 
-// stopAll stops all voters and returns the highest term that any of them reached. The caller holds
-// the k.lifecycle lock.
-func (k *Control) stopAll() (term uint64) {
-	k.mu.Lock()
-	list := slices.Collect(maps.Values(k.voters))
-	k.mu.Unlock()
+// stopAllVoters stops all voters and returns the highest term that any of them reached. The caller
+// holds lifecycleLock.
+func (c *Control) stopAllVoters() (term uint64) {
+	c.mu.Lock()
+	list := slices.Collect(maps.Values(c.voters))
+	c.mu.Unlock()
 	for _, v := range list {
-		k.stopVoterLocked(v.num, v)
+		c.stopVoterLocked(v.num, v)
 		term = max(term, v.raft.CurrentTerm())
 	}
-	return max(term, k.barrier.Load())
+	return max(term, c.syncedTerm.Load())
 }
 
-func count(set map[*stateCopy]bool) (n int) {
+// countWritten returns the number of drives that completed a write.
+func countWritten(set map[*copyWriter]bool) (n int) {
 	for _, in := range set {
 		if in {
 			n++
@@ -411,7 +444,7 @@ func count(set map[*stateCopy]bool) (n int) {
 	return n
 }
 
-func random() uint64 {
+func randomUint64() uint64 {
 	var b [8]byte
 	rand.Read(b[:]) //nolint:errcheck // never fails
 	return binary.BigEndian.Uint64(b[:])

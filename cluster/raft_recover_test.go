@@ -67,10 +67,10 @@ func settle(k *Control) {
 // contentOf returns the encoding of s without its applied index and generation.
 func contentOf(s *State) []byte {
 	bare := *s
-	bare.Applied, bare.gen, bare.nextID = 0, generation{}, 0
+	bare.Applied, bare.gen, bare.nextBucketID = 0, generation{}, 0
 	for _, b := range s.Buckets() { // A recovery raises the epochs and the next ID.
 		b.Epoch = 0
-		bare.put(&b)
+		bare.putBucket(&b)
 	}
 	return bare.encode()
 }
@@ -248,7 +248,7 @@ func TestRecoveryIsRejectedWhileAMajorityIsOnline(t *testing.T) {
 			}
 		}
 		refused("with all drives")
-		k.DriveLost(k.leader().num)
+		k.DriveLost(k.localLeader().num)
 		refused("just after the leader was lost")
 		time.Sleep(5 * time.Second)
 		refused("with a new leader")
@@ -398,8 +398,8 @@ func TestAGenerationThatWasNeverCompleteGivesWayToTheOneBefore(t *testing.T) {
 				t.Fatal(err)
 			}
 			next := s.nextGeneration(generationID{1, 1, 1})
-			c := &stateCopy{kv: begun[3]}
-			if err := c.write([]applied{{s: next, with: func(b *metadata.Batch) { voterRow(b, "drive-3-x", next.gen.generationID) }}}); err != nil {
+			c := &copyWriter{kv: begun[3]}
+			if err := c.write([]copyUpdate{{state: next, extraOps: func(b *metadata.Batch) { setVoterRow(b, "drive-3-x", next.gen.generationID) }}}); err != nil {
 				t.Fatal(err)
 			}
 			// The original voters continue without drive 3.
@@ -595,12 +595,12 @@ func TestTheOrderOfStates(t *testing.T) {
 	first := generation{}
 	// x and y are two generations that were started independently from index 10, on separate sets
 	// of drives.
-	x := generation{generationID: generationID{1, 100, 7}, began: 11, fromApplied: 10}
-	y := generation{generationID: generationID{1, 200, 3}, began: 11, fromApplied: 10}
+	x := generation{generationID: generationID{1, 100, 7}, initialIndex: 11, parentApplied: 10}
+	y := generation{generationID: generationID{1, 200, 3}, initialIndex: 11, parentApplied: 10}
 	// Both of these generations were started from x: unproven before x had committed anything, and
 	// later afterwards.
-	unproven := generation{generationID: generationID{2, 300, 1}, began: 12, fromApplied: 10}
-	later := generation{generationID: generationID{2, 300, 2}, began: 16, from: x.generationID, fromApplied: 15}
+	unproven := generation{generationID: generationID{2, 300, 1}, initialIndex: 12, parentApplied: 10}
+	later := generation{generationID: generationID{2, 300, 2}, initialIndex: 16, parent: x.generationID, parentApplied: 15}
 	order := []*State{at(0, first), at(9, first), at(10, first), at(11, x), at(11, y), at(12, unproven), at(11, first), at(50, first),
 		at(12, x), at(15, x), at(16, later), at(16, x), at(12, y), at(40, y), at(13, unproven), at(17, later)}
 	for i, a := range order {

@@ -41,7 +41,7 @@ func onSlow(t *testing.T, takes time.Duration) (*Control, *atomic.Int64) {
 // Elections must succeed on slow disks, although a vote takes two synced writes on the candidate
 // and two on the voter.
 func TestVotersOnSlowDisksElect(t *testing.T) {
-	for _, takes := range []time.Duration{heartbeat / 2, heartbeat, 3 * heartbeat / 2} {
+	for _, takes := range []time.Duration{baseInterval / 2, baseInterval, 3 * baseInterval / 2} {
 		synctest.Test(t, func(t *testing.T) {
 			begun := time.Now()
 			k, _ := onSlow(t, takes)
@@ -65,7 +65,7 @@ func TestSlowDisksKeepTheirLeaderAndMakeChanges(t *testing.T) {
 				t.Errorf("change %d: %v", i, err)
 			}
 			for range 10 {
-				if time.Sleep(time.Second); k.leader() == nil {
+				if time.Sleep(time.Second); k.localLeader() == nil {
 					t.Fatalf("no leader after change %d", i)
 				}
 			}
@@ -93,12 +93,12 @@ func TestHeartbeatNeverLowersTheTerm(t *testing.T) {
 		var vote raft.RequestVoteResponse
 		go func() {
 			_, from := raft.NewInmemTransportWithTimeout("", time.Minute)
-			from.Connect(follower.trans.LocalAddr(), follower.trans.InmemTransport)
-			voted <- from.RequestVote(follower.id, follower.trans.LocalAddr(), &raft.RequestVoteRequest{RPCHeader: head, Term: term + 20,
+			from.Connect(follower.transport.LocalAddr(), follower.transport.InmemTransport)
+			voted <- from.RequestVote(follower.id, follower.transport.LocalAddr(), &raft.RequestVoteRequest{RPCHeader: head, Term: term + 20,
 				LastLogIndex: 1 << 40, LastLogTerm: 1 << 40, LeadershipTransfer: true}, &vote)
 		}()
 		time.Sleep(100 * time.Millisecond) // The follower is now writing the new term to disk.
-		_ = other.trans.AppendEntries(follower.id, follower.trans.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: head, Term: term + 10}, &raft.AppendEntriesResponse{})
+		_ = other.transport.AppendEntries(follower.id, follower.transport.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: head, Term: term + 10}, &raft.AppendEntriesResponse{})
 		if err := <-voted; err != nil || !vote.Granted {
 			t.Fatalf("the vote: %+v, %v", vote, err)
 		}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -22,77 +23,82 @@ type snapshotBody struct {
 	docs documents
 }
 
-// whole returns the snapshot in the wire format of a state.
-func (s snapshotBody) whole() []byte { return s.docs.append(s.base[:len(s.base):len(s.base)]) }
+// encode returns the snapshot in the wire format of a state.
+func (s snapshotBody) encode() []byte { return s.docs.append(slices.Clip(s.base)) }
 
 // splitState separates the documents from a state in wire format. It leaves unparsable input
 // unchanged, so that the error is reported when the snapshot is restored.
 func splitState(b []byte) snapshotBody {
-	s := snapshotBody{docs: noDocuments()}
+	unparsable := snapshotBody{base: b, docs: noDocuments()}
+	var base []byte
 	var docs []*Document
 	for rest := b; len(rest) > 0; {
-		num, typ, head := protowire.ConsumeTag(rest)
-		n := protowire.ConsumeFieldValue(num, typ, rest[max(head, 0):])
-		if head < 0 || n < 0 {
-			return snapshotBody{b, noDocuments()}
+		number, wireType, tagSize := protowire.ConsumeTag(rest)
+		if tagSize < 0 {
+			return unparsable
 		}
-		if num == fieldDocument && typ == protowire.BytesType {
-			v, _ := protowire.ConsumeBytes(rest[head:])
-			d, err := decodeDocument(v, new(Document))
+		valueSize := protowire.ConsumeFieldValue(number, wireType, rest[tagSize:])
+		if valueSize < 0 {
+			return unparsable
+		}
+
+		if number == fieldDocument && wireType == protowire.BytesType {
+			value, _ := protowire.ConsumeBytes(rest[tagSize:])
+			d, err := decodeDocument(value, new(Document))
 			if err != nil {
-				return snapshotBody{b, noDocuments()}
+				return unparsable
 			}
 			docs = append(docs, d)
 		} else {
-			s.base = append(s.base, rest[:head+n]...)
+			base = append(base, rest[:tagSize+valueSize]...)
 		}
-		rest = rest[head+n:]
+		rest = rest[tagSize+valueSize:]
 	}
-	s.docs = s.docs.with(docs...)
-	return s
+	return snapshotBody{base: base, docs: noDocuments().with(docs...)}
 }
 
+// versionKey returns the key of the row for a document at a log index.
 func versionKey(name []byte, index uint64) []byte {
 	return binary.BigEndian.AppendUint64(rowKey(rowVersion, name...), index)
 }
 
-func setVersion(b *metadata.Batch, name []byte, d *Document) {
-	k := versionKey(name, d.Revision)
-	b.Set(k, withSum(k, appendDocument(nil, d)))
+// setVersion adds to batch the row for the revision that d has.
+func setVersion(batch *metadata.Batch, name []byte, d *Document) {
+	setRow(batch, versionKey(name, d.Revision), appendDocument(nil, d))
 }
 
 // writeAllDocuments replaces all document rows with those of a single snapshot.
-func writeAllDocuments(b *metadata.Batch, docs documents) {
-	b.DeleteRange(rowKey(rowVersion), rowKey(rowVersion+1))
-	docs.changed(noDocuments(), func(name []byte, _, is *Document) { setVersion(b, name, is) })
+func writeAllDocuments(batch *metadata.Batch, docs documents) {
+	batch.DeleteRange(rowKey(rowVersion), rowKey(rowVersion+1))
+	docs.diff(noDocuments(), func(name []byte, _, doc *Document) { setVersion(batch, name, doc) })
 }
 
-// nextDocuments adds to b the rows for a snapshot at index, writing only the differences from the
-// previous snapshot. If the new snapshot does not descend from the previous one, it returns false
-// and b must be discarded.
-func nextDocuments(b *metadata.Batch, previous documents, previousIndex uint64, docs documents, index uint64) bool {
-	ok := previousIndex < index
-	docs.changed(previous, func(name []byte, _, is *Document) {
-		if is == nil {
-			k := versionKey(name, index)
-			b.Set(k, withSum(k, nil))
+// writeChangedDocuments adds to batch the rows for a snapshot at index, writing only the
+// differences from the previous snapshot. If the new snapshot does not descend from the previous
+// one, it returns false and batch must be discarded.
+func writeChangedDocuments(batch *metadata.Batch, previous documents, previousIndex uint64,
+	docs documents, index uint64) bool {
+	descends := previousIndex < index
+	docs.diff(previous, func(name []byte, _, doc *Document) {
+		if doc == nil {
+			setRow(batch, versionKey(name, index), nil)
 			return
 		}
-		ok = ok && is.Revision > previousIndex && is.Revision <= index
-		setVersion(b, name, is)
+		descends = descends && doc.Revision > previousIndex && doc.Revision <= index
+		setVersion(batch, name, doc)
 	})
-	return ok
+	return descends
 }
 
-// dropDocuments removes the rows that only the oldest snapshot uses. The last two arguments
+// dropDocuments removes the rows that only the oldest snapshot uses. next and nextIndex
 // describe the second oldest snapshot.
-func dropDocuments(b *metadata.Batch, oldest, next documents, nextIndex uint64) {
-	next.changed(oldest, func(name []byte, was, is *Document) {
-		if was != nil {
-			b.Delete(versionKey(name, was.Revision))
+func dropDocuments(batch *metadata.Batch, oldest, next documents, nextIndex uint64) {
+	next.diff(oldest, func(name []byte, before, after *Document) {
+		if before != nil {
+			batch.Delete(versionKey(name, before.Revision))
 		}
-		if is == nil {
-			b.Delete(versionKey(name, nextIndex))
+		if after == nil {
+			batch.Delete(versionKey(name, nextIndex))
 		}
 	})
 }
@@ -100,31 +106,34 @@ func dropDocuments(b *metadata.Batch, oldest, next documents, nextIndex uint64) 
 // readDocuments reads the documents of the snapshots at the given indexes.
 func readDocuments(kv metadata.KV, indexes []uint64) ([]documents, error) {
 	type version struct {
-		at uint64
-		d  *Document // nil if it was deleted
+		index uint64
+		doc   *Document // nil if it was deleted
 	}
 	// newest[i] maps each document name to the row that snapshot i uses.
 	newest := make([]map[string]version, len(indexes))
 	for i := range newest {
 		newest[i] = map[string]version{}
 	}
+
 	var names []string // in row order, which is the cheapest insertion order for the tree
-	err := each(kv, rowVersion, func(rest, v []byte) error {
-		if len(rest) < 8 {
+	err := eachRow(kv, rowVersion, func(key, value []byte) error {
+		if len(key) < 8 {
 			return errMalformed()
 		}
-		name, at := string(rest[:len(rest)-8]), binary.BigEndian.Uint64(rest[len(rest)-8:])
+		nameSize := len(key) - 8
+		name := string(key[:nameSize])
+		rowIndex := binary.BigEndian.Uint64(key[nameSize:])
 		var d *Document
-		if len(v) > 0 {
+		if len(value) > 0 {
 			var err error
-			if d, err = decodeDocument(v, namedDocument(rest[:len(rest)-8])); err != nil {
+			if d, err = decodeDocument(value, namedDocument(key[:nameSize])); err != nil {
 				return err
 			}
 		}
 		names = append(names, name)
 		for i, index := range indexes {
-			if at <= index && at >= newest[i][name].at {
-				newest[i][name] = version{at, d}
+			if rowIndex <= index && rowIndex >= newest[i][name].index {
+				newest[i][name] = version{index: rowIndex, doc: d}
 			}
 		}
 		return nil
@@ -132,21 +141,25 @@ func readDocuments(kv metadata.KV, indexes []uint64) ([]documents, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	// Consecutive snapshots differ little, so each one is built from the one before.
 	out := make([]documents, len(indexes))
-	docs, before := noDocuments(), map[string]version{}
+	docs := noDocuments()
+	before := map[string]version{}
 	for i := range indexes {
 		var changed []*Document
 		for _, name := range names {
-			switch d := newest[i][name].d; {
-			case d == before[name].d:
+			d := newest[i][name].doc
+			switch {
+			case d == before[name].doc: // The document is unchanged.
 			case d == nil:
 				docs = docs.without([]byte(name))
 			default:
 				changed = append(changed, d)
 			}
 		}
-		docs, before = docs.with(changed...), newest[i]
+		docs = docs.with(changed...)
+		before = newest[i]
 		out[i] = docs
 	}
 	return out, nil
@@ -154,10 +167,11 @@ func readDocuments(kv metadata.KV, indexes []uint64) ([]documents, error) {
 
 // countDocuments returns the document count recorded in an encoded base state.
 func countDocuments(base []byte) (count uint64, err error) {
-	return count, eachField(base, func(f field) (bool, error) {
+	err = eachField(base, func(f field) (bool, error) {
 		if f.num == fieldDocuments {
-			count = f.u
+			count = f.integer
 		}
 		return true, nil
 	})
+	return count, err
 }

@@ -10,97 +10,17 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/zeebo/xxh3"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// Row kinds of the control plane in a drive's metadata database. Every value is followed by its
-// checksum, which is seeded with the key.
-//
-//	'c' 'C'          copy: the base state
-//	'c' 'D' index    copy: a command after the base state
-//	'c' 'O' name     copy: a document of the state
-//	'c' 'T'          tokens of the node's last start; see clone_starts.go
-//	'c' 'L' index    voter: log entry
-//	'c' 'S' name     voter: stable value
-//	'c' 'N' id       voter: snapshot metadata, then the state without documents
-//	'c' 'M' name n   voter: a snapshot document; see raft_snapshot.go
-//	'c' 'V'          voter: Raft ID and generation
-const (
-	rowCopy     = 'C'
-	rowCommand  = 'D'
-	rowDocument = 'O'
-	rowStart    = 'T'
-	rowLog      = 'L'
-	rowStable   = 'S'
-	rowSnapshot = 'N'
-	rowVersion  = 'M'
-	rowVoter    = 'V'
-)
-
-func rowKey(kind byte, rest ...byte) []byte { return append([]byte{'c', kind}, rest...) }
-
-func indexKey(kind byte, index uint64) []byte {
-	return binary.BigEndian.AppendUint64(rowKey(kind), index)
-}
-
-const sumSize = 8
-
-func withSum(key, value []byte) []byte {
-	return binary.BigEndian.AppendUint64(append([]byte{}, value...), xxh3.HashSeed(value, xxh3.Hash(key)))
-}
-
-func open(key, value []byte) ([]byte, error) {
-	if len(value) < sumSize {
-		return nil, errMalformed()
-	}
-	body := value[:len(value)-sumSize]
-	if binary.BigEndian.Uint64(value[len(body):]) != xxh3.HashSeed(body, xxh3.Hash(key)) {
-		return nil, errs.E("cluster.open", errs.Corrupt, "checksum mismatch in a stored control plane entry")
-	}
-	return body, nil
-}
-
-func get(kv metadata.KV, key []byte) ([]byte, error) {
-	v, err := kv.Get(key)
-	if err != nil || v == nil {
-		return nil, err
-	}
-	return open(key, v)
-}
-
-// each calls f for every row of a kind, in key order. f receives the key without the kind prefix,
-// and the value.
-func each(kv metadata.KV, kind byte, f func(rest, value []byte) error) (err error) {
-	it, err := kv.NewIter(rowKey(kind), rowKey(kind+1))
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if e := it.Close(); err == nil {
-			err = e
-		}
-	}()
-	for ok := it.First(); ok; ok = it.Next() {
-		v, err := open(it.Key(), it.Value())
-		if err == nil {
-			err = f(bytes.Clone(it.Key()[2:]), bytes.Clone(v))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return it.Err()
-}
-
 // storage holds a voter's log, stable values and snapshots on one drive.
 //
 // raft panics on failed log reads and failed term writes, so all reads after opening are served
-// from memory. If a write fails or exceeds writeTimeout, the storage becomes broken. It calls the
-// fail callback, which isolates the voter, and every later write fails. If the write timed out, the
+// from memory. If a write fails or exceeds writeTimeout, the storage becomes broken. It calls
+// onFailure, which isolates the voter, and every later write fails. If the write timed out, the
 // callback receives a channel that delivers the write's eventual result.
 //
 // raft stores a vote as two values, the term and the candidate. storage writes both in one batch.
@@ -109,65 +29,49 @@ func each(kv metadata.KV, kind byte, f func(rest, value []byte) error) (err erro
 //
 // The log continues from the newest snapshot without a gap; see storage.firstRetainedIndex.
 type storage struct {
-	kv   metadata.KV
-	fail func(err error, late <-chan error)
+	kv        metadata.KV
+	onFailure func(err error, late <-chan error)
 	// diverged, if set, is called when a snapshot replaces the whole log and conflicts with the
 	// log's last entry, which has the snapshot's index but a different term. raft still caches that
 	// entry, and rejects all entries after the snapshot until it is restarted.
-	diverged func()
+	onDivergence func()
 
-	// writing is a lock that serializes writes. Acquire it before mu. mu is never held during a
+	// writeLock is a lock that serializes writes. Acquire it before mu. mu is never held during a
 	// write.
-	writing turn
-	// unused is the index before which the next write deletes log rows. It is guarded by the
-	// s.writing lock.
-	unused uint64
-	mu     sync.Mutex // guards the fields below
-	broken error
-	// voted is the term of a vote. It is buffered until raft sets the vote's candidate.
-	voted    []byte
-	logs     map[uint64]*raft.Log
-	first    uint64
-	last     uint64
-	stable   map[string][]byte
-	snaps    []*raft.SnapshotMeta // newest first
-	bodies   map[string]snapshotBody
-	late     *raft.SnapshotMeta // a snapshot that arrived after a newer one; in memory only
-	lateBody snapshotBody
+	writeLock blockingMutex
+	// deleteBefore is the index before which the next write deletes log rows. writeLock guards it.
+	deleteBefore uint64
+
+	mu      sync.Mutex // guards the fields below
+	failure error      // the error of the first failed write
+	// pendingVoteTerm is the term of a vote. It is buffered until raft sets the vote's candidate.
+	pendingVoteTerm []byte
+	logs            map[uint64]*raft.Log
+	first           uint64 // lowest index in logs, or 0
+	last            uint64 // highest index in logs, or 0
+	stable          map[string][]byte
+	snapshots       []*raft.SnapshotMeta    // newest first
+	bodies          map[string]snapshotBody // by snapshot ID
+	lateSnapshot    *raft.SnapshotMeta      // a snapshot that arrived after a newer one; in memory only
+	lateBody        snapshotBody
 }
 
-func openStorage(kv metadata.KV, fail func(err error, late <-chan error)) (*storage, error) {
-	s := &storage{kv: kv, fail: fail, writing: newTurn(), logs: map[uint64]*raft.Log{}, stable: map[string][]byte{}, bodies: map[string]snapshotBody{}}
-	// oldest is the index of the first entry. run is the index of the first entry after the last
-	// gap.
-	var oldest, run uint64
-	err := each(kv, rowLog, func(rest, v []byte) error {
-		l, err := decodeLog(v)
-		if err != nil || len(rest) != 8 || binary.BigEndian.Uint64(rest) != l.Index {
-			return errMalformed()
-		}
-		if s.logs[l.Index-1] == nil {
-			run = l.Index
-		}
-		if oldest == 0 {
-			oldest = l.Index
-		}
-		s.logs[l.Index] = l
-		return nil
-	})
+// openStorage loads a voter's rows into memory. It fails with kind Corrupt if they are damaged.
+func openStorage(kv metadata.KV, onFailure func(err error, lateResult <-chan error)) (*storage, error) {
+	s := &storage{
+		kv:        kv,
+		onFailure: onFailure,
+		writeLock: newBlockingMutex(),
+		logs:      map[uint64]*raft.Log{},
+		stable:    map[string][]byte{},
+		bodies:    map[string]snapshotBody{},
+	}
+	oldest, afterLastGap, err := s.readLog()
 	if err == nil {
-		err = each(kv, rowStable, func(rest, v []byte) error { s.stable[string(rest)] = v; return nil })
+		err = s.readStableValues()
 	}
 	if err == nil {
-		err = each(kv, rowSnapshot, func(rest, v []byte) error {
-			m, body, err := decodeSnapshot(v)
-			if err != nil {
-				return err
-			}
-			s.snaps = append([]*raft.SnapshotMeta{m}, s.snaps...)
-			s.bodies[m.ID] = snapshotBody{base: body}
-			return nil
-		})
+		err = s.readSnapshots()
 	}
 	if err == nil {
 		err = s.readDocuments()
@@ -175,22 +79,66 @@ func openStorage(kv metadata.KV, fail func(err error, late <-chan error)) (*stor
 	if err != nil {
 		return s, errs.Wrap("cluster.openStorage", err)
 	}
-	if run > s.covered()+1 {
-		return s, errs.E("cluster.openStorage", errs.Corrupt, "entries are missing from the control plane log, and no snapshot contains them")
+
+	if afterLastGap > s.snapshotIndex()+1 {
+		return s, errs.E("cluster.openStorage", errs.Corrupt,
+			"entries are missing from the control plane log, and no snapshot contains them")
 	}
-	if from := max(run, s.firstRetainedIndex()); from > oldest && oldest > 0 {
-		s.unused = from
+	firstUsable := max(afterLastGap, s.firstRetainedIndex())
+	if oldest > 0 && firstUsable > oldest {
+		s.deleteBefore = firstUsable
 	}
-	s.keepFrom(s.unused)
+	s.dropCachedBefore(s.deleteBefore)
 	return s, nil
 }
 
-// covered returns the last index of the newest snapshot, or 0 if there is none.
-func (s *storage) covered() uint64 {
-	if len(s.snaps) == 0 {
+// readLog loads the log. It returns the indexes of the first entry, and of the first entry after
+// the last gap. Both are 0 if the log is empty.
+func (s *storage) readLog() (oldest, afterLastGap uint64, err error) {
+	err = eachRow(s.kv, rowLog, func(key, value []byte) error {
+		entry, err := decodeLog(value)
+		if err != nil || len(key) != 8 || binary.BigEndian.Uint64(key) != entry.Index {
+			return errMalformed()
+		}
+		if s.logs[entry.Index-1] == nil {
+			afterLastGap = entry.Index
+		}
+		if oldest == 0 {
+			oldest = entry.Index
+		}
+		s.logs[entry.Index] = entry
+		return nil
+	})
+	return oldest, afterLastGap, err
+}
+
+// readStableValues loads the current term and the last vote.
+func (s *storage) readStableValues() error {
+	return eachRow(s.kv, rowStable, func(name, value []byte) error {
+		s.stable[string(name)] = value
+		return nil
+	})
+}
+
+// readSnapshots loads the snapshots without their documents.
+func (s *storage) readSnapshots() error {
+	return eachRow(s.kv, rowSnapshot, func(_, value []byte) error {
+		meta, base, err := decodeSnapshot(value)
+		if err != nil {
+			return err
+		}
+		s.snapshots = slices.Insert(s.snapshots, 0, meta)
+		s.bodies[meta.ID] = snapshotBody{base: base}
+		return nil
+	})
+}
+
+// snapshotIndex returns the last index of the newest snapshot, or 0 if there is none.
+func (s *storage) snapshotIndex() uint64 {
+	if len(s.snapshots) == 0 {
 		return 0
 	}
-	return s.snaps[0].Index
+	return s.snapshots[0].Index
 }
 
 // firstRetainedIndex returns the first log index to retain alongside the newest snapshot, or 0 to
@@ -205,17 +153,21 @@ func (s *storage) covered() uint64 {
 // Entries after the snapshot are retained even if they conflict with it, because raft replaces
 // those itself.
 func (s *storage) firstRetainedIndex() uint64 {
-	end := s.covered()
-	if l := s.logs[end]; end == 0 || l != nil && l.Term == s.snaps[0].Term {
+	end := s.snapshotIndex()
+	if end == 0 {
 		return 0
+	}
+	if entry := s.logs[end]; entry != nil && entry.Term == s.snapshots[0].Term {
+		return 0 // The log leads up to the snapshot.
 	}
 	return end + 1
 }
 
-// keepFrom drops the in-memory log entries before the given index.
-func (s *storage) keepFrom(from uint64) {
+// dropCachedBefore drops the in-memory log entries before the given index.
+func (s *storage) dropCachedBefore(from uint64) {
 	maps.DeleteFunc(s.logs, func(i uint64, _ *raft.Log) bool { return i < from })
-	s.first, s.last = 0, 0
+	s.first = 0
+	s.last = 0
 	for i := range s.logs {
 		if s.first == 0 || i < s.first {
 			s.first = i
@@ -226,60 +178,63 @@ func (s *storage) keepFrom(from uint64) {
 
 // readDocuments loads the documents of the snapshots.
 func (s *storage) readDocuments() error {
-	indexes := make([]uint64, len(s.snaps))
-	for i, m := range s.snaps {
-		indexes[i] = m.Index
+	indexes := make([]uint64, len(s.snapshots))
+	for i, meta := range s.snapshots {
+		indexes[i] = meta.Index
 	}
 	list, err := readDocuments(s.kv, indexes)
 	if err != nil {
 		return err
 	}
-	for i, m := range s.snaps {
-		body := s.bodies[m.ID]
+	for i, meta := range s.snapshots {
+		body := s.bodies[meta.ID]
 		body.docs = list[i]
 		if n, err := countDocuments(body.base); err != nil || n != uint64(body.docs.tree.Len()) {
 			return errs.E("cluster.openStorage", errs.Corrupt, "a control plane snapshot is missing configuration entries")
 		}
-		s.bodies[m.ID] = body
+		s.bodies[meta.ID] = body
 	}
 	return nil
 }
 
-// write applies b durably. The caller holds the s.writing lock.
-func (s *storage) write(b *metadata.Batch) error {
+// write applies batch durably. The caller holds writeLock.
+func (s *storage) write(batch *metadata.Batch) error {
 	s.mu.Lock()
-	broken := s.broken
+	broken := s.failure
 	s.mu.Unlock()
 	if broken != nil {
 		return broken
 	}
-	if s.unused > 0 {
-		var first metadata.Batch
-		first.DeleteRange(rowKey(rowLog), indexKey(rowLog, s.unused))
-		b = &metadata.Batch{Ops: append(first.Ops, b.Ops...)}
+	if s.deleteBefore > 0 {
+		var cleanup metadata.Batch
+		cleanup.DeleteRange(rowKey(rowLog), indexKey(rowLog, s.deleteBefore))
+		batch = &metadata.Batch{Ops: append(cleanup.Ops, batch.Ops...)}
 	}
+
 	done := make(chan error, 1)
-	// The select below waits for this write. After a timeout, the s.fail callback receives the
+	// The select below waits for this write. After a timeout, onFailure receives the
 	// channel and takes over the wait.
-	go func() { done <- s.kv.Apply(b, true) }()
+	go func() { done <- s.kv.Apply(batch, true) }()
 	timer := time.NewTimer(writeTimeout)
 	defer timer.Stop()
-	var late <-chan error
+	var lateResult <-chan error
 	var err error
 	select {
 	case err = <-done:
 	case <-timer.C:
-		err, late = errs.E("cluster.storage", errs.Drive, "the drive is not responding"), done
+		err = errs.E("cluster.storage", errs.Drive, "the drive is not responding")
+		lateResult = done
 	}
+
 	if err == nil {
-		s.unused = 0
+		s.deleteBefore = 0
 		return nil
 	}
 	err = errs.As("cluster.storage", errs.Drive, err)
 	s.mu.Lock()
-	s.broken = err
+	s.failure = err
 	s.mu.Unlock()
-	s.fail(err, late)
+	s.onFailure(err, lateResult)
 	return err
 }
 
@@ -289,32 +244,33 @@ func (s *storage) write(b *metadata.Batch) error {
 func (s *storage) FirstIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(s.first, s.endIfEmpty()), nil
+	return max(s.first, s.indexOfEmptyLog()), nil
 }
 
 // LastIndex returns the index of the last entry, or 0 if there is none.
 func (s *storage) LastIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(s.last, s.endIfEmpty()), nil
+	return max(s.last, s.indexOfEmptyLog()), nil
 }
 
-func (s *storage) endIfEmpty() uint64 {
+// indexOfEmptyLog returns the newest snapshot's last index if the log is empty, and otherwise 0.
+func (s *storage) indexOfEmptyLog() uint64 {
 	if len(s.logs) > 0 {
 		return 0
 	}
-	return s.covered()
+	return s.snapshotIndex()
 }
 
 // lastEntry returns the term and index that elections use to compare logs.
 func (s *storage) lastEntry() (term, index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l := s.logs[s.last]; l != nil {
-		return l.Term, l.Index
+	if entry := s.logs[s.last]; entry != nil {
+		return entry.Term, entry.Index
 	}
-	if len(s.snaps) > 0 {
-		return s.snaps[0].Term, s.snaps[0].Index
+	if len(s.snapshots) > 0 {
+		return s.snapshots[0].Term, s.snapshots[0].Index
 	}
 	return 0, 0
 }
@@ -326,14 +282,14 @@ func (s *storage) lastEntry() (term, index uint64) {
 func (s *storage) GetLog(index uint64, log *raft.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.logs[index]
-	if l == nil && len(s.snaps) > 0 && s.snaps[0].Index == index {
-		l = &raft.Log{Index: index, Term: s.snaps[0].Term, Type: raft.LogNoop}
+	entry := s.logs[index]
+	if entry == nil && len(s.snapshots) > 0 && s.snapshots[0].Index == index {
+		entry = &raft.Log{Index: index, Term: s.snapshots[0].Term, Type: raft.LogNoop}
 	}
-	if l == nil {
+	if entry == nil {
 		return raft.ErrLogNotFound
 	}
-	*log = *l
+	*log = *entry
 	return nil
 }
 
@@ -342,42 +298,42 @@ func (s *storage) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log
 
 // StoreLogs stores entries durably.
 func (s *storage) StoreLogs(logs []*raft.Log) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	var b metadata.Batch
-	for _, l := range logs {
-		k := indexKey(rowLog, l.Index)
-		b.Set(k, withSum(k, encodeLog(l)))
+	s.writeLock.Lock()
+	defer s.writeLock.Unlock()
+	var batch metadata.Batch
+	for _, entry := range logs {
+		setRow(&batch, indexKey(rowLog, entry.Index), encodeLog(entry))
 	}
-	if err := s.write(&b); err != nil {
+
+	if err := s.write(&batch); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, l := range logs {
-		kept := *l
-		s.logs[l.Index] = &kept
+	for _, entry := range logs {
+		cached := *entry
+		s.logs[entry.Index] = &cached
 		if s.first == 0 {
-			s.first = l.Index
+			s.first = entry.Index
 		}
-		s.last = max(s.last, l.Index)
+		s.last = max(s.last, entry.Index)
 	}
 	return nil
 }
 
 // DeleteRange removes the entries from low to high, inclusive.
 func (s *storage) DeleteRange(low, high uint64) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	var b metadata.Batch
-	b.DeleteRange(indexKey(rowLog, low), indexKey(rowLog, high+1))
-	if err := s.write(&b); err != nil {
+	s.writeLock.Lock()
+	defer s.writeLock.Unlock()
+	var batch metadata.Batch
+	batch.DeleteRange(indexKey(rowLog, low), indexKey(rowLog, high+1))
+	if err := s.write(&batch); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.logs, func(i uint64, _ *raft.Log) bool { return i >= low && i <= high })
-	s.keepFrom(0)
+	s.dropCachedBefore(0)
 	return nil
 }
 
@@ -392,27 +348,29 @@ const (
 // raft would panic. This is safe: the voter is isolated before Set returns, and any later vote or
 // log write fails.
 func (s *storage) Set(key, val []byte) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeLock.Lock()
+	defer s.writeLock.Unlock()
 	values := map[string][]byte{string(key): bytes.Clone(val)}
 	s.mu.Lock()
-	if string(key) == stableVoteTerm && s.broken == nil {
-		s.voted = bytes.Clone(val)
+	if string(key) == stableVoteTerm && s.failure == nil {
+		s.pendingVoteTerm = bytes.Clone(val)
 		s.mu.Unlock()
 		return nil
 	}
-	if string(key) == stableCandidate && s.voted != nil {
-		values[stableVoteTerm], s.voted = s.voted, nil
+	if string(key) == stableCandidate && s.pendingVoteTerm != nil {
+		values[stableVoteTerm] = s.pendingVoteTerm
+		s.pendingVoteTerm = nil
 	}
 	s.mu.Unlock()
-	var b metadata.Batch
-	for name, v := range values {
-		k := rowKey(rowStable, []byte(name)...)
-		b.Set(k, withSum(k, v))
+
+	var batch metadata.Batch
+	for name, value := range values {
+		setRow(&batch, rowKey(rowStable, []byte(name)...), value)
 	}
-	if err := s.write(&b); err != nil && string(key) != stableTerm {
+	if err := s.write(&batch); err != nil && string(key) != stableTerm {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.Copy(s.stable, values)
@@ -431,7 +389,7 @@ func (s *storage) SetUint64(key []byte, val uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, val))
 }
 
-// GetUint64 returns a number, 0 when there is none.
+// GetUint64 returns a number, or 0 if there is none.
 func (s *storage) GetUint64(key []byte) (uint64, error) {
 	v, _ := s.Get(key)
 	if len(v) != 8 {
@@ -440,12 +398,13 @@ func (s *storage) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(v), nil
 }
 
+// keptSnapshots is the number of snapshots that a voter retains.
 const keptSnapshots = 2
 
 // snapshotSink buffers a snapshot and stores it on Close.
 type snapshotSink struct {
-	s    *storage
-	meta raft.SnapshotMeta
+	storage *storage
+	meta    raft.SnapshotMeta
 	bytes.Buffer
 	docs *documents // the state's documents, if the buffer omits them
 	done bool
@@ -453,19 +412,30 @@ type snapshotSink struct {
 
 // snapshotID returns an ID that sorts newer snapshots after older ones.
 func snapshotID(index, term uint64) string {
-	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, index), term))
+	id := binary.BigEndian.AppendUint64(nil, index)
+	id = binary.BigEndian.AppendUint64(id, term)
+	return string(id)
 }
 
 // Create implements raft.SnapshotStore.
-func (s *storage) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	return &snapshotSink{s: s, meta: raft.SnapshotMeta{Version: version, ID: snapshotID(index, term), Index: index, Term: term, Configuration: c, ConfigurationIndex: cIndex}}, nil
+func (s *storage) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration,
+	confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	meta := raft.SnapshotMeta{
+		Version:            version,
+		ID:                 snapshotID(index, term),
+		Index:              index,
+		Term:               term,
+		Configuration:      conf,
+		ConfigurationIndex: confIndex,
+	}
+	return &snapshotSink{storage: s, meta: meta}, nil
 }
 
 // List returns the snapshots, newest first.
 func (s *storage) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]*raft.SnapshotMeta{}, s.snaps...), nil
+	return append([]*raft.SnapshotMeta{}, s.snapshots...), nil
 }
 
 // Open returns the body of a snapshot.
@@ -473,163 +443,184 @@ func (s *storage) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	open := func(m *raft.SnapshotMeta, body snapshotBody) (*raft.SnapshotMeta, io.ReadCloser, error) {
-		whole, meta := body.whole(), *m
-		meta.Size = int64(len(whole))
-		return &meta, io.NopCloser(bytes.NewReader(whole)), nil
+		data := body.encode()
+		meta := *m
+		meta.Size = int64(len(data))
+		return &meta, io.NopCloser(bytes.NewReader(data)), nil
 	}
-	for _, m := range s.snaps {
-		if m.ID == id {
-			return open(m, s.bodies[id])
+	for _, meta := range s.snapshots {
+		if meta.ID == id {
+			return open(meta, s.bodies[id])
 		}
 	}
-	if s.late != nil && s.late.ID == id {
-		return open(s.late, s.lateBody)
+	if s.lateSnapshot != nil && s.lateSnapshot.ID == id {
+		return open(s.lateSnapshot, s.lateBody)
 	}
 	return nil, nil, errs.E("cluster.Open", errs.NotFound, "no such snapshot")
 }
 
 // ID returns the snapshot's ID.
-func (k *snapshotSink) ID() string { return k.meta.ID }
+func (s *snapshotSink) ID() string { return s.meta.ID }
 
 // Cancel drops the snapshot.
-func (k *snapshotSink) Cancel() error {
-	k.done = true
+func (s *snapshotSink) Cancel() error {
+	s.done = true
 	return nil
 }
 
-// Close stores the snapshot, and removes older snapshots and the log entries that it replaces. It
-// uses a single write, so a crash cannot leave a gap. A snapshot that is older than the newest one
-// is not stored, but it is kept in memory because raft opens it right after Close.
-func (k *snapshotSink) Close() error {
-	if k.done {
+// Close stores the snapshot, unless it was canceled or is already stored.
+func (s *snapshotSink) Close() error {
+	if s.done {
 		return nil
 	}
-	k.done = true
-	k.meta.Size = int64(k.Len())
-	body := snapshotBody{base: bytes.Clone(k.Bytes())}
-	if k.docs != nil {
-		body.docs = *k.docs
+	s.done = true
+	s.meta.Size = int64(s.Len())
+	body := snapshotBody{base: bytes.Clone(s.Bytes())}
+	if s.docs != nil {
+		body.docs = *s.docs
 	} else {
 		body = splitState(body.base)
 	}
-	s := k.s
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	if is, _ := s.List(); len(is) > 0 && is[0].ID > k.meta.ID {
+	return s.storage.storeSnapshot(&s.meta, body)
+}
+
+// storeSnapshot stores a snapshot, and removes older snapshots and the log entries that it
+// replaces. It uses a single write, so a crash cannot leave a gap. A snapshot that is older than
+// the newest one is not stored, but it is kept in memory because raft opens it immediately
+// afterwards.
+func (s *storage) storeSnapshot(meta *raft.SnapshotMeta, body snapshotBody) error {
+	s.writeLock.Lock()
+	defer s.writeLock.Unlock()
+	if stored, _ := s.List(); len(stored) > 0 && stored[0].ID > meta.ID {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.late, s.lateBody = &k.meta, body
+		s.lateSnapshot = meta
+		s.lateBody = body
 		return nil
 	}
-	b, keep := s.snapshotRows(&k.meta, body)
-	key := rowKey(rowSnapshot, []byte(k.meta.ID)...)
-	b.Set(key, withSum(key, encodeSnapshot(&k.meta, body.base)))
+
+	batch, retained := s.snapshotRows(meta, body)
+	setRow(batch, rowKey(rowSnapshot, []byte(meta.ID)...), encodeSnapshot(meta, body.base))
 	s.mu.Lock()
-	next := storage{logs: s.logs, snaps: keep}
-	from, end := next.firstRetainedIndex(), s.last
+	afterWrite := storage{logs: s.logs, snapshots: retained}
+	firstRetained := afterWrite.firstRetainedIndex()
+	lastLogIndex := s.last
 	s.mu.Unlock()
-	if from > 0 {
-		b.DeleteRange(rowKey(rowLog), indexKey(rowLog, from))
+	if firstRetained > 0 {
+		batch.DeleteRange(rowKey(rowLog), indexKey(rowLog, firstRetained))
 	}
-	if err := s.write(b); err != nil {
+	if err := s.write(batch); err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.bodies[k.meta.ID] = body
-	s.snaps = keep
+	s.bodies[meta.ID] = body
+	s.snapshots = retained
 	maps.DeleteFunc(s.bodies, func(id string, _ snapshotBody) bool {
-		return !slices.ContainsFunc(keep, func(m *raft.SnapshotMeta) bool { return m.ID == id })
+		return !slices.ContainsFunc(retained, func(m *raft.SnapshotMeta) bool { return m.ID == id })
 	})
-	s.keepFrom(from)
-	if from == end+1 && end > 0 && s.diverged != nil {
-		s.diverged()
+	s.dropCachedBefore(firstRetained)
+	replacedLastEntry := lastLogIndex > 0 && firstRetained == lastLogIndex+1
+	if replacedLastEntry && s.onDivergence != nil {
+		s.onDivergence()
 	}
 	return nil
 }
 
 // snapshotRows starts the batch that stores a snapshot. The batch writes the documents and deletes
 // older snapshots. snapshotRows also returns the retained snapshots, newest first. The caller holds
-// the s.writing lock.
+// the writeLock.
 func (s *storage) snapshotRows(meta *raft.SnapshotMeta, body snapshotBody) (*metadata.Batch, []*raft.SnapshotMeta) {
-	b, keep := new(metadata.Batch), []*raft.SnapshotMeta{meta}
-	was, _ := s.List()
+	stored, _ := s.List()
 	s.mu.Lock()
 	bodies := maps.Clone(s.bodies)
 	s.mu.Unlock()
-	if len(was) == 0 || !nextDocuments(b, bodies[was[0].ID].docs, was[0].Index, body.docs, meta.Index) {
-		b = new(metadata.Batch)
-		writeAllDocuments(b, body.docs)
-		for _, m := range was {
-			b.Delete(rowKey(rowSnapshot, []byte(m.ID)...))
+
+	batch := new(metadata.Batch)
+	retained := []*raft.SnapshotMeta{meta}
+	incremental := false
+	if len(stored) > 0 {
+		newest := stored[0]
+		incremental = writeChangedDocuments(batch, bodies[newest.ID].docs, newest.Index, body.docs, meta.Index)
+	}
+	if !incremental { // Replace all snapshots.
+		batch = new(metadata.Batch)
+		writeAllDocuments(batch, body.docs)
+		for _, old := range stored {
+			batch.Delete(rowKey(rowSnapshot, []byte(old.ID)...))
 		}
-		return b, keep
+		return batch, retained
 	}
-	keep = append(keep, was[:min(len(was), keptSnapshots-1)]...)
-	for i := len(was) - 1; i >= keptSnapshots-1; i-- {
-		next := was[i-1]
-		dropDocuments(b, bodies[was[i].ID].docs, bodies[next.ID].docs, next.Index)
-		b.Delete(rowKey(rowSnapshot, []byte(was[i].ID)...))
+
+	// Delete the surplus snapshots, oldest first.
+	retained = append(retained, stored[:min(len(stored), keptSnapshots-1)]...)
+	for i := len(stored) - 1; i >= keptSnapshots-1; i-- {
+		oldest := stored[i]
+		next := stored[i-1]
+		dropDocuments(batch, bodies[oldest.ID].docs, bodies[next.ID].docs, next.Index)
+		batch.Delete(rowKey(rowSnapshot, []byte(oldest.ID)...))
 	}
-	return b, keep
+	return batch, retained
 }
 
-func encodeLog(l *raft.Log) []byte {
-	b := fields.AppendUint(nil, 1, l.Index)
-	b = fields.AppendUint(b, 2, l.Term)
-	b = fields.AppendUint(b, 3, uint64(l.Type))
-	b = fields.AppendBytes(b, 4, l.Data)
-	return fields.AppendBytes(b, 5, l.Extensions)
+func encodeLog(entry *raft.Log) []byte {
+	b := fields.AppendUint(nil, 1, entry.Index)
+	b = fields.AppendUint(b, 2, entry.Term)
+	b = fields.AppendUint(b, 3, uint64(entry.Type))
+	b = fields.AppendBytes(b, 4, entry.Data)
+	return fields.AppendBytes(b, 5, entry.Extensions)
 }
 
 func decodeLog(b []byte) (*raft.Log, error) {
-	l := new(raft.Log)
-	return l, eachField(b, func(f field) (bool, error) {
+	entry := new(raft.Log)
+	err := eachField(b, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
-			l.Index = f.u
+			entry.Index = f.integer
 		case 2:
-			l.Term = f.u
+			entry.Term = f.integer
 		case 3:
-			l.Type = raft.LogType(f.u)
+			entry.Type = raft.LogType(f.integer)
 		case 4:
-			l.Data = bytes.Clone(f.bytes)
+			entry.Data = bytes.Clone(f.bytes)
 		case 5:
-			l.Extensions = bytes.Clone(f.bytes)
+			entry.Extensions = bytes.Clone(f.bytes)
 		default:
 			return false, nil
 		}
 		return true, nil
 	})
+	return entry, err
 }
 
-func encodeSnapshot(m *raft.SnapshotMeta, body []byte) []byte {
-	b := fields.AppendUint(nil, 1, uint64(m.Version))
-	b = fields.AppendString(b, 2, m.ID)
-	b = fields.AppendUint(b, 3, m.Index)
-	b = fields.AppendUint(b, 4, m.Term)
-	b = fields.AppendBytes(b, 5, raft.EncodeConfiguration(m.Configuration))
-	b = fields.AppendUint(b, 6, m.ConfigurationIndex)
+func encodeSnapshot(meta *raft.SnapshotMeta, body []byte) []byte {
+	b := fields.AppendUint(nil, 1, uint64(meta.Version))
+	b = fields.AppendString(b, 2, meta.ID)
+	b = fields.AppendUint(b, 3, meta.Index)
+	b = fields.AppendUint(b, 4, meta.Term)
+	b = fields.AppendBytes(b, 5, raft.EncodeConfiguration(meta.Configuration))
+	b = fields.AppendUint(b, 6, meta.ConfigurationIndex)
 	return fields.AppendBytes(b, 7, body)
 }
 
 func decodeSnapshot(b []byte) (*raft.SnapshotMeta, []byte, error) {
-	m := new(raft.SnapshotMeta)
+	meta := new(raft.SnapshotMeta)
 	var body, conf []byte
 	err := eachField(b, func(f field) (bool, error) {
 		switch f.num {
 		case 1:
-			m.Version = raft.SnapshotVersion(f.u)
+			meta.Version = raft.SnapshotVersion(f.integer)
 		case 2:
-			m.ID = string(f.bytes)
+			meta.ID = string(f.bytes)
 		case 3:
-			m.Index = f.u
+			meta.Index = f.integer
 		case 4:
-			m.Term = f.u
+			meta.Term = f.integer
 		case 5:
 			conf = f.bytes
 		case 6:
-			m.ConfigurationIndex = f.u
+			meta.ConfigurationIndex = f.integer
 		case 7:
 			body = f.bytes
 		default:
@@ -640,11 +631,12 @@ func decodeSnapshot(b []byte) (*raft.SnapshotMeta, []byte, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if m.Configuration, err = decodeConfiguration(conf); err != nil {
+
+	if meta.Configuration, err = decodeConfiguration(conf); err != nil {
 		return nil, nil, err
 	}
-	m.Size = int64(len(body))
-	return m, body, nil
+	meta.Size = int64(len(body))
+	return meta, body, nil
 }
 
 // decodeConfiguration wraps raft.DecodeConfiguration, which panics on malformed input.

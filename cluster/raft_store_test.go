@@ -22,12 +22,12 @@ func voterRows(t *testing.T, entries, snapshots [][2]uint64, conf raft.Configura
 	var b metadata.Batch
 	for _, e := range entries {
 		k := indexKey(rowLog, e[0])
-		b.Set(k, withSum(k, encodeLog(&raft.Log{Index: e[0], Term: e[1], Type: raft.LogNoop})))
+		b.Set(k, withChecksum(k, encodeLog(&raft.Log{Index: e[0], Term: e[1], Type: raft.LogNoop})))
 	}
 	for _, s := range snapshots {
 		m := raft.SnapshotMeta{Version: 1, ID: snapshotID(s[0], s[1]), Index: s[0], Term: s[1], Configuration: conf, ConfigurationIndex: 1}
 		k := rowKey(rowSnapshot, []byte(m.ID)...)
-		b.Set(k, withSum(k, encodeSnapshot(&m, nil)))
+		b.Set(k, withChecksum(k, encodeSnapshot(&m, nil)))
 	}
 	if err := kv.Apply(&b, true); err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func indexes(t *testing.T, s *storage, kv metadata.KV) (log, rows []uint64) {
 		log = append(log, i)
 	}
 	slices.Sort(log)
-	if err := each(kv, rowLog, func(_, v []byte) error {
+	if err := eachRow(kv, rowLog, func(_, v []byte) error {
 		l, err := decodeLog(v)
 		rows = append(rows, l.Index)
 		return err
@@ -172,7 +172,7 @@ func TestSnapshotImmediatelyReplacesADivergedLog(t *testing.T) {
 				t.Fatal(err)
 			}
 			diverged := 0
-			s.diverged = func() { diverged++ }
+			s.onDivergence = func() { diverged++ }
 			if err := install(s, c.index, c.term); err != nil {
 				t.Fatal(err)
 			}

@@ -20,17 +20,17 @@ func TestClosingTransportUnblocksRejectedSender(t *testing.T) {
 		var follower *transport
 		dial := func(context.Context, raft.ServerID) (net.Conn, error) {
 			a, b := net.Pipe()
-			go follower.wire.serve(b)
+			go follower.stream.serve(b)
 			return a, nil
 		}
 		follower = newTransport("follower", dial, nowhere, slog.New(slog.DiscardHandler))
-		defer follower.cut()
+		defer follower.shutDown()
 		go func() {
 			for {
 				select {
 				case r := <-follower.Consumer():
 					r.Respond(&raft.AppendEntriesResponse{Term: 2}, nil)
-				case <-follower.ended:
+				case <-follower.closed:
 					return
 				}
 			}
@@ -52,7 +52,7 @@ func TestClosingTransportUnblocksRejectedSender(t *testing.T) {
 			}
 		}()
 		time.Sleep(time.Second)
-		leader.cut()
+		leader.shutDown()
 		time.Sleep(time.Minute)
 		select {
 		case <-ended:

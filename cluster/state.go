@@ -34,34 +34,41 @@ type State struct {
 	Version   uint64 // finalized cluster version; see the constant Version
 	Applied   uint64 // index of the last applied command
 
-	layout   *placement.Layout
-	nextID   uint64
-	byName   *iradix.Tree // name → *bucket.Bucket; unchanged nodes are shared between states
-	byID     *iradix.Tree // id, big endian → *bucket.Bucket
-	accounts map[string]Account
-	keys     map[string]AccessKey
-	settings Settings
-	gen      generation
+	layout        *placement.Layout
+	nextBucketID  uint64       // ID of the next bucket
+	bucketsByName *iradix.Tree // name → *bucket.Bucket; unchanged nodes are shared between states
+	bucketsByID   *iradix.Tree // id, big endian → *bucket.Bucket
+	accounts      map[string]Account
+	keys          map[string]AccessKey
+	settings      Settings
+	gen           generation
 
-	documents documents
-	owners    ledger // usage of buckets, by the canonical ID of the owner
+	documents    documents
+	usageByOwner ledger // usage of buckets, by the canonical ID of the owner
 
 	retired         []uint16      // ascending; never shortened
 	replacements    []Replacement // ascending by id
 	lastReplacement uint64        // last ID assigned to a replacement or a plan
-	moves           moves
+	moves           planState
 
-	nodes         []Node // sorted by ID; empty in a standalone store
-	trust         []byte // opaque certificate state
-	trustRevision uint64 // number of writes to trust
-	lastDrive     uint16 // highest number assigned by AddDrives
-	recent        retainedResults
-	expects       Expectation // set while a new cluster waits for its first layout
+	nodes         []Node          // sorted by ID; empty in a standalone store
+	trust         []byte          // opaque certificate state
+	trustRevision uint64          // number of writes to trust
+	lastDrive     uint16          // highest number assigned by AddDrives
+	results       retainedResults // results of the latest changes, for retries
+	expectation   Expectation     // set while a new cluster waits for its first layout
 }
 
 func emptyState() *State {
-	return &State{nextID: 1, byName: iradix.New(), byID: iradix.New(),
-		accounts: map[string]Account{}, keys: map[string]AccessKey{}, recent: newRetainedResults(), documents: noDocuments()}
+	return &State{
+		nextBucketID:  1,
+		bucketsByName: iradix.New(),
+		bucketsByID:   iradix.New(),
+		accounts:      map[string]Account{},
+		keys:          map[string]AccessKey{},
+		results:       newRetainedResults(),
+		documents:     noDocuments(),
+	}
 }
 
 // Initialized reports whether the cluster has been created.
@@ -81,26 +88,26 @@ func (s *State) unretiredDrives() (nums []uint16) {
 }
 
 // Bucket returns the bucket with the given name.
-func (s *State) Bucket(name string) (bucket.Bucket, bool) { return deref(s.bucketByName(name)) }
+func (s *State) Bucket(name string) (bucket.Bucket, bool) { return copyOfBucket(s.bucketByName(name)) }
 
 // BucketByID returns the bucket with the given ID.
-func (s *State) BucketByID(id uint64) (bucket.Bucket, bool) { return deref(s.bucketByID(id)) }
+func (s *State) BucketByID(id uint64) (bucket.Bucket, bool) { return copyOfBucket(s.bucketByID(id)) }
 
 func (s *State) bucketByName(name string) *bucket.Bucket {
-	b, _ := s.byName.Get([]byte(name))
-	x, _ := b.(*bucket.Bucket)
-	return x
+	value, _ := s.bucketsByName.Get([]byte(name))
+	b, _ := value.(*bucket.Bucket)
+	return b
 }
 
 func (s *State) bucketByID(id uint64) *bucket.Bucket {
-	b, _ := s.byID.Get(idKey(id))
-	x, _ := b.(*bucket.Bucket)
-	return x
+	value, _ := s.bucketsByID.Get(idKey(id))
+	b, _ := value.(*bucket.Bucket)
+	return b
 }
 
 func idKey(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 
-func deref(b *bucket.Bucket) (bucket.Bucket, bool) {
+func copyOfBucket(b *bucket.Bucket) (bucket.Bucket, bool) {
 	if b == nil {
 		return bucket.Bucket{}, false
 	}
@@ -109,8 +116,8 @@ func deref(b *bucket.Bucket) (bucket.Bucket, bool) {
 
 // Buckets returns all buckets, sorted by name.
 func (s *State) Buckets() []bucket.Bucket {
-	out := make([]bucket.Bucket, 0, s.byName.Len())
-	s.byName.Root().Walk(func(_ []byte, b any) bool {
+	out := make([]bucket.Bucket, 0, s.bucketsByName.Len())
+	s.bucketsByName.Root().Walk(func(_ []byte, b any) bool {
 		out = append(out, *b.(*bucket.Bucket))
 		return false
 	})
@@ -118,10 +125,16 @@ func (s *State) Buckets() []bucket.Bucket {
 }
 
 // Account returns the account with the given canonical ID.
-func (s *State) Account(id string) (Account, bool) { a, ok := s.accounts[id]; return a, ok }
+func (s *State) Account(id string) (Account, bool) {
+	a, ok := s.accounts[id]
+	return a, ok
+}
 
 // AccessKey returns the access key with the given ID.
-func (s *State) AccessKey(id string) (AccessKey, bool) { k, ok := s.keys[id]; return k, ok }
+func (s *State) AccessKey(id string) (AccessKey, bool) {
+	key, ok := s.keys[id]
+	return key, ok
+}
 
 // RootKey returns the root access key, if the control plane stores one.
 func (s *State) RootKey() (AccessKey, bool) {
@@ -133,154 +146,173 @@ func (s *State) RootKey() (AccessKey, bool) {
 	return AccessKey{}, false
 }
 
-// apply returns the state after c, and the command's result. If the result is an error, only
+// apply returns the state after cmd, and the command's result. If the result is an error, only
 // Applied has changed. apply uses no clock and no randomness, so every voter reaches the same
 // state.
-func (s *State) apply(index uint64, c *command) (*State, any) {
+func (s *State) apply(index uint64, cmd *command) (*State, any) {
 	next := *s
 	next.Applied = index
-	reject := func(k errs.Kind, msg string) (*State, any) { return &next, errs.E("cluster.apply", k, msg) }
-	if !s.Initialized() && c.op != opInit {
-		return reject(errs.Unavailable, "the cluster has not been initialized yet")
+	result, err := s.applyCommand(&next, cmd)
+	if err != nil {
+		return &next, err
 	}
-	switch c.op {
+	return &next, result
+}
+
+// errRejected returns the result of a command that the state does not accept.
+func errRejected(kind errs.Kind, message string) error { return errs.E("cluster.apply", kind, message) }
+
+// applyCommand makes the changes of cmd in next, which starts as a copy of s. The functions that it
+// calls follow the same convention: they read s, and write next.
+func (s *State) applyCommand(next *State, cmd *command) (any, error) {
+	if !s.Initialized() && cmd.op != opInit {
+		return nil, errRejected(errs.Unavailable, "the cluster has not been initialized yet")
+	}
+	switch cmd.op {
 	case opInit:
-		if s.Initialized() {
-			return &next, nil
+		if !s.Initialized() {
+			next.initialize(cmd)
 		}
-		next.ClusterID, next.layout, next.Version = c.cluster, c.layout, c.version
-		next.accounts = map[string]Account{c.account.ID: c.account}
-		next.keys = map[string]AccessKey{}
-		if c.key.ID != "" {
-			next.keys[c.key.ID] = c.key
-		}
-		return &next, nil
+		return nil, nil
 	case opExpect, opLayOut:
-		result, err := s.applyBootstrap(&next, c)
-		if err != nil {
-			return &next, err
-		}
-		return &next, result
+		return s.applyBootstrap(next, cmd)
 	case opCreateBucket:
-		if s.expects.Nodes > 0 {
-			return reject(errs.Unavailable, s.expects.waiting())
-		}
-		if b := s.bucketByName(c.bucket.Name); b != nil {
-			return &next, &existsError{*b}
-		}
-		b := c.bucket
-		b.ID, b.Epoch = s.nextID, 1
-		next.nextID++
-		next.put(&b)
-		return &next, b
+		return s.createBucket(next, cmd.bucket)
 	case opPutKey:
 		next.keys = maps.Clone(s.keys)
-		next.keys[c.key.ID] = c.key
-		return &next, nil
+		next.keys[cmd.key.ID] = cmd.key
+		return nil, nil
 	case opDeleteKey:
 		next.keys = maps.Clone(s.keys)
-		delete(next.keys, c.key.ID)
-		return &next, nil
+		delete(next.keys, cmd.key.ID)
+		return nil, nil
 	case opAcceptLoss:
-		err := s.acceptLoss(&next, c)
-		return &next, err
+		return nil, s.acceptLoss(next, cmd)
 	case opBarrier:
-		return &next, nil
+		return nil, nil
 	case opPutDocument, opFinalize:
-		result, err := s.applyDocuments(&next, c)
-		if err != nil {
-			return &next, err
-		}
-		return &next, result
+		return s.applyDocuments(next, cmd)
 	case opBeginReplace, opTakeOver, opPublishSwap, opFinishMembership, opFinishReplace, opSetSettings:
-		result, err := s.applyReplace(&next, c)
-		if err != nil {
-			return &next, err
-		}
-		return &next, result
-	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive, opForceRemove, opReplan:
-		result, err := s.applyMoves(&next, c)
-		if err != nil {
-			return &next, err
-		}
-		return &next, result
+		return s.applyReplace(next, cmd)
+	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive,
+		opForceRemove, opReplan:
+		return s.applyMoves(next, cmd)
 	case opBecomeCluster, opPutNode, opRemoveNode, opAddDrives, opPutTrust, opSetZone:
-		result, err := s.applyNodes(&next, c)
+		unchanged := *next
+		result, err := s.applyNodes(next, cmd)
 		if err != nil {
-			same := *s // Discard any partial changes.
-			same.Applied = index
-			return &same, err
+			*next = unchanged // Discard any partial changes.
 		}
-		return &next, result
+		return result, err
+	default:
+		return s.applyToBucket(next, cmd)
 	}
-	was := s.bucketByID(c.id)
-	if was == nil {
-		return reject(errs.NotFound, "no such bucket")
+}
+
+// initialize applies opInit to a state that is not published yet.
+func (s *State) initialize(cmd *command) {
+	s.ClusterID = cmd.cluster
+	s.layout = cmd.layout
+	s.Version = cmd.version
+	s.accounts = map[string]Account{cmd.account.ID: cmd.account}
+	s.keys = map[string]AccessKey{}
+	if cmd.key.ID != "" {
+		s.keys[cmd.key.ID] = cmd.key
 	}
-	b := *was
-	switch c.op {
+}
+
+// createBucket applies opCreateBucket. Its result is the bucket, with its ID and epoch.
+func (s *State) createBucket(next *State, b bucket.Bucket) (any, error) {
+	if s.expectation.Nodes > 0 {
+		return nil, errRejected(errs.Unavailable, s.expectation.waitingMessage())
+	}
+	if existing := s.bucketByName(b.Name); existing != nil {
+		return nil, &existsError{*existing}
+	}
+	b.ID = s.nextBucketID
+	b.Epoch = 1
+	next.nextBucketID++
+	next.putBucket(&b)
+	return b, nil
+}
+
+// applyToBucket applies the commands that change an existing bucket. Its result is the changed
+// bucket, or nil if the bucket was removed.
+func (s *State) applyToBucket(next *State, cmd *command) (any, error) {
+	b, exists := s.BucketByID(cmd.id)
+	if !exists {
+		return nil, errRejected(errs.NotFound, "no such bucket")
+	}
+
+	var err error
+	switch cmd.op {
 	case opBeginDelete:
 		b.Deleting = true
 		b.Epoch++
 	case opReopen:
-		if !b.Deleting || b.Epoch != c.epoch {
-			return reject(errs.Stale, "another deletion of the bucket has started")
+		if !b.Deleting || b.Epoch != cmd.epoch {
+			return nil, errRejected(errs.Stale, "another deletion of the bucket has started")
 		}
 		b.Deleting = false
 		b.Epoch++
 	case opFinishDelete:
-		if !b.Deleting || b.Epoch != c.epoch {
-			return reject(errs.Stale, "the bucket deletion was canceled, or a newer request to delete the bucket has replaced it")
-		}
-		next.remove(&b)
-		for d := range s.configurations(b.ID) {
-			next.documents = next.documents.without(documentName(d.Collection, d.Key))
-		}
-		return &next, nil
+		return nil, s.finishBucketDeletion(next, &b, cmd.epoch)
 	case opSetVersioning:
-		if b.ObjectLock && c.versioning != bucket.Enabled && s.Supports(upgrade.ObjectLock) {
-			return reject(errs.Precondition, "versioning cannot be suspended on a bucket with Object Lock")
-		}
-		if b.Config.Replication() != nil && c.versioning != b.Versioning && s.Supports(upgrade.Replication) {
-			return reject(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
-		}
-		if b.Versioning != c.versioning && b.SettingStartsEpoch(s.Supports) {
-			b.Epoch++
-		}
-		b.Versioning = c.versioning
+		err = s.setVersioning(&b, cmd.versioning)
 	case opSetConfig:
-		if _, documented := s.Document(bucketCollection, configurationKey(b.ID, c.document)); documented {
-			return reject(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, but the setting has been converted to the new one")
-		}
-		// No release starts an epoch for an inline import document, and old log entries must replay alike.
-		if c.document != bucket.ImportDocument && b.DocumentStartsEpoch(c.document, c.value, s.Supports) {
-			b.Epoch++
-		}
-		b.Config = b.Config.With(c.document, c.value)
-		if err := s.checkWarehouse(&b); err != nil {
-			return reject(errs.Precondition, errs.Public(err))
-		}
-		if c.document == bucket.ReplicationDocument && s.replicatesSuspended(&b) { // A restore stores the rules inline.
-			return reject(errs.Precondition, suspendedReplication)
-		}
+		err = s.setInlineConfig(&b, cmd.document, cmd.value)
 	default:
-		return reject(errs.Unsupported, "the control plane command requires a newer version of Ostraka")
+		err = errRejected(errs.Unsupported, "the control plane command requires a newer version of Ostraka")
 	}
-	next.put(&b)
-	return &next, b
+	if err != nil {
+		return nil, err
+	}
+	next.putBucket(&b)
+	return b, nil
 }
 
-// put stores b in s without modifying the trees of earlier states.
-func (s *State) put(b *bucket.Bucket) {
-	s.owners = s.owners.add(b.Owner, bucketUsage(b).minus(bucketUsage(s.bucketByID(b.ID))))
-	s.byName, _, _ = s.byName.Insert([]byte(b.Name), b)
-	s.byID, _, _ = s.byID.Insert(idKey(b.ID), b)
+// finishBucketDeletion removes b and its configuration, if its deletion started at the given epoch.
+func (s *State) finishBucketDeletion(next *State, b *bucket.Bucket, epoch uint64) error {
+	if !b.Deleting || b.Epoch != epoch {
+		return errRejected(errs.Stale,
+			"the bucket deletion was canceled, or a newer request to delete the bucket has replaced it")
+	}
+	next.removeBucket(b)
+	for d := range s.configDocuments(b.ID) {
+		next.documents = next.documents.without(documentName(d.Collection, d.Key))
+	}
+	return nil
 }
 
-func (s *State) remove(b *bucket.Bucket) {
-	s.owners = s.owners.add(b.Owner, Usage{}.minus(bucketUsage(b)))
-	s.byName, _, _ = s.byName.Delete([]byte(b.Name))
-	s.byID, _, _ = s.byID.Delete(idKey(b.ID))
+// setVersioning changes the versioning state of b, which is the caller's copy of a bucket.
+func (s *State) setVersioning(b *bucket.Bucket, versioning bucket.Versioning) error {
+	changed := versioning != b.Versioning
+	if b.ObjectLock && versioning != bucket.Enabled && s.Supports(upgrade.ObjectLock) {
+		return errRejected(errs.Precondition, "versioning cannot be suspended on a bucket with Object Lock")
+	}
+	if b.Config.Replication() != nil && changed && s.Supports(upgrade.Replication) {
+		return errRejected(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
+	}
+	if changed && b.SettingStartsEpoch(s.Supports) {
+		b.Epoch++
+	}
+	b.Versioning = versioning
+	return nil
+}
+
+// putBucket stores b in s without modifying the trees of earlier states.
+func (s *State) putBucket(b *bucket.Bucket) {
+	growth := bucketUsage(b).minus(bucketUsage(s.bucketByID(b.ID)))
+	s.usageByOwner = s.usageByOwner.add(b.Owner, growth)
+	s.bucketsByName, _, _ = s.bucketsByName.Insert([]byte(b.Name), b)
+	s.bucketsByID, _, _ = s.bucketsByID.Insert(idKey(b.ID), b)
+}
+
+// removeBucket deletes b from s without modifying the trees of earlier states.
+func (s *State) removeBucket(b *bucket.Bucket) {
+	s.usageByOwner = s.usageByOwner.add(b.Owner, Usage{}.minus(bucketUsage(b)))
+	s.bucketsByName, _, _ = s.bucketsByName.Delete([]byte(b.Name))
+	s.bucketsByID, _, _ = s.bucketsByID.Delete(idKey(b.ID))
 }
 
 // existsError is an error of kind Exists that carries the conflicting bucket.

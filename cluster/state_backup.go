@@ -41,58 +41,64 @@ const restoredGap = 1 << 20
 //
 // The commit point is the same as in Recover. After a crash before that point, the next call
 // completes the restore.
-func (k *Control) Restore(ctx context.Context, s *State) error {
+func (c *Control) Restore(ctx context.Context, s *State) error {
 	const op = "cluster.Restore"
-	k.mu.Lock()
-	is := k.State()
-	cut := is.Initialized() && !is.hasCommitted() && is.gen.began > s.Applied && is.gen.began <= s.Applied+restoredGap
-	if is.Initialized() && !cut {
-		k.mu.Unlock()
-		return errs.E(op, errs.Precondition, "cannot restore the backup: a drive already has a copy of the control plane, and such a copy is always newer than any backup")
+	c.mu.Lock()
+	current := c.State()
+	startedFromBackup := current.gen.initialIndex > s.Applied && current.gen.initialIndex <= s.Applied+restoredGap
+	interrupted := current.Initialized() && !current.hasCommitted() && startedFromBackup
+	if current.Initialized() && !interrupted {
+		c.mu.Unlock()
+		return errs.E(op, errs.Precondition, "cannot restore the backup: a drive already has a copy of the control plane, "+
+			"and such a copy is always newer than any backup")
 	}
-	if !cut {
-		k.installState(s.restored(slices.Collect(maps.Keys(k.copies))))
+
+	if !interrupted {
+		c.installState(s.forRestore(slices.Collect(maps.Keys(c.copies))))
 	}
-	k.mu.Unlock()
-	_, err := k.Recover(ctx)
-	if cut && errs.Is(err, errs.Precondition) {
+	c.mu.Unlock()
+	_, err := c.Recover(ctx)
+	if interrupted && errs.Is(err, errs.Precondition) {
 		return nil // The interrupted restore had already created a majority of the new voters.
 	}
 	return errs.Wrap(op, err)
 }
 
-// Replace is like Restore, but discards the existing control plane. s must supersede it (see Superseding), and
-// all other nodes must be stopped. After a crash, call Replace again.
-func (k *Control) Replace(ctx context.Context, s *State) error {
-	k.membership.Lock()
-	k.lifecycle.Lock()
-	k.stopAll()
-	k.mu.Lock()
-	k.installState(s.restored(slices.Collect(maps.Keys(k.copies))))
-	k.mu.Unlock()
-	k.lifecycle.Unlock()
-	_, err := k.makeVoters(ctx, Recovery{})
+// Replace is like Restore, but discards the existing control plane. s must supersede it (see
+// Superseding), and all other nodes must be stopped. After a crash, call Replace again.
+func (c *Control) Replace(ctx context.Context, s *State) error {
+	c.membershipLock.Lock()
+	c.lifecycleLock.Lock()
+	c.stopAllVoters()
+	c.mu.Lock()
+	c.installState(s.forRestore(slices.Collect(maps.Keys(c.copies))))
+	c.mu.Unlock()
+	c.lifecycleLock.Unlock()
+
+	_, err := c.createGeneration(ctx, Recovery{})
 	if err == nil {
-		k.startClaim.awaitsNumber.Store(false) // No clone can have the IDs of the new voters.
-		k.startVoters()
+		c.startClaim.awaitsNumber.Store(false) // No clone can have the IDs of the new voters.
+		c.startVoters()
 	}
-	k.membership.Unlock()
+	c.membershipLock.Unlock()
+
 	if err == nil {
-		err = k.establish(ctx)
+		err = c.commitFirstCommand(ctx)
 	}
 	return errs.Wrap("cluster.Replace", err)
 }
 
-// restored returns a copy of the backup state s, adjusted for the fact that the cluster kept using
-// its drives after the backup was taken.
-func (s *State) restored(drives []uint16) *State {
+// forRestore returns a copy of the backup state s, adjusted for the fact that the cluster kept
+// using its drives after the backup was taken.
+func (s *State) forRestore(drives []uint16) *State {
 	next := *s
 	// Use this build's cluster version. The cluster may have been finalized at a later version
 	// since the backup, and older builds must then not read its data.
 	next.Version = Version
 	next.skipBucketNumbers()
-	// Skip the IDs of plans and replacements too. One with a repeated ID could undo a membership change
-	// that its predecessor has published.
+
+	// Skip the IDs of plans and replacements too. One with a repeated ID could undo a membership
+	// change that its predecessor has published.
 	next.lastReplacement = max(s.lastReplacement+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
 	// The drives reject a mover whose term is below one that they have seen.
 	next.replacements = slices.Clone(s.replacements)
@@ -104,14 +110,15 @@ func (s *State) restored(drives []uint16) *State {
 		next.moves.plan.Term += restoredGap
 	}
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
+
 	// Drop the records that count each node's process starts (see clone_starts.go). The drives have
 	// recorded more starts than the backup has. If the records were kept, the cluster would mistake
 	// the nodes for clones. The drives' ceilings stay, because they are still lower bounds.
 	for _, collection := range []string{startsCollection, rejectedStartsCollection} {
 		for d := range s.Documents(collection) {
 			next.documents = next.documents.without(documentName(collection, d.Key))
-			if g, err := decodeRegisteredStart(d.Value); err == nil && collection == startsCollection {
-				d.Value = registeredStart{ceilings: g.ceilings, over: true}.encode()
+			if start, err := decodeRegisteredStart(d.Value); err == nil && collection == startsCollection {
+				d.Value = registeredStart{ceilings: start.ceilings, stoppedCleanly: true}.encode()
 				next.documents = next.documents.with(&d)
 			}
 		}
@@ -127,9 +134,9 @@ func (s *State) restored(drives []uint16) *State {
 // restored again. In microseconds, the gap is about one second, and IDs stay below 2^53, so JSON
 // clients read them exactly. Only this process reads the clock: the other nodes receive the state.
 func (s *State) skipBucketNumbers() {
-	s.nextID = max(s.nextID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
+	s.nextBucketID = max(s.nextBucketID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
 	for _, b := range s.Buckets() {
 		b.Epoch = max(b.Epoch+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
-		s.put(&b)
+		s.putBucket(&b)
 	}
 }

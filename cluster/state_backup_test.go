@@ -92,10 +92,10 @@ func TestSecondRestoreOfABackupRaisesBucketEpochsAgain(t *testing.T) {
 		k, _ := founded(t, 1)
 		defer settle(k)
 		backup := k.State()
-		first, _ := backup.restored(nil).Bucket("bbb")
+		first, _ := backup.forRestore(nil).Bucket("bbb")
 		time.Sleep(time.Minute) // in virtual time
 		// The drives may have been fenced at a higher epoch after the first restore.
-		if second, _ := backup.restored(nil).Bucket("bbb"); second.Epoch < first.Epoch+1000 {
+		if second, _ := backup.forRestore(nil).Bucket("bbb"); second.Epoch < first.Epoch+1000 {
 			t.Errorf("the epoch is %d after the first restore, and %d after the second", first.Epoch, second.Epoch)
 		}
 	})
@@ -107,9 +107,9 @@ func TestSecondRestoreOfABackupReusesNoPlanID(t *testing.T) {
 		k, _ := founded(t, 1)
 		defer settle(k)
 		backup := k.State()
-		first := backup.restored(nil).lastReplacement
+		first := backup.forRestore(nil).lastReplacement
 		time.Sleep(time.Minute) // in virtual time
-		if second := backup.restored(nil).lastReplacement; second < first+1000 {
+		if second := backup.forRestore(nil).lastReplacement; second < first+1000 {
 			t.Errorf("plan IDs start at %d after the first restore, and at %d after the second", first, second)
 		}
 	})

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/hex"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"strings"
@@ -30,35 +32,37 @@ func configurationKey(id uint64, name string) string {
 	return hex.EncodeToString(idKey(id)) + "/" + name
 }
 
-// configures parses a key of bucketCollection.
-func configures(key string) (id uint64, name string, ok bool) {
+// parseConfigurationKey parses a key of bucketCollection.
+func parseConfigurationKey(key string) (id uint64, name string, ok bool) {
 	digits, name, ok := strings.Cut(key, "/")
 	raw, err := hex.DecodeString(digits)
 	if !ok || err != nil || len(raw) != 8 || name == "" {
 		return 0, "", false
 	}
-	for _, b := range raw {
-		id = id<<8 | uint64(b)
-	}
+	id = binary.BigEndian.Uint64(raw)
 	return id, name, configurationKey(id, name) == key
 }
 
-// configured returns a modified copy of a bucket, in which one configuration document is set to
-// value. The key identifies both the bucket and the document. A nil value removes the document.
-func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
+// withConfigDocument returns a modified copy of a bucket, in which one configuration document is
+// set to value. The key identifies both the bucket and the document. A nil value removes the
+// document.
+func (s *State) withConfigDocument(key string, value []byte) (*bucket.Bucket, error) {
 	const op = "cluster.apply"
-	id, name, ok := configures(key)
+	id, name, ok := parseConfigurationKey(key)
 	if !ok {
 		return nil, errs.E(op, errs.Invalid, "a bucket document's key must consist of the bucket ID and a name")
 	}
-	is := s.bucketByID(id)
-	if is == nil {
+
+	current := s.bucketByID(id)
+	if current == nil {
 		return nil, errs.E(op, errs.NotFound, "no such bucket")
 	}
-	if _, documented := s.Document(bucketCollection, key); !documented && is.Config.Document(name) != nil {
-		return nil, errs.E(op, errs.Stale, "cannot change this bucket setting, because it is stored in an older format than the server expected; try again")
+	if _, isDocument := s.Document(bucketCollection, key); !isDocument && current.Config.Document(name) != nil {
+		return nil, errs.E(op, errs.Stale, "cannot change this bucket setting, "+
+			"because it is stored in an older format than the server expected; try again")
 	}
-	b := *is
+
+	b := *current
 	if name == bucket.LockDocument && value != nil {
 		if b.Versioning != bucket.Enabled {
 			return nil, errs.E(op, errs.Precondition, "Object Lock requires versioning to be enabled on the bucket")
@@ -68,11 +72,34 @@ func (s *State) configured(key string, value []byte) (*bucket.Bucket, error) {
 	if b.DocumentStartsEpoch(name, value, s.Supports) {
 		b.Epoch++
 	}
+
 	b.Config = b.Config.With(name, value)
 	if name == bucket.ReplicationDocument && s.replicatesSuspended(&b) {
 		return nil, errs.E(op, errs.Precondition, suspendedReplication)
 	}
 	return &b, s.checkWarehouse(&b)
+}
+
+// setInlineConfig applies opSetConfig to b, which is the caller's copy of a bucket. It sets a
+// configuration that is stored in the bucket record.
+func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte) error {
+	if _, isDocument := s.Document(bucketCollection, configurationKey(b.ID, name)); isDocument {
+		return errRejected(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, "+
+			"but the setting has been converted to the new one")
+	}
+	// No release starts an epoch for an inline import document, and old log entries must replay
+	// alike.
+	if name != bucket.ImportDocument && b.DocumentStartsEpoch(name, value, s.Supports) {
+		b.Epoch++
+	}
+	b.Config = b.Config.With(name, value)
+	if err := s.checkWarehouse(b); err != nil {
+		return err
+	}
+	if name == bucket.ReplicationDocument && s.replicatesSuspended(b) { // A restore stores the rules inline.
+		return errRejected(errs.Precondition, suspendedReplication)
+	}
+	return nil
 }
 
 // checkWarehouse rejects a configuration of b that would corrupt Iceberg tables.
@@ -93,59 +120,62 @@ func (s *State) replicatesSuspended(b *bucket.Bucket) bool {
 	return b.Versioning == bucket.Suspended && b.Config.Replication() != nil && s.Supports(upgrade.Replication)
 }
 
-// recorded returns the configurations that are stored inline in the bucket record, by name.
-func (s *State) recorded(b *bucket.Bucket) map[string][]byte {
+// inlineConfigs returns the configurations that are stored inline in the bucket record, by name.
+func (s *State) inlineConfigs(b *bucket.Bucket) map[string][]byte {
 	all := b.Config.Documents()
 	cloned := false
-	for d := range s.configurations(b.ID) {
+	for d := range s.configDocuments(b.ID) {
 		if !cloned {
-			all, cloned = maps.Clone(all), true
+			all = maps.Clone(all)
+			cloned = true
 		}
-		_, name, _ := configures(d.Key)
+		_, name, _ := parseConfigurationKey(d.Key)
 		delete(all, name)
 	}
 	return all
 }
 
-// configurations returns a bucket's documents in bucketCollection.
-func (s *State) configurations(id uint64) func(yield func(*Document) bool) {
+// configDocuments returns a bucket's documents in bucketCollection.
+func (s *State) configDocuments(id uint64) iter.Seq[*Document] {
+	prefix := documentName(bucketCollection, configurationKey(id, ""))
 	return func(yield func(*Document) bool) {
-		s.documents.tree.Root().WalkPrefix(documentName(bucketCollection, configurationKey(id, "")), func(_ []byte, v any) bool {
+		s.documents.tree.Root().WalkPrefix(prefix, func(_ []byte, v any) bool {
 			return !yield(v.(*Document))
 		})
 	}
 }
 
-// configure attaches the documents in bucketCollection to the buckets of a newly decoded state.
-func (s *State) configure() {
-	of := map[uint64]map[string][]byte{}
+// attachConfigDocuments attaches the documents in bucketCollection to the buckets of a newly
+// decoded state.
+func (s *State) attachConfigDocuments() {
+	byBucket := map[uint64]map[string][]byte{}
 	for d := range s.Documents(bucketCollection) {
-		id, name, _ := configures(d.Key)
+		id, name, _ := parseConfigurationKey(d.Key)
 		b := s.bucketByID(id)
 		if b == nil {
 			continue
 		}
-		if of[id] == nil {
-			of[id] = map[string][]byte{}
-			maps.Copy(of[id], b.Config.Documents())
+		if byBucket[id] == nil {
+			byBucket[id] = map[string][]byte{}
+			maps.Copy(byBucket[id], b.Config.Documents())
 		}
-		of[id][name] = d.Value
+		byBucket[id][name] = d.Value
 	}
-	for _, id := range sortedKeys(of) {
+	for _, id := range sortedKeys(byBucket) {
 		b := *s.bucketByID(id)
-		b.Config = bucket.Parse(of[id])
-		s.put(&b)
+		b.Config = bucket.Parse(byBucket[id])
+		s.putBucket(&b)
 	}
 }
 
 // SetBucketConfig replaces a configuration document of a bucket. A nil value removes it.
-func (k *Control) SetBucketConfig(ctx context.Context, id uint64, name string, value []byte) error {
-	return k.ChangeBucketConfig(ctx, id, name, func(*bucket.Config) ([]byte, error) { return value, nil })
+func (c *Control) SetBucketConfig(ctx context.Context, id uint64, name string, value []byte) error {
+	return c.ChangeBucketConfig(ctx, id, name, func(*bucket.Config) ([]byte, error) { return value, nil })
 }
 
 const (
-	// configQueueTimeout is how long a change of a configuration document waits for the earlier changes
-	// of this process. It is well below the 60 seconds after which SDKs time out.
+	// configQueueTimeout is how long a change of a configuration document waits for the earlier
+	// changes of this process. It is well below the 60 seconds after which SDKs time out.
 	configQueueTimeout = 30 * time.Second
 	// configAttempts limits the attempts of a change that has its turn.
 	configAttempts = 100
@@ -158,12 +188,13 @@ const (
 //
 // The changes of one document take turns in each process, and are retried if they conflict with
 // another process. If the attempts run out, the error is of kind Busy.
-func (k *Control) ChangeBucketConfig(ctx context.Context, id uint64, name string, change func(is *bucket.Config) ([]byte, error)) error {
+func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, name string,
+	change func(current *bucket.Config) ([]byte, error)) error {
 	const op = "cluster.ChangeBucketConfig"
 	key := configurationKey(id, name)
-	if k.configChanges.isBusy(key) {
+	if c.configChanges.isBusy(key) {
 		// Without a leader, the callers fail together here, instead of one after the other.
-		if err := k.Refresh(ctx); err != nil {
+		if err := c.Refresh(ctx); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
@@ -171,63 +202,75 @@ func (k *Control) ChangeBucketConfig(ctx context.Context, id uint64, name string
 	queued, cancel := context.WithTimeout(ctx, configQueueTimeout)
 	defer cancel()
 	attempts := 1 // A caller that has waited too long tries once without its turn.
-	if k.configChanges.acquire(queued, key) {
-		defer k.configChanges.release(key)
+	if c.configChanges.acquire(queued, key) {
+		defer c.configChanges.release(key)
 		attempts = configAttempts
 	}
 
 	backoff := retry.Backoff{First: time.Millisecond, Max: 50 * time.Millisecond}
 	for attempt := 1; ctx.Err() == nil; attempt++ {
-		err := k.changeBucketConfig(ctx, id, name, change)
+		err := c.tryChangeBucketConfig(ctx, id, name, change)
 		if !errs.Is(err, errs.Stale) {
 			return errs.Wrap(op, err)
 		}
 		if attempt == attempts {
-			return &errs.Error{Op: op, Kind: errs.Busy, Msg: "too many concurrent changes to this setting of the bucket", Err: err}
+			return &errs.Error{
+				Op:   op,
+				Kind: errs.Busy,
+				Msg:  "too many concurrent changes to this setting of the bucket",
+				Err:  err,
+			}
 		}
 		// A random pause keeps this process from losing to the same faster one every time.
 		retry.Sleep(ctx, rand.N(backoff.Delay(attempt-1)))
-		if err := k.Refresh(ctx); err != nil {
+		if err := c.Refresh(ctx); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
 	return errs.Wrap(op, ctx.Err())
 }
 
-// changeBucketConfig makes one attempt based on the local state. If that state was out of date, the
-// error is of kind Stale.
-func (k *Control) changeBucketConfig(ctx context.Context, id uint64, name string, change func(is *bucket.Config) ([]byte, error)) error {
-	s := k.State()
-	b, known := s.BucketByID(id)
+// tryChangeBucketConfig makes one attempt based on the local state. If that state was out of date,
+// the error is of kind Stale.
+func (c *Control) tryChangeBucketConfig(ctx context.Context, id uint64, name string,
+	change func(current *bucket.Config) ([]byte, error)) error {
+	s := c.State()
+	b, exists := s.BucketByID(id)
 	value, err := callback.Run(func() ([]byte, error) { return change(b.Config) })
-	if err == nil && len(value) > maxDocument {
-		err = errs.E("cluster.ChangeBucketConfig", errs.Invalid, "a bucket's configuration of one kind must not exceed 1 MiB: use fewer or shorter rules")
+	if err == nil && len(value) > maxBucketDocument {
+		err = errs.E("cluster.ChangeBucketConfig", errs.Invalid,
+			"a bucket's configuration of one kind must not exceed 1 MiB: use fewer or shorter rules")
 	}
 	if err != nil {
 		return err
 	}
-	done, err := k.admitGrowth(ctx, Usage{Bytes: configSize(name, value) - configSize(name, b.Config.Document(name))})
+	growth := configSize(name, value) - configSize(name, b.Config.Document(name))
+	done, err := c.admitGrowth(ctx, Usage{Bytes: growth})
 	if err != nil {
 		return err
 	}
 	defer done()
-	d, documented := s.Document(bucketCollection, configurationKey(id, name))
-	if !s.Supports(upgrade.Documents) || !known || !documented && b.Config.Document(name) != nil {
-		_, _, err := k.changeIdempotent(ctx, &command{op: opSetConfig, id: id, document: name, value: value})
+
+	key := configurationKey(id, name)
+	d, isDocument := s.Document(bucketCollection, key)
+	isInline := !isDocument && b.Config.Document(name) != nil
+	if !s.Supports(upgrade.Documents) || !exists || isInline {
+		_, _, err := c.submitIdempotent(ctx, &command{op: opSetConfig, id: id, document: name, value: value})
 		return err
 	}
-	if !documented && value == nil {
-		if err := k.Refresh(ctx); err != nil {
+	if !isDocument && value == nil { // There is nothing to remove, unless the local state is outdated.
+		if err := c.Refresh(ctx); err != nil {
 			return err
 		}
-		if b, _ := k.State().BucketByID(id); b.Config.Document(name) != nil {
-			return errs.E("cluster.SetBucketConfig", errs.Stale, "another request created the configuration at the same time; try again")
+		if b, _ := c.State().BucketByID(id); b.Config.Document(name) != nil {
+			return errs.E("cluster.SetBucketConfig", errs.Stale,
+				"another request created the configuration at the same time; try again")
 		}
-		return k.ConfirmSettings(ctx) // An earlier attempt may have removed the document.
+		return c.ConfirmSettings(ctx) // An earlier attempt may have removed the document.
 	}
 	if value == nil {
-		return k.DeleteDocument(ctx, bucketCollection, d.Key, d.Revision)
+		return c.DeleteDocument(ctx, bucketCollection, d.Key, d.Revision)
 	}
-	_, err = k.PutDocument(ctx, Document{Collection: bucketCollection, Key: configurationKey(id, name), Revision: d.Revision, Value: value})
+	_, err = c.PutDocument(ctx, Document{Collection: bucketCollection, Key: key, Revision: d.Revision, Value: value})
 	return err
 }

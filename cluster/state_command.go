@@ -1,16 +1,13 @@
 package cluster
 
 import (
-	"bytes"
 	"fmt"
-	"slices"
-	"time"
+	"math"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -65,195 +62,55 @@ const (
 	opFinalize    opCode = 61
 )
 
-// known reports whether this build supports the command.
-func (op opCode) known() bool {
-	return opInit <= op && op <= opPutTrust || op == opExpect || op == opLayOut || opApplyPlan <= op && op <= opReleaseDrive ||
-		opForceRemove <= op && op <= opReplan || op == opPutDocument || op == opFinalize
+// isKnown reports whether this build supports the command.
+func (op opCode) isKnown() bool {
+	switch {
+	case opInit <= op && op <= opPutTrust:
+	case op == opExpect || op == opLayOut:
+	case opApplyPlan <= op && op <= opReleaseDrive:
+	case opForceRemove <= op && op <= opReplan:
+	case op == opPutDocument || op == opFinalize:
+	default:
+		return false
+	}
+	return true
 }
 
 // command is one change to the state. It carries all times and IDs, because applying it must be
-// deterministic.
+// deterministic. Each op uses only some of the fields.
 type command struct {
-	op         opCode
-	id         uint64 // bucket or replacement ID
-	epoch      uint64
+	op       opCode
+	changeID changeID // identifies the change across retries
+	id       uint64   // ID of the bucket, replacement or plan
+	// epoch is the value that the command expects to find: a bucket epoch, the revision of a
+	// document or of the trust state, or a layout number.
+	epoch uint64
+	time  int64 // Unix nanoseconds
+
+	// Buckets and documents:
 	bucket     bucket.Bucket
 	versioning bucket.Versioning
-	document   string
-	value      []byte // nil removes the document
-	cluster    [16]byte
-	layout     *placement.Layout
-	account    Account
-	key        AccessKey
-	term       uint64
-	old        uint16
-	drive      placement.Drive
-	path       string
-	partitions []uint32
-	settings   Settings
-	move       moveCommand
-	time       int64 // Unix nanoseconds
-	change     changeID
-	node       Node
-	drives     []placement.Drive
 	collection string // collection of the document
-	version    uint64 // cluster version to finalize
-}
+	document   string // name or key of the document; for opAcceptLoss, the number of the loss
+	value      []byte // nil removes the document
 
-// Decoding limits, which prevent a corrupt length from causing a large allocation.
-const (
-	maxDocument = 1 << 20 // one bucket configuration document
-	maxField    = 16 << 20
-	maxWhole    = 1 << 30 // any single field, since a field may hold a whole state
-	maxPath     = 4096
-)
+	// The cluster and its credentials:
+	cluster  [16]byte
+	version  uint64 // cluster version to start with or to finalize
+	layout   *placement.Layout
+	account  Account
+	key      AccessKey
+	settings Settings
 
-// format is the encoding of all data that the control plane stores or sends.
-var format = fields.Format{Op: "cluster.decode", Malformed: errs.Corrupt}
-
-func errMalformed() error { return errs.E(format.Op, format.Malformed, "malformed control-plane data") }
-
-// field is one decoded field: a number or bytes.
-type field struct {
-	num   fields.Number
-	u     uint64
-	bytes []byte
-}
-
-// eachField calls f for each field of b. f returns false if it does not recognize the field.
-func eachField(b []byte, f func(field) (known bool, err error)) error {
-	r := fields.Read(&format, b)
-	for r.Next() {
-		u, bytes, ok := r.Value()
-		if !ok && r.Num < fields.Optional || len(bytes) > maxWhole {
-			return errMalformed()
-		}
-		known, err := f(field{r.Num, u, bytes})
-		if err != nil {
-			return err
-		}
-		if !known {
-			r.Unknown()
-		}
-	}
-	return r.Err()
-}
-
-func appendBucket(b []byte, x *bucket.Bucket) []byte {
-	return appendBucketWith(b, x, x.Config.Documents())
-}
-
-// appendBucketWith encodes a bucket with the given configuration documents inline.
-func appendBucketWith(b []byte, x *bucket.Bucket, documents map[string][]byte) []byte {
-	b = fields.AppendUint(b, 1, x.ID)
-	b = fields.AppendString(b, 2, x.Name)
-	b = fields.AppendString(b, 3, x.Owner)
-	b = fields.AppendString(b, 4, x.Region)
-	if !x.Created.IsZero() {
-		b = fields.AppendUint(b, 5, uint64(x.Created.UnixNano()))
-	}
-	b = fields.AppendUint(b, 6, x.Epoch)
-	b = fields.AppendBool(b, 7, x.Deleting)
-	b = fields.AppendUint(b, 8, uint64(x.Versioning))
-	b = fields.AppendBool(b, 9, x.ObjectLock)
-	for _, k := range sortedKeys(documents) {
-		b = fields.AppendBytes(b, 10, fields.AppendBytes(fields.AppendString(nil, 1, k), 2, documents[k]))
-	}
-	return b
-}
-
-func decodeBucket(b []byte) (x bucket.Bucket, err error) {
-	documents := map[string][]byte{}
-	err = eachField(b, func(f field) (bool, error) {
-		switch f.num {
-		case 1:
-			x.ID = f.u
-		case 2:
-			x.Name = string(f.bytes)
-		case 3:
-			x.Owner = string(f.bytes)
-		case 4:
-			x.Region = string(f.bytes)
-		case 5:
-			x.Created = time.Unix(0, int64(f.u)).UTC()
-		case 6:
-			x.Epoch = f.u
-		case 7:
-			x.Deleting = f.u != 0
-		case 8:
-			x.Versioning = bucket.Versioning(f.u)
-			if f.u > uint64(bucket.Suspended) {
-				return true, errMalformed()
-			}
-		case 9:
-			x.ObjectLock = f.u != 0
-		case 10:
-			var k string
-			v := []byte{}
-			err := eachField(f.bytes, func(f field) (bool, error) {
-				switch f.num {
-				case 1:
-					k = string(f.bytes)
-				case 2:
-					v = append(v, f.bytes...)
-				default:
-					return false, nil
-				}
-				return true, nil
-			})
-			if err != nil {
-				return true, err
-			}
-			documents[k] = v
-		default:
-			return false, nil
-		}
-		return true, nil
-	})
-	x.Config = bucket.Parse(documents)
-	return x, err
-}
-
-func appendAccount(b []byte, a *Account) []byte {
-	return fields.AppendString(fields.AppendString(b, 1, a.ID), 2, a.Name)
-}
-
-func decodeAccount(b []byte) (a Account, err error) {
-	err = eachField(b, func(f field) (bool, error) {
-		switch f.num {
-		case 1:
-			a.ID = string(f.bytes)
-		case 2:
-			a.Name = string(f.bytes)
-		default:
-			return false, nil
-		}
-		return true, nil
-	})
-	return a, err
-}
-
-func appendKey(b []byte, k *AccessKey) []byte {
-	return fields.AppendBool(fields.AppendString(fields.AppendString(fields.AppendString(b, 1, k.ID), 2, k.Secret), 3, k.Account), 4, k.Root)
-}
-
-func decodeKey(b []byte) (k AccessKey, err error) {
-	err = eachField(b, func(f field) (bool, error) {
-		switch f.num {
-		case 1:
-			k.ID = string(f.bytes)
-		case 2:
-			k.Secret = string(f.bytes)
-		case 3:
-			k.Account = string(f.bytes)
-		case 4:
-			k.Root = f.u != 0
-		default:
-			return false, nil
-		}
-		return true, nil
-	})
-	return k, err
+	// Nodes, replacements and plans:
+	node       Node
+	drives     []placement.Drive // drives to add to the node
+	term       uint64            // term of the worker that carries out the replacement or plan
+	oldDrive   uint16            // drive to replace or release
+	drive      placement.Drive   // replacement drive
+	path       string            // path of the replacement drive
+	partitions []uint32
+	move       moveCommand
 }
 
 func (c *command) encode() []byte {
@@ -263,6 +120,7 @@ func (c *command) encode() []byte {
 	if c.op == opCreateBucket {
 		b = fields.AppendBytes(b, 4, appendBucket(nil, &c.bucket))
 	}
+
 	b = fields.AppendUint(b, 5, uint64(c.versioning))
 	b = fields.AppendString(b, 6, c.document)
 	if c.value != nil {
@@ -276,26 +134,30 @@ func (c *command) encode() []byte {
 		b = fields.AppendBytes(b, 9, c.layout.Append(nil))
 		b = fields.AppendBytes(b, 10, appendAccount(nil, &c.account))
 	}
+
 	if c.op == opInit || c.op == opPutKey || c.op == opDeleteKey {
 		b = fields.AppendBytes(b, 11, appendKey(nil, &c.key))
 	}
 	b = fields.AppendUint(b, 12, c.term)
-	b = fields.AppendUint(b, 13, uint64(c.old))
+	b = fields.AppendUint(b, 13, uint64(c.oldDrive))
 	if c.op == opBeginReplace {
 		b = fields.AppendBytes(b, 14, appendDrive(nil, &c.drive))
 	}
+
 	b = fields.AppendString(b, 15, c.path)
 	b = fields.AppendBytes(b, 16, appendNumbers(nil, c.partitions))
 	if c.op == opSetSettings {
 		b = fields.AppendBytes(b, 17, appendSettings(nil, &c.settings))
 	}
+
 	b = fields.AppendUint(b, 18, uint64(c.time))
-	if c.change != (changeID{}) {
-		b = fields.AppendBytes(b, 19, c.change[:])
+	if c.changeID != (changeID{}) {
+		b = fields.AppendBytes(b, 19, c.changeID[:])
 	}
 	if c.node.ID != (disk.ID{}) {
 		b = fields.AppendBytes(b, 20, appendNode(nil, &c.node))
 	}
+
 	for i := range c.drives {
 		b = fields.AppendBytes(b, 21, appendDrive(nil, &c.drives[i]))
 	}
@@ -307,244 +169,87 @@ func (c *command) encode() []byte {
 // decodeCommand parses a command. An unknown command fails with kind Unsupported, because a node
 // that skipped it would diverge from the others.
 func decodeCommand(b []byte) (*command, error) {
-	c := new(command)
+	cmd := new(command)
 	err := eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			c.op = opCode(f.u)
-			if f.u > 255 {
+			cmd.op = opCode(f.integer)
+			if f.integer > math.MaxUint8 {
 				err = errMalformed()
 			}
 		case 2:
-			c.id = f.u
+			cmd.id = f.integer
 		case 3:
-			c.epoch = f.u
+			cmd.epoch = f.integer
 		case 4:
-			c.bucket, err = decodeBucket(f.bytes)
+			cmd.bucket, err = decodeBucket(f.bytes)
 		case 5:
-			c.versioning = bucket.Versioning(f.u)
-			if f.u > uint64(bucket.Suspended) {
+			cmd.versioning = bucket.Versioning(f.integer)
+			if f.integer > uint64(bucket.Suspended) {
 				err = errMalformed()
 			}
 		case 6:
-			c.document = string(f.bytes)
+			cmd.document = string(f.bytes)
 		case 7:
-			c.value = append([]byte{}, f.bytes...)
+			cmd.value = append([]byte{}, f.bytes...)
 		case 8:
-			if len(f.bytes) != 16 {
-				return true, errMalformed()
-			}
-			copy(c.cluster[:], f.bytes)
+			err = decodeFixed(cmd.cluster[:], f.bytes)
 		case 9:
-			c.layout, err = placement.Decode(f.bytes)
+			cmd.layout, err = placement.Decode(f.bytes)
 		case 10:
-			c.account, err = decodeAccount(f.bytes)
+			cmd.account, err = decodeAccount(f.bytes)
 		case 11:
-			c.key, err = decodeKey(f.bytes)
+			cmd.key, err = decodeKey(f.bytes)
 		case 12:
-			c.term = f.u
+			cmd.term = f.integer
 		case 13:
-			c.old, err = driveNum(f.u)
+			cmd.oldDrive, err = decodeDriveNum(f.integer)
 		case 14:
-			c.drive, err = decodeDrive(f.bytes)
+			cmd.drive, err = decodeDrive(f.bytes)
 		case 15:
-			c.path = string(f.bytes)
+			cmd.path = string(f.bytes)
 		case 16:
-			c.partitions, err = decodeNumbers[uint32](f.bytes, 1<<placement.MaxBits, 1<<placement.MaxBits-1)
+			cmd.partitions, err = decodeNumbers[uint32](f.bytes, 1<<placement.MaxBits, 1<<placement.MaxBits-1)
 		case 17:
-			c.settings, err = decodeSettings(f.bytes)
+			cmd.settings, err = decodeSettings(f.bytes)
 		case 18:
-			c.time = int64(f.u)
+			cmd.time = int64(f.integer)
 		case 19:
-			err = fixed(c.change[:], f.bytes)
+			err = decodeFixed(cmd.changeID[:], f.bytes)
 		case 20:
-			c.node, err = decodeNode(f.bytes)
+			cmd.node, err = decodeNode(f.bytes)
 		case 21:
 			var d placement.Drive
-			if d, err = decodeDrive(f.bytes); len(c.drives) == maxNewDrives {
+			d, err = decodeDrive(f.bytes)
+			if len(cmd.drives) == maxNewDrives {
 				err = errMalformed()
 			}
-			c.drives = append(c.drives, d)
+			cmd.drives = append(cmd.drives, d)
 		case 22:
-			c.collection = string(f.bytes)
+			cmd.collection = string(f.bytes)
 		case 23:
-			c.version, err = decodeVersion(f.u)
+			cmd.version, err = decodeVersion(f.integer)
 		default:
-			return c.move.field(f)
+			return cmd.move.decodeField(f)
 		}
 		return true, err
 	})
-	if err == nil && (c.op == opInit || c.op == opLayOut) && c.layout == nil {
+	if err == nil && (cmd.op == opInit || cmd.op == opLayOut) && cmd.layout == nil {
 		err = errMalformed()
 	}
-	if err == nil && !c.op.known() {
-		err = errs.E("cluster.decode", errs.Unsupported, fmt.Sprintf("control plane command %d requires a newer version of Ostraka", c.op))
+
+	if err == nil && !cmd.op.isKnown() {
+		err = errs.E("cluster.decode", errs.Unsupported,
+			fmt.Sprintf("control plane command %d requires a newer version of Ostraka", cmd.op))
 	}
-	return c, err
+	return cmd, err
 }
 
 // decodeVersion checks that this build supports cluster version v.
 func decodeVersion(v uint64) (uint64, error) {
 	if v > Version {
-		return 0, errs.E("cluster.decode", errs.Unsupported, fmt.Sprintf("the cluster is finalized at version %d, but this build supports only up to %d", v, Version))
+		return 0, errs.E("cluster.decode", errs.Unsupported,
+			fmt.Sprintf("the cluster is finalized at version %d, but this build supports only up to %d", v, Version))
 	}
 	return v, nil
-}
-
-// encode returns the whole state, including documents, in its wire format.
-func (s *State) encode() []byte { return s.documents.append(s.encodeBase()) }
-
-// encodeBase encodes the state without its documents, which drives store as separate rows.
-func (s *State) encodeBase() []byte {
-	b := fields.AppendBytes(nil, 1, s.ClusterID[:])
-	b = fields.AppendUint(b, 2, s.Version)
-	b = fields.AppendUint(b, 3, s.Applied)
-	b = fields.AppendUint(b, 4, s.nextID)
-	if s.layout != nil {
-		b = fields.AppendBytes(b, 5, s.layout.Append(nil))
-	}
-	s.byName.Root().Walk(func(_ []byte, x any) bool {
-		is := x.(*bucket.Bucket)
-		b = fields.AppendBytes(b, 6, appendBucketWith(nil, is, s.recorded(is)))
-		return false
-	})
-	for _, id := range sortedKeys(s.accounts) {
-		a := s.accounts[id]
-		b = fields.AppendBytes(b, 7, appendAccount(nil, &a))
-	}
-	for _, id := range sortedKeys(s.keys) {
-		k := s.keys[id]
-		b = fields.AppendBytes(b, 8, appendKey(nil, &k))
-	}
-	// Older versions can read the state as long as the following fields are absent.
-	b = fields.AppendBytes(b, 9, appendNumbers(nil, s.retired))
-	b = fields.AppendUint(b, 10, s.lastReplacement)
-	for i := range s.replacements {
-		b = fields.AppendBytes(b, 11, appendReplacement(nil, &s.replacements[i]))
-	}
-	b = fields.AppendBytes(b, 12, appendSettings(nil, &s.settings))
-	if s.gen.number != 0 {
-		b = fields.AppendBytes(b, 13, appendGeneration(nil, &s.gen))
-	}
-	for i := range s.nodes {
-		b = fields.AppendBytes(b, 14, appendNode(nil, &s.nodes[i]))
-	}
-	b = fields.AppendBytes(b, 15, s.trust)
-	b = fields.AppendUint(b, 16, s.trustRevision)
-	b = fields.AppendUint(b, 17, uint64(s.lastDrive))
-	s.recent.each(func(id changeID, index uint64, result []byte) {
-		b = fields.AppendBytes(b, 18, appendRetainedResults(nil, id, index, result))
-	})
-	b = fields.AppendBytes(b, 19, s.expects.append(nil))
-	if s.Supports(upgrade.Documents) {
-		b = s.documents.appendCount(b)
-	}
-	return s.moves.append(b)
-}
-
-func decodeState(b []byte) (*State, error) { return decodeBase(b, noDocuments()) }
-
-// decodeBase decodes a state that was encoded without its documents, and attaches docs to it. The
-// caller has read those documents from separate rows.
-func decodeBase(b []byte, docs documents) (*State, error) {
-	s := emptyState()
-	var count uint64
-	var inline []*Document
-	err := eachField(b, func(f field) (known bool, err error) {
-		switch f.num {
-		case 1:
-			if len(f.bytes) != 16 {
-				return true, errMalformed()
-			}
-			copy(s.ClusterID[:], f.bytes)
-		case 2:
-			s.Version, err = decodeVersion(f.u)
-		case 3:
-			s.Applied = f.u
-		case 4:
-			s.nextID = f.u
-		case 5:
-			s.layout, err = placement.Decode(f.bytes)
-		case 6:
-			var x bucket.Bucket
-			if x, err = decodeBucket(f.bytes); err == nil {
-				if s.bucketByName(x.Name) != nil || s.bucketByID(x.ID) != nil || x.ID >= s.nextID {
-					return true, errMalformed()
-				}
-				s.put(&x)
-			}
-		case 7:
-			var a Account
-			if a, err = decodeAccount(f.bytes); err == nil {
-				s.accounts[a.ID] = a
-			}
-		case 8:
-			var k AccessKey
-			if k, err = decodeKey(f.bytes); err == nil {
-				s.keys[k.ID] = k
-			}
-		case 9:
-			s.retired, err = decodeNumbers[uint16](f.bytes, 1<<16, 1<<16-1)
-			if err == nil && !slices.IsSorted(s.retired) {
-				err = errMalformed()
-			}
-		case 10:
-			s.lastReplacement = f.u
-		case 11:
-			var r Replacement
-			if r, err = decodeReplacement(f.bytes); err == nil {
-				if n := len(s.replacements); r.ID == 0 || n > 0 && r.ID <= s.replacements[n-1].ID {
-					return true, errMalformed()
-				}
-				s.replacements = append(s.replacements, r)
-			}
-		case 12:
-			s.settings, err = decodeSettings(f.bytes)
-		case 13:
-			s.gen, err = decodeGeneration(f.bytes)
-		case 14:
-			var n Node
-			if n, err = decodeNode(f.bytes); err == nil {
-				if last := len(s.nodes); last == maxNodes || n.ID == (disk.ID{}) || last > 0 && bytes.Compare(s.nodes[last-1].ID[:], n.ID[:]) >= 0 {
-					return true, errMalformed()
-				}
-				s.nodes = append(s.nodes, n)
-			}
-		case 15:
-			s.trust = bytes.Clone(f.bytes)
-		case 16:
-			s.trustRevision = f.u
-		case 17:
-			s.lastDrive, err = driveNum(f.u)
-		case 18:
-			s.recent, err = s.recent.decodeOne(f.bytes)
-		case 19:
-			s.expects, err = decodeExpectation(f.bytes)
-		case fieldDocuments:
-			count = f.u
-		case fieldDocument:
-			var d *Document
-			if d, err = decodeDocument(f.bytes, new(Document)); err == nil {
-				inline = append(inline, d)
-			}
-		default:
-			return s.moves.field(f)
-		}
-		return true, err
-	})
-	s.documents = docs.with(inline...)
-	if err == nil && (s.Applied < s.gen.began || uint64(s.documents.tree.Len()) != count || count > 0 && !s.Supports(upgrade.Documents)) {
-		err = errMalformed()
-	}
-	if n := len(s.replacements); err == nil && n > 0 && s.replacements[n-1].ID > s.lastReplacement {
-		err = errMalformed()
-	}
-	if p := s.moves.plan; err == nil && p != nil && p.ID > s.lastReplacement {
-		err = errMalformed()
-	}
-	if err != nil {
-		return nil, err
-	}
-	s.configure()
-	return s, nil
 }

@@ -77,39 +77,37 @@ func (s *State) DocumentsMark() any { return s.documents.tree }
 
 // errNotFinalized returns the error for a change that an older member might not support.
 func errNotFinalized(op string) error {
-	return errs.E(op, errs.Precondition, "this feature requires a finalized cluster; upgrade all nodes, then run `ostraka admin cluster finalize`")
+	return errs.E(op, errs.Precondition,
+		"this feature requires a finalized cluster; upgrade all nodes, then run `ostraka admin cluster finalize`")
 }
 
 // PutDocument stores d if the current revision equals d.Revision (0 if the document must not
 // exist), and returns d with its new revision. The error is of kind Stale if the revision differs,
 // Precondition if the cluster is not finalized, and Invalid if a limit is exceeded. If ctx carries
 // a Charge, the error can also be a *LimitError.
-func (k *Control) PutDocument(ctx context.Context, d Document) (Document, error) {
+func (c *Control) PutDocument(ctx context.Context, d Document) (Document, error) {
 	const op = "cluster.PutDocument"
-	if err := d.check(op); err != nil {
+	if err := d.validate(op); err != nil {
 		return Document{}, err
 	}
 	if d.Collection != bucketCollection {
-		// For bucket documents, changeBucketConfig has already checked the account limits.
+		// For bucket documents, tryChangeBucketConfig has already checked the account limits.
 		growth := d.size()
-		if old, ok := k.State().Document(d.Collection, d.Key); ok {
+		if old, ok := c.State().Document(d.Collection, d.Key); ok {
 			growth -= old.size()
 		}
-		done, err := k.admitGrowth(ctx, Usage{Bytes: int64(growth)})
+		done, err := c.admitGrowth(ctx, Usage{Bytes: int64(growth)})
 		if err != nil {
 			return Document{}, err
 		}
 		defer done()
 	}
+
 	d.Value = append([]byte{}, d.Value...)
-	result, err := k.changeDocument(ctx, op, &command{op: opPutDocument, collection: d.Collection, document: d.Key, epoch: d.Revision, value: d.Value})
+	cmd := &command{op: opPutDocument, collection: d.Collection, document: d.Key, epoch: d.Revision, value: d.Value}
+	revision, err := numberOf(c.submitDocumentChange(ctx, op, cmd))
 	if err != nil {
 		return Document{}, err
-	}
-	raw, _ := result.(encoded)
-	revision, n := protowire.ConsumeVarint(raw)
-	if n < 0 {
-		return Document{}, errMalformed()
 	}
 	d.Revision = revision
 	return d, nil
@@ -117,35 +115,44 @@ func (k *Control) PutDocument(ctx context.Context, d Document) (Document, error)
 
 // DeleteDocument removes a document if it has the given revision. If the revision differs or the
 // document does not exist, the error is of kind Stale.
-func (k *Control) DeleteDocument(ctx context.Context, collection, key string, revision uint64) error {
+func (c *Control) DeleteDocument(ctx context.Context, collection, key string, revision uint64) error {
 	const op = "cluster.DeleteDocument"
 	d := Document{Collection: collection, Key: key}
-	if err := d.check(op); err != nil {
+	if err := d.validate(op); err != nil {
 		return err
 	}
-	_, err := k.changeDocument(ctx, op, &command{op: opPutDocument, collection: collection, document: key, epoch: revision})
+	_, err := c.submitDocumentChange(ctx, op, &command{
+		op:         opPutDocument,
+		collection: collection,
+		document:   key,
+		epoch:      revision,
+	})
 	return err
 }
 
-// changeDocument applies a document change, retrying if necessary. The state cannot distinguish a
-// retry from another caller's change, so the change gets an ID even in a standalone process.
-func (k *Control) changeDocument(ctx context.Context, op string, c *command) (any, error) {
-	if !k.State().Supports(upgrade.Documents) {
-		if err := k.Refresh(ctx); err != nil {
+// submitDocumentChange applies a document change, retrying if necessary. The state cannot
+// distinguish a retry from another caller's change, so the change gets an ID even in a standalone
+// process.
+func (c *Control) submitDocumentChange(ctx context.Context, op string, cmd *command) (any, error) {
+	if !c.State().Supports(upgrade.Documents) {
+		if err := c.Refresh(ctx); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		if !k.State().Supports(upgrade.Documents) {
+		if !c.State().Supports(upgrade.Documents) {
 			return nil, errNotFinalized(op)
 		}
 	}
-	rand.Read(c.change[:]) //nolint:errcheck // never fails
-	result, _, err := k.changeIdempotent(ctx, c)
+	rand.Read(cmd.changeID[:]) //nolint:errcheck // never fails
+	result, _, err := c.submitIdempotent(ctx, cmd)
 	return result, err
 }
 
-func (d *Document) check(op string) error {
-	if d.Collection == "" || len(d.Collection) > maxCollection || strings.Trim(d.Collection, "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
-		return errs.E(op, errs.Invalid, fmt.Sprintf("a collection name must have 1 to %d lowercase letters, digits and hyphens", maxCollection))
+// validate returns an error of kind Invalid if the name or the size of d is not allowed.
+func (d *Document) validate(op string) error {
+	const collectionCharacters = "abcdefghijklmnopqrstuvwxyz0123456789-"
+	if d.Collection == "" || len(d.Collection) > maxCollection || strings.Trim(d.Collection, collectionCharacters) != "" {
+		return errs.E(op, errs.Invalid,
+			fmt.Sprintf("a collection name must have 1 to %d lowercase letters, digits and hyphens", maxCollection))
 	}
 	if d.Key == "" || len(d.Key) > maxDocumentKey || !utf8.ValidString(d.Key) || strings.Contains(d.Key, "\x00") {
 		return errs.E(op, errs.Invalid, fmt.Sprintf("a document key must be 1 to %d bytes of UTF-8", maxDocumentKey))
@@ -170,114 +177,123 @@ func documentName(collection, key string) []byte { return []byte(collection + "\
 
 func (d *Document) size() int { return len(d.Collection) + len(d.Key) + len(d.Value) }
 
-// with returns s with documents added or replaced. One call for many documents is much cheaper than
-// one call each, because it copies each node of the tree only once.
-func (s documents) with(list ...*Document) documents {
-	txn := s.tree.Txn()
+// with returns docs with documents added or replaced. One call for many documents is much cheaper
+// than one call each, because it copies each node of the tree only once.
+func (docs documents) with(list ...*Document) documents {
+	txn := docs.tree.Txn()
 	growth := map[string]int{} // by ledgerKey
 	for _, d := range list {
-		if was, existed := txn.Insert(documentName(d.Collection, d.Key), d); existed {
-			growth[was.(*Document).ledgerKey()] -= was.(*Document).size()
+		if old, existed := txn.Insert(documentName(d.Collection, d.Key), d); existed {
+			growth[old.(*Document).ledgerKey()] -= old.(*Document).size()
 		}
 		growth[d.ledgerKey()] += d.size()
 	}
-	for key, bytes := range growth {
-		s.bytes += bytes
-		s.usage = s.usage.add(key, Usage{Bytes: int64(bytes)})
+	for key, delta := range growth {
+		docs.bytes += delta
+		docs.usage = docs.usage.add(key, Usage{Bytes: int64(delta)})
 	}
-	s.tree = txn.Commit()
-	return s
+	docs.tree = txn.Commit()
+	return docs
 }
 
-func (s documents) without(name []byte) documents {
-	tree, was, existed := s.tree.Delete(name)
+// without returns docs with the named document removed.
+func (docs documents) without(name []byte) documents {
+	tree, old, existed := docs.tree.Delete(name)
 	if existed {
-		d := was.(*Document)
-		s.bytes -= d.size()
-		s.usage = s.usage.add(d.ledgerKey(), Usage{Bytes: -int64(d.size())})
+		d := old.(*Document)
+		docs.bytes -= d.size()
+		docs.usage = docs.usage.add(d.ledgerKey(), Usage{Bytes: -int64(d.size())})
 	}
-	s.tree = tree
-	return s
+	docs.tree = tree
+	return docs
 }
 
-// changed calls f for each document that differs between old and s, in name order, passing the old
-// and the new document. The old one is nil if the document was added, and the new one is nil if it
-// was removed.
-func (s documents) changed(old documents, f func(name []byte, was, is *Document)) {
-	a, b := old.tree.Root().Iterator(), s.tree.Root().Iterator()
-	an, av, aok := a.Next()
-	bn, bv, bok := b.Next()
-	for aok || bok {
-		order := bytes.Compare(an, bn)
+// diff calls visit for each document that differs between old and docs, in name order. before is
+// nil if the document was added, and after is nil if it was removed.
+func (docs documents) diff(old documents, visit func(name []byte, before, after *Document)) {
+	oldDocs := old.tree.Root().Iterator()
+	newDocs := docs.tree.Root().Iterator()
+	oldName, oldValue, hasOld := oldDocs.Next()
+	newName, newValue, hasNew := newDocs.Next()
+	for hasOld || hasNew {
+		order := bytes.Compare(oldName, newName)
 		switch {
-		case !bok || aok && order < 0:
-			f(an, av.(*Document), nil)
-			an, av, aok = a.Next()
-		case !aok || order > 0:
-			f(bn, nil, bv.(*Document))
-			bn, bv, bok = b.Next()
+		case !hasNew || (hasOld && order < 0):
+			visit(oldName, oldValue.(*Document), nil)
+			oldName, oldValue, hasOld = oldDocs.Next()
+		case !hasOld || order > 0:
+			visit(newName, nil, newValue.(*Document))
+			newName, newValue, hasNew = newDocs.Next()
 		default:
-			if was, is := av.(*Document), bv.(*Document); was != is && (was.Revision != is.Revision || !bytes.Equal(was.Value, is.Value)) {
-				f(bn, was, is)
+			before := oldValue.(*Document)
+			after := newValue.(*Document)
+			if before != after && (before.Revision != after.Revision || !bytes.Equal(before.Value, after.Value)) {
+				visit(newName, before, after)
 			}
-			an, av, aok = a.Next()
-			bn, bv, bok = b.Next()
+			oldName, oldValue, hasOld = oldDocs.Next()
+			newName, newValue, hasNew = newDocs.Next()
 		}
 	}
 }
 
 // applyDocuments applies opPutDocument and opFinalize.
-func (s *State) applyDocuments(next *State, c *command) (any, error) {
+func (s *State) applyDocuments(next *State, cmd *command) (any, error) {
 	const op = "cluster.apply"
-	if c.op == opFinalize {
-		next.Version = max(s.Version, c.version)
+	if cmd.op == opFinalize {
+		next.Version = max(s.Version, cmd.version)
 		return nil, nil
 	}
 	if !s.Supports(upgrade.Documents) {
 		return nil, errNotFinalized(op)
 	}
-	d := &Document{Collection: c.collection, Key: c.document, Revision: next.Applied, Value: c.value}
-	if err := d.check(op); err != nil {
+	d := &Document{Collection: cmd.collection, Key: cmd.document, Revision: next.Applied, Value: cmd.value}
+	if err := d.validate(op); err != nil {
 		return nil, err
 	}
-	is, _ := s.Document(c.collection, c.document)
+	current, _ := s.Document(cmd.collection, cmd.document)
 	switch {
-	case is.Revision != c.epoch && is.Revision == 0:
+	case current.Revision != cmd.epoch && current.Revision == 0:
 		return nil, errs.E(op, errs.Stale, "the configuration entry was deleted by another request")
-	case is.Revision != c.epoch:
-		return nil, errs.E(op, errs.Stale, fmt.Sprintf("the configuration entry was modified concurrently: its revision is now %d, but the update expected %d", is.Revision, c.epoch))
-	case c.value == nil && is.Revision == 0:
+	case current.Revision != cmd.epoch:
+		return nil, errs.E(op, errs.Stale, fmt.Sprintf("the configuration entry was modified concurrently: "+
+			"its revision is now %d, but the update expected %d", current.Revision, cmd.epoch))
+	case cmd.value == nil && current.Revision == 0:
 		return nil, errs.E(op, errs.Stale, "no such document")
 	}
-	var b *bucket.Bucket
-	if c.collection == bucketCollection {
+
+	var b *bucket.Bucket // the changed bucket, if the document configures one
+	if cmd.collection == bucketCollection {
 		var err error
-		if b, err = s.configured(c.document, c.value); err != nil {
+		if b, err = s.withConfigDocument(cmd.document, cmd.value); err != nil {
 			return nil, err
 		}
 	}
-	if c.value == nil {
-		next.documents = s.documents.without(documentName(c.collection, c.document))
+	if cmd.value == nil {
+		next.documents = s.documents.without(documentName(cmd.collection, cmd.document))
 		if b != nil {
-			next.put(b)
+			next.putBucket(b)
 		}
 		return nil, nil
 	}
-	all, capacity := s.documents.with(d), MaxDocumentsBytes
+
+	updated := s.documents.with(d)
+	capacity := MaxDocumentsBytes
 	if s.Supports(upgrade.AccountLimits) {
 		capacity = hardCapacity
 	}
-	if all.tree.Len() > capacity/documentSlot && is.Revision == 0 {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d configuration entries", capacity/documentSlot))
+	if updated.tree.Len() > capacity/documentSlot && current.Revision == 0 {
+		return nil, errs.E(op, errs.Invalid,
+			fmt.Sprintf("the control plane has reached its limit of %d configuration entries", capacity/documentSlot))
 	}
-	if all.bytes > capacity && all.bytes > s.documents.bytes {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d MiB of configuration", capacity>>20))
+	if updated.bytes > capacity && updated.bytes > s.documents.bytes {
+		return nil, errs.E(op, errs.Invalid,
+			fmt.Sprintf("the control plane has reached its limit of %d MiB of configuration", capacity>>20))
 	}
-	next.documents = all
+	next.documents = updated
 	if b != nil {
-		next.put(b)
+		next.putBucket(b)
 	}
-	return encoded(protowire.AppendVarint(nil, d.Revision)), nil
+	return encodedResult(protowire.AppendVarint(nil, d.Revision)), nil
 }
 
 // Fields of a finalized state, which older builds reject. fieldDocuments is written even if there
@@ -287,12 +303,12 @@ const (
 	fieldDocument  = 21 // one document; only in the wire format of a whole state
 )
 
-func (s documents) appendCount(b []byte) []byte {
-	return fields.AppendAnyUint(b, fieldDocuments, uint64(s.tree.Len()))
+func (docs documents) appendCount(b []byte) []byte {
+	return fields.AppendAnyUint(b, fieldDocuments, uint64(docs.tree.Len()))
 }
 
-func (s documents) append(b []byte) []byte {
-	s.tree.Root().Walk(func(_ []byte, v any) bool {
+func (docs documents) append(b []byte) []byte {
+	docs.tree.Root().Walk(func(_ []byte, v any) bool {
 		b = v.(*Document).append(b)
 		return false
 	})
@@ -301,15 +317,19 @@ func (s documents) append(b []byte) []byte {
 
 // append encodes the document as a field of a state in wire format.
 func (d *Document) append(b []byte) []byte {
-	x := fields.AppendString(fields.AppendString(nil, 1, d.Collection), 2, d.Key)
-	return fields.AppendBytes(b, fieldDocument, appendDocument(x, d))
+	entry := fields.AppendString(nil, 1, d.Collection)
+	entry = fields.AppendString(entry, 2, d.Key)
+	entry = appendDocument(entry, d)
+	return fields.AppendBytes(b, fieldDocument, entry)
 }
 
 // appendDocument encodes the value of a document's row. The row key holds the document's name.
 func appendDocument(b []byte, d *Document) []byte {
-	return fields.AppendBytes(fields.AppendUint(b, 3, d.Revision), 4, d.Value)
+	b = fields.AppendUint(b, 3, d.Revision)
+	return fields.AppendBytes(b, 4, d.Value)
 }
 
+// decodeDocument decodes b into d, which already has its name if b comes from a row.
 func decodeDocument(b []byte, d *Document) (*Document, error) {
 	err := eachField(b, func(f field) (bool, error) {
 		switch f.num {
@@ -318,7 +338,7 @@ func decodeDocument(b []byte, d *Document) (*Document, error) {
 		case 2:
 			d.Key = string(f.bytes)
 		case 3:
-			d.Revision = f.u
+			d.Revision = f.integer
 		case 4:
 			d.Value = bytes.Clone(f.bytes)
 		default:
@@ -326,9 +346,10 @@ func decodeDocument(b []byte, d *Document) (*Document, error) {
 		}
 		return true, nil
 	})
-	if err == nil && (d.Revision == 0 || d.check("cluster.decode") != nil) {
+	if err == nil && (d.Revision == 0 || d.validate("cluster.decode") != nil) {
 		err = errMalformed()
 	}
+
 	if d.Value == nil {
 		d.Value = []byte{}
 	}

@@ -133,7 +133,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		kvs := mem(3)
 		k := openTest(t, false, kvs...)
-		k.c.Behind = Version
+		k.config.Behind = Version
 		if err := k.Init(t.Context(), [16]byte{9}, testLayout(t, 3), Account{ID: "a"}, testKey); err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 			for key, v := range kv.rows {
 				if kind := key[1]; !strings.ContainsRune("CDLSNV", rune(kind)) {
 					t.Errorf("found the row %q, which older builds do not support", key)
-				} else if body, _ := open([]byte(key), v); kind == rowCopy {
+				} else if body, _ := verifyChecksum([]byte(key), v); kind == rowCopy {
 					err := eachField(body, func(f field) (bool, error) { return f.num < fieldDocuments || f.num >= 40, nil })
 					if err != nil {
 						t.Errorf("the copy: %v", err)
@@ -171,7 +171,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 		}
 		// A build without document support must reject the base record of a finalized state, which
 		// it reads first, even if the state has no documents.
-		for _, s := range []*State{k.State(), {Version: 1, documents: noDocuments(), byName: emptyState().byName, recent: newRetainedResults()}} {
+		for _, s := range []*State{k.State(), {Version: 1, documents: noDocuments(), bucketsByName: emptyState().bucketsByName, results: newRetainedResults()}} {
 			err := eachField(s.encodeBase(), func(f field) (bool, error) { return f.num < fieldDocuments || f.num >= 40, nil })
 			if !errs.Is(err, errs.Unsupported) {
 				t.Errorf("an older build would read a finalized state: %v", err)
@@ -208,7 +208,7 @@ func (c *counted) Apply(b *metadata.Batch, sync bool) error {
 
 // The number of bytes written for one document change must not depend on the number of documents.
 func TestAChangeCostsTheSameAmongManyDocuments(t *testing.T) {
-	const changes = 2 * snapshotAfter
+	const changes = 2 * defaultSnapshotAfter
 	cost := func(n int) (written int) {
 		synctest.Test(t, func(t *testing.T) {
 			kv := &counted{memKV: newMemKV()}
@@ -289,7 +289,7 @@ func TestDocumentsSurviveStartsFromCopiesAndFromSnapshots(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, m := range store.snaps {
+			for _, m := range store.snapshots {
 				at, body, err := store.Open(m.ID)
 				if err != nil {
 					t.Fatal(err)

@@ -45,13 +45,14 @@ func TestDocumentChangesReplayWithTheEpochsOfTheReleases(t *testing.T) {
 	}
 }
 
-// checkEpochs sets, repeats, changes, empties and removes a document, and checks the epoch after each step.
+// checkEpochs sets, repeats, changes, empties and removes a document, and checks the epoch after
+// each step.
 func checkEpochs(t *testing.T, name string, version uint64, inline, deleting bool) {
 	s := emptyState()
 	s.ClusterID[0] = 1
 	s.layout = testLayout(t, 1)
 	s.Version = version
-	s.put(&bucket.Bucket{ID: 1, Name: "aaa", Owner: "a", Epoch: 1, Versioning: bucket.Enabled, Deleting: deleting})
+	s.putBucket(&bucket.Bucket{ID: 1, Name: "aaa", Owner: "a", Epoch: 1, Versioning: bucket.Enabled, Deleting: deleting})
 	key := configurationKey(1, name)
 	about := fmt.Sprintf("%s at version %d (inline %v, deleting %v)", name, version, inline, deleting)
 

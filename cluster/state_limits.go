@@ -67,14 +67,14 @@ type Limits struct {
 // Limits returns the effective limits of an account, with defaults filled in. The key is the
 // account's canonical user ID, or DefaultLimitsKey.
 func (s *State) Limits(key string) Limits {
-	l := Limits{DefaultAccountBytes, DefaultAccountBuckets}
+	limits := Limits{Bytes: DefaultAccountBytes, Buckets: DefaultAccountBuckets}
 	for _, key := range []string{DefaultLimitsKey, key} {
 		var stored Limits
 		if d, ok := s.Document(LimitsCollection, key); ok && json.Unmarshal(d.Value, &stored) == nil {
-			l = Limits{cmp.Or(stored.Bytes, l.Bytes), cmp.Or(stored.Buckets, l.Buckets)}
+			limits = Limits{Bytes: cmp.Or(stored.Bytes, limits.Bytes), Buckets: cmp.Or(stored.Buckets, limits.Buckets)}
 		}
 	}
-	return l
+	return limits
 }
 
 // Tenant identifies an account for the purpose of tracking its usage and limits.
@@ -113,7 +113,8 @@ func (e *LimitError) Unwrap() error { return errs.E("cluster.limits", errs.Full,
 // changes that are still in flight.
 func (s *State) checkLimits(t Tenant, restricts bool, growth, pending Usage) error {
 	const remedy = " or ask the operator to raise the limit (ostraka admin account limits set)."
-	limits, after := s.Limits(t.Canonical), s.AccountUsage(t).plus(pending).plus(growth)
+	limits := s.Limits(t.Canonical)
+	after := s.AccountUsage(t).plus(pending).plus(growth)
 	capacity := int64(TenantCapacity)
 	switch {
 	case restricts && !t.Operator && after.Bytes > limits.Bytes+restrictingGrace:
@@ -123,13 +124,15 @@ func (s *State) checkLimits(t Tenant, restricts bool, growth, pending Usage) err
 	case t.Operator:
 		capacity = operatorCapacity
 	case growth.Buckets > 0 && after.Buckets > limits.Buckets:
-		return &LimitError{true, fmt.Sprintf("The account has reached its limit of %d buckets. Delete a bucket", limits.Buckets) + remedy}
+		problem := fmt.Sprintf("The account has reached its limit of %d buckets. ", limits.Buckets)
+		return &LimitError{Buckets: true, message: problem + "Delete a bucket" + remedy}
 	case after.Bytes > limits.Bytes:
-		return &LimitError{false, fmt.Sprintf("The account's IAM and bucket configuration would exceed its limit of %d bytes. ", limits.Bytes) +
-			"Delete unused policies, users or buckets," + remedy}
+		problem := fmt.Sprintf("The account's IAM and bucket configuration would exceed its limit of %d bytes. ", limits.Bytes)
+		return &LimitError{message: problem + "Delete unused policies, users or buckets," + remedy}
 	}
+
 	if s.UsedBytes()+pending.Bytes+growth.Bytes > capacity {
-		return &LimitError{false, "The cluster has no space for more IAM and bucket configuration. " +
+		return &LimitError{message: "The cluster has no space for more IAM and bucket configuration. " +
 			"Delete unused policies, users or buckets, or contact the operator."}
 	}
 	return nil
@@ -138,30 +141,33 @@ func (s *State) checkLimits(t Tenant, restricts bool, growth, pending Usage) err
 // admission tracks the changes that count against account limits (see Charge) while they are in
 // flight in this process.
 type admission struct {
-	mu       sync.Mutex
-	tenant   func(canonical string) Tenant
-	pending  map[string]Usage // by canonical ID
-	finished chan struct{}    // closed and replaced when a change completes
+	mu             sync.Mutex
+	tenant         func(canonical string) Tenant
+	pending        map[string]Usage // by canonical ID
+	changeFinished chan struct{}    // closed and replaced when a change completes
 }
 
 // EnforceLimits turns on account limits. The tenant function looks up an account by its canonical
 // user ID.
-func (k *Control) EnforceLimits(tenant func(canonical string) Tenant) {
-	a := &k.admission
+func (c *Control) EnforceLimits(tenant func(canonical string) Tenant) {
+	a := &c.admission
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.tenant, a.pending, a.finished = tenant, map[string]Usage{}, make(chan struct{})
+	a.tenant = tenant
+	a.pending = map[string]Usage{}
+	a.changeFinished = make(chan struct{})
 }
 
 // admitGrowth checks a change against the limits of the account that the Charge in ctx identifies.
 // On success it returns a function, which the caller must call when the change has completed.
-func (k *Control) admitGrowth(ctx context.Context, growth Usage) (done func(), err error) {
+func (c *Control) admitGrowth(ctx context.Context, growth Usage) (done func(), err error) {
 	charge, charged := ctx.Value(chargeKey{}).(Charge)
-	if !charged || growth.Bytes <= 0 || !k.Supports(upgrade.AccountLimits) {
+	if !charged || growth.Bytes <= 0 || !c.Supports(upgrade.AccountLimits) {
 		return func() {}, nil
 	}
-	for refreshed := false; ; {
-		done, wait, err := k.admission.reserve(k.State, charge, growth)
+	refreshed := false
+	for {
+		done, wait, err := c.admission.reserve(c.State, charge, growth)
 		switch {
 		case err == nil:
 			return done, nil
@@ -176,7 +182,7 @@ func (k *Control) admitGrowth(ctx context.Context, growth Usage) (done func(), e
 		case refreshed:
 			return nil, err
 		default: // Another process may have raised the limit or freed space.
-			if err := k.Refresh(ctx); err != nil {
+			if err := c.Refresh(ctx); err != nil {
 				return nil, err
 			}
 			refreshed = true
@@ -187,27 +193,31 @@ func (k *Control) admitGrowth(ctx context.Context, growth Usage) (done func(), e
 // reserve adds the given growth to the account's pending usage if the limits allow it. Otherwise it
 // returns an error. If the account has other changes pending, the error comes with a channel that
 // is closed when a pending change completes.
-func (a *admission) reserve(state func() *State, c Charge, growth Usage) (done func(), wait <-chan struct{}, err error) {
+func (a *admission) reserve(state func() *State, charge Charge,
+	growth Usage) (done func(), wait <-chan struct{}, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.tenant == nil {
 		return func() {}, nil, nil
 	}
-	pending, busy := a.pending[c.Owner]
-	if err := state().checkLimits(a.tenant(c.Owner), c.Restricts, growth, pending); err != nil {
+
+	pending, busy := a.pending[charge.Owner]
+	if err := state().checkLimits(a.tenant(charge.Owner), charge.Restricts, growth, pending); err != nil {
 		if busy {
-			wait = a.finished
+			wait = a.changeFinished
 		}
 		return nil, wait, err
 	}
-	a.pending[c.Owner] = pending.plus(growth)
+
+	a.pending[charge.Owner] = pending.plus(growth)
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if a.pending[c.Owner] = a.pending[c.Owner].minus(growth); a.pending[c.Owner] == (Usage{}) {
-			delete(a.pending, c.Owner)
+		a.pending[charge.Owner] = a.pending[charge.Owner].minus(growth)
+		if a.pending[charge.Owner] == (Usage{}) {
+			delete(a.pending, charge.Owner)
 		}
-		close(a.finished)
-		a.finished = make(chan struct{})
+		close(a.changeFinished)
+		a.changeFinished = make(chan struct{})
 	}, nil, nil
 }

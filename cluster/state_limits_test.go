@@ -93,7 +93,7 @@ func TestConcurrentRequestsReachTheBucketLimitExactly(t *testing.T) {
 func TestAccountLimitsStartWhenTheClusterIsFinalized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := openTest(t, false, mem(1)...)
-		k.c.Behind = Version - 2
+		k.config.Behind = Version - 2
 		if err := k.Init(t.Context(), [16]byte{9}, testLayout(t, 1), Account{ID: "a"}, testKey); err != nil {
 			t.Fatal(err)
 		}

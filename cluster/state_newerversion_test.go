@@ -98,8 +98,8 @@ func TestOlderBuildDoesNotStartFromANewerCopy(t *testing.T) {
 			}
 			next := *s
 			next.Applied++
-			w := stateCopy{kv: kv, at: s.Applied}
-			if err := w.write([]applied{{prev: s.Applied, raw: fields.AppendUint(nil, 1, 200), s: &next}}); err != nil {
+			w := copyWriter{kv: kv, writtenIndex: s.Applied}
+			if err := w.write([]copyUpdate{{prevIndex: s.Applied, raw: fields.AppendUint(nil, 1, 200), state: &next}}); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := Open(t.Context(), Config{Drives: []DriveStore{{num, kv}}}); !errs.Is(err, errs.Unsupported) {
@@ -114,10 +114,10 @@ func TestLeaderRejectsAnUnsupportedChange(t *testing.T) {
 		_, list := testCluster(t, "a", "b", "c")
 		defer stopAll(list)
 		for _, p := range list {
-			c := command{op: 200, change: changeID{1}}
+			c := command{op: 200, changeID: changeID{1}}
 			var r reply
-			if p.handleChange(t.Context(), c.encode(), &r); p.leader() != nil && !errs.Is(r.failed, errs.Unsupported) {
-				t.Errorf("got %v, want Unsupported", r.failed)
+			if p.handleChange(t.Context(), c.encode(), &r); p.localLeader() != nil && !errs.Is(r.err, errs.Unsupported) {
+				t.Errorf("got %v, want Unsupported", r.err)
 			}
 		}
 		if _, err := list[0].CreateBucket(t.Context(), bucket.Bucket{Name: "after"}); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -92,41 +93,42 @@ func (s *State) NodeOfDrive(num uint16) (disk.ID, bool) {
 	return d.Node, ok
 }
 
+// searchNode returns the index that a node has or would have in s.nodes, and whether it is present.
 func (s *State) searchNode(id disk.ID) (int, bool) {
 	return slices.BinarySearchFunc(s.nodes, id, func(n Node, id disk.ID) int { return bytes.Compare(n.ID[:], id[:]) })
 }
 
-// topDrive returns the highest drive number ever assigned.
-func (s *State) topDrive() uint16 {
-	top := s.lastDrive
+// highestDriveNum returns the highest drive number ever assigned.
+func (s *State) highestDriveNum() uint16 {
+	highest := s.lastDrive
 	for _, d := range s.layout.Drives() {
-		top = max(top, d.Num)
+		highest = max(highest, d.Num)
 	}
 	if n := len(s.retired); n > 0 {
-		top = max(top, s.retired[n-1])
+		highest = max(highest, s.retired[n-1])
 	}
-	return top
+	return highest
 }
 
 // applyNodes applies the node, drive and trust commands.
-func (s *State) applyNodes(next *State, c *command) (any, error) {
-	reject := func(k errs.Kind, format string, args ...any) (any, error) {
-		return nil, errs.E("cluster.apply", k, fmt.Sprintf(format, args...))
+func (s *State) applyNodes(next *State, cmd *command) (any, error) {
+	reject := func(kind errs.Kind, format string, args ...any) (any, error) {
+		return nil, errs.E("cluster.apply", kind, fmt.Sprintf(format, args...))
 	}
-	at, known := s.searchNode(c.node.ID)
-	switch c.op {
+	index, known := s.searchNode(cmd.node.ID)
+	switch cmd.op {
 	case opBecomeCluster:
 		if len(s.nodes) > 0 && !known {
 			return reject(errs.Exists, "these drives already belong to a cluster that does not include this node")
 		}
-		zone := c.node.Zone
-		if known && s.nodes[at].ZoneSet {
-			zone = s.nodes[at].Zone
+		zone := cmd.node.Zone
+		if known && s.nodes[index].ZoneSet {
+			zone = s.nodes[index].Zone
 		}
-		if err := next.ownDrives(s.DrivesOf(disk.ID{}), c.node.ID, zone); err != nil {
+		if err := next.assignDrives(s.DrivesOf(disk.ID{}), cmd.node.ID, zone); err != nil {
 			return nil, err
 		}
-		return nil, next.putNode(at, known, c)
+		return nil, next.putNode(index, known, cmd)
 	case opPutNode:
 		if len(s.nodes) == 0 {
 			return reject(errs.Precondition, "this server is standalone, not part of a cluster")
@@ -134,63 +136,76 @@ func (s *State) applyNodes(next *State, c *command) (any, error) {
 		if !known && len(s.nodes) == maxNodes {
 			return reject(errs.Invalid, "a cluster can have at most %d nodes", maxNodes)
 		}
-		return nil, next.putNode(at, known, c)
+		return nil, next.putNode(index, known, cmd)
 	case opSetZone:
 		if !known {
 			return reject(errs.NotFound, "no such node")
 		}
-		n := s.nodes[at]
-		n.Zone, n.ZoneSet = c.node.Zone, true
+		n := s.nodes[index]
+		n.Zone = cmd.node.Zone
+		n.ZoneSet = true
 		next.nodes = slices.Clone(s.nodes)
-		next.nodes[at] = n
-		return nil, next.ownDrives(s.DrivesOf(n.ID), n.ID, n.Zone)
+		next.nodes[index] = n
+		return nil, next.assignDrives(s.DrivesOf(n.ID), n.ID, n.Zone)
 	case opRemoveNode:
-		if drives := s.DrivesOf(c.node.ID); len(drives) > 0 {
+		if drives := s.DrivesOf(cmd.node.ID); len(drives) > 0 {
 			return reject(errs.Precondition, "the node still has %d drives in the layout", len(drives))
 		}
 		if known {
-			next.nodes = slices.Delete(slices.Clone(s.nodes), at, at+1)
+			next.nodes = slices.Delete(slices.Clone(s.nodes), index, index+1)
 		}
 		return nil, nil
 	case opAddDrives:
 		if !known {
 			return reject(errs.NotFound, "no such node")
 		}
-		return s.addDrives(next, c)
+		return s.addDrives(next, cmd)
 	}
-	if c.epoch != s.trustRevision {
-		if c.epoch+1 == s.trustRevision && bytes.Equal(c.value, s.trust) {
-			return nil, nil
-		}
-		return reject(errs.Stale, "the cluster's certificate and key data was modified concurrently: its revision is now %d, but the update expected %d", s.trustRevision, c.epoch)
-	}
-	next.trust, next.trustRevision = c.value, s.trustRevision+1
-	return nil, nil
+	return nil, s.putTrust(next, cmd.value, cmd.epoch)
 }
 
-// putNode stores c.node at the given index of s.nodes. If the node's zone changed, its drives move
-// to the new zone.
-func (s *State) putNode(at int, known bool, c *command) error {
-	n := c.node
-	n.Since, n.ZoneSet = c.time, false
+// putTrust applies opPutTrust, which replaces the trust state if it still has the given revision.
+func (s *State) putTrust(next *State, trust []byte, revision uint64) error {
+	if revision+1 == s.trustRevision && bytes.Equal(trust, s.trust) {
+		return nil // This is a retry after a lost response.
+	}
+	if revision != s.trustRevision {
+		return errRejected(errs.Stale, fmt.Sprintf("the cluster's certificate and key data was modified concurrently: "+
+			"its revision is now %d, but the update expected %d", s.trustRevision, revision))
+	}
+	next.trust = trust
+	next.trustRevision = s.trustRevision + 1
+	return nil
+}
+
+// putNode stores cmd.node at the given index of s.nodes. If the node's zone changed, its drives
+// move to the new zone.
+func (s *State) putNode(index int, known bool, cmd *command) error {
+	n := cmd.node
+	n.Since = cmd.time
+	n.ZoneSet = false
 	s.nodes = slices.Clone(s.nodes)
 	if !known {
-		s.nodes = slices.Insert(s.nodes, at, n)
+		s.nodes = slices.Insert(s.nodes, index, n)
 		return nil
 	}
-	n.Since = s.nodes[at].Since
-	if s.nodes[at].ZoneSet {
-		n.Zone, n.ZoneSet = s.nodes[at].Zone, true
+
+	n.Since = s.nodes[index].Since
+	if s.nodes[index].ZoneSet {
+		n.Zone = s.nodes[index].Zone
+		n.ZoneSet = true
 	}
-	moved := n.Zone != s.nodes[at].Zone
-	s.nodes[at] = n
+
+	moved := n.Zone != s.nodes[index].Zone
+	s.nodes[index] = n
 	if !moved {
 		return nil
 	}
-	return s.ownDrives(s.DrivesOf(n.ID), n.ID, n.Zone)
+	return s.assignDrives(s.DrivesOf(n.ID), n.ID, n.Zone)
 }
 
-func (s *State) ownDrives(drives []placement.Drive, node disk.ID, zone string) error {
+// assignDrives sets the node and the zone of drives in the layout. s must not be published yet.
+func (s *State) assignDrives(drives []placement.Drive, node disk.ID, zone string) error {
 	var nums []uint16
 	for _, d := range drives {
 		nums = append(nums, d.Num)
@@ -198,72 +213,78 @@ func (s *State) ownDrives(drives []placement.Drive, node disk.ID, zone string) e
 	if len(nums) == 0 {
 		return nil
 	}
-	l, err := s.layout.WithNode(nums, node, zone)
+	layout, err := s.layout.WithNode(nums, node, zone)
 	if err == nil {
-		s.layout = l
+		s.layout = layout
 	}
 	return err
 }
 
 // addDrives assigns numbers to a node's drives. A drive that already has a number on that node
 // keeps it.
-func (s *State) addDrives(next *State, c *command) (any, error) {
+func (s *State) addDrives(next *State, cmd *command) (any, error) {
 	byID := map[disk.ID]placement.Drive{}
 	for _, d := range s.layout.Drives() {
 		byID[d.ID] = d
 	}
-	node, _ := s.Node(c.node.ID)
-	l, top := s.layout, s.topDrive()
+	node, _ := s.Node(cmd.node.ID)
+	layout := s.layout
+	highest := s.highestDriveNum()
 	var nums []uint16
-	for _, d := range c.drives {
-		if is, ok := byID[d.ID]; ok {
-			if is.Node != node.ID {
-				return nil, errs.E("cluster.apply", errs.Exists, fmt.Sprintf("the drive already belongs to another node, as drive %d", is.Num))
+	for _, d := range cmd.drives {
+		if existing, ok := byID[d.ID]; ok {
+			if existing.Node != node.ID {
+				return nil, errs.E("cluster.apply", errs.Exists,
+					fmt.Sprintf("the drive already belongs to another node, as drive %d", existing.Num))
 			}
-			nums = append(nums, is.Num)
+			nums = append(nums, existing.Num)
 			continue
 		}
-		if top == ^uint16(0) {
+		if highest == math.MaxUint16 {
 			return nil, errs.E("cluster.apply", errs.Invalid, "cannot add a drive: all drive numbers have been used")
 		}
-		top++
-		d.Num, d.Node, d.Zone = top, node.ID, node.Zone
+		highest++
+		d.Num = highest
+		d.Node = node.ID
+		d.Zone = node.Zone
 		var err error
-		if l, err = l.WithDrive(d); err != nil {
+		if layout, err = layout.WithDrive(d); err != nil {
 			return nil, err
 		}
 		byID[d.ID] = d
 		nums = append(nums, d.Num)
 	}
-	next.layout, next.lastDrive = l, top
+	next.layout = layout
+	next.lastDrive = highest
 	return nums, nil
 }
 
 // BecomeCluster turns a standalone store into the first node of a cluster, and assigns its drives
 // to n. In a cluster that already contains n, it acts like PutNode. In any other cluster, the error
 // is of kind Exists.
-func (k *Control) BecomeCluster(ctx context.Context, n Node) error {
-	return k.putNode(ctx, opBecomeCluster, n)
+func (c *Control) BecomeCluster(ctx context.Context, n Node) error {
+	return c.putNode(ctx, opBecomeCluster, n)
 }
 
 // PutNode adds or updates a node. An update preserves Since.
-func (k *Control) PutNode(ctx context.Context, n Node) error { return k.putNode(ctx, opPutNode, n) }
+func (c *Control) PutNode(ctx context.Context, n Node) error { return c.putNode(ctx, opPutNode, n) }
 
-func (k *Control) putNode(ctx context.Context, op opCode, n Node) error {
-	if err := n.check(); err != nil {
+func (c *Control) putNode(ctx context.Context, op opCode, n Node) error {
+	if err := n.validate(); err != nil {
 		return err
 	}
-	_, _, err := k.changeIdempotent(ctx, &command{op: op, node: n, time: time.Now().UnixNano()})
+	_, _, err := c.submitIdempotent(ctx, &command{op: op, node: n, time: time.Now().UnixNano()})
 	return err
 }
 
-func (n *Node) check() error {
+func (n *Node) validate() error {
 	if n.ID == (disk.ID{}) {
 		return errs.E("cluster.PutNode", errs.Invalid, "a node requires an ID")
 	}
 	for _, text := range []string{n.Name, n.Zone, n.Address, n.Gossip, n.S3} {
 		if len(text) > maxNodeText {
-			return errs.E("cluster.PutNode", errs.Invalid, fmt.Sprintf("a node's name, zone and addresses must not exceed %d bytes each", maxNodeText))
+			return errs.E("cluster.PutNode", errs.Invalid,
+				fmt.Sprintf("a node's name, zone and addresses must not exceed %d bytes each", maxNodeText))
 		}
 	}
 	return nil
@@ -271,21 +292,21 @@ func (n *Node) check() error {
 
 // SetZone sets the failure domain of a node and all of its drives. From then on, it overrides the
 // zone that the node reports. The error is of kind NotFound if the node does not exist.
-func (k *Control) SetZone(ctx context.Context, id disk.ID, zone string) error {
+func (c *Control) SetZone(ctx context.Context, id disk.ID, zone string) error {
 	n := Node{ID: id, Zone: zone}
-	if err := n.check(); err != nil {
+	if err := n.validate(); err != nil {
 		return err
 	}
-	_, _, err := k.changeIdempotent(ctx, &command{op: opSetZone, node: n})
+	_, _, err := c.submitIdempotent(ctx, &command{op: opSetZone, node: n})
 	return err
 }
 
 // RemoveNode removes a node. If the node still has drives in the layout, the error is of kind
 // Precondition. Removing an unknown node is not an error.
-func (k *Control) RemoveNode(ctx context.Context, id disk.ID) error {
-	_, _, err := k.changeIdempotent(ctx, &command{op: opRemoveNode, node: Node{ID: id}})
+func (c *Control) RemoveNode(ctx context.Context, id disk.ID) error {
+	_, _, err := c.submitIdempotent(ctx, &command{op: opRemoveNode, node: Node{ID: id}})
 	if err == nil {
-		k.deleteStartRecords(ctx, id)
+		c.deleteStartRecords(ctx, id)
 	}
 	return err
 }
@@ -293,7 +314,7 @@ func (k *Control) RemoveNode(ctx context.Context, id disk.ID) error {
 // AddDrives adds a node's drives to the layout without assigning them partitions, and returns their
 // numbers in the same order. A drive that is already in the layout keeps its number. If it belongs
 // to another node, the error is of kind Exists.
-func (k *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive) ([]uint16, error) {
+func (c *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive) ([]uint16, error) {
 	const op = "cluster.AddDrives"
 	if len(drives) == 0 {
 		return nil, nil
@@ -301,14 +322,16 @@ func (k *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive
 	if len(drives) > maxNewDrives {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("at most %d drives can be added at a time", maxNewDrives))
 	}
-	c := &command{op: opAddDrives, node: Node{ID: node}}
+
+	cmd := &command{op: opAddDrives, node: Node{ID: node}}
 	for _, d := range drives {
 		if d.ID == (disk.ID{}) || len(d.Class) > maxNodeText {
 			return nil, errs.E(op, errs.Invalid, "the drive has no ID, or its class name is too long")
 		}
-		c.drives = append(c.drives, placement.Drive{ID: d.ID, Capacity: d.Capacity, Class: d.Class})
+		cmd.drives = append(cmd.drives, placement.Drive{ID: d.ID, Capacity: d.Capacity, Class: d.Class})
 	}
-	result, _, err := k.changeIdempotent(ctx, c)
+
+	result, _, err := c.submitIdempotent(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -318,11 +341,11 @@ func (k *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive
 
 // PutTrust replaces the certificate state. Pass the revision that State.Trust returned. If the
 // certificate state has changed since, the error is of kind Stale.
-func (k *Control) PutTrust(ctx context.Context, b []byte, revision uint64) error {
+func (c *Control) PutTrust(ctx context.Context, b []byte, revision uint64) error {
 	if len(b) > maxTrust {
 		return errs.E("cluster.PutTrust", errs.Invalid, "the cluster's certificate and key data is too large")
 	}
-	_, _, err := k.changeIdempotent(ctx, &command{op: opPutTrust, value: bytes.Clone(b), epoch: revision})
+	_, _, err := c.submitIdempotent(ctx, &command{op: opPutTrust, value: bytes.Clone(b), epoch: revision})
 	return err
 }
 
@@ -342,13 +365,14 @@ func decodeNode(b []byte) (n Node, err error) {
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			err = fixed(n.ID[:], f.bytes)
+			err = decodeFixed(n.ID[:], f.bytes)
 		case 2:
 			n.Name = string(f.bytes)
 		case 3:
 			n.Zone = string(f.bytes)
 		case 4:
-			if n.Roles = Roles(f.u); f.u > 255 {
+			n.Roles = Roles(f.integer)
+			if f.integer > math.MaxUint8 {
 				err = errMalformed()
 			}
 		case 5:
@@ -358,9 +382,9 @@ func decodeNode(b []byte) (n Node, err error) {
 		case 7:
 			n.S3 = string(f.bytes)
 		case 8:
-			n.Since = int64(f.u)
+			n.Since = int64(f.integer)
 		case 9:
-			n.ZoneSet = f.u != 0
+			n.ZoneSet = f.integer != 0
 		default:
 			return false, nil
 		}

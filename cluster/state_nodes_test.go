@@ -150,12 +150,12 @@ func TestRepeatedChangeHasTheSameResult(t *testing.T) {
 		{op: opBeginDelete, id: 1},
 		{op: opFinishDelete, id: 77},
 		{op: opBecomeCluster, node: testNode(1, "")},
-		{op: opBeginReplace, old: 2, drive: newDrive(5), path: "/p"},
-		{op: opBeginReplace, old: 2, drive: newDrive(6), path: "/p"},
+		{op: opBeginReplace, oldDrive: 2, drive: newDrive(5), path: "/p"},
+		{op: opBeginReplace, oldDrive: 2, drive: newDrive(6), path: "/p"},
 		{op: opTakeOver, id: 1},
 		{op: opAddDrives, node: Node{ID: disk.ID{1}}, drives: []placement.Drive{newDrive(7)}},
 	} {
-		c.change = changeID{byte(i + 1)}
+		c.changeID = changeID{byte(i + 1)}
 		once, first := applyAll(s, c)
 		stored, err := decodeState(once.encode())
 		if err != nil {
@@ -188,15 +188,15 @@ func TestRetainedResultsAreBounded(t *testing.T) {
 	s, _ := applyAll(emptyState(), &command{op: opInit, layout: testLayout(t, 3)})
 	id := func(i int) changeID { return changeID{byte(i), byte(i >> 8), 1} }
 	for i := range maxRetainedResults + 10 {
-		s, _ = applyAll(s, &command{op: opSetSettings, settings: Settings{HealRate: uint64(i)}, change: id(i)})
+		s, _ = applyAll(s, &command{op: opSetSettings, settings: Settings{HealRate: uint64(i)}, changeID: id(i)})
 	}
-	if n := s.recent.byID.Len(); n != maxRetainedResults || n != s.recent.byIndex.Len() {
+	if n := s.results.byID.Len(); n != maxRetainedResults || n != s.results.byIndex.Len() {
 		t.Errorf("%d results are retained, want maxRetainedResults", n)
 	}
-	if _, ok := s.recent.find(id(9)); ok {
+	if _, ok := s.results.find(id(9)); ok {
 		t.Error("the oldest result is still retained")
 	}
-	if _, ok := s.recent.find(id(10)); !ok {
+	if _, ok := s.results.find(id(10)); !ok {
 		t.Error("a recent result was evicted")
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 )
 
-// pauseBuckets pauses replication and lifecycle rules in the buckets that affected selects, or in all
-// buckets if it is nil. Earlier reasons are kept. s must be a state that is not published yet.
+// pauseBuckets pauses replication and lifecycle rules in the buckets that affected selects, or in
+// all buckets if it is nil. Earlier reasons are kept. s must be a state that is not published yet.
 func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) {
 	for _, b := range s.Buckets() {
 		if affected != nil && !affected(&b) {
@@ -18,9 +18,13 @@ func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) 
 			reasons = strings.TrimPrefix(reasons+"; "+reason, "; ")
 		}
 		// The new revision makes a concurrent resume fail its compare-and-swap.
-		s.documents = s.documents.with(&Document{Collection: bucketCollection, Key: configurationKey(b.ID, bucket.PausedDocument),
-			Revision: s.Applied, Value: []byte(reasons)})
+		s.documents = s.documents.with(&Document{
+			Collection: bucketCollection,
+			Key:        configurationKey(b.ID, bucket.PausedDocument),
+			Revision:   s.Applied,
+			Value:      []byte(reasons),
+		})
 		b.Config = b.Config.With(bucket.PausedDocument, []byte(reasons))
-		s.put(&b)
+		s.putBucket(&b)
 	}
 }

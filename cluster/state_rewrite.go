@@ -20,69 +20,92 @@ type Revision = freshness.Revision
 
 // Revision returns the revision of s.
 func (s *State) Revision() Revision {
-	g, index := s.content()
-	return g.revision(index)
+	gen, index := s.lastCommand()
+	return gen.revision(index)
 }
 
 func (g generationID) revision(index uint64) Revision {
-	return Revision{Generation: g.number, Started: g.at, Tag: g.tag, Index: index}
+	return Revision{Generation: g.number, Started: g.startedAt, Tag: g.tag, Index: index}
 }
 
-// Established reports whether the control plane exists, and is not the result of an interrupted recovery.
+// Established reports whether the control plane exists, and is not the result of an interrupted
+// recovery.
 func (s *State) Established() bool { return s.Initialized() && s.hasCommitted() }
 
 // NextBucketID returns the ID of the next bucket. All earlier buckets have lower IDs.
-func (s *State) NextBucketID() uint64 { return s.nextID }
+func (s *State) NextBucketID() uint64 { return s.nextBucketID }
 
 // SameStructure reports whether two states of one process differ at most in buckets and documents.
-func (s *State) SameStructure(o *State) bool {
-	encode := func(x State) []byte {
-		x.Applied, x.nextID, x.layout, x.byName, x.recent, x.documents = 0, 0, nil, iradix.New(), newRetainedResults(), noDocuments()
-		return x.encodeBase()
+func (s *State) SameStructure(other *State) bool {
+	encode := func(state State) []byte { // The argument is a copy, so its ignored parts can be cleared.
+		state.Applied = 0
+		state.nextBucketID = 0
+		state.layout = nil
+		state.bucketsByName = iradix.New()
+		state.results = newRetainedResults()
+		state.documents = noDocuments()
+		return state.encodeBase()
 	}
-	return s.layout == o.layout && bytes.Equal(encode(*s), encode(*o))
+	return s.layout == other.layout && bytes.Equal(encode(*s), encode(*other))
 }
 
 // SameContents reports whether two states of one process differ at most in the ignored collections.
-func (s *State) SameContents(o *State, ignored func(collection string) bool) bool {
-	same := s.byName == o.byName && s.SameStructure(o)
-	if same && s.documents.tree != o.documents.tree {
-		s.documents.changed(o.documents, func(_ []byte, was, is *Document) { same = same && ignored(cmp.Or(was, is).Collection) })
+func (s *State) SameContents(other *State, ignored func(collection string) bool) bool {
+	same := s.bucketsByName == other.bucketsByName && s.SameStructure(other)
+	if same && s.documents.tree != other.documents.tree {
+		s.documents.diff(other.documents, func(_ []byte, before, after *Document) {
+			same = same && ignored(cmp.Or(before, after).Collection)
+		})
 	}
 	return same
 }
 
 // Rewrite returns a copy of s, at this build's cluster version, that has only the given buckets and
-// documents. Bucket settings are taken from each bucket's Config. Of two documents with the same name, the
-// later one is used.
+// documents. Bucket settings are taken from each bucket's Config. Of two documents with the same
+// name, the later one is used.
 func (s *State) Rewrite(buckets []bucket.Bucket, documents []Document) *State {
-	next, empty := *s, emptyState()
-	next.Version, next.byName, next.byID, next.owners, next.recent = Version, empty.byName, empty.byID, empty.owners, empty.recent
+	next := *s
+	empty := emptyState()
+	next.Version = Version
+	next.bucketsByName = empty.bucketsByName
+	next.bucketsByID = empty.bucketsByID
+	next.usageByOwner = empty.usageByOwner
+	next.results = empty.results
 	var list []*Document
 	for _, d := range documents {
 		if d.Collection != bucketCollection {
 			list = append(list, &d)
 		}
 	}
+
 	for _, b := range buckets {
-		next.put(&b)
+		next.putBucket(&b)
 		for name, value := range b.Config.Documents() {
-			list = append(list, &Document{Collection: bucketCollection, Key: configurationKey(b.ID, name), Revision: 1, Value: value})
+			list = append(list, &Document{
+				Collection: bucketCollection,
+				Key:        configurationKey(b.ID, name),
+				Revision:   1,
+				Value:      value,
+			})
 		}
 	}
 	next.documents = noDocuments().with(list...)
 	return &next
 }
 
-// WithoutCredentials returns a copy of s without the initial root key, the trust state and the gateways.
+// WithoutCredentials returns a copy of s without the initial root key, the trust state and the
+// gateways.
 func (s *State) WithoutCredentials() *State {
 	next := *s
-	next.keys, next.trust, next.trustRevision = nil, nil, 0
+	next.keys = nil
+	next.trust = nil
+	next.trustRevision = 0
 	next.nodes = slices.DeleteFunc(slices.Clone(s.nodes), func(n Node) bool { return n.Roles&RoleStorage == 0 })
 	return &next
 }
 
-// WithPaused returns a copy of s in which replication and lifecycle rules are paused in the selected buckets.
+// WithPaused returns a copy of s in which replication and lifecycle rules are paused in the
+// selected buckets.
 func (s *State) WithPaused(reason string, selected func(*bucket.Bucket) bool) *State {
 	next := *s
 	next.pauseBuckets(reason, selected)
@@ -92,26 +115,30 @@ func (s *State) WithPaused(reason string, selected func(*bucket.Bucket) bool) *S
 // Superseding returns a copy of s that is newer than newest, and that reuses none of its numbers.
 func (s *State) Superseding(newest *State) *State {
 	next := *s
-	next.gen, next.Applied = newest.gen, max(s.Applied, newest.Applied)+restoredGap
-	next.nextID = max(max(s.nextID, newest.nextID)+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
-	next.lastReplacement, next.lastDrive = max(s.lastReplacement, newest.lastReplacement), max(s.lastDrive, newest.lastDrive)
+	next.gen = newest.gen
+	next.Applied = max(s.Applied, newest.Applied) + restoredGap
+	highestID := max(s.nextBucketID, newest.nextBucketID)
+	next.nextBucketID = max(highestID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
+	next.lastReplacement = max(s.lastReplacement, newest.lastReplacement)
+	next.lastDrive = max(s.lastDrive, newest.lastDrive)
 	return &next
 }
 
-// ChangingPartitions returns the partitions whose change of membership may have started, but is not published.
+// ChangingPartitions returns the partitions whose change of membership may have started, but is not
+// published.
 func (s *State) ChangingPartitions() map[uint32]bool {
 	changing := map[uint32]bool{}
 	for _, r := range s.replacements {
-		for p := range s.layout.Partitions() {
-			if s.layout.Group(p).Position(r.Old) >= 0 {
-				changing[p] = true
+		for partition := range s.layout.Partitions() {
+			if s.layout.Group(partition).Position(r.Old) >= 0 {
+				changing[partition] = true
 			}
 		}
 	}
 	if plan, ok := s.Plan(); ok {
-		for _, m := range plan.Moves {
-			if m.State == placement.MoveBegun {
-				changing[m.Partition] = true
+		for _, move := range plan.Moves {
+			if move.State == placement.MoveBegun {
+				changing[move.Partition] = true
 			}
 		}
 	}

@@ -16,8 +16,12 @@ type Usage struct {
 	Buckets int64
 }
 
-func (u Usage) plus(v Usage) Usage  { return Usage{u.Bytes + v.Bytes, u.Buckets + v.Buckets} }
-func (u Usage) minus(v Usage) Usage { return Usage{u.Bytes - v.Bytes, u.Buckets - v.Buckets} }
+func (u Usage) plus(v Usage) Usage {
+	return Usage{Bytes: u.Bytes + v.Bytes, Buckets: u.Buckets + v.Buckets}
+}
+func (u Usage) minus(v Usage) Usage {
+	return Usage{Bytes: u.Bytes - v.Bytes, Buckets: u.Buckets - v.Buckets}
+}
 
 // Fixed costs, in bytes.
 const (
@@ -44,6 +48,7 @@ func (l ledger) get(key string) Usage {
 	return u
 }
 
+// add returns l with delta added to the total of key.
 func (l ledger) add(key string, delta Usage) ledger {
 	if delta == (Usage{}) {
 		return l
@@ -60,9 +65,9 @@ func (l ledger) add(key string, delta Usage) ledger {
 	return l
 }
 
-// ledgerKey returns the key under which a document's size is counted. For a document that belongs to an
-// account, that is the account ID. Usually it is the last word of the collection's name, as in
-// iam-user-123456789012. In a collection that all accounts share, the document names its owner.
+// ledgerKey returns the key under which a document's size is counted. For a document that belongs
+// to an account, that is the account ID. Usually it is the last word of the collection's name, as
+// in iam-user-123456789012. In a collection that all accounts share, the document names its owner.
 func (d *Document) ledgerKey() string {
 	var v struct {
 		Account string
@@ -80,6 +85,8 @@ func (d *Document) ledgerKey() string {
 	return d.Collection[strings.LastIndexByte(d.Collection, '-')+1:]
 }
 
+// configSize returns the bytes that a bucket configuration document counts for. It is 0 if value is
+// nil.
 func configSize(name string, value []byte) int64 {
 	if value == nil {
 		return 0
@@ -102,11 +109,11 @@ func bucketUsage(b *bucket.Bucket) Usage {
 // AccountUsage returns the usage of an account: its buckets with their configuration, and the
 // documents that it owns. At a gateway it excludes the values of secret documents.
 func (s *State) AccountUsage(t Tenant) Usage {
-	return s.owners.get(t.Canonical).plus(s.documents.usage.get(t.ID))
+	return s.usageByOwner.get(t.Canonical).plus(s.documents.usage.get(t.ID))
 }
 
 // UsedBytes returns the size of all documents and buckets, for comparison with TenantCapacity.
 func (s *State) UsedBytes() int64 {
 	others := int64(s.documents.bytes) - s.documents.usage.get(bucketCollection).Bytes
-	return max(others+s.owners.total.Bytes, int64(s.documents.tree.Len())*documentSlot)
+	return max(others+s.usageByOwner.total.Bytes, int64(s.documents.tree.Len())*documentSlot)
 }

@@ -16,14 +16,14 @@ const Version = upgrade.Version
 func (s *State) Supports(f *upgrade.Feature) bool { return f.SupportedAt(s.Version) }
 
 // Supports is State.Supports for the current state. It can be used as an upgrade.Gate.
-func (k *Control) Supports(f *upgrade.Feature) bool { return k.State().Supports(f) }
+func (c *Control) Supports(f *upgrade.Feature) bool { return c.State().Supports(f) }
 
 // Finalize raises the cluster version to Version, which locks out older builds permanently. The
 // caller must have checked that all members, including offline ones, support that version.
-func (k *Control) Finalize(ctx context.Context) error {
-	if k.State().Version >= Version {
+func (c *Control) Finalize(ctx context.Context) error {
+	if c.State().Version >= Version {
 		return nil
 	}
-	_, _, err := k.changeIdempotent(ctx, &command{op: opFinalize, version: Version})
+	_, _, err := c.submitIdempotent(ctx, &command{op: opFinalize, version: Version})
 	return errs.Wrap("cluster.Finalize", err)
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"crypto/rand"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,27 +12,28 @@ import (
 // the leader does that; see voters_agent.go.
 
 // admitVoter adds a drive's voter to the Raft configuration if the drive should have one. It waits
-// for a leader, and returns early if the drive goes offline or is reopened, which replaces cp. See
-// tryAdmitVoter for id and damaged.
-func (k *Control) admitVoter(d DriveStore, cp *stateCopy, id raft.ServerID, damaged bool) {
-	tick := time.NewTicker(heartbeat)
+// for a leader, and returns early if the drive goes offline or is reopened, which replaces its copy
+// writer writer. See tryAdmitVoter for id and damaged.
+func (c *Control) admitVoter(d DriveStore, writer *copyWriter, id raft.ServerID, damaged bool) {
+	tick := time.NewTicker(baseInterval)
 	defer tick.Stop()
 	for {
-		if k.copyOn(d.Num) != cp {
+		if c.copyOn(d.Num) != writer {
 			return
 		}
-		if v := k.leader(); v != nil {
-			done, err := k.tryAdmitVoter(v, d, &id, &damaged)
+		if v := c.localLeader(); v != nil {
+			done, err := c.tryAdmitVoter(v, d, &id, &damaged)
 			if done {
 				return
 			}
 			if err != nil {
-				k.log.Warn("failed to add a drive to the control plane's voting members; will retry", "drive", d.Num, "err", err)
+				c.log.Warn("failed to add a drive to the control plane's voting members; will retry",
+					"drive", d.Num, "err", err)
 			}
 		}
 		select {
 		case <-tick.C:
-		case <-k.closing:
+		case <-c.closing:
 			return
 		}
 	}
@@ -46,37 +46,37 @@ func (k *Control) admitVoter(d DriveStore, cp *stateCopy, id raft.ServerID, dama
 //
 // The arguments id and damaged describe the voter that the drive stores. They are updated for the
 // next attempt. The result done is true if no further attempt is needed or possible.
-func (k *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, damaged *bool) (done bool, err error) {
-	k.membership.Lock()
-	defer k.membership.Unlock()
-	k.mu.Lock()
-	if v := k.voters[d.Num]; v != nil {
+func (c *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, damaged *bool) (done bool, err error) {
+	c.membershipLock.Lock()
+	defer c.membershipLock.Unlock()
+	c.mu.Lock()
+	if v := c.voters[d.Num]; v != nil {
 		// The drive may have received a voter since the last attempt.
 		*id = v.id
 		*damaged = false
 	}
-	k.mu.Unlock()
+	c.mu.Unlock()
 
-	f := leader.raft.GetConfiguration()
-	if err := f.Error(); err != nil {
+	future := leader.raft.GetConfiguration()
+	if err := future.Error(); err != nil {
 		return false, err
 	}
 	var previous []raft.ServerID // earlier voters of this drive
-	for _, s := range f.Configuration().Servers {
-		if s.ID == *id && !*damaged {
+	for _, server := range future.Configuration().Servers {
+		if server.ID == *id && !*damaged {
 			return true, nil
 		}
-		if driveOf(s.ID) == d.Num {
-			previous = append(previous, s.ID)
+		if driveOf(server.ID) == d.Num {
+			previous = append(previous, server.ID)
 		}
 	}
 
-	s := k.State()
-	enough := len(f.Configuration().Servers) >= desiredVoters(len(s.unretiredDrives()))
+	s := c.State()
+	enough := len(future.Configuration().Servers) >= desiredVoters(len(s.unretiredDrives()))
 	hasNoVoter := *id == "" && !*damaged
 	if len(previous) == 0 && (enough || s.Retired(d.Num) || hasNoVoter) {
 		// The drive should have no voter, or its voter was moved while it was offline.
-		k.stopVoter(d.Num, nil)
+		c.stopVoter(d.Num, nil)
 		if *id == "" {
 			return true, nil
 		}
@@ -84,16 +84,17 @@ func (k *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, 
 	}
 
 	if *id == "" || *damaged {
-		fresh := raft.ServerID(voterID(d.Num) + "-" + rand.Text())
+		fresh := newVoterID(d.Num)
 		if err := replaceVoter(d.KV, fresh, s.gen.generationID); err != nil {
 			return errs.Is(err, errs.Drive), err
 		}
 		*id = fresh
 		*damaged = false
-		k.log.Warn("a drive has lost its Raft data; adding it to the control plane as a new member", "drive", d.Num, "voter", string(fresh))
+		c.log.Warn("a drive has lost its Raft data; adding it to the control plane as a new member",
+			"drive", d.Num, "voter", string(fresh))
 	}
 
-	started, err := k.startVoter(d)
+	started, err := c.startVoter(d)
 	if err != nil {
 		return errs.Is(err, errs.Drive), err
 	}
@@ -104,10 +105,10 @@ func (k *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, 
 	}
 
 	for _, old := range previous {
-		if err := leader.await(leader.raft.RemoveServer(old, 0, k.c.ChangeTimeout)); err != nil {
+		if err := leader.await(leader.raft.RemoveServer(old, 0, c.config.ChangeTimeout)); err != nil {
 			return false, err
 		}
 	}
-	err = leader.await(leader.raft.AddVoter(*id, raft.ServerAddress(*id), 0, k.c.ChangeTimeout))
+	err = leader.await(leader.raft.AddVoter(*id, raft.ServerAddress(*id), 0, c.config.ChangeTimeout))
 	return err == nil, err
 }

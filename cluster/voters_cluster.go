@@ -16,11 +16,11 @@ import (
 
 // voterCandidate is a drive that could host a voter.
 type voterCandidate struct {
-	num   uint16
-	node  disk.ID
-	zone  string
-	voter bool // The drive has a voter.
-	ready bool // The drive has a Raft member.
+	num      uint16
+	node     disk.ID
+	zone     string
+	isVoter  bool // The drive has a voter.
+	isMember bool // The drive has a voter or a learner.
 	// drained is true if the drive is about to leave the layout.
 	drained bool
 }
@@ -28,30 +28,40 @@ type voterCandidate struct {
 // chooseVoters returns the drives that should host the voters, spread over as many zones as
 // possible and then over as many nodes. Ties favor existing voters, to avoid needless moves, and
 // then learners, which already have the log. A drained drive is the last resort.
-func chooseVoters(seats []voterCandidate, want int) (nums []uint16) {
-	zones, nodes := map[string]int{}, map[disk.ID]int{}
-	seats = slices.Clone(seats)
-	for len(nums) < want && len(seats) > 0 {
-		i := 0
-		for j := range seats {
-			if compareVoterCandidates(seats[j], seats[i], zones, nodes) < 0 {
-				i = j
+func chooseVoters(candidates []voterCandidate, want int) (nums []uint16) {
+	votersInZone := map[string]int{}
+	votersOnNode := map[disk.ID]int{}
+	candidates = slices.Clone(candidates)
+	for len(nums) < want && len(candidates) > 0 {
+		best := 0
+		for i := range candidates {
+			if compareVoterCandidates(candidates[i], candidates[best], votersInZone, votersOnNode) < 0 {
+				best = i
 			}
 		}
-		zones[seats[i].zone]++
-		nodes[seats[i].node]++
-		nums = append(nums, seats[i].num)
-		seats = slices.Delete(seats, i, i+1)
+		chosen := candidates[best]
+		votersInZone[chosen.zone]++
+		votersOnNode[chosen.node]++
+		nums = append(nums, chosen.num)
+		candidates = slices.Delete(candidates, best, best+1)
 	}
 	return nums
 }
 
-func compareVoterCandidates(a, b voterCandidate, zones map[string]int, nodes map[disk.ID]int) int {
-	return cmp.Or(compareBool(a.drained, b.drained),
-		cmp.Compare(zones[a.zone], zones[b.zone]), cmp.Compare(nodes[a.node], nodes[b.node]),
-		compareBool(b.voter, a.voter), compareBool(b.ready, a.ready), cmp.Compare(a.num, b.num))
+// compareVoterCandidates sorts the better candidate first, given the voters that are already
+// chosen.
+func compareVoterCandidates(a, b voterCandidate, votersInZone map[string]int, votersOnNode map[disk.ID]int) int {
+	return cmp.Or(
+		compareBool(a.drained, b.drained),
+		cmp.Compare(votersInZone[a.zone], votersInZone[b.zone]),
+		cmp.Compare(votersOnNode[a.node], votersOnNode[b.node]),
+		compareBool(b.isVoter, a.isVoter),
+		compareBool(b.isMember, a.isMember),
+		cmp.Compare(a.num, b.num),
+	)
 }
 
+// compareBool sorts false before true.
 func compareBool(a, b bool) int {
 	switch {
 	case a == b:
@@ -62,10 +72,11 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// clusterVoters returns the desired number of voters, which is five if at least five nodes have
-// drives that are not retired.
-func (s *State) clusterVoters() int {
-	unretired, nodes := s.unretiredDrives(), map[disk.ID]bool{}
+// desiredClusterVoters returns the desired number of voters, which is five if at least five nodes
+// have drives that are not retired.
+func (s *State) desiredClusterVoters() int {
+	unretired := s.unretiredDrives()
+	nodes := map[disk.ID]bool{}
 	for _, num := range unretired {
 		node, _ := s.NodeOfDrive(num)
 		nodes[node] = true
@@ -78,23 +89,23 @@ func (s *State) clusterVoters() int {
 
 // recentReport is a node's recent report.
 type recentReport struct {
-	drives  map[uint16]onDrive // online drives
-	memory  raft.ServerID      // ID of the in-memory server, if any
-	current bool               // The node is nearly caught up with the leader.
+	drives       map[uint16]driveServer // online drives
+	memoryServer raft.ServerID          // ID of the in-memory server, if any
+	caughtUp     bool                   // The node is nearly caught up with the leader.
 }
 
-// onDrive is the Raft server stored on a drive.
-type onDrive struct {
-	server raft.ServerID // empty if there is none
-	runs   bool
+// driveServer is the Raft server stored on a drive.
+type driveServer struct {
+	id      raft.ServerID // empty if there is none
+	running bool
 }
 
 // membership holds the information needed to decide the next change to the Raft configuration.
 type membership struct {
-	s              *State
+	state          *State
 	servers        []raft.Server // raft's configuration
 	reports        map[disk.ID]recentReport
-	bad            func(num uint16) bool // true for a drive that is retired or has long been offline
+	isExcluded     func(num uint16) bool // true for a drive that is retired or has long been offline
 	isUnresponsive func(node disk.ID) bool
 }
 
@@ -105,8 +116,8 @@ const (
 	noStep stepKind = iota
 	addLearner
 	addVoter
-	demote
-	remove
+	demoteVoter
+	removeServer
 )
 
 // step is one change of raft's configuration.
@@ -115,239 +126,276 @@ type step struct {
 	id   raft.ServerID
 }
 
-// next returns the next change to the Raft configuration. It also returns the drives on which a
+// nextStep returns the next change to the Raft configuration. It also returns the drives on which a
 // Raft server must start or catch up before a later change can be made.
-func (m *membership) next() (st step, start []uint16) {
+func (m *membership) nextStep() (change step, start []uint16) {
 	if id := m.serverWithoutRows(); id != "" {
-		return step{remove, id}, nil
+		return step{kind: removeServer, id: id}, nil
 	}
-	st, start, target := m.nextVoter()
-	if st.kind != noStep {
-		return st, start
+	change, start, target := m.nextVoter()
+	if change.kind != noStep {
+		return change, start
 	}
-	learner, more := m.nextLearner(target)
-	return learner, append(start, more...)
+	learner, learnerStart := m.nextLearner(target)
+	return learner, append(start, learnerStart...)
 }
 
 // serverWithoutRows returns a server in the Raft configuration that has lost its rows, or "" if
 // there is none. The drive of such a server is online, but stores a different server or none.
 func (m *membership) serverWithoutRows() raft.ServerID {
-	for _, x := range m.servers {
-		h, ok := m.reports[m.s.nodeOf(x.ID)]
+	for _, server := range m.servers {
+		status, ok := m.reports[m.state.nodeOf(server.ID)]
 		if !ok {
 			continue
 		}
-		if num := driveOf(x.ID); num == 0 {
-			if h.memory != x.ID {
-				return x.ID
+		if num := driveOf(server.ID); num == 0 {
+			if status.memoryServer != server.ID {
+				return server.ID
 			}
-		} else if is, online := h.drives[num]; online && is.server != x.ID {
-			return x.ID
+		} else if hosted, online := status.drives[num]; online && hosted.id != server.ID {
+			return server.ID
 		}
 	}
 	return ""
 }
 
-// nextVoter returns the next step toward the desired set of voters. The last result lists the
-// drives that should host those voters.
-func (m *membership) nextVoter() (st step, start, target []uint16) {
+// nextVoter returns the next step toward the desired set of voters. start is as for nextStep, and
+// target lists the drives that should host the voters.
+func (m *membership) nextVoter() (change step, start, target []uint16) {
 	var voters []raft.ServerID
-	has := map[uint16]raft.Server{}
-	for _, x := range m.servers {
-		has[driveOf(x.ID)] = x
-		if x.Suffrage == raft.Voter {
-			voters = append(voters, x.ID)
+	byDrive := map[uint16]raft.Server{}
+	for _, server := range m.servers {
+		byDrive[driveOf(server.ID)] = server
+		if server.Suffrage == raft.Voter {
+			voters = append(voters, server.ID)
 		}
 	}
-	var seats []voterCandidate
-	for _, num := range m.s.unretiredDrives() {
-		d, _ := m.s.layout.Drive(num)
-		_, online := m.onDrive(num)
-		x, member := has[num]
-		voter := member && x.Suffrage == raft.Voter
-		if !m.bad(num) && (online || voter) {
-			seats = append(seats, voterCandidate{
-				num:     num,
-				node:    d.Node,
-				zone:    d.Zone,
-				voter:   voter,
-				ready:   member,
-				drained: m.s.isDrained(num),
+
+	want := m.state.desiredClusterVoters()
+	target = chooseVoters(m.voterCandidates(byDrive), want)
+	var withoutVoter []uint16
+	for _, num := range target {
+		if server, member := byDrive[num]; !member || server.Suffrage != raft.Voter {
+			withoutVoter = append(withoutVoter, num)
+		}
+	}
+	mustMove := func(num uint16) bool {
+		isSurplus := len(target) == want && !slices.Contains(target, num)
+		return m.isExcluded(num) || isSurplus
+	}
+
+	add, toRemove := planVoters(voters, want, mustMove, withoutVoter)
+	switch {
+	case add != 0:
+		change = m.nextPromotionStep(add, byDrive[add])
+		stopped := removeBeforeAdding(voters, func(id raft.ServerID) bool { return m.removalRank(id) == stoppedRank })
+		if change.kind == addVoter && stopped != "" {
+			change = step{kind: removeServer, id: stopped}
+		}
+		return change, m.listIfOnline(add), target
+	case toRemove != "":
+		return m.reduceVoters(voters, toRemove), nil, target
+	default:
+		return step{}, nil, target
+	}
+}
+
+// voterCandidates returns the drives that could host a voter. byDrive holds the current Raft
+// servers.
+func (m *membership) voterCandidates(byDrive map[uint16]raft.Server) (candidates []voterCandidate) {
+	for _, num := range m.state.unretiredDrives() {
+		d, _ := m.state.layout.Drive(num)
+		_, online := m.serverOnDrive(num)
+		server, isMember := byDrive[num]
+		isVoter := isMember && server.Suffrage == raft.Voter
+		if !m.isExcluded(num) && (online || isVoter) {
+			candidates = append(candidates, voterCandidate{
+				num:      num,
+				node:     d.Node,
+				zone:     d.Zone,
+				isVoter:  isVoter,
+				isMember: isMember,
+				drained:  m.state.isDrained(num),
 			})
 		}
 	}
-	want := m.s.clusterVoters()
-	target = chooseVoters(seats, want)
-	var free []uint16
-	for _, num := range target {
-		if x, member := has[num]; !member || x.Suffrage != raft.Voter {
-			free = append(free, num)
-		}
-	}
-	bad := func(num uint16) bool {
-		return m.bad(num) || len(target) == want && !slices.Contains(target, num)
-	}
-	add, toRemove := planVoters(voters, want, bad, free)
-	switch {
-	case add != 0:
-		st = m.towardsVoter(add, has[add])
-		stopped := removeBeforeAdding(voters, func(id raft.ServerID) bool { return m.removalRank(id) == stoppedRank })
-		if st.kind == addVoter && stopped != "" {
-			st = step{remove, stopped}
-		}
-		return st, m.pending(add), target
-	case toRemove == "":
-		return step{}, nil, target
-	}
-	// There are too many voters. First remove those that are not running or whose drive is about to
-	// close. Otherwise a majority could depend on a vote that is never cast.
+	return candidates
+}
+
+// reduceVoters returns the step that takes away one surplus voter, by default toRemove. It prefers
+// a voter that is not running or whose drive is about to close. Otherwise a majority could depend
+// on a vote that is never cast.
+func (m *membership) reduceVoters(voters []raft.ServerID, toRemove raft.ServerID) step {
 	for _, id := range voters {
 		if m.removalRank(id) > m.removalRank(toRemove) {
 			toRemove = id
 		}
 	}
-	if num := driveOf(toRemove); m.stays(toRemove) && !m.bad(num) {
-		return step{demote, toRemove}, nil, target
+	if m.staysAsLearner(toRemove) && !m.isExcluded(driveOf(toRemove)) {
+		return step{kind: demoteVoter, id: toRemove}
 	}
-	return step{remove, toRemove}, nil, target
+	return step{kind: removeServer, id: toRemove}
 }
 
-// removalRank ranks a voter for removal. Voters with a higher rank are removed first:
-//
-//   - 0: the voter's drive may host a voter.
-//   - 1: the drive may not host a voter, but the voter is still running.
-//   - 2: the drive may not host a voter, and the voter is not running.
+// The ranks of voters for removal. Voters with a higher rank are removed first.
+const (
+	allowedRank = 0 // The voter's drive may host a voter.
+	runningRank = 1 // The drive may not host a voter, but the voter is still running.
+	stoppedRank = 2 // The drive may not host a voter, and the voter is not running.
+)
+
+// removalRank ranks a voter for removal.
 func (m *membership) removalRank(id raft.ServerID) int {
 	num := driveOf(id)
-	switch on, online := m.reports[m.s.nodeOf(id)].drives[num]; {
-	case !m.bad(num):
-		return 0
-	case online && on.runs && on.server == id:
-		return 1
+	hosted, online := m.reports[m.state.nodeOf(id)].drives[num]
+	switch {
+	case !m.isExcluded(num):
+		return allowedRank
+	case online && hosted.running && hosted.id == id:
+		return runningRank
+	default:
+		return stoppedRank
 	}
-	return stoppedRank
 }
 
-const stoppedRank = 2
-
-// stays reports whether a demoted voter should remain as its node's learner.
-func (m *membership) stays(id raft.ServerID) bool {
-	node := m.s.nodeOf(id)
-	_, online := m.onDrive(driveOf(id))
-	return online && !slices.ContainsFunc(m.servers, func(x raft.Server) bool { return x.ID != id && m.s.nodeOf(x.ID) == node })
+// staysAsLearner reports whether a demoted voter should remain as its node's learner.
+func (m *membership) staysAsLearner(id raft.ServerID) bool {
+	node := m.state.nodeOf(id)
+	_, online := m.serverOnDrive(driveOf(id))
+	sharesNode := func(server raft.Server) bool { return server.ID != id && m.state.nodeOf(server.ID) == node }
+	return online && !slices.ContainsFunc(m.servers, sharesNode)
 }
 
-// onDrive returns the latest report for a drive, or false if the drive is offline.
-func (m *membership) onDrive(num uint16) (onDrive, bool) {
-	node, _ := m.s.NodeOfDrive(num)
-	is, ok := m.reports[node].drives[num]
-	return is, ok
+// serverOnDrive returns the latest report for a drive, or false if the drive is offline.
+func (m *membership) serverOnDrive(num uint16) (driveServer, bool) {
+	node, _ := m.state.NodeOfDrive(num)
+	hosted, ok := m.reports[node].drives[num]
+	return hosted, ok
 }
 
-// pending returns a list containing num if that drive is online, and nil otherwise. The caller
+// listIfOnline returns a list containing num if that drive is online, and nil otherwise. The caller
 // reports the result as the drives whose Raft server must start or catch up.
-func (m *membership) pending(num uint16) []uint16 {
-	if _, online := m.onDrive(num); online {
+func (m *membership) listIfOnline(num uint16) []uint16 {
+	if _, online := m.serverOnDrive(num); online {
 		return []uint16{num}
 	}
 	return nil
 }
 
-// towardsVoter returns the next step for the server on a drive: add it as a learner, then promote
-// it once it has caught up.
-func (m *membership) towardsVoter(num uint16, is raft.Server) step {
-	on, _ := m.onDrive(num)
-	node, _ := m.s.NodeOfDrive(num)
+// nextPromotionStep returns the next step for the server on a drive: add it as a learner, then
+// promote it once it has caught up. member is the drive's entry in the Raft configuration, or zero.
+func (m *membership) nextPromotionStep(num uint16, member raft.Server) step {
+	hosted, _ := m.serverOnDrive(num)
+	node, _ := m.state.NodeOfDrive(num)
 	switch {
-	case !on.runs:
+	case !hosted.running:
 		return step{}
-	case is.ID == "":
-		return step{addLearner, on.server}
-	case m.reports[node].current:
-		return step{addVoter, on.server}
+	case member.ID == "":
+		return step{kind: addLearner, id: hosted.id}
+	case m.reports[node].caughtUp:
+		return step{kind: addVoter, id: hosted.id}
 	}
 	return step{}
 }
 
 // nextLearner returns the next step toward exactly one Raft server on every reporting node. It
 // removes surplus learners, except on the given target drives.
-func (m *membership) nextLearner(target []uint16) (st step, start []uint16) {
-	of := map[disk.ID][]raft.Server{}
-	for _, x := range m.servers {
-		node := m.s.nodeOf(x.ID)
-		of[node] = append(of[node], x)
-		if x.Suffrage == raft.Voter {
+func (m *membership) nextLearner(target []uint16) (change step, start []uint16) {
+	byNode := map[disk.ID][]raft.Server{}
+	for _, server := range m.servers {
+		node := m.state.nodeOf(server.ID)
+		byNode[node] = append(byNode[node], server)
+		if server.Suffrage == raft.Voter {
 			continue
 		}
-		num := driveOf(x.ID)
-		_, inLayout := m.s.layout.Drive(num)
-		_, known := m.s.Node(node)
-		if !known || num != 0 && (!inLayout || m.bad(num)) || num == 0 && m.isUnresponsive(node) {
-			return step{remove, x.ID}, nil
+		num := driveOf(server.ID)
+		_, inLayout := m.state.layout.Drive(num)
+		_, known := m.state.Node(node)
+		onUnusableDrive := num != 0 && (!inLayout || m.isExcluded(num))
+		if !known || onUnusableDrive || (num == 0 && m.isUnresponsive(node)) {
+			return step{kind: removeServer, id: server.ID}, nil
 		}
 	}
-	for _, n := range m.s.nodes {
-		h, ok := m.reports[n.ID]
+
+	for _, n := range m.state.nodes {
+		status, ok := m.reports[n.ID]
 		if !ok {
 			continue
 		}
-		one, more := m.learnerOf(h, of[n.ID], target)
-		start = append(start, more...)
-		if st.kind == noStep {
-			st = one
+		nodeStep, nodeStart := m.nextLearnerOnNode(status, byNode[n.ID], target)
+		start = append(start, nodeStart...)
+		if change.kind == noStep {
+			change = nodeStep
 		}
 	}
-	return st, start
+	return change, start
 }
 
-func (m *membership) learnerOf(h recentReport, servers []raft.Server, target []uint16) (st step, start []uint16) {
-	onDrives := slices.ContainsFunc(servers, func(x raft.Server) bool { return driveOf(x.ID) != 0 })
-	if !onDrives {
-		for _, num := range slices.Sorted(maps.Keys(h.drives)) {
-			if _, inLayout := m.s.layout.Drive(num); !inLayout || m.bad(num) {
-				continue
-			}
-			if on := h.drives[num]; on.runs {
-				return step{addLearner, on.server}, nil
-			} else if start == nil && on.server == "" {
-				start = []uint16{num}
-			}
-		}
-		if len(servers) == 0 && h.memory != "" {
-			st = step{addLearner, h.memory}
-		}
-		return st, start
+// nextLearnerOnNode implements nextLearner for one node, given its report and its servers in the
+// Raft configuration.
+func (m *membership) nextLearnerOnNode(status recentReport, servers []raft.Server,
+	target []uint16) (change step, start []uint16) {
+	firstOnDrive := slices.IndexFunc(servers, func(server raft.Server) bool { return driveOf(server.ID) != 0 })
+	if firstOnDrive < 0 {
+		return m.addFirstLearner(status, len(servers) > 0)
 	}
-	keep := slices.IndexFunc(servers, func(x raft.Server) bool { return x.Suffrage == raft.Voter })
+
+	// Keep a voter, or else a server on a drive, and remove the other learners.
+	keep := slices.IndexFunc(servers, func(server raft.Server) bool { return server.Suffrage == raft.Voter })
 	if keep < 0 {
-		keep = slices.IndexFunc(servers, func(x raft.Server) bool { return driveOf(x.ID) != 0 })
+		keep = firstOnDrive
 	}
-	for i, x := range servers {
-		if i != keep && x.Suffrage != raft.Voter && !slices.Contains(target, driveOf(x.ID)) {
-			return step{remove, x.ID}, nil
+	for i, server := range servers {
+		if i != keep && server.Suffrage != raft.Voter && !slices.Contains(target, driveOf(server.ID)) {
+			return step{kind: removeServer, id: server.ID}, nil
 		}
 	}
 	return step{}, nil
 }
 
-// dropped returns the Raft servers on a node that are not in the Raft configuration and will not be
-// added to it.
-func (m *membership) dropped(node disk.ID, wanted func(num uint16) bool) (ids []raft.ServerID) {
-	h := m.reports[node]
-	has := slices.ContainsFunc(m.servers, func(x raft.Server) bool { return m.s.nodeOf(x.ID) == node && driveOf(x.ID) != 0 })
-	member := func(id raft.ServerID) bool {
-		return slices.ContainsFunc(m.servers, func(x raft.Server) bool { return x.ID == id })
-	}
-	for num, on := range h.drives {
-		if on.server == "" || member(on.server) || wanted(num) {
+// addFirstLearner returns the next step for a node that has no member on a drive. It prefers a
+// server on a drive to one in memory. hasMember is true if an in-memory server of the node is a
+// member.
+func (m *membership) addFirstLearner(status recentReport, hasMember bool) (change step, start []uint16) {
+	for _, num := range slices.Sorted(maps.Keys(status.drives)) {
+		if _, inLayout := m.state.layout.Drive(num); !inLayout || m.isExcluded(num) {
 			continue
 		}
-		if _, inLayout := m.s.layout.Drive(num); has || !inLayout || m.bad(num) {
-			ids = append(ids, on.server)
+		hosted := status.drives[num]
+		if hosted.running {
+			return step{kind: addLearner, id: hosted.id}, nil
+		}
+		if start == nil && hosted.id == "" {
+			start = []uint16{num}
 		}
 	}
-	if h.memory != "" && has && !member(h.memory) {
-		ids = append(ids, h.memory)
+	if !hasMember && status.memoryServer != "" {
+		change = step{kind: addLearner, id: status.memoryServer}
+	}
+	return change, start
+}
+
+// serversToDrop returns the Raft servers on a node that are not in the Raft configuration and will
+// not be added to it.
+func (m *membership) serversToDrop(node disk.ID, isStarting func(num uint16) bool) (ids []raft.ServerID) {
+	status := m.reports[node]
+	hasMemberOnDrive := slices.ContainsFunc(m.servers, func(server raft.Server) bool {
+		return m.state.nodeOf(server.ID) == node && driveOf(server.ID) != 0
+	})
+	isMember := func(id raft.ServerID) bool {
+		return slices.ContainsFunc(m.servers, func(server raft.Server) bool { return server.ID == id })
+	}
+	for num, hosted := range status.drives {
+		if hosted.id == "" || isMember(hosted.id) || isStarting(num) {
+			continue
+		}
+		if _, inLayout := m.state.layout.Drive(num); hasMemberOnDrive || !inLayout || m.isExcluded(num) {
+			ids = append(ids, hosted.id)
+		}
+	}
+
+	if status.memoryServer != "" && hasMemberOnDrive && !isMember(status.memoryServer) {
+		ids = append(ids, status.memoryServer)
 	}
 	slices.Sort(ids)
 	return ids

@@ -104,7 +104,7 @@ func TestWorkingDriveIsReleasedAfterTheFailedOne(t *testing.T) {
 		defer stopAll(list)
 		k := list[0].Control
 		plan := &command{op: opApplyPlan, move: moveCommand{layout: k.State().layout.Number(), leaving: []uint16{2, 3}}}
-		if _, err := k.change(t.Context(), plan); err != nil {
+		if _, err := k.submit(t.Context(), plan); err != nil {
 			t.Fatal(err)
 		}
 		open, _ := k.State().Plan()
@@ -130,13 +130,13 @@ func TestDrainedDriveDoesNotGetItsVoterBack(t *testing.T) {
 	const drained, spare = 3, 4
 	m := threeVoters(t, 0, 0)
 	node := disk.ID{2}
-	m.s, _ = applyAll(m.s, &command{op: opAddDrives, node: Node{ID: node}, drives: []placement.Drive{newDrive(13)}})
-	m.reports[node].drives[spare] = onDrive{}
+	m.state, _ = applyAll(m.state, &command{op: opAddDrives, node: Node{ID: node}, drives: []placement.Drive{newDrive(13)}})
+	m.reports[node].drives[spare] = driveServer{}
 	if _, _, target := m.nextVoter(); !slices.Contains(target, drained) {
 		t.Fatalf("without a plan, the voters belong on drives %v, want one on drive %d", target, drained)
 	}
 
-	m.s, _ = applyAll(m.s, &command{op: opApplyPlan, move: moveCommand{layout: m.s.layout.Number(), leaving: []uint16{drained}}})
+	m.state, _ = applyAll(m.state, &command{op: opApplyPlan, move: moveCommand{layout: m.state.layout.Number(), leaving: []uint16{drained}}})
 	if _, _, target := m.nextVoter(); !slices.Equal(target, []uint16{1, 2, spare}) {
 		t.Errorf("the voters belong on drives %v, want 1, 2 and %d", target, spare)
 	}

@@ -16,19 +16,19 @@ func TestDeadVoterIsRemovedBeforeItsSuccessorVotes(t *testing.T) {
 	const dead = 2
 	m := threeVoters(t, dead, dead)
 	node := disk.ID{3}
-	m.s, _ = applyAll(m.s, &command{op: opAddDrives, node: Node{ID: node}, drives: []placement.Drive{newDrive(13)}})
-	successor := raft.ServerID(voterID(4))
-	m.reports[node].drives[4] = onDrive{successor, true}
+	m.state, _ = applyAll(m.state, &command{op: opAddDrives, node: Node{ID: node}, drives: []placement.Drive{newDrive(13)}})
+	successor := raft.ServerID(firstVoterID(4))
+	m.reports[node].drives[4] = driveServer{successor, true}
 
-	if st, _ := m.next(); st != (step{addLearner, successor}) {
+	if st, _ := m.nextStep(); st != (step{addLearner, successor}) {
 		t.Fatalf("the first step is %v %s, want the successor as a learner", st.kind, st.id)
 	}
 	m.servers = append(m.servers, raft.Server{ID: successor, Suffrage: raft.Nonvoter})
-	if st, _ := m.next(); st.kind != remove || driveOf(st.id) != dead {
+	if st, _ := m.nextStep(); st.kind != removeServer || driveOf(st.id) != dead {
 		t.Fatalf("the second step is %v %s, want the removal of the dead voter", st.kind, st.id)
 	}
 	m.servers = slices.DeleteFunc(m.servers, func(s raft.Server) bool { return driveOf(s.ID) == dead })
-	if st, _ := m.next(); st != (step{addVoter, successor}) {
+	if st, _ := m.nextStep(); st != (step{addVoter, successor}) {
 		t.Errorf("the third step is %v %s, want the successor's promotion", st.kind, st.id)
 	}
 }

@@ -10,13 +10,14 @@ import (
 	"github.com/ostraka/ostraka/disk"
 )
 
-// reportTracker records what the leader has learned from the nodes' reports (see voters_agent.go): which
-// nodes, processes and drives are online, and since when the others are not. It does no I/O.
+// reportTracker records what the leader has learned from the nodes' reports (see voters_agent.go):
+// which nodes, processes and drives are online, and since when the others are not. It does no I/O.
 // Control.mu guards it, so the caller of every method holds that mutex.
 type reportTracker struct {
-	nodeReports map[disk.ID]reported // latest report from each node
-	// reportingRuns lists the node processes that have reported to this leader; see clone_starts.go.
-	reportingRuns map[runOf]lastReport
+	nodeReports map[disk.ID]receivedReport // latest report from each node
+	// reportingRuns lists the node processes that have reported to this leader; see
+	// clone_starts.go.
+	reportingRuns map[nodeRun]lastReport
 
 	// The following fields are reset when this process becomes the leader.
 	leaderTerm       uint64 // term in which this process became the leader
@@ -25,23 +26,24 @@ type reportTracker struct {
 	gatewayFirstSeen map[disk.ID]time.Time // when the leader first saw each node without drives
 }
 
-// reported is a node's latest report and its arrival time.
-type reported struct {
+// receivedReport is a node's latest report and its arrival time.
+type receivedReport struct {
 	*report
 	at time.Time
 }
 
-func (r reported) drivesOrNone() map[uint16]onDrive {
+// drivesOrNone returns the reported drives, or nil if there is no report.
+func (r receivedReport) drivesOrNone() map[uint16]driveServer {
 	if r.report == nil {
 		return nil
 	}
 	return r.drives
 }
 
-// runOf identifies a run: one process of a node, from its start to its exit.
-type runOf struct {
+// nodeRun identifies a run: one process of a node, from its start to its exit.
+type nodeRun struct {
 	node  disk.ID
-	start uint64
+	runID uint64
 }
 
 // lastReport describes the last report that the leader received from one process of a node.
@@ -52,8 +54,8 @@ type lastReport struct {
 
 func newReportTracker() reportTracker {
 	return reportTracker{
-		nodeReports:   map[disk.ID]reported{},
-		reportingRuns: map[runOf]lastReport{},
+		nodeReports:   map[disk.ID]receivedReport{},
+		reportingRuns: map[nodeRun]lastReport{},
 		offlineSince:  map[uint16]time.Time{},
 	}
 }
@@ -61,59 +63,66 @@ func newReportTracker() reportTracker {
 // record stores a node's report, unless a later one from the same process has overtaken it. It
 // returns false, and does not store the report, if that process is a duplicate (see
 // isDuplicateRun).
-func (t *reportTracker) record(s *State, from disk.ID, rep *report) bool {
-	t.recordRun(from, rep)
-	if t.isDuplicateRun(s, from, rep.start) {
+func (t *reportTracker) record(s *State, from disk.ID, status *report) bool {
+	t.recordRun(from, status)
+	if t.isDuplicateRun(s, from, status.runID) {
 		return false
 	}
 	last, ok := t.nodeReports[from]
-	if !ok || last.start != rep.start || last.seq < rep.seq {
-		t.nodeReports[from] = reported{rep, time.Now()}
+	if !ok || last.runID != status.runID || last.seq < status.seq {
+		t.nodeReports[from] = receivedReport{report: status, at: time.Now()}
 	}
 	return true
 }
 
 // recordRun records on the leader that a process of a node has reported.
-func (t *reportTracker) recordRun(from disk.ID, rep *report) {
+func (t *reportTracker) recordRun(from disk.ID, status *report) {
 	now := time.Now()
-	maps.DeleteFunc(t.reportingRuns, func(_ runOf, h lastReport) bool { return now.Sub(h.at) > voterOfflineTimeout })
-	t.reportingRuns[runOf{from, rep.start}] = lastReport{rep.seq, now}
+	maps.DeleteFunc(t.reportingRuns, func(_ nodeRun, last lastReport) bool {
+		return now.Sub(last.at) > voterOfflineTimeout
+	})
+	t.reportingRuns[nodeRun{node: from, runID: status.runID}] = lastReport{seq: status.seq, at: now}
 }
 
 // isDuplicateRun reports whether the process with the given run ID is a duplicate. This is the case
 // if a different process registered the node's latest start and is still reporting.
-func (t *reportTracker) isDuplicateRun(s *State, node disk.ID, run uint64) bool {
-	g, revision, err := s.lastStartOf(node)
-	return err == nil && revision != 0 && g.run != run && time.Since(t.reportingRuns[runOf{node, g.run}].at) < reportLifetime
+func (t *reportTracker) isDuplicateRun(s *State, node disk.ID, runID uint64) bool {
+	start, revision, err := s.lastStartOf(node)
+	if err != nil || revision == 0 || start.runID == runID {
+		return false
+	}
+	registered := t.reportingRuns[nodeRun{node: node, runID: start.runID}]
+	return time.Since(registered.at) < reportLifetime
 }
 
 // runStatus looks up one process of a node. It returns the sequence number of that process's last
 // report to this leader, and whether the process may still be alive. A new leader assumes that
 // every process is alive until all nodes have had time to report.
-func (t *reportTracker) runStatus(node disk.ID, start uint64) (seq uint64, mayBeAlive bool) {
-	h := t.reportingRuns[runOf{node, start}]
-	return h.seq, time.Since(h.at) < reportLifetime || t.leaderSince.IsZero() || time.Since(t.leaderSince) < reportLifetime
+func (t *reportTracker) runStatus(node disk.ID, runID uint64) (seq uint64, mayBeAlive bool) {
+	last := t.reportingRuns[nodeRun{node: node, runID: runID}]
+	isNewLeader := t.leaderSince.IsZero() || time.Since(t.leaderSince) < reportLifetime
+	return last.seq, isNewLeader || time.Since(last.at) < reportLifetime
 }
 
 // pruneReport removes dropped servers from a node's last report, so that the leader does not add
-// them to the Raft configuration again. The caller also holds Control.membership.
+// them to the Raft configuration again. The caller also holds Control.membershipLock.
 func (t *reportTracker) pruneReport(node disk.ID, ids []raft.ServerID) {
-	was, ok := t.nodeReports[node]
+	received, ok := t.nodeReports[node]
 	if !ok {
 		return
 	}
-	now := *was.report
-	now.drives = maps.Clone(now.drives)
-	for num, on := range now.drives {
-		if slices.Contains(ids, on.server) {
-			now.drives[num] = onDrive{server: on.server}
+	pruned := *received.report // The report is shared, so change a copy.
+	pruned.drives = maps.Clone(pruned.drives)
+	for num, hosted := range pruned.drives {
+		if slices.Contains(ids, hosted.id) {
+			pruned.drives[num] = driveServer{id: hosted.id}
 		}
 	}
-	if slices.Contains(ids, now.memory) {
-		now.memory = ""
+	if slices.Contains(ids, pruned.memoryServer) {
+		pruned.memoryServer = ""
 	}
-	was.report = &now
-	t.nodeReports[node] = was
+	received.report = &pruned
+	t.nodeReports[node] = received
 }
 
 // recent returns the reports that have not expired. s is the leader's state.
@@ -121,8 +130,8 @@ func (t *reportTracker) recent(s *State) map[disk.ID]recentReport {
 	out := map[disk.ID]recentReport{}
 	for node, r := range t.nodeReports {
 		if time.Since(r.at) <= reportLifetime {
-			behind := r.gen != s.gen.generationID || r.applied+lagAllowed < s.Applied
-			out[node] = recentReport{r.drives, r.memory, !behind}
+			behind := r.gen != s.gen.generationID || r.applied+maxLearnerLag < s.Applied
+			out[node] = recentReport{drives: r.drives, memoryServer: r.memoryServer, caughtUp: !behind}
 		}
 	}
 	return out

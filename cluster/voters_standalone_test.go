@@ -18,7 +18,7 @@ import (
 func TestPlanVoters(t *testing.T) {
 	ids := func(nums ...uint16) (out []raft.ServerID) {
 		for _, n := range nums {
-			out = append(out, raft.ServerID(voterID(n)))
+			out = append(out, raft.ServerID(firstVoterID(n)))
 		}
 		return out
 	}
@@ -196,7 +196,7 @@ func TestVoterOfAnOfflineDriveMoves(t *testing.T) {
 		if on := votersOn(t, k); !slices.Equal(on, []uint16{3, 4, 5}) {
 			t.Fatalf("the voters are on %v", on)
 		}
-		if id, err := get(kvs[1], rowKey(rowVoter)); err != nil || id != nil {
+		if id, err := getRow(kvs[1], rowKey(rowVoter)); err != nil || id != nil {
 			t.Errorf("drive 2 still stores the voter %q, %v", id, err)
 		}
 	})
@@ -296,12 +296,12 @@ func TestLeadershipCheckReturnsAfterTheVoterStops(t *testing.T) {
 		if err := k.Refresh(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		v := k.leader()
+		v := k.localLeader()
 		k.stopVoterLocked(v.num, v)
 		// Raft chooses at random between accepting the request and reporting the shutdown.
 		for _, term := range []uint64{v.raft.CurrentTerm(), 0} {
 			for range 32 {
-				k.barrier.Store(term)
+				k.syncedTerm.Store(term)
 				if err := k.syncWithLog(v, time.Second); err == nil {
 					t.Fatal("a stopped voter confirmed its leadership")
 				}

@@ -35,7 +35,8 @@ func (a *action) version() uint64 {
 	return a.requires.Version()
 }
 
-// appliesTo reports whether a applies to a statement's resource types: the bucket itself or its objects.
+// appliesTo reports whether a applies to a statement's resource types: the bucket itself or its
+// objects.
 func (a *action) appliesTo(itself, objects bool) bool {
 	return itself && a.bucket || objects && a.object
 }
@@ -258,8 +259,9 @@ var adminActionSet = func() (set actionSet) {
 	return set
 }()
 
-// replicaActionSet holds the actions that accept replicas from another site. Their caller chooses the
-// ID, time and lock of a version, which the author of a wildcard such as s3:*Object did not intend.
+// replicaActionSet holds the actions that accept replicas from another site. Their caller chooses
+// the ID, time and lock of a version, which the author of a wildcard such as s3:*Object did not
+// intend.
 var replicaActionSet = func() (set actionSet) {
 	set.add(actionByName["s3:ReplicateObject"])
 	set.add(actionByName["s3:ReplicateDelete"])
@@ -273,8 +275,8 @@ func NeedsExplicitAllow(action string) bool {
 	return known && replicaActionSet.has(i)
 }
 
-// ActionVersion returns the cluster version that added the named action. It returns 0 if the action is
-// from before cluster version 3, or does not exist.
+// ActionVersion returns the cluster version that added the named action. It returns 0 if the action
+// is from before cluster version 3, or does not exist.
 func ActionVersion(name string) uint64 {
 	i, known := actionByName[name]
 	if !known {
@@ -284,7 +286,8 @@ func ActionVersion(name string) uint64 {
 }
 
 // requiredFeature returns the feature that a node needs to recognize at least one action in set. It
-// returns nil if every node recognizes one. Only the actions for which counts is true are considered.
+// returns nil if every node recognizes one. Only the actions for which counts is true are
+// considered.
 func requiredFeature(set *actionSet, counts func(*action) bool) *upgrade.Feature {
 	var oldest *upgrade.Feature
 	for i := range actions {

@@ -2,7 +2,8 @@ package policy
 
 import "slices"
 
-// NewAction returns an element of Action or NotAction that requires cluster version 3 or later, or "".
+// NewAction returns an element of Action or NotAction that requires cluster version 3 or later, or
+// "".
 //
 // Deprecated: Use Requirements.
 func (p *Policy) NewAction() string { return p.elementRequiring(3) }
@@ -27,7 +28,8 @@ func (p *Policy) Version6Action() string { return p.elementRequiring(6) }
 // Deprecated: Use ActionVersion.
 func IsVersion6Action(name string) bool { return ActionVersion(name) == 6 }
 
-// elementRequiring returns the last element that requires at least the given cluster version, or "".
+// elementRequiring returns the last element that requires at least the given cluster version, or
+// "".
 func (p *Policy) elementRequiring(version uint64) string {
 	for _, r := range slices.Backward(p.requirements) {
 		if r.Feature.Version() >= version {

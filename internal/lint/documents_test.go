@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// A document whose name is defined outside package bucket would escape the tests of the declarations
-// in bucket/documents.go.
+// A document whose name is defined outside package bucket would escape the tests of the
+// declarations in bucket/documents.go.
 func TestBucketDocumentsAreNamedInPackageBucket(t *testing.T) {
 	type use struct {
 		file string
