@@ -15,116 +15,148 @@ const (
 	// RestFactor is the ratio of waiting time (rest) to working time while requests are in flight.
 	// It gives background work a fifth of the time.
 	RestFactor = 4
-	// Under a sustained backlog, the ratio of rest to work falls linearly from RestFactor to
-	// leastFactor. At leastFactor, background work gets two fifths of the time. The ratio reaches
-	// leastFactor once pending work has rested for a total of pressedAfter. Requests always keep
-	// the larger share.
-	leastFactor  = 1.5
-	pressedAfter = 10 * time.Minute
-	// longestRest limits a single wait (rest) of background work, so that work proceeds at least
-	// once a second under any load. If a wait lasts longer than intended, the excess shortens later
-	// waits. That credit is also limited to longestRest.
+	// minRestFactor is that ratio under a sustained backlog. It gives background work two fifths of
+	// the time, so requests always keep the larger share.
+	minRestFactor = 1.5
+	// restRampTime is the total rest over which the ratio falls from RestFactor to minRestFactor.
+	restRampTime = 10 * time.Minute
+	// restResetTime is the time without requests, or without work, after which the ratio is
+	// RestFactor again.
+	restResetTime = 10 * time.Second
+
+	// longestRest limits a single rest, so that work proceeds at least once a second under any
+	// load. If a rest lasts longer than intended, the excess shortens later ones. That credit is
+	// also limited to longestRest.
 	longestRest = time.Second
-	// workUnit limits how much of the time since the rate limiter last let work proceed counts as
-	// working time. Some of that time may have been idle.
-	workUnit = longestRest / RestFactor
+	// maxWorkTime limits how much of the time since the last grant counts as working time. Some of
+	// that time may have been idle.
+	maxWorkTime = longestRest / RestFactor
 	// paceTick is the interval at which waiting work rechecks the load. It is also the shortest
-	// wait, because waking up on a busy machine takes longer than a small unit of work. Shorter
-	// waits are added up until they reach paceTick.
+	// rest, because waking up on a busy machine takes longer than a small unit of work. Shorter
+	// rests are added up until they reach paceTick.
 	paceTick = 20 * time.Millisecond
-	// calmAfter is the time without requests, or without work, after which the accumulated waiting
-	// time (pacing.pressed) is reset.
-	calmAfter = 10 * time.Second
 	// paceBurst is the burst allowed after an idle period, as a duration at the rate limit.
 	paceBurst = 250 * time.Millisecond
 )
 
 // pacing is the state of the rate limiter. It is a plain value, and its methods read no clock.
+//
+// A caller asks for a grant before each unit of work. It waits for the longest of three delays:
+//
+//   - The rate limit: each grant moves rateLimitedUntil forward by the duration of its bytes.
+//   - Rest: while requests are in flight, working adds to restDue, and waiting subtracts from it. For
+//     example, 10 ms of work are followed by 40 ms of rest.
+//   - Priority work, which goes first; see priority.go.
 type pacing struct {
-	rate  int64     // bytes per second; 0 means unlimited
-	free  time.Time // earliest time at which the rate limit lets more work proceed
-	last  time.Time // when work was last allowed to proceed
-	asked time.Time // when the current caller started waiting; zero if none has
-	// owed is how long background work still has to wait while requests are in flight. It was
-	// computed at the time in p.seen. It is negative if the last wait was longer than required.
-	owed time.Duration
-	seen time.Time
-	// The pressed field is the accumulated time that background work has waited for requests. The
-	// calm field is the start of the current period without requests, or zero if there are
-	// requests.
-	pressed time.Duration
-	calm    time.Time
-	urgent  time.Time // when priority work was last allowed to proceed
+	rate             int64     // bytes per second; 0 means unlimited
+	rateLimitedUntil time.Time // earliest time at which the rate limit allows another grant
+
+	lastGrant         time.Time // when work was last allowed to proceed
+	lastPriorityGrant time.Time // the same for priority work
+	waitingSince      time.Time // when the current caller first asked; zero if no caller is waiting
+	updatedAt         time.Time // when restDue and totalRest were last computed
+
+	// restDue is how long background work must still rest. It is negative if the last rest was
+	// longer than required.
+	restDue time.Duration
+	// totalRest is how long the current backlog has rested so far. It lowers restFactor.
+	totalRest time.Duration
+	// noRequestsSince is when the last request was seen to have finished. It is zero while requests
+	// are in flight.
+	noRequestsSince time.Time
 }
 
-// factor returns the current ratio of waiting time to working time.
-func (p *pacing) factor() float64 {
-	return RestFactor - (RestFactor-leastFactor)*min(float64(p.pressed)/float64(pressedAfter), 1)
+// restFactor returns the current ratio of waiting time to working time.
+func (p *pacing) restFactor() float64 {
+	progress := min(float64(p.totalRest)/float64(restRampTime), 1)
+	return RestFactor - (RestFactor-minRestFactor)*progress
 }
 
-// account updates the state with the working and waiting time that has passed. It reports whether
-// this is the current caller's first attempt.
-func (p *pacing) account(now time.Time, load int) (first bool) {
-	if first = p.asked.IsZero(); first {
-		p.asked = now
-		if !p.last.IsZero() {
-			idle := now.Sub(p.last)
-			if idle >= calmAfter {
-				p.pressed = 0
-			}
-			p.owed += time.Duration(p.factor() * float64(min(max(idle, 0), workUnit)))
-		}
-	} else {
-		rested := max(now.Sub(p.seen), 0)
-		p.owed -= rested
-		if p.rate == 0 || !p.free.After(p.seen) { // otherwise the wait was due to the rate limit
-			p.pressed += rested
-		}
+// recordWork is called at a caller's first attempt. It counts the time since the last grant as
+// work.
+func (p *pacing) recordWork(now time.Time) {
+	if p.lastGrant.IsZero() {
+		return
 	}
-	p.seen = now
+	elapsed := now.Sub(p.lastGrant)
+	if elapsed >= restResetTime { // The backlog had ended.
+		p.totalRest = 0
+	}
+	worked := min(max(elapsed, 0), maxWorkTime)
+	p.restDue += time.Duration(p.restFactor() * float64(worked))
+}
+
+// recordRest is called at a caller's later attempts. It counts the time since the previous one as
+// rest.
+func (p *pacing) recordRest(now time.Time) {
+	rested := max(now.Sub(p.updatedAt), 0)
+	p.restDue -= rested
+	wasRateLimited := p.rate > 0 && p.rateLimitedUntil.After(p.updatedAt)
+	if !wasRateLimited {
+		p.totalRest += rested
+	}
+}
+
+// recordLoad takes the number of requests in flight into account. Without requests, no rest is due.
+func (p *pacing) recordLoad(now time.Time, load int) {
 	switch {
 	case load > 0:
-		p.calm = time.Time{}
-	case p.calm.IsZero():
-		p.calm = now
-	case now.Sub(p.calm) >= calmAfter:
-		p.pressed = 0
+		p.noRequestsSince = time.Time{}
+	case p.noRequestsSince.IsZero():
+		p.noRequestsSince = now
+	case now.Sub(p.noRequestsSince) >= restResetTime:
+		p.totalRest = 0
 	}
 	if load == 0 {
-		p.owed = min(p.owed, 0)
+		p.restDue = min(p.restDue, 0)
 	}
-	p.owed = min(max(p.owed, -longestRest), longestRest)
-	return first
 }
 
-// decide determines whether a unit of work may proceed. The argument load is the number of requests
-// in flight, and the argument size is the work's size in bytes. It returns the new state, and the
-// maximum time to wait before trying again. A wait of 0 means that the work may proceed now.
+// decide determines whether a unit of work may proceed. load is the number of requests in flight,
+// and size is the work's size in bytes. It returns the new state, and the maximum time to wait
+// before trying again. A wait of 0 is a grant: the work may proceed now.
 func (p pacing) decide(now time.Time, load int, size int) (pacing, time.Duration) {
-	first := p.account(now, load)
+	isFirstAttempt := p.waitingSince.IsZero()
+	if isFirstAttempt {
+		p.waitingSince = now
+		p.recordWork(now)
+	} else {
+		p.recordRest(now)
+	}
+	p.recordLoad(now, load)
+	p.restDue = min(max(p.restDue, -longestRest), longestRest)
+	p.updatedAt = now
+
 	var wait time.Duration
-	if p.rate > 0 && p.free.After(now) {
-		wait = p.free.Sub(now)
+	if p.rate > 0 && p.rateLimitedUntil.After(now) {
+		wait = p.rateLimitedUntil.Sub(now)
 	}
-	if load > 0 && (p.owed >= paceTick || !first) {
-		wait = max(wait, p.owed)
+	postponesRest := isFirstAttempt && p.restDue < paceTick
+	if load > 0 && !postponesRest {
+		wait = max(wait, p.restDue)
 	}
-	if wait = max(wait, p.yieldsToPriority(now)); wait > 0 {
+	wait = max(wait, p.yieldsToPriority(now))
+	if wait > 0 {
 		return p, wait
 	}
-	p.last, p.asked = now, time.Time{}
+
+	p.lastGrant = now
+	p.waitingSince = time.Time{}
 	p.charge(now, size)
 	return p, 0
 }
 
 // charge counts the given number of bytes against the rate limit.
 func (p *pacing) charge(now time.Time, size int) {
-	if p.rate > 0 {
-		if oldest := now.Add(-paceBurst); p.free.Before(oldest) {
-			p.free = oldest
-		}
-		p.free = p.free.Add(time.Duration(float64(size) / float64(p.rate) * float64(time.Second)))
+	if p.rate <= 0 {
+		return
 	}
+	burstStart := now.Add(-paceBurst)
+	if p.rateLimitedUntil.Before(burstStart) {
+		p.rateLimitedUntil = burstStart
+	}
+	seconds := float64(size) / float64(p.rate)
+	p.rateLimitedUntil = p.rateLimitedUntil.Add(time.Duration(seconds * float64(time.Second)))
 }
 
 // Pace is the rate limiter that all background work shares: repairs, rebuilds, checks, scrubs and
@@ -137,12 +169,12 @@ type Pace struct {
 	now  func() time.Time
 	turn chan struct{} // held while waiting for a grant; serves callers roughly in order
 
-	mu sync.Mutex // guards p
-	p  pacing
+	mu    sync.Mutex // guards state
+	state pacing
 }
 
-// NewPace returns a Pace without a rate limit. The first argument is a function that returns the
-// number of requests in flight. It may be nil.
+// NewPace returns a Pace without a rate limit. load returns the number of requests in flight. It
+// may be nil.
 func NewPace(load func() int, now func() time.Time) *Pace {
 	if load == nil {
 		load = func() int { return 0 }
@@ -154,15 +186,17 @@ func NewPace(load func() int, now func() time.Time) *Pace {
 func (p *Pace) setRate(rate int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.p.rate, p.p.free = max(rate, 0), time.Time{}
+	p.state.rate = max(rate, 0)
+	p.state.rateLimitedUntil = time.Time{}
 }
 
+// decide calls pacing.decide with the current time and load, and returns the time to wait.
 func (p *Pace) decide(size int) time.Duration {
 	load := p.load()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var wait time.Duration
-	p.p, wait = p.p.decide(p.now(), load, size)
+	p.state, wait = p.state.decide(p.now(), load, size)
 	return wait
 }
 
@@ -177,10 +211,12 @@ func (p *Pace) Take(ctx context.Context, size int) error {
 		return errs.Wrap("work.Pace", ctx.Err())
 	}
 	defer func() { <-p.turn }()
+
 	wait := p.decide(size)
 	if wait == 0 {
 		return nil
 	}
+
 	timer := time.NewTimer(min(wait, paceTick))
 	defer timer.Stop()
 	var hold holdWatch
@@ -190,11 +226,12 @@ func (p *Pace) Take(ctx context.Context, size int) error {
 			hold.expire(p)
 		case <-ctx.Done():
 			p.mu.Lock()
-			p.p.asked = time.Time{}
+			p.state.waitingSince = time.Time{}
 			p.mu.Unlock()
 			return errs.Wrap("work.Pace", ctx.Err())
 		}
-		if wait = p.decide(size); wait == 0 {
+		wait = p.decide(size)
+		if wait == 0 {
 			return nil
 		}
 		timer.Reset(min(wait, paceTick))

@@ -18,20 +18,20 @@ func TestPaceDecides(t *testing.T) {
 		load int
 		wait time.Duration
 	}{
-		{"idle, without a limit, nothing waits", pacing{last: at.Add(-time.Millisecond)}, 0, 0},
+		{"idle, without a limit, nothing waits", pacing{lastGrant: at.Add(-time.Millisecond)}, 0, 0},
 		{"the first one never waits for the load", pacing{}, 100, 0},
-		{"under load it rests four times as long as it worked", pacing{last: at.Add(-10 * time.Millisecond)}, 1, 40 * time.Millisecond},
-		{"no rest is longer than a second", pacing{last: at.Add(-time.Hour)}, 50, time.Second},
-		{"waiting time counts as a pause", pacing{last: at.Add(-50 * time.Millisecond), asked: at.Add(-40 * time.Millisecond), seen: at.Add(-30 * time.Millisecond), owed: 30 * time.Millisecond}, 1, 0},
+		{"under load it rests four times as long as it worked", pacing{lastGrant: at.Add(-10 * time.Millisecond)}, 1, 40 * time.Millisecond},
+		{"no rest is longer than a second", pacing{lastGrant: at.Add(-time.Hour)}, 50, time.Second},
+		{"waiting time counts as a pause", pacing{lastGrant: at.Add(-50 * time.Millisecond), waitingSince: at.Add(-40 * time.Millisecond), updatedAt: at.Add(-30 * time.Millisecond), restDue: 30 * time.Millisecond}, 1, 0},
 		{"a started pause runs to its end",
-			pacing{last: at.Add(-50 * time.Millisecond), asked: at.Add(-40 * time.Millisecond),
-				seen: at.Add(-30 * time.Millisecond), owed: 40 * time.Millisecond}, 1, 10 * time.Millisecond},
-		{"short rests are put together", pacing{last: at.Add(-time.Millisecond), owed: 5 * time.Millisecond}, 1, 0},
-		{"owed pauses are added up", pacing{last: at.Add(-time.Millisecond), owed: 17 * time.Millisecond}, 1, 21 * time.Millisecond},
-		{"an overlong pause is compensated", pacing{last: at.Add(-10 * time.Millisecond), owed: -30 * time.Millisecond}, 1, 0},
-		{"work that has rested for long rests less", pacing{last: at.Add(-20 * time.Millisecond), pressed: pressedAfter}, 1, 30 * time.Millisecond},
-		{"the limit holds when idle", pacing{rate: 1 << 20, free: at.Add(3 * time.Second)}, 0, 3 * time.Second},
-		{"the longer of both holds", pacing{rate: 1 << 20, free: at.Add(time.Millisecond), last: at.Add(-10 * time.Millisecond)}, 1, 40 * time.Millisecond},
+			pacing{lastGrant: at.Add(-50 * time.Millisecond), waitingSince: at.Add(-40 * time.Millisecond),
+				updatedAt: at.Add(-30 * time.Millisecond), restDue: 40 * time.Millisecond}, 1, 10 * time.Millisecond},
+		{"short rests are put together", pacing{lastGrant: at.Add(-time.Millisecond), restDue: 5 * time.Millisecond}, 1, 0},
+		{"due pauses are added up", pacing{lastGrant: at.Add(-time.Millisecond), restDue: 17 * time.Millisecond}, 1, 21 * time.Millisecond},
+		{"an overlong pause is compensated", pacing{lastGrant: at.Add(-10 * time.Millisecond), restDue: -30 * time.Millisecond}, 1, 0},
+		{"work that has rested for long rests less", pacing{lastGrant: at.Add(-20 * time.Millisecond), totalRest: restRampTime}, 1, 30 * time.Millisecond},
+		{"the limit holds when idle", pacing{rate: 1 << 20, rateLimitedUntil: at.Add(3 * time.Second)}, 0, 3 * time.Second},
+		{"the longer of both holds", pacing{rate: 1 << 20, rateLimitedUntil: at.Add(time.Millisecond), lastGrant: at.Add(-10 * time.Millisecond)}, 1, 40 * time.Millisecond},
 	} {
 		if _, wait := tc.p.decide(at, tc.load, 1<<20); wait != tc.wait {
 			t.Errorf("%s: the wait is %v, want %v", tc.name, wait, tc.wait)
@@ -110,7 +110,7 @@ func TestPaceShareGrowsUnderBacklogButStaysBelowHalf(t *testing.T) {
 	// The rate limit must apply no matter how long the background work has already been paused in
 	// favor of requests.
 	n, from := 0, now
-	for *p = (pacing{pressed: time.Hour, rate: 10}); now.Sub(from) < time.Minute; {
+	for *p = (pacing{totalRest: time.Hour, rate: 10}); now.Sub(from) < time.Minute; {
 		next, wait := p.decide(now, 1, 1)
 		if *p = next; wait == 0 {
 			n++

@@ -23,20 +23,20 @@ func WithPriority(ctx context.Context) context.Context {
 
 // decidePriority is like decide, for priority work.
 func (p pacing) decidePriority(now time.Time, size int) (pacing, time.Duration) {
-	if p.rate > 0 && p.free.After(now) {
-		return p, p.free.Sub(now)
+	if p.rate > 0 && p.rateLimitedUntil.After(now) {
+		return p, p.rateLimitedUntil.Sub(now)
 	}
-	p.urgent = now
+	p.lastPriorityGrant = now
 	p.charge(now, size)
 	return p, 0
 }
 
 // yieldsToPriority returns how long other work must still wait for priority work.
 func (p *pacing) yieldsToPriority(now time.Time) time.Duration {
-	if p.urgent.IsZero() || p.urgent.After(now) {
+	if p.lastPriorityGrant.IsZero() || p.lastPriorityGrant.After(now) {
 		return 0
 	}
-	return max(min(priorityHold-now.Sub(p.urgent), longestRest-now.Sub(p.asked)), 0)
+	return max(min(priorityHold-now.Sub(p.lastPriorityGrant), longestRest-now.Sub(p.waitingSince)), 0)
 }
 
 // takePriority implements Take for priority work.
@@ -44,7 +44,7 @@ func (p *Pace) takePriority(ctx context.Context, size int) error {
 	for ctx.Err() == nil {
 		p.mu.Lock()
 		var wait time.Duration
-		p.p, wait = p.p.decidePriority(p.now(), size)
+		p.state, wait = p.state.decidePriority(p.now(), size)
 		p.mu.Unlock()
 		if wait == 0 {
 			return nil
@@ -57,7 +57,7 @@ func (p *Pace) takePriority(ctx context.Context, size int) error {
 // holdWatch limits how long a caller yields to one grant of priority work. It measures that time
 // with the monotonic clock, so that the caller proceeds even if the clock of the Pace stops.
 type holdWatch struct {
-	grant time.Time // the value of pacing.urgent
+	grant time.Time // the value of pacing.lastPriorityGrant
 	since time.Time // when the caller first saw that value
 }
 
@@ -65,9 +65,10 @@ type holdWatch struct {
 func (w *holdWatch) expire(p *Pace) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if w.since.IsZero() || !w.grant.Equal(p.p.urgent) {
-		w.grant, w.since = p.p.urgent, time.Now()
+	if w.since.IsZero() || !w.grant.Equal(p.state.lastPriorityGrant) {
+		w.grant = p.state.lastPriorityGrant
+		w.since = time.Now()
 	} else if time.Since(w.since) >= priorityHold {
-		p.p.urgent = time.Time{}
+		p.state.lastPriorityGrant = time.Time{}
 	}
 }
