@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 const (
@@ -63,12 +64,10 @@ type Request struct {
 	Timeout time.Duration // If zero, DefaultTimeout applies.
 }
 
-// Trusting returns a copy of http.DefaultTransport that trusts only the given certificate
-// authorities. Like the default transport, it uses the proxies that are set in the environment.
+// Trusting returns a transport that trusts only the given certificate authorities. Like the default
+// transport, it uses the proxies that are set in the environment.
 func Trusting(roots *x509.CertPool) *http.Transport {
-	t := http.DefaultTransport.(*http.Transport).Clone()
-	t.TLSClientConfig = &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
-	return t
+	return outbound.NewTransport(outbound.Options{Proxy: http.ProxyFromEnvironment, TLS: &tls.Config{RootCAs: roots}})
 }
 
 // Do sends r, decodes the response into result, and also returns the response's JSON.

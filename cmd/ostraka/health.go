@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/server"
 )
 
@@ -81,7 +82,9 @@ func fetchHealth(ctx context.Context, address string, secure bool, path string) 
 	if err != nil {
 		return "", errs.As(op, errs.Invalid, err)
 	}
-	tr := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // See the function comment.
+	unverified := &tls.Config{InsecureSkipVerify: true} // See the function comment.
+	tr := outbound.NewTransport(outbound.Options{TLS: unverified, HTTP1: true})
+	tr.DisableKeepAlives = true
 	resp, err := tr.RoundTrip(r)
 	if err != nil {
 		return "", &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "no server is responding at " + url, Err: err}

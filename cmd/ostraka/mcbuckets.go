@@ -21,6 +21,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 // This file implements `mc alias set` and `mc mb`, which setup scripts run in the server's container.
@@ -82,8 +83,7 @@ func (s *mcSession) client(a *mcAlias) (*minio.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.TLSClientConfig = &tls.Config{InsecureSkipVerify: s.insecure}
+	transport := outbound.NewTransport(outbound.Options{Proxy: http.ProxyFromEnvironment, TLS: &tls.Config{InsecureSkipVerify: s.insecure}})
 	c, err := minio.New(u.Host, &minio.Options{Creds: credentials.NewStaticV4(a.AccessKey, a.SecretKey, ""), Secure: u.Scheme == "https",
 		Transport: transport, BucketLookup: minio.BucketLookupPath, MaxRetries: 5})
 	return c, mcFailure("invalid alias", err)

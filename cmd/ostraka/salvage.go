@@ -5,10 +5,12 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -23,6 +25,7 @@ import (
 	"github.com/ostraka/ostraka/crypt/kms"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/internal/secretfile"
 	"github.com/ostraka/ostraka/server/backup"
 	"github.com/ostraka/ostraka/server/salvage"
@@ -154,13 +157,18 @@ func (f *salvageFlags) openBucket(ctx context.Context, p process) (*salvage.S3, 
 	case access == "" || secret == "":
 		return invalid("an S3 target needs credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	transport, err := minio.DefaultTransport(true)
+	roots, err := f.target.roots()
 	if err != nil {
 		return nil, err
 	}
-	if transport.TLSClientConfig.RootCAs, err = f.target.roots(); err != nil {
-		return nil, err
-	}
+	transport := outbound.NewTransport(outbound.Options{
+		Proxy:           http.ProxyFromEnvironment,
+		TLS:             &tls.Config{RootCAs: roots},
+		IdleConnections: 16,
+		HTTP1:           true,
+		StallTimeout:    2 * time.Minute,
+	})
+	transport.DisableCompression = true
 	client, err := minio.New(u.Host, &minio.Options{Creds: credentials.NewStaticV4(access, secret, p.getenv("AWS_SESSION_TOKEN")),
 		Secure: u.Scheme == "https", Region: f.target.region, Transport: transport})
 	exists := false

@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/internal/secretfile"
 )
 
@@ -57,7 +58,9 @@ type Client struct {
 }
 
 // New returns a client for the API server at address, with the service account in dir.
-func New(address, dir string) (*Client, error) {
+func New(address, dir string) (*Client, error) { return newClient(address, dir, nil) }
+
+func newClient(address, dir string, dial outbound.DialFunc) (*Client, error) {
 	const op = "kube.New"
 	if address == "" {
 		return nil, errs.E(op, errs.Invalid, "this process does not run in a Kubernetes pod: KUBERNETES_SERVICE_HOST is not set")
@@ -68,7 +71,7 @@ func New(address, dir string) (*Client, error) {
 		const msg = "cannot read the pod's service account: set automountServiceAccountToken to true"
 		return nil, &errs.Error{Op: op, Kind: errs.Invalid, Msg: msg, Err: err}
 	}
-	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, IdleConnTimeout: time.Minute}
+	transport := outbound.NewTransport(outbound.Options{Dial: dial, TLS: &tls.Config{RootCAs: roots}})
 	return &Client{address: address, dir: dir, transport: transport}, nil
 }
 
@@ -118,12 +121,14 @@ func (c *Client) Do(ctx context.Context, method, path string, body, result any) 
 	decoder := json.NewDecoder(io.LimitReader(resp.Body, maxResponse))
 	if resp.StatusCode/100 == 2 {
 		if result == nil {
-			return nil
+			result = new(json.RawMessage) // A proxy's page is not JSON.
 		}
 		return errs.As(op, errs.Unavailable, decoder.Decode(result))
 	}
 	var status struct{ Message string }
-	_ = decoder.Decode(&status) // The status code is enough if the body has no message.
+	if decoder.Decode(&status) != nil {
+		return errs.E(op, errs.Unavailable, "the response "+resp.Status+" is not from the Kubernetes API server, but probably from a proxy")
+	}
 	kind := errs.Unavailable
 	switch resp.StatusCode {
 	case http.StatusConflict:

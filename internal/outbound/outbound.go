@@ -58,7 +58,7 @@ func Guarded(allow func(netip.Addr) error) DialFunc {
 		if err != nil {
 			return err
 		}
-		return allow(to.Addr().Unmap().WithZone(""))
+		return allow(to.Addr())
 	}
 	return (&net.Dialer{Control: control}).DialContext
 }
@@ -173,4 +173,28 @@ func Cause(err error) error {
 		return request.Err
 	}
 	return err
+}
+
+// Describe returns the cause of a failed request for an operator. It omits the URL, and the details
+// that differ between attempts, so that a lasting fault keeps one description.
+func Describe(err error) string {
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return "the certificate has expired or is not yet valid"
+	}
+	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
+		return "cannot resolve " + lookup.Name
+	}
+	if IsTimeout(err) {
+		return "the request timed out"
+	}
+	if socket, ok := errors.AsType[*net.OpError](err); ok {
+		return socket.Err.Error()
+	}
+	return Cause(err).Error()
+}
+
+// IsTimeout reports whether a connection attempt or a request has failed because it took too long.
+func IsTimeout(err error) bool {
+	failure, ok := errors.AsType[net.Error](err)
+	return ok && failure.Timeout() || errors.Is(err, context.DeadlineExceeded)
 }

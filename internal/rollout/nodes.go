@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 const (
@@ -32,7 +34,8 @@ type Nodes struct {
 func NewNodes(port string) *Nodes {
 	// A node's certificate is issued for its public names, not for the pod's address. As with the
 	// kubelet's probes, it is not verified, and the requests contain no secrets.
-	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // See above.
+	transport := outbound.NewTransport(outbound.Options{TLS: &tls.Config{InsecureSkipVerify: true}, HTTP1: true})
+	transport.DisableKeepAlives = true
 	return &Nodes{port: port, client: &http.Client{Transport: transport, Timeout: nodeTimeout}, schemes: []string{"http", "https"}}
 }
 
