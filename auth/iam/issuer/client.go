@@ -1,85 +1,58 @@
 package issuer
 
 import (
-	"bytes"
-	"context"
 	"crypto/sha1"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
-	"syscall"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 const (
-	maxResponseSize = 1 << 20          // maximum bytes of a discovery document or key set
-	pause           = 10 * time.Second // minimum interval between fetches of a URL
-	maxPages        = 8                // cached URLs per issuer
+	maxResponseSize = 1 << 20         // maximum bytes of a discovery document or key set
+	fetchTimeout    = 5 * time.Second // for each of the two documents
+	maxRedirects    = 3
 )
 
-// client fetches an issuer's discovery document and keys.
+// client connects to one issuer. It enforces the rules for addresses and certificates.
 type client struct {
 	private     bool
 	thumbprints []string
 	now         func() time.Time
 	transport   http.RoundTripper
-
-	mu    sync.Mutex // guards the fields below
-	pages map[string]*page
-	last  error // error of the last fetch
 }
 
-// page is a briefly cached HTTP response.
-type page struct {
-	at     time.Time
-	status int
-	header http.Header
-	body   []byte
+// newHTTPClient returns the client that fetches the documents of an issuer.
+func (v *Verifier) newHTTPClient(by Issuer) *http.Client {
+	c := &client{private: v.private, thumbprints: slices.Clone(by.Thumbprints), now: v.now}
+	dial := v.dial
+	if dial == nil {
+		dial = outbound.Guarded(c.allow)
+	}
+	transport := outbound.NewTransport(outbound.Options{Dial: dial, Verify: c.trust, IdleConnections: 1})
+	transport.MaxResponseHeaderBytes = 64 << 10
+	c.transport = transport
+	if v.isCluster(by.URL) {
+		c.transport = clusterTransport{v.cluster}
+	}
+	return &http.Client{Transport: c, Timeout: fetchTimeout, CheckRedirect: limitRedirects}
 }
 
-func newClient(private bool, thumbprints []string, now func() time.Time) *client {
-	c := &client{private: private, thumbprints: thumbprints, now: now, pages: map[string]*page{}}
-	dialer := &net.Dialer{Timeout: fetchTimeout, Control: c.allow}
-	c.transport = &http.Transport{DialContext: dialer.DialContext, MaxIdleConnsPerHost: 1, IdleConnTimeout: pause, MaxResponseHeaderBytes: 64 << 10,
-		DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			host, _, err := net.SplitHostPort(address)
-			if err != nil {
-				return nil, err
-			}
-			// The default verification is replaced by c.trust, which also accepts thumbprints. The
-			// host is passed explicitly because the connection state omits it if it is an IP
-			// address.
-			to := &tls.Dialer{NetDialer: dialer, Config: &tls.Config{ServerName: host, MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
-				VerifyConnection: func(s tls.ConnectionState) error { return c.trust(host, s.PeerCertificates) }}}
-			return to.DialContext(ctx, network, address)
-		}}
-	return c
-}
-
-func (c *client) http() *http.Client {
-	return &http.Client{Transport: c, Timeout: fetchTimeout, CheckRedirect: func(_ *http.Request, via []*http.Request) error {
-		if len(via) > 3 {
-			return errors.New("too many redirects")
-		}
-		return nil
-	}}
-}
-
-// failed reports whether the last fetch failed.
-func (c *client) failed() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.last != nil
+func limitRedirects(_ *http.Request, via []*http.Request) error {
+	if len(via) > maxRedirects {
+		return errors.New("too many redirects")
+	}
+	return nil
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -87,52 +60,38 @@ func (c *client) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme != "https" && !c.private {
 		return nil, errs.E("issuer", errs.Denied, "the identity provider supplied a URL that does not use HTTPS")
 	}
-	at := r.URL.String()
-	c.mu.Lock()
-	p := c.pages[at]
-	c.mu.Unlock()
-	if p == nil || c.now().Sub(p.at) >= pause {
-		var err error
-		p, err = c.fetch(r)
-		c.mu.Lock()
-		if c.last = err; err == nil {
-			if len(c.pages) >= maxPages {
-				clear(c.pages)
-			}
-			c.pages[at] = p
-		}
-		c.mu.Unlock()
-		if err != nil {
-			return nil, err
-		}
-	}
-	return &http.Response{Status: http.StatusText(p.status), StatusCode: p.status, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: p.header.Clone(), Request: r,
-		Body: io.NopCloser(bytes.NewReader(p.body)), ContentLength: int64(len(p.body))}, nil
+	return c.transport.RoundTrip(r)
 }
 
-func (c *client) fetch(r *http.Request) (*page, error) {
-	back, err := c.transport.RoundTrip(r)
+func discoveryURL(issuer string) string {
+	return strings.TrimSuffix(issuer, "/") + "/.well-known/openid-configuration"
+}
+
+// getJSON returns the JSON document at url. Its errors do not quote the response's body.
+func getJSON(c *http.Client, url string) ([]byte, error) {
+	response, err := c.Get(url)
 	if err != nil {
 		return nil, err
 	}
-	defer back.Body.Close() //nolint:errcheck // it was read
-	body, err := io.ReadAll(io.LimitReader(back.Body, maxResponseSize+1))
-	if err != nil {
+	defer response.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseSize+1))
+	switch {
+	case err != nil:
 		return nil, err
+	case response.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("the response has the status %d", response.StatusCode)
+	case len(body) > maxResponseSize:
+		return nil, errors.New("the response exceeds 1 MiB")
+	case !json.Valid(body):
+		return nil, errors.New("the response is not JSON, and probably comes from a proxy")
 	}
-	if len(body) > maxResponseSize {
-		return nil, errs.E("issuer", errs.Invalid, "the identity provider's response exceeds 1 MiB")
-	}
-	return &page{c.now(), back.StatusCode, back.Header, body}, nil
+	return body, nil
 }
 
 // allow rejects addresses that are forbidden for issuers. It is called after DNS resolution.
-func (c *client) allow(_, address string, _ syscall.RawConn) error {
-	to, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return err
-	}
-	switch a := to.Addr().Unmap().WithZone(""); {
+func (c *client) allow(a netip.Addr) error {
+	a = a.Unmap().WithZone("")
+	switch {
 	case a.IsLinkLocalUnicast() || a.IsMulticast() || a.IsUnspecified():
 		return errs.E("issuer", errs.Denied, "this address is not allowed for an identity provider: "+a.String())
 	case !c.private && !public(a):

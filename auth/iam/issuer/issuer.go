@@ -1,8 +1,8 @@
 // Package issuer verifies OpenID Connect tokens, which authenticate users and programs that have no
 // access key. It does not handle accounts or roles: package iam/api authorizes the token's holder.
 //
-// Suggested reading order: issuer.go (token verification and the issuer cache), client.go (fetching
-// keys).
+// Suggested reading order: issuer.go (token verification and the issuer cache), keys.go (the
+// lifetime of keys), client.go (connections).
 //
 // # Invariants
 //
@@ -19,7 +19,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,13 +26,13 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 const (
-	known        = time.Hour        // cache lifetime of a discovery document
-	unknown      = 10 * time.Second // retry delay after a failed discovery
-	maxIssuers   = 256              // cached issuers
-	fetchTimeout = 5 * time.Second
+	maxIssuers = 256 // cached issuers
+	// recheckAfter is the age at which Recheck fetches the keys of a working issuer again.
+	recheckAfter = 5 * time.Minute
 )
 
 // Issuer identifies a trusted token issuer.
@@ -63,25 +62,16 @@ func (e *ExpiredError) Error() string {
 type Verifier struct {
 	private bool
 	now     func() time.Time
-	cluster Cluster // nil unless the server runs in Kubernetes
+	cluster Cluster           // nil unless the server runs in Kubernetes
+	dial    outbound.DialFunc // If set, it replaces the network and the address guard. Only tests set it.
 
-	mu     sync.Mutex // guards issuers
-	issuer map[string]*asked
-}
-
-// asked is the result of an issuer's discovery. It is valid once done is closed.
-type asked struct {
-	done   chan struct{}
-	client *client
-	verify *oidc.IDTokenVerifier
-	tokens string // token endpoint URL
-	err    error
-	until  time.Time // cache expiry; zero while discovery is in flight
+	mu      sync.Mutex // guards issuers
+	issuers map[string]*keyCache
 }
 
 // New returns a Verifier. If private is true, issuers may use private addresses and plain HTTP.
 func New(private bool, now func() time.Time) *Verifier {
-	return &Verifier{private: private, now: now, issuer: map[string]*asked{}}
+	return &Verifier{private: private, now: now, issuers: map[string]*keyCache{}}
 }
 
 // Of returns a token's issuer without verifying the token, or "" if the token is malformed.
@@ -101,23 +91,31 @@ func Of(token string) string {
 }
 
 // Verify verifies a token from the given issuer. It returns an *ExpiredError for an expired token,
-// an Unavailable error if the issuer is unreachable, and a Denied error otherwise. The caller must
-// check the audience.
+// an Unavailable error if the keys that would decide cannot be fetched, and a Denied error
+// otherwise. The caller must check the audience.
 func (v *Verifier) Verify(ctx context.Context, by Issuer, token string) (*Token, error) {
 	const op = "issuer.Verify"
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
-	defer cancel()
-	a, err := v.awaitDiscovery(ctx, op, by)
+	cache, err := v.cacheOf(by)
 	if err != nil {
 		return nil, err
 	}
-	t, err := a.verify.Verify(ctx, token)
+	keys, err := cache.usable(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t, err := keys.verifier.Verify(ctx, token)
 	var expired *oidc.TokenExpiredError
+	if err != nil && !errors.As(err, &expired) { // The issuer may have published a new key.
+		if keys, err = cache.refresh(ctx); err != nil {
+			return nil, err
+		}
+		t, err = keys.verifier.Verify(ctx, token)
+	}
 	switch {
 	case errors.As(err, &expired):
 		return nil, &ExpiredError{expired.Expiry}
-	case err != nil && a.client.failed():
-		return nil, unreachable(op, err)
+	case err != nil && ctx.Err() != nil:
+		return nil, errs.Wrap(op, ctx.Err())
 	case err != nil:
 		return nil, &errs.Error{Op: op, Kind: errs.Denied, Msg: "the token is malformed or was not signed by its issuer", Err: err}
 	}
@@ -135,63 +133,83 @@ func (v *Verifier) Verify(ctx context.Context, by Issuer, token string) (*Token,
 // TokenEndpoint returns the URL of an issuer's token endpoint, which may be on another host. Errors
 // are as for Verify.
 func (v *Verifier) TokenEndpoint(ctx context.Context, by Issuer) (string, error) {
-	a, err := v.awaitDiscovery(ctx, "issuer.TokenEndpoint", by)
+	cache, err := v.cacheOf(by)
 	if err != nil {
 		return "", err
 	}
-	return a.tokens, nil
-}
-
-// awaitDiscovery returns an issuer's discovery result, waiting for it until ctx is done.
-func (v *Verifier) awaitDiscovery(ctx context.Context, op string, by Issuer) (*asked, error) {
-	if !v.private && !strings.HasPrefix(by.URL, "https://") {
-		return nil, errs.E(op, errs.Denied, "the identity provider does not use HTTPS; to allow it, start the server with --private-issuers")
+	s, err := cache.usable(ctx)
+	if s.tokenEndpoint != "" {
+		return s.tokenEndpoint, nil
 	}
-	a := v.find(by)
-	select {
-	case <-a.done:
-		return a, a.err
-	case <-ctx.Done():
-		return nil, errs.Wrap(op, ctx.Err())
+	return "", err
+}
+
+// Recheck starts to fetch an issuer's keys if the last fetch has failed or is five minutes old. It
+// does not contact an issuer that has never been used.
+func (v *Verifier) Recheck(by Issuer) {
+	cache := v.cached(by)
+	if cache == nil {
+		return
+	}
+	if s := cache.current(); s.err != nil || !cache.hasKeys(s, recheckAfter) {
+		cache.startFetch()
 	}
 }
 
-func unreachable(op string, err error) error {
-	return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "cannot fetch the identity provider's signing keys", Err: err}
+// Problem returns the reason why the last fetch of an issuer's keys has failed, or "". The reason can
+// describe the server's network, so only the operator may see it.
+func (v *Verifier) Problem(by Issuer) string {
+	cache := v.cached(by)
+	if cache == nil {
+		return ""
+	}
+	if err := cache.current().err; err != nil {
+		return outbound.Describe(err)
+	}
+	return ""
 }
 
-// find returns an issuer's cache entry, starting discovery if it is missing or expired.
-func (v *Verifier) find(by Issuer) *asked {
-	name := strings.Join(append([]string{by.URL}, by.Thumbprints...), "\n")
-	now := v.now()
+func (by Issuer) cacheKey() string {
+	return strings.Join(append([]string{by.URL}, by.Thumbprints...), "\n")
+}
+
+// cached returns an issuer's cache and marks it as used, or returns nil if it has none.
+func (v *Verifier) cached(by Issuer) *keyCache {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if a := v.issuer[name]; a != nil && (a.until.IsZero() || now.Before(a.until)) {
-		return a
+	cache := v.issuers[by.cacheKey()]
+	if cache != nil {
+		cache.used = v.now()
 	}
-	if len(v.issuer) >= maxIssuers {
-		clear(v.issuer) // Issuers that are still in use are fetched again.
+	return cache
+}
+
+// cacheOf returns an issuer's cache, which it creates if necessary.
+func (v *Verifier) cacheOf(by Issuer) (*keyCache, error) {
+	if !v.private && !strings.HasPrefix(by.URL, "https://") {
+		return nil, errs.E("issuer", errs.Denied, "the identity provider does not use HTTPS; to allow it, start the server with --private-issuers")
 	}
-	a := &asked{done: make(chan struct{}), client: newClient(v.private, slices.Clone(by.Thumbprints), v.now)}
-	if v.isCluster(by.URL) {
-		a.client.transport = clusterTransport{v.cluster}
-	}
-	v.issuer[name] = a
-	go func() { // Discovery has its own deadline and may outlive the request that started it.
-		ctx, cancel := context.WithTimeout(oidc.ClientContext(context.Background(), a.client.http()), fetchTimeout)
-		defer cancel()
-		p, err := oidc.NewProvider(ctx, by.URL)
-		life := known
-		if err != nil {
-			a.err, life = unreachable("issuer.Verify", err), unknown
-		} else {
-			a.tokens = p.Endpoint().TokenURL
-			a.verify = p.Verifier(&oidc.Config{SkipClientIDCheck: true, Now: v.now})
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	cache := v.issuers[by.cacheKey()]
+	if cache == nil {
+		if len(v.issuers) >= maxIssuers {
+			v.evictLeastRecentlyUsed()
 		}
-		v.mu.Lock()
-		a.until = v.now().Add(life)
-		v.mu.Unlock()
-		close(a.done)
-	}()
-	return a
+		cache = &keyCache{url: by.URL, client: v.newHTTPClient(by), now: v.now}
+		v.issuers[by.cacheKey()] = cache
+	}
+	cache.used = v.now()
+	return cache, nil
+}
+
+// evictLeastRecentlyUsed removes one issuer from the cache. The caller holds mu.
+func (v *Verifier) evictLeastRecentlyUsed() {
+	oldest := ""
+	for key, cache := range v.issuers {
+		if oldest == "" || cache.used.Before(v.issuers[oldest].used) {
+			oldest = key
+		}
+	}
+	delete(v.issuers, oldest)
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -144,7 +145,7 @@ func TestIssuerKeysAreCached(t *testing.T) {
 		t.Errorf("the failing issuer received %d requests, want 1", n)
 	}
 	down.fails.Store(false)
-	now = now.Add(unknown)
+	now = now.Add(pause)
 	if _, err := v.Verify(t.Context(), by, down.token("one", ann, now.Add(time.Hour))); err != nil {
 		t.Errorf("after the issuer recovered: %v", err)
 	}
@@ -190,7 +191,8 @@ func TestPrivateAddressesAreRejected(t *testing.T) {
 		"[::ffff:169.254.1.1]:80": {false, false},
 	} {
 		for i, private := range []bool{false, true} {
-			if err := newClient(private, nil, time.Now).allow("tcp", address, nil); (err == nil) != want[i] {
+			c := &client{private: private}
+			if err := c.allow(netip.MustParseAddrPort(address).Addr()); (err == nil) != want[i] {
 				t.Errorf("%s with private addresses allowed = %v: unexpected result %v", address, private, err)
 			}
 		}
