@@ -1,10 +1,12 @@
 package tlsfiles
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -14,6 +16,8 @@ import (
 
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
+
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 // ACME configures automatic certificates from a certificate authority such as Let's Encrypt (RFC
@@ -26,18 +30,34 @@ type ACME struct {
 	Cache     string   // directory for the account key and certificates
 }
 
+const (
+	requestTimeout  = 20 * time.Second // of one request to the CA
+	maxResponseSize = 1 << 20
+	// retryAfterRejection is the pause after the CA has refused a certificate. CAs allow only a few
+	// failed validations per hour.
+	retryAfterRejection = time.Hour
+	// retryAfterOutage is the pause after the CA has not responded. autocert repeats no attempt within a
+	// minute.
+	retryAfterOutage = time.Minute + time.Second
+)
+
 // Obtain returns a Pair whose certificates are issued and renewed through ACME. The CA is not
 // contacted until Pair.Monitor runs or the first client connects.
 func Obtain(a ACME, now func() time.Time, log *slog.Logger) *Pair {
-	transport := &recordingTransport{}
+	return obtainWith(a, outbound.Options{Proxy: http.ProxyFromEnvironment}, now, log)
+}
+
+func obtainWith(a ACME, network outbound.Options, now func() time.Time, log *slog.Logger) *Pair {
+	transport := &recordingTransport{next: outbound.NewTransport(network)}
+	client := &http.Client{Transport: transport, Timeout: requestTimeout}
 	m := &autocert.Manager{
 		Prompt: autocert.AcceptTOS, Cache: autocert.DirCache(a.Cache), HostPolicy: autocert.HostWhitelist(a.Names...), Email: a.Email,
-		Client: &acme.Client{DirectoryURL: a.Directory, UserAgent: "ostraka", HTTPClient: &http.Client{Transport: transport}},
+		Client: &acme.Client{DirectoryURL: a.Directory, UserAgent: "ostraka", HTTPClient: client},
 	}
 	if a.Directory == "" {
 		m.Client.DirectoryURL = autocert.DefaultACMEDirectory
 	}
-	return &Pair{acme: m, transport: transport, names: a.Names, now: now, log: log}
+	return &Pair{acme: m, transport: transport, names: a.Names, served: map[string]bool{}, now: now, log: log}
 }
 
 // acmeCertificate returns the certificate for a client. A client that sends no host name, or an
@@ -49,13 +69,21 @@ func (p *Pair) acmeCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, er
 		hello = &other
 	}
 	c, err := p.acme.GetCertificate(hello)
-	if err == nil && strings.EqualFold(hello.ServerName, p.names[0]) && !slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}) {
-		p.mu.Lock()
-		p.cert = c
-		p.mu.Unlock()
+	if err != nil || slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}) {
+		return c, err
 	}
-	return c, err
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if strings.EqualFold(hello.ServerName, p.names[0]) {
+		p.cert = c
+	}
+	if c.Leaf.PublicKeyAlgorithm == x509.ECDSA { // Old clients get a separate RSA certificate.
+		p.served[canonical(hello.ServerName)] = true
+	}
+	return c, nil
 }
+
+func canonical(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
 
 // renewalCheckEvery is how often the certificates in memory are checked for an overdue renewal.
 const renewalCheckEvery = 10 * time.Second
@@ -87,7 +115,12 @@ type acmeState struct {
 func (p *Pair) checkNames(states []acmeState) {
 	var problems []string
 	for i, name := range p.names {
-		if !p.now().Before(states[i].retry) {
+		// A client's handshake may have obtained the certificate during the pause.
+		p.mu.Lock()
+		arrived := p.served[canonical(name)]
+		delete(p.served, canonical(name))
+		p.mu.Unlock()
+		if arrived || !p.now().Before(states[i].retry) {
 			p.checkName(name, &states[i])
 		}
 		if states[i].problem != "" {
@@ -103,11 +136,17 @@ func (p *Pair) checkName(name string, s *acmeState) {
 	const remedy = "the certificate authority must be able to reach this server at that name on port 443"
 	c, err := p.acmeCertificate(&tls.ClientHelloInfo{ServerName: name, SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256},
 		SupportedCurves: []tls.CurveID{tls.CurveP256}, CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}})
+	last := p.transport.failure.Load()
 	switch {
+	case err != nil && last != nil && last.isOutage:
+		problem := fmt.Sprintf("ACME could not obtain a certificate for %s: the certificate authority is unavailable (%s)", name, last.text)
+		if problem != s.problem {
+			p.log.Error("failed to obtain an HTTPS certificate; the certificate authority is unavailable", "name", name, "err", last.text)
+		}
+		*s = acmeState{retry: p.now().Add(retryAfterOutage), problem: problem}
 	case err != nil:
 		p.log.Error("failed to obtain an HTTPS certificate; the certificate authority must be able to reach this server on port 443", "name", name, "err", err)
-		// Certificate authorities allow only a few failures per hour.
-		*s = acmeState{retry: p.now().Add(expiryCheckInterval), problem: fmt.Sprintf("ACME could not obtain a certificate for %s: %s (%v)", name, remedy, err)}
+		*s = acmeState{retry: p.now().Add(retryAfterRejection), problem: fmt.Sprintf("ACME could not obtain a certificate for %s: %s (%v)", name, remedy, err)}
 	case p.now().Before(renewalDeadline(c.Leaf)):
 		*s = acmeState{}
 	case !s.overdue: // After a long downtime, the first renewal attempt has only just started.
@@ -115,8 +154,8 @@ func (p *Pair) checkName(name string, s *acmeState) {
 	default:
 		s.problem = fmt.Sprintf("ACME failed to renew the certificate for %s, which is valid until %s: %s",
 			name, c.Leaf.NotAfter.UTC().Format(time.RFC3339), remedy)
-		if last := p.transport.failure.Load(); last != nil {
-			s.problem += " (last error: " + *last + ")"
+		if last != nil {
+			s.problem += " (last error: " + last.text + ")"
 		}
 	}
 }
@@ -143,22 +182,41 @@ func (p *Pair) Problems() []string {
 
 // recordingTransport remembers why the last request to the certificate authority failed.
 type recordingTransport struct {
-	failure atomic.Pointer[string] // Nil if the last request succeeded.
+	next    http.RoundTripper
+	failure atomic.Pointer[requestFailure] // Nil if the last request succeeded.
 }
 
-// RoundTrip implements http.RoundTripper.
+type requestFailure struct {
+	text     string
+	isOutage bool // The CA has not responded, or has failed, as opposed to rejecting the request.
+}
+
+// RoundTrip implements http.RoundTripper. It reads the whole response, so that it also records a
+// body that does not arrive.
 func (t *recordingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := http.DefaultTransport.RoundTrip(r)
-	var text string
+	resp, err := t.next.RoundTrip(r)
+	if err == nil {
+		var body []byte
+		body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
+		_ = resp.Body.Close() // It was only read.
+		resp.Body = io.NopCloser(bytes.NewReader(body))
+	}
+	if err != nil {
+		t.failure.Store(&requestFailure{text: r.URL.Host + ": " + outbound.Describe(err), isOutage: true})
+		return nil, err
+	}
+
+	// The CA's own errors are JSON problem documents (RFC 8555, section 6.7).
+	contentType := resp.Header.Get("Content-Type")
+	text := r.URL.Host + " responded with " + resp.Status
 	switch {
-	case err != nil:
-		text = err.Error()
 	case resp.StatusCode >= http.StatusBadRequest:
-		text = r.URL.Host + " responded with " + resp.Status
+		isRejection := resp.StatusCode < http.StatusInternalServerError && strings.Contains(contentType, "json")
+		t.failure.Store(&requestFailure{text: text, isOutage: !isRejection})
+	case strings.HasPrefix(contentType, "text/html"):
+		t.failure.Store(&requestFailure{text: text + " and an HTML page", isOutage: true})
 	default:
 		t.failure.Store(nil)
-		return resp, nil
 	}
-	t.failure.Store(&text)
-	return resp, err
+	return resp, nil
 }

@@ -41,7 +41,8 @@ type Pair struct {
 	stamp   stamp     // version of the files when they were last read
 	checked time.Time // when the files were last checked
 
-	problems []string // See Problems.
+	problems []string        // See Problems.
+	served   map[string]bool // the host names whose ACME certificate was used since their last check
 }
 
 // stamp identifies a version of the two files.
@@ -200,7 +201,7 @@ func (p *Pair) name() string {
 
 // Monitor watches the certificate until ctx is done. If the certificate has expired or expires
 // within Notice, Monitor logs a warning immediately and then daily. With ACME, Monitor obtains the
-// certificates instead, and logs an error every hour while that fails.
+// certificates instead, and logs an error if that fails.
 func (p *Pair) Monitor(ctx context.Context) {
 	if p.acme != nil {
 		p.obtain(ctx)
