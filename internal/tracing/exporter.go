@@ -3,7 +3,6 @@ package tracing
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,43 +19,71 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 // exporter sends spans with OTLP over HTTP, as one protobuf POST per batch
 // (https://opentelemetry.io/docs/specs/otlp/#otlphttp). A batch that the collector does not accept
 // is dropped. The first of a series of failures is logged.
 type exporter struct {
-	c      config.Traces
-	client *http.Client
-	log    *slog.Logger
-	failed atomic.Bool // the last export failed
+	c       config.Traces
+	client  *http.Client
+	log     *slog.Logger
+	failure atomic.Pointer[exportFailure] // nil if the last export succeeded
 }
 
-// exportTimeout is the timeout for exporting one batch.
-const exportTimeout = 10 * time.Second
+type exportFailure struct {
+	text string
+	at   time.Time
+}
 
-func newExporter(c config.Traces, log *slog.Logger) *exporter {
-	return &exporter{c: c, log: log, client: &http.Client{Timeout: exportTimeout, Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConns: 1, IdleConnTimeout: time.Minute},
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
+const (
+	// exportTimeout is the timeout for exporting one batch.
+	exportTimeout = 10 * time.Second
+	// failureLife is how long a failed export is reported if no other export follows.
+	failureLife = 10 * time.Minute
+)
+
+func newExporter(c config.Traces, network outbound.Options, log *slog.Logger) *exporter {
+	client := &http.Client{Timeout: exportTimeout, Transport: outbound.NewTransport(network), CheckRedirect: outbound.NoRedirects}
+	return &exporter{c: c, log: log, client: client}
 }
 
 // ExportSpans implements sdktrace.SpanExporter. It never returns an error, because the SDK would
 // print it.
 func (e *exporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
-	err := e.send(ctx, spans)
-	if err == nil {
-		e.failed.Store(false)
-	} else if !e.failed.Swap(true) {
-		if in, ok := errors.AsType[*url.Error](err); ok {
-			err = in.Err // Omit the URL, which may contain a password or a key.
-		}
-		host := ""
-		if u, err := url.Parse(e.c.URL); err == nil {
-			host = u.Host
-		}
-		e.log.Warn("dropped traces: the export to the collector failed", "host", host, "err", err)
+	if len(spans) > 0 {
+		_ = e.export(ctx, spans) // export has recorded the failure.
 	}
 	return nil
+}
+
+// export sends a batch, and records the outcome.
+func (e *exporter) export(ctx context.Context, spans []sdk.ReadOnlySpan) error {
+	err := e.send(ctx, spans)
+	if err == nil {
+		e.failure.Store(nil)
+		return nil
+	}
+	host := "" // The rest of the URL may contain a password or a key.
+	if u, err := url.Parse(e.c.URL); err == nil {
+		host = u.Host
+	}
+	cause := outbound.Describe(err)
+	failure := &exportFailure{text: "the export of traces to " + host + " fails: " + cause, at: time.Now()}
+	if previous := e.failure.Swap(failure); previous == nil {
+		e.log.Warn("dropped traces: the export to the collector failed", "host", host, "err", cause)
+	}
+	return errs.E("tracing", errs.Unavailable, failure.text)
+}
+
+// problem describes the last export if it has failed recently, and otherwise returns "".
+func (e *exporter) problem() string {
+	if f := e.failure.Load(); f != nil && time.Since(f.at) < failureLife {
+		return f.text
+	}
+	return ""
 }
 
 // Shutdown implements sdktrace.SpanExporter.
@@ -66,9 +93,6 @@ func (e *exporter) Shutdown(context.Context) error {
 }
 
 func (e *exporter) send(ctx context.Context, spans []sdk.ReadOnlySpan) error {
-	if len(spans) == 0 {
-		return nil
-	}
 	raw, err := proto.Marshal(encode(spans))
 	if err != nil {
 		return err

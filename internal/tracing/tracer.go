@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/outbound"
 )
 
 // Tracer samples requests and exports their spans. It has one goroutine, which runs until Close.
@@ -24,6 +25,7 @@ type Tracer struct {
 	below    uint64 // a request is traced if a random 53-bit number is below this
 	spans    trace.Tracer
 	provider *sdk.TracerProvider
+	exporter *exporter
 }
 
 // New returns a Tracer for the configuration c. If c has no URL, it returns nil, which is a valid
@@ -37,7 +39,8 @@ func New(c config.Traces, version string, log *slog.Logger) *Tracer {
 		about = append(about, attribute.String(name, value))
 	}
 	t := &Tracer{c: c, below: uint64(c.Part * (1 << 53))}
-	t.provider = sdk.NewTracerProvider(sdk.WithSampler(sdk.AlwaysSample()), sdk.WithResource(resource.NewSchemaless(about...)), sdk.WithBatcher(newExporter(c, log)))
+	t.exporter = newExporter(c, outbound.Options{Proxy: http.ProxyFromEnvironment, IdleConnections: 1}, log)
+	t.provider = sdk.NewTracerProvider(sdk.WithSampler(sdk.AlwaysSample()), sdk.WithResource(resource.NewSchemaless(about...)), sdk.WithBatcher(t.exporter))
 	t.spans = t.provider.Tracer(scope)
 	return t
 }
@@ -48,6 +51,17 @@ func (t *Tracer) Close(ctx context.Context) error {
 		return nil
 	}
 	return t.provider.Shutdown(ctx)
+}
+
+// Problems describes a failing export of traces. It is empty if the export works.
+func (t *Tracer) Problems() []string {
+	if t == nil {
+		return nil
+	}
+	if problem := t.exporter.problem(); problem != "" {
+		return []string{problem}
+	}
+	return nil
 }
 
 // Handler wraps next with tracing. Requests to the operator endpoints under /-/ are not traced.
