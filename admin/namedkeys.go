@@ -20,3 +20,8 @@ type NamedKeys struct {
 type NamedKeyRequest struct {
 	Name string `json:"name"`
 }
+
+// KMSKey identifies a key of the external KMS.
+type KMSKey struct {
+	Name string `json:"name"` // as listed in --kms-file
+}

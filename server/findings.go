@@ -66,6 +66,7 @@ func (x *selfCheck) report() doctor.Report {
 		Uptime:   time.Since(x.started) + 1, // Zero identifies an older release.
 	}
 	r.Findings = slices.Concat(r.Findings, moduleList(s.modules).findings(), s.monitor.Findings(), copyFindings(s.control.State()),
+		doctor.Warn(doctor.TraceExportFailing, s.process.traces.Problems()...),
 		doctor.Warn(doctor.SparePending, x.spares.Warnings()...),
 		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
 	if files := x.badFiles.Load(); files != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/internal/secretfile"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
+	"github.com/ostraka/ostraka/internal/tracing"
 )
 
 // metricsAuth controls access to metrics and readiness details. If a token is configured, clients
@@ -160,6 +161,7 @@ type processInfo struct {
 	metricsRestricted bool // true if the metrics are limited to operators
 	pair              *tlsfiles.Pair
 	logs              requestLogs
+	traces            *tracing.Tracer  // nil without --trace-endpoint
 	draining          context.Context  // done when shutdown starts to wait for running requests; may be nil
 	stopHolding       func()           // makes requests fail immediately until startup is complete; may be nil
 	repeats           *doctor.Repeats  // tracks the warnings in the log; may be nil

@@ -26,6 +26,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
 	"github.com/ostraka/ostraka/server/internal/feature/packs"
 	"github.com/ostraka/ostraka/server/internal/feature/paused"
+	"github.com/ostraka/ostraka/server/internal/feature/providers"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
 	"github.com/ostraka/ostraka/server/internal/feature/rewind"
@@ -54,6 +55,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		notify.Module(env, s.targets),
 		packs.Module(s.drives.Open),
 		paused.Module(env),
+		providers.Module(env, s.tokens),
 		quota.Module(env),
 		ratelimit.Module(env, s.rates),
 		rewind.Module(rewind.Config{Env: env, Encryption: s.encryption, Compression: s.compressor}),
@@ -75,6 +77,7 @@ func (s *stack) openModules(cfg *config.Server, log *slog.Logger) {
 	s.catalog = iceberg.New(iceberg.Config{Env: s.env, Encryption: s.encryption, Compression: s.compressor, RateLimits: s.rates,
 		MinIOMode: s.minioMode, Rewinding: rewind.InProgress(s.env)})
 	s.policies = compat.NewPolicies(s.env)
+	s.tokens = tokenVerifier(cfg, log)
 	s.monitor = s.keys.NewMonitor(s.process.pair)
 	for _, m := range append(s.listModules(s.env), remoteModules(s, s.env)...) {
 		s.modules = append(s.modules, m.Gated(s.supports))

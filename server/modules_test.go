@@ -50,7 +50,7 @@ func TestAdminRoutes(t *testing.T) {
 			nodes/zone nodes/readmit nodes/remove nodes/reserve nodes/unreserve layout/plan layout/apply layout/revert
 			heal/start heal/pause heal/resume heal/settings scrub/start scrub/settings object/verify lost/accept lost/release lost/write-off
 			accounts/close accounts/end-sessions accounts/open accounts/remove accounts/limits/set
-			master-keys/rotate encryption-keys/create encryption-keys/rotate cluster/finalize recover
+			master-keys/rotate encryption-keys/create encryption-keys/rotate kms-keys/accept cluster/finalize recover
 			rewinds/preview rewinds/start rewinds/cancel`)
 		for _, x := range routes {
 			if x.Method == http.MethodPost && x.Secret == slices.Contains(withoutSecrets, x.Path) {

@@ -244,6 +244,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		cfg,
 		nodes,
 		processInfo{version: p.Version, metricsAllowed: access.allow, metricsRestricted: access.restricted(cfg), pair: pair, logs: logs, draining: draining,
+			traces:      traces,
 			stopHolding: entry.stopHolding, repeats: repeats, problems: &set.problems, earliestTime: p.EarliestTime},
 		shares,
 		entry.setWaitReason,

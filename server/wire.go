@@ -20,6 +20,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/auth/iam/directory"
+	"github.com/ostraka/ostraka/auth/iam/issuer"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/lockclock"
 	"github.com/ostraka/ostraka/crypt/kms"
@@ -119,7 +120,8 @@ type stack struct {
 	keys    *keys.Manager
 	monitor *keys.Monitor   // watches for problems with keys and certificates
 	targets *notify.Targets // event notification targets
-	kms     *kms.Service    // nil if no external KMS is configured
+	tokens  *issuer.Verifier
+	kms     *kms.Service // nil if no external KMS is configured
 
 	// declaring holds a channel that is closed once the first attempt to apply the file of --apply
 	// has finished.
@@ -252,7 +254,7 @@ func open(
 		}
 	}
 	s.openEngine(cfg, log)
-	s.encryption = s.keys.ObjectEncryption(s.buffers)
+	s.encryption = s.keys.ObjectEncryption(s.buffers, s.limits.requests)
 	s.openModules(cfg, log)
 	s.startUpkeep(ctx, cfg, log)
 	s.policies.RepairAtStartup(ctx)
@@ -589,7 +591,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 			s.engine.Healer.WindowWarnings())
 	}
 	iamHandler := api.New(api.Config{MinIO: s.minioMode, Store: s.iam, Verifier: adminVerifier, Decider: decider, Refresh: s.control.Refresh, Proxies: cfg.Proxies, Logger: log,
-		Tokens: tokenVerifier(cfg, log), SignIns: s.ldap, OpenAccounts: cfg.OpenBuckets, Founded: func() time.Time { return creationTime(s.control.State(), s.drives) },
+		Tokens: s.tokens, SignIns: s.ldap, OpenAccounts: cfg.OpenBuckets, Founded: func() time.Time { return creationTime(s.control.State(), s.drives) },
 		Features: s.supports, Region: cfg.Region, Audit: s.process.logs.audit, Secrets: authConfig.SessionKeys, Bucket: s.control.Bucket})
 	observers := s.process.logs.observe(metrics)
 	s3Config := s3api.Config{

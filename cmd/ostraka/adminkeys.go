@@ -69,6 +69,7 @@ key.`,
 		importMasterKeysCommand(p, e),
 		makeMasterKeyCommand(p),
 		namedKeysCommand(p, e),
+		acceptKMSKeyCommand(p, e),
 	)
 	return c
 }

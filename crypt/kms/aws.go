@@ -60,30 +60,27 @@ func (a *AWS) unwrapOlder(_ string, wrapped []byte, c crypt.Context) (*http.Requ
 	return a.unwrap("", wrapped, c)
 }
 
-func (a *AWS) answer(body []byte) (b awsBody, err error) {
-	if json.Unmarshal(body, &b) != nil || b.Ciphertext == nil && b.Plaintext == nil {
-		// The cause is dropped because it may quote a key.
-		err = errs.E("kms", errs.Unavailable, "invalid response from AWS KMS")
+// parseAWS decodes a response. It drops the cause of a failure, which may quote a key.
+func parseAWS(body []byte) awsBody {
+	var response awsBody
+	if json.Unmarshal(body, &response) != nil {
+		return awsBody{}
 	}
-	return b, err
+	return response
 }
 
-func (a *AWS) wrapped(body []byte) ([]byte, error) {
-	b, err := a.answer(body)
-	return b.Ciphertext, err
-}
+func (a *AWS) wrapped(body []byte) ([]byte, error) { return required(parseAWS(body).Ciphertext) }
 
-func (a *AWS) data(body []byte) ([]byte, error) {
-	b, err := a.answer(body)
-	return b.Plaintext, err
-}
+func (a *AWS) data(body []byte) ([]byte, error) { return required(parseAWS(body).Plaintext) }
 
 func (a *AWS) failure(status int, body []byte) (error, bool) { //nolint:revive // as in wire
 	var e struct {
 		Type    string `json:"__type"`
 		Message string `json:"message"`
 	}
-	_ = json.Unmarshal(body, &e) // If this fails, the status code is enough.
+	if json.Unmarshal(body, &e) != nil || e.Type == "" {
+		return foreignResponse(status), status >= 500
+	}
 	name := e.Type[strings.LastIndexByte(e.Type, '#')+1:]
 	kind, again := errs.Unavailable, status >= 500
 	switch name {

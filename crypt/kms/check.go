@@ -3,11 +3,11 @@ package kms
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -45,7 +45,7 @@ func (s *Service) Check(ctx context.Context) (problems []string, next time.Durat
 	if !isVault {
 		for _, name := range s.Names() {
 			if f := s.keys[name].failure.Load(); f != nil && s.now().Sub(f.at) < failureLife {
-				problems = append(problems, errs.Public(f.err))
+				problems = append(problems, describe(f.err))
 			}
 		}
 		return problems, checkEvery / 6
@@ -57,55 +57,22 @@ func (s *Service) Check(ctx context.Context) (problems []string, next time.Durat
 	for _, name := range s.Names() {
 		k := s.keys[name]
 		if err := k.test(ctx); err != nil {
-			problems, next = append(problems, errs.Public(err)), min(next, checkEvery/6)
+			problems = append(problems, describe(err))
+			next = min(next, checkEvery/6)
 			if errs.Is(err, errs.Unavailable) {
 				break // The other keys would probably fail for the same reason, each after its own timeout.
 			}
-		} else if k.noAAD {
+		} else if k.ignoresAAD.Load() {
 			problems = append(problems, "Vault ignores associated_data for key "+name+
 				", so wrapped data keys are not bound to their objects: upgrade Vault to version 1.13 or later")
 		}
 	}
+	for _, name := range s.ChangedKeys() {
+		problems = append(problems, "KMS key "+name+" has changed, so the objects that were written before cannot be decrypted. "+
+			"Objects that are written from now on need the new key. Run `ostraka doctor` before you change Vault")
+		next = min(next, checkEvery/6)
+	}
 	return problems, next
-}
-
-// These are the encryption contexts with which Check tests a key. Neither is ever the context of an
-// object.
-var (
-	probeContext = crypt.Context{"purpose": "health check"}
-	wrongContext = crypt.Context{"purpose": "health check with a wrong context"}
-)
-
-// test verifies that a Vault key decrypts, and finds out whether Vault honors associated data. It
-// encrypts as rarely as possible, because Vault recreates a deleted key when it is asked to
-// encrypt.
-func (k *Key) test(ctx context.Context) error {
-	decrypt := func(c crypt.Context) error {
-		_, err := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.unwrap(k.name, k.probe, c) })
-		return err
-	}
-	var err error
-	if k.probe != nil {
-		err = decrypt(probeContext)
-	}
-	// The ciphertext stops decrypting if its key version is retired, or if Vault starts to honor
-	// associated data.
-	if k.probe == nil || errs.Is(err, errs.Corrupt) {
-		if k.probe, err = k.Wrap(ctx, crypt.NewKey(), probeContext); err != nil {
-			k.probe = nil
-			return err
-		}
-		err = decrypt(wrongContext)
-		if k.noAAD = err == nil; errs.Is(err, errs.Corrupt) {
-			err = nil
-		} else if err != nil {
-			k.probe = nil
-		}
-	}
-	if err != nil {
-		return k.failed(err)
-	}
-	return nil
 }
 
 // tokenResponse holds the relevant fields of the responses to lookup-self and renew-self. Durations
@@ -139,6 +106,8 @@ func (s *Service) renewToken(ctx context.Context, v *Vault) (problem string, nex
 	token, err := s.tokenCall(ctx, v, http.MethodGet, "lookup-self")
 	ttl, lifetime := token.Data.TTL, token.Data.CreationTTL
 	switch {
+	case errors.As(err, new(networkError)): // The test of the keys reports it.
+		return "", checkEvery
 	case err != nil:
 		// The lookup failed, but try to renew anyway: a token without Vault's default policy may be
 		// allowed to renew itself although it may not look itself up.
@@ -151,7 +120,7 @@ func (s *Service) renewToken(ctx context.Context, v *Vault) (problem string, nex
 		return "", checkEvery
 	case token.Data.Renewable && ttl <= lifetime*2/3:
 		if renewed, err := s.tokenCall(ctx, v, http.MethodPost, "renew-self"); err != nil {
-			problem = "failed to renew the Vault token: " + errs.Public(err)
+			problem = "failed to renew the Vault token: " + describe(err)
 		} else {
 			ttl = renewed.Auth.Lease
 		}

@@ -33,7 +33,7 @@ func connect(t *testing.T, kind string, handler http.Handler) (*Service, *Key) {
 		t.Fatal(err)
 	}
 	s.pause = func(ctx context.Context, _ int) error { return ctx.Err() }
-	t.Cleanup(s.client.CloseIdleConnections)
+	t.Cleanup(s.connection.client.CloseIdleConnections)
 	return s, s.keys["ledger"]
 }
 
@@ -41,6 +41,7 @@ func connect(t *testing.T, kind string, handler http.Handler) (*Service, *Key) {
 type fakeVault struct {
 	now, expires, lease, maxTTL int64
 	ignoresAAD                  bool
+	material                    string // distinguishes keys of the same name
 }
 
 func (v *fakeVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -53,7 +54,7 @@ func (v *fakeVault) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if v.ignoresAAD {
 		b.Associated = nil
 	}
-	prefix := fmt.Sprintf("vault:v1:%x:", b.Associated)
+	prefix := fmt.Sprintf("vault:v1:%s:%x:", v.material, b.Associated)
 	switch {
 	case v.now >= v.expires:
 		reject(http.StatusForbidden, "2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n")

@@ -2,8 +2,9 @@
 // HashiCorp Vault or OpenBao, or AWS KMS. It calls them over HTTP, and provides one crypt.KMS for
 // each key listed in the --kms-file configuration.
 //
-// Suggested reading order: config.go (the configuration file), service.go (calls, timeouts and
-// retries), vault.go, aws.go, check.go (health and token renewal).
+// Suggested reading order: config.go (the configuration file), service.go (calls and retries),
+// connection.go (timeouts and trust), vault.go, aws.go, check.go (health and token renewal),
+// probe.go (key tests).
 //
 // The package caches no data keys, but callers may. It sends only data keys and their contexts to
 // the service, never object data.
@@ -11,8 +12,6 @@ package kms
 
 import (
 	"bytes"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"net"
 	"net/http"
@@ -44,7 +43,7 @@ type Vault struct {
 	Mount     string `yaml:"mount"` // defaults to transit
 	Namespace string `yaml:"namespace"`
 	TokenFile string `yaml:"token-file"` // read on every request, so that it can be replaced
-	CAFile    string `yaml:"ca-file"`    // PEM; defaults to the system's CAs
+	CAFile    string `yaml:"ca-file"`    // PEM, also read on every request; defaults to the system's CAs
 }
 
 // AWS configures AWS KMS in one region.
@@ -112,19 +111,20 @@ func parse(raw []byte) (*Service, error) {
 	if u.Scheme == "http" && !c.PlainHTTP && !onThisMachine(u.Hostname()) {
 		return bad("url %s would send data keys to another machine unencrypted; use https, or set plain-http: true if the network is trusted", at)
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	if ca != "" {
-		pem, err := secretfile.ReadText(ca)
-		pool := x509.NewCertPool()
-		if err != nil || !pool.AppendCertsFromPEM(pem) {
-			return bad("ca-file %s contains no readable certificates", ca)
-		}
-		transport.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
+	s := &Service{
+		wire:       how,
+		connection: &connection{caFile: ca, checkRedirect: c.checkRedirect},
+		pause:      pause,
+		keys:       map[string]*Key{},
+		probes:     noStore{},
+		secretFile: secret,
+		now:        time.Now,
 	}
-	s := &Service{wire: how, secretFile: secret, client: &http.Client{Transport: transport, Timeout: callWithin, CheckRedirect: c.checkRedirect}, pause: pause, keys: map[string]*Key{}}
-	s.now = time.Now
+	if _, err := s.connection.currentClient(); err != nil {
+		return nil, err
+	}
 	for _, name := range c.Keys {
-		s.keys[name] = &Key{s: s, name: name}
+		s.keys[name] = &Key{s: s, name: name, probeTurn: make(chan struct{}, 1)}
 	}
 	return s, nil
 }
@@ -136,8 +136,6 @@ func onThisMachine(host string) bool {
 
 // SecretFile returns the path of the file that holds the service's credentials.
 func (s *Service) SecretFile() string { return s.secretFile }
-
-const callWithin = 10 * time.Second
 
 // checkRedirect is the redirect policy. It lets a Vault standby redirect to the active node, which
 // then receives the token and the data key. It rejects redirects from HTTPS to HTTP, and to plain

@@ -101,7 +101,7 @@ func both(t *testing.T, test func(t *testing.T, at *service, s *Service)) {
 				t.Fatal(err)
 			}
 			s.pause = func(ctx context.Context, _ int) error { return ctx.Err() }
-			defer s.client.CloseIdleConnections()
+			defer s.connection.client.CloseIdleConnections()
 			test(t, at, s)
 		})
 	}
@@ -201,7 +201,7 @@ func TestADataKeyDoesNotLeaveHTTPS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer s.client.CloseIdleConnections()
+		defer s.connection.client.CloseIdleConnections()
 		s.pause = func(ctx context.Context, _ int) error { return ctx.Err() }
 		at.got = nil
 		_, err = s.keys["payroll"].Wrap(t.Context(), crypt.NewKey(), nil)

@@ -3,7 +3,6 @@ package kms
 import (
 	"context"
 	"errors"
-	"io"
 	"maps"
 	"math/rand/v2"
 	"net/http"
@@ -19,17 +18,17 @@ import (
 // The retry policy follows the services' own clients, with shorter pauses because an S3 client is
 // waiting.
 const (
-	attempts        = 3
-	firstPause      = 250 * time.Millisecond
-	maxResponseSize = 64 << 10
+	attempts   = 3
+	firstPause = 250 * time.Millisecond
 )
 
 // Service is a client of an external KMS. It is safe for concurrent use.
 type Service struct {
-	wire   wire
-	client *http.Client
-	pause  func(ctx context.Context, n int) error
-	keys   map[string]*Key
+	wire       wire
+	connection *connection
+	pause      func(ctx context.Context, n int) error
+	keys       map[string]*Key
+	probes     ProbeStore
 
 	secretFile string
 	now        func() time.Time
@@ -70,42 +69,57 @@ type Key struct {
 	name string
 
 	failure atomic.Pointer[failure] // The failure of the last call, or nil if that call succeeded.
-	probe   []byte                  // A ciphertext that Check decrypts. Only Check uses it.
-	noAAD   bool                    // Vault ignored the associated data of probe. Only Check uses it.
+
+	changed    atomic.Bool // The probe no longer decrypts.
+	ignoresAAD atomic.Bool // Vault ignores the associated data of the probe.
+
+	probeTurn chan struct{} // holds an element while the fields below are in use
+	probe     []byte
+	aadProbe  []byte // the probe that ignoresAAD describes
 }
 
 var _ crypt.KMS = (*Key)(nil)
 
 // Wrap implements crypt.KMS.
 func (k *Key) Wrap(ctx context.Context, key crypt.Key, c crypt.Context) ([]byte, error) {
-	body, err := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.wrap(k.name, key.Bytes(), c) })
-	if k.record(err); err != nil {
+	w := k.s.wire
+	wrapped, err := k.s.call(ctx, w.wrapped, func() (*http.Request, error) { return w.wrap(k.name, key.Bytes(), c) })
+	k.record(err)
+	if err != nil {
 		return nil, k.failed(err)
 	}
-	return k.s.wire.wrapped(body)
+	return wrapped, nil
 }
 
 // Unwrap implements crypt.KMS.
 func (k *Key) Unwrap(ctx context.Context, wrapped []byte, c crypt.Context) (crypt.Key, error) {
-	body, err := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.unwrap(k.name, wrapped, c) })
+	w := k.s.wire
+	data, err := k.s.call(ctx, w.data, func() (*http.Request, error) { return w.unwrap(k.name, wrapped, c) })
 	if errs.Is(err, errs.Corrupt) || errs.Is(err, errs.NotFound) {
-		older, failed := k.s.sendWithRetries(ctx, func() (*http.Request, error) { return k.s.wire.unwrapOlder(k.name, wrapped, c) })
+		older, failed := k.s.call(ctx, w.data, func() (*http.Request, error) { return w.unwrapOlder(k.name, wrapped, c) })
 		if !errs.Is(failed, errs.Corrupt) && !errs.Is(failed, errs.NotFound) {
-			body, err = older, failed
+			data = older
+			err = failed
 		}
 	}
-	if k.record(err); err != nil {
-		return crypt.Key{}, k.failed(err)
-	}
-	data, err := k.s.wire.data(body)
+	k.record(err)
 	if err != nil {
-		return crypt.Key{}, err
+		return crypt.Key{}, k.failed(err)
 	}
 	return crypt.KeyOf(data)
 }
 
 func (k *Key) failed(err error) error {
 	return &errs.Error{Op: "kms", Kind: errs.KindOf(err), Msg: "cannot use KMS key " + k.name + ": " + errs.Public(err), Err: err}
+}
+
+// call sends a request, and returns the value that parse extracts from the response.
+func (s *Service) call(ctx context.Context, parse func([]byte) ([]byte, error), request func() (*http.Request, error)) ([]byte, error) {
+	body, err := s.sendWithRetries(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	return parse(body)
 }
 
 // sendWithRetries sends a request and retries it after transient failures.
@@ -115,11 +129,11 @@ func (s *Service) sendWithRetries(ctx context.Context, question func() (*http.Re
 		if e != nil {
 			return nil, e
 		}
-		again := true
 		var status int
-		if status, body, err = s.send(req.WithContext(ctx)); err == nil && status == http.StatusOK {
+		if status, body, err = s.connection.send(req.WithContext(ctx)); err == nil && status == http.StatusOK {
 			return body, nil
 		}
+		again := !errors.Is(err, errStalled)
 		if err == nil {
 			err, again = s.wire.failure(status, body)
 		}
@@ -127,23 +141,6 @@ func (s *Service) sendWithRetries(ctx context.Context, question func() (*http.Re
 			return nil, err
 		}
 	}
-}
-
-func (s *Service) send(req *http.Request) (int, []byte, error) {
-	resp, err := s.client.Do(req)
-	if err != nil {
-		kind := errs.Unavailable
-		if errors.Is(err, context.Canceled) {
-			kind = errs.Canceled
-		}
-		return 0, nil, &errs.Error{Op: "kms", Kind: kind, Msg: "the KMS does not respond", Err: err}
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
-	if err != nil {
-		return 0, nil, &errs.Error{Op: "kms", Kind: errs.Unavailable, Msg: "the KMS response was interrupted", Err: err}
-	}
-	return resp.StatusCode, body, nil
 }
 
 // pause waits before attempt n+1, with exponential backoff and jitter.

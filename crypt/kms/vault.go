@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/ostraka/ostraka/crypt"
@@ -68,43 +69,47 @@ func (v *Vault) unwrapOlder(key string, wrapped []byte, _ crypt.Context) (*http.
 	return v.unwrap(key, wrapped, nil)
 }
 
-func (v *Vault) answer(body []byte) (vaultBody, error) {
-	var a struct {
+// parseVault returns the data of a response. It drops the cause of a failure, which may quote a key.
+func parseVault(body []byte) vaultBody {
+	var response struct {
 		Data vaultBody `json:"data"`
 	}
-	if json.Unmarshal(body, &a) != nil || a.Data.Ciphertext == "" && a.Data.Plaintext == nil {
-		// The cause is dropped because it may quote a key.
-		return a.Data, errs.E("kms", errs.Unavailable, "invalid response from the Vault Transit engine")
+	if json.Unmarshal(body, &response) != nil {
+		return vaultBody{}
 	}
-	return a.Data, nil
+	return response.Data
 }
 
 func (v *Vault) wrapped(body []byte) ([]byte, error) {
-	a, err := v.answer(body)
-	return []byte(a.Ciphertext), err
+	return required([]byte(parseVault(body).Ciphertext))
 }
 
-func (v *Vault) data(body []byte) ([]byte, error) {
-	a, err := v.answer(body)
-	return a.Plaintext, err
-}
+func (v *Vault) data(body []byte) ([]byte, error) { return required(parseVault(body).Plaintext) }
+
+// badCiphertext matches the messages with which the Transit engine rejects a ciphertext. Vault also
+// uses the status 400 for requests that it rejects for other reasons.
+var badCiphertext = regexp.MustCompile(`ciphertext|message authentication failed|key version`)
 
 func (v *Vault) failure(status int, body []byte) (error, bool) { //nolint:revive // as in wire
-	var a struct {
+	again := status >= 500 && status != http.StatusNotImplemented ||
+		status == http.StatusPreconditionFailed || status == http.StatusTooManyRequests
+	var response struct {
 		Errors []string `json:"errors"`
 	}
-	_ = json.Unmarshal(body, &a) // If this fails, the status code is enough.
-	text := strings.Join(strings.Fields(http.StatusText(status)+": "+strings.Join(a.Errors, "; ")), " ")
-	if status == http.StatusForbidden {
-		text += " (the Vault token has expired, was revoked or lacks permission: put a valid token into " + v.TokenFile + ")"
+	if json.Unmarshal(body, &response) != nil || response.Errors == nil {
+		return foreignResponse(status), again
 	}
-	kind, again := errs.Unavailable, status >= 500 && status != http.StatusNotImplemented
+
+	text := strings.Join(strings.Fields(http.StatusText(status)+": "+strings.Join(response.Errors, "; ")), " ")
+	kind := errs.Unavailable
 	switch {
-	case status == http.StatusPreconditionFailed, status == http.StatusTooManyRequests:
-		again = true
-	case strings.Contains(text, "key not found"), status == http.StatusNotFound:
+	case status == http.StatusForbidden:
+		text += " (the Vault token has expired, was revoked or lacks permission: put a valid token into " + v.TokenFile + ")"
+	case status == http.StatusNotFound:
+		text += " (check that the Transit engine is mounted at " + v.Mount + ")"
+	case status == http.StatusBadRequest && strings.Contains(text, "key not found"):
 		kind = errs.NotFound
-	case status == http.StatusBadRequest:
+	case status == http.StatusBadRequest && badCiphertext.MatchString(text):
 		kind = errs.Corrupt
 	}
 	return errs.E("kms", kind, text), again

@@ -55,6 +55,9 @@ var explainedWarnings = map[string][]string{
 	KMSFailing: { // Depending on its kind, the problem can also have one of the other codes of the key monitor.
 		"a problem with an encryption key or certificate needs attention",
 	},
+	TraceExportFailing: {
+		"dropped traces: ",
+	},
 	ACMEFailing: {
 		"failed to obtain an HTTPS certificate",
 	},

@@ -9,6 +9,8 @@ const (
 	StartFileUnusable      = "START_FILE_UNUSABLE"
 	KMSFailing             = "KMS_FAILING"
 	ACMEFailing            = "ACME_FAILING"
+	OIDCFailing            = "OIDC_FAILING"
+	TraceExportFailing     = "TRACE_EXPORT_FAILING"
 	SettingsUnconfirmed    = "SETTINGS_UNCONFIRMED"
 	NodeCopyRejected       = "NODE_COPY_REJECTED"
 	SparePending           = "SPARE_PENDING"
@@ -35,7 +37,11 @@ var warningKinds = []warningKind{
 	{KMSFailing, "The KMS or its credentials have a problem, so requests for SSE-KMS objects may fail.",
 		manual(Review, "Check the KMS, the network path to it, and the credentials in --kms-file.")},
 	{ACMEFailing, "The server cannot obtain or renew its HTTPS certificate.",
-		manual(Review, "Make sure that the certificate authority can reach the server on port 443.")},
+		manual(Review, "Make sure that the server can reach the certificate authority, and that the authority can reach it on port 443.")},
+	{OIDCFailing, "An OpenID Connect provider of the operator's account is unavailable, so sign-ins may fail.",
+		manual(Review, "Check the provider, its certificate, and the network path to it. The server retries automatically.")},
+	{TraceExportFailing, "The export of traces fails, so spans are dropped.",
+		manual(Review, "Check the OTLP receiver and the network path to it, or remove --trace-endpoint.")},
 	{SettingsUnconfirmed, "A node that is cut off might still use old access or bucket settings.",
 		manual(Review, "Bring the offline nodes back, or remove them.")},
 	{NodeCopyRejected, "The cluster has rejected a process that ran on a copy of a node's drives.",

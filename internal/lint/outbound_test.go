@@ -21,23 +21,19 @@ var ownDialers = map[string]string{
 	"internal/config/network.go":               "connects the nodes of a cluster",
 	"cluster/trust":                            "connects the nodes of a cluster",
 	"server/internal/feature/backup/staged.go": "checks that the nodes of a cluster are stopped",
-	"admin/client":                             "not converted yet",
-	"cmd/ostraka":                              "not converted yet",
-	"internal/kube":                            "not converted yet",
-	"internal/rollout":                         "not converted yet",
-	"crypt/kms":                                "not converted yet",
-	"auth/iam/issuer":                          "not converted yet",
-	"internal/tlsfiles":                        "not converted yet",
-	"internal/tracing":                         "not converted yet",
 
 	"auth/iam/directory/directory.go": "not converted yet",
 	"server/internal/feature/notify":  "not converted yet",
 	"server/internal/feature/remote":  "not converted yet",
 }
 
-// withoutSuite lists the packages that use package outbound, but are no clients of an outside
-// service.
-var withoutSuite = map[string]string{}
+// withoutSuite lists the packages that use package outbound, but do not call an outside
+// service on behalf of a server.
+var withoutSuite = map[string]string{
+	"admin/client":     "calls Ostraka itself",
+	"internal/rollout": "calls Ostraka itself",
+	"cmd/ostraka":      "runs commands in the foreground, which print an error and exit",
+}
 
 // connector matches the names that connect, or create a transport, without package outbound.
 var connector = regexp.MustCompile(`^(http\.(DefaultClient|Get|Head|Post|PostForm)|\w+\.DefaultTransport|` +

@@ -91,4 +91,6 @@ var (
 	ClockSafety = define(6, "the protection of locks and session revocations against wrong clocks")
 
 	UndoWindow = define(6, "undo windows")
+
+	KMSProbes = define(7, "detection of a replaced Vault key across restarts")
 )

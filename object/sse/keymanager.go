@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/bufpool"
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 const (
@@ -27,15 +28,22 @@ type Config struct {
 	// KMS that Master currently returns for the same ID. If Unwrapper is nil, Master is used.
 	Unwrapper func(id string, wrapped []byte) (crypt.KMS, error)
 	Buffers   *bufpool.Pool // if nil, a new pool is created
+	// MaxWaiting limits the callers that wait for an external KMS, so that they cannot fill the
+	// server's request slots. If it is zero, there is no limit.
+	MaxWaiting int
 }
 
 // KeyManager encrypts and decrypts object data. It caches data keys for up to a minute, so that
 // many small objects do not each need a KMS call. It is safe for concurrent use.
 type KeyManager struct {
-	c Config
+	c        Config
+	external *externalCalls
 
-	mu     sync.Mutex // guards the field below
+	mu     sync.Mutex // guards the fields below
 	cached map[cacheKey]*cacheEntry
+	// builtIn holds the key IDs whose last new data key was wrapped by a built-in key. A gateway has
+	// no other way to tell them from the keys of an external KMS.
+	builtIn map[string]bool
 }
 
 // cacheKey is the cache key for a data key.
@@ -61,7 +69,14 @@ func New(c Config) *KeyManager {
 	if c.Unwrapper == nil {
 		c.Unwrapper = func(id string, _ []byte) (crypt.KMS, error) { return c.Master(id) }
 	}
-	return &KeyManager{c: c, cached: map[cacheKey]*cacheEntry{}}
+	return &KeyManager{c: c, external: newExternalCalls(c.MaxWaiting), cached: map[cacheKey]*cacheEntry{}, builtIn: map[string]bool{}}
+}
+
+// CheckKey returns a NotFound error if no key has the given ID. It does not contact an external
+// KMS, so the result does not depend on the state of that service. On a gateway, it returns nil.
+func (k *KeyManager) CheckKey(id string) error {
+	_, err := k.c.Master(id)
+	return err
 }
 
 const (
@@ -101,15 +116,46 @@ func (k *KeyManager) dataKey(ctx context.Context, at *Location, s *Settings) (cr
 		return crypt.Key{}, nil, err
 	}
 	c := s.context(at)
+	_, isLocal := by.(*crypt.Keyring)
 	wrap := func(ctx context.Context) (key crypt.Key, wrapped []byte, err error) {
 		key = crypt.NewKey()
 		wrapped, err = by.Wrap(ctx, key, c)
+		if err == nil && !isLocal {
+			k.recordWrapper(s.KeyID, wrapped)
+		}
 		return key, wrapped, err
 	}
-	if s.Method == KMS && !s.BucketKey {
+	isExternal := !isLocal && !k.isBuiltIn(s.KeyID)
+	switch {
+	case s.Method != KMS || s.BucketKey:
+		return k.cachedKey(ctx, cacheKey{by: by, context: c.Encoded()}, isExternal, wrap)
+	case !isExternal:
 		return wrap(ctx)
 	}
-	return k.cachedKey(ctx, cacheKey{by: by, context: c.Encoded()}, wrap)
+
+	leave, err := k.external.enter(ctx)
+	if err != nil {
+		return crypt.Key{}, nil, err
+	}
+	defer leave()
+	return k.external.call(ctx, wrap)
+}
+
+// recordWrapper records which kind of key has produced a wrapped data key.
+func (k *KeyManager) recordWrapper(id string, wrapped []byte) {
+	_, builtIn := crypt.WrappedBy(wrapped)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.builtIn) >= maxCachedKeys {
+		clear(k.builtIn)
+	}
+	k.builtIn[id] = builtIn
+}
+
+func (k *KeyManager) isBuiltIn(id string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return id == "" || k.builtIn[id]
 }
 
 // unwrap unwraps a data key.
@@ -123,39 +169,81 @@ func (k *KeyManager) unwrap(ctx context.Context, at *Location, s *Settings, wrap
 		// Unwrapping with a local keyring is as fast as a cache lookup.
 		return ring.Unwrap(ctx, wrapped, c)
 	}
-	key, _, err := k.cachedKey(ctx, cacheKey{by, c.Encoded(), string(wrapped)}, func(ctx context.Context) (crypt.Key, []byte, error) {
+	_, builtIn := crypt.WrappedBy(wrapped)
+	key, _, err := k.cachedKey(ctx, cacheKey{by, c.Encoded(), string(wrapped)}, !builtIn, func(ctx context.Context) (crypt.Key, []byte, error) {
 		key, err := by.Unwrap(ctx, wrapped, c)
 		return key, nil, err
 	})
 	return key, err
 }
 
+// keyCall is a call to a KMS. It returns a data key, and its wrapped form if the key is new.
+type keyCall func(context.Context) (crypt.Key, []byte, error)
+
 // cachedKey returns the cached key for q, or calls f to get it. Concurrent callers share one call.
-func (k *KeyManager) cachedKey(
-	ctx context.Context, q cacheKey, f func(context.Context) (crypt.Key, []byte, error),
-) (crypt.Key, []byte, error) {
+func (k *KeyManager) cachedKey(ctx context.Context, q cacheKey, isExternal bool, f keyCall) (crypt.Key, []byte, error) {
+	if a := k.completed(q); a != nil {
+		return a.key, a.wrapped, a.err
+	}
+	if isExternal {
+		leave, err := k.external.enter(ctx)
+		if err != nil {
+			return crypt.Key{}, nil, err
+		}
+		defer leave()
+	}
+
 	a, created := k.find(q)
+	var stalled <-chan struct{}
 	if created {
-		go func() { // The goroutine runs for at most kmsTimeout, and may outlive the first caller.
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), kmsTimeout)
-			defer cancel()
-			if a.key, a.wrapped, a.err = f(ctx); a.err == nil {
-				time.AfterFunc(keyCacheTime, func() { k.evict(q, a) })
-			} else {
-				k.evict(q, a) // do not cache errors
-			}
-			close(a.done)
-		}()
+		go k.fill(context.WithoutCancel(ctx), q, a, isExternal, f) // It may outlive the first caller.
+	} else if isExternal {
+		stalled = k.external.stalled()
 	}
 	select {
 	case <-a.done:
 		return a.key, a.wrapped, a.err
+	case <-stalled:
+		return crypt.Key{}, nil, errs.E("sse", errs.Unavailable, "the KMS does not respond")
 	case <-ctx.Done():
 		return crypt.Key{}, nil, ctx.Err()
 	}
 }
 
-// find returns the cache entry for q. If it created the entry, mine is true and the caller must
+// fill completes a new cache entry within kmsTimeout.
+func (k *KeyManager) fill(ctx context.Context, q cacheKey, a *cacheEntry, isExternal bool, f keyCall) {
+	ctx, cancel := context.WithTimeout(ctx, kmsTimeout)
+	defer cancel()
+	if isExternal {
+		a.key, a.wrapped, a.err = k.external.call(ctx, f)
+	} else {
+		a.key, a.wrapped, a.err = f(ctx)
+	}
+	if a.err == nil {
+		time.AfterFunc(keyCacheTime, func() { k.evict(q, a) })
+	} else {
+		k.evict(q, a) // do not cache errors
+	}
+	close(a.done)
+}
+
+// completed returns the cache entry for q, or nil if there is none or its call is still running.
+func (k *KeyManager) completed(q cacheKey) *cacheEntry {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	a := k.cached[q]
+	if a == nil {
+		return nil
+	}
+	select {
+	case <-a.done:
+		return a
+	default:
+		return nil
+	}
+}
+
+// find returns the cache entry for q. If it created the entry, created is true and the caller must
 // fill it in.
 func (k *KeyManager) find(q cacheKey) (a *cacheEntry, created bool) {
 	k.mu.Lock()

@@ -3,12 +3,14 @@ package keys
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/server/internal/peer"
+	"github.com/ostraka/ostraka/server/namedkeys"
 	"github.com/ostraka/ostraka/upkeep/verify"
 )
 
@@ -16,16 +18,21 @@ import (
 //
 // Only nodes have the keys that wrap data keys. A gateway generates data keys itself and asks a
 // node to wrap and unwrap them; package sse caches the results for a minute. On a node,
-// ObjectEncryption also starts serving these requests.
-func (m *Manager) ObjectEncryption(buffers *bufpool.Pool) *sse.KeyManager {
+// ObjectEncryption also starts serving these requests. At most half of the requestSlots can wait for
+// an external KMS.
+func (m *Manager) ObjectEncryption(buffers *bufpool.Pool, requestSlots int) *sse.KeyManager {
+	c := sse.Config{Buffers: buffers, MaxWaiting: requestSlots / 2}
 	mesh := m.c.Mesh
 	if m.isGateway() {
-		return sse.New(sse.Config{Master: func(id string) (crypt.KMS, error) { return remoteKMS{mesh, id}, nil }, Buffers: buffers})
+		c.Master = func(id string) (crypt.KMS, error) { return remoteKMS{mesh, id}, nil }
+		return sse.New(c)
 	}
 	if mesh != nil {
 		mesh.Handle(peer.MethodDataKey, func(ctx context.Context, q []byte) ([]byte, error) { return serveDataKey(ctx, m.resolver, q) })
 	}
-	return sse.New(sse.Config{Master: m.resolver.ForWrapping, Unwrapper: m.resolver.ForUnwrapping, Buffers: buffers})
+	c.Master = m.resolver.ForWrapping
+	c.Unwrapper = m.resolver.ForUnwrapping
+	return sse.New(c)
 }
 
 // KeyCheck returns the part of the integrity check that finds missing keys, or nil on a gateway.
@@ -76,6 +83,10 @@ func serveDataKey(ctx context.Context, r *Resolver, payload []byte) ([]byte, err
 	return by.Wrap(ctx, key, q.Context)
 }
 
+// kmsCallTimeout is how long a gateway waits for a node that may be calling an external KMS. Unwrapping
+// can take two requests, for each of which the node waits ten seconds.
+const kmsCallTimeout = 21 * time.Second
+
 // remoteKMS is the crypt.KMS of a gateway.
 type remoteKMS struct {
 	mesh *peer.Mesh
@@ -101,5 +112,8 @@ func (r remoteKMS) call(ctx context.Context, q dataKeyRequest) ([]byte, error) {
 	if err != nil {
 		return nil, errs.As("keys.DataKey", errs.Internal, err)
 	}
-	return r.mesh.CallAnyNode(ctx, peer.MethodDataKey, payload)
+	if namedkeys.Name(r.id) == "" { // The node has the master keys itself.
+		return r.mesh.CallAnyNode(ctx, peer.MethodDataKey, payload)
+	}
+	return r.mesh.CallAnyNodeWithin(ctx, peer.MethodDataKey, payload, kmsCallTimeout)
 }

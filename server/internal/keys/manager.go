@@ -73,6 +73,9 @@ func New(c Config) *Manager {
 		CanEncrypt: func() bool { return c.Control.Supports(upgrade.Encryption) },
 	})
 	m.resolver.Named = m.Named
+	if c.KMS != nil {
+		c.KMS.UseProbeStore(probeStore{docstore.On(c.Control), c.Control.Supports})
+	}
 	return m
 }
 

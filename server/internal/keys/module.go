@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
 	"github.com/ostraka/ostraka/server/internal/feature"
@@ -43,9 +44,15 @@ func (m *Manager) Module(monitor *Monitor, all func() docstore.Catalog) feature.
 			admin.Post("encryption-keys/create", "admin:CreateEncryptionKey", a.createNamed).If(onNode),
 			// Adds a version to a named key, and uses it for new data.
 			admin.Post("encryption-keys/rotate", "admin:RotateEncryptionKey", a.rotateNamed).If(onNode),
+			// Accepts Vault's current key in place of the one that it had before. Fails with 412 if the key
+			// has not changed.
+			admin.Post("kms-keys/accept", "admin:RotateEncryptionKey", a.acceptKMSKey).If(onNode),
 		},
-		Collections: docstore.Catalog{rootCollection, givenCollection, masterkeys.Collection, namedkeys.Collection, ProblemCollection},
+		Collections: docstore.Catalog{rootCollection, givenCollection, masterkeys.Collection, namedkeys.Collection, ProblemCollection, probeCollection},
 		Jobs:        []feature.Job{monitor.Run},
+	}
+	if m.c.KMS != nil {
+		module.Findings = func() []admin.Finding { return doctor.ChangedKMSKeys(m.c.KMS.ChangedKeys()) }
 	}
 	if onNode {
 		module.Jobs = append(module.Jobs, func(ctx context.Context) { m.maintain(ctx, all()) })

@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
+	"github.com/ostraka/ostraka/internal/silence"
 )
 
 // These are the RPC methods of the server. Each comment gives the request and, after the arrow, the
@@ -105,12 +106,16 @@ func (m *Mesh) CallOneNode(ctx context.Context, method rpc.Method, payload []byt
 
 // CallAnyNode calls a method that any storage node can serve. It tries the leader first, and then
 // the other nodes in turn.
-func (m *Mesh) CallAnyNode(ctx context.Context, method rpc.Method, payload []byte) (b []byte, err error) {
+func (m *Mesh) CallAnyNode(ctx context.Context, method rpc.Method, payload []byte) ([]byte, error) {
+	return m.CallAnyNodeWithin(ctx, method, payload, attemptTimeout)
+}
+
+// CallAnyNodeWithin is like CallAnyNode for a method that can be slow. It waits up to timeout for
+// each node, but no longer than CallAnyNode for a node that does not answer pings.
+func (m *Mesh) CallAnyNodeWithin(ctx context.Context, method rpc.Method, payload []byte, timeout time.Duration) (b []byte, err error) {
 	err = errs.E("server.askNode", errs.Unavailable, "no storage node responded")
 	for _, id := range m.storageNodes() {
-		try, cancel := context.WithTimeout(ctx, attemptTimeout)
-		b, err = m.Client(id).Call(try, method, payload)
-		cancel()
+		b, err = callUnlessSilent(ctx, m.Client(id), method, payload, timeout)
 		switch errs.KindOf(err) {
 		case errs.Unavailable, errs.Timeout, errs.Busy, errs.Unsupported, errs.Unknown, errs.Canceled:
 			if err != nil && ctx.Err() == nil {
@@ -120,6 +125,21 @@ func (m *Mesh) CallAnyNode(ctx context.Context, method rpc.Method, payload []byt
 		return b, err
 	}
 	return nil, err
+}
+
+func callUnlessSilent(ctx context.Context, client *rpc.Client, method rpc.Method, payload []byte, timeout time.Duration) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if timeout <= attemptTimeout {
+		return client.Call(ctx, method, payload)
+	}
+	start := time.Now()
+	ctx, watch := silence.StartWatch(ctx, func() bool { return client.IsSilent() && time.Since(start) >= attemptTimeout })
+	response, err := client.Call(ctx, method, payload)
+	if abandoned := watch.Stop(); abandoned && err != nil {
+		return nil, errs.E("server.askNode", errs.Unavailable, "the storage node does not respond")
+	}
+	return response, err
 }
 
 // storageNodes returns the other storage nodes that are alive, with the leader first. Nodes that

@@ -166,7 +166,7 @@ func (s *service) checkKeys(ctx context.Context, pair *compare.Buckets, after st
 				}
 				return compare.Problem(ctx, k, v.ID, err)
 			}
-			_, note, err := encryptionFor(ctx, s.Encryption, &bucket.Bucket{Name: pair.Source.Name}, a)
+			_, note, err := encryptionFor(s.Encryption, &bucket.Bucket{Name: pair.Source.Name}, a)
 			if err != nil {
 				return compare.Problem(ctx, k, v.ID, err)
 			}

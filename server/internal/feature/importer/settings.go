@@ -351,7 +351,7 @@ func (r *settingsRun) encryption(document []byte) ([]byte, error) {
 	if xml.Unmarshal(document, &config) != nil || config.Key == "" {
 		return document, nil
 	}
-	id, note, err := localKey(r.ctx, r.Encryption, r.local(), config.Key)
+	id, note, err := localKey(r.Encryption, config.Key)
 	if note != "" {
 		r.notef("default encryption: %s", note)
 	}

@@ -63,7 +63,7 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 	defer t.source.Close()
 	origin.Lock = t.source.LocalLock()
 	var note string
-	if t.encryption, note, err = encryptionFor(ctx, c.Encryption, &t.local, t.source.Attributes); err != nil {
+	if t.encryption, note, err = encryptionFor(c.Encryption, &t.local, t.source.Attributes); err != nil {
 		return err
 	}
 	for _, text := range []string{note, classNote(t.source.Attributes), eventHoldNote(t.source.Attributes), partsNote(v, parts)} {
@@ -118,7 +118,7 @@ func evenParts(size int64) (parts []remote.Part) {
 
 // encryptionFor returns the encryption of a copy: the source's method, or else the bucket's default. If
 // the source's KMS key has no namesake here, it selects the default key and returns a note.
-func encryptionFor(ctx context.Context, keeper *sse.KeyManager, b *bucket.Bucket, a *remote.Attributes) (*sse.Settings, string, error) {
+func encryptionFor(keeper *sse.KeyManager, b *bucket.Bucket, a *remote.Attributes) (*sse.Settings, string, error) {
 	fallback := cmp.Or(b.Config.Encryption(), &bucket.Encryption{})
 	switch method := cmp.Or(a.Encryption, fallback.Algorithm); {
 	case method == "":
@@ -128,13 +128,14 @@ func encryptionFor(ctx context.Context, keeper *sse.KeyManager, b *bucket.Bucket
 	case a.Encryption == "":
 		return &sse.Settings{Method: sse.KMS, KeyID: fallback.KeyID, BucketKey: true}, "", nil
 	}
-	id, note, err := localKey(ctx, keeper, b, a.KMSKey)
+	id, note, err := localKey(keeper, a.KMSKey)
 	return &sse.Settings{Method: sse.KMS, KeyID: id, BucketKey: true}, note, err
 }
 
 // localKey returns the ID of the key that has the name of a remote's KMS key. If there is none, it returns
-// "", which selects the default key, and a note.
-func localKey(ctx context.Context, keeper *sse.KeyManager, b *bucket.Bucket, remoteKey string) (id, note string, err error) {
+// "", which selects the default key, and a note. Only the configuration decides this: if an external KMS
+// fails or has lost the key, the copy fails too, and is retried.
+func localKey(keeper *sse.KeyManager, remoteKey string) (id, note string, err error) {
 	name := remoteKey
 	if strings.HasPrefix(name, "arn:") { // arn:aws:kms:NAME (MinIO) or arn:aws:kms:REGION:ACCOUNT:key/NAME
 		name = strings.TrimPrefix(name[strings.LastIndex(name, ":")+1:], "key/")
@@ -142,7 +143,7 @@ func localKey(ctx context.Context, keeper *sse.KeyManager, b *bucket.Bucket, rem
 	if name = strings.TrimPrefix(name, "alias/"); name == "" || name == "aws/s3" {
 		return "", "", nil
 	}
-	_, err = keeper.Encrypt(ctx, sse.Location{Bucket: b.ID, BucketAs: b.Name}, &sse.Settings{Method: sse.KMS, KeyID: name, BucketKey: true}, crypt.Key{})
+	err = keeper.CheckKey(name)
 	if errs.Is(err, errs.NotFound) || errs.Is(err, errs.Invalid) {
 		return "", fmt.Sprintf("this store has no encryption key named %.200q, so the default key is used instead", name), nil
 	}

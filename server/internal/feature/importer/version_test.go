@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -10,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
@@ -57,5 +59,26 @@ func TestCopyUsesADefaultEncryptionThatWasSetDuringThePass(t *testing.T) {
 		t.Error(err)
 	} else if len(o.Info.Encryption) == 0 {
 		t.Error("the copy is not encrypted")
+	}
+}
+
+// emptyKMS is a configured KMS that has lost its keys.
+type emptyKMS struct{ crypt.KMS }
+
+func (emptyKMS) Wrap(context.Context, crypt.Key, crypt.Context) ([]byte, error) {
+	return nil, errs.E("kms", errs.NotFound, "encryption key not found")
+}
+
+func TestOnlyAKeyThatIsNotConfiguredIsReplacedByTheDefaultKey(t *testing.T) {
+	keeper := sse.New(sse.Config{Master: func(id string) (crypt.KMS, error) {
+		if id != "ledger" {
+			return nil, errs.E("keys", errs.NotFound, "no such key")
+		}
+		return emptyKMS{}, nil
+	}})
+	for remoteKey, want := range map[string]string{"arn:aws:kms:ledger": "ledger", "arn:aws:kms:other": ""} {
+		if id, note, err := localKey(keeper, remoteKey); id != want || (note == "") != (want != "") || err != nil {
+			t.Errorf("%s: got the key %q, the note %q and %v, want the key %q", remoteKey, id, note, err, want)
+		}
 	}
 }
