@@ -230,3 +230,13 @@ func TestFieldWithoutValueIsNeverARemoval(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUndoWindowCanHaveAUnit(t *testing.T) {
+	want := without(parsed(t, []byte("buckets: {backups: {undo-window: 30}}")))
+	if got := without(parsed(t, []byte("buckets: {backups: {undo-window: 30d}}"))); !reflect.DeepEqual(got, want) {
+		t.Errorf("30d was parsed as %+v, want %+v", got, want)
+	}
+	if _, err := Parse([]byte("buckets: {backups: {undo-window: 30h}}")); err == nil {
+		t.Error("a window in hours was accepted")
+	}
+}

@@ -3,6 +3,7 @@ package declare
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -10,13 +11,13 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// undoWindow reads the length of an undo window in days. It returns zero for none.
+// undoWindow reads the length of an undo window in days, such as 30 or 30d. It returns zero for none.
 func (r *reader) undoWindow(n *yaml.Node, what string) *int {
 	text := r.text(n, what)
 	if text == none {
 		return new(0)
 	}
-	days, err := strconv.Atoi(text)
+	days, err := strconv.Atoi(strings.TrimSuffix(text, "d"))
 	if err != nil || days < 1 || days > bucket.MaxUndoDays {
 		r.reject(n, "%s must be a number of days from 1 to %d, or the word none", what, bucket.MaxUndoDays)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/xml"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +22,9 @@ func (c *Client) GetBucket(ctx context.Context, bucket string, query url.Values)
 	resp, body, err := c.send(req, DefaultTimeout)
 	if err != nil {
 		return nil, err
+	}
+	if resp.StatusCode == http.StatusNotFound && parseS3Error(body).Code == "NoSuchBucket" {
+		return nil, errs.E(op, errs.NotFound, "the bucket "+strconv.Quote(bucket)+" does not exist")
 	}
 	if resp.StatusCode != http.StatusOK {
 		return nil, c.failure(resp, body)

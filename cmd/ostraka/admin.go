@@ -123,8 +123,8 @@ docs/reference/admin-api.md. Long operations accept --wait, which shows their pr
 finish.
 
 A bucket can be written as BUCKET or s3://BUCKET, and an object as BUCKET/KEY or s3://BUCKET/KEY.
-An empty time, size or name is an error, so that an unset shell variable never selects everything.
-Repeating a filter that takes one value is an error too.
+An empty time, size or name is an error, and so is repeating a filter that takes one value. An
+empty --prefix, such as from an unset shell variable, selects the whole bucket and prints a note.
 
 To create users and buckets, use an IAM or S3 client, the web console, or "ostraka admin apply".
 

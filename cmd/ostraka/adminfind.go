@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"encoding/xml"
 	"fmt"
@@ -128,10 +129,25 @@ func find(cmd *cobra.Command, p process, e *endpoint, bucket string, query url.V
 		found, scanned = found+int64(len(page.Contents)), scanned+page.ScannedCount
 		if page.NextContinuationToken == "" {
 			fmt.Fprintf(p.stderr, "%s of %s objects match.\n", humanize.Comma(found), humanize.Comma(scanned))
+			if scanned == 0 {
+				fmt.Fprint(p.stderr, wildcardHint(bucket, query.Get("prefix")))
+			}
 			return nil
 		}
 		query.Set("continuation-token", page.NextContinuationToken)
 	}
+}
+
+// wildcardHint returns advice for a prefix that was meant as a pattern, or "" if it has no wildcard.
+func wildcardHint(bucket, prefix string) string {
+	wildcard := strings.IndexAny(prefix, "*?")
+	if wildcard < 0 {
+		return ""
+	}
+	folder := prefix[:strings.LastIndexByte(prefix[:wildcard], '/')+1]
+	name := cmp.Or(prefix[strings.LastIndexByte(prefix, '/')+1:], "*")
+	return fmt.Sprintf("In a prefix, * and ? are ordinary characters. To match file names, run: ostraka admin find '%s' --name '%s'\n",
+		shellQuoted(bucket+"/"+folder), shellQuoted(name))
 }
 
 func (o foundObject) print(p process, asJSON bool) (err error) {

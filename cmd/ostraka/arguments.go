@@ -2,12 +2,14 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -41,19 +43,58 @@ func eachCommand(c *cobra.Command, visit func(*cobra.Command)) {
 }
 
 // addValueChecks makes the commands below root check their values before they run. line is the whole
-// command line. Servers are exempt, because an empty setting selects its default.
+// command line. Servers accept empty values, because an empty setting selects its default.
 func addValueChecks(root *cobra.Command, line []string) {
 	eachCommand(root, func(c *cobra.Command) {
-		if c.Parent() == root && runsServer(c) {
-			return
-		}
+		isServer := c.Parent() == root && runsServer(c)
 		c.PreRunE = func(c *cobra.Command, args []string) error {
+			if err := checkSwitches(c, line); err != nil || isServer {
+				return err
+			}
 			if err := checkFlags(c, line); err != nil {
 				return err
 			}
-			return checkArguments(c, args)
+			if err := checkArguments(c, args); err != nil {
+				return err
+			}
+			noteEmptyPrefix(c)
+			return nil
 		}
 	})
+}
+
+// checkSwitches rejects a word such as false after a switch, if c would take it for a drive. The switch
+// would be on. An existing directory counts as a drive, unless the switch concerns a conversion, which can
+// delete MinIO's files.
+func checkSwitches(c *cobra.Command, line []string) error {
+	if !strings.Contains(c.Use, "DRIVE...") && !runsServer(c) {
+		return nil
+	}
+	for i := 0; i+1 < len(line) && line[i] != "--"; i++ {
+		name, isFlag := strings.CutPrefix(line[i], "--")
+		f, value := c.Flags().Lookup(name), line[i+1]
+		if _, err := config.ParseSwitch(value); err != nil || !isFlag || f == nil || f.Value.Type() != "bool" {
+			continue
+		}
+		if _, err := os.Stat(value); err != nil || strings.HasPrefix(name, "convert-") {
+			return errs.E(c.CommandPath(), errs.Invalid, fmt.Sprintf(
+				"--%s does not take a separate value: write --%[1]s=%[2]s. If %[2]s is a drive, write ./%[2]s", name, value))
+		}
+	}
+	return nil
+}
+
+// noteEmptyPrefix reports a --prefix without a value. Scripts use that for all keys, but it can also come
+// from an unset variable.
+func noteEmptyPrefix(c *cobra.Command) {
+	if f := c.Flags().Lookup("prefix"); f == nil || !f.Changed || f.Value.String() != "" {
+		return
+	}
+	scope := "the whole bucket"
+	if f := c.Flags().Lookup("bucket"); f != nil && !f.Changed {
+		scope = "all keys in all buckets"
+	}
+	c.PrintErrf("note: --prefix is empty, so this command covers %s\n", scope)
 }
 
 // checkFlags rejects empty values and repeated filters, and reduces --bucket to a bucket's name.
