@@ -41,6 +41,9 @@ type Config struct {
 	FormChecksums bool
 	// FormChecksumsIf, if set, has the effect of FormChecksums whenever it returns true.
 	FormChecksumsIf func() bool
+	// RepeatedParamsIf, if set, reports whether a presigned PUT may repeat one of its x-amz-* parameters
+	// as an unsigned header with the same value.
+	RepeatedParamsIf func() bool
 	// V2 also accepts Signature Version 2 for S3 requests and presigned URLs. That version uses
 	// SHA-1 and does not cover the body, the host or most of the query. Do not enable it for an API
 	// that relies on those parts, such as the admin API.
@@ -189,7 +192,7 @@ func (v *Verifier) verifyV4(r *http.Request, c claim, params []param, service st
 		return nil, timeErr
 	}
 
-	if err := checkUnsigned(r, c); err != nil {
+	if err := v.checkUnsigned(r, c, params); err != nil {
 		return nil, err
 	}
 	payloads, form, err := payloadsOf(r, c, params, service)
@@ -283,9 +286,10 @@ const cloudFrontID = "x-amz-cf-id"
 // checkUnsigned rejects x-amz-* headers that the signature does not cover. Otherwise the holder of
 // a presigned URL could add a copy source or ACL that its signer never authorized. The payload hash
 // is exempt for presigned URLs, because it only adds a restriction. So is cloudFrontID.
-func checkUnsigned(r *http.Request, c claim) *Error {
+func (v *Verifier) checkUnsigned(r *http.Request, c claim, params []param) *Error {
+	mayRepeat := c.presigned && r.Method == http.MethodPut && v.cfg.RepeatedParamsIf != nil && v.cfg.RepeatedParamsIf()
 	var unsigned []string
-	for name := range r.Header {
+	for name, values := range r.Header {
 		if len(name) < len(amzPrefix) || !strings.EqualFold(name[:len(amzPrefix)], amzPrefix) {
 			continue
 		}
@@ -294,6 +298,9 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 			continue
 		}
 		if name == cloudFrontID || c.presigned && name == "x-amz-content-sha256" {
+			continue
+		}
+		if mayRepeat && repeatsParam(name, values, params) {
 			continue
 		}
 		unsigned = append(unsigned, name)
@@ -305,6 +312,17 @@ func checkUnsigned(r *http.Request, c claim) *Error {
 	e := reject("auth.checkUnsigned", ReasonHeadersNotSigned, "There were headers present in the request which were not signed")
 	e.Headers = unsigned
 	return e
+}
+
+// repeatsParam reports whether a header has the value of the only query parameter with its name.
+func repeatsParam(name string, values []string, params []param) bool {
+	var signed []string
+	for _, p := range params {
+		if strings.EqualFold(p.name, name) {
+			signed = append(signed, p.value)
+		}
+	}
+	return len(signed) == 1 && slices.Equal(signed, values)
 }
 
 // checkToken verifies the session token and rejects expired credentials. It runs after signature

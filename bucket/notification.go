@@ -121,7 +121,7 @@ func (n *Notification) Matching(event, key string) (rules []*NotificationRule) {
 }
 
 func (r *NotificationRule) matches(event, key string) bool {
-	return r.of(PrefixMatch, key) && r.of(SuffixMatch, key) && slices.ContainsFunc(r.Events, func(asked string) bool {
+	return r.selects(key) && slices.ContainsFunc(r.Events, func(asked string) bool {
 		return covers(asked, "s3:"+event) || r.IsMinIO() && covers(asked, MinIOEventName(event))
 	})
 }
@@ -136,11 +136,13 @@ func (r *NotificationRule) match(name string) string {
 	return ""
 }
 
-func (r *NotificationRule) of(name, key string) bool {
-	if name == PrefixMatch {
-		return strings.HasPrefix(key, r.match(name))
+// selects reports whether a key passes the rule's filter.
+func (r *NotificationRule) selects(key string) bool {
+	prefix, suffix := r.match(PrefixMatch), r.match(SuffixMatch)
+	if r.IsMinIO() {
+		return MatchesMinIOFilter(key, prefix, suffix)
 	}
-	return strings.HasSuffix(key, r.match(name))
+	return strings.HasPrefix(key, prefix) && strings.HasSuffix(key, suffix)
 }
 
 // covers reports whether the event pattern asked, which may end in *, includes event.

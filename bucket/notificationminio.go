@@ -6,7 +6,7 @@ import (
 )
 
 // A notification rule whose target has a MinIO ARN, arn:minio:sqs:REGION:NAME:TYPE, follows MinIO's
-// conventions: it may use MinIO's event names, and it may overlap with other rules.
+// conventions: it may use MinIO's event names and wildcards, and it may overlap with other rules.
 
 const (
 	minioARNPrefix = "arn:minio:sqs:"
@@ -54,6 +54,21 @@ func MinIOEventName(event string) string { return "s3:" + cmp.Or(minioEventNames
 
 // IsMinIO reports whether the rule's target has a MinIO ARN.
 func (r *NotificationRule) IsMinIO() bool { return strings.HasPrefix(r.Target, minioARNPrefix) }
+
+// MatchesMinIOFilter reports whether a key has a prefix and a suffix, in which * matches any text,
+// including slashes.
+func MatchesMinIOFilter(key, prefix, suffix string) bool {
+	if !strings.Contains(prefix, "*") && !strings.Contains(suffix, "*") {
+		return strings.HasPrefix(key, prefix) && strings.HasSuffix(key, suffix)
+	}
+	literals := strings.Split(prefix+"*"+suffix, "*")
+	last := len(literals) - 1
+	rest, ok := strings.CutPrefix(key, literals[0])
+	for i := 1; ok && i < last; i++ {
+		_, rest, ok = strings.Cut(rest, literals[i])
+	}
+	return ok && strings.HasSuffix(rest, literals[last])
+}
 
 func parseMinIOTarget(arn string) (t Target, ok bool) {
 	part := strings.Split(strings.TrimPrefix(arn, minioARNPrefix), ":")

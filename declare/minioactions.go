@@ -11,40 +11,8 @@ import (
 // This file maps MinIO's actions and resources to those of AWS. The behavior that it describes was
 // observed on MinIO RELEASE.2025-01-20T14-49-07Z.
 
-// actionRule says that MinIO decides some requests by another action than AWS does.
-type actionRule struct {
-	decidedBy string // action that MinIO checks
-	// required is true if MinIO allows the requests only if decidedBy is allowed. Otherwise only a
-	// Deny of decidedBy affects them.
-	required bool
-	actions  string // actions that AWS checks, separated by spaces
-}
-
 // objectACLActions are checked on the object by AWS, but on the bucket by MinIO.
 const objectACLActions = "GetObjectAcl GetObjectVersionAcl PutObjectAcl PutObjectVersionAcl"
-
-// actionRules lists each rule before the rules that depend on its result. Features that MinIO lacks
-// follow the action that protects the same data or the same kind of access there.
-var actionRules = []actionRule{
-	{"GetObjectVersion", false, "GetObject"},
-	{"GetObject", false, "GetObjectVersion"},
-	{"GetObject", true, "GetObjectAttributes GetObjectVersionAttributes GetObjectAnnotation GetObjectVersionAnnotation " +
-		"ListObjectAnnotations ListObjectVersionAnnotations"},
-	{"GetObjectVersion", true, "GetObjectVersionAttributes"},
-	{"PutObject", true, "PutObjectAnnotation PutObjectVersionAnnotation"},
-	{"DeleteObject", true, "DeleteObjectVersion DeleteObjectAnnotation DeleteObjectVersionAnnotation"},
-	{"GetObjectTagging", true, "GetObjectVersionTagging"},
-	{"PutObjectTagging", true, "PutObjectVersionTagging"},
-	{"DeleteObjectTagging", true, "DeleteObjectVersionTagging"},
-	{"ListBucket", false, "ListBucketVersions"},
-	{"GetBucketTagging", true, "ListTagsForResource"},
-	{"PutBucketTagging", true, "TagResource UntagResource"},
-	{"DeleteBucketCors", false, "PutBucketCORS"},
-	{"GetBucketPolicy", true, "GetObjectAcl GetObjectVersionAcl GetBucketAcl GetBucketWebsite GetBucketLogging GetAccelerateConfiguration " +
-		"GetBucketRequestPayment GetBucketPublicAccessBlock GetBucketOwnershipControls GetBucketAbac GetInventoryConfiguration"},
-	{"PutBucketPolicy", true, "PutObjectAcl PutObjectVersionAcl PutBucketAcl PutBucketWebsite DeleteBucketWebsite PutBucketLogging " +
-		"PutBucketPublicAccessBlock PutBucketOwnershipControls PutBucketAbac PutInventoryConfiguration"},
-}
 
 // actionList is the Action or NotAction element of a statement.
 type actionList struct {
@@ -65,11 +33,11 @@ func matchesAction(pattern, action string) bool {
 // alsoDenied returns the actions that a Deny of l denies on MinIO, but not under AWS's rules.
 func (l actionList) alsoDenied() (more []string) {
 	denied := func(action string) bool { return l.covers(action) || slices.Contains(more, action) }
-	for _, rule := range actionRules {
-		if !denied("s3:" + rule.decidedBy) {
+	for rule := range policy.MinIORules() {
+		if !denied("s3:" + rule.DecidedBy) {
 			continue
 		}
-		for _, a := range s3Names(rule.actions) {
+		for _, a := range s3Names(rule.Actions) {
 			if !denied(a) {
 				more = append(more, a)
 			}
@@ -81,10 +49,10 @@ func (l actionList) alsoDenied() (more []string) {
 // notAllowed returns the actions that an Allow of l allows under AWS's rules, but not on MinIO.
 // wholeBuckets is true if the statement's resources include the bucket of each of their objects.
 func (l actionList) notAllowed(wholeBuckets bool) (less []string) {
-	for _, rule := range actionRules {
-		for _, a := range strings.Fields(rule.actions) {
+	for rule := range policy.MinIORules() {
+		for _, a := range strings.Fields(rule.Actions) {
 			// A NotAction that names the deciding action excludes the requests too.
-			missing := (rule.required || l.not) && !l.covers("s3:"+rule.decidedBy) || !wholeBuckets && isObjectACLAction("s3:"+a)
+			missing := (rule.Required || l.not) && !l.covers("s3:"+rule.DecidedBy) || !wholeBuckets && isObjectACLAction("s3:"+a)
 			if missing && l.covers("s3:"+a) && !slices.Contains(less, "s3:"+a) {
 				less = append(less, "s3:"+a)
 			}

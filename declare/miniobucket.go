@@ -111,7 +111,7 @@ func StoredBucketPolicy(bucket, text, current string) (stored string, notes []st
 		return kept, nil
 	}
 	t := translation{what: "the policy of bucket " + bucket, note: collectNotes(&notes)}
-	text = ShownBucketPolicy(bucket, text) // The text may come from an export.
+	text = ShownBucketPolicy(bucket, normalizeDocument(text)) // The text may come from an export.
 	from, ok := statementsOf(text)
 	if !ok {
 		return text, nil
@@ -138,6 +138,31 @@ func StoredBucketPolicy(bucket, text, current string) (stored string, notes []st
 		text = policyOf(kept...)
 	}
 	return currentRules.withImplied(bucket, text), notes
+}
+
+// normalizeDocument removes leading white space from a policy, and renames MinIO's element ID to Id.
+func normalizeDocument(text string) string {
+	text = strings.TrimLeft(text, " \t\r\n")
+	document, err := fromJSON(text)
+	if err != nil || member(document, "ID") == nil {
+		return text
+	}
+	if id := member(document, "ID"); id.Value != "" && member(document, "Id") == nil {
+		document = with(document, "Id", id)
+	}
+	return toJSON(with(document, "ID", nil), false)
+}
+
+// IsEmptyBucketPolicy reports whether a policy has a version but no statements, which makes a bucket
+// private on MinIO. A policy with an unknown element is not empty, because Statement may be misspelled.
+func IsEmptyBucketPolicy(text string) bool {
+	var p struct {
+		Version, ID string
+		Statement   []json.RawMessage
+	}
+	d := json.NewDecoder(strings.NewReader(text))
+	d.DisallowUnknownFields()
+	return d.Decode(&p) == nil && json.Valid([]byte(text)) && p.Version == "2012-10-17" && len(p.Statement) == 0
 }
 
 // keepTranslation recognizes the original of a converted or imported policy, which setup jobs send

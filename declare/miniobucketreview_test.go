@@ -140,3 +140,35 @@ func TestSendingTheOriginalKeepsItsTranslation(t *testing.T) {
 		}
 	}
 }
+
+func TestBucketPoliciesAreReadAsOnMinIO(t *testing.T) {
+	rest := `"Version":"2012-10-17","Statement":[` + allowReading + "]}"
+	for _, text := range []string{"\r\n\t {" + rest, `{"ID":"x",` + rest, `{"ID":"",` + rest, `{"ID":"x","Id":"y",` + rest} {
+		if stored, _ := StoredBucketPolicy("bkt", text, ""); !anonymousMay(t, stored, "s3:GetObject bkt/k") {
+			t.Errorf("%s was stored as %s", text, stored)
+		}
+	}
+	for text, want := range map[string]bool{
+		policyText(): true,
+		` {"ID":"","Version":"2012-10-17","Statement":null}`: true,
+		`{"Version":"2012-10-17"}`:                           true,
+		`{"Version":"2012-10-17","Statements":[{}]}`:         false,
+		policyText() + "x":                                   false,
+		policyText(allowReading):                             false,
+		"{}":                                                 false,
+		"":                                                   false,
+	} {
+		if got := IsEmptyBucketPolicy(text); got != want {
+			t.Errorf("%q is empty: %t, want %t", text, got, want)
+		}
+	}
+}
+
+func TestAnImportedPolicyForObjectsDoesNotAllowACLRequests(t *testing.T) {
+	for resources, want := range map[string]bool{"bkt/*": false, "bkt bkt/*": true} {
+		imported, _, err := TranslateMinIOBucketPolicy("bkt", policyText(forEveryone(stmt("Allow", "Action", "s3:*", "Resource", resources))), false)
+		if err != nil || anonymousMay(t, imported, "s3:PutObjectAcl bkt/k") != want {
+			t.Errorf("%s was translated to %s, %v; want ACL requests to be allowed: %t", resources, imported, err, want)
+		}
+	}
+}

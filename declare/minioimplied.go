@@ -236,7 +236,7 @@ func (t translation) noteLosses(s *yaml.Node, actions actionList) {
 	}
 	// MinIO checks ACL requests against the bucket. Here they need the bucket and all of its objects.
 	resources := stringsOf(member(s, "Resource"))
-	anyBucket := slices.ContainsFunc(resources, func(r string) bool { return bucketsOf(r) != "" })
+	anyBucket := slices.ContainsFunc(resources, func(r string) bool { return bucketsOf(r) != "" && !(t.bucketPolicy && strings.Contains(r, "/")) })
 	whole := !slices.ContainsFunc(resources, func(r string) bool {
 		b := bucketsOf(r)
 		return !slices.Contains(resources, b) || !strings.HasSuffix(b, "*") && !slices.Contains(resources, b+"/*")

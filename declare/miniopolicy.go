@@ -210,6 +210,9 @@ func widenDeny(s *yaml.Node, actions actionList) (out []*yaml.Node) {
 func (t translation) narrowAllow(s *yaml.Node, actions actionList) []*yaml.Node {
 	resources, not := atMost(stringsOf(member(s, "Resource"))), member(s, "NotResource")
 	wholeBuckets := not == nil && !slices.ContainsFunc(resources, func(r string) bool { return bucketsOf(r) == "" })
+	if t.bucketPolicy { // The policy has only one bucket, which BUCKET/* does not match.
+		wholeBuckets = not == nil && slices.ContainsFunc(resources, func(r string) bool { return !strings.Contains(r, "/") })
+	}
 	less := actions.notAllowed(wholeBuckets)
 	if named := slices.DeleteFunc(slices.Clone(less), func(a string) bool { return actions.not || !slices.Contains(actions.patterns, a) }); len(named) > 0 {
 		t.note("%s does not allow %s on Ostraka. Listing these actions granted nothing on MinIO either, because MinIO authorizes those requests with other actions",
@@ -265,7 +268,7 @@ func (t translation) conditions(s *yaml.Node) (_ *yaml.Node, ok bool) {
 			switch {
 			case strings.EqualFold(key, "aws:username") || strings.EqualFold(key, "aws:userid"):
 				keys.add(username, values)
-			case operator == "Null" && alwaysPresent(key) && len(elements(values)) == 1:
+			case operator == "Null" && policy.IsAlwaysSetByMinIO(key) && len(elements(values)) == 1:
 				if !strings.EqualFold(stringsOf(values)[0], "false") {
 					t.note("%s: dropped a statement that had no effect on MinIO. The statement applies only if the condition key %s is missing, but MinIO always sets that key", t.what, key)
 					return nil, false
@@ -292,16 +295,11 @@ func (t translation) conditions(s *yaml.Node) (_ *yaml.Node, ok bool) {
 
 // meansSomethingElse reports whether a condition can have different results on MinIO and here.
 func meansSomethingElse(operator, key string, values []string) bool {
-	if !alwaysPresent(key) {
+	if !policy.IsAlwaysSetByMinIO(key) {
 		return strings.EqualFold(key, "aws:principaltype")
 	}
 	return operator == "Null" || strings.HasSuffix(operator, "IfExists") || strings.HasPrefix(operator, "For") ||
 		slices.ContainsFunc(values, func(v string) bool { return strings.Trim(v, "*") == "" })
-}
-
-// alwaysPresent reports whether MinIO evaluates the empty string if a request lacks the key.
-func alwaysPresent(key string) bool {
-	return slices.Contains([]string{"s3:versionid", "aws:referer", "aws:useragent"}, strings.ToLower(key))
 }
 
 // mentionsUsername reports whether a policy of MinIO depends on the user's name.

@@ -57,6 +57,8 @@ type target struct {
 	// releasesHold is true if the action removes a legal hold, even if the request does not specify
 	// OFF.
 	releasesHold bool
+	// asMinIO gives the condition keys the values that they have on MinIO.
+	asMinIO bool
 }
 
 // urlTarget returns the resource in the request's URL.
@@ -189,8 +191,11 @@ func (c *call) allow(action string, on target) error {
 	}
 
 	err := auth.Decide(c.ctx, c.h.Decider, &q.AccessRequest)
+	if err == nil && q.Identity.Anonymous && !on.asMinIO && q.Bucket != nil && q.Bucket.Config.Policy() != nil && c.h.minioMode() {
+		err = c.allowAsOnMinIO(action, on)
+	}
 	c.checked.record(q, err)
-	if c.uncharged && err == nil {
+	if c.uncharged && err == nil && !on.asMinIO {
 		c.granted = true // The request now counts against its rate limits.
 	}
 	return err

@@ -132,7 +132,7 @@ func (c *call) queryToHeaders() error {
 			// the URL could have added them.
 			continue
 		}
-		if !strings.HasPrefix(n, "x-amz-") && !queryHeaders[n] || commonParams[p.name] {
+		if !strings.HasPrefix(n, "x-amz-") && !queryHeaders[n] && !c.storesParam(n) || commonParams[p.name] {
 			kept = append(kept, p)
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/s3api/s3access"
@@ -46,7 +47,11 @@ func (q *accessQuery) describe() s3access.Request {
 // ConditionKey implements auth.ConditionKeys.
 func (q *accessQuery) ConditionKey(name string) (values []string, unread bool) {
 	r := q.describe()
-	return r.ConditionKey(name)
+	values, unread = r.ConditionKey(name)
+	if q.on.asMinIO && len(values) == 0 && policy.IsAlwaysSetByMinIO(name) {
+		return []string{""}, false
+	}
+	return values, unread
 }
 
 // ObjectACL implements auth.ObjectACL.

@@ -56,7 +56,7 @@ type Config struct {
 	// Next handles paths under /-/, which is never a bucket. If it is nil, they return 404.
 	Next http.Handler
 	// Query, if set, handles the IAM and STS APIs at the root path, and account-level S3 Control
-	// requests.
+	// requests. If its response at the root path has Vary: Origin, DefaultOrigins may read it.
 	Query http.Handler
 	// Policies, if set, converts bucket policies between the clients' form and the stored one.
 	Policies PolicyDialect

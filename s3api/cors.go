@@ -209,6 +209,12 @@ func (h *Handler) preflight(c *call) (*response, error) {
 func (c *call) allowOrigin(header http.Header) {
 	origin := c.r.Header["Origin"]
 	b := &c.info
+	// A cache must not give a page the response to another origin, or to a request without one. If the
+	// request failed before the lookup, the bucket may have rules too.
+	failedEarly := b.ID == 0 && c.bucket != "" && c.bucketErr == nil && c.rec.Code != ""
+	if len(b.Config.CORS()) > 0 || failedEarly {
+		header["Vary"] = []string{"Origin"}
+	}
 	if origin == nil || origin[0] == "" || c.bucket == "" || c.bucketErr != nil {
 		c.cors().setDefaultHeaders(header, b)
 		return

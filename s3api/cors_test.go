@@ -24,7 +24,8 @@ func corsHeaders(h http.Header) string {
 			out = append(out, name+": "+strings.Join(v, "|"))
 		}
 	}
-	if v, ok := h["Vary"]; ok != (out != nil) || ok && v[0] != "Origin, Access-Control-Request-Headers, Access-Control-Request-Method" {
+	// TestResponsesOfBucketsWithRulesVaryByOrigin covers the responses without CORS headers.
+	if v := h.Get("Vary"); out != nil && v != "Origin, Access-Control-Request-Headers, Access-Control-Request-Method" {
 		out = append(out, fmt.Sprint("Vary: ", v))
 	}
 	return strings.Join(out, "; ")

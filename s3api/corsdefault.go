@@ -30,11 +30,26 @@ func (c corsRequest) defaultOrigins(b *bucket.Bucket) []string {
 // preflight announces.
 func (c corsRequest) allowedByDefault(b *bucket.Bucket) bool {
 	origin, method := c.r.Header.Get("Origin"), c.method()
-	// At the root path, other methods belong to IAM and STS.
-	if origin == "" || !slices.Contains(corsMethods, method) || c.level == levelService && method != http.MethodGet {
+	// The root path has only ListBuckets and STS.
+	if !slices.Contains(corsMethods, method) || c.level == levelService && method != http.MethodGet && method != http.MethodPost {
 		return false
 	}
-	return slices.ContainsFunc(c.defaultOrigins(b), func(pattern string) bool { return matchOrigin(pattern, origin) })
+	return matchesAnyOrigin(c.defaultOrigins(b), origin)
+}
+
+func matchesAnyOrigin(patterns []string, origin string) bool {
+	return origin != "" && slices.ContainsFunc(patterns, func(pattern string) bool { return matchOrigin(pattern, origin) })
+}
+
+// allowOriginOf sets Access-Control-Allow-Origin for the origin of r, and reports whether it names the
+// origin. Any page can have the origin null, so that gets a wildcard, which excludes credentials.
+func allowOriginOf(r *http.Request, header http.Header) (named bool) {
+	origin := r.Header.Get("Origin")
+	if origin == "null" {
+		origin = "*"
+	}
+	header.Set("Access-Control-Allow-Origin", origin)
+	return origin != "*"
 }
 
 // matchOrigin reports whether origin matches a pattern in which * stands for any text and ? for one
@@ -56,10 +71,7 @@ func (c corsRequest) setDefaultHeaders(header http.Header, b *bucket.Bucket) {
 	if !c.allowedByDefault(b) {
 		return
 	}
-	if origin := c.r.Header.Get("Origin"); origin == "null" { // Any page can have this origin.
-		header.Set("Access-Control-Allow-Origin", "*")
-	} else {
-		header.Set("Access-Control-Allow-Origin", origin)
+	if allowOriginOf(c.r, header) && !c.isForSTS() {
 		header.Set("Access-Control-Allow-Credentials", "true")
 	}
 	if c.r.Method != http.MethodOptions {

@@ -17,7 +17,7 @@ func TestDefaultOriginsApplyToBucketsWithoutRules(t *testing.T) {
 		want                   int
 	}{
 		{"/plain/k", app, "PUT", 204}, {"/missing", app, "PUT", 204}, {"/", app, "GET", 204}, {"/ruled/k", "https://own.test", "PUT", 200},
-		{"/plain/k", "https://other.test", "PUT", 403}, {"/plain/k", app, "TRACE", 403}, {"/", app, "POST", 403}, {"/ruled/k", app, "PUT", 403},
+		{"/plain/k", "https://other.test", "PUT", 403}, {"/plain/k", app, "TRACE", 403}, {"/", app, "PUT", 403}, {"/ruled/k", app, "PUT", 403},
 	} {
 		a := w.anybody("OPTIONS", c.target, "", "Origin", c.origin, "Access-Control-Request-Method", c.method)
 		if a.StatusCode != c.want || (a.Header.Get(allowOrigin) == c.origin) != (c.want < 300) {

@@ -253,6 +253,9 @@ func (h *Handler) postObject(c *call) (*response, error) {
 		// The file exceeds the policy's limit even if the maximum amount of form data follows it.
 		return nil, f.checkSize(size)
 	}
+	if h.minioMode() && c.r.Header.Get("Content-Type") == "" {
+		c.r.Header.Set("Content-Type", typeOfKey(c.key))
+	}
 	o, err := c.newObject()
 	if err != nil {
 		return nil, err

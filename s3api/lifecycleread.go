@@ -52,8 +52,9 @@ func ReadLifecycle(file string) (*bucket.Lifecycle, error) {
 	}
 	if err := checkLifecycle(l); err != nil {
 		text := err.text()
-		if err == errXML { // Its message refers to XML, but the input is JSON.
-			text = "the rules do not match the S3 schema: each rule needs a Status (Enabled or Disabled), a Filter ({} for all objects), and an action with its days or date"
+		if detail, ok := strings.CutPrefix(text, errXML.text()+". "); ok { // That message refers to XML, but the input is JSON.
+			text = "the rules do not match the S3 schema: each rule needs a Status (Enabled or Disabled), a Filter ({} for all objects), " +
+				"and an action with its days or date. " + detail
 		}
 		return nil, &errs.Error{Op: op, Kind: errs.Invalid, Msg: text, Err: err}
 	}
@@ -75,7 +76,7 @@ var errTooManyLifecycleRules = overLimit("A lifecycle configuration", bucket.Max
 func readLifecycleRules(root *element) (*bucket.Lifecycle, error) {
 	l := new(bucket.Lifecycle)
 	if root.name != "LifecycleConfiguration" && root.name != "BucketLifecycleConfiguration" {
-		return nil, errXML
+		return nil, malformed("The root element must be LifecycleConfiguration.")
 	}
 	if len(root.children) > bucket.MaxLifecycleRules {
 		return nil, errTooManyLifecycleRules
@@ -101,8 +102,11 @@ func members(e *element, read readers) error {
 		kid := &e.children[i]
 		f := read[kid.name+"*"]
 		if f == nil {
-			if f = read[kid.name]; f == nil || !once.first(kid) {
-				return errXML
+			if f = read[kid.name]; f == nil {
+				return malformed("%.64s cannot contain the element %.64s.", e.name, kid.name)
+			}
+			if !once.first(kid) {
+				return malformed("%.64s can contain the element %s only once.", e.name, kid.name)
 			}
 		}
 		if err := f(kid); err != nil {
@@ -110,9 +114,14 @@ func members(e *element, read readers) error {
 		}
 	}
 	if e.leaf() && e.trimmed() != "" {
-		return errXML
+		return malformed("%.64s cannot contain text.", e.name)
 	}
 	return nil
+}
+
+// malformed returns errXML with a further sentence that names the element at fault.
+func malformed(format string, args ...any) *failure {
+	return fail("MalformedXML", errXML.text()+". "+fmt.Sprintf(format, args...)).because(errXML)
 }
 
 // value returns a parser for an element that contains only text.
@@ -120,7 +129,7 @@ func value[T any](to **T, read func(string) (T, error)) func(*element) error {
 	return func(e *element) error {
 		v, err := read(e.text)
 		if err != nil || !e.leaf() {
-			return errXML
+			return malformed("The element %s has an invalid value.", e.name)
 		}
 		*to = &v
 		return nil
@@ -162,8 +171,11 @@ func lifecycleRule(e *element, r *bucket.LifecycleRule) error {
 			var x bucket.LifecycleTransition
 			var class *string
 			err := members(e, readers{"Days": value(&x.Days, number), "Date": value(&x.Date, date), "StorageClass": value(&class, plainText)})
-			if err != nil || class == nil {
-				return errXML
+			if err != nil {
+				return err
+			}
+			if class == nil {
+				return malformed("Transition requires StorageClass.")
 			}
 			x.StorageClass = *class
 			r.Transitions = append(r.Transitions, x)
@@ -182,8 +194,11 @@ func lifecycleRule(e *element, r *bucket.LifecycleRule) error {
 		},
 		"AbortIncompleteMultipartUpload": func(e *element) error {
 			var days *int
-			if members(e, readers{"DaysAfterInitiation": value(&days, number)}) != nil || days == nil {
-				return errXML
+			if err := members(e, readers{"DaysAfterInitiation": value(&days, number)}); err != nil {
+				return err
+			}
+			if days == nil {
+				return malformed("AbortIncompleteMultipartUpload requires DaysAfterInitiation.")
 			}
 			r.AbortIncompleteMultipartUpload = &bucket.AbortIncompleteMultipart{DaysAfterInitiation: *days}
 			return nil
@@ -205,8 +220,13 @@ func noncurrent(e *element, to *int, newer **int, class *string) error {
 	if class != nil {
 		read["StorageClass"] = value(&name, plainText)
 	}
-	if members(e, read) != nil || days == nil || (class != nil) != (name != nil) {
-		return errXML
+	switch err := members(e, read); {
+	case err != nil:
+		return err
+	case days == nil:
+		return malformed("%s requires NoncurrentDays.", e.name)
+	case class != nil && name == nil:
+		return malformed("%s requires StorageClass.", e.name)
 	}
 	if *to = *days; class != nil {
 		*class = *name
@@ -217,6 +237,9 @@ func noncurrent(e *element, to *int, newer **int, class *string) error {
 func lifecycleFilter(e *element, f *bucket.LifecycleFilter) error {
 	tag := func(e *element) (*policy.Tag, error) {
 		t, err := parseTag(e)
+		if err != nil {
+			err = malformed("Tag requires one Key and one Value.")
+		}
 		return &policy.Tag{Key: t.Name, Value: t.Value}, err
 	}
 	return members(e, readers{
@@ -246,7 +269,7 @@ const maxRuleID = 255
 // checkLifecycle applies AWS's validation, and generates IDs for rules that have none.
 func checkLifecycle(l *bucket.Lifecycle) *failure {
 	if len(l.Rules) == 0 {
-		return errXML
+		return malformed("At least one Rule is required.")
 	}
 	if len(l.Rules) > bucket.MaxLifecycleRules {
 		return errTooManyLifecycleRules
@@ -321,8 +344,10 @@ func checkRule(r *bucket.LifecycleRule) *failure {
 		return invalid(name, strconv.Itoa(n), "'"+name+"' for "+action+" action must be a positive integer")
 	}
 	switch {
-	case r.Status != bucket.RuleEnabled && r.Status != bucket.RuleDisabled, (r.Prefix == nil) == (r.Filter == nil):
-		return errXML
+	case r.Status != bucket.RuleEnabled && r.Status != bucket.RuleDisabled:
+		return malformed("Status must be Enabled or Disabled.")
+	case (r.Prefix == nil) == (r.Filter == nil):
+		return malformed("Rule requires either Filter or Prefix.")
 	case len([]rune(r.ID)) > maxRuleID:
 		return invalid("ID", r.ID, "ID length should not exceed allowed limit of "+strconv.Itoa(maxRuleID))
 	case r.Expiration == nil && r.Transitions == nil && r.NoncurrentVersionExpiration == nil && r.NoncurrentVersionTransitions == nil && r.AbortIncompleteMultipartUpload == nil:
@@ -333,7 +358,7 @@ func checkRule(r *bucket.LifecycleRule) *failure {
 	}
 	if x := r.Expiration; x != nil {
 		if count(x.Days != nil, x.Date != nil, x.ExpiredObjectDeleteMarker != nil) != 1 {
-			return errXML
+			return malformed("Expiration requires exactly one of Days, Date and ExpiredObjectDeleteMarker.")
 		}
 		switch {
 		case x.Days != nil:
@@ -407,10 +432,10 @@ func checkFilter(f *bucket.LifecycleFilter, m *bucket.Match) *failure {
 		return nil
 	}
 	if count(f.Prefix != nil, f.Tag != nil, f.ObjectSizeGreaterThan != nil, f.ObjectSizeLessThan != nil, f.And != nil) > 1 {
-		return errXML
+		return malformed("Filter can contain only one of Prefix, Tag, ObjectSizeGreaterThan, ObjectSizeLessThan and And.")
 	}
 	if a := f.And; a != nil && count(a.Prefix != nil, a.ObjectSizeGreaterThan != nil, a.ObjectSizeLessThan != nil)+len(a.Tags) < 2 {
-		return errXML
+		return malformed("And requires at least two conditions.")
 	}
 	for i, t := range m.Tags {
 		if t.Key == "" || !validTagText(t.Key, maxTagKey) || !validTagText(t.Value, maxTagValue) {
@@ -436,7 +461,7 @@ func checkTransitions(r *bucket.LifecycleRule, filter string) *failure {
 	check := func(action, name, class string, days int) *failure {
 		switch {
 		case !slices.Contains(bucket.TransitionClasses(), class):
-			return errXML
+			return malformed("StorageClass must be one of %s.", strings.Join(bucket.TransitionClasses(), ", "))
 		case classes[action+class]:
 			return fail("InvalidRequest", "'StorageClass' must be different for '"+action+"' actions in same 'Rule' with filter '"+filter+"'")
 		case days < 0:
@@ -454,7 +479,7 @@ func checkTransitions(r *bucket.LifecycleRule, filter string) *failure {
 		n := 0
 		switch {
 		case (t.Days == nil) == (t.Date == nil):
-			return errXML
+			return malformed("Transition requires either Days or Date.")
 		case t.Days != nil:
 			n, days = *t.Days, true
 		default:

@@ -57,7 +57,7 @@ func (f *ListenFilter) Match(c *object.Change) bool {
 	if f.Bucket != "" && c.BucketID != f.BucketID {
 		return false
 	}
-	if c.Key != "" && (!strings.HasPrefix(c.Key, f.Prefix) || !strings.HasSuffix(c.Key, f.Suffix)) {
+	if c.Key != "" && !bucket.MatchesMinIOFilter(c.Key, f.Prefix, f.Suffix) {
 		return false
 	}
 	names := [...]string{c.Name, listenName(c)}

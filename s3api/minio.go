@@ -2,11 +2,11 @@ package s3api
 
 import (
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
@@ -35,17 +35,44 @@ func (c *call) maxPutSize() int64 {
 	return object.MaxPutSize
 }
 
-// dropForeignAuthorization removes an Authorization header without an AWS signature from a presigned
-// request, in the mode. Reverse proxies and HTTP clients add such headers, and MinIO ignores them.
+// dropForeignAuthorization removes an Authorization header without an AWS signature in the mode, where
+// MinIO ignores it: in a presigned request, and if a download has an application's own bearer token.
+// Reverse proxies and HTTP clients add such headers.
 func (c *call) dropForeignAuthorization() {
-	if !c.query.has("X-Amz-Signature") && !c.query.has("Signature") {
+	values := c.r.Header["Authorization"]
+	if values == nil || slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "AWS") }) {
 		return
 	}
-	values := c.r.Header["Authorization"]
-	if values != nil && c.h.minioMode() && !slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "AWS") }) {
+	scheme, _, _ := strings.Cut(values[0], " ")
+	isDownloadWithToken := (c.op.name == "GetObject" || c.op.name == "HeadObject") && len(values) == 1 && strings.EqualFold(scheme, "Bearer")
+	isPresigned := c.query.has("X-Amz-Signature") || c.query.has("Signature")
+	if (isPresigned || isDownloadWithToken) && c.h.minioMode() {
 		c.r.Header = c.r.Header.Clone()
 		c.r.Header.Del("Authorization")
 	}
+}
+
+// checkAnonymousOverride checks a header that an anonymous request sets with a response-* parameter.
+// The mode accepts the values that make a browser save the object. Others could turn an upload into a page.
+func (c *call) checkAnonymousOverride(name, value string) error {
+	disposition, _, _ := strings.Cut(value, ";")
+	harmless := name == "Content-Disposition" && strings.EqualFold(strings.TrimSpace(disposition), "attachment") ||
+		name == "Content-Type" && (value == "" || strings.EqualFold(value, octetStream))
+	if harmless && c.h.minioMode() {
+		return nil
+	}
+	err := fail("InvalidRequest", "Request specific response headers cannot be used for anonymous GET requests.")
+	if c.h.minioMode() {
+		return c.withHint(err, "The exceptions are response-content-disposition=attachment and response-content-type="+octetStream+".")
+	}
+	return err
+}
+
+// storesParam reports whether a parameter of a presigned upload, given in lowercase, stands for one
+// of systemHeaders. Signature Version 2 does not cover these parameters.
+func (c *call) storesParam(name string) bool {
+	isUpload := c.op.name == "PutObject" || c.op.name == "CreateMultipartUpload"
+	return isUpload && !c.auth.V2 && slices.Contains(systemHeaders, http.CanonicalHeaderKey(name)) && c.h.minioMode()
 }
 
 // withHint appends a sentence to the message that the client receives for err.
@@ -176,69 +203,4 @@ func KMSKeyID(id string, minioMode bool) string {
 		return name
 	}
 	return id
-}
-
-// parseLifecycleRequest is like parseLifecycle, but also handles the rules that MinIO accepts and
-// AWS does not: it either accepts them or names the element at fault.
-func (c *call) parseLifecycleRequest(doc string) (*bucket.Lifecycle, error) {
-	root, err := parseXML(doc)
-	if err != nil {
-		return nil, err
-	}
-	if c.h.minioMode() {
-		addMissingFilters(root)
-	}
-	l, err := readLifecycleRules(root)
-	if errors.Is(err, errXML) {
-		for i := range root.children {
-			if why := describeMinIORule(&root.children[i]); why != "" {
-				return nil, c.withHint(err, why)
-			}
-		}
-	}
-	return l, err
-}
-
-func (e *element) child(name string) *element {
-	if i := slices.IndexFunc(e.children, func(kid element) bool { return kid.name == name }); i >= 0 {
-		return &e.children[i]
-	}
-	return nil
-}
-
-// addMissingFilters makes the rules without Filter and Prefix apply to all objects, as in MinIO.
-func addMissingFilters(root *element) {
-	for i := range min(len(root.children), bucket.MaxLifecycleRules) { // Larger documents and rules are rejected.
-		if rule := &root.children[i]; len(rule.children) <= maxRuleElements && rule.child("Filter") == nil && rule.child("Prefix") == nil {
-			rule.children = append(rule.children, element{name: "Filter"})
-		}
-	}
-}
-
-// describeMinIORule explains which of MinIO's extensions a lifecycle rule uses. It returns "" if
-// the rule uses none.
-func describeMinIORule(rule *element) string {
-	const instead = " is a MinIO extension that is not supported. Combine Expiration, NoncurrentVersionExpiration and ExpiredObjectDeleteMarker instead."
-	for i := range rule.children {
-		action := &rule.children[i]
-		class := action.child("StorageClass")
-		switch {
-		case action.name == "DelMarkerExpiration", action.name == "AllVersionsExpiration":
-			return action.name + instead
-		case action.name == "Expiration" && action.child("ExpiredObjectAllVersions") != nil:
-			return "ExpiredObjectAllVersions" + instead
-		case action.name == "Expiration" && action.child("ExpiredObjectDeleteMarker") != nil && len(action.children) > 1:
-			return "ExpiredObjectDeleteMarker cannot be combined with Days or Date. Put it in a separate rule."
-		case class != nil && !slices.Contains(bucket.TransitionClasses(), class.text):
-			return "StorageClass must be one of " + strings.Join(bucket.TransitionClasses(), ", ") + ". Remote tiers are not supported."
-		case action.name == "NoncurrentVersionExpiration" && action.child("NoncurrentDays") == nil:
-			return "NoncurrentVersionExpiration requires NoncurrentDays. With mc, add --noncurrent-expire-days 1."
-		case action.name == "NoncurrentVersionTransition" && action.child("NoncurrentDays") == nil:
-			return "NoncurrentVersionTransition requires NoncurrentDays."
-		}
-	}
-	if rule.name == "Rule" && rule.child("Filter") == nil && rule.child("Prefix") == nil {
-		return "Each rule requires a Filter, unless the server is started with --compat minio."
-	}
-	return ""
 }

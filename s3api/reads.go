@@ -165,7 +165,7 @@ func responseOverride(param string) string {
 	return ""
 }
 
-// overrides returns the headers set by response-* parameters, which only signed requests may use.
+// overrides returns the headers set by response-* parameters.
 func (c *call) overrides() ([]field, error) {
 	var out []field
 	for _, p := range c.query {
@@ -174,7 +174,12 @@ func (c *call) overrides() ([]field, error) {
 			continue
 		}
 		if c.auth.Identity.Anonymous {
-			return nil, fail("InvalidRequest", "Request specific response headers cannot be used for anonymous GET requests.")
+			if err := c.checkAnonymousOverride(name, p.value); err != nil {
+				return nil, err
+			}
+		}
+		if name == "Content-Type" && strings.TrimSpace(p.value) == "" {
+			continue // Without a type, browsers would guess one.
 		}
 		if !httpguts.ValidHeaderFieldValue(p.value) {
 			// The value is omitted because it may be invalid in XML.
@@ -204,8 +209,10 @@ func (p *response) describe(i *object.Info) {
 	p.set("Accept-Ranges", "bytes")
 	typed := false
 	for _, f := range i.Headers {
-		p.set(f.Name, f.Value)
-		typed = typed || f.Name == "content-type"
+		if f.Name != "content-type" || strings.TrimSpace(f.Value) != "" {
+			p.set(f.Name, f.Value)
+			typed = typed || f.Name == "content-type"
+		}
 	}
 	if !typed {
 		p.set("Content-Type", defaultContentType)

@@ -76,6 +76,9 @@ func (c *call) write(p *response) bool {
 		}
 		header["Content-Length"] = []string{strconv.Itoa(len(p.body))}
 	}
+	if _, typed := header["Content-Type"]; !typed {
+		header["Content-Type"] = nil // Otherwise net/http would derive a type from the content.
+	}
 	if p.stream == nil || p.noBody {
 		c.head(status)
 		if len(p.body) > 0 && !p.noBody {
@@ -255,6 +258,6 @@ func requestID() string {
 	return string(b[:])
 }
 
-// minStreamedSize is the minimum body size at which a response asks proxies to stream the body
-// instead of buffering it.
-const minStreamedSize = 1 << 20
+// minStreamedSize is the body size above which a response asks nginx to stream the body. It is a
+// little below the size of nginx's buffer file, because nginx does not cache a response that it streams.
+const minStreamedSize = 960 << 20

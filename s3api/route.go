@@ -76,7 +76,7 @@ func (h *Handler) nonS3Routes() *mux.Router {
 	noBucket.Path("/-").Handler(h.Next)
 	if h.Query != nil {
 		r.Path("/v20180820/configuration/publicAccessBlock").Headers("X-Amz-Account-Id", "").Handler(h.Query)
-		noBucket.Path("/").MatcherFunc(isQueryRequest).Handler(h.Query)
+		noBucket.Path("/").MatcherFunc(isQueryRequest).HandlerFunc(h.serveQuery)
 	}
 	return r
 }

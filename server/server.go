@@ -226,8 +226,9 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	draining, drain := context.WithCancel(context.Background())
 	defer drain()
 	accepts := httpfront.Config{
-		MaxConns: shares.conns,
-		Handler:  web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
+		MaxConns:    shares.conns,
+		IdleTimeout: cfg.MinIOIdleTimeout,
+		Handler:     web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
 		Leaving: func() {
 			entry.beginShutdown(set.current.Load().ShutdownDelay)
 			drain()

@@ -516,6 +516,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	authConfig.V2, authConfig.PostV2, authConfig.HostBucket = cfg.SigV2, cfg.SigV2 || cfg.SigV2Presigned, s3api.HostBucketExcept(cfg.Domains, cfg.Names())
 	authConfig.PresignedV2, authConfig.FormChecksums = cfg.SigV2Presigned, cfg.OpenBuckets
 	authConfig.FormChecksumsIf = s.minioMode
+	authConfig.RepeatedParamsIf = s.minioMode
 	verifier := auth.NewVerifier(authConfig)
 	decider := s.iam // authorizes requests on every interface
 	samples := admin.NewSampler(func() map[uint16]func() disk.DriveInfo {
@@ -620,7 +621,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s.background(s.admin.WatchDrives)
 	adminHandler := s.peers.wrapAdmin(s.admin, adminVerifier)
 	mc := mcadmin.New(mcadmin.Config{Env: s.env, API: iamHandler, Admin: s.admin, Secrets: authConfig.SessionKeys,
-		IsRootKey: s.declare.IsRootKey, Features: s.supports})
+		IsRootKey: s.declare.IsRootKey, Features: s.supports, Targets: s.targets})
 	s3Config.Next, s3Config.Query, s3Config.Policies = adminHandler, s.peers.wrapQuery(mc.WithFallback(iamHandler)), mc
 	if cfg.Role == config.NodeRole {
 		s.s3 = s3api.New(s3Config) // This handler only delivers inventories and creates startup buckets.

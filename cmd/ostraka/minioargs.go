@@ -21,7 +21,7 @@ func translateMinIOArgs(p process) []string {
 		return p.args
 	}
 	args = withoutBareCompat(args)
-	withValue := []string{"--compat", "--certs-dir", "-S", "--config-dir", "-C", "--address", "--console-address"}
+	withValue := []string{"--compat", "--certs-dir", "-S", "--config-dir", "-C", "--address", "--console-address", "--idle-timeout"}
 	at := 0
 	for at < len(args) && strings.HasPrefix(args[at], "-") {
 		if slices.Contains(withValue, args[at]) {

@@ -138,6 +138,8 @@ type Server struct {
 	ConvertIgnoreChanges string `koanf:"convert-ignore-changes"`
 	// MinIORandomETags is set by MinIO's --no-compat flag. The ETags of its volume are then no digests.
 	MinIORandomETags bool `koanf:"-"`
+	// MinIOIdleTimeout is the value of MinIO's --idle-timeout flag, or zero.
+	MinIOIdleTimeout time.Duration `koanf:"-"`
 	// MinIOEnv contains the MINIO_ variables of the environment that are not empty, by name. It is
 	// nil unless the process starts in MinIO compatibility mode.
 	MinIOEnv map[string]Secret `koanf:"-"`

@@ -50,7 +50,7 @@ const (
 
 var (
 	// minioFlags lists the flags of `minio server` that are not settings.
-	minioFlags = []string{"quiet", "json", "certs-dir", "anonymous", "config-dir", "ftp", "sftp", "no-compat"}
+	minioFlags = []string{"quiet", "json", "certs-dir", "anonymous", "config-dir", "ftp", "sftp", "no-compat", "idle-timeout"}
 	// passedOn matches the variables that features read from Server.MinIOEnv.
 	passedOn = regexp.MustCompile(`^MINIO_NOTIFY_(WEBHOOK|KAFKA|NATS|AMQP)_`)
 	// assignment matches the start of a line of an environment file, up to the value.
@@ -97,6 +97,7 @@ func addMinIOFlags(flags *pflag.FlagSet) {
 	flags.Bool("no-compat", false, usage)
 	flags.StringP("certs-dir", "S", "", usage)
 	flags.StringP("config-dir", "C", "", usage)
+	flags.Duration("idle-timeout", 0, usage)
 	flags.StringArray("ftp", nil, usage)
 	flags.StringArray("sftp", nil, usage)
 	for _, name := range minioFlags {
@@ -476,6 +477,7 @@ func (m *minioSources) uploadExpiry() error {
 
 func (m *minioSources) flags() {
 	m.s.MinIORandomETags, _ = m.Flags.GetBool("no-compat")
+	m.s.MinIOIdleTimeout, _ = m.Flags.GetDuration("idle-timeout")
 	if m.s.Quiet, _ = m.Flags.GetBool("quiet"); m.s.Quiet && !m.given("log-level") {
 		m.s.LogLevel = "warn"
 	}

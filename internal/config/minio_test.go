@@ -197,3 +197,10 @@ func TestLinesOfTheEnvironmentFileThatCannotBeParsed(t *testing.T) {
 		t.Errorf("an empty file does not select the mode for a new store (%v)", err)
 	}
 }
+
+func TestMinIOsIdleTimeoutIsRead(t *testing.T) {
+	s, warnings, err := loadMinIO(t, DrivesInMinIOMode, "--idle-timeout 10m /data", "")
+	if err != nil || s.MinIOIdleTimeout.Minutes() != 10 || strings.Contains(warnings, "idle-timeout") {
+		t.Errorf("got %+v, the warnings %q and %v", s, warnings, err)
+	}
+}

@@ -8,6 +8,7 @@
 package httpfront
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -35,6 +36,8 @@ type Config struct {
 	// MaxConns limits both connections and concurrent requests, since HTTP/2 multiplexes many
 	// requests on one connection. Zero means no limit. See conns.
 	MaxConns int
+	// IdleTimeout is how long a connection without a request stays open. Zero means two minutes.
+	IdleTimeout time.Duration
 	// StallTimeouts holds the timeouts for clients that stop sending or receiving.
 	StallTimeouts StallTimeouts
 	// Leaving, if set, is called when shutdown starts. The listener stays open, and requests are
@@ -115,7 +118,7 @@ func (s *Server) newHTTPServer() *http.Server {
 	srv := &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: readHeaderTimeout,
-		IdleTimeout:       idleTimeout,
+		IdleTimeout:       cmp.Or(s.c.IdleTimeout, idleTimeout),
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          httpLog(s.c.Logger),
 		TLSConfig:         s.c.TLS.Clone(), // net/http modifies it, and listeners share it

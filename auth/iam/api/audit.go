@@ -20,6 +20,8 @@ type trail struct {
 	audit.Entry
 	service, name string
 	request       any
+	// mentionsPassword is true if the form names passwordSignIn, even if it cannot be decoded.
+	mentionsPassword bool
 }
 
 // newTrail starts the trail of a request from the network.

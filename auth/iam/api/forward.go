@@ -58,7 +58,9 @@ func (f *Forwarder) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		respond(w)
 		return
 	}
-	status, body := serviceOf(r, "").Fault(err, requestID())
+	s := serviceOf(r, "")
+	status, body := s.Fault(err, requestID())
+	markCrossOrigin(w, r, s) // The error reveals nothing about the operation.
 	w.Header().Set("Content-Type", awsquery.ContentType)
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // The client may have disconnected.

@@ -149,6 +149,9 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	s, name, result, err := h.answer(w, r, t)
 	t.service = s.Name
+	if name != passwordSignIn && !t.mentionsPassword {
+		markCrossOrigin(w, r, s)
+	}
 	h.audit(r.Context(), t, http.StatusOK, result, err)
 	h.write(w, id, func() (int, []byte) {
 		if err == nil {
@@ -164,6 +167,17 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return s.Fault(err, id)
 	})
+}
+
+// passwordSignIn is the console's sign-in. Like IAM, it is not for pages from other origins.
+const passwordSignIn = "GetSessionTokenByPassword"
+
+// markCrossOrigin sets Vary: Origin on a response of STS, which pages from other origins may read. The S3
+// endpoint then adds the CORS headers if it allows the origin.
+func markCrossOrigin(w http.ResponseWriter, r *http.Request, s *service) {
+	if r.Header.Get("Origin") != "" && s == stsService {
+		w.Header().Set("Vary", "Origin")
+	}
 }
 
 func (h *Handler) write(w http.ResponseWriter, id string, answer func() (int, []byte)) {
@@ -201,6 +215,7 @@ func (h *Handler) answer(w http.ResponseWriter, r *http.Request, t *trail) (s *s
 			form = string(raw)
 		}
 	}
+	t.mentionsPassword = strings.Contains(form, passwordSignIn)
 	leave, err := h.takeSlot(&signed.Identity)
 	if err != nil {
 		return s, "", nil, err

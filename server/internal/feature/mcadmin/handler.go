@@ -27,6 +27,7 @@ import (
 	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/feature"
+	"github.com/ostraka/ostraka/server/internal/feature/notify"
 )
 
 const (
@@ -43,6 +44,7 @@ type Config struct {
 	Secrets   auth.SessionKeySource // of all credentials; not used on a gateway
 	IsRootKey func(id string) bool  // reports whether id is a root key of the operator
 	Features  upgrade.Gate
+	Targets   *notify.Targets
 }
 
 // Handler serves MinIO's admin API on a node. It is safe for concurrent use.

@@ -351,6 +351,11 @@ func setPolicies(c *call) (any, error) {
 	return nil, nil
 }
 
+// RemovesPolicy implements s3api.PolicyDialect.
+func (h *Handler) RemovesPolicy(text string) bool {
+	return h.MinIOMode() && declare.IsEmptyBucketPolicy(text)
+}
+
 // StoredPolicy implements s3api.PolicyDialect.
 func (h *Handler) StoredPolicy(bucket, text, current string) string {
 	if !h.MinIOMode() {

@@ -124,6 +124,15 @@ func serverInfo(c *call) (any, error) {
 		"backend": map[string]any{"backendType": "Erasure", "onlineDisks": o.Online, "offlineDisks": o.Members - o.Online,
 			"standardSCParity": parity(o.Profile), "rrSCParity": parity(o.Reduced), "totalSets": []int{1}, "totalDrivesPerSet": []int{o.Members}},
 	}
+	var arns []string
+	for _, target := range c.Targets.List() {
+		if target.Account == c.account {
+			arns = append(arns, target.MinIOARN())
+		}
+	}
+	if len(arns) > 0 {
+		info["sqsARN"] = arns
+	}
 	if !o.Ready {
 		info["mode"] = "offline"
 	}

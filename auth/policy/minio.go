@@ -1,0 +1,68 @@
+package policy
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// This file describes where MinIO authorizes requests differently from AWS. The behavior was observed
+// on MinIO RELEASE.2025-01-20T14-49-07Z.
+
+// MinIORule says that MinIO decides some requests by another action than AWS does. Its actions have
+// no s3: prefix.
+type MinIORule struct {
+	DecidedBy string // action that MinIO checks
+	// Required is true if MinIO allows the requests only if DecidedBy is allowed. Otherwise only a
+	// Deny of DecidedBy affects them.
+	Required bool
+	Actions  string // actions that AWS checks, separated by spaces
+}
+
+// minioRules lists each rule before the rules that depend on its result. Features that MinIO lacks
+// follow the action that protects the same data or the same kind of access there.
+var minioRules = []MinIORule{
+	{"GetObjectVersion", false, "GetObject"},
+	{"GetObject", false, "GetObjectVersion"},
+	{"GetObject", true, "GetObjectAttributes GetObjectVersionAttributes GetObjectAnnotation GetObjectVersionAnnotation " +
+		"ListObjectAnnotations ListObjectVersionAnnotations"},
+	{"GetObjectVersion", true, "GetObjectVersionAttributes"},
+	{"PutObject", true, "PutObjectAnnotation PutObjectVersionAnnotation"},
+	{"DeleteObject", true, "DeleteObjectVersion DeleteObjectAnnotation DeleteObjectVersionAnnotation"},
+	{"GetObjectTagging", true, "GetObjectVersionTagging"},
+	{"PutObjectTagging", true, "PutObjectVersionTagging"},
+	{"DeleteObjectTagging", true, "DeleteObjectVersionTagging"},
+	{"ListBucket", false, "ListBucketVersions"},
+	{"GetBucketTagging", true, "ListTagsForResource"},
+	{"PutBucketTagging", true, "TagResource UntagResource"},
+	{"DeleteBucketCors", false, "PutBucketCORS"},
+	{"GetBucketPolicy", true, "GetObjectAcl GetObjectVersionAcl GetBucketAcl GetBucketWebsite GetBucketLogging GetAccelerateConfiguration " +
+		"GetBucketRequestPayment GetBucketPublicAccessBlock GetBucketOwnershipControls GetBucketAbac GetInventoryConfiguration"},
+	{"PutBucketPolicy", true, "PutObjectAcl PutObjectVersionAcl PutBucketAcl PutBucketWebsite DeleteBucketWebsite PutBucketLogging " +
+		"PutBucketPublicAccessBlock PutBucketOwnershipControls PutBucketAbac PutInventoryConfiguration"},
+}
+
+// MinIORules returns each rule before the rules that depend on its result.
+func MinIORules() iter.Seq[MinIORule] { return slices.Values(minioRules) }
+
+var minioPrerequisites = func() map[string][]string {
+	m := map[string][]string{}
+	for _, rule := range minioRules {
+		for name := range strings.FieldsSeq(rule.Actions) {
+			if rule.Required {
+				m["s3:"+name] = append(m["s3:"+name], "s3:"+rule.DecidedBy)
+			}
+		}
+	}
+	return m
+}()
+
+// MinIOPrerequisites returns the other actions that MinIO requires for the requests of an action,
+// such as s3:DeleteObject for s3:DeleteObjectVersion. The caller must not modify the result.
+func MinIOPrerequisites(action string) []string { return minioPrerequisites[action] }
+
+// IsAlwaysSetByMinIO reports whether MinIO evaluates a condition key as the empty string if a request
+// lacks it.
+func IsAlwaysSetByMinIO(key string) bool {
+	return strings.EqualFold(key, "s3:VersionId") || strings.EqualFold(key, "aws:Referer") || strings.EqualFold(key, "aws:UserAgent")
+}

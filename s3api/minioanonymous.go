@@ -1,0 +1,31 @@
+package s3api
+
+import (
+	"strings"
+
+	"github.com/ostraka/ostraka/auth/policy"
+)
+
+// MinIO mode stores a bucket policy as the client sent it, so the policy has AWS's meaning. An anonymous
+// request must therefore also pass MinIO's rules where they are stricter. Otherwise, s3:* on the objects
+// of a bucket would let anyone change their ACLs, for example.
+
+// allowAsOnMinIO applies MinIO's rules to an action that AWS's rules allow an anonymous caller.
+func (c *call) allowAsOnMinIO(action string, on target) error {
+	if strings.HasSuffix(action, "Acl") && !strings.HasSuffix(c.op.name, "Acl") {
+		return nil // MinIO accepts an upload with an ACL.
+	}
+	on.asMinIO = true
+	if err := c.allow(action, on); err != nil {
+		return err
+	}
+	for _, required := range policy.MinIOPrerequisites(action) {
+		if strings.HasSuffix(required, "BucketPolicy") {
+			on = target{bucket: on.bucket, implied: true, asMinIO: true}
+		}
+		if err := c.allow(required, on); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package s3api
+
+import (
+	"sync/atomic"
+	"testing"
+)
+
+func TestAnonymousRequestsAlsoPassMinIOsRulesInTheMode(t *testing.T) {
+	var on atomic.Bool
+	w := overDrives(t, withPeople(people{}), func(c *Config) {
+		c.MinIO = on.Load
+		c.OpenBuckets = true
+	})
+	w.want(200, "PUT", "/bucket", "")
+	w.want(200, "PUT", "/bucket/k", "x")
+	const (
+		objects = `"Resource":"arn:aws:s3:::bucket/*"`
+		whole   = `"Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]`
+	)
+	for _, c := range []struct {
+		statement, method, target string
+		headers                   []string
+		inMode                    bool
+	}{
+		{`"Action":"s3:*",` + objects, "GET", "/bucket/k", nil, true},
+		{`"Action":"s3:*",` + objects, "PUT", "/bucket/new", []string{"X-Amz-Acl", "public-read"}, true},
+		{`"Action":"s3:*",` + objects, "GET", "/bucket/k?acl", nil, false},
+		{`"Action":"s3:*",` + objects, "PUT", "/bucket/k?acl", []string{"X-Amz-Acl", "private"}, false},
+		{`"Action":"s3:*",` + whole, "GET", "/bucket/k?acl", nil, true},
+		{`"Action":"s3:DeleteObjectVersion",` + objects, "DELETE", "/bucket/absent?versionId=null", nil, false},
+		{`"Action":"s3:GetObject","Condition":{"Null":{"aws:Referer":"true"}},` + objects, "GET", "/bucket/k", nil, false},
+	} {
+		w.want(204, "PUT", "/bucket?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*",`+c.statement+"}]}")
+		for _, mode := range []bool{false, true} {
+			on.Store(mode)
+			if a := w.anybody(c.method, c.target, "", c.headers...); (a.StatusCode < 300) != (c.inMode || !mode) {
+				t.Errorf("%+v, in the mode %t: %d %s", c, mode, a.StatusCode, a.body)
+			}
+		}
+	}
+}
