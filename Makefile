@@ -67,7 +67,7 @@ CONCURRENT  = $(shell printf '%s\n' $(UNIT) | grep -vE '/($(SEQUENTIAL))$$')
 RACE        = $(shell printf '%s\n' $(CONCURRENT) | grep -vE '$(STORAGE)')
 
 # The programs that the integration tests run.
-CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy s3cmd s3fs nats-server kcat minio mc pyiceberg rclone restic
+CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy caddy traefik s3cmd s3fs nats-server kcat minio mc pyiceberg rclone restic
 
 .PHONY: help
 help: ## list the targets

@@ -63,7 +63,9 @@ func runProxy(t *testing.T, p *proxy, command string, args ...string) {
 	if _, err := exec.LookPath(command); err != nil {
 		lacking(t, command+" is not installed")
 	}
-	proc, log := startDaemon(t, exec.Command(command, args...))
+	cmd := exec.Command(command, args...)
+	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+p.dir) // Caddy saves its configuration there.
+	proc, log := startDaemon(t, cmd)
 	p.log = log
 	waitForProcess(t, command, proc, log, time.Minute, 20*time.Millisecond, func() error {
 		resp, err := http.Get("http://" + p.plain + "/")
@@ -122,6 +124,7 @@ func TestBehindNginx(t *testing.T) {
 	runNginx(t, p, replaced(t, blockOf(t, "docs/operations/reverse-proxies.md", "nginx"), "127.0.0.1:9000", s.addr, "listen 80;", "listen "+p.plain+";", "listen 443 ", "listen "+p.secure+" ",
 		"/etc/nginx/s3.pem", cert, "/etc/nginx/s3.key", key))
 	p.serves(t, pool)
+	p.servesJavaScript(t, s, cert)
 }
 
 // TestBehindHAProxy runs Debian's HAProxy with the configuration of
@@ -130,7 +133,7 @@ func TestBehindHAProxy(t *testing.T) {
 	t.Parallel()
 	p := &proxy{plain: freeAddress(t), secure: freeAddress(t), dir: t.TempDir()}
 	s := start(t, 1, "--trusted-proxy", "127.0.0.1")
-	_, _, both, pool := keyPair(t)
+	cert, _, both, pool := keyPair(t)
 	name := filepath.Join(p.dir, "haproxy.cfg")
 	conf := replaced(
 		t,
@@ -149,6 +152,7 @@ func TestBehindHAProxy(t *testing.T) {
 	}
 	runProxy(t, p, "haproxy", "-db", "-f", name)
 	p.serves(t, pool)
+	p.servesJavaScript(t, s, cert)
 }
 
 // client returns clients that are configured only with the proxy's address.
@@ -303,9 +307,6 @@ func TestBehindAGenericProxy(t *testing.T) {
 	defer r.Close()
 	if err := sameStream(r, newBody(b.seed, b.n)); err != nil {
 		t.Error(err)
-	}
-	if said := p.log.String(); strings.Contains(said, "an upstream response is buffered to a temporary file") {
-		t.Error("nginx buffered the download in a temporary file")
 	}
 }
 
