@@ -338,7 +338,8 @@ func TestAccessIsNoWiderThanOnMinIO(t *testing.T) {
 	m.kill()
 
 	converted.launch()
-	waitForProcess(t, "the conversion", converted.proc, converted.log, 20*time.Minute, 100*time.Millisecond, func() error { return converted.probe("/-/ready") })
+	ready := func() error { return converted.probe("/-/ready") }
+	waitForProcess(t, "the conversion", converted.proc, converted.log, 20*time.Minute, 100*time.Millisecond, ready)
 	e := newAccessEndpoint(t, converted.url())
 	for _, c := range cases {
 		report.compare("the conversion", c, e.probe(c, c.user))

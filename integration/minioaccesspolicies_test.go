@@ -89,7 +89,9 @@ func (g policyGenerator) policy(bucket string, withPrincipal bool) string {
 }
 
 func (g policyGenerator) statement(bucket string) map[string]any {
-	actions, resources, conditions := generatedObjectActions, generatedObjectResources, generatedObjectConditions
+	actions := generatedObjectActions
+	resources := generatedObjectResources
+	conditions := generatedObjectConditions
 	if g.oneIn(3) {
 		actions = generatedBucketActions
 		resources = generatedBucketResources

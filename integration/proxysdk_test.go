@@ -111,7 +111,8 @@ func TestBehindACachingProxy(t *testing.T) {
 	runNginx(t, p, replaced(t, fileOfGuide(t, "/etc/nginx/conf.d/cache.conf"),
 		"127.0.0.1:9000", s.addr, "listen 80;", "listen "+p.plain+";", "/var/cache/nginx/objects", t.TempDir()))
 
-	bucket, video := s.bucket(t, "media"), make([]byte, 5<<20)
+	bucket := s.bucket(t, "media")
+	video := make([]byte, 5<<20)
 	c := minioGoClient(t, s.addr, accessKey, secretKey)
 	public := minio.PutObjectOptions{UserMetadata: map[string]string{"x-amz-acl": "public-read"}}
 	if _, err := c.PutObject(t.Context(), bucket, "video", bytes.NewReader(video), int64(len(video)), public); err != nil {

@@ -27,7 +27,8 @@ func TestAWebApplicationInABrowser(t *testing.T) {
 	runNode(t, nil, "node_modules/rolldown/bin/cli.mjs", "test/webapp.mjs", "--platform", "browser", "--no-codeSplitting", "--file", bundle)
 
 	s := start(t, 1, "--compat", "minio")
-	c, bucket := s.s3(), s.bucket(t, "photos")
+	c := s.s3()
+	bucket := s.bucket(t, "photos")
 	results := make(chan string, 20)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {

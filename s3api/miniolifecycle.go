@@ -63,7 +63,8 @@ func normalizeMinIORules(root *element) {
 
 func normalizeMinIORule(rule *element) {
 	rule.removeChildren("AbortIncompleteMultipartUpload", (*element).isEmpty)
-	filter, prefix := rule.child("Filter"), rule.child("Prefix")
+	filter := rule.child("Filter")
+	prefix := rule.child("Prefix")
 	if filter == nil {
 		if prefix == nil { // The rule applies to all objects.
 			rule.children = append(rule.children, element{name: "Filter"})
