@@ -32,7 +32,7 @@ tests:
       - eval_time: 15m
         alertname: OstrakaCutOffFromLeader
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: b}
+          - exp_labels: {code: NODE_UNREACHABLE, severity: warning, job: s3, instance: b}
             exp_annotations:
               summary: b cannot reach the control plane leader
               description: It serves objects, but cannot change the configuration. Check its network links to the other nodes.
@@ -49,17 +49,17 @@ tests:
       - eval_time: 10m
         alertname: OstrakaDriveNotOnline
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a, path: /d1, state: absent}
+          - exp_labels: {code: DRIVE_OFFLINE, severity: warning, job: s3, instance: a, path: /d1, state: absent}
             exp_annotations: {summary: Drive /d1 of a is absent, description: "Run `ostraka admin drive list` to see the cause."}
       - eval_time: 10m
         alertname: OstrakaNotWritable
         exp_alerts:
-          - exp_labels: {severity: critical, job: s3}
+          - exp_labels: {code: DRIVE_OFFLINE, severity: critical, job: s3}
             exp_annotations: {summary: Some data cannot be written, description: Too few drives or nodes are online for a write quorum. Run `ostraka admin status` to find them.}
       - eval_time: 12m
         alertname: OstrakaErrors
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3}
+          - exp_labels: {code: WARNING_REPEATS, severity: warning, job: s3}
             exp_annotations: {summary: More than 5% of requests fail with a 5xx status, description: "Check the access log and the server log for the cause."}
   - name: each key problem raises its own alert
     interval: 1m
@@ -77,28 +77,28 @@ tests:
       - eval_time: 7m
         alertname: OstrakaMasterKeyFileMissing
         exp_alerts:
-          - exp_labels: {severity: critical, job: s3, instance: a, kind: master_key_file}
+          - exp_labels: {code: MASTER_KEY_FILE_UNUSABLE, severity: critical, job: s3, instance: a, kind: master_key_file}
             exp_annotations:
               summary: The master key file of a is missing or damaged
               description: Do not restart the node. Recreate the file with `ostraka admin keys export --file`.
       - eval_time: 15m
         alertname: OstrakaKMSProblem
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: b, kind: kms}
+          - exp_labels: {code: KMS_FAILING, severity: warning, job: s3, instance: b, kind: kms}
             exp_annotations:
               summary: b has a problem with its KMS or Vault token
               description: Requests for SSE-KMS objects may fail. `ostraka admin info` shows the cause.
       - eval_time: 15m
         alertname: OstrakaACMERenewalFailing
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: c, kind: acme}
+          - exp_labels: {code: ACME_FAILING, severity: warning, job: s3, instance: c, kind: acme}
             exp_annotations:
               summary: c cannot obtain or renew an ACME certificate
               description: The certificate authority must reach the server on port 443. `ostraka admin info` shows the cause.
       - eval_time: 7m
         alertname: OstrakaEncryptionKeyMissing
         exp_alerts:
-          - exp_labels: {severity: critical, job: s3}
+          - exp_labels: {code: KEYS_MISSING, severity: critical, job: s3}
             exp_annotations:
               summary: Some objects cannot be decrypted because their key is missing
               description: "Run `ostraka admin heal status` to list them. Restore a backup that contains the key."
@@ -114,7 +114,7 @@ tests:
       - eval_time: 12m
         alertname: OstrakaControlPlaneAlmostFull
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3}
+          - exp_labels: {code: CONTROL_PLANE_ALMOST_FULL, severity: warning, job: s3}
             exp_annotations:
               summary: The control plane is more than 80% full
               description: When it is full, tenants cannot add users, policies or buckets. Run `ostraka admin account limits list`.
@@ -144,19 +144,19 @@ tests:
       - eval_time: 12m
         alertname: OstrakaProcessDown
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: b}
+          - exp_labels: {code: NODE_OFFLINE, severity: warning, job: s3, instance: b}
             exp_annotations: {summary: b is down or cannot be scraped, description: "Run `ostraka admin node list`. Before you stop any other node, run `ostraka admin node can-stop NODE`."}
-          - exp_labels: {severity: warning, job: ostraka-all-down, instance: c}
+          - exp_labels: {code: NODE_OFFLINE, severity: warning, job: ostraka-all-down, instance: c}
             exp_annotations: {summary: c is down or cannot be scraped, description: "Run `ostraka admin node list`. Before you stop any other node, run `ostraka admin node can-stop NODE`."}
       - eval_time: 12m
         alertname: OstrakaObjectsUnreadable
         exp_alerts:
-          - exp_labels: {severity: critical, job: s3}
+          - exp_labels: {code: DRIVE_OFFLINE, severity: critical, job: s3}
             exp_annotations: {summary: 96 objects cannot be read, description: "They have too few shards on the online drives. Start the offline nodes; `ostraka admin info` lists them."}
       - eval_time: 12m
         alertname: OstrakaHealthUnknown
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a}
+          - exp_labels: {code: STATUS_UNKNOWN, severity: warning, job: s3, instance: a}
             exp_annotations: {summary: a does not know the state of the cluster, description: "Run `ostraka admin info` against it to see which drives do not report."}
   - name: one destination is current, and the other has stopped
     interval: 1m
@@ -170,14 +170,14 @@ tests:
       - eval_time: 35m
         alertname: OstrakaReplicationBehind
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, bucket: b, destination: old/b}
+          - exp_labels: {code: REPLICATION_BEHIND, severity: warning, job: s3, bucket: b, destination: old/b}
             exp_annotations:
               summary: Replication is more than 15 minutes behind
               description: The destination may lack recent changes. `ostraka admin replication status` shows the cause.
       - eval_time: 10m
         alertname: OstrakaReplicationFailed
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, bucket: b, destination: old/b}
+          - exp_labels: {code: DELIVERY_FAILING, severity: warning, job: s3, bucket: b, destination: old/b}
             exp_annotations:
               summary: 3 changes cannot be replicated
               description: Run `ostraka admin replication status`, fix the cause, and run `ostraka admin replication retry`.
@@ -190,7 +190,7 @@ tests:
       - eval_time: 1m
         alertname: OstrakaUndoWindowChanging
         exp_alerts:
-          - exp_labels: {severity: critical, job: s3}
+          - exp_labels: {code: UNDO_WINDOW_CHANGING, severity: critical, job: s3}
             exp_annotations:
               summary: An undo window is about to be shortened or disabled
               description: If you did not request this, credentials may be stolen. Run `ostraka doctor`, and cancel the change.
@@ -204,7 +204,7 @@ tests:
       - eval_time: 20m
         alertname: OstrakaBackupFailing
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a}
+          - exp_labels: {code: BACKUP_FAILING, severity: warning, job: s3, instance: a}
             exp_annotations:
               summary: Automatic backups are failing
               description: The backups lack recent users, keys and settings. `ostraka admin info` on this node shows the cause.
@@ -220,7 +220,7 @@ tests:
       - eval_time: 12m
         alertname: OstrakaDriveAlmostFull
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a, path: /d1}
+          - exp_labels: {code: DRIVES_ALMOST_FULL, severity: warning, job: s3, instance: a, path: /d1}
             exp_annotations:
               summary: Drive /d1 of a has less than 10% free space
               description: A full drive rejects new data. Run `ostraka admin drive list` to compare the drives, then free space or rebalance.
@@ -238,7 +238,7 @@ tests:
       - eval_time: 12m
         alertname: OstrakaInodesAlmostExhausted
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a, path: /d1, location: drive}
+          - exp_labels: {code: DRIVES_ALMOST_FULL, severity: warning, job: s3, instance: a, path: /d1, location: drive}
             exp_annotations:
               summary: Drive /d1 of a has few free inodes
               description: A drive without free inodes rejects new data, even if it has free space. Delete objects, or add drives.
@@ -254,11 +254,11 @@ tests:
       - eval_time: 12m
         alertname: OstrakaNotificationsDropped
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a}
+          - exp_labels: {code: DELIVERY_FAILING, severity: warning, job: s3, instance: a}
             exp_annotations:
               summary: a dropped event notifications within the last hour
               description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
-          - exp_labels: {severity: warning, job: s3, instance: gateway}
+          - exp_labels: {code: DELIVERY_FAILING, severity: warning, job: s3, instance: gateway}
             exp_annotations:
               summary: gateway dropped event notifications within the last hour
               description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
@@ -272,7 +272,32 @@ tests:
       - eval_time: 15m
         alertname: OstrakaBudgetExhausted
         exp_alerts:
-          - exp_labels: {severity: warning, job: s3, instance: a, share: downloads}
+          - exp_labels: {code: REQUESTS_REJECTED, severity: warning, job: s3, instance: a, share: downloads}
             exp_annotations:
               summary: a keeps rejecting requests because its share for downloads is exhausted
               description: Look for slow clients, raise `--memory-limit` or the open file limit, or add gateways.
+  - name: the general rule covers the findings for which no specific alert is active
+    interval: 1m
+    input_series:
+      - {series: 'ostraka_findings{job="s3",instance="a",code="HEALING_PAUSED",severity="warning"}', values: "1x20"}
+      - {series: 'ostraka_findings{job="s3",instance="b",code="HEALING_PAUSED",severity="warning"}', values: "1x20"}
+      - {series: 'ostraka_findings{job="s3",instance="a",code="NOT_VERIFIED",severity="info"}', values: "1x20"}
+      # The specific alert fires.
+      - {series: 'ostraka_findings{job="s3",instance="a",code="NO_LEADER",severity="error"}', values: "1x20"}
+      - {series: 'ostraka_control_plane_leader{job="s3",instance="a"}', values: "0x20"}
+      - {series: 'ostraka_findings{job="ostraka",instance="a",code="GATEWAY_OFFLINE",severity="warning"}', values: "1x20"}
+      - {series: 'up{job="ostraka",instance="g"}', values: "0x20"}
+      # The specific alert covers only the HTTPS certificate.
+      - {series: 'ostraka_findings{job="s3",instance="a",code="CERTIFICATE_EXPIRING",severity="error"}', values: "1x20"}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: OstrakaNeedsAttention
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s3, code: HEALING_PAUSED}
+            exp_annotations:
+              summary: The doctor reports HEALING_PAUSED
+              description: Run `ostraka doctor` for the details and the next step.
+          - exp_labels: {severity: critical, job: s3, code: CERTIFICATE_EXPIRING}
+            exp_annotations:
+              summary: The doctor reports CERTIFICATE_EXPIRING
+              description: Run `ostraka doctor` for the details and the next step.

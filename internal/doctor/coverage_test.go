@@ -50,6 +50,7 @@ var findingOfAlert = map[string]string{
 
 // alertsWithoutFinding has the reason why each of the other alerts has no finding.
 var alertsWithoutFinding = map[string]string{
+	"OstrakaNeedsAttention":   "it is the general rule for all findings",
 	"OstrakaAccountNearLimit": "the operator has set the limit, and a tenant must not be able to make the doctor fail by using it",
 }
 
@@ -58,8 +59,11 @@ func TestEveryAlertHasAFindingOrAReason(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alerts := regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(string(rules), -1)
+	alerts := regexp.MustCompile(`(?s)- alert: (\w+).*?labels: \{severity: (?:\w+, code: (\w+))?`).FindAllStringSubmatch(string(rules), -1)
 	for _, m := range alerts {
+		if m[2] != findingOfAlert[m[1]] {
+			t.Errorf("%s needs the label `code: %s`, or OstrakaNeedsAttention duplicates it", m[1], findingOfAlert[m[1]])
+		}
 		if !slices.Contains(Codes(), findingOfAlert[m[1]]) && alertsWithoutFinding[m[1]] == "" {
 			t.Errorf("add %q to findingOfAlert or to alertsWithoutFinding in internal/doctor/coverage_test.go", m[1])
 		}
