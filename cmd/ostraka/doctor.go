@@ -23,7 +23,7 @@ const (
 
 func doctorCommand(p process) *cobra.Command {
 	var e endpoint
-	var asJSON bool
+	var asJSON, quiet bool
 	var metadataDirs []string
 	c := &cobra.Command{
 		Use:   "doctor [flags] [DRIVE...]",
@@ -54,7 +54,7 @@ The exit code is 1 if something needs attention. docs/operations/recovery.md exp
 			default:
 				d, err = diagnoseServer(cmd, &e)
 			}
-			if err != nil {
+			if err != nil || quiet && !d.NeedsAttention {
 				return err
 			}
 			if asJSON {
@@ -80,6 +80,7 @@ The exit code is 1 if something needs attention. docs/operations/recovery.md exp
 	}
 	c.Flags().StringSliceVar(&metadataDirs, "metadata-dir", nil, "with drives: the server's metadata `DIRECTORY`; repeatable, and accepts ranges")
 	c.Flags().BoolVar(&asJSON, "json", false, "print the findings as JSON")
+	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print nothing unless something needs attention, as a cron job requires")
 	return c
 }
 
