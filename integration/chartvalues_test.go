@@ -67,6 +67,10 @@ func TestChartValues(t *testing.T) {
 		{state, "ConfigMap/store-ostraka-state", "two: file:/etc/ostraka/secrets/app/two", ""},
 		{`state={"users": {"a": {"keys": {"one": "secret:app"}}}}`, "", "secret:NAME/KEY", ""},
 		{state + `,settings={"apply": "/state.yaml"}`, "", "remove one of them", ""},
+		{`alerts={"secret": "pager"}`, others, "OSTRAKA_ALERT_URL_FILE value:/etc/ostraka/alerts/alert-url", "HEARTBEAT"},
+		{`alerts={"secret": "pager"}`, first, "name:alerts secret:map[defaultMode:288 secretName:pager]", ""},
+		{`alerts={"secret": "pager", "urlsKey": "", "heartbeatKey": "ping"}`, first, "/etc/ostraka/alerts/ping", "ALERT_URL"},
+		{`alerts={"heartbeatKey": "ping"}`, "", "requires alerts.secret", ""},
 		{`ingress={"enabled": true}`, "", "ingress.host", ""},
 		{`nodes=1,firstNode={"join": true}`, "", "no cluster to join", ""},
 	} {

@@ -19,7 +19,9 @@ func warnReadable(cfg *config.Server, log *slog.Logger) {
 		{"master-key-file", cfg.MasterKeyFile, "anyone with the master keys can decrypt every secret on a drive"},
 		{"tls-key", cfg.TLSKey, "anyone with the TLS key can impersonate this server"},
 		{"metrics-token-file", cfg.MetricsTokenFile, "anyone with the token can read the metrics"},
-		{"config", cfg.SecretsFrom, "anyone with the root keys in this file can read and change all data"},
+		{"alert-url-file", cfg.AlertURLFile, "anyone with the URLs can send messages, and use their credentials"},
+		{"heartbeat-url-file", cfg.HeartbeatURLFile, "anyone with the URL can send heartbeats, and so hide an outage"},
+		{"config", cfg.SecretsFrom, "anyone with the root keys or alert URLs in this file can use them"},
 	} {
 		warnReadableFile(log, f.setting, f.path, f.gives)
 	}

@@ -40,6 +40,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 	return []feature.Module{
 		accountlimits.Module(env, s.process.metricsRestricted),
 		accounts.Module(env),
+		s.alerts.Module(),
 		backup.Module(s.backups()),
 		bodies.Module(env),
 		clock.Module(env, s.control, s.locks),

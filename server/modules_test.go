@@ -43,7 +43,7 @@ func TestAdminRoutes(t *testing.T) {
 	t.Run("each change is classified as secret or not", func(t *testing.T) {
 		withoutSecrets := strings.Fields(`
 			clock/set-back clock/admit-replicas undo-windows/set undo-windows/cancel
-			notify/remove notify/test quotas/set rate-limits/set compression/set paused/resume lifecycle/try iceberg/enable iceberg/disable
+			alerts/test notify/remove notify/test quotas/set rate-limits/set compression/set paused/resume lifecycle/try iceberg/enable iceberg/disable
 			remotes/remove remotes/test imports/start imports/check imports/finish imports/cancel imports/open imports/delete-minio-files compare
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait
 			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/attach drives/give-up

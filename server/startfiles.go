@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
+	"github.com/ostraka/ostraka/server/internal/feature/alerts"
 )
 
 // startObstacles returns the reasons why this process could not start again, each with its remedy.
@@ -51,6 +52,8 @@ func unusableFiles(cfg *config.Server, pair *tlsfiles.Pair) (list []string) {
 		_, err := readToken(cfg.MetricsTokenFile, os.ReadFile)
 		check("--metrics-token-file", err)
 	}
+	_, err := alerts.Reread(&cfg.Alerts)
+	check("--alert-url-file or --heartbeat-url-file", err)
 	return list
 }
 

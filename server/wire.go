@@ -46,6 +46,7 @@ import (
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature"
+	"github.com/ostraka/ostraka/server/internal/feature/alerts"
 	"github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/internal/feature/clock"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
@@ -103,6 +104,7 @@ type stack struct {
 
 	env     feature.Env
 	modules []feature.Module
+	alerts  *alerts.Service
 	streams streams.Service
 	hub     *live.Hub
 
@@ -194,6 +196,10 @@ func open(
 	if err := backup.CheckSettings(cfg); err != nil {
 		return nil, err
 	}
+	alertTargets, err := alerts.ReadTargets(&cfg.Alerts)
+	if err != nil {
+		return nil, err
+	}
 	if cfg.LDAPFile != "" {
 		file, err := directory.Read(cfg.LDAPFile)
 		if err != nil {
@@ -255,6 +261,7 @@ func open(
 	}
 	s.openEngine(cfg, log)
 	s.encryption = s.keys.ObjectEncryption(s.buffers, s.limits.requests)
+	s.alerts = newAlerts(s, cfg, alertTargets, log)
 	s.openModules(cfg, log)
 	s.startUpkeep(ctx, cfg, log)
 	s.policies.RepairAtStartup(ctx)
@@ -617,6 +624,9 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	spares := newSpares(s, cfg, &adminConfig, log)
 	shareFindings(s, cfg, &adminConfig, spares)
 	s.admin = admin.New(adminConfig)
+	if !s.gateway {
+		s.background(s.alerts.Run)
+	}
 	s.background(spares.Run)
 	s.background(s.admin.WatchDrives)
 	adminHandler := s.peers.wrapAdmin(s.admin, adminVerifier)

@@ -105,7 +105,7 @@ func (e *endpoint) roots() (*x509.CertPool, error) {
 func adminCommand(p process, e *endpoint) *cobra.Command {
 	c := group("admin", "Inspect and manage a running server or cluster", signposts()...)
 	addSection(c, "Monitor", infoCommand(p, e), statusCommand(p, e), usageCommand(p, e), topCommand(p, e),
-		traceCommand(p, e), profileCommand(p, e))
+		traceCommand(p, e), profileCommand(p, e), alertsCommand(p, e))
 	addSection(c, "Drives and nodes", driveCommand(p, e), nodeAdminCommand(p, e), zoneCommand(p, e),
 		layoutCommand(p, e), clusterCommand(p, e), healCommand(p, e), scrubCommand(p, e))
 	addSection(c, "Buckets and objects", findCommand(p, e), objectCommand(p, e), watchCommand(p, e),

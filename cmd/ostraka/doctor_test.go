@@ -28,6 +28,7 @@ func exampleFindings() []doctor.Finding {
 	}
 	return slices.Concat(
 		warnings,
+		[]doctor.Finding{doctor.FailingAlerts("target 1", "a reason"), doctor.FailingHeartbeat("a reason"), doctor.RepeatedCrashes(3)},
 		doctor.Expiry(doctor.Authority, time.Unix(0, 0), time.Unix(1, 0)),
 		doctor.Memory(1),
 		doctor.ChangedKMSKeys([]string{"ledger"}),
@@ -187,6 +188,9 @@ func TestDoctorCommand(t *testing.T) {
 		t.Log("not checking the exit code 0:\n" + out)
 	} else {
 		want(0, online, "Nothing needs attention")
+		if out := want(0, append(online, "--quiet")); out != "" {
+			t.Errorf("doctor --quiet printed %q", out)
+		}
 	}
 
 	s.must(nil, "drive", "quarantine", "2", "--force")
@@ -195,6 +199,7 @@ func TestDoctorCommand(t *testing.T) {
 	s.must([]string{"DRIVE_OFFLINE", "Run `ostraka doctor`"}, "heal", "status")
 	s.must(nil, "drive", "release", "2")
 	s.must(nil, "heal", "pause")
+	want(1, append(online, "--quiet"), "HEALING_PAUSED (warning)")
 	s.must([]string{"HEALING_PAUSED", "Run `ostraka admin heal resume`"}, "info")
 
 	s.stop()

@@ -53,6 +53,7 @@ type Server struct {
 	Cluster `koanf:",squash"`
 	Front   `koanf:",squash"`
 	Tracing `koanf:",squash"`
+	Alerts  `koanf:",squash"`
 
 	Drives         []string `koanf:"drives"`
 	Address        string   `koanf:"address"`
@@ -154,7 +155,7 @@ type Server struct {
 	// Optional second listener for health checks, metrics and the admin API.
 	OperatorAddress  string `koanf:"operator-address"`
 	MetricsTokenFile string `koanf:"metrics-token-file"` // Protects metrics and readiness details.
-	// Name of the --config file, if it contains the root secret key.
+	// Name of the --config file, if it contains the root secret key or the URLs of alerts.
 	SecretsFrom string `koanf:"-"`
 
 	// RootAccessKey and RootSecretKey have no flags, because every local user can see command-line
@@ -344,6 +345,7 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 	}
 	addFrontFlags(fs, role)
 	addTracingFlags(fs, role)
+	addAlertFlags(fs, role)
 	addClusterFlags(fs, role)
 	if role == ServerRole {
 		addMinIOFlags(fs)
@@ -475,7 +477,7 @@ func stateDirectory(environ []string) string {
 }
 
 // loadFile adds the settings from the file given by --config or OSTRAKA_CONFIG, if any. It returns
-// the file's name if the file contains the root secret key.
+// the file's name if the file contains a secret.
 func loadFile(k *koanf.Koanf, src Sources, env map[string]string, from origins) (secrets string, err error) {
 	name := fileName(src.Flags, env[EnvPrefix+"CONFIG"])
 	if name == "" {
@@ -499,7 +501,7 @@ func loadFile(k *koanf.Koanf, src Sources, env map[string]string, from origins) 
 	for _, key := range file.Keys() {
 		from[key] = "in " + name
 	}
-	if file.Exists("root-secret-key") {
+	if file.Exists("root-secret-key") || file.Exists("alert-url") || file.Exists("heartbeat-url") {
 		secrets = name
 	}
 	return secrets, k.Merge(file)
@@ -651,6 +653,9 @@ func (s *Server) check(testing bool) error {
 		return err
 	}
 	if err := s.checkSpares(); err != nil {
+		return err
+	}
+	if err := s.checkAlerts(); err != nil {
 		return err
 	}
 	if err := s.checkBuckets(); err != nil {

@@ -28,6 +28,7 @@ var topics = []struct {
 	{"Web console", []string{"console-address", "console-url", "console-oidc-issuer", "console-oidc-client", "console-oidc-role"}},
 	{"Memory", []string{"cache-size", "metadata-cache-size", "memory-limit"}},
 	{"Logging", []string{"log-level", "log-format", "access-log", "access-log-format", "audit-log"}},
+	{"Alerts", []string{"alert-url", "alert-url-file", "heartbeat-url", "heartbeat-url-file", "alert-name"}},
 	{"Metrics and tracing", []string{"operator-address", "metrics-token-file", "trace-endpoint", "trace-sample", "trace-from"}},
 	{"Shutdown", []string{"shutdown-delay", "shutdown-timeout"}},
 }

@@ -76,6 +76,9 @@ var explainedWarnings = map[string][]string{
 	RequestsRejected: {
 		"this server recently rejected ",
 	},
+	AlertsFailing: {
+		"failed to deliver an alert or heartbeat",
+	},
 	byOperator: {
 		"an operator ",
 		"applied a layout plan",

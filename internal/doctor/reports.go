@@ -57,7 +57,7 @@ func (r Report) WithoutDetails() Report {
 // sharedCodes lists the findings that every process derives from shared state. They do not concern
 // the nodes that report them.
 var sharedCodes = []string{UndoWindowChanging, LockTimeAhead, ControlPlaneAlmostFull, SettingsUnconfirmed, NodeCopyRejected,
-	PolicyAllowsListing, PolicyDeniesUsers}
+	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing}
 
 // addReported adds the findings of the processes. A finding that several of them report appears once.
 func (d *diagnosis) addReported() {

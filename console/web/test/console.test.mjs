@@ -1082,6 +1082,27 @@ const steps = {
     })
   },
 
+  async 'the cluster page shows the alerts and their last deliveries'() {
+    const hook = createServer((request, response) => response.writeHead(request.url === '/ok' ? 200 : 500).end()).unref()
+    await new Promise((listening) => hook.listen(0, '127.0.0.1', listening))
+    const base = `127.0.0.1:${hook.address().port}`
+    const other = await startStore(process.argv[2], { drives: 1, args: ['--alert-url', `http://${base}/ok slack+http://${base}/broken`] })
+    try {
+      await assert.rejects(adminOf(other, 'alerts', 'test'), { code: 1 })
+      await page.goto(`${afar(other.console)}/store`)
+      await signIn(page)
+      await atBothWidths(async () => {
+        await page.getByText(/Webhook: Nothing delivered yet\. Last tested/).waitFor()
+        await page.getByText('Delivery fails: the service responded with HTTP 500').waitFor()
+        await page.getByText('To be notified if the server stops').waitFor()
+        await usable('a cluster with alerts', 'main')
+      })
+      await page.goto(afar(store.console))
+    } finally {
+      await other.stop()
+    }
+  },
+
   async 'the cluster page shows a hot spare, the last backup and a lost version'() {
     const [spare, backups] = ['spare', 'backups'].map((name) => mkdtempSync(join(tmpdir(), `ostraka-console-${name}-`)))
     const recipient = 'age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p'

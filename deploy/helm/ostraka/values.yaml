@@ -50,6 +50,12 @@ clusterSecret: ""
 # Name of a Secret that contains tls.crt and tls.key, such as one from cert-manager. Enables HTTPS.
 tlsSecret: ""
 
+# Alerts and the heartbeat; see docs/operations/alerts.md. The server reloads the Secret without a restart.
+alerts:
+  secret: ""               # Name of a Secret that contains the URLs.
+  urlsKey: alert-url       # Its key with one alert URL per line. Set it to "" for only a heartbeat.
+  heartbeatKey: ""         # Its key with the heartbeat URL, if any.
+
 # Additional server settings. See docs/reference/configuration.md.
 settings: {}
 #  domain: [s3.example.net, s3.example.org]
@@ -98,8 +104,8 @@ openshift: false
 podSecurityContext: {}     # These fields replace those of the chart's restricted defaults.
 securityContext: {}
 
-# Additions to the nodes' pods. These four lists, state, rootKeysSecret and tlsSecret can contain
-# templates, such as "{{ .Release.Name }}-s3".
+# Additions to the nodes' pods. These four lists, state, rootKeysSecret, tlsSecret and alerts.secret
+# can contain templates, such as "{{ .Release.Name }}-s3".
 extraEnv: []
 extraEnvFrom: []
 extraVolumes: []

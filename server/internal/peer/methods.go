@@ -45,6 +45,9 @@ const (
 // methodFindings reports a process's own problems to the doctor; see findings.go.
 const methodFindings rpc.Method = 2052 // nothing → an admin.ProcessReport as JSON, without details for a gateway
 
+// methodAlerts coordinates the sending of alerts; see alerts.go.
+const methodAlerts rpc.Method = 2070 // a signed call of package alerts → its signed reply
+
 // The methods of the control plane.
 const firstControl, lastControl, changeMethod rpc.Method = 1000, 1063, 1001
 
@@ -79,7 +82,7 @@ func (m *Mesh) registerMethods() {
 	m.mux.HandleStream(methodStream, NewStreams(m).serveStream)
 	m.handlers = map[rpc.Method]*atomic.Pointer[Handler]{}
 	for _, method := range []rpc.Method{
-		methodCountStreams, methodFailingTargets, methodFailingNames, methodFindings,
+		methodCountStreams, methodFailingTargets, methodFailingNames, methodFindings, methodAlerts,
 		MethodDrives, methodCheck, MethodSync, MethodSigningKey, MethodSignedV2,
 		methodAdmin, MethodMasterKeys, methodUsage, MethodDataKey, methodHistory, MethodCoverLock,
 	} {

@@ -3,12 +3,14 @@
 export type GetResponses = {
   accounts: AccountList
   'accounts/limits': Limits
+  alerts: AlertStatus
   'buckets/mine': UsableBuckets
   clock: Clock
   compression: CompressedBuckets
   doctor: DoctorDiagnosis
   drives: DriveList
   'encryption-keys': NamedKeys
+  'findings/history': FindingHistory
   heal: HealStatus
   history: Past
   iceberg: IcebergStatus
@@ -52,6 +54,7 @@ export type PostRequests = {
   'accounts/limits/set': LimitsRequest
   'accounts/open': AccountRequest
   'accounts/remove': AccountRequest
+  'alerts/test': Record<string, never>
   backup: Record<string, never>
   'clock/admit-replicas': AdmitReplicasRequest
   'clock/set-back': SetBackRequest
@@ -133,6 +136,7 @@ export type PostResponses = {
   'accounts/limits/set': Limits
   'accounts/open': AccountInfo
   'accounts/remove': Record<string, never>
+  'alerts/test': AlertTestResults
   backup: BackupFile
   'clock/admit-replicas': Clock
   'clock/set-back': Clock
@@ -259,6 +263,30 @@ export type AdmitReplicasRequest = {
   bucket?: string
   seconds?: number
   up_to?: string
+}
+
+export type AlertStatus = {
+  deployment: string
+  targets: AlertTarget[] | null
+}
+
+export type AlertTarget = {
+  error?: string
+  kind: string
+  last_delivered?: string
+  last_tested?: string
+  name: string
+}
+
+export type AlertTestResult = {
+  error?: string
+  kind: string
+  name: string
+  result: string
+}
+
+export type AlertTestResults = {
+  targets: AlertTestResult[] | null
 }
 
 export type ApplyRequest = {
@@ -482,6 +510,22 @@ export type Finalization = {
   finalized: boolean
   older?: string[]
   waiting?: string[]
+}
+
+export type FindingHistory = {
+  findings: FindingRecord[] | null
+}
+
+export type FindingRecord = {
+  appeared: string
+  cleared?: string
+  code: string
+  drives?: number[]
+  event?: string
+  new?: boolean
+  nodes?: string[]
+  severity: string
+  summary: string
 }
 
 export type GiveUpAnswer = {

@@ -102,7 +102,7 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- with $affinity }}{{ toYaml . }}{{ end }}
 {{- end }}
 
-{{- /* The server settings as JSON: those that the Ingress implies, overridden by "settings". */}}
+{{- /* The server settings as JSON: those that the Ingress and the alerts imply, overridden by "settings". */}}
 {{- define "ostraka.settings" -}}
 {{- $implied := dict }}
 {{- with .Values.ingress }}
@@ -110,6 +110,15 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- $scheme := empty .tls | ternary "http" "https" }}
 {{- $implied = dict "public-host" (printf "%s://%s" $scheme (toString .host)) "console-url" (printf "%s://%s" $scheme .consoleHost) }}
 {{- end }}
+{{- end }}
+{{- if (.Values.alerts).secret }}
+{{- /* `helm upgrade --reuse-values` does not read the default in values.yaml. */}}
+{{- $urls := dig "urlsKey" "alert-url" .Values.alerts }}
+{{- if not (or $urls .Values.alerts.heartbeatKey) }}{{ fail "alerts: set urlsKey or heartbeatKey" }}{{ end }}
+{{- with $urls }}{{ $_ := set $implied "alert-url-file" (printf "/etc/ostraka/alerts/%s" .) }}{{ end }}
+{{- with .Values.alerts.heartbeatKey }}{{ $_ := set $implied "heartbeat-url-file" (printf "/etc/ostraka/alerts/%s" .) }}{{ end }}
+{{- $_ := set $implied "alert-name" (printf "%s/%s" .Release.Namespace .Release.Name | trunc 100) }}
+{{- else if (.Values.alerts).heartbeatKey }}{{ fail "alerts.heartbeatKey requires alerts.secret" }}
 {{- end }}
 {{- include "ostraka.override" (dict "defaults" $implied "values" .Values.settings) }}
 {{- end }}

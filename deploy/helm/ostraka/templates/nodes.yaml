@@ -147,6 +147,9 @@ spec:
             {{- if $root.Values.tlsSecret }}
             - {name: tls, mountPath: /etc/ostraka/tls, readOnly: true}
             {{- end }}
+            {{- if ($root.Values.alerts).secret }}
+            - {name: alerts, mountPath: /etc/ostraka/alerts, readOnly: true}
+            {{- end }}
             {{- if $state }}
             - {name: state, mountPath: /etc/ostraka/state, readOnly: true}
             {{- end }}
@@ -161,6 +164,9 @@ spec:
         {{- end }}
         {{- with $root.Values.tlsSecret }}
         - {name: tls, secret: {secretName: {{ tpl . $root }}, defaultMode: 0440}}
+        {{- end }}
+        {{- with ($root.Values.alerts).secret }}
+        - {name: alerts, secret: {secretName: {{ tpl . $root | quote }}, defaultMode: 0440}}
         {{- end }}
         {{- if $state }}
         - {name: state, configMap: {name: {{ $name }}-state}}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// alertTestTimeout allows for a diagnosis, and for four nodes that each wait for a hung service.
+const alertTestTimeout = 3 * time.Minute
+
+func alertsCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	status := &cobra.Command{
+		Use:     "status",
+		Short:   "Show the alert targets and their last deliveries",
+		Args:    exactly(0, "status takes no argument"),
+		Example: "  ostraka admin alerts status",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return show(cmd, p, e, request{method: http.MethodGet, path: "alerts"}, asJSON, printAlertStatus)
+		},
+	}
+	test := &cobra.Command{
+		Use:   "test",
+		Short: "Send a test message to every alert target",
+		Long: `Makes the server send a real message to each of its alert targets, and a heartbeat if nothing
+needs attention. The exit code is 1 if a target fails. The doctor then reports that target until a
+message reaches it.
+
+The targets are settings of the server, such as --alert-url-file. No admin command can change them.
+See docs/operations/alerts.md.`,
+		Args:    exactly(0, "test takes no argument"),
+		Example: "  ostraka admin alerts test",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var results admin.AlertTestResults
+			r := request{method: http.MethodPost, path: "alerts/test", timeout: alertTestTimeout}
+			if err := showResult(cmd, p, e, r, asJSON, printAlertTest, &results); err != nil {
+				return err
+			}
+			if slices.ContainsFunc(results.Targets, func(t admin.AlertTestResult) bool { return t.Result == admin.AlertFailed }) {
+				return errs.E("alerts", errs.Unavailable, "the test did not reach every target")
+			}
+			return nil
+		},
+	}
+	return group("alerts", "Show and test the alerts and the heartbeat", jsonFlag(status, &asJSON), jsonFlag(test, &asJSON))
+}
+
+func printAlertStatus(w io.Writer, status *admin.AlertStatus) error {
+	if len(status.Targets) == 0 {
+		_, err := fmt.Fprintln(w, "no alerts are configured: start the server with OSTRAKA_ALERT_URL or --alert-url-file")
+		return err
+	}
+	t := table(w)
+	fmt.Fprintln(t, "TARGET\tLAST DELIVERED\tLAST TESTED\tERROR")
+	for _, target := range status.Targets {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", target.Name, moment(target.LastDelivered), moment(target.LastTested), target.Error)
+	}
+	return t.Flush()
+}
+
+func printAlertTest(w io.Writer, results *admin.AlertTestResults) error {
+	t := table(w)
+	fmt.Fprintln(t, "TARGET\tRESULT")
+	for _, target := range results.Targets {
+		text := target.Result
+		switch target.Result {
+		case admin.AlertFailed:
+			text += ": " + target.Error
+		case admin.AlertRelayed:
+			text = "delivered by another node; from this one, " + target.Error
+		case admin.AlertSkipped:
+			text += ", because something needs attention or has only just cleared"
+		}
+		fmt.Fprintf(t, "%s\t%s\n", target.Name, text)
+	}
+	return t.Flush()
+}

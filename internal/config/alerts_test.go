@@ -1,0 +1,29 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestAlertURLsKeepTheirCommasAndStayHidden(t *testing.T) {
+	const one, two = "smtp://h?to=a@b.c,d@e.f", "https://h/secret"
+	for _, test := range []struct {
+		args, env []string
+		file      string
+		want      URLs
+	}{
+		{args: []string{"--alert-url", one, "--alert-url", two}, want: URLs{one, two}},
+		{env: []string{"OSTRAKA_ALERT_URL=" + one + " " + two}, want: URLs{one + " " + two}},
+		{args: []string{"--config", "o.yaml"}, file: "alert-url:\n- " + one + "\n- " + two, want: URLs{one, two}},
+	} {
+		s, _, err := load(t, append(test.args, "/d1"), test.env, test.file)
+		if err != nil || !slices.Equal(s.AlertURLs, test.want) {
+			t.Fatalf("%+v: got %+v, %v", test, s, err)
+		}
+		if text := fmt.Sprintf("%+v %#v", s.Alerts, s.Alerts); strings.Contains(text, "secret") {
+			t.Errorf("the settings print as %s", text)
+		}
+	}
+}

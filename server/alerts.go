@@ -1,0 +1,60 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"os"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/server/internal/feature/alerts"
+	"github.com/ostraka/ostraka/server/internal/peer"
+)
+
+// newAlerts creates the service that sends alerts. Run it once s.admin is set.
+func newAlerts(s *stack, cfg *config.Server, targets *alerts.Targets, log *slog.Logger) *alerts.Service {
+	c := alerts.Config{
+		Settings: &cfg.Alerts,
+		Targets:  targets,
+		Name:     deploymentName(s, cfg),
+		Diagnose: func(ctx context.Context) *doctor.Diagnosis { return s.admin.Diagnosis(ctx) },
+		Retired:  func(drive uint16) bool { return s.control.State().Retired(drive) },
+		Logger:   log,
+	}
+	c.Members = func() (names []string) {
+		for _, n := range s.control.State().Nodes() {
+			if s.member != nil && n.Roles&cluster.RoleStorage != 0 {
+				names = append(names, cmp.Or(n.Name, n.ID.String()))
+			}
+		}
+		return names
+	}
+	c.Drives = func() (working []alerts.Drive) {
+		for _, d := range s.drives.Open() {
+			if d.Fault() == nil {
+				working = append(working, d)
+			}
+		}
+		return working
+	}
+	if s.member != nil {
+		c.Cluster = peer.NewAlerts(s.member)
+	}
+	return alerts.New(c)
+}
+
+// deploymentName returns the name by which the operator recognizes the deployment in an alert.
+func deploymentName(s *stack, cfg *config.Server) string {
+	switch {
+	case cfg.AlertName != "":
+		return cfg.AlertName
+	case len(cfg.Public) > 0:
+		return cfg.Public[0].Host
+	}
+	if host, err := os.Hostname(); err == nil && s.member == nil {
+		return host
+	}
+	return "cluster " + s.drives.Cluster().String()[:8]
+}

@@ -1,0 +1,312 @@
+// Package alerts sends the doctor's errors and warnings to the operator, sends a heartbeat while there
+// are none, and keeps the history of findings. It does not decide what is wrong; package doctor does.
+//
+// The package compares states, and queues no messages. A finding that lasts becomes a problem
+// (problems.go). A target gets a message whenever the list of problems differs from the last list that
+// it has confirmed (state.go).
+//
+// In a cluster, one node is the coordinator (cluster.go). It runs the doctor, sends the messages, and
+// copies its state to the others. The role depends on neither the control plane nor a quorum, so each
+// side of a partition has its own coordinator. Only nodes that prove to have the same URLs cooperate,
+// so a node that joins without them cannot take the role and suppress messages.
+//
+// The URLs are secrets. They appear in no log, error, finding, response or stored state.
+package alerts
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+)
+
+const (
+	// diagnosisTimeout limits a diagnosis, which normally waits a few seconds at most.
+	diagnosisTimeout = 30 * time.Second
+	heartbeatEvery   = time.Minute
+	// heartbeatDelay is how long a process must have run before it sends heartbeats.
+	heartbeatDelay = 3 * time.Minute
+	// maxRetryDelay is the longest pause between the attempts to reach a failing target.
+	maxRetryDelay = 5 * time.Minute
+)
+
+// Config holds the dependencies of a Service.
+type Config struct {
+	Settings *config.Alerts
+	Targets  *Targets // the result of ReadTargets at startup
+	Name     string   // of the deployment
+	// Diagnose runs the doctor without the safety check, which would read from the drives.
+	Diagnose func(ctx context.Context) *doctor.Diagnosis
+	// Members returns the names of the storage nodes. It is empty for a standalone server.
+	Members func() []string
+	Retired func(drive uint16) bool
+	Drives  func() []Drive // returns the working local drives
+	Cluster Cluster        // nil for a standalone server
+	Logger  *slog.Logger
+}
+
+// Service tracks the findings, and notifies the targets.
+type Service struct {
+	Config
+	send    func(ctx context.Context, t target, m *admin.AlertMessage) error
+	started time.Time
+	tests   *rate.Limiter
+
+	targets atomic.Pointer[Targets]
+	crashes atomic.Int64 // consecutive runs that ended without a shutdown
+	relays  atomic.Int64 // selects the nodes that relay a message
+
+	changed   chan struct{} // wakes keepSaved
+	delivered chan struct{} // wakes Run
+	saved     uint64        // the stored version of the state; only load and save use it
+	running   sync.WaitGroup
+
+	mu          sync.Mutex // guards the fields below
+	state       state
+	observed    time.Time // when this node or the coordinator last ran the doctor
+	coordinator claim
+	confirmed   time.Time           // when the coordinator last renewed its claim
+	attempts    map[string]*attempt // by target ID
+}
+
+// attempt schedules the deliveries to one target.
+type attempt struct {
+	inFlight  bool
+	failures  int
+	notBefore time.Time
+}
+
+// New returns a Service. It works while Run is running.
+func New(c Config) *Service {
+	c.Name = plainLine(c.Name, config.MaxAlertName)
+	s := &Service{
+		Config:    c,
+		send:      newSender(nil, nil).send,
+		started:   time.Now(),
+		tests:     rate.NewLimiter(rate.Every(testEvery), testBurst),
+		changed:   make(chan struct{}, 1),
+		delivered: make(chan struct{}, 1),
+		observed:  time.Now(),
+		// An empty claim delays this node's own, and loses against any other.
+		coordinator: claim{Reach: -1},
+		confirmed:   time.Now(),
+		attempts:    map[string]*attempt{},
+	}
+	s.targets.Store(c.Targets)
+	return s
+}
+
+// Run checks the findings until ctx is done. It must not run on a gateway.
+func (s *Service) Run(ctx context.Context) {
+	defer s.running.Wait()
+	if len(s.Targets.list) > 0 {
+		s.running.Go(func() { s.countRuns(ctx) })
+	}
+	s.load(ctx)
+	s.running.Go(func() { s.keepSaved(ctx) })
+	if s.Cluster != nil {
+		s.Cluster.Serve(s.serve)
+	}
+
+	ticker := time.NewTicker(checkEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			s.reload()
+			s.check(ctx)
+		case <-s.delivered: // A successor must not repeat the message.
+			s.synchronize(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// reload reads the files of the URLs again. If one is unusable, the previous targets remain, and the
+// doctor reports START_FILE_UNUSABLE.
+func (s *Service) reload() {
+	targets, err := Reread(s.Settings)
+	if targets == nil || err != nil || targets.key == s.targets.Load().key {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.targets.Store(targets)
+	delete(s.state.Deliveries, heartbeatID) // Its ID does not depend on its URL.
+	s.dropRemovedTargets()
+	s.Logger.Info("reloaded the alert URLs", "targets", len(targets.list))
+}
+
+// Reread is like ReadTargets. It returns nil if the settings name no file, or one that can be read
+// only once, such as a pipe.
+func Reread(settings *config.Alerts) (*Targets, error) {
+	isPipe := func(path string) bool {
+		info, err := os.Stat(path)
+		return err == nil && info.Mode()&os.ModeNamedPipe != 0
+	}
+	if settings.AlertURLFile+settings.HeartbeatURLFile == "" || isPipe(settings.AlertURLFile) || isPipe(settings.HeartbeatURLFile) {
+		return nil, nil
+	}
+	return ReadTargets(settings)
+}
+
+// adopt merges another state into the current one. The caller holds mu.
+func (s *Service) adopt(other *state, winsTies bool) {
+	s.state.merge(other, winsTies)
+	s.dropRemovedTargets()
+	wake(s.changed)
+}
+
+// dropRemovedTargets deletes the status of the targets that are no longer configured. The caller holds mu.
+func (s *Service) dropRemovedTargets() {
+	maps.DeleteFunc(s.state.Deliveries, func(id string, _ delivery) bool {
+		_, ok := s.targets.Load().find(id)
+		return !ok
+	})
+}
+
+func wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// check runs the doctor and starts the deliveries that are due, if this node is the coordinator.
+func (s *Service) check(ctx context.Context) {
+	if !s.synchronize(ctx) {
+		return
+	}
+	o, ok := s.diagnose(ctx)
+	if !ok {
+		s.resign()
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.coordinates() {
+		return
+	}
+	o.elapsed = time.Since(s.observed)
+	s.observed = time.Now()
+	s.state.observe(o)
+	wake(s.changed)
+	for _, t := range s.targets.Load().list {
+		s.startDelivery(ctx, t)
+	}
+}
+
+// diagnose returns false if the diagnosis took so long that it may be incomplete.
+func (s *Service) diagnose(ctx context.Context) (o observation, ok bool) {
+	limited, cancel := context.WithTimeout(ctx, diagnosisTimeout)
+	defer cancel()
+	d := s.Diagnose(limited)
+	o = observation{findings: d.Findings, uptimes: map[string]time.Duration{}, retired: s.Retired, at: now()}
+	for _, name := range s.Members() {
+		o.uptimes[name] = 0
+	}
+	maps.Copy(o.uptimes, d.Uptimes)
+	return o, limited.Err() == nil
+}
+
+func now() time.Time { return time.Now().UTC().Truncate(time.Second) }
+
+// startDelivery sends the newest list or a heartbeat to a target, if that is due. The caller holds mu.
+func (s *Service) startDelivery(ctx context.Context, t target) {
+	a := s.attempts[t.id]
+	if a == nil {
+		a = &attempt{}
+		s.attempts[t.id] = a
+	}
+	if a.inFlight || time.Now().Before(a.notBefore) {
+		return
+	}
+	m, marks := s.state.compare(s.state.Deliveries[t.id], now())
+	m.Deployment = s.Name
+	isDue := m.Kind != ""
+	if t.kind == kindHeartbeat {
+		marks = nil
+		isDue = time.Since(s.started) >= heartbeatDelay && !s.state.needsAttention()
+	}
+	if !isDue {
+		return
+	}
+
+	a.inFlight = true
+	begun := time.Now().Add(-checkEvery / 2) // The margin keeps the next attempt from missing its check.
+	s.running.Go(func() {
+		own, err := s.deliver(ctx, t, &m)
+		if ctx.Err() != nil && err != nil {
+			return
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.recordResult(t, own, err)
+		a.inFlight = false
+		if err == nil {
+			a.failures = 0
+			s.state.updateDelivery(t.id, func(d *delivery) {
+				d.Marks = marks
+				d.At = time.Now().UTC()
+			})
+		} else {
+			a.notBefore = begun.Add(retry.Backoff{First: checkEvery, Max: maxRetryDelay}.Delay(a.failures))
+			a.failures++
+		}
+		if t.kind == kindHeartbeat {
+			a.notBefore = begun.Add(heartbeatEvery)
+		} else if err == nil {
+			s.Logger.Info("sent an alert", "target", t.name, "kind", m.Kind, "findings", len(m.Findings))
+		}
+	})
+}
+
+// recordResult records whether a target works, given the results of deliver. The caller holds mu.
+func (s *Service) recordResult(t target, own, err error) {
+	var text string
+	if err != nil {
+		text = errs.Public(err)
+	}
+	if err != nil && s.state.Deliveries[t.id].Error != text {
+		s.Logger.Warn("failed to deliver an alert or heartbeat; will retry", "target", t.name, "err", text)
+	}
+	if err == nil && own != nil && t.kind != kindHeartbeat {
+		s.Logger.Info("another node delivered an alert that this node could not", "target", t.name, "err", errs.Public(own))
+	}
+	s.state.updateDelivery(t.id, func(d *delivery) { d.Error = text })
+	wake(s.changed)
+	wake(s.delivered)
+}
+
+// findings reports the failing targets, and a crash loop.
+func (s *Service) findings() (list []doctor.Finding) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.targets.Load().list {
+		cause := s.state.Deliveries[t.id].Error
+		switch {
+		case cause == "":
+		case t.kind == kindHeartbeat:
+			list = append(list, doctor.FailingHeartbeat(cause))
+		default:
+			list = append(list, doctor.FailingAlerts(t.name, cause))
+		}
+	}
+	if n := s.crashes.Load(); n >= crashLimit {
+		list = append(list, doctor.RepeatedCrashes(int(n)))
+	}
+	return list
+}

@@ -1,0 +1,426 @@
+package alerts
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+const (
+	oneTarget  = "https://a.test/"
+	twoTargets = "https://a.test/ https://b.test/"
+	promised   = 5 * time.Minute
+	day        = 24 * time.Hour
+)
+
+// everywhere runs a test on a standalone server and on a cluster.
+func everywhere(t *testing.T, urls string, test func(*site)) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			simulate(t, nodes, urls, func(s *site) {
+				s.expect(20 * time.Minute)
+				test(s)
+			})
+		})
+	}
+}
+
+func TestFailureAndReplacementCauseOneMessageEach(t *testing.T) {
+	everywhere(t, oneTarget, func(s *site) {
+		s.report(offline(7))
+		s.expect(2 * time.Minute)
+		s.expect(promised-2*time.Minute, "changed +DRIVE_OFFLINE/7")
+		s.expect(time.Hour)
+
+		s.report(offline(7), offline(8))
+		s.expect(promised, "changed DRIVE_OFFLINE/7 +DRIVE_OFFLINE/8")
+		s.report(offline(8))
+		s.expect(promised, "changed DRIVE_OFFLINE/8 -DRIVE_OFFLINE/7")
+		s.report()
+		s.expect(promised, "cleared -DRIVE_OFFLINE/8")
+		s.expect(time.Hour)
+	})
+}
+
+func TestIdleWeekSendsNothingAndUsesNoDrive(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.report(doctor.Finding{Code: doctor.NotVerified, Severity: doctor.Info})
+		if n := s.accessesIn(7 * day); n != 0 {
+			s.Errorf("the drive was used %d times", n)
+		}
+		s.expect(0)
+	})
+}
+
+func TestChangingCountsCauseOnlyTheDailyReminder(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.report(warning("UNKNOWN_CODE", "1 key fails."))
+		s.expect(promised, "changed +UNKNOWN_CODE")
+		for n := 2; n < 24; n++ {
+			s.report(warning("UNKNOWN_CODE", fmt.Sprintf("%d keys have failed for %dh0m.", n, n)))
+			if used := s.accessesIn(time.Hour); used != 0 {
+				s.Fatalf("the drive was used %d times", used)
+			}
+		}
+		s.expect(0)
+		s.expect(2*time.Hour, "reminder UNKNOWN_CODE")
+		s.expect(day, "reminder UNKNOWN_CODE")
+	})
+}
+
+func TestSecondFindingWithTheSameCodeIsNew(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.report(warning("X", "Events to 1 target fail."))
+		s.expect(promised, "changed +X")
+		s.report(warning("X", "Replication fails."), warning("X", "Events to 2 target fail."))
+		s.expect(promised, "changed X +X")
+		if p := s.nodes[0].service.state.Problems; p[1].Summary != "Replication fails." {
+			s.Errorf("the new problem is %+v, want the one about replication", p[1])
+		}
+	})
+}
+
+func TestWarningThatBecomesAnErrorIsSentOnce(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		expiring := warning(doctor.CertificateExpiring, "It expires.")
+		expired := expiring
+		expired.Severity = doctor.Error
+		s.report(expiring)
+		s.expect(promised, "changed +CERTIFICATE_EXPIRING")
+		s.report(expired)
+		s.expect(promised, "changed +CERTIFICATE_EXPIRING")
+		s.report(expiring)
+		s.expect(time.Hour)
+		s.report(expired)
+		s.expect(time.Hour)
+	})
+}
+
+func TestRelatedProblemsShareAMessage(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		spare := warning(doctor.SparePending, "A drive waits.")
+		s.report(offline(7))
+		s.pass(45 * time.Second)
+		s.report(offline(7), spare)
+		s.expect(time.Hour, "changed +DRIVE_OFFLINE/7 +SPARE_PENDING")
+		s.report(spare)
+		s.pass(45 * time.Second)
+		s.report()
+		s.expect(time.Hour, "cleared -SPARE_PENDING -DRIVE_OFFLINE/7")
+	})
+}
+
+func TestFlappingDriveCausesOneMessage(t *testing.T) {
+	for _, period := range []struct{ off, on time.Duration }{
+		{20 * time.Second, 20 * time.Second},
+		{30 * time.Second, 10 * time.Minute},
+		{2 * time.Minute, 25 * time.Minute},
+		{10 * time.Minute, 3 * time.Minute},
+	} {
+		simulate(t, 1, oneTarget, func(s *site) {
+			for start := time.Now(); time.Since(start) < 6*time.Hour; {
+				s.report(offline(7))
+				s.pass(period.off)
+				s.report()
+				s.pass(period.on)
+			}
+			s.expect(0, "changed +DRIVE_OFFLINE/7")
+			s.report(warning(driveFailing, "Drive 7 keeps failing.", 7))
+			s.expect(time.Hour)
+			s.change(func() { s.retired = []uint16{7} })
+			s.report()
+			s.expect(promised, "cleared -DRIVE_FAILING/7")
+		})
+	}
+}
+
+func TestProblemThatReturnsAfterClearingStays(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		for range 20 {
+			s.report(offline(7))
+			s.pass(10 * time.Minute)
+			s.report()
+			s.pass(10 * time.Minute)
+		}
+		s.expect(0, "changed +DRIVE_OFFLINE/7", "cleared -DRIVE_OFFLINE/7", "changed +DRIVE_OFFLINE/7")
+		s.expect(flapWindow, "cleared -DRIVE_OFFLINE/7")
+	})
+}
+
+func TestRestartDoesNotResolveALastingProblem(t *testing.T) {
+	for code, redetectedAfter := range map[string]time.Duration{
+		doctor.DriveOffline: 0,
+		"UNKNOWN_CODE":      10 * time.Minute,
+		doctor.WorkStalled:  2 * time.Hour,
+	} {
+		everywhere(t, oneTarget, func(s *site) {
+			s.report(warning(code, "It fails."))
+			s.expect(promised, "changed +"+code)
+			for _, n := range s.nodes {
+				n.kill()
+			}
+			s.report()
+			for _, n := range s.nodes {
+				n.start()
+			}
+			s.expect(redetectedAfter)
+			s.report(warning(code, "It fails."))
+			s.expect(time.Hour)
+			s.report()
+			s.expect(promised, "cleared -"+code)
+		})
+	}
+}
+
+func TestProblemThatARestartFixesClears(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.report(warning(doctor.MemoryLow, "Little memory."))
+		s.expect(promised, "changed +MEMORY_LOW")
+		s.nodes[0].stop()
+		s.report()
+		s.nodes[0].start()
+		s.expect(defaultWarmUp+promised, "cleared -MEMORY_LOW")
+	})
+}
+
+func TestRecordedChangesAreSentAtOnceAndOnce(t *testing.T) {
+	everywhere(t, oneTarget, func(s *site) {
+		first := doctor.Finding{Code: "WINDOW_CHANGED", Severity: doctor.Info, Summary: "A window was weakened.", Event: "1"}
+		second := first
+		second.Event = "2"
+		s.report(first)
+		s.expect(checkEvery, "changed +WINDOW_CHANGED")
+		s.report(first, second)
+		s.expect(checkEvery, "changed +WINDOW_CHANGED")
+		for _, n := range s.nodes {
+			n.stop()
+			n.start()
+		}
+		s.expect(promised)
+		if n := s.heartbeatsIn(10 * time.Minute); n != 10 {
+			s.Errorf("got %d heartbeats in ten minutes", n)
+		}
+		s.report()
+		s.expect(2 * time.Hour)
+	})
+}
+
+func TestRecordedChangeSurvivesAFailingTarget(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.change(func() { s.broken["a.test"] = true })
+		s.report(doctor.Finding{Code: "NODE_JOINED", Severity: doctor.Info, Event: "1"})
+		s.pass(checkEvery)
+		s.report()
+		s.change(func() { s.broken["a.test"] = false })
+		s.expect(time.Minute, "changed +NODE_JOINED")
+	})
+}
+
+func TestManyRecordedChangesHideNoProblem(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		var findings []doctor.Finding
+		for i := range maxProblems {
+			findings = append(findings, doctor.Finding{Code: "NODE_JOINED", Severity: doctor.Info, Event: fmt.Sprint(i)})
+		}
+		s.report(findings...)
+		s.pass(checkEvery)
+		s.change(func() { clear(s.messages) })
+		s.report(append(findings, offline(7))...)
+		s.expect(raiseAfter, "changed +DRIVE_OFFLINE/7")
+	})
+}
+
+func TestTenantsCauseNoMessageAndKeepTheHeartbeat(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.report(doctor.Diagnose(&doctor.Facts{FailingTargets: 1, TenantTargets: 1}).Findings...)
+		s.expect(promised)
+		if n := s.heartbeatsIn(time.Hour); n != 60 {
+			s.Errorf("got %d heartbeats in an hour", n)
+		}
+		s.expect(0)
+	})
+}
+
+func TestHeartbeatStopsWhileSomethingIsWrong(t *testing.T) {
+	everywhere(t, oneTarget, func(s *site) {
+		want := func(when string, heartbeats int) {
+			s.Helper()
+			if n := s.heartbeatsIn(10 * time.Minute); n != heartbeats {
+				s.Errorf("%s: got %d heartbeats in ten minutes, want %d", when, n, heartbeats)
+			}
+		}
+		setHung := func(hung bool) {
+			s.change(func() {
+				for _, n := range s.nodes {
+					n.hung = hung
+				}
+			})
+		}
+		want("at first", 10)
+		s.report(offline(7))
+		want("with an offline drive", 0)
+		setHung(true)
+		want("with a hung diagnosis and an offline drive", 0)
+		s.expect(0, "changed +DRIVE_OFFLINE/7")
+		setHung(false)
+		s.report()
+		s.expect(10*time.Minute, "cleared -DRIVE_OFFLINE/7")
+		want("afterward", 10)
+		setHung(true)
+		want("with a hung diagnosis", 0)
+	})
+}
+
+func TestCrashLoopStopsTheHeartbeat(t *testing.T) {
+	for _, lifetime := range []time.Duration{2 * time.Minute, 20 * time.Minute} {
+		simulate(t, 1, oneTarget, func(s *site) {
+			n := s.nodes[0]
+			for run := range 8 {
+				if got := s.heartbeatsIn(lifetime); got > 0 && (run >= crashLimit || lifetime < heartbeatDelay) {
+					s.Errorf("run %d of %v sent %d heartbeats", run, lifetime, got)
+				}
+				n.kill()
+				n.start()
+			}
+			s.expect(promised, "changed +CRASH_LOOP")
+			s.expect(stableAfter, "cleared -CRASH_LOOP")
+			if got := s.heartbeatsIn(10 * time.Minute); got != 10 {
+				s.Errorf("got %d heartbeats in ten minutes after the crashes ended", got)
+			}
+		})
+	}
+}
+
+func TestFailingTargetIsAFindingAndGetsOnlyTheNewestList(t *testing.T) {
+	everywhere(t, twoTargets, func(s *site) {
+		s.change(func() { s.broken["b.test"] = true })
+		s.report(offline(7))
+		s.expect(10*time.Minute, "changed +DRIVE_OFFLINE/7", "changed DRIVE_OFFLINE/7 +ALERTS_FAILING")
+		s.report()
+		s.expect(promised, "changed ALERTS_FAILING -DRIVE_OFFLINE/7")
+
+		s.change(func() { s.attempts = 0 })
+		if n := s.heartbeatsIn(time.Hour); n != 0 || s.attempts > 13*len(s.nodes) {
+			s.Errorf("got %d heartbeats and %d attempts in an hour", n, s.attempts)
+		}
+		s.change(func() { s.broken["b.test"] = false })
+		s.expect(maxRetryDelay+promised, "cleared -ALERTS_FAILING")
+		s.expectAt("b.test", "changed +ALERTS_FAILING", "cleared -ALERTS_FAILING")
+		if s.heartbeatsIn(promised) == 0 {
+			s.Error("the heartbeat did not resume")
+		}
+	})
+}
+
+func TestFailingHeartbeatIsReportedAndResumes(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.change(func() { s.broken["heartbeat.test"] = true })
+		s.expect(10*time.Minute, "changed +HEARTBEAT_FAILING")
+		s.change(func() { s.broken["heartbeat.test"] = false })
+		s.expect(10*time.Minute, "cleared -HEARTBEAT_FAILING")
+	})
+}
+
+func TestHistoryIsKeptWithoutAlerts(t *testing.T) {
+	everywhere(t, "", func(s *site) {
+		if rows := s.nodes[0].storedRows(); len(rows) > 0 {
+			s.Errorf("a healthy server has stored %q", rows)
+		}
+		appeared := time.Now()
+		s.report(offline(7))
+		s.pass(time.Hour)
+		s.report(offline(8))
+		s.pass(promised)
+		for _, n := range s.nodes {
+			n.kill()
+		}
+		for _, n := range s.nodes {
+			n.start()
+			history, _ := n.service.history(nil)
+			list := history.Findings
+			if len(list) != 2 || list[0].Cleared != nil || list[1].Summary != "Drive 7 is offline." {
+				s.Fatalf("node %q has the history %+v, want drive 8, and then drive 7", n.name, list)
+			}
+			if list[1].Appeared.Sub(appeared) > checkEvery || list[1].Cleared.Sub(appeared.Add(time.Hour)).Abs() > checkEvery {
+				s.Errorf("drive 7 was offline for an hour from %v, but the history has %v to %v", appeared, list[1].Appeared, list[1].Cleared)
+			}
+		}
+	})
+}
+
+func TestFileIsReloaded(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "urls")
+	simulate(t, 1, "", func(s *site) {
+		write := func(text string) {
+			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+				s.Fatal(err)
+			}
+		}
+		n := s.nodes[0]
+		n.stop()
+		write("https://b.test/")
+		n.settings = config.Alerts{AlertURLFile: file}
+		n.start()
+		s.change(func() { s.broken["b.test"] = true })
+		s.report(offline(7))
+		s.pass(promised)
+
+		write(oneTarget)
+		s.expect(checkEvery, "changed +DRIVE_OFFLINE/7")
+		if list := n.service.findings(); len(list) > 0 {
+			s.Errorf("the removed target still has the findings %+v", list)
+		}
+		write("")
+		s.report()
+		s.expect(promised, "cleared -DRIVE_OFFLINE/7")
+	})
+}
+
+func TestTestReportsEachTargetAndIsLimited(t *testing.T) {
+	simulate(t, 3, twoTargets, func(s *site) {
+		s.pass(promised)
+		n := s.nodes[2]
+		want := func(results ...string) {
+			s.Helper()
+			response, err := n.service.test(httptest.NewRequest("POST", "/", nil), nil)
+			if err != nil {
+				s.Fatal(err)
+			}
+			var got []string
+			for _, r := range response.Targets {
+				got = append(got, r.Result)
+			}
+			if !slices.Equal(got, results) {
+				s.Errorf("got %q, want %q", got, results)
+			}
+		}
+		s.change(func() { s.broken["b.test"] = true })
+		want(admin.AlertDelivered, admin.AlertFailed, admin.AlertDelivered)
+		s.expect(time.Minute, "test")
+		if status, _ := s.nodes[0].service.status(nil); status.Targets[0].LastTested == nil || status.Targets[1].Error == "" {
+			s.Errorf("another node has the status %+v", status)
+		}
+		s.change(func() {
+			s.broken["b.test"] = false
+			n.blocked = true
+		})
+		want(admin.AlertRelayed, admin.AlertRelayed, admin.AlertSkipped)
+		s.expect(10*time.Minute, "test")
+
+		for range testBurst - 2 {
+			want(admin.AlertRelayed, admin.AlertRelayed, admin.AlertRelayed)
+		}
+		if _, err := n.service.test(httptest.NewRequest("POST", "/", nil), nil); !errs.Is(err, errs.Unavailable) {
+			s.Errorf("test %d returned %v, want a rejection", testBurst+1, err)
+		}
+	})
+}

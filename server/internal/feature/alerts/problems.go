@@ -1,0 +1,342 @@
+package alerts
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/ostraka/ostraka/internal/doctor"
+)
+
+// These timers decide when a finding becomes a problem, and when a problem has cleared. They are
+// documented in docs/reference/alerts.md.
+const (
+	checkEvery = 15 * time.Second
+	// raiseAfter is how long a finding must have been present in total.
+	raiseAfter = 3 * time.Minute
+	// forgetAfter is the absence after which that total starts over.
+	forgetAfter = 30 * time.Minute
+	// clearAfter is how long a problem must have been absent.
+	clearAfter = 4 * time.Minute
+	// flapWindow replaces clearAfter for a problem that has returned within that time.
+	flapWindow = time.Hour
+	// slack is how much earlier a problem is raised or cleared, so that it shares the message of another.
+	slack = time.Minute
+	// defaultWarmUp is how long after its start a process may need to detect a problem again.
+	defaultWarmUp = 15 * time.Minute
+
+	maxProblems     = 1000
+	maxSummaryBytes = 400
+)
+
+// warmUps lists the exceptions to defaultWarmUp.
+var warmUps = map[string]time.Duration{
+	doctor.DriveOffline:   0,
+	doctor.NodeOffline:    0,
+	doctor.TooManyOffline: 0,
+	doctor.NoLeader:       0,
+	doctor.NotReady:       0,
+	doctor.HealingPaused:  0,
+	doctor.GatewayOffline: 0,
+
+	doctor.AlertsFailing:    0,
+	doctor.HeartbeatFailing: 0,
+	doctor.CrashLoop:        0,
+
+	doctor.ReplicationBehind:      time.Hour,
+	doctor.WorkStalled:            3 * time.Hour,
+	doctor.WarningRepeats:         3 * time.Hour,
+	doctor.MaintenanceWindowShort: 26 * time.Hour,
+}
+
+// observation is the result of one diagnosis.
+type observation struct {
+	findings []doctor.Finding
+	// uptimes has the age of each process by name. It is zero for a storage node that has not reported.
+	uptimes map[string]time.Duration
+	retired func(drive uint16) bool
+	at      time.Time     // only for display
+	elapsed time.Duration // since the previous observation
+}
+
+// subject is what a problem is about. Summaries are no part of it, because they contain counts.
+type subject struct {
+	Kind  string // the code, or the first code of its family
+	Drive uint16 `json:",omitempty"`
+	Node  string `json:",omitempty"`
+	Event string `json:",omitempty"`
+}
+
+// problem tracks one finding for one of its drives or nodes.
+type problem struct {
+	subject
+	Index int `json:",omitempty"` // distinguishes findings with the same subject
+
+	Code, Severity, Summary string
+	Appeared                time.Time
+
+	Raised    bool `json:",omitempty"` // It has lasted long enough to be sent.
+	Escalated bool `json:",omitempty"` // It has been an error for that long.
+	Flapping  bool `json:",omitempty"`
+
+	Present time.Duration // the time for which it was observed
+	AsError time.Duration // the part of Present with the severity error
+	Absent  time.Duration // the time since then for which it was verifiably absent
+	Unseen  time.Duration // the whole time since then
+}
+
+// key identifies the problem in delivered lists and in the history.
+func (p *problem) key() string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q %d", p.Kind, p.Drive, p.Node, p.Event, p.Index))
+	return hex.EncodeToString(sum[:6])
+}
+
+// isAlertable reports whether the operator must be notified of a finding.
+func isAlertable(f doctor.Finding) bool {
+	return !f.Tenant && (f.Severity != doctor.Info || f.Event != "")
+}
+
+// split returns one problem for each drive of a finding, or else for each of its nodes.
+func split(f doctor.Finding) (list []problem) {
+	p := problem{
+		subject:  subject{Kind: f.Code, Event: f.Event},
+		Code:     f.Code,
+		Severity: f.Severity,
+		Summary:  plainLine(f.Summary, maxSummaryBytes),
+	}
+	if f.Code == driveFailing { // A flapping drive alternates between these two codes.
+		p.Kind = doctor.DriveOffline
+	}
+	switch {
+	case f.Event != "" || len(f.Drives)+len(f.Nodes) == 0:
+		return []problem{p}
+	case len(f.Drives) == 0:
+		for _, node := range f.Nodes {
+			p.Node = node
+			list = append(list, p)
+		}
+		return list
+	}
+	if len(f.Nodes) == 1 && p.Kind != doctor.DriveOffline {
+		p.Node = f.Nodes[0]
+	}
+	for _, drive := range f.Drives {
+		p.Drive = drive
+		list = append(list, p)
+	}
+	return list
+}
+
+// driveFailing is the code for a drive that is unreliable, but in service.
+const driveFailing = "DRIVE_FAILING"
+
+// observe updates the problems and the history. It increases Revision if the list has changed.
+func (s *state) observe(o observation) {
+	var current []problem
+	for _, f := range o.findings {
+		if isAlertable(f) {
+			current = append(current, split(f)...)
+		}
+	}
+	seen := s.match(current, o.at)
+
+	step := min(o.elapsed, 2*checkEvery) // Nothing is known about a longer gap.
+	for i := range s.Problems {
+		p := &s.Problems[i]
+		if latest, ok := seen[i]; ok {
+			p.recordPresence(latest, step)
+			continue
+		}
+		p.Unseen += o.elapsed
+		if o.hasRetired(p) || !o.mayMiss(p) {
+			p.Absent += step
+		}
+	}
+	s.raise()
+	s.clear(o)
+}
+
+// match pairs the current findings with the tracked problems, and starts to track the remaining ones.
+// It returns the findings by the index of their problems.
+func (s *state) match(current []problem, now time.Time) map[int]problem {
+	bySubject := map[subject][]int{}
+	for i, p := range s.Problems {
+		bySubject[p.subject] = append(bySubject[p.subject], i)
+	}
+	seen := map[int]problem{}
+	for _, sameWording := range []bool{true, false} {
+		current = slices.DeleteFunc(current, func(c problem) bool {
+			for _, i := range bySubject[c.subject] {
+				_, taken := seen[i]
+				if !taken && (!sameWording || withoutDigits(c.Summary) == withoutDigits(s.Problems[i].Summary)) {
+					seen[i] = c
+					return true
+				}
+			}
+			return false
+		})
+	}
+
+	for _, c := range current {
+		siblings := bySubject[c.subject]
+		isRepeat := len(siblings) > 0 && (c.Event != "" || c.Kind == doctor.DriveOffline)
+		limit := maxProblems
+		if c.Event != "" { // Requests cause events, which must leave room for problems.
+			limit /= 2
+		}
+		if isRepeat || len(s.Problems) >= limit {
+			continue
+		}
+		for _, i := range siblings {
+			c.Index = max(c.Index, s.Problems[i].Index+1)
+		}
+		c.Appeared = now
+		c.Flapping = s.clearedRecently(c.key(), now)
+		seen[len(s.Problems)] = c
+		bySubject[c.subject] = append(siblings, len(s.Problems))
+		s.Problems = append(s.Problems, c)
+	}
+	return seen
+}
+
+func withoutDigits(text string) string {
+	return strings.Join(strings.FieldsFunc(text, unicode.IsDigit), "")
+}
+
+func (p *problem) recordPresence(latest problem, step time.Duration) {
+	p.Code = latest.Code
+	p.Severity = latest.Severity
+	p.Summary = latest.Summary
+	p.Present += step
+	if p.Severity == doctor.Error {
+		p.AsError += step
+	}
+	if p.Absent > checkEvery { // A single check can miss a finding.
+		p.Flapping = true
+	}
+	p.Absent = 0
+	p.Unseen = 0
+}
+
+func (o *observation) hasRetired(p *problem) bool { return p.Drive != 0 && o.retired(p.Drive) }
+
+// mayMiss reports whether a problem can be absent from the findings although it still exists.
+func (o *observation) mayMiss(p *problem) bool {
+	covers := func(f doctor.Finding) bool {
+		return (f.Code == doctor.NodeOffline || f.Code == doctor.TooManyOffline) && slices.Contains(f.Drives, p.Drive)
+	}
+	if p.Code != doctor.TooManyOffline && slices.ContainsFunc(o.findings, covers) {
+		return true
+	}
+
+	uptime, isMember := o.uptimes[p.Node]
+	switch {
+	case p.Node == "": // Any process can have detected it.
+		ages := slices.DeleteFunc(slices.Collect(maps.Values(o.uptimes)), func(age time.Duration) bool { return age == 0 })
+		if len(ages) == 0 {
+			return true
+		}
+		uptime = slices.Min(ages)
+	case !isMember:
+		return false
+	case uptime == 0:
+		return true
+	}
+	warmUp, ok := warmUps[p.Code]
+	if !ok {
+		warmUp = defaultWarmUp
+	}
+	seenSinceStart := p.Unseen+checkEvery < uptime
+	return uptime < warmUp && !seenSinceStart
+}
+
+// raise marks the problems that have lasted long enough.
+func (s *state) raise() {
+	isDue := func(p problem, after time.Duration) bool {
+		if p.Unseen > 0 {
+			return false
+		}
+		return !p.Raised && p.Present >= after || !p.Escalated && p.AsError >= after
+	}
+	after := raiseAfter
+	if slices.ContainsFunc(s.Problems, func(p problem) bool { return isDue(p, raiseAfter) }) {
+		after -= slack
+	}
+	for i := range s.Problems {
+		p := &s.Problems[i]
+		if p.Event != "" && !p.Raised || p.Event == "" && isDue(*p, after) {
+			p.Raised = true
+			p.Escalated = p.AsError >= after
+			s.Revision++
+		}
+	}
+}
+
+// clear moves the problems that have been absent long enough to the history.
+func (s *state) clear(o observation) {
+	remaining := func(p problem) time.Duration {
+		switch {
+		case !p.Raised:
+			return forgetAfter - p.Unseen
+		case p.Event != "" || p.Flapping && !o.hasRetired(&p):
+			return flapWindow - p.Absent
+		}
+		return clearAfter - p.Absent
+	}
+	var early time.Duration
+	if slices.ContainsFunc(s.Problems, func(p problem) bool { return p.Raised && remaining(p) <= 0 }) {
+		early = slack
+	}
+	var cleared []problem
+	s.Problems = slices.DeleteFunc(s.Problems, func(p problem) bool {
+		isOver := remaining(p) <= early
+		if isOver && p.Raised {
+			cleared = append(cleared, p)
+		}
+		return isOver
+	})
+	if len(cleared) == 0 {
+		return
+	}
+	for _, r := range records(cleared) {
+		r.Cleared = new(o.at.Add(-r.absent))
+		s.History = append(s.History, r)
+	}
+	s.trimHistory()
+	s.Revision++
+}
+
+// clearedRecently reports whether a problem has cleared within flapWindow.
+func (s *state) clearedRecently(key string, now time.Time) bool {
+	return slices.ContainsFunc(s.History, func(r record) bool {
+		return slices.Contains(r.Keys, key) && now.Sub(*r.Cleared).Abs() < flapWindow
+	})
+}
+
+// raised returns the problems that belong in a message, in the doctor's order.
+func (s *state) raised() []problem {
+	list := slices.DeleteFunc(slices.Clone(s.Problems), func(p problem) bool { return !p.Raised })
+	codes := doctor.Codes()
+	slices.SortStableFunc(list, func(a, b problem) int {
+		return cmp.Compare(slices.Index(codes, a.Code), slices.Index(codes, b.Code))
+	})
+	return list
+}
+
+// needsAttention reports whether an error or a warning is raised, or was in the last observation.
+func (s *state) needsAttention() bool {
+	return slices.ContainsFunc(s.Problems, func(p problem) bool {
+		return stopsHeartbeat(p.Code, p.Severity) && (p.Raised || p.Unseen == 0)
+	})
+}
+
+// stopsHeartbeat excludes the heartbeat's own failure, which only another heartbeat can end.
+func stopsHeartbeat(code, severity string) bool {
+	return severity != doctor.Info && code != doctor.HeartbeatFailing
+}

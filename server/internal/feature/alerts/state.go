@@ -1,0 +1,199 @@
+package alerts
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/doctor"
+)
+
+const (
+	remindEvery = 24 * time.Hour
+	maxHistory  = 200
+)
+
+// state is everything that the nodes share and store. It contains no URL. Its methods do no I/O, and
+// read no clock.
+type state struct {
+	// Revision counts the changes of the raised problems and of the history.
+	Revision   uint64
+	Problems   []problem           `json:",omitempty"`
+	History    []record            `json:",omitempty"` // the cleared problems, oldest first
+	Deliveries map[string]delivery `json:",omitempty"` // by target ID
+}
+
+// record combines the problems that come from one finding.
+type record struct {
+	admin.FindingRecord
+	Keys []string // of the problems
+
+	absent time.Duration // the shortest absence of the problems
+}
+
+// delivery is the status of one target.
+type delivery struct {
+	// Revision counts the delivered messages, and the starts and ends of failures.
+	Revision uint64
+	Marks    []string  `json:",omitempty"` // the last delivered list; see problem.marks
+	At       time.Time `json:",omitzero"`  // when it was delivered
+	Tested   time.Time `json:",omitzero"`  // when a test message was last delivered
+	Error    string    `json:",omitempty"` // set if the last attempt has failed
+}
+
+// These prefixes distinguish other marks from the key of a lasting problem.
+const (
+	eventMark = "event:"
+	errorMark = "error:"
+)
+
+// marks returns the facts about a problem of which each target must be notified once.
+func (p *problem) marks() []string {
+	switch {
+	case p.Event != "":
+		return []string{eventMark + p.key()}
+	case p.Escalated:
+		return []string{p.key(), errorMark + p.key()}
+	}
+	return []string{p.key()}
+}
+
+// records combines the problems that have the same code, severity and summary.
+func records(problems []problem) (list []record) {
+	for _, p := range problems {
+		i := slices.IndexFunc(list, func(r record) bool {
+			return r.Code == p.Code && r.Severity == p.Severity && r.Summary == p.Summary && r.Event == p.Event
+		})
+		if i < 0 {
+			i = len(list)
+			finding := admin.FindingRecord{Code: p.Code, Severity: p.Severity, Summary: p.Summary, Event: p.Event, Appeared: p.Appeared}
+			list = append(list, record{FindingRecord: finding, absent: p.Absent})
+		}
+		r := &list[i]
+		r.Keys = append(r.Keys, p.key())
+		r.absent = min(r.absent, p.Absent)
+		if p.Appeared.Before(r.Appeared) {
+			r.Appeared = p.Appeared
+		}
+		if p.Drive != 0 {
+			r.Drives = append(r.Drives, p.Drive)
+		}
+		if p.Node != "" && !slices.Contains(r.Nodes, p.Node) {
+			r.Nodes = append(r.Nodes, p.Node)
+		}
+	}
+	return list
+}
+
+func (s *state) trimHistory() { s.History = s.History[max(len(s.History)-maxHistory, 0):] }
+
+// compare returns the message that takes a target from its last delivered list to the current one,
+// and the marks of that list. The message's Kind is empty if no message is due.
+func (s *state) compare(last delivery, now time.Time) (m admin.AlertMessage, marks []string) {
+	var listed []problem
+	var newKeys []string
+	for _, p := range s.raised() {
+		marks = append(marks, p.marks()...)
+		isNew := slices.ContainsFunc(p.marks(), func(mark string) bool { return !slices.Contains(last.Marks, mark) })
+		if isNew {
+			newKeys = append(newKeys, p.key())
+		}
+		if isNew || p.Event == "" {
+			listed = append(listed, p)
+		}
+	}
+	m.Time = now
+	m.Findings = []admin.FindingRecord{}
+	for _, r := range records(listed) {
+		r.New = overlap(r.Keys, newKeys)
+		m.Findings = append(m.Findings, r.FindingRecord)
+		m.NeedsAttention = m.NeedsAttention || r.Severity != doctor.Info
+	}
+
+	cleared := slices.DeleteFunc(slices.Clone(last.Marks), func(mark string) bool {
+		return slices.Contains(marks, mark) || strings.HasPrefix(mark, eventMark) || strings.HasPrefix(mark, errorMark)
+	})
+	m.Resolved = s.findCleared(cleared)
+
+	switch {
+	case len(cleared) > 0 && len(listed) == 0:
+		m.Kind = admin.AlertCleared
+	case len(cleared)+len(newKeys) > 0:
+		m.Kind = admin.AlertChanged
+	case m.NeedsAttention && now.Sub(last.At).Abs() >= remindEvery: // The clock may have been set back.
+		m.Kind = admin.AlertReminder
+	}
+	return m, marks
+}
+
+// findCleared returns the latest record in the history for each of the keys.
+func (s *state) findCleared(keys []string) (list []admin.FindingRecord) {
+	keys = slices.Clone(keys)
+	for _, r := range slices.Backward(s.History) {
+		if overlap(r.Keys, keys) {
+			list = append(list, r.FindingRecord)
+			keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(r.Keys, key) })
+		}
+	}
+	return list
+}
+
+func overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(key string) bool { return slices.Contains(b, key) })
+}
+
+// updateDelivery applies a change to the status of a target.
+func (s *state) updateDelivery(id string, change func(*delivery)) {
+	before := s.Deliveries[id]
+	after := before
+	change(&after)
+	if !after.At.Equal(before.At) || !after.Tested.Equal(before.Tested) || (after.Error == "") != (before.Error == "") {
+		after.Revision++
+	}
+	if s.Deliveries == nil {
+		s.Deliveries = map[string]delivery{}
+	}
+	s.Deliveries[id] = after
+}
+
+// merge adopts the parts of other that are newer. If winsTies is true, it also adopts those of the
+// same revision, whose timers and summaries can differ.
+func (s *state) merge(other *state, winsTies bool) {
+	isNewer := func(theirs, ours uint64) bool { return theirs > ours || theirs == ours && winsTies }
+	if isNewer(other.Revision, s.Revision) {
+		s.Revision = other.Revision
+		s.Problems = other.Problems
+	}
+	for id, d := range other.Deliveries {
+		if isNewer(d.Revision, s.Deliveries[id].Revision) {
+			if s.Deliveries == nil {
+				s.Deliveries = map[string]delivery{}
+			}
+			s.Deliveries[id] = d
+		}
+	}
+	for _, r := range other.History {
+		isSame := func(own record) bool { return slices.Equal(own.Keys, r.Keys) && own.Appeared.Equal(r.Appeared) }
+		if r.Cleared != nil && !slices.ContainsFunc(s.History, isSame) {
+			s.History = append(s.History, r)
+		}
+	}
+	slices.SortStableFunc(s.History, func(a, b record) int { return a.Cleared.Compare(*b.Cleared) })
+	s.trimHistory()
+}
+
+// discard makes every other state newer than this one. The history remains.
+func (s *state) discard() { *s = state{History: s.History} }
+
+// version changes whenever the state must be stored again. Timers, summaries and heartbeats do not
+// affect it, so a server without changes writes nothing.
+func (s *state) version() uint64 {
+	version := s.Revision
+	for id, d := range s.Deliveries {
+		if id != heartbeatID {
+			version += d.Revision
+		}
+	}
+	return version
+}

@@ -1,0 +1,203 @@
+package alerts
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/secretfile"
+)
+
+// These are the kinds of targets. The admin API shows them.
+const (
+	kindMail      = "email"
+	kindNtfy      = "ntfy"
+	kindGotify    = "gotify"
+	kindSlack     = "slack"
+	kindDiscord   = "discord"
+	kindTelegram  = "telegram"
+	kindWebhook   = "webhook"
+	kindHeartbeat = "heartbeat"
+)
+
+const (
+	heartbeatID = "heartbeat"
+	maxTargets  = 10
+)
+
+// kindOfHost has the public services whose URLs need no prefix.
+var kindOfHost = map[string]string{
+	"ntfy.sh":          kindNtfy,
+	"hooks.slack.com":  kindSlack,
+	"discord.com":      kindDiscord,
+	"discordapp.com":   kindDiscord,
+	"api.telegram.org": kindTelegram,
+}
+
+// target is a receiver of messages or heartbeats. Every part of its URL counts as a secret, so errors
+// and logs use its name.
+type target struct {
+	id   string // derived from the URL
+	name string // such as "target 2 (slack)"
+	kind string
+	url  *url.URL
+	mail *mailbox // only for kindMail
+}
+
+// Targets holds the parsed alert settings of a process.
+type Targets struct {
+	list []target // The heartbeat, if any, is last.
+	// key authenticates the nodes that have the same targets to each other.
+	key [sha256.Size]byte
+}
+
+// ReadTargets parses the URLs in the settings and in their files. Its errors quote no URL.
+func ReadTargets(settings *config.Alerts) (*Targets, error) {
+	alerts, err := readURLs("alert-url", settings.AlertURLs, settings.AlertURLFile)
+	if err != nil {
+		return nil, err
+	}
+	heartbeats, err := readURLs("heartbeat-url", settings.HeartbeatURL, settings.HeartbeatURLFile)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(alerts) > maxTargets:
+		return nil, invalid("there are %d alert URLs, but the limit is %d", len(alerts), maxTargets)
+	case len(heartbeats) > 1:
+		return nil, invalid("there are %d heartbeat URLs: specify only one", len(heartbeats))
+	}
+
+	all := &Targets{}
+	var texts []string
+	for i, u := range alerts {
+		t, err := parseTarget(u.text)
+		if err != nil {
+			return nil, invalid("%s: %v", u.source, err)
+		}
+		if slices.Contains(texts, u.text) {
+			return nil, invalid("%s repeats an earlier URL", u.source)
+		}
+		t.name = fmt.Sprintf("target %d (%s)", i+1, t.kind)
+		all.list = append(all.list, t)
+		texts = append(texts, u.text)
+	}
+	slices.Sort(texts)
+	for _, u := range heartbeats {
+		parsed, err := parseURL(u.text)
+		if err == nil && !isHTTP(parsed.Scheme) {
+			err = errors.New("the URL must start with https:// or http://")
+		}
+		if err != nil {
+			return nil, invalid("%s: %v", u.source, err)
+		}
+		all.list = append(all.list, target{id: heartbeatID, name: kindHeartbeat, kind: kindHeartbeat, url: parsed})
+		texts = append(texts, u.text)
+	}
+	all.key = sha256.Sum256([]byte("ostraka alert group\n" + strings.Join(texts, "\n")))
+	return all, nil
+}
+
+func invalid(format string, args ...any) error {
+	return errs.E("alerts.ReadTargets", errs.Invalid, fmt.Sprintf(format, args...))
+}
+
+// find returns the target with the given ID.
+func (all *Targets) find(id string) (target, bool) {
+	i := slices.IndexFunc(all.list, func(t target) bool { return t.id == id })
+	if i < 0 {
+		return target{}, false
+	}
+	return all.list[i], true
+}
+
+// givenURL is an unparsed URL, and a description of where the operator has set it.
+type givenURL struct{ text, source string }
+
+// readURLs returns the URLs of a setting, followed by those of its file.
+func readURLs(setting string, given config.URLs, file string) (list []givenURL, err error) {
+	for _, value := range given {
+		for text := range strings.FieldsSeq(string(value)) {
+			list = append(list, givenURL{text, fmt.Sprintf("URL %d of --%s", len(list)+1, setting)})
+		}
+	}
+	if file == "" {
+		return list, nil
+	}
+	if strings.Contains(file, "://") {
+		return nil, invalid("--%s-file must name a file: pass a URL with --%s", setting, setting)
+	}
+	raw, err := secretfile.ReadText(file)
+	if err != nil {
+		return nil, &errs.Error{Op: "alerts.ReadTargets", Kind: errs.Invalid, Msg: "cannot read --" + setting + "-file", Err: err}
+	}
+	before := len(list)
+	for i, line := range strings.Split(string(raw), "\n") {
+		for text := range strings.FieldsSeq(line) {
+			if strings.HasPrefix(text, "#") {
+				break
+			}
+			list = append(list, givenURL{text, fmt.Sprintf("line %d of %s", i+1, file)})
+		}
+	}
+	if len(list) == before { // An accidentally emptied file must not turn the alerts off.
+		return nil, invalid("%s contains no URL: add one, or remove --%s-file", file, setting)
+	}
+	return list, nil
+}
+
+func isHTTP(scheme string) bool { return scheme == "http" || scheme == "https" }
+
+// parseURL replaces the errors of url.Parse, which quote the URL.
+func parseURL(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" || strings.Contains(text, "#") {
+		return nil, errors.New("this is not a valid URL; special characters in a password must be percent-encoded, such as %23 for #")
+	}
+	if strings.Contains(text, ",http") || strings.Contains(text, ",smtp") {
+		return nil, errors.New("separate URLs with spaces instead of commas")
+	}
+	return u, nil
+}
+
+// parseTarget parses an alert URL, as described in docs/operations/alerts.md.
+func parseTarget(text string) (t target, err error) {
+	if t.url, err = parseURL(text); err != nil {
+		return t, err
+	}
+	sum := sha256.Sum256([]byte("ostraka alert target\n" + text))
+	t.id = hex.EncodeToString(sum[:8])
+
+	u := t.url
+	if u.Scheme == "smtp" || u.Scheme == "smtps" {
+		t.kind = kindMail
+		t.mail, err = parseMailbox(u)
+		return t, err
+	}
+	t.kind = kindWebhook
+	if kind, scheme, ok := strings.Cut(u.Scheme, "+"); ok {
+		t.kind = kind
+		u.Scheme = scheme
+	} else if kind, ok := kindOfHost[strings.ToLower(u.Hostname())]; ok {
+		t.kind = kind
+	}
+	if _, known := formats[t.kind]; !known || t.kind == kindHeartbeat || !isHTTP(u.Scheme) {
+		return t, errors.New("the URL must start with smtp://, smtps://, https:// or http://, or with a service's name, as in " +
+			"ntfy+https://; the services are ntfy, gotify, slack, discord, telegram and webhook")
+	}
+
+	switch {
+	case t.kind == kindNtfy && strings.Trim(u.Path, "/") == "":
+		err = errors.New("an ntfy URL needs a topic, as in ntfy+https://HOST/TOPIC")
+	case t.kind == kindGotify && (!strings.HasSuffix(u.Path, "/message") || u.Query().Get("token") == ""):
+		err = errors.New("a Gotify URL must have the form gotify+https://HOST/message?token=TOKEN")
+	case t.kind == kindTelegram && (!strings.HasSuffix(u.Path, "/sendMessage") || u.Query().Get("chat_id") == ""):
+		err = errors.New("a Telegram URL must have the form https://api.telegram.org/botTOKEN/sendMessage?chat_id=CHAT")
+	}
+	return t, err
+}
