@@ -37,6 +37,8 @@ func (c *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layou
 		conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(voter), Address: raft.ServerAddress(voter)})
 	}
 	for _, d := range drives {
+		// An interrupted attempt may have left a voter without a configuration, which never elects a leader.
+		c.stopVoter(d.Num, nil)
 		if err := bootstrap(d, conf); err != nil {
 			return errs.Wrap(op, err)
 		}
@@ -74,17 +76,23 @@ func bootstrap(d DriveStore, conf raft.Configuration) error {
 	if err != nil {
 		return err
 	}
-	has, err := raft.HasExistingState(s, s, s)
+	// raft.BootstrapCluster writes the term before the configuration, and rejects a store that has a
+	// term. Hide the term from it, so that it can finish after a crash between the two writes.
+	term := raft.NewInmemStore()
+	has, err := raft.HasExistingState(s, term, s)
 	if err != nil {
 		return err
 	}
 	if !has {
+		if err := storeFirstTerm(s); err != nil {
+			return err
+		}
 		id := firstVoterID(d.Num)
 		c := raft.DefaultConfig()
 		c.LocalID = raft.ServerID(id)
 		c.Logger = hclog.NewNullLogger()
 		_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
-		if err := raft.BootstrapCluster(c, s, s, s, trans, conf); err != nil {
+		if err := raft.BootstrapCluster(c, s, term, s, trans, conf); err != nil {
 			return err
 		}
 	}
@@ -92,4 +100,13 @@ func bootstrap(d DriveStore, conf raft.Configuration) error {
 	var batch metadata.Batch
 	setVoterRow(&batch, raft.ServerID(firstVoterID(d.Num)), generationID{})
 	return d.KV.Apply(&batch, true)
+}
+
+// storeFirstTerm stores term 1, unless the drive already has a term.
+func storeFirstTerm(s *storage) error {
+	key := []byte(stableTerm)
+	if term, err := s.GetUint64(key); err != nil || term > 0 {
+		return err
+	}
+	return s.SetUint64(key, 1)
 }
