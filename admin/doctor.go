@@ -213,21 +213,29 @@ func (x *examination) addDrives(ctx context.Context) {
 			x.Full = append(x.Full, d.Num)
 			x.addFullMetadataDisk(d.Num, at)
 		}
+		if full && at.OutOfInodes {
+			x.NoInodes = append(x.NoInodes, d.Num)
+		}
+		drive := doctor.Drive{Number: d.Num, Node: nodes[d.Num], Path: at.Path, Problem: at.Problem, Device: at.Device()}
 		switch {
 		case x.h.inService(d.Num):
 			x.addSpace(doctor.Drive{Number: d.Num, Node: doctor.Node{Name: at.Node}, Path: at.Path}, &at)
+			x.addIfFailing(drive, &at)
 		case full || x.isAppearing(d.Num):
 			x.awaited, x.OfflineFull = true, x.OfflineFull || full
 		default:
 			out := slices.Contains([]node.PathState{node.PathQuarantined, node.PathRetired, node.PathFaulty}, node.PathState(at.State))
-			x.Offline = append(x.Offline, doctor.Drive{Number: d.Num, Node: nodes[d.Num], Path: at.Path, Reason: cmp.Or(at.Reason, "it does not respond"),
-				Release: at.By == node.ByOperator, Reopen: out && at.By != node.ByOperator})
+			drive.Reason = cmp.Or(at.Reason, "it does not respond")
+			drive.Release = at.By == node.ByOperator
+			drive.Reopen = out && at.By != node.ByOperator
+			x.Offline = append(x.Offline, drive)
 		}
 	}
 	x.paths = paths
 	x.assignPaths(paths)
 	for i := range x.Offline {
 		x.Offline[i].Cause = offlineCause(&x.Offline[i], paths)
+		addLastDevice(&x.Offline[i], paths)
 	}
 }
 

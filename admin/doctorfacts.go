@@ -66,6 +66,26 @@ func (x *examination) addSpace(d doctor.Drive, s *DriveStatus) {
 	}
 }
 
+// addIfFailing adds a drive that is in service, if it is hung or has a problem.
+func (x *examination) addIfFailing(d doctor.Drive, s *DriveStatus) {
+	if s.State == string(node.PathHung) {
+		d.Cause = doctor.CauseHung
+		d.Reason = s.Reason
+	} else if s.Problem == "" {
+		return
+	}
+	x.FailingDrives = append(x.FailingDrives, d)
+}
+
+// addLastDevice sets the device of a drive that has been offline since the start, if its path is known.
+func addLastDevice(d *doctor.Drive, paths []DriveStatus) {
+	for i := range paths {
+		if p := &paths[i]; d.Device == "" && d.Path != "" && p.Path == d.Path && p.Node == d.Node.Name {
+			d.Device = p.Device()
+		}
+	}
+}
+
 // offlineCause determines from the paths of a drive's node whether it is offline for a harmless reason. If
 // a path that the server may not read can be the drive's, it sets the drive's reason to that path's.
 func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
@@ -86,6 +106,9 @@ func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
 	switch {
 	case len(candidates) == 0:
 		return doctor.CauseUnlisted
+	case !slices.ContainsFunc(candidates, func(p DriveStatus) bool { return p.State != string(node.PathHung) }):
+		d.Reason = candidates[0].Reason
+		return doctor.CauseHung
 	case !slices.ContainsFunc(candidates, func(p DriveStatus) bool { return p.State != string(node.PathEmpty) }):
 		return doctor.CauseEmpty
 	}

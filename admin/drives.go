@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -87,6 +88,11 @@ func (h *Handler) driveStatuses(ctx context.Context) []DriveStatus {
 		}
 		for _, d := range n.Drives {
 			d.Node = n.Name
+			if d.IsOnline() && d.Number != nil && h.DriveOnline != nil && !h.DriveOnline(uint16(*d.Number)) {
+				// Requests and the health state do not count the drive, so no display may.
+				d.State = string(node.PathAbsent)
+				d.Reason = "its node reports it as online, but this process cannot use it yet"
+			}
 			out = append(out, d)
 		}
 	}
@@ -206,11 +212,23 @@ type DriveAnswer struct {
 	Refused string `json:"refused,omitempty"`
 }
 
+// drivePath returns the path of the local drive that the operator has configured as given. The two differ
+// on a converted MinIO volume. If there is no such drive, it returns given.
+func (h *Handler) drivePath(given string) string {
+	for _, p := range h.Drives.Status() {
+		if disk.IsConfiguredAs(p.Path, given) {
+			return p.Path
+		}
+	}
+	return given
+}
+
 // findDrive returns the number and the local path of the drive that a request specifies.
 func (h *Handler) findDrive(op string, num uint16, path string) (uint16, string, error) {
 	if (num == 0) == (path == "") {
 		return 0, "", errs.E(op, errs.Invalid, "specify the drive either by its number (drive) or by its path (path)")
 	}
+	path = h.drivePath(path)
 	for _, p := range h.Drives.Status() {
 		if num != 0 && p.Known && p.Num == num || num == 0 && p.Path == path {
 			if !p.Known {
@@ -303,7 +321,7 @@ type ReopenRequest struct {
 
 func (h *Handler) reopen(r *http.Request, q *ReopenRequest) (*DriveAnswer, error) {
 	const op = "admin.reopen"
-	path := q.Path
+	path := h.drivePath(q.Path)
 	if q.Drive != 0 || path == "" {
 		var err error
 		if _, path, err = h.findDrive(op, q.Drive, q.Path); err != nil {

@@ -131,7 +131,7 @@ func (h *Handler) fillCapacity(ctx context.Context, l *placement.Layout, i *Info
 	i.Total, i.Free = room.total, room.free
 	for _, d := range list {
 		i.Members++
-		if d.State == "online" || d.State == "full" {
+		if d.IsOnline() {
 			i.Online++
 		}
 	}

@@ -336,6 +336,7 @@ func (h *Handler) addDriveStandalone(_ *http.Request, q *AddDriveRequest) (*AddD
 }
 
 func (h *Handler) addDrive(r *http.Request, q *AddDriveRequest) (*AddDriveAnswer, error) {
+	q.Path = h.drivePath(q.Path)
 	if h.Planner == nil {
 		return h.addDriveStandalone(r, q)
 	}

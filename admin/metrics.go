@@ -209,7 +209,7 @@ func boolGauge(b bool) float64 {
 }
 
 // driveStates are all values of DriveStatus.State.
-var driveStates = []string{"online", "full", "absent", "empty", "foreign", "quarantined", "retired", "replaced", "faulty"}
+var driveStates = []string{"online", "full", "absent", "empty", "foreign", "quarantined", "retired", "replaced", "faulty", "hung"}
 
 // Collect implements prometheus.Collector.
 func (s *snapshot) Collect(ch chan<- prometheus.Metric) {

@@ -98,7 +98,7 @@ func (r Redundancy) String() string {
 	}
 	switch {
 	case !r.Writable && r.Here >= r.WritesNeed && r.Crowded > 0:
-		return fmt.Sprintf("%d of %d drives per partition are online; %s, but uploads fail with 507 in %s because too few online drives have free space; %s",
+		return fmt.Sprintf("%d of %d drives per partition are online; %s, but uploads fail with 507 in %s because too few online drives have free space and inodes; %s",
 			r.Here, r.Members, reads, pluralize(r.Crowded, "partition"), r.spare())
 	case !r.Writable:
 		return fmt.Sprintf("%d of %d drives per partition are online; %s, but writes need %d drives and fail with 503; %s", r.Here, r.Members, reads, r.WritesNeed, r.spare())
@@ -114,7 +114,7 @@ func (r Redundancy) unwritable() string {
 	case r.Still > 0:
 		return describeStalled(r.Still, r.Of, r.Until)
 	case r.Here >= r.WritesNeed && r.Crowded > 0:
-		return fmt.Sprintf("uploads fail with 507 in %s because too few online drives have free space", pluralize(r.Crowded, "partition"))
+		return fmt.Sprintf("uploads fail with 507 in %s because too few online drives have free space and inodes", pluralize(r.Crowded, "partition"))
 	}
 	return fmt.Sprintf("%d of %d drives per partition are online, but writes need %d", r.Here, r.Members, max(r.WritesNeed, r.ReadsNeed))
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -145,7 +146,7 @@ func (h *Handler) nodesWithPath(ctx context.Context, path string) (found []NodeS
 		if n.Self {
 			n.Drives = driveStatuses(h.Drives.Status(), h.Samples.Sample(ctx))
 		}
-		if slices.ContainsFunc(n.Drives, func(d DriveStatus) bool { return d.Path == path }) {
+		if slices.ContainsFunc(n.Drives, func(d DriveStatus) bool { return disk.IsConfiguredAs(d.Path, path) }) {
 			found = append(found, n)
 		}
 	}
@@ -155,7 +156,7 @@ func (h *Handler) nodesWithPath(ctx context.Context, path string) (found []NodeS
 // awaitsReplacementAt reports whether the node has an offline drive, and no drive in service at path.
 func (n NodeStatus) awaitsReplacementAt(path string) bool {
 	return len(n.Away) > 0 && !slices.ContainsFunc(n.Drives, func(d DriveStatus) bool {
-		return d.Path == path && (d.State == "online" || d.State == "full")
+		return disk.IsConfiguredAs(d.Path, path) && d.IsOnline()
 	})
 }
 

@@ -68,6 +68,7 @@ func (h *Handler) Replace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswe
 	if q.Path == "" {
 		return nil, errs.E(op, errs.Invalid, "path is required: specify the empty directory for the new drive")
 	}
+	q.Path = h.drivePath(q.Path)
 	h.replacing.Lock() // Keep the safety check and the action atomic.
 	defer h.replacing.Unlock()
 	self := h.ownNode()

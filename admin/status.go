@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -47,15 +48,24 @@ type DriveStatus struct {
 	//   - absent: the directory does not exist
 	//   - empty: the directory is a spare, or its disk is not mounted
 	//   - foreign: the directory contains something else
-	//   - quarantined: the drive is out of service until an operator intervenes
+	//   - quarantined: the drive was taken out of service; see By
+	//   - hung: the disk does not respond
 	//   - retired: the drive's metadata is damaged, and it must be replaced
 	//   - replaced: the drive is permanently out of service
 	//   - faulty
 	State string `json:"state"`
 	// By tells who quarantined the drive: "operator", or "drive" if it was quarantined after a
-	// failed write or sync.
+	// failed write or sync, or a rollback.
 	By     string `json:"quarantined_by,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	// true if the drive is hung, but still serves reads
+	ServesReads bool `json:"serves_reads,omitempty"`
+	// when the server next tries to reopen a drive that has failed
+	ReopenAt *time.Time `json:"reopen_at,omitempty"`
+	// Problem describes repeated failures, a read-only file system or failing reads. The drive can be online.
+	Problem string `json:"problem,omitempty"`
+	// true if the drive is full because it has too few free inodes
+	OutOfInodes bool `json:"out_of_inodes,omitempty"`
 	// true if the drive is offline because the server's user may not access its files
 	PermissionDenied bool `json:"permission_denied,omitempty"`
 	// when the drive went offline; omitted if that was before startup
@@ -78,9 +88,11 @@ type DriveStatus struct {
 	Inodes *InodeStatus `json:"inodes,omitempty"`
 	// FileSystem and Disk name the drive's file system and physical disk, if known. Drives of one
 	// node share their free space if they have the same FileSystem, and fail together if they have
-	// the same Disk.
+	// the same Disk. If the drive is offline, they are the last known names.
 	FileSystem  string `json:"file_system,omitempty"`
 	Disk        string `json:"disk,omitempty"`
+	Model       string `json:"model,omitempty"`  // of Disk, if the system reports it
+	Serial      string `json:"serial,omitempty"` // the serial number of Disk, if the system reports it
 	ReadErrors  uint64 `json:"read_errors"`
 	WriteErrors uint64 `json:"write_errors"`
 	// The drive did not respond in time, so the figures are outdated.
@@ -137,13 +149,18 @@ func LocalStatuses(ctx context.Context, drives Drives, samples *Sampler) []Drive
 func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveStatus {
 	out := make([]DriveStatus, 0, len(paths))
 	for _, p := range paths {
-		d := DriveStatus{Path: p.Path, State: string(p.State), By: p.By, Reason: p.Why, Since: optionalTime(p.Since)}
+		d := DriveStatus{Path: p.Path, State: string(p.State), By: p.By, Reason: p.Why, Since: optionalTime(p.Since),
+			ReopenAt: optionalTime(p.ReopenAt), Problem: p.Problem, OutOfInodes: p.NoInodes,
+			FileSystem: p.Device.FileSystem, Disk: p.Device.Disk, Model: p.Device.Model, Serial: p.Device.Serial}
 		if p.Known {
 			d.Number = new(int(p.Num))
 		}
 		if p.Err != nil && p.By != node.ByOperator {
 			d.Reason = p.Err.Error() // The full error includes the path.
 			d.PermissionDenied = errors.Is(p.Err, fs.ErrPermission)
+		}
+		if d.PermissionDenied {
+			d.Reason += "; run `" + vfsx.ChownToSelfCommand(p.Path) + "` as root"
 		}
 		if p.IdleSpare() {
 			d.Reason = hotSpare
@@ -160,8 +177,11 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 			}
 		}
 		switch {
+		case p.State == node.PathHung:
+			d.ServesReads = p.Open
 		case p.Open && sampled && p.Known:
 			d.State = string(s.Info.State)
+			d.OutOfInodes = d.Inodes.isLow() || d.Metadata != nil && d.Metadata.Inodes.isLow()
 			if s.Info.Reason != "" || s.Info.State == disk.Online { // The sample can be newer than p.Why.
 				d.Reason = s.Info.Reason
 			}

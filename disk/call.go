@@ -11,7 +11,7 @@ import (
 
 // Start implements metadata.Starter.
 func (d *Drive) Start(c metadata.Call) bool {
-	if d.fault.Load() != nil {
+	if d.fault.Load() != nil || d.writesHung.Load() {
 		return false
 	}
 	if d.acceptor.RunFromMemory(c) {
@@ -53,11 +53,15 @@ func callOr[T any](ctx context.Context, d *Drive, op string, f func(context.Cont
 	if err := ctx.Err(); err != nil {
 		return zero, errs.Wrap(op, err)
 	}
-	if err := d.gate.slot(ctx, op, d.faulted); err != nil {
+	gate, err := d.gateFor(op)
+	if err != nil {
+		return zero, err
+	}
+	if err := gate.slot(ctx, op, d.faulted); err != nil {
 		return zero, err
 	}
 	c := &blockingCall[T]{ctx: ctx, f: f, drop: drop, done: make(chan struct{})}
-	if err := d.gate.start(op, c); err != nil {
+	if err := gate.start(op, c); err != nil {
 		return zero, err
 	}
 	select {

@@ -78,5 +78,6 @@
 //     until half of the reserve is used (see freespace.go).
 //   - A hanging drive never blocks a caller beyond its context. Blocking work runs on at most
 //     Options.MaxInFlight goroutines owned by the drive. If many of them make no progress, new
-//     calls are rejected immediately.
+//     calls are rejected immediately. The drive's owner detects a hang through Options.Calls, and
+//     either closes the drive or restricts it to reads (see hung.go).
 package disk

@@ -80,6 +80,9 @@ type Options struct {
 	// Features reports what the cluster supports. It is called from the time that the drive opens. If
 	// nil, the cluster supports everything.
 	Features upgrade.Gate
+	// Calls, if set, counts the drive's file system calls. It must be new. It is fenced when the drive
+	// is closed, or fails to open.
+	Calls *vfsx.Calls
 }
 
 func (o Options) withDefaults() Options {
@@ -133,6 +136,7 @@ type Fault struct {
 // Drive is one open drive. It implements metadata.Replica. Its methods are safe for concurrent use.
 type Drive struct {
 	fs      vfs.FS
+	checkFS vfs.FS // fs for periodic checks; see vfsx.Calls.WrapChecks
 	path    string
 	o       Options
 	log     *slog.Logger
@@ -168,6 +172,9 @@ type Drive struct {
 	// recheck is what a retirement stores in Identity.Recheck. It is nil once the drive is open.
 	recheck atomic.Pointer[Recheck]
 
+	writesHung atomic.Bool          // see SetWritesHung
+	readGate   atomic.Pointer[gate] // replaces gate while writesHung is true; nil until then
+
 	slowDirSyncs atomic.Bool // the last sync of a shard directory was slow; see syncShard
 
 	fault   atomic.Pointer[Fault]
@@ -181,6 +188,8 @@ type Drive struct {
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup // the drive's goroutines, except the gate's workers
+
+	shardDirsMu sync.Mutex // held while a missing shard directory is created and synced
 
 	identityMu sync.Mutex // serializes identity changes; mu is not held during their I/O
 
@@ -197,6 +206,7 @@ type Drive struct {
 
 type driveStats struct {
 	readErrors, writeErrors, slow, swept, syncs atomic.Uint64
+	failedShardReads                            atomic.Uint64 // since the last successful one
 	sweeping                                    atomic.Bool
 	reads, writes, calls                        latencyRecorder
 }
@@ -225,7 +235,11 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		return nil, errs.Wrap("disk.Open", err)
 	}
 	osFiles := fsys == vfs.Default
-	fsys = vfsx.Insist(fsys)
+	if o.Calls == nil {
+		o.Calls = vfsx.NewCalls(path)
+	}
+	checkFS := vfsx.Insist(o.Calls.WrapChecks(fsys))
+	fsys = vfsx.Insist(o.Calls.Wrap(fsys))
 	in := Inspect(fsys, path)
 	if in.Status == Empty {
 		return nil, &StatusError{Path: path, Status: Empty, Detail: "is empty, but should contain a formatted drive; check that its disk is mounted"}
@@ -247,7 +261,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		}
 	}
 	d := &Drive{fs: fsys, path: path, place: sync.OnceValue(func() devices.Place { return devices.Of(path) }), o: o, lock: lock, identity: *in.Identity, faulted: make(chan struct{}),
-		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles}
+		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles, checkFS: checkFS}
 	d.generation.d = d
 	d.sweep.d = d
 	d.log = o.Logger.With("drive", in.Identity.Num, "path", path)
@@ -256,6 +270,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 	if err := d.open(ctx, in.Warning); err != nil {
 		d.cancel()
 		d.goroutines.Wait()
+		o.Calls.Fence()
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
@@ -402,7 +417,7 @@ func (d *Drive) storeFailed(err error) error {
 	case vfsx.NoRoom(err):
 		return &StatusError{Path: d.path, Status: Unreadable, Err: err,
 			Detail: "has a metadata database that cannot be opened because the disk is full or has no free inodes; free some space (see \"Drives are full\" in docs/operations/troubleshooting.md)"}
-	case errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || vfsx.Exhausted(err) || f != nil:
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EROFS) || vfsx.Exhausted(err) || f != nil:
 		return &StatusError{Path: d.path, Status: Unreadable, Detail: "has a metadata database that cannot be opened", Err: err}
 	}
 	damaged := pebble.IsCorruptionError(err) || errs.Is(err, errs.Corrupt) || vfsx.IsNotExist(err) || errors.Is(err, pebble.ErrDBDoesNotExist)
@@ -427,6 +442,11 @@ func (d *Drive) makeDirs() error {
 			return err
 		}
 		d.warnIfAccessible(meta, shards)
+		// If an earlier sync has failed, the identity that was just read may exist only in the cache.
+		// The same applies to a shard directory that was created again.
+		if err := cmp.Or(vfsx.SyncDir(d.fs, d.path), vfsx.SyncDir(d.fs, shards)); err != nil {
+			return &StatusError{Path: d.path, Status: Unreadable, Detail: "is not writable", Err: err}
+		}
 		return nil
 	}
 	// Only the process owner gets access. These directories hold the data and metadata of all
@@ -552,7 +572,7 @@ func (d *Drive) Faulted() <-chan struct{} { return d.faulted }
 // there is no longer the one that was opened, or has lost its identity file. Present accesses the
 // file system and may block.
 func (d *Drive) Present() error {
-	fi, err := d.fs.Stat(d.subdir(metaDir))
+	fi, err := d.checkFS.Stat(d.subdir(metaDir))
 	if vfsx.Exhausted(err) {
 		return nil // A resource limit is no evidence that the drive is missing.
 	}
@@ -569,7 +589,7 @@ func (d *Drive) Present() error {
 // drive.
 func (d *Drive) checkIdentityFile() error {
 	var main *Identity
-	text, err := vfsx.ReadFile(d.fs, d.fs.PathJoin(d.path, identityFile), maxIdentity)
+	text, err := vfsx.ReadFile(d.checkFS, d.fs.PathJoin(d.path, identityFile), maxIdentity)
 	if err == nil {
 		if own := d.ownIdentity.Load(); own != nil && bytes.Equal(text, *own) {
 			return nil
@@ -579,7 +599,7 @@ func (d *Drive) checkIdentityFile() error {
 		}
 	}
 	if err != nil {
-		main, err = readIdentity(d.fs, d.fs.PathJoin(d.path, identityCopy))
+		main, err = readIdentity(d.checkFS, d.fs.PathJoin(d.path, identityCopy))
 	}
 	if vfsx.Exhausted(err) {
 		return nil
@@ -594,10 +614,11 @@ func (d *Drive) checkIdentityFile() error {
 }
 
 // ReasonRemoved is the reason for taking a drive out of service that no longer belongs to the
-// cluster. It is not a failure, so it is not logged as an error.
+// cluster.
 const ReasonRemoved = "it was replaced, drained or force-removed"
 
-// Quarantine takes the drive out of service for the given reason. Later calls have no effect.
+// Quarantine takes the drive out of service for the given reason. Later calls have no effect. The
+// drive does not log its fault, because its owner logs the change of state.
 func (d *Drive) Quarantine(reason string, err error) {
 	d.setFault(&Fault{Reason: reason, Err: err, At: d.o.Now()})
 }
@@ -609,13 +630,8 @@ func (d *Drive) setFault(f *Fault) bool {
 	if d.store != nil && !(f.Corrupt && d.store.opening.Load()) { // see openPebble
 		d.store.guard.Trip(d.faultError())
 	}
-	if f.Reason == ReasonRemoved {
-		d.log.Info("closing a drive that has left the cluster", "reason", f.Reason)
-	} else {
-		d.log.Error("drive is out of service", "reason", f.Reason, "retired", f.Corrupt, "cause", f.Err)
-	}
 	close(d.faulted)
-	d.gate.fail(d.faultError())
+	d.failGates(d.faultError())
 	return true
 }
 
@@ -717,7 +733,7 @@ func (d *Drive) Close(ctx context.Context) error {
 		return errors.Join(left, err)
 	}
 	if left != nil {
-		d.log.Warn("a faulty drive did not close cleanly", "cause", left)
+		d.log.Debug("a faulty drive did not close cleanly", "cause", left)
 	}
 	return err
 }
@@ -740,7 +756,7 @@ func (d *Drive) Retire(ctx context.Context, reason string) error {
 func (d *Drive) Settle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
-	if err := d.gate.close(ctx); err != nil {
+	if err := d.closeGates(ctx); err != nil {
 		return d.hangingError("disk.Settle", err)
 	}
 	return nil
@@ -772,7 +788,7 @@ func (d *Drive) close(ctx context.Context) (left, err error) {
 	for _, w := range open {
 		w.abandon()
 	}
-	left = d.gate.close(ctx)
+	left = d.closeGates(ctx)
 	left = errors.Join(left, d.store.close(ctx))
 	done := make(chan struct{})
 	go func() { d.goroutines.Wait(); close(done) }()
@@ -781,5 +797,6 @@ func (d *Drive) close(ctx context.Context) (left, err error) {
 	case <-ctx.Done():
 		left = errors.Join(left, errs.As("disk.Close", errs.Timeout, ctx.Err()))
 	}
+	d.o.Calls.Fence()
 	return left, d.lock.Close()
 }

@@ -208,7 +208,7 @@ func (d *Drive) checkDriveInode() error {
 	if d.location == "" {
 		return nil
 	}
-	fi, err := d.fs.Stat(d.path)
+	fi, err := d.checkFS.Stat(d.path)
 	if err != nil {
 		return nil //nolint:nilerr // The check of the identity file reports a missing directory.
 	}

@@ -17,7 +17,7 @@ import (
 // mounted.
 func (d *Drive) checkMounted(name string) error {
 	dir := d.subdir(name)
-	names, err := d.fs.List(dir)
+	names, err := d.checkFS.List(dir)
 	switch {
 	case vfsx.IsNotExist(err):
 		return d.unmounted(dir, "does not exist or is a dangling link", err)
@@ -36,7 +36,7 @@ func (d *Drive) unmounted(path, problem string, err error) error {
 
 // checkShardsMounted is checkMounted for the shard directory. It usually needs only one Stat.
 func (d *Drive) checkShardsMounted() error {
-	if _, err := d.fs.Stat(d.fs.PathJoin(d.path, shardsDir, "00")); !vfsx.IsNotExist(err) {
+	if _, err := d.checkFS.Stat(d.fs.PathJoin(d.path, shardsDir, "00")); !vfsx.IsNotExist(err) {
 		return nil
 	}
 	if err := d.checkMounted(shardsDir); StatusOf(err) == Missing {

@@ -58,6 +58,12 @@ func (s *startupSweep) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed b
 		}
 	}
 	if !superseded {
+		if _, err := d.fs.Stat(name); err != nil { // syncExisting would create a missing file.
+			return nil, false, err
+		}
+		if err := s.syncExisting(name); err != nil {
+			return nil, false, err
+		}
 		row, err := s.rowFromFile(id)
 		better := true
 		if err == nil && packed {
@@ -69,7 +75,7 @@ func (s *startupSweep) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed b
 			s.postponed.Store(true)
 			return nil, false, nil
 		case err == nil:
-			return row, false, s.adoptFile(name, row)
+			return row, false, d.putRow(row)
 		case !errs.Is(err, errs.Corrupt):
 			return nil, false, err
 		}
@@ -110,15 +116,9 @@ func (s *startupSweep) rowFromShard(r vfsx.Reader, name string, id erasure.Shard
 	return row, nil
 }
 
-// adoptFile makes a shard file durable, and then writes its row.
-func (s *startupSweep) adoptFile(name string, row *ShardRow) error {
-	if err := s.syncExisting(name); err != nil {
-		return err
-	}
-	return s.d.putRow(row)
-}
-
-// syncExisting makes a file of a previous run and its name durable.
+// syncExisting makes a file of a previous run and its name durable, and evicts the file from the page
+// cache. Call it before verifying the file. After a failed sync, Linux keeps the unwritten pages in the
+// cache and marks them as clean, so they are readable, and no later sync writes them.
 func (s *startupSweep) syncExisting(name string) error {
 	d := s.d
 	f, err := d.fs.OpenReadWrite(name, vfsx.WriteCategory)
@@ -128,6 +128,7 @@ func (s *startupSweep) syncExisting(name string) error {
 	if err := errors.Join(f.SyncData(), f.Close(), d.files.SyncDir(d.fs.PathDir(name))); err != nil {
 		return d.failedSync("sync", name, err)
 	}
+	vfsx.EvictFrom(d.fs, name)
 	return nil
 }
 

@@ -112,7 +112,7 @@ func (d *Drive) createFile(w *shardWriter) error {
 	var file vfsx.Writer
 	w.path = d.shardPath(w.spec.ID)
 	if row == nil {
-		file, err = d.files.Create(w.path, w.spec.FileSize)
+		file, err = d.createShardFile(w.path, w.spec.FileSize)
 	}
 	// A file without a row is kept too, because it may have been acknowledged; see recoverFile.
 	if row != nil || errs.Is(err, errs.Exists) {
@@ -128,7 +128,7 @@ func (d *Drive) createFile(w *shardWriter) error {
 		if err := d.removeFile(w.path); err != nil { // An earlier process may have left the file.
 			return err
 		}
-		file, err = d.files.Create(w.path, w.spec.FileSize)
+		file, err = d.createShardFile(w.path, w.spec.FileSize)
 	}
 	if err != nil {
 		return d.failed("create", w.path, err)
@@ -138,6 +138,37 @@ func (d *Drive) createFile(w *shardWriter) error {
 		w.markAllocated()
 	}
 	return w.opened(file)
+}
+
+// createShardFile creates a shard file. If its directory is missing, because a cleanup job or a copying
+// tool has dropped empty directories, it creates that too.
+func (d *Drive) createShardFile(name string, size int64) (vfsx.Writer, error) {
+	file, err := d.files.Create(name, size)
+	dir := d.fs.PathDir(name)
+	if !vfsx.IsNotExist(err) || d.isDanglingLink(dir) {
+		return file, err
+	}
+	if d.Present() != nil || d.checkMounted(shardsDir) != nil { // Never write to a bare mount point.
+		return nil, err
+	}
+	if err := d.restoreShardDir(dir); err != nil {
+		return nil, err
+	}
+	return d.files.Create(name, size)
+}
+
+// restoreShardDir durably creates a directory of shard files.
+func (d *Drive) restoreShardDir(dir string) error {
+	// Another writer can use the directory before this sync has finished, so syncShardDir waits for it.
+	d.shardDirsMu.Lock()
+	defer d.shardDirsMu.Unlock()
+	if err := d.fs.MkdirAll(dir, privateDir); err != nil {
+		return err
+	}
+	if err := d.files.SyncDir(d.subdir(shardsDir)); err != nil {
+		return d.failedSync("sync", d.subdir(shardsDir), err)
+	}
+	return nil
 }
 
 // unregisterWriter removes w from the drive's writers.

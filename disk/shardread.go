@@ -95,6 +95,7 @@ func (d *Drive) readFailed(name string, err error) error {
 		return &errs.Error{Op: "disk.Read", Kind: errs.Busy, Err: err}
 	}
 	d.onReadFailed("read", name, err)
+	d.stats.failedShardReads.Add(1)
 	if f := d.faultError(); f != nil {
 		return f
 	}
@@ -128,7 +129,10 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	s.read.Add(int64(n))
 	s.d.stats.reads.record(start)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		err = s.d.readFailed(s.name, err)
+		return n, s.d.readFailed(s.name, err)
+	}
+	if !s.cached {
+		s.d.ClearReadProblem()
 	}
 	return n, err
 }

@@ -50,6 +50,9 @@ func (d *Drive) syncShardDir(id erasure.ShardID) error {
 	began := time.Now()
 	err := d.files.SyncDir(d.shardDir(id.Data))
 	d.slowDirSyncs.Store(time.Since(began) >= slowDirSync)
+
+	d.shardDirsMu.Lock() // The directory itself may not be durable yet; see restoreShardDir.
+	defer d.shardDirsMu.Unlock()
 	return err
 }
 

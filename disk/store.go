@@ -520,6 +520,8 @@ func (s *store) close(ctx context.Context) error {
 	case <-s.idle:
 	case <-ctx.Done():
 		s.guard.Trip(errs.E("disk.Close", errs.Drive, "drive is closed"))
+		// Release the files and the memory once the operations return. The drive may be reopened then.
+		go func() { _ = s.close(context.WithoutCancel(ctx)) }()
 		return errs.As("disk.Close", errs.Timeout, ctx.Err())
 	}
 	s.mu.Lock()

@@ -95,6 +95,9 @@ func (s *startupSweep) checkAll(pause time.Duration) (first error) {
 		}
 		dir := d.fs.PathJoin(d.path, shardsDir, fmt.Sprintf("%02x", i))
 		names, err := d.fs.List(dir)
+		if vfsx.IsNotExist(err) { // See createShardFile.
+			continue
+		}
 		if err != nil {
 			d.onReadFailed("list", dir, err)
 			record(err)

@@ -147,32 +147,9 @@ func (l *load) onlyRefusals(when string) (refused int) {
 	return refused
 }
 
-// comeBack removes and restores the directory of a quarantined drive. The server treats this as
-// operator intervention and reopens the drive.
-func (s *server) comeBack(i int) {
-	s.t.Helper()
-	reason := func() string {
-		by, err := s.drives()
-		if err != nil {
-			return err.Error()
-		}
-		return by[s.dirs[i]].Reason
-	}
-	before := reason()
-	s.takeDrive(i)
-	poll(s.t, time.Minute, 20*time.Millisecond, "the server to report the drive offline", func() error {
-		if now := reason(); now == before {
-			return fmt.Errorf("the output is %s", now)
-		}
-		return nil
-	})
-	s.returnDrive(i)
-	s.waitOnline(len(s.dirs))
-}
-
-// TestFaultEIOOnOneDrive makes writes and syncs on one drive fail. The first failure quarantines
-// the drive, even if the next sync would succeed, and the load continues. After operator
-// intervention, the drive catches up.
+// TestFaultEIOOnOneDrive makes writes and syncs on one drive fail. The first failure takes the drive
+// out of service, even if the next sync would succeed, and the load continues. The drive then returns
+// without an operator, and catches up.
 func TestFaultEIOOnOneDrive(t *testing.T) {
 	parallelUnlessLong(t)
 	ops := int64(80)
@@ -200,6 +177,10 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		in := s.inject(t, c.calls, c.when, c.paths(i)...)
 		in.waitHit()
 		s.waitOnline(3)
+		by, err := s.drives()
+		if err != nil || !strings.Contains(by[s.dirs[i]].Reason, "input/output error") {
+			t.Errorf("%s: drive %d is %+v, %v; want it out of service for an I/O error", c.name, i+1, by[s.dirs[i]], err)
+		}
 		l.pause() // Requests in flight may still be rejected.
 		refused := l.onlyRefusals(c.name)
 		l.resume()
@@ -211,17 +192,10 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		hits := in.hits()
 		in.stop()
 		l.advance(ops, time.Minute)
-		l.noFailures(c.name + ", drive healthy again and out")
-		if online, err := s.metric("ostraka_drive_state", `state="online"`); err != nil || online != 3 {
-			t.Errorf("%s: %v drives are online, %v, want 3: a later sync does not undo a failed one", c.name, online, err)
-		}
+		l.noFailures(c.name + ", drive healthy again")
 		l.pause()
 		l.verifyAll()
-		by, err := s.drives()
-		if err != nil || !strings.Contains(by[s.dirs[i]].Reason, "input/output error") {
-			t.Errorf("%s: drive %d is %+v, %v; want it out of service for an I/O error", c.name, i+1, by[s.dirs[i]], err)
-		}
-		s.comeBack(i)
+		s.waitOnline(len(s.dirs))
 		l.verifyAll()
 		s.waitHealed(l.present(), 2*time.Minute)
 		t.Logf("%s of drive %d: %d calls failed, %d requests in flight were rejected", c.name, i+1, hits, refused)
@@ -287,7 +261,7 @@ func TestFaultReadEIO(t *testing.T) {
 		}
 		if by[s.dirs[i]].State != "online" {
 			t.Logf("drive %d is out of service: %s", i+1, by[s.dirs[i]].Reason)
-			s.comeBack(i)
+			s.waitOnline(len(s.dirs))
 		}
 		s.waitHealed(keys, time.Minute)
 		t.Logf("%s of drive %d: %d reads failed", dir, i+1, hits)

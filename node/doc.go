@@ -24,12 +24,16 @@
 // lost. When the directory is back with the same identity, the drive is reopened and reported as
 // returned.
 //
-// A drive that was quarantined for a failed write while its directory stayed present is not retried
-// automatically, because retrying does not repair a failed sync. It stays offline until its
-// directory disappears and returns, or until Reopen is called. A drive that ran out of space is
-// reopened once there is free space.
+// A drive whose write or sync has failed is closed, and is reopened after a delay that grows while it
+// keeps failing. Reopening recovers from the disk like a restart, so it trusts nothing that the failed
+// sync may have dropped. A drive that ran out of space is reopened once there is free space. Only an
+// operator can return a drive that was rolled back, or that an operator has quarantined.
+//
+// A drive whose calls make no progress for a minute is closed too (see hung.go). Its path is neither
+// reopened nor formatted until all of these calls have returned.
 //
 // # Goroutines
 //
-// The Set owns one watcher goroutine per directory. Each drive has its own goroutines.
+// The Set owns one watcher goroutine per directory, and one goroutine that detects hangs. Each drive
+// has its own goroutines. A goroutine that is blocked on a hung disk can outlive the Set.
 package node

@@ -52,9 +52,9 @@ func (s *Set) Node() disk.ID {
 }
 
 // readNodeFile reads the node file. It returns nil if there is none.
-func (s *Set) readNodeFile(path string) (*nodeFile, error) {
-	name := s.fs.PathJoin(path, disk.NodeFile)
-	raw, err := vfsx.ReadFile(s.fs, name, maxNodeFileSize)
+func readNodeFile(fsys vfs.FS, path string) (*nodeFile, error) {
+	name := fsys.PathJoin(path, disk.NodeFile)
+	raw, err := vfsx.ReadFile(fsys, name, maxNodeFileSize)
 	if vfsx.IsNotExist(err) {
 		return nil, nil
 	}
@@ -93,7 +93,7 @@ func (s *Set) findNode(found []disk.Inspection) (joining bool, err error) {
 		if in.Status != disk.Empty && in.Status != disk.Identified {
 			continue
 		}
-		b, err := s.readNodeFile(in.Path)
+		b, err := readNodeFile(s.fs, in.Path)
 		switch {
 		case err != nil && in.Status == disk.Empty:
 			return false, err
@@ -123,7 +123,7 @@ func (s *Set) findNode(found []disk.Inspection) (joining bool, err error) {
 
 // checkOwner returns an error if the drive's node file refers to another node or drive.
 func (s *Set) checkOwner(path string, id *disk.Identity) error {
-	b, err := s.readNodeFile(path)
+	b, err := readNodeFile(s.fs, path)
 	if err != nil || b == nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (s *Set) ensureNodeFile(path string, id disk.Identity) error {
 	if node.IsZero() {
 		return nil
 	}
-	if b, err := s.readNodeFile(path); err != nil || b != nil {
+	if b, err := readNodeFile(s.fs, path); err != nil || b != nil {
 		return err
 	}
 	return s.writeNodeFile(path, nodeFile{Cluster: id.Cluster, Node: node, Drive: id.Drive})
@@ -189,7 +189,7 @@ func (s *Set) Unfinished() (paths []string, err error) {
 		if p.State != PathEmpty || p.Known {
 			continue
 		}
-		b, err := s.readNodeFile(p.Path)
+		b, err := readNodeFile(s.fs, p.Path)
 		if err != nil {
 			return nil, err
 		}
@@ -244,7 +244,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 			}
 			return errs.Wrap(op, in.Err)
 		}
-		b, err := s.readNodeFile(path)
+		b, err := readNodeFile(s.fs, path)
 		if err != nil {
 			return err
 		}

@@ -53,8 +53,13 @@ func (s *Set) hasFreeSpace(dir string) bool {
 	if err != nil || du.TotalBytes > 0 && du.AvailBytes <= s.o.Disk.Reserve(du.TotalBytes)/2 {
 		return false
 	}
+	return vfsx.TryRoom(s.fs, dir) == nil
+}
+
+// lacksInodes reports whether the file system of dir has too few free inodes to reopen a full drive.
+func (s *Set) lacksInodes(dir string) bool {
 	inodes, free := vfsx.CountInodes(s.fs, dir)
-	return (inodes == 0 || free >= inodesToReopen) && vfsx.TryRoom(s.fs, dir) == nil
+	return inodes > 0 && free < inodesToReopen
 }
 
 // inodesToReopen is enough free inodes to open a metadata database and delete objects.

@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"sync"
+	"strings"
+	"time"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
@@ -21,14 +22,10 @@ var errNoDrives = errs.E("node.OpenSet", errs.Drive, "no drive could be opened")
 // The drives that a cluster is created with are its founders. The cluster is formed once its
 // control plane has a first state; see formation.go.
 func (s *Set) open(ctx context.Context) error {
-	// Omit the unused spares. Spares come last, so every other path keeps the index of its slot.
-	var found []disk.Inspection
-	for _, sl := range s.slots {
-		if in := disk.Inspect(s.formatFS(), sl.path); !sl.spare || in.Identity != nil {
-			found = append(found, in)
-		}
+	found, responded, err := s.inspectPaths(ctx)
+	if err != nil {
+		return err
 	}
-
 	joining, err := s.findNode(found)
 	if err != nil {
 		return err
@@ -40,61 +37,36 @@ func (s *Set) open(ctx context.Context) error {
 	if err := s.checkBeforeFormat(found, p, joining); err != nil {
 		return err
 	}
+	s.mu.Lock()
 	s.cluster = p.cluster
+	s.formed = p.formed
+	s.mu.Unlock()
 	s.founders = p.founders
 	if err := s.formatFounders(p); err != nil {
 		return err
 	}
 
-	if anyOpen := s.openSlots(ctx); !anyOpen {
+	anyOpen, err := s.openSlots(ctx, responded, p.formed)
+	if err != nil {
+		return err
+	}
+	if !anyOpen {
 		if s.o.Join && s.Fresh() {
 			return nil
 		}
 		return s.noDrivesError(joining)
 	}
-	s.formed = p.formed
 	if p.formed {
 		return s.MarkFormed(ctx)
 	}
 	return nil
 }
 
-// openSlots opens the drives at all paths, logs the failures, and reports whether any drive is
-// open.
-func (s *Set) openSlots(ctx context.Context) (anyOpen bool) {
-	results := make([]error, len(s.slots))
-	var opening sync.WaitGroup // Open in parallel, because slow syncs make opening slow.
-	for i, sl := range s.slots {
-		opening.Go(func() {
-			sl.check <- struct{}{} // Acquire the slot's semaphore.
-			results[i] = s.openSlot(ctx, sl)
-			<-sl.check
-		})
-	}
-	opening.Wait()
-	if !slices.Contains(results, nil) {
-		// No drive has opened. Verify the retired ones again, in case they were retired in error.
-		s.reinstateAll(ctx, results)
-	}
-
-	for i, sl := range s.slots {
-		switch err := results[i]; {
-		case err == nil:
-			anyOpen = true
-		case disk.StatusOf(err) == disk.Empty && sl.spare: // This is normal for a spare.
-		case disk.StatusOf(err) == disk.Empty:
-			s.log.Warn("directory is empty; it is a spare, or its disk is not mounted", "path", sl.path)
-		default:
-			s.log.Error("failed to open a drive; it is offline", "path", sl.path, "cause", err)
-		}
-	}
-	return anyOpen
-}
-
 // noDrivesError explains why no drive could be opened. The argument joining is true if an earlier
 // attempt to join a cluster was interrupted.
 func (s *Set) noDrivesError(joining bool) error {
 	var causes []error
+	var held []string
 	retired := 0
 	for _, st := range s.Status() {
 		if st.IdleSpare() {
@@ -104,6 +76,9 @@ func (s *Set) noDrivesError(joining bool) error {
 		if st.State == PathRetired || st.State == PathReplaced {
 			retired++
 		}
+		if st.By == ByOperator {
+			held = append(held, "`ostraka admin drive release "+st.Path+"`")
+		}
 	}
 
 	msg := "no drive could be opened"
@@ -112,6 +87,8 @@ func (s *Set) noDrivesError(joining bool) error {
 		msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. " +
 			"Keep their files until you have verified that all objects are readable; `ostraka salvage` reads retired drives. " +
 			"To use this machine in a cluster again, start it with new directories and --join"
+	case len(held) > 0:
+		msg = "no drive could be opened; to release the quarantined drives while the server is stopped, run " + strings.Join(held, " and ")
 	case joining:
 		msg = "an earlier attempt to join a cluster with these directories was interrupted; start again with --join"
 	}
@@ -142,13 +119,13 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 		sl.mu.Lock()
 		defer sl.mu.Unlock()
 		sl.err = err
-		sl.sticky = true
+		sl.rollback = err
 		return err
 	}
 
 	// Look up and cache the drive's file system and disk now, while the drive is responsive. Writes
 	// to other drives need this information.
-	d.Place()
+	device := devices.Describe(d.Place())
 	d.MetadataPlace()
 	if w := s.witness.Load(); w != nil {
 		// The drive may store evidence that another drive was rolled back. Report it now, so that
@@ -158,13 +135,15 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	if s.o.BeforeService != nil {
 		s.o.BeforeService(d)
 	}
-	sl.setOnline(d)
+	if !sl.setOnline(d, device) {
+		return errors.Join(errs.E("node.OpenSet", errs.Drive, "closed"), d.Close(context.WithoutCancel(ctx)))
+	}
 	return nil
 }
 
 // recordOpenFailure stores why the slot's drive did not open. If the drive is present, it also
-// keeps the watcher from retrying every second: a full drive waits for free space (sl.full), and
-// most other failures wait for an operator (sl.sticky).
+// keeps the watcher from retrying every second: a full drive waits for free space, and most other
+// failures wait for a growing delay.
 func (s *Set) recordOpenFailure(sl *slot, err error) {
 	status := disk.StatusOf(err)
 	isPresent := status == disk.Mismatched ||
@@ -173,16 +152,18 @@ func (s *Set) recordOpenFailure(sl *slot, err error) {
 	sl.mu.Lock() // Do no I/O under this lock, because other drives query this slot.
 	defer sl.mu.Unlock()
 	sl.err = err
-	if isPresent {
-		sl.full = vfsx.NoRoom(err)
-		sl.sticky = !sl.full && !vfsx.Exhausted(err)
+	sl.full = isPresent && vfsx.NoRoom(err)
+	sl.history.reopenAt = time.Time{}
+	if isPresent && !sl.full && !vfsx.Exhausted(err) {
+		sl.history.postpone(time.Now())
 	}
 }
 
 // openDrive opens the drive at the slot's path, unless it belongs to another node, has been
 // replaced, or is already open at another path.
 func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
-	in := disk.Inspect(s.fs, sl.path)
+	calls := sl.newCalls()
+	in := disk.Inspect(calls.WrapChecks(s.fs), sl.path)
 	cluster := s.Cluster()
 	if in.Status == disk.Identified && in.Identity.Cluster == cluster {
 		if err := s.checkOwner(sl.path, in.Identity); err != nil {
@@ -205,6 +186,7 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 
 	o := s.o.Disk
 	o.Cluster = cluster
+	o.Calls = calls
 	o.Logger = s.log
 	o.Now = s.o.Now
 	o.Layout = s.currentLayout

@@ -103,9 +103,9 @@ func (s *Set) remove(ctx context.Context, sl *slot, d *disk.Drive, reason string
 	if !sl.setOffline(d, why, s.o.Now()) {
 		return false, nil // The watcher took the drive first and closes it.
 	}
-	sl.mu.Lock()
-	sl.sticky, sl.full = false, false
-	sl.mu.Unlock()
+	defer sl.setClosed()
+	sl.allowReopening()
+	s.log.Info("drive went offline", "path", sl.path, "drive", d.Num(), "state", s.status(sl).State, "cause", reason)
 	err = d.Retire(ctx, reason)
 	if err != nil {
 		s.log.Warn("a drive that was taken out of service did not close cleanly", "path", sl.path, "drive", d.Num(), "cause", err)
@@ -172,13 +172,16 @@ func (s *Set) adopt(ctx context.Context, path string, want disk.Identity, mayFor
 	if known && num != want.Num && !s.isReplaced(num) {
 		return errs.E(op, errs.Conflict, fmt.Sprintf("the path belongs to drive %d, which has not been replaced; if the directory is empty, check that its disk is mounted", num))
 	}
+	if err := sl.checkIdle(); err != nil {
+		return err
+	}
 	formattedHere := known && num == want.Num
 	if err := s.format(sl, want, mayFormat && !formattedHere && !s.hasExisted(want)); err != nil {
 		return errs.Wrap(op, err)
 	}
 	sl.mu.Lock()
 	sl.bound, sl.num, sl.id = true, want.Num, want.Drive
-	sl.sticky, sl.full, sl.hold = false, false, nil
+	sl.hold = nil
 	sl.mu.Unlock()
 	return s.reopen(ctx, op, sl)
 }
@@ -290,6 +293,12 @@ func (s *Set) writeHold(ctx context.Context, op string, sl *slot, id disk.ID, ho
 	done := make(chan error, 1)
 	go func() { // The slot stays locked until the file system responds.
 		defer sl.leave()
+		if sl.current() == nil {
+			if err := sl.checkIdle(); err != nil {
+				done <- err
+				return
+			}
+		}
 		done <- disk.SetHold(s.fs, sl.path, id, hold)
 	}()
 	select {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -95,12 +96,20 @@ func (s *Set) reportedCeiling(num uint16) (reported uint64) {
 	return reported
 }
 
-// closeRolledBack closes a drive that was rolled back. The drive is not reopened until its
-// directory has disappeared and returned, or an operator requests it. The caller must hold
-// sl.check.
+// closeRolledBack closes a drive that was rolled back. Only an operator can reopen it. The caller must
+// hold sl.check.
 func (s *Set) closeRolledBack(sl *slot, d *disk.Drive, why error) {
 	s.closeLostDrive(sl, d, nil, why)
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.sticky = sl.drive == nil
+	sl.rollback = why
+}
+
+// showRollback updates the state of a path whose drive was rolled back. If the disk has been removed or
+// swapped for an empty one, the state shows that instead.
+func (s *Set) showRollback(sl *slot, rollback error) {
+	err := cmp.Or(s.checkMounted(sl), rollback)
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.err = err
 }

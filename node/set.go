@@ -26,7 +26,7 @@ type Options struct {
 	// from the drives.
 	Cluster disk.ID
 	// Disk holds the options for opening each drive. The Set overrides Cluster, Drive, Epoch,
-	// Layout, Beside, Logger and Now.
+	// Layout, Beside, Calls, Logger and Now.
 	Disk disk.Options
 	// WatchEvery is the interval between checks of each path. The default is 1 second. If negative,
 	// paths are checked only by Check.
@@ -83,10 +83,12 @@ type Set struct {
 	replaced atomic.Pointer[func(drive uint16) bool]
 	ceilings atomic.Pointer[func(drive uint16) uint64] // see rollback.go
 	witness  atomic.Pointer[Witness]
+	online   atomic.Pointer[func(drive uint16) bool] // see IsNeeded
 
-	ctx      context.Context // canceled by Close
-	cancel   context.CancelFunc
-	watchers sync.WaitGroup
+	ctx     context.Context // canceled by Close
+	cancel  context.CancelFunc
+	monitor sync.WaitGroup // the goroutine that runs detectHangs
+	closers sync.WaitGroup // the goroutines that it starts
 
 	slots []*slot // one per path, in the order given
 
@@ -142,11 +144,12 @@ func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 	if err := s.open(ctx); err != nil {
 		return nil, errors.Join(err, s.Close(context.WithoutCancel(ctx)))
 	}
-	for _, sl := range s.slots {
-		if o.WatchEvery > 0 {
-			s.watchers.Add(1)
+	if o.WatchEvery > 0 {
+		for _, sl := range s.slots {
+			sl.watched = make(chan struct{})
 			go s.watch(sl)
 		}
+		s.monitor.Go(s.detectHangs)
 	}
 	return s, nil
 }
@@ -253,30 +256,43 @@ func (s *Set) IsFull(num uint16) bool {
 // done.
 func (s *Set) Close(ctx context.Context) error {
 	s.cancel()
-	done := make(chan struct{})
-	go func() {
-		s.watchers.Wait()
-		close(done)
-	}()
-	var list []error
-	select {
-	case <-done:
-	case <-ctx.Done():
-		list = append(list, errs.As("node.Close", errs.Timeout, ctx.Err()))
-	}
-
+	s.monitor.Wait()
 	var wg sync.WaitGroup
 	results := make([]error, len(s.slots))
 	for i, sl := range s.slots {
-		sl.mu.Lock()
-		d := sl.drive
-		sl.drive = nil
-		sl.err = errs.E("node.Close", errs.Drive, "closed")
-		sl.mu.Unlock()
-		if d != nil {
-			wg.Go(func() { results[i] = d.Close(ctx) }) // Close returns soon after ctx is done.
-		}
+		wg.Go(func() { results[i] = sl.close(ctx) })
 	}
 	wg.Wait()
-	return errors.Join(append(list, results...)...)
+
+	closed := make(chan struct{})
+	go func() {
+		s.closers.Wait()
+		close(closed)
+	}()
+	select {
+	case <-closed:
+	case <-ctx.Done(): // These drives hang, and are already fenced off.
+	}
+	return errors.Join(results...)
+}
+
+// close waits for the slot's watcher, unless the disk hangs, and closes the drive.
+func (sl *slot) close(ctx context.Context) (err error) {
+	if sl.watched != nil && sl.currentStall().Longest() < LateAfter {
+		select {
+		case <-sl.watched:
+		case <-ctx.Done():
+			err = errs.As("node.Close", errs.Timeout, ctx.Err())
+		}
+	}
+	sl.mu.Lock()
+	d := sl.drive
+	sl.drive = nil
+	sl.closed = true
+	sl.err = errs.E("node.Close", errs.Drive, "closed")
+	sl.mu.Unlock()
+	if d == nil {
+		return err
+	}
+	return errors.Join(err, d.Close(ctx)) // Close returns soon after ctx is done.
 }

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 // slot is one configured path and its drive, if any.
@@ -15,12 +17,16 @@ type slot struct {
 	spare bool          // The path is one of Options.Spares.
 	wake  chan struct{} // capacity 1; triggers an immediate check
 
+	watched chan struct{} // closed when the watcher has exited; nil if there is none
+
 	// check is a semaphore that serializes the checks of the path. It is held during I/O.
 	check chan struct{}
 	// rechecked is true once the retired drive at the path has been verified again, and recheckErr is
 	// why it stayed retired. Both are guarded by check.
 	rechecked  bool
 	recheckErr error
+	// readOnlyChecked is when the watcher last tested for a read-only file system. It is guarded by check.
+	readOnlyChecked time.Time
 
 	// mu guards the fields below.
 	mu    sync.Mutex
@@ -32,12 +38,22 @@ type slot struct {
 	id    disk.ID
 	err   error     // why the drive is not open
 	since time.Time // when the drive went offline, or zero
-	// If sticky is true, the drive is not reopened automatically. Its directory must first
-	// disappear and return, or an operator must request the reopening.
-	sticky bool
-	full   bool        // If full is true, the drive is not reopened until its disk has free space.
-	hold   *disk.Hold  // quarantined by an operator
-	last   *disk.Drive // the previous drive, which may still have hanging operations
+	// rollback is why a drive that was rolled back is offline. Only an operator can reopen it.
+	rollback error
+	full     bool       // If full is true, the drive is not reopened until its disk has free space.
+	noInodes bool       // If full is true, this tells whether the disk is short of inodes.
+	hold     *disk.Hold // quarantined by an operator
+	history  failureHistory
+	last     *disk.Drive // the previous drive, which may still have hanging operations
+	closing  bool        // The previous drive is being closed.
+	closed   bool        // The Set is closed.
+
+	// calls counts the file system calls of the open drive, or else of the last attempt to open one.
+	calls *vfsx.Calls
+	stall vfsx.Stall // the last result of polling calls
+	// writesHung and readOnly describe the open drive.
+	writesHung, readOnly bool
+	device               devices.Device // where the drive was when it was last opened
 }
 
 // current returns the slot's open drive, or nil.
@@ -61,23 +77,41 @@ func (sl *slot) enter(ctx context.Context, op string) error {
 // leave releases sl.check.
 func (sl *slot) leave() { <-sl.check }
 
-// setOnline makes d the slot's open drive, so that requests can reach it.
-func (sl *slot) setOnline(d *disk.Drive) {
+// setOnline makes d the slot's open drive, so that requests can reach it. It returns false if the Set
+// is closed.
+func (sl *slot) setOnline(d *disk.Drive, device devices.Device) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
+	if sl.closed {
+		return false
+	}
 	sl.drive = d
 	sl.bound = true
 	sl.num = d.Num()
 	sl.id = d.Identity().Drive
 	sl.err = nil
 	sl.since = time.Time{}
-	sl.sticky = false
 	sl.full = false
+	sl.writesHung = false
+	sl.readOnly = false
+	sl.device = device
+	sl.history.wentOnline(time.Now())
+	return true
+}
+
+// allowReopening removes the conditions that keep the watcher from opening the drive, except for an
+// operator's quarantine. It also discards the drive's failures.
+func (sl *slot) allowReopening() {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.rollback = nil
+	sl.full = false
+	sl.history = failureHistory{online: sl.history.online}
 }
 
 // setOffline removes drive d from the slot and records err as the reason. It returns false if
 // another goroutine has already removed the drive. The goroutine that removes a drive must close
-// it.
+// it, and then call setClosed.
 func (sl *slot) setOffline(d *disk.Drive, err error, now time.Time) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
@@ -88,7 +122,15 @@ func (sl *slot) setOffline(d *disk.Drive, err error, now time.Time) bool {
 	sl.err = err
 	sl.since = now
 	sl.last = d
+	sl.closing = true
 	return true
+}
+
+// setClosed records that the drive that setOffline has removed is closed.
+func (sl *slot) setClosed() {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.closing = false
 }
 
 // recordSeenDrive records which drive was found at the path, for status reports, unless the slot

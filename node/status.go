@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -22,8 +23,10 @@ const (
 	// PathForeign means that the directory contains a different drive, a drive of another cluster,
 	// or other files.
 	PathForeign PathState = "foreign"
-	// PathQuarantined means that the drive is out of service until an operator intervenes; see
-	// PathStatus.By.
+	// PathHung means that the disk does not respond. PathStatus.Open shows whether the drive still
+	// serves reads.
+	PathHung PathState = "hung"
+	// PathQuarantined means that the drive was taken out of service; see PathStatus.By.
 	PathQuarantined PathState = "quarantined"
 	PathRetired     PathState = "retired"  // the drive's records are damaged, so it must be replaced
 	PathReplaced    PathState = "replaced" // the cluster has permanently replaced the drive
@@ -53,6 +56,17 @@ type PathStatus struct {
 	// service, or zero if it has never been online in this process.
 	By, Why string
 	Since   time.Time
+	// ReopenAt is the time of the next automatic attempt to open a drive that has failed, or zero.
+	ReopenAt time.Time
+	// Problem describes a drive that keeps failing, is read-only or fails its reads. It can be set while
+	// the drive is in service.
+	Problem string
+	// Blocked is true while calls to the path make no progress. Accessing it may then block.
+	Blocked bool
+	// NoInodes is true if the drive is offline because its file system has too few free inodes.
+	NoInodes bool
+	// Device is where the drive was when this process last opened it.
+	Device devices.Device
 	// Err is the reason why the drive is not open. Use disk.StatusOf to classify it.
 	Err error
 	// MetadataRiskAccepted is true if the operator accepts that the loss of one of this node's
@@ -78,29 +92,50 @@ func (s *Set) Status() []PathStatus {
 	return out
 }
 
+// SetLastDevice records where the drive at path was in an earlier process, unless it has been opened since.
+func (s *Set) SetLastDevice(path string, device devices.Device) {
+	for _, sl := range s.slots {
+		sl.mu.Lock()
+		if sl.path == path && !sl.bound {
+			sl.device = device
+		}
+		sl.mu.Unlock()
+	}
+}
+
+// status derives the state of a path. Every display of a drive starts from it.
 func (s *Set) status(sl *slot) PathStatus {
 	sl.mu.Lock()
-	p := PathStatus{Path: sl.path, Spare: sl.spare, Num: sl.num, Known: sl.num != 0, Open: sl.drive != nil, Err: sl.err, Since: sl.since}
-	d, hold, sticky, full := sl.drive, sl.hold, sl.sticky, sl.full
+	p := PathStatus{Path: sl.path, Spare: sl.spare, Num: sl.num, Known: sl.num != 0, Open: sl.drive != nil, Err: sl.err, Since: sl.since,
+		Device: sl.device, NoInodes: sl.full && sl.noInodes, Blocked: sl.stall.Longest() > 0, Problem: sl.history.problem(time.Now())}
+	d := sl.drive
+	hold := sl.hold
+	full := sl.full
+	failed := sl.history.isPostponed()
+	if failed && hold == nil {
+		p.ReopenAt = s.o.Now().Add(time.Until(sl.history.reopenAt))
+	}
+	writesHung := sl.writesHung
+	readOnly := sl.readOnly
+	if d == nil && hold == nil && sl.stall.Longest() >= hungAfter && !errors.Is(p.Err, errHung) {
+		p.Err = lateError(sl.path)
+	}
 	sl.mu.Unlock()
 	if d != nil {
 		f := d.Fault()
 		if f == nil {
-			p.State = PathOpen
-			if d.Full() {
-				p.State, p.Why = PathFull, "drive is full: new shards are rejected"
-			}
+			p.describeOpenDrive(d, writesHung, readOnly)
 			return p
 		}
-		p.Open, p.Err, p.Since = false, errs.E("node.Status", errs.Drive, f.Reason), f.At
-		sticky = true
+		p.Open, p.Err, p.Since = false, faultError{f}, f.At
+		failed = true
 	}
 	p.State = stateOf(p.Err)
 	switch {
-	case hold != nil && (p.State == PathFaulty || p.State == PathQuarantined):
+	case hold != nil && (p.State == PathFaulty || p.State == PathQuarantined || p.State == PathHung):
 		p.State, p.By, p.Why, p.Since = PathQuarantined, ByOperator, hold.Why, hold.At
 		return p
-	case p.Known && s.isReplaced(p.Num) && p.State == PathFaulty:
+	case p.Known && s.isReplaced(p.Num) && (p.State == PathFaulty || p.State == PathHung):
 		p.State = PathReplaced
 	case p.State == PathQuarantined: // The drive was already quarantined at startup.
 		var se *disk.StatusError
@@ -113,7 +148,7 @@ func (s *Set) status(sl *slot) PathStatus {
 		p.State = PathFull
 	case d != nil && d.Fault().Corrupt:
 		p.State = PathRetired
-	case sticky && p.State == PathFaulty:
+	case failed && p.State == PathFaulty:
 		p.State, p.By = PathQuarantined, ByDrive
 	}
 	if p.Err != nil {
@@ -121,6 +156,8 @@ func (s *Set) status(sl *slot) PathStatus {
 		var se *disk.StatusError
 		if errors.As(p.Err, &se) {
 			p.Why = se.Detail
+		} else if p.NoInodes {
+			p.Why = "out of service until its disk has free inodes: " + p.Why
 		} else if p.State == PathFull {
 			p.Why = "out of service until its disk has free space: " + p.Why
 		}
@@ -128,8 +165,30 @@ func (s *Set) status(sl *slot) PathStatus {
 	return p
 }
 
+// describeOpenDrive sets the state of a path whose drive d is in service.
+func (p *PathStatus) describeOpenDrive(d *disk.Drive, writesHung, readOnly bool) {
+	switch {
+	case writesHung:
+		p.State = PathHung
+		p.Why = writesHungReason + "; it still serves reads, because a quorum needs it"
+	case d.Full():
+		p.State = PathFull
+		p.Why = "drive is full: new shards are rejected"
+	default:
+		p.State = PathOpen
+	}
+	if readOnly {
+		p.Problem = "its file system is read-only"
+	} else if reads := d.ReadProblem(); reads != "" {
+		p.Problem = reads
+	}
+}
+
 // stateOf returns the path state that corresponds to the error of an offline drive.
 func stateOf(err error) PathState {
+	if errors.Is(err, errHung) {
+		return PathHung
+	}
 	switch disk.StatusOf(err) {
 	case disk.Missing:
 		return PathAbsent

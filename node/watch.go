@@ -15,7 +15,7 @@ import (
 
 // watch checks one path periodically until the Set is closed.
 func (s *Set) watch(sl *slot) {
-	defer s.watchers.Done()
+	defer close(sl.watched)
 	timer := time.NewTimer(s.o.WatchEvery)
 	defer timer.Stop()
 	for {
@@ -47,8 +47,10 @@ func (s *Set) Check() {
 // checkPath checks one path. It closes a drive that has failed or disappeared, and opens one that
 // has returned.
 func (s *Set) checkPath(sl *slot) {
-	sl.check <- struct{}{}
-	defer func() { <-sl.check }()
+	if sl.enter(s.ctx, "node.Check") != nil {
+		return
+	}
+	defer sl.leave()
 	s.checkPathLocked(sl)
 }
 
@@ -80,6 +82,27 @@ func (s *Set) checkOpenDrive(sl *slot, d *disk.Drive) {
 	fault := d.Fault()
 	if missing != nil || fault != nil {
 		s.closeLostDrive(sl, d, fault, missing)
+		return
+	}
+	if time.Since(sl.readOnlyChecked) >= readOnlyInterval {
+		s.checkReadOnly(sl, d)
+	}
+}
+
+// readOnlyInterval is the interval between two tests for a read-only file system.
+const readOnlyInterval = 10 * time.Second
+
+// checkReadOnly records whether the file system of the open drive d is read-only. The drive stays in
+// service until a write fails, because its reads work. The caller must hold sl.check.
+func (s *Set) checkReadOnly(sl *slot, d *disk.Drive) {
+	sl.readOnlyChecked = time.Now()
+	readOnly := d.IsReadOnly()
+	sl.mu.Lock()
+	changed := sl.readOnly != readOnly
+	sl.readOnly = readOnly
+	sl.mu.Unlock()
+	if changed && readOnly {
+		s.log.Error("the file system of a drive has become read-only", "path", sl.path, "drive", d.Num())
 	}
 }
 
@@ -91,15 +114,22 @@ func (s *Set) tryReopen(sl *slot) {
 	if status := disk.StatusOf(before); status == disk.Retired || status == disk.Corrupt {
 		s.reinstateOnce(sl)
 	}
-	if err := s.openSlot(s.ctx, sl); err != nil {
-		removed := disk.StatusOf(before) == disk.Replaced && disk.StatusOf(err) == disk.Replaced
-		if !removed && (before == nil || before.Error() != err.Error()) {
-			s.log.Warn("drive is still offline", "path", sl.path, "cause", err)
-		}
+	stateBefore := s.status(sl).State
+	err := s.openSlot(s.ctx, sl)
+	if err == nil {
+		s.announceReturn(sl)
+	} else if state := s.status(sl).State; state != stateBefore && s.ctx.Err() == nil {
+		s.log.Warn("drive is still offline", "path", sl.path, "state", state, "cause", err)
+	}
+}
+
+// announceReturn completes the return of a drive that was opened after the start. The caller must hold
+// sl.check.
+func (s *Set) announceReturn(sl *slot) {
+	d := sl.current()
+	if d == nil {
 		return
 	}
-
-	d := sl.current()
 	s.log.Info("drive is back online", "path", sl.path, "drive", d.Num())
 	s.mu.Lock()
 	formed := s.formed
@@ -122,21 +152,19 @@ func (s *Set) tryReopen(sl *slot) {
 func (s *Set) closeLostDrive(sl *slot, d *disk.Drive, f *disk.Fault, missing error) {
 	err := missing
 	if f != nil {
-		err = errs.E("node.watch", errs.Drive, f.Reason)
+		err = faultError{f}
 	} else {
 		d.Quarantine(missing.Error(), missing)
 	}
 	if !sl.setOffline(d, err, s.o.Now()) {
-		return // Retire or Quarantine has already removed the drive from the slot.
+		return // Another goroutine has already removed the drive from the slot.
+	}
+	defer sl.setClosed()
+	if f != nil {
+		sl.recordFault(f, missing == nil)
 	}
 
-	failedWhilePresent := missing == nil && f != nil
-	sl.mu.Lock()
-	sl.full = failedWhilePresent && vfsx.NoRoom(f.Err)
-	sl.sticky = failedWhilePresent && !sl.full && !vfsx.IsNotExist(f.Err) && !vfsx.Exhausted(f.Err)
-	sl.mu.Unlock()
-
-	s.log.Error("drive went offline", "path", sl.path, "drive", d.Num(), "cause", err)
+	s.log.Error("drive went offline", "path", sl.path, "drive", d.Num(), "state", s.status(sl).State, "cause", err)
 	if cerr := d.Close(s.ctx); cerr != nil {
 		s.log.Warn("an offline drive did not close cleanly", "path", sl.path, "cause", cerr)
 	}
@@ -145,6 +173,28 @@ func (s *Set) closeLostDrive(sl *slot, d *disk.Drive, f *disk.Fault, missing err
 	}
 	if s.o.OnLost != nil {
 		s.o.OnLost(d.Num(), err)
+	}
+}
+
+// faultError describes a drive that has a fault. Its text is only the fault's reason, which already
+// includes the cause.
+type faultError struct{ fault *disk.Fault }
+
+func (e faultError) Error() string        { return e.fault.Reason }
+func (e faultError) Unwrap() error        { return errs.E("node", errs.Drive, e.fault.Reason) }
+func (e faultError) Is(target error) bool { return errors.Is(e.fault.Err, target) }
+
+// recordFault decides when a drive that went offline with the fault f is reopened. The argument present
+// is false if its directory has disappeared.
+func (sl *slot) recordFault(f *disk.Fault, present bool) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	switch {
+	case vfsx.NoRoom(f.Err):
+		sl.full = present
+	case vfsx.IsNotExist(f.Err), vfsx.Exhausted(f.Err): // The disk has not failed.
+	default:
+		sl.history.failed(time.Now(), f.Reason)
 	}
 }
 
@@ -162,34 +212,49 @@ func (s *Set) removeLeftovers(path string) {
 // mayReopen reports whether the slot's offline drive may be reopened.
 func (s *Set) mayReopen(sl *slot) bool {
 	sl.mu.Lock()
-	sticky := sl.sticky
+	rollback := sl.rollback
+	reopenAt := sl.history.reopenAt
 	full := sl.full
 	hold := sl.hold
 	sl.mu.Unlock()
 	switch {
-	case hold != nil:
+	case hold != nil || sl.isBusy():
 		return false
-	case sticky:
-		// If the drive or its metadata disappears and returns, assume that an operator has attended
-		// to it.
-		_, err := disk.DatabaseHome(s.fs, sl.path, s.o.Disk.MetadataDirs)
-		status := disk.Inspect(s.fs, sl.path).Status
-		if status == disk.Missing || status == disk.Empty || disk.StatusOf(err) == disk.Missing {
-			sl.mu.Lock()
-			sl.sticky = false
-			sl.mu.Unlock()
-		}
+	case rollback != nil:
+		s.showRollback(sl, rollback)
 		return false
+	case time.Now().Before(reopenAt):
+		// If the disk is unmounted, the attempt does no harm, and updates the state of the path.
+		return s.checkMounted(sl) != nil
 	case full:
 		home, err := disk.DatabaseHome(s.fs, sl.path, s.o.Disk.MetadataDirs)
-		return err == nil && s.hasFreeSpace(sl.path) && (home == sl.path || s.hasFreeSpace(home))
+		noInodes := s.lacksInodes(sl.path) || err == nil && home != sl.path && s.lacksInodes(home)
+		sl.mu.Lock()
+		sl.noInodes = noInodes
+		sl.mu.Unlock()
+		return err == nil && !noInodes && s.hasFreeSpace(sl.path) && (home == sl.path || s.hasFreeSpace(home))
 	}
 	return true
 }
 
-// Reopen opens an offline drive at an operator's request, for example after an automatic
-// quarantine. path must have been passed to OpenSet. For a drive that an operator has quarantined,
-// use Release.
+// checkMounted returns an error if the slot's directory or metadata location is missing or empty.
+func (s *Set) checkMounted(sl *slot) error {
+	fsys := sl.newCalls().WrapChecks(s.fs)
+	switch in := disk.Inspect(fsys, sl.path); in.Status {
+	case disk.Missing:
+		return in.Err
+	case disk.Empty:
+		return &disk.StatusError{Path: sl.path, Status: disk.Empty, Detail: "is empty; check that its disk is mounted"}
+	}
+	if _, err := disk.DatabaseHome(fsys, sl.path, s.o.Disk.MetadataDirs); disk.StatusOf(err) == disk.Missing {
+		return err
+	}
+	return nil
+}
+
+// Reopen opens an offline drive at an operator's request, without waiting for the next automatic
+// attempt, and discards the drive's recorded failures. path must have been passed to OpenSet. For a
+// drive that an operator has quarantined, use Release.
 func (s *Set) Reopen(ctx context.Context, path string) error {
 	const op = "node.Reopen"
 	i := slices.IndexFunc(s.slots, func(sl *slot) bool { return sl.path == path })
@@ -210,12 +275,14 @@ func (s *Set) reopen(ctx context.Context, op string, sl *slot) error {
 	// holds it back.
 	sl.rechecked = false
 	s.checkPathLocked(sl)
-	sl.mu.Lock()
-	sl.sticky = false
-	sl.full = false
-	open := sl.drive != nil
-	sl.mu.Unlock()
-	if !open {
+	if d := sl.current(); d != nil {
+		d.ClearReadProblem()
+		sl.allowReopening()
+	} else {
+		if err := sl.checkIdle(); err != nil {
+			return err
+		}
+		sl.allowReopening()
 		s.checkPathLocked(sl)
 	}
 

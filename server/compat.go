@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/machine"
@@ -8,7 +10,15 @@ import (
 
 // InspectDrives returns what drive directories reveal about the compatibility mode of their store.
 // It changes nothing.
-func InspectDrives(paths []string) config.DriveState { return machine.InspectDrives(paths) }
+func InspectDrives(paths []string) config.DriveState {
+	return machine.InspectDrives(context.Background(), paths, nil)
+}
+
+// DriveInspector returns a function like InspectDrives that stops waiting for disks that hang when ctx is
+// done. It calls waiting with their paths if the other drives cannot replace them.
+func DriveInspector(ctx context.Context, waiting func(late []string)) func(paths []string) config.DriveState {
+	return func(paths []string) config.DriveState { return machine.InspectDrives(ctx, paths, waiting) }
+}
 
 // minioMode reports whether the cluster is currently in MinIO compatibility mode.
 func (s *stack) minioMode() bool { return feature.MinIOMode(s.control.State()) }

@@ -130,6 +130,7 @@ func (c *webConsole) serve(ctx context.Context, as httpfront.Config) (wait func(
 		return func() {}
 	}
 	as.Handler, as.MaxConns, as.Leaving = c.places.WithAPI(c.pages, as.Handler), consoleConns, nil
+	as.Secondary = true
 	ctx, stop := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() { // The returned function waits for this goroutine.

@@ -11,7 +11,7 @@ import (
 // prepareConversion returns the settings with which the stack is opened. They differ from cfg if the
 // drive directories hold or held a MinIO volume.
 func prepareConversion(ctx context.Context, s *stack, cfg *config.Server, log *slog.Logger) (_ *config.Server, err error) {
-	if s.conversion, err = conversion.Find(cfg, log); err != nil || s.conversion == nil {
+	if s.conversion, err = conversion.Find(ctx, cfg, log); err != nil || s.conversion == nil {
 		return cfg, err
 	}
 	stopHolding := func() { // A walk of the volume can take much longer than clients wait.

@@ -141,6 +141,7 @@ func serveListeners(ctx context.Context, clients *httpfront.Server, l net.Listen
 		return clients.Serve(ctx, l)
 	}
 	c.Handler, c.MaxConns = operatorHandler(c.Handler), operatorConns
+	c.Secondary = true
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	failed := make(chan error, 1)

@@ -44,6 +44,7 @@ type MetadataMove struct {
 // error. It is safe to interrupt and to repeat.
 func MoveMetadata(ctx context.Context, m MetadataMove) (err error) {
 	const op = "server.MoveMetadata"
+	m.Drives = disk.ResolvePaths(m.Drives)
 	open, failed, err := m.openDrives(ctx)
 	defer func() {
 		for _, d := range open {

@@ -187,7 +187,7 @@ func open(
 		if err != nil {
 			closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), cfg.ShutdownTimeout)
 			defer cancel()
-			err = errors.Join(err, s.close(closing))
+			err = errors.Join(machine.AdviseChown(err, cfg.Drives), s.close(closing))
 		}
 	}()
 	if err := checkStartupBuckets(cfg); err != nil {
@@ -327,7 +327,7 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 		return nil
 	}
 	s.markers = machine.NewMarkers(cfg, log)
-	if err := s.markers.PrepareDrives(); err != nil {
+	if err := s.markers.PrepareDrives(ctx); err != nil {
 		return err
 	}
 	set, err := engine.OpenDrives(ctx, cfg.Drives, node.Options{
@@ -373,18 +373,11 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 		}
 	}
 	s.markers.Update(set.Set, true)
+	s.markers.RestoreDevices(set.Set)
+	machine.WarnIfOwnedByAnotherUser(set.Open(), log)
 	if set.Forming() && cfg.StartsInMinIOMode() { // A restart must find the mode even if this start is interrupted.
 		if err := machine.RecordMode(s.openDirs(), true); err != nil {
 			return errs.Wrap("server", err)
-		}
-	}
-	for _, p := range set.Status() {
-		switch {
-		case p.IdleSpare():
-		case p.State == node.PathEmpty && !p.Known:
-			log.Warn("found an empty drive directory: either a spare for a replacement, or a disk that is not mounted", "path", p.Path)
-		case !p.Open:
-			log.Error("drive is not in service", "path", p.Path, "err", p.Err)
 		}
 	}
 	return nil

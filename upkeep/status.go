@@ -57,6 +57,8 @@ func (r *Runner) Status() health.Status {
 	for _, num := range offline {
 		if r.Config.Retired(num) {
 			addReason("drive %d was replaced or force-removed, and its data has not been fully rebuilt on other drives yet", num)
+		} else if _, online := r.Config.Drives.Shards(num); online {
+			addReason("drive %d is online, but has not responded to background work in time", num)
 		} else {
 			addReason("drive %d is offline", num)
 		}
@@ -109,8 +111,10 @@ func (r *Runner) Status() health.Status {
 	}
 	if c.Verified.IsZero() {
 		addReason("no integrity check has finished yet")
-	} else if invalidReason == heal.ReasonDriveOffline && len(offline) == 0 {
-		addReason("drives were offline, and their contents have not been checked yet")
+	} else if invalidReason == heal.ReasonDriveOffline {
+		if len(offline) == 0 { // Otherwise the offline drives are the reason.
+			addReason("drives were offline, and their contents have not been checked yet")
+		}
 	} else if invalidReason != "" {
 		addReason("%s, and no integrity check has finished since", invalidReason)
 	}

@@ -137,6 +137,7 @@ type stagedRestore struct {
 
 // stage writes the restore to the drive. args holds the path of the backup, if there is one.
 func (s *stagedRestore) stage(p process, args []string, identity string) (err error) {
+	s.drive = disk.ResolvePath(s.drive)
 	id := disk.Inspect(vfs.Default, s.drive).Identity
 	if id == nil {
 		return errs.E("admin", errs.NotFound, s.drive+" is not an Ostraka drive, or you cannot read it")

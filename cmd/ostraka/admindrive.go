@@ -3,12 +3,14 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -259,7 +261,11 @@ func printReplace(w io.Writer, a *admin.ReplaceAnswer) error {
 	if a.Node != "" {
 		fmt.Fprintf(t, "node\t%s\n", a.Node)
 	}
-	fmt.Fprintf(t, "retire\tdrive %d%s (%s), permanently: it will never be used again\n", a.Old, where, a.OldState)
+	oldState := a.OldState
+	if old := (admin.DriveStatus{State: a.OldState}); !old.IsOnline() {
+		oldState = "offline"
+	}
+	fmt.Fprintf(t, "retire\tdrive %d%s (%s), permanently: it will never be used again\n", a.Old, where, oldState)
 	fmt.Fprintf(t, "create\ta new drive in the empty directory %s\n", a.Path)
 	fmt.Fprint(t, "rebuild\tthe data of drive ", a.Old, ", while the server continues to handle requests\n")
 	fmt.Fprintf(t, "now\t%s\n", a.Before)
@@ -337,8 +343,12 @@ func releaseCommand(p process, e *endpoint) *cobra.Command {
 	var asJSON bool
 	var node string
 	return jsonFlag(nodeFlag(&cobra.Command{
-		Use:     "release DRIVE",
-		Short:   "Return a quarantined drive to service",
+		Use:   "release DRIVE",
+		Short: "Return a quarantined drive to service",
+		Long: `Returns DRIVE (a number or path) to service after a quarantine. Healing then brings it up to date.
+
+A server whose drives are all quarantined cannot start. In that case, run this command on its
+machine with the drive's path, and then start the server.`,
 		Example: "  ostraka admin drive release 3",
 		Args:    exactly(1, "missing argument: drive number or path (see `ostraka admin drive list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -346,7 +356,12 @@ func releaseCommand(p process, e *endpoint) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return show(cmd, p, e, request{method: http.MethodPost, path: "drives/release", body: admin.DriveRequest{Drive: num, Path: path, Node: node}}, asJSON, printReturned)
+			body := admin.DriveRequest{Drive: num, Path: path, Node: node}
+			err = show(cmd, p, e, request{method: http.MethodPost, path: "drives/release", body: body}, asJSON, printReturned)
+			if noServer := e.usable() != nil || errors.Is(err, syscall.ECONNREFUSED); noServer && path != "" && node == "" {
+				return releaseStoppedDrive(p, path, asJSON, err)
+			}
+			return err
 		},
 	}, &node), &asJSON)
 }
@@ -356,9 +371,10 @@ func reopenCommand(p process, e *endpoint) *cobra.Command {
 	var node string
 	return jsonFlag(nodeFlag(&cobra.Command{
 		Use:   "reopen DRIVE",
-		Short: "Return a drive to service after fixing an I/O error",
-		Long: `The server takes a drive out of service if a write or sync fails. After you have fixed the
-cause, this command reopens DRIVE (a number or path). Healing then brings it up to date.`,
+		Short: "Retry a failed drive now, and clear its recorded failures",
+		Long: `The server takes a drive out of service if a write or sync fails, and reopens it after a delay
+of up to five minutes. This command reopens DRIVE (a number or path) immediately. It also clears
+the drive's recorded failures, so run it after you have fixed their cause.`,
 		Example: "  ostraka admin drive reopen /mnt/d3",
 		Args:    exactly(1, "missing argument: drive number or path (see `ostraka admin drive list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -212,16 +212,24 @@ func printDriveRows(t io.Writer, list []admin.DriveStatus) {
 		if d.Total > 0 {
 			free, total, errors = humanize.IBytes(d.Free), humanize.IBytes(d.Total), humanize.Comma(int64(d.ReadErrors+d.WriteErrors))
 		}
-		state := d.State
-		if d.Stale {
-			state += " (not responding)"
-		}
-		fmt.Fprintf(t, "%s\t%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", num, node(d.Node), state, driveRole(d.Role), free, total, freeInodes(d.Inodes), errors,
-			strings.TrimSpace(d.Path+"  "+d.Reason))
+		fmt.Fprintf(t, "%s\t%s%s\t%s\t%s\t%s\t%s\t%s\t%s\n", num, node(d.Node), d.DisplayState(), driveRole(d.Role), free, total, freeInodes(d.Inodes), errors,
+			strings.TrimSpace(d.Path+"  "+driveRemarks(&d)))
 		if m := d.Metadata; m != nil && m.Total > 0 {
 			fmt.Fprintf(t, "\t%s\tmetadata\t%s\t%s\t%s\t\t%s\n", node(""), humanize.IBytes(m.Free), humanize.IBytes(m.Total), freeInodes(m.Inodes), m.Path)
 		}
 	}
+}
+
+// driveRemarks returns the text after a drive's path. It names the device only if the drive needs attention.
+func driveRemarks(d *admin.DriveStatus) string {
+	remarks := []string{d.Reason, d.Problem}
+	if d.ReopenAt != nil {
+		remarks = append(remarks, "next attempt to reopen it: "+moment(d.ReopenAt))
+	}
+	if device := d.Device(); device != "" && (!d.IsOnline() || d.Problem != "") {
+		remarks = append(remarks, "last known device: "+device)
+	}
+	return strings.Join(slices.DeleteFunc(remarks, func(text string) bool { return text == "" }), "; ")
 }
 
 // freeInodes formats the free inodes of a file system, which may be unknown.

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -82,7 +83,7 @@ func scrubStartCommand(p process, e *endpoint) *cobra.Command {
 func scrubbedDrives(q admin.ScrubStart, all, onNode []admin.Scrub) []admin.Scrub {
 	return slices.DeleteFunc(all, func(d admin.Scrub) bool {
 		local := slices.ContainsFunc(onNode, func(x admin.Scrub) bool { return x.Drive == d.Drive })
-		return q != admin.ScrubStart{} && (!local || q.Drive != 0 && d.Drive != q.Drive || q.Path != "" && d.Path != q.Path)
+		return q != admin.ScrubStart{} && (!local || q.Drive != 0 && d.Drive != q.Drive || q.Path != "" && !disk.IsConfiguredAs(d.Path, q.Path))
 	})
 }
 

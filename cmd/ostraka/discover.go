@@ -155,7 +155,7 @@ func driveDirs(paths []string) []string {
 	}
 	dirs := slices.Clone(paths)
 	for i, path := range paths {
-		if converted := filepath.Join(path, config.NotesDirectory, "drive"); !isDrive(path) && isDrive(converted) {
+		if converted := disk.ConvertedPath(path); !isDrive(path) && isDrive(converted) {
 			dirs[i] = converted
 		}
 	}

@@ -76,6 +76,12 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 			Cause: doctor.Cause(r.IntN(4))})
 		f.Removal = doctor.Removal(r.IntN(3))
 	}
+	for _, num := range drives() {
+		f.FailingDrives = append(f.FailingDrives, doctor.Drive{Number: num, Node: node, Path: "/mnt/$(d)", Cause: doctor.Cause(r.IntN(5))})
+	}
+	if r.IntN(20) == 0 {
+		f.Stopped = &doctor.Stopped{Chown: []string{"chown -R 1:1 /d1"}}
+	}
 	if is() {
 		f.Plan, f.IdleNodes = &doctor.Plan{ID: 3}, []doctor.Node{node}
 		f.FailedGateways = f.IdleNodes

@@ -115,9 +115,12 @@ restarting, see "ostraka server --help".`,
 // roleCommand configures c to run a server with the given role.
 func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 	c.RunE = func(cmd *cobra.Command, args []string) error {
+		inspect := server.DriveInspector(cmd.Context(), func(late []string) {
+			fmt.Fprintf(p.stderr, "waiting for drives that do not respond: %s\n", strings.Join(late, " "))
+		})
 		load := func() (*config.Server, []string, error) {
 			cfg, warnings, err := config.Load(config.Sources{Role: role, Flags: cmd.Flags(), Environ: p.environ, Read: os.ReadFile, Args: args,
-				Inspect: server.InspectDrives, AsMinIO: p.isNamedMinIO()})
+				Inspect: inspect, AsMinIO: p.isNamedMinIO()})
 			if err == nil && cfg.InCluster() && cfg.Name == "" {
 				if host, err := os.Hostname(); err == nil {
 					cfg.Name = host[:min(len(host), config.MaxName)]
@@ -335,7 +338,7 @@ func driveLines(paths []node.PathStatus) []string {
 	for _, p := range paths {
 		state := "online"
 		if !p.Open {
-			state = "OFFLINE"
+			state = "offline"
 			if p.IdleSpare() {
 				state = "hot spare"
 			} else if p.State == node.PathEmpty && !p.Known {

@@ -18,9 +18,10 @@ import (
 type system struct {
 	mountinfo string // proc_pid_mountinfo(5)
 	sys       string // sysfs
+	udev      string // udev's database
 }
 
-var kernel = system{"/proc/self/mountinfo", "/sys"}
+var kernel = system{mountinfo: "/proc/self/mountinfo", sys: "/sys", udev: "/run/udev/data"}
 
 func placeOf(dir string) Place {
 	p, _ := kernel.place(dir, 0)

@@ -36,6 +36,7 @@ const (
 func Codes() []string {
 	return []string{
 		ServerUnreachable,
+		PermissionDenied,
 		ControlPlaneLost,
 		DrivesNotGiven,
 		ServerStopped,
@@ -48,6 +49,7 @@ func Codes() []string {
 		HealingPaused,
 		DriveOffline,
 		NodeOffline,
+		DriveFailing,
 		PlanNeedsSpace,
 		RecodingNeedsSpace,
 		DrivesFull,

@@ -18,12 +18,15 @@ func Diagnose(f *Facts) *Diagnosis {
 		d.add(Finding{Code: ServerUnreachable, Severity: Error, Summary: "The server does not respond.", Details: []string{f.Unreachable}},
 			startIfStopped(), branch(manual(Review, "Check --endpoint and the network. In a cluster, query another node."),
 				run("doctor", AllDrives).saying("Only if no node starts: stop them all, and examine their drives.")))
+	case f.Stopped != nil && len(f.Stopped.Chown) > 0:
+		d.addDenied()
 	case f.Stopped != nil:
 		d.checkStoppedDrives()
 	default:
 		d.checkLeader()
 		d.checkQuorums()
 		d.checkDrives()
+		d.checkFailingDrives()
 		d.checkRebuilds()
 		d.checkLayout()
 		d.checkObjects()

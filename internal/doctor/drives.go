@@ -60,6 +60,8 @@ func (o outage) remedy() string {
 		return fmt.Sprintf("Start %s. If it is running, check its --advertise address, its network and its clock.", o)
 	case o.isDenied():
 		return fmt.Sprintf("The server has no permission to use %s. Make the server's user the owner of its files, with chown -R.", o)
+	case o[0].Cause == CauseHung:
+		return hungRemedy(o)
 	case o[0].Cause == CauseUnlisted:
 		return fmt.Sprintf("No path on the server's command line or in its configuration has %s. Add the path, and restart the server.", o)
 	}
@@ -104,11 +106,7 @@ func bringBack(condition string, outages ...outage) Branch {
 		case d.Release:
 			steps = append(steps, admin("drive", "release", fmt.Sprint(d.Number)).on(d.Node, d))
 		case d.Reopen:
-			reopen := admin("drive", "reopen", d.Path).on(d.Node, d)
-			if d.Node.Ref != "" {
-				reopen.Command = append(reopen.Command, "--node", d.Node.Ref)
-			}
-			steps = append(steps, reopen)
+			steps = append(steps, reopenStep(d))
 		}
 	}
 	return branch(steps...).when(IfCanReturn, condition)
@@ -194,7 +192,7 @@ func (d *diagnosis) checkQuorums() {
 	if d.Removal == RemovalLossy {
 		outages, details := d.outages(), slices.Clone(d.RemovalReasons)
 		for _, o := range outages {
-			details = append(details, fmt.Sprintf("%s: %s", o, o.cause()))
+			details = append(details, fmt.Sprintf("%s: %s", o, strings.Join(o.details(), "; ")))
 		}
 		drives := numbers(d.Offline)
 		d.add(Finding{Code: TooManyOffline, Severity: Error, Drives: drives, Details: details,
@@ -233,7 +231,7 @@ func (d *diagnosis) checkDrives() {
 		if d.Removal == RemovalLossy {
 			break
 		}
-		x := Finding{Code: DriveOffline, Severity: severity, Drives: numbers(o), Details: []string{o.cause()},
+		x := Finding{Code: DriveOffline, Severity: severity, Drives: numbers(o), Details: o.details(),
 			Summary: fmt.Sprintf("%s is offline%s.", strings.ToUpper(o.String()[:1])+o.String()[1:], d.impact())}
 		if o.isNode() {
 			x.Code = NodeOffline
@@ -247,7 +245,7 @@ func (d *diagnosis) checkDrives() {
 	}
 	if len(d.Full) > 0 {
 		d.add(Finding{Code: DrivesFull, Severity: severity, Drives: d.Full,
-			Summary: fmt.Sprintf("There is no free space on %s%s.", d.fullDisks(), d.impact())},
+			Summary: d.fullSummary()},
 			freeSpace())
 	}
 }

@@ -22,7 +22,8 @@ type Facts struct {
 	Unknown     []string // the parts of the state that could not be determined
 	Space       []Space  // of the online drives that are not full
 
-	Offline []Drive // the drives of the layout that are neither online nor retired
+	Offline       []Drive // the drives of the layout that are neither online nor retired
+	FailingDrives []Drive // the drives that are in service, but do not work properly
 	// Removal tells whether all offline drives can be retired, and RemovalReasons why not.
 	Removal        Removal
 	RemovalReasons []string
@@ -33,6 +34,7 @@ type Facts struct {
 	// Shortage is the number of drives that the erasure profile lacks without the offline nodes.
 	Shortage    int
 	Full        []uint16 // the drives without free space
+	NoInodes    []uint16 // those of them that are short of inodes
 	OfflineFull bool     // One of them is out of service until its disk has free space.
 	IdleNodes   []Node   // offline storage nodes that have no drives in the layout
 	// FailedGateways have stopped responding without a shutdown, and have no running successor.
@@ -96,15 +98,18 @@ const (
 	RemovalLossy                    // The check cannot pass without the offline drives.
 )
 
-// Drive is an offline drive.
+// Drive is an offline or failing drive.
 type Drive struct {
 	Number uint16
 	Node   Node   // zero in a standalone server
 	Path   string // empty if unknown
 	Reason string
 	Cause  Cause
+	// Problem describes repeated failures, a read-only file system or failing reads.
+	Problem string
+	Device  string // the last known device, if any
 	// Release is true if an operator has quarantined the drive. Reopen is true if the server has taken
-	// it out of service, and does not retry.
+	// it out of service after a failure.
 	Release, Reopen bool
 	Spare           string // the path of an empty hot spare on the same node, if any
 }
@@ -118,6 +123,7 @@ const (
 	CauseDenied         // The server's user may not access the drive's files.
 	CauseEmpty          // The drive's directory is empty.
 	CauseUnlisted       // None of the server's paths can be the drive's.
+	CauseHung           // The drive's disk does not respond.
 )
 
 // Node is a node of a cluster.
@@ -145,6 +151,8 @@ type PendingLoss struct {
 type Stopped struct {
 	Flags    []string // arguments that every command needs in order to read the drives
 	Problems []string // why given drives are unusable
+	// Chown holds the commands that give the server's user its files back. If it is set, only Problems is known.
+	Chown    []string
 	NotGiven []uint16 // the drives of the layout that were not found at any given path
 	// HasControlPlane is true if a usable drive has a readable copy of the control plane.
 	HasControlPlane bool

@@ -15,8 +15,10 @@ var explainedWarnings = map[string][]string{
 	DriveOffline: {
 		"drive is still offline",
 		"drive went offline",
-		"drive lost",
-		"drive is out of service",
+	},
+	DriveFailing: {
+		"drive is hung",
+		"the file system of a drive has become read-only",
 	},
 	NodeOffline: {
 		"some nodes or drives of the cluster are offline",

@@ -29,6 +29,7 @@ const noticePercent = 10
 // checkSpace covers the drives that will soon be full.
 func (d *diagnosis) checkSpace() {
 	x := Finding{Code: DrivesAlmostFull, Severity: Info}
+	shortage := "There are few free inodes"
 	for _, s := range d.Space {
 		if s.Total == 0 {
 			continue
@@ -45,6 +46,9 @@ func (d *diagnosis) checkSpace() {
 		if left >= notice {
 			continue
 		}
+		if !s.Inodes {
+			shortage = "There is little free space"
+		}
 		if left < notice/2 {
 			x.Severity = Warning
 		}
@@ -55,7 +59,7 @@ func (d *diagnosis) checkSpace() {
 	}
 	if len(x.Drives) > 0 {
 		slices.Sort(x.Drives)
-		x.Summary = fmt.Sprintf("There is little free space on %s.", numbered(x.Drives))
+		x.Summary = fmt.Sprintf("%s on %s.", shortage, numbered(x.Drives))
 		d.add(x, freeSpace())
 	}
 }

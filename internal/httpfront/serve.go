@@ -47,6 +47,8 @@ type Config struct {
 	// nil, they are aborted immediately.
 	Drain  func() time.Duration
 	Logger *slog.Logger // if nil, logs are discarded
+	// Secondary is true if another Server of the process stops at the same time, and logs the shutdown.
+	Secondary bool
 }
 
 // Server accepts connections on one listener.
@@ -146,7 +148,9 @@ func (s *Server) shutDown(ctx context.Context, srv *http.Server) error {
 	if s.c.Drain != nil {
 		drain = s.c.Drain()
 	}
-	s.c.Logger.Info("shutting down; waiting for running requests to finish", "timeout", drain)
+	if !s.c.Secondary {
+		s.c.Logger.Info("shutting down; waiting for running requests to finish", "timeout", drain)
+	}
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), drain)
 	defer cancel()
 	if err := srv.Shutdown(stop); err != nil {

@@ -18,6 +18,19 @@ func InodeOf(fi fs.FileInfo) (Inode, bool) {
 	return Inode{}, false
 }
 
+// OwnerOf returns the user and the group that own a file; ok is false if they are unknown.
+func OwnerOf(path string) (uid, gid int, ok bool) {
+	fi, err := os.Stat(path)
+	if err != nil {
+		return 0, 0, false
+	}
+	st, ok := fi.Sys().(*syscall.Stat_t)
+	if !ok {
+		return 0, 0, false
+	}
+	return int(st.Uid), int(st.Gid), true
+}
+
 // SyncParent syncs the directory that contains path.
 func SyncParent(path string) error {
 	dir, err := os.Open(filepath.Dir(path))

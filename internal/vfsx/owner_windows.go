@@ -43,3 +43,6 @@ func createPrivate(path string) (*os.File, error) {
 // inherit does nothing. Only the current user can access the new file, regardless of the old file's
 // permissions.
 func inherit(string, fs.FileInfo) error { return nil }
+
+// OwnerOf reports false, because Windows has no numeric owners.
+func OwnerOf(string) (uid, gid int, ok bool) { return 0, 0, false }

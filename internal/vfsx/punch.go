@@ -31,6 +31,9 @@ func Punch(f vfs.File, offset, length int64) error {
 	if length == 0 {
 		return nil
 	}
+	if counted, ok := f.(*callsFile); ok {
+		return counted.disk.run(writeCall, func() error { return Punch(counted.File, offset, length) })
+	}
 	if f.Fd() != vfs.InvalidFd {
 		return punch(int(f.Fd()), offset, length)
 	}

@@ -58,8 +58,10 @@ type Reader interface {
 
 // Files creates and opens shard files, using direct I/O if the file system supports it.
 type Files struct {
-	fs     vfs.FS
-	direct bool
+	fs      vfs.FS
+	osFiles bool // fs is the OS file system, apart from counting its calls
+	direct  bool
+	calls   *Calls // counts direct I/O, which bypasses fs
 }
 
 // NewFiles returns a Files for fsys. If direct is true and fsys is the OS file system, it writes a
@@ -68,7 +70,16 @@ func NewFiles(fsys vfs.FS, dir string, direct bool) Files {
 	if i, ok := fsys.(insistent); ok {
 		fsys = i.FS // Do not retry: a request can succeed without this shard.
 	}
-	return Files{fs: fsys, direct: direct && fsys == vfs.Default && probeDirect(fsys.PathJoin(dir, "probe"+TempSuffix))}
+	f := Files{fs: fsys, osFiles: fsys == vfs.Default, calls: NewCalls(dir)}
+	if counted, ok := fsys.(countedFS); ok {
+		f.osFiles = counted.FS == vfs.Default
+		f.calls = counted.calls
+	}
+	if direct && f.osFiles {
+		probe := func() (bool, error) { return probeDirect(fsys.PathJoin(dir, "probe"+TempSuffix)), nil }
+		f.direct, _ = count(f.calls.at(dir), writeCall, probe)
+	}
+	return f
 }
 
 // Direct reports whether files bypass the page cache.
@@ -78,7 +89,12 @@ func (f Files) Direct() bool { return f.direct }
 // supports it. Without direct I/O, the caller must serialize calls for the same name.
 func (f Files) Create(name string, size int64) (Writer, error) {
 	if f.direct {
-		return createDirect(name, size)
+		disk := f.calls.at(name)
+		w, err := count(disk, writeCall, func() (Writer, error) { return createDirect(name, size) })
+		if err != nil {
+			return nil, err
+		}
+		return &countedWriter{Writer: w, disk: disk}, nil
 	}
 	if _, err := f.fs.Stat(name); err == nil {
 		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
@@ -95,23 +111,28 @@ func (f Files) Create(name string, size int64) (Writer, error) {
 			return nil, errors.Join(err, file.Close(), f.fs.Remove(name))
 		}
 	}
-	return &bufferedWriter{file: file, clone: f.fs != vfs.Default, reserved: reserves && err == nil}, nil
+	return &bufferedWriter{file: file, clone: !f.osFiles, reserved: reserves && err == nil}, nil
 }
 
 // SyncDir makes the entries of dir durable. It retries like Insist.
 func (f Files) SyncDir(dir string) error {
 	if f.direct {
-		return syncDir(dir)
+		return f.calls.at(dir).run(syncCall, func() error { return syncDir(dir) })
 	}
 	return SyncDir(Insist(f.fs), dir)
 }
 
 // Open opens a file for reading.
 func (f Files) Open(name string) (Reader, error) {
-	if f.direct {
-		return openDirect(name)
+	if !f.direct {
+		return f.OpenCached(name)
 	}
-	return f.OpenCached(name)
+	disk := f.calls.at(name)
+	r, err := count(disk, lookupCall, func() (Reader, error) { return openDirect(name) })
+	if err != nil {
+		return nil, err
+	}
+	return &countedReader{Reader: r, disk: disk}, nil
 }
 
 // OpenCached opens a file for reading through the page cache. It does not advise the kernel of

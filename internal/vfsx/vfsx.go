@@ -1,6 +1,6 @@
 // Package vfsx extends Pebble's file system interface (vfs.FS) with the features that drives need:
 // direct I/O for shard files, a guard that fences off a file system after its first failed write,
-// and helpers for syncing files and directories.
+// counters that reveal a disk that hangs, and helpers for syncing files and directories.
 //
 // The package does not decide what a failure means for a drive, and it holds no state beyond its
 // open files.

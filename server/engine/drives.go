@@ -27,9 +27,6 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 	d := &Drives{}
 	lost, returned := o.OnLost, o.OnReturn
 	o.OnLost = func(num uint16, err error) {
-		if disk.StatusOf(err) != disk.Replaced {
-			o.Logger.Warn("drive lost", "drive", num, "err", err)
-		}
 		if c := d.control.Load(); c != nil {
 			c.DriveLost(num)
 			if lost != nil {
@@ -38,7 +35,6 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 		}
 	}
 	o.OnReturn = func(num uint16) {
-		o.Logger.Info("drive returned", "drive", num)
 		if c := d.control.Load(); c != nil {
 			if is, ok := d.Local(num); ok {
 				c.DriveReturned(cluster.DriveStore{Num: num, KV: is.Control()})

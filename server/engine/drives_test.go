@@ -31,7 +31,7 @@ func TestOnlyUnplannedDriveLossesAreLoggedAsProblems(t *testing.T) {
 	d.SetRetired(func(num uint16) bool { return num == 2 })
 	d.Check()
 	got := closeAndLog(d)
-	if strings.Contains(got, "level=WARN") || strings.Contains(got, "level=ERROR") || !strings.Contains(got, "has left the cluster") {
+	if strings.Contains(got, "level=WARN") || strings.Contains(got, "level=ERROR") || !strings.Contains(got, "state=replaced") {
 		t.Errorf("a planned removal logged the following, want only information:\n%s", got)
 	}
 	if n := strings.Count(got, "formatted"); n != 1 {
@@ -41,7 +41,7 @@ func TestOnlyUnplannedDriveLossesAreLoggedAsProblems(t *testing.T) {
 	d = open(slog.LevelWarn)
 	d.Open()[0].Quarantine("a write failed", nil)
 	d.Check()
-	if got := closeAndLog(d); !strings.Contains(got, `ERROR msg="drive is out of service"`) || !strings.Contains(got, `WARN msg="drive lost"`) {
-		t.Errorf("a failure logged the following, want an error and a warning:\n%s", got)
+	if got := closeAndLog(d); strings.Count(got, "\n") != 1 || !strings.Contains(got, `ERROR msg="drive went offline"`) {
+		t.Errorf("a failure logged the following, want one error:\n%s", got)
 	}
 }

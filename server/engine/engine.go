@@ -57,6 +57,7 @@ type clockComparer interface {
 func New(c Config) *Engine {
 	e := &Engine{control: c.Control}
 	all := c.Cluster.All()
+	c.Drives.SetOnline(c.Cluster.Here)
 	nodeScans := func() bool { return c.Objects.Features == nil || c.Objects.Features.Supports(upgrade.NodeScans) }
 	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, NodeScans: nodeScans, Logger: c.Logger, Now: c.Now})
 

@@ -53,7 +53,7 @@ type database struct {
 func openSource(ctx context.Context, o *Options) (*source, error) {
 	s := &source{warn: o.Warn}
 	options := disk.Options{MetadataDirs: o.MetadataDirs, Cache: disk.NewCache(cacheBytes), MaxOpenFiles: openTables}
-	for _, path := range o.Drives {
+	for _, path := range disk.ResolvePaths(o.Drives) {
 		if err := s.add(path, options); disk.StatusOf(err) != 0 && disk.StatusOf(err) != disk.TooNew {
 			s.warn("skipped: " + err.Error())
 		} else if err != nil {

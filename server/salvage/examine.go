@@ -3,7 +3,6 @@ package salvage
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -16,12 +15,9 @@ import (
 
 // Examine gathers the facts about stopped drives for `ostraka doctor`. It never writes to them.
 func Examine(ctx context.Context, drives, metadataDirs []string) (x *doctor.Stopped, err error) {
-	for _, path := range drives { // Missing permissions must not look like damage.
-		for _, dir := range []string{path, filepath.Join(path, "meta")} {
-			if _, err := os.ReadDir(dir); errors.Is(err, os.ErrPermission) {
-				return nil, &errs.Error{Op: op, Kind: errs.Denied, Msg: "run this command as the server's user: cannot read " + dir, Err: err}
-			}
-		}
+	drives = disk.ResolvePaths(drives)
+	if denied, err := findDenied(drives, metadataDirs); denied != nil || err != nil {
+		return denied, err
 	}
 	s, err := openSource(ctx, &Options{Drives: drives, MetadataDirs: metadataDirs, Warn: func(string) {}})
 	defer func() { err = errors.Join(err, s.close()) }()

@@ -6,6 +6,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/server/internal/keys"
@@ -25,7 +26,7 @@ func newKeeper(o *Options, state *cluster.State) (*sse.KeyManager, error) {
 	if state != nil {
 		states, documents = append(states, state), state
 	}
-	ring, err := masterkeys.Gather(states, o.Drives, o.MasterKeyFile, extra)
+	ring, err := masterkeys.Gather(states, disk.ResolvePaths(o.Drives), o.MasterKeyFile, extra)
 	if err != nil {
 		return nil, err
 	}

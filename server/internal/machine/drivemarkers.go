@@ -19,6 +19,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/node"
@@ -49,6 +50,8 @@ type marker struct {
 	Drive    uint16  `json:"drive"`
 	Mounted  bool    `json:"mounted"`             // true if the directory was a mount point
 	NewStore bool    `json:"new_store,omitempty"` // true if the drive was created with --new-store
+	// Device is where the drive was at the last start. It names the disk after that has failed.
+	Device devices.Device `json:"device,omitzero"`
 
 	file string // the file that the marker was read from
 }
@@ -216,16 +219,33 @@ func (n *Markers) Update(set *node.Set, atStart bool) {
 	defer n.mu.Unlock()
 	for _, p := range set.Status() {
 		switch {
+		case p.Blocked && !atStart, p.State == node.PathHung: // The markers can be on the drive's own disk.
 		case p.State == node.PathReplaced:
 			n.remove(p.Path)
 		case p.Open:
-			n.write(marker{Path: p.Path, Cluster: set.Cluster(), Node: set.Node(), Drive: p.Num, Mounted: mountedAt(p.Path), NewStore: n.cfg.NewStore}, atStart)
+			n.write(marker{Path: p.Path, Cluster: set.Cluster(), Node: set.Node(), Drive: p.Num, Mounted: mountedAt(p.Path), NewStore: n.cfg.NewStore,
+				Device: p.Device}, atStart)
 		}
 	}
 	for _, d := range set.Open() { // These markers only serve Unmounted.
 		if at := d.MetadataPath(); at != "" {
 			n.write(marker{Path: filepath.Dir(at), Cluster: set.Cluster(), Mounted: mountedAt(filepath.Dir(at))}, atStart)
 		}
+	}
+}
+
+// RestoreDevices tells set where the drives that are offline at the start were before. It does not wait
+// for the markers to be read, because they can be on a disk that hangs.
+func (n *Markers) RestoreDevices(set *node.Set) {
+	for _, p := range set.Status() {
+		if p.Open {
+			continue
+		}
+		go func() {
+			if list, _ := n.read(p.Path); len(list) > 0 { // Without a marker, the device stays unknown.
+				set.SetLastDevice(p.Path, list[0].Device)
+			}
+		}()
 	}
 }
 

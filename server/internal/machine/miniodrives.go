@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -22,12 +23,8 @@ const modeFile = "compat-minio"
 
 const modeFileText = "This store is in MinIO compatibility mode. To end the mode, start the server with --compat aws.\n"
 
-// convertedDrive is the path of a drive within a directory of a converted MinIO volume. It leaves
-// markerDir itself to markers and to the conversion's files.
-const convertedDrive = markerDir + "/drive"
-
 // ConvertedDrive returns the path of the drive that the conversion of a MinIO volume creates in dir.
-func ConvertedDrive(dir string) string { return filepath.Join(dir, convertedDrive) }
+func ConvertedDrive(dir string) string { return disk.ConvertedPath(dir) }
 
 // DiskOf returns the directory that is mounted for a drive: the drive's own path, unless that is a
 // result of ConvertedDrive.
@@ -38,25 +35,56 @@ func DiskOf(path string) string {
 	return path
 }
 
-// InspectDrives returns what drive directories reveal about the compatibility mode. It changes
-// nothing.
-func InspectDrives(paths []string) config.DriveState {
-	state := config.DrivesNew
-	for _, path := range paths {
-		if exists(ConvertedDrive(path)) {
-			path = ConvertedDrive(path)
+// CreateConvertedDrive durably creates the directory at path, if that is a result of ConvertedDrive.
+func CreateConvertedDrive(path string) error {
+	if DiskOf(path) == path {
+		return nil
+	}
+	for _, dir := range []string{filepath.Dir(path), path} {
+		err := os.Mkdir(dir, 0o750)
+		if err == nil || errors.Is(err, fs.ErrExist) {
+			err = vfsx.SyncParent(dir)
 		}
-		if exists(filepath.Join(path, modeFile)) {
-			return config.DrivesInMinIOMode
-		}
-		switch in := disk.Inspect(vfs.Default, path); {
-		case in.Status == disk.Missing, in.Status == disk.Empty, in.Status == disk.Occupied:
-		case in.Status == disk.Identified && in.Identity.Forming: // The first start was interrupted.
-		default:
-			state = config.DrivesInUse
+		if err != nil {
+			return &errs.Error{Op: "server", Kind: errs.Drive, Msg: "cannot create the directory " + dir, Err: err}
 		}
 	}
-	return state
+	return nil
+}
+
+// InspectDrives returns what drive directories reveal about the compatibility mode. It changes
+// nothing. It does not wait for a disk that hangs, if another drive has a store. Otherwise it calls
+// waiting, and waits until ctx is done.
+func InspectDrives(ctx context.Context, paths []string, waiting func(late []string)) config.DriveState {
+	probe := Probe[config.DriveState]{
+		Read:     inspectDrive,
+		Decides:  func(state config.DriveState) bool { return state == config.DrivesInMinIOMode },
+		Suffices: func(states map[string]config.DriveState) bool { return hasValue(states, config.DrivesInUse) },
+		Waiting:  waiting,
+	}
+	switch states, err := probe.Run(ctx, paths); {
+	case hasValue(states, config.DrivesInMinIOMode):
+		return config.DrivesInMinIOMode
+	case hasValue(states, config.DrivesInUse) || err != nil: // A drive that has not responded may be in use.
+		return config.DrivesInUse
+	}
+	return config.DrivesNew
+}
+
+func inspectDrive(path string) config.DriveState {
+	if exists(ConvertedDrive(path)) {
+		path = ConvertedDrive(path)
+	}
+	if exists(filepath.Join(path, modeFile)) {
+		return config.DrivesInMinIOMode
+	}
+	switch in := disk.Inspect(vfs.Default, path); {
+	case in.Status == disk.Missing, in.Status == disk.Empty, in.Status == disk.Occupied:
+		return config.DrivesNew
+	case in.Status == disk.Identified && in.Identity.Forming: // The first start was interrupted.
+		return config.DrivesNew
+	}
+	return config.DrivesInUse
 }
 
 // RecordMode creates or removes the mode file in the directories of open drives.
@@ -76,9 +104,18 @@ func RecordMode(dirs []string, minio bool) error {
 
 // PrepareDrives rejects paths inside a drive. In MinIO compatibility mode, it also creates the only
 // directory of a standalone server, as MinIO does. Call it before the drives are opened.
-func (n *Markers) PrepareDrives() error {
+func (n *Markers) PrepareDrives(ctx context.Context) error {
 	paths := n.cfg.Drives
-	isNew := !slices.ContainsFunc(paths, func(path string) bool { return disk.Inspect(vfs.Default, path).Identity != nil })
+	probe := Probe[bool]{
+		Read:    func(path string) bool { return disk.Inspect(vfs.Default, path).Identity != nil },
+		Decides: func(isDrive bool) bool { return isDrive },
+		Waiting: LogWaiting(n.log),
+	}
+	areDrives, err := probe.Run(ctx, paths)
+	if err != nil {
+		return err
+	}
+	isNew := !hasValue(areDrives, true)
 	if err := n.checkBitnamiVolume(bitnamiDrives, isNew); err != nil {
 		return err
 	}

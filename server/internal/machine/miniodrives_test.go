@@ -41,7 +41,7 @@ func TestPrepareDrives(t *testing.T) {
 		for _, drive := range c.drives {
 			cfg.Drives = append(cfg.Drives, filepath.Join(root, drive))
 		}
-		err := NewMarkers(cfg, slog.New(slog.DiscardHandler)).PrepareDrives()
+		err := NewMarkers(cfg, slog.New(slog.DiscardHandler)).PrepareDrives(t.Context())
 		if (err != nil) != (c.failure != "") || err != nil && !strings.Contains(err.Error(), c.failure) {
 			t.Errorf("%s: error %v, want %q", c.name, err, c.failure)
 		}
@@ -73,7 +73,7 @@ func TestOnlyAResetDirectoryIsFormattedAgain(t *testing.T) {
 		if c.parentIsGone {
 			err = os.RemoveAll(filepath.Dir(n.files(dir)[0]))
 		}
-		if err := errors.Join(err, n.PrepareDrives()); err != nil {
+		if err := errors.Join(err, n.PrepareDrives(t.Context())); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.CheckFormat(); (err == nil) != c.want || exists(dir) != (c.want || c.link) {

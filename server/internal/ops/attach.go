@@ -27,6 +27,7 @@ type Attacher struct {
 // Attach implements admin.Config.AttachDrive. The drive is open, read-only, only during the call.
 func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.AttachResult, error) {
 	const op = "server.Attach"
+	path = disk.ResolvePath(path)
 	if in := disk.Inspect(vfs.Default, path); in.Identity == nil || in.Identity.Cluster != a.Drives.Cluster() {
 		return nil, errs.E(op, errs.Invalid, path+" is not a drive of this deployment; check that its disk is mounted, and select its node with --node")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"time"
 
@@ -141,7 +142,17 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 			return "", errs.E(op, errs.Exists, fmt.Sprintf("%s is already being set up as drive %d to replace drive %d", path, r.New, r.Old))
 		}
 	}
+	if p.Blocked {
+		return "", errs.E(op, errs.Unavailable, "calls to the disk at "+path+" are still blocked, so the path cannot be used; "+
+			"reset or disconnect that disk, or use another path")
+	}
 	in := disk.Inspect(vfs.Default, path)
+	if dir := machine.DiskOf(path); in.Status == disk.Missing && dir != path {
+		// A new disk lacks the directory of a converted drive. Replace creates it.
+		if _, err := os.Stat(dir); err == nil {
+			in.Status = disk.Empty
+		}
+	}
 	switch in.Status {
 	case disk.Empty:
 		if o.Metadata != nil {
@@ -155,12 +166,12 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 		var drives []string
 		for _, p := range o.set.Status() {
 			if p.Open {
-				drives = append(drives, p.Path)
+				drives = append(drives, machine.DiskOf(p.Path))
 			}
 		}
-		return machine.MissingMountWarning(path, drives), nil
+		return machine.MissingMountWarning(machine.DiskOf(path), drives), nil
 	case disk.Missing:
-		return "", errs.E(op, errs.Invalid, path+" does not exist: mount the new disk there, or create the directory")
+		return "", errs.E(op, errs.Invalid, machine.DiskOf(path)+" does not exist: mount the new disk there, or create the directory")
 	case disk.Occupied:
 		return "", errs.E(op, errs.Invalid, path+" contains other files; a new drive needs an empty directory")
 	case disk.Identified, disk.Damaged, disk.Retired, disk.Corrupt, disk.TooNew, disk.Foreign, disk.WrongDrive:
@@ -189,6 +200,9 @@ func (o *Drives) Replace(ctx context.Context, old uint16, path string) (admin.Re
 		if err := o.Metadata.CheckReplacement(old, path); err != nil {
 			return admin.Replacement{}, err
 		}
+	}
+	if err := machine.CreateConvertedDrive(path); err != nil {
+		return admin.Replacement{}, err
 	}
 	// Retries use the same ID, which makes them idempotent.
 	d := placement.Drive{ID: disk.NewID(), Node: o.Replacer.Self}

@@ -68,10 +68,11 @@ type Spares struct {
 	failures map[uint16]*driveFailure
 }
 
-// driveFailure is an uninterrupted failure of a drive, as observed by this process.
+// driveFailure is a failure of a drive, as observed by this process. Brief returns do not end it.
 type driveFailure struct {
-	since   time.Time
-	problem string // why the last attempt to replace the drive failed
+	since    time.Time
+	returned time.Time // when the drive last came back; zero while it is offline
+	problem  string    // why the last attempt to replace the drive failed
 }
 
 // NewSpares returns a Spares. Call Run to start it.
@@ -119,11 +120,21 @@ func failedDrives(l *placement.Layout, self disk.ID, retired func(uint16) bool, 
 	return list
 }
 
-// observe records which drives have failed. A drive that has recovered starts its delay again.
+// observe records which drives have failed. The delay of a drive starts again only after it has been
+// back for node.BriefReturn.
 func (s *Spares) observe(failed []uint16, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.failures, func(num uint16, _ *driveFailure) bool { return !slices.Contains(failed, num) })
+	for num, f := range s.failures {
+		switch {
+		case slices.Contains(failed, num):
+			f.returned = time.Time{}
+		case f.returned.IsZero():
+			f.returned = now
+		case now.Sub(f.returned) >= node.BriefReturn:
+			delete(s.failures, num)
+		}
+	}
 	for _, num := range failed {
 		if s.failures[num] == nil {
 			s.failures[num] = &driveFailure{since: now}
@@ -131,11 +142,16 @@ func (s *Spares) observe(failed []uint16, now time.Time) {
 	}
 }
 
-// due returns the drives that have failed for long enough, in ascending order.
+// offline returns the failed drives that have not come back, in ascending order. The caller must hold mu.
+func (s *Spares) offline() []uint16 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.failures)), func(num uint16) bool { return !s.failures[num].returned.IsZero() })
+}
+
+// due returns the offline drives that have failed for long enough, in ascending order.
 func (s *Spares) due(now time.Time) []uint16 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.failures)), func(num uint16) bool { return now.Sub(s.failures[num].since) < s.After })
+	return slices.DeleteFunc(s.offline(), func(num uint16) bool { return now.Sub(s.failures[num].since) < s.After })
 }
 
 func (s *Spares) postpone(num uint16, problem string) {
@@ -151,7 +167,7 @@ func (s *Spares) postpone(num uint16, problem string) {
 func (s *Spares) Warnings() (list []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, num := range slices.Sorted(maps.Keys(s.failures)) {
+	for _, num := range s.offline() {
 		if f := s.failures[num]; f.problem != "" {
 			list = append(list, fmt.Sprintf("drive %d has failed, and cannot be replaced with a hot spare yet: %s", num, f.problem))
 		} else {

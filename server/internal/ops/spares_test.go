@@ -43,7 +43,8 @@ func TestOnlyBrokenLocalDrivesCountAsFailed(t *testing.T) {
 func TestADriveThatRecoversStartsItsDelayAgain(t *testing.T) {
 	s := NewSpares(SparesConfig{After: 2 * time.Minute})
 	for minute, step := range []struct{ failed, due []uint16 }{
-		{[]uint16{1, 2}, nil}, {[]uint16{1}, nil}, {[]uint16{1, 2}, []uint16{1}}, {[]uint16{2}, nil}, {[]uint16{2}, []uint16{2}},
+		{[]uint16{1, 2}, nil}, {[]uint16{1}, nil}, {[]uint16{1, 2}, []uint16{1, 2}}, {[]uint16{2}, []uint16{2}},
+		14: {[]uint16{1}, nil}, 15: {[]uint16{1}, nil}, 16: {[]uint16{1}, []uint16{1}}, // Drive 1 was back for eleven minutes.
 	} {
 		now := time.Unix(60*int64(minute), 0)
 		s.observe(step.failed, now)

@@ -42,7 +42,7 @@ func addKey(t *testing.T, dir, key string) {
 func restart(t *testing.T, dir, ignored string) (warning string, walked bool, err error) {
 	cfg := settings(dir)
 	cfg.ConvertIgnoreChanges = ignored
-	c, err := Find(cfg, slog.New(slog.DiscardHandler))
+	c, err := Find(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	must(t, err)
 	if err := c.CheckCurrent(t.Context(), func() { walked = true }); err != nil {
 		return "", walked, err

@@ -60,6 +60,9 @@ func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) 
 	if s.Conversion == nil {
 		return nil, errs.E(op, errs.NotFound, "this server was not started on a converted MinIO volume")
 	}
+	if len(s.late) > 0 {
+		return nil, refusal("%s did not respond when the server started; restart the server once that disk works or is replaced", s.late[0])
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := &admin.MinIOFiles{}

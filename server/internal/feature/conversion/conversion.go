@@ -69,7 +69,8 @@ type Conversion struct {
 	// Settings are the server's settings, with the paths of the new drives.
 	Settings *config.Server
 
-	dirs []string // MinIO's directories
+	dirs []string // MinIO's directories, except those in late
+	late []string // the directories that did not respond at the start of a converted store
 	log  *slog.Logger
 
 	// The following fields are set only between Prepare and the end of Run.
@@ -95,25 +96,38 @@ type Conversion struct {
 
 // Find returns the conversion of the drive directories in cfg, or nil if they neither hold nor held a
 // MinIO volume. It changes nothing.
-func Find(cfg *config.Server, log *slog.Logger) (*Conversion, error) {
+func Find(ctx context.Context, cfg *config.Server, log *slog.Logger) (*Conversion, error) {
 	c := &Conversion{Settings: new(*cfg), log: log}
 	c.Settings.Drives = nil
+	probe := machine.Probe[diskContents]{Read: readDisk, Suffices: haveCompleteStore, Waiting: machine.LogWaiting(log)}
+	disks, err := probe.Run(ctx, cfg.Drives)
+	if err != nil {
+		return nil, err
+	}
 	plainDrive := false // Some path refers directly to a drive.
-	for _, path := range cfg.Drives {
-		path, err := filepath.Abs(path)
+	formatted := false
+	for _, given := range cfg.Drives {
+		path, err := filepath.Abs(given)
 		if err != nil {
 			return nil, errs.As(op, errs.Invalid, err)
 		}
+		contents, responded := disks[given]
 		dir := machine.DiskOf(path)
-		if dir == path && !isDrive(path) {
+		if dir == path && !contents.isPlainDrive {
 			path = machine.ConvertedDrive(dir)
 		} else {
 			plainDrive = true
 		}
-		c.dirs, c.Settings.Drives = append(c.dirs, dir), append(c.Settings.Drives, path)
+		c.Settings.Drives = append(c.Settings.Drives, path)
+		if responded {
+			c.dirs = append(c.dirs, dir)
+			formatted = formatted || isDrive(path)
+		} else {
+			c.late = append(c.late, dir)
+		}
 	}
 	c.readRecord()
-	minio, formatted := slices.IndexFunc(c.dirs, miniovolume.Detect), slices.ContainsFunc(c.Settings.Drives, isDrive)
+	minio := slices.IndexFunc(c.dirs, miniovolume.Detect)
 	switch {
 	case c.record.State == converting && c.record.hasDeleted() && !formatted:
 		return nil, refusal("some of the objects in %s were converted and then deleted from MinIO's files, but the drives that have "+

@@ -45,7 +45,7 @@ func settings(dirs ...string) *config.Server {
 
 func prepare(t *testing.T, cfg *config.Server) (*Conversion, error) {
 	t.Helper()
-	c, err := Find(cfg, slog.New(slog.DiscardHandler))
+	c, err := Find(t.Context(), cfg, slog.New(slog.DiscardHandler))
 	must(t, err)
 	t.Cleanup(c.Close)
 	if err = c.Prepare(t.Context(), func(string) {}); err != nil {
@@ -98,7 +98,7 @@ func TestFind(t *testing.T) {
 			c.change(cfg)
 		}
 		got := "complete"
-		switch found, err := Find(cfg, slog.New(slog.DiscardHandler)); {
+		switch found, err := Find(t.Context(), cfg, slog.New(slog.DiscardHandler)); {
 		case err != nil:
 			got = "error: " + err.Error()
 		case found == nil:

@@ -35,12 +35,12 @@ func TestEarlierReleasesCannotParseTheRecordOfAMove(t *testing.T) {
 		t.Errorf("the copy of the record is %+v", r)
 	}
 	must(t, os.Remove(pathOf(c.dirs[0], "drive/ostraka.json")))
-	_, err = Find(settings(c.dirs...), slog.New(slog.DiscardHandler))
+	_, err = Find(t.Context(), settings(c.dirs...), slog.New(slog.DiscardHandler))
 	wantError(t, err, "drives that have their copies are missing")
 	write(t, pathOf(c.dirs[0], "drive/ostraka.json"), "")
 	write(t, pathOf(c.dirs[0], backupFile), "damaged")
 	write(t, c.dirs[0]+"/.minio.sys/format.json", "")
-	_, err = Find(settings(c.dirs...), slog.New(slog.DiscardHandler))
+	_, err = Find(t.Context(), settings(c.dirs...), slog.New(slog.DiscardHandler))
 	wantError(t, err, onlyCopy)
 }
 
@@ -112,7 +112,7 @@ func TestVolumeOfRustFSIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/.minio.sys/format.json", "")
 	write(t, dir+"/.rustfs.sys/format.json", "")
-	_, err := Find(settings(dir), slog.New(slog.DiscardHandler))
+	_, err := Find(t.Context(), settings(dir), slog.New(slog.DiscardHandler))
 	wantError(t, err, "RustFS", "ostraka admin import")
 }
 

@@ -24,8 +24,12 @@ import (
 // FinishMove. For a key that may have been deleted in this way, the source's lack of a version
 // means nothing.
 
-// readBackAttempts limits the wait for a late write or a repair to about a minute.
-const readBackAttempts = 20
+const (
+	// readBackAttempts limits the wait for a late write or a repair to about a minute.
+	readBackAttempts = 20
+	// quickReadBackAttempts limits the wait before the copy is suspected of damage to about a second.
+	quickReadBackAttempts = 6
+)
 
 // StartMove copies the identities, and the settings of all buckets. hasMoved reports whether keys
 // of a bucket may have been deleted from the source.
@@ -223,7 +227,15 @@ func (c *rangeCopy) verifyKey(ctx context.Context, k *compare.Key) error {
 		}
 	}
 	for i := range k.Source {
-		if err := c.readBack(ctx, &k.Source[i]); err != nil {
+		v := &k.Source[i]
+		err := c.readBack(ctx, v, quickReadBackAttempts)
+		if err != nil {
+			if err := c.recopyIfDamaged(ctx, k, v); err != nil {
+				return c.keyError(k, "its damaged copy cannot be replaced: "+admin.Explain(err))
+			}
+			err = c.readBack(ctx, v, readBackAttempts)
+		}
+		if err != nil {
 			return c.keyError(k, "its copy cannot be read back with full redundancy: "+admin.Explain(err))
 		}
 	}
@@ -231,13 +243,48 @@ func (c *rangeCopy) verifyKey(ctx context.Context, k *compare.Key) error {
 	return nil
 }
 
+// recopyIfDamaged copies the version v of a key again if its copy does not return the source's data, as
+// happens if there is no parity to repair it from. It changes nothing unless the source is readable.
+func (c *rangeCopy) recopyIfDamaged(ctx context.Context, k *compare.Key, v *remote.Version) error {
+	current, err := c.pair.Reload(ctx, k.Name) // An earlier call may have replaced another version.
+	if err != nil {
+		return err
+	}
+	local := localByID(current)[v.ID]
+	if v.DeleteMarker || local == nil {
+		return nil
+	}
+	keyCopier := &copier{Buckets: c.pair, progress: c.bucketPass, thorough: true, keepLocal: k.Name <= c.MovedUntil}
+	if err := keyCopier.checkReadable(ctx, v); err != nil {
+		return err
+	}
+	source, err := c.pair.Source.Open(ctx, v)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if same, _ := c.pair.SameData(ctx, source, local); same { // An unreadable copy is not the same.
+		return nil
+	}
+
+	if err := keyCopier.remove(ctx, local, true); err != nil {
+		return err
+	}
+	remaining := slices.DeleteFunc(current.Local, func(l object.Info) bool { return l.VersionID == v.ID })
+	problem, err := keyCopier.syncKey(ctx, &compare.Key{Name: k.Name, Source: k.Source, Local: remaining}, new(int64))
+	if problem != nil {
+		return errs.E(op, errs.Precondition, problem.Problem)
+	}
+	return err
+}
+
 // readBack waits until a version has its full redundancy. A write returns at its quorum, and a
 // failed attempt queues a repair.
-func (c *rangeCopy) readBack(ctx context.Context, v *remote.Version) error {
+func (c *rangeCopy) readBack(ctx context.Context, v *remote.Version, attempts int) error {
 	backoff := retry.Backoff{First: 20 * time.Millisecond, Max: 5 * time.Second}
 	for attempt := 1; ; attempt++ {
 		err := object.ReadBack(ctx, c.Objects, c.pair.Local, v.Key, v.ID, c.Evict)
-		if err == nil || attempt == readBackAttempts || !retry.Sleep(ctx, backoff.Delay(attempt-1)) {
+		if err == nil || attempt == attempts || !retry.Sleep(ctx, backoff.Delay(attempt-1)) {
 			return err
 		}
 	}

@@ -103,7 +103,7 @@ func serverInfo(c *call) (any, error) {
 		}
 		for _, d := range o.Drives {
 			state := "offline"
-			if d.State == "online" || d.State == "full" {
+			if d.IsOnline() {
 				state = "ok"
 			}
 			if d.Node == n.Name && d.Role != "none" && d.Role != "retired" {

@@ -11,10 +11,11 @@ import { bytes, dateTime } from '../../components/format'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
+import { isOnline, stateOf } from './driveState'
 
 type DriveAction = { path: 'drives/replace' | 'drives/quarantine' | 'drives/release'; body: DriveRequest | ReplaceRequest; plan?: Partial<ReplaceAnswer> }
 
-const outOfService = ['absent', 'quarantined', 'retired', 'faulty']
+const outOfService = ['absent', 'quarantined', 'retired', 'faulty', 'hung']
 
 /** Shows a drive and its actions. Each action is previewed with a dry run first. */
 export function DrivePanel({ drive: d, all, self, standalone, close }: { drive: DriveStatus; all: DriveStatus[]; self?: string; standalone: boolean; close: () => void }) {
@@ -51,17 +52,21 @@ export function DrivePanel({ drive: d, all, self, standalone, close }: { drive: 
   const replace: DriveAction = { path: 'drives/replace', body: { path: d.path, ...onNode, ...(d.number !== null && { old: d.number }) } }
   const drive = { drive: d.number ?? undefined }
   return (
-    <Modal opened onClose={close} title={t.driveName(d.number, t.states[d.state])} centered size="lg" closeButtonProps={{ 'aria-label': common.close }}>
+    <Modal opened onClose={close} title={t.driveName(d.number, stateOf(d))} centered size="lg" closeButtonProps={{ 'aria-label': common.close }}>
       <Stack>
         <Facts
           of={[
             [t.path, <span className="o-mono">{d.path}</span>],
             [t.node, d.node],
             [t.reason, d.reason && <Message text={d.reason} />],
+            [t.problem, d.problem && <Message text={d.problem} />],
+            [t.reopenAt, d.reopen_at && dateTime(d.reopen_at)],
             [t.since, d.since && dateTime(d.since)],
             [t.role, d.role && (t.roles[d.role] ?? d.role)],
             [t.capacity, d.total_bytes > 0 && t.freeOf(bytes(d.free_bytes), bytes(d.total_bytes))],
             [t.disk, d.disk],
+            [t.model, d.model],
+            [t.serial, d.serial],
             [t.errors, d.read_errors + d.write_errors > 0 && t.errorCount(d.read_errors, d.write_errors)],
           ]}
         />
@@ -106,7 +111,7 @@ export function DrivePanel({ drive: d, all, self, standalone, close }: { drive: 
                   {t.release}
                 </Button>
               )}
-              {(d.state === 'online' || d.state === 'full') && d.number !== null && may['admin:QuarantineDrive'] && (
+              {isOnline(d) && d.number !== null && may['admin:QuarantineDrive'] && (
                 <Button variant="default" loading={preview.isPending} onClick={() => preview.mutate({ path: 'drives/quarantine', body: drive })}>
                   {t.quarantine}
                 </Button>

@@ -4,6 +4,7 @@ import t from '#text/cluster'
 import type { DriveStatus } from '../../api/schema'
 import { bytes, usageColor } from '../../components/format'
 import { IconWarning } from '../../components/icons'
+import { isOnline, stateOf } from './driveState'
 import { isSpare } from './Safeguards'
 
 const levels: Record<string, string> = {
@@ -15,26 +16,27 @@ const levels: Record<string, string> = {
   retired: 'bad',
   absent: 'bad',
   faulty: 'bad',
+  hung: 'bad',
   foreign: 'bad',
 }
 
 function levelOf(d: DriveStatus) {
   // An empty directory in the place of a numbered drive is a failed drive. Without a number, it is a spare.
   if (d.state === 'empty' && d.number !== null) return 'bad'
-  return d.state === 'online' && d.stale ? 'warning' : levels[d.state]
+  return d.state === 'online' && (d.stale || d.problem) ? 'warning' : levels[d.state]
 }
 
 /** Describes a drive's I/O errors. The counters of a drive that does not report them are zero, which must not read as "No errors". */
 function errorsOf(d: DriveStatus) {
   if (d.read_errors + d.write_errors > 0) return t.errorCount(d.read_errors, d.write_errors)
-  const reportsErrors = (d.state === 'online' || d.state === 'full') && !d.stale
+  const reportsErrors = isOnline(d) && !d.stale
   return reportsErrors ? text.noErrors : undefined
 }
 
 /** Shows a drive's state, path, usage and errors, as a button that opens its details. */
 export function DriveTile({ drive: d, open }: { drive: DriveStatus; open: () => void }) {
   const level = levelOf(d)
-  const state = d.state === 'online' && d.stale ? text.outdated : (t.states[d.state] ?? d.state)
+  const state = stateOf(d)
   const percent = Math.round(100 * (1 - d.free_bytes / d.total_bytes))
   const usage = d.total_bytes > 0 && text.usage(percent, bytes(d.total_bytes))
   const errors = errorsOf(d)
