@@ -45,10 +45,12 @@
 //	14  a sync fails once         sync-eio                          → histories, versions
 //	15  … and then succeeds       sync-eio: the pages stay readable until the next power cut
 //	16  write error, short write  write-eio, short-write            → histories, shards
+//	    … on many drives, briefly passing-eio, without a replug     → histories, versions
 //	17  read error                read-eio on shard files           → every byte of every GET
 //	18  one drive full            low (watermark), full (ENOSPC)    → histories, shards
 //	    all drives nearly full    every 8th seed, or -nearly-full   → histories, shards, no pack left
 //	21  a drive hangs for 60 s    hang, slow                        → histories, statuses
+//	    … for minutes             hung-disk                         → histories, versions
 //	22  bit flips at rest         flip, on the weak drive           → every byte; later repaired
 //	    … without a spare shard   flip or replace with m = 1        → only objects below k shards are lost
 //	23  more flips than parity    TestMoreDamageThanParityIsAnErrorAndNeverWrongBytes
@@ -121,7 +123,8 @@
 // phase. It starts a replacement, plan, re-encoding or check on the healthy store. After a random time,
 // it injects one or two faults that the profile tolerates and that never end: a dead or paused node, a
 // cut link, a dead drive, bad sectors, an unmounted or failing new disk, or a key that is written every
-// second. Only transient bad sectors end, within a minute. The jobs and faults are tables in
+// second. Only transient bad sectors, write errors on any number of drives and the hang of a drive end.
+// These drives must return without an operator. The jobs and faults are tables in
 // livenesstables_test.go, and -job and -lasting select from them.
 //
 //   - Within two minutes, listings, reads and writes succeed through every process that can reach a
@@ -159,6 +162,7 @@
 //
 // TestSimDisaster is in cmd/ostraka, because it runs the real commands.
 //
-// A drive hang is injected between the gateway and the drive, not in the file system. Drives hold
-// locks during I/O, and a goroutine that waits for a lock stops the virtual clock.
+// A drive hang is injected between the gateway and the drive. In the file system, it blocks only the
+// watcher of the drive's path. Drives hold locks during I/O, and a goroutine that waits for a lock stops
+// the virtual clock.
 package sim

@@ -9,7 +9,8 @@ import (
 )
 
 // faultNames lists the faults that the schedule picks from by index.
-var faultNames = []string{"hang", "slow", "pull", "write-eio", "short-write", "sync-eio", "read-eio", "low", "full", "flip", "power", "restart", "clock", "majority", "replace", "replace"}
+var faultNames = []string{"hang", "slow", "pull", "write-eio", "short-write", "sync-eio", "read-eio", "low", "full", "flip", "power", "restart", "clock", "majority", "replace", "replace",
+	"passing-eio", "hung-disk"}
 
 // fault injects a random fault. It returns a function that undoes the fault, or nil if there is
 // nothing to undo. A fault is counted only if it has an effect: an I/O error, for example, when an
@@ -57,6 +58,15 @@ func (w *world) fault(o options) func() {
 			w.boot()
 		}
 		return func() { w.replug(d) }
+	case "passing-eio":
+		drives := w.failOnce(live, happened)
+		return func() {
+			endErrors(drives)
+			sleep(time.Minute) // The drives are reopened with their page caches.
+		}
+	case "hung-disk":
+		end := w.hangDisk(d, happened)
+		return func() { sleep(time.Until(end) + 30*time.Second) }
 	case "read-eio":
 		d.mu.Lock()
 		d.readEIO = 0.3

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -38,6 +39,8 @@ type simDrive struct {
 	gone atomic.Bool // the drive's directory does not exist
 	low  atomic.Bool // free space is below the watermark
 	full atomic.Bool // writes fail with ENOSPC
+
+	hungUntil atomic.Pointer[time.Time] // see awaitResponse
 
 	nearlyFull atomic.Bool // free space varies around the reserve; see startRound
 
@@ -304,10 +307,11 @@ func (f *simFS) List(name string) ([]string, error) {
 }
 
 func (f *simFS) Stat(name string) (vfs.FileInfo, error) {
-	_, m, err := f.at("stat", name)
+	d, m, err := f.at("stat", name)
 	if err != nil {
 		return nil, err
 	}
+	d.awaitResponse()
 	return m.fs.Stat(name)
 }
 

@@ -31,6 +31,8 @@ var lastingFaults = []lastingFault{
 	{"busy-key", (*liveness).writeBusyKey},
 	{"bad-sectors", func(l *liveness) bool { return l.spoilSectors(false) }},
 	{"transient-sectors", func(l *liveness) bool { return l.spoilSectors(true) }},
+	{"passing-errors", (*liveness).passWriteErrors},
+	{"passing-hang", (*liveness).passHang},
 }
 
 func (l *liveness) startReplacement() (finished func() bool) {
