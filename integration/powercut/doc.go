@@ -27,6 +27,9 @@
 // With -compaction, the load overwrites small objects, and each cut aims at the compaction of a
 // pack. A scrub then verifies every shard.
 //
+// With -io-errors, writes or flushes of some disks fail before each cut. The server must reopen these
+// drives without a restart, and then serves another load.
+//
 // Each disk is a loop device on a FUSE file (see volatiledisk.go). Each run first checks the method
 // itself: a cut must lose a direct write that was not flushed, and keep one that was.
 //

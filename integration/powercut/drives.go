@@ -99,10 +99,11 @@ func attach(f *os.File, name string) (*os.File, error) {
 	}
 }
 
-// format creates an empty file system, with lazy initialization disabled.
+// format creates an empty file system, with lazy initialization disabled, and with its journal and
+// inode tables at the start of the disk.
 func (d *drive) format(ctx context.Context) error {
 	cmd := exec.CommandContext(ctx, "mkfs.ext4", "-q", "-F", "-b", "4096", "-J", "size=16", "-i", "32768", "-m", "0",
-		"-E", "lazy_itable_init=0,lazy_journal_init=0", d.loop.Name())
+		"-E", "lazy_itable_init=0,lazy_journal_init=0,packed_meta_blocks=1", d.loop.Name())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("mkfs.ext4: %w: %s", err, bytes.TrimSpace(out))
 	}

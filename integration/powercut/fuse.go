@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -48,8 +49,8 @@ const (
 	fuseMaxPages  = 1 << 22
 	fuseDirectIO  = 1 // An open file bypasses the page cache.
 
-	// powerAttribute is the extended attribute that switches a disk. Its value is "on", or
-	// "off KEPT-PERCENT SEED".
+	// powerAttribute is the extended attribute that switches a disk. Its value is "on",
+	// "off KEPT-PERCENT SEED", or "fail WRITES FLUSHES FROM-OFFSET".
 	powerAttribute = "user.power"
 )
 
@@ -168,6 +169,10 @@ func (s *diskServer) switchPower(value string) error {
 	if value == "on" {
 		s.disk.off = false
 		return nil
+	}
+	if counts, ok := strings.CutPrefix(value, "fail "); ok {
+		_, err := fmt.Sscan(counts, &s.disk.failingWrites, &s.disk.failingFlushes, &s.disk.failingFrom)
+		return err
 	}
 	var keptPercent int
 	var seed uint64

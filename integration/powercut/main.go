@@ -41,6 +41,7 @@ type config struct {
 	metadataDisks int
 	nearlyFull    int // percentage of the cuts
 	compaction    bool
+	ioErrors      bool
 	size          int64 // bytes of each file system
 	fresh         int   // rounds before the drives are reformatted
 	load          time.Duration
@@ -70,6 +71,7 @@ func main() {
 	flag.IntVar(&c.metadataDisks, "metadata-disks", 0, "number of additional file systems for the drives' metadata (--metadata-dir)")
 	flag.IntVar(&c.nearlyFull, "nearly-full", 0, "`percentage` of the cuts in which the free space is near Ostraka's reserve; ignored with -server")
 	flag.BoolVar(&c.compaction, "compaction", false, "overwrite small objects, and cut the power while Ostraka compacts a pack")
+	flag.BoolVar(&c.ioErrors, "io-errors", false, "before each cut, fail writes or flushes, and wait until Ostraka reopens its drives")
 	size := flag.Int64("size", 2048, "size of each drive's sparse image file in MiB")
 	flag.IntVar(&c.fresh, "fresh", 12, "number of rounds before the drives are reformatted")
 	flag.DurationVar(&c.load, "load", 1200*time.Millisecond, "maximum duration of the load before a cut")
@@ -91,7 +93,7 @@ func main() {
 		c.seed = uint64(time.Now().UnixNano())
 	}
 	if flag.NArg() > 0 || c.drives < 1 || c.drives > 16 || c.size < 64<<20 || c.fresh < 1 || c.clients < 1 || c.clients > 64 ||
-		c.nearlyFull < 0 || c.nearlyFull > 100 || c.compaction && !c.ostraka() ||
+		c.nearlyFull < 0 || c.nearlyFull > 100 || (c.compaction || c.ioErrors) && !c.ostraka() ||
 		c.load < 0 || c.cuts < 0 || c.metadataDisks < 0 || c.metadataDisks > c.drives || c.metadataDisks > 0 && !c.ostraka() {
 		fmt.Fprintln(os.Stderr, "powercut: invalid arguments; run with -h for usage")
 		os.Exit(exitUsage)

@@ -43,6 +43,9 @@ type run struct {
 
 	nearlyFull, packed int // rounds on nearly full drives, and rounds that ended with packs
 
+	// rounds with -io-errors in which the drives were reopened, and in which a file system stopped writing
+	failedWrites, failedFlushes, stopped int
+
 	nearlyFullNow bool
 	// compactions that finished, cuts that interrupted any, and those of the cuts on nearly full
 	// drives
@@ -304,6 +307,11 @@ func (r *run) countCompactions() {
 // cutAll runs a load, cuts the power at a random moment, and restarts the server. One time in six,
 // it cuts the power again during startup.
 func (r *run) cutAll(ctx context.Context) error {
+	if r.c.ioErrors {
+		if err := r.failAndReopen(ctx); err != nil {
+			return err
+		}
+	}
 	w := begin(r.s, r.l, r.p, &r.n, r.rng)
 	pause(ctx, time.Duration(r.rng.Int64N(int64(r.c.load)+1)))
 	if r.c.compaction {
@@ -627,6 +635,10 @@ func (r *run) report(w io.Writer) {
 	fmt.Fprintf(w, "  single drives %d: %d shut down, %d read-only; %d requests failed, including %d bucket creations without a leader; %d repairs verified\n",
 		r.singles, r.singles-r.broken, r.broken, r.failed, r.leaderless, r.repaired)
 	fmt.Fprintf(w, "  rounds        %d with packs, %d on nearly full drives; %d requests failed for lack of space\n", r.packed, r.nearlyFull, n.noSpace.Load())
+	if r.c.ioErrors {
+		fmt.Fprintf(w, "  I/O errors    %d rounds reopened their drives: %d after failed writes, %d after failed flushes; %d became read-only\n",
+			r.reopened(), r.failedWrites, r.failedFlushes, r.stopped)
+	}
 	if r.c.compaction {
 		fmt.Fprintf(w, "  compactions   %d finished; interrupted by %d cuts, %d of them on nearly full drives\n",
 			r.compacted, r.hits, r.nearlyFullHits)

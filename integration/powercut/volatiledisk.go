@@ -25,6 +25,10 @@ type volatileDisk struct {
 	cache  []cachedWrite // the writes since the last flush, oldest first
 	cached int           // bytes in cache
 	off    bool
+
+	// The next failingWrites writes at or after failingFrom fail, and so do the next failingFlushes flushes.
+	failingWrites, failingFlushes int
+	failingFrom                   int64
 }
 
 type cachedWrite struct {
@@ -53,6 +57,10 @@ func (v *volatileDisk) write(p []byte, offset int64) error {
 	if v.off {
 		return unix.EIO
 	}
+	if v.failingWrites > 0 && offset >= v.failingFrom {
+		v.failingWrites--
+		return unix.EIO
+	}
 	v.cache = append(v.cache, cachedWrite{offset, slices.Clone(p)})
 	v.cached += len(p)
 	if v.cached > cacheSize {
@@ -63,6 +71,10 @@ func (v *volatileDisk) write(p []byte, offset int64) error {
 
 func (v *volatileDisk) flush() error {
 	if v.off {
+		return unix.EIO
+	}
+	if v.failingFlushes > 0 {
+		v.failingFlushes--
 		return unix.EIO
 	}
 	return v.emptyCache(func(w cachedWrite) error {
