@@ -40,6 +40,11 @@ type EncoderOptions struct {
 	Memory int64
 	// LagTimeout is how long a sink may stall a stream after another sink has finished writing the
 	// same group of stripes. A slower sink is dropped. The default is 10 s.
+	//
+	// For a sink on another node, the time that the link takes does not count while the link moves
+	// at least 16 KiB/s. After LagTimeout, such a sink is dropped only if the required sinks have
+	// finished the group, and its link is much slower than theirs: four times if k+1 sinks remain
+	// without it, and otherwise ten times.
 	LagTimeout time.Duration
 	// TailTimeout is how long the remaining sinks may take once all input has been read and the
 	// required number of sinks are complete. The default is LagTimeout.
@@ -288,6 +293,7 @@ func (e *Encoder) newStream(ctx context.Context, c Chunk, need int, sinks []Sink
 			continue
 		}
 		w.running = true
+		w.ctx = w.link.Attach(s.ctx)
 		e.coders.spawn(w.run)
 	}
 	return s, nil

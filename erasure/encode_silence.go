@@ -18,8 +18,8 @@ var ErrSilent = fmt.Errorf("%w: its node does not respond", ErrLagging)
 func (p Profile) QuorumWithoutSilent(quorum int) int { return max(quorum, int(p.Data)+1) }
 
 // dropSilent drops the writers that have not finished gr and whose nodes are silent, provided that
-// enough others have finished it. It reports whether it dropped any. The caller holds mu.
-func (s *stream) dropSilent(gr *group) (dropped bool) {
+// enough others have finished it. The caller holds mu.
+func (s *stream) dropSilent(gr *group) {
 	finished := 0
 	for _, w := range s.writers {
 		if w.err == nil && w.wrote > gr.seq {
@@ -29,13 +29,10 @@ func (s *stream) dropSilent(gr *group) (dropped bool) {
 	quorum := s.c.Profile.QuorumWithoutSilent(s.need)
 
 	for _, w := range s.writers {
-		late := w.err == nil && w.wrote <= gr.seq
 		// Check for silence even if too few have finished, so that the ping is sent early.
-		if late && silence.Is(w.sink) && finished >= quorum {
+		if w.isWriting(gr) && silence.Is(w.sink) && finished >= quorum {
 			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrSilent))
 			s.need = quorum
-			dropped = true
 		}
 	}
-	return dropped
 }

@@ -1,12 +1,14 @@
 package erasure
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/silence"
+	"github.com/ostraka/ostraka/internal/stall"
 )
 
 // writer feeds one sink from its queue.
@@ -14,6 +16,8 @@ type writer struct {
 	s     *stream
 	index int
 	sink  Sink
+	ctx   context.Context // the stream's context, with link attached
+	link  stall.Watch
 
 	// The following are guarded by stream.mu.
 	queue   []*group
@@ -23,6 +27,7 @@ type writer struct {
 	err     error // why the writer was dropped
 	wrote   int   // number of groups written
 	wake    chan struct{}
+	excused time.Duration // how long a slow link has delayed the writer in the current wait
 }
 
 // run is the goroutine of a writer. It writes the queued groups in order, until the queue is
@@ -49,7 +54,7 @@ func (w *writer) run() {
 		w.busy = true
 		s.mu.Unlock()
 
-		err := gr.buf.Share(s.ctx, w.sink, gr.shard(w.index))
+		err := gr.buf.Share(w.ctx, w.sink, gr.shard(w.index))
 		gr.release()
 
 		s.mu.Lock()
@@ -126,12 +131,12 @@ func (s *stream) waitWritten() error {
 // wait blocks until the callback returns true. It runs the callback with mu held. It returns an
 // error if too few writers remain or the caller's context is done.
 //
-// A writer is dropped if it takes longer than the given duration to finish the oldest group. That
-// time is measured from the start of the wait or from when another writer finished the group,
-// whichever is later. A writer whose node is silent can be dropped sooner; see dropSilent.
+// Writers that delay the oldest group by more than lag may be dropped; see dropLaggards. That time
+// is measured from the start of the wait or from when another writer finished the group, whichever is
+// later. A writer whose node is silent can be dropped sooner; see dropSilent.
 func (s *stream) wait(lag time.Duration, ready func() bool) error {
 	var timer *time.Timer
-	var began time.Time
+	var began, polled, lagSince time.Time
 	for {
 		s.mu.Lock()
 		s.removeWritten()
@@ -147,40 +152,44 @@ func (s *stream) wait(lag time.Duration, ready func() bool) error {
 		now := time.Now()
 		if began.IsZero() {
 			began = now
+			polled = now
 		}
-		left := time.Duration(-1) // There is no time limit until one writer has finished the group.
-		if oldest := s.groups[0]; !oldest.done.IsZero() {
-			since := oldest.done
-			if since.Before(began) {
-				since = began
+		oldest := s.groups[0]
+		since := now // Drives have no time limit until one writer has finished the group.
+		if !oldest.done.IsZero() {
+			since = oldest.done
+		}
+		if since.Before(began) {
+			since = began
+		}
+		if !since.Equal(lagSince) {
+			lagSince = since
+			for _, w := range s.writers {
+				w.excused = 0
 			}
-			left = since.Add(lag).Sub(now)
-			if left <= 0 {
-				s.dropLaggards(oldest)
-				s.mu.Unlock()
-				continue
-			}
-			if now.Sub(since) >= silence.CheckInterval && s.dropSilent(oldest) {
-				s.mu.Unlock()
-				continue
-			}
-			left = min(left, silence.CheckInterval)
+		}
+		late := now.Sub(since)
+
+		if now.Sub(polled) >= silence.CheckInterval {
+			polled = now
+			s.pollLinks(oldest, late)
+		}
+		left := s.dropLaggards(oldest, late, lag)
+		if late >= silence.CheckInterval {
+			s.dropSilent(oldest)
 		}
 		s.mu.Unlock()
 
-		var expired <-chan time.Time
-		if left > 0 {
-			if timer == nil {
-				timer = time.NewTimer(left)
-				defer timer.Stop()
-			} else {
-				timer.Reset(left)
-			}
-			expired = timer.C
+		left = min(left, silence.CheckInterval-now.Sub(polled))
+		if timer == nil {
+			timer = time.NewTimer(left)
+			defer timer.Stop()
+		} else {
+			timer.Reset(left)
 		}
 		select {
-		case <-s.event:
-		case <-expired:
+		case <-s.event: // Dropping a writer also signals this.
+		case <-timer.C:
 		case <-s.callerCtx.Done():
 			return errs.Wrap("erasure.Encode", s.callerCtx.Err())
 		}
@@ -215,13 +224,58 @@ func (s *stream) checkEnoughWriters() error {
 	return errs.As("erasure.Encode", errs.Unavailable, errors.Join(causes...))
 }
 
-// dropLaggards drops the writers that have not finished gr. The caller holds mu.
-func (s *stream) dropLaggards(gr *group) {
+// isWriting reports whether w is live and has not finished gr. The caller holds mu.
+func (w *writer) isWriting(gr *group) bool { return w.err == nil && w.wrote <= gr.seq }
+
+// pollLinks updates the excused time of the writers that have not finished gr, which is late by the
+// given time. It drops those whose links have stalled. The caller holds mu.
+func (s *stream) pollLinks(gr *group, late time.Duration) {
 	for _, w := range s.writers {
-		if w.err == nil && w.wrote <= gr.seq {
+		if !w.isWriting(gr) {
+			continue
+		}
+		excused, stalled := w.link.Poll()
+		w.excused = min(w.excused+excused, late)
+		if stalled >= s.e.o.LagTimeout {
 			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrLagging))
 		}
 	}
+}
+
+// dropLaggards drops the writers that have not finished gr, if gr is late by lag or more, and either
+// their drives are to blame or their links are much slower than the others. It returns the time until
+// the next writer can become due. The caller holds mu.
+func (s *stream) dropLaggards(gr *group, late, lag time.Duration) (left time.Duration) {
+	left = lag
+	for _, w := range s.writers {
+		if !w.isWriting(gr) {
+			continue
+		}
+		own := lag + w.excused - late
+		if own <= 0 || late >= lag && s.isOutpaced(w, gr) {
+			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrLagging))
+		} else {
+			left = min(left, own)
+		}
+	}
+	return left
+}
+
+// isOutpaced reports whether the link of w is so much slower than those of the writers that have
+// finished gr that the stream should continue without w. The caller holds mu.
+func (s *stream) isOutpaced(w *writer, gr *group) bool {
+	var finished []Sink
+	remaining := 0
+	for _, other := range s.writers {
+		if other.err != nil || other == w {
+			continue
+		}
+		remaining++
+		if !other.isWriting(gr) {
+			finished = append(finished, other.sink)
+		}
+	}
+	return stall.IsOutpaced(w.sink, finished, s.need, remaining > int(s.c.Profile.Data))
 }
 
 // drop removes a writer from the stream and releases its queued groups. A group that it is

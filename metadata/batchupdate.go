@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -147,6 +148,7 @@ func (m *Many) run() {
 type batchPhase struct {
 	c       *Client
 	ctx     context.Context
+	timer   stall.Timer // limits collect
 	phase   phase
 	list    []*joined
 	events  chan bundleResponse // buffered for all replies
@@ -174,7 +176,8 @@ type bundleResponse struct {
 
 // begin sends the messages of one phase.
 func (m *Many) begin(ctx context.Context, ph phase) *batchPhase {
-	x := &batchPhase{c: m.c, ctx: ctx, phase: ph}
+	x := &batchPhase{c: m.c, phase: ph}
+	x.ctx = x.timer.Attach(ctx)
 	to := map[uint16]*bundle{}
 	for _, j := range m.list {
 		if ph == phaseAccept && j.next != stepAccept {
@@ -195,7 +198,7 @@ func (m *Many) begin(ctx context.Context, ph phase) *batchPhase {
 	for _, d := range to {
 		x.buildRequests(d)
 		if rep, ok := m.c.Replicas.Replica(d.drive); ok {
-			m.c.work.Go(func() { x.events <- d.send(ctx, rep) })
+			m.c.work.Go(func() { x.events <- d.send(x.ctx, rep) })
 		} else {
 			x.events <- bundleResponse{bundle: d, err: errOffline}
 		}
@@ -254,14 +257,14 @@ func (x *batchPhase) wait() {
 // collect processes replies until all have arrived or the callback returns true. It returns false
 // on timeout.
 func (x *batchPhase) collect(within time.Duration, enough func() bool) bool {
-	timer := time.NewTimer(within)
-	defer timer.Stop()
+	expired := x.timer.After(within)
+	defer x.timer.Stop()
 	for x.waiting > 0 && !enough() {
 		select {
 		case e := <-x.events:
 			x.waiting--
 			x.take(&e)
-		case <-timer.C:
+		case <-expired:
 			return false
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -120,7 +121,7 @@ func (c *Client) allVersions(
 		Body:    withBody,
 	}
 	for {
-		call, cancel := context.WithTimeout(ctx, c.CallTimeout)
+		call, cancel := stall.WithTimeout(ctx, c.CallTimeout)
 		r, err := rep.Versions(call, m)
 		cancel()
 		if err != nil {

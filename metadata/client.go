@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -314,7 +315,7 @@ func (d *decider) send(list []Decision) {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), d.c.CallTimeout)
+	ctx, cancel := stall.WithTimeout(context.Background(), d.c.CallTimeout)
 	defer cancel()
 	// While all members are online, a call waits for only a few syncs regardless of its size. One call
 	// for the whole queue therefore keeps up with many writers.

@@ -41,7 +41,8 @@ type ClientConfig struct {
 	HedgeAfter time.Duration
 	// CallTimeout limits one call to one drive; 0 means 10 s. PersistTimeout is the limit for
 	// slower calls; 0 means 60 s. It applies to a Prepare that persists a file, and to a call that
-	// handles a record with very many versions.
+	// handles a record with very many versions. Neither limit includes the time that a slow link
+	// takes, and neither does SettleAfter (see package stall).
 	CallTimeout, PersistTimeout time.Duration
 	// SettleAfter is how long an operation keeps waiting for the remaining drives after it has
 	// reached its quorum. It waits in the background. Drives that have not responded by then are

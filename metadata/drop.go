@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -69,7 +70,7 @@ func (c *Client) Drop(ctx context.Context, g placement.Group, a Address) (droppe
 		return false, err
 	}
 	defer c.work.Done()
-	ctx, cancel := context.WithTimeout(ctx, c.CallTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.CallTimeout)
 	defer cancel()
 	t := Tombstone{Group: g, Address: a}
 	DropTombstones(ctx, c.Replicas, []*Tombstone{&t})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/internal/tracing"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -90,6 +91,7 @@ type quorumRead struct {
 
 	calls    context.Context // the context of the calls to the drives
 	cancel   context.CancelFunc
+	timer    stall.Timer    // limits the calls of collect
 	order    []int          // member indexes, in the order in which the members are queried
 	next     int            // index into r.order of the next member to query
 	initial  int            // number of drives queried initially
@@ -125,7 +127,7 @@ func (c *Client) newQuorumRead(ctx context.Context, g *placement.Group, a *Addre
 		replies: make([]*ReadReply, n),
 		errs:    make([]error, n),
 	}
-	r.calls, r.cancel = context.WithCancel(ctx)
+	r.calls, r.cancel = context.WithCancel(r.timer.Attach(ctx))
 	r.shared.head = headKey(a)
 	return r
 }
@@ -214,8 +216,9 @@ func (r *quorumRead) collect(ctx context.Context) error {
 	// Each tick of the hedge timer queries one more drive, in case an earlier one hangs.
 	hedge := time.NewTimer(min(r.c.HedgeAfter, r.c.CallTimeout))
 	defer hedge.Stop()
-	var timeout <-chan time.Time // created only once a reply is late, which is rare
-	idleTicks := 0               // hedge ticks since the last drive was queried
+	defer r.timer.Stop()
+	var timeout <-chan struct{} // created only once a reply is late, which is rare
+	idleTicks := 0              // hedge ticks since the last drive was queried
 	for {
 		top, hasQuorum := evaluateRead(q, r.replies)
 		allQueried := r.next >= len(r.order)
@@ -246,7 +249,7 @@ func (r *quorumRead) collect(ctx context.Context) error {
 			}
 		case <-hedge.C:
 			if timeout == nil {
-				timeout = time.After(r.c.CallTimeout - r.c.HedgeAfter)
+				timeout = r.timer.After(r.c.CallTimeout - r.c.HedgeAfter)
 			}
 			r.recordLateDrives()
 			if allQueried {
@@ -356,7 +359,7 @@ func (r *quorumRead) fetchInlineShards(ctx context.Context, v *View, needed int)
 	}
 	r.cancel()
 
-	calls, cancel := context.WithTimeout(ctx, r.c.CallTimeout)
+	calls, cancel := stall.WithTimeout(ctx, r.c.CallTimeout)
 	defer cancel()
 	r.calls = calls
 	r.events = make(chan readEvent, r.g.Quorum.N)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -165,7 +166,7 @@ func (c *Client) install(ctx context.Context, g *placement.Group, pos int, m Ins
 	if len(m.Full) > maxPage {
 		timeout = c.PersistTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := stall.WithTimeout(ctx, timeout)
 	defer cancel()
 	return replica.Install(ctx, &m)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -161,7 +162,7 @@ func epochEnded(over []EndedEpoch, drive uint16, group func(partition uint32) (p
 
 // send sends one request. For a single drive, only the Page of the result is set.
 func (l *listing) send(ctx context.Context, q *driveScan, need int) (*record.NodeScanReply, error) {
-	call, cancel := context.WithTimeout(ctx, l.c.CallTimeout)
+	call, cancel := stall.WithTimeout(ctx, l.c.CallTimeout)
 	defer cancel()
 	req := l.request(q.after)
 	req.Drive = q.drive

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/silence"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -189,7 +190,7 @@ func (c *Client) requestVersions(
 	if !ok {
 		return nil, errOffline
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.CallTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, c.CallTimeout)
 	defer cancel()
 	m.Header = c.header(ctx, g, pos, bucketEpoch)
 

@@ -3,7 +3,6 @@ package metadata
 import (
 	"context"
 	"sync"
-	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -93,13 +92,13 @@ func (r *round) settle(cancel context.CancelFunc) {
 
 	r.c.work.Go(func() {
 		defer r.c.settling.done()
-		timer := time.NewTimer(r.c.SettleAfter)
-		defer timer.Stop()
+		expired := r.timer.After(r.c.SettleAfter)
+		defer r.timer.Stop()
 		for late := false; r.waiting > 0 && !late; {
 			select {
 			case e := <-r.events:
 				r.handleEvent(e)
-			case <-timer.C:
+			case <-expired:
 				late = true
 			}
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/internal/tracing"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
@@ -149,6 +150,7 @@ type round struct {
 	events       chan event      // buffered for all calls of the round
 	waiting      int             // events still to come
 	calls        context.Context // the context of the calls to the drives
+	timer        stall.Timer     // limits the current phase
 	tried        []bool          // by member index: the member was sent the state with all version rows
 	manyVersions bool            // the state has more than one page of version rows
 
@@ -168,11 +170,11 @@ type event struct {
 // out the step that the proposer returns.
 func (r *round) run(ctx context.Context) {
 	p := r.p
+	watched := r.timer.Attach(ctx)
 	// The calls outlive the caller's context, because slow drives are awaited in the background.
-	calls, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	calls, cancel := context.WithCancel(context.WithoutCancel(watched))
 	r.calls = calls
-	timer := time.NewTimer(r.timeout(phasePrepare))
-	defer timer.Stop()
+	expired := r.timer.After(r.timeout(phasePrepare))
 
 	start := time.Now()
 	var stalled <-chan time.Time // nil unless the current phase is stalled; see stalled.go
@@ -188,7 +190,8 @@ func (r *round) run(ctx context.Context) {
 			next = r.stopWaiting()
 		case e := <-r.events:
 			next = r.handleEvent(e)
-		case <-timer.C:
+		case <-expired:
+			expired = nil
 			next = p.expire()
 			if next == stepWait {
 				next = stepRetry
@@ -205,14 +208,14 @@ func (r *round) run(ctx context.Context) {
 		}
 		if next == stepAccept {
 			stalled = nil
-			timer.Reset(r.timeout(phaseAccept))
+			expired = r.timer.After(r.timeout(phaseAccept))
 			r.broadcast(ctx, phaseAccept)
 			next = stepWait
 		}
 		if next == stepCatchUp {
-			next = r.catchUp(ctx)
+			next = r.catchUp(watched)
 			if r.manyVersions { // reading and writing this many rows is slow
-				timer.Reset(r.c.PersistTimeout)
+				expired = r.timer.After(r.c.PersistTimeout)
 			}
 		}
 		if next == stepWait && r.waiting == 0 { // no calls are outstanding
@@ -220,6 +223,7 @@ func (r *round) run(ctx context.Context) {
 		}
 	}
 
+	r.timer.Stop()
 	if !p.chosen {
 		cancel()
 		return

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/stall"
 )
 
 const (
 	probeInterval      = 3 * time.Second // probe interval for a reachable node
 	probeRetryInterval = time.Second     // probe interval after a failed probe
-	probeTimeout       = 3 * time.Second // probe timeout
+	probeTimeout       = 3 * time.Second // excludes the time that a full link takes
 	// probeGracePeriod is how long a node still counts as reachable while its probes fail. It is
 	// measured from the node's last response.
 	probeGracePeriod = 10 * time.Second
@@ -67,7 +68,7 @@ func (r *Reach) Probe(ctx context.Context, seen []disk.ID) {
 		}
 		n.busy = true
 		r.probes.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			ctx, cancel := stall.WithTimeout(ctx, probeTimeout)
 			defer cancel()
 			r.recordProbe(n, r.ask(ctx, id))
 		})

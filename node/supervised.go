@@ -5,6 +5,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -70,15 +71,19 @@ func supervise[T any](
 }
 
 // CreateShard implements Drive. The writer may keep using its context, so it gets the caller's instead
-// of the supervisor's.
+// of the supervisor's, apart from the watch for slow links.
 func (d *supervisedDrive) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
-	create := func(context.Context, Throttle) (disk.ShardWriter, error) { return d.target.CreateShard(ctx, spec) }
+	create := func(supervised context.Context, _ Throttle) (disk.ShardWriter, error) {
+		return d.target.CreateShard(stall.WithWatchOf(ctx, supervised), spec)
+	}
 	return supervise(ctx, d, Call{Size: spec.FileSize}, create, disk.ShardWriter.Abort)
 }
 
 // OpenShard implements Drive. As with CreateShard, the source gets the caller's context.
 func (d *supervisedDrive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
-	open := func(context.Context, Throttle) (erasure.Source, error) { return d.target.OpenShard(ctx, id) }
+	open := func(supervised context.Context, _ Throttle) (erasure.Source, error) {
+		return d.target.OpenShard(stall.WithWatchOf(ctx, supervised), id)
+	}
 	return supervise(ctx, d, Call{}, open, func(src erasure.Source) { _ = src.Close() }) // It was opened only for reading.
 }
 

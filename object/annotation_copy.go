@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 )
@@ -218,7 +219,7 @@ func (c *annotationCopy) forEachShard(
 	}
 	failed := make([]error, len(w.persist))
 	n, _ := w.callShards(ctx, w.quorum, written, func(ctx context.Context, pos int, d node.Drive) bool {
-		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
+		ctx, cancel := stall.WithTimeout(ctx, persistTimeout)
 		defer cancel()
 		ok, err := f(ctx, d, w.persist[pos])
 		failed[pos] = err

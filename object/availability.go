@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/node/probe"
@@ -81,7 +82,7 @@ func (x ShardExaminer) isRetired(num uint16) bool {
 
 func withTimeout(check probe.Check, timeout time.Duration) probe.Check {
 	return func(ctx context.Context, d node.Drive, c erasure.Chunk, index int) (disk.ShardStat, error) {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := stall.WithTimeout(ctx, timeout)
 		defer cancel()
 		return check(ctx, d, c, index)
 	}
@@ -89,7 +90,7 @@ func withTimeout(check probe.Check, timeout time.Duration) probe.Check {
 
 // decode reads every stripe of a chunk. It bypasses the page cache, which could hide damage.
 func (x ShardExaminer) decode(ctx context.Context, c erasure.Chunk, holders []node.Drive) loss.Decoding {
-	ctx, cancel := context.WithTimeout(probe.Uncached(ctx), time.Duration(len(holders))*x.Timeout)
+	ctx, cancel := stall.WithTimeout(probe.Uncached(ctx), time.Duration(len(holders))*x.Timeout)
 	defer cancel()
 	r, err := erasure.OpenChunk(ctx, c, func(ctx context.Context, index int) (erasure.Source, error) {
 		if holders[index] == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -119,7 +120,7 @@ func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballo
 func (w *stagedData) pinShard(
 	ctx context.Context, loc *keyLocation, c *chunkShards, shard int, drive node.Drive, b metadata.Ballot,
 ) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, persistTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, persistTimeout)
 	defer cancel()
 	reply, err := drive.Pin(ctx, &metadata.PinRequest{
 		Header: metadata.Header{Drive: c.drive(shard), Partition: c.group.Partition, Epoch: c.group.Epoch, BucketEpoch: loc.bucket.Epoch},

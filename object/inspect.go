@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/node/probe"
@@ -96,7 +97,7 @@ func (s *Store) inspectRows(ctx context.Context, loc *keyLocation, view *metadat
 		if !ok {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
+		ctx, cancel := stall.WithTimeout(ctx, s.c.CallTimeout)
 		defer cancel()
 		r, err := d.Read(ctx, &metadata.ReadRequest{Address: loc.objectAddress(),
 			Header: metadata.Header{Drive: num, Partition: loc.group.Partition, Epoch: loc.group.Epoch, BucketEpoch: loc.bucket.Epoch}})

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/internal/parallel"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 )
@@ -68,7 +69,7 @@ func (s *Store) findDamage(ctx context.Context, loc *keyLocation) bool {
 	if loc.damage != damageNotQueried {
 		return loc.damage == damagePossible
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, s.c.CallTimeout)
 	defer cancel()
 	var replies atomic.Int32
 	var found atomic.Bool

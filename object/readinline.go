@@ -8,6 +8,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -90,7 +91,7 @@ func (s *Store) fetchInline(
 
 // fetchInlineShard reads and verifies one inline shard of d.
 func (s *Store) fetchInlineShard(ctx context.Context, drive node.Drive, d *metadata.Data, shard int) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.c.CallTimeout)
+	ctx, cancel := stall.WithTimeout(ctx, s.c.CallTimeout)
 	defer cancel()
 	row, err := drive.InlineShard(ctx, d.ID)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -101,12 +102,10 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 
 	var lastErr atomic.Value
 	var fullDrives atomic.Int32
+	opening := openingShards{profile: profile, quorum: c.quorum, patience: w.s.c.CallTimeout}
 	all := driveCalls{count: profile.N(), drive: func(shard int) (uint16, bool) { return c.drive(shard), true }}
 	opened, abandoned := w.callShards(ctx, c.quorum, all, func(ctx context.Context, shard int, drive node.Drive) bool {
-		// The timeout applies to the CreateShard call, not to the writer that it returns.
-		ctx, cancel := context.WithTimeout(ctx, w.s.c.CallTimeout)
-		defer cancel()
-		writer, err := drive.CreateShard(ctx, disk.ShardSpec{
+		writer, err := opening.create(ctx, drive, disk.ShardSpec{
 			ID:       erasure.ShardID{Data: w.data.ID, Chunk: index, Index: uint8(shard)},
 			FileSize: fileSize,
 			Owner:    shardOwner(w.addr),
@@ -186,7 +185,7 @@ func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64
 // because pin reports them during the commit.
 func (w *stagedData) syncChunk(ctx context.Context, c *chunkShards) {
 	w.callWritten(ctx, c, func(ctx context.Context, shard int, drive node.Drive) bool {
-		ctx, cancel := context.WithTimeout(ctx, persistTimeout)
+		ctx, cancel := stall.WithTimeout(ctx, persistTimeout)
 		defer cancel()
 		err := drive.PersistChunk(ctx, w.data.ID, c.index)
 		if err != nil {

@@ -120,6 +120,7 @@ var explainedWarnings = map[string][]string{
 		"failed to notify a gateway of a configuration change",
 		"metadata database is stalling writes",
 		"node is unreachable",
+		"failed to open another connection to a node",
 		"a delayed request has changed a key at the replication destination",
 		"ignoring an unexpected file in a shard directory",
 	},

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -17,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/internal/tracing"
 )
 
@@ -76,6 +78,7 @@ const (
 	forSmall purpose = iota // small calls and Posts
 	forBulk
 	forExtra // small calls, while the first connection is busy
+	forCheck // closed after the handshake; see CheckDialing
 )
 
 // Client sends requests to one peer. It is safe for concurrent use.
@@ -93,15 +96,19 @@ type Client struct {
 
 	maxExtra int
 
+	traffic traffic // of this client's connections
+	inbound traffic // of the connections that the peer has opened; see ServerConfig.Peers
+
 	// mu guards the fields below.
 	mu       sync.Mutex
 	closed   bool
 	small    *clientConn
 	bulk     []*clientConn
 	extra    []*clientConn
-	dialing  [forExtra + 1]*dialing // attempts in progress, by purpose
+	dialing  [forCheck + 1]*dialing // attempts in progress, by purpose
 	failures int                    // consecutive dial failures
 	retryAt  time.Time              // earliest time of the next dial
+	lastDial time.Time              // when the last dial finished
 	lastErr  error
 	posting  int // Posts waiting for queue space
 	// Posts waiting for the small-call connection; sent first once it is established
@@ -137,6 +144,7 @@ func NewClient(c ClientConfig) *Client {
 	}
 	c.Timing = c.Timing.withDefaults()
 	cl := &Client{c: c, log: c.Logger, began: time.Now(), maxExtra: min(runtime.GOMAXPROCS(0)/cpusPerExtra, maxExtra)}
+	cl.traffic.inbound = &cl.inbound
 	cl.ctx, cl.cancel = context.WithCancel(context.Background())
 	return cl
 }
@@ -276,6 +284,7 @@ func (cl *Client) Stream(ctx context.Context, m Method, open []byte) (Stream, er
 func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 	const op = "rpc.connect"
 	var patience <-chan time.Time
+	var failed error // the error of the attempt for which this call has waited
 	kind := forSmall
 	if bulk {
 		kind = forBulk
@@ -293,6 +302,10 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 			cl.mu.Unlock()
 			return c, nil
 		}
+		if failed != nil {
+			cl.mu.Unlock()
+			return nil, unsent{failed}
+		}
 		d := cl.dial(kind)
 		down, last := cl.failures > 0, cl.lastErr
 		cl.mu.Unlock()
@@ -304,16 +317,15 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 			defer t.Stop()
 			patience = t.C
 		}
+		endWait := stall.Begin(ctx, &cl.traffic)
 		select {
 		case <-d.done:
-			if d.err != nil {
-				return nil, unsent{d.err}
-			}
+			failed = d.err
 		case <-patience:
-			return nil, unsent{last}
+			failed = last
 		case <-ctx.Done():
-			return nil, unsent{ended(op, ctx)}
 		}
+		endWait()
 	}
 }
 
@@ -324,7 +336,7 @@ func (cl *Client) pick(bulk bool) *clientConn {
 		if least > 0 && len(cl.bulk) < cl.c.MaxBulk {
 			cl.dial(forBulk) // All connections are busy, so open another for the next request.
 		}
-		return best
+		return cmp.Or(best, cl.sharedConn())
 	}
 	if cl.small == nil {
 		return nil
@@ -368,7 +380,7 @@ func (cl *Client) dial(kind purpose) *dialing {
 		cl.mu.Lock()
 		cl.dialing[kind] = nil
 		d.err = cl.connected(c, err, kind)
-		ok := d.err == nil
+		ok := d.err == nil && kind != forCheck
 		cl.mu.Unlock()
 		close(d.done)
 		if ok {
@@ -385,6 +397,7 @@ func (cl *Client) dial(kind purpose) *dialing {
 
 // connected records the result of a connection attempt. The caller must hold mu.
 func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
+	cl.lastDial = time.Now()
 	if err == nil && cl.closed {
 		return unavailable("rpc.connect", "the connection was closed", nil)
 	}
@@ -397,7 +410,12 @@ func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
 		// response to the call.
 		err = unavailable("rpc.connect", text, err)
 		if cl.failures == 0 && !cl.closed {
-			cl.log.Warn("node is unreachable", "node", hex.EncodeToString(cl.c.Peer[:]), "cause", err)
+			node := hex.EncodeToString(cl.c.Peer[:])
+			if cl.small != nil && cl.small.usable() {
+				cl.log.Warn("failed to open another connection to a node", "node", node, "cause", err)
+			} else {
+				cl.log.Warn("node is unreachable", "node", node, "cause", err)
+			}
 		}
 		if kind == forSmall {
 			cl.posts = nil
@@ -451,7 +469,8 @@ func (cl *Client) open(kind purpose) (*clientConn, error) {
 		return nil, err
 	}
 	c := &clientConn{cl: cl, kind: kind, calls: map[uint32]*call{}, lastUsed: time.Now()}
-	c.conn = newConn(nc, peer, c, cl.c.Pool, cl.c.Timing)
+	c.conn = newConn(nc, peer, c, cl.c.Pool, cl.c.Timing, &cl.traffic)
+	c.measured = kind == forBulk && peer.receipts
 	return c, nil
 }
 
@@ -499,6 +518,9 @@ func (c *clientConn) acceptsRequests() bool { return c.err == nil && !c.goingAwa
 
 // tick implements handler. It closes the connection if it is no longer needed.
 func (c *clientConn) tick(*conn) {
+	if c.kind == forSmall {
+		c.cl.retryFailedDial()
+	}
 	c.mu.Lock()
 	n := len(c.calls) + len(c.streams)
 	over := n == 0 && (!c.acceptsRequests() || c.kind != forSmall && time.Since(c.lastUsed) > bulkIdle)
@@ -525,6 +547,11 @@ func (c *clientConn) request(b []byte, ctx context.Context, t frameType, m Metho
 	if d, ok := ctx.Deadline(); ok && t == frameCall {
 		if req.timeout = time.Until(d); req.timeout <= 0 {
 			return nil, 0, unsent{errs.Wrap("rpc.send", context.DeadlineExceeded)}
+		}
+	}
+	if t == frameCall {
+		if limit := stall.Limit(ctx); limit > 0 && (req.timeout == 0 || limit < req.timeout) {
+			req.timeout = limit // The peer counts from the arrival of the request.
 		}
 	}
 	c.lastID++
@@ -557,17 +584,23 @@ func (c *clientConn) post(m Method, payload []byte) bool {
 func (c *clientConn) call(ctx context.Context, m Method, payload, into []byte) ([]byte, int, error) {
 	ca := &call{into: into, done: make(chan struct{})}
 	var id uint32
+	var sent time.Time
 	if _, err := c.put(ctx, func(b []byte) (_ []byte, err error) {
 		if b, id, err = c.request(b, ctx, frameCall, m, payload); err == nil {
 			ca.at = queuePosition{c.batch, len(b)}
 			c.calls[id] = ca
+			sent = c.lastUsed
 		}
 		return b, err
 	}); err != nil {
 		return nil, 0, unsent{err}
 	}
+	defer stall.Begin(ctx, c.conn)()
 	select {
 	case <-ca.done:
+		if ca.err == nil {
+			c.cl.recordRoundTrip(sent)
+		}
 		return ca.answer, ca.n, ca.err
 	case <-ctx.Done():
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 )
 
 const (
@@ -77,6 +78,7 @@ type conn struct {
 	h        handler
 	lastRead atomic.Int64 // nanoseconds since began
 	began    time.Time
+	progress
 
 	dead chan struct{} // closed when the connection has failed
 	wake chan struct{} // capacity 1; signals that there is data to write
@@ -107,9 +109,11 @@ type lent struct {
 	release func() // called when the writer no longer uses the memory
 }
 
-func newConn(nc net.Conn, peer Peer, h handler, pool *bufpool.Pool, t Timing) *conn {
-	c := &conn{nc: nc, wire: wireOf(nc), r: bufio.NewReaderSize(nc, readBuffer), peer: peer, pool: pool, timing: t, h: h, began: time.Now(),
+func newConn(nc net.Conn, peer Peer, h handler, pool *bufpool.Pool, t Timing, sum *traffic) *conn {
+	c := &conn{nc: nc, wire: wireOf(nc), peer: peer, pool: pool, timing: t, h: h, began: time.Now(),
 		dead: make(chan struct{}), wake: make(chan struct{}, 1), streams: map[uint32]*stream{}}
+	c.r = bufio.NewReaderSize(progressReader{c}, readBuffer)
+	c.traffic = sum
 	c.maxData = min(max(peer.maxData, MaxData), largeData)
 	return c
 }
@@ -145,6 +149,7 @@ func (c *conn) fail(err error) {
 	c.err = err
 	streams, writing := c.streams, c.writing
 	c.streams = nil
+	c.stopProgress()
 	close(c.dead)
 	c.mu.Unlock()
 	// Skip the TLS close_notify alert, because sending it could block.
@@ -168,15 +173,20 @@ func (c *conn) failed() error {
 	return c.err
 }
 
+// silentFor returns the time since the peer last sent anything on this connection.
+func (c *conn) silentFor() time.Duration {
+	return time.Since(c.began) - time.Duration(c.lastRead.Load())
+}
+
 // watch pings a silent peer and fails the connection after DeadAfter. It runs on the timer.
 func (c *conn) watch() {
-	silent := time.Since(c.began) - time.Duration(c.lastRead.Load())
+	silent := c.silentFor()
 	if silent >= c.timing.DeadAfter {
 		c.fail(unavailable("rpc", "the node is not responding", nil))
 		return
 	}
 	if silent >= c.timing.PingEvery/2 {
-		c.post(framePing, 0, nil)
+		c.Ping()
 	}
 	c.h.tick(c)
 	c.mu.Lock()
@@ -226,6 +236,7 @@ func (c *conn) mayBeSent(s queuePosition) bool {
 // put queues a copied frame. Once the queue has space, it calls add with mu held to append the
 // frame. If put returns an error, nothing was queued.
 func (c *conn) put(ctx context.Context, add func(b []byte) ([]byte, error)) (queuePosition, error) {
+	var endWait func()
 	for {
 		c.mu.Lock()
 		if c.err != nil {
@@ -249,6 +260,10 @@ func (c *conn) put(ctx context.Context, add func(b []byte) ([]byte, error)) (que
 		}
 		room := c.room
 		c.mu.Unlock()
+		if endWait == nil {
+			endWait = stall.Begin(ctx, c.traffic)
+			defer endWait()
+		}
 		select {
 		case <-room:
 		case <-c.dead:
@@ -268,6 +283,7 @@ func (c *conn) lend(ctx context.Context, head, payload []byte) (sent bool, err e
 	if err := c.queueLent(l); err != nil {
 		return false, err
 	}
+	defer stall.Begin(ctx, c.traffic)()
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -340,9 +356,14 @@ func (c *conn) write() {
 			close(c.room)
 			c.room = nil
 		}
+		size := len(queue)
 		for _, l := range list {
 			l.taken = !l.gone
+			if l.taken {
+				size += len(l.head) + len(l.payload)
+			}
 		}
+		c.addInFlight(int64(size))
 		batch := c.batch - 1
 		c.writing = true
 		c.mu.Unlock()
@@ -431,7 +452,6 @@ func (c *conn) read() error {
 		if err != nil {
 			return broken(err)
 		}
-		c.lastRead.Store(int64(time.Since(c.began)))
 		f, err := parseFrame(b)
 		if err != nil {
 			return err
@@ -441,6 +461,7 @@ func (c *conn) read() error {
 		case framePing:
 			c.post(framePong, 0, nil)
 		case framePong:
+			c.readPong(f)
 		case frameData:
 			err = c.readData(f)
 		case frameWindow:
@@ -472,27 +493,18 @@ func (c *conn) head(f frame) ([]byte, error) {
 	return b, nil
 }
 
-// fill reads exactly len(p) bytes. It updates lastRead as data arrives, so that the peer counts as
-// alive.
+// fill reads exactly len(p) bytes.
 func (c *conn) fill(p []byte) error {
-	for len(p) > 0 {
-		n := min(len(p), MaxData)
-		if _, err := io.ReadFull(c.r, p[:n]); err != nil {
-			return broken(err)
-		}
-		c.lastRead.Store(int64(time.Since(c.began)))
-		p = p[n:]
+	if _, err := io.ReadFull(c.r, p); err != nil {
+		return broken(err)
 	}
 	return nil
 }
 
 // discard is like fill, but skips n bytes.
 func (c *conn) discard(n int) error {
-	for ; n > 0; n -= MaxData {
-		if _, err := c.r.Discard(min(n, MaxData)); err != nil {
-			return broken(err)
-		}
-		c.lastRead.Store(int64(time.Since(c.began)))
+	if _, err := c.r.Discard(n); err != nil {
+		return broken(err)
 	}
 	return nil
 }
@@ -520,6 +532,9 @@ func (c *conn) readData(f frame) error {
 		buf.Release()
 		return err
 	}
+	if f.size >= MaxData {
+		c.sendReceipt()
+	}
 	return s.deliver(buf)
 }
 
@@ -531,8 +546,12 @@ func (c *conn) readWindow(f frame) error {
 	if err := c.fill(b[:]); err != nil {
 		return err
 	}
+	n := int(binary.LittleEndian.Uint32(b[:]))
+	if !c.peer.receipts { // Window updates are the only sign of progress from an older build.
+		c.traffic.delivered.Add(int64(n))
+	}
 	if s := c.stream(f.id); s != nil {
-		return s.grant(int(binary.LittleEndian.Uint32(b[:])))
+		return s.grant(n)
 	}
 	return nil
 }

@@ -26,6 +26,7 @@
 //	  8     purpose of the connection: 0 small calls, 1 bulk
 //	  1000  the node's recent starts, encoded by package cluster
 //	  1001  the size of the stream messages that the node accepts, if it is more than MaxData
+//	  1002  1 if the node sends receipts
 //
 // Both sides use the highest version that both support. The connection is rejected if there is no
 // such version, if the cluster IDs differ, or if a feature bit is unknown. Fields from 1000 up may
@@ -51,7 +52,7 @@
 //	7  eos     →  no more data follows
 //	8  end     ←  error, if any; the stream is finished
 //	9  ping    ↔  keepalive request
-//	10 pong    ↔  keepalive response
+//	10 pong    ↔  keepalive response; or, if id is not 0, a receipt for that many bytes
 //	11 goaway  ←  u32: no request above this ID will be executed
 //
 // The head of call and open has these fields: 1 method, 2 remaining timeout in µs (so clocks need
@@ -92,6 +93,14 @@
 // A side that has received nothing for PingEvery sends a ping. After DeadAfter it closes the
 // connection. Until then, each call to a hanging peer waits for its own deadline. A caller that
 // can do without the peer uses Client.IsSilent to stop waiting sooner.
+//
+// # Slow links
+//
+// A ping waits behind the data on its connection. A side that receives data therefore sends receipts,
+// which keep the connection open, and measure the link (Client.LinkRate). Every wait of a request is
+// reported to package stall, whose timeouts exclude the time that a slow link takes.
+//
+// If no new connection can be opened, but the one for small calls works, it carries all requests.
 //
 // # Goroutines
 //

@@ -89,7 +89,8 @@ type hello struct {
 	refusal        error
 	bulk           bool
 	start          string
-	maxData        int // 0 if the field is absent
+	maxData        int  // 0 if the field is absent
+	receipts       bool // The node sends receipts.
 }
 
 // Fields of a hello.
@@ -104,6 +105,7 @@ const (
 	helloBulk     = 8
 	helloStart    = 1000 // optional, so older builds skip it
 	helloMaxData  = 1001
+	helloReceipts = 1002
 )
 
 func (h *hello) appendTo(b []byte) []byte {
@@ -122,6 +124,7 @@ func (h *hello) appendTo(b []byte) []byte {
 	b = fields.AppendBool(b, helloBulk, h.bulk)
 	b = fields.AppendString(b, helloStart, h.start)
 	b = fields.AppendUint(b, helloMaxData, uint64(h.maxData))
+	b = fields.AppendBool(b, helloReceipts, h.receipts)
 	binary.LittleEndian.PutUint16(b[at-2:], uint16(len(b)-at))
 	return b
 }
@@ -153,6 +156,8 @@ func parseHello(b []byte) (h hello, err error) {
 			h.start = f.String(maxHello)
 		case helloMaxData:
 			h.maxData = int(f.Uint(MaxMessage))
+		case helloReceipts:
+			h.receipts = f.Uint64() == 1
 		default:
 			f.Unknown()
 		}
@@ -202,7 +207,7 @@ func greetServer(nc net.Conn, self Identity, want [16]byte, bulk bool, deadline 
 	if err := nc.SetDeadline(deadline); err != nil {
 		return Peer{}, unavailable("rpc.hello", "the connection is closed", err)
 	}
-	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, bulk: bulk, start: self.start(), maxData: largeData}
+	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, bulk: bulk, start: self.start(), maxData: largeData, receipts: true}
 	h.oldest, h.newest = self.versions()
 	if _, err := nc.Write(h.appendTo(nil)); err != nil {
 		return Peer{}, unavailable("rpc.hello", "the peer did not complete the handshake", err)
@@ -218,7 +223,7 @@ func greetServer(nc net.Conn, self Identity, want [16]byte, bulk bool, deadline 
 	if err != nil {
 		return Peer{}, err
 	}
-	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData}, clearDeadline(nc)
+	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData, receipts: p.receipts}, clearDeadline(nc)
 }
 
 func clearDeadline(nc net.Conn) error {
@@ -238,7 +243,7 @@ func greetClient(nc net.Conn, self Identity, peer [16]byte, deadline time.Time) 
 	if err != nil {
 		return Peer{}, err
 	}
-	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, start: self.start(), maxData: largeData}
+	h := hello{cluster: self.Cluster, node: self.Node, features: knownFeatures, start: self.start(), maxData: largeData, receipts: true}
 	h.oldest, h.newest = self.versions()
 	version, refusal := negotiateVersion(self, &p, peer)
 	if refusal != nil {
@@ -250,5 +255,5 @@ func greetClient(nc net.Conn, self Identity, peer [16]byte, deadline time.Time) 
 	if refusal != nil {
 		return Peer{}, refusal
 	}
-	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData}, clearDeadline(nc)
+	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData, receipts: p.receipts}, clearDeadline(nc)
 }

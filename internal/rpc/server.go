@@ -19,7 +19,8 @@ type Peer struct {
 	Version uint32 // the negotiated protocol version
 	Start   string // the peer's Identity.Start at the time of the handshake
 
-	maxData int // the size of the stream messages that the peer accepts, or 0 for an older build
+	maxData  int  // the size of the stream messages that the peer accepts, or 0 for an older build
+	receipts bool // The peer confirms the bytes that it receives; see progress.go.
 }
 
 // CallHandler handles a call. payload is valid only until the handler returns, and the handler must
@@ -97,6 +98,9 @@ type ServerConfig struct {
 	// Allow, if set, authorizes a peer to use a method. It is called before any handler, with the
 	// context of ServeConn, and must not block. Its error is returned to the peer.
 	Allow func(ctx context.Context, from Peer, method Method) error
+	// Peers, if set, holds this process's clients. A peer's requests then count as progress of the
+	// link, which they share with the requests to that peer.
+	Peers *Peers
 	// Per-peer concurrency limits. Requests beyond them fail with errs.Busy. Zero selects the
 	// default.
 	MaxConns   int   // connections, default 64
@@ -169,7 +173,11 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, peer [16]byte) erro
 		return err
 	}
 	sc := &serverConn{s: s, running: map[uint32]context.CancelFunc{}}
-	sc.conn = newConn(nc, p, sc, s.c.Pool, s.c.Timing)
+	sum := new(traffic)
+	if s.c.Peers != nil {
+		sum = &s.c.Peers.Client(p.Node).inbound
+	}
+	sc.conn = newConn(nc, p, sc, s.c.Pool, s.c.Timing, sum)
 	sc.ctx, sc.cancel = context.WithCancel(ctx)
 	defer sc.cancel()
 	if err := s.add(sc); err != nil {

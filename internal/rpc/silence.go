@@ -59,7 +59,7 @@ func (cl *Client) IsSilent() bool {
 	p.checked = now
 	p.waited = 0
 	if cl.small != nil && cl.small.usable() {
-		cl.small.conn.post(framePing, 0, nil)
+		cl.small.Ping()
 	} else {
 		cl.dial(forSmall) // The handshake serves as the ping.
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 )
 
 // Stream is one end of a two-way stream of messages. One goroutine may send while another receives,
@@ -145,11 +146,20 @@ func (s *stream) reserve(ctx context.Context, n int) error {
 			return nil
 		}
 		s.mu.Unlock()
-		select {
-		case <-s.sendWake:
-		case <-ctx.Done():
+		if !s.await(ctx, s.sendWake) {
 			return ended("rpc.Send", ctx)
 		}
+	}
+}
+
+// await waits for a signal that the peer causes. It returns false if ctx is done first.
+func (s *stream) await(ctx context.Context, wake <-chan struct{}) bool {
+	defer stall.Begin(ctx, s.c)()
+	select {
+	case <-wake:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -238,9 +248,7 @@ func (s *stream) RecvBuf(ctx context.Context) (*bufpool.Buf, error) {
 			return nil, s.recvErr
 		}
 		s.mu.Unlock()
-		select {
-		case <-s.recvWake:
-		case <-ctx.Done():
+		if !s.await(ctx, s.recvWake) {
 			return nil, ended("rpc.Recv", ctx)
 		}
 	}

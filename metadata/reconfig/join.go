@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -43,7 +44,7 @@ func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership,
 	for _, group := range groups {
 		partitions = append(partitions, group.Partition)
 	}
-	callCtx, cancel := context.WithTimeout(ctx, m.CallTimeout)
+	callCtx, cancel := stall.WithTimeout(ctx, m.CallTimeout)
 	installedEpochs, err := replica.Installed(callCtx, partitions)
 	cancel()
 	if err != nil || len(installedEpochs) != len(groups) {
@@ -79,7 +80,7 @@ func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership,
 			continue
 		}
 		request := requests[driveNum]
-		callCtx, cancel := context.WithTimeout(ctx, m.CallTimeout)
+		callCtx, cancel := stall.WithTimeout(ctx, m.CallTimeout)
 		reply, err := peer.Wedge(callCtx, request)
 		cancel()
 		if ctx.Err() != nil {
@@ -124,7 +125,7 @@ func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership,
 	for bucket, epoch := range fences {
 		installRequest.Fences = append(installRequest.Fences, record.Fence{Bucket: bucket, Epoch: epoch})
 	}
-	callCtx, cancel = context.WithTimeout(ctx, m.CallTimeout)
+	callCtx, cancel = stall.WithTimeout(ctx, m.CallTimeout)
 	defer cancel()
 	if err := replica.InstallEpoch(callCtx, installRequest); err != nil {
 		return err

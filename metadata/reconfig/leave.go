@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -67,7 +68,7 @@ func (m *Mover) leave(ctx context.Context, layout *placement.Layout, drive uint1
 		return 0, err
 	}
 	withTimeout := func(call func(context.Context) error) error {
-		ctx, cancel := context.WithTimeout(ctx, m.PersistTimeout)
+		ctx, cancel := stall.WithTimeout(ctx, m.PersistTimeout)
 		defer cancel()
 		return call(ctx)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata/record"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -256,15 +257,19 @@ func (r *swapRun) forEachDriveWithin(
 		if drive.err != nil || len(drive.memberships) == 0 {
 			continue
 		}
-		callCtx, cancel := context.WithTimeout(ctx, timeout)
+		callCtx, cancel := stall.WithTimeout(ctx, timeout)
 		pendingCalls[drive] = cancel
 		go func() { // the loop below waits for this goroutine
 			drive.err = call(callCtx, drive)
 			finishedDrives <- drive
 		}()
 	}
+	// While requests are blocked, drives get less time, even if a slow link delays them.
 	timer := time.NewTimer(timeout)
 	defer timer.Stop()
+	if !r.partitionsBlocked.Load() {
+		timer.Stop()
+	}
 	for len(pendingCalls) > 0 {
 		select {
 		case drive := <-finishedDrives:
@@ -451,7 +456,7 @@ func (r *swapRun) copyUnsettledRegisters(ctx context.Context) error {
 // to the drives that need it.
 func (r *swapRun) copyPages(ctx context.Context, drive *swapDrive, request *record.RowsRequest) error {
 	for drive.err == nil && len(drive.memberships) > 0 && len(request.Slices) > 0 {
-		callCtx, cancel := context.WithTimeout(ctx, min(r.mover.CallTimeout, r.requiredTimeout()))
+		callCtx, cancel := stall.WithTimeout(ctx, min(r.mover.CallTimeout, r.requiredTimeout()))
 		reply, err := drive.replica.Rows(callCtx, request)
 		cancel()
 		if ctx.Err() != nil {

@@ -6,15 +6,14 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -491,7 +490,7 @@ const copyBufferSize = 1 << 20
 
 // rebuildWithTimeout runs erasure.Rebuild with a timeout and the background rate limit. timedSink
 // reports a stalled write, and the erasure reader replaces a stalled source with another shard. The
-// timeout covers all other delays.
+// timeout covers all other delays, except those of slow links.
 //
 // The callback may be nil. Otherwise it is called for each missing or corrupt source, from any
 // goroutine.
@@ -503,24 +502,9 @@ func (s *Shards) rebuildWithTimeout(
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	throttledTime := new(work.Stopwatch)
-	var mu sync.Mutex // guards the timer, whose callback resets it
-	mu.Lock()
-	var timer *time.Timer
-	timer = time.AfterFunc(s.Bound(size*int64(int(chunk.Profile.Data)+len(sinks))), func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if timeoutExtension := throttledTime.Take(); timeoutExtension > 0 {
-			timer.Reset(timeoutExtension)
-			return
-		}
-		cancel(context.DeadlineExceeded)
-	})
-	mu.Unlock()
-	defer func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-	}()
+	limit := s.Bound(size * int64(int(chunk.Profile.Data)+len(sinks)))
+	ctx, stop := throttledTime.StartTimeout(ctx, limit, func() { cancel(context.DeadlineExceeded) })
+	defer stop()
 	timedSinks := make(map[int]erasure.Sink, len(sinks))
 	reuseIntactBlocks := s.features.Supports(upgrade.BlockRepair) && countIntactShards(shards) < int(chunk.Profile.Data)
 	for shardIndex, sink := range sinks {
@@ -547,7 +531,9 @@ func (s timedSink) Write(ctx context.Context, p []byte) error {
 	if err := s.throttle(ctx, len(p)*s.ioBytesPerByteWritten); err != nil {
 		return err
 	}
-	timer := time.AfterFunc(s.drivesWithTimeout.Bound(int64(len(p))), func() { s.drivesWithTimeout.Late(s.drive) })
+	timer := new(stall.Timer)
+	ctx = timer.Attach(ctx)
+	timer.AfterFunc(s.drivesWithTimeout.Bound(int64(len(p))), func() { s.drivesWithTimeout.Late(s.drive) })
 	defer timer.Stop()
 	return s.Sink.Write(ctx, p)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/stall"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -27,7 +28,7 @@ type Drives interface {
 type BoundedDrives struct {
 	All     Drives
 	Open    func() []node.Drive // the local drives
-	Timeout time.Duration       // per call, plus one second per MiB
+	Timeout time.Duration       // per call, plus one second per MiB and the time that a slow link takes
 	log     *slog.Logger
 	calls   sync.WaitGroup // calls to drives; see Wait
 
@@ -179,36 +180,60 @@ func (s *Stopwatch) Take() (d time.Duration) {
 	return d
 }
 
+// StartTimeout calls expire once the given time has passed, unless stop is called first. It does not
+// count the time that s measures, or that slow links delay the requests of the returned context.
+func (s *Stopwatch) StartTimeout(ctx context.Context, limit time.Duration, expire func()) (_ context.Context, stop func()) {
+	timer := new(stall.Timer)
+	ctx = timer.Attach(ctx)
+	var mu sync.Mutex // guards stopped, so that the timer does not restart afterwards
+	stopped := false
+	var check func()
+	check = func() {
+		mu.Lock()
+		defer mu.Unlock()
+		switch more := s.Take(); {
+		case stopped:
+		case more > 0:
+			timer.AfterFunc(more, check)
+		default:
+			expire()
+		}
+	}
+	timer.AfterFunc(limit, check)
+
+	return ctx, func() {
+		mu.Lock()
+		defer mu.Unlock()
+		stopped = true
+		timer.Stop()
+	}
+}
+
 // supervise implements node.Supervisor. It abandons a call after a timeout that grows with the call's
 // size, and excludes the time spent in its throttle.
 func (b *BoundedDrives) supervise(ctx context.Context, call node.Call) error {
 	callCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	throttled := new(Stopwatch)
+	expired := make(chan struct{})
+	callCtx, stop := throttled.StartTimeout(callCtx, b.Bound(call.Size), func() { close(expired) })
+	defer stop()
 	done := make(chan struct{})
 	b.calls.Go(func() {
 		defer close(done)
 		call.Run(callCtx, throttled.Pausing(call.Throttle))
 	})
 
-	timer := time.NewTimer(b.Bound(call.Size))
-	defer timer.Stop()
-	for {
-		select {
-		case <-done:
-			return nil
-		case <-ctx.Done():
-			b.abandon(call, done)
-			return errs.Wrap("work.drive", ctx.Err())
-		case <-timer.C:
-			if more := throttled.Take(); more > 0 {
-				timer.Reset(more)
-				continue
-			}
-			b.Late(call.Drive)
-			b.abandon(call, done)
-			return errs.E("work.drive", errs.Timeout, "the drive did not respond in time")
-		}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		b.abandon(call, done)
+		return errs.Wrap("work.drive", ctx.Err())
+	case <-expired:
+		b.Late(call.Drive)
+		b.abandon(call, done)
+		return errs.E("work.drive", errs.Timeout, "the drive did not respond in time")
 	}
 }
 

@@ -2,8 +2,6 @@ package work
 
 import (
 	"context"
-	"sync"
-	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -14,39 +12,19 @@ var ErrPaused = errs.E("work.Rewriting", errs.Unavailable, "background work is p
 
 // Rewriting calls f, which rewrites the given number of bytes. It passes f a rate-limiting function
 // to call. The call to f has a timeout that is proportional to the size, and that excludes time
-// spent waiting for the rate limit.
+// spent waiting for the rate limit or for slow links.
 func (e *Env) Rewriting(ctx context.Context, size int64, f func(ctx context.Context, pace func(context.Context, int) error) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	w := new(Stopwatch)
-	done := make(chan struct{})
-	var watch sync.WaitGroup
-	watch.Go(func() {
-		timer := time.NewTimer(e.Bound(rewriteWork * size))
-		defer timer.Stop()
-		for {
-			select {
-			case <-done:
-				return
-			case <-timer.C:
-			}
-			more := w.Take()
-			if more <= 0 {
-				cancel(context.DeadlineExceeded)
-				return
-			}
-			timer.Reset(more)
-		}
-	})
-	err := f(ctx, w.Pausing(func(ctx context.Context, n int) error {
+	ctx, stop := w.StartTimeout(ctx, e.Bound(rewriteWork*size), func() { cancel(context.DeadlineExceeded) })
+	defer stop()
+	return f(ctx, w.Pausing(func(ctx context.Context, n int) error {
 		if e.Paused() {
 			return ErrPaused // unfinished data is discarded; finished parts are kept
 		}
 		return e.Pace.Take(ctx, n)
 	}))
-	close(done)
-	watch.Wait()
-	return err
 }
 
 // rewriteWork is an approximate upper bound on the bytes read and written per byte of data.
