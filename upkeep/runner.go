@@ -96,7 +96,8 @@ type Config struct {
 	Load func() int
 	// Settings holds the initial settings. Configure changes them.
 	Settings health.Settings
-	// Concurrency is the number of registers repaired at a time. Zero means 2.
+	// Concurrency is the number of registers repaired at a time. Zero means 2. If round trips to
+	// other nodes dominate, more small registers overlap, at the same load on the drives.
 	Concurrency int
 	// Page is the number of rows per drive that one step of a register walk reads. Zero means 512.
 	Page int

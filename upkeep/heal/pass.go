@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -106,32 +107,7 @@ func (p *Passes) Pass(ctx context.Context) error {
 	p.passRequestsSeen = passRequests
 	readAllLists := !p.listsPartlyRead
 	p.mu.Unlock()
-	queue := newTaskQueue(tasks)
-	driveCatchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.missedByReturnedDrive })
-	var wg sync.WaitGroup
-	for range min(p.Concurrency, len(tasks)) {
-		wg.Go(func() {
-			for ctx.Err() == nil && !p.Paused() && p.driveReturnCount.Load() == driveReturnCount {
-				for _, task := range queue.takeUnmeasured(measureBatchSize) {
-					p.measureRedundancy(ctx, task)
-					queue.addMeasured(task)
-				}
-				task := queue.next()
-				if task == nil {
-					return
-				}
-				ctx := ctx
-				if driveCatchingUp && (task.missedByReturnedDrive || task.redundancy <= 0) {
-					ctx = work.WithPriority(ctx)
-				}
-				if p.Pace.Take(ctx, work.NominalBytes) != nil {
-					return
-				}
-				p.runTask(ctx, task)
-			}
-		})
-	}
-	wg.Wait()
+	p.runTasks(ctx, tasks, func() bool { return ctx.Err() == nil && !p.Paused() && p.driveReturnCount.Load() == driveReturnCount })
 	p.refillLostList(readAllLists && !paused && !p.Paused() && ctx.Err() == nil && p.driveReturnCount.Load() == driveReturnCount)
 	if len(tasks) >= p.Limits.Pending || len(tasks) > 0 && p.driveReturnCount.Load() != driveReturnCount { // there may be more
 		p.workLists.Nudge()
@@ -139,7 +115,63 @@ func (p *Passes) Pass(ctx context.Context) error {
 	return errs.Wrap("heal.Pass", ctx.Err())
 }
 
+// runTasks repairs the tasks in the order of their urgency, for as long as mayContinue returns true.
+func (p *Passes) runTasks(ctx context.Context, tasks []*repairTask, mayContinue func() bool) {
+	if len(tasks) == 0 {
+		return
+	}
+	queue := newTaskQueue(tasks, p.startingPoint())
+	driveCatchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.missedByReturnedDrive })
+	largeSlots := make(chan struct{}, p.Concurrency)
+	pool := &workerPool{busy: p.Concurrency, most: min(max(maxRepairWorkers, p.Concurrency), len(tasks))}
+
+	pool.run(func() bool {
+		if !mayContinue() {
+			return false
+		}
+		for _, task := range queue.takeUnmeasured(measureBatchSize) {
+			pool.measure(ctx, func(ctx context.Context) { p.measureRedundancy(ctx, task) })
+			queue.addMeasured(task)
+		}
+		task := queue.next()
+		if task == nil {
+			return false
+		}
+		if !task.small {
+			largeSlots <- struct{}{}
+			defer func() { <-largeSlots }()
+		}
+
+		ctx := ctx
+		if driveCatchingUp && (task.missedByReturnedDrive || task.redundancy <= 0) {
+			ctx = work.WithPriority(ctx)
+		}
+		pool.measure(ctx, func(ctx context.Context) {
+			if mayContinue() && p.Pace.Take(ctx, work.NominalBytes) == nil {
+				p.runTask(ctx, task)
+			}
+		})
+		return true
+	})
+}
+
+// startingPoint returns the fraction of its list at which this process starts. The nodes of a partition
+// have the same tasks, and would otherwise all write the same shards at the same time.
+func (p *Passes) startingPoint() float64 {
+	local := p.Open()
+	members := p.Layout().Drives()
+	for i, member := range members {
+		if slices.ContainsFunc(local, func(drive node.Drive) bool { return drive.Num() == member.Num }) {
+			return float64(i) / float64(len(members))
+		}
+	}
+	return 0
+}
+
 const (
+	// smallTaskBytes is the most data that a register may have for its repair to overlap with more than
+	// Env.Concurrency others.
+	smallTaskBytes = 2 << 20
 	// noDataRedundancy is the redundancy assigned to a register without data, which needs only its
 	// rows repaired.
 	noDataRedundancy = 1 << 10
@@ -160,8 +192,10 @@ func (p *Passes) measureRedundancy(ctx context.Context, task *repairTask) {
 		return
 	}
 	redundancy, dataCount := noDataRedundancy, 0
+	var size int64
 	errLimitReached := errors.New("stopped measuring an object's redundancy: it has too many versions or parts")
 	err = p.Versions(group, task.Addr, view, work.ExistingThroughout).EachData(ctx, nil, func(data *metadata.Data) error {
+		size += data.Size
 		for chunkIndex := range min(data.Chunks(), maxChunksPerDataID) {
 			redundancy = min(redundancy, p.Spare(ctx, layout, group, data, chunkIndex))
 		}
@@ -173,4 +207,5 @@ func (p *Passes) measureRedundancy(ctx context.Context, task *repairTask) {
 	if err == nil || errors.Is(err, errLimitReached) {
 		task.redundancy = redundancy
 	}
+	task.small = err == nil && size <= smallTaskBytes
 }

@@ -19,8 +19,15 @@ type taskQueue struct {
 	changed   sync.Cond // uses mu; signaled when q.measured or q.measuring changes
 }
 
-func newTaskQueue(tasks []*repairTask) *taskQueue {
+// newTaskQueue returns a queue in which equally urgent tasks are in key order. That order starts at
+// the given fraction of the tasks, and wraps around.
+func newTaskQueue(tasks []*repairTask, start float64) *taskQueue {
 	q := &taskQueue{unmeasured: slices.Clone(tasks)}
+	slices.SortFunc(q.unmeasured, func(a, b *repairTask) int { return cmp.Compare(a.Key, b.Key) })
+	first := int(start * float64(len(tasks)))
+	for i, task := range q.unmeasured {
+		task.order = (i - first + len(tasks)) % len(tasks)
+	}
 	slices.SortFunc(q.unmeasured, compareTasks)
 	q.changed.L = &q.mu
 	return q
@@ -28,7 +35,7 @@ func newTaskQueue(tasks []*repairTask) *taskQueue {
 
 func compareTasks(a, b *repairTask) int {
 	return cmp.Or(cmp.Compare(a.priorityClass(), b.priorityClass()), cmp.Compare(a.redundancy, b.redundancy),
-		cmp.Compare(a.Key, b.Key))
+		cmp.Compare(a.order, b.order))
 }
 
 // takeUnmeasured takes up to limit tasks to measure. The caller must return each with addMeasured.

@@ -51,6 +51,8 @@ type repairTask struct {
 	// redundancy is the number of further shards that can be lost without losing data. It is an
 	// estimate until the shards have been counted.
 	redundancy int
+	order      int           // among equally urgent tasks
+	small      bool          // The register is known to have at most smallTaskBytes of data.
 	verified   *verification // nil unless the register was verified
 	// missedByReturnedDrive is set if a drive that recently came back online may be missing the
 	// register.
