@@ -32,6 +32,7 @@ func exampleFindings() []doctor.Finding {
 		doctor.Expiry(doctor.Authority, time.Unix(0, 0), time.Unix(1, 0)),
 		doctor.Memory(1),
 		doctor.ChangedKMSKeys([]string{"ledger"}),
+		[]doctor.Finding{doctor.FailingConnections("n2", "a reason")},
 		[]doctor.Finding{doctor.InvalidSettings(), doctor.UnwritableAuditLog(), doctor.LowFileLimit(1, 1), doctor.PausedScrub()},
 		doctor.ControlPlaneUsage(1, 1),
 		doctor.RepeatedDamage(1, "/d1", 2),

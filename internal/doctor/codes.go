@@ -43,6 +43,7 @@ func Codes() []string {
 		ClockSkewed,
 		ClockWrong,
 		NodeUnreachable,
+		ConnectionsFailing,
 		NoLeader,
 		TooManyOffline,
 		LossNotAccepted,

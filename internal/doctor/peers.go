@@ -86,8 +86,8 @@ func (d *diagnosis) checkLinks() {
 		if len(peers) == 0 {
 			continue
 		}
-		text := fmt.Sprintf("Check that the --advertise address of node %s is its current address, and restart the node if you change it. "+
-			"Then check the firewall for both node ports.", target.Node)
+		text := fmt.Sprintf("Check that the --advertise address of node %s is its current address, and restart the node if you change it. %s",
+			target.Node, checkNetworkPath)
 		d.add(Finding{Code: NodeUnreachable, Severity: Warning, Details: details, Nodes: []string{target.Node},
 			Summary: fmt.Sprintf("Node %s is running, but %s cannot reach it.", target.Node, named("node", peers))},
 			branch(manual(Review, text)))

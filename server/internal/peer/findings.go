@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
@@ -106,6 +107,8 @@ func (x *Reports) own() admin.ProcessReport {
 			r.Unreachable[n.ID.String()] = "it gets no gossip from the node, whose address is " + n.Address
 		} else if !reachable {
 			r.Unreachable[n.ID.String()] = why
+		} else if err := x.mesh.Client(n.ID).CheckDialing(); err != nil {
+			r.Findings = append(r.Findings, doctor.FailingConnections(controlplane.NodeName(n), x.mesh.describeFailure(n.ID, err)))
 		}
 	}
 	return r

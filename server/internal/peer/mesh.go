@@ -171,52 +171,6 @@ func (m *Mesh) versionsBehind() (n uint64) {
 // Self implements cluster.Network.
 func (m *Mesh) Self() disk.ID { return m.self }
 
-// addresses returns the addresses of a node in order of preference: the one from gossip, then the
-// one in the control plane.
-func (m *Mesh) addresses(id disk.ID) (list []string) {
-	if g := m.group.Load(); g != nil {
-		if is, ok := g.View().Member(id); ok && is.Tags.Address != "" {
-			list = append(list, is.Tags.Address)
-		}
-	}
-	if c := m.control.Load(); c != nil {
-		if n, ok := c.State().Node(id); ok && n.Address != "" && !slices.Contains(list, n.Address) {
-			list = append(list, n.Address)
-		}
-	}
-	return list
-}
-
-// Dial connects to a node with the given ALPN protocol.
-func (m *Mesh) Dial(ctx context.Context, id disk.ID, protocol string) (net.Conn, error) {
-	const op = "server.dial"
-	manager := m.manager.Load()
-	if manager == nil {
-		return nil, errs.E(op, errs.Unavailable, "this node has not joined yet")
-	}
-	var failed error // the error of the preferred address; the others may be long outdated
-	for _, address := range m.addresses(id) {
-		conn, err := manager.Dial(ctx, address, id, protocol)
-		if err == nil && (trust.PeerRole(conn) == trust.Node || !m.Supports(upgrade.GatewayRole) || !m.hasDrives(id)) {
-			return conn, nil
-		}
-		if err == nil {
-			conn.Close() // No data has been sent yet.
-			err = errs.E(op, errs.Denied, "a gateway responded with the identity of node "+id.String())
-		}
-		if failed == nil {
-			failed = errs.Wrap(op, err)
-		}
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	if failed == nil {
-		failed = errs.E(op, errs.Unavailable, "the address of node "+id.String()+" is unknown")
-	}
-	return nil, failed
-}
-
 // DialRaft implements cluster.Network. The connection starts with the voter's name, preceded by its
 // length.
 func (m *Mesh) DialRaft(ctx context.Context, id disk.ID, voter string) (net.Conn, error) {
@@ -353,10 +307,10 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Oldest: m.cfg.TestProtocol.Oldest, Newest: m.cfg.TestProtocol.Newest, Floor: m.minProtocol, Start: m.startToken}
 	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget, Pool: m.capacity.Buffers})
 	revs := revisions{&m.control, m.cfg.Role == config.GatewayRole}
-	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: revs.own, Allow: m.authorize, Logger: m.log,
-		MaxCalls: m.capacity.Calls, MaxStreams: m.capacity.Streams, Pool: m.capacity.Buffers})
 	m.peers.Store(rpc.NewPeers(func(ctx context.Context, to [16]byte) (net.Conn, error) { return m.Dial(ctx, to, RPCProtocol) },
 		rpc.ClientConfig{Self: id, Allow: m.rejectSuperseded, Observe: revs.observe, Logger: m.log}))
+	m.server = rpc.NewServer(rpc.ServerConfig{Mux: m.mux, Self: id, Load: m.localLoad, Revision: revs.own, Allow: m.authorize, Logger: m.log,
+		MaxCalls: m.capacity.Calls, MaxStreams: m.capacity.Streams, Pool: m.capacity.Buffers, Peers: m.peers.Load()})
 	m.manager.Store(manager)
 	m.running.Go(func() { manager.Run(m.ctx) })
 	m.running.Go(func() {

@@ -26,14 +26,20 @@ func (m *Member) Reachable(id disk.ID) (ok bool, why string) {
 	if ok {
 		return true, ""
 	}
-	at := "its node address"
-	if list := m.mesh.addresses(id); len(list) > 0 {
-		at = list[0]
-	}
-	return false, describeUnreachable(err, at)
+	return false, m.mesh.describeFailure(id, err)
 }
 
-// describeUnreachable explains to an operator why a node does not respond at an address.
+// describeFailure is like describeUnreachable for the preferred address of a node.
+func (m *Mesh) describeFailure(id disk.ID, err error) string {
+	at := "its node address"
+	if list := m.addresses(id); len(list) > 0 {
+		at = list[0]
+	}
+	return describeUnreachable(err, at)
+}
+
+// describeUnreachable explains to an operator why a node does not respond at an address, although
+// gossip reaches it.
 func describeUnreachable(err error, at string) string {
 	var timeout net.Error
 	switch {
@@ -41,12 +47,15 @@ func describeUnreachable(err error, at string) string {
 		return "it has not responded yet"
 	case rejectedOurCertificate(err):
 		return "it rejects this node's certificate: either this node was removed from the cluster, or the clock of one of the two nodes is wrong by days"
+	case errors.As(err, new(*net.DNSError)):
+		return fmt.Sprintf("DNS cannot resolve %s, and the node does not accept connections at its gossip IP address", at)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("connection refused at %s: no process is listening there, or a firewall blocks the port", at)
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return fmt.Sprintf("no route to %s", at)
 	case errs.Is(err, errs.Timeout), errors.Is(err, context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return fmt.Sprintf("timed out waiting for %s: a firewall blocks the port, or the node is hung", at)
+		return fmt.Sprintf("timed out waiting for %s, although gossip works: a firewall blocks the port, the node is hung, "+
+			"or the network drops large packets because its MTU is too small", at)
 	}
 	return errs.Public(err)
 }

@@ -24,6 +24,8 @@ func TestUnreachableNodeIsExplained(t *testing.T) {
 		{dial(syscall.ETIMEDOUT), "timed out waiting for n:7000"},
 		{errs.Wrap("rpc.Call", context.DeadlineExceeded), "timed out waiting for n:7000"},
 		{errs.E("rpc.connect", errs.Unavailable, "the peer's certificate is good from then to then, and the clock here says now"), "clock"},
+		{errs.Wrap("rpc.Call", context.DeadlineExceeded), "MTU"},
+		{dial(&net.DNSError{Name: "n", IsTimeout: true}), "DNS cannot resolve n:7000"},
 		{nil, "not responded yet"},
 	} {
 		if got := describeUnreachable(c.err, "n:7000"); !strings.Contains(got, c.says) {
