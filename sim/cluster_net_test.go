@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"math/rand/v2"
@@ -16,7 +17,8 @@ import (
 
 // wires simulates the network between the machines of a run. Data on a connection arrives in order
 // after a virtual delay. While a direction drops packets, its data is held back instead of lost,
-// because TCP would retransmit it.
+// because TCP would retransmit it. A machine's uplink can have a limited rate, which its connections
+// share; see cluster_links_test.go.
 type wires struct {
 	// mu guards the fields below.
 	mu      sync.Mutex
@@ -29,12 +31,15 @@ type wires struct {
 	up      map[disk.ID]*server  // running processes, by node ID
 	at      map[disk.ID]*machine // machines by node ID, including stopped nodes
 	conns   map[*wire]bool
-	changed chan struct{} // closed when a blocked dial should try again
+	uplinks map[int]*uplink // the machines whose rate is limited
+	hangUps map[int]func()  // the machines whose connections close within calls; called each time
+	aborted int             // connections that a process closed while it had data to send
+	changed chan struct{}   // closed when a blocked dial should try again
 }
 
 func newWires(rng *rand.Rand) *wires {
 	return &wires{rng: rng, lost: map[[2]int]bool{}, whisper: map[int]bool{}, deaf: map[int]bool{}, up: map[disk.ID]*server{}, at: map[disk.ID]*machine{},
-		conns: map[*wire]bool{}, changed: make(chan struct{})}
+		conns: map[*wire]bool{}, uplinks: map[int]*uplink{}, hangUps: map[int]func(){}, changed: make(chan struct{})}
 }
 
 // wake wakes all blocked dials, reads and writes. The caller must hold mu.
@@ -209,8 +214,9 @@ type half struct {
 
 // packet is data in flight. If b is nil, the packet marks the end of the stream.
 type packet struct {
-	at time.Time
-	b  []byte
+	at     time.Time
+	b      []byte
+	queued int // the leading bytes of b that have entered the queue of a limited uplink
 }
 
 // fail breaks the connection at both ends. The caller must hold mu.
@@ -268,11 +274,15 @@ func (e wireEnd) Read(p []byte) (int, error) {
 			return 0, os.ErrDeadlineExceeded
 		case len(other.queue) > 0 && !n.blocked(e.w, 1-e.side):
 			head := &other.queue[0]
+			if line := n.uplinks[e.w.ends[1-e.side].num]; line != nil {
+				line.enqueue(head)
+			}
 			if until = head.at; !until.After(time.Now()) {
 				if head.b == nil {
 					return 0, io.EOF
 				}
-				k := copy(p, head.b)
+				k := copy(p, head.b[:cmp.Or(head.queued, len(head.b))])
+				head.queued = max(head.queued-k, 0)
 				if head.b = head.b[k:]; len(head.b) == 0 {
 					other.queue = other.queue[1:]
 				}
@@ -302,14 +312,26 @@ func (e wireEnd) Write(p []byte) (done int, err error) {
 			return done, syscall.EPIPE
 		case me.size < wireBuffer:
 			k := min(len(p), wireBuffer-me.size)
+			hangUp := n.hangUps[e.w.ends[e.side].num]
+			closes := hangUp != nil && n.rng.IntN(hangUpOdds) == 0
+			if closes {
+				k = n.rng.IntN(2) * n.rng.IntN(k) // Half of the time, the last frame is complete.
+			}
 			at := time.Now().Add(n.delayLocked())
 			if at.Before(me.last) {
 				at = me.last
 			}
 			me.last = at
-			me.queue = append(me.queue, packet{at, append([]byte(nil), p[:k]...)})
+			if k > 0 {
+				me.queue = append(me.queue, packet{at: at, b: append([]byte(nil), p[:k]...)})
+			}
 			me.size += k
 			done, p = done+k, p[k:]
+			if closes { // The other side reads io.EOF, as it does if a process exits.
+				me.queue = append(me.queue, packet{at: at})
+				me.err = syscall.EPIPE
+				hangUp()
+			}
 			e.w.wake()
 			continue
 		}
@@ -326,6 +348,9 @@ func (e wireEnd) Close() error {
 	me := &e.w.half[e.side]
 	if me.closed {
 		return net.ErrClosed
+	}
+	if me.size > 0 && me.err == nil && !e.w.raft {
+		n.aborted++
 	}
 	me.closed, me.err = true, net.ErrClosed
 	at := time.Now()

@@ -208,8 +208,8 @@ func (s *server) enlist(m *machine) {
 	})
 	served := gateway{m.links, s.set.Set}
 	node.Serve(mux, served.Shards, node.ServeOptions{})
-	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log, Allow: m.w.grid.countCall, Revision: x.revision})
 	x.peers = rpc.NewPeers(x.dialRPC, rpc.ClientConfig{Self: self, Logger: m.w.log, Observe: x.observe})
+	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log, Allow: m.w.grid.countCall, Revision: x.revision, Peers: x.peers})
 	x.nodes = &engine.Nodes{Self: id, Drives: s.set, Fleet: node.NewFleet(node.FleetConfig{Self: id, Local: served, Client: x.peers.Client}), View: x.view,
 		Reach: node.NewReach(func(ctx context.Context, to disk.ID) error {
 			_, err := x.peers.Client(to).Call(ctx, 1000, nil)

@@ -455,7 +455,7 @@ func (g *grid) round(clients []*client, o options) {
 
 // clusterFaults lists the faults that the schedule picks from.
 var clusterFaults = []string{"cut", "cut", "cut-zone", "one-way", "one-way", "power", "power", "leader", "power-all", "restart", "hang", "slow",
-	"clock", "set-back", "no-control", "stale", "suspect", "flap", "plan", "plan"}
+	"clock", "set-back", "no-control", "stale", "suspect", "flap", "plan", "plan", "narrow", "hang-up"}
 
 // fault injects a random fault. It returns a function that undoes the fault, or nil if there is
 // nothing to undo. If the fault has an effect, it is counted under its kind and the given situations.
@@ -579,6 +579,15 @@ func (g *grid) fault(o options, situations ...string) func() {
 			defer g.mu.Unlock()
 			clear(g.doubt)
 		}
+	case "narrow":
+		happenedIf(m.process() != nil)
+		return g.wires.narrow(32<<10<<w.rng.IntN(4), m)
+	case "hang-up":
+		closed, undo := g.wires.hangUp(m)
+		return func() {
+			undo()
+			happenedIf(closed.Load() > 0)
+		}
 	case "plan":
 		happenedIf(g.plan())
 	}
@@ -610,7 +619,7 @@ func (g *grid) missed(m *machine) {
 // active, and no plan is open.
 func (g *grid) calm() bool {
 	g.wires.mu.Lock()
-	quiet := len(g.wires.lost) == 0 && len(g.wires.deaf) == 0
+	quiet := len(g.wires.lost) == 0 && len(g.wires.deaf) == 0 && len(g.wires.uplinks) == 0 && len(g.wires.hangUps) == 0
 	g.wires.mu.Unlock()
 	numbers := map[uint64]bool{}
 	for _, m := range g.all() {

@@ -91,7 +91,7 @@
 //
 // TestSimCluster applies the same checks to storage nodes in zones and gateways, each with its own
 // file systems, clock and process. It uses the real control plane and the real RPCs (package
-// internal/rpc), over in-memory connections that delay, stall, break and go silent. Only gossip is
+// internal/rpc), over in-memory connections that delay, queue, break and go silent. Only gossip is
 // replaced, by a view that the run can falsify. Clients use all gateways, and each gateway is
 // checked at the end. With -cluster, the flags -runs and -seed apply to these runs.
 //
@@ -107,6 +107,8 @@
 //	45  no Raft quorum        no-control                    → data I/O works; no bucket is created
 //	46  false suspicion       suspect, flap                 → the layout changes only by a plan
 //	52  rollback              set-back, of a whole machine  → rejected, unlike a mere crash
+//	    slow links            narrow: a rate and a queue    → histories; no request fails
+//	    closed connections    hang-up, within a call        → histories; no false evidence
 //	    short Raft logs       half of the runs              → nodes recover from snapshots
 //	    power                 power, power-all, restart     → histories, versions
 //	    widening              grow, with faults throughout  → all data has the new profile
