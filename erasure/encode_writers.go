@@ -136,7 +136,7 @@ func (s *stream) waitWritten() error {
 // later. A writer whose node is silent can be dropped sooner; see dropSilent.
 func (s *stream) wait(lag time.Duration, ready func() bool) error {
 	var timer *time.Timer
-	var began, polled, lagSince time.Time
+	var began, polled time.Time
 	for {
 		s.mu.Lock()
 		s.removeWritten()
@@ -162,17 +162,14 @@ func (s *stream) wait(lag time.Duration, ready func() bool) error {
 		if since.Before(began) {
 			since = began
 		}
-		if !since.Equal(lagSince) {
-			lagSince = since
-			for _, w := range s.writers {
-				w.excused = 0
-			}
-		}
 		late := now.Sub(since)
+		for _, w := range s.writers {
+			w.excused = min(w.excused, late) // Earlier delays do not excuse this one.
+		}
 
 		if now.Sub(polled) >= silence.CheckInterval {
 			polled = now
-			s.pollLinks(oldest, late)
+			s.pollLinks(late)
 		}
 		left := s.dropLaggards(oldest, late, lag)
 		if late >= silence.CheckInterval {
@@ -227,11 +224,11 @@ func (s *stream) checkEnoughWriters() error {
 // isWriting reports whether w is live and has not finished gr. The caller holds mu.
 func (w *writer) isWriting(gr *group) bool { return w.err == nil && w.wrote <= gr.seq }
 
-// pollLinks updates the excused time of the writers that have not finished gr, which is late by the
-// given time. It drops those whose links have stalled. The caller holds mu.
-func (s *stream) pollLinks(gr *group, late time.Duration) {
+// pollLinks updates the excused time of the writers, up to the time by which the oldest group is late.
+// It drops those whose links have stalled. The caller holds mu.
+func (s *stream) pollLinks(late time.Duration) {
 	for _, w := range s.writers {
-		if !w.isWriting(gr) {
+		if w.err != nil {
 			continue
 		}
 		excused, stalled := w.link.Poll()

@@ -36,6 +36,7 @@ type discardingWriter struct{ hangs bool }
 func (discardingWriter) Abort() {}
 
 func (w discardingWriter) Write(ctx context.Context, _ []byte) error {
+	time.Sleep(time.Millisecond) // A local drive finishes each group at another time.
 	if w.hangs {
 		<-ctx.Done()
 	}
@@ -118,13 +119,23 @@ func TestUploadJudgesWritersByTheirLinks(t *testing.T) {
 	}
 }
 
+func TestUploadKeepsSlowWritersOverSeveralGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		uplink := &rpctest.Line{Rate: 128 << 10}
+		drives := []node.Drive{discardingDrive{}, behindLine(t, discardingDrive{}, uplink), behindLine(t, discardingDrive{}, uplink)}
+		if dropped, err := upload(t, 1, 10<<20, erasure.Profile{Data: 2, Parity: 1}, 2, drives); err != nil || dropped != nil {
+			t.Errorf("dropped the shards %v with the error %v, want none", dropped, err)
+		}
+	})
+}
+
 func TestOtherTrafficDoesNotHideAHungDrive(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		rate  int
 		limit time.Duration
 	}{
-		{"fast link", 0, 10 * time.Second},
+		{"fast link", 0, 10*time.Second + time.Millisecond},
 		{"full link", 512 << 10, 20 * time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -26,6 +26,9 @@ const MinRate = 16 << 10
 // excused, so a busy link cannot hide a hung drive.
 const firstPingGap = 500 * time.Millisecond
 
+// maxJitter is by how much a round trip may exceed the shortest one, and still count as latency.
+const maxJitter = 20 * time.Millisecond
+
 // Link is a connection to another node. Its methods do not block.
 type Link interface {
 	// Ping queues a ping behind all earlier frames, and returns its number, which is not 0.
@@ -102,7 +105,8 @@ func (w *Watch) begin(x wait) (end func()) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.waits = slices.DeleteFunc(w.waits, func(other *wait) bool { return other == &x })
-		w.addLatency(x.began, min(time.Since(x.began), x.link.RoundTrip()))
+		roundTrip := x.link.RoundTrip()
+		w.addLatency(x.began, min(time.Since(x.began), roundTrip+min(roundTrip, maxJitter)))
 	}
 }
 
