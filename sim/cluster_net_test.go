@@ -33,7 +33,7 @@ type wires struct {
 	conns   map[*wire]bool
 	uplinks map[int]*uplink // the machines whose rate is limited
 	hangUps map[int]func()  // the machines whose connections close within calls; called each time
-	aborted int             // connections that a process closed while it had data to send
+	aborted int             // connections that a process closed while it had more than a ping to send
 	changed chan struct{}   // closed when a blocked dial should try again
 }
 
@@ -349,7 +349,7 @@ func (e wireEnd) Close() error {
 	if me.closed {
 		return net.ErrClosed
 	}
-	if me.size > 0 && me.err == nil && !e.w.raft {
+	if me.size > segmentSize && me.err == nil && !e.w.raft {
 		n.aborted++
 	}
 	me.closed, me.err = true, net.ErrClosed
