@@ -16,7 +16,8 @@ import (
 
 // newSlowClient returns a client whose requests and responses have the given rates.
 func newSlowClient(t *testing.T, w *world, up, down int) *Client {
-	requests, responses := &rpctest.Line{Rate: up}, &rpctest.Line{Rate: down}
+	requests := &rpctest.Line{Rate: up}
+	responses := &rpctest.Line{Rate: down}
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // Let the lines finish their last writes.
 	return newClient(t, func(context.Context) (net.Conn, error) {
 		near, far := net.Pipe()

@@ -91,7 +91,7 @@ func dialAny(ctx context.Context, addresses []string, dial func(context.Context,
 	var winner net.Conn
 	var failed error
 
-	next, running := 0, 0
+	var next, running int
 	mayStart := func() bool { return next == 0 || next < len(addresses) && ctx.Err() == nil }
 	for running > 0 || mayStart() {
 		var headStart <-chan time.Time
