@@ -25,6 +25,7 @@ const compactionStartDelay = 5 * time.Second
 type compactions struct {
 	db     pebble.DBForCompaction // set by Register before any other call
 	from   time.Time              // earliest start of the first compaction; set by Register
+	pause  failurePause           // follows a compaction that could not read its input
 	stop   chan struct{}          // closed by shutDown
 	poller sync.WaitGroup         // tracks the polling goroutine
 
@@ -89,7 +90,7 @@ func (c *compactions) TrySchedule() (bool, pebble.CompactionGrantHandle) {
 	if c.closed {
 		return false, nil
 	}
-	if !c.early() && c.db.GetAllowedWithoutPermission() > c.running {
+	if !c.early() && !c.pause.isActive() && c.db.GetAllowedWithoutPermission() > c.running {
 		c.running++
 		return true, c
 	}
@@ -117,7 +118,7 @@ func (c *compactions) watch() {
 		case <-c.stop:
 			return
 		}
-		if c.early() {
+		if c.early() || c.pause.isActive() {
 			continue
 		}
 		c.mu.Lock()
@@ -139,7 +140,7 @@ func (c *compactions) grant() (more bool) {
 	}
 	c.granting = true
 	more = true
-	for more && !c.closed && c.db.GetAllowedWithoutPermission() > c.running {
+	for more && !c.closed && !c.pause.isActive() && c.db.GetAllowedWithoutPermission() > c.running {
 		c.mu.Unlock()
 		more, _ = c.db.GetWaitingCompaction()
 		more = more && c.db.Schedule(c)

@@ -148,6 +148,7 @@ type Drive struct {
 	// sectors reports unreadable sectors of shards as damage.
 	sectors *sectorGuard
 	sweep   startupSweep
+	damage  damageWatcher
 	// place returns the file system and disk that the drive is on. It is computed only once,
 	// because a drive that is remounted is also reopened.
 	place    func() devices.Place
@@ -264,6 +265,8 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles, checkFS: checkFS}
 	d.generation.d = d
 	d.sweep.d = d
+	d.damage.d = d
+	d.damage.blobs = map[string]*damagedBlobFile{}
 	d.log = o.Logger.With("drive", in.Identity.Num, "path", path)
 	d.ctx, d.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	d.gate = newGate(o.MaxInFlight, o.StuckAfter, o.Now, d.serve)
@@ -328,10 +331,11 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 		st.commits = &d.generation.commits
 	}
 	d.recheck.Store(newRecheck(d.fs, meta))
-	sums, err := checkLogs(d.fs, meta, d.identity.Forming, d.log)
+	sums, err := checkAndRestoreLogs(d.fs, meta, d.identity.Forming, d.log)
 	if err != nil {
 		return d.storeFailed(err)
 	}
+	removeOutdatedManifestCopies(d.fs, meta)
 	st.recordSums(d.fs, meta, sums)
 	if err := st.open(ctx, meta, &d.o, d.identity.Forming); err != nil {
 		return d.storeFailed(err)
@@ -350,6 +354,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	d.spawn(d.packs.closeWithDrive)
 	d.spawn(d.sweep.run)
 	d.spawn(d.sweepGarbage)
+	d.spawn(d.damage.run)
 	if d.location != "" {
 		d.spawn(d.generation.advancePeriodically)
 	}
@@ -409,9 +414,16 @@ func (d *Drive) spawn(f func()) bool {
 
 // storeFailed classifies an error from opening the database. Corruption retires the drive.
 func (d *Drive) storeFailed(err error) error {
+	if vfsx.IsMediaError(err) && d.fault.Load() == nil {
+		if damage := findUnreadableLog(d.fs, d.subdir(metaDir)); damage != nil {
+			err = damage
+		}
+	}
 	switch f := d.fault.Load(); {
 	case f != nil && f.Corrupt:
 		err = f.Err
+	case f == nil && damageIn(err) != nil:
+		err = errs.As("disk.Open", errs.Corrupt, damageIn(err))
 	case d.location != "" && StatusOf(err) != 0:
 		return err
 	case vfsx.NoRoom(err):

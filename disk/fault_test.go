@@ -360,7 +360,7 @@ func TestAFullDisk(t *testing.T) {
 
 // TestDatabaseCorruptionIsDetectedOrHarmless flips bytes in every database file, both after a
 // kill and after a clean close, and reopens the drive. The drive must either return all
-// acknowledged data or be retired. Most flips in logs and MANIFESTs target the most recently synced
+// acknowledged data, know of the damage, or be retired. Most flips in logs and MANIFESTs target the most recently synced
 // data.
 func TestDatabaseCorruptionIsDetectedOrHarmless(t *testing.T) {
 	rng := newRand(t)
@@ -457,27 +457,17 @@ func everyFlip(t *testing.T, rng *rand.Rand, image *vfs.MemFS, o Options, acked 
 			}
 			for _, b := range acked {
 				if err := b.check(d); err != nil {
-					if f := d.Fault(); f == nil || !f.Corrupt {
-						t.Fatalf("%s at %d of %d: reading an acknowledged shard returned %v, want the drive to be retired too",
-							name, at, size, err)
+					if damageIn(err) == nil || d.Fault() != nil {
+						t.Fatalf("%s at %d of %d: got %v and the fault %v, want damage on a drive in service", name, at, size, err, d.Fault())
 					}
-					break
+					kinds[path.Ext(name)]++
 				}
-			}
-			if f := d.Fault(); f != nil {
-				retired++
-				kinds[path.Ext(name)]++
-				mustClose(t, d)
-				if _, err := Open(bg, clone, "d", o); StatusOf(err) != Retired {
-					t.Fatalf("%s at %d: after it was retired: %v, want status Retired", name, at, err)
-				}
-				continue
 			}
 			served++
 			mustClose(t, d)
 		}
 	}
-	t.Logf("retired %d, rejected %d, fully readable %d; found in %v", retired, refused, served, kinds)
+	t.Logf("retired %d, rejected %d, in service %d; found in %v", retired, refused, served, kinds)
 	if retired == 0 || kinds[".log"] == 0 || kinds[".sst"]+kinds[".blob"] == 0 {
 		t.Error("the test did not reach damage in both a log and a table")
 	}

@@ -112,8 +112,10 @@ type Identity struct {
 	// Retired is the reason why the drive must not be used under this ID. It is empty if the drive is
 	// not retired. Retirement is permanent, unless Recheck is set.
 	Retired string `json:"retired,omitempty"`
-	// Recheck is set if the drive was retired while it was being opened. See Reinstate.
+	// Recheck is set if the drive was retired because of a damaged database. See Reinstate.
 	Recheck *Recheck `json:"recheck,omitempty"`
+	// Damage describes the damaged records in the database of a drive that has stayed in service.
+	Damage string `json:"damage,omitempty"`
 	// Hold, if not nil, keeps the drive out of service until an operator releases it.
 	Hold     *Hold  `json:"hold,omitempty"`
 	Revision uint64 `json:"revision"`

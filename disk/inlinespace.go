@@ -200,16 +200,8 @@ func (d *Drive) freeInlineSpace(idle bool) {
 // compactSpans compacts the spans of which a large enough part was deleted. The others count
 // again after the next series of deletions.
 func (d *Drive) compactSpans(spans []deletedSpan) error {
-	// After a fault, Pebble never finishes a flush.
-	ctx, cancel := context.WithCancel(d.ctx)
+	ctx, cancel := d.untilFault()
 	defer cancel()
-	d.spawn(func() {
-		select {
-		case <-d.faulted:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
 
 	for _, s := range spans {
 		_, avail, known := d.sample(d.databaseUsage())
@@ -227,6 +219,20 @@ func (d *Drive) compactSpans(spans []deletedSpan) error {
 		}
 	}
 	return nil
+}
+
+// untilFault returns a context that ends when the drive is closed or out of service. After a fault,
+// Pebble never finishes a flush.
+func (d *Drive) untilFault() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(d.ctx)
+	d.spawn(func() {
+		select {
+		case <-d.faulted:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return ctx, cancel
 }
 
 // compactRange compacts a range of keys, if affordable accepts the estimate of its size in bytes.

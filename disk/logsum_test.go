@@ -177,6 +177,7 @@ func TestCorruptLastManifestRecordIsDetected(t *testing.T) {
 	for i := range int64(40) {
 		clone := image.CrashClone(vfs.CrashCloneCfg{})
 		flip(t, clone, "d/"+metaDir+"/"+name, fi.Size()-1-i)
+		flip(t, clone, copyOfManifest(clone, "d/"+metaDir+"/"+name), 0)
 		if _, err := Open(bg, clone, "d", testOptions()); StatusOf(err) != Corrupt || !strings.Contains(err.Error(), name) {
 			t.Fatalf("at %d of %d: %v, want status Corrupt and the file's name", fi.Size()-1-i, fi.Size(), err)
 		}

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -25,6 +26,9 @@ func (d *Drive) deleteShard(addr metadata.Address, id erasure.DataID, chunk uint
 	deleted, err := d.acceptor.MayDelete(addr, id, chunk, guard, func() error {
 		defer d.lockShard(c).Unlock()
 		row, err := d.row(c)
+		if errors.Is(err, errDamagedShard) {
+			return d.dropShard(c, nil)
+		}
 		if err != nil {
 			return err
 		}

@@ -179,14 +179,9 @@ func (p *packs) currentRow(at placed) (*ShardRow, error) {
 func (p *packs) queueRepairs(ctx context.Context, entries []placed) error {
 	const op = "disk.queueRepairs"
 	d := p.d
-	var layout *placement.Layout
-	for d.o.Layout != nil {
-		if layout = d.o.Layout(); layout != nil {
-			break
-		}
-		if ctx.Err() != nil || !d.pause(layoutPoll) {
-			return errs.E(op, errs.Canceled, "stopped waiting for the layout")
-		}
+	layout, err := d.awaitLayout(ctx)
+	if err != nil {
+		return err
 	}
 	return d.run(ctx, op, func(context.Context) error {
 		var repairs []metadata.RepairRow
@@ -201,6 +196,19 @@ func (p *packs) queueRepairs(ctx context.Context, entries []placed) error {
 		}
 		return d.acceptor.AddRepairs(repairs)
 	})
+}
+
+// awaitLayout waits until the layout is known. It returns nil if the drive has no Options.Layout.
+func (d *Drive) awaitLayout(ctx context.Context) (*placement.Layout, error) {
+	for d.o.Layout != nil {
+		if layout := d.o.Layout(); layout != nil {
+			return layout, nil
+		}
+		if ctx.Err() != nil || !d.pause(layoutPoll) {
+			return nil, errs.E("disk.queueRepairs", errs.Canceled, "stopped waiting for the layout")
+		}
+	}
+	return nil, nil
 }
 
 // RepairRowFor returns the repair row for a damaged shard on the given drive. It lists that drive

@@ -163,14 +163,15 @@ func (r *ReadOnly) packEntries(prefix []byte) (list []PackEntry, _ error) {
 
 func (r *ReadOnly) entriesInRows(prefix []byte) (list []PackEntry, err error) {
 	lower := append([]byte{nsShard}, prefix...)
-	it, err := r.store.NewIter(lower, append(slices.Clone(lower), bytes.Repeat([]byte{0xff}, shardKeyLen)...))
+	it, err := r.store.newIter(lower, append(slices.Clone(lower), bytes.Repeat([]byte{0xff}, shardKeyLen)...))
 	if err != nil {
 		return nil, err
 	}
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
 		var row ShardRow
-		if id, chunk, ok := parseShardKey(it.Key()); ok {
-			err = row.unmarshal(id, chunk, it.Value())
+		id, chunk, isShard := parseShardKey(it.Key())
+		if value := it.valueUnlessDamaged(); isShard && value != nil { // A damaged value is an inline shard.
+			err = row.unmarshal(id, chunk, value)
 		}
 		if at := row.at; err == nil && row.isPacked() {
 			path := r.fs.PathJoin(r.Path, shardsDir, packName(at.pack))

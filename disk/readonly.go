@@ -37,6 +37,7 @@ type ReadOnly struct {
 	fs          vfs.FS
 	store       *store // nil if the database is unreadable
 	databaseDir string
+	databaseFS  vfs.FS // shows the database with its restored logs
 	sectors     *sectorGuard
 	// These functions scan the packs when they are first called.
 	wholePacks, packTails func() *packIndex
@@ -82,11 +83,16 @@ func (r *ReadOnly) has(name string) bool {
 
 // openDatabase opens as much of the database as it can, and returns the damage that it found.
 func (r *ReadOnly) openDatabase(dir string, o *Options) error {
+	r.databaseFS = r.fs
 	_, damage := checkLogs(r.fs, dir, false, o.Logger)
-	err := r.openPebble(readOnlyFS{FS: r.fs}, dir, o)
+	if damage != nil {
+		r.databaseFS = restoredLogs(r.fs, dir)
+		_, damage = checkLogs(r.databaseFS, dir, false, o.Logger)
+	}
+	err := r.openPebble(readOnlyFS{FS: r.databaseFS}, dir, o)
 	if err != nil {
-		visible, cause := intactLogs(r.fs, dir)
-		if cause != nil || r.openPebble(readOnlyFS{r.fs, visible}, dir, o) != nil {
+		visible, cause := intactLogs(r.databaseFS, dir)
+		if cause != nil || r.openPebble(readOnlyFS{r.databaseFS, visible}, dir, o) != nil {
 			return errs.As("disk.OpenReadOnly", errs.Corrupt, err)
 		}
 	}
@@ -106,8 +112,10 @@ func (r *ReadOnly) openPebble(fsys vfs.FS, dir string, o *Options) (err error) {
 	ignore := func(string, error) {}
 	s := newStore(fsys, slog.New(slog.DiscardHandler), storeEvents{corrupt: ignore, fault: func() error { return nil },
 		writeFailed: func(string, string, error) {}})
+	s.dir = dir
+	s.fs = databaseFS{FS: fsys, damage: s.damage, misread: func(string, string, error) {}}
 	opts := &pebble.Options{
-		FS: blobFS{fsys, ignore}, Cache: o.Cache, MaxOpenFiles: o.MaxOpenFiles, Logger: storeLog{s},
+		FS: s.fs, Cache: o.Cache, MaxOpenFiles: o.MaxOpenFiles, Logger: storeLog{s},
 		ReadOnly: true, DisableConsistencyCheck: true,
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}},
 	}
@@ -155,19 +163,19 @@ func (r *ReadOnly) ShardRow(id erasure.DataID, chunk uint32) (*ShardRow, error) 
 }
 
 // EachInlineShard calls f for each inline shard whose data ID is at least from, in order, until f
-// returns false. It skips rows that cannot be decoded. The row is valid only during the call.
+// returns false. It skips rows that are damaged. The row is valid only during the call.
 func (r *ReadOnly) EachInlineShard(from erasure.DataID, f func(*ShardRow) bool) (err error) {
 	if r.store == nil {
 		return nil
 	}
-	it, err := r.store.NewIter(shardKey(from, 0), []byte{nsShard + 1})
+	it, err := r.store.newIter(shardKey(from, 0), []byte{nsShard + 1})
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, it.Err(), it.Close()) }()
 	for ok := it.First(); ok; ok = it.Next() {
 		var row ShardRow
-		if id, chunk, ok := parseShardKey(it.Key()); ok && row.unmarshal(id, chunk, it.Value()) == nil && row.Inline != nil && !f(&row) {
+		if id, chunk, ok := parseShardKey(it.Key()); ok && row.unmarshal(id, chunk, it.valueUnlessDamaged()) == nil && row.Inline != nil && !f(&row) {
 			break
 		}
 	}
@@ -220,20 +228,31 @@ func (s plainSource) Close() error {
 	return nil
 }
 
-// verifyTables reads every block of the database's tables, and every value in its blob files.
-func (r *ReadOnly) verifyTables(ctx context.Context) (err error) {
-	defer r.store.recoverReadPanic("disk.verifyTables", &err)
-	if err := r.store.db.CheckLevels(nil); err != nil {
+// verifyRows reads every block of the database's tables, and every row. It ignores damaged inline
+// shards, which a drive in service repairs.
+func (r *ReadOnly) verifyRows(ctx context.Context) error {
+	s := r.store
+	if err := s.verifyFiles(ctx); err != nil {
 		return err
 	}
-	it, err := r.store.NewIter(nil, nil)
+	for _, damage := range s.damage.list() {
+		if !isBlobFile(damage.at.name) {
+			return damage
+		}
+	}
+
+	it, err := s.newIter(nil, nil)
 	if err != nil {
 		return err
 	}
-	for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-		it.Value()
+	for ok := it.First(); ok && err == nil && ctx.Err() == nil; ok = it.Next() {
+		if id, chunk, isShard := parseShardKey(it.Key()); !isShard {
+			it.Value()
+		} else if value := it.valueUnlessDamaged(); value != nil {
+			err = new(ShardRow).unmarshal(id, chunk, value)
+		}
 	}
-	return errors.Join(it.Err(), it.Close(), ctx.Err())
+	return errors.Join(err, it.Close(), ctx.Err())
 }
 
 // Close closes the database. No other method may be running.

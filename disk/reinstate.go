@@ -14,9 +14,8 @@ import (
 )
 
 // A faulty controller, cable or memory module can make intact files read as corrupt for a while. A
-// drive that is retired while it is being opened has not served a request since its last shutdown.
-// If every byte of its database verifies later, it has therefore forgotten no vote, and is
-// equivalent to a drive that was offline.
+// retired drive has written nothing since, as after a crash. If every record in its database verifies
+// later, it has therefore forgotten no vote, and is equivalent to a drive that was offline.
 //
 // The verification is stricter than that of a normal start, which tolerates missing checksums
 // because a power failure can lose them. Here, the missing checksum could be the one that failed.
@@ -36,12 +35,12 @@ func newRecheck(fsys vfs.FS, dir string) *Recheck {
 	return r
 }
 
-// retiredAtStartup appears in the reason that releases without Identity.Recheck stored.
-const retiredAtStartup = "has a corrupt metadata database, detected at startup: "
+// retiredForDamage appears in the reason that every release stores for a damaged database.
+const retiredForDamage = "has a corrupt metadata database, detected at "
 
-// MayReinstate reports whether the drive was retired by a read error while it was being opened.
+// MayReinstate reports whether the drive was retired because of a damaged database.
 func (id *Identity) MayReinstate() bool {
-	return id.Retired != "" && (id.Recheck != nil || strings.Contains(id.Retired, retiredAtStartup))
+	return id.Retired != "" && (id.Recheck != nil || strings.Contains(id.Retired, retiredForDamage))
 }
 
 const (
@@ -75,7 +74,7 @@ func Reinstate(ctx context.Context, fsys vfs.FS, paths []string, o Options, conf
 		}
 		defer r.Close() //nolint:errcheck // The database is only read.
 		if r.Identity == nil || !r.Identity.MayReinstate() {
-			return r.staysRetired(errors.New("it was not retired by a read error at startup"))
+			return r.staysRetired(errors.New("it was not retired because of a damaged metadata database"))
 		}
 		if err := r.verify(ctx); err != nil {
 			return r.staysRetired(err)
@@ -108,12 +107,12 @@ func (r *ReadOnly) verify(ctx context.Context) error {
 	if err := r.requireChecksums(); err != nil {
 		return err
 	}
-	return r.verifyTables(ctx)
+	return r.verifyRows(ctx)
 }
 
 // requireChecksums returns an error unless the MANIFEST and all needed logs have a checksum.
 func (r *ReadOnly) requireChecksums() error {
-	fsys, dir := r.fs, r.databaseDir
+	fsys, dir := r.databaseFS, r.databaseDir
 	sums, err := vfsx.ReadSums(fsys, fsys.PathJoin(dir, sumsFile))
 	if err != nil {
 		return err

@@ -38,8 +38,9 @@ type ScrubFinding struct {
 }
 
 // Scrub verifies up to limit shards: first files and inline shards in ID order, then packed shards in
-// disk order. Pass the zero ID to start, and ScrubReport.Next to continue. The throttle callback, if not nil, is called before each
-// read with the number of bytes to be read.
+// disk order. It then verifies the files of the database, whose damage Drive.Damage reports. Pass the
+// zero ID to start, and ScrubReport.Next to continue. The throttle callback, if not nil, is called
+// before each read with the number of bytes to be read.
 //
 // Each shard is verified on its own. For a file, Scrub checks the row, the header, every block
 // checksum and the footer. The header must have the right shard ID and owner, and an erasure
@@ -52,35 +53,78 @@ type ScrubFinding struct {
 func (d *Drive) Scrub(ctx context.Context, after erasure.ShardID, limit int, throttle func(context.Context, int) error) (ScrubReport, error) {
 	r := ScrubReport{Next: after, More: true}
 	limit = min(max(limit, 1), maxScrub)
-	for skipped := 0; r.Next.Chunk != packCursor; {
+	var err error
+	if r.Next.Chunk < databaseCursor {
+		err = d.scrubRows(ctx, &r, limit, throttle)
+	}
+	if err == nil && r.Next.Chunk == packCursor {
+		err = d.scrubPacks(ctx, &r, limit-r.Shards, throttle)
+	}
+	if err == nil && r.Next.Chunk == databaseCursor {
+		err = d.scrubDatabase(ctx, &r, throttle)
+	}
+	return r, err
+}
+
+// scrubRows continues a scrub with the files and inline shards. It skips unreadable rows.
+func (d *Drive) scrubRows(ctx context.Context, r *ScrubReport, limit int, throttle func(context.Context, int) error) error {
+	for skipped, more := 0, true; more; {
 		page := limit - r.Shards
 		if skipped > 0 {
 			page = maxScrub
 		}
-		rows, err := d.ShardRows(ctx, r.Next.Data, r.Next.Chunk, page)
-		if err != nil {
-			return r, err
+		rows, readErr := d.ShardRows(ctx, r.Next.Data, r.Next.Chunk, page)
+		if readErr != nil && damageIn(readErr) == nil {
+			return readErr
 		}
 		for i := range rows {
 			if rows[i].isPacked() {
 				skipped++
-			} else if err := d.scrubRow(ctx, &r, &rows[i], throttle); err != nil {
-				return r, err
+			} else if err := d.scrubRow(ctx, r, &rows[i], throttle); err != nil && damageIn(err) == nil {
+				return err
 			}
-			if r.Next = rows[i].ID; r.Shards == limit || skipped == maxSkipped {
-				return r, nil
+			r.Next = rows[i].ID
+			if r.Shards == limit || skipped == maxSkipped {
+				return nil
 			}
 		}
-		if len(rows) < page {
-			if !slices.Contains(d.Identity().Features.Mandatory, featurePacks) {
-				r.More = false
-				return r, nil
+
+		more = len(rows) == page
+		if readErr != nil {
+			next, found, err := skipDamage(r.Next.Data, func(id erasure.DataID) error {
+				_, err := d.ShardRows(ctx, id, 0, 1)
+				return err
+			})
+			if err != nil {
+				return err
 			}
-			r.Next = erasure.ShardID{Chunk: packCursor}
+			r.Next = erasure.ShardID{Data: next}
+			more = found
 		}
 	}
-	err := d.packs.scrub(ctx, &r, limit-r.Shards, throttle)
-	return r, err
+
+	r.Next = startOfDatabase
+	if slices.Contains(d.Identity().Features.Mandatory, featurePacks) {
+		r.Next = erasure.ShardID{Chunk: packCursor}
+	}
+	return nil
+}
+
+// scrubPacks continues a scrub with the packs. If their rows are unreadable, it skips to a later pack.
+func (d *Drive) scrubPacks(ctx context.Context, r *ScrubReport, limit int, throttle func(context.Context, int) error) error {
+	err := d.packs.scrub(ctx, r, limit, throttle)
+	if damageIn(err) != nil {
+		r.Next.Data, r.More, err = skipDamage(r.Next.Data, func(id erasure.DataID) error {
+			return d.run(ctx, "disk.Scrub", func(context.Context) error {
+				return d.packs.eachExtent(packKey(nsExtent, id.Prefix()), []byte{nsExtent + 1}, func(extentRow) bool { return false })
+			})
+		})
+	}
+	if !r.More && err == nil {
+		r.Next = startOfDatabase
+	}
+	r.More = true
+	return err
 }
 
 // scrubRow verifies one shard, and adds it to r.
@@ -129,7 +173,7 @@ func (d *Drive) scrub(ctx context.Context, row *ShardRow, coders *erasure.Coders
 	same, err := call(ctx, d, "disk.Scrub", func(context.Context) (bool, error) {
 		c := shardChunk{row.ID.Data, row.ID.Chunk}
 		defer d.lockShard(c).Unlock()
-		now, err := d.row(c)
+		now, err := d.intactRow(c)
 		return err == nil && now != nil && now.ID == row.ID && now.Size == row.Size && now.at == row.at && now.Persisted.Equal(row.Persisted) &&
 			(now.Inline != nil) == (row.Inline != nil), err
 	})

@@ -161,7 +161,7 @@ func (d *Drive) persistInline(addr metadata.Address, m *metadata.Persist) error 
 // inlineRow returns the row to write for a verified Persist, or nil if a valid row already exists.
 // The caller must hold the shard's lock.
 func (d *Drive) inlineRow(addr metadata.Address, m *metadata.Persist) (*ShardRow, error) {
-	row, err := d.row(shardChunk{m.Data.ID, 0})
+	row, err := d.intactRow(shardChunk{m.Data.ID, 0})
 	if err != nil {
 		return nil, err
 	}

@@ -16,12 +16,15 @@ import (
 
 // InlineShard returns the inline shard for a data ID, or errs.NotFound if there is none.
 func (d *Drive) InlineShard(ctx context.Context, id erasure.DataID) ([]byte, error) {
-	return call(ctx, d, "disk.InlineShard", func(ctx context.Context) ([]byte, error) {
-		b, err := shardStore{d}.Inline(ctx, id)
-		if err == nil && b == nil {
-			err = errs.E("disk.InlineShard", errs.NotFound, "no such shard")
+	return call(ctx, d, "disk.InlineShard", func(context.Context) ([]byte, error) {
+		row, err := d.row(shardChunk{id, 0})
+		if err != nil {
+			return nil, err
 		}
-		return b, err
+		if row == nil || row.Inline == nil {
+			return nil, errs.E("disk.InlineShard", errs.NotFound, "no such shard")
+		}
+		return row.Inline, nil
 	})
 }
 

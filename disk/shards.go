@@ -108,14 +108,15 @@ func OwnerAddress(o erasure.Owner) metadata.Address {
 
 // ShardRows returns the shard rows that follow the given data ID and chunk, up to the given limit.
 // The rows are in ID order and have no inline payloads. Pass the zero ID to start from the
-// beginning. Scrub and orphan collection use ShardRows to enumerate shards.
+// beginning. Scrub and orphan collection use ShardRows to enumerate shards. It omits inline shards
+// whose rows are damaged, because the drive queues their repair itself.
 func (d *Drive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint32, limit int) ([]ShardRow, error) {
 	return call(ctx, d, "disk.ShardRows", func(ctx context.Context) ([]ShardRow, error) {
 		lower := append(shardKey(after, chunk), 0)
 		if after == (erasure.DataID{}) && chunk == 0 {
 			lower = shardKey(after, 0)
 		}
-		it, err := d.store.NewIter(lower, []byte{nsShard + 1})
+		it, err := d.store.newIter(lower, []byte{nsShard + 1})
 		if err != nil {
 			return nil, err
 		}
@@ -124,9 +125,9 @@ func (d *Drive) ShardRows(ctx context.Context, after erasure.DataID, chunk uint3
 		for ok := it.First(); ok && len(rows) < limit && ctx.Err() == nil; ok = it.Next() {
 			id, n, ok := parseShardKey(it.Key())
 			var r ShardRow
-			value := it.Value()
-			if it.Err() != nil {
-				break // A failed read is not corruption. Close returns the error.
+			value := it.valueUnlessDamaged()
+			if value == nil {
+				continue // After an error, the loop ends, and Close returns the error.
 			}
 			if !ok {
 				err = errs.E("disk.ShardRows", errs.Corrupt, "cannot parse the key of a shard's metadata entry")

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"context"
+	"errors"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -27,17 +28,26 @@ func (s shardStore) PersistChunk(_ context.Context, id erasure.DataID, chunk uin
 
 // Have implements metadata.Shards.
 func (s shardStore) Have(_ context.Context, id erasure.DataID, chunk uint32) (bool, error) {
-	r, err := s.d.row(shardChunk{id, chunk})
+	r, err := s.d.intactRow(shardChunk{id, chunk})
 	return r != nil && !r.isRemnant(), err
 }
 
 // Inline implements metadata.Shards.
 func (s shardStore) Inline(_ context.Context, id erasure.DataID) ([]byte, error) {
-	r, err := s.d.row(shardChunk{id, 0})
+	r, err := s.d.intactRow(shardChunk{id, 0})
 	if err != nil || r == nil {
 		return nil, err
 	}
 	return r.Inline, nil
+}
+
+// intactRow is like row, but returns nil for a damaged inline shard, which is as good as a missing one.
+func (d *Drive) intactRow(c shardChunk) (*ShardRow, error) {
+	row, err := d.row(c)
+	if errors.Is(err, errDamagedShard) {
+		return nil, nil
+	}
+	return row, err
 }
 
 // Row implements metadata.Shards.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -73,6 +72,8 @@ var bindingKey = []byte{nsShard}
 // From then on, none of Pebble's writes reach the disk and none of its results are trusted.
 type store struct {
 	db     *pebble.DB
+	dir    string     // set by open
+	fs     databaseFS // set by open
 	guard  *vfsx.Guard
 	opened *vfsx.Opened // tracks Pebble's open files; set by open
 	sums   *vfsx.Sums   // log checksums; nil if they are not recorded
@@ -81,6 +82,8 @@ type store struct {
 	pace   syncPace
 	fronts fronts
 
+	damage       *damagedBlocks
+	rewritePause failurePause // of blob file rewrites
 	compactions  *compactions
 	shardChanges atomic.Uint64 // number of completed batches that touched shard rows
 	// idleAfterDeletes is true from the end of a series of deletions until the next change of a
@@ -92,7 +95,8 @@ type store struct {
 	opening atomic.Bool
 	stall   sync.Once
 	stalled chan struct{} // closed if a failed write prevents Pebble from opening
-	flushed atomic.Value  // holds a flushEnd with the result of the last flush
+	// These hold a jobEnd with the result of the last flush and the last compaction.
+	flushed, compacted atomic.Value
 
 	// mu guards the fields below.
 	mu       sync.Mutex
@@ -114,7 +118,7 @@ type storeEvents struct {
 
 // newStore returns a store that is not yet open.
 func newStore(fsys vfs.FS, log *slog.Logger, ev storeEvents) *store {
-	s := &store{log: log, ev: ev, compactions: newCompactions(), idle: make(chan struct{}), stalled: make(chan struct{})}
+	s := &store{log: log, ev: ev, damage: newDamagedBlocks(), compactions: newCompactions(), idle: make(chan struct{}), stalled: make(chan struct{})}
 	s.guard = vfsx.NewGuard(fsys, func(op, path string, write bool, err error) {
 		if write {
 			ev.writeFailed(op, path, err)
@@ -137,6 +141,8 @@ const fileCacheShards = 2
 // vfsx.Guard has tripped and blocks all writes, so the abandoned call cannot modify anything.
 func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (err error) {
 	s.opened = vfsx.NewOpened(s.guard)
+	s.dir = dir
+	s.fs = databaseFS{FS: s.opened, damage: s.damage, rewrite: new(blobRewrite), misread: s.ev.readFailed}
 	defer func() {
 		if err != nil {
 			s.guard.Trip(err)
@@ -146,7 +152,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	const beside = 10 // number of files that Pebble keeps open in addition to tables
 	opts := &pebble.Options{
 		FileCache:                   pebble.NewFileCache(fileCacheShards, max(o.MaxOpenFiles-beside, fileCacheShards)),
-		FS:                          blobFS{s.opened, s.ev.corrupt},
+		FS:                          s.fs,
 		Cache:                       o.Cache,
 		ErrorIfNotExists:            !create,
 		FormatMajorVersion:          storeFormat,
@@ -154,7 +160,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 		MemTableStopWritesThreshold: 3,
 		MaxManifestFileSize:         16 << 20,
 		L0CompactionThreshold:       4,
-		L0StopWritesThreshold:       32,
+		L0StopWritesThreshold:       maxSublevels,
 		LBaseMaxBytes:               baseLevel,
 		BytesPerSync:                1 << 20,
 		WALBytesPerSync:             0, // Commits sync the whole log.
@@ -162,9 +168,12 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 		CompactionConcurrencyRange:  func() (int, int) { return 1, 2 },
 		Logger:                      storeLog{s},
 		EventListener: &pebble.EventListener{
-			BackgroundError: func(err error) { s.backgroundError(dir, err) },
-			FlushEnd:        func(i pebble.FlushInfo) { s.flushed.Store(flushEnd{i.Err}) },
-			DataCorruption:  func(i pebble.DataCorruptionInfo) { s.ev.corrupt(i.Path, i.Details) },
+			BackgroundError:      s.backgroundError,
+			BlobFileRewriteBegin: s.onRewriteBegin,
+			BlobFileRewriteEnd:   s.onRewriteEnd,
+			CompactionEnd:        func(i pebble.CompactionInfo) { s.compacted.Store(jobEnd{i.Err}) },
+			FlushEnd:             func(i pebble.FlushInfo) { s.flushed.Store(jobEnd{i.Err}) },
+			DataCorruption:       func(i pebble.DataCorruptionInfo) { s.ev.corrupt(i.Path, i.Details) },
 			WriteStallBegin: func(i pebble.WriteStallBeginInfo) {
 				o.Logger.Warn("metadata database is stalling writes", "dir", dir, "reason", i.Reason)
 			},
@@ -184,18 +193,7 @@ func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (
 	opts.Experimental.EnableColumnarBlocks = func() bool { return true }
 	opts.Experimental.FileCacheShards = fileCacheShards
 	opts.Experimental.CompactionScheduler = s.compactions
-	opts.Experimental.ValueSeparationPolicy = func() pebble.ValueSeparationPolicy {
-		// garbage is the maximum fraction of garbage in blob files. A lower value costs more
-		// writes.
-		garbage := 0.3
-		if s.ev.full() {
-			garbage = 0.03
-		} else if s.idleAfterDeletes.Load() {
-			garbage = 0.1
-		}
-		return pebble.ValueSeparationPolicy{Enabled: true, MinimumSize: separateFrom, MaxBlobReferenceDepth: blobDepth,
-			RewriteMinimumAge: blobMinimumAge, TargetGarbageRatio: garbage}
-	}
+	opts.Experimental.ValueSeparationPolicy = s.separationPolicy
 	return s.openPebble(ctx, dir, opts)
 }
 
@@ -260,28 +258,6 @@ func (s *store) openPebble(ctx context.Context, dir string, opts *pebble.Options
 	return err
 }
 
-// flushEnd is the result of a flush.
-type flushEnd struct{ err error }
-
-// backgroundError is called when a flush, a compaction or statistics collection fails, on the
-// goroutine that failed. If a flush fails while Pebble is opening, backgroundError terminates that
-// goroutine; see store.open. The other tasks need not be terminated, because Pebble does not retry
-// them forever and waits for them when it closes.
-func (s *store) backgroundError(dir string, err error) {
-	if pebble.IsCorruptionError(err) || errs.Is(err, errs.Corrupt) {
-		s.ev.corrupt("compaction", err)
-		return
-	}
-	if s.guard.Tripped() == nil {
-		s.ev.writeFailed("background work", dir, err)
-	}
-	if f, _ := s.flushed.Load().(flushEnd); f.err == err && s.opening.Load() { //nolint:errorlint // compares identity to recognize the flush's error
-		s.guard.Trip(err)
-		s.stall.Do(func() { close(s.stalled) })
-		runtime.Goexit() // see open
-	}
-}
-
 // binding returns the value of bindingKey for the drive with the given identity.
 func binding(id *Identity) []byte { return append(append([]byte{1}, id.Cluster[:]...), id.Drive[:]...) }
 
@@ -326,7 +302,8 @@ func (s *store) leave() {
 	}
 }
 
-// result converts a Pebble error to an errs error. Corruption retires the drive.
+// result converts a Pebble error to an errs error. Damage has the kind errs.Drive, because it leaves
+// the state of the rows unknown. Corruption that databaseFS has not detected retires the drive.
 func (s *store) result(op string, err error) error {
 	if err == nil {
 		return nil
@@ -341,11 +318,21 @@ func (s *store) result(op string, err error) error {
 	return errs.As(op, errs.Drive, err)
 }
 
+// valueResult is like result, for an error of reading the row with the given key. It recognizes a
+// damaged inline shard.
+func (s *store) valueResult(op string, key []byte, err error) error {
+	_, _, isShard := parseShardKey(key)
+	if damage := damageIn(err); damage != nil && isShard && isBlobFile(damage.at.name) {
+		return fmt.Errorf("%w: %w", errDamagedShard, damage)
+	}
+	return s.result(op, err)
+}
+
 // recoverReadPanic recovers from a Pebble panic during a read. It must be deferred directly. The
 // only plausible cause of such a panic is corruption, so the drive is retired. Pebble is neither
 // used nor closed afterwards, because it may still hold its locks.
 //
-// A panic on one of Pebble's own goroutines still crashes the process; see blobFS for the known
+// A panic on one of Pebble's own goroutines still crashes the process; see databaseFS for the known
 // case.
 func (s *store) recoverReadPanic(op string, err *error) {
 	p := recover()
@@ -387,12 +374,12 @@ func (s *store) Get(key []byte) (_ []byte, err error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, s.result("disk.Get", err)
+		return nil, s.valueResult("disk.Get", key, err)
 	}
 	out := make([]byte, len(v))
 	copy(out, v)
-	if err := closer.Close(); err != nil {
-		return nil, s.result("disk.Get", err)
+	if err := closer.Close(); err != nil { // Pebble reports an unreadable value only here.
+		return nil, s.valueResult("disk.Get", key, err)
 	}
 	return out, nil
 }
@@ -433,6 +420,9 @@ func (s *store) Apply(b *metadata.Batch, sync bool) (err error) {
 		return err
 	}
 	defer s.leave()
+	if err := s.checkNotBlocked(); err != nil {
+		return err
+	}
 	pb := s.db.NewBatch()
 	if sync && len(b.Ops) == 0 {
 		// Pebble skips an empty batch, but earlier batches must still be synced.

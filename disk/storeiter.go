@@ -9,7 +9,15 @@ import (
 )
 
 // NewIter implements metadata.KV.
-func (s *store) NewIter(lower, upper []byte) (_ metadata.Iter, err error) {
+func (s *store) NewIter(lower, upper []byte) (metadata.Iter, error) {
+	it, err := s.newIter(lower, upper)
+	if err != nil {
+		return nil, err
+	}
+	return it, nil
+}
+
+func (s *store) newIter(lower, upper []byte) (_ *storeIter, err error) {
 	if err := s.enter(); err != nil {
 		return nil, err
 	}
@@ -88,6 +96,21 @@ func (i *storeIter) Value() []byte {
 		return nil
 	}
 	return v
+}
+
+// valueUnlessDamaged is like Value, but a damaged value does not end the iteration. It returns nil
+// for such a value, and after an error.
+func (i *storeIter) valueUnlessDamaged() []byte {
+	defer i.s.recoverReadPanic("disk.Iter", &i.err)
+	lazy := i.it.LazyValue()
+	v, _, err := lazy.Value(nil)
+	if err == nil {
+		return v
+	}
+	if damageIn(err) == nil {
+		i.err = i.s.result("disk.Iter", err)
+	}
+	return nil
 }
 
 func (i *storeIter) Err() error { return i.err }

@@ -19,9 +19,17 @@ type tableFile struct {
 }
 
 // Create implements vfs.FS.
-func (b blobFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
-	f, err := b.FS.Create(name, category)
-	if err != nil || !strings.HasSuffix(name, blobSuffix) && !strings.HasSuffix(name, ".sst") {
+func (fs databaseFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if strings.HasPrefix(fs.PathBase(name), manifestPrefix) {
+		return fs.createManifest(name, category)
+	}
+	if category == rewriteCategory {
+		if err := fs.loadRewriteInput(); err != nil {
+			return nil, err
+		}
+	}
+	f, err := fs.FS.Create(name, category)
+	if err != nil || !hasBlocks(name) {
 		return f, err
 	}
 	return &tableFile{f, bufio.NewWriterSize(f, tableBuffer)}, nil

@@ -36,7 +36,7 @@ func TestTableWritesAreBufferedAndLogWritesAreNot(t *testing.T) {
 	for name, most := range map[string]int{"000001.sst": 10, "000002.blob": 10, "000003.log": blocks, "MANIFEST-000004": blocks} {
 		mem := vfs.NewCrashableMem()
 		writes := 0
-		fs := blobFS{writesFS{mem, &writes}, func(string, error) {}}
+		fs := databaseFS{FS: writesFS{mem, &writes}}
 		f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)

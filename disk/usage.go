@@ -22,6 +22,9 @@ func (d *Drive) ShardUsage(ctx context.Context) (shards, bytes int64, err error)
 		n += weight
 		size += weight * float64(r.Size)
 	})
+	if damageIn(err) != nil {
+		err = nil // A low estimate must not stop the jobs that show their progress with it.
+	}
 	return int64(n), int64(size), err
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// This file returns drives to service that a temporary read error retired at startup. Verifying a
+// This file returns drives to service that a temporary read error has retired. Verifying a
 // drive reads its whole database, so it happens once per process, and again on each Reopen.
 
 // mayReinstate reports whether the slot holds a drive of this node that may be reinstated.
@@ -55,7 +55,7 @@ func (s *Set) reinstateAll(ctx context.Context, opened []error) {
 }
 
 func (s *Set) reinstate(ctx context.Context, paths []string, alone bool) error {
-	s.log.Info("verifying drives that were retired by a read error at startup", "paths", paths)
+	s.log.Info("verifying drives that were retired because of a damaged metadata database", "paths", paths)
 	err := disk.Reinstate(ctx, s.fs, paths, s.o.Disk, func(drives []*disk.ReadOnly) error {
 		if err := s.o.ConfirmMembers(ctx, drives, alone); err != nil {
 			return err

@@ -57,7 +57,7 @@ type Options struct {
 	CheckMetadataDir func(dir string) error
 	// AcceptMetadataRisk is reported in PathStatus.
 	AcceptMetadataRisk bool
-	// ConfirmMembers, if set, lets drives that were retired by a read error at startup return to
+	// ConfirmMembers, if set, lets drives that were retired because of a damaged database return to
 	// service (see disk.Reinstate). It must return an error unless the current control plane lists
 	// all the given drives. If alone is true, no other drive is open, and the control plane has not
 	// started.

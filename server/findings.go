@@ -98,6 +98,9 @@ func (x *selfCheck) scrubFindings() (list []doctor.Finding) {
 	for _, scrub := range scrubs {
 		if d, ok := x.s.drives.Local(scrub.Drive); ok {
 			list = append(list, doctor.RepeatedDamage(scrub.Drive, d.Path(), scrub.DamagedRounds)...)
+			if cause := d.Damage().Records; cause != "" {
+				list = append(list, doctor.DamagedDatabase(doctor.DamagedDrive{Number: d.Num(), Path: d.Path(), Cause: cause}))
+			}
 		}
 	}
 	if slices.ContainsFunc(scrubs, func(s health.ScrubStatus) bool { return s.State == health.JobPaused }) {
@@ -136,7 +139,7 @@ func offlineDrives(s *stack) (n int) {
 // watch tracks the conditions that take time or I/O to detect, until ctx is done.
 func (x *selfCheck) watch(ctx context.Context) {
 	for retry.Sleep(ctx, watchInterval) {
-		work := x.jobs()
+		work := append(x.jobs(), failingScrubs(x.s.engine.Healer.Scrubs())...)
 		for _, m := range x.s.modules {
 			if m.Work != nil {
 				work = append(work, m.Work()...)
@@ -163,6 +166,21 @@ func (x *selfCheck) jobs() []doctor.Work {
 		inWindow: runner.InWindow(),
 		written:  runner.Parts.Passes.Repairs.Shards.Written.Load(),
 	})
+}
+
+// failingScrubs returns the scrubs whose last step has failed. The others may wait for their schedule.
+func failingScrubs(scrubs []health.ScrubStatus) (list []doctor.Work) {
+	for _, scrub := range scrubs {
+		if scrub.LastErr != "" && scrub.State != health.JobPaused {
+			list = append(list, doctor.Work{
+				Kind:      doctor.ScrubWork,
+				Name:      admin.Numbered([]uint16{scrub.Drive}),
+				Counters:  [4]int64{scrub.Shards, scrub.Bytes},
+				LastError: scrub.LastErr,
+			})
+		}
+	}
+	return list
 }
 
 // jobSources is the input of sampleJobs.

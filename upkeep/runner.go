@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -378,9 +379,10 @@ func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstandi
 	local := r.localNumbers()
 	// Read the list of uncompared drives before the work lists. A comparison that finishes in
 	// between adds its repairs to the work lists, so those repairs are not missed.
-	behind := r.Parts.Returned.Behind(local)
+	behind := slices.Concat(r.Parts.Returned.Behind(local), r.damagedDrives())
+	slices.Sort(behind)
 	o := read()
-	o.Behind = behind
+	o.Behind = slices.Compact(behind)
 	if l := r.Layout(); l != nil {
 		o.OldProfiles = r.Parts.Recoding.OldProfiles(l, local)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/work"
@@ -62,6 +63,10 @@ func (r *Runner) Status() health.Status {
 		} else {
 			addReason("drive %d is offline", num)
 		}
+	}
+	s.Damaged = r.damagedDrives()
+	for _, num := range s.Damaged {
+		addReason("%s", health.DescribeDamage(num))
 	}
 	blockedPartitions := r.Parts.Blocked.Count()
 	if blockedPartitions > 0 {
@@ -126,7 +131,7 @@ func (r *Runner) Status() health.Status {
 		addReason("a drive was last fully read on %s, more than 2.5 scrub periods ago", day(s.Read))
 	}
 	switch {
-	case len(offline) > 0 || blockedPartitions > 0 || at.Failing > 0 || s.Blocked > 0 || len(lost) > 0 || moreLost || keys.Missing > 0:
+	case len(offline)+len(s.Damaged) > 0 || blockedPartitions > 0 || at.Failing > 0 || s.Blocked > 0 || len(lost) > 0 || moreLost || keys.Missing > 0:
 		s.State = health.StateDegraded
 	case len(s.Why) == 0:
 		s.State = health.StateHealthy
@@ -136,6 +141,16 @@ func (r *Runner) Status() health.Status {
 		s.State = health.StateUnknown
 	}
 	return s
+}
+
+// damagedDrives returns the local drives that have damaged records.
+func (r *Runner) damagedDrives() (list []uint16) {
+	for _, d := range r.Open() {
+		if node.DamageOf(d).Records != "" {
+			list = append(list, d.Num())
+		}
+	}
+	return list
 }
 
 func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }

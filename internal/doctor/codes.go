@@ -48,6 +48,7 @@ func Codes() []string {
 		TooManyOffline,
 		LossNotAccepted,
 		HealingPaused,
+		DatabaseDamaged,
 		DriveOffline,
 		NodeOffline,
 		DriveFailing,

@@ -19,6 +19,7 @@ const (
 	RebuildWork     = "A rebuild"
 	PlanWork        = "The layout plan"
 	CheckWork       = "The integrity check"
+	ScrubWork       = "A scrub"
 	ReplicationWork = "Replication to a destination"
 )
 
@@ -189,8 +190,11 @@ func (d *diagnosis) checkStalls() {
 				x.Nodes = []string{r.Node}
 			}
 			status := "heal"
-			if s.Kind == ReplicationWork {
+			switch s.Kind {
+			case ReplicationWork:
 				status = "replication"
+			case ScrubWork:
+				status = "scrub"
 			}
 			d.add(x, branch(manual(Review, "Fix the cause of the last error. If there is none, "+
 				"check the log, and look for a slow drive or link. "+

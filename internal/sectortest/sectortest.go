@@ -72,7 +72,7 @@ func (s *Sectors) Read(name string, off int64, n int) error {
 	return &fs.PathError{Op: "read", Path: name, Err: syscall.EIO}
 }
 
-// Wrap returns a file system on which ReadAt fails for these sectors.
+// Wrap returns a file system on which reads fail for these sectors.
 func (s *Sectors) Wrap(fsys vfs.FS) vfs.FS { return spoiledFS{fsys, s} }
 
 type spoiledFS struct {
@@ -87,7 +87,7 @@ func (f spoiledFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return spoiledFile{file, name, f.sectors}, nil
+	return &spoiledFile{File: file, name: name, sectors: f.sectors}, nil
 }
 
 func (f spoiledFS) Rename(from, to string) error {
@@ -110,9 +110,19 @@ type spoiledFile struct {
 	vfs.File
 	name    string
 	sectors *Sectors
+	next    int64 // offset of the next Read
 }
 
-func (f spoiledFile) ReadAt(p []byte, off int64) (int, error) {
+func (f *spoiledFile) Read(p []byte) (int, error) {
+	n, err := f.File.Read(p)
+	if err := f.sectors.Read(f.name, f.next, n); n > 0 && err != nil {
+		return 0, err
+	}
+	f.next += int64(n)
+	return n, err
+}
+
+func (f *spoiledFile) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.sectors.Read(f.name, off, len(p)); err != nil {
 		return 0, err
 	}

@@ -9,12 +9,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
+// ManifestCopyPrefix precedes the name of a MANIFEST in the name of its second copy.
+const ManifestCopyPrefix = "ostraka."
+
 // isLog reports whether the base name belongs to a file for which Pebble must never see a failed
 // modification: a write-ahead log, a MANIFEST, a blob file, or a file that Pebble writes while
 // opening. See guardLog.
 func isLog(base string) bool {
 	return strings.HasSuffix(base, ".log") || strings.HasSuffix(base, ".blob") || strings.HasSuffix(base, ".dbtmp") || strings.HasPrefix(base, "MANIFEST-") ||
-		strings.HasPrefix(base, "OPTIONS-") || strings.HasPrefix(base, markerPrefix)
+		strings.HasPrefix(base, "OPTIONS-") || strings.HasPrefix(base, markerPrefix) || strings.HasPrefix(base, ManifestCopyPrefix+"MANIFEST-")
 }
 
 // guardLog is a write-ahead log or similar file that is open for writing. Its modifications never

@@ -80,6 +80,8 @@ type Status struct {
 	Failing int
 	// WrittenOff lists the first few keys whose lost data an operator has written off.
 	WrittenOff []Key `json:",omitempty"`
+	// Damaged lists the local drives that have damaged records in their databases.
+	Damaged []uint16 `json:",omitempty"`
 	// WindowWarnings lists the reasons why the maintenance window is too short.
 	WindowWarnings []string `json:",omitempty"`
 }
@@ -104,6 +106,11 @@ func (s *Status) AddWrittenOff(key Key, limit int) {
 // AwaitingRecoding is the entry of Why that reports AwaitsRecoding.
 const AwaitingRecoding = "objects may have the failure tolerance of the previous erasure profile until they are re-encoded"
 
+// DescribeDamage returns the entry of Why that reports a drive in Damaged.
+func DescribeDamage(drive uint16) string {
+	return fmt.Sprintf("drive %d has damaged records in its metadata database", drive)
+}
+
 // DescribeBacklog returns the entry of Why that reports the backlog.
 func (s *Status) DescribeBacklog() string {
 	if s.MoreBacklog {
@@ -125,12 +132,15 @@ type ScrubStatus struct {
 	// DamagedRounds counts the finished rounds that found damage since the last one that found none, or
 	// else the integrity checks that did, if they are more.
 	DamagedRounds int
+	// LastErr is why the last step failed, or empty if it succeeded.
+	LastErr string `json:",omitempty"`
 }
 
 // Outstanding describes the data that may be missing from some of its drives.
 type Outstanding struct {
 	// Behind lists, in order, the local drives that have not been compared with the others since
-	// they returned or since startup. Their missing data may not be on the work lists yet.
+	// they returned or since startup. Their missing data may not be on the work lists yet. It also
+	// lists the drives with damaged records, which may be missing any data.
 	Behind []uint16
 	// Silent lists, in order, the local drives whose work lists could not be read in time.
 	Silent []uint16

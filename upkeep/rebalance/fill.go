@@ -149,16 +149,12 @@ func (s *copyScope) keySlices(layout *placement.Layout) (list []uint16) {
 func (f *Filler) copyNextPage(ctx context.Context, job *copyJob) error {
 	layout := f.Layout()
 	online, offline := f.Members(layout)
-	var emptyDrives []uint16
 	for driveNum := range job.destinations {
 		if !slices.ContainsFunc(online, func(drive node.Drive) bool { return drive.Num() == driveNum }) {
 			return errs.E("rebalance.copyNextPage", errs.Unavailable, "cannot copy shards: the new drive is not in service")
 		}
-		if job.isTargetMember == nil {
-			emptyDrives = append(emptyDrives, driveNum) // a drive being rebuilt does not count toward a quorum
-		}
 	}
-	if !f.canFindAllRecords(layout, offline, emptyDrives) {
+	if !f.canFindAllRecords(layout, offline, job.emptyDrives()) {
 		return errNoReadQuorum
 	}
 	copyPage := f.copyRegisterPage
@@ -203,7 +199,11 @@ func (f *Filler) copyRegisterPage(
 		drives, _ = f.Members(layout)
 		keySlices = nil
 	}
-	page, err := sweep.Read(ctx, f.Env, layout, drives, state.After.Address(), keySlices)
+	var page *sweep.Page
+	err = f.readAroundDamage(job, layout, drives, func(drives []node.Drive) (err error) {
+		page, err = sweep.Read(ctx, f.Env, layout, drives, state.After.Address(), keySlices)
+		return err
+	})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -226,7 +226,13 @@ func (f *Filler) copyChunkPage(
 	ctx context.Context, job *copyJob, layout *placement.Layout,
 ) (failed []*metadata.Address, advanceCursor func(), err error) {
 	scope := f.scopeOf(job, layout)
-	page, err := f.readChunkPage(ctx, job, layout, scope, *job.state.AfterChunk)
+	var page *chunkPage
+	err = f.readAroundDamage(job, layout, scope.onlineDrives, func(drives []node.Drive) (err error) {
+		readable := *scope
+		readable.onlineDrives = drives
+		page, err = f.readChunkPage(ctx, job, layout, &readable, *job.state.AfterChunk)
+		return err
+	})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -105,10 +105,11 @@ type driveScrub struct {
 	wake work.Signal // wakes the goroutine
 
 	publishedState    scrubState
-	waiting           bool // no round is in progress, or the scrub failed
-	Running           bool // the goroutine is running
-	requested         bool // StartScrub was called
-	hasPublishedState bool // the publishedState field is valid
+	lastErr           string // why the last step failed
+	waiting           bool   // no round is in progress, or the scrub failed
+	Running           bool   // the goroutine is running
+	requested         bool   // StartScrub was called
+	hasPublishedState bool   // the publishedState field is valid
 }
 
 // StartScrub starts a scrub of one local drive immediately, or of all if drive is 0. A scrub in
@@ -174,11 +175,14 @@ func (sc *Scrubs) Run(ctx context.Context) {
 // it sleeps until the next step is due or it is woken. It sleeps for at most sc.Every, so that it
 // notices an offline drive.
 func (sc *Scrubs) scrubDrive(ctx context.Context, drive node.Drive, scrub *driveScrub) {
-	if err := sc.Load(ctx, drive, work.JobScrub, &scrub.State); err != nil {
+	// If the saved progress is among the damaged records, the scrub starts over.
+	if err := sc.Load(ctx, drive, work.JobScrub, &scrub.State); err != nil && node.DamageOf(drive).Records == "" {
+		sc.recordOutcome(scrub, err)
 		return
 	}
 	for {
 		wait, err := sc.scrubStep(ctx, drive, scrub)
+		sc.recordOutcome(scrub, err)
 		if err != nil {
 			if ctx.Err() == nil {
 				sc.Logger.Info("a scrub is blocked; will retry", "drive", drive.Num(), "err", err)
@@ -198,6 +202,16 @@ func (sc *Scrubs) scrubDrive(ctx context.Context, drive node.Drive, scrub *drive
 			func(local node.Drive) bool { return local.Num() == drive.Num() }) {
 			return
 		}
+	}
+}
+
+// recordOutcome publishes the error of a step, which may be nil.
+func (sc *Scrubs) recordOutcome(scrub *driveScrub, err error) {
+	sc.mu.Lock()
+	defer sc.mu.Unlock()
+	scrub.lastErr = ""
+	if err != nil {
+		scrub.lastErr = err.Error()
 	}
 }
 
@@ -364,7 +378,7 @@ func (sc *Scrubs) Scrubs() []health.ScrubStatus {
 		state := &scrub.publishedState
 		status := health.ScrubStatus{Drive: drive.Num(), State: health.JobRunning, Begun: state.Begun,
 			LastDone: state.LastDone, Shards: state.Shards, Bytes: state.Bytes,
-			Bad: state.Bad, Period: settings.ScrubPeriod, DamagedRounds: state.Damage.Rounds}
+			Bad: state.Bad, Period: settings.ScrubPeriod, DamagedRounds: state.Damage.Rounds, LastErr: scrub.lastErr}
 		if state.Total > 0 && !state.Begun.IsZero() {
 			status.Done = min(float64(state.Shards)/float64(state.Total), 1)
 		}

@@ -490,7 +490,10 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	if other.Backlog > 0 && s.Backlog == 0 {
 		add(health.StateWorking, "%s", other.DescribeBacklog())
 	}
-	if len(r.Outstanding.Behind) > 0 {
+	for _, num := range other.Damaged {
+		add(health.StateDegraded, "%s", health.DescribeDamage(num))
+	}
+	if len(r.Outstanding.Behind) > len(other.Damaged) {
 		add(health.StateWorking, "drives that came back online have not been checked for missed writes yet")
 	}
 	if len(r.Outstanding.Silent) > 0 {

@@ -1,0 +1,141 @@
+package disk
+
+import (
+	"bytes"
+	"math"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// Reading corrupt data may make Pebble panic in ways that are not known yet.
+func TestDatabasePanicRetiresTheDrive(t *testing.T) {
+	// Use real files, because Pebble is not closed after a panic and may still use files that were
+	// closed under it.
+	path := t.TempDir()
+	if err := Format(vfs.Default, path, testIdentity(1)); err != nil {
+		t.Fatal(err)
+	}
+	d, err := Open(bg, vfs.Default, path, testOptions())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := d.MarkFormed(bg); err != nil {
+		t.Fatal(err)
+	}
+	err = func() (err error) {
+		defer d.store.recoverReadPanic("test", &err)
+		panic("damaged")
+	}()
+	wantKind(t, err, errs.Corrupt)
+	if f := d.Fault(); f == nil || !f.Corrupt {
+		t.Fatalf("fault: %+v, want a corruption fault", f)
+	}
+	mustClose(t, d)
+}
+
+func TestOneFlippedBitIsCorrectedAnywhereInABlock(t *testing.T) {
+	intact := newBody(newRand(t), 300, true).bytes
+	intact = le.AppendUint32(intact, maskedCRC(intact))
+	for bit := range 8 * len(intact) {
+		b := bytes.Clone(intact)
+		b[bit/8] ^= 1 << (bit % 8)
+		if isIntactBlock(b) || !correctBlock(b) || !bytes.Equal(b, intact) {
+			t.Fatalf("bit %d was not corrected", bit)
+		}
+	}
+}
+
+// misreadFS corrupts the next reads of tables and blob files.
+type misreadFS struct {
+	vfs.FS
+	left *atomic.Int64 // the number of reads to corrupt
+}
+
+func (m misreadFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := m.FS.Open(name, opts...)
+	if err != nil || !hasBlocks(name) {
+		return f, err
+	}
+	return misreadFile{f, m.left}, nil
+}
+
+type misreadFile struct {
+	vfs.File
+	left *atomic.Int64
+}
+
+func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.File.ReadAt(p, off)
+	if f.left.Add(-1) >= 0 {
+		p[0] ^= 0xff
+	}
+	return n, err
+}
+
+func TestACorruptedReadCostsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		left := new(atomic.Int64)
+		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{fs, left} })
+		d := x.open()
+		synctest.Wait()
+		for _, o := range x.objects {
+			left.Store(1)
+			if err := o.check(d); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if info := d.Info(); info.ReadErrors == 0 || info.State != Online || !d.store.damage.isEmpty() {
+			t.Errorf("got %+v, want an online drive with read errors and no damage", info)
+		}
+	})
+}
+
+func TestDamageThatPassesIsForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		left := new(atomic.Int64)
+		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{fs, left} })
+		d := x.open()
+		synctest.Wait()
+		left.Store(math.MaxInt64)
+		if len(x.unreadable(d)) == 0 {
+			t.Fatal("all reads succeeded, want failures")
+		}
+		time.Sleep(10 * time.Minute)
+		left.Store(0)
+		time.Sleep(2 * keepDamagedShards)
+		if bad := x.unreadable(d); len(bad) > 0 || d.Damage() != (DatabaseDamage{}) || d.Identity().Damage != "" {
+			t.Errorf("%d objects are unreadable, and the damage is %+v, want none", len(bad), d.Damage())
+		}
+	})
+}
+
+func TestOptionsFileIsIgnored(t *testing.T) {
+	x := newDamageTest(t, nil)
+	options := x.largest(optionsPrefix)
+	for at := range int64(100) {
+		flip(t, x.mem, options, at)
+	}
+	if bad := x.unreadable(x.open()); len(bad) > 0 {
+		t.Errorf("%d objects are unreadable, want none", len(bad))
+	}
+}
+
+func FuzzDamagedBlock(f *testing.F) {
+	f.Add([]byte("\x05\x10hello\x01abcd"), 3)
+	f.Fuzz(func(t *testing.T, raw []byte, length int) {
+		if len(raw) < 5 || length < 1 {
+			return
+		}
+		if correctBlock(raw) && !isIntactBlock(raw) {
+			t.Fatalf("%x was reported as corrected, but is not intact", raw)
+		}
+		contents, _ := decompressBlock(raw)
+		findInlineShard(contents, shardChunk{}, length)
+	})
+}

@@ -1,0 +1,12 @@
+package node
+
+import "github.com/ostraka/ostraka/disk"
+
+// DamageOf returns the known damage in the database of d. It is zero if d is not local.
+func DamageOf(d Drive) disk.DatabaseDamage {
+	status, _ := LocalStatusOf(d)
+	if local, ok := status.(*disk.Drive); ok {
+		return local.Damage()
+	}
+	return disk.DatabaseDamage{}
+}
