@@ -81,11 +81,11 @@ func correctBlock(b []byte) bool {
 	return correctBit(b[:n], unmask(stored)) >= 0
 }
 
-// correctBlobFooter is like correctBlock for the footer of a blob file.
-func correctBlobFooter(b []byte) bool {
+// correctFooter is like correctBlock for a footer.
+func correctFooter(b []byte, isIntact func([]byte) bool) bool {
 	for i := range 8 * len(b) {
 		b[i/8] ^= 1 << (i % 8)
-		if isIntactBlobFooter(b) {
+		if isIntact(b) {
 			return true
 		}
 		b[i/8] ^= 1 << (i % 8)

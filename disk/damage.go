@@ -47,7 +47,8 @@ type damageWatcher struct {
 // run examines new damage after minReadDelay, so that a fault that passes has no consequences. It
 // repeats that with a growing delay for as long as damage remains.
 func (w *damageWatcher) run() {
-	d, blocks := w.d, w.d.store.damage
+	d := w.d
+	blocks := w.d.store.damage
 	if d.Identity().Damage != "" && !w.findRecordedDamage() {
 		return
 	}

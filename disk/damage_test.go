@@ -42,7 +42,9 @@ type storedObject struct {
 
 // newDamageTest stores 40 small objects. wrap is optional.
 func newDamageTest(t *testing.T, wrap func(vfs.FS) vfs.FS) *damageTest {
-	x := &damageTest{T: t, rng: newRand(t), mem: vfs.NewCrashableMem(), sectors: new(sectortest.Sectors), options: testOptions()}
+	seed := rand.Uint64() // The clock of a synctest bubble always starts at the same time.
+	t.Logf("seed %d", seed)
+	x := &damageTest{T: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewCrashableMem(), sectors: new(sectortest.Sectors), options: testOptions()}
 	x.options.MemTableSize = 2 << 20
 	x.fs = x.sectors.Wrap(x.mem)
 	if wrap != nil {
@@ -265,9 +267,15 @@ func TestNeighborOfADamagedShardIsRecovered(t *testing.T) {
 
 func TestOnlyInlineShardRowsReachBlobFiles(t *testing.T) {
 	row := ShardRow{
-		ID:        erasure.ShardID{Index: math.MaxUint8},
-		Size:      math.MaxInt64,
-		Address:   metadata.Address{Kind: metadata.KindPart, Bucket: math.MaxUint64, Key: make([]byte, record.MaxKey), Upload: [16]byte{1}, Part: math.MaxUint32},
+		ID:   erasure.ShardID{Index: math.MaxUint8},
+		Size: math.MaxInt64,
+		Address: metadata.Address{
+			Kind:   metadata.KindPart,
+			Bucket: math.MaxUint64,
+			Key:    make([]byte, record.MaxKey),
+			Upload: [16]byte{1},
+			Part:   math.MaxUint32,
+		},
 		Persisted: time.Now(),
 		at:        extent{math.MaxUint64, 1 << 40, 1 << 40},
 	}
@@ -280,7 +288,8 @@ func TestDamagedRecordInABlobFileIsNotTakenForAShard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDamageTest(t, nil)
 		d := x.open()
-		key, value := []byte{nsControl, 'O'}, newBody(x.rng, 5000, true).bytes
+		key := []byte{nsControl, 'O'}
+		value := newBody(x.rng, 5000, true).bytes
 		b := new(metadata.Batch)
 		b.Set(key, value)
 		x.must(d.Control().Apply(b, true))
@@ -292,6 +301,11 @@ func TestDamagedRecordInABlobFileIsNotTakenForAShard(t *testing.T) {
 		time.Sleep(2 * keepDamagedShards)
 		_, err := d.Control().Get(key)
 		wantKind(t, err, errs.Drive)
+		it, err := d.Control().NewIter(nil, nil) // A voter must not take a damaged term or vote for zero.
+		x.must(err)
+		if !it.First() || it.Value() != nil || it.Next() || !errs.Is(it.Close(), errs.Drive) {
+			t.Error("the iterator has passed the damaged row without an error")
+		}
 		if d.Damage().Records == "" || d.Fault() != nil {
 			t.Fatalf("got the damage %+v and the fault %v, want damaged records on a drive in service", d.Damage(), d.Fault())
 		}
@@ -330,11 +344,13 @@ func TestDamagedTableFailsOnlyTheCallsThatMeetIt(t *testing.T) {
 					t.Errorf("the scrub verified %d of %d shards, want it to get past the damage", verified, len(x.objects))
 				}
 				for range 6 { // These tables overlap the damaged one, so Pebble tries to compact it.
-					x.put(d, newBody(x.rng, 300, true))
+					x.must(d.SetJob(bg, "test", []byte("x")))
+					x.must(d.RaiseCeiling(bg, true))
 					x.must(d.store.db.Flush())
 				}
 				time.Sleep(10 * time.Minute)
-				bad, failed := len(x.unreadable(d)), d.store.metrics().Compact.FailedCount
+				bad := len(x.unreadable(d))
+				failed := d.store.metrics().Compact.FailedCount
 				if bad == 0 || bad > len(x.objects)/4 || d.Fault() != nil || failed == 0 || failed > 40 {
 					t.Errorf("%d objects are unreadable, %d compactions failed, and the fault is %v, want a few, a few and none", bad, failed, d.Fault())
 				}

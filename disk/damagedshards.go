@@ -50,7 +50,8 @@ type separatedRow struct {
 // examineBlobFile runs the steps that are due for a blob file. The result is valid even after an
 // error.
 func (w *damageWatcher) examineBlobFile(file liveFile, blocks []*damageError) (*damagedBlobFile, error) {
-	d, s := w.d, w.d.store
+	d := w.d
+	s := w.d.store
 	blob := w.blobs[file.path]
 	if blob == nil || blob.blocks < len(blocks) {
 		var err error
@@ -89,7 +90,8 @@ func (w *damageWatcher) examineBlobFile(file liveFile, blocks []*damageError) (*
 
 // surveyBlobFile runs steps 1 to 3.
 func (w *damageWatcher) surveyBlobFile(file liveFile) (*damagedBlobFile, error) {
-	d, s := w.d, w.d.store
+	d := w.d
+	s := w.d.store
 	blob := &damagedBlobFile{since: time.Now()}
 	rows, err := s.rowsInBlobFile(d.ctx, file.blobID)
 	if err == nil {

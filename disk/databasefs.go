@@ -28,9 +28,14 @@ type databaseFS struct {
 	rewrite *blobRewrite // nil if the database is only read
 	// misread is called if a block was wrong, but could be read again or corrected.
 	misread func(op, path string, err error)
-	// If correctAll is true, one flipped bit is corrected in every block of a blob file. Otherwise
-	// only in its index and footer, on which all of its values depend.
+	// If correctAll is true, one flipped bit is corrected in every block. Otherwise only in the index
+	// and the footer of a blob file, on which all of its values depend.
 	correctAll bool
+}
+
+// readOnlyDatabaseFS returns the file system for a database that is not in service.
+func readOnlyDatabaseFS(fsys vfs.FS, correctAll bool) databaseFS {
+	return databaseFS{FS: fsys, damage: newDamagedBlocks(), misread: func(string, string, error) {}, correctAll: correctAll}
 }
 
 // optionsPrefix starts the name of the file in which Pebble records its options.
@@ -182,15 +187,19 @@ func (f *blockFile) readOnce(p []byte, off int64) error {
 
 	isIntact := isIntactBlock
 	if off+int64(len(p)) == f.size {
-		isIntact = isIntactTableFooter
-		if isBlobFile(f.name) {
-			isIntact = isIntactBlobFooter
-		}
+		isIntact = f.footerCheck()
 	}
 	if !isIntact(p) {
 		return errBlockChecksum
 	}
 	return nil
+}
+
+func (f *blockFile) footerCheck() func([]byte) bool {
+	if isBlobFile(f.name) {
+		return isIntactBlobFooter
+	}
+	return isIntactTableFooter
 }
 
 // readFromDisk is like readOnce, but bypasses the page cache, and classifies a failure.
@@ -209,17 +218,17 @@ func (f *blockFile) readFromDisk(p []byte, off int64) error {
 	return &damageError{at, err}
 }
 
-// correct corrects one flipped bit in the part of a blob file that ends at the given offset, if
-// databaseFS.correctAll allows that. Every value also has a checksum of its own.
+// correct corrects one flipped bit in the part of the file that ends at the given offset, if
+// databaseFS.correctAll allows that. Every value in a blob file also has a checksum of its own.
 func (f *blockFile) correct(p []byte, end int64) bool {
+	isIndexOrFooter := isBlobFile(f.name) && end >= f.size-blobFooter
 	switch {
-	case !isBlobFile(f.name):
+	case !f.fs.correctAll && !isIndexOrFooter:
 		return false
 	case end == f.size:
-		return correctBlobFooter(p)
+		return correctFooter(p, f.footerCheck())
 	}
-	isIndex := end == f.size-blobFooter
-	return (isIndex || f.fs.correctAll) && correctBlock(p)
+	return correctBlock(p)
 }
 
 // readTolerantly returns a range of a file with zeros in place of unreadable pages, and reports

@@ -11,6 +11,8 @@
 //	                                 packs ('p', 'q'), shard rows ('s'), jobs ('t')
 //	meta/ostraka.sums                checksums of the synced part of each log and MANIFEST
 //	                                 (see vfsx.Sums)
+//	meta/ostraka.MANIFEST-<n>        copy of the MANIFEST (see restorelogs.go)
+//	meta/retired-<drive>-<n>/        an old database (see rebuild.go)
 //	shards/00 … shards/ff            256 directories, created and synced during formatting
 //	shards/ab/<data ID>.<chunk>.<index>
 //	                                 one shard file; ab is the first two digits of the data ID
@@ -58,14 +60,15 @@
 //   - Failed reads are counted and returned to the caller. They do not take the drive out of
 //     service. If the disk still returns other shard data, an unreadable block of a shard reads as a
 //     damaged one instead, and is retried only after a delay (see badsectors.go).
-//   - A row that fails its checksum retires the drive permanently, and this is recorded in the
-//     identity. A drive that has lost rows has also lost the promises that it made in the register
-//     protocol, so it can only return under a new ID. The exception is damage that is found while
-//     the drive is being opened, and has disappeared later (see reinstate.go).
+//   - A damaged block in the database fails only the calls that need it (see damage.go). If the
+//     database does not open, or a row in an intact block fails its checksum, the drive is retired,
+//     and this is recorded in the identity. A drive that has lost rows has also lost the promises
+//     that it made in the register protocol. It returns only if the damage has disappeared (see
+//     reinstate.go), under a new ID (see rebuild.go), or after a repair (see repair.go).
 //   - Some errors would make Pebble panic on its own goroutines and crash the process. This package
 //     hides them from Pebble. If a log cannot be created, written or closed, the drive is fenced
-//     off without informing Pebble (vfsx.Guard). Corruption in a blob file is detected before
-//     Pebble sees it (blobFS). A panic during a read retires the drive.
+//     off without informing Pebble (vfsx.Guard). Damage in a table or blob file is detected
+//     before Pebble sees it (databaseFS). A panic during a read retires the drive.
 //   - Pebble mistakes some corruption for the torn write that a crash leaves. This affects its
 //     MANIFEST and the last record of its newest log. This package therefore runs two checks before
 //     it opens Pebble. It looks for a corrupt MANIFEST record that is followed by a valid one. It

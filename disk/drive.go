@@ -83,6 +83,8 @@ type Options struct {
 	// Calls, if set, counts the drive's file system calls. It must be new. It is fenced when the drive
 	// is closed, or fails to open.
 	Calls *vfsx.Calls
+
+	repairing bool // see Stopped.Open
 }
 
 func (o Options) withDefaults() Options {
@@ -149,6 +151,8 @@ type Drive struct {
 	sectors *sectorGuard
 	sweep   startupSweep
 	damage  damageWatcher
+	// adopting is true while the identity has featureAdoptShards.
+	adopting atomic.Bool
 	// place returns the file system and disk that the drive is on. It is computed only once,
 	// because a drive that is remounted is also reopened.
 	place    func() devices.Place
@@ -265,6 +269,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles, checkFS: checkFS}
 	d.generation.d = d
 	d.sweep.d = d
+	d.adopting.Store(in.Identity.adoptsShards())
 	d.damage.d = d
 	d.damage.blobs = map[string]*damagedBlobFile{}
 	d.log = o.Logger.With("drive", in.Identity.Num, "path", path)
@@ -289,6 +294,7 @@ func checkExpectedIdentity(path string, id *Identity, o *Options) error {
 	case !o.Drive.IsZero() && id.Drive != o.Drive:
 		return &StatusError{Path: path, Status: WrongDrive, Identity: id,
 			Detail: fmt.Sprintf("is drive %d (%s), but should be drive %s; mount the correct disk", id.Num, id.Drive, o.Drive)}
+	case o.repairing && (id.Repair != nil || id.Retired == ""):
 	case id.Retired != "":
 		return &StatusError{Path: path, Status: Retired, Identity: id,
 			Detail: fmt.Sprintf("(drive %d) was retired: %s. %s", id.Num, id.Retired, id.retirementAdvice())}
@@ -684,7 +690,7 @@ func (d *Drive) retire(where string, err error) {
 			d.log.Warn("taking the drive offline: part of its metadata database is inaccessible; check that the disk is mounted", "cause", err)
 			return
 		}
-		if err := d.updateIdentity(func(id *Identity) bool { id.Retired, id.Recheck = reason, recheck; return true }); err != nil {
+		if err := d.updateIdentity(func(id *Identity) bool { id.retire(reason, recheck); return true }); err != nil {
 			d.log.Error("failed to mark the drive as retired", "cause", err)
 		}
 	})

@@ -58,13 +58,14 @@ type generationKeeper struct {
 	covered uint64 // value of commits if nothing was committed since the last advance
 }
 
+func (row generationRow) encode() []byte {
+	value, _ := json.Marshal(row) // Numbers and IDs cannot fail.
+	return encodeJob(generationKey, value)
+}
+
 func (g *generationKeeper) writeRow(row generationRow) error {
-	value, err := json.Marshal(row)
-	if err != nil {
-		return err
-	}
 	b := new(metadata.Batch)
-	b.Set(generationKey, encodeJob(generationKey, value))
+	b.Set(generationKey, row.encode())
 	return g.d.store.Apply(b, true)
 }
 

@@ -116,6 +116,15 @@ type Identity struct {
 	Recheck *Recheck `json:"recheck,omitempty"`
 	// Damage describes the damaged records in the database of a drive that has stayed in service.
 	Damage string `json:"damage,omitempty"`
+	// Successor is the ID that the drive gets if it is rebuilt in place. See Rebuild.
+	Successor ID `json:"successor,omitzero"`
+	// Rebuilds lists when the disk recently got a new database.
+	Rebuilds []time.Time `json:"rebuilds,omitempty"`
+	// OldDatabases lists the databases that are kept from before, relative to the directory that
+	// contains the current one.
+	OldDatabases []string `json:"oldDatabases,omitempty"`
+	// Repair is set while `ostraka repair` writes a new database. Retired is then set too.
+	Repair *Repair `json:"repair,omitempty"`
 	// Hold, if not nil, keeps the drive out of service until an operator releases it.
 	Hold     *Hold  `json:"hold,omitempty"`
 	Revision uint64 `json:"revision"`
@@ -185,7 +194,7 @@ func (id *Identity) supported(path string) error {
 			Detail: fmt.Sprintf("has drive format %d and needs a build that supports at least format %d, but this build supports only formats up to %d: run a newer ostraka",
 				id.Format, id.OldestReader, FormatVersion)}
 	}
-	if unknown := slices.DeleteFunc(id.otherFeatures(), func(f string) bool { return f == featurePacks }); len(unknown) > 0 {
+	if unknown := slices.DeleteFunc(id.otherFeatures(), func(f string) bool { return f == featurePacks || f == featureAdoptShards }); len(unknown) > 0 {
 		return &StatusError{Path: path, Status: TooNew, Identity: id,
 			Detail: fmt.Sprintf("uses features that this build does not support (%s): run a newer ostraka",
 				strings.Join(unknown, ", "))}

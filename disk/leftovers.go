@@ -82,8 +82,13 @@ func liveFiles(fsys vfs.FS, dir string) (live map[uint64]bool, err error) {
 	}()
 	guard := vfsx.NewGuard(fsys, func(string, string, bool, error) {})
 	guard.Trip(errs.E("disk.liveFiles", errs.Drive, "the metadata database is open read-only"))
-	db, err := pebble.Open(dir, &pebble.Options{FS: databaseFS{FS: guard, damage: newDamagedBlocks(), misread: func(string, string, error) {}},
-		ReadOnly: true, ErrorIfNotExists: true, FormatMajorVersion: storeFormat, Logger: noLog{}})
+	db, err := pebble.Open(dir, &pebble.Options{
+		FS:                 readOnlyDatabaseFS(guard, false),
+		ReadOnly:           true,
+		ErrorIfNotExists:   true,
+		FormatMajorVersion: storeFormat,
+		Logger:             noLog{},
+	})
 	if err != nil {
 		return nil, err
 	}

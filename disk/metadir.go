@@ -69,6 +69,7 @@ type location struct {
 func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (location, error) {
 	var best location
 	var copies []location
+	var damaged []string // the locations whose file is damaged
 	var failed error
 	fail := func(s Status, detail string, err error) {
 		failed = cmp.Or(failed, error(&StatusError{Path: path, Status: s, Identity: id, Detail: "is offline because " + detail, Err: err}))
@@ -79,6 +80,9 @@ func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (locati
 		file := fsys.PathJoin(at, locationFile)
 		text, err := vfsx.ReadFile(fsys, file, maxIdentity)
 		if err != nil {
+			if vfsx.IsMediaError(err) && diskReturnsData(fsys, fsys.PathJoin(at, metaDir, sumsFile)) {
+				damaged = append(damaged, at)
+			}
 			if !vfsx.IsNotExist(err) {
 				fail(Unreadable, "its metadata in "+at+" cannot be read", err)
 			}
@@ -86,7 +90,8 @@ func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (locati
 		}
 		switch found, err := decodeIdentity(text); {
 		case err != nil:
-			fail(Damaged, file+" is damaged: replace the drive, and keep its files until the rebuild is verified", err)
+			damaged = append(damaged, at)
+			fail(Damaged, file+" is damaged: remove the outdated copies of the drive's metadata", err)
 		case found.Cluster != id.Cluster || found.Drive != id.Drive:
 			fail(WrongDrive, fmt.Sprintf("%s contains the metadata of drive %d (%s) of cluster %s: replace it with this drive's metadata",
 				at, found.Num, found.Drive, found.Cluster), nil)
@@ -115,6 +120,9 @@ func findLocation(fsys vfs.FS, path string, id *Identity, dirs []string) (locati
 	switch {
 	case best.path != "":
 		return best, nil
+	case len(damaged) == 1:
+		// The database has the drive's ID and generation too. Opening checks them, and writes the file again.
+		return location{path: damaged[0], generation: id.Generation}, nil
 	case len(dirs) == 0:
 		fail(Missing, fmt.Sprintf("its metadata is in a separate directory (last used: %s), but --metadata-dir is not set",
 			id.MetadataDir), nil)

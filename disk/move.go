@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -28,6 +29,9 @@ func (d *Drive) MoveMetadata(ctx context.Context, dir string) (err error) {
 	switch {
 	case d.Identity().Forming:
 		err = errs.E(op, errs.Precondition, "drive "+d.path+" is not fully initialized: start the server once, and try again")
+	case (out || back) && len(d.OldDatabases()) > 0:
+		err = errs.E(op, errs.Precondition, "drive "+d.path+" still keeps its old database from a rebuild: "+
+			"run the server until `ostraka doctor` reports nothing, and try again")
 	case out:
 		err = d.generation.writeRow(generationRow{Current: fresh})
 	case back:
@@ -144,7 +148,7 @@ func sameDirectory(fsys vfs.FS, a, b string) bool {
 func databaseFiles(fsys vfs.FS, dir string) (files []string, err error) {
 	names, err := fsys.List(dir)
 	for _, name := range names {
-		if name != "lost+found" {
+		if name != "lost+found" && !strings.HasPrefix(name, oldDatabasePrefix) {
 			files = append(files, name)
 		}
 	}

@@ -45,7 +45,7 @@ func (p *packs) recoverTail(pack uint64) error {
 		return err
 	}
 	tail := extent{pack, max(end, 0), int64(wholePages(int(fi.Size()))) - max(end, 0)}
-	if d.location != "" {
+	if d.keepsUnlistedShards() {
 		if err := p.adoptTail(extent{pack, tail.offset, fi.Size() - tail.offset}); err != nil {
 			return err
 		}

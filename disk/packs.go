@@ -130,17 +130,25 @@ func (p *packs) eachExtent(lower, upper []byte, visit func(extentRow) bool) erro
 		if len(k) == 9 || it.Err() != nil { // an indexed end, or an error that Close returns
 			continue
 		}
-		if len(k) != 13 || len(v) != 26 {
+		row, ok := parseExtentRow(k, v)
+		if !ok {
 			err = errs.E("disk.packs", errs.Corrupt, "cannot parse the metadata entry of a packed shard")
 			p.d.retire("a pack row", err)
 			break
 		}
-		at := extent{binary.BigEndian.Uint64(k[1:]), int64(binary.BigEndian.Uint32(k[9:])), int64(le.Uint32(v[21:]))}
-		if !visit(extentRow{placed{at, erasure.ShardID{Data: erasure.DataID(v), Chunk: le.Uint32(v[16:]), Index: v[20]}}, v[25] != 0}) {
+		if !visit(row) {
 			break
 		}
 	}
 	return errors.Join(err, it.Close())
+}
+
+func parseExtentRow(k, v []byte) (extentRow, bool) {
+	if len(k) != 13 || len(v) != 26 {
+		return extentRow{}, false
+	}
+	at := extent{binary.BigEndian.Uint64(k[1:]), int64(binary.BigEndian.Uint32(k[9:])), int64(le.Uint32(v[21:]))}
+	return extentRow{placed{at, erasure.ShardID{Data: erasure.DataID(v), Chunk: le.Uint32(v[16:]), Index: v[20]}}, v[25] != 0}, true
 }
 
 // indexedEnd returns the offset from which a pack's bytes have no rows, or -1 if the pack is unknown.
@@ -214,7 +222,7 @@ func (p *packs) open(id erasure.ShardID, open func(string) (vfsx.Reader, error))
 			if row == nil && p.d.writer(c) != nil {
 				p.appends.exclusively(func() {}) // A write can be acknowledged before this drive has its row.
 			}
-			if row == nil && p.d.location != "" {
+			if row == nil && p.d.location != "" && !p.d.adopting.Load() { // An adoption can take hours.
 				<-p.scanned // The shard may be at the end of a pack; see recoverTail.
 			}
 			continue // A repair may also have replaced the file with an entry.

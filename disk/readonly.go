@@ -37,11 +37,14 @@ type ReadOnly struct {
 	fs          vfs.FS
 	store       *store // nil if the database is unreadable
 	databaseDir string
-	databaseFS  vfs.FS // shows the database with its restored logs
+	databaseFS  vfs.FS     // shows the database with its restored logs
+	salvage     *salvageFS // set by OpenSalvaged
 	sectors     *sectorGuard
 	// These functions scan the packs when they are first called.
 	wholePacks, packTails func() *packIndex
 }
+
+var errMismatchedCopies = errs.E("disk.OpenReadOnly", errs.Corrupt, "the drive and its metadata directory are from different points in time")
 
 // OpenReadOnly opens a drive, or a metadata location without its drive. It fails only if path is
 // neither. o supplies MetadataDirs, Cache and MaxOpenFiles. No process may be writing to the drive.
@@ -68,8 +71,11 @@ func OpenReadOnly(fsys vfs.FS, path string, o Options) (*ReadOnly, error) {
 			return r, nil
 		}
 		if n := id.Generation.Number; at.generation.Number != n && at.generation.Number != n+1 {
-			r.Damage = errs.E("disk.OpenReadOnly", errs.Corrupt, "the drive and its metadata directory are from different points in time")
+			r.Damage = errMismatchedCopies
 		}
+	}
+	if id := r.Identity; id != nil && id.Repair != nil && id.Repair.Moved { // The new database is unfinished.
+		home = fsys.PathJoin(home, id.Repair.Kept)
 	}
 	r.databaseDir = fsys.PathJoin(home, metaDir)
 	r.Damage = cmp.Or(r.openDatabase(r.databaseDir, &o), r.Damage)
@@ -113,7 +119,8 @@ func (r *ReadOnly) openPebble(fsys vfs.FS, dir string, o *Options) (err error) {
 	s := newStore(fsys, slog.New(slog.DiscardHandler), storeEvents{corrupt: ignore, fault: func() error { return nil },
 		writeFailed: func(string, string, error) {}})
 	s.dir = dir
-	s.fs = databaseFS{FS: fsys, damage: s.damage, misread: func(string, string, error) {}}
+	s.fs = readOnlyDatabaseFS(fsys, r.salvage != nil)
+	s.damage = s.fs.damage
 	opts := &pebble.Options{
 		FS: s.fs, Cache: o.Cache, MaxOpenFiles: o.MaxOpenFiles, Logger: storeLog{s},
 		ReadOnly: true, DisableConsistencyCheck: true,
@@ -130,6 +137,9 @@ func (r *ReadOnly) openPebble(fsys vfs.FS, dir string, o *Options) (err error) {
 func (r *ReadOnly) Database() metadata.KV {
 	if r.store == nil {
 		return nil
+	}
+	if r.salvage != nil {
+		return salvagedKV{r.store}
 	}
 	return r.store
 }

@@ -13,7 +13,7 @@ import (
 // recoverFile is the startup sweep's counterpart of removeUnused for a drive that has a metadata
 // location. On such a drive, a missing row does not prove that the shard was never acknowledged:
 // the database may be a copy from the last seconds before a crash, which has the current
-// generation. recoverFile therefore gives the file a row, and leaves the decision to orphan
+// generation. The same applies to a drive whose database was rebuilt. recoverFile therefore gives the file a row, and leaves the decision to orphan
 // collection, which consults a quorum. It queues a repair if the file is damaged. It removes only a
 // file without a valid header, or one that was superseded by another shard of the same chunk.
 //
@@ -107,6 +107,7 @@ func (s *startupSweep) rowFromShard(r vfsx.Reader, name string, id erasure.Shard
 	if h.ID() != id {
 		return nil, errs.E("disk.sweep", errs.Corrupt, "the shard header belongs to another shard")
 	}
+	s.adopted.Add(1)
 	row := &ShardRow{ID: id, Address: OwnerAddress(h.Chunk.Owner), Persisted: d.o.Now()}
 	if err := erasure.VerifyShard(d.ctx, src, h.Chunk, int(id.Index), nil); err == nil {
 		row.Size = r.Size()

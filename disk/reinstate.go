@@ -46,10 +46,21 @@ func (id *Identity) MayReinstate() bool {
 const (
 	replaceAdvice = "Replace the drive, and keep its files until the rebuild is verified"
 	recheckAdvice = "If the cause was temporary, fix it, and run `ostraka admin drive reopen` or restart the server. " +
-		"Otherwise replace the drive, and keep its files until the rebuild is verified"
+		"Otherwise keep the files, and run `ostraka doctor` to learn whether to wait for a rebuild, repair the database or replace the drive"
 )
 
+// retire records a damaged database, unless that database is the unfinished result of a repair.
+func (id *Identity) retire(reason string, recheck *Recheck) {
+	if id.Repair == nil {
+		id.Retired = reason
+		id.Recheck = recheck
+	}
+}
+
 func (id *Identity) retirementAdvice() string {
+	if id.Repair != nil {
+		return "Stop the server first"
+	}
 	if id.MayReinstate() {
 		return recheckAdvice
 	}
@@ -112,7 +123,8 @@ func (r *ReadOnly) verify(ctx context.Context) error {
 
 // requireChecksums returns an error unless the MANIFEST and all needed logs have a checksum.
 func (r *ReadOnly) requireChecksums() error {
-	fsys, dir := r.databaseFS, r.databaseDir
+	fsys := r.databaseFS
+	dir := r.databaseDir
 	sums, err := vfsx.ReadSums(fsys, fsys.PathJoin(dir, sumsFile))
 	if err != nil {
 		return err

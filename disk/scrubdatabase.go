@@ -181,15 +181,25 @@ func (s *store) verifyFile(ctx context.Context, path string) error {
 
 // verifyAndCloseTable stops at the first damaged block, which already requires a new database.
 func (f *blockFile) verifyAndCloseTable(ctx context.Context) error {
-	readable, err := sstable.NewSimpleReadable(f)
+	table, err := f.asTable(ctx)
 	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	table, err := sstable.NewReader(ctx, readable, sstable.ReaderOptions{Filters: map[string]sstable.FilterPolicy{bloomFilter.Name(): bloomFilter}})
-	if err != nil {
-		return errors.Join(err, f.Close())
+		return err
 	}
 	return errors.Join(table.ValidateBlockChecksums(), table.Close())
+}
+
+// asTable returns a reader that owns f. After an error, f is closed.
+func (f *blockFile) asTable(ctx context.Context) (*sstable.Reader, error) {
+	readable, err := sstable.NewSimpleReadable(f)
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	filters := map[string]sstable.FilterPolicy{bloomFilter.Name(): bloomFilter}
+	table, err := sstable.NewReader(ctx, readable, sstable.ReaderOptions{Filters: filters})
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return table, nil
 }
 
 // eachBlobBlock calls visit for the footer, the index and each intact block of a blob file. The

@@ -119,7 +119,7 @@ func (d *Drive) createFile(w *shardWriter) error {
 		// If the database is on the drive itself (d.location is empty), a missing row proves that
 		// the file was never acknowledged. A database elsewhere may have been restored from an
 		// older copy.
-		mayBeAcknowledged := row != nil || d.location != ""
+		mayBeAcknowledged := row != nil || d.keepsUnlistedShards()
 		if mayBeAcknowledged && !w.spec.Replace {
 			return errs.E("disk.CreateShard", errs.Exists, "shard already exists")
 		}

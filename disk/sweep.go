@@ -40,6 +40,8 @@ type startupSweep struct {
 	d *Drive
 	// postponed is set if the sweep has left a damaged file without a row.
 	postponed atomic.Bool
+	ranOnce   atomic.Bool  // The first pass has ended.
+	adopted   atomic.Int64 // the number of shards without a row that were read
 }
 
 // run removes shard files that have neither a row nor a writer, and so can never be
@@ -50,12 +52,20 @@ func (s *startupSweep) run() {
 	wait := time.Minute
 	for {
 		d.stats.sweeping.Store(true)
-		err := s.checkAll(sweepDirEvery)
+		pause := sweepDirEvery
+		if d.adopting.Load() { // A rebuild or an operator waits for the result.
+			pause = 0
+		}
+		err := s.checkAll(pause)
 		d.stats.sweeping.Store(false)
 		postponed := s.postponed.Swap(false)
+		if err == nil && !postponed && d.adopting.Load() {
+			err = d.finishAdoption() // This fails if the pass was interrupted.
+		}
+		s.ranOnce.Store(true)
 
 		switch {
-		case err != nil && d.location != "":
+		case err != nil && d.keepsUnlistedShards():
 			// The file or entry that could not be read may be an acknowledged shard that needs a row.
 			if !d.pause(wait) {
 				return
@@ -127,7 +137,7 @@ func (s *startupSweep) checkFile(id erasure.ShardID, replacement bool) error {
 	sweep := s.d.removeUnused
 	if replacement {
 		sweep = s.removeUnusedReplacement
-	} else if s.d.location != "" {
+	} else if s.d.keepsUnlistedShards() {
 		sweep = s.recoverFile
 	}
 	removed, err := sweep(id)

@@ -10,3 +10,12 @@ func DamageOf(d Drive) disk.DatabaseDamage {
 	}
 	return disk.DatabaseDamage{}
 }
+
+// AdoptionOf is disk.Drive.Adoption. It returns false if d is not local.
+func AdoptionOf(d Drive) (running bool, shards int64) {
+	status, _ := LocalStatusOf(d)
+	if local, ok := status.(*disk.Drive); ok {
+		return local.Adoption()
+	}
+	return false, 0
+}

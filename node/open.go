@@ -85,7 +85,7 @@ func (s *Set) noDrivesError(joining bool) error {
 	switch {
 	case retired == len(causes):
 		msg = "all drives are retired: each was replaced, drained or force-removed, or has damaged metadata. " +
-			"Keep their files until you have verified that all objects are readable; `ostraka salvage` reads retired drives. " +
+			"Keep their files, and run `ostraka doctor` with their paths; `ostraka salvage` reads retired drives. " +
 			"To use this machine in a cluster again, start it with new directories and --join"
 	case len(held) > 0:
 		msg = "no drive could be opened; to release the quarantined drives while the server is stopped, run " + strings.Join(held, " and ")

@@ -26,6 +26,10 @@ func (s *Set) reinstateOnce(sl *slot) {
 		return
 	}
 	sl.rechecked, sl.recheckErr = true, s.reinstate(s.ctx, []string{sl.path}, false)
+	sl.staysRetired.Store(nil)
+	if sl.recheckErr != nil {
+		sl.staysRetired.Store(disk.Inspect(s.fs, sl.path).Identity)
+	}
 }
 
 // reinstateAll tries to reinstate the drives at startup if none could be opened, because the control

@@ -118,7 +118,8 @@ func (s *Set) remove(ctx context.Context, sl *slot, d *disk.Drive, reason string
 
 // Adopt formats the empty directory at path as a drive of this cluster, with the drive ID and
 // number of the given identity. It then opens the drive and reports it through Options.OnReturn.
-// The path must have been passed to OpenSet. A directory with other contents is rejected.
+// The path must have been passed to OpenSet. A directory with other contents is rejected, unless
+// it is a retired drive that PrepareRebuild has prepared for this identity.
 //
 // Adopt is idempotent. If the directory already contains that drive, in any state that a crash can
 // leave, Adopt finishes formatting the drive and opens it.
@@ -207,6 +208,8 @@ func (s *Set) format(sl *slot, want disk.Identity, mayFormat bool) error {
 	switch {
 	case in.Status == disk.Identified && in.Identity.Cluster == s.Cluster() && in.Identity.Drive == want.Drive && in.Identity.Num == want.Num:
 		return nil
+	case in.Status == disk.Identified && s.isPredecessor(in.Identity, want):
+		return s.rebuild(sl, want, mayFormat)
 	case in.Status == disk.Identified:
 		return &disk.StatusError{Path: sl.path, Status: disk.Occupied, Identity: in.Identity,
 			Detail: fmt.Sprintf("is already drive %d of cluster %s, so it was not formatted", in.Identity.Num, in.Identity.Cluster)}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
@@ -27,6 +28,8 @@ type slot struct {
 	recheckErr error
 	// readOnlyChecked is when the watcher last tested for a read-only file system. It is guarded by check.
 	readOnlyChecked time.Time
+	// staysRetired is the identity of that drive if it has failed the verification.
+	staysRetired atomic.Pointer[disk.Identity]
 
 	// mu guards the fields below.
 	mu    sync.Mutex

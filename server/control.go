@@ -52,7 +52,8 @@ func (s *stack) openControl(ctx context.Context, cfg *config.Server, want erasur
 
 func errNoCopy() error {
 	return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; bring more of the drives online. "+
-		"If every copy is lost, run `ostraka admin restore --drive`, with your backup if you have one")
+		"If every copy is lost, run `ostraka admin restore --drive`, with your backup if you have one. "+
+		"If a metadata database is damaged, run `ostraka doctor` with the drives first")
 }
 
 // openControlCopies opens the control plane on the available drives. cfg holds the cluster-specific

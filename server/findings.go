@@ -61,7 +61,7 @@ func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Sp
 func (x *selfCheck) report() doctor.Report {
 	s := x.s
 	r := doctor.Report{
-		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), doctor.Memory(x.memory), s.process.problems.list()),
+		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), x.databaseFindings(), doctor.Memory(x.memory), s.process.problems.list()),
 		Stalls:   x.stalls.List(),
 		Uptime:   time.Since(x.started) + 1, // Zero identifies an older release.
 	}
@@ -98,9 +98,6 @@ func (x *selfCheck) scrubFindings() (list []doctor.Finding) {
 	for _, scrub := range scrubs {
 		if d, ok := x.s.drives.Local(scrub.Drive); ok {
 			list = append(list, doctor.RepeatedDamage(scrub.Drive, d.Path(), scrub.DamagedRounds)...)
-			if cause := d.Damage().Records; cause != "" {
-				list = append(list, doctor.DamagedDatabase(doctor.DamagedDrive{Number: d.Num(), Path: d.Path(), Cause: cause}))
-			}
 		}
 	}
 	if slices.ContainsFunc(scrubs, func(s health.ScrubStatus) bool { return s.State == health.JobPaused }) {

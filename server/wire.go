@@ -157,6 +157,7 @@ type stack struct {
 	stopping func() bool
 
 	driveOps *ops.Drives
+	rebuilds *ops.Rebuilds
 	inFlight atomic.Int64 // S3 requests
 
 	stopUpkeep context.CancelFunc
@@ -615,12 +616,16 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s.declareForJobs.Store(s.declare)
 	s3Config.Freshness = s.engine.Freshness // A declared state is applied after a refresh.
 	spares := newSpares(s, cfg, &adminConfig, log)
+	s.rebuilds = newRebuilds(s, spares)
 	shareFindings(s, cfg, &adminConfig, spares)
 	s.admin = admin.New(adminConfig)
 	if !s.gateway {
 		s.background(s.alerts.Run)
 	}
 	s.background(spares.Run)
+	if !s.gateway {
+		s.background(s.rebuilds.Run)
+	}
 	s.background(s.admin.WatchDrives)
 	adminHandler := s.peers.wrapAdmin(s.admin, adminVerifier)
 	mc := mcadmin.New(mcadmin.Config{Env: s.env, API: iamHandler, Admin: s.admin, Secrets: authConfig.SessionKeys,
@@ -670,8 +675,9 @@ func (s *stack) countInFlight(h http.Handler) http.Handler {
 }
 
 // account returns the canonical ID of the operator's account.
-func (s *stack) account() string {
-	id := s.drives.Cluster()
+func (s *stack) account() string { return rootAccountOf(s.drives.Cluster()) }
+
+func rootAccountOf(id disk.ID) string {
 	sum := sha256.Sum256(append([]byte("ostraka root account "), id[:]...))
 	return hex.EncodeToString(sum[:])
 }

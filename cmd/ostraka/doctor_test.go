@@ -33,6 +33,10 @@ func exampleFindings() []doctor.Finding {
 		doctor.Memory(1),
 		doctor.ChangedKMSKeys([]string{"ledger"}),
 		[]doctor.Finding{doctor.FailingConnections("n2", "a reason")},
+		[]doctor.Finding{
+			doctor.DamagedDatabase(doctor.DamagedDrive{Number: 1, Path: "/d1", Cause: "a cause"}),
+			doctor.DamagedDatabase(doctor.DamagedDrive{Number: 1, Path: "/d1", Cause: "a cause", Obstacle: "a reason", Unsafe: true, Repair: []string{"/d1"}}),
+		},
 		[]doctor.Finding{doctor.InvalidSettings(), doctor.UnwritableAuditLog(), doctor.LowFileLimit(1, 1), doctor.PausedScrub()},
 		doctor.ControlPlaneUsage(1, 1),
 		doctor.RepeatedDamage(1, "/d1", 2),

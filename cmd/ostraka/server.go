@@ -33,7 +33,7 @@ import (
 // serverCommands returns the commands that run or probe a local server.
 func serverCommands(p process) []*cobra.Command {
 	return []*cobra.Command{serverCommand(p), gatewayCommand(p), nodeCommand(p), healthCommand(p), unitCommand(p), rolloutCommand(p),
-		moveMetadataCommand(p), salvageCommand(p)}
+		moveMetadataCommand(p), repairCommand(p), salvageCommand(p)}
 }
 
 func serverCommand(p process) *cobra.Command {

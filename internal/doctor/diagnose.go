@@ -239,6 +239,9 @@ func finalizeIf(needed bool) []Step {
 
 // checkStoppedDrives covers the drives of a server that is not running.
 func (d *diagnosis) checkStoppedDrives() {
+	if d.checkStoppedDatabases() {
+		return
+	}
 	s := d.Stopped
 	moreDrives := branch(run(slices.Concat([]string{"doctor"}, s.Flags, []string{AllDrives})...).saying("Pass the drives of all nodes.")).
 		when(IfMoreDrives, "the deployment has other readable drives")

@@ -160,4 +160,8 @@ type Stopped struct {
 	// HasRecoveryFile is true if that file is enough for a restore.
 	RestoreAt       string
 	HasRecoveryFile bool
+	// Repair holds the arguments of `ostraka repair`, if only that command can replace the databases of the
+	// Damaged drives.
+	Repair  []string
+	Damaged []uint16
 }

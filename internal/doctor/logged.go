@@ -20,6 +20,10 @@ var explainedWarnings = map[string][]string{
 		"drive is hung",
 		"the file system of a drive has become read-only",
 	},
+	DatabaseDamaged: {
+		"records in the metadata database are damaged",
+		"cannot rebuild a damaged metadata database",
+	},
 	NodeOffline: {
 		"some nodes or drives of the cluster are offline",
 		"no node responds to gossip at this address",

@@ -92,5 +92,6 @@ var (
 
 	UndoWindow = define(6, "undo windows")
 
-	KMSProbes = define(7, "detection of a replaced Vault key across restarts")
+	KMSProbes       = define(7, "detection of a replaced Vault key across restarts")
+	RebuildsInPlace = define(7, "automatic rebuilds of damaged metadata databases")
 )

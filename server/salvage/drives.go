@@ -31,6 +31,10 @@ const (
 // source holds the drives that objects are read from.
 type source struct {
 	drives []*disk.ReadOnly
+	// damage holds the damage in the records of each drive that has any. salvaged has a second view of
+	// each such drive.
+	damage   map[*disk.ReadOnly]error
+	salvaged []*disk.ReadOnly
 	// databases holds the readable metadata databases.
 	databases []database
 	// state is the newest copy of the control plane on the drives, or else their newest recovery file. It is nil
@@ -66,6 +70,9 @@ func openSource(ctx context.Context, o *Options) (*source, error) {
 	if len(s.drives) == 0 {
 		return s, errs.E(op, errs.Invalid, "none of the paths is an Ostraka drive")
 	}
+	if err := s.addSalvagedDatabases(ctx, options); err != nil {
+		return s, err
+	}
 	var copies []cluster.DriveStore
 	for _, d := range s.drives {
 		if kv := d.Database(); kv != nil {
@@ -79,7 +86,11 @@ func openSource(ctx context.Context, o *Options) (*source, error) {
 	} else if err != nil {
 		s.useRecoveryFile(o.Backup)
 	}
+	if s.state == nil {
+		s.state = s.salvageState()
+	}
 	s.chooseMembers(ctx)
+	s.databases = append(s.databases, s.salvagedDatabases()...)
 	s.findRestarted()
 	return s, nil
 }
@@ -259,7 +270,7 @@ func (db *database) isMemberOf(g placement.Group) bool {
 }
 
 func (s *source) close() (err error) {
-	for _, d := range s.drives {
+	for _, d := range slices.Concat(s.drives, s.salvaged) {
 		err = errors.Join(err, d.Close())
 	}
 	return err

@@ -47,6 +47,9 @@ func Examine(ctx context.Context, drives, metadataDirs []string) (x *doctor.Stop
 		case d.Damage != nil || d.Database() == nil:
 			x.Problems = append(x.Problems, path+" has missing or damaged metadata; if the server uses --metadata-dir, pass that flag too")
 		default:
+			if damage := s.damage[d]; damage != nil {
+				x.Problems = append(x.Problems, path+" has damaged records: "+damage.Error())
+			}
 			copies = append(copies, cluster.DriveStore{KV: d.Database()})
 			if r := recoveryOf(d, metadataDirs); r != nil && !r.Partial && r.NewerThan(newest) {
 				newest, x.RestoreAt, x.HasRecoveryFile = r, path, true
@@ -63,6 +66,7 @@ func Examine(ctx context.Context, drives, metadataDirs []string) (x *doctor.Stop
 			}
 		}
 	}
+	s.adviseRepair(x)
 	return x, nil
 }
 

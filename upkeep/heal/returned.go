@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/sweep"
@@ -273,6 +274,21 @@ func (r *Returned) installEpochsOn(ctx context.Context, layout *placement.Layout
 // compareDrive finds the rows that a drive is missing and queues repairs for them.
 func (r *Returned) compareDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
 	members, _ := r.Members(layout)
+	err := r.compareWith(ctx, layout, drive, members)
+	if !errs.Is(err, errs.Drive) || len(members) <= 2 {
+		return err
+	}
+
+	// A member with damaged records is left out like an offline one. Its rebuild waits for this result.
+	for i, member := range members {
+		if member.Num() != drive.Num() && r.compareWith(ctx, layout, drive, slices.Delete(slices.Clone(members), i, i+1)) == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+func (r *Returned) compareWith(ctx context.Context, layout *placement.Layout, drive node.Drive, members []node.Drive) error {
 	var comparedDrives []node.Drive
 	for _, memberDrive := range members {
 		rebuilding, err := r.Incomplete(ctx, memberDrive)

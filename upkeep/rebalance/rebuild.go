@@ -338,6 +338,14 @@ func (r *Rebuilds) copyToReplacement(ctx context.Context, rebuild *rebuildJob, s
 	if !ok {
 		return errs.E(op, errs.Unavailable, "cannot copy shards: the new drive is not in service")
 	}
+	if adopting, found := node.AdoptionOf(dest); adopting { // The disk has most shards already.
+		r.updateStatus(rebuild, func(job *health.Job) {
+			job.State = health.JobRunning
+			job.Phase = health.PhaseShards
+			job.Shards = found
+		})
+		return nil
+	}
 	job := &copyJob{
 		state:           &rebuild.state.copyProgress,
 		destinations:    map[uint16]node.Drive{rebuild.Replacement.New: dest},

@@ -34,7 +34,7 @@ func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.Attac
 	if a.isOpen(path) {
 		return nil, errs.E(op, errs.Precondition, path+" is in use by a running server; specify the old disk, which is no longer in service")
 	}
-	old, err := disk.OpenReadOnly(vfs.Default, path, disk.Options{MetadataDirs: a.MetadataDirs})
+	old, err := disk.OpenSalvaged(vfs.Default, path, disk.Options{MetadataDirs: a.MetadataDirs})
 	if err != nil {
 		return nil, errs.E(op, errs.Invalid, admin.Explain(err))
 	}

@@ -192,7 +192,6 @@ func (o *Drives) driveVanished(path string) bool {
 
 // Replace implements admin.Operator.
 func (o *Drives) Replace(ctx context.Context, old uint16, path string) (admin.Replacement, error) {
-	var r cluster.Replacement
 	if err := o.explainLostQuorum(nil); err != nil {
 		return admin.Replacement{}, err
 	}
@@ -204,8 +203,14 @@ func (o *Drives) Replace(ctx context.Context, old uint16, path string) (admin.Re
 	if err := machine.CreateConvertedDrive(path); err != nil {
 		return admin.Replacement{}, err
 	}
+	return o.begin(ctx, old, path, disk.NewID())
+}
+
+// begin replaces a drive with a new one at path. The caller has just generated its ID.
+func (o *Drives) begin(ctx context.Context, old uint16, path string, id disk.ID) (admin.Replacement, error) {
+	var r cluster.Replacement
 	// Retries use the same ID, which makes them idempotent.
-	d := placement.Drive{ID: disk.NewID(), Node: o.Replacer.Self}
+	d := placement.Drive{ID: id, Node: o.Replacer.Self}
 	if du, err := vfs.Default.GetDiskUsage(path); err == nil {
 		d.Capacity = du.TotalBytes
 	}

@@ -1,0 +1,79 @@
+//go:build linux || darwin
+
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/server"
+)
+
+func repairCommand(p process) *cobra.Command {
+	var r server.DatabaseRepair
+	var sure bool
+	c := &cobra.Command{
+		Use:   "repair [flags] DRIVE...",
+		Short: "Replace the damaged metadata databases of a stopped standalone server",
+		Long: `Gives each damaged DRIVE a new metadata database with everything that is still readable on any
+of the drives. Use it if "ostraka doctor" advises it, for example with a single drive. With enough
+other drives, the running server rebuilds a damaged database automatically.
+
+Stop the server first, run the command as the server's user, and pass all of its drives. The command
+first prints what might be lost. If you confirm, it records that as an accepted loss. It keeps the old
+databases until you run "ostraka admin lost release".
+
+The command is safe to interrupt, even by a power failure. Run it again to finish the repair. See
+docs/operations/database-damage.md.`,
+		Example: `  sudo -u ostraka ostraka repair /srv/ostraka`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) == 0 {
+				return errs.E("repair", errs.Invalid, "specify the server's drives; see ostraka repair --help")
+			}
+			if r.Drives, err = config.ExpandAll(args); err != nil {
+				return err
+			}
+			if r.MetadataDirs, err = config.ExpandMetadataDirs(r.MetadataDirs, r.Drives); err != nil {
+				return err
+			}
+			r.Confirm = func(plan []string) error {
+				for _, line := range plan {
+					fmt.Fprintln(p.stdout, line)
+				}
+				if err := p.mayGoOn(sure, false); err != nil {
+					return err
+				}
+				return p.ask(sure)
+			}
+			result, err := server.RepairDatabases(cmd.Context(), r)
+			if err == nil {
+				printRepair(p.stdout, result)
+			}
+			return err
+		},
+	}
+	fs := c.Flags()
+	fs.StringSliceVar(&r.MetadataDirs, "metadata-dir", nil, "metadata `DIRECTORY` of the server; repeatable, and accepts ranges such as /mnt/ssd{1...3}")
+	fs.StringVar(&r.MasterKeyFile, "master-key-file", "", "`FILE` with the master keys, if they are not stored on the drives")
+	fs.BoolVarP(&sure, "yes", "y", false, "accept the plan without a prompt")
+	return c
+}
+
+func printRepair(w io.Writer, r *server.RepairResult) {
+	if len(r.Drives) == 0 {
+		fmt.Fprintln(w, "no drive that could be read has damaged records, so nothing was changed")
+		return
+	}
+	fmt.Fprintf(w, "repaired %s; start the server\n", admin.Numbered(r.Drives))
+	if r.Inconsistent > 0 {
+		fmt.Fprintf(w, "the versions of %d keys were only partly readable\n", r.Inconsistent)
+	}
+	if r.Loss != 0 {
+		fmt.Fprintf(w, "recorded the loss %d; `ostraka admin lost list` shows the affected objects, and `ostraka doctor` the next steps\n", r.Loss)
+	}
+}

@@ -1,0 +1,124 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// This file lets a drive with damaged records become its own replacement; see disk/rebuild.go.
+
+// maxRebuilds is how often one disk is rebuilt in place within disk.RebuildHistory.
+const maxRebuilds = 2
+
+// DamagedDrive is a local drive whose database has damaged records.
+type DamagedDrive struct {
+	Identity disk.Identity
+	Path     string
+	Cause    string
+	Open     bool // The drive is still in service.
+}
+
+// Damaged returns the drives that have damaged records and have not been replaced. A retired drive is
+// listed once it has been verified again. Damaged does no I/O.
+func (s *Set) Damaged() (list []DamagedDrive) {
+	for _, sl := range s.slots {
+		x := DamagedDrive{Path: sl.path}
+		if d := sl.current(); d != nil {
+			x.Identity = d.Identity()
+			x.Cause = d.Damage().Records
+			x.Open = true
+		} else if id := sl.staysRetired.Load(); id != nil && sl.isRetired(id.Num) {
+			x.Identity = *id
+			x.Cause = id.Retired
+		}
+		if x.Cause != "" && !s.isReplaced(x.Identity.Num) {
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+// isRetired reports whether the slot is offline because drive num is retired.
+func (sl *slot) isRetired(num uint16) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return sl.num == num && disk.StatusOf(sl.err) == disk.Retired
+}
+
+// CheckRebuild returns an error of kind Precondition if a drive must not be rebuilt in place, whatever
+// the state of the other nodes.
+func (s *Set) CheckRebuild(ctx context.Context, x DamagedDrive) error {
+	const op = "node.CheckRebuild"
+	refuse := func(format string, args ...any) error {
+		return errs.E(op, errs.Precondition, fmt.Sprintf(format, args...))
+	}
+	sl, err := s.slotOf(op, x.Identity.Num)
+	if err != nil {
+		return err
+	}
+	sl.mu.Lock()
+	held := sl.hold != nil || x.Identity.Hold != nil
+	sl.mu.Unlock()
+	others := len(s.Open())
+	if x.Open {
+		others--
+	}
+	switch n := len(x.Identity.RecentRebuilds(s.o.Now())); {
+	case held:
+		return refuse("an operator has quarantined the drive")
+	case n >= maxRebuilds:
+		return refuse("the database on this disk was already rebuilt %d times within 30 days, so the disk is probably failing", n)
+	case others < 1: // After a crash, the node could not start.
+		return refuse("this server has no other drive in service")
+	}
+
+	if err := sl.enter(ctx, op); err != nil {
+		return err
+	}
+	defer sl.leave()
+	missing, dir, err := disk.SpaceToRebuild(s.fs, sl.path, s.o.Disk.MetadataDirs)
+	if err == nil && missing > 0 {
+		err = refuse("%s needs %d MiB more free space to keep the old database beside the new one", dir, missing>>20+1)
+	}
+	return err
+}
+
+// PrepareRebuild allows Adopt to turn drive num into the drive with the ID successor, once the control
+// plane has retired it. Until then, it has no effect.
+func (s *Set) PrepareRebuild(ctx context.Context, num uint16, successor disk.ID) error {
+	const op = "node.PrepareRebuild"
+	sl, err := s.slotOf(op, num)
+	if err != nil {
+		return err
+	}
+	if err := sl.enter(ctx, op); err != nil {
+		return err
+	}
+	defer sl.leave()
+	if d := sl.current(); d != nil {
+		return d.SetSuccessor(ctx, successor)
+	}
+	if err := sl.checkIdle(); err != nil {
+		return err
+	}
+	return disk.SetSuccessor(s.fs, sl.path, num, successor)
+}
+
+// isPredecessor reports whether found is the retired drive that was prepared to become want.
+func (s *Set) isPredecessor(found *disk.Identity, want disk.Identity) bool {
+	return found.Cluster == s.Cluster() && found.Successor == want.Drive && s.isReplaced(found.Num)
+}
+
+// rebuild is format for a path that has the predecessor of want. Like an empty directory, that can be
+// an old snapshot of a drive that has served since.
+func (s *Set) rebuild(sl *slot, want disk.Identity, mayFormat bool) error {
+	if !mayFormat {
+		return ErrDriveAbsent
+	}
+	next := disk.Identity{Drive: want.Drive, Num: want.Num, Founders: s.founders, Created: s.o.Now().UTC().Truncate(time.Second)}
+	return disk.Rebuild(s.fs, sl.path, next, s.o.Disk.MetadataDirs)
+}

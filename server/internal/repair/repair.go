@@ -1,0 +1,370 @@
+// Package repair gives a stopped standalone server a working store again if too many of its metadata
+// databases are damaged for a rebuild in place. It writes new databases from everything that is
+// readable, and records the rest as an accepted loss. The steps on each drive are in disk/repair.go,
+// the choice of records in metadata/merge.go, and the plan that the operator confirms in plan.go.
+package repair
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/server/masterkeys"
+)
+
+const (
+	op = "repair"
+	// cacheBytes is the size of the block cache that all databases share.
+	cacheBytes = 128 << 20
+	// ceilingLead covers a lost promise ceiling, which a drive sets ahead of the clock.
+	ceilingLead = 15 * time.Second
+)
+
+// Config configures Run.
+type Config struct {
+	FS                   vfs.FS
+	Drives, MetadataDirs []string
+	MasterKeyFile        string // needed only if the control plane is incomplete
+	// Operator returns the operator's account in a cluster.
+	Operator func(cluster disk.ID) backup.Operator
+	// Confirm receives the lines of the plan. If it returns an error, nothing is changed.
+	Confirm func(plan []string) error
+}
+
+// Result describes a finished repair.
+type Result struct {
+	Drives []uint16 // the drives that have a new database; empty if none was damaged
+	Loss   uint64   // the ID of the accepted loss, or 0 if nothing was lost
+	// Inconsistent counts the keys whose versions were only partly readable.
+	Inconsistent int
+}
+
+// member is a drive of the layout that is not retired.
+type member struct {
+	*disk.Stopped
+	gaps []disk.Gap
+}
+
+// run is a call of Run in progress.
+type run struct {
+	Config
+	given   []*disk.Stopped
+	members []member
+	skipped []string // why paths were not opened
+
+	state *cluster.State
+	// composed is set if the control plane had to be completed from recovery files.
+	composed *backup.Composed
+	// uncertain holds the partitions whose intact members may lack committed records.
+	uncertain map[uint32]bool
+}
+
+// Run repairs the damaged drives. It is safe to interrupt and to repeat.
+func Run(ctx context.Context, c Config) (_ *Result, err error) {
+	r := &run{Config: c}
+	defer func() {
+		for _, d := range r.given {
+			err = errors.Join(err, d.Close())
+		}
+	}()
+	if err := r.examine(ctx); err != nil {
+		return nil, err
+	}
+	result := new(Result)
+	for _, m := range r.damaged() {
+		result.Drives = append(result.Drives, m.Identity.Num)
+	}
+	if len(result.Drives) == 0 {
+		return result, nil
+	}
+	if err := c.Confirm(r.plan()); err != nil {
+		return nil, err
+	}
+
+	if result.Inconsistent, err = r.writeDatabases(ctx); err == nil {
+		result.Loss, err = r.finish(ctx)
+	}
+	if err != nil {
+		return nil, &errs.Error{Op: op, Kind: errs.KindOf(err), Err: err,
+			Msg: "the repair is unfinished, and the old databases are kept; fix the cause, and run the command again"}
+	}
+	return result, nil
+}
+
+func refuse(format string, args ...any) error {
+	return errs.E(op, errs.Precondition, "nothing was repaired: "+fmt.Sprintf(format, args...))
+}
+
+// examine locks and reads the drives, and fails if they cannot be repaired.
+func (r *run) examine(ctx context.Context) error {
+	if err := r.openDrives(ctx); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(r.given, func(d *disk.Stopped) bool { return d.Damaged != nil }) {
+		return nil
+	}
+	if err := r.findControlPlane(); err != nil {
+		return err
+	}
+	if len(r.state.Nodes()) > 0 {
+		return refuse("the drives belong to a cluster; run `ostraka doctor` on a running node, and see docs/operations/data-loss.md")
+	}
+	if err := r.findMembers(ctx); err != nil {
+		return err
+	}
+	r.findUncertain()
+	return nil
+}
+
+func (r *run) openDrives(ctx context.Context) error {
+	o := disk.Options{MetadataDirs: r.MetadataDirs, Cache: disk.NewCache(cacheBytes), MemTableSize: 4 << 20, MaxOpenFiles: 100}
+	for _, path := range r.Drives {
+		d, err := disk.OpenStopped(ctx, r.FS, path, o)
+		switch status := disk.StatusOf(err); {
+		case status == disk.InUse:
+			return refuse("drive %s is in use; stop the server first", path)
+		case status == disk.TooNew || ctx.Err() != nil:
+			return err
+		case err != nil: // findMembers fails if the path is needed.
+			r.skipped = append(r.skipped, fmt.Sprintf("%s: %v", path, err))
+			continue
+		}
+		r.given = append(r.given, d)
+		if first := r.given[0]; first.Identity.Cluster != d.Identity.Cluster {
+			return refuse("%s and %s belong to different deployments", first.Path, path)
+		}
+	}
+	if len(r.given) == 0 {
+		return refuse("no drive could be read: %v", r.skipped)
+	}
+	return nil
+}
+
+// findControlPlane chooses the newest readable control plane. If parts of it are missing, it completes
+// it as a restore does, so that buckets whose access rules may be outdated become private.
+func (r *run) findControlPlane() error {
+	var databases []metadata.KV
+	var dirs []string
+	var files []*backup.Recovery
+	clusterID := r.given[0].Identity.Cluster
+	for _, d := range r.given {
+		if kv := d.Database(); kv != nil {
+			databases = append(databases, kv)
+		}
+		dirs = append(dirs, d.Path)
+		home, err := d.Home()
+		if err != nil {
+			return err
+		}
+		file, err := backup.ReadRecovery(home, clusterID)
+		if errs.Is(err, errs.Unsupported) {
+			return err
+		}
+		if file != nil && !file.Partial {
+			files = append(files, file)
+		}
+	}
+
+	state, complete := cluster.SalvageState(databases)
+	isNewer := func(file *backup.Recovery) bool { return file.State.Revision().Compare(state.Revision()) > 0 }
+	if complete && !slices.ContainsFunc(files, isNewer) {
+		r.state = state.Superseding(state)
+		return nil
+	}
+	if state == nil && len(files) == 0 {
+		return refuse("no drive has a readable copy of the control plane or a recovery file; copy the objects out with `ostraka salvage`")
+	}
+
+	in := backup.Inputs{Backup: state, Files: files, Operator: r.Operator(clusterID)}
+	var states []masterkeys.State
+	if state != nil {
+		states = append(states, state)
+		if len(files) > 0 && !complete {
+			// A recovery file is complete, so it must describe the layout and the keys even if it is older.
+			in.Backup = new(*state)
+			in.Backup.Applied = 0
+		}
+	}
+	var err error
+	if in.Keys, err = masterkeys.Gather(states, dirs, r.MasterKeyFile, nil); err != nil {
+		return err
+	}
+	if r.composed, err = backup.Compose(in); err != nil {
+		return err
+	}
+	r.state = r.composed.State
+	return nil
+}
+
+// findMembers requires every drive of the layout that is not retired.
+func (r *run) findMembers(ctx context.Context) error {
+	for _, listed := range r.state.Layout().Drives() {
+		if r.state.Retired(listed.Num) {
+			continue
+		}
+		isListed := func(d *disk.Stopped) bool { return d.Identity.Drive == listed.ID }
+		i := slices.IndexFunc(r.given, isListed)
+		if i < 0 {
+			return refuse("drive %d is offline, and may have newer records; mount it and pass its path, "+
+				"or start the server and retire it with `ostraka admin drive replace --force` (paths not used: %q)", listed.Num, r.skipped)
+		}
+		if slices.ContainsFunc(r.given[i+1:], isListed) {
+			return refuse("two of the paths are drive %d; pass only the one that the server uses", listed.Num)
+		}
+
+		m := member{Stopped: r.given[i]}
+		if m.Damaged != nil {
+			if missing := m.MissingSpace(); missing > 0 {
+				return refuse("the disk of %s needs %d MiB more free space to keep its old database beside the new one; "+
+					"free that space, or copy the drive to a larger disk", m.Path, missing>>20+1)
+			}
+			var err error
+			if m.gaps, err = m.Gaps(ctx); err != nil {
+				return err
+			}
+		}
+		r.members = append(r.members, m)
+	}
+	return nil
+}
+
+func (r *run) damaged() []member {
+	return slices.DeleteFunc(slices.Clone(r.members), func(m member) bool { return m.Damaged == nil })
+}
+
+// mayLackRecords reports whether a drive may have lost or outdated rows of objects.
+func (m member) mayLackRecords() bool {
+	return slices.ContainsFunc(m.gaps, func(g disk.Gap) bool { return g.Overlaps(firstRecordKey, lastRecordKey) })
+}
+
+// findUncertain finds the partitions in which a write quorum can consist only of drives that may lack
+// records. During a replacement or a plan, new drives do not have all records yet.
+func (r *run) findUncertain() {
+	_, moving := r.state.Plan()
+	lacksRecords := map[uint16]bool{}
+	for _, m := range r.members {
+		lacksRecords[m.Identity.Num] = m.mayLackRecords()
+	}
+	isIncomplete := func(num uint16) bool {
+		isNew := slices.ContainsFunc(r.state.Replacements(), func(x cluster.Replacement) bool { return x.New == num })
+		return moving || isNew || lacksRecords[num] || r.state.Retired(num)
+	}
+
+	r.uncertain = map[uint32]bool{}
+	for p := range r.state.Layout().Partitions() {
+		g := r.state.Layout().Group(p)
+		isAffected := slices.ContainsFunc(g.Drives, func(num uint16) bool { return lacksRecords[num] })
+		if isAffected && cluster.Survivors(g, isIncomplete) <= g.Quorum.N-g.Quorum.W {
+			r.uncertain[p] = true
+		}
+	}
+}
+
+// writeDatabases gives each damaged drive its new database.
+func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
+	for _, m := range r.damaged() {
+		if err := m.BeginRepair(); err != nil {
+			return 0, err
+		}
+	}
+
+	now := time.Now()
+	merge := metadata.Merge{
+		Layout:    r.state.Layout(),
+		Uncertain: func(p uint32) bool { return r.uncertain[p] },
+		Ceiling:   uint64(max(now.UnixMicro(), 0)),
+		Now:       now,
+	}
+	var drives []*disk.Stopped
+	for _, m := range r.members {
+		drives = append(drives, m.Stopped)
+		if slices.ContainsFunc(m.gaps, func(g disk.Gap) bool { return g.Overlaps(ceilingKey, ceilingKey) }) {
+			merge.Ceiling = max(merge.Ceiling, uint64(max(now.Add(ceilingLead).UnixMicro(), 0)))
+		}
+		if kv := m.Database(); kv != nil {
+			merge.Members = append(merge.Members, metadata.MergeSource{KV: kv, Drive: m.Identity.Num, Damaged: m.mayLackRecords()})
+			ceiling, _ := metadata.StoredCeiling(kv) // The clock replaces an unreadable ceiling.
+			merge.Ceiling = max(merge.Ceiling, ceiling)
+		}
+	}
+	for _, ceiling := range node.WitnessedCeilings(ctx, drives) {
+		merge.Ceiling = max(merge.Ceiling, ceiling)
+	}
+
+	for _, m := range r.damaged() {
+		merge.Drive = m.Identity.Num
+		n, err := m.WriteDatabase(ctx, merge, drives)
+		if err != nil {
+			return 0, err
+		}
+		inconsistent = max(inconsistent, n)
+	}
+	return inconsistent, nil
+}
+
+// finish stores the control plane with the loss, and only then lets the repaired drives serve.
+func (r *run) finish(ctx context.Context) (loss uint64, err error) {
+	var open []*disk.Drive
+	defer func() {
+		for _, d := range open {
+			err = errors.Join(err, d.Close(context.WithoutCancel(ctx)))
+		}
+	}()
+	config := cluster.Config{Logger: slog.New(slog.DiscardHandler)}
+	for _, m := range r.members {
+		if m.Damaged == nil && m.Identity.Retired != "" {
+			continue // The server verifies the drive again, and returns it to service.
+		}
+		d, err := m.Open(ctx)
+		if err != nil {
+			return 0, err
+		}
+		open = append(open, d)
+		if d.Identity().Hold == nil {
+			config.Drives = append(config.Drives, cluster.DriveStore{Num: d.Num(), KV: d.Control()})
+		}
+	}
+
+	state := r.state
+	if len(r.uncertain) > 0 {
+		var partitions []uint32
+		for p := range r.uncertain {
+			partitions = append(partitions, p)
+		}
+		state, loss = state.WithLostRecords(partitions, time.Now())
+	}
+	if err := installControlPlane(ctx, config, state); err != nil {
+		return 0, err
+	}
+	for _, d := range open {
+		if err := d.FinishRepair(ctx); err != nil {
+			return 0, err
+		}
+	}
+	return loss, nil
+}
+
+// installControlPlane starts a new Raft generation with the given state, because the repaired drives
+// have no Raft state.
+func installControlPlane(ctx context.Context, config cluster.Config, state *cluster.State) error {
+	control, err := cluster.Open(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer control.Close()
+	if control.State().Initialized() {
+		return control.Replace(ctx, state)
+	}
+	return control.Restore(ctx, state)
+}

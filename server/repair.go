@@ -1,0 +1,48 @@
+package server
+
+import (
+	"context"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/server/internal/repair"
+)
+
+// DatabaseRepair describes the repair of a stopped standalone server's metadata databases.
+type DatabaseRepair struct {
+	// Drives and MetadataDirs are absolute paths. Drives must include every drive that is not retired.
+	Drives, MetadataDirs []string
+	// MasterKeyFile is needed only if the server uses one, and its control plane is incomplete.
+	MasterKeyFile string
+	// Confirm receives the lines of the plan. If it returns an error, nothing is changed.
+	Confirm func(plan []string) error
+}
+
+// RepairResult describes a finished repair.
+type RepairResult = repair.Result
+
+// RepairDatabases replaces the damaged databases with new ones that have everything that is readable.
+// It records the rest as an accepted loss. It is safe to interrupt and to repeat.
+func RepairDatabases(ctx context.Context, r DatabaseRepair) (*RepairResult, error) {
+	for _, path := range disk.ResolvePaths(r.Drives) {
+		if err := checkDriveOwner(path); err != nil {
+			return nil, err
+		}
+	}
+	return repair.Run(ctx, r.config(vfs.Default))
+}
+
+func (r DatabaseRepair) config(fsys vfs.FS) repair.Config {
+	return repair.Config{
+		FS:            fsys,
+		Drives:        disk.ResolvePaths(r.Drives),
+		MetadataDirs:  r.MetadataDirs,
+		MasterKeyFile: r.MasterKeyFile,
+		Confirm:       r.Confirm,
+		Operator: func(cluster disk.ID) backup.Operator {
+			return backup.Operator{Number: accountNumber(rootAccountOf(cluster)), Canonical: rootAccountOf(cluster)}
+		},
+	}
+}
