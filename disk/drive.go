@@ -81,7 +81,7 @@ type Options struct {
 	// nil, the cluster supports everything.
 	Features upgrade.Gate
 	// Calls, if set, counts the drive's file system calls. It must be new. It is fenced when the drive
-	// is closed, or fails to open.
+	// is closed, or fails to open, so it must be nil for MoveMetadata.
 	Calls *vfsx.Calls
 
 	repairing bool // see Stopped.Open
@@ -240,11 +240,9 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		return nil, errs.Wrap("disk.Open", err)
 	}
 	osFiles := fsys == vfs.Default
-	if o.Calls == nil {
-		o.Calls = vfsx.NewCalls(path)
-	}
-	checkFS := vfsx.Insist(o.Calls.WrapChecks(fsys))
-	fsys = vfsx.Insist(o.Calls.Wrap(fsys))
+	calls := cmp.Or(o.Calls, vfsx.NewCalls(path))
+	checkFS := vfsx.Insist(calls.WrapChecks(fsys))
+	fsys = vfsx.Insist(calls.Wrap(fsys))
 	in := Inspect(fsys, path)
 	if in.Status == Empty {
 		return nil, &StatusError{Path: path, Status: Empty, Detail: "is empty, but should contain a formatted drive; check that its disk is mounted"}
@@ -278,7 +276,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 	if err := d.open(ctx, in.Warning); err != nil {
 		d.cancel()
 		d.goroutines.Wait()
-		o.Calls.Fence()
+		calls.Fence()
 		return nil, errors.Join(err, d.lock.Close())
 	}
 	return d, nil
@@ -815,6 +813,8 @@ func (d *Drive) close(ctx context.Context) (left, err error) {
 	case <-ctx.Done():
 		left = errors.Join(left, errs.As("disk.Close", errs.Timeout, ctx.Err()))
 	}
-	d.o.Calls.Fence()
+	if d.o.Calls != nil {
+		d.o.Calls.Fence()
+	}
 	return left, d.lock.Close()
 }
