@@ -85,6 +85,15 @@ type ImportOpenRequest struct {
 	Bucket string `json:"bucket"`
 }
 
+// ImportConfirmRequest is the body of POST imports/confirm-deletions.
+type ImportConfirmRequest struct {
+	Remote string `json:"remote"`
+	Bucket string `json:"bucket"`
+	// Copies is the value of `held_deletions` that you have reviewed. If it is set, and more copies are missing
+	// now, the request fails with 412.
+	Copies int64 `json:"copies,omitempty"`
+}
+
 // ImportCancelRequest is the body of POST imports/cancel.
 type ImportCancelRequest struct {
 	Remote  string   `json:"remote,omitempty"`  // if empty, all imports
@@ -174,4 +183,6 @@ type ImportBucket struct {
 	Warnings     []string `json:"warnings,omitempty"`
 	// Closed means that only the owner's root user has access, because a protective setting was not copied.
 	Closed bool `json:"closed,omitempty"`
+	// HeldDeletions counts the copies that the remote no longer lists, while their deletion needs a confirmation.
+	HeldDeletions int64 `json:"held_deletions,omitempty"`
 }

@@ -30,16 +30,18 @@ import (
 // faultySource is a proxy in front of an S3 server, which can change the server's responses.
 type faultySource struct {
 	url    string
+	target atomic.Pointer[url.URL]
 	change atomic.Pointer[func(*http.Response)]
 }
 
 func newFaultySource(t *testing.T, behind string) *faultySource {
 	t.Helper()
-	target, err := url.Parse(behind)
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, proxy := &faultySource{}, httputil.NewSingleHostReverseProxy(target)
+	f := &faultySource{}
+	f.leadTo(t, behind)
+	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(f.target.Load())
+		r.Out.Host = r.In.Host // The signature covers it.
+	}}
 	proxy.ModifyResponse = func(resp *http.Response) error {
 		if method := resp.Request.Method; method != http.MethodGet && method != http.MethodHead {
 			t.Errorf("the import sent %s %s to the source", method, resp.Request.URL)
@@ -54,6 +56,16 @@ func newFaultySource(t *testing.T, behind string) *faultySource {
 	t.Cleanup(front.Close)
 	f.url = front.URL
 	return f
+}
+
+// leadTo puts another server behind the proxy.
+func (f *faultySource) leadTo(t *testing.T, behind string) {
+	t.Helper()
+	target, err := url.Parse(behind)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.target.Store(target)
 }
 
 func (f *faultySource) set(change func(*http.Response)) { f.change.Store(&change) }

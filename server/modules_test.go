@@ -44,7 +44,8 @@ func TestAdminRoutes(t *testing.T) {
 		withoutSecrets := strings.Fields(`
 			clock/set-back clock/admit-replicas undo-windows/set undo-windows/cancel
 			alerts/test notify/remove notify/test quotas/set rate-limits/set compression/set paused/resume lifecycle/try iceberg/enable iceberg/disable
-			remotes/remove remotes/test imports/start imports/check imports/finish imports/cancel imports/open imports/delete-minio-files compare
+			remotes/remove remotes/test imports/start imports/check imports/finish imports/cancel imports/open
+			imports/confirm-deletions imports/delete-minio-files compare
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait
 			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/attach drives/give-up
 			nodes/zone nodes/readmit nodes/remove nodes/reserve nodes/unreserve layout/plan layout/apply layout/revert

@@ -21,7 +21,7 @@ import (
 func importCommand(p process, e *endpoint) *cobra.Command {
 	c := group("import", "Import buckets from another S3 store",
 		importStartCommand(p, e), importStatusCommand(p, e), alwaysWaits(importFinishCommand(p, e)), importOpenCommand(p, e),
-		importCancelCommand(p, e), alwaysWaits(deleteMinIOFilesCommand(p, e)))
+		importConfirmCommand(p, e), importCancelCommand(p, e), alwaysWaits(deleteMinIOFilesCommand(p, e)))
 	c.Long = `Copies buckets from another S3 store, which you first define as a remote (see
 "ostraka admin remote"). The copy includes all versions, version IDs, modification times, ETags,
 tags, locks and settings. If the remote is MinIO, the import also copies users, groups, policies
@@ -310,6 +310,9 @@ func importOutcome(x *admin.Import, buckets []string, failure string) error {
 	cause, problems := x.Error, int64(0)
 	for _, b := range x.Buckets {
 		if b.ReadOnly && (len(buckets) == 0 || slices.Contains(buckets, b.Name)) {
+			if b.HeldDeletions > 0 {
+				return errs.E("admin", errs.Precondition, failure+": "+oneLine(b.Error))
+			}
 			cause, problems = cmp.Or(cause, b.Error), problems+b.ProblemCount
 		}
 	}

@@ -39,6 +39,7 @@ func exampleFindings() []doctor.Finding {
 		},
 		[]doctor.Finding{doctor.InvalidSettings(), doctor.UnwritableAuditLog(), doctor.LowFileLimit(1, 1), doctor.PausedScrub()},
 		doctor.ControlPlaneUsage(1, 1),
+		[]doctor.Finding{doctor.HeldImportDeletions("old", "photos", 3, 4), doctor.FailingImport("old", []string{"a reason"})},
 		doctor.RepeatedDamage(1, "/d1", 2),
 		[]doctor.Finding{doctor.RemainingMinIOFiles()},
 		doctor.ListableBuckets([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),

@@ -50,6 +50,9 @@ var explainedWarnings = map[string][]string{
 		"notification delivery failed",
 		"dropped notification events",
 	},
+	ImportDeletionsHeld: {
+		"an import holds back deletions",
+	},
 	ConfigNotApplied: { // These messages can quote the file.
 		"declared state: ",
 		"failed to reload the declared state",

@@ -45,6 +45,8 @@ type bucketPass struct {
 	listed  cursor
 	pending map[uint64]cursor
 	stuck   uint64 // the position of the first key with a problem, or 0
+	// postponing means that the walk has postponed a key. A resumed pass must then count from the first key.
+	postponing bool
 }
 
 func newBucketPass(p *pass, b bucket.Bucket, r *record) *bucketPass {
@@ -71,6 +73,9 @@ func (b *bucketPass) snapshot() *record {
 	if r.Status.State == admin.BucketCopying && b.pending != nil {
 		if r.Cursor = b.listed; len(b.pending) > 0 {
 			r.Cursor = b.pending[slices.Min(slices.Collect(maps.Keys(b.pending)))]
+		}
+		if b.postponing {
+			r.Cursor = cursor{}
 		}
 	}
 	return &r
@@ -124,9 +129,16 @@ func (b *bucketPass) end(ctx context.Context, success string, err error) {
 	}
 	b.change(func(r *record) {
 		r.Status.State, r.Cursor = success, cursor{}
+		r.Offline = errors.Is(err, remote.ErrOffline)
+		cause := ""
 		if err != nil {
 			r.Status.Error, b.failure = admin.Explain(err), err
+			cause = r.Status.Error
 		}
+		if r.Hold != nil && errs.Is(err, errs.Precondition) { // A hold has its own finding.
+			cause = ""
+		}
+		b.failures.set(failureKey{b.remote, b.name}, cause)
 		if err != nil || r.Status.ProblemCount > 0 {
 			r.Status.State = admin.BucketProblems
 		}
@@ -173,10 +185,16 @@ func (b *bucketPass) copyKeys(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if before.Offline { // The source is back. Other failures last until the pass makes progress.
+		b.failures.set(failureKey{b.remote, b.name}, "")
+	}
 	// A finish leaves changed attributes to verify, unless it is forced and may therefore skip that step.
 	finishing := b.job.State == admin.ImportFinishing
 	pair.Source.OmitAttributes = finishing && !b.job.Force
 	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: finishing && b.job.Force}
+	if pair.Source.IsLive() {
+		return b.syncKeys(ctx, c, before.Cursor)
+	}
 	return b.walk(ctx, pair, before.Cursor, c.syncKey)
 }
 
@@ -189,6 +207,9 @@ func (b *bucketPass) copySettings(ctx context.Context) (*compare.Buckets, error)
 	}
 	run := &settingsRun{service: b.service, ctx: ctx, store: b.Declared(), source: pair.Source, options: b.job.Options[b.local.ID],
 		settings: b.snapshot().Settings}
+	if pair.Source.IsLive() {
+		run.mayRemove = sync.OnceValues(func() (bool, error) { return b.mayRemoveSettings(ctx, pair) })
+	}
 	err = run.run()
 	b.losses = run.losses
 	err = cmp.Or(err, run.updateClosed(err == nil))
@@ -237,6 +258,7 @@ func (b *bucketPass) compareKeys(ctx context.Context, update bool) (bool, error)
 	}
 	var updated atomic.Bool
 	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: true}
+	c.mayRemove = func(*compare.Key) bool { return false } // The second comparison reports such a key.
 	err = b.walk(ctx, pair, cursor{}, func(ctx context.Context, k *compare.Key, read *int64) (*admin.KeyProblem, error) {
 		problem, err := pair.Check(ctx, k, false)
 		if problem == nil || !update {
@@ -317,6 +339,7 @@ func (b *bucketPass) addRead(bytes int64) { b.change(func(r *record) { r.Status.
 
 // addCopied reports a version that was stored.
 func (b *bucketPass) addCopied(bytes int64) {
+	b.failures.set(failureKey{b.remote, b.name}, "")
 	b.change(func(r *record) {
 		r.Status.CopiedVersions++
 		r.Status.CopiedBytes += bytes

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -37,6 +38,11 @@ type copier struct {
 	thorough bool
 	// keepLocal keeps the local versions that the source lacks, because a move has deleted them there.
 	keepLocal bool
+	// mayRemove, if set, is called before copies of a key are deleted or replaced. If it returns false, the
+	// key stays as it is.
+	mayRemove func(*compare.Key) bool
+
+	locked atomic.Int64 // the versions that are missing at the source, but whose lock has prevented their deletion
 }
 
 // syncKey makes one key equal to the source's. It is a keyFunc.
@@ -47,7 +53,13 @@ func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adm
 	if _, extra := slices.BinarySearch(c.Extra, k.Name); extra && len(k.Source) == 0 {
 		c.progress.note(fmt.Sprintf("the key %.200q from --extra-keys was not found at the remote", k.Name))
 	}
+	admitted := false // mayRemove has accepted the versions in k.Source
 	for attempt := 1; ; attempt++ {
+		if c.mayRemove != nil && !admitted && removesCopies(k) {
+			if admitted = c.mayRemove(k); !admitted {
+				return nil, nil
+			}
+		}
 		id, err := c.apply(ctx, k, read)
 		if err == nil {
 			return nil, nil
@@ -64,6 +76,7 @@ func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adm
 		case changed && attempt == keyAttempts:
 			return nil, nil // Clients keep writing the key. A later pass copies it, and a finish compares it.
 		case changed:
+			admitted = false
 		case attempt == keyAttempts || !worthRetrying(err):
 			return compare.Problem(ctx, k, id, err)
 		default:
@@ -71,6 +84,31 @@ func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adm
 		}
 		k = fresh
 	}
+}
+
+// reloadAndSync is like syncKey, for a key that was listed some time ago.
+func (c *copier) reloadAndSync(ctx context.Context, name string, read *int64) (*admin.KeyProblem, error) {
+	k, err := c.Reload(ctx, name)
+	if err != nil {
+		return compare.Problem(ctx, &compare.Key{Name: name}, "", err)
+	}
+	k.Unlisted = false // Reload has resolved it.
+	return c.syncKey(ctx, k, read)
+}
+
+// removesCopies reports whether apply would delete or replace a local version of a resolved key. A version
+// stays if the source has an equal one, in the same order.
+func removesCopies(k *compare.Key) bool {
+	rest := k.Source
+	for i := range k.Local {
+		l := &k.Local[i]
+		at := slices.IndexFunc(rest, func(v remote.Version) bool { return v.ID == l.VersionID })
+		if at < 0 || compare.VersionDifference(&rest[at], l) != "" {
+			return true
+		}
+		rest = rest[at+1:]
+	}
+	return false
 }
 
 // worthRetrying reports whether another attempt may succeed although the source has not changed.
@@ -176,6 +214,9 @@ func (c *copier) remove(ctx context.Context, l *object.Info, replaced bool) erro
 	}
 	_, err := c.Objects.Delete(ctx, c.Local, l.Key, object.DeleteOptions{VersionID: &l.VersionID, BypassGovernance: true})
 	if errors.Is(err, object.ErrLocked) {
+		if !replaced {
+			c.locked.Add(1)
+		}
 		return errs.E(op, errs.Denied,
 			"this version was deleted or changed at the remote, but the local copy has a COMPLIANCE lock or an undo window")
 	}

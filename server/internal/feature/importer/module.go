@@ -12,7 +12,8 @@
 //   - The import writes only to buckets that were empty when it made them read-only for clients. The
 //     drives enforce this (object.BeginImport).
 //   - A version is deleted only if the source states that it does not exist, or lists something else
-//     under its ID.
+//     under its ID. If most versions of a bucket are missing there, the operator must also confirm their
+//     deletion (deletions.go).
 //   - A bucket is reported as finished only after a complete comparison without differences.
 //   - A bucket is never more accessible than the source or than the operator has configured it, unless the
 //     operator says so (protection.go, public.go).
@@ -49,7 +50,8 @@ type Config struct {
 
 type service struct {
 	Config
-	runner *feature.Runner
+	runner   *feature.Runner
+	failures failureLog
 }
 
 // Module returns the import feature.
@@ -70,12 +72,16 @@ func Module(c Config) feature.Module {
 			admin.Post("imports/finish", "admin:FinishImport", s.finish),
 			// Opens a bucket that an import has left closed.
 			admin.Post("imports/open", "admin:FinishImport", s.openBucket),
+			// Lets the next pass delete the copies that the remote no longer lists, if they are more than half
+			// of a bucket. Fails with 412 if no deletions are held back.
+			admin.Post("imports/confirm-deletions", "admin:FinishImport", s.confirmDeletions),
 			// Cancels imports. `buckets` requires `release`.
 			admin.Post("imports/cancel", "admin:CancelImport", s.cancel),
 		},
 	}
 	if !c.IsGateway() {
 		m.Jobs = []feature.Job{s.runner.Run}
+		m.Findings = s.findings
 	}
 	return m
 }

@@ -79,6 +79,7 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	if failure != nil {
 		text = admin.Explain(failure)
 	}
+	s.failures.set(failureKey{remote: name}, text)
 	state := admin.ImportWaiting
 	if j.State == admin.ImportFinishing {
 		if state = admin.ImportReleasing; failure != nil || incomplete > 0 {
@@ -161,6 +162,7 @@ func (p *pass) setOutage(cause error) {
 	if p.outage = ""; cause != nil {
 		p.outage = "waiting for the remote: " + errs.Public(cause)
 	}
+	p.failures.set(failureKey{remote: p.remote}, p.outage)
 }
 
 func (p *pass) currentOutage() string {

@@ -58,6 +58,8 @@ type bucketOptions struct {
 	Overwrite   bool `json:"overwrite,omitempty"`
 	// Accepted lists the settingFailure IDs despite which the operator has opened the bucket.
 	Accepted []string `json:"accepted,omitempty"`
+	// Confirmed is the last hold whose deletions the operator has confirmed.
+	Confirmed hold `json:"confirmed,omitzero"`
 }
 
 // with returns the options with the changes of a request.
@@ -70,7 +72,7 @@ func (j *job) setOptions(bucketID uint64, o bucketOptions) {
 	if j.Options == nil {
 		j.Options = map[uint64]bucketOptions{}
 	}
-	if j.Options[bucketID] = o; !o.AllowPublic && !o.Overwrite && o.Accepted == nil {
+	if j.Options[bucketID] = o; !o.AllowPublic && !o.Overwrite && o.Accepted == nil && o.Confirmed.Pass == 0 {
 		delete(j.Options, bucketID)
 	}
 }
@@ -118,6 +120,12 @@ type record struct {
 	// Splits holds sorted keys that divide the bucket into ranges of similar size, which a finish lists in
 	// parallel. They affect only its speed.
 	Splits []string `json:"splits,omitempty"`
+	// Offline means that the last pass has ended because the source was offline.
+	Offline bool `json:"offline,omitempty"`
+	// Copies is the number of local versions after the last pass that has visited all keys.
+	Copies int64 `json:"copies,omitempty"`
+	// Hold, if set, describes the deletions that passes hold back. It is never modified, only replaced.
+	Hold *hold `json:"hold,omitempty"`
 }
 
 // cursor is a position in a pass. All keys up to Key have been copied without problems.

@@ -261,6 +261,9 @@ func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.
 			return nil, errNotImporting(name, q.Remote)
 		}
 	}
+	if err := s.checkNoHold(q.Remote, q.Buckets); err != nil {
+		return nil, err
+	}
 	if q.DryRun {
 		return s.previewFinish(ctx, q)
 	}

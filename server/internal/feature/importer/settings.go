@@ -116,6 +116,8 @@ type settingsRun struct {
 	dryRun  bool // store is a draft
 	source  *remote.Bucket
 	options bucketOptions
+	// mayRemove, if set, is called before a copied setting is removed. If it returns false, the setting stays.
+	mayRemove func() (bool, error)
 	// settings holds the result of the previous run at first, and is updated by run.
 	settings map[string]setting
 	failures []settingFailure // those that the operator has not accepted
@@ -262,6 +264,12 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 		s.Digest = ""
 		return nil
 	case document == nil:
+		// Public access must end with the source's, even if the source has lost its data.
+		if r.mayRemove != nil && !(kind.subresource == policySetting && local.PolicyIsPublic()) {
+			if remove, err := r.mayRemove(); !remove {
+				return err
+			}
+		}
 		document = []byte(kind.reset)
 	case publicPolicy && existing == nil && s.Digest != "" && !r.options.Overwrite:
 		// Skipping the policy is not safe either, because it may have gained a Deny statement.

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"slices"
@@ -70,6 +71,10 @@ func describe(name string, j *job, buckets []*record, now time.Time) admin.Impor
 			b.State, b.Versions, b.Bytes, b.ProblemCount, b.Problems, b.Error = admin.BucketQueued, 0, 0, 0, nil, ""
 		case !active && (b.State == admin.BucketQueued || b.State == admin.BucketCopying || b.State == admin.BucketComparing):
 			b.State, b.Error = admin.BucketStopped, ""
+		}
+		if h := unconfirmedHold(j, r); h != nil {
+			b.HeldDeletions = h.Missing
+			b.Error = cmp.Or(b.Error, h.explain(name, b.Name))
 		}
 		addSettingNotes(&b, r.Settings)
 		x.Buckets = append(x.Buckets, b)

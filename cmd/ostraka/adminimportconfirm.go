@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+)
+
+func importConfirmCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON, sure bool
+	c := &cobra.Command{
+		Use:   "confirm-deletions REMOTE BUCKET",
+		Short: "Let an import delete the copies that the remote no longer lists",
+		Args:  exactly(2, "expected two arguments: remote name and bucket name"),
+		Long: `If the remote no longer lists more than half of a bucket's copies, it may have lost its data. The
+import then deletes and replaces nothing in that bucket, and cannot be finished.
+
+Run this command if the objects were deleted at the remote on purpose. The next pass permanently
+deletes their copies, even those under legal hold. If the remote has lost the objects, keep the
+copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
+		Example: "  ostraka admin import confirm-deletions old photos",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			q := admin.ImportConfirmRequest{Remote: args[0], Bucket: args[1]}
+			if q.Copies, err = heldDeletions(cmd.Context(), e, q.Remote, q.Bucket); err != nil {
+				return err
+			}
+			if q.Copies > 0 && !sure {
+				if err := p.mayGoOn(sure, asJSON); err != nil {
+					return err
+				}
+				fmt.Fprintf(p.stdout, "this permanently deletes %s from the bucket %s\n", countOf(q.Copies, "version"), q.Bucket)
+				if err := p.ask(sure); err != nil {
+					return err
+				}
+			}
+			confirm := request{method: http.MethodPost, path: "imports/confirm-deletions", body: q}
+			return show(cmd, p, e, confirm, asJSON, func(w io.Writer, _ *admin.ImportList) error {
+				_, err := fmt.Fprintln(w, "the next pass deletes the copies; follow it with: ostraka admin import status")
+				return err
+			})
+		},
+	}
+	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
+	return jsonFlag(c, &asJSON)
+}
+
+// heldDeletions returns the number of copies in a bucket whose deletion needs a confirmation.
+func heldDeletions(ctx context.Context, e *endpoint, remote, bucket string) (int64, error) {
+	var list admin.ImportList
+	if _, err := e.send(ctx, request{method: http.MethodGet, path: "imports"}, &list); err != nil {
+		return 0, err
+	}
+	for _, x := range list.Imports {
+		for _, b := range x.Buckets {
+			if x.Remote == remote && b.Name == bucket {
+				return b.HeldDeletions, nil
+			}
+		}
+	}
+	return 0, nil
+}

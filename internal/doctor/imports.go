@@ -1,0 +1,45 @@
+package doctor
+
+import "fmt"
+
+// These findings concern imports from other stores.
+const (
+	ImportDeletionsHeld = "IMPORT_DELETIONS_HELD"
+	ImportFailing       = "IMPORT_FAILING"
+)
+
+// These are further values of Branch.If.
+const (
+	IfSourceCanReturn = "source_can_return" // The source of an import can get its data back.
+	IfSourceLostData  = "source_lost_data"  // The source has permanently lost objects that are still needed.
+)
+
+// HeldImportDeletions returns the finding that the source of an import no longer lists most of the copies in
+// a bucket.
+func HeldImportDeletions(remote, bucket string, missing, copies int64) Finding {
+	return Finding{Code: ImportDeletionsHeld, Severity: Warning,
+		Summary: "The source of an import no longer lists most of a bucket's objects, so the import may have the only copies.",
+		Details: []string{fmt.Sprintf("remote %s, bucket %s: %d of %d copies are missing at the source", remote, bucket, missing, copies)},
+		Branches: []Branch{
+			{If: IfSourceCanReturn, Condition: "the source can get its data back", Steps: []Step{
+				manual(Review, "Check the source's disks and the remote's URL. The finding clears when a pass finds all copies there.")}},
+			{If: IfSourceLostData, Condition: "the source has lost the objects", Irreversible: true, Steps: []Step{
+				admin("import", "cancel", remote, bucket, "--release").saying("Keep the copies, and make the bucket writable.")}},
+			{Irreversible: true, Steps: []Step{
+				admin("import", "confirm-deletions", remote, bucket).saying("The objects were deleted on purpose. Delete their copies too.")}},
+		}}
+}
+
+// FailingImport returns the finding that the import from a remote has been unable to proceed for some time.
+func FailingImport(remote string, causes []string) Finding {
+	const maxCauses = 10
+	x := Finding{Code: ImportFailing, Severity: Warning,
+		Summary: "An import cannot proceed, so its copies are falling behind the source.",
+		Branches: []Branch{branch(
+			manual(Review, "Check that the source is running, and that the leader can reach it. The import continues automatically."),
+			admin("import", "status"))}}
+	for _, cause := range causes[:min(len(causes), maxCauses)] {
+		x.Details = append(x.Details, "remote "+remote+": "+cause)
+	}
+	return x
+}
