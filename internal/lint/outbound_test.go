@@ -24,7 +24,6 @@ var ownDialers = map[string]string{
 
 	"auth/iam/directory/directory.go": "not converted yet",
 	"server/internal/feature/notify":  "not converted yet",
-	"server/internal/feature/remote":  "not converted yet",
 }
 
 // withoutSuite lists the packages that use package outbound, but do not call an outside

@@ -26,7 +26,10 @@ func TestOnlyAnS3ResponseShowsThatASettingIsAbsent(t *testing.T) {
 		{404, "<Error><Code>NoSuchBucketPolicy</Code></Error>", true},
 		{501, "<Error><Code>NotImplemented</Code></Error>", true},
 	} {
-		b := memoryBucket(t, func(w http.ResponseWriter, _ *http.Request) {
+		b := memoryBucket(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/" { // The remote is online, so the page concerns only this request.
+				return
+			}
 			w.Header().Set("Content-Type", http.DetectContentType([]byte(c.body)))
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -30,7 +30,6 @@ const (
 	// MaxConcurrency is the largest number of concurrent requests for which a Client keeps connections.
 	MaxConcurrency = 256
 
-	dialTimeout  = 15 * time.Second
 	stallTimeout = 2 * time.Minute // longest wait for the next byte of a response
 	maxDocument  = 4 << 20         // bytes of an XML or JSON response
 
@@ -46,6 +45,8 @@ type Config struct {
 	CA          string // PEM certificates; if empty, the system's CAs are trusted
 	Proxy       string // in the syntax of HTTPS_PROXY; if empty, connections are direct
 	Addressing  string // "", "path" or "virtual"
+
+	dial outbound.DialFunc // replaced in tests
 }
 
 // Client sends requests to a remote. It is safe for concurrent use. Errors have the kind errs.Unavailable
@@ -70,7 +71,8 @@ type Client struct {
 	endpoint      *url.URL
 	learnedRegion atomic.Value // a string; the region that the remote has asked for
 	pacer         pacer
-	renewed       func() auth.Credentials // if nil, the credentials never change
+	suspected     atomic.Pointer[time.Time] // when a connection was last closed as dead
+	renewed       func() auth.Credentials   // if nil, the credentials never change
 }
 
 // NewClient returns a client. It sends no request.
@@ -79,14 +81,10 @@ func NewClient(c Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{
-		DialContext: dial, TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12}, TLSHandshakeTimeout: dialTimeout,
-		MaxIdleConnsPerHost: MaxConcurrency, IdleConnTimeout: stallTimeout / 2, DisableCompression: true, ReadBufferSize: 32 << 10,
-		ExpectContinueTimeout: 5 * time.Second,
-	}
+	options := outbound.Options{Dial: c.dial, IdleConnections: MaxConcurrency, HTTP1: true, StallTimeout: stallTimeout}
 	if c.CA != "" {
-		transport.TLSClientConfig.RootCAs = x509.NewCertPool()
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(c.CA)) {
+		options.TLS = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
+		if !options.TLS.RootCAs.AppendCertsFromPEM([]byte(c.CA)) {
 			return nil, errs.E(op, errs.Invalid, "the CA file of the remote contains no certificate")
 		}
 	}
@@ -95,10 +93,13 @@ func NewClient(c Config) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		transport.Proxy = http.ProxyURL(proxy)
+		options.Proxy = http.ProxyURL(proxy)
 	}
-	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &Client{Config: c, HTTP: &http.Client{Transport: transport, CheckRedirect: noRedirect}, endpoint: u, pacer: pacer{turn: make(chan struct{}, 1)}}, nil
+	transport := outbound.NewTransport(options)
+	transport.DisableCompression = true
+	transport.ReadBufferSize = 32 << 10
+	client := &http.Client{Transport: transport, CheckRedirect: outbound.NoRedirects}
+	return &Client{Config: c, HTTP: client, endpoint: u, pacer: pacer{turn: make(chan struct{}, 1)}}, nil
 }
 
 // CurrentCredentials returns the credentials for the next request. They differ from Config.Credentials
@@ -113,27 +114,6 @@ func (c *Client) CurrentCredentials() auth.Credentials {
 // Close closes the idle connections.
 func (c *Client) Close() { c.HTTP.CloseIdleConnections() }
 
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return stallConn{conn}, nil
-}
-
-// stallConn is a connection that fails if the peer makes no progress for stallTimeout.
-type stallConn struct{ net.Conn }
-
-func (c stallConn) Read(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // If this fails, so does the read.
-	return c.Conn.Read(b)
-}
-
-func (c stallConn) Write(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(stallTimeout)) // This also extends a read that is waiting.
-	return c.Conn.Write(b)
-}
-
 // ResponseError is an error response of the remote.
 type ResponseError struct {
 	Status  int         `xml:"-"`
@@ -143,6 +123,7 @@ type ResponseError struct {
 	Region  string // the bucket's region, if the request was signed for another one
 
 	head bool // the request was HEAD
+	page bool // the body is not an S3 document, so it may come from a proxy
 }
 
 // Error returns the status, code and message on one line.
@@ -155,6 +136,8 @@ func (e *ResponseError) Error() string {
 		text = "the proxy of the remote requires a valid user name and password"
 	case e.Message != "":
 		text += ": " + e.Message
+	case e.page:
+		text += ", in a page that may come from a proxy"
 	}
 	const maxText = 400
 	text = strings.Join(strings.Fields(text), " ")
@@ -177,6 +160,11 @@ func (e *ResponseError) withKind() error {
 	return &errs.Error{Op: op, Kind: kind, Msg: e.Error(), Err: e}
 }
 
+// asOutage returns e as an error of the kind Unavailable.
+func (e *ResponseError) asOutage() error {
+	return &errs.Error{Op: op, Kind: errs.Unavailable, Msg: e.Error(), Err: e}
+}
+
 // responseOf returns the error response in err's chain, or an empty one.
 func responseOf(err error) *ResponseError {
 	if e, ok := errors.AsType[*ResponseError](err); ok {
@@ -191,12 +179,9 @@ func classify(err error) error {
 		return nil
 	}
 	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return errs.E(op, errs.Invalid, notTrusted+" ("+e.Err.Error()+"): specify its CA with --remote-ca")
+		return errs.E(op, errs.Unavailable, notTrusted+" ("+e.Err.Error()+"): specify its CA with --remote-ca")
 	}
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		err = e.Err
-	}
-	return errs.E(op, errs.Unavailable, requestFailed+": "+err.Error())
+	return errs.E(op, errs.Unavailable, requestFailed+": "+outbound.Cause(err).Error())
 }
 
 // request is a GET or HEAD request.
@@ -237,7 +222,9 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 // roundTrip sends a signed request. It returns an error unless the status is 2xx.
 func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
 	req.Header.Set("User-Agent", s3api.RemoteUserAgent) // Signatures do not cover this header.
+	req, stop := c.watchSilence(req)
 	resp, err := c.HTTP.Do(req)
+	stop()
 	if err != nil {
 		return nil, classify(err)
 	}
@@ -246,7 +233,9 @@ func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
 	}
 	defer resp.Body.Close()
 	failure := &ResponseError{Status: resp.StatusCode, Header: resp.Header, head: req.Method == http.MethodHead}
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(failure) // The status suffices.
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 64<<10)) // The status suffices.
+	_ = xml.Unmarshal(body, failure)
+	failure.page = isPage(body)
 	failure.Region = otherRegion(req, failure)
 	return nil, failure.withKind()
 }
@@ -260,8 +249,14 @@ func (c *Client) fetch(ctx context.Context, r request) (header http.Header, body
 		}
 		defer resp.Body.Close()
 		header = resp.Header
-		body, err = io.ReadAll(io.LimitReader(resp.Body, maxDocument))
-		return classify(err)
+		if body, err = io.ReadAll(io.LimitReader(resp.Body, maxDocument)); err != nil {
+			return classify(err)
+		}
+		hasPage := isPage(body) || r.method == http.MethodHead && strings.Contains(header.Get("Content-Type"), "html")
+		if r.object && hasPage && !describesObject(header) {
+			return errPage
+		}
+		return nil
 	})
 	return header, body, err
 }
@@ -277,19 +272,26 @@ func (c *Client) listBuckets(ctx context.Context, query url.Values) (*http.Respo
 	return c.sendOnce(ctx, r)
 }
 
-// ping requests the bucket list, and returns the response's header.
+// ping requests the bucket list, and returns the response's header. A proxy's page counts as an outage.
 func (c *Client) ping(ctx context.Context) (http.Header, error) {
 	resp, err := c.listBuckets(ctx, url.Values{"max-buckets": {"1"}})
-	if err != nil {
-		return responseOf(err).Header, err
+	if e := responseOf(err); e.page && e.Status != http.StatusNotImplemented {
+		return nil, e.asOutage()
+	} else if err != nil {
+		return e.Header, err
 	}
-	return resp.Header, resp.Body.Close()
+	defer resp.Body.Close()
+	start, err := io.ReadAll(io.LimitReader(resp.Body, 4<<10))
+	if err == nil && isPage(start) {
+		return nil, errPage
+	}
+	return resp.Header, classify(err)
 }
 
 // checkCredentials returns an error unless the remote is an S3 endpoint that accepts the credentials.
 // They need no permission.
 func (c *Client) checkCredentials(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*outbound.ConnectTimeout)
 	defer cancel()
 	_, err := c.Buckets(ctx)
 	e := responseOf(err)
@@ -323,7 +325,7 @@ func (c *Client) Buckets(ctx context.Context) (names []string, err error) {
 		defer resp.Body.Close()
 		document, err := io.ReadAll(io.LimitReader(resp.Body, maxListPage))
 		if err == nil && xml.Unmarshal(document, &list) != nil {
-			return errs.E(op, errs.Invalid, "the remote's response is not a list of buckets")
+			return errs.E(op, errs.Unavailable, "the remote's response is not a list of buckets")
 		}
 		return classify(err)
 	})

@@ -229,7 +229,10 @@ func TestGzipObjectsAreReadAsStored(t *testing.T) {
 }
 
 func TestStoreThatIgnoresTaggingDoesNotSupportTags(t *testing.T) {
-	b := memoryBucket(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>the object</html>") })
+	b := memoryBucket(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Etag", `"8d777f385d3dfec8815d20f7496026dc"`)
+		fmt.Fprint(w, "<html>the object</html>")
+	})
 	if err := b.CheckTags(t.Context(), &Version{Key: "key"}); !errs.Is(err, errs.Unsupported) {
 		t.Errorf("got %v, want an error of kind Unsupported", err)
 	}

@@ -156,7 +156,8 @@ func (b s3Reader) Exists(ctx context.Context, key, id string) (bool, error) {
 	_, err := b.readFirstByte(ctx, key, id, false)
 	e := responseOf(err)
 	switch {
-	case err == nil, e.Status == http.StatusRequestedRangeNotSatisfiable, e.Status == http.StatusMethodNotAllowed, e.Code == "InvalidObjectState":
+	case err == nil, e.Status == http.StatusRequestedRangeNotSatisfiable, e.Status == http.StatusMethodNotAllowed && !e.page,
+		e.Code == "InvalidObjectState":
 		return true, nil
 	case e.Header.Get("X-Amz-Delete-Marker") == "true" && e.Header.Get("X-Amz-Version-Id") == id && b.Versioning != bucket.Unversioned:
 		return true, nil

@@ -88,7 +88,7 @@ func (c *Client) Retry(ctx context.Context, f func() error) error {
 			if c.CurrentCredentials() == used { // The remote accepts them for other requests.
 				return err
 			}
-		case !errs.Is(err, errs.Unavailable):
+		case !errs.Is(err, errs.Unavailable) && !e.page: // A page counts only if the remote itself is online.
 			return err
 		default:
 			retry.Sleep(ctx, jitter(retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Delay(attempt-1)))

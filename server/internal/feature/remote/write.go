@@ -45,7 +45,8 @@ type Response struct {
 }
 
 // Do sends a request once. It never retries, because only the caller knows whether a request is
-// idempotent. If the remote reports an error, the result wraps a *ResponseError.
+// idempotent. If the remote reports an error, the result wraps a *ResponseError. A proxy's page is an
+// error of the kind Unavailable, whatever its status.
 func (b *Bucket) Do(ctx context.Context, r Request) (*Response, error) {
 	target := b.url + s3utils.EncodePath(r.Key)
 	if len(r.Query) > 0 {
@@ -71,7 +72,9 @@ func (b *Bucket) Do(ctx context.Context, r Request) (*Response, error) {
 		return nil, err
 	}
 	resp, err := b.client.roundTrip(req)
-	if err != nil {
+	if e := responseOf(err); e.page && e.Status != http.StatusNotImplemented {
+		return nil, e.asOutage()
+	} else if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
@@ -79,10 +82,13 @@ func (b *Bucket) Do(ctx context.Context, r Request) (*Response, error) {
 	if err != nil {
 		return nil, classify(err)
 	}
-	if r.Method == http.MethodPost && rootElement(document) == "Error" { // A completion can fail after its status was sent.
+	if r.Method != http.MethodGet && rootElement(document) == "Error" { // A completion can fail after its status was sent.
 		failure := &ResponseError{Status: http.StatusInternalServerError, Header: resp.Header}
 		_ = xml.Unmarshal(document, failure) // The status suffices.
 		return nil, failure.withKind()
+	}
+	if !r.confirms(resp.Header, document) {
+		return nil, errPage
 	}
 	return &Response{Header: resp.Header, Body: document}, nil
 }

@@ -66,6 +66,9 @@ func (t inspection) hasPlainCopy(ctx context.Context) (bool, error) {
 		return slices.ContainsFunc(versions, func(o remote.Version) bool { return o.DeleteMarker == v.DeleteMarker && o.Size == v.Size }), err
 	}
 	current, err := t.site.Current(ctx, t.Key)
+	if err == nil && current == nil { // The status 404 may come from a proxy whose backend is down.
+		err = t.site.checkReachable(ctx)
+	}
 	if absent := current == nil || current.DeleteMarker; err != nil || absent || v.DeleteMarker {
 		return err == nil && absent == v.DeleteMarker, err
 	}
@@ -88,6 +91,9 @@ func (t inspection) verify(ctx context.Context) (replicate.Difference, error) {
 	}
 	v := t.Version
 	current, err := t.site.Current(ctx, t.Key)
+	if err == nil && current == nil { // The status 404 may come from a proxy whose backend is down.
+		err = t.site.checkReachable(ctx)
+	}
 	absent, deleted := current == nil || current.DeleteMarker, v == nil || v.DeleteMarker
 	switch {
 	case err != nil:
