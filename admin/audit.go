@@ -39,12 +39,24 @@ func auditRequest(r *http.Request, body []byte, limit int) {
 		return // The caller rejects a malformed body.
 	}
 	v = hideSecrets(v)
+	if m, ok := v.(map[string]any); ok && hasWebhooks(e.Action) {
+		for name, field := range m {
+			if text, ok := field.(string); ok {
+				m[name] = audit.RedactPaths(text)
+			}
+		}
+	}
 	if m, ok := v.(map[string]any); ok {
 		e.DryRun, _ = m["dry_run"].(bool)
 	}
 	if raw, err := json.Marshal(v); err == nil {
 		e.Request = raw
 	}
+}
+
+// hasWebhooks reports whether the requests of a route can contain the URLs of webhooks.
+func hasWebhooks(action string) bool {
+	return strings.HasPrefix(action, "notify/") || strings.HasPrefix(action, "state/")
 }
 
 // hideSecrets redacts fields whose names mark them as secret, and the credentials of all URLs.
@@ -89,6 +101,9 @@ func (h *Handler) auditResult(r *http.Request, err error, status int) {
 	e.Result, e.Status, e.Took = audit.Done, status, h.Now().Sub(e.Time).Seconds()
 	if err != nil {
 		e.Result, e.Error = errs.KindOf(err).String(), audit.RedactURLs(errs.Public(err))
+	}
+	if hasWebhooks(e.Action) {
+		e.Error = audit.RedactPaths(e.Error)
 	}
 	h.Audit.Record(r.Context(), e)
 }

@@ -7,9 +7,11 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/audit"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
 )
 
@@ -93,6 +95,23 @@ func TestAuditRedactsProxyPasswords(t *testing.T) {
 	} {
 		if got := hideSecrets(map[string]any{"proxy": proxy}).(map[string]any)["proxy"]; got != want {
 			t.Errorf("the proxy %q is logged as %q, want %q", proxy, got, want)
+		}
+	}
+}
+
+func TestAuditLogOmitsThePathsOfWebhooks(t *testing.T) {
+	for action, body := range map[string]string{
+		"notify/put":  `{"name":"chat","url":"https://hooks.example/services/s3cret"}`,
+		"state/apply": `{"file":"targets:\n  chat: {url: 'HTTPS://hooks.example/services/s3cret'}\n"}`,
+	} {
+		var log bytes.Buffer
+		h := &Handler{Config: Config{Audit: audit.New(&log, slog.Default()), Now: time.Now}}
+		r := httptest.NewRequest("POST", "/", nil)
+		r = r.WithContext(audit.WithCause(r.Context(), &AuditEntry{Action: action}))
+		auditRequest(r, []byte(body), 1<<16)
+		h.auditResult(r, errs.E("test", errs.Invalid, "cannot use https://hooks.example/services/s3cret"), 400)
+		if strings.Contains(log.String(), "s3cret") || strings.Count(log.String(), "hooks.example/REDACTED") != 2 {
+			t.Errorf("%s: %s", action, &log)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/secretfile"
 )
@@ -37,7 +38,9 @@ func notifyStatusCommand(p process, e *endpoint) *cobra.Command {
 		Args: exactly(0, "status takes no argument"), Example: "  ostraka admin notify status",
 		Long: `Lists the targets and the ARNs that buckets use to refer to them. Delivery counts cover only the
 server at --endpoint, since its last start. In a cluster, each node delivers the events that are
-queued on its own drives, so the counts differ between nodes.`,
+queued on its own drives, so the counts differ between nodes.
+
+The path of a webhook's URL may be a credential, so only --json shows it.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd, p, e, request{method: http.MethodGet, path: "notify/targets"}, asJSON, printTargets)
 		},
@@ -151,7 +154,7 @@ func printTargets(w io.Writer, l *admin.NotifyTargets) error {
 	}
 	t := table(w)
 	for _, x := range l.Targets {
-		fmt.Fprintf(t, "%s\t%s\n", x.Name, x.URL)
+		fmt.Fprintf(t, "%s\t%s\n", x.Name, audit.RedactPaths(x.URL))
 		for _, arn := range x.ARNs {
 			fmt.Fprintf(t, "\t%s\n", arn)
 		}

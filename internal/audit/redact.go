@@ -58,6 +58,13 @@ func RedactURL(raw string) string {
 	return u.String()
 }
 
+// webPath matches an HTTP URL whose path is more than a slash. Its group is the part before the path.
+var webPath = regexp.MustCompile(`(?i)(https?://[^\s/?#"']*)/[^\s?#"]+`)
+
+// RedactPaths replaces the path of every HTTP URL in text. Many chat services put the credential of a
+// webhook there.
+func RedactPaths(text string) string { return webPath.ReplaceAllString(text, "$1/"+Redacted) }
+
 // redact removes the secrets that can be recognized by their content, in whichever field they are.
 func (e *Entry) redact() {
 	e.Error, e.UserAgent = redactContent(e.Error), redactContent(e.UserAgent)

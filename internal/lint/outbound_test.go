@@ -23,7 +23,6 @@ var ownDialers = map[string]string{
 	"server/internal/feature/backup/staged.go": "checks that the nodes of a cluster are stopped",
 
 	"auth/iam/directory/directory.go": "not converted yet",
-	"server/internal/feature/notify":  "not converted yet",
 }
 
 // withoutSuite lists the packages that use package outbound, but do not call an outside

@@ -65,6 +65,7 @@ const (
 	sweepEvery              = 10 * time.Second // interval between walks of the event index
 	sendWithin              = 10 * time.Second
 	maxConcurrentDeliveries = 16   // concurrent deliveries per target
+	refusalsPerRound        = 16   // attempts between two pauses, if a target rejects every message
 	maxQueued               = 1024 // messages queued in memory per target
 	// ackBatches is the number of concurrent batches that remove delivered events. Together they
 	// cover as many records as a server has concurrent requests, so removal keeps up with writes.
@@ -152,6 +153,7 @@ type targetQueue struct {
 	busy     int
 	fails    int
 	rejected int       // events whose first delivery failed since the last success
+	refusals int       // rejections since the target was found to reject everything
 	next     time.Time // earliest time of the next attempt
 	warned   time.Time // when a failure was last logged
 	missing  time.Time // when the target was first found not to exist; zero if it exists
@@ -179,6 +181,34 @@ func (l *targetQueue) promote(id eventID) {
 // does not count as such an outage, and neither does a single message that the target always
 // rejects.
 func (l *targetQueue) failing() bool { return l.fails > 1 || l.rejected > maxConcurrentDeliveries }
+
+// recordRefusal updates the backoff after the target has rejected a message. A few rejections delay no other
+// message. If the target seems to reject everything, the attempts come in rounds with growing pauses.
+func (l *targetQueue) recordRefusal(now time.Time) {
+	l.fails = 1
+	switch {
+	case l.rejected <= maxConcurrentDeliveries:
+		l.next = time.Time{}
+	case !now.Before(l.next): // Rejections of messages that were already in flight do not count.
+		l.refusals++
+		if l.refusals%refusalsPerRound == 0 {
+			l.next = now.Add(pause(l.refusals / refusalsPerRound))
+		}
+	}
+}
+
+// nextDue returns the position of the event to send now, or -1. A round of attempts starts with the newest
+// event, so that a backlog of unacceptable messages cannot hide that the target accepts others.
+func (l *targetQueue) nextDue(now time.Time) int {
+	if l.refusals > 0 && l.refusals%refusalsPerRound == 0 {
+		for i, e := range slices.Backward(l.queue) {
+			if e.fails == 0 {
+				return i
+			}
+		}
+	}
+	return slices.IndexFunc(l.queue, func(e *event) bool { return !now.Before(e.next) })
+}
 
 // shouldDrop reports whether an event has waited so long for a failing target that it should be
 // dropped.
@@ -364,7 +394,7 @@ func (n *Notifier) send(ctx context.Context, running *sync.WaitGroup) {
 			})
 		}
 		for l.busy < most && !now.Before(l.next) {
-			i := slices.IndexFunc(l.queue, func(e *event) bool { return !now.Before(e.next) })
+			i := l.nextDue(now)
 			if i < 0 {
 				break
 			}
@@ -428,6 +458,7 @@ func (n *Notifier) recordResult(e *event, err error, now time.Time) {
 	if err == nil {
 		l.Sent++
 		l.rejected = 0
+		l.refusals = 0
 		l.fails, l.next, l.missing, l.Error, l.Since = 0, time.Time{}, time.Time{}, "", time.Time{}
 		n.over = append(n.over, e)
 		return
@@ -450,7 +481,7 @@ func (n *Notifier) recordResult(e *event, err error, now time.Time) {
 	l.Error = err.Error()
 	switch {
 	case errors.Is(err, ErrRefused):
-		l.fails, l.next = 1, time.Time{}
+		l.recordRefusal(now)
 	case !now.Before(l.next): // concurrent failures count once
 		l.fails++
 		l.next = now.Add(pause(l.fails))

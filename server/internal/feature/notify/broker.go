@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
 
@@ -33,6 +34,7 @@ type connector func(ctx context.Context, s *sockets) (session, error)
 // background: the notifier's queue is the only one.
 type broker struct {
 	connect connector
+	dial    outbound.DialFunc
 	minio   bool
 	secret  string // removed from error messages
 
@@ -44,7 +46,9 @@ type broker struct {
 	closed bool
 }
 
-func newBroker(s Settings, config *tls.Config, configure func(Settings, *brokerURL, *tls.Config) (connector, error)) (sender, error) {
+func newBroker(s Settings, config *tls.Config, dial outbound.DialFunc,
+	configure func(Settings, *brokerURL, *tls.Config) (connector, error),
+) (sender, error) {
 	u, err := parseBrokerURL(s.URL)
 	if err != nil {
 		return nil, err
@@ -59,7 +63,7 @@ func newBroker(s Settings, config *tls.Config, configure func(Settings, *brokerU
 	if err != nil {
 		return nil, err
 	}
-	return &broker{connect: connect, minio: s.Format == formatMinIO, secret: string(s.Token), turn: make(chan struct{}, 1)}, nil
+	return &broker{connect: connect, dial: dial, minio: s.Format == formatMinIO, secret: string(s.Token), turn: make(chan struct{}, 1)}, nil
 }
 
 // String and GoString keep the password out of logs.
@@ -121,7 +125,7 @@ func (b *broker) SendBatch(ctx context.Context, batch []notify.Message) []error 
 // attempt connects if necessary and publishes a batch.
 func (b *broker) attempt(ctx context.Context, batch []notify.Message) []error {
 	if b.sockets == nil {
-		b.sockets = new(sockets)
+		b.sockets = &sockets{network: b.dial}
 	}
 	// The client libraries ignore the context while they write to a broker that has stopped reading.
 	stop := context.AfterFunc(ctx, b.sockets.close)
@@ -175,6 +179,8 @@ func repeat(err error, n int) []error { return slices.Repeat([]error{err}, n) }
 
 // sockets opens the TCP connections of one session, and can close all of them at once.
 type sockets struct {
+	network outbound.DialFunc
+
 	mu     sync.Mutex // guards the fields below
 	open   map[*socket]bool
 	closed bool
@@ -186,7 +192,9 @@ type socket struct {
 }
 
 func (s *sockets) dial(ctx context.Context, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := s.network.Connect(ctx, address)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 	}
 	m.Metrics = append(m.Metrics, s.metrics()...)
 	m.FailingTargets = s.failingTargets
-	m.Jobs = []feature.Job{targets.closeUnused, func(ctx context.Context) { targets.keepQueriesEncrypted(ctx, env.Control.Leads, env.Logger) }}
+	m.Jobs = []feature.Job{targets.closeUnused, func(ctx context.Context) { targets.keepURLsEncrypted(ctx, env.Control.Leads, env.Logger) }}
 	if targets.deferred != nil {
 		m.Jobs = append(m.Jobs, targets.deferred)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
 
@@ -69,7 +70,10 @@ func schemeOf(url string) scheme {
 
 // newSender validates the settings of a target and returns its sender, which is not connected yet.
 // Errors never quote the URL, because a rejected URL may contain a password.
-func newSender(s Settings) (sender, error) {
+func newSender(s Settings) (sender, error) { return newSenderWith(s, nil) }
+
+// newSenderWith is like newSender, for a sender that connects with dial.
+func newSenderWith(s Settings, dial outbound.DialFunc) (sender, error) {
 	if s.Format != formatAWS && s.Format != formatMinIO {
 		return nil, invalid("the message format must be aws or minio")
 	}
@@ -79,13 +83,13 @@ func newSender(s Settings) (sender, error) {
 	}
 	switch schemeOf(s.URL).kind {
 	case typeWebhook:
-		return newWebhook(s, config)
+		return newWebhook(s, config, dial)
 	case typeKafka:
-		return newBroker(s, config, configureKafka)
+		return newBroker(s, config, dial, configureKafka)
 	case typeNATS:
-		return newBroker(s, config, configureNATS)
+		return newBroker(s, config, dial, configureNATS)
 	case typeAMQP:
-		return newBroker(s, config, configureAMQP)
+		return newBroker(s, config, dial, configureAMQP)
 	}
 	return nil, invalid("a target URL must start with http://, https://, kafka://, kafka+tls://, nats://, nats+tls://, amqp:// or amqps://")
 }

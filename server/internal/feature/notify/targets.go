@@ -5,7 +5,8 @@
 // owner therefore cannot make the server connect to an arbitrary address.
 //
 // Targets are control plane documents in a secret collection, whose values never reach gateways.
-// Their tokens, passwords, client keys and webhook queries are encrypted with the master keys.
+// Their tokens, passwords, client keys, and the paths and queries of webhooks are encrypted with the
+// master keys.
 package notify
 
 import (
@@ -80,7 +81,7 @@ type opened struct {
 // storedTarget is the stored form of a target.
 type storedTarget struct {
 	URL     string    `json:"url"`
-	Token   []byte    `json:"token,omitempty"` // encrypted: the token, client key and query, joined by keySeparator
+	Token   []byte    `json:"token,omitempty"` // encrypted: the token, client key, query and path, joined by keySeparator
 	Created time.Time `json:"created"`
 
 	// The fields below require upgrade.BrokerTargets.
@@ -92,6 +93,8 @@ type storedTarget struct {
 
 	// HasQuery means that the URL's query is in Token. It requires upgrade.EncryptedQueries.
 	HasQuery bool `json:"has_query,omitempty"`
+	// HasPath means that the URL's path is in Token. It requires upgrade.EncryptedPaths.
+	HasPath bool `json:"has_path,omitempty"`
 }
 
 const keySeparator = "\x00"
@@ -106,7 +109,7 @@ func (s *storedTarget) settings() Settings {
 type Target struct {
 	Account, Name string
 	Type          string
-	Settings      // without the secrets
+	Settings      // without the secrets, except for the path of a webhook
 	HasToken      bool
 	Created       time.Time
 }
@@ -208,7 +211,13 @@ func (t *Targets) store() docstore.Store {
 func (t *Targets) List() (list []Target) {
 	for key, is := range Collection.All(t.c.State()) {
 		account, name, _ := strings.Cut(key, "/")
-		list = append(list, Target{Account: account, Name: name, Type: schemeOf(is.URL).kind, Settings: is.settings(),
+		settings := is.settings()
+		if is.HasPath {
+			if s, err := t.Get(account, name); err == nil { // Otherwise the list shows the placeholder.
+				settings.URL, _ = splitQuery(s.URL)
+			}
+		}
+		list = append(list, Target{Account: account, Name: name, Type: schemeOf(is.URL).kind, Settings: settings,
 			HasToken: len(is.Token) > 0 && !is.KeyOnly, Created: is.Created})
 	}
 	return list
@@ -244,10 +253,14 @@ func (t *Targets) decrypt(d cluster.Document) (Settings, error) {
 	}
 	s := is.settings()
 	token, rest, _ := strings.Cut(string(secrets), keySeparator)
-	key, query, _ := strings.Cut(rest, keySeparator)
+	key, rest, _ := strings.Cut(rest, keySeparator)
+	query, path, _ := strings.Cut(rest, keySeparator)
 	s.URL, s.Token, s.Key = is.URL, config.Secret(token), config.Secret(key)
+	if is.HasPath {
+		s.URL = replacePath(s.URL, path)
+	}
 	if is.HasQuery {
-		s.URL = strings.TrimSuffix(is.URL, hiddenQuery) + "?" + query
+		s.URL = strings.TrimSuffix(s.URL, hiddenQuery) + "?" + query
 	}
 	return s, nil
 }
@@ -258,8 +271,14 @@ func (t *Targets) seal(key string, to *storedTarget, s Settings) error {
 	if !t.c.State().Supports(upgrade.EncryptedQueries) {
 		shown, query = s.URL, ""
 	}
-	to.URL, to.HasQuery = shown, query != ""
-	secrets := strings.TrimRight(strings.Join([]string{string(s.Token), string(s.Key), query}, keySeparator), keySeparator)
+	path := ""
+	if t.c.State().Supports(upgrade.EncryptedPaths) {
+		shown, path = splitPath(shown)
+	}
+	to.URL = shown
+	to.HasQuery = query != ""
+	to.HasPath = path != ""
+	secrets := strings.TrimRight(strings.Join([]string{string(s.Token), string(s.Key), query, path}, keySeparator), keySeparator)
 	if secrets == "" {
 		return nil
 	}
@@ -321,7 +340,7 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 	if err := t.c.Control.Refresh(ctx); err != nil {
 		return err
 	}
-	url, err := t.withStoredQuery(account, name, s.URL)
+	url, err := t.withStoredSecrets(account, name, s.URL)
 	if err != nil {
 		return err
 	}

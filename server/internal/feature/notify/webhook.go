@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
 
@@ -28,7 +28,7 @@ type webhook struct {
 // deliveryTimeout is the timeout of one delivery.
 const deliveryTimeout = 10 * time.Second
 
-func newWebhook(s Settings, config *tls.Config) (sender, error) {
+func newWebhook(s Settings, config *tls.Config, dial outbound.DialFunc) (sender, error) {
 	token, minio := string(s.Token), s.Format == formatMinIO
 	if u, err := url.Parse(s.URL); err != nil || u.Host == "" || u.User != nil || u.Fragment != "" {
 		return nil, invalid("a webhook URL must have a host, and must not contain a user name, password or fragment; pass a token separately")
@@ -40,15 +40,10 @@ func newWebhook(s Settings, config *tls.Config) (sender, error) {
 	if strings.ContainsFunc(word, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return nil, invalid("a token must consist of printable ASCII characters without spaces")
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	if hasTLSSettings(s) {
-		transport.TLSClientConfig = config
-	}
-	transport.MaxIdleConnsPerHost = 16
+	transport := outbound.NewTransport(outbound.Options{Dial: dial, Proxy: http.ProxyFromEnvironment, TLS: config, IdleConnections: 16})
 	// Do not follow redirects: the server must connect only to the URL that the operator
 	// configured.
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	client := &http.Client{Transport: transport, Timeout: deliveryTimeout, CheckRedirect: stay}
+	client := &http.Client{Transport: transport, Timeout: deliveryTimeout, CheckRedirect: outbound.NoRedirects}
 	return &webhook{url: s.URL, token: token, minio: minio, client: client}, nil
 }
 
@@ -66,7 +61,7 @@ func (w *webhook) Close() { w.client.CloseIdleConnections() }
 func (w *webhook) Send(ctx context.Context, message []byte) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, w.url, bytes.NewReader(message))
 	if err != nil {
-		return errs.As("targets.Send", errs.Invalid, err)
+		return errs.As("targets.Send", errs.Invalid, outbound.Cause(err))
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("User-Agent", "Ostraka")
@@ -77,10 +72,7 @@ func (w *webhook) Send(ctx context.Context, message []byte) error {
 	}
 	resp, err := w.client.Do(r)
 	if err != nil {
-		if in, ok := errors.AsType[*url.Error](err); ok {
-			err = in.Err // Drop the URL, which may contain a secret.
-		}
-		return errs.E("targets.Send", errs.Unavailable, "the target is unreachable: "+err.Error())
+		return errs.E("targets.Send", errs.Unavailable, "the target is unreachable: "+outbound.Cause(err).Error())
 	}
 	defer resp.Body.Close() //nolint:errcheck // only the status matters
 	// Drain the body so that the connection can be reused.
@@ -88,7 +80,9 @@ func (w *webhook) Send(ctx context.Context, message []byte) error {
 	if resp.StatusCode/100 == 2 {
 		return nil
 	}
-	failed := &errs.Error{Op: "targets.Send", Kind: errs.Unavailable, Msg: fmt.Sprintf("the target responded with %s", resp.Status)}
+	// The target's own reason phrase could quote the URL.
+	status := strings.TrimSpace(fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode)))
+	failed := &errs.Error{Op: "targets.Send", Kind: errs.Unavailable, Msg: "the target responded with " + status}
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		// These statuses mean that the target is unavailable for all events, not that it rejected
