@@ -41,6 +41,9 @@ type selfCheck struct {
 func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Spares) {
 	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: machineMemory(), started: time.Now()}
 	s.background(x.watch)
+	if s.directory != nil {
+		s.background(s.directory.Watch)
+	}
 	if s.member == nil {
 		c.Reports = func(context.Context) []doctor.Report { return []doctor.Report{x.report()} }
 		return
@@ -72,6 +75,10 @@ func (x *selfCheck) report() doctor.Report {
 	if files := x.badFiles.Load(); files != nil {
 		r.Findings = append(r.Findings, doctor.Warn(doctor.StartFileUnusable, *files...)...)
 	}
+	if cause := s.directory.Problem(); cause != "" {
+		r.Findings = append(r.Findings, doctor.FailingLDAP(cause))
+	}
+	r.Findings = append(r.Findings, s.process.logs.findings()...)
 	r.Findings = append(r.Findings, x.repeatedWarnings()...)
 	return r
 }

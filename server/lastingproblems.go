@@ -1,7 +1,6 @@
 package server
 
 import (
-	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -18,7 +17,6 @@ const (
 	stateFileSyntax
 	stateFileEffect
 	consoleListener
-	auditLogFile
 	openFileLimit
 )
 
@@ -70,16 +68,4 @@ func (p *lastingProblems) startObstacles() (list []string) {
 		list = append(list, "the process could not start again, because it cannot use --apply: restore or correct the file")
 	}
 	return list
-}
-
-// auditWriter reports a problem for as long as the last write to the audit log has failed.
-type auditWriter struct {
-	file     io.Writer
-	problems *lastingProblems
-}
-
-func (w auditWriter) Write(entry []byte) (int, error) {
-	n, err := w.file.Write(entry)
-	w.problems.update(auditLogFile, err != nil, doctor.UnwritableAuditLog())
-	return n, err
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -79,16 +78,4 @@ func TestProblemsThatAreLoggedOnceLastUntilTheyAreFixed(t *testing.T) {
 	write(valid)
 	reload(cfg, nil)
 	await(0)
-}
-
-func TestAFailedAuditWriteIsReportedUntilOneSucceeds(t *testing.T) {
-	var problems lastingProblems
-	_, closed := io.Pipe()
-	mustSucceed(t, closed.Close())
-	for i, file := range []io.Writer{io.Discard, closed, io.Discard} {
-		_, err := auditWriter{file, &problems}.Write([]byte("entry"))
-		if list := problems.list(); (len(list) > 0) != (file == closed) || (err != nil) != (file == closed) {
-			t.Errorf("write %d returns %v, and the findings are %+v", i, err, list)
-		}
-	}
 }

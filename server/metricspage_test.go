@@ -71,7 +71,8 @@ func openWithAllMetrics(t *testing.T) *admin.Metrics {
 	log := slog.New(slog.DiscardHandler)
 	cfg := testConfig(t.TempDir())
 	cfg.AccessLog = "-"
-	logs, err := openLogs(cfg, io.Discard, new(lastingProblems), log)
+	cfg.AuditLog = "-"
+	logs, err := openLogs(cfg, io.Discard, log)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/logfile"
 	"github.com/ostraka/ostraka/s3api/accesslog"
@@ -19,11 +20,13 @@ type requestLogs struct {
 	json   bool
 
 	audit     *audit.Log // nil if disabled
-	auditFile *logfile.File
+	auditFile *logfile.Buffer
+
+	serverLogProblem func() error // see Process.LogProblem
 }
 
 // openLogs opens the configured request logs. They are reopened automatically after rotation.
-func openLogs(cfg *config.Server, stdout io.Writer, problems *lastingProblems, log *slog.Logger) (requestLogs, error) {
+func openLogs(cfg *config.Server, stdout io.Writer, log *slog.Logger) (requestLogs, error) {
 	l := requestLogs{json: cfg.AccessLogFormat == "json"}
 	open := func(setting, name string) (*logfile.File, error) {
 		f, err := logfile.Open(name, stdout)
@@ -37,8 +40,10 @@ func openLogs(cfg *config.Server, stdout io.Writer, problems *lastingProblems, l
 		if err != nil {
 			return l, err
 		}
-		l.audit = audit.New(auditWriter{f, problems}, log)
-		l.auditFile = f
+		l.auditFile = logfile.NewWaitingBuffer(f, logfile.BlockedAfter, func(err error, lines uint64) {
+			log.Error("dropped audit log entries", "entries", lines, "err", err)
+		})
+		l.audit = audit.New(l.auditFile, log)
 	}
 	if cfg.AccessLog != "" {
 		f, err := open("access-log", cfg.AccessLog)
@@ -56,10 +61,32 @@ func openLogs(cfg *config.Server, stdout io.Writer, problems *lastingProblems, l
 func (l requestLogs) observe(metrics *admin.Metrics) accesslog.Observers {
 	o := accesslog.Observers{metrics}
 	if l.access != nil {
-		metrics.Count("ostraka_access_log_lost_lines_total", "Access log lines that were dropped because the buffer was full or a write failed.", l.access.Lost)
+		metrics.Count("ostraka_access_log_lost_lines_total", "Access log lines that were dropped because the buffer was full.", l.access.Lost)
 		o = append(o, accesslog.New(l.access, l.json))
 	}
+	if l.audit != nil {
+		metrics.Count("ostraka_audit_log_lost_entries_total", "Audit log entries that were dropped because the buffer was full.", l.auditFile.Lost)
+	}
 	return o
+}
+
+// findings reports the logs that cannot be written.
+func (l requestLogs) findings() (list []doctor.Finding) {
+	check := func(problem func() error, finding func(cause string) doctor.Finding) {
+		if err := problem(); err != nil {
+			list = append(list, finding(err.Error()))
+		}
+	}
+	if l.audit != nil {
+		check(l.auditFile.Problem, doctor.UnwritableAuditLog)
+	}
+	if l.access != nil {
+		check(l.access.Problem, doctor.UnwritableAccessLog)
+	}
+	if l.serverLogProblem != nil {
+		check(l.serverLogProblem, doctor.UnwritableServerLog)
+	}
+	return list
 }
 
 // close flushes and closes the logs.

@@ -45,6 +45,8 @@ type Process struct {
 	// EarliestTime, if set, is a time that has certainly passed. While the clock shows an earlier one,
 	// the server rejects the writes that would store it.
 	EarliestTime time.Time
+	// LogProblem, if set, returns why the logger's destination cannot be written now, or nil.
+	LogProblem func() error
 }
 
 // Server is a running server.
@@ -174,10 +176,11 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	if err != nil {
 		return err
 	}
-	logs, err := openLogs(cfg, p.Stdout, &set.problems, log)
+	logs, err := openLogs(cfg, p.Stdout, log)
 	if err != nil {
 		return err
 	}
+	logs.serverLogProblem = p.LogProblem
 	defer func() { err = errors.Join(err, errs.Wrap("server", logs.close())) }() // after the last request
 	traces := tracing.New(cfg.Traces, p.Version, log)
 	defer func() { // also after the last request

@@ -125,6 +125,8 @@ type stack struct {
 	tokens  *issuer.Verifier
 	kms     *kms.Service // nil if no external KMS is configured
 
+	directory *directory.Directory // the value of ldap, for its health
+
 	// declaring holds a channel that is closed once the first attempt to apply the file of --apply
 	// has finished.
 	declaring atomic.Pointer[chan struct{}]
@@ -206,7 +208,8 @@ func open(
 		if err != nil {
 			return nil, err
 		}
-		s.ldap = directory.New(file)
+		s.directory = directory.New(file)
+		s.ldap = s.directory
 	}
 	if s.compressor, err = compress.New(); err != nil {
 		return nil, err

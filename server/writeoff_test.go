@@ -41,7 +41,7 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	drive, auditLog := t.TempDir(), filepath.Join(t.TempDir(), "audit.log")
 	cfg, discard := testConfig(drive), slog.New(slog.DiscardHandler)
 	cfg.RootAccessKey, cfg.RootSecretKey, cfg.AuditLog = accessKeyOf("root"), siteSecret, auditLog
-	logs, err := openLogs(cfg, nil, new(lastingProblems), discard)
+	logs, err := openLogs(cfg, nil, discard)
 	mustSucceed(t, err)
 	opened, err := open(t.Context(), nil, cfg, nil, processInfo{logs: logs}, limits{}, func(string) {}, discard)
 	mustSucceed(t, err)

@@ -155,8 +155,10 @@ const (
 
 // guessing counts failed sign-ins per user in this process.
 type guessing struct {
-	mu     sync.Mutex // guards failed
+	mu     sync.Mutex // guards the fields below
 	failed map[string]failures
+	// running holds the attempts that have begun, but whose result is not known yet. See BeginSignIn.
+	running map[string]*runningAttempts
 }
 
 type failures struct {
@@ -169,6 +171,11 @@ type failures struct {
 func (g *guessing) may(user string, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	return g.charge(user, now)
+}
+
+// charge implements may. The caller must hold g.mu.
+func (g *guessing) charge(user string, now time.Time) bool {
 	f, known := g.failed[user]
 	if f.remaining(now) >= guesses || !known && !g.reserveEntry(now) {
 		return false

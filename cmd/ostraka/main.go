@@ -159,6 +159,11 @@ func run(ctx context.Context, p process) int {
 		}
 	}
 	err = withUser(err)
+	if runsServer(c) { // A blocked standard error must not keep the process from exiting.
+		stderr := newServerOutput(p.stderr, func(uint64) {})
+		defer stderr.flush()
+		p.stderr = stderr
+	}
 	if c.Flags().Lookup("log-format") != nil && config.LogFormat(config.Sources{Flags: c.Flags(), Environ: p.environ, Read: os.ReadFile, Args: p.args}) == "json" {
 		slog.New(slog.NewJSONHandler(p.stderr, nil)).Error(admin.Explain(err), "kind", errs.KindOf(err).String())
 	} else {

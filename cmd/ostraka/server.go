@@ -11,10 +11,12 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strings"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
@@ -133,7 +135,14 @@ func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 			return err
 		}
 		level := new(slog.LevelVar)
-		log := newLogger(unescaped(p.stderr), cfg, level)
+		// Without a handler, writing to a standard stream whose reader has exited would end the process.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+		var log *slog.Logger
+		stderr := newServerOutput(unescaped(p.stderr), func(lines uint64) {
+			log.Warn("dropped log lines, because standard error was not writable", "lines", lines)
+		})
+		defer stderr.flush()
+		log = newLogger(stderr, cfg, level)
 		set := server.NewSettings(cfg, level, log)
 		for _, w := range warnings {
 			log.Warn("environment: " + w)
@@ -154,7 +163,7 @@ func roleCommand(p process, c *cobra.Command, role config.Role) *cobra.Command {
 			p.tune()
 		}
 		for {
-			err := serve(ctx, p, cfg, set, log)
+			err := serve(ctx, p, cfg, set, log, stderr.Problem)
 			if !errors.Is(err, server.ErrForgotten) || ctx.Err() != nil {
 				return err
 			}
@@ -178,7 +187,7 @@ func groupedUsage(c *cobra.Command) error {
 const projectStart = 1767225600
 
 // serve runs a server until ctx is done. It prints the banner once the server has started.
-func serve(ctx context.Context, p process, cfg *config.Server, set *server.Settings, log *slog.Logger) error {
+func serve(ctx context.Context, p process, cfg *config.Server, set *server.Settings, log *slog.Logger, logProblem func() error) error {
 	limit := server.LimitMemory(cfg.MemoryLimit, p.getenv("GOMEMLIMIT"))
 	log.Debug("memory", "limit", limit)
 	pacing, stopPacing := context.WithCancel(ctx)
@@ -190,7 +199,7 @@ func serve(ctx context.Context, p process, cfg *config.Server, set *server.Setti
 		server.PaceCollector(pacing, p.getenv("GOGC"))
 	}
 	s, err := set.Start(ctx, server.Process{Version: version, Stdout: unescaped(p.stdout), Getenv: p.getenv, Memory: limit, Opened: opened,
-		EarliestTime: time.Unix(projectStart, 0)})
+		EarliestTime: time.Unix(projectStart, 0), LogProblem: logProblem})
 	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable)) {
 		// A requested stop is not a service failure. If it interrupts a wait for other nodes, the
 		// error can report those nodes as unavailable.
@@ -200,7 +209,9 @@ func serve(ctx context.Context, p process, cfg *config.Server, set *server.Setti
 	if err != nil {
 		return err
 	}
-	if err := banner(p.stdout, cfg, s.Address(), s.Console(), s.About()); err != nil {
+	stdout := newServerOutput(p.stdout, func(uint64) {})
+	defer stdout.flush()
+	if err := banner(stdout, cfg, s.Address(), s.Console(), s.About()); err != nil {
 		return errors.Join(errs.Wrap("server", err), s.Close())
 	}
 	p.notifyState(ready)
@@ -211,7 +222,7 @@ func serve(ctx context.Context, p process, cfg *config.Server, set *server.Setti
 		})
 	}
 	if !cfg.Quiet {
-		announceFindings(ctx, p.stdout, cfg, s)
+		announceFindings(ctx, stdout, cfg, s)
 	}
 	return s.Wait()
 }

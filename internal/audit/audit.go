@@ -1,7 +1,7 @@
 // Package audit writes the audit log: one line of JSON for each request that changes the cluster's
 // configuration or identities, or that fails to sign in. The APIs decide which requests to audit.
 //
-// The entry of a successful request is always written. The entries of failed requests are limited
+// The entry of a successful request is never suppressed. The entries of failed requests are limited
 // in number and size, so that a flood of them can neither fill the disk quickly nor displace other
 // entries.
 package audit

@@ -60,6 +60,7 @@ var explainedWarnings = map[string][]string{
 	},
 	AuditLogFailing: {
 		"failed to write an entry to the audit log",
+		"dropped audit log entries",
 	},
 	KMSFailing: { // Depending on its kind, the problem can also have one of the other codes of the key monitor.
 		"a problem with an encryption key or certificate needs attention",

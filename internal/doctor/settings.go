@@ -55,13 +55,6 @@ func ConsoleDisabled(addressChosen bool) Finding {
 	return x
 }
 
-// UnwritableAuditLog returns the finding that the last write to the audit log has failed.
-func UnwritableAuditLog() Finding {
-	return Finding{Code: AuditLogFailing, Severity: Warning, Summary: "The audit log cannot be written, so its entries are lost.",
-		Branches: []Branch{branch(manual(Review, "Check the free space and the permissions of the --audit-log file. "+
-			"The finding clears when the next entry has been written."))}}
-}
-
 // LowFileLimit returns the finding that the open file limit restricts the number of concurrent requests.
 func LowFileLimit(files, requests int) Finding {
 	return Finding{Code: FileLimitLow, Severity: Info,

@@ -21,8 +21,6 @@ var ownDialers = map[string]string{
 	"internal/config/network.go":               "connects the nodes of a cluster",
 	"cluster/trust":                            "connects the nodes of a cluster",
 	"server/internal/feature/backup/staged.go": "checks that the nodes of a cluster are stopped",
-
-	"auth/iam/directory/directory.go": "not converted yet",
 }
 
 // withoutSuite lists the packages that use package outbound, but do not call an outside

@@ -16,9 +16,9 @@ const (
 	requestOverhead = 8 << 10  // bytes counted for each request in addition to its body
 )
 
-// maxForwardedSignIns replaces maxForwarded for unsigned requests. It exceeds the sum of signInLimits, so
-// that the sign-ins that wait in a node cannot take all slots.
-const maxForwardedSignIns = 64
+// maxForwardedSignIns replaces maxForwarded for unsigned requests. It exceeds the number of sign-in slots
+// (see takeSignInSlot), so that the sign-ins that wait in a node cannot take all slots.
+const maxForwardedSignIns = 96
 
 var errNoNode = awsquery.Kind{Code: "ServiceUnavailable", Status: http.StatusServiceUnavailable}.
 	Errorf("No storage node can handle this request right now. Please try again.")

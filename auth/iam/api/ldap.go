@@ -18,7 +18,7 @@ import (
 
 // SignIns authenticates users by password. *directory.Directory implements it.
 type SignIns interface {
-	SignIn(ctx context.Context, name, password string, may func(dn string) bool) (*directory.Person, error)
+	SignIn(ctx context.Context, name, password string, admit directory.Admit) (*directory.Person, error)
 }
 
 // AWS has no LDAP operation. These types match the operation that MinIO's SDKs use:
@@ -75,9 +75,9 @@ func assumeRoleWithLDAPIdentity(c *call, q *assumeRoleWithLDAPIdentityRequest) (
 		c.h.Logger.Warn("LDAP sign-in denied", "user", q.LDAPUsername, "from", c.h.Proxies.Client(c.r).Addr, "err", why)
 		return denied
 	}
-	p, err := c.h.SignIns.SignIn(c.ctx, q.LDAPUsername, q.LDAPPassword, func(dn string) bool {
+	p, err := c.h.SignIns.SignIn(c.ctx, q.LDAPUsername, q.LDAPPassword, func(dn string) (func(bool), error) {
 		c.identified("", dn)
-		return c.store().AllowSignIn("ldap " + dn)
+		return c.store().BeginSignIn(c.ctx, "ldap "+dn)
 	})
 	switch {
 	case errs.Is(err, errs.Denied):

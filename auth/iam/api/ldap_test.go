@@ -32,11 +32,17 @@ import (
 // example.net, and simulates an outage for the user "down".
 type people map[string]string
 
-func (p people) SignIn(_ context.Context, name, password string, may func(string) bool) (*directory.Person, error) {
+func (p people) SignIn(_ context.Context, name, password string, admit directory.Admit) (*directory.Person, error) {
 	name = strings.TrimSuffix(name, "@example.net")
-	switch is, ok := p[name]; {
-	case ok && !may("uid="+name):
-		return nil, errs.E("test", errs.Denied, "too many")
+	is, ok := p[name]
+	if ok {
+		finish, err := admit("uid=" + name)
+		if err != nil {
+			return nil, err
+		}
+		finish(is != password && is != "down")
+	}
+	switch {
 	case is == "down":
 		return nil, errs.E("test", errs.Unavailable, "the directory is down")
 	case !ok || is != password:
@@ -145,7 +151,7 @@ type slow struct {
 	may  chan struct{}
 }
 
-func (d slow) SignIn(context.Context, string, string, func(string) bool) (*directory.Person, error) {
+func (d slow) SignIn(context.Context, string, string, directory.Admit) (*directory.Person, error) {
 	d.came <- struct{}{}
 	<-d.may
 	return nil, errs.E("test", errs.Denied, "wrong")
@@ -165,6 +171,13 @@ func TestSlowSignInsDoNotBlockOtherRequests(t *testing.T) {
 		<-d.came
 	}
 	s.want("one more", sign(places), "Throttling")
+	password := s.ask(auth.Credentials{}, "sts", "GetSessionTokenByPassword", "UserName", "nobody", "Password", "x")
+	s.want("a sign-in with a password", password.code, "AccessDenied")
+	token := s.ask(auth.Credentials{}, "sts", "AssumeRoleWithWebIdentity",
+		"RoleArn", "arn:aws:iam::"+iamtest.Operator+":role/job", "RoleSessionName", "job", "WebIdentityToken", "token")
+	if token.code == "Throttling" {
+		t.Error("a sign-in with a token is throttled")
+	}
 	s.want("the root user", s.ask(root, "iam", "ListUsers").code, "")
 	close(d.may)
 	waiting.Wait()

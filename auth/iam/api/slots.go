@@ -18,13 +18,16 @@ func (h *Handler) takeSlot(id *auth.Identity) (release func(), err error) {
 }
 
 // takeSignInSlot takes a slot of the account that a request signs in to, so that one tenant's slow identity
-// provider does not block other accounts. The LDAP directory belongs to the operator.
+// provider does not block other accounts. The LDAP directory belongs to the operator, who has separate
+// slots for each method: an outage of the directory or provider must not block the sign-in to the console.
 func (h *Handler) takeSignInSlot(request any) (release func(), err error) {
-	account := ""
+	account, method := "", "ldap"
 	switch q := request.(type) {
 	case *stsapi.AssumeRoleWithWebIdentityRequest:
 		account, _, _, _, _ = iam.ParseARN(q.RoleArn)
+		method = "token"
 	case *getSessionTokenByPasswordRequest:
+		method = "password"
 		if q.Account != nil {
 			account = *q.Account
 		}
@@ -33,7 +36,7 @@ func (h *Handler) takeSignInSlot(request any) (release func(), err error) {
 		}
 	}
 	if account == "" || account == h.Store.Operator().ID {
-		return take(h.signInSlots, share.Owner{Operator: true})
+		return take(h.signInSlots, share.Owner{Account: method, Operator: true})
 	}
 	return take(h.signInSlots, share.Owner{Account: account})
 }

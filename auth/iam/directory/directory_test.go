@@ -19,7 +19,7 @@ func write(t *testing.T, name, text string) {
 	}
 }
 
-func anybody(string) bool { return true }
+func anybody(string) (func(bool), error) { return func(bool) {}, nil }
 
 func TestSignIn(t *testing.T) {
 	tls, plain, ca := directorytest.Start(t)
@@ -80,7 +80,10 @@ roles:
 	}
 	var asked []string
 	for _, name := range []string{"ann", "ANN"} { // The correct password is not even tried.
-		p, err := d.SignIn(t.Context(), name, "ann-secret", func(dn string) bool { asked = append(asked, dn); return false })
+		p, err := d.SignIn(t.Context(), name, "ann-secret", func(dn string) (func(bool), error) {
+			asked = append(asked, dn)
+			return nil, errs.E("test", errs.Denied, "too many attempts")
+		})
 		if !errs.Is(err, errs.Denied) {
 			t.Errorf("%s, after too many wrong passwords: got %+v, %v", name, p, err)
 		}

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,13 +18,21 @@ var nameComparison = regexp.MustCompile(`\(([\w.;-]+)[^()=]*=([^()]*?)%s([^()]*)
 // maxNames limits how many names of one user are checked for uniqueness.
 const maxNames = 16
 
-// findUser returns up to two entries that match a name, with the attributes that hold their names.
-func (d *Directory) findUser(c *ldap.Conn, name string) ([]*ldap.Entry, error) {
+// findUser returns the entry that matches a name, with the attributes that hold its names. It returns nil
+// unless exactly one entry matches.
+func (d *Directory) findUser(c *ldap.Conn, name string) (*ldap.Entry, error) {
 	var attributes []string
 	for _, m := range nameComparison.FindAllStringSubmatch(d.UserFilter, -1) {
 		attributes = append(attributes, m[1])
 	}
-	return search(c, d.UserBase, fill(d.UserFilter, name, ""), 2, attributes...)
+	found, err := search(c, d.UserBase, fill(d.UserFilter, name, ""), 2, attributes)
+	switch {
+	case errors.Is(err, errTruncated), err == nil && len(found.Entries) != 1:
+		return nil, nil
+	case err != nil:
+		return nil, unavailable("the LDAP user search failed", err)
+	}
+	return found.Entries[0], nil
 }
 
 // userName returns the name that identifies a user in policies: the first of the user's stored
@@ -31,7 +40,6 @@ func (d *Directory) findUser(c *ldap.Conn, name string) ([]*ldap.Entry, error) {
 // case and surrounding spaces, and a filter can accept aliases, so a user could evade a Deny by
 // typing a variant.
 func (d *Directory) userName(c *ldap.Conn, user *ldap.Entry, typed string) (string, error) {
-	const op = "directory.SignIn"
 	names := storedNames(d.UserFilter, user)
 	if len(names) == 0 {
 		return "", errs.E(op, errs.Unavailable, "the LDAP directory did not return the user's name: allow the bind-dn account to read the name attribute used in user-filter")
@@ -42,9 +50,9 @@ func (d *Directory) userName(c *ldap.Conn, user *ldap.Entry, typed string) (stri
 		}
 		found, err := d.findUser(c, name)
 		if err != nil {
-			return "", unavailable(op, "the LDAP user search failed", err)
+			return "", err
 		}
-		if len(found) == 1 && found[0].DN == user.DN {
+		if found != nil && found.DN == user.DN {
 			return name, nil
 		}
 	}

@@ -1,0 +1,59 @@
+package directory
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/go-ldap/ldap/v3"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+)
+
+// probeEvery is the interval at which Watch tests a directory that has failed.
+const probeEvery = 30 * time.Second
+
+// observe records whether the outcome of a sign-in or probe shows an outage. An Unavailable error without a
+// cause concerns only one user, and the directory has responded.
+func (d *Directory) observe(err error) {
+	e, _ := errors.AsType[*errs.Error](err)
+	if e == nil || e.Kind != errs.Unavailable || e.Err == nil {
+		e = nil
+	}
+	d.outage.Store(e)
+}
+
+// Problem returns why the last request to the directory has failed, or "". d may be nil.
+func (d *Directory) Problem() string {
+	if d == nil {
+		return ""
+	}
+	e := d.outage.Load()
+	if e == nil {
+		return ""
+	}
+	return e.Msg + ": " + e.Err.Error()
+}
+
+// Watch tests the directory for as long as it has a problem, so that the problem clears even if no user signs
+// in. It returns when ctx is done.
+func (d *Directory) Watch(ctx context.Context) {
+	for retry.Sleep(ctx, probeEvery) {
+		// Repeating a rejected password could lock the search account.
+		if e := d.outage.Load(); e != nil && !ldap.IsErrorWithCode(e.Err, ldap.LDAPResultInvalidCredentials) {
+			d.observe(d.probe(ctx))
+		}
+	}
+}
+
+// probe performs the steps of a sign-in that need no user.
+func (d *Directory) probe(ctx context.Context) error {
+	c, err := d.open(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = d.findUser(c, "ostraka-health-check")
+	_ = c.Close() // Nothing was written.
+	return err
+}
