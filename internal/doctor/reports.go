@@ -57,7 +57,7 @@ func (r Report) WithoutDetails() Report {
 // sharedCodes lists the findings that every process derives from shared state. They do not concern
 // the nodes that report them.
 var sharedCodes = []string{UndoWindowChanging, LockTimeAhead, ControlPlaneAlmostFull, SettingsUnconfirmed, NodeCopyRejected,
-	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing}
+	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing, ImportDeletionsHeld}
 
 // addReported adds the findings of the processes. A finding that several of them report appears once.
 func (d *diagnosis) addReported() {

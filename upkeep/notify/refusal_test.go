@@ -11,7 +11,8 @@ import (
 
 func TestTargetThatRejectsEverythingGetsABackoff(t *testing.T) {
 	const events, perRound = 200, 16
-	w, r := upkeeptest.New(t, object.Unversioned), &receiver{got: map[string]int{}, refuses: `"key":"bad`}
+	w := upkeeptest.New(t, object.Unversioned)
+	r := &receiver{got: map[string]int{}, refuses: `"key":"bad`}
 	telling(w, "target")
 	n := notifier(w, r)
 	for i := range events {

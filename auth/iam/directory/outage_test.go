@@ -104,7 +104,8 @@ func (f *fakeDirectory) serve(c net.Conn, config *tls.Config) {
 }
 
 func (f *fakeDirectory) listGroups(request *ber.Packet, send func(...*ber.Packet)) {
-	from, to, code := 0, f.groups, 0
+	var from, code int
+	to := f.groups
 	next := ldap.NewControlPaging(0)
 	if f.pages && len(request.Children) > 2 {
 		control, _ := ldap.DecodeControl(request.Children[2].Children[0])

@@ -79,6 +79,7 @@ export type PostRequests = {
   'iceberg/enable': IcebergEnableRequest
   'imports/cancel': ImportCancelRequest
   'imports/check': ImportCheckRequest
+  'imports/confirm-deletions': ImportConfirmRequest
   'imports/delete-minio-files': DeleteMinIOFilesRequest
   'imports/finish': ImportFinishRequest
   'imports/open': ImportOpenRequest
@@ -161,6 +162,7 @@ export type PostResponses = {
   'iceberg/enable': IcebergStatus
   'imports/cancel': ImportList
   'imports/check': ImportCheck
+  'imports/confirm-deletions': ImportList
   'imports/delete-minio-files': MinIOFiles
   'imports/finish': ImportList
   'imports/open': ImportList
@@ -630,6 +632,7 @@ export type ImportBucket = {
   counted: boolean
   dropped_rules?: string[]
   error?: string
+  held_deletions?: number
   name: string
   notes?: string[]
   problem_count: number
@@ -664,6 +667,12 @@ export type ImportCheckRequest = {
   overwrite_settings?: boolean
   remote?: string
   skip_identities?: boolean
+}
+
+export type ImportConfirmRequest = {
+  bucket?: string
+  copies?: number
+  remote?: string
 }
 
 export type ImportFinishRequest = {

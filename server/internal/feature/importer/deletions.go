@@ -251,7 +251,8 @@ func (s *service) confirmDeletions(r *http.Request, q *admin.ImportConfirmReques
 	case h == nil:
 		return nil, errs.E(op, errs.Precondition, "no deletions in the bucket "+q.Bucket+" need a confirmation")
 	case q.Copies != 0 && h.Missing > q.Copies:
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("the remote now lacks %d copies instead of %d: review them, and confirm again", h.Missing, q.Copies))
+		return nil, errs.E(op, errs.Precondition,
+			fmt.Sprintf("the remote now lacks %d copies instead of %d: review them, and confirm again", h.Missing, q.Copies))
 	}
 	err := jobs.Update(ctx, s.documents(), q.Remote, func(j *job) (*job, error) {
 		if j == nil {

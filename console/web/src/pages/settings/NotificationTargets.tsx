@@ -40,7 +40,7 @@ export function TargetList({ targets, edit, remove }: { targets: NotifyTarget[];
           {y.title(target.name)}
         </Text>
         <Text size="sm" style={{ overflowWrap: 'anywhere' }}>
-          {target.url}
+          {withoutPath(target.url)}
         </Text>
         <Text size="sm" c="dimmed">
           {target.error ? x.failing(target.error) : y.counts(target.sent, target.pending)}
@@ -136,4 +136,9 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
       )}
     </Form>
   )
+}
+
+/** Hides the path of a webhook's URL, which is the credential of many chat services. */
+export function withoutPath(url: string): string {
+  return url.replace(/^(https?:\/\/[^/?]*)\/[^?]+/i, '$1/REDACTED')
 }

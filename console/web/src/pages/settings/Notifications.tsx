@@ -10,7 +10,7 @@ import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
 import { IconClose, IconPlus, IconWarning } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { RemoveTarget, TargetForm, TargetList } from './NotificationTargets'
+import { RemoveTarget, TargetForm, TargetList, withoutPath } from './NotificationTargets'
 import { type SettingProps, Setting } from './Setting'
 
 type Rule = { id?: string; target: string; events: string[]; prefix: string; suffix: string }
@@ -149,7 +149,7 @@ function RuleForm({ of: r, nth, targets, change, remove }: { of: Rule; nth: numb
         {targets ? (
           <Select
             label={x.target}
-            data={[...targets.map((a) => ({ value: a === target ? r.target : (a.arns?.[0] ?? ''), label: `${a.name}: ${a.url}` })), ...(r.target && !target ? [{ value: r.target, label: r.target }] : [])]}
+            data={[...targets.map((a) => ({ value: a === target ? r.target : (a.arns?.[0] ?? ''), label: `${a.name}: ${withoutPath(a.url)}` })), ...(r.target && !target ? [{ value: r.target, label: r.target }] : [])]}
             value={r.target || null}
             error={!!r.target && !target && x.targetMissing}
             onChange={(arn) => change({ target: arn ?? '' })}
