@@ -56,7 +56,7 @@ func (w watcher) findings() []admin.Finding {
 	var details []string
 	for _, by := range w.issuers() {
 		if problem := w.tokens.Problem(by); problem != "" {
-			details = append(details, "cannot fetch the signing keys of the OpenID Connect provider "+by.URL+": "+problem)
+			details = append(details, "cannot fetch the signing keys of the OpenID Connect provider "+by.URL+" ("+problem+")")
 		}
 	}
 	return doctor.Warn(doctor.OIDCFailing, details...)
