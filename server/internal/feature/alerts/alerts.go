@@ -1,14 +1,15 @@
-// Package alerts sends the doctor's errors and warnings to the operator, sends a heartbeat while there
-// are none, and keeps the history of findings. It does not decide what is wrong; package doctor does.
+// Package alerts sends the doctor's errors and warnings to the operator, sends a heartbeat while
+// there are none, and keeps the history of findings. It does not decide what is wrong; package
+// doctor does.
 //
 // The package compares states, and queues no messages. A finding that lasts becomes a problem
-// (problems.go). A target gets a message whenever the list of problems differs from the last list that
-// it has confirmed (state.go).
+// (problems.go). A target gets a message whenever the list of problems differs from the last list
+// that it has confirmed (state.go).
 //
-// In a cluster, one node is the coordinator (cluster.go). It runs the doctor, sends the messages, and
-// copies its state to the others. The role depends on neither the control plane nor a quorum, so each
-// side of a partition has its own coordinator. Only nodes that prove to have the same URLs cooperate,
-// so a node that joins without them cannot take the role and suppress messages.
+// In a cluster, one node is the coordinator (cluster.go). It runs the doctor, sends the messages,
+// and copies its state to the others. The role depends on neither the control plane nor a quorum,
+// so each side of a partition has its own coordinator. Only nodes that prove to have the same URLs
+// cooperate, so a node that joins without them cannot take the role and suppress messages.
 //
 // The URLs are secrets. They appear in no log, error, finding, response or stored state.
 package alerts
@@ -134,8 +135,8 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// reload reads the files of the URLs again. If one is unusable, the previous targets remain, and the
-// doctor reports START_FILE_UNUSABLE.
+// reload reads the files of the URLs again. If one is unusable, the previous targets remain, and
+// the doctor reports START_FILE_UNUSABLE.
 func (s *Service) reload() {
 	targets, err := Reread(s.Settings)
 	if targets == nil || err != nil || targets.key == s.targets.Load().key {
@@ -169,7 +170,8 @@ func (s *Service) adopt(other *state, winsTies bool) {
 	wake(s.changed)
 }
 
-// dropRemovedTargets deletes the status of the targets that are no longer configured. The caller holds mu.
+// dropRemovedTargets deletes the status of the targets that are no longer configured. The caller
+// holds mu.
 func (s *Service) dropRemovedTargets() {
 	maps.DeleteFunc(s.state.Deliveries, func(id string, _ delivery) bool {
 		_, ok := s.targets.Load().find(id)
@@ -224,7 +226,8 @@ func (s *Service) diagnose(ctx context.Context) (o observation, ok bool) {
 
 func now() time.Time { return time.Now().UTC().Truncate(time.Second) }
 
-// startDelivery sends the newest list or a heartbeat to a target, if that is due. The caller holds mu.
+// startDelivery sends the newest list or a heartbeat to a target, if that is due. The caller holds
+// mu.
 func (s *Service) startDelivery(ctx context.Context, t target) {
 	a := s.attempts[t.id]
 	if a == nil {

@@ -134,7 +134,7 @@ func TestFlappingDriveCausesOneMessage(t *testing.T) {
 				s.pass(period.on)
 			}
 			s.expect(0, "changed +DRIVE_OFFLINE/7")
-			s.report(warning(driveFailing, "Drive 7 keeps failing.", 7))
+			s.report(warning(doctor.DriveFailing, "Drive 7 keeps failing.", 7))
 			s.expect(time.Hour)
 			s.change(func() { s.retired = []uint16{7} })
 			s.report()

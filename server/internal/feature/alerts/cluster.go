@@ -37,8 +37,8 @@ type Cluster interface {
 // claim is a node's bid to be the coordinator.
 type claim struct {
 	Node string
-	// Reach counts the nodes that accepted the node's last round, including itself. It is zero in the
-	// first round, so a working coordinator keeps its role.
+	// Reach counts the nodes that accepted the node's last round, including itself. It is zero in
+	// the first round, so a working coordinator keeps its role.
 	Reach int
 }
 
@@ -162,8 +162,8 @@ func (s *Service) coordinates() bool {
 	return s.Cluster == nil || s.coordinator.Node == s.Cluster.Self()
 }
 
-// synchronize claims or keeps the coordinator's role, and exchanges the state with the other nodes. It
-// returns false if another node has the role.
+// synchronize claims or keeps the coordinator's role, and exchanges the state with the other nodes.
+// It returns false if another node has the role.
 func (s *Service) synchronize(ctx context.Context) bool {
 	if s.Cluster == nil {
 		return true
@@ -201,7 +201,8 @@ func (s *Service) synchronize(ctx context.Context) bool {
 	return true
 }
 
-// renewClaim returns the call that announces this node as the coordinator, if it is or may become that.
+// renewClaim returns the call that announces this node as the coordinator, if it is or may become
+// that.
 func (s *Service) renewClaim() (c *call, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -225,8 +226,8 @@ func (s *Service) resign() {
 	}
 }
 
-// deliver sends a message from this node or, if that fails, from others. It returns this node's error
-// in own, and also in err if no node has succeeded.
+// deliver sends a message from this node or, if that fails, from others. It returns this node's
+// error in own, and also in err if no node has succeeded.
 func (s *Service) deliver(ctx context.Context, t target, m *admin.AlertMessage) (own, err error) {
 	own = s.send(ctx, t, m)
 	if own == nil || s.Cluster == nil {

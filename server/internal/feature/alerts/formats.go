@@ -33,8 +33,8 @@ type request struct {
 type format struct {
 	// encode returns the request for a message. It may change the query of u.
 	encode func(m *admin.AlertMessage, u *url.URL) request
-	// confirms reports whether the body of a 2xx response is the service's own confirmation. If nil,
-	// the status is enough.
+	// confirms reports whether the body of a 2xx response is the service's own confirmation. If
+	// nil, the status is enough.
 	confirms func(body []byte) bool
 }
 

@@ -26,7 +26,8 @@ const (
 	clearAfter = 4 * time.Minute
 	// flapWindow replaces clearAfter for a problem that has returned within that time.
 	flapWindow = time.Hour
-	// slack is how much earlier a problem is raised or cleared, so that it shares the message of another.
+	// slack is how much earlier a problem is raised or cleared, so that it shares the message of
+	// another.
 	slack = time.Minute
 	// defaultWarmUp is how long after its start a process may need to detect a problem again.
 	defaultWarmUp = 15 * time.Minute
@@ -58,7 +59,8 @@ var warmUps = map[string]time.Duration{
 // observation is the result of one diagnosis.
 type observation struct {
 	findings []doctor.Finding
-	// uptimes has the age of each process by name. It is zero for a storage node that has not reported.
+	// uptimes has the age of each process by name. It is zero for a storage node that has not
+	// reported.
 	uptimes map[string]time.Duration
 	retired func(drive uint16) bool
 	at      time.Time     // only for display
@@ -110,7 +112,7 @@ func split(f doctor.Finding) (list []problem) {
 		Severity: f.Severity,
 		Summary:  plainLine(f.Summary, maxSummaryBytes),
 	}
-	if f.Code == driveFailing { // A flapping drive alternates between these two codes.
+	if f.Code == doctor.DriveFailing { // A flapping drive alternates between these two codes.
 		p.Kind = doctor.DriveOffline
 	}
 	switch {
@@ -132,9 +134,6 @@ func split(f doctor.Finding) (list []problem) {
 	}
 	return list
 }
-
-// driveFailing is the code for a drive that is unreliable, but in service.
-const driveFailing = "DRIVE_FAILING"
 
 // observe updates the problems and the history. It increases Revision if the list has changed.
 func (s *state) observe(o observation) {
@@ -162,8 +161,8 @@ func (s *state) observe(o observation) {
 	s.clear(o)
 }
 
-// match pairs the current findings with the tracked problems, and starts to track the remaining ones.
-// It returns the findings by the index of their problems.
+// match pairs the current findings with the tracked problems, and starts to track the remaining
+// ones. It returns the findings by the index of their problems.
 func (s *state) match(current []problem, now time.Time) map[int]problem {
 	bySubject := map[subject][]int{}
 	for i, p := range s.Problems {
@@ -305,7 +304,7 @@ func (s *state) clear(o observation) {
 		return
 	}
 	for _, r := range records(cleared) {
-		r.Cleared = new(o.at.Add(-r.absent))
+		r.Cleared = new(o.at.Add(-r.absent).Round(time.Second))
 		s.History = append(s.History, r)
 	}
 	s.trimHistory()

@@ -24,12 +24,12 @@ func (s *Service) Module() feature.Module {
 		Name:     "alerts",
 		Findings: s.findings,
 		Routes: []admin.Route{
-			// Returns the alert targets of the responding node, with their last deliveries, but without
-			// their URLs.
+			// Returns the alert targets of the responding node, with their last deliveries, but
+			// without their URLs.
 			admin.Get("alerts", "admin:GetStatus", s.status),
-			// Sends a test message to each alert target, and a heartbeat if nothing needs attention. It
-			// responds with 200 even if a target fails. Errors: 412 if the node has no targets, and 503
-			// after 10 tests, of which one is regained every 30 minutes.
+			// Sends a test message to each alert target, and a heartbeat if nothing needs
+			// attention. It responds with 200 even if a target fails. Errors: 412 if the node has
+			// no targets, and 503 after 10 tests, of which one is regained every 30 minutes.
 			admin.Post("alerts/test", "admin:TestNotificationTarget", s.test),
 			// Returns the findings that have lasted long enough for an alert, also if no alerts are
 			// configured: the current ones, and then the last 200 that have cleared, newest first.

@@ -53,8 +53,8 @@ func httpTarget(t *testing.T, kind, base string) target {
 	return mustParse(t, kind+"+"+base+services[kind].path)
 }
 
-// sendTo returns a function that sends a message through a test server, and checks that no error has
-// the secret.
+// sendTo returns a function that sends a message through a test server, and checks that no error
+// has the secret.
 func sendTo(t *testing.T, s *outboundtest.Server, to target, m *admin.AlertMessage) func(context.Context) error {
 	client := newSender(s.Dial, s.ClientTLS())
 	t.Cleanup(client.client.CloseIdleConnections)

@@ -87,7 +87,8 @@ func (s *site) change(f func()) {
 
 func (s *site) report(findings ...doctor.Finding) { s.change(func() { s.findings = findings }) }
 
-// expect lets d pass, and checks the messages that the target a.test has received since the last call.
+// expect lets d pass, and checks the messages that the target a.test has received since the last
+// call.
 func (s *site) expect(d time.Duration, want ...string) {
 	s.Helper()
 	s.pass(d)
@@ -220,8 +221,8 @@ func (n *testNode) isRetired(drive uint16) (retired bool) {
 	return retired
 }
 
-// send records a message as its kind, followed by its codes and drives. New ones have a plus sign, and
-// resolved ones a minus sign.
+// send records a message as its kind, followed by its codes and drives. New ones have a plus sign,
+// and resolved ones a minus sign.
 func (n *testNode) send(_ context.Context, t target, m *admin.AlertMessage) error {
 	s := n.site
 	s.mu.Lock()

@@ -14,8 +14,8 @@ const (
 	maxHistory  = 200
 )
 
-// state is everything that the nodes share and store. It contains no URL. Its methods do no I/O, and
-// read no clock.
+// state is everything that the nodes share and store. It contains no URL. Its methods do no I/O,
+// and read no clock.
 type state struct {
 	// Revision counts the changes of the raised problems and of the history.
 	Revision   uint64

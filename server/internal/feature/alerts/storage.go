@@ -57,7 +57,8 @@ func (s *state) encode() []byte {
 	}
 }
 
-// decodeState parses the result of encode. The problems count as last seen before any process started.
+// decodeState parses the result of encode. The problems count as last seen before any process
+// started.
 func decodeState(raw []byte) (*state, error) {
 	const op = "alerts.decodeState"
 	if len(raw) == 0 || raw[0] != stateFormat {
@@ -142,8 +143,8 @@ func (s *Service) save(ctx context.Context) {
 	}
 }
 
-// keepSaved stores each change of the state until ctx is done. It has its own goroutine, so that a hung
-// drive delays no message.
+// keepSaved stores each change of the state until ctx is done. It has its own goroutine, so that a
+// hung drive delays no message.
 func (s *Service) keepSaved(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {

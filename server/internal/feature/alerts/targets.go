@@ -40,8 +40,8 @@ var kindOfHost = map[string]string{
 	"api.telegram.org": kindTelegram,
 }
 
-// target is a receiver of messages or heartbeats. Every part of its URL counts as a secret, so errors
-// and logs use its name.
+// target is a receiver of messages or heartbeats. Every part of its URL counts as a secret, so
+// errors and logs use its name.
 type target struct {
 	id   string // derived from the URL
 	name string // such as "target 2 (slack)"
