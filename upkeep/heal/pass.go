@@ -134,8 +134,8 @@ func (p *Passes) runTasks(ctx context.Context, tasks []*repairTask, mayContinue 
 			queue.addMeasured(task)
 		}
 		task := queue.next()
-		if task == nil {
-			return false
+		if task == nil { // Other workers may have taken the tasks that this one has measured.
+			return queue.hasUnmeasured()
 		}
 		if !task.small {
 			largeSlots <- struct{}{}

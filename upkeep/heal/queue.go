@@ -49,6 +49,12 @@ func (q *taskQueue) takeUnmeasured(limit int) []*repairTask {
 	return tasks
 }
 
+func (q *taskQueue) hasUnmeasured() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.unmeasured) > 0
+}
+
 func (q *taskQueue) addMeasured(task *repairTask) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
