@@ -85,7 +85,7 @@ var Table = []Rule{
 	{Dir: "server/internal/controlplane", May: []string{"internal", "erasure", "placement", "bucket", "cluster", "object", "server/engine"},
 		Reason: "the control plane inside a process, independent of the transport"},
 	{Dir: "server/internal/peer",
-		May: []string{"internal", "placement", "disk", "node", "cluster", "upkeep", "auth/iam", "admin",
+		May: []string{"internal", "internal/doctor", "placement", "disk", "node", "cluster", "upkeep", "auth/iam", "admin",
 			"server/engine", "server/internal/machine", "server/internal/controlplane"},
 		Reason: "cluster membership and transport; keys and features reach it through handlers"},
 	{Dir: "server/internal/ops",

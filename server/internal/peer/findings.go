@@ -108,7 +108,8 @@ func (x *Reports) own() admin.ProcessReport {
 		} else if !reachable {
 			r.Unreachable[n.ID.String()] = why
 		} else if err := x.mesh.Client(n.ID).CheckDialing(); err != nil {
-			r.Findings = append(r.Findings, doctor.FailingConnections(controlplane.NodeName(n), x.mesh.describeFailure(n.ID, err)))
+			cause := describeFailure(err, x.mesh.addresses(n.ID))
+			r.Findings = append(r.Findings, doctor.FailingConnections(controlplane.NodeName(n), cause))
 		}
 	}
 	return r

@@ -26,14 +26,14 @@ func (m *Member) Reachable(id disk.ID) (ok bool, why string) {
 	if ok {
 		return true, ""
 	}
-	return false, m.mesh.describeFailure(id, err)
+	return false, describeFailure(err, m.mesh.addresses(id))
 }
 
-// describeFailure is like describeUnreachable for the preferred address of a node.
-func (m *Mesh) describeFailure(id disk.ID, err error) string {
+// describeFailure is like describeUnreachable for the first of a node's addresses, if it has any.
+func describeFailure(err error, addresses []string) string {
 	at := "its node address"
-	if list := m.addresses(id); len(list) > 0 {
-		at = list[0]
+	if len(addresses) > 0 {
+		at = addresses[0]
 	}
 	return describeUnreachable(err, at)
 }
