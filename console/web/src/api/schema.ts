@@ -85,6 +85,7 @@ export type PostRequests = {
   'imports/open': ImportOpenRequest
   'imports/start': ImportRequest
   'keys/rotate': KeysRequest
+  'kms-keys/accept': KMSKey
   'layout/apply': ApplyRequest
   'layout/plan': PlanRequest
   'layout/revert': RevertRequest
@@ -168,6 +169,7 @@ export type PostResponses = {
   'imports/open': ImportList
   'imports/start': ImportList
   'keys/rotate': NewKeys
+  'kms-keys/accept': KMSKey
   'layout/apply': PlanReport
   'layout/plan': PlanReport
   'layout/revert': LayoutReport
@@ -469,15 +471,21 @@ export type DriveStatus = {
   free_bytes: number
   inodes?: InodeStatus
   metadata?: MetadataStatus
+  model?: string
   node?: string
   number: number | null
+  out_of_inodes?: boolean
   path: string
   permission_denied?: boolean
+  problem?: string
   quarantined_by?: string
   read_errors: number
   reason?: string
+  reopen_at?: string
   reserve_bytes?: number
   role?: string
+  serial?: string
+  serves_reads?: boolean
   since?: string
   stale?: boolean
   state: string
@@ -771,6 +779,10 @@ export type Job = {
   state: string
   swaps?: number
   total_registers: number
+}
+
+export type KMSKey = {
+  name?: string
 }
 
 export type KeyProblem = {
