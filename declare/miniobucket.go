@@ -49,6 +49,7 @@ func (rules bucketRules) translate(bucket, text string, minioMode bool) (transla
 	const op = "declare.TranslateMinIOBucketPolicy"
 	t := translation{what: "the policy of bucket " + bucket, explicit: true, note: collectNotes(&notes)}
 	t.bucketPolicy = rules == currentRules
+	t.as060 = rules == rulesOf060
 	from, ok := statementsOf(text)
 	if !ok {
 		return "", nil, errs.E(op, errs.Invalid, t.what+" cannot be parsed")

@@ -172,3 +172,22 @@ func TestAnImportedPolicyForObjectsDoesNotAllowACLRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestConditionsOnTagsDoNotAllowWhatMinIODecidesWithoutTags(t *testing.T) {
+	const tag = `{"s3:ExistingObjectTag/public":"yes"}`
+	text, _, err := TranslateMinIOPolicy("p", policyText(stmt("Allow", "Action", "s3:GetObject*", "Resource", "*", "Condition", `{"StringEquals":`+tag+"}")))
+	if err != nil || !strings.Contains(text, `"s3:GetObject"`) || strings.Contains(text, "Attributes") || strings.Contains(text, "s3:GetObject*") {
+		t.Errorf("want an Allow without the attributes, got %s, %v", text, err)
+	}
+	for operator, want := range map[string]int{"StringEquals": 1, "StringNotEquals": 2} {
+		deny := stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/*", "Condition", `{"`+operator+`":`+tag+"}")
+		text, _, err := TranslateMinIOPolicy("p", policyText(deny))
+		statements, _ := statementsOf(text)
+		if err != nil || len(statements) != want {
+			t.Fatalf("%s was translated to %s, %v; want %d statements", deny, text, err, want)
+		}
+		if last := statements[want-1]; want == 2 && (member(last, "Condition") != nil || actionsOf(last).covers("s3:GetObject")) {
+			t.Errorf("want an unconditional Deny of only the attributes in %s", text)
+		}
+	}
+}

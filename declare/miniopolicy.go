@@ -25,7 +25,9 @@ type translation struct {
 	explicit bool
 	// bucketPolicy applies MinIO's rules for bucket policies instead of those for users' policies.
 	bucketPolicy bool
-	note         func(format string, args ...any)
+	// as060 omits the rules about tags, as releases up to 0.6.0 did.
+	as060 bool
+	note  func(format string, args ...any)
 	// loss, if set, replaces note for a policy or statement that is dropped.
 	loss func(format string, args ...any)
 }
@@ -117,7 +119,11 @@ func (t translation) statement(s *yaml.Node) (out []*yaml.Node) {
 			t.note("%s also denies %s on Ostraka, although MinIO might have allowed that action", t.what, a)
 		}
 	}
-	return append(out, widenDeny(s, s3)...)
+	denials := widenDeny(s, s3)
+	if !t.as060 {
+		denials = append(denials, deniedWithoutTags(denials)...)
+	}
+	return append(out, denials...)
 }
 
 // splitActions returns the S3 part of a statement's actions, and whether the statement must also
@@ -217,6 +223,11 @@ func (t translation) narrowAllow(s *yaml.Node, actions actionList) []*yaml.Node 
 	if named := slices.DeleteFunc(slices.Clone(less), func(a string) bool { return actions.not || !slices.Contains(actions.patterns, a) }); len(named) > 0 {
 		t.note("%s does not allow %s on Ostraka. Listing these actions granted nothing on MinIO either, because MinIO authorizes those requests with other actions",
 			t.what, strings.Join(named, ", "))
+	}
+	for _, a := range notAllowedWithoutTags(s, actions) {
+		if !t.as060 && !slices.Contains(less, a) {
+			less = append(less, a)
+		}
 	}
 	if not != nil {
 		s = with(s, "NotResource", listOf(atLeast(stringsOf(not))))

@@ -59,6 +59,8 @@ type target struct {
 	releasesHold bool
 	// asMinIO gives the condition keys the values that they have on MinIO.
 	asMinIO bool
+	// hidesTags omits the object's tags from the condition keys.
+	hidesTags bool
 }
 
 // urlTarget returns the resource in the request's URL.

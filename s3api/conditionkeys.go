@@ -46,6 +46,9 @@ func (q *accessQuery) describe() s3access.Request {
 
 // ConditionKey implements auth.ConditionKeys.
 func (q *accessQuery) ConditionKey(name string) (values []string, unread bool) {
+	if q.on.hidesTags && policy.IsExistingTagKey(name) {
+		return nil, false
+	}
 	r := q.describe()
 	values, unread = r.ConditionKey(name)
 	if q.on.asMinIO && len(values) == 0 && policy.IsAlwaysSetByMinIO(name) {

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/auth/policy"
@@ -16,6 +17,7 @@ func (c *call) allowAsOnMinIO(action string, on target) error {
 		return nil // MinIO accepts an upload with an ACL.
 	}
 	on.asMinIO = true
+	on.hidesTags = on.isCopySource || slices.Contains(policy.MinIOUntaggedActions(), action)
 	if err := c.allow(action, on); err != nil {
 		return err
 	}

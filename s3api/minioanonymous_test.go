@@ -12,9 +12,10 @@ func TestAnonymousRequestsAlsoPassMinIOsRulesInTheMode(t *testing.T) {
 		c.OpenBuckets = true
 	})
 	w.want(200, "PUT", "/bucket", "")
-	w.want(200, "PUT", "/bucket/k", "x")
+	w.want(200, "PUT", "/bucket/k", "x", "X-Amz-Tagging", "public=yes")
 	const (
 		objects = `"Resource":"arn:aws:s3:::bucket/*"`
+		ifTag   = `"Condition":{"StringEquals":{"s3:ExistingObjectTag/public":"yes"}},`
 		whole   = `"Resource":["arn:aws:s3:::bucket","arn:aws:s3:::bucket/*"]`
 	)
 	for _, c := range []struct {
@@ -27,6 +28,8 @@ func TestAnonymousRequestsAlsoPassMinIOsRulesInTheMode(t *testing.T) {
 		{`"Action":"s3:*",` + objects, "GET", "/bucket/k?acl", nil, false},
 		{`"Action":"s3:*",` + objects, "PUT", "/bucket/k?acl", []string{"X-Amz-Acl", "private"}, false},
 		{`"Action":"s3:*",` + whole, "GET", "/bucket/k?acl", nil, true},
+		{`"Action":"s3:GetObject*",` + ifTag + objects, "GET", "/bucket/k", nil, true},
+		{`"Action":"s3:GetObject*",` + ifTag + objects, "GET", "/bucket/k?attributes", []string{"X-Amz-Object-Attributes", "ETag"}, false},
 		{`"Action":"s3:DeleteObjectVersion",` + objects, "DELETE", "/bucket/absent?versionId=null", nil, false},
 		{`"Action":"s3:GetObject","Condition":{"Null":{"aws:Referer":"true"}},` + objects, "GET", "/bucket/k", nil, false},
 	} {

@@ -66,3 +66,16 @@ func MinIOPrerequisites(action string) []string { return minioPrerequisites[acti
 func IsAlwaysSetByMinIO(key string) bool {
 	return strings.EqualFold(key, "s3:VersionId") || strings.EqualFold(key, "aws:Referer") || strings.EqualFold(key, "aws:UserAgent")
 }
+
+// IsExistingTagKey reports whether a condition key is one of an object's stored tags.
+func IsExistingTagKey(key string) bool {
+	const prefix = "s3:ExistingObjectTag/"
+	return len(key) >= len(prefix) && strings.EqualFold(key[:len(prefix)], prefix)
+}
+
+var minioUntaggedActions = strings.Fields(`s3:GetObjectAttributes s3:GetObjectVersionAttributes s3:GetObjectAcl s3:GetObjectVersionAcl
+	s3:PutObjectAcl s3:PutObjectVersionAcl s3:GetObjectRetention s3:GetObjectLegalHold`)
+
+// MinIOUntaggedActions returns the actions that MinIO evaluates as if the object had no tags. It does
+// the same for the source of a copy. The caller must not modify the result.
+func MinIOUntaggedActions() []string { return minioUntaggedActions }
