@@ -62,6 +62,7 @@ func (s *server) waitDriveState(path, want string) (reason string) {
 func TestDrivesReturnAfterATemporaryReadError(t *testing.T) {
 	t.Parallel()
 	s, h := startFilled(t, 4)
+	s.adminExit(0, "heal", "pause") // Otherwise, the last damaged drive is rebuilt in place.
 	s.kill()
 	var databases, logs []string
 	for _, dir := range s.dirs[:3] {
@@ -101,6 +102,7 @@ func TestDrivesReturnAfterATemporaryReadError(t *testing.T) {
 	if err := cmp.Or(os.Rename(s.dirs[2], old), os.Mkdir(s.dirs[2], 0o700)); err != nil {
 		t.Fatal(err)
 	}
+	s.adminExit(0, "heal", "resume")
 	s.replaceDrive(s.dirs[2], "--old", "3", "--wait")
 	s.stop(time.Minute)
 	if err := os.Rename(filepath.Join(old, "meta", "ostraka.sums.moved"), filepath.Join(old, "meta", "ostraka.sums")); err != nil {

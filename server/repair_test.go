@@ -336,6 +336,9 @@ func TestAttachGetsPastADamagedBlobFile(t *testing.T) {
 
 // TestRandomDamageOfADrive flips a bit or destroys a sector in a random file of a drive.
 func TestRandomDamageOfADrive(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the test waits for scrubs and rebuilds in real time")
+	}
 	for _, c := range []struct {
 		drives           int
 		profile          string
