@@ -216,8 +216,12 @@ func (r *run) findMembers(ctx context.Context) error {
 		isListed := func(d *disk.Stopped) bool { return d.Identity.Drive == listed.ID }
 		i := slices.IndexFunc(r.given, isListed)
 		if i < 0 {
+			var skipped string
+			if len(r.skipped) > 0 {
+				skipped = fmt.Sprintf(" (paths not used: %q)", r.skipped)
+			}
 			return refuse("drive %d is offline, and may have newer records; mount it and pass its path, "+
-				"or start the server and retire it with `ostraka admin drive replace --force` (paths not used: %q)", listed.Num, r.skipped)
+				"or start the server and retire it with `ostraka admin drive replace --force`%s", listed.Num, skipped)
 		}
 		if slices.ContainsFunc(r.given[i+1:], isListed) {
 			return refuse("two of the paths are drive %d; pass only the one that the server uses", listed.Num)
