@@ -213,7 +213,8 @@ func (c *Control) Superseded() error {
 		return nil
 	}
 	last, revision, err := c.State().lastStartOf(c.self())
-	if err != nil || revision == 0 || last.number == 0 || last.runID == c.runID { // A restore resets the number.
+	isRegistered := err == nil && revision != 0 && last.number != 0 // A restore resets the number.
+	if !isRegistered || last.runID == c.runID {
 		return nil
 	}
 	return errs.E("cluster.Superseded", errs.Denied,
@@ -241,8 +242,11 @@ func (c *Control) ReportCeilings(ctx context.Context, ceilings map[uint16]uint64
 	}
 	c.startClaim.lastCeilingReport.Store(time.Now().UnixNano())
 	start, revision, err := s.lastStartOf(c.self())
-	if err != nil || revision == 0 || start.runID != c.runID {
+	if err != nil {
 		return err
+	}
+	if revision == 0 || start.runID != c.runID {
+		return nil // The latest start is not that of this process.
 	}
 
 	maps.DeleteFunc(start.ceilings, func(num uint16, _ uint64) bool {
@@ -280,8 +284,11 @@ func (c *Control) putRegisteredStart(ctx context.Context, node disk.ID, start re
 // waiting. Call it after the final ReportCeilings.
 func (c *Control) EndStart(ctx context.Context) error {
 	start, revision, err := c.State().lastStartOf(c.self())
-	if err != nil || revision == 0 || start.runID != c.runID || !c.startClaim.claimed.Load() {
+	if err != nil {
 		return err
+	}
+	if revision == 0 || start.runID != c.runID || !c.startClaim.claimed.Load() {
+		return nil // The latest start is not that of this process.
 	}
 	start.stoppedCleanly = true
 	return c.putRegisteredStart(ctx, c.self(), start, revision)
@@ -396,10 +403,15 @@ func decodeRunStatusRequest(payload []byte) (request runStatusRequest, err error
 	return request, err
 }
 
-// handleRunStatus serves queryRunStatus, or relays the query to the leader.
+// handleRunStatus serves queryRunStatus, or relays the query to the leader. The response uses three
+// fields of reply in its own way:
+//
+//   - known is true if the process may still be alive.
+//   - index is the sequence number of the process's last report.
+//   - result is not empty if the leader has set the other two.
 func (c *Control) handleRunStatus(ctx context.Context, from disk.ID, payload []byte, response *reply) error {
 	request, err := decodeRunStatusRequest(payload)
-	response.known = false // For this request, the field reports whether the process may be alive.
+	response.known = false // Handle has set it to whether the sender is registered.
 	if err != nil {
 		return err
 	}

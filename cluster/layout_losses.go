@@ -82,24 +82,30 @@ func Survivors(group placement.Group, isRemoved func(uint16) bool) (n int) {
 	return n
 }
 
-// ShortPartitions returns the partitions that have too few members left to replace one that
-// isRemoved matches.
+// ShortPartitions returns the partitions that have lost a member, and have too few members left to
+// replace it. isRemoved reports whether a drive is lost.
 func (s *State) ShortPartitions(isRemoved func(uint16) bool) (short PartitionSet) {
-	check := func(group placement.Group, next placement.Quorum) {
+	addIfShort := func(group placement.Group, nextQuorum placement.Quorum) {
+		const oldDriveLost = true
 		survivors := Survivors(group, isRemoved)
-		if survivors < group.Quorum.N && !reconfig.Ends(group.Quorum, next, survivors, true) {
+		hasLostMember := survivors < group.Quorum.N
+		if hasLostMember && !reconfig.Ends(group.Quorum, nextQuorum, survivors, oldDriveLost) {
 			short.add(group.Partition)
 		}
 	}
 	for partition := range s.layout.Partitions() {
 		group := s.layout.Group(partition)
-		check(group, group.Quorum)
+		addIfShort(group, group.Quorum)
 	}
-	if plan := s.moves.plan; plan != nil { // A move can raise the write quorum.
-		for _, move := range plan.Moves {
-			if move.State != placement.MovePublished && !move.Joins() && isRemoved(move.From) {
-				check(s.layout.Group(move.Partition), s.layout.Next([]placement.Move{move.Move}).Quorum)
-			}
+	if s.moves.plan == nil {
+		return short
+	}
+
+	// A move that replaces the lost member can raise the write quorum, and then needs more survivors.
+	for _, move := range s.moves.plan.Moves {
+		if move.State != placement.MovePublished && !move.Joins() && isRemoved(move.From) {
+			nextQuorum := s.layout.Next([]placement.Move{move.Move}).Quorum
+			addIfShort(s.layout.Group(move.Partition), nextQuorum)
 		}
 	}
 	return short
@@ -110,6 +116,9 @@ func (s *State) ShortPartitions(isRemoved func(uint16) bool) (short PartitionSet
 func (s *State) PendingLoss() (loss Loss, ok bool) {
 	earlier := s.Losses()
 	loss = Loss{ID: uint64(len(earlier)) + 1, Drives: s.retired, Buckets: s.bucketsByID.Len()}
+
+	// The number that the operator confirms contains a hash of the plan, so a changed plan needs a
+	// new confirmation.
 	hash := sha256.New()
 	fmt.Fprintln(hash, s.ClusterID, loss.Drives)
 	for _, partition := range s.ShortPartitions(s.Retired).List() {
@@ -119,17 +128,19 @@ func (s *State) PendingLoss() (loss Loss, ok bool) {
 		}
 		fmt.Fprintln(hash, partition, group.Epoch, group.Drives)
 		loss.Partitions.add(partition)
+		// A write commits on W of the N members, so up to N-W members may have missed it.
 		if Survivors(group, s.Retired) <= group.Quorum.N-group.Quorum.W {
 			loss.Uncertain.add(partition)
 		}
 	}
 	loss.Number = fmt.Sprintf("%d-%x", loss.ID, hash.Sum(nil)[:6])
 
-	known := 0 // number of retired drives that earlier losses cover
+	// Retirement is permanent, so a longer list of retired drives includes all earlier ones.
+	acceptedDrives := 0
 	for _, previous := range earlier {
-		known = max(known, len(previous.Drives))
+		acceptedDrives = max(acceptedDrives, len(previous.Drives))
 	}
-	return loss, loss.Partitions != nil || len(loss.Drives) > known
+	return loss, loss.Partitions != nil || len(loss.Drives) > acceptedDrives
 }
 
 // AcceptedAsLost returns the retired members of group if one accepted loss covers all of them, and
@@ -160,10 +171,10 @@ func (s *State) Restarting(loss Loss) (n int) {
 	return n
 }
 
-// MustYield reports whether a replacement or plan must not start to change a partition, because
-// another one goes first. Without a write quorum, a change needs all survivors, so two changes that
-// each stopped some of them would both have to retry. The order is: started moves, replacements by
-// ID, other moves.
+// MustYield reports whether the replacement or plan with the given ID must not start to change a
+// partition, because another one goes first. Without a write quorum, a change needs all survivors,
+// so two changes that each stopped some of them would both have to retry. The order is: started
+// moves, replacements by ID, other moves.
 func (s *State) MustYield(id uint64, group placement.Group) bool {
 	if Survivors(group, s.Retired) >= group.Quorum.W {
 		return false

@@ -9,8 +9,11 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// isDroppable reports whether a move can be removed from the plan. A succession or a return cannot,
-// because it completes a move that has started.
+// This file replaces the unstarted moves of a layout plan that is in progress.
+
+// isDroppable reports whether a move can be removed from the plan. It must not have started. It
+// also must not complete a move that has started, as a succession (see isSuccession) or a return
+// (see Layout.IsReturn) does.
 func (s *State) isDroppable(move placement.PlannedMove) bool {
 	return move.State == placement.MovePlanned && !s.isSuccession(move.Move) && !s.layout.IsReturn(move.Move)
 }
@@ -25,7 +28,8 @@ func (s *State) Projected() (layout *placement.Layout, err error) {
 	var returns, started []placement.Move
 	for _, move := range s.moves.plan.Moves {
 		switch {
-		case move.State == placement.MovePublished || s.isDroppable(move): // The move is in the layout, or has not started.
+		case move.State == placement.MovePublished || s.isDroppable(move):
+			continue // The move is already in the layout, or has not started.
 		case s.isSuccession(move.Move):
 			if layout, err = layout.Swap(move.From, move.To, []uint32{move.Partition}); err != nil {
 				return nil, err
@@ -41,7 +45,7 @@ func (s *State) Projected() (layout *placement.Layout, err error) {
 		if len(list) == 0 {
 			continue
 		}
-		var spreads []int
+		var spreads []int // Each partition keeps its Group.Spread.
 		for _, move := range list {
 			spreads = append(spreads, max(layout.Group(move.Partition).Spread, 1))
 		}
@@ -69,30 +73,39 @@ func (s *State) replan(plan *MovePlan, cmd *command) error {
 		}
 	}
 
-	fresh := command{move: moveCommand{layout: layout.Number(), leaving: cmd.move.leaving}}
-	fresh.move.moves = slices.DeleteFunc(slices.Clone(cmd.move.moves), func(move placement.Move) bool {
+	fitting := slices.DeleteFunc(slices.Clone(cmd.move.moves), func(move placement.Move) bool {
 		return outdated[move.Partition]
 	})
-
-	// The new moves must pass the checks of a new plan.
-	projected := *s
-	projected.layout = layout
-	projected.moves.plan = nil
-	checked := projected
-	if _, err := projected.applyPlan(&checked, &fresh); err != nil {
+	newPlan, err := s.trialPlan(layout, fitting, cmd.move.leaving)
+	if err != nil {
 		return err
 	}
 
 	plan.Moves = slices.DeleteFunc(plan.Moves, func(move placement.PlannedMove) bool {
 		return s.isDroppable(move) && !outdated[move.Partition]
 	})
-	plan.Moves = append(plan.Moves, checked.moves.plan.Moves...)
-	plan.Leaving = checked.moves.plan.Leaving
+	plan.Moves = append(plan.Moves, newPlan.Moves...)
+	plan.Leaving = newPlan.Leaving
 	plan.Total = plan.Done + len(plan.Moves)
 	plan.Reverted = false
 	s.cancelIncompleteDrains(plan)
 	plan.Term++ // The mover must reload the plan.
 	return nil
+}
+
+// trialPlan returns the plan that the moves and leaving drives would form if s had the given layout
+// and no open plan. It runs all checks of a new plan, and does not change s.
+func (s *State) trialPlan(layout *placement.Layout, moves []placement.Move, leaving []uint16) (*MovePlan, error) {
+	before := *s
+	before.layout = layout
+	before.moves.plan = nil
+
+	after := before
+	cmd := command{move: moveCommand{layout: layout.Number(), moves: moves, leaving: leaving}}
+	if _, err := before.applyPlan(&after, &cmd); err != nil {
+		return nil, err
+	}
+	return after.moves.plan, nil
 }
 
 // Replan replaces the unstarted moves and the leaving drives of the open plan. The moves must be

@@ -196,8 +196,8 @@ func (c *Control) raftConfig(id raft.ServerID) *raft.Config {
 // isolateFailedVoter isolates a voter whose storage failed. raft calls isolateFailedVoter with the
 // storage lock held, so the voter is shut down in another goroutine.
 //
-// If the write timed out instead of failing, lateResult delivers the
-// write's eventual result. If the write succeeds in the end, the voter restarts.
+// If the write timed out instead of failing, lateResult delivers the write's eventual result. If
+// the write succeeds in the end, the voter restarts.
 func (c *Control) isolateFailedVoter(d DriveStore, v *voter, err error, lateResult <-chan error) {
 	c.log.Error("a drive failed, so its control plane member was stopped", "drive", v.num, "err", err)
 	v.transport.shutDown()

@@ -64,16 +64,11 @@ const (
 
 // isKnown reports whether this build supports the command.
 func (op opCode) isKnown() bool {
-	switch {
-	case opInit <= op && op <= opPutTrust:
-	case op == opExpect || op == opLayOut:
-	case opApplyPlan <= op && op <= opReleaseDrive:
-	case opForceRemove <= op && op <= opReplan:
-	case op == opPutDocument || op == opFinalize:
-	default:
-		return false
-	}
-	return true
+	return (opInit <= op && op <= opPutTrust) ||
+		op == opExpect || op == opLayOut ||
+		(opApplyPlan <= op && op <= opReleaseDrive) ||
+		(opForceRemove <= op && op <= opReplan) ||
+		op == opPutDocument || op == opFinalize
 }
 
 // command is one change to the state. It carries all times and IDs, because applying it must be

@@ -76,7 +76,7 @@ func decodeState(b []byte) (*State, error) { return decodeBase(b, noDocuments())
 // caller has read those documents from separate rows.
 func decodeBase(b []byte, docs documents) (*State, error) {
 	s := emptyState()
-	var count uint64
+	var documentCount uint64
 	var inline []*Document
 	err := eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
@@ -128,7 +128,7 @@ func decodeBase(b []byte, docs documents) (*State, error) {
 		case 19:
 			s.expectation, err = decodeExpectation(f.bytes)
 		case fieldDocuments:
-			count = f.integer
+			documentCount = f.integer
 		case fieldDocument:
 			var d *Document
 			if d, err = decodeDocument(f.bytes, new(Document)); err == nil {
@@ -144,7 +144,7 @@ func decodeBase(b []byte, docs documents) (*State, error) {
 	}
 
 	s.documents = docs.with(inline...)
-	if !s.isConsistent(count) {
+	if !s.isConsistent(documentCount) {
 		return nil, errMalformed()
 	}
 	s.attachConfigDocuments()
@@ -196,17 +196,21 @@ func (s *State) addEncodedNode(b []byte) error {
 // isConsistent reports whether the parts of a decoded state agree with each other, and with the
 // number of documents that the encoding recorded.
 func (s *State) isConsistent(documentCount uint64) bool {
-	replacements := len(s.replacements)
-	switch {
-	case s.Applied < s.gen.initialIndex:
-	case uint64(s.documents.tree.Len()) != documentCount:
-	case documentCount > 0 && !s.Supports(upgrade.Documents):
-	case replacements > 0 && s.replacements[replacements-1].ID > s.lastReplacement:
-	case s.moves.plan != nil && s.moves.plan.ID > s.lastReplacement:
-	default:
-		return true
+	if s.Applied < s.gen.initialIndex {
+		return false
 	}
-	return false
+	if uint64(s.documents.tree.Len()) != documentCount {
+		return false
+	}
+	if documentCount > 0 && !s.Supports(upgrade.Documents) {
+		return false
+	}
+
+	// Replacements and plans both take their IDs from lastReplacement.
+	if count := len(s.replacements); count > 0 && s.replacements[count-1].ID > s.lastReplacement {
+		return false
+	}
+	return s.moves.plan == nil || s.moves.plan.ID <= s.lastReplacement
 }
 
 func appendBucket(b []byte, source *bucket.Bucket) []byte {

@@ -117,8 +117,13 @@ func (s *State) Superseding(newest *State) *State {
 	next := *s
 	next.gen = newest.gen
 	next.Applied = max(s.Applied, newest.Applied) + restoredGap
+
+	// The drives may still have objects of buckets that neither state lists. The time keeps the IDs
+	// rising if the same states are restored again; see skipBucketNumbers.
 	highestID := max(s.nextBucketID, newest.nextBucketID)
-	next.nextBucketID = max(highestID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
+	idFromClock := uint64(max(time.Now().UnixMicro(), 0))
+	next.nextBucketID = max(highestID+restoredGap, idFromClock)
+
 	next.lastReplacement = max(s.lastReplacement, newest.lastReplacement)
 	next.lastDrive = max(s.lastDrive, newest.lastDrive)
 	return &next
