@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"path"
 	"strings"
 	"testing"
@@ -17,7 +18,8 @@ func TestBucketDocumentsAreNamedInPackageBucket(t *testing.T) {
 		name ast.Expr
 	}
 	var uses []use
-	constants := map[string]bool{} // by directory and name
+	constants := map[string]bool{}        // by directory and name
+	packageConstants := map[string]bool{} // by package name and name
 	eachGoFile(t, func(name, text string) {
 		if strings.HasSuffix(name, "_test.go") {
 			return
@@ -29,6 +31,7 @@ func TestBucketDocumentsAreNamedInPackageBucket(t *testing.T) {
 		for node := range ast.Preorder(file) {
 			for _, constant := range constantNames(node) {
 				constants[path.Dir(name)+"."+constant] = true
+				packageConstants[file.Name.Name+"."+constant] = true
 			}
 			if argument := documentArgument(node); argument != nil {
 				uses = append(uses, use{name, argument})
@@ -39,7 +42,7 @@ func TestBucketDocumentsAreNamedInPackageBucket(t *testing.T) {
 		t.Fatal("found no code that sets a bucket document")
 	}
 
-	const advice = "declare the document in bucket/documents.go, and use its constant"
+	const advice = "declare the document in bucket/documents.go, with a constant whose name ends in Document"
 	for _, u := range uses {
 		switch name := u.name.(type) {
 		case *ast.BasicLit:
@@ -47,6 +50,13 @@ func TestBucketDocumentsAreNamedInPackageBucket(t *testing.T) {
 		case *ast.Ident:
 			if constants[path.Dir(u.file)+"."+name.Name] {
 				t.Errorf("%s sets the bucket document %s: %s", u.file, name.Name, advice)
+			}
+		case *ast.SelectorExpr:
+			qualified := types.ExprString(name)
+			// The tests of package bucket find the constants by their suffix.
+			isChecked := strings.HasPrefix(qualified, "bucket.") && strings.HasSuffix(qualified, "Document")
+			if packageConstants[qualified] && !isChecked && qualified != "placement.NoReduced" {
+				t.Errorf("%s sets the bucket document %s: %s", u.file, qualified, advice)
 			}
 		}
 	}

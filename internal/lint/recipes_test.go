@@ -102,6 +102,25 @@ func TestEveryFeatureModuleIsListed(t *testing.T) {
 	}
 }
 
+func TestArchitecturePageListsTheFieldsOfAModule(t *testing.T) {
+	tree := os.DirFS(root(t))
+	const source = "server/internal/feature/feature.go"
+	fields := structFields(parseSource(t, source, readText(t, tree, source)), "Module")
+
+	_, section, _ := strings.Cut(readText(t, tree, "docs/internals/architecture.md"), "\n## Adding a feature\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var listed []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|").FindAllStringSubmatch(section, -1) {
+		listed = append(listed, row[1])
+	}
+
+	slices.Sort(fields)
+	slices.Sort(listed)
+	if len(fields) == 0 || !slices.Equal(listed, fields) {
+		t.Errorf("docs/internals/architecture.md lists the fields %v, but feature.Module has %v", listed, fields)
+	}
+}
+
 func TestEveryAdminActionHasARoute(t *testing.T) {
 	var used []string
 	for _, actions := range adminRoutes(t) {
@@ -153,6 +172,11 @@ func TestEveryAdminRouteHasACommand(t *testing.T) {
 		"nodes/can-stop/all": "the console uses it to check all nodes at once",
 	}
 	commands := productSource(t, "cmd/ostraka/")
+	// A group of commands often has the name of a route, but does not call it.
+	groupName := regexp.MustCompile(`\bgroup\("[^"]*"`)
+	for name, text := range commands {
+		commands[name] = groupName.ReplaceAllString(text, "")
+	}
 	for route := range adminRoutes(t) {
 		hasCommand := false
 		for _, text := range commands {
@@ -202,6 +226,23 @@ func TestEveryBucketDocumentIsUsed(t *testing.T) {
 	for _, match := range declared {
 		if !strings.Contains(users.String(), "bucket."+match[1]) {
 			t.Errorf("no code sets bucket.%s: add an S3 operation or an admin command", match[1])
+		}
+	}
+}
+
+// An import reads only the subresources that it lists. It would drop any other setting of the
+// source without a note.
+func TestImportsCoverEveryS3Setting(t *testing.T) {
+	const importer = "server/internal/feature/importer/settings.go"
+	tree := os.DirFS(root(t))
+	imported := readText(t, tree, importer)
+	declared := regexp.MustCompile(`subresource: +("[^"]+")`).FindAllStringSubmatch(readText(t, tree, "declare/settings.go"), -1)
+	if len(declared) == 0 {
+		t.Fatal("found no settings in declare/settings.go")
+	}
+	for _, match := range declared {
+		if !strings.Contains(imported, match[1]) {
+			t.Errorf("%s does not list the subresource %s: add it to settingKinds", importer, match[1])
 		}
 	}
 }
