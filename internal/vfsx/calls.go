@@ -16,8 +16,9 @@ const (
 	lookupCall
 	writeCall
 	syncCall
-	// otherCall includes periodic checks, which must not count as progress of another kind, and
-	// directory listings, which can take minutes on a working disk.
+	checkCall // a periodic check of the drive; see WrapChecks
+	// otherCall never counts as a stall. It includes directory listings, which can take minutes on a
+	// working disk.
 	otherCall
 	callKinds
 )
@@ -61,7 +62,7 @@ func NewCalls(root string) *Calls { return &Calls{root: strings.TrimSuffix(root,
 // suspended does not count.
 func (c *Calls) Poll(interval time.Duration) (stall Stall) {
 	for disk := range c.counters {
-		for kind := range callKinds {
+		for kind := range otherCall {
 			waited := c.counters[disk][kind].poll(interval)
 			if kind == writeCall || kind == syncCall {
 				stall.Writes = max(stall.Writes, waited)
@@ -105,7 +106,7 @@ func (c *Calls) Fence() { c.fenced.Store(true) }
 type diskCalls struct {
 	counters *[callKinds]callCounter
 	fenced   *atomic.Bool
-	// checks makes all calls that modify nothing count as otherCall.
+	// checks makes all calls that modify nothing count as checkCall.
 	checks bool
 }
 
@@ -121,7 +122,7 @@ func (c *Calls) at(name string) diskCalls {
 func count[T any](d diskCalls, kind callKind, call func() (T, error)) (T, error) {
 	modifies := kind == writeCall || kind == syncCall
 	if d.checks && !modifies {
-		kind = otherCall
+		kind = checkCall
 	}
 	n := &d.counters[kind]
 	n.started.Add(1) // This precedes the test of the fence, so Pending cannot miss a modification.

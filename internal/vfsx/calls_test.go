@@ -62,3 +62,22 @@ func TestFenceStopsModificationsThroughOpenFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockedCheckIsAStallAndALongListingIsNot(t *testing.T) {
+	for kind, want := range map[callKind]time.Duration{checkCall: 4 * time.Second, otherCall: 0} {
+		c := NewCalls("d")
+		var got Stall
+		_ = c.at("d").run(kind, func() error {
+			for range 5 {
+				if kind == checkCall {
+					_, _ = c.Wrap(vfs.NewMem()).GetDiskUsage("d") // It is sampled even while the disk hangs.
+				}
+				got = c.Poll(time.Second)
+			}
+			return nil
+		})
+		if got.Reads != want {
+			t.Errorf("kind %d: got a stall of %v, want %v", kind, got.Reads, want)
+		}
+	}
+}
