@@ -18,7 +18,7 @@ const (
 // a bucket.
 func HeldImportDeletions(remote, bucket string, missing, copies int64) Finding {
 	return Finding{Code: ImportDeletionsHeld, Severity: Warning,
-		Summary: "The source of an import no longer lists most of a bucket's objects, so the import may have the only copies.",
+		Summary: fmt.Sprintf("Remote %s no longer lists most of a bucket's objects, so the import may have the only copies.", remote),
 		Details: []string{fmt.Sprintf("remote %s, bucket %s: %d of %d copies are missing at the source", remote, bucket, missing, copies)},
 		Branches: []Branch{
 			{If: IfSourceCanReturn, Condition: "the source can get its data back", Steps: []Step{
@@ -34,7 +34,7 @@ func HeldImportDeletions(remote, bucket string, missing, copies int64) Finding {
 func FailingImport(remote string, causes []string) Finding {
 	const maxCauses = 10
 	x := Finding{Code: ImportFailing, Severity: Warning,
-		Summary: "An import cannot proceed, so its copies are falling behind the source.",
+		Summary: fmt.Sprintf("The import from remote %s cannot proceed, so its copies are falling behind the source.", remote),
 		Branches: []Branch{branch(
 			manual(Review, "Check that the source is running, and that the leader can reach it. The import continues automatically."),
 			admin("import", "status"))}}

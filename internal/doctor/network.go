@@ -17,6 +17,7 @@ func FailingConnections(node, why string) Finding {
 		Severity: Warning,
 		Summary:  fmt.Sprintf("New connections to node %s fail, so it becomes unreachable when the last old one closes.", node),
 		Details:  []string{why},
+		Nodes:    []string{node},
 		Branches: []Branch{branch(manual(Review, checkNetworkPath+" A restart closes the connections that still work."))},
 	}
 }

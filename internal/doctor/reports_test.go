@@ -34,3 +34,23 @@ func TestGatewaysReceiveNoDetails(t *testing.T) {
 		t.Error("the original report has lost its details")
 	}
 }
+
+// Alerts identify a problem by its nodes, so those must not change with the node that reports it.
+func TestFindingsNameTheirSubjectInsteadOfTheirReporter(t *testing.T) {
+	for _, c := range []struct {
+		finding Finding
+		subject string
+		nodes   []string
+	}{
+		{FailingImport("old-store", []string{"timeout"}), "old-store", nil},
+		{HeldImportDeletions("old-store", "photos", 9, 10), "old-store", nil},
+		{ChangedKMSKeys([]string{"key"})[0], "Vault", nil},
+		{FailingConnections("n3", "timeout"), "n3", []string{"n3"}},
+		{FailingLDAP("timeout"), "LDAP", []string{"n1"}},
+	} {
+		got := Diagnose(&Facts{Reports: []Report{{Node: "n1", Findings: []Finding{c.finding}}}}).Findings[0]
+		if !strings.Contains(got.Summary, c.subject) || !slices.Equal(got.Nodes, c.nodes) {
+			t.Errorf("%s: got %q on the nodes %q, want %q on %q", got.Code, got.Summary, got.Nodes, c.subject, c.nodes)
+		}
+	}
+}
