@@ -36,6 +36,8 @@ const (
 	// diagnosisTimeout limits a diagnosis, which normally waits a few seconds at most.
 	diagnosisTimeout = 30 * time.Second
 	heartbeatEvery   = time.Minute
+	// idleCheckEvery replaces checkEvery while there are neither targets nor problems.
+	idleCheckEvery = time.Minute
 	// heartbeatDelay is how long a process must have run before it sends heartbeats.
 	heartbeatDelay = 3 * time.Minute
 	// maxRetryDelay is the longest pause between the attempts to reach a failing target.
@@ -79,6 +81,8 @@ type Service struct {
 	coordinator claim
 	confirmed   time.Time           // when the coordinator last renewed its claim
 	attempts    map[string]*attempt // by target ID
+	// sharedHistory is the historySum that all nodes reported in the last round, or zero.
+	sharedHistory uint64
 }
 
 // attempt schedules the deliveries to one target.
@@ -188,7 +192,7 @@ func wake(c chan struct{}) {
 
 // check runs the doctor and starts the deliveries that are due, if this node is the coordinator.
 func (s *Service) check(ctx context.Context) {
-	if !s.synchronize(ctx) {
+	if !s.synchronize(ctx) || !s.isCheckDue() {
 		return
 	}
 	o, ok := s.diagnose(ctx)
@@ -209,6 +213,14 @@ func (s *Service) check(ctx context.Context) {
 	for _, t := range s.targets.Load().list {
 		s.startDelivery(ctx, t)
 	}
+}
+
+// isCheckDue saves the CPU time and traffic of most checks while they serve only the history.
+func (s *Service) isCheckDue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isIdle := len(s.targets.Load().list) == 0 && len(s.state.Problems) == 0
+	return !isIdle || time.Since(s.observed) >= idleCheckEvery-checkEvery/2
 }
 
 // diagnose returns false if the diagnosis took so long that it may be incomplete.

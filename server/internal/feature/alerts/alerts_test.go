@@ -43,8 +43,10 @@ func TestFailureAndReplacementCauseOneMessageEach(t *testing.T) {
 
 		s.report(offline(7), offline(8))
 		s.expect(promised, "changed DRIVE_OFFLINE/7 +DRIVE_OFFLINE/8")
+		s.retire(7)
 		s.report(offline(8))
 		s.expect(promised, "changed DRIVE_OFFLINE/8 -DRIVE_OFFLINE/7")
+		s.retire(8)
 		s.report()
 		s.expect(promised, "cleared -DRIVE_OFFLINE/8")
 		s.expect(time.Hour)
@@ -112,6 +114,7 @@ func TestRelatedProblemsShareAMessage(t *testing.T) {
 		s.pass(45 * time.Second)
 		s.report(offline(7), spare)
 		s.expect(time.Hour, "changed +DRIVE_OFFLINE/7 +SPARE_PENDING")
+		s.retire(7)
 		s.report(spare)
 		s.pass(45 * time.Second)
 		s.report()
@@ -125,6 +128,8 @@ func TestFlappingDriveCausesOneMessage(t *testing.T) {
 		{30 * time.Second, 10 * time.Minute},
 		{2 * time.Minute, 25 * time.Minute},
 		{10 * time.Minute, 3 * time.Minute},
+		{10 * time.Minute, 10 * time.Minute},
+		{time.Hour, 55 * time.Minute},
 	} {
 		simulate(t, 1, oneTarget, func(s *site) {
 			for start := time.Now(); time.Since(start) < 6*time.Hour; {
@@ -136,23 +141,63 @@ func TestFlappingDriveCausesOneMessage(t *testing.T) {
 			s.expect(0, "changed +DRIVE_OFFLINE/7")
 			s.report(warning(doctor.DriveFailing, "Drive 7 keeps failing.", 7))
 			s.expect(time.Hour)
-			s.change(func() { s.retired = []uint16{7} })
+			s.retire(7)
 			s.report()
 			s.expect(promised, "cleared -DRIVE_FAILING/7")
 		})
 	}
 }
 
-func TestProblemThatReturnsAfterClearingStays(t *testing.T) {
+func TestFlappingDriveWithAHotSpareCausesOneMessage(t *testing.T) {
 	simulate(t, 1, oneTarget, func(s *site) {
-		for range 20 {
-			s.report(offline(7))
+		for range 10 {
+			s.report(offline(7), warning(doctor.SparePending, "A drive waits."))
 			s.pass(10 * time.Minute)
 			s.report()
 			s.pass(10 * time.Minute)
 		}
-		s.expect(0, "changed +DRIVE_OFFLINE/7", "cleared -DRIVE_OFFLINE/7", "changed +DRIVE_OFFLINE/7")
-		s.expect(flapWindow, "cleared -DRIVE_OFFLINE/7")
+		s.expect(0, "changed +DRIVE_OFFLINE/7 +SPARE_PENDING")
+		s.expect(flapWindow, "cleared -SPARE_PENDING -DRIVE_OFFLINE/7")
+	})
+}
+
+func TestReturnedDriveResumesTheHeartbeatBeforeItClears(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		s.report(offline(7))
+		s.expect(promised, "changed +DRIVE_OFFLINE/7")
+		s.report()
+		s.expect(promised)
+		if n := s.heartbeatsIn(10 * time.Minute); n != 10 {
+			s.Errorf("got %d heartbeats in ten minutes", n)
+		}
+		m, _ := s.nodes[0].service.state.compare(delivery{}, now())
+		if got := m.Findings[0].Summary; got != "Drive 7 is offline. This has stopped, but may recur." {
+			s.Errorf("a message would have the summary %q", got)
+		}
+		s.expect(flapWindow-15*time.Minute, "cleared -DRIVE_OFFLINE/7")
+	})
+}
+
+func TestIdleServerWithoutTargetsChecksEveryMinute(t *testing.T) {
+	everywhere(t, "", func(s *site) {
+		s.change(func() { s.diagnoses = 0 })
+		s.pass(time.Hour)
+		if s.diagnoses != 60 {
+			s.Errorf("the doctor ran %d times in an hour", s.diagnoses)
+		}
+	})
+}
+
+func TestProblemThatReturnsAfterClearingStays(t *testing.T) {
+	simulate(t, 1, oneTarget, func(s *site) {
+		for range 20 {
+			s.report(warning("X", "It fails."))
+			s.pass(10 * time.Minute)
+			s.report()
+			s.pass(10 * time.Minute)
+		}
+		s.expect(0, "changed +X", "cleared -X", "changed +X")
+		s.expect(flapWindow, "cleared -X")
 	})
 }
 
@@ -176,7 +221,11 @@ func TestRestartDoesNotResolveALastingProblem(t *testing.T) {
 			s.report(warning(code, "It fails."))
 			s.expect(time.Hour)
 			s.report()
-			s.expect(promised, "cleared -"+code)
+			clearsWithin := promised
+			if code == doctor.DriveOffline {
+				clearsWithin += flapWindow
+			}
+			s.expect(clearsWithin, "cleared -"+code)
 		})
 	}
 }
@@ -272,6 +321,7 @@ func TestHeartbeatStopsWhileSomethingIsWrong(t *testing.T) {
 		want("with a hung diagnosis and an offline drive", 0)
 		s.expect(0, "changed +DRIVE_OFFLINE/7")
 		setHung(false)
+		s.retire(7)
 		s.report()
 		s.expect(10*time.Minute, "cleared -DRIVE_OFFLINE/7")
 		want("afterward", 10)
@@ -305,6 +355,7 @@ func TestFailingTargetIsAFindingAndGetsOnlyTheNewestList(t *testing.T) {
 		s.change(func() { s.broken["b.test"] = true })
 		s.report(offline(7))
 		s.expect(10*time.Minute, "changed +DRIVE_OFFLINE/7", "changed DRIVE_OFFLINE/7 +ALERTS_FAILING")
+		s.retire(7)
 		s.report()
 		s.expect(promised, "changed ALERTS_FAILING -DRIVE_OFFLINE/7")
 
@@ -338,6 +389,7 @@ func TestHistoryIsKeptWithoutAlerts(t *testing.T) {
 		appeared := time.Now()
 		s.report(offline(7))
 		s.pass(time.Hour)
+		s.retire(7)
 		s.report(offline(8))
 		s.pass(promised)
 		for _, n := range s.nodes {
@@ -350,7 +402,7 @@ func TestHistoryIsKeptWithoutAlerts(t *testing.T) {
 			if len(list) != 2 || list[0].Cleared != nil || list[1].Summary != "Drive 7 is offline." {
 				s.Fatalf("node %q has the history %+v, want drive 8, and then drive 7", n.name, list)
 			}
-			if list[1].Appeared.Sub(appeared) > checkEvery || list[1].Cleared.Sub(appeared.Add(time.Hour)).Abs() > checkEvery {
+			if list[1].Appeared.Sub(appeared) > idleCheckEvery || list[1].Cleared.Sub(appeared.Add(time.Hour)).Abs() > checkEvery {
 				s.Errorf("drive 7 was offline for an hour from %v, but the history has %v to %v", appeared, list[1].Appeared, list[1].Cleared)
 			}
 		}
@@ -380,6 +432,7 @@ func TestFileIsReloaded(t *testing.T) {
 			s.Errorf("the removed target still has the findings %+v", list)
 		}
 		write("")
+		s.retire(7)
 		s.report()
 		s.expect(promised, "cleared -DRIVE_OFFLINE/7")
 	})

@@ -47,9 +47,13 @@ func (c claim) beats(other claim) bool {
 }
 
 // call is a request to another node. It has either Claim and State, or Target and Message.
+//
+// The history is large and rarely changes, so a call or reply omits it from State unless the
+// receiver may have a different one.
 type call struct {
 	Claim   claim               `json:",omitzero"`
 	State   json.RawMessage     `json:",omitempty"`
+	History uint64              `json:",omitempty"` // the caller's historySum
 	Target  string              `json:",omitempty"` // the ID of the target to deliver Message to
 	Message *admin.AlertMessage `json:",omitempty"`
 }
@@ -58,6 +62,7 @@ type call struct {
 type reply struct {
 	Stronger *claim          `json:",omitempty"` // set if the node rejects the claim
 	State    json.RawMessage `json:",omitempty"` // set if it accepts the claim
+	History  uint64          `json:",omitempty"` // its historySum, after it has merged the call's state
 	Error    string          `json:",omitempty"` // why the delivery failed
 }
 
@@ -130,7 +135,8 @@ func (s *Service) follow(c *call) reply {
 	s.confirmed = time.Now()
 	s.observed = time.Now()
 	s.adoptJSON(c.State, true)
-	return reply{State: s.stateJSON()}
+	sum := s.state.historySum()
+	return reply{State: s.stateJSON(sum != c.History), History: sum}
 }
 
 // yieldTo accepts another coordinator. If this node was on the smaller side of a partition, its
@@ -144,8 +150,12 @@ func (s *Service) yieldTo(c claim) {
 }
 
 // stateJSON returns the state for another node. The caller holds mu.
-func (s *Service) stateJSON() []byte {
-	raw, _ := json.Marshal(&s.state) // If this fails, the other node ignores the empty result.
+func (s *Service) stateJSON(withHistory bool) []byte {
+	shared := s.state
+	if !withHistory {
+		shared.History = nil
+	}
+	raw, _ := json.Marshal(&shared) // If this fails, the other node ignores the empty result.
 	return raw
 }
 
@@ -192,10 +202,14 @@ func (s *Service) synchronize(ctx context.Context) bool {
 		return false
 	}
 	s.coordinator.Reach = 1
+	s.sharedHistory = c.History
 	for _, r := range replies {
 		if r.State != nil {
 			s.coordinator.Reach++
 			s.adoptJSON(r.State, false)
+		}
+		if r.State != nil && r.History != c.History {
+			s.sharedHistory = 0
 		}
 	}
 	return true
@@ -213,7 +227,8 @@ func (s *Service) renewClaim() (c *call, ok bool) {
 		s.coordinator = claim{Node: s.Cluster.Self()}
 	}
 	s.confirmed = time.Now()
-	return &call{Claim: s.coordinator, State: s.stateJSON()}, true
+	sum := s.state.historySum()
+	return &call{Claim: s.coordinator, State: s.stateJSON(sum != s.sharedHistory), History: sum}, true
 }
 
 // resign lets another node take over before this one tries again.

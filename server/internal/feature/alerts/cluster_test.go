@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -154,6 +155,34 @@ func TestNodeWithoutTheURLsCannotSuppressMessages(t *testing.T) {
 		forN3 := s.nodes[1].service.targets.Load().sign([]byte("n3"), []byte("{}"))
 		if _, err := s.nodes[1].service.serve(s.Context(), forN3); err == nil {
 			s.Error("a node accepted a call that was meant for another")
+		}
+	})
+}
+
+func TestHistoryIsSentOnlyToNodesThatMayLackIt(t *testing.T) {
+	inCluster(t, func(s *site) {
+		absent := s.nodes[2]
+		absent.stop()
+		var findings []doctor.Finding
+		for i := range maxHistory {
+			findings = append(findings, warning(fmt.Sprint("CODE_", i), "It fails."))
+		}
+		s.report(findings...)
+		s.pass(promised)
+		s.report()
+		s.pass(promised)
+		absent.start()
+		s.pass(2 * promised)
+		for _, n := range s.nodes {
+			if history, _ := n.service.history(nil); len(history.Findings) != maxHistory {
+				s.Errorf("node %s has %d findings in its history, want %d", n.name, len(history.Findings), maxHistory)
+			}
+		}
+
+		s.change(func() { s.traffic = 0 })
+		s.pass(time.Minute)
+		if perSecond := s.traffic / 60; perSecond > 150 {
+			s.Errorf("the idle nodes exchange %d bytes per second", perSecond)
 		}
 	})
 }

@@ -114,10 +114,13 @@ func encodeDiscord(m *admin.AlertMessage, u *url.URL) request {
 
 	const end = "\n```"
 	start := "```\n" + discordEscapes.Replace(title(m)) + "\n"
-	return jsonRequest(object{
+	r := jsonRequest(object{
 		"content":          start + body(m, discordLimit-len(start)-len(end), discordEscapes) + end,
 		"allowed_mentions": object{"parse": []string{}},
 	})
+	// Discord may block clients whose user agent does not have this form.
+	r.header.Set("User-Agent", "DiscordBot (https://github.com/ostraka/ostraka, 1)")
+	return r
 }
 
 // encodeTelegram follows https://core.telegram.org/bots/api#sendmessage. Telegram finds mentions,

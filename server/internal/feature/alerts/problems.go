@@ -24,7 +24,8 @@ const (
 	forgetAfter = 30 * time.Minute
 	// clearAfter is how long a problem must have been absent.
 	clearAfter = 4 * time.Minute
-	// flapWindow replaces clearAfter for a problem that has returned within that time.
+	// flapWindow replaces clearAfter for a problem that has returned within that time. It also does
+	// so for the first outage of a drive, which may be the start of flapping.
 	flapWindow = time.Hour
 	// slack is how much earlier a problem is raised or cleared, so that it shares the message of
 	// another.
@@ -279,14 +280,18 @@ func (s *state) raise() {
 
 // clear moves the problems that have been absent long enough to the history.
 func (s *state) clear(o observation) {
-	remaining := func(p problem) time.Duration {
-		switch {
-		case !p.Raised:
-			return forgetAfter - p.Unseen
-		case p.Event != "" || p.Flapping && !o.hasRetired(&p):
-			return flapWindow - p.Absent
+	// SPARE_PENDING comes and goes with the outage of a drive, so it clears with that problem.
+	var returnedDrives time.Duration
+	for _, p := range s.Problems {
+		if p.Raised && p.Kind == doctor.DriveOffline && p.Absent > 0 {
+			returnedDrives = max(returnedDrives, o.timeToClear(&p))
 		}
-		return clearAfter - p.Absent
+	}
+	remaining := func(p problem) time.Duration {
+		if p.Raised && p.Kind == doctor.SparePending {
+			return max(clearAfter-p.Absent, returnedDrives)
+		}
+		return o.timeToClear(&p)
 	}
 	var early time.Duration
 	if slices.ContainsFunc(s.Problems, func(p problem) bool { return p.Raised && remaining(p) <= 0 }) {
@@ -311,6 +316,18 @@ func (s *state) clear(o observation) {
 	s.Revision++
 }
 
+// timeToClear returns how much longer a problem must be absent.
+func (o *observation) timeToClear(p *problem) time.Duration {
+	mayFlap := p.Flapping || p.Kind == doctor.DriveOffline
+	switch {
+	case !p.Raised:
+		return forgetAfter - p.Unseen
+	case p.Event != "" || mayFlap && !o.hasRetired(p):
+		return flapWindow - p.Absent
+	}
+	return clearAfter - p.Absent
+}
+
 // clearedRecently reports whether a problem has cleared within flapWindow.
 func (s *state) clearedRecently(key string, now time.Time) bool {
 	return slices.ContainsFunc(s.History, func(r record) bool {
@@ -328,10 +345,12 @@ func (s *state) raised() []problem {
 	return list
 }
 
-// needsAttention reports whether an error or a warning is raised, or was in the last observation.
+// needsAttention reports whether an error or a warning is raised, or was in the last observation. It
+// ignores a drive that has returned from its only outage, although that problem has not cleared yet.
 func (s *state) needsAttention() bool {
 	return slices.ContainsFunc(s.Problems, func(p problem) bool {
-		return stopsHeartbeat(p.Code, p.Severity) && (p.Raised || p.Unseen == 0)
+		isOver := !p.Flapping && p.Absent >= clearAfter
+		return stopsHeartbeat(p.Code, p.Severity) && (p.Raised && !isOver || p.Unseen == 0)
 	})
 }
 

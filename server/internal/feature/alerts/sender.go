@@ -64,7 +64,9 @@ func (s *sender) sendHTTP(ctx context.Context, t target, m *admin.AlertMessage) 
 		return failure("the URL is invalid")
 	}
 	r.Header = encoded.header
-	r.Header.Set("User-Agent", "Ostraka")
+	if r.UserAgent() == "" {
+		r.Header.Set("User-Agent", "Ostraka")
+	}
 
 	response, err := s.client.Do(r)
 	if err != nil {

@@ -80,6 +80,20 @@ func TestHTTPServicesPassTheOutboundSuite(t *testing.T) {
 	}
 }
 
+func TestDiscordGetsTheUserAgentThatItRequires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := outboundtest.NewServer(t)
+		s.ServeHTTPS(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasPrefix(r.UserAgent(), "DiscordBot (https://") {
+				io.WriteString(w, services[kindDiscord].confirmation)
+			}
+		}))
+		if err := sendTo(t, s, httpTarget(t, kindDiscord, s.URL()), &admin.AlertMessage{})(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestUnknownCheckAndRedirectAreFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := outboundtest.NewServer(t)

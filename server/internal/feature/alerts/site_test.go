@@ -30,6 +30,8 @@ type site struct {
 	messages   map[string][]string
 	heartbeats int
 	attempts   int
+	diagnoses  int
+	traffic    int // the bytes of the calls and replies between the nodes
 }
 
 // testNode is a storage node, or a standalone server if its name is empty.
@@ -86,6 +88,8 @@ func (s *site) change(f func()) {
 }
 
 func (s *site) report(findings ...doctor.Finding) { s.change(func() { s.findings = findings }) }
+
+func (s *site) retire(drive uint16) { s.change(func() { s.retired = append(s.retired, drive) }) }
 
 // expect lets d pass, and checks the messages that the target a.test has received since the last
 // call.
@@ -188,6 +192,7 @@ func (n *testNode) diagnose(ctx context.Context) *doctor.Diagnosis {
 	var hung bool
 	var own *Service
 	n.site.change(func() {
+		n.site.diagnoses++
 		hung = n.hung
 		own = n.service
 		d.Findings = slices.Clone(n.site.findings)
@@ -314,7 +319,9 @@ func (n *testNode) Call(ctx context.Context, name string, request []byte) ([]byt
 	if handle == nil {
 		return nil, errors.New("unreachable")
 	}
-	return handle(ctx, request)
+	response, err := handle(ctx, request)
+	n.site.change(func() { n.site.traffic += len(request) + len(response) })
+	return response, err
 }
 
 func warning(code, summary string, drives ...uint16) doctor.Finding {

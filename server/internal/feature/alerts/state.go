@@ -1,7 +1,9 @@
 package alerts
 
 import (
+	"hash/crc64"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -99,6 +101,9 @@ func (s *state) compare(last delivery, now time.Time) (m admin.AlertMessage, mar
 		if isNew {
 			newKeys = append(newKeys, p.key())
 		}
+		if p.Event == "" && p.Absent >= clearAfter {
+			p.Summary += " This has stopped, but may recur."
+		}
 		if isNew || p.Event == "" {
 			listed = append(listed, p)
 		}
@@ -181,6 +186,17 @@ func (s *state) merge(other *state, winsTies bool) {
 	}
 	slices.SortStableFunc(s.History, func(a, b record) int { return a.Cleared.Compare(*b.Cleared) })
 	s.trimHistory()
+}
+
+// historySum returns a checksum of the records in the history, whatever their order. It covers the
+// fields by which merge identifies a record.
+func (s *state) historySum() (sum uint64) {
+	table := crc64.MakeTable(crc64.ISO)
+	for _, r := range s.History {
+		identity := strings.Join(r.Keys, "") + strconv.FormatInt(r.Appeared.Unix(), 10)
+		sum += crc64.Checksum([]byte(identity), table)
+	}
+	return sum
 }
 
 // discard makes every other state newer than this one. The history remains.

@@ -144,12 +144,12 @@ func (s *Service) save(ctx context.Context) {
 }
 
 // keepSaved stores each change of the state until ctx is done. It has its own goroutine, so that a
-// hung drive delays no message.
+// hung drive delays no message. Each check or call of the coordinator wakes it, which retries a
+// failed write.
 func (s *Service) keepSaved(ctx context.Context) {
 	for ctx.Err() == nil {
 		select {
 		case <-s.changed:
-		case <-time.After(checkEvery):
 		case <-ctx.Done():
 		}
 		s.save(ctx)

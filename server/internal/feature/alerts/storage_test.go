@@ -24,7 +24,7 @@ func TestStoredStateIsBounded(t *testing.T) {
 		o.at = o.at.Add(day)
 		for drive := range uint16(drives) {
 			path := sha256.Sum256(fmt.Append(nil, drives, drive))
-			o.findings = append(o.findings, warning(doctor.DriveOffline, fmt.Sprintf("Drive %d at /mnt/%x is offline.", drive+1, path[:16]), drive+1))
+			o.findings = append(o.findings, warning(doctor.DrivesFull, fmt.Sprintf("Drive %d at /mnt/%x is full.", drive+1, path[:16]), drive+1))
 		}
 		for range 10 {
 			s.observe(o)

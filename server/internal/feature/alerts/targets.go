@@ -33,11 +33,13 @@ const (
 
 // kindOfHost has the public services whose URLs need no prefix.
 var kindOfHost = map[string]string{
-	"ntfy.sh":          kindNtfy,
-	"hooks.slack.com":  kindSlack,
-	"discord.com":      kindDiscord,
-	"discordapp.com":   kindDiscord,
-	"api.telegram.org": kindTelegram,
+	"ntfy.sh":            kindNtfy,
+	"hooks.slack.com":    kindSlack,
+	"discord.com":        kindDiscord,
+	"ptb.discord.com":    kindDiscord,
+	"canary.discord.com": kindDiscord,
+	"discordapp.com":     kindDiscord,
+	"api.telegram.org":   kindTelegram,
 }
 
 // target is a receiver of messages or heartbeats. Every part of its URL counts as a secret, so
