@@ -19,8 +19,9 @@ var errPage = errs.E(op, errs.Unavailable,
 var (
 	// s3Element matches the root elements of S3's documents, such as ListBucketResult, but not html or H1.
 	s3Element = regexp.MustCompile(`^[A-Z][a-z]\w{3,}$`)
-	// resultElement matches the root elements of the responses to writes.
-	resultElement = regexp.MustCompile(`^[A-Z]\w+(Result|Response|Output)$`)
+	// resultElement matches the root elements of the responses to writes. Stores that are based on gofakes3
+	// omit the suffix when they create an upload.
+	resultElement = regexp.MustCompile(`^[A-Z]\w+(Result|Response|Output|MultipartUpload)$`)
 	digestETag    = regexp.MustCompile(`^(W/)?"?[0-9a-fA-F]{32}`)
 )
 
