@@ -71,8 +71,7 @@ type Client struct {
 	endpoint      *url.URL
 	learnedRegion atomic.Value // a string; the region that the remote has asked for
 	pacer         pacer
-	suspected     atomic.Pointer[time.Time] // when a connection was last closed as dead
-	renewed       func() auth.Credentials   // if nil, the credentials never change
+	renewed       func() auth.Credentials // if nil, the credentials never change
 }
 
 // NewClient returns a client. It sends no request.
@@ -98,7 +97,7 @@ func NewClient(c Config) (*Client, error) {
 	transport := outbound.NewTransport(options)
 	transport.DisableCompression = true
 	transport.ReadBufferSize = 32 << 10
-	client := &http.Client{Transport: transport, CheckRedirect: outbound.NoRedirects}
+	client := &http.Client{Transport: &watchedTransport{Transport: transport}, CheckRedirect: outbound.NoRedirects}
 	return &Client{Config: c, HTTP: client, endpoint: u, pacer: pacer{turn: make(chan struct{}, 1)}}, nil
 }
 
@@ -222,9 +221,7 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 // roundTrip sends a signed request. It returns an error unless the status is 2xx.
 func (c *Client) roundTrip(req *http.Request) (*http.Response, error) {
 	req.Header.Set("User-Agent", s3api.RemoteUserAgent) // Signatures do not cover this header.
-	req, stop := c.watchSilence(req)
 	resp, err := c.HTTP.Do(req)
-	stop()
 	if err != nil {
 		return nil, classify(err)
 	}

@@ -64,7 +64,7 @@ func TestSlowWriteSucceedsAfterItsConnectionWasSuspected(t *testing.T) {
 		s := outboundtest.NewServer(t)
 		b := bucketAt(t, s, func(http.ResponseWriter, *http.Request) {})
 		s.Set(outboundtest.Fault{Delay: stallTimeout - time.Second})
-		for i, suspected := range []bool{false, true, false, false} {
+		for i, suspected := range []bool{true, false, false} {
 			if err := deleteKey(t.Context(), b); (err != nil) != suspected {
 				t.Errorf("request %d: got %v, want a failure: %t", i, err, suspected)
 			}
@@ -90,6 +90,7 @@ func TestOnlyTheRemotesOwnResponseCounts(t *testing.T) {
 		{"PUT", "text/plain", "", "Back soon", false},
 		{"PUT", "text/html", objectETag, "\n", true},
 		{"POST", "text/html", "", ` <?xml version="1.0"?><CompleteMultipartUploadResult/>`, true},
+		{"POST", "application/xml", "", "<InitiateMultipartUpload><UploadId>1</UploadId></InitiateMultipartUpload>", true},
 		{"POST", "application/xml", "", "  ", false},
 		{"POST", "text/html", "", "<H1>Back soon</H1>", false},
 		{"GET", "text/html", objectETag, page, true},
