@@ -101,7 +101,10 @@ func (d *Directory) open(ctx context.Context) (*ldap.Conn, error) {
 	return c, nil
 }
 
-const searchAccountFailed = "cannot sign in to the LDAP server with the account set in bind-dn"
+const (
+	searchAccountFailed = "cannot sign in to the LDAP server with the account set in bind-dn"
+	groupSearchFailed   = "the LDAP group search failed"
+)
 
 func (d *Directory) signIn(ctx context.Context, name, password string, admit Admit) (*Person, error) {
 	c, err := d.open(ctx)
@@ -138,7 +141,7 @@ func (d *Directory) signIn(ctx context.Context, name, password string, admit Adm
 		return nil, errs.E(op, errs.Unavailable, "the LDAP server returned only some of the user's groups, so the role is unknown: "+
 			"narrow group-base or group-filter, or raise the server's size limit")
 	case err != nil:
-		return nil, unavailable("the LDAP group search failed", err)
+		return nil, unavailable(groupSearchFailed, err)
 	}
 	if p.Role = d.role(groups); p.Role == "" {
 		return nil, errs.E(op, errs.Denied, "none of the user's groups is mapped to a role")

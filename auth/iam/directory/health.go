@@ -53,7 +53,17 @@ func (d *Directory) probe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = d.findUser(c, "ostraka-health-check")
-	_ = c.Close() // Nothing was written.
-	return err
+	defer c.Close() //nolint:errcheck // nothing was written
+	const name = "ostraka-health-check"
+	if _, err := d.findUser(c, name); err != nil {
+		return err
+	}
+	if d.BindDN == "" || d.Roles[0].group == nil { // The group search runs as the user, or not at all.
+		return nil
+	}
+	_, err = d.findGroups(c, &Person{Name: name, DN: "cn=" + name})
+	if err != nil && !errors.Is(err, errTruncated) {
+		return unavailable(groupSearchFailed, err)
+	}
+	return nil
 }
