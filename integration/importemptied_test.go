@@ -84,3 +84,46 @@ func TestImportKeepsTheCopiesOfAnEmptiedSource(t *testing.T) {
 		t.Errorf("reading the bucket's tags returns %v, want NoSuchTagSet", err)
 	}
 }
+
+func TestImportKeepsTheUsersOfAnEmptiedMinIO(t *testing.T) {
+	t.Parallel()
+	m := startMinIO(t)
+	s := start(t, 1)
+	source := newImportClient(t, m.addr, minioRootUser, minioRootPassword)
+	for _, user := range []string{"app", "retired"} {
+		m.mc().run("admin", "user", "add", "s", user, user+"-password")
+		m.mc().run("admin", "policy", "attach", "s", "readwrite", "--user", user)
+	}
+	app := newImportClient(t, s.addr, "app", "app-password")
+	retired := newImportClient(t, s.addr, "retired", "retired-password")
+	source.bucket("data", false, false)
+	source.put("data", "only", "x")
+	s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
+	s.adminExit(0, "import", "start", "old", "--wait")
+	retired.wantData("data", "only", "", "x")
+
+	t.Log("a source that has its objects can delete a user")
+	m.mc().run("admin", "user", "remove", "s", "retired")
+	s.adminExit(0, "import", "start", "old", "--wait")
+	retired.wantDenied("data", "only")
+
+	t.Log("a source without its disk cannot, whether or not the bucket is created again")
+	m.kill()
+	m.dir = t.TempDir()
+	m.start()
+	if out, stderr, err := s.ostraka("admin", "import", "finish", "old", "--force"); err == nil {
+		t.Errorf("the finish succeeded without the bucket:\n%s%s", out, stderr)
+	}
+	app.wantData("data", "only", "", "x")
+	source.bucket("data", false, false)
+	for _, command := range [][]string{{"import", "finish", "old", "--force"}, {"import", "start", "old", "--wait"}} {
+		wantText(t, s.adminExit(3, command...), "1 of the 1 copies")
+		app.wantData("data", "only", "", "x")
+	}
+	wantText(t, s.adminExit(0, "import", "status"), "the users and policies were not changed")
+
+	t.Log("the confirmation also covers the users")
+	s.adminExit(0, "import", "confirm-deletions", "old", "data", "--yes")
+	s.adminExit(0, "import", "finish", "old")
+	app.wantDenied("data", "only")
+}

@@ -20,9 +20,8 @@ import (
 // leaves those keys as they are, and records a hold. A hold ends when the operator confirms the deletions,
 // or when the source lists all copies again.
 
-// maxPostponed is the number of postponed keys that a pass remembers. If there are more, it lists the
-// bucket again.
-const maxPostponed = 10000
+// defaultMaxPostponed is the value of pass.maxPostponed outside tests.
+const defaultMaxPostponed = 10000
 
 // hold describes deletions that wait for the operator's confirmation.
 type hold struct {
@@ -76,10 +75,12 @@ func missingCopies(k *compare.Key) (n int64) {
 
 // removalGate decides whether a pass may delete or replace copies of a key. It is safe for concurrent use.
 type removalGate struct {
+	limit int // see pass.maxPostponed
+
 	mu        sync.Mutex // guards the fields below
 	copies    int64      // the local versions that the walk has found
 	missing   int64      // those that the source no longer lists
-	postponed []string   // up to maxPostponed+1 keys
+	postponed []string   // up to limit+1 keys
 	// open is set once the count has allowed the deletions. From then on, missing is the number of copies
 	// that may still be deleted, so a source that is emptied later in the pass loses no more.
 	open bool
@@ -105,7 +106,7 @@ func (g *removalGate) admit(k *compare.Key) bool {
 		return true
 	}
 	g.missing += missing
-	if len(g.postponed) <= maxPostponed {
+	if len(g.postponed) <= g.limit {
 		g.postponed = append(g.postponed, k.Name)
 	}
 	return false
@@ -133,7 +134,7 @@ func (b *bucketPass) newHold(g *removalGate, before *record) *hold {
 // syncKeys makes the keys of a live source's bucket equal, unless that would delete most of the copies.
 func (b *bucketPass) syncKeys(ctx context.Context, c *copier, from cursor) error {
 	before := b.snapshot()
-	gate := &removalGate{copies: from.Versions}
+	gate := &removalGate{limit: b.maxPostponed, copies: from.Versions}
 	c.mayRemove = func(k *compare.Key) bool {
 		b.change(func(*record) { b.postponing = true })
 		return gate.admit(k)
@@ -156,7 +157,7 @@ func (b *bucketPass) syncKeys(ctx context.Context, c *copier, from cursor) error
 	}
 
 	gate.open = true
-	if len(gate.postponed) > maxPostponed {
+	if len(gate.postponed) > gate.limit {
 		b.change(func(r *record) { // The second walk finds the problems with keys again.
 			r.Status.ProblemCount = before.Status.ProblemCount
 			r.Status.Problems = before.Status.Problems

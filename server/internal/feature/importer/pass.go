@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -37,6 +38,9 @@ type pass struct {
 	listing chan struct{}      // limits the key ranges that are listed at a time, across buckets
 	limiter *bandwidth.Limiter // nil if the bandwidth is unlimited
 	buckets []*bucketPass
+	// maxPostponed is the number of postponed keys that the pass remembers per bucket. If there are more, it
+	// lists the bucket again.
+	maxPostponed int
 	// skip is set only for a Volume. It reports whether a problem with a key is tolerated.
 	skip func(bucket string, p *admin.KeyProblem) bool
 
@@ -47,7 +51,7 @@ type pass struct {
 func newPass(s *service, name string, j *job) *pass {
 	slots := max(j.Concurrency, 1)
 	return &pass{service: s, remote: name, job: j, slots: make(chan struct{}, slots), listing: make(chan struct{}, min(slots, maxRanges)),
-		limiter: bandwidth.New(float64(j.Bandwidth))}
+		limiter: bandwidth.New(float64(j.Bandwidth)), maxPostponed: defaultMaxPostponed}
 }
 
 // runPass runs the current pass of a job and stores its outcome. An error means that the outcome was not
@@ -79,7 +83,11 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	if failure != nil {
 		text = admin.Explain(failure)
 	}
-	s.failures.set(failureKey{remote: name}, text)
+	if errors.Is(failure, errIdentitiesHeld) { // A hold has its own finding.
+		s.failures.set(failureKey{remote: name}, "")
+	} else {
+		s.failures.set(failureKey{remote: name}, text)
+	}
 	state := admin.ImportWaiting
 	if j.State == admin.ImportFinishing {
 		if state = admin.ImportReleasing; failure != nil || incomplete > 0 {
@@ -234,8 +242,14 @@ func (p *pass) copyIdentities(ctx context.Context) error {
 		return nil
 	}
 	host := cmp.Or(p.job.IdentityHost, identityHost(p.url))
-	notes, changes, err := p.importIdentities(ctx, p.source, host, false)
-	if err != nil {
+	var notes, changes []string
+	err := p.checkIdentityChanges(ctx)
+	if err == nil {
+		notes, changes, err = p.importIdentities(ctx, p.source, host, false)
+	}
+	if errors.Is(err, errIdentitiesHeld) {
+		return err
+	} else if err != nil {
 		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+admin.Explain(err))
 	}
 	return p.updateJob(ctx, p.remote, p.job.Pass, func(j *job) {
