@@ -10,7 +10,7 @@ import (
 // another is a stub for a non-S3 handler to which requests can be routed.
 type another string
 
-func (another) ServeHTTP(http.ResponseWriter, *http.Request) {}
+func (a another) ServeHTTP(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, a) }
 
 func TestURLRouting(t *testing.T) {
 	h := New(Config{Domains: []string{"s3.test"}, WebsiteDomains: []string{"web.test"}, Next: another("next"), Query: another("query")})
@@ -45,7 +45,13 @@ func TestURLRouting(t *testing.T) {
 			if c.header != "" {
 				r.Header.Set(c.header, "")
 			}
-			if got := h.route(r); got != c.want {
+			got := h.route(r)
+			if got.other != nil { // The stub may be wrapped.
+				response := httptest.NewRecorder()
+				got.other.ServeHTTP(response, r)
+				got.other = another(response.Body.String())
+			}
+			if got != c.want {
 				t.Errorf("got %+v, want %+v", got, c.want)
 			}
 		})
