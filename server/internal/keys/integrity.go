@@ -1,9 +1,12 @@
 package keys
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -27,8 +30,9 @@ const (
 
 // Checker is the part of the integrity check that verifies that the encryption keys of stored
 // objects exist. It checks master keys and named keys for all object data. To limit the load on an
-// external KMS, it unwraps only one data key per key version per minute, and for a multipart object
-// it checks only that the KMS key is listed in the configuration. It is safe for concurrent use.
+// external KMS, it unwraps only a sample of the data keys of each key version, and for a multipart
+// object it checks only that the KMS key is listed in the configuration. It is safe for concurrent
+// use.
 type Checker struct {
 	resolver *Resolver
 	bucket   func(id uint64) (bucket.Bucket, bool)
@@ -42,9 +46,11 @@ type sampleKey struct {
 	version string
 }
 
+// sample is the result of a KMS call for one object.
 type sample struct {
-	err error
-	at  time.Time
+	err     error
+	at      time.Time
+	written int64 // The result applies only to objects that were written at this time or later.
 }
 
 // NewChecker returns a Checker. bucketByID looks up the bucket of a record.
@@ -100,7 +106,7 @@ func (c *Checker) checkObject(ctx context.Context, at sse.Location, v *metadata.
 		if _, builtIn := key.(*crypt.Keyring); builtIn {
 			_, err = key.Unwrap(ctx, wrapped, settings.WrapContext(at))
 		} else {
-			err = c.sample(ctx, key, wrapped, settings.WrapContext(at))
+			err = c.sample(ctx, key, wrapped, settings.WrapContext(at), cmp.Or(v.FirstModTime, v.ModTime))
 		}
 		if err != nil {
 			return err
@@ -134,23 +140,40 @@ func (c *Checker) checkPart(v *metadata.Version) error {
 
 // sample asks the KMS to unwrap a data key, and returns the error. If the KMS was recently asked
 // about the same key version, sample returns that result instead.
-func (c *Checker) sample(ctx context.Context, key crypt.KMS, wrapped []byte, purpose crypt.Context) error {
+//
+// A Vault key that replaces another one starts with the same version numbers. A success therefore
+// proves nothing about older objects, or about any object while ciphertexts of its version fail.
+func (c *Checker) sample(ctx context.Context, key crypt.KMS, wrapped []byte, purpose crypt.Context, written int64) error {
 	id := sampleKey{key, string(wrapped[:min(len(wrapped), versionPrefix)])}
+	isVault := bytes.HasPrefix(wrapped, []byte("vault:"))
 	c.mu.Lock()
-	last, known := c.samples[id]
+	last := c.samples[id]
 	c.mu.Unlock()
-	if known && time.Since(last.at) < sampleLife {
+	if last.isRecent() && !last.isRejection() && written >= last.written {
 		return last.err
 	}
+
 	_, err := key.Unwrap(ctx, wrapped, purpose)
-	if errs.Is(err, errs.Corrupt) || ctx.Err() != nil {
-		return err // The result applies only to this ciphertext.
+	next := sample{err: err, at: time.Now(), written: math.MinInt64}
+	if ctx.Err() != nil || next.isRejection() && !isVault {
+		return err // The result applies only to this call.
+	}
+	if err == nil && isVault {
+		next.written = written
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if last = c.samples[id]; err == nil && last.isRecent() && last.isRejection() {
+		return nil
+	}
 	if len(c.samples) >= maxSamples {
 		clear(c.samples)
 	}
-	c.samples[id] = sample{err, time.Now()}
+	c.samples[id] = next
 	return err
 }
+
+func (s sample) isRecent() bool { return time.Since(s.at) < sampleLife }
+
+// isRejection reports whether the KMS has the key, but could not decrypt the ciphertext with it.
+func (s sample) isRejection() bool { return errs.Is(s.err, errs.Corrupt) }

@@ -38,21 +38,31 @@ func memoryStore() docstore.Store {
 }
 
 // transit is a minimal fake of Vault's Transit engine. If status is nonzero, it fails every request
-// with that HTTP status.
-type transit struct{ calls, status atomic.Int64 }
+// with that HTTP status and a proxy's empty page. A different material is a different key.
+type transit struct{ calls, status, material atomic.Int64 }
 
 func (v *transit) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v.calls.Add(1)
 	var b struct{ Plaintext, Ciphertext string }
 	json.NewDecoder(r.Body).Decode(&b)
-	if status := v.status.Load(); status != 0 {
-		w.WriteHeader(int(status))
-	} else if b.Plaintext != "" {
-		fmt.Fprintf(w, `{"data":{"ciphertext":"vault:v1:%s"}}`, b.Plaintext)
-	} else {
-		fmt.Fprintf(w, `{"data":{"plaintext":%q}}`, strings.TrimPrefix(b.Ciphertext, "vault:v1:"))
+	prefix := fmt.Sprintf("vault:v1:%d:", v.material.Load())
+	plaintext, decrypts := strings.CutPrefix(b.Ciphertext, prefix)
+	switch {
+	case v.status.Load() != 0:
+		w.WriteHeader(int(v.status.Load()))
+	case v.material.Load() == deletedKey:
+		http.Error(w, `{"errors":["encryption key not found"]}`, http.StatusBadRequest)
+	case b.Plaintext != "":
+		fmt.Fprintf(w, `{"data":{"ciphertext":%q}}`, prefix+b.Plaintext)
+	case decrypts:
+		fmt.Fprintf(w, `{"data":{"plaintext":%q}}`, plaintext)
+	default:
+		http.Error(w, `{"errors":["cipher: message authentication failed"]}`, http.StatusBadRequest)
 	}
 }
+
+// deletedKey is the material of a key that Vault does not have.
+const deletedKey = -1
 
 // newResolver returns a Resolver whose KMS has the keys "ledger" and "alias/books".
 func newResolver(t *testing.T) (*Resolver, *transit) {
@@ -167,10 +177,38 @@ func TestCheckerDistinguishesMissingFromUnavailableKeys(t *testing.T) {
 	if calls := vault.calls.Load() - before; calls != 1 {
 		t.Errorf("two objects of one key version took %d KMS calls, want 1", calls)
 	}
-	for status, want := range map[int64]errs.Kind{http.StatusForbidden: errs.Unavailable, http.StatusNotFound: errs.NotFound, http.StatusBadRequest: errs.NotFound} {
+	for _, material := range []int64{1, deletedKey} {
+		vault.material.Store(material)
+		if err := newChecker().Check(t.Context(), object, first); !errs.Is(err, errs.NotFound) {
+			t.Errorf("with the key material %d: %v, want kind NotFound", material, err)
+		}
+	}
+	for _, status := range []int64{http.StatusForbidden, http.StatusNotFound, http.StatusBadRequest} {
 		vault.status.Store(status)
-		if err := newChecker().Check(t.Context(), object, first); !errs.Is(err, want) {
-			t.Errorf("the KMS responds with %d: %v, want kind %v", status, err, want)
+		if err := newChecker().Check(t.Context(), object, first); !errs.Is(err, errs.Unavailable) {
+			t.Errorf("a proxy responds with %d: %v, want kind Unavailable", status, err)
+		}
+	}
+}
+
+func TestCheckerFindsTheObjectsOfAReplacedVaultKey(t *testing.T) {
+	r, vault := newResolver(t)
+	writtenAt := func(modTime int64) *metadata.Version {
+		v := encrypted(t, r, "ledger")
+		v.ModTime = modTime
+		return v
+	}
+	old := writtenAt(10)
+	vault.material.Store(1)
+	recent := writtenAt(20)
+	imported := writtenAt(5) // It has the modification time of its source.
+
+	checker := NewChecker(r, func(id uint64) (bucket.Bucket, bool) { return bucket.Bucket{ID: id, Name: "books"}, true })
+	object := &metadata.Address{Kind: metadata.KindObject, Bucket: 1, Key: []byte("a")}
+	for i, v := range []*metadata.Version{recent, old, recent, imported, old} {
+		err := checker.Check(t.Context(), object, v)
+		if v == old && !errs.Is(err, errs.NotFound) || v != old && err != nil {
+			t.Errorf("object %d, written at %d: got %v, want an error only for the old key", i, v.ModTime, err)
 		}
 	}
 }
