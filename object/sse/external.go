@@ -16,6 +16,9 @@ const (
 	// queueFor is how long after the last admission a caller may queue if the limit is reached. A
 	// working KMS admits callers more often, so a burst of requests does not fail.
 	queueFor = time.Second
+	// recoveryWait is how long callers share a call although the KMS counts as hung. The KMS may have
+	// recovered since the last call.
+	recoveryWait = time.Second
 )
 
 // externalCalls keeps a slow or hung KMS from holding up the work that does not need it.
@@ -68,8 +71,27 @@ func (e *externalCalls) enter(ctx context.Context) (leave func(), err error) {
 
 func (e *externalCalls) leave() { <-e.waiting }
 
-// stalled returns a channel that is closed when the KMS counts as hung. Callers that share another
-// caller's call stop waiting then.
+// await waits for a call that another caller has started. It gives up if the KMS counts as hung and
+// the call has taken recoveryWait.
+func (e *externalCalls) await(ctx context.Context, a *cacheEntry) error {
+	stalled := e.stalled()
+	var timeout <-chan time.Time
+	for {
+		select {
+		case <-a.done:
+			return nil
+		case <-stalled:
+			stalled = nil
+			timeout = time.After(recoveryWait - time.Since(a.started))
+		case <-timeout:
+			return errs.E("sse", errs.Unavailable, "the KMS does not respond")
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// stalled returns a channel that is closed when the KMS counts as hung.
 func (e *externalCalls) stalled() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/bufpool"
-	"github.com/ostraka/ostraka/internal/errs"
 )
 
 const (
@@ -53,8 +52,9 @@ type cacheKey struct {
 	wrapped string // the wrapped key to unwrap, or "" to generate a new data key
 }
 
-// cacheEntry is a cached data key. Its other fields are valid once done is closed.
+// cacheEntry is a cached data key. The fields below done are valid once it is closed.
 type cacheEntry struct {
+	started time.Time
 	done    chan struct{}
 	key     crypt.Key
 	wrapped []byte
@@ -194,17 +194,16 @@ func (k *KeyManager) cachedKey(ctx context.Context, q cacheKey, isExternal bool,
 	}
 
 	a, created := k.find(q)
-	var stalled <-chan struct{}
 	if created {
 		go k.fill(context.WithoutCancel(ctx), q, a, isExternal, f) // It may outlive the first caller.
 	} else if isExternal {
-		stalled = k.external.stalled()
+		if err := k.external.await(ctx, a); err != nil {
+			return crypt.Key{}, nil, err
+		}
 	}
 	select {
 	case <-a.done:
 		return a.key, a.wrapped, a.err
-	case <-stalled:
-		return crypt.Key{}, nil, errs.E("sse", errs.Unavailable, "the KMS does not respond")
 	case <-ctx.Done():
 		return crypt.Key{}, nil, ctx.Err()
 	}
@@ -254,7 +253,7 @@ func (k *KeyManager) find(q cacheKey) (a *cacheEntry, created bool) {
 	if len(k.cached) >= maxCachedKeys {
 		clear(k.cached)
 	}
-	a = &cacheEntry{done: make(chan struct{})}
+	a = &cacheEntry{started: time.Now(), done: make(chan struct{})}
 	k.cached[q] = a
 	return a, true
 }
