@@ -115,10 +115,17 @@ func (m *Mesh) CallAnyNode(ctx context.Context, method rpc.Method, payload []byt
 
 // CallAnyNodeWithin is like CallAnyNode for a method that can be slow. It waits up to timeout for
 // each node, but no longer than CallAnyNode for a node that does not answer pings.
-func (m *Mesh) CallAnyNodeWithin(ctx context.Context, method rpc.Method, payload []byte, timeout time.Duration) (b []byte, err error) {
+func (m *Mesh) CallAnyNodeWithin(ctx context.Context, method rpc.Method, payload []byte, timeout time.Duration) ([]byte, error) {
+	return callInTurn(ctx, m.storageNodes(), func(id disk.ID) ([]byte, error) {
+		return callUnlessSilent(ctx, m.Client(id), method, payload, timeout)
+	})
+}
+
+// callInTurn calls one node after the other, until one gives a result that another would not change.
+func callInTurn(ctx context.Context, nodes []disk.ID, call func(disk.ID) ([]byte, error)) (b []byte, err error) {
 	err = errs.E("server.askNode", errs.Unavailable, "no storage node responded")
-	for _, id := range m.storageNodes() {
-		b, err = callUnlessSilent(ctx, m.Client(id), method, payload, timeout)
+	for _, id := range nodes {
+		b, err = call(id)
 		switch errs.KindOf(err) {
 		case errs.Unavailable, errs.Timeout, errs.Busy, errs.Unsupported, errs.Unknown, errs.Canceled:
 			if err != nil && ctx.Err() == nil {
