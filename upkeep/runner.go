@@ -364,8 +364,13 @@ func (r *Runner) Survey(ctx context.Context, s health.Survey) health.Outstanding
 	return o
 }
 
-// Behind returns the local drives that have not been compared with the others since they returned.
-func (r *Runner) Behind() []uint16 { return r.Parts.Returned.Behind(r.localNumbers()) }
+// Behind returns, in order, the local drives that have not been compared with the others since they
+// returned, and those that have damaged records.
+func (r *Runner) Behind() []uint16 {
+	behind := slices.Concat(r.Parts.Returned.Behind(r.localNumbers()), r.Damaged())
+	slices.Sort(behind)
+	return slices.Compact(behind)
+}
 
 func (r *Runner) localNumbers() (local []uint16) {
 	for _, d := range r.Open() {
@@ -379,10 +384,9 @@ func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstandi
 	local := r.localNumbers()
 	// Read the list of uncompared drives before the work lists. A comparison that finishes in
 	// between adds its repairs to the work lists, so those repairs are not missed.
-	behind := slices.Concat(r.Parts.Returned.Behind(local), r.damagedDrives())
-	slices.Sort(behind)
+	behind := r.Behind()
 	o := read()
-	o.Behind = slices.Compact(behind)
+	o.Behind = behind
 	if l := r.Layout(); l != nil {
 		o.OldProfiles = r.Parts.Recoding.OldProfiles(l, local)
 	}

@@ -64,7 +64,7 @@ func (r *Runner) Status() health.Status {
 			addReason("drive %d is offline", num)
 		}
 	}
-	s.Damaged = r.damagedDrives()
+	s.Damaged = r.Damaged()
 	for _, num := range s.Damaged {
 		addReason("%s", health.DescribeDamage(num))
 	}
@@ -143,8 +143,8 @@ func (r *Runner) Status() health.Status {
 	return s
 }
 
-// damagedDrives returns the local drives that have damaged records.
-func (r *Runner) damagedDrives() (list []uint16) {
+// Damaged returns the local drives that have damaged records.
+func (r *Runner) Damaged() (list []uint16) {
 	for _, d := range r.Open() {
 		if node.DamageOf(d).Records != "" {
 			list = append(list, d.Num())

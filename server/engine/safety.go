@@ -27,7 +27,7 @@ const factTimeout = 5 * time.Second
 // on a gateway.
 //
 // Two facts are known only to a drive's own node, and the caller adds them: which drives are full, and
-// which remote drives have not been compared with the others since they returned.
+// which remote drives are damaged, or have not been compared with the others since they returned.
 func (e *Engine) SafetyFacts(ctx context.Context, drives []uint16) *safety.Facts {
 	f := e.DriveFacts(ctx)
 	if f.Layout != nil {
@@ -73,6 +73,7 @@ func (e *Engine) DriveFacts(ctx context.Context) *safety.Facts {
 	defer cancel()
 	var mu sync.Mutex // guards f.Outstanding.Behind
 	f.Outstanding.Behind = e.Healer.Behind()
+	f.Outstanding.Damaged = e.Healer.Damaged()
 	work.Each(len(f.Online), slices.Sorted(maps.Keys(f.Online)), func(num uint16) {
 		missing := e.Healer.Parts.Returned.MissingEpochs(asking, []uint16{num})
 		mu.Lock()

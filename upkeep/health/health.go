@@ -142,6 +142,9 @@ type Outstanding struct {
 	// they returned or since startup. Their missing data may not be on the work lists yet. It also
 	// lists the drives with damaged records, which may be missing any data.
 	Behind []uint16
+	// Damaged lists the drives with damaged records again, because waiting does not bring them up to
+	// date. It is set only for a decision about a removal.
+	Damaged []uint16 `json:",omitempty"`
 	// Silent lists, in order, the local drives whose work lists could not be read in time.
 	Silent []uint16
 	Wants  []Want

@@ -265,7 +265,14 @@ func (d *decision) checkWeakening() {
 	if d.Audit != nil {
 		n = d.Audit.Weakened.Count
 	}
-	if late := d.lateDrives(); len(late) > 0 {
+	// Two damaged drives must not wait for each other.
+	late := d.lateDrives()
+	isDamaged := func(num uint16) bool { return slices.Contains(d.Outstanding.Damaged, num) }
+	isIntact := func(num uint16) bool { return !isDamaged(num) }
+	if !slices.ContainsFunc(d.without, isIntact) {
+		late = slices.DeleteFunc(late, isDamaged)
+	}
+	if len(late) > 0 {
 		d.Weakens = fmt.Sprintf("%s might hold data that %s missed while offline", numbered(d.without), numbered(late))
 	} else if n > 0 {
 		d.Weakens = fmt.Sprintf("the repair of %s might need %s", records(n), numbered(d.without))

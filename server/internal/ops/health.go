@@ -33,7 +33,7 @@ import (
 type reportRequest struct {
 	// Strict requests a fresh report for a safety decision. See health.Survey.
 	Strict bool `json:",omitempty"`
-	// Brief requests only Outstanding.Behind. An older release responds with a full report.
+	// Brief requests only Outstanding.Behind and Damaged. An older release responds with a full report.
 	Brief bool `json:",omitempty"`
 	// For, if set, requests only Outstanding, for these drives of an older node.
 	For []uint16 `json:",omitempty"`
@@ -157,7 +157,7 @@ func (q reportRequest) timeout() time.Duration {
 // report returns this process's report. The caller must not modify it.
 func (h *Health) report(ctx context.Context, q reportRequest) *report {
 	if q.Brief {
-		return &report{Outstanding: health.Outstanding{Behind: h.Behind()}}
+		return &report{Outstanding: health.Outstanding{Behind: h.Behind(), Damaged: h.Damaged()}}
 	}
 	read := func(ctx context.Context) *report {
 		ctx, cancel := context.WithTimeout(ctx, q.timeout()*3/4)
@@ -257,27 +257,29 @@ func (h *Health) ask(ctx context.Context, id disk.ID, q reportRequest) *report {
 	return r
 }
 
-// Uncompared returns the drives of all nodes that have not been compared with the others since they
-// returned. It includes the online drives of a node that does not respond.
-func (h *Health) Uncompared(ctx context.Context) (list []uint16) {
+// Uncompared returns the fields Behind and Damaged for the drives of all nodes. The online drives of a
+// node that does not respond count as behind.
+func (h *Health) Uncompared(ctx context.Context) (all health.Outstanding) {
 	ctx, cancel := context.WithTimeout(ctx, strictTimeout)
 	defer cancel()
 	st := h.c.Control.State()
 	nodes := st.Nodes()
-	var mu sync.Mutex // guards list
+	var mu sync.Mutex // guards all
 	work.Each(len(nodes), nodes, func(n cluster.Node) {
 		drives := driveNumbers(st, n.ID)
 		if !slices.ContainsFunc(drives, h.c.Member.Nodes.Here) {
 			return
 		}
+		o := health.Outstanding{Behind: drives}
 		if r := h.ask(ctx, n.ID, reportRequest{Brief: true}); r != nil {
-			drives = r.Outstanding.Behind
+			o = r.Outstanding
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		list = append(list, drives...)
+		all.Behind = append(all.Behind, o.Behind...)
+		all.Damaged = append(all.Damaged, o.Damaged...)
 	})
-	return list
+	return all
 }
 
 // surveyOlder reads the work lists of a node that runs an older release. A gateway may not read

@@ -36,7 +36,7 @@ type factSource interface {
 // is sound because a write cannot depend on a drive that has been offline since before the write began.
 type Removals struct {
 	source     factSource
-	uncompared func(context.Context) []uint16
+	uncompared func(context.Context) health.Outstanding
 	jobs       chan *auditJob
 	long       *auditJob // the last audit that outlasted its request; used only by Facts
 }
@@ -56,7 +56,7 @@ type auditJob struct {
 
 // NewRemovals returns a Removals. Call Run to start it. The function uncompared is Health.Uncompared,
 // or nil in a standalone server.
-func NewRemovals(source factSource, uncompared func(context.Context) []uint16) *Removals {
+func NewRemovals(source factSource, uncompared func(context.Context) health.Outstanding) *Removals {
 	return &Removals{source: source, uncompared: uncompared, jobs: make(chan *auditJob)}
 }
 
@@ -85,7 +85,9 @@ func (r *Removals) Facts(ctx context.Context, drives []uint16, loss safety.Loss)
 			return f
 		}
 		if r.uncompared != nil {
-			f.Outstanding.Behind = append(f.Outstanding.Behind, r.uncompared(ctx)...)
+			all := r.uncompared(ctx)
+			f.Outstanding.Behind = append(f.Outstanding.Behind, all.Behind...)
+			f.Outstanding.Damaged = append(f.Outstanding.Damaged, all.Damaged...)
 		}
 		f.Audit = r.audit(ctx, f, drives)
 		v := safety.Decide(f, drives, loss)
