@@ -256,13 +256,28 @@ func (r *ReadOnly) verifyRows(ctx context.Context) error {
 		return err
 	}
 	for ok := it.First(); ok && err == nil && ctx.Err() == nil; ok = it.Next() {
-		if id, chunk, isShard := parseShardKey(it.Key()); !isShard {
-			it.Value()
-		} else if value := it.valueUnlessDamaged(); value != nil {
-			err = new(ShardRow).unmarshal(id, chunk, value)
+		if value := it.valueUnlessDamaged(); value != nil {
+			err = verifyRow(it.Key(), value)
+		} else if _, _, isShard := parseShardKey(it.Key()); !isShard {
+			it.Value() // Close returns the damage.
 		}
 	}
 	return errors.Join(err, it.Close(), ctx.Err())
+}
+
+// errInvalidRow marks damage that happened before the row was written, so that its block is intact.
+var errInvalidRow = errs.E("disk.verifyRow", errs.Corrupt, "an intact block has a damaged row")
+
+// verifyRow checks the checksum of a record or of a shard's row.
+func verifyRow(key, value []byte) error {
+	err := metadata.VerifyRow(key, value)
+	if id, chunk, isShard := parseShardKey(key); isShard {
+		err = new(ShardRow).unmarshal(id, chunk, value)
+	}
+	if errs.Is(err, errs.Corrupt) {
+		return fmt.Errorf("%w: %w", errInvalidRow, err)
+	}
+	return err
 }
 
 // Close closes the database. No other method may be running.

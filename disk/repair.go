@@ -32,6 +32,8 @@ import (
 type Repair struct {
 	Kept  string `json:"kept"`            // the place of the old database, as in Identity.OldDatabases
 	Moved bool   `json:"moved,omitempty"` // The old database is completely in that place.
+	// Unlocated is the damage that made the repair necessary, if it can have affected any row.
+	Unlocated string `json:"unlocated,omitempty"`
 }
 
 const retiredByRepair = "its repair was interrupted; run `ostraka repair` again"
@@ -43,8 +45,9 @@ type Stopped struct {
 	// Damaged is why the drive needs a new database, or nil if its records are intact.
 	Damaged error
 
-	o    Options
-	lock io.Closer
+	o         Options
+	lock      io.Closer
+	unlocated string // as in Repair
 }
 
 // OpenStopped locks the drive at path, and reads all of its records. It changes nothing, except that
@@ -69,6 +72,7 @@ func OpenStopped(ctx context.Context, fsys vfs.FS, path string, o Options) (_ *S
 
 	if s.Identity.Repair != nil {
 		s.Damaged = errs.E("disk.OpenStopped", errs.Corrupt, "its repair was interrupted")
+		s.unlocated = s.Identity.Repair.Unlocated
 		return s, s.moveAside()
 	}
 	strict, err := OpenReadOnly(fsys, path, o)
@@ -79,7 +83,21 @@ func OpenStopped(ctx context.Context, fsys vfs.FS, path string, o Options) (_ *S
 	if err = errors.Join(err, strict.Close()); err != nil {
 		return nil, err
 	}
+	if s.Damaged != nil && damageIn(s.Damaged) == nil && !errors.Is(s.Damaged, errInvalidRow) {
+		s.unlocated = s.Damaged.Error()
+	}
 	return s, s.reopen()
+}
+
+// Gaps is like ReadOnly.Gaps. It also covers damage that reading the rows does not reveal, such as a
+// log that cannot be verified, or a database that has lost its contents.
+func (s *Stopped) Gaps(ctx context.Context) ([]Gap, error) {
+	gaps, err := s.ReadOnly.Gaps(ctx)
+	coversAll := func(g Gap) bool { return g.From == nil && g.To == nil }
+	if err == nil && s.unlocated != "" && !slices.ContainsFunc(gaps, coversAll) {
+		gaps = append(gaps, Gap{Cause: s.unlocated})
+	}
+	return gaps, err
 }
 
 func (s *Stopped) reopen() error {
@@ -123,7 +141,7 @@ func (s *Stopped) BeginRepair() error {
 		return err
 	}
 	id := s.Identity
-	id.Repair = &Repair{Kept: oldDatabaseName(s.fs, id)}
+	id.Repair = &Repair{Kept: oldDatabaseName(s.fs, id), Unlocated: s.unlocated}
 	id.OldDatabases = append(id.OldDatabases, id.Repair.Kept)
 	id.Retired = retiredByRepair
 	id.Recheck = nil

@@ -123,9 +123,12 @@ func (r *ReadOnly) Gaps(ctx context.Context) (gaps []Gap, _ error) {
 			return nil, err
 		}
 		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-			if _, _, isShard := parseShardKey(it.Key()); !isShard && it.valueUnlessDamaged() == nil {
+			if _, _, isShard := parseShardKey(it.Key()); isShard {
+				continue
+			}
+			if value := it.valueUnlessDamaged(); value == nil || verifyRow(it.Key(), value) != nil {
 				key := bytes.Clone(it.Key())
-				gaps = append(gaps, Gap{From: key, To: key, Cause: "a value in a blob file is damaged"})
+				gaps = append(gaps, Gap{From: key, To: key, Cause: "the value of a row is damaged"})
 			}
 		}
 		if err := errors.Join(it.Close(), ctx.Err()); err != nil {

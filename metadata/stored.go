@@ -36,6 +36,15 @@ func openValue(key, value []byte) ([]byte, error) {
 	return value[1:n], nil
 }
 
+// VerifyRow returns an error if a row that this package owns fails its checksum. It ignores other rows.
+func VerifyRow(key, value []byte) error {
+	if len(key) == 0 || key[0] != nsHead && key[0] != nsVersion && (key[0] < nsUnsettled || key[0] > nsBacklog) {
+		return nil
+	}
+	_, err := openValue(key, value)
+	return err
+}
+
 // rowScratch pools buffers for encoding rows, whose length is not known in advance.
 var rowScratch = sync.Pool{New: func() any { return new([4096]byte) }}
 
