@@ -18,6 +18,8 @@ import (
 // SalvageState returns the newest control plane state that can be read from databases in which rows
 // may be missing. It combines each drive's copy of the state with its Raft log and snapshots. The
 // state is nil if there is none, and complete is false if documents or later commands are missing.
+// Damage can also expose an outdated document, which this function cannot detect. Of equally new
+// states, it therefore returns the one from the first database.
 func SalvageState(databases []metadata.KV) (newest *State, complete bool) {
 	for _, kv := range databases {
 		commands := readStoredCommands(kv)
@@ -149,15 +151,20 @@ func (c storedCommands) hasSuccessor(applied, index uint64) bool {
 	return false
 }
 
-// WithLostRecords returns a copy of s with an accepted loss of records in the given partitions, and
-// the ID of that loss. All buckets are paused. The partitions keep their members, so they need no
-// restart.
-func (s *State) WithLostRecords(partitions []uint32, now time.Time) (*State, uint64) {
+// WithLostRecords returns a copy of s with an accepted loss, and the ID of that loss. uncertain holds
+// the partitions that may have lost records. Their unreferenced shards are kept, or those of all
+// partitions if holdAll is true. All buckets are paused. The partitions keep their members, so they
+// need no restart.
+func (s *State) WithLostRecords(uncertain map[uint32]bool, holdAll bool, now time.Time) (*State, uint64) {
 	x := Loss{ID: uint64(len(s.Losses())) + 1, Buckets: s.bucketsByID.Len(), Accepted: now.UnixNano()}
 	x.Number = fmt.Sprintf("%d-repair", x.ID)
-	for _, p := range partitions {
-		x.Partitions.add(p)
-		x.Uncertain.add(p)
+	for p := range s.layout.Partitions() {
+		if uncertain[p] || holdAll {
+			x.Partitions.add(p)
+		}
+		if uncertain[p] {
+			x.Uncertain.add(p)
+		}
 	}
 	next := *s
 	next.documents = s.documents.with(new(x.document(s.Applied)))

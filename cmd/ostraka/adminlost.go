@@ -177,7 +177,11 @@ func printLossPlan(w io.Writer, plan *admin.LossPlan) error {
 
 func printLoss(w io.Writer, r *admin.LossReport) error {
 	t := table(w)
-	fmt.Fprintf(t, "loss %d\t%s, accepted %s with plan %s\n", r.ID, admin.Numbered(r.Drives), moment(&r.Accepted), r.Number)
+	var retired string // A repair of damaged databases retires no drive.
+	if len(r.Drives) > 0 {
+		retired = admin.Numbered(r.Drives) + ", "
+	}
+	fmt.Fprintf(t, "loss %d\t%saccepted %s with plan %s\n", r.ID, retired, moment(&r.Accepted), r.Number)
 	fmt.Fprintf(t, "partitions\t%d affected; %d might have outdated records\n", len(r.Partitions), len(r.Uncertain))
 	if r.Restarting > 0 {
 		fmt.Fprintf(t, "restart\t%d partitions are waiting for new drives; see `ostraka admin heal status` or `layout show`\n", r.Restarting)

@@ -65,6 +65,9 @@ docs/operations/database-damage.md.`,
 }
 
 func printRepair(w io.Writer, r *server.RepairResult) {
+	for _, reason := range r.Skipped {
+		fmt.Fprintln(w, "skipped", reason)
+	}
 	if len(r.Drives) == 0 {
 		fmt.Fprintln(w, "no drive that could be read has damaged records, so nothing was changed")
 		return

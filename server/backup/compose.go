@@ -25,6 +25,9 @@ type Inputs struct {
 	Keys     *crypt.Keyring // all master keys that were found, or nil
 	Operator Operator
 	Fences   map[uint64]uint64 // the highest epoch that a drive requires, by bucket ID
+	// Incomplete is true if the backup may have missing or outdated documents. If there are files, one
+	// of them then describes the layout and the keys even if it is older.
+	Incomplete bool
 }
 
 // Composed is a control plane that is ready for cluster.Control.Restore.
@@ -77,12 +80,17 @@ func Compose(in Inputs) (*Composed, error) {
 // missed one describes the drives better.
 func (c *composer) chooseBase() {
 	c.all = slices.Clone(c.Files)
+	var extract *Recovery
 	if c.Backup != nil {
-		extract := Extract(c.Backup)
+		extract = Extract(c.Backup)
 		c.all, c.saved = append(c.all, extract), extract.digests
 	}
 	slices.SortStableFunc(c.all, func(a, b *Recovery) int { return b.State.Revision().Compare(a.State.Revision()) })
-	c.base = c.all[max(0, slices.IndexFunc(c.all, func(r *Recovery) bool { return r.MissedBy(c.all[0].State) }))]
+	candidates := c.all
+	if c.Incomplete && len(c.Files) > 0 {
+		candidates = slices.DeleteFunc(slices.Clone(c.all), func(r *Recovery) bool { return r == extract })
+	}
+	c.base = candidates[max(0, slices.IndexFunc(candidates, func(r *Recovery) bool { return r.MissedBy(candidates[0].State) }))]
 	want := c.base.fingerprint()
 	c.Confirmed = slices.ContainsFunc(c.Files, func(r *Recovery) bool { return r == c.base || r.fingerprint() == want })
 }

@@ -111,6 +111,9 @@ func (r *Recovery) NewerThan(o *Recovery) bool {
 	return o == nil || r.State.Revision().Compare(o.State.Revision()) > 0
 }
 
+// Matches reports whether r has the contents that Extract returns for s, apart from credentials.
+func (r *Recovery) Matches(s *cluster.State) bool { return Extract(s).fingerprint() == r.fingerprint() }
+
 // OutdatedBy reports whether s has later changes to the contents of r.
 func (r *Recovery) OutdatedBy(s *cluster.State) bool {
 	other := Extract(s).WithoutCredentials()

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -96,6 +95,9 @@ func (r *Rebuilds) postpone(num uint16, obstacle Obstacle) {
 func (r *Rebuilds) rebuild(ctx context.Context, x node.DamagedDrive) (unsafe bool, _ error) {
 	s := r.Spares
 	num := x.Identity.Num
+	if layout := s.Control.State().Layout(); layout != nil && len(layout.Drives()) == 1 {
+		return true, notYet("the server has no other drive")
+	}
 	if err := r.IfReplaceable(ctx, num, func() error { return nil }); err != nil {
 		return true, err
 	}
@@ -138,16 +140,15 @@ func (r *Rebuilds) start(ctx context.Context, x node.DamagedDrive) error {
 	return nil
 }
 
-// removeOldDatabases removes the old databases once nothing can need them: no loss is open, and a check
-// that followed all rebuilds has found everything in place.
+// removeOldDatabases removes the old databases once nothing can need them: no loss awaits its release,
+// and a check that followed all rebuilds has found everything in place.
 func (r *Rebuilds) removeOldDatabases(ctx context.Context) {
 	drives := slices.DeleteFunc(r.Set.Open(), func(d *disk.Drive) bool { return len(d.Identity().OldDatabases) == 0 })
 	if len(drives) == 0 {
 		return
 	}
 	state := r.Spares.Control.State()
-	isOpen := func(x cluster.Loss) bool { return x.Released == 0 }
-	if len(state.Replacements()) > 0 || slices.ContainsFunc(state.Losses(), isOpen) || r.Spares.Healing().State != health.StateHealthy {
+	if len(state.Replacements()) > 0 || state.HoldsAnyShards() || r.Spares.Healing().State != health.StateHealthy {
 		return
 	}
 	for _, d := range drives {

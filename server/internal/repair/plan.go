@@ -24,11 +24,6 @@ const maxListedGaps = 10
 // plan describes what is damaged, and what the repair can cost.
 func (r *run) plan() (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
-	overlaps := func(key byte) bool {
-		return slices.ContainsFunc(r.members, func(m member) bool {
-			return slices.ContainsFunc(m.gaps, func(g disk.Gap) bool { return g.Overlaps(key, key) })
-		})
-	}
 	for _, m := range r.damaged() {
 		add("drive %d at %s gets a new database: %v", m.Identity.Num, m.Path, m.Damaged)
 		gaps := slices.DeleteFunc(slices.Clone(m.gaps), func(g disk.Gap) bool { return !g.Overlaps(firstRecordKey, lastRecordKey) })
@@ -46,9 +41,8 @@ func (r *run) plan() (lines []string) {
 		add("WARNING: in %d of %d partitions, no other drive is certain to have those records", len(r.uncertain), r.state.Layout().Partitions())
 		add("WARNING: those keys might be absent, revert to older versions, or reappear after their deletion")
 		add("WARNING: their Object Lock retention periods and legal holds might revert too")
-		add("replication and lifecycle rules pause in all buckets until you run `ostraka admin paused resume`")
 	}
-	if overlaps(shardKey) {
+	if slices.ContainsFunc(r.members, func(m drive) bool { return m.mayLack(shardKey, shardKey) }) {
 		add("WARNING: small objects in the damaged blocks are lost unless other drives have their shards")
 	}
 
@@ -57,7 +51,7 @@ func (r *run) plan() (lines []string) {
 		add("WARNING: the control plane is incomplete; buckets and encryption keys come from the newest readable source")
 		add("WARNING: users, access keys and policies might be missing, and revoked ones might return")
 		add("buckets whose access rules may be outdated become private; see `ostraka admin paused list`")
-	case overlaps(controlKey) && len(r.damaged()) == len(r.members):
+	case r.mayHaveLostSettings():
 		add("WARNING: the control plane is readable, but its last changes might be lost, so revoked access keys might return")
 	default:
 		add("all users, keys and settings are readable")
@@ -65,7 +59,12 @@ func (r *run) plan() (lines []string) {
 	if r.state.Version < cluster.Version {
 		add("WARNING: the repair finalizes the upgrade, so older releases cannot open the drives afterward")
 	}
-	add("the old databases are kept until the repair is verified and any loss is released")
+	if r.hasLoss() {
+		add("replication and lifecycle rules pause in all buckets until you run `ostraka admin paused resume`")
+		add("the old databases are kept until you run `ostraka admin lost release`")
+	} else {
+		add("the old databases are kept until an integrity check has verified all objects")
+	}
 	return lines
 }
 

@@ -1,7 +1,8 @@
 // Package repair gives a stopped standalone server a working store again if too many of its metadata
 // databases are damaged for a rebuild in place. It writes new databases from everything that is
 // readable, and records the rest as an accepted loss. The steps on each drive are in disk/repair.go,
-// the choice of records in metadata/merge.go, and the plan that the operator confirms in plan.go.
+// the choice of records in metadata/merge.go, that of the control plane in controlplane.go, and the
+// plan that the operator confirms in plan.go.
 package repair
 
 import (
@@ -20,7 +21,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/masterkeys"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 const (
@@ -48,10 +49,12 @@ type Result struct {
 	Loss   uint64   // the ID of the accepted loss, or 0 if nothing was lost
 	// Inconsistent counts the keys whose versions were only partly readable.
 	Inconsistent int
+	// Skipped lists the paths that could not be read, each with the reason.
+	Skipped []string
 }
 
-// member is a drive of the layout that is not retired.
-type member struct {
+// drive is a readable drive at one of the given paths.
+type drive struct {
 	*disk.Stopped
 	gaps []disk.Gap
 }
@@ -59,11 +62,13 @@ type member struct {
 // run is a call of Run in progress.
 type run struct {
 	Config
-	given   []*disk.Stopped
-	members []member
+	given   []drive
+	members []drive  // the drives of the layout that are not retired
 	skipped []string // why paths were not opened
 
 	state *cluster.State
+	// fromDamagedCopy is true if no intact copy of the control plane is as new as state.
+	fromDamagedCopy bool
 	// composed is set if the control plane had to be completed from recovery files.
 	composed *backup.Composed
 	// uncertain holds the partitions whose intact members may lack committed records.
@@ -81,7 +86,7 @@ func Run(ctx context.Context, c Config) (_ *Result, err error) {
 	if err := r.examine(ctx); err != nil {
 		return nil, err
 	}
-	result := new(Result)
+	result := &Result{Skipped: r.skipped}
 	for _, m := range r.damaged() {
 		result.Drives = append(result.Drives, m.Identity.Num)
 	}
@@ -111,7 +116,7 @@ func (r *run) examine(ctx context.Context) error {
 	if err := r.openDrives(ctx); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(r.given, func(d *disk.Stopped) bool { return d.Damaged != nil }) {
+	if !slices.ContainsFunc(r.given, func(d drive) bool { return d.Damaged != nil }) {
 		return nil
 	}
 	if err := r.findControlPlane(); err != nil {
@@ -120,7 +125,7 @@ func (r *run) examine(ctx context.Context) error {
 	if len(r.state.Nodes()) > 0 {
 		return refuse("the drives belong to a cluster; run `ostraka doctor` on a running node, and see docs/operations/data-loss.md")
 	}
-	if err := r.findMembers(ctx); err != nil {
+	if err := r.findMembers(); err != nil {
 		return err
 	}
 	r.findUncertain()
@@ -140,7 +145,14 @@ func (r *run) openDrives(ctx context.Context) error {
 			r.skipped = append(r.skipped, fmt.Sprintf("%s: %v", path, err))
 			continue
 		}
-		r.given = append(r.given, d)
+		var gaps []disk.Gap
+		if d.Damaged != nil {
+			gaps, err = d.Gaps(ctx)
+		}
+		r.given = append(r.given, drive{d, gaps}) // Run closes it.
+		if err != nil {
+			return err
+		}
 		if first := r.given[0]; first.Identity.Cluster != d.Identity.Cluster {
 			return refuse("%s and %s belong to different deployments", first.Path, path)
 		}
@@ -151,69 +163,13 @@ func (r *run) openDrives(ctx context.Context) error {
 	return nil
 }
 
-// findControlPlane chooses the newest readable control plane. If parts of it are missing, it completes
-// it as a restore does, so that buckets whose access rules may be outdated become private.
-func (r *run) findControlPlane() error {
-	var databases []metadata.KV
-	var dirs []string
-	var files []*backup.Recovery
-	clusterID := r.given[0].Identity.Cluster
-	for _, d := range r.given {
-		if kv := d.Database(); kv != nil {
-			databases = append(databases, kv)
-		}
-		dirs = append(dirs, d.Path)
-		home, err := d.Home()
-		if err != nil {
-			return err
-		}
-		file, err := backup.ReadRecovery(home, clusterID)
-		if errs.Is(err, errs.Unsupported) {
-			return err
-		}
-		if file != nil && !file.Partial {
-			files = append(files, file)
-		}
-	}
-
-	state, complete := cluster.SalvageState(databases)
-	isNewer := func(file *backup.Recovery) bool { return file.State.Revision().Compare(state.Revision()) > 0 }
-	if complete && !slices.ContainsFunc(files, isNewer) {
-		r.state = state.Superseding(state)
-		return nil
-	}
-	if state == nil && len(files) == 0 {
-		return refuse("no drive has a readable copy of the control plane or a recovery file; copy the objects out with `ostraka salvage`")
-	}
-
-	in := backup.Inputs{Backup: state, Files: files, Operator: r.Operator(clusterID)}
-	var states []masterkeys.State
-	if state != nil {
-		states = append(states, state)
-		if len(files) > 0 && !complete {
-			// A recovery file is complete, so it must describe the layout and the keys even if it is older.
-			in.Backup = new(*state)
-			in.Backup.Applied = 0
-		}
-	}
-	var err error
-	if in.Keys, err = masterkeys.Gather(states, dirs, r.MasterKeyFile, nil); err != nil {
-		return err
-	}
-	if r.composed, err = backup.Compose(in); err != nil {
-		return err
-	}
-	r.state = r.composed.State
-	return nil
-}
-
 // findMembers requires every drive of the layout that is not retired.
-func (r *run) findMembers(ctx context.Context) error {
+func (r *run) findMembers() error {
 	for _, listed := range r.state.Layout().Drives() {
 		if r.state.Retired(listed.Num) {
 			continue
 		}
-		isListed := func(d *disk.Stopped) bool { return d.Identity.Drive == listed.ID }
+		isListed := func(d drive) bool { return d.Identity.Drive == listed.ID }
 		i := slices.IndexFunc(r.given, isListed)
 		if i < 0 {
 			var skipped string
@@ -227,15 +183,11 @@ func (r *run) findMembers(ctx context.Context) error {
 			return refuse("two of the paths are drive %d; pass only the one that the server uses", listed.Num)
 		}
 
-		m := member{Stopped: r.given[i]}
+		m := r.given[i]
 		if m.Damaged != nil {
 			if missing := m.MissingSpace(); missing > 0 {
 				return refuse("the disk of %s needs %d MiB more free space to keep its old database beside the new one; "+
 					"free that space, or copy the drive to a larger disk", m.Path, missing>>20+1)
-			}
-			var err error
-			if m.gaps, err = m.Gaps(ctx); err != nil {
-				return err
 			}
 		}
 		r.members = append(r.members, m)
@@ -243,14 +195,17 @@ func (r *run) findMembers(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) damaged() []member {
-	return slices.DeleteFunc(slices.Clone(r.members), func(m member) bool { return m.Damaged == nil })
+func (r *run) damaged() []drive {
+	return slices.DeleteFunc(slices.Clone(r.members), func(m drive) bool { return m.Damaged == nil })
+}
+
+// mayLack reports whether rows whose keys start with a byte in [first, last] may be lost or outdated.
+func (d drive) mayLack(first, last byte) bool {
+	return slices.ContainsFunc(d.gaps, func(g disk.Gap) bool { return g.Overlaps(first, last) })
 }
 
 // mayLackRecords reports whether a drive may have lost or outdated rows of objects.
-func (m member) mayLackRecords() bool {
-	return slices.ContainsFunc(m.gaps, func(g disk.Gap) bool { return g.Overlaps(firstRecordKey, lastRecordKey) })
-}
+func (d drive) mayLackRecords() bool { return d.mayLack(firstRecordKey, lastRecordKey) }
 
 // findUncertain finds the partitions in which a write quorum can consist only of drives that may lack
 // records. During a replacement or a plan, new drives do not have all records yet.
@@ -275,6 +230,9 @@ func (r *run) findUncertain() {
 	}
 }
 
+// hasLoss reports whether the repair records a loss, which the operator must release.
+func (r *run) hasLoss() bool { return len(r.uncertain) > 0 || r.mayHaveLostSettings() }
+
 // writeDatabases gives each damaged drive its new database.
 func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
 	for _, m := range r.damaged() {
@@ -293,7 +251,7 @@ func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
 	var drives []*disk.Stopped
 	for _, m := range r.members {
 		drives = append(drives, m.Stopped)
-		if slices.ContainsFunc(m.gaps, func(g disk.Gap) bool { return g.Overlaps(ceilingKey, ceilingKey) }) {
+		if m.mayLack(ceilingKey, ceilingKey) {
 			merge.Ceiling = max(merge.Ceiling, uint64(max(now.Add(ceilingLead).UnixMicro(), 0)))
 		}
 		if kv := m.Database(); kv != nil {
@@ -335,18 +293,19 @@ func (r *run) finish(ctx context.Context) (loss uint64, err error) {
 			return 0, err
 		}
 		open = append(open, d)
+		// Earlier integrity checks say nothing about the new databases. Without a result, the server
+		// starts a check, and keeps the old databases until that has found everything in place.
+		if err := d.SetJob(ctx, work.JobCheck, nil); err != nil {
+			return 0, err
+		}
 		if d.Identity().Hold == nil {
 			config.Drives = append(config.Drives, cluster.DriveStore{Num: d.Num(), KV: d.Control()})
 		}
 	}
 
 	state := r.state
-	if len(r.uncertain) > 0 {
-		var partitions []uint32
-		for p := range r.uncertain {
-			partitions = append(partitions, p)
-		}
-		state, loss = state.WithLostRecords(partitions, time.Now())
+	if r.hasLoss() {
+		state, loss = state.WithLostRecords(r.uncertain, r.mayHaveLostSettings(), time.Now())
 	}
 	if err := installControlPlane(ctx, config, state); err != nil {
 		return 0, err
