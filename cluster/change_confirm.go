@@ -14,7 +14,8 @@ import (
 
 // This file confirms changes of access and bucket settings. A change is confirmed once n−R+1
 // members of every partition have stored it, because every quorum then includes a node that reports
-// it. See docs/internals/decisions/0032-current-settings.md.
+// it. Here, n is the number of the partition's members, and R is its read quorum. See
+// docs/internals/decisions/0032-current-settings.md.
 
 // UnconfirmedCollection has one empty document while an acknowledged change is unconfirmed. The
 // document's revision is above that of every such change.
@@ -63,8 +64,9 @@ func (c *Control) ConfirmSettings(ctx context.Context) error {
 	if !c.isClustered() || !s.Supports(upgrade.CurrentSettings) {
 		return nil
 	}
-	if len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives()) {
-		return nil // If one node has all drives, every quorum reports that node's state.
+	oneNodeHasAllDrives := len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives())
+	if oneNodeHasAllDrives {
+		return nil // Every quorum reports that node's state.
 	}
 
 	gen := s.gen.generationID
@@ -133,7 +135,8 @@ func (c *Control) confirmOnLeader(ctx context.Context, gen generationID, index u
 }
 
 // storedInEveryQuorum asks the nodes of the given drives once which drives have stored a log index.
-// It uses the layout of the current state, which must include that index.
+// It returns the local and remote drives that have stored it, and whether they are enough to
+// confirm it. It uses the layout of the current state, which must include that index.
 func (c *Control) storedInEveryQuorum(ctx context.Context, index uint64,
 	queried []uint16) (stored []uint16, confirmed bool) {
 	covered := newCoverage(c.State())

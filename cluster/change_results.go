@@ -126,22 +126,22 @@ const (
 func encodeResult(result any) []byte {
 	kind := uint64(resultNone)
 	var body []byte
-	switch x := result.(type) {
+	switch value := result.(type) {
 	case bucket.Bucket:
 		kind = resultBucket
-		body = appendBucket(nil, &x)
+		body = appendBucket(nil, &value)
 	case Replacement:
 		kind = resultReplacement
-		body = appendReplacement(nil, &x)
+		body = appendReplacement(nil, &value)
 	case []uint16:
 		kind = resultNumbers
-		body = appendNumbers(nil, x)
+		body = appendNumbers(nil, value)
 	case encodedResult:
 		kind = resultEncoded
-		body = x
+		body = value
 	case error:
 		kind = resultError
-		body = appendRejection(nil, x)
+		body = appendRejection(nil, value)
 	}
 	return append(protowire.AppendVarint(nil, kind), body...)
 }
@@ -193,19 +193,21 @@ func appendRejection(b []byte, err error) []byte {
 	return b
 }
 
+// decodeRejection decodes the output of appendRejection. rejection is the decoded value, and err
+// reports a failure to decode it.
 func decodeRejection(b []byte) (rejection, err error) {
-	plain := &errs.Error{Op: "cluster.apply"}
+	generic := &errs.Error{Op: "cluster.apply"}
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
 		case 1:
-			plain.Op = string(f.bytes)
+			generic.Op = string(f.bytes)
 		case 2:
-			plain.Kind = errs.Kind(f.integer)
+			generic.Kind = errs.Kind(f.integer)
 			if f.integer > math.MaxUint8 {
 				err = errMalformed()
 			}
 		case 3:
-			plain.Msg = string(f.bytes)
+			generic.Msg = string(f.bytes)
 		case 4:
 			var existing bucket.Bucket
 			existing, err = decodeBucket(f.bytes)
@@ -220,7 +222,7 @@ func decodeRejection(b []byte) (rejection, err error) {
 		return true, err
 	})
 	if rejection == nil {
-		rejection = plain
+		rejection = generic
 	}
 	return rejection, err
 }
@@ -255,7 +257,8 @@ func (r retainedResults) withEncoded(b []byte) (retainedResults, error) {
 
 	_, repeatsID := r.find(id)
 	_, repeatsIndex := r.byIndex.Get(idKey(index))
-	if repeatsID || repeatsIndex || id == (changeID{}) || r.byIndex.Len() == maxRetainedResults {
+	isFull := r.byIndex.Len() == maxRetainedResults
+	if repeatsID || repeatsIndex || id == (changeID{}) || isFull {
 		return r, errMalformed()
 	}
 	if _, err := decodeResult(result); err != nil {

@@ -76,7 +76,10 @@ func (c *Control) withLeader(ctx context.Context, local func(v *voter, timeout t
 // leader if it has not responded, and otherwise zero. If gossip still sees that node, possibly
 // through other nodes, only the link to it has failed.
 func (c *Control) missingLeaderError(unresponsive disk.ID) error {
-	if unresponsive != (disk.ID{}) && c.config.Peers != nil && slices.Contains(c.config.Peers(), unresponsive) {
+	if unresponsive == (disk.ID{}) || c.config.Peers == nil {
+		return errNoLeader
+	}
+	if slices.Contains(c.config.Peers(), unresponsive) {
 		return freshness.ErrLeaderUnreachable
 	}
 	return errNoLeader
@@ -218,7 +221,7 @@ func (c *Control) submitToRemoteLeader(ctx context.Context, node disk.ID, raw []
 // the leader.
 const catchUpDelay = time.Second
 
-// catchUpWithLeader waits until this node has applied the log index in the leader's reply response.
+// catchUpWithLeader waits until this node has applied the log index in the leader's response.
 // It fetches the state directly from the leader in two cases: this node has no Raft server yet, or
 // its server receives nothing. The second case occurs after a node loses its last drive, and lasts
 // until the leader adds the node's new in-memory server.
@@ -346,7 +349,8 @@ func (c *Control) CreateBucket(ctx context.Context, b bucket.Bucket) (bucket.Buc
 	}
 	result, resubmitted, err := c.submitIdempotent(ctx, &command{op: opCreateBucket, bucket: b})
 	existing, exists := ExistingBucket(err)
-	if exists && resubmitted && existing.Created.Equal(b.Created) && existing.Owner == b.Owner {
+	isSameBucket := exists && existing.Created.Equal(b.Created) && existing.Owner == b.Owner
+	if resubmitted && isSameBucket {
 		return existing, nil // An earlier attempt with an unknown outcome created it.
 	}
 	return bucketOf(result, err)

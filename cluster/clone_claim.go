@@ -43,6 +43,7 @@ func (c *startClaim) claim(ctx context.Context) error {
 	for {
 		done, err := c.claimOnce(ctx, &lastReportSeq)
 		if errs.Is(err, errs.Denied) {
+			// This query only notifies the leader of the rejection.
 			if _, _, err := c.queryRunStatus(ctx, 0, true); err != nil {
 				c.control.log.Debug("this node's startup was rejected, but the other nodes could not be notified", "err", err)
 			}
@@ -59,15 +60,15 @@ func (c *startClaim) claim(ctx context.Context) error {
 			lastHadLeader = time.Now()
 		}
 
-		withoutLeader := time.Since(lastHadLeader)
+		timeWithoutLeader := time.Since(lastHadLeader)
 		switch {
 		case len(c.control.State().nodes) <= 1:
 			c.startWaitingVoters()
 			return nil
-		case c.awaitsNumber.Load() && (withoutLeader >= startVotersAfter || len(c.peersToQuery()) == 0):
+		case c.awaitsNumber.Load() && (timeWithoutLeader >= startVotersAfter || len(c.peersToQuery()) == 0):
 			c.startWaitingVoters() // An election may need this node's votes.
 			lastHadLeader = time.Now()
-		case !c.awaitsNumber.Load() && withoutLeader >= leaderlessTimeout:
+		case !c.awaitsNumber.Load() && timeWithoutLeader >= leaderlessTimeout:
 			return errNoNumber()
 		}
 		select {
@@ -136,7 +137,8 @@ func (c *startClaim) claimOnce(ctx context.Context, lastReportSeq *uint64) (done
 		if err != nil {
 			return false, err
 		}
-		if *lastReportSeq != 0 && seq > *lastReportSeq {
+		hasReportedAgain := *lastReportSeq != 0 && seq > *lastReportSeq
+		if hasReportedAgain {
 			return false, errs.E(op, errs.Denied, fmt.Sprintf("node %s is already running elsewhere (startup number %d); "+
 				"these drives are a copy of its drives and will not be used", c.control.self(), last.number))
 		}
@@ -237,7 +239,8 @@ func (c *startClaim) peersToQuery() []disk.ID {
 
 // queryRunStatus asks the leader whether another process of this node is still reporting. It
 // returns the leader's result of runStatus. If this node is a clone of the leader and shares its
-// ID, other nodes relay the query.
+// ID, other nodes relay the query. runID identifies the other process. If rejected is true, the
+// query reports that this process was rejected as a clone.
 func (c *startClaim) queryRunStatus(ctx context.Context, runID uint64,
 	rejected bool) (seq uint64, mayBeAlive bool, err error) {
 	request := runStatusRequest{runID: runID, rejected: rejected}
@@ -267,7 +270,8 @@ func (c *startClaim) queryRunStatus(ctx context.Context, runID uint64,
 // that follows the given start. The outcome of each request may still be unknown.
 func (c *startClaim) tokensSentAfter(start registeredStart) (tokens []uint64) {
 	for _, record := range c.driveStartRecords() {
-		if record.number == start.number && record.token == start.token && len(record.requestTokens) > len(tokens) {
+		isSameStart := record.number == start.number && record.token == start.token
+		if isSameStart && len(record.requestTokens) > len(tokens) {
 			tokens = slices.Clone(record.requestTokens)
 		}
 	}
@@ -280,9 +284,10 @@ func (c *startClaim) tokensSentAfter(start registeredStart) (tokens []uint64) {
 // State.Ceiling).
 func (c *startClaim) hasStartToken(start registeredStart) bool {
 	list := c.driveStartRecords()
-	return start.token == 0 || len(list) == 0 || slices.ContainsFunc(list, func(record driveStartRecord) bool {
-		return record.matches(start)
-	})
+	if start.token == 0 || len(list) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(list, func(record driveStartRecord) bool { return record.matches(start) })
 }
 
 // driveStartRecords returns the start records on the local drives. If no online drive has one, it
@@ -333,7 +338,8 @@ func (c *startClaim) writeStart(record driveStartRecord) (err error) {
 // node can restart with only that drive.
 func (c *startClaim) copyStartRecord(d DriveStore) {
 	start, revision, err := c.control.State().lastStartOf(c.control.self())
-	if err != nil || revision == 0 || start.runID != c.control.runID || !c.claimed.Load() {
+	isOwnStart := err == nil && revision != 0 && start.runID == c.control.runID
+	if !isOwnStart || !c.claimed.Load() {
 		return
 	}
 	if err := writeStartRecord(d.KV, driveStartRecord{number: start.number, token: start.token}); err != nil {

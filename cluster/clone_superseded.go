@@ -31,7 +31,8 @@ func (c *Control) StartProof() string {
 	b := fields.AppendUint(nil, 1, c.runID)
 	included := map[string]bool{}
 	for _, record := range c.startClaim.driveStartRecords() {
-		if row := record.encode(); !included[string(row)] && len(included) < maxProofRecords {
+		row := record.encode()
+		if !included[string(row)] && len(included) < maxProofRecords {
 			included[string(row)] = true
 			b = fields.AppendBytes(b, 2, row)
 		}

@@ -71,7 +71,7 @@ type Config struct {
 
 	// The following fields are for tests.
 
-	// defaultGatewayExpiry is how long a gateway may go without reporting before it is removed. The
+	// gatewayExpiry is how long a gateway may go without reporting before it is removed. The
 	// default is defaultGatewayExpiry.
 	gatewayExpiry  time.Duration
 	unsupportedOp  opCode // a command to treat as unsupported

@@ -77,11 +77,11 @@ func (c *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 	if upToDate {
 		writer.storedIndex = s.Applied // Write nothing now. The next change stores the whole state.
 	} else if s.Initialized() {
-		var drop func(*metadata.Batch)
+		var extraOps func(*metadata.Batch)
 		if readable && !belongsToGeneration(d.KV, s.gen.generationID) {
-			drop = dropVoterRows
+			extraOps = dropVoterRows
 		}
-		writer.submitWhole(s, drop)
+		writer.submitWhole(s, extraOps)
 	}
 	c.mu.Unlock()
 
@@ -248,7 +248,7 @@ func (s *State) enoughCopies(online, stored []uint16) bool {
 		return false
 	}
 
-	// Apply the same rule to the loss of whole nodes.
+	// Apply the rule of requiredCopies to the loss of whole nodes.
 	onlineWeight := s.weight(online)
 	lostWeight := s.weight(unretired) - onlineWeight
 	requiredWeight := min(onlineWeight, max(1, parity+1-lostWeight))
@@ -257,20 +257,21 @@ func (s *State) enoughCopies(online, stored []uint16) bool {
 
 // weight counts the drives in nums, but at most Layout.Spread drives per node. Layout.Spread is the
 // number of members that one partition may have on a single node.
-func (s *State) weight(nums []uint16) (sum int) {
+func (s *State) weight(nums []uint16) (total int) {
 	maxPerNode := s.layout.Spread()
 	perNode := map[disk.ID]int{}
 	for _, num := range nums {
 		node, _ := s.NodeOfDrive(num)
 		perNode[node]++
 		if perNode[node] <= maxPerNode {
-			sum++
+			total++
 		}
 	}
-	return sum
+	return total
 }
 
-// requiredCopies returns how many of the online drives must store a change.
+// requiredCopies returns how many of the online drives must store a change. One of parity+1 copies
+// survives any tolerated loss. Each offline drive already counts toward that loss.
 func requiredCopies(drives, online, parity int) int {
 	if drives <= 2 {
 		return online

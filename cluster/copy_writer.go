@@ -53,12 +53,12 @@ type copyWriter struct {
 }
 
 // copyUpdate describes one applied change. Applying the encoded command raw to the state at log
-// index prev produced the state s. If raw is nil, only the resulting state is known.
+// index prevIndex produced state. If raw is nil, only the resulting state is known.
 type copyUpdate struct {
 	prevIndex uint64
 	raw       []byte
 	state     *State
-	// with, if set, adds operations to the batch that stores the state.
+	// extraOps, if set, adds operations to the batch that stores the state.
 	extraOps func(*metadata.Batch)
 }
 
@@ -95,7 +95,9 @@ func (w *copyWriter) enqueue(update copyUpdate) {
 		w.waiters = nil
 	}
 
-	if len(w.pending) > compactAfter { // Write a longer backlog as one whole state.
+	if len(w.pending) > compactAfter {
+		// Replace a long backlog with one write of the whole state. Updates with extra operations
+		// stay in the queue, because the state does not include those operations.
 		w.pending = slices.DeleteFunc(w.pending, func(queued copyUpdate) bool { return queued.extraOps == nil })
 		update.prevIndex = 0
 		update.raw = nil
@@ -159,8 +161,9 @@ func (w *copyWriter) reached(index uint64) <-chan bool {
 	done := make(chan bool, 1)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.storedIndex >= index || !w.writing || w.slow {
-		done <- w.storedIndex >= index
+	isStored := w.storedIndex >= index
+	if isStored || !w.writing || w.slow {
+		done <- isStored
 	} else {
 		w.waiters = append(w.waiters, waiter{index: index, done: done})
 	}
@@ -230,14 +233,14 @@ type copyLoader map[[sha256.Size]byte]loadedCopy
 // load is like readCopyRows, but reuses the result of an earlier drive with identical rows.
 func (l copyLoader) load(kv metadata.KV) loadedCopy {
 	hash := sha256.New()
-	var head []byte
+	var rowHeader []byte
 	for _, kind := range []byte{rowCopy, rowCommand, rowDocument} {
 		err := eachRow(kv, kind, func(key, value []byte) error {
-			head = append(head[:0], kind)
-			head = protowire.AppendBytes(head, key)
-			head = protowire.AppendVarint(head, uint64(len(value)))
-			hash.Write(head)  //nolint:errcheck // A hash never fails.
-			hash.Write(value) //nolint:errcheck // A hash never fails.
+			rowHeader = append(rowHeader[:0], kind)
+			rowHeader = protowire.AppendBytes(rowHeader, key)
+			rowHeader = protowire.AppendVarint(rowHeader, uint64(len(value)))
+			hash.Write(rowHeader) //nolint:errcheck // A hash never fails.
+			hash.Write(value)     //nolint:errcheck // A hash never fails.
 			return nil
 		})
 		if err != nil { // Let readCopyRows decide what the damage means.
@@ -246,13 +249,13 @@ func (l copyLoader) load(kv metadata.KV) loadedCopy {
 		}
 	}
 
-	sum := [sha256.Size]byte(hash.Sum(nil))
-	loaded, ok := l[sum]
+	digest := [sha256.Size]byte(hash.Sum(nil))
+	loaded, ok := l[digest]
 	if !ok || loaded.err != nil {
 		// Do not reuse a cached error. It may have been specific to the drive that was read
 		// earlier.
 		loaded.state, loaded.docs, loaded.err = readCopyRows(kv)
-		l[sum] = loaded
+		l[digest] = loaded
 	}
 	return loaded
 }
@@ -338,7 +341,8 @@ func (w *copyWriter) write(list []copyUpdate) error {
 // canAppend reports whether the updates continue the stored commands, and no compaction is due.
 func (w *copyWriter) canAppend(list []copyUpdate) bool {
 	commands := w.commandCount + len(list)
-	compactionDue := commands > compactAtMost || (commands > compactAfter && w.commandBytes >= w.baseBytes)
+	outgrewBase := commands > compactAfter && w.commandBytes >= w.baseBytes
+	compactionDue := outgrewBase || commands > compactAtMost
 	if w.writtenIndex == 0 || compactionDue {
 		return false
 	}

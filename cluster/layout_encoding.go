@@ -29,6 +29,7 @@ func appendMoves(b []byte, list []placement.Move) []byte {
 // widest profile.
 const maxMoves = 1 << (placement.MaxBits + 5)
 
+// decodeMoves decodes the output of appendMoves, which has four numbers per move.
 func decodeMoves(b []byte) (list []placement.Move, err error) {
 	numbers, err := decodeNumbers[uint64](b, 4*maxMoves, math.MaxUint64)
 	if err != nil || len(numbers)%4 != 0 {
@@ -50,7 +51,9 @@ func moveOf(numbers []uint64) (placement.Move, error) {
 	position := numbers[1]
 	from := numbers[2]
 	to := numbers[3]
-	if partition >= 1<<placement.MaxBits || position > math.MaxUint8 || from > math.MaxUint16 || to > math.MaxUint16 {
+	isValidSlot := partition < 1<<placement.MaxBits && position <= math.MaxUint8
+	areValidDrives := from <= math.MaxUint16 && to <= math.MaxUint16
+	if !isValidSlot || !areValidDrives {
 		return placement.Move{}, errMalformed()
 	}
 	return placement.Move{

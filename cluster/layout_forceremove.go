@@ -53,17 +53,17 @@ type Losses struct {
 
 // LossesOf computes the effect of force-removing drives.
 func (s *State) LossesOf(drives []uint16) (losses Losses) {
-	isRemoved := func(num uint16) bool { return num != 0 && (s.Retired(num) || slices.Contains(drives, num)) }
+	isLost := func(num uint16) bool { return num != 0 && (s.Retired(num) || slices.Contains(drives, num)) }
 	layout := s.layout
 	started := s.startedMoves()
 	for partition := range layout.Partitions() {
 		group := layout.Group(partition)
-		survival := reconfig.SurvivalOf(group.Quorum, Survivors(group, isRemoved))
+		survival := reconfig.SurvivalOf(group.Quorum, Survivors(group, isLost))
 		if !survival.Replaceable {
 			losses.Stuck = append(losses.Stuck, partition)
 		}
-		if list := started[partition]; list != nil && survival.Replaceable {
-			if _, canFinish := s.redirectChange(list, isRemoved); !canFinish {
+		if moves := started[partition]; moves != nil && survival.Replaceable {
+			if _, canFinish := s.redirectChange(moves, isLost); !canFinish {
 				losses.Begun = append(losses.Begun, partition)
 			}
 		}
@@ -111,8 +111,8 @@ func (s *State) forceRemove(next *State, cmd *command) (any, error) {
 
 	isRemoved := s.removedBy(drives)
 	interrupted := s.interruptedReplacements(drives)
-	abandons := s.Abandons(drives) && s.Supports(upgrade.LostPartitions)
-	if len(interrupted) > 0 && !abandons {
+	abandonsReplacements := s.Abandons(drives) && s.Supports(upgrade.LostPartitions)
+	if len(interrupted) > 0 && !abandonsReplacements {
 		plan, err := s.planFromReplacement(interrupted, isRemoved, cmd)
 		if err != nil {
 			return nil, errs.Wrap(forceRemoveOp, err)
@@ -124,7 +124,7 @@ func (s *State) forceRemove(next *State, cmd *command) (any, error) {
 			return nil, errs.Wrap(forceRemoveOp, err)
 		}
 	}
-	if abandons {
+	if abandonsReplacements {
 		for _, r := range interrupted {
 			next.moves.abandoned = append(slices.Clip(next.moves.abandoned), r.ID)
 		}
@@ -193,7 +193,8 @@ func (s *State) checkForceRemoval(drives []uint16) error {
 func (s *State) adjustPlanToRemoval(next *State, drives []uint16, successors []placement.Move) (err error) {
 	plan := *s.moves.plan
 	if s.Supports(upgrade.ReturningMoves) {
-		// Enough drives remain for the profile of a widening, so the layout keeps it.
+		// If the plan widens partitions, the layout keeps the new erasure profile, because enough
+		// drives remain for it.
 		if err := s.reroute(&plan, drives, successors); err != nil {
 			return err
 		}

@@ -96,7 +96,8 @@ func (s *State) applyMoves(next *State, cmd *command) (any, error) {
 
 	if s.moves.plan == nil || s.moves.plan.ID != cmd.id {
 		ended := slices.ContainsFunc(s.moves.ended, func(r PlanRecord) bool { return r.ID == cmd.id })
-		if ended && (cmd.op == opMovesDone || cmd.op == opRevertPlan || cmd.op == opReleaseDrive) {
+		canFinishPlan := cmd.op == opMovesDone || cmd.op == opRevertPlan || cmd.op == opReleaseDrive
+		if ended && canFinishPlan {
 			return nil, nil // The plan has finished; this is a retry after a lost response.
 		}
 		return nil, errs.E(op, errs.NotFound, fmt.Sprintf("plan %d is not in progress", cmd.id))
@@ -152,9 +153,9 @@ func (m planState) withPlan(plan *MovePlan) planState {
 		return m
 	}
 	m.plan = nil
-	r := PlanRecord{ID: plan.ID, Layout: plan.Layout, Begun: plan.Begun, Done: plan.Done, Reverted: plan.Reverted}
-	from := max(0, len(m.ended)-maxPlanRecords+1)
-	m.ended = append(slices.Clone(m.ended[from:]), r)
+	record := PlanRecord{ID: plan.ID, Layout: plan.Layout, Begun: plan.Begun, Done: plan.Done, Reverted: plan.Reverted}
+	firstRetained := max(0, len(m.ended)-maxPlanRecords+1)
+	m.ended = append(slices.Clone(m.ended[firstRetained:]), record)
 	return m
 }
 
@@ -213,7 +214,7 @@ func errPlan(kind errs.Kind, format string, args ...any) error {
 	return errs.E(applyPlanOp, kind, fmt.Sprintf(format, args...))
 }
 
-// checkMoves checks that the moves of a new plan fit the layout layout and each other.
+// checkMoves checks that the moves of a new plan fit the layout and each other.
 func (s *State) checkMoves(layout *placement.Layout, list []placement.Move) error {
 	slots := make(map[slot]bool, len(list))
 	sources := make(map[partitionDrive]bool, len(list))
@@ -255,7 +256,7 @@ type slot struct {
 	position  int
 }
 
-// slotOf returns the slot that move moves.
+// slotOf returns the slot that a move reassigns.
 func slotOf(move placement.Move) slot { return slot{move.Partition, move.Position} }
 
 // partitionDrive identifies a drive as a member or a destination of one partition.
@@ -388,8 +389,8 @@ func (s *State) movesDone(next *State, plan *MovePlan, list []placement.Move) er
 	return nil
 }
 
-// revertPlan drops the moves that have not started. It keeps successions and returns, because they
-// complete a move that has already started.
+// revertPlan drops the moves that have not started. It keeps the unstarted moves that complete a
+// started one: successions (see isSuccession) and return moves (see layout_takeback.go).
 func (s *State) revertPlan(plan *MovePlan) {
 	plan.dropMoves(s.isDroppable)
 	plan.Reverted = true
@@ -467,7 +468,9 @@ func (s *State) adjustPlanToSwap(before *placement.Layout, old, replacement uint
 	list := plan.Moves[:0:0] // The first append allocates, so the published moves stay unchanged.
 	changed := false
 	for _, move := range plan.Moves {
-		if slices.Contains(partitions, move.Partition) && before.Group(move.Partition).Position(old) == move.Position {
+		isSwappedSlot := slices.Contains(partitions, move.Partition) &&
+			before.Group(move.Partition).Position(old) == move.Position
+		if isSwappedSlot {
 			changed = true
 			switch {
 			case move.State == placement.MovePublished:

@@ -71,8 +71,11 @@ func (s *State) redirectChange(started []placement.Move,
 	survivors := Survivors(group, isRemoved)
 	lostPosition := slices.IndexFunc(group.Drives, isRemoved)
 	sourceIsLost := !started[0].Joins() && isRemoved(started[0].From)
-	if lostPosition < 0 || reconfig.Ends(group.Quorum, s.layout.Next(started).Quorum, survivors, sourceIsLost) {
-		return nil, true
+	if lostPosition < 0 {
+		return nil, true // No member is lost.
+	}
+	if reconfig.Ends(group.Quorum, s.layout.Next(started).Quorum, survivors, sourceIsLost) {
+		return nil, true // Enough members survive to end the old epoch as planned.
 	}
 	if sourceIsLost {
 		return nil, false // The change already replaces a lost member.
@@ -88,7 +91,8 @@ func (s *State) redirectChange(started []placement.Move,
 	if redirected.To != 0 {
 		nextQuorum = s.layout.Next([]placement.Move{*redirected}).Quorum
 	}
-	return redirected, reconfig.Ends(group.Quorum, nextQuorum, survivors, true)
+	const replacesLostMember = true
+	return redirected, reconfig.Ends(group.Quorum, nextQuorum, survivors, replacesLostMember)
 }
 
 // redirectMoves returns the moves of the open plan after redirecting those that cannot finish
@@ -175,7 +179,8 @@ func (s *State) checkReplacesLostMember(op string, move placement.Move, isLost f
 	}
 	group := s.layout.Group(move.Partition)
 	nextQuorum := s.layout.Next([]placement.Move{move}).Quorum
-	if !reconfig.Ends(group.Quorum, nextQuorum, Survivors(group, isLost), true) {
+	const replacesLostMember = true
+	if !reconfig.Ends(group.Quorum, nextQuorum, Survivors(group, isLost), replacesLostMember) {
 		return errs.E(op, errs.Precondition, fmt.Sprintf("partition %d is switching to new drives, "+
 			"and the switch needs the drives that you want to remove", move.Partition))
 	}
@@ -214,7 +219,8 @@ func (s *State) cancelIncompleteDrains(plan *MovePlan) {
 // wedged partitions (blocked them for its membership change).
 func (s *State) interruptedReplacements(drives []uint16) (list []Replacement) {
 	for _, r := range s.replacements {
-		if slices.Contains(drives, r.New) && r.Phase == Membership && r.Term > 0 && len(s.layout.PartitionsOf(r.Old)) > 0 {
+		isChangingMembers := r.Phase == Membership && r.Term > 0
+		if slices.Contains(drives, r.New) && isChangingMembers && len(s.layout.PartitionsOf(r.Old)) > 0 {
 			list = append(list, r)
 		}
 	}
@@ -367,8 +373,9 @@ func (s *State) checkMove(move placement.Move) error {
 	return err
 }
 
-// successionSpread returns the spread that a succession stores. The argument is the spread of the
-// new members. Older builds keep the previous value.
+// successionSpread returns the spread that a succession stores. A spread is the maximum number of a
+// partition's members on one node. The argument is the spread of the new members. Older builds keep
+// the previous value.
 func (s *State) successionSpread(move placement.Move, spread int) int {
 	if s.Supports(upgrade.ReturningMoves) {
 		return spread

@@ -56,8 +56,9 @@ func (s *State) Retired(num uint16) bool {
 	return ok
 }
 
-// CreatorOf returns the replacement that created drive num. Older replacements have inherited
-// the drive. If that replacement has finished, the result is the newest of the others.
+// CreatorOf returns the replacement that created drive num, which is the newest one with that
+// destination. Older replacements with the same destination have inherited the drive (see
+// beginReplace). If the creator has finished, the result is the newest of those.
 func CreatorOf(replacements []Replacement, num uint16) (Replacement, bool) {
 	for _, r := range slices.Backward(replacements) {
 		if r.New == num {
@@ -67,9 +68,11 @@ func CreatorOf(replacements []Replacement, num uint16) (Replacement, bool) {
 	return Replacement{}, false
 }
 
-// MayHaveServed reports whether the new drive num of a replacement may have been in service. The
-// terms of the replacements that inherited the drive prove nothing, because they were raised before
-// it existed. However, they and a plan can make it a member while its own replacement has no term.
+// MayHaveServed reports whether the new drive num of a replacement may have been in service.
+//
+// It checks the term of only the replacement that created the drive. The terms of replacements that
+// inherited the drive were raised before the drive existed. It also checks the layout, because
+// those replacements or a plan can make the drive a member while its creator's term is still 0.
 func MayHaveServed(layout *placement.Layout, replacements []Replacement, num uint16) bool {
 	r, ok := CreatorOf(replacements, num)
 	return !ok || r.Term > 0 || len(layout.PartitionsOf(num)) > 0 || len(layout.MovesFrom(num)) > 0
@@ -99,7 +102,8 @@ func (s *State) applyReplace(next *State, cmd *command) (any, error) {
 
 	i := slices.IndexFunc(s.replacements, func(r Replacement) bool { return r.ID == cmd.id })
 	if i < 0 {
-		if cmd.op == opFinishReplace && cmd.id > 0 && cmd.id <= s.lastReplacement {
+		wasAssigned := cmd.id > 0 && cmd.id <= s.lastReplacement
+		if cmd.op == opFinishReplace && wasAssigned {
 			return nil, nil // The replacement has finished; this is a retry after a lost response.
 		}
 		return nil, errs.E("cluster.apply", errs.NotFound, fmt.Sprintf("replacement %d does not exist", cmd.id))

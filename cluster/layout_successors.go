@@ -48,21 +48,21 @@ func (s *State) chooseSuccessors(drives []uint16, usable func(num uint16) bool, 
 		leaving = s.LeavingAfter(drives)
 	}
 	isRemoved := s.removedBy(drives)
-	choice := s.newChooser(func(num uint16) bool {
+	destinations := s.newChooser(func(num uint16) bool {
 		isLost := s.Retired(num) || isRemoved(num)
 		return !isLost && !s.isJoining(num) && !slices.Contains(leaving, num) && usable(num)
 	})
 	for _, move := range plan.Moves {
 		if !mayReturn || !s.isDroppable(move) {
-			choice.taken[move.Partition] = append(choice.taken[move.Partition], move.To)
+			destinations.taken[move.Partition] = append(destinations.taken[move.Partition], move.To)
 		}
 	}
 
-	takeovers, err := s.chooseTakeovers(choice, drives)
+	takeovers, err := s.chooseTakeovers(destinations, drives)
 	if err != nil {
 		return nil, err
 	}
-	redirects, err := s.chooseRedirects(choice, isRemoved)
+	redirects, err := s.chooseRedirects(destinations, isRemoved)
 	if err != nil {
 		return nil, err
 	}
@@ -73,10 +73,10 @@ func (s *State) chooseSuccessors(drives []uint16, usable func(num uint16) bool, 
 	list := append(takeovers, redirects...)
 
 	if mayReturn {
-		reroutes, err := s.chooseReroutes(plan, choice, isRemoved, redirected)
+		reroutes, err := s.chooseReroutes(plan, destinations, isRemoved, redirected)
 		return append(list, reroutes...), err
 	}
-	successions, err := s.chooseSuccessions(plan, choice, isRemoved, redirected)
+	successions, err := s.chooseSuccessions(plan, destinations, isRemoved, redirected)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (s *State) chooseSuccessors(drives []uint16, usable func(num uint16) bool, 
 
 // chooseTakeovers chooses destinations for the slots of an interrupted replacement that becomes a
 // plan.
-func (s *State) chooseTakeovers(choice *chooser, drives []uint16) (list []placement.Move, err error) {
+func (s *State) chooseTakeovers(destinations *chooser, drives []uint16) (list []placement.Move, err error) {
 	interrupted := s.interruptedReplacements(drives)
 	if len(interrupted) == 0 || s.Abandons(drives) {
 		return nil, nil
@@ -93,7 +93,7 @@ func (s *State) chooseTakeovers(choice *chooser, drives []uint16) (list []placem
 	r := interrupted[0]
 	for _, partition := range s.layout.PartitionsOf(r.Old) {
 		move := placement.Move{Partition: partition, Position: s.layout.Group(partition).Position(r.Old), From: r.Old}
-		if move.To, err = choice.choose(partition, move.Position, r.New); err != nil {
+		if move.To, err = destinations.choose(partition, move.Position, r.New); err != nil {
 			return nil, err
 		}
 		list = append(list, move)
@@ -102,7 +102,7 @@ func (s *State) chooseTakeovers(choice *chooser, drives []uint16) (list []placem
 }
 
 // chooseRedirects returns the redirected moves (see redirectChange), each with a destination.
-func (s *State) chooseRedirects(choice *chooser, isRemoved func(uint16) bool) (list []placement.Move, err error) {
+func (s *State) chooseRedirects(destinations *chooser, isRemoved func(uint16) bool) (list []placement.Move, err error) {
 	isLost := func(num uint16) bool { return num != 0 && (isRemoved(num) || s.Retired(num)) }
 	started := s.startedMoves()
 	for _, partition := range slices.Sorted(maps.Keys(started)) {
@@ -111,7 +111,7 @@ func (s *State) chooseRedirects(choice *chooser, isRemoved func(uint16) bool) (l
 			continue
 		}
 		if redirect.To == 0 {
-			if redirect.To, err = choice.choose(partition, redirect.Position, redirect.From); err != nil {
+			if redirect.To, err = destinations.choose(partition, redirect.Position, redirect.From); err != nil {
 				return nil, err
 			}
 		}
@@ -122,19 +122,20 @@ func (s *State) chooseRedirects(choice *chooser, isRemoved func(uint16) bool) (l
 
 // chooseSuccessions chooses the successors for State.withSuccessions. redirected holds the
 // partitions whose started move is redirected to another slot.
-func (s *State) chooseSuccessions(plan *MovePlan, choice *chooser, isRemoved func(uint16) bool,
+func (s *State) chooseSuccessions(plan *MovePlan, destinations *chooser, isRemoved func(uint16) bool,
 	redirected map[uint32]bool) (list []placement.Move, err error) {
 	for _, move := range plan.Moves {
 		published := move.State == placement.MovePublished
 		isRedirected := move.State == placement.MoveBegun && redirected[move.Partition]
-		if !isRemoved(move.To) || s.isDroppable(move) || (published && move.Joins()) || isRedirected {
+		isPublishedJoin := published && move.Joins()
+		if !isRemoved(move.To) || s.isDroppable(move) || isPublishedJoin || isRedirected {
 			continue
 		}
 		successor := move.Move
 		if published {
 			successor.From = move.To
 		}
-		if successor.To, err = choice.choose(move.Partition, move.Position, move.To); err != nil {
+		if successor.To, err = destinations.choose(move.Partition, move.Position, move.To); err != nil {
 			return nil, err
 		}
 		list = append(list, successor)

@@ -98,7 +98,7 @@ func (s *State) canTakeBack(move placement.PlannedMove, pending map[slot]bool) b
 	return !pending[slotOf(move.Move)] && !s.Retired(move.To)
 }
 
-// onwardMove returns the move that passes the slot of the published move move on to another drive.
+// onwardMove returns the move that passes the slot of a published move on to another drive.
 func onwardMove(move placement.Move, to uint16) placement.Move {
 	return placement.Move{Partition: move.Partition, Position: move.Position, From: move.To, To: to}
 }
@@ -140,10 +140,11 @@ func (s *State) LeavingAfter(drives []uint16) []uint16 {
 	if len(remaining) >= s.layout.N() {
 		return leaving
 	}
-	return slices.DeleteFunc(leaving, func(num uint16) bool { return !s.Retired(num) && !slices.Contains(drives, num) })
+	isWorking := func(num uint16) bool { return !s.Retired(num) && !slices.Contains(drives, num) }
+	return slices.DeleteFunc(leaving, isWorking)
 }
 
-// rerouting decides what becomes of the moves whose destination is being force-removed.
+// rerouting drops or redirects the moves whose destination is being force-removed.
 type rerouting struct {
 	*State
 	isRemoved func(uint16) bool // matches the drives that are being force-removed
@@ -179,7 +180,7 @@ func (r rerouting) sourceOf(move placement.PlannedMove) uint16 {
 
 // chooseReroutes chooses the successors for State.reroute. redirected holds the partitions
 // whose started move is redirected to another slot.
-func (s *State) chooseReroutes(plan *MovePlan, choice *chooser, isRemoved func(uint16) bool,
+func (s *State) chooseReroutes(plan *MovePlan, destinations *chooser, isRemoved func(uint16) bool,
 	redirected map[uint32]bool) (list []placement.Move, err error) {
 	r := rerouting{State: s, isRemoved: isRemoved, pending: s.pendingSlots(plan)}
 	for _, move := range plan.Moves {
@@ -187,27 +188,27 @@ func (s *State) chooseReroutes(plan *MovePlan, choice *chooser, isRemoved func(u
 		if !r.needsSuccessor(move) || isRedirected {
 			continue
 		}
-		next := move.Move
+		successor := move.Move
 		if move.State == placement.MovePublished {
-			next.From = move.To
+			successor.From = move.To
 		}
-		next.To = r.sourceOf(move)
-		if !r.prefersSource(next, choice) {
-			other, err := choice.choose(move.Partition, move.Position, move.To)
+		successor.To = r.sourceOf(move)
+		if !r.prefersSource(successor, destinations) {
+			other, err := destinations.choose(move.Partition, move.Position, move.To)
 			if err == nil {
-				next.To = other
-			} else if next.To == 0 {
+				successor.To = other
+			} else if successor.To == 0 {
 				return nil, err
 			}
 		}
-		list = append(list, next)
+		list = append(list, successor)
 	}
 	return list, nil
 }
 
 // prefersSource reports whether to use move, which takes a slot back to its source, although
 // another drive could take the slot.
-func (r rerouting) prefersSource(move placement.Move, choice *chooser) bool {
+func (r rerouting) prefersSource(move placement.Move, destinations *chooser) bool {
 	if move.To == 0 {
 		return false
 	}
@@ -218,7 +219,7 @@ func (r rerouting) prefersSource(move placement.Move, choice *chooser) bool {
 	// Without a quorum, the source's outdated records may be the only ones left, and a return would
 	// delete them.
 	hasQuorum := reconfig.SurvivalOf(group.Quorum, Survivors(group, r.isLost)).Replaceable
-	return choice.isEligible(move.To) && (hasQuorum || move.Canceled())
+	return destinations.isEligible(move.To) && (hasQuorum || move.Canceled())
 }
 
 // reroute adjusts plan to the forced removal of drives. The successors come from State.Successors.
@@ -268,24 +269,24 @@ func (r rerouting) assignSuccessors(plan *MovePlan, successors map[slot]uint16) 
 			continue
 		}
 
-		next := move.Move
-		next.To = successors[slotOf(move.Move)]
+		successor := move.Move
+		successor.To = successors[slotOf(move.Move)]
 		if published {
-			next.From = move.To
+			successor.From = move.To
 		}
-		returnsToSource := next.To != 0 && next.To == r.sourceOf(move)
-		isUnavailable := slices.Contains(taken[move.Partition], next.To) || slices.Contains(plan.Leaving, next.To)
-		if !returnsToSource && (isUnavailable || !r.mayTakeSlot(next)) {
+		returnsToSource := successor.To != 0 && successor.To == r.sourceOf(move)
+		isUnavailable := slices.Contains(taken[move.Partition], successor.To) || slices.Contains(plan.Leaving, successor.To)
+		if !returnsToSource && (isUnavailable || !r.mayTakeSlot(successor)) {
 			return nil, errs.E("cluster.reroute", errs.Stale, fmt.Sprintf(
 				"cannot change the destination of shard %d of partition %d from drive %d to drive %d",
-				move.Position, move.Partition, move.To, next.To))
+				move.Position, move.Partition, move.To, successor.To))
 		}
-		taken[move.Partition] = append(taken[move.Partition], next.To)
+		taken[move.Partition] = append(taken[move.Partition], successor.To)
 		if published {
-			successions = append(successions, placement.PlannedMove{Move: next})
+			successions = append(successions, placement.PlannedMove{Move: successor})
 			plan.Total++
 		} else {
-			move.Move = next
+			move.Move = successor
 		}
 		list = append(list, move)
 	}
@@ -315,9 +316,11 @@ func (s *State) inheritMoves(old, replacement uint16) {
 		case move.To != old || move.State == placement.MovePublished: // The move stays as it is.
 		case !s.layout.IsReturn(move.Move) || s.Retired(move.From):
 			move.To = replacement
-		case move.State == placement.MoveBegun: // The return has lost its purpose, so the original continues.
+		case move.State == placement.MoveBegun:
+			// This started return leads to the old drive. Cancel it, so that the original move
+			// continues.
 			move.To = move.From
-		default:
+		default: // Drop an unstarted return to the old drive.
 			plan.Total--
 			continue
 		}

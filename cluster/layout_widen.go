@@ -70,7 +70,7 @@ func (s *State) dropIncompleteJoins(plan *MovePlan) {
 
 // layoutWithoutUnusedProfile returns the layout with its target erasure profile removed, if that
 // profile is unused. The profile is unused if no partition has gained members for it and the plan
-// will not add any. Otherwise narrowed returns the layout unchanged.
+// will not add any. Otherwise the layout is returned unchanged.
 func (s *State) layoutWithoutUnusedProfile(plan *MovePlan) *placement.Layout {
 	if slices.ContainsFunc(plan.Moves, func(move placement.PlannedMove) bool { return move.Joins() }) {
 		return s.layout

@@ -76,7 +76,9 @@ func (f *Follower) Observe(node disk.ID, r freshness.Revision) {
 	now := time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !s.Revision().Before(f.goal) || now.Sub(f.lastReportAt) > lagReportLifetime {
+	reachedGoal := !s.Revision().Before(f.goal)
+	goalExpired := now.Sub(f.lastReportAt) > lagReportLifetime
+	if reachedGoal || goalExpired {
 		f.goal = r
 		f.goalReportedAt = now
 	}
@@ -104,7 +106,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// Mark returns the current mark. It takes no lock.
+// Mark returns the local revision and the number of reports so far, for a later call of CatchUp. It
+// takes no lock.
 func (f *Follower) Mark() freshness.Mark {
 	return freshness.Mark{Revision: f.control.State().Revision(), Reports: f.reports.Load()}
 }
@@ -242,7 +245,8 @@ func (f *Follower) recordFailure(node disk.ID, newer newerRevision) {
 	f.failed = make(chan struct{})
 }
 
-// awaitRaft gives the usual replication its head start.
+// awaitRaft waits up to raftHeadStart for Raft to deliver a revision. It returns early if a call of
+// CatchUp is waiting.
 func (f *Follower) awaitRaft(ctx context.Context, r freshness.Revision) {
 	ctx, cancel := context.WithTimeout(ctx, raftHeadStart)
 	defer cancel()

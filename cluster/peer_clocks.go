@@ -27,15 +27,15 @@ const clockReadingLifetime = time.Hour
 // clockReading is a reading of a peer's clock.
 type clockReading struct {
 	reading time.Duration // since the Unix epoch
-	at      time.Time
+	at      time.Time     // when the reading was recorded
 }
 
 // clockTracker compares the local wall clock with those of the other nodes. It performs no I/O.
 type clockTracker struct {
 	wallClock func() time.Time // If nil, time.Now is used.
 	opened    time.Time        // the moment to which all readings refer
-	// storageNodes holds the result of the last tally, so that requests need no lock. It is nil
-	// until the first hello.
+	// storageNodes holds the readings that tally last published, so that requests need no lock. It
+	// is nil until the first hello.
 	storageNodes atomic.Pointer[wallclock.Peers]
 
 	mu       sync.Mutex
@@ -63,9 +63,9 @@ func (t *clockTracker) readingOf(now time.Time) time.Duration {
 // ownReading returns the reading of the local clock.
 func (t *clockTracker) ownReading() time.Duration { return t.readingOf(t.now()) }
 
-// record records a peer's time, in Unix milliseconds. Older versions send 0, which is ignored. So
-// is a reply that took long since its request was sent, for example because this process was
-// paused.
+// record records a peer's time, in Unix milliseconds. Older versions send 0, which is ignored. A
+// reply is also ignored if its request was sent more than callTimeout ago, for example because this
+// process was paused.
 func (t *clockTracker) record(node disk.ID, unixMilli int64, sent time.Time) {
 	if unixMilli == 0 || time.Since(sent) > callTimeout {
 		return
@@ -116,19 +116,19 @@ func (t *clockTracker) check(earliest time.Time) wallclock.Status {
 // aheadOfMedian implements Control.ClockAhead.
 func (t *clockTracker) aheadOfMedian() time.Duration {
 	own := t.ownReading()
-	leads := []time.Duration{0} // how far the local clock is ahead of each clock, including itself
+	offsets := []time.Duration{0} // how far the local clock is ahead of each clock, including itself
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, peer := range t.readings {
 		if time.Since(peer.at) <= clockReadingLifetime {
-			leads = append(leads, own-peer.reading)
+			offsets = append(offsets, own-peer.reading)
 		}
 	}
-	slices.Sort(leads)
-	return leads[len(leads)/2]
+	slices.Sort(offsets)
+	return offsets[len(offsets)/2]
 }
 
-// tallyClocks tallies the clocks of the current storage nodes.
+// tallyClocks publishes and returns the clock readings of the current storage nodes.
 func (c *Control) tallyClocks() *wallclock.Peers { return c.clocks.tally(c.State().nodes, c.self()) }
 
 // CheckClock evaluates the local wall clock. It does not block, and is cheap enough for every

@@ -262,7 +262,8 @@ func (c *Control) followChanges() {
 // state.
 func (c *Control) followOnce(ctx context.Context, failures int) bool {
 	node := c.leaderNode()
-	if s := c.State(); !s.isStorageNode(node) || failures%2 == 1 {
+	skipsLeader := failures%2 == 1
+	if s := c.State(); !s.isStorageNode(node) || skipsLeader {
 		var list []disk.ID
 		for _, n := range s.nodes {
 			if n.Roles&RoleStorage != 0 && n.ID != c.self() {
@@ -272,7 +273,7 @@ func (c *Control) followOnce(ctx context.Context, failures int) bool {
 		if len(list) == 0 {
 			return false
 		}
-		node = list[failures/2%len(list)]
+		node = list[(failures/2)%len(list)] // Every second failure advances to the next node.
 	}
 
 	s := c.State()
@@ -337,9 +338,11 @@ func (c *Control) recordUnsupportedChange(err error) {
 func (c *Control) manageGatewayServer() {
 	s := c.State()
 	switch {
-	case !s.Initialized():
+	case !s.Initialized(): // The cluster version is not known yet.
 	case s.Supports(upgrade.GatewayRole):
-		if c.stopVoter(0, nil) { // The state came from the log, so it still contains secrets.
+		wasRunning := c.stopVoter(0, nil) // The in-memory server has drive number 0.
+		if wasRunning {
+			// The state came from the log, so it still contains secrets.
 			c.mu.Lock()
 			c.installState(c.State().withoutSecrets(c.redactTrust))
 			c.mu.Unlock()

@@ -124,13 +124,15 @@ func (c *Control) replyWithState(s *State, payload []byte, response *reply, reda
 
 	response.gen = s.gen.generationID
 	response.index = s.Applied
-	page, more := s.documents.page(request.lastDocument, c.config.statePageBytes, redact)
+	page, nextPageAfter := s.documents.page(request.lastDocument, c.config.statePageBytes, redact)
 	response.state = append(response.state, page...)
-	response.nextPageAfter = more
-	if more != nil && request.lastDocument == nil {
+	response.nextPageAfter = nextPageAfter
+	if nextPageAfter != nil && request.lastDocument == nil {
+		// This is the first of several pages. Retain the state for the others.
 		c.mu.Lock()
 		c.retainedStates = append(c.retainedStates, s)
-		c.retainedStates = c.retainedStates[max(0, len(c.retainedStates)-maxRetainedStates):]
+		surplus := max(0, len(c.retainedStates)-maxRetainedStates)
+		c.retainedStates = c.retainedStates[surplus:]
 		c.mu.Unlock()
 	}
 	return nil
@@ -158,9 +160,9 @@ func (c *Control) retainedState(gen generationID, index uint64) *State {
 }
 
 // page encodes documents in name order, starting after the given name, until the output has reached
-// the given size in bytes. If it stops early, more is the name of the last document
-// that it encoded.
-func (docs documents) page(after []byte, size int, redact bool) (b, more []byte) {
+// the given size in bytes. If it stops early, nextPageAfter is the name of the last document that
+// it encoded.
+func (docs documents) page(after []byte, size int, redact bool) (b, nextPageAfter []byte) {
 	it := docs.tree.Root().Iterator()
 	it.SeekLowerBound(after)
 	for {

@@ -59,16 +59,16 @@ func (c *Control) sendTimeoutNow(v *voter) {
 // candidate without a majority would have to wait for its election to time out before it could win
 // another. The caller holds mu.
 func (c *Control) hasLocalMajority(v *voter) bool {
-	local := 0
-	total := 0
+	runningVoters := 0
+	allVoters := 0
 	for _, server := range v.raft.GetConfiguration().Configuration().Servers {
 		if server.Suffrage != raft.Voter {
 			continue
 		}
-		total++
+		allVoters++
 		if running := c.voters[driveOf(server.ID)]; running != nil && running.id == server.ID {
-			local++
+			runningVoters++
 		}
 	}
-	return 2*local > total
+	return 2*runningVoters > allVoters
 }

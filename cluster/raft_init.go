@@ -72,27 +72,27 @@ func (c *Control) Init(ctx context.Context, id [16]byte, layout *placement.Layou
 // bootstrap writes the first Raft configuration to a drive, unless it has one. It then writes the
 // row that identifies the drive as a voter.
 func bootstrap(d DriveStore, conf raft.Configuration) error {
-	s, err := openStorage(d.KV, func(error, <-chan error) {})
+	store, err := openStorage(d.KV, func(error, <-chan error) {})
 	if err != nil {
 		return err
 	}
 	// raft.BootstrapCluster writes the term before the configuration, and rejects a store that has a
 	// term. Hide the term from it, so that it can finish after a crash between the two writes.
-	term := raft.NewInmemStore()
-	has, err := raft.HasExistingState(s, term, s)
+	emptyStableStore := raft.NewInmemStore()
+	hasState, err := raft.HasExistingState(store, emptyStableStore, store)
 	if err != nil {
 		return err
 	}
-	if !has {
-		if err := storeFirstTerm(s); err != nil {
+	if !hasState {
+		if err := storeFirstTerm(store); err != nil {
 			return err
 		}
 		id := firstVoterID(d.Num)
-		c := raft.DefaultConfig()
-		c.LocalID = raft.ServerID(id)
-		c.Logger = hclog.NewNullLogger()
-		_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
-		if err := raft.BootstrapCluster(c, s, term, s, trans, conf); err != nil {
+		raftConfig := raft.DefaultConfig()
+		raftConfig.LocalID = raft.ServerID(id)
+		raftConfig.Logger = hclog.NewNullLogger()
+		_, memoryTransport := raft.NewInmemTransport(raft.ServerAddress(id))
+		if err := raft.BootstrapCluster(raftConfig, store, emptyStableStore, store, memoryTransport, conf); err != nil {
 			return err
 		}
 	}

@@ -166,11 +166,11 @@ func (c *Control) planRecovery(others peerStatus) (Recovery, error) {
 
 	hasMajority := online > 0 && online >= majority
 	if others.hasLeader || hasMajority {
-		why := "a majority of its voters is online; wait for them to elect a leader"
+		reason := "a majority of its voters is online; wait for them to elect a leader"
 		if others.hasLeader || c.localLeader() != nil {
-			why = "it has a leader"
+			reason = "it has a leader"
 		}
-		return recovery, errs.E(op, errs.Precondition, "the control plane does not need recovery: "+why)
+		return recovery, errs.E(op, errs.Precondition, "the control plane does not need recovery: "+reason)
 	}
 
 	for _, candidate := range c.recoveryCandidates(s, nil) {
@@ -199,7 +199,8 @@ func (c *Control) recoveryCandidates(s *State, excluded map[*copyWriter]bool) (l
 		if writer == nil || excluded[writer] {
 			continue
 		}
-		if hung := c.timedOutWrites[writer] || writer.isSlow(); !hung {
+		hung := c.timedOutWrites[writer] || writer.isSlow()
+		if !hung {
 			list = append(list, recoveryCandidate{num: num, writer: writer})
 		}
 	}
@@ -350,6 +351,7 @@ func (c *Control) writeVoters(chosen []recoveryCandidate, conf raft.Configuratio
 				timedOut = true
 			}
 		}
+		// After the timeout, count only the writes that have already finished.
 		select {
 		case written[candidate.writer] = <-done:
 		default:
@@ -412,11 +414,11 @@ func (c *Control) installLaterGeneration(s *State) bool {
 	c.knownVoters = nil
 	c.syncedTerm.Store(0)
 	for _, writer := range c.copies {
-		var drop func(*metadata.Batch)
+		var extraOps func(*metadata.Batch)
 		if !belongsToGeneration(writer.kv, s.gen.generationID) {
-			drop = dropVoterRows
+			extraOps = dropVoterRows
 		}
-		writer.submitWhole(s, drop)
+		writer.submitWhole(s, extraOps)
 	}
 	return true
 }
@@ -435,9 +437,9 @@ func (c *Control) stopAllVoters() (term uint64) {
 }
 
 // countWritten returns the number of drives that completed a write.
-func countWritten(set map[*copyWriter]bool) (n int) {
-	for _, in := range set {
-		if in {
+func countWritten(written map[*copyWriter]bool) (n int) {
+	for _, succeeded := range written {
+		if succeeded {
 			n++
 		}
 	}

@@ -84,7 +84,8 @@ func writeChangedDocuments(batch *metadata.Batch, previous documents, previousIn
 			setRow(batch, versionKey(name, index), nil)
 			return
 		}
-		descends = descends && doc.Revision > previousIndex && doc.Revision <= index
+		isBetweenSnapshots := doc.Revision > previousIndex && doc.Revision <= index
+		descends = descends && isBetweenSnapshots
 		setVersion(batch, name, doc)
 	})
 	return descends

@@ -31,7 +31,7 @@ import (
 type storage struct {
 	kv        metadata.KV
 	onFailure func(err error, late <-chan error)
-	// diverged, if set, is called when a snapshot replaces the whole log and conflicts with the
+	// onDivergence, if set, is called when a snapshot replaces the whole log and conflicts with the
 	// log's last entry, which has the snapshot's index but a different term. raft still caches that
 	// entry, and rejects all entries after the snapshot until it is restarted.
 	onDivergence func()
@@ -163,7 +163,8 @@ func (s *storage) firstRetainedIndex() uint64 {
 	return end + 1
 }
 
-// dropCachedBefore drops the in-memory log entries before the given index.
+// dropCachedBefore drops the in-memory log entries before the given index, and recomputes s.first
+// and s.last.
 func (s *storage) dropCachedBefore(from uint64) {
 	maps.DeleteFunc(s.logs, func(i uint64, _ *raft.Log) bool { return i < from })
 	s.first = 0
@@ -200,10 +201,10 @@ func (s *storage) readDocuments() error {
 // write applies batch durably. The caller holds writeLock.
 func (s *storage) write(batch *metadata.Batch) error {
 	s.mu.Lock()
-	broken := s.failure
+	earlierFailure := s.failure
 	s.mu.Unlock()
-	if broken != nil {
-		return broken
+	if earlierFailure != nil {
+		return earlierFailure
 	}
 	if s.deleteBefore > 0 {
 		var cleanup metadata.Batch
@@ -333,7 +334,7 @@ func (s *storage) DeleteRange(low, high uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.logs, func(i uint64, _ *raft.Log) bool { return i >= low && i <= high })
-	s.dropCachedBefore(0)
+	s.dropCachedBefore(0) // This drops nothing, and only recomputes first and last.
 	return nil
 }
 
@@ -502,6 +503,7 @@ func (s *storage) storeSnapshot(meta *raft.SnapshotMeta, body snapshotBody) erro
 	batch, retained := s.snapshotRows(meta, body)
 	setRow(batch, rowKey(rowSnapshot, []byte(meta.ID)...), encodeSnapshot(meta, body.base))
 	s.mu.Lock()
+	// Evaluate firstRetainedIndex as if the snapshot were already stored.
 	afterWrite := storage{logs: s.logs, snapshots: retained}
 	firstRetained := afterWrite.firstRetainedIndex()
 	lastLogIndex := s.last

@@ -32,9 +32,9 @@ type streamLayer struct {
 }
 
 func newStreamLayer(id string, dial dialer) *streamLayer {
-	w := &streamLayer{id: id, dial: dial, incoming: make(chan net.Conn), conns: map[*trackedConn]bool{}}
-	w.ctx, w.cancel = context.WithCancel(context.Background())
-	return w
+	s := &streamLayer{id: id, dial: dial, incoming: make(chan net.Conn), conns: map[*trackedConn]bool{}}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s
 }
 
 // trackedConn is a connection that is closed together with its streamLayer.
@@ -54,18 +54,18 @@ var errServerStopped = errs.E("cluster.raft", errs.Unavailable, "the Raft server
 
 // track registers a connection for closeAll. If that has already run, it closes the connection.
 func (s *streamLayer) track(c net.Conn) (net.Conn, error) {
-	t := &trackedConn{Conn: c, stream: s}
+	tracked := &trackedConn{Conn: c, stream: s}
 	s.mu.Lock()
-	ended := s.closed
-	if !ended {
-		s.conns[t] = true
+	closed := s.closed
+	if !closed {
+		s.conns[tracked] = true
 	}
 	s.mu.Unlock()
-	if ended {
+	if closed {
 		c.Close() //nolint:errcheck // The connection is unused.
 		return nil, errServerStopped
 	}
-	return t, nil
+	return tracked, nil
 }
 
 // Dial implements raft.StreamLayer.

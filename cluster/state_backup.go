@@ -97,8 +97,9 @@ func (s *State) forRestore(drives []uint16) *State {
 	next.Version = Version
 	next.skipBucketNumbers()
 
-	// Skip the IDs of plans and replacements too. One with a repeated ID could undo a membership
-	// change that its predecessor has published.
+	// Skip the IDs of plans and replacements too. A plan or replacement that reused an ID could
+	// undo a membership change that was published under that ID. The time serves the same purpose
+	// as in skipBucketNumbers.
 	next.lastReplacement = max(s.lastReplacement+restoredGap, uint64(max(time.Now().UnixMilli(), 0)))
 	// The drives reject a mover whose term is below one that they have seen.
 	next.replacements = slices.Clone(s.replacements)
@@ -129,10 +130,13 @@ func (s *State) forRestore(drives []uint16) *State {
 // skipBucketNumbers skips the bucket IDs and epochs that lost changes may have issued. s must be a
 // state that is not published yet.
 //
-// The drives may still have the objects of a forgotten bucket, and reject all writes with an epoch
-// below a forgotten one. The time keeps the numbers rising if the same state, or an older one, is
-// restored again. In microseconds, the gap is about one second, and IDs stay below 2^53, so JSON
-// clients read them exactly. Only this process reads the clock: the other nodes receive the state.
+// The drives may still have the objects of a bucket that s does not include. They may also have
+// seen a higher epoch of a bucket, and then reject all writes with a lower one.
+//
+// The current time is a lower bound, so that the numbers still increase if the same state, or an
+// older one, is restored again. Bucket IDs use microseconds: restoredGap then equals about one
+// second, and IDs stay below 2^53, so JSON clients read them exactly. Only this process reads the
+// clock. The other nodes receive the resulting state.
 func (s *State) skipBucketNumbers() {
 	s.nextBucketID = max(s.nextBucketID+restoredGap, uint64(max(time.Now().UnixMicro(), 0)))
 	for _, b := range s.Buckets() {

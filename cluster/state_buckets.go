@@ -87,8 +87,8 @@ func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte) err
 		return errRejected(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, "+
 			"but the setting has been converted to the new one")
 	}
-	// No release starts an epoch for an inline import document, and old log entries must replay
-	// alike.
+	// An inline import document starts no epoch in any release. That must not change, because old
+	// log entries must replay to the same state.
 	if name != bucket.ImportDocument && b.DocumentStartsEpoch(name, value, s.Supports) {
 		b.Epoch++
 	}
@@ -107,8 +107,8 @@ func (s *State) checkWarehouse(b *bucket.Bucket) error {
 	if !s.Supports(upgrade.Iceberg) {
 		return nil
 	}
-	if why := b.Config.WarehouseConflict(); why != "" {
-		return errs.E("cluster.apply", errs.Precondition, why)
+	if conflict := b.Config.WarehouseConflict(); conflict != "" {
+		return errs.E("cluster.apply", errs.Precondition, conflict)
 	}
 	return nil
 }
@@ -122,17 +122,17 @@ func (s *State) replicatesSuspended(b *bucket.Bucket) bool {
 
 // inlineConfigs returns the configurations that are stored inline in the bucket record, by name.
 func (s *State) inlineConfigs(b *bucket.Bucket) map[string][]byte {
-	all := b.Config.Documents()
+	inline := b.Config.Documents()
 	cloned := false
 	for d := range s.configDocuments(b.ID) {
 		if !cloned {
-			all = maps.Clone(all)
+			inline = maps.Clone(inline)
 			cloned = true
 		}
 		_, name, _ := parseConfigurationKey(d.Key)
-		delete(all, name)
+		delete(inline, name)
 	}
-	return all
+	return inline
 }
 
 // configDocuments returns a bucket's documents in bucketCollection.
@@ -177,7 +177,7 @@ const (
 	// configQueueTimeout is how long a change of a configuration document waits for the earlier
 	// changes of this process. It is well below the 60 seconds after which SDKs time out.
 	configQueueTimeout = 30 * time.Second
-	// configAttempts limits the attempts of a change that has its turn.
+	// configAttempts limits the attempts of a change that has reached the front of its queue.
 	configAttempts = 100
 )
 
@@ -193,16 +193,17 @@ func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, name string
 	const op = "cluster.ChangeBucketConfig"
 	key := configurationKey(id, name)
 	if c.configChanges.isBusy(key) {
-		// Without a leader, the callers fail together here, instead of one after the other.
+		// Check for a leader before joining the queue. If there is none, the callers fail here
+		// concurrently, instead of timing out one after the other.
 		if err := c.Refresh(ctx); err != nil {
 			return errs.Wrap(op, err)
 		}
 	}
 
-	queued, cancel := context.WithTimeout(ctx, configQueueTimeout)
+	queueCtx, cancel := context.WithTimeout(ctx, configQueueTimeout)
 	defer cancel()
-	attempts := 1 // A caller that has waited too long tries once without its turn.
-	if c.configChanges.acquire(queued, key) {
+	attempts := 1 // If the wait in the queue times out, the caller makes a single attempt.
+	if c.configChanges.acquire(queueCtx, key) {
 		defer c.configChanges.release(key)
 		attempts = configAttempts
 	}

@@ -150,7 +150,8 @@ func (c *Control) submitDocumentChange(ctx context.Context, op string, cmd *comm
 // validate returns an error of kind Invalid if the name or the size of d is not allowed.
 func (d *Document) validate(op string) error {
 	const collectionCharacters = "abcdefghijklmnopqrstuvwxyz0123456789-"
-	if d.Collection == "" || len(d.Collection) > maxCollection || strings.Trim(d.Collection, collectionCharacters) != "" {
+	hasOtherCharacters := strings.Trim(d.Collection, collectionCharacters) != ""
+	if d.Collection == "" || len(d.Collection) > maxCollection || hasOtherCharacters {
 		return errs.E(op, errs.Invalid,
 			fmt.Sprintf("a collection name must have 1 to %d lowercase letters, digits and hyphens", maxCollection))
 	}
@@ -281,9 +282,11 @@ func (s *State) applyDocuments(next *State, cmd *command) (any, error) {
 	if s.Supports(upgrade.AccountLimits) {
 		capacity = hardCapacity
 	}
-	if updated.tree.Len() > capacity/documentSlot && current.Revision == 0 {
+	maxCount := capacity / documentSlot
+	isNew := current.Revision == 0
+	if isNew && updated.tree.Len() > maxCount {
 		return nil, errs.E(op, errs.Invalid,
-			fmt.Sprintf("the control plane has reached its limit of %d configuration entries", capacity/documentSlot))
+			fmt.Sprintf("the control plane has reached its limit of %d configuration entries", maxCount))
 	}
 	if updated.bytes > capacity && updated.bytes > s.documents.bytes {
 		return nil, errs.E(op, errs.Invalid,

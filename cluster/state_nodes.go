@@ -161,12 +161,14 @@ func (s *State) applyNodes(next *State, cmd *command) (any, error) {
 		}
 		return s.addDrives(next, cmd)
 	}
+	// The only remaining command is opPutTrust.
 	return nil, s.putTrust(next, cmd.value, cmd.epoch)
 }
 
 // putTrust applies opPutTrust, which replaces the trust state if it still has the given revision.
 func (s *State) putTrust(next *State, trust []byte, revision uint64) error {
-	if revision+1 == s.trustRevision && bytes.Equal(trust, s.trust) {
+	alreadyApplied := revision+1 == s.trustRevision && bytes.Equal(trust, s.trust)
+	if alreadyApplied {
 		return nil // This is a retry after a lost response.
 	}
 	if revision != s.trustRevision {
@@ -196,9 +198,9 @@ func (s *State) putNode(index int, known bool, cmd *command) error {
 		n.ZoneSet = true
 	}
 
-	moved := n.Zone != s.nodes[index].Zone
+	zoneChanged := n.Zone != s.nodes[index].Zone
 	s.nodes[index] = n
-	if !moved {
+	if !zoneChanged {
 		return nil
 	}
 	return s.assignDrives(s.DrivesOf(n.ID), n.ID, n.Zone)

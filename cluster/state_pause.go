@@ -7,7 +7,8 @@ import (
 )
 
 // pauseBuckets pauses replication and lifecycle rules in the buckets that affected selects, or in
-// all buckets if it is nil. Earlier reasons are kept. s must be a state that is not published yet.
+// all buckets if affected is nil. It appends reason to each bucket's earlier reasons for a pause.
+// s must be a state that is not published yet.
 func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) {
 	for _, b := range s.Buckets() {
 		if affected != nil && !affected(&b) {
@@ -15,7 +16,8 @@ func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) 
 		}
 		reasons := b.Config.Paused()
 		if !strings.Contains(reasons, reason) {
-			reasons = strings.TrimPrefix(reasons+"; "+reason, "; ")
+			reasons += "; " + reason
+			reasons = strings.TrimPrefix(reasons, "; ") // The first reason needs no separator.
 		}
 		// The new revision makes a concurrent resume fail its compare-and-swap.
 		s.documents = s.documents.with(&Document{

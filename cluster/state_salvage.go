@@ -29,7 +29,10 @@ func SalvageState(databases []metadata.KV) (newest *State, complete bool) {
 			if !s.Initialized() {
 				continue
 			}
-			if newest == nil || s.newerThan(newest) || isComplete && !complete && !newest.newerThan(s) {
+			isNewer := newest == nil || s.newerThan(newest)
+			isEquallyNew := !isNewer && !newest.newerThan(s)
+			isMoreComplete := isComplete && !complete
+			if isNewer || (isEquallyNew && isMoreComplete) {
 				newest = s
 				complete = isComplete
 			}
@@ -46,15 +49,16 @@ type storedBase struct {
 
 // readStoredBases returns the base of a drive's copy, its snapshots, and the empty state.
 func readStoredBases(kv metadata.KV) []storedBase {
-	bases := []storedBase{{emptyState(), true}}
+	bases := []storedBase{{state: emptyState(), complete: true}}
 	add := func(body []byte, docs documents) {
 		if s, err := decodeBase(body, docs); err == nil {
-			bases = append(bases, storedBase{s, true})
+			bases = append(bases, storedBase{state: s, complete: true})
 			return
 		}
+		// Documents may be missing. Override the recorded count with the actual one, and try again.
 		recounted := fields.AppendAnyUint(bytes.Clone(body), fieldDocuments, uint64(docs.tree.Len()))
 		if s, err := decodeBase(recounted, docs); err == nil {
-			bases = append(bases, storedBase{s, false})
+			bases = append(bases, storedBase{state: s, complete: false})
 		}
 	}
 
@@ -106,22 +110,25 @@ func readStoredCommands(kv metadata.KV) storedCommands {
 	return c
 }
 
-// replay applies the commands that follow s. It stops at the first one that is missing, because later
-// ones could then give a bucket the ID of another.
+// replay applies the commands that follow s. It stops at the first missing command, because later
+// commands could otherwise assign a bucket the ID of another bucket.
 func (c storedCommands) replay(s *State) (_ *State, complete bool) {
 	indexes := slices.AppendSeq(slices.Collect(maps.Keys(c.applied)), maps.Keys(c.log))
 	slices.Sort(indexes)
-	known := s.Applied // No command up to this index is missing.
+	contiguousIndex := s.Applied // No command up to this index is missing.
 	for _, index := range slices.Compact(indexes) {
-		if index <= known {
+		if index <= contiguousIndex {
 			continue
 		}
-		prev, n := protowire.ConsumeVarint(c.applied[index])
+		prev, prevSize := protowire.ConsumeVarint(c.applied[index])
 		var raw []byte
-		switch entry := c.log[index]; {
-		case n > 0 && prev == s.Applied:
-			raw = c.applied[index][n:]
-		case entry == nil || index != known+1:
+		entry := c.log[index]
+		copyHasNext := prevSize > 0 && prev == s.Applied
+		logHasNext := entry != nil && index == contiguousIndex+1
+		switch {
+		case copyHasNext:
+			raw = c.applied[index][prevSize:]
+		case !logHasNext:
 			if c.hasSuccessor(s.Applied, index) {
 				continue
 			}
@@ -136,7 +143,7 @@ func (c storedCommands) replay(s *State) (_ *State, complete bool) {
 			}
 			s, _ = s.applyOnce(index, command)
 		}
-		known = index
+		contiguousIndex = index
 	}
 	return s, true
 }
@@ -144,7 +151,8 @@ func (c storedCommands) replay(s *State) (_ *State, complete bool) {
 // hasSuccessor reports whether the copy has a command after index that directly follows applied.
 func (c storedCommands) hasSuccessor(applied, index uint64) bool {
 	for later, v := range c.applied {
-		if prev, n := protowire.ConsumeVarint(v); later > index && n > 0 && prev == applied {
+		prev, prevSize := protowire.ConsumeVarint(v)
+		if later > index && prevSize > 0 && prev == applied {
 			return true
 		}
 	}
@@ -156,18 +164,18 @@ func (c storedCommands) hasSuccessor(applied, index uint64) bool {
 // partitions if holdAll is true. All buckets are paused. The partitions keep their members, so they
 // need no restart.
 func (s *State) WithLostRecords(uncertain map[uint32]bool, holdAll bool, now time.Time) (*State, uint64) {
-	x := Loss{ID: uint64(len(s.Losses())) + 1, Buckets: s.bucketsByID.Len(), Accepted: now.UnixNano()}
-	x.Number = fmt.Sprintf("%d-repair", x.ID)
-	for p := range s.layout.Partitions() {
-		if uncertain[p] || holdAll {
-			x.Partitions.add(p)
+	loss := Loss{ID: uint64(len(s.Losses())) + 1, Buckets: s.bucketsByID.Len(), Accepted: now.UnixNano()}
+	loss.Number = fmt.Sprintf("%d-repair", loss.ID)
+	for partition := range s.layout.Partitions() {
+		if uncertain[partition] || holdAll {
+			loss.Partitions.add(partition)
 		}
-		if uncertain[p] {
-			x.Uncertain.add(p)
+		if uncertain[partition] {
+			loss.Uncertain.add(partition)
 		}
 	}
 	next := *s
-	next.documents = s.documents.with(new(x.document(s.Applied)))
+	next.documents = s.documents.with(new(loss.document(s.Applied)))
 	next.pauseBuckets(pausedByLoss, nil)
-	return &next, x.ID
+	return &next, loss.ID
 }

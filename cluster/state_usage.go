@@ -69,7 +69,7 @@ func (l ledger) add(key string, delta Usage) ledger {
 // to an account, that is the account ID. Usually it is the last word of the collection's name, as
 // in iam-user-123456789012. In a collection that all accounts share, the document names its owner.
 func (d *Document) ledgerKey() string {
-	var v struct {
+	var owner struct {
 		Account string
 		Caller  struct{ Identity struct{ Account string } }
 	}
@@ -79,8 +79,8 @@ func (d *Document) ledgerKey() string {
 	case "iam-alias":
 		return string(d.Value)
 	case SecretCollection + "iam-key", "rewind":
-		_ = json.Unmarshal(d.Value, &v) // A damaged document has no owner.
-		return cmp.Or(v.Account, v.Caller.Identity.Account, d.Collection)
+		_ = json.Unmarshal(d.Value, &owner) // A damaged document has no owner.
+		return cmp.Or(owner.Account, owner.Caller.Identity.Account, d.Collection)
 	}
 	return d.Collection[strings.LastIndexByte(d.Collection, '-')+1:]
 }
@@ -114,6 +114,8 @@ func (s *State) AccountUsage(t Tenant) Usage {
 
 // UsedBytes returns the size of all documents and buckets, for comparison with TenantCapacity.
 func (s *State) UsedBytes() int64 {
-	others := int64(s.documents.bytes) - s.documents.usage.get(bucketCollection).Bytes
-	return max(others+s.usageByOwner.total.Bytes, int64(s.documents.tree.Len())*documentSlot)
+	nonBucketBytes := int64(s.documents.bytes) - s.documents.usage.get(bucketCollection).Bytes
+	bucketBytes := s.usageByOwner.total.Bytes // includes the documents in bucketCollection
+	reservedBytes := int64(s.documents.tree.Len()) * documentSlot
+	return max(nonBucketBytes+bucketBytes, reservedBytes)
 }

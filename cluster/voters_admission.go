@@ -13,7 +13,7 @@ import (
 
 // admitVoter adds a drive's voter to the Raft configuration if the drive should have one. It waits
 // for a leader, and returns early if the drive goes offline or is reopened, which replaces its copy
-// writer writer. See tryAdmitVoter for id and damaged.
+// writer. See tryAdmitVoter for id and damaged.
 func (c *Control) admitVoter(d DriveStore, writer *copyWriter, id raft.ServerID, damaged bool) {
 	tick := time.NewTicker(baseInterval)
 	defer tick.Stop()
@@ -72,9 +72,9 @@ func (c *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, 
 	}
 
 	s := c.State()
-	enough := len(future.Configuration().Servers) >= desiredVoters(len(s.unretiredDrives()))
+	hasEnoughVoters := len(future.Configuration().Servers) >= desiredVoters(len(s.unretiredDrives()))
 	hasNoVoter := *id == "" && !*damaged
-	if len(previous) == 0 && (enough || s.Retired(d.Num) || hasNoVoter) {
+	if len(previous) == 0 && (hasEnoughVoters || s.Retired(d.Num) || hasNoVoter) {
 		// The drive should have no voter, or its voter was moved while it was offline.
 		c.stopVoter(d.Num, nil)
 		if *id == "" {
@@ -84,23 +84,23 @@ func (c *Control) tryAdmitVoter(leader *voter, d DriveStore, id *raft.ServerID, 
 	}
 
 	if *id == "" || *damaged {
-		fresh := newVoterID(d.Num)
-		if err := replaceVoter(d.KV, fresh, s.gen.generationID); err != nil {
+		newID := newVoterID(d.Num)
+		if err := replaceVoter(d.KV, newID, s.gen.generationID); err != nil {
 			return errs.Is(err, errs.Drive), err
 		}
-		*id = fresh
+		*id = newID
 		*damaged = false
 		c.log.Warn("a drive has lost its Raft data; adding it to the control plane as a new member",
-			"drive", d.Num, "voter", string(fresh))
+			"drive", d.Num, "voter", string(newID))
 	}
 
-	started, err := c.startVoter(d)
+	startedID, err := c.startVoter(d)
 	if err != nil {
 		return errs.Is(err, errs.Drive), err
 	}
-	if started != *id {
+	if startedID != *id {
 		// The voter was not started, because it belongs to an earlier generation (Raft cluster).
-		*id = started
+		*id = startedID
 		return false, nil
 	}
 

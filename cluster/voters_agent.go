@@ -279,7 +279,9 @@ func (c *Control) peers() (list []disk.ID) {
 // state.
 func (c *Control) pullState(ctx context.Context, node disk.ID) bool {
 	if own := c.State(); own.Supports(upgrade.GatewayRole) {
-		if _, known := own.Node(node); known && !own.isStorageNode(node) {
+		_, known := own.Node(node)
+		isGateway := known && !own.isStorageNode(node)
+		if isGateway {
 			return false // Gateways are not trusted.
 		}
 	}
@@ -435,9 +437,9 @@ func (c *Control) startInMemoryServer() {
 	c.lifecycleLock.Lock()
 	defer c.lifecycleLock.Unlock()
 	c.mu.Lock()
-	stop := c.closed || c.voters[0] != nil
+	skip := c.closed || c.voters[0] != nil
 	c.mu.Unlock()
-	if stop {
+	if skip {
 		return
 	}
 	d := DriveStore{KV: discardKV{}}

@@ -148,7 +148,7 @@ func (m *membership) serverWithoutRows() raft.ServerID {
 		if !ok {
 			continue
 		}
-		if num := driveOf(server.ID); num == 0 {
+		if num := driveOf(server.ID); num == 0 { // The server runs in memory.
 			if status.memoryServer != server.ID {
 				return server.ID
 			}
@@ -312,7 +312,8 @@ func (m *membership) nextLearner(target []uint16) (change step, start []uint16) 
 		_, inLayout := m.state.layout.Drive(num)
 		_, known := m.state.Node(node)
 		onUnusableDrive := num != 0 && (!inLayout || m.isExcluded(num))
-		if !known || onUnusableDrive || (num == 0 && m.isUnresponsive(node)) {
+		inMemory := num == 0
+		if !known || onUnusableDrive || (inMemory && m.isUnresponsive(node)) {
 			return step{kind: removeServer, id: server.ID}, nil
 		}
 	}
@@ -389,7 +390,8 @@ func (m *membership) serversToDrop(node disk.ID, isStarting func(num uint16) boo
 		if hosted.id == "" || isMember(hosted.id) || isStarting(num) {
 			continue
 		}
-		if _, inLayout := m.state.layout.Drive(num); hasMemberOnDrive || !inLayout || m.isExcluded(num) {
+		_, inLayout := m.state.layout.Drive(num)
+		if hasMemberOnDrive || !inLayout || m.isExcluded(num) {
 			ids = append(ids, hosted.id)
 		}
 	}

@@ -82,7 +82,7 @@ func (c *Control) countVoters(num uint16) (census voterCensus, err error) {
 // step is needed, or if none is possible and the drive's voter can stay.
 func (c *Control) tryEvacuation(leader *voter, num uint16) (done bool, err error) {
 	// This check precedes the step, so that a report that arrives after the step does not count.
-	informed := c.knowsOnlineDrives(leader)
+	knowsDrives := c.knowsOnlineDrives(leader)
 	if done, err := c.moveVoterOff(num); !done {
 		return false, err
 	}
@@ -93,9 +93,9 @@ func (c *Control) tryEvacuation(leader *voter, num uint16) (done bool, err error
 	if !census.onDrive {
 		return true, nil
 	}
-	// Waiting can help a drive that the majority needs, because another voter's report may be late.
+	// If the majority seems to need the drive, keep waiting: another voter's report may be late.
 	awaitsVoter := census.total > 1 && census.needsDrive()
-	return informed && !awaitsVoter, nil
+	return knowsDrives && !awaitsVoter, nil
 }
 
 // knowsOnlineDrives reports whether every node has had time to report to the leader. Until then, a

@@ -205,13 +205,13 @@ func (c *Control) removeInactiveGateways(s *State, now time.Time) {
 			continue
 		}
 		c.mu.Lock()
-		last, replaced := c.reports.observeGateway(s, n, now)
+		lastSeen, addressReused := c.reports.observeGateway(s, n, now)
 		c.mu.Unlock()
-		limit := c.config.gatewayExpiry
-		if replaced {
-			limit = min(limit, voterOfflineTimeout)
+		timeout := c.config.gatewayExpiry
+		if addressReused {
+			timeout = min(timeout, voterOfflineTimeout)
 		}
-		if n.ID != c.self() && now.Sub(last) >= limit && len(s.DrivesOf(n.ID)) == 0 {
+		if n.ID != c.self() && now.Sub(lastSeen) >= timeout && len(s.DrivesOf(n.ID)) == 0 {
 			c.removeGateway(n.ID)
 			return // One removal per round is enough.
 		}

@@ -48,8 +48,11 @@ func planVoters(servers []raft.ServerID, want int, mustMove func(num uint16) boo
 	}
 
 	candidates = slices.DeleteFunc(candidates, mustMove)
-	// An even number of voters tolerates no more failures than one voter fewer.
-	wouldStayEven := len(servers) == staying && staying%2 == 1 && len(candidates) == 1 && staying+1 < want
+	// Do not grow to an even number of voters and stop there. An even number tolerates no more
+	// failures than one voter fewer.
+	allStay := len(servers) == staying
+	lastCandidateIsNotEnough := len(candidates) == 1 && staying+1 < want
+	wouldStayEven := allStay && staying%2 == 1 && lastCandidateIsNotEnough
 	if len(candidates) == 0 || wouldStayEven {
 		return 0, ""
 	}
