@@ -260,7 +260,7 @@ func (s *State) applyToBucket(next *State, cmd *command) (any, error) {
 	case opSetVersioning:
 		err = s.setVersioning(&b, cmd.versioning)
 	case opSetConfig:
-		err = s.setInlineConfig(&b, cmd.document, cmd.value)
+		err = s.setInlineConfig(&b, cmd.document, cmd.value, cmd.epoch)
 	default:
 		err = errRejected(errs.Unsupported, "the control plane command requires a newer version of Ostraka")
 	}

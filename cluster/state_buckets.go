@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
 	"iter"
@@ -81,8 +82,12 @@ func (s *State) withConfigDocument(key string, value []byte) (*bucket.Bucket, er
 }
 
 // setInlineConfig applies opSetConfig to b, which is the caller's copy of a bucket. It sets a
-// configuration that is stored in the bucket record.
-func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte) error {
+// configuration that is stored in the bucket record. If expected is not zero, it must be the
+// inlineRevision of the current value.
+func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte, expected uint64) error {
+	if expected != 0 && s.Supports(upgrade.ConditionalSettings) && expected != inlineRevision(b.Config.Document(name)) {
+		return errRejected(errs.Stale, "another request changed this bucket setting at the same time; try again")
+	}
 	if _, isDocument := s.Document(bucketCollection, configurationKey(b.ID, name)); isDocument {
 		return errRejected(errs.Stale, "cannot change this bucket setting: the update uses the old storage format, "+
 			"but the setting has been converted to the new one")
@@ -100,6 +105,13 @@ func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte) err
 		return errRejected(errs.Precondition, suspendedReplication)
 	}
 	return nil
+}
+
+// inlineRevision stands in for the revision of an inline configuration, which has none. It is derived
+// from the value, and is never zero. Log entries contain it, so its definition must not change.
+func inlineRevision(value []byte) uint64 {
+	sum := sha256.Sum256(value)
+	return binary.BigEndian.Uint64(sum[:]) | 1
 }
 
 // checkWarehouse rejects a configuration of b that would corrupt Iceberg tables.
@@ -184,7 +196,8 @@ const (
 // ChangeBucketConfig replaces a configuration document with the result of the change callback. The
 // callback receives the bucket's current configuration and may run several times. A nil result
 // removes the document. If two callers change a document concurrently, neither update is lost. The
-// exception is a document stored inline in the bucket record, where the last write wins.
+// exception is a document stored inline in the bucket record: the last write wins until the cluster
+// supports upgrade.ConditionalSettings.
 //
 // The changes of one document take turns in each process, and are retried if they conflict with
 // another process. If the attempts run out, the error is of kind Busy.
@@ -256,7 +269,13 @@ func (c *Control) tryChangeBucketConfig(ctx context.Context, id uint64, name str
 	d, isDocument := s.Document(bucketCollection, key)
 	isInline := !isDocument && b.Config.Document(name) != nil
 	if !s.Supports(upgrade.Documents) || !exists || isInline {
-		_, _, err := c.submitIdempotent(ctx, &command{op: opSetConfig, id: id, document: name, value: value})
+		cmd := &command{op: opSetConfig, id: id, document: name, value: value}
+		if isInline && s.Supports(upgrade.ConditionalSettings) {
+			cmd.epoch = inlineRevision(b.Config.Document(name))
+			_, err := c.submitDocumentChange(ctx, "cluster.ChangeBucketConfig", cmd)
+			return err
+		}
+		_, _, err := c.submitIdempotent(ctx, cmd)
 		return err
 	}
 	if !isDocument && value == nil { // There is nothing to remove, unless the local state is outdated.

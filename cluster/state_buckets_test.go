@@ -185,3 +185,30 @@ func TestConcurrentConfigurationChangesAreBothKept(t *testing.T) {
 		}
 	})
 }
+
+// A restore stores configurations inline. A change that was computed from an outdated value must not
+// undo a newer one, such as the deletion of a public policy.
+func TestAnOutdatedChangeOfAnInlineConfigurationIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := openTest(t, true, mem(3)...)
+		ctx := t.Context()
+		for name, concurrent := range map[string][]byte{"replaced": []byte("new"), "deleted": nil} {
+			b, err := k.CreateBucket(ctx, bucket.Bucket{Name: name, Owner: "a", Config: bucket.Parse(map[string][]byte{"cors": []byte("old")})})
+			if err != nil {
+				t.Fatal(err)
+			}
+			tries := 0
+			err = k.ChangeBucketConfig(ctx, b.ID, "cors", func(current *bucket.Config) ([]byte, error) {
+				if tries++; tries == 1 { // Earlier releases send this command without a revision.
+					if _, err := k.submit(ctx, &command{op: opSetConfig, id: b.ID, document: "cors", value: concurrent}); err != nil {
+						return nil, err
+					}
+				}
+				return []byte(string(current.Document("cors")) + "+"), nil
+			})
+			if got, want := configuredWith(t, k.State(), name), "cors="+string(concurrent)+"+ "; err != nil || got != want {
+				t.Errorf("%s: got %q and %v, want %q", name, got, err, want)
+			}
+		}
+	})
+}

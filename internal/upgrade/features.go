@@ -95,4 +95,6 @@ var (
 	KMSProbes       = define(7, "detection of a replaced Vault key across restarts")
 	RebuildsInPlace = define(7, "automatic rebuilds of damaged metadata databases")
 	EncryptedPaths  = define(7, "encryption of the paths of webhook URLs")
+
+	ConditionalSettings = define(7, "conditional updates of the bucket settings that are stored in the bucket record")
 )

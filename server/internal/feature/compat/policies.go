@@ -124,6 +124,11 @@ func (p *Policies) repairAll(ctx context.Context) (complete bool) {
 func (p *Policies) repair(ctx context.Context, b bucket.Bucket) error {
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
+	// Before the upgrade is finalized, the update of a restored policy is unconditional. A node that
+	// has been offline must not overwrite a newer policy with the repair of its own outdated copy.
+	if err := p.env.Control.Refresh(ctx); err != nil {
+		return err
+	}
 	return p.env.Engine.Objects.ChangeBucketConfig(ctx, b, bucket.PolicyDocument, func(current *bucket.Config) ([]byte, error) {
 		if current.Policy() == nil {
 			return nil, errNothingToRepair
