@@ -67,6 +67,7 @@ var allProbes = append([]accessProbe{
 	{method: "PUT", target: "/@/new", header: "X-Amz-Tagging: a=b"},
 	{method: "PUT", target: "/@/new", header: "X-Amz-Acl: public-read"},
 	{method: "PUT", target: "/@/pub/copy", header: "X-Amz-Copy-Source: /@/secret/k"},
+	{method: "PUT", target: "/@/pub/copy", header: "X-Amz-Copy-Source: /@/pub/a.jpg"},
 	{method: "POST", target: "/@/new?uploads"},
 	{method: "DELETE", target: "/@/new"},
 	{method: "DELETE", target: "/@/absent?versionId=null"},

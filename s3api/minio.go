@@ -56,8 +56,10 @@ func (c *call) dropForeignAuthorization() {
 // The mode accepts the values that make a browser save the object. Others could turn an upload into a page.
 func (c *call) checkAnonymousOverride(name, value string) error {
 	disposition, _, _ := strings.Cut(value, ";")
-	harmless := name == "Content-Disposition" && strings.EqualFold(strings.TrimSpace(disposition), "attachment") ||
-		name == "Content-Type" && (value == "" || strings.EqualFold(value, octetStream))
+	// Only ASCII can match, because a browser may display the object if it cannot parse the header.
+	equals := func(text, want string) bool { return len(text) == len(want) && strings.EqualFold(text, want) }
+	harmless := name == "Content-Disposition" && equals(strings.Trim(disposition, " \t"), "attachment") ||
+		name == "Content-Type" && (value == "" || equals(value, octetStream))
 	if harmless && c.h.minioMode() {
 		return nil
 	}

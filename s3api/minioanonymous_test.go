@@ -42,3 +42,24 @@ func TestAnonymousRequestsAlsoPassMinIOsRulesInTheMode(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSourceOfACopyIsAlsoDecidedWithoutTagsInTheMode(t *testing.T) {
+	var on atomic.Bool
+	w := overDrives(t, withPeople(people{}), func(c *Config) { c.MinIO = on.Load })
+	w.want(200, "PUT", "/bucket", "")
+	w.want(200, "PUT", "/bucket/k", "x", "X-Amz-Tagging", "public=yes")
+	for operator, allowedInMode := range map[string]bool{"StringNotEquals": false, "StringEquals": true} {
+		value := map[bool]string{false: "yes", true: "no"}[allowedInMode]
+		w.want(204, "PUT", "/bucket?policy", `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject",`+
+			`"Resource":"arn:aws:s3:::bucket/*","Condition":{"`+operator+`":{"s3:ExistingObjectTag/public":"`+value+`"}}}]}`)
+		for _, mode := range []bool{false, true} {
+			on.Store(mode)
+			status := 200
+			if mode && !allowedInMode {
+				status = 403
+			}
+			w.want(200, "GET", "/bucket/k", "")
+			w.want(status, "PUT", "/bucket/copy", "", "X-Amz-Copy-Source", "/bucket/k")
+		}
+	}
+}

@@ -64,7 +64,7 @@ func (c *call) allowSource(from copySource) (*source, error) {
 func (s *source) check(c *call, record *object.Info, tags bool) error {
 	// A copy onto itself can start over with a different record, so every call decides again.
 	if s.undecided != "" {
-		if err := c.allow(s.undecided, s.target(record)); err != nil {
+		if err := s.allowRecord(c, record); err != nil {
 			return c.hideReason(err, &s.bucket, s.key)
 		}
 		if !s.allowed { // Later calls may come from the goroutine that reads the source.
@@ -86,6 +86,18 @@ func (s *source) check(c *call, record *object.Info, tags bool) error {
 		}
 	}
 	return c.allowTagsOnUpload(target{bucket: &c.info, key: c.key})
+}
+
+// allowRecord decides the action that depends on the source's record. MinIO decides it as if the
+// source had no tags, so the mode also requires that of the users of the bucket's account.
+func (s *source) allowRecord(c *call, record *object.Info) error {
+	on := s.target(record)
+	err := c.allow(s.undecided, on)
+	if err != nil || s.bucket.Owner != c.auth.Identity.AccountID || !c.h.minioMode() {
+		return err
+	}
+	on.hidesTags = true
+	return c.allow(s.undecided, on)
 }
 
 // publicError converts a failed copy's error into the one that the client sees, which reveals no

@@ -101,6 +101,8 @@ func TestMinIOModeAcceptsPublicDownloadLinks(t *testing.T) {
 		{"content-type", "application/octet-stream", true},
 		{"content-disposition", "inline", false},
 		{"content-disposition", "", false},
+		{"content-disposition", "\u00a0attachment", false},
+		{"content-type", "application/octet-\u017ftream", false},
 		{"content-type", "text/html", false},
 		{"content-type", "application/octet-stream;a=,text/html", false},
 		{"content-encoding", "gzip", false},
