@@ -32,7 +32,7 @@ const maxDepth = 32
 
 // fromJSON parses JSON into a YAML node in which every scalar is a string.
 func fromJSON(text string) (*yaml.Node, error) {
-	d := json.NewDecoder(strings.NewReader(text))
+	d := json.NewDecoder(strings.NewReader(withoutEmptyElements(text)))
 	d.UseNumber()
 	n, err := nodeOf(d, 0)
 	if err == nil {

@@ -104,9 +104,9 @@ func (rules bucketRules) translate(bucket, text string, minioMode bool) (transla
 }
 
 // StoredBucketPolicy returns the text to store for a policy that a client sends in MinIO mode: the
-// policy without the actions that only MinIO has, followed by the statements that it implies on
-// MinIO. It returns an invalid policy unchanged, for the caller to reject. current is the bucket's
-// stored policy, or "".
+// policy without the actions that only MinIO has and the values that trimAllow removes, followed by
+// the statements that it implies on MinIO. The result may have no statements. An invalid policy stays
+// invalid, for the caller to reject. current is the bucket's stored policy, or "".
 func StoredBucketPolicy(bucket, text, current string) (stored string, notes []string) {
 	if kept, ok := keepTranslation(bucket, text, current); ok {
 		return kept, nil
@@ -123,6 +123,14 @@ func StoredBucketPolicy(bucket, text, current string) (stored string, notes []st
 		if deniesUsers(s) {
 			t.noteEveryone(s)
 		}
+		s, removed := trimAllow(bucket, s)
+		if len(removed) > 0 {
+			changed = true
+			t.note("%s was stored without these values of an Allow statement, which grant nothing: %s", t.what, strings.Join(removed, ", "))
+		}
+		if s == nil {
+			continue
+		}
 		actions := stringsOf(member(s, "Action"))
 		known := slices.DeleteFunc(slices.Clone(actions), func(a string) bool { return isMinIOOnly(a) && !policy.KnownAction(a) })
 		if len(known) == len(actions) {
@@ -135,15 +143,16 @@ func StoredBucketPolicy(bucket, text, current string) (stored string, notes []st
 			kept = append(kept, with(s, "Action", listOf(known)))
 		}
 	}
-	if changed && len(kept) > 0 {
-		text = policyOf(kept...)
+	if changed {
+		text = withStatements(text, kept)
 	}
 	return currentRules.withImplied(bucket, text), notes
 }
 
-// normalizeDocument removes leading white space from a policy, and renames MinIO's element ID to Id.
+// normalizeDocument removes leading white space and MinIO's empty elements from a policy, and renames
+// the element ID to Id.
 func normalizeDocument(text string) string {
-	text = strings.TrimLeft(text, " \t\r\n")
+	text = withoutEmptyElements(strings.TrimLeft(text, " \t\r\n"))
 	document, err := fromJSON(text)
 	if err != nil || member(document, "ID") == nil {
 		return text

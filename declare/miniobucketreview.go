@@ -56,9 +56,9 @@ func isUnmarkedListing(bucket string, statements []*yaml.Node) func(*yaml.Node) 
 	return func(s *yaml.Node) bool { return member(s, "Sid") == nil && derived[formOf(s)] }
 }
 
-// withStatements returns a valid policy with its statements replaced.
+// withStatements returns a policy, which must be a JSON object, with its statements replaced.
 func withStatements(text string, statements []*yaml.Node) string {
-	document, _ := fromJSON(text) // The policy is valid.
+	document, _ := fromJSON(text) // The caller has parsed it.
 	return toJSON(with(document, "Statement", &yaml.Node{Kind: yaml.SequenceNode, Content: statements}), false)
 }
 

@@ -87,10 +87,10 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	}
 	text = c.accountsByID(text)
 	if h.Policies != nil {
+		text = h.Policies.StoredPolicy(c.bucket, text, c.policyText())
 		if h.Policies.RemovesPolicy(text) {
 			return unconfigure(bucket.PolicyDocument)(h, c)
 		}
-		text = h.Policies.StoredPolicy(c.bucket, text, c.policyText())
 	}
 	put, bound, err := c.parsePolicy(text)
 	if err != nil {
@@ -116,7 +116,7 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 
 // PolicyDialect gives bucket policies the meaning that they have on another store.
 type PolicyDialect interface {
-	// RemovesPolicy reports whether a policy that a client sent means that the bucket has none.
+	// RemovesPolicy reports whether a result of StoredPolicy means that the bucket has none.
 	RemovesPolicy(text string) bool
 	// StoredPolicy returns the policy to validate and store for the one that a client sent.
 	// current is the stored policy, or "".
