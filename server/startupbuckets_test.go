@@ -226,10 +226,15 @@ func TestOnlyNewStoresAllowAllOrigins(t *testing.T) {
 					t.Errorf("with %q, the preflight from %s got %d %v; want allowed = %v", c.env, origin, status, header, want)
 				}
 			}
-			for _, path := range []string{"/-/admin/v1/info", "/minio/admin/v3/info", "/?Action=GetCallerIdentity&Version=2011-06-15"} {
+			for _, path := range []string{"/-/admin/v1/info", "/minio/admin/v3/info", "/?Action=ListUsers&Version=2010-05-08",
+				"/?Action=GetSessionTokenByPassword&Version=2011-06-15"} {
 				if _, header := anonymously(t, s, "POST", path, "Origin", app); header.Get("Access-Control-Allow-Origin") != "" {
 					t.Errorf("with %q, %s allows another origin", c.env, path)
 				}
+			}
+			_, header := anonymously(t, s, "POST", "/?Action=GetCallerIdentity&Version=2011-06-15", "Origin", app)
+			if (header.Get("Access-Control-Allow-Origin") == app) != c.app || header.Get("Access-Control-Allow-Credentials") != "" {
+				t.Errorf("with %q, STS responds with %v; want allowed = %v, without credentials", c.env, header, c.app)
 			}
 		})
 	}
