@@ -249,7 +249,7 @@ func (s *stream) dropLaggards(gr *group, late, lag time.Duration) (left time.Dur
 			continue
 		}
 		own := lag + w.excused - late
-		if own <= 0 || late >= lag && s.isOutpaced(w, gr) {
+		if own <= 0 || late >= lag && (w.link.IsHung(lag) || s.isOutpaced(w, gr)) {
 			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrLagging))
 		} else {
 			left = min(left, own)

@@ -136,7 +136,7 @@ func TestOtherTrafficDoesNotHideAHungDrive(t *testing.T) {
 		limit time.Duration
 	}{
 		{"fast link", 0, 10*time.Second + time.Millisecond},
-		{"full link", 512 << 10, 20 * time.Second},
+		{"full link", 512 << 10, 10500 * time.Millisecond}, // This includes the creation of the shard.
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -20,8 +21,8 @@ const (
 	receiptDelay = 100 * time.Millisecond
 	// rateWindow is the sending time over which a link's rate is measured, or up to twice that.
 	rateWindow = 4 * time.Second
-	// roundTripTTL is how long the shortest response time stays valid.
-	roundTripTTL = 30 * time.Second
+	// roundTripWindow is how long the shortest response time stays valid, or up to twice that.
+	roundTripWindow = 5 * time.Second
 )
 
 // progress is the part of a conn that counts bytes and pings.
@@ -137,9 +138,10 @@ type traffic struct {
 	delivered atomic.Int64 // bytes that the peer has confirmed
 	received  atomic.Int64
 	inbound   *traffic // the connections that the peer has opened; may be nil
-	// roundTrip is the shortest recent time of a call, and roundTripEnd the time at which it expires,
-	// since Client.began. Concurrent updates can lose a sample.
-	roundTrip, roundTripEnd atomic.Int64
+	// roundTrip is the shortest time of a call in the current window and the one before it, and
+	// windowShortest that in the current window. windowEnd is a time since Client.began. Concurrent
+	// updates can lose a sample.
+	roundTrip, windowShortest, windowEnd atomic.Int64
 
 	mu      sync.Mutex // guards the fields below
 	sending int        // connections with data in flight
@@ -214,8 +216,13 @@ func (cl *Client) recordRoundTrip(sent time.Time) {
 	now := time.Now()
 	took := int64(now.Sub(sent))
 	age := now.Sub(cl.began)
-	if took <= t.roundTrip.Load() || int64(age) >= t.roundTripEnd.Load() {
-		t.roundTrip.Store(took)
-		t.roundTripEnd.Store(int64(age + roundTripTTL))
+	switch shortest := t.windowShortest.Load(); {
+	case int64(age) >= t.windowEnd.Load():
+		t.windowEnd.Store(int64(age + roundTripWindow))
+		t.windowShortest.Store(took)
+		t.roundTrip.Store(min(cmp.Or(shortest, took), took))
+	case took < shortest:
+		t.windowShortest.Store(took)
+		t.roundTrip.Store(min(t.roundTrip.Load(), took))
 	}
 }

@@ -40,7 +40,7 @@ func TestTimeoutExcludesTheTimeOfASlowLink(t *testing.T) {
 		{"a trickling request", trickle, 0, mEcho, 2 << 20, 2 * limit},
 		{"a trickling response", 0, trickle, mEcho, 2 << 20, 2 * limit},
 		{"a hung handler", 0, 0, mHang, 0, limit},
-		{"a hung handler after a slow request", slow, 0, mHang, 1 << 20, 32*time.Second + limit},
+		{"a hung handler after a slow request", slow, 0, mHang, 1 << 20, 34*time.Second + limit/2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -93,6 +93,31 @@ func TestLinkRateIsMeasuredOnlyWhileSending(t *testing.T) {
 		}
 		if got := cl.LinkRate().Sent; got < 0.9*rate || got > 1.1*rate {
 			t.Errorf("measured %.0f bytes per second, want %d", got, rate)
+		}
+	})
+}
+
+func TestRoundTripIgnoresSlowCallsButFollowsTheLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cl := newClient(t, newWorld(t, nil).pipe, nil)
+		record := func(took time.Duration) time.Duration {
+			time.Sleep(roundTripWindow / 4)
+			cl.recordRoundTrip(time.Now().Add(-took))
+			return time.Duration(cl.traffic.roundTrip.Load())
+		}
+		for range 20 {
+			record(time.Millisecond)
+			record(time.Second)
+			if got := record(time.Second); got != time.Millisecond {
+				t.Fatalf("got a round trip of %v after a slow call, want 1ms", got)
+			}
+		}
+
+		for range 8 {
+			record(30 * time.Millisecond)
+		}
+		if got := record(time.Second); got != 30*time.Millisecond {
+			t.Errorf("got a round trip of %v after the route has changed, want 30ms", got)
 		}
 	})
 }

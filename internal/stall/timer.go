@@ -18,6 +18,7 @@ type Timer struct {
 	mu       sync.Mutex // guards the fields below
 	ticker   *time.Timer
 	limit    time.Duration
+	started  time.Time
 	deadline time.Time
 	expire   func() // nil while the timer is stopped
 }
@@ -27,7 +28,8 @@ func (t *Timer) AfterFunc(limit time.Duration, f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.limit = limit
-	t.deadline = time.Now().Add(limit)
+	t.started = time.Now()
+	t.deadline = t.started.Add(limit)
 	t.expire = f
 	if t.ticker == nil {
 		t.ticker = time.AfterFunc(min(limit, pollInterval), t.tick)
@@ -64,6 +66,9 @@ func (t *Timer) tick() {
 	excused, _ := t.Poll()
 	now := time.Now()
 	left := min(t.deadline.Sub(now)+excused, t.limit) // Delays from before a restart do not add up.
+	if t.IsHung(t.limit) {
+		left = t.limit - now.Sub(t.started)
+	}
 	if left > 0 {
 		t.deadline = now.Add(left)
 		t.ticker.Reset(min(left, pollInterval))

@@ -8,7 +8,8 @@
 // link for as long as the ping is unanswered, and by the node afterwards.
 //
 // A delay by the link is excused only while the link moves data: each MinRate bytes on any connection
-// to the node excuse one second. A dead link or a trickle thus still ends in a timeout.
+// to the node excuse one second. A dead link or a trickle thus still ends in a timeout. Nor is
+// it excused once the node is known to have had the request for half of the timeout; see IsHung.
 package stall
 
 import (
@@ -21,10 +22,9 @@ import (
 // MinRate is the rate, in bytes per second, below which the link to a node counts as stalled.
 const MinRate = 16 << 10
 
-// firstPingGap is the time between the answer to a wait's first ping and its second ping. Later pings
-// show whether the response is queued behind other data. The gap doubles each time, and is never
-// excused, so a busy link cannot hide a hung drive.
-const firstPingGap = 500 * time.Millisecond
+// pingGap is the time between the answer to a wait's ping and its next ping. Later pings show whether
+// the response is queued behind other data, or the node still has the request.
+const pingGap = 500 * time.Millisecond
 
 // maxJitter is by how much a round trip may exceed the shortest one, and still count as latency.
 const maxJitter = 20 * time.Millisecond
@@ -51,6 +51,8 @@ type Watch struct {
 	waits      []*wait
 	latency    time.Duration // see Latency
 	latencyEnd time.Time     // the end of the last period that latency includes
+	roundTrip  time.Duration // see RoundTrip
+	lastEnd    time.Time     // when the last wait ended
 }
 
 // wait is the state of a request that waits for a link.
@@ -60,9 +62,12 @@ type wait struct {
 	polled   time.Time     // the time of the last poll, or the start of the wait
 	moved    int64         // Link.Moved at that time
 	ping     uint64        // the unanswered ping, or 0
+	pingSent time.Time     // valid if ping is not 0
 	nextPing time.Time     // valid if ping is 0
-	gap      time.Duration // between the next answer and the ping after it
 	unpaid   time.Duration // delay by the link that moved bytes have not excused yet
+	// The node had the request, and did not respond, at least from heldFrom until heldUntil. These are
+	// the times at which the first ping was answered, and at which the last answered ping was sent.
+	heldFrom, heldUntil time.Time
 }
 
 type watchKey struct{}
@@ -85,7 +90,7 @@ func Begin(ctx context.Context, link Link) (end func()) {
 		return func() {}
 	}
 	now := time.Now()
-	return w.begin(wait{link: link, began: now, polled: now, moved: link.Moved(), gap: firstPingGap})
+	return w.begin(wait{link: link, began: now, polled: now, moved: link.Moved()})
 }
 
 // begin adds a copy of x to w and to each outer watch.
@@ -106,7 +111,9 @@ func (w *Watch) begin(x wait) (end func()) {
 		defer w.mu.Unlock()
 		w.waits = slices.DeleteFunc(w.waits, func(other *wait) bool { return other == &x })
 		roundTrip := x.link.RoundTrip()
-		w.addLatency(x.began, min(time.Since(x.began), roundTrip+min(roundTrip, maxJitter)))
+		w.roundTrip = max(w.roundTrip, roundTrip)
+		w.lastEnd = time.Now()
+		w.addLatency(x.began, min(w.lastEnd.Sub(x.began), roundTrip+min(roundTrip, maxJitter)))
 	}
 }
 
@@ -124,6 +131,27 @@ func (w *Watch) Latency() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.latency
+}
+
+// RoundTrip returns the round trip to the farthest node for which a finished request has waited.
+func (w *Watch) RoundTrip() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.roundTrip
+}
+
+// IsHung reports whether the nodes have had all pending requests for at least half of a timeout, during
+// which no other request has finished. The caller then ignores the excused time, so that a full link
+// does not delay the detection of a hung drive.
+func (w *Watch) IsHung(timeout time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, x := range w.waits {
+		if x.heldFrom.IsZero() || min(x.heldUntil.Sub(x.heldFrom), x.heldUntil.Sub(w.lastEnd)) < timeout/2 {
+			return false
+		}
+	}
+	return len(w.waits) > 0
 }
 
 // Poll returns the time by which a deadline should move, because slow links have delayed the requests
@@ -154,13 +182,17 @@ func (x *wait) poll(now time.Time) (excused time.Duration) {
 	case x.ping == 0:
 		if !now.Before(x.nextPing) {
 			x.ping = x.link.Ping()
+			x.pingSent = now
 		}
 	case x.link.Answered(x.ping):
 		excused = min(x.unpaid, earned)
 		x.ping = 0
 		x.unpaid = 0
-		x.nextPing = now.Add(x.gap)
-		x.gap = min(2*x.gap, time.Hour)
+		x.nextPing = now.Add(pingGap)
+		x.heldUntil = x.pingSent
+		if x.heldFrom.IsZero() {
+			x.heldFrom = now
+		}
 	default:
 		x.unpaid += elapsed
 		excused = min(x.unpaid, earned)
