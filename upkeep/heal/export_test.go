@@ -45,7 +45,7 @@ func (t *TombstoneCollector) CandidateCount() int {
 
 // TaskOrder returns the keys of the tasks in the order in which a pass starts them.
 func TaskOrder(tasks []*repairTask) (keys []string) {
-	for _, task := range newTaskQueue(tasks, 0).unmeasured {
+	for _, task := range newTaskQueue(tasks).unmeasured {
 		keys = append(keys, string(task.Addr.Key))
 	}
 	return keys

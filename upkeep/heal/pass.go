@@ -8,9 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
-	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -120,10 +121,11 @@ func (p *Passes) runTasks(ctx context.Context, tasks []*repairTask, mayContinue 
 	if len(tasks) == 0 {
 		return
 	}
-	queue := newTaskQueue(tasks, p.startingPoint())
+	p.markOwnTasks(tasks)
+	queue := newTaskQueue(tasks)
 	driveCatchingUp := slices.ContainsFunc(tasks, func(task *repairTask) bool { return task.missedByReturnedDrive })
 	largeSlots := make(chan struct{}, p.Concurrency)
-	pool := &workerPool{busy: p.Concurrency, most: min(max(maxRepairWorkers, p.Concurrency), len(tasks))}
+	pool := &workerPool{busy: p.Concurrency, most: min(max(maxRepairWorkers, p.Concurrency), len(tasks)), hasRequests: p.Pace.HasRequests}
 
 	pool.run(func() bool {
 		if !mayContinue() {
@@ -155,17 +157,32 @@ func (p *Passes) runTasks(ctx context.Context, tasks []*repairTask, mayContinue 
 	})
 }
 
-// startingPoint returns the fraction of its list at which this process starts. The nodes of a partition
-// have the same tasks, and would otherwise all write the same shards at the same time.
-func (p *Passes) startingPoint() float64 {
-	local := p.Open()
-	members := p.Layout().Drives()
-	for i, member := range members {
-		if slices.ContainsFunc(local, func(drive node.Drive) bool { return drive.Num() == member.Num }) {
-			return float64(i) / float64(len(members))
-		}
+// markOwnTasks marks the tasks with which this process starts. The nodes of a partition have the same
+// tasks, and would otherwise all write the same shards at the same time. A hash of the key therefore
+// assigns each task to one of the online members that have the register.
+func (p *Passes) markOwnTasks(tasks []*repairTask) {
+	layout := p.Layout()
+	online := make(map[uint16]bool)
+	for _, member := range layout.Drives() {
+		_, online[member.Num] = p.Drive(member.Num)
 	}
-	return 0
+	local := make(map[uint16]bool)
+	for _, drive := range p.Open() {
+		local[drive.Num()] = true
+	}
+
+	var candidates []uint16
+	for _, task := range tasks {
+		group := layout.Group(layout.PartitionOf(task.Addr.Bucket, task.Addr.Key))
+		listsAllMembers := len(task.positions) >= len(group.Drives)
+		candidates = candidates[:0]
+		for pos, driveNum := range group.Drives {
+			if online[driveNum] && (listsAllMembers || !slices.Contains(task.positions, uint8(pos))) {
+				candidates = append(candidates, driveNum)
+			}
+		}
+		task.own = len(candidates) == 0 || local[candidates[xxh3.HashString(task.Key)%uint64(len(candidates))]]
+	}
 }
 
 const (

@@ -19,15 +19,8 @@ type taskQueue struct {
 	changed   sync.Cond // uses mu; signaled when q.measured or q.measuring changes
 }
 
-// newTaskQueue returns a queue in which equally urgent tasks are in key order. That order starts at
-// the given fraction of the tasks, and wraps around.
-func newTaskQueue(tasks []*repairTask, start float64) *taskQueue {
+func newTaskQueue(tasks []*repairTask) *taskQueue {
 	q := &taskQueue{unmeasured: slices.Clone(tasks)}
-	slices.SortFunc(q.unmeasured, func(a, b *repairTask) int { return cmp.Compare(a.Key, b.Key) })
-	first := int(start * float64(len(tasks)))
-	for i, task := range q.unmeasured {
-		task.order = (i - first + len(tasks)) % len(tasks)
-	}
 	slices.SortFunc(q.unmeasured, compareTasks)
 	q.changed.L = &q.mu
 	return q
@@ -35,7 +28,21 @@ func newTaskQueue(tasks []*repairTask, start float64) *taskQueue {
 
 func compareTasks(a, b *repairTask) int {
 	return cmp.Or(cmp.Compare(a.priorityClass(), b.priorityClass()), cmp.Compare(a.redundancy, b.redundancy),
-		cmp.Compare(a.order, b.order))
+		compareEquallyUrgent(a, b))
+}
+
+// compareEquallyUrgent puts the own tasks first, in key order. The others follow in reverse order. A node
+// that takes over the tasks of a slower one thus meets it once, instead of colliding on every task.
+func compareEquallyUrgent(a, b *repairTask) int {
+	switch {
+	case a.own && b.own:
+		return cmp.Compare(a.Key, b.Key)
+	case a.own:
+		return -1
+	case b.own:
+		return 1
+	}
+	return cmp.Compare(b.Key, a.Key)
 }
 
 // takeUnmeasured takes up to limit tasks to measure. The caller must return each with addMeasured.

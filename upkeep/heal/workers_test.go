@@ -26,11 +26,15 @@ func TestWorkersOverlapRoundTripsButNotDriveTime(t *testing.T) {
 	for _, tc := range []struct {
 		name                 string
 		roundTrip, driveTime time.Duration // The drive serves one repair at a time.
-		minRate              float64       // repairs per second
+		cpuDelay             time.Duration // after each round trip
+		hasRequests          bool
+		minRate              float64 // repairs per second
 	}{
-		{"one machine", 0, 10 * time.Millisecond, 99},
-		{"far SSD", 30 * time.Millisecond, time.Millisecond, 80},
-		{"far hard disk", 30 * time.Millisecond, 50 * time.Millisecond, 16},
+		{"one machine", 0, 10 * time.Millisecond, 0, true, 99},
+		{"far SSD", 30 * time.Millisecond, time.Millisecond, 0, true, 80},
+		{"far hard disk", 30 * time.Millisecond, 50 * time.Millisecond, 0, true, 16},
+		{"near hard disk without requests", 500 * time.Microsecond, 50 * time.Millisecond, 0, false, 19},
+		{"busy CPU without requests", 30 * time.Millisecond, time.Millisecond, 20 * time.Millisecond, false, 45},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,6 +45,7 @@ func TestWorkersOverlapRoundTripsButNotDriveTime(t *testing.T) {
 						end := stall.Begin(ctx, distantLink{roundTrip: tc.roundTrip})
 						time.Sleep(tc.roundTrip)
 						end()
+						time.Sleep(tc.cpuDelay)
 					}
 					queued := time.Now()
 					drive <- struct{}{}
@@ -50,7 +55,7 @@ func TestWorkersOverlapRoundTripsButNotDriveTime(t *testing.T) {
 				}
 
 				began := time.Now()
-				pool := &workerPool{busy: busy, most: maxRepairWorkers}
+				pool := &workerPool{busy: busy, most: maxRepairWorkers, hasRequests: func() bool { return tc.hasRequests }}
 				pool.run(func() bool {
 					if started.Add(1) > repairs {
 						return false
@@ -69,18 +74,18 @@ func TestWorkersOverlapRoundTripsButNotDriveTime(t *testing.T) {
 	}
 }
 
-func TestQueueStartsAnywhereAndCoversEverything(t *testing.T) {
+func TestQueueStartsWithItsOwnTasksAndCoversEverything(t *testing.T) {
 	var tasks []*repairTask
 	for i := range 6 {
-		tasks = append(tasks, &repairTask{Key: fmt.Sprint(i), redundancy: 1})
+		tasks = append(tasks, &repairTask{Key: fmt.Sprint(i), redundancy: 1, own: i == 1 || i == 4})
 	}
 	tasks[2].redundancy = 0
 
 	var got []string
-	for _, task := range newTaskQueue(tasks, 2.0/3).unmeasured {
+	for _, task := range newTaskQueue(tasks).unmeasured {
 		got = append(got, task.Key)
 	}
-	if want := []string{"2", "4", "5", "0", "1", "3"}; !slices.Equal(got, want) {
+	if want := []string{"2", "1", "4", "5", "3", "0"}; !slices.Equal(got, want) {
 		t.Errorf("got the order %v, want %v", got, want)
 	}
 }

@@ -51,7 +51,7 @@ type repairTask struct {
 	// redundancy is the number of further shards that can be lost without losing data. It is an
 	// estimate until the shards have been counted.
 	redundancy int
-	order      int           // among equally urgent tasks
+	own        bool          // This process repairs the register first; see Passes.markOwnTasks.
 	small      bool          // The register is known to have at most smallTaskBytes of data.
 	verified   *verification // nil unless the register was verified
 	// missedByReturnedDrive is set if a drive that recently came back online may be missing the

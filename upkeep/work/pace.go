@@ -182,6 +182,9 @@ func NewPace(load func() int, now func() time.Time) *Pace {
 	return &Pace{load: load, now: now, turn: make(chan struct{}, 1)}
 }
 
+// HasRequests reports whether client requests are in flight.
+func (p *Pace) HasRequests() bool { return p.load() > 0 }
+
 // setRate sets the limit in bytes per second. Zero means unlimited.
 func (p *Pace) setRate(rate int64) {
 	p.mu.Lock()
