@@ -23,7 +23,9 @@ type wires struct {
 	// mu guards the fields below.
 	mu      sync.Mutex
 	rng     *rand.Rand
-	late    time.Duration        // maximum delay of a packet
+	latency time.Duration        // minimum delay of a packet
+	late    time.Duration        // maximum additional delay of a packet
+	carried int                  // bytes that all connections have sent
 	twice   bool                 // if true, some control plane calls are delivered twice
 	lost    map[[2]int]bool      // the {from, to} machine pairs whose traffic is dropped
 	whisper map[int]bool         // machines whose gossip is delivered even if other traffic is dropped
@@ -106,9 +108,9 @@ func (n *wires) delay() time.Duration {
 
 func (n *wires) delayLocked() time.Duration {
 	if n.late == 0 {
-		return 0
+		return n.latency
 	}
-	return time.Duration(n.rng.Int64N(int64(n.late)))
+	return n.latency + time.Duration(n.rng.Int64N(int64(n.late)))
 }
 
 // dial connects a process to a node. It calls accept with the node's end of the connection while
@@ -326,6 +328,7 @@ func (e wireEnd) Write(p []byte) (done int, err error) {
 				me.queue = append(me.queue, packet{at: at, b: append([]byte(nil), p[:k]...)})
 			}
 			me.size += k
+			n.carried += k
 			done, p = done+k, p[k:]
 			if closes { // The other side reads io.EOF, as it does if a process exits.
 				me.queue = append(me.queue, packet{at: at})

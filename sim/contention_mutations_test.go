@@ -13,19 +13,22 @@ import (
 	"time"
 )
 
-var flagPlanted = flag.Bool("planted", false, "rebuild the contention simulation with deliberate races, and check that it fails")
+var flagPlanted = flag.Bool("planted", false, "rebuild the simulations with deliberate bugs, and check that they fail")
 
 // sourceEdit replaces a text that must occur exactly once in a file. In to, PLANTED stands for a
 // condition that is true if the edit's bug is selected.
 type sourceEdit struct{ file, from, to string }
 
-// plantedRaces restores the races that release 0.4.0 had. All of them are compiled into one binary,
-// and an environment variable selects one.
-var plantedRaces = []struct {
+// plantedBug is a deliberate bug. All bugs of a list are compiled into one binary, and an environment
+// variable selects one.
+type plantedBug struct {
 	name  string
 	edits []sourceEdit
 	want  string // a pattern for the report of the simulation
-}{
+}
+
+// plantedRaces restores the races that release 0.4.0 had.
+var plantedRaces = []plantedBug{
 	{"a copy onto itself rewrites an outdated source", []sourceEdit{
 		{"object/put.go", "o.selfSource.resolve(base, r, round); err != nil", "o.selfSource.resolve(base, r, round); err != nil && !PLANTED"},
 	}, `\] Copy .* from its version`},
@@ -56,41 +59,49 @@ var plantedRaces = []struct {
 const plantedVariable = "OSTRAKA_SIM_PLANTED_RACE"
 
 // plantedSources returns the files that differ from the module's source, by relative path.
-func plantedSources(t *testing.T) map[string]string {
+func plantedSources(t *testing.T, bugs []plantedBug) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	for _, race := range plantedRaces {
-		for _, e := range race.edits {
+	for _, bug := range bugs {
+		for _, e := range bug.edits {
 			if files[e.file] == "" {
 				files[e.file] = string(must(os.ReadFile("../" + e.file)))
 			}
 			if n := strings.Count(files[e.file], e.from); n != 1 {
-				t.Fatalf("%s contains %q %d times; update plantedRaces", e.file, e.from, n)
+				t.Fatalf("%s contains %q %d times; update the bug %q", e.file, e.from, n, bug.name)
 			}
-			to := strings.ReplaceAll(e.to, "PLANTED", fmt.Sprintf("(plantedRace == %q)", race.name))
+			to := strings.ReplaceAll(e.to, "PLANTED", fmt.Sprintf("(plantedRace == %q)", bug.name))
 			files[e.file] = strings.Replace(files[e.file], e.from, to, 1)
 			pkg := filepath.Dir(e.file)
-			files[pkg+"/planted.go"] = fmt.Sprintf("package %s\nimport \"os\"\nvar plantedRace = os.Getenv(%q)\n", pkg, plantedVariable)
+			files[pkg+"/planted.go"] = fmt.Sprintf("package %s\nimport \"os\"\nvar plantedRace = os.Getenv(%q)\n", filepath.Base(pkg), plantedVariable)
 		}
 	}
 	return files
 }
 
-func TestPlantedRacesMatchTheSource(t *testing.T) { plantedSources(t) }
+func TestPlantedRacesMatchTheSource(t *testing.T) { plantedSources(t, plantedRaces) }
+
+// writeOverlay writes the planted sources into dir, and returns the file for the flag -overlay.
+func writeOverlay(t *testing.T, dir string, bugs []plantedBug) string {
+	replace := map[string]string{}
+	for file, source := range plantedSources(t, bugs) {
+		mutant := filepath.Join(dir, strings.ReplaceAll(file, "/", "-"))
+		replace[must(filepath.Abs("../"+file))] = mutant
+		must(0, os.WriteFile(mutant, []byte(source), 0o600))
+	}
+	overlay := filepath.Join(dir, "overlay.json")
+	must(0, os.WriteFile(overlay, must(json.Marshal(map[string]any{"Replace": replace})), 0o600))
+	return overlay
+}
 
 // Each planted race must be found within ten minutes, and its run must then repeat exactly ten times.
 func TestSimContentionMutations(t *testing.T) {
 	if !*flagPlanted {
 		t.Skip("needs -planted, because it rebuilds the simulation")
 	}
-	dir, replace := t.TempDir(), map[string]string{}
-	for file, source := range plantedSources(t) {
-		mutant := filepath.Join(dir, strings.ReplaceAll(file, "/", "-"))
-		replace[must(filepath.Abs("../"+file))] = mutant
-		must(0, os.WriteFile(mutant, []byte(source), 0o600))
-	}
-	overlay, replayer := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "replayer")
-	must(0, os.WriteFile(overlay, must(json.Marshal(map[string]any{"Replace": replace})), 0o600))
+	dir := t.TempDir()
+	overlay := writeOverlay(t, dir, plantedRaces)
+	replayer := filepath.Join(dir, "replayer")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", replayer, "../internal/replay/replayer").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -151,7 +151,8 @@
 //
 // TestContentionCoversEveryOperation fails if an operation is neither in the workload nor exempted.
 // With -planted, TestSimContentionMutations restores six races that earlier releases had, and
-// checks that each is found and replays.
+// checks that each is found and replays. TestSimLinkMutations restores the faults that release 0.6.0
+// had on slow links, and checks that the trials of cluster_links_test.go find each.
 //
 // # Replication
 //

@@ -1,0 +1,69 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/health"
+)
+
+func TestClusterCatchesUpOverLongRoundTrips(t *testing.T) {
+	for _, tc := range []struct {
+		name      string
+		callDelay time.Duration // A busy CPU delays each call to a drive by up to this.
+	}{
+		{"idle CPU", 0},
+		{"busy CPU", 40 * time.Millisecond},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var rate, traffic float64
+			playLinkTrial(t, func(t *trial) { rate, traffic = t.catchUp(600, tc.callDelay) })
+			t.Logf("caught up at %.0f objects per second; the links carried %.2f times the missing bytes", rate, traffic)
+			if rate < 50 || traffic > 3 {
+				t.Error("the catch-up is too slow or moves too much: want at least 50 objects per second, and at most 3 times the bytes")
+			}
+		})
+	}
+}
+
+// catchUp lets a node miss objects, and return over a round trip of 30 ms. It returns the objects that
+// the node has received per second, and the traffic until the work lists are empty as a multiple of the
+// missing bytes. That traffic includes records.
+func (t *trial) catchUp(count int, callDelay time.Duration) (rate, traffic float64) {
+	wires := t.g.wires
+	wires.edit(func() { wires.late = 0 })
+	sleep(10 * time.Second)
+	victim := t.victim.member.m
+	victim.shutDown()
+	content := incompressible(chunkSize)
+	for i := range count {
+		t.must("upload an object", func() error {
+			_, err := t.changer.store.Put(t.ctx, t.bucket, fmt.Sprint("k", i), bytes.NewReader(content), object.PutOptions{Size: chunkSize})
+			return err
+		})
+	}
+
+	wires.edit(func() { wires.latency = 15 * time.Millisecond })
+	sleep(10 * time.Second)
+	stored := len(shardFiles(victim.drives[0]))
+	wires.edit(func() { wires.carried = 0 })
+	victim.boot()
+	began := time.Now()
+	for _, m := range t.g.storage() {
+		m.links.atLeast(callDelay)
+		m.process().engine.Healer.Configure(health.Settings{})
+		m.process().engine.Healer.Trigger()
+	}
+	for len(shardFiles(victim.drives[0])) < stored+count && time.Since(began) < 10*time.Minute {
+		sleep(500 * time.Millisecond)
+	}
+	rate = float64(count) / time.Since(began).Seconds()
+
+	t.g.ask(victim)
+	t.g.await("empty work lists", t.g.w.pending)
+	wires.edit(func() { traffic = float64(wires.carried) / float64(count*chunkSize/2) })
+	return rate, traffic
+}
