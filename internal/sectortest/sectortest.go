@@ -54,6 +54,18 @@ func (s *Sectors) Replaced(name string) {
 	delete(s.byFile, name)
 }
 
+// renamed moves the unreadable sectors of a file to its new name.
+func (s *Sectors) renamed(from, to string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	offsets := s.byFile[from]
+	delete(s.byFile, from)
+	delete(s.byFile, to)
+	if offsets != nil {
+		s.byFile[to] = offsets
+	}
+}
+
 // Failures returns the number of reads that have failed.
 func (s *Sectors) Failures() int {
 	s.mu.Lock()
@@ -94,7 +106,7 @@ func (f spoiledFS) Rename(from, to string) error {
 	if err := f.FS.Rename(from, to); err != nil {
 		return err
 	}
-	f.sectors.Replaced(to)
+	f.sectors.renamed(from, to)
 	return nil
 }
 
