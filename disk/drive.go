@@ -339,7 +339,9 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	if err != nil {
 		return d.storeFailed(err)
 	}
-	removeOutdatedManifestCopies(d.fs, meta)
+	if err := removeOutdatedManifestCopies(d.fs, meta); err != nil {
+		return d.storeFailed(err)
+	}
 	st.recordSums(d.fs, meta, sums)
 	if err := st.open(ctx, meta, &d.o, d.identity.Forming); err != nil {
 		return d.storeFailed(err)

@@ -629,7 +629,8 @@ type failListFS struct {
 }
 
 func (f *failListFS) List(dir string) ([]string, error) {
-	if strings.HasSuffix(dir, metaDir) && f.n.Add(-1) == -1 {
+	// The fault lasts, because Open repeats its check of the logs after a single read error.
+	if strings.HasSuffix(dir, metaDir) && f.n.Add(-1) < 0 {
 		return nil, errInjected
 	}
 	return f.FS.List(dir)

@@ -658,7 +658,7 @@ func TestPackMutations(t *testing.T) {
 			"TestCompactionSurvivesAPowerCutAtEveryStep"},
 		{"moves ignore repairs", "packloss.go", "row.placed() != at", "false", "TestCompactionUndoesNoDeletionOrRepair"},
 		{"the scan frees new entries", "packrecover.go", "pack != p.active.id.Load()", "true", "TestStartupScanLeavesTheActivePackAlone"},
-		{"the scan frees acknowledged entries", "packrecover.go", "d.location != \"\"", "false", "TestRestoredMetadataAdoptsTheEndsOfPacks"},
+		{"the scan frees acknowledged entries", "packrecover.go", "d.keepsUnlistedShards()", "false", "TestRestoredMetadataAdoptsTheEndsOfPacks"},
 	} {
 		source, err := os.ReadFile(m.file)
 		if err != nil || !bytes.Contains(source, []byte(m.from)) {

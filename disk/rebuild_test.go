@@ -142,7 +142,8 @@ func (x *damageTest) repair(fs vfs.FS) (gaps []Gap, err error) {
 // lost returns the number of objects without a record or a shard. Each missing record must be in a gap.
 func (x *damageTest) lost(fs vfs.FS, gaps []Gap) (n int) {
 	x.Helper()
-	d := openDrive(x, fs, x.options)
+	d, err := Open(bg, fs, "d", x.options) // The cleanup of openDrive would retain every copy of the drive.
+	x.must(err)
 	defer mustClose(x, d)
 	x.scrub(d)
 	time.Sleep(2 * minReadDelay)

@@ -217,14 +217,18 @@ func findUnreadableLog(fsys vfs.FS, dir string) *damageError {
 }
 
 // removeOutdatedManifestCopies removes the copies whose MANIFEST an older release has removed.
-func removeOutdatedManifestCopies(fsys vfs.FS, dir string) {
-	names, _ := fsys.List(dir) // The next start tries again.
+func removeOutdatedManifestCopies(fsys vfs.FS, dir string) error {
+	names, err := fsys.List(dir)
+	if err != nil && !vfsx.IsNotExist(err) {
+		return err
+	}
 	for _, name := range names {
 		original, isCopy := strings.CutPrefix(name, vfsx.ManifestCopyPrefix)
 		if isCopy && strings.HasPrefix(original, manifestPrefix) && !slices.Contains(names, original) {
-			_ = fsys.Remove(fsys.PathJoin(dir, name))
+			_ = fsys.Remove(fsys.PathJoin(dir, name)) // The next start tries again.
 		}
 	}
+	return nil
 }
 
 // overlayFS shows other contents for some files of a file system.

@@ -33,7 +33,7 @@ func (f writesFile) Write(p []byte) (int, error) {
 
 func TestTableWritesAreBufferedAndLogWritesAreNot(t *testing.T) {
 	const blocks = 100
-	for name, most := range map[string]int{"000001.sst": 10, "000002.blob": 10, "000003.log": blocks, "MANIFEST-000004": blocks} {
+	for name, most := range map[string]int{"000001.sst": 10, "000002.blob": 10, "000003.log": blocks, "MANIFEST-000004": 2 * blocks} {
 		mem := vfs.NewCrashableMem()
 		writes := 0
 		fs := databaseFS{FS: writesFS{mem, &writes}}
@@ -58,7 +58,7 @@ func TestTableWritesAreBufferedAndLogWritesAreNot(t *testing.T) {
 		if err := f.SyncData(); err != nil {
 			t.Fatal(err)
 		}
-		if writes > most || most == blocks && writes != blocks {
+		if writes > most || most >= blocks && writes != most { // A MANIFEST is also written to its copy.
 			t.Errorf("%s: %d writes of %d blocks", name, writes, blocks)
 		}
 		after, err := mem.CrashClone(vfs.CrashCloneCfg{}).Open(name)
