@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable/blob"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -17,17 +19,18 @@ import (
 // This file handles damage in blob files. Pebble cannot skip a value when it rewrites such a file, so
 // rewrites are suspended until no table refers to a damaged value:
 //
-//  1. Find the rows whose values are damaged. A shard row in a blob file is always an inline shard,
-//     because other shard rows are smaller than separateFrom.
-//  2. Write the shards again that can still be verified in the damaged blocks.
+//  1. Find the rows that refer to the damaged blocks. Reading their values would not show that,
+//     because Pebble's cache can hold an intact copy of a block. A shard row in a blob file is always
+//     an inline shard, because other shard rows are smaller than separateFrom.
+//  2. Write the shards again that are in the cache, or can still be verified in the file.
 //  3. Queue the repair of the others, which overwrites their rows.
 //  4. Delete the rows that no repair has replaced after keepDamagedShards.
 //  5. Compact the tables that refer to the file.
 //
 // After a crash, a read, a rewrite or the scrub finds the damage again, and the steps are repeated.
 
-// keepDamagedShards is how long a damaged inline shard is kept, unless the drive is full. Without
-// parity it is the only copy, and a faulty cable can make it look damaged for a while.
+// keepDamagedShards is how long a damaged inline shard is kept. Without parity it is the only copy,
+// and a faulty cable can make it look damaged for a while.
 const keepDamagedShards = time.Hour
 
 // errDamagedShard is the error of reading an inline shard whose value is damaged.
@@ -35,8 +38,8 @@ var errDamagedShard = errs.E("disk.Read", errs.Corrupt, "the shard is damaged in
 
 // damagedBlobFile holds the rows that have a damaged value in one blob file.
 type damagedBlobFile struct {
-	blocks  int       // the number of damaged blocks that the rows cover
-	since   time.Time // when the rows were found
+	blocks  []*damageError // the damage that the rows cover
+	since   time.Time      // when the rows were found
 	shards  []separatedRow
 	records []separatedRow
 }
@@ -45,6 +48,7 @@ type damagedBlobFile struct {
 type separatedRow struct {
 	key    []byte
 	length int // of the value
+	block  blob.BlockID
 }
 
 // examineBlobFile runs the steps that are due for a blob file. The result is valid even after an
@@ -52,81 +56,133 @@ type separatedRow struct {
 func (w *damageWatcher) examineBlobFile(file liveFile, blocks []*damageError) (*damagedBlobFile, error) {
 	d := w.d
 	s := w.d.store
-	blob := w.blobs[file.path]
-	if blob == nil || blob.blocks < len(blocks) {
+	found := w.blobs[file.path]
+	if found == nil || !slices.Equal(found.blocks, blocks) {
 		var err error
-		if blob, err = w.surveyBlobFile(file); err != nil {
-			return blob, err
+		if found, err = w.surveyBlobFile(file); err != nil {
+			return found, err
 		}
-		w.blobs[file.path] = blob
+		w.blobs[file.path] = found
 	}
 
-	var shardsErr, recordsErr error
-	blob.shards, shardsErr = s.withDamagedValues(d.ctx, blob.shards)
-	blob.records, recordsErr = s.withDamagedValues(d.ctx, blob.records)
-	if err := errors.Join(shardsErr, recordsErr); err != nil {
-		return blob, err
+	if err := s.forgetReplacedRows(d.ctx, file, found); err != nil {
+		return found, err
 	}
-	blob.blocks = len(s.damage.inFile(file.path))
-	if len(blob.shards) > 0 && (d.Full() || time.Since(blob.since) >= keepDamagedShards) {
-		if err := w.deleteShards(blob.shards); err != nil {
-			return blob, err
+	if len(found.shards) > 0 && time.Since(found.since) >= keepDamagedShards {
+		err := w.deleteShards(found.shards)
+		if err = errors.Join(err, s.forgetReplacedRows(d.ctx, file, found)); err != nil {
+			return found, err
 		}
-		blob.shards = nil
 	}
-	if len(blob.shards)+len(blob.records) > 0 {
-		return blob, nil
+	if len(found.shards)+len(found.records) > 0 {
+		return found, nil
 	}
 
 	ctx, cancel := d.untilFault()
 	defer cancel()
+	// Pebble prefers its own compactions, so this one never starts while they fail at other damage.
+	ctx, stop := context.WithTimeout(ctx, maxReadDelay)
+	defer stop()
 	if err := s.compactRange(ctx, file.referencedFrom, file.referencedTo, func(uint64) bool { return true }); err != nil {
-		return blob, err
+		return found, err
 	}
-	s.damage.markUnused(blocks)
+	s.damage.markUnused(found.blocks)
 	delete(w.blobs, file.path)
-	return blob, nil
+	return found, nil
 }
 
 // surveyBlobFile runs steps 1 to 3.
 func (w *damageWatcher) surveyBlobFile(file liveFile) (*damagedBlobFile, error) {
 	d := w.d
 	s := w.d.store
-	blob := &damagedBlobFile{since: time.Now()}
-	rows, err := s.rowsInBlobFile(d.ctx, file.blobID)
-	if err == nil {
-		rows, err = s.withDamagedValues(d.ctx, rows)
+	found := &damagedBlobFile{since: time.Now()}
+	if err := s.verifyFile(d.ctx, file.path); err != nil {
+		return found, err
 	}
+	index, err := s.fs.blobIndexOf(file.path)
 	if err != nil {
-		return blob, err
+		return found, err
+	}
+	found.blocks = s.damage.inFile(file.path)
+	rows, err := s.rowsInBlobFile(d.ctx, file.blobID)
+	if err != nil {
+		return found, err
 	}
 	for _, row := range rows {
+		isInBlock := func(damage *damageError) bool { return damage.at == index.blockWithID(row.block) }
+		if index != nil && !slices.ContainsFunc(found.blocks, isInBlock) {
+			continue
+		}
 		if _, _, ok := parseShardKey(row.key); ok {
-			blob.shards = append(blob.shards, row)
+			found.shards = append(found.shards, row)
 		} else {
-			blob.records = append(blob.records, row)
+			found.records = append(found.records, row)
 		}
 	}
-	if len(blob.shards) == 0 {
-		return blob, nil
+	affected := len(found.shards)
+	if affected == 0 {
+		return found, nil
 	}
 
-	owners, err := w.ownersOf(blob.shards)
-	if err != nil {
-		return blob, err
-	}
-	for _, damage := range s.damage.inFile(file.path) {
-		if err := w.recoverShards(damage.at, blob.shards, owners); err != nil {
-			return blob, err
+	for _, row := range found.shards {
+		if err := d.rewriteIfReadable(row.shard()); err != nil {
+			return found, err
 		}
 	}
-	found := len(blob.shards)
-	if blob.shards, err = s.withDamagedValues(d.ctx, blob.shards); err != nil {
-		return blob, err
+	if index == nil {
+		if err := w.recoverWithoutIndex(file, found.shards); err != nil {
+			return found, err
+		}
+	}
+	owners, err := w.ownersOf(found.shards)
+	if err != nil {
+		return found, err
+	}
+	for _, damage := range found.blocks {
+		if err := w.recoverShards(damage.at, found.shards, owners); err != nil {
+			return found, err
+		}
+	}
+	if err := s.forgetReplacedRows(d.ctx, file, found); err != nil {
+		return found, err
 	}
 	d.log.Warn("found damaged shards of small objects in the metadata database", "file", file.path,
-		"recovered", found-len(blob.shards), "damaged", len(blob.shards))
-	return blob, w.queueRepairs(blob.shards, owners)
+		"recovered", affected-len(found.shards), "damaged", len(found.shards))
+	return found, w.queueRepairs(found.shards, owners)
+}
+
+// rewriteIfReadable writes the inline shard c again if it can be read, as it can from Pebble's cache.
+func (d *Drive) rewriteIfReadable(c shardChunk) error {
+	return d.run(d.ctx, "disk.rewriteIfReadable", func(context.Context) error {
+		defer d.lockShard(c).Unlock()
+		row, err := d.intactRow(c)
+		if err != nil || row == nil || row.Inline == nil {
+			return err
+		}
+		return d.putRow(row)
+	})
+}
+
+// recoverWithoutIndex writes the shards again that are in the intact blocks of a blob file whose index
+// is unreadable. The shards must be in key order, like the file's values.
+func (w *damageWatcher) recoverWithoutIndex(file liveFile, shards []separatedRow) error {
+	contents := w.d.store.fs.readableParts(fileRange{file.path, 0, file.size})
+	for _, value := range valuesWithoutIndex(contents) {
+		if len(shards) == 0 {
+			break
+		}
+		next := shards[0]
+		if len(value) != next.length {
+			continue
+		}
+		if row := findInlineShard(value, next.shard(), next.length); row != nil {
+			if err := w.d.replaceIfDamaged(next.shard(), row); err != nil {
+				return err
+			}
+			shards = shards[1:]
+		}
+	}
+	return nil
 }
 
 func (r separatedRow) shard() shardChunk {
@@ -170,7 +226,21 @@ func (w *damageWatcher) recoverShards(at fileRange, shards []separatedRow, owner
 
 // damagedContents returns the uncompressed contents of a damaged block as far as they are readable.
 func (fs databaseFS) damagedContents(at fileRange) []byte {
-	if at.end-at.start < block.TrailerLen {
+	raw := fs.readableParts(at)
+	if len(raw) < block.TrailerLen {
+		return nil
+	}
+	correctBlock(raw)
+	if contents, ok := decompressBlock(raw); ok {
+		return contents
+	}
+	return raw
+}
+
+// readableParts returns a range of a file without verifying it, with zeros in place of bad sectors. It
+// returns nil after any other error.
+func (fs databaseFS) readableParts(at fileRange) []byte {
+	if at == inodeOf(at.name) {
 		return nil
 	}
 	f, err := fs.FS.Open(at.name)
@@ -178,14 +248,7 @@ func (fs databaseFS) damagedContents(at fileRange) []byte {
 		return nil
 	}
 	defer f.Close() //nolint:errcheck // The file is only read.
-	raw, _, err := readTolerantly(f, at.start, at.end)
-	if err != nil {
-		return nil
-	}
-	correctBlock(raw)
-	if contents, ok := decompressBlock(raw); ok {
-		return contents
-	}
+	raw, _, _ := readTolerantly(f, at.start, at.end)
 	return raw
 }
 
@@ -262,6 +325,9 @@ func (w *damageWatcher) queueRepairs(shards []separatedRow, owners map[erasure.D
 
 // deleteShards runs step 4. It looks for the owners again, because a record can arrive after its shard.
 func (w *damageWatcher) deleteShards(shards []separatedRow) error {
+	if err := w.d.store.checkDiskReadsCorrectly(); err != nil {
+		return err
+	}
 	owners, err := w.ownersOf(shards)
 	if err != nil {
 		return err
@@ -270,12 +336,39 @@ func (w *damageWatcher) deleteShards(shards []separatedRow) error {
 		return err
 	}
 	for _, row := range shards {
+		if err := w.d.rewriteIfReadable(row.shard()); err != nil {
+			return err
+		}
 		if err := w.d.replaceIfDamaged(row.shard(), nil); err != nil {
 			return err
 		}
 	}
 	w.d.log.Warn("removed damaged shards that could not be repaired; see `ostraka admin lost list`", "count", len(shards))
 	return nil
+}
+
+// checkDiskReadsCorrectly returns an error unless the disk returns the intact footer of a table. If it
+// corrupts every read, the cause is more likely a cable or a controller, and the data may be intact.
+func (s *store) checkDiskReadsCorrectly() error {
+	files, err := s.liveFiles()
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		if isBlobFile(file.path) {
+			continue
+		}
+		f, err := s.fs.openBlocks(file.path)
+		if err != nil {
+			continue
+		}
+		err = f.readFromDisk(make([]byte, tableFooter), f.size-tableFooter)
+		_ = f.Close() // The file was only read.
+		if err == nil {
+			return nil
+		}
+	}
+	return errs.E("disk.examineDamage", errs.Drive, "the disk returns no table correctly; check its cable and controller")
 }
 
 // rowsInBlobFile returns the rows whose values are in a blob file. It reads no values.
@@ -286,7 +379,8 @@ func (s *store) rowsInBlobFile(ctx context.Context, blobID uint64) (rows []separ
 	}
 	for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
 		if value := it.it.LazyValue(); isInBlobFile(value, blobID) {
-			rows = append(rows, separatedRow{bytes.Clone(it.Key()), value.Len()})
+			handle := blob.DecodeHandleSuffix(value.ValueOrHandle)
+			rows = append(rows, separatedRow{bytes.Clone(it.Key()), value.Len(), handle.BlockID})
 		}
 	}
 	return rows, errors.Join(it.Close(), ctx.Err())
@@ -296,16 +390,22 @@ func isInBlobFile(value pebble.LazyValue, blobID uint64) bool {
 	return value.Fetcher != nil && uint64(value.Fetcher.BlobFileID) == blobID
 }
 
-// withDamagedValues returns those of the rows whose values are damaged now. After an error, it
-// returns all rows.
-func (s *store) withDamagedValues(ctx context.Context, rows []separatedRow) (damaged []separatedRow, _ error) {
-	for _, row := range rows {
-		_, err := s.Get(row.key)
-		if damage := damageIn(err); damage != nil && isBlobFile(damage.at.name) {
-			damaged = append(damaged, row)
-		} else if err = errors.Join(err, ctx.Err()); err != nil {
-			return rows, err
-		}
+// forgetReplacedRows removes the rows from found that have been overwritten or deleted. After an
+// error, found is unchanged.
+func (s *store) forgetReplacedRows(ctx context.Context, file liveFile, found *damagedBlobFile) error {
+	it, err := s.newIter(nil, nil)
+	if err != nil {
+		return err
 	}
-	return damaged, nil
+	isReplaced := func(row separatedRow) bool {
+		return ctx.Err() != nil || !it.SeekGE(row.key) || !bytes.Equal(it.Key(), row.key) || !isInBlobFile(it.it.LazyValue(), file.blobID)
+	}
+	shards := slices.DeleteFunc(slices.Clone(found.shards), isReplaced)
+	records := slices.DeleteFunc(slices.Clone(found.records), isReplaced)
+	if err := errors.Join(it.Close(), ctx.Err()); err != nil {
+		return err
+	}
+	found.shards = shards
+	found.records = records
+	return nil
 }

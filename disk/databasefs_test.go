@@ -2,7 +2,9 @@ package disk
 
 import (
 	"bytes"
+	"fmt"
 	"math"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 // Reading corrupt data may make Pebble panic in ways that are not known yet.
@@ -55,6 +58,8 @@ func TestOneFlippedBitIsCorrectedAnywhereInABlock(t *testing.T) {
 type misreadFS struct {
 	vfs.FS
 	left *atomic.Int64 // the number of reads to corrupt
+	// If inMiddle is true, the middle byte of a read is corrupted instead of the first.
+	inMiddle bool
 }
 
 func (m misreadFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
@@ -62,17 +67,21 @@ func (m misreadFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil || !hasBlocks(name) {
 		return f, err
 	}
-	return misreadFile{f, m.left}, nil
+	return misreadFile{f, m}, nil
 }
 
 type misreadFile struct {
 	vfs.File
-	left *atomic.Int64
+	fs misreadFS
 }
 
 func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
 	n, err := f.File.ReadAt(p, off)
-	if f.left.Add(-1) >= 0 {
+	switch {
+	case f.fs.left.Add(-1) < 0:
+	case f.fs.inMiddle:
+		p[len(p)/2] ^= 0xff
+	default:
 		p[0] ^= 0xff
 	}
 	return n, err
@@ -81,7 +90,7 @@ func (f misreadFile) ReadAt(p []byte, off int64) (int, error) {
 func TestACorruptedReadCostsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		left := new(atomic.Int64)
-		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{fs, left} })
+		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{FS: fs, left: left} })
 		d := x.open()
 		synctest.Wait()
 		for _, o := range x.objects {
@@ -99,7 +108,7 @@ func TestACorruptedReadCostsNothing(t *testing.T) {
 func TestDamageThatPassesIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		left := new(atomic.Int64)
-		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{fs, left} })
+		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{FS: fs, left: left} })
 		d := x.open()
 		synctest.Wait()
 		left.Store(math.MaxInt64)
@@ -138,4 +147,67 @@ func FuzzDamagedBlock(f *testing.F) {
 		contents, _ := decompressBlock(raw)
 		findInlineShard(contents, shardChunk{}, length)
 	})
+}
+
+// Each part of a table is damaged in turn: data, index, filter, properties and footer.
+func TestDamagedTableNeverHidesOrRevivesARow(t *testing.T) {
+	x := newDamageTest(t, nil)
+	const rows = 300
+	key := func(i int) []byte { return fmt.Appendf([]byte{nsControl}, "row-%04d", i) }
+	want := make([][]byte, rows)
+	d := x.open()
+	for _, isUpdate := range []bool{false, true} {
+		b := new(metadata.Batch)
+		for i := range want {
+			want[i] = newBody(x.rng, 40, true).bytes
+			b.Set(key(i), want[i])
+			if isUpdate && i%3 == 0 {
+				want[i] = nil
+				b.Delete(key(i))
+			}
+		}
+		if isUpdate {
+			b.DeleteRange(key(100), key(120))
+			clear(want[100:120])
+		}
+		x.must(d.store.Apply(b, true))
+		x.must(d.store.db.Flush())
+	}
+	mustClose(t, d)
+	name := slices.Max(x.files(tableSuffix))
+	size := int64(len(x.contents(name)))
+
+	for at := size - 1; at >= 0; at -= max(20, (size-at)/8) {
+		flip(t, x.mem, name, at)
+		s := &ReadOnly{}
+		x.must(s.openPebble(readOnlyFS{FS: x.mem}, "d/"+metaDir, &x.options))
+		for i := range want {
+			got, err := s.store.Get(key(i))
+			many, manyErr := s.store.GetMany([][]byte{key(i)})
+			if err == nil && !bytes.Equal(got, want[i]) || manyErr == nil && !bytes.Equal(many[0], want[i]) {
+				t.Fatalf("offset %d: row %d reads as %x and %x, want %x or an error", at, i, got, many, want[i])
+			}
+		}
+		for _, isForward := range []bool{true, false} {
+			it, err := s.store.newIter(key(0), key(rows))
+			x.must(err)
+			expected := slices.DeleteFunc(slices.Clone(want), func(v []byte) bool { return v == nil })
+			first, next := it.First, it.Next
+			if !isForward {
+				slices.Reverse(expected)
+				first, next = it.Last, it.Prev
+			}
+			for ok := first(); ok; ok = next() {
+				if !bytes.Equal(it.Value(), expected[0]) {
+					t.Fatalf("offset %d: the iterator has skipped or revived a row at %s", at, it.Key())
+				}
+				expected = expected[1:]
+			}
+			if it.Close() == nil && len(expected) > 0 {
+				t.Fatalf("offset %d: the iterator has ended early without an error", at)
+			}
+		}
+		x.must(s.Close())
+		flip(t, x.mem, name, at)
+	}
 }

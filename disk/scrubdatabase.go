@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -200,45 +199,6 @@ func (f *blockFile) asTable(ctx context.Context) (*sstable.Reader, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return table, nil
-}
-
-// eachBlobBlock calls visit for the footer, the index and each intact block of a blob file. The
-// bytes are valid only during the call.
-func (f *blockFile) eachBlobBlock(ctx context.Context, visit func(off int64, b []byte)) error {
-	footer := make([]byte, blobFooter)
-	if _, err := f.ReadAt(footer, f.size-blobFooter); err != nil {
-		return err
-	}
-	indexAt := int64(le.Uint64(footer[4:]))
-	raw := make([]byte, f.size-blobFooter-indexAt)
-	if _, err := f.ReadAt(raw, indexAt); err != nil {
-		return err
-	}
-	visit(f.size-blobFooter, footer)
-	visit(indexAt, raw)
-	index, ok := decompressBlock(raw)
-	if !ok {
-		return errs.E("disk.Scrub", errs.Unsupported, "cannot decode the index of "+f.name)
-	}
-
-	// The index has a header of 4 bytes. Its second column has the offsets of all blocks, and their end.
-	columns := colblk.DecodeBlock(index, 4)
-	offsets := colblk.DecodeColumn(&columns, 1, columns.Rows()+1, colblk.DataTypeUint, colblk.DecodeUnsafeUints)
-	var buf []byte
-	for i := 0; i < columns.Rows() && ctx.Err() == nil; i++ {
-		off := int64(offsets.At(i))
-		size := int(offsets.At(i+1) - offsets.At(i))
-		if f.fs.damage.isUnused(fileRange{f.name, off, off + int64(size)}) {
-			continue
-		}
-		buf = slices.Grow(buf[:0], size)[:size]
-		if _, err := f.ReadAt(buf, off); err == nil {
-			visit(off, buf)
-		} else if damageIn(err) == nil {
-			return err
-		}
-	}
-	return ctx.Err()
 }
 
 // skipDamage returns a scrub's cursor that follows the damaged table block at the cursor from. It

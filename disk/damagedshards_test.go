@@ -1,0 +1,121 @@
+package disk
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// withBlockCache gives the drive a cache that holds all its blocks.
+func (x *damageTest) withBlockCache() {
+	x.options.Cache = NewCache(64 << 20)
+	x.Cleanup(x.options.Cache.Unref)
+}
+
+// The cache must not make a damaged block look unused, because a rewrite that reads it would panic.
+func TestDamagedShardIsSavedFromTheCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, nil)
+		x.withBlockCache()
+		d := x.open()
+		x.unreadable(d)
+		x.sectors.Spoil(x.find(x.objects[7]))
+		x.scrub(d)
+		time.Sleep(time.Minute)
+		mustClose(t, d)
+
+		x.options.Cache = nil
+		if bad := x.unreadable(x.open()); len(bad) > 0 {
+			t.Errorf("%d objects are unreadable without the cache, want none", len(bad))
+		}
+	})
+}
+
+func TestDamageIsLocatedInARewrittenBlobFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, nil)
+		original := x.largest(blobSuffix)
+		d := x.open()
+		for _, o := range x.objects[10:] {
+			x.must(d.dropShard(shardChunk{o.data.ID, 0}, nil))
+		}
+		x.objects = x.objects[:10]
+		time.Sleep(2 * blobMinimumAge)
+		x.must(d.store.db.Compact(bg, []byte{0}, []byte{0xff}, false))
+		time.Sleep(time.Minute)
+		mustClose(t, d)
+		if slices.Contains(x.files(blobSuffix), original) {
+			t.Fatal("the blob file was not rewritten")
+		}
+
+		victim := x.objects[x.rng.IntN(len(x.objects))]
+		x.sectors.Spoil(x.find(victim))
+		d = x.open()
+		x.scrub(d)
+		time.Sleep(time.Minute)
+		repairs, err := d.Repairs(bg, nil, 10)
+		x.must(err)
+		if len(repairs) != 1 || !bytes.Equal(repairs[0].Address.Key, victim.address.Key) {
+			t.Errorf("got the repairs %v, want one for %s", repairs, victim.address.Key)
+		}
+	})
+}
+
+func TestBadSectorInABlobIndexCostsOnlyItsOwnValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, nil)
+		name := x.largest(blobSuffix)
+		x.sectors.Spoil(name, int64(len(x.contents(name)))-blobFooter-1)
+		d := x.open()
+		before := len(x.unreadable(d))
+		time.Sleep(time.Minute)
+		if after := len(x.unreadable(d)); before != len(x.objects) || after > 1 {
+			t.Errorf("%d objects were unreadable at first, and then %d, want all and at most 1", before, after)
+		}
+	})
+}
+
+func TestNoShardIsDeletedWhileTheDiskCorruptsEveryRead(t *testing.T) {
+	testLongReadFault(t, true)
+}
+
+// The shards are intact within their blocks, and are written to a table that then reads as damaged.
+func TestFailingCompactionsDoNotPreventTheRecoveryFromAFault(t *testing.T) {
+	testLongReadFault(t, false)
+}
+
+func testLongReadFault(t *testing.T, inValues bool) {
+	synctest.Test(t, func(t *testing.T) {
+		left := new(atomic.Int64)
+		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return misreadFS{FS: fs, left: left, inMiddle: inValues} })
+		x.withBlockCache()
+		d := x.open()
+		time.Sleep(time.Minute)              // The first compaction replaces the tables.
+		it, err := d.store.newIter(nil, nil) // This caches the tables, but not the values.
+		x.must(err)
+		for ok := it.First(); ok; {
+			ok = it.Next()
+		}
+		x.must(it.Close())
+		x.must(x.objects[0].check(d)) // This caches the filters.
+		synctest.Wait()
+
+		left.Store(math.MaxInt64)
+		x.unreadable(d)
+		time.Sleep(3 * keepDamagedShards / 2)
+		if damage := d.Damage(); inValues && damage.Shards == 0 || !inValues && damage.Records == "" {
+			t.Errorf("got the damage %+v during the fault, want it to be reported", damage)
+		}
+		left.Store(0)
+		time.Sleep(3 * maxReadDelay)
+		for _, o := range x.objects {
+			x.must(o.check(d))
+		}
+	})
+}
