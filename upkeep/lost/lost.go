@@ -128,17 +128,24 @@ func (s *listing) members(g placement.Group) []node.Drive {
 	return slices.DeleteFunc(slices.Clone(s.drives), func(d node.Drive) bool { return g.Position(d.Num()) < 0 })
 }
 
-// lookup reads the rows of one record from its online members.
+// lookup reads the rows of one record from its online members. It tolerates damaged databases if a
+// read quorum remains.
 func (s *listing) lookup(ctx context.Context, a *metadata.Address) (sweep.Register, error) {
 	r := sweep.UnreadRegister(s.layout, a)
+	var damage error
+	replies := 0
 	for _, d := range s.members(r.Group) {
-		reply, err := d.Lookup(ctx, &metadata.LookupRequest{Addresses: []metadata.Address{*a}})
-		if err != nil {
+		switch err := r.ReadRow(ctx, d); {
+		case err == nil:
+			replies++
+		case errs.Is(err, errs.Drive):
+			damage = err
+		default:
 			return r, err
 		}
-		for _, row := range reply.Rows {
-			r.Rows[r.Group.Position(d.Num())] = row.Row
-		}
+	}
+	if replies < r.Group.Quorum.R {
+		return r, damage
 	}
 	return r, nil
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -114,7 +115,9 @@ func (s *listing) findDamagedKeys(ctx context.Context, records []sweep.Register)
 				}
 				return key <= keyOf(&last.Addr)
 			})
-			if err != nil {
+			if errs.Is(err, errs.Drive) { // Any key of the page may have known damage.
+				s.verify = true
+			} else if err != nil {
 				return err
 			}
 		}
@@ -124,7 +127,7 @@ func (s *listing) findDamagedKeys(ctx context.Context, records []sweep.Register)
 
 func (s *listing) readRecords(ctx context.Context, at cursor) (*sweep.Page, error) {
 	if at.Below == 0 {
-		return sweep.Read(ctx, s.Env, s.layout, s.drives, at.After.Address(), nil)
+		return sweep.ReadAroundDamage(ctx, s.Env, s.layout, s.drives, at.After.Address())
 	}
 	r, err := s.lookup(ctx, at.After.Address())
 	return &sweep.Page{List: []sweep.Register{r}, Next: &r.Addr, More: true}, err

@@ -55,3 +55,25 @@ func TestListFindsVersionThatBecomesCurrent(t *testing.T) {
 		t.Errorf("got %+v and %v, want the lost version", page.Entries, err)
 	}
 }
+
+func TestListGetsPastADamagedDatabase(t *testing.T) {
+	w := upkeeptest.New(t, object.Unversioned)
+	w.Put("intact", 100)
+	w.Put("k", 175<<10)
+	w.Heal()
+	for num := range uint16(3) {
+		w.Vanish(1+num, "k")
+	}
+	l := lost.Lister{Env: w.Healer.Env, Objects: w.Store.Store, Bucket: w.Control.BucketByID}
+
+	w.DamageRecord("k", 4)
+	page, err := l.List(t.Context(), lost.Query{})
+	if err != nil || len(page.Entries) != 1 || page.Entries[0].Key != "k" || page.Entries[0].State != lost.Lost {
+		t.Errorf("got %+v and %v, want the lost object", page.Entries, err)
+	}
+
+	w.DamageRecord("k", 2, 3, 4)
+	if page, err := l.List(t.Context(), lost.Query{}); err == nil {
+		t.Errorf("got %+v without a read quorum, want an error", page.Entries)
+	}
+}

@@ -79,6 +79,15 @@ type Page struct {
 // The last argument lists the slices of the key hash space to read, in ascending order. If it is
 // nil, all slices are read.
 func Read(ctx context.Context, e *work.Env, l *placement.Layout, drives []node.Drive, after *metadata.Address, partial []uint16) (*Page, error) {
+	replies, fails := readRows(ctx, e, drives, after, partial)
+	if err := errors.Join(fails...); err != nil {
+		return nil, err
+	}
+	return groupRows(l, drives, replies)
+}
+
+// readRows returns a page of rows or an error for each drive.
+func readRows(ctx context.Context, e *work.Env, drives []node.Drive, after *metadata.Address, partial []uint16) ([]*metadata.RowsReply, []error) {
 	replies := make([]*metadata.RowsReply, len(drives))
 	fails := make([]error, len(drives))
 	var wg sync.WaitGroup
@@ -88,9 +97,11 @@ func Read(ctx context.Context, e *work.Env, l *placement.Layout, drives []node.D
 		})
 	}
 	wg.Wait()
-	if err := errors.Join(fails...); err != nil {
-		return nil, err
-	}
+	return replies, fails
+}
+
+// groupRows groups the replies of the drives by register.
+func groupRows(l *placement.Layout, drives []node.Drive, replies []*metadata.RowsReply) (*Page, error) {
 	out := new(Page)
 	for _, r := range replies {
 		if r.More && r.Next == nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/verify"
 )
 
 func TestOnlyNewDamageCountsAsRepeated(t *testing.T) {
@@ -68,4 +69,30 @@ func TestDeletedShardFilesCountAsRepeatedDamage(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestCheckGetsPastADamagedDatabase(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	for _, key := range []string{"a", "b", "c"} {
+		w.Put(key, 75<<10)
+	}
+	w.Heal()
+	w.Vanish(2, "c")
+	check := w.Healer.Parts.Check
+	check.StartCheckFor(t.Context(), verify.DueRequested)
+
+	w.DamageRecord("b", 1, 3, 4)
+	if err := check.CheckPage(t.Context()); err == nil {
+		t.Fatal("the check has continued without a read quorum")
+	}
+
+	w.DamageRecord("b", 1)
+	if err := check.CheckPage(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if state := check.State(); !state.Walked || state.Done != 3 || state.Bad != 2 {
+		t.Errorf("got %+v, want 3 records with findings for the damaged record and the missing shard", state)
+	}
+	w.Whole("c")
 }
