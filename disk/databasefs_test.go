@@ -192,10 +192,12 @@ func TestDamagedTableNeverHidesOrRevivesARow(t *testing.T) {
 			it, err := s.store.newIter(key(0), key(rows))
 			x.must(err)
 			expected := slices.DeleteFunc(slices.Clone(want), func(v []byte) bool { return v == nil })
-			first, next := it.First, it.Next
+			first := it.First
+			next := it.Next
 			if !isForward {
 				slices.Reverse(expected)
-				first, next = it.Last, it.Prev
+				first = it.Last
+				next = it.Prev
 			}
 			for ok := first(); ok; ok = next() {
 				if !bytes.Equal(it.Value(), expected[0]) {

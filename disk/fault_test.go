@@ -622,7 +622,7 @@ func TestCloseDoesNotWaitForAHangingDrive(t *testing.T) {
 	}
 }
 
-// failListFS fails the i-th listing of the database directory.
+// failListFS fails the listings of the database directory from the i-th on.
 type failListFS struct {
 	vfs.FS
 	n atomic.Int64 // listings left before the one that fails
