@@ -235,7 +235,7 @@ func (d *Drive) anyFileWitness(test func(fileRange) bool) bool {
 	for i := 0; i < ShardDirs && tried < maxWitnessFiles; i++ {
 		dir := d.fs.PathJoin(d.path, shardsDir, fmt.Sprintf("%02x", i))
 		names, err := d.fs.List(dir)
-		if err != nil {
+		if err != nil && !vfsx.IsNotExist(err) { // A directory can be missing; see createShardFile.
 			tried++
 			continue
 		}

@@ -83,6 +83,9 @@ type Options struct {
 	// Calls, if set, counts the drive's file system calls. It must be new. It is fenced when the drive
 	// is closed, or fails to open, so it must be nil for MoveMetadata.
 	Calls *vfsx.Calls
+	// AfterFailure makes Open test that the disk accepts writes, before it opens the database. If Pebble
+	// fails to write while it opens, its memory and files are never released; see store.open.
+	AfterFailure bool
 
 	repairing bool // see Stopped.Open
 }
@@ -212,6 +215,8 @@ type Drive struct {
 type driveStats struct {
 	readErrors, writeErrors, slow, swept, syncs atomic.Uint64
 	failedShardReads                            atomic.Uint64 // since the last successful one
+	failedReadTests                             atomic.Uint64 // since the last successful one
+	needsReadTest                               atomic.Bool   // see TestReads
 	sweeping                                    atomic.Bool
 	reads, writes, calls                        latencyRecorder
 }
@@ -319,6 +324,11 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	if err := d.makeDirs(); err != nil {
 		return err
 	}
+	if d.o.AfterFailure {
+		if err := d.testWrite(); err != nil {
+			return &StatusError{Path: d.path, Status: Unreadable, Detail: "is not writable", Err: err}
+		}
+	}
 	if fi, err := d.fs.Stat(d.subdir(metaDir)); err == nil {
 		d.inode, d.hasInode = vfsx.InodeOf(fi)
 	}
@@ -328,7 +338,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	d.rereads.budget = d.o.PageCache
 	meta := d.subdir(metaDir)
 	st := newStore(d.fs, d.log, storeEvents{
-		writeFailed: d.onWriteFailed, readFailed: d.onReadFailed, corrupt: d.retire, slow: d.onSlow, fault: d.faultError,
+		writeFailed: d.onWriteFailed, readFailed: d.onDatabaseReadFailed, corrupt: d.retire, slow: d.onSlow, fault: d.faultError,
 		full: d.databaseUsage().full})
 	d.store = st
 	if d.location != "" {
@@ -483,6 +493,13 @@ func (d *Drive) makeDirs() error {
 		return &StatusError{Path: d.path, Status: Unreadable, Detail: "cannot be formatted", Err: err}
 	}
 	return nil
+}
+
+// testWrite writes, syncs and removes a small file on the disk of the database.
+func (d *Drive) testWrite() error {
+	name := d.fs.PathJoin(cmp.Or(d.location, d.path), "write"+vfsx.TempSuffix)
+	err := vfsx.WriteFile(d.fs, name, make([]byte, page))
+	return cmp.Or(err, d.fs.Remove(name))
 }
 
 // warnIfAccessible logs a warning for each directory that other local users can access, for example

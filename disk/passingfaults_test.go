@@ -88,3 +88,45 @@ func TestReadsThatKeepFailingAreAProblemUntilOneSucceeds(t *testing.T) {
 		t.Errorf("after a successful read, the problem is %q", got)
 	}
 }
+
+func TestOneFailedReadIsFollowedUpOnAnIdleDrive(t *testing.T) {
+	var failing atomic.Bool
+	var reads atomic.Int32
+	d := makeDrive(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind != errorfs.OpFileReadAt {
+			return nil
+		}
+		if strings.Contains(op.Path, "/shards/") {
+			reads.Add(1)
+		}
+		if failing.Load() {
+			return syscall.EIO
+		}
+		return nil
+	})), testOptions())
+	b := newBody(newRand(t), 9000, false)
+	check(t, b.put(d))
+	for name, failOnce := range map[string]func(){
+		"shard":    func() { _ = b.check(d) }, // It fails.
+		"database": func() { d.store.ev.readFailed("read", "d/meta/000007.sst", syscall.EIO) },
+	} {
+		before := reads.Load()
+		d.TestReads()
+		if reads.Load() != before {
+			t.Errorf("%s: a disk without a failure was read", name)
+		}
+		failing.Store(true)
+		failOnce()
+		for range failingReads {
+			d.TestReads()
+		}
+		if d.ReadProblem() == "" {
+			t.Errorf("%s: reads keep failing, but there is no problem", name)
+		}
+		failing.Store(false)
+		d.TestReads()
+		if got := d.ReadProblem(); got != "" {
+			t.Errorf("%s: the disk works again, but the problem is %q", name, got)
+		}
+	}
+}

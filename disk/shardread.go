@@ -99,6 +99,7 @@ func (d *Drive) readFailed(name string, err error) error {
 	}
 	d.onReadFailed("read", name, err)
 	d.stats.failedShardReads.Add(1)
+	d.stats.needsReadTest.Store(true)
 	if f := d.faultError(); f != nil {
 		return f
 	}

@@ -158,7 +158,7 @@ func (d *Drive) sweepGarbage() {
 		d.dropIdleWriters()
 		d.packs.pool.Trim(d.o.SweepEvery)
 		err := errors.Join(d.collect(d.ctx), d.saveInlineGarbage(d.ctx), d.packs.reclaim(d.ctx))
-		if err != nil && d.ctx.Err() == nil && d.fault.Load() == nil {
+		if err != nil && d.ctx.Err() == nil && d.fault.Load() == nil && !d.writesHung.Load() {
 			d.log.Warn("garbage collection failed; will retry", "cause", err)
 		}
 		previous := changes

@@ -90,8 +90,10 @@ func (s *Set) checkProgress(sl *slot) {
 	}
 	stall := sl.currentStall()
 	writesHung := stall.Writes >= hungAfter
-	if stall.Reads >= hungAfter || writesHung && !s.IsNeeded(d.Num()) {
-		d.Quarantine(hangReason(stall), errHung)
+	if stall.Reads >= hungAfter {
+		d.Quarantine("its disk has not completed a read for a minute", errHung)
+	} else if writesHung {
+		s.quarantineUnlessNeeded(d, writesHungReason, errHung)
 	}
 	if f := d.Fault(); f != nil {
 		if stall.Longest() > 0 { // The watcher may be blocked, and would never close the drive.
@@ -113,13 +115,6 @@ func (s *Set) checkProgress(sl *slot) {
 	} else {
 		s.log.Info("drive is back online", "path", sl.path, "drive", d.Num())
 	}
-}
-
-func hangReason(stall vfsx.Stall) string {
-	if stall.Reads >= hungAfter {
-		return "its disk has not completed a read for a minute"
-	}
-	return writesHungReason
 }
 
 const writesHungReason = "its disk has not completed a write for a minute"

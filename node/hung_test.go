@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -159,6 +160,26 @@ func TestDriveReturnsAfterALongFailureButNotFromAQuarantine(t *testing.T) {
 	})
 }
 
+// A database that fails to write while it opens is never released, so the attempts must end earlier.
+func TestAttemptsToReopenADiskThatRejectsWritesLeakNothing(t *testing.T) {
+	withWatchedSet(t, func(s *watchedSet) {
+		var tables atomic.Int32
+		s.fail(func(op errorfs.Op) bool {
+			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".sst") {
+				tables.Add(1)
+			}
+			return syncsOn("d2")(op) && strings.Contains(op.Path, ".") // Directories have nothing to write.
+		})
+		_ = s.write() // It fails.
+		s.expect(time.Hour, node.PathQuarantined, "lost 2")
+		if n := tables.Load(); n > 0 {
+			s.t.Errorf("the database was opened, and has created %d tables", n)
+		}
+		s.repair()
+		s.expect(5*time.Minute+2*time.Second, node.PathOpen, "lost 2, back 2")
+	})
+}
+
 func TestRolledBackDriveIsNotReopenedAutomatically(t *testing.T) {
 	withWatchedSet(t, func(s *watchedSet) {
 		s.SetCeilings(func(num uint16) uint64 { return map[uint16]uint64{2: 1 << 63}[num] })
@@ -253,10 +274,11 @@ func TestLateDriveIsNoEvidenceOfANewStore(t *testing.T) {
 		var disks faultyDisks
 		disks.block(everythingOn("d2"))
 		defer disks.repair()
-		for _, join := range []bool{false, true} {
+		for _, o := range []node.Options{{}, {Join: true}, {Spares: paths[1:]}} {
 			ctx, cancel := context.WithTimeout(bg, 10*time.Minute)
 			defer cancel()
-			_, err := node.OpenSet(ctx, paths, node.Options{FS: disks.wrap(mem), Join: join})
+			o.FS = disks.wrap(mem)
+			_, err := node.OpenSet(ctx, paths[:len(paths)-len(o.Spares)], o)
 			if names, _ := mem.List("d1"); !errs.Is(err, errs.Timeout) || len(names) > 0 {
 				t.Errorf("got the error %v and the files %q, want a start that waits, and no file", err, names)
 			}

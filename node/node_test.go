@@ -313,7 +313,7 @@ func TestOfflineDriveReturns(t *testing.T) {
 	}
 }
 
-func TestQuarantinedDriveStaysOfflineUntilReopened(t *testing.T) {
+func TestFailedDriveIsReopenedEarlyOnlyOnRequest(t *testing.T) {
 	fs := vfs.NewMem()
 	paths := memPaths(t, fs, 2)
 	var on atomic.Bool

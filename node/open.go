@@ -195,6 +195,7 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	if sl.bound { // A drive has been open at this path, so accept no other.
 		o.Drive = sl.id
 	}
+	o.AfterFailure = sl.history.isPostponed()
 	sl.mu.Unlock()
 	if in.Identity != nil {
 		num := in.Identity.Num

@@ -26,7 +26,7 @@ type Options struct {
 	// from the drives.
 	Cluster disk.ID
 	// Disk holds the options for opening each drive. The Set overrides Cluster, Drive, Epoch,
-	// Layout, Beside, Calls, Logger and Now.
+	// Layout, Beside, Calls, AfterFailure, Logger and Now.
 	Disk disk.Options
 	// WatchEvery is the interval between checks of each path. The default is 1 second. If negative,
 	// paths are checked only by Check.
@@ -89,6 +89,8 @@ type Set struct {
 	cancel  context.CancelFunc
 	monitor sync.WaitGroup // the goroutine that runs detectHangs
 	closers sync.WaitGroup // the goroutines that it starts
+
+	needMu sync.Mutex // keeps two drives from leaving a quorum that can spare only one of them
 
 	slots []*slot // one per path, in the order given
 

@@ -26,8 +26,9 @@ type slot struct {
 	// why it stayed retired. Both are guarded by check.
 	rechecked  bool
 	recheckErr error
-	// readOnlyChecked is when the watcher last tested for a read-only file system. It is guarded by check.
-	readOnlyChecked time.Time
+	// problemsChecked is when the watcher last tested for failing reads and a read-only file system. It is
+	// guarded by check.
+	problemsChecked time.Time
 	// staysRetired is the identity of that drive if it has failed the verification.
 	staysRetired atomic.Pointer[disk.Identity]
 

@@ -121,15 +121,12 @@ func (s *Set) inspectPaths(ctx context.Context) (found []disk.Inspection, respon
 		return in
 	}
 	suffices := func(results map[*slot]disk.Inspection) bool {
-		complete := true
-		for _, sl := range s.slots {
-			in, ok := results[sl]
+		for _, in := range results {
 			if in.Status == disk.Identified && !in.Identity.Forming {
 				return true
 			}
-			complete = complete && (ok || sl.spare)
 		}
-		return complete
+		return false // Even a late spare may have become a drive.
 	}
 	// The watcher of a late path opens its drive.
 	results, err := runAtPaths(ctx, s, s.slots, inspect, suffices, func(*slot, disk.Inspection) {})

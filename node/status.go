@@ -112,7 +112,7 @@ func (s *Set) status(sl *slot) PathStatus {
 	hold := sl.hold
 	full := sl.full
 	failed := sl.history.isPostponed()
-	if failed && hold == nil {
+	if failed && hold == nil && !p.Blocked {
 		p.ReopenAt = s.o.Now().Add(time.Until(sl.history.reopenAt))
 	}
 	writesHung := sl.writesHung
@@ -178,7 +178,7 @@ func (p *PathStatus) describeOpenDrive(d *disk.Drive, writesHung, readOnly bool)
 		p.State = PathOpen
 	}
 	if readOnly {
-		p.Problem = "its file system is read-only"
+		p.Problem = readOnlyReason
 	} else if reads := d.ReadProblem(); reads != "" {
 		p.Problem = reads
 	}

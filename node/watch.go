@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
@@ -84,19 +85,25 @@ func (s *Set) checkOpenDrive(sl *slot, d *disk.Drive) {
 		s.closeLostDrive(sl, d, fault, missing)
 		return
 	}
-	if time.Since(sl.readOnlyChecked) >= readOnlyInterval {
+	if time.Since(sl.problemsChecked) >= problemInterval {
+		sl.problemsChecked = time.Now()
+		d.TestReads()
 		s.checkReadOnly(sl, d)
 	}
 }
 
-// readOnlyInterval is the interval between two tests for a read-only file system.
-const readOnlyInterval = 10 * time.Second
+// problemInterval is the interval between two tests for failing reads and a read-only file system.
+const problemInterval = 10 * time.Second
 
-// checkReadOnly records whether the file system of the open drive d is read-only. The drive stays in
-// service until a write fails, because its reads work. The caller must hold sl.check.
+// checkReadOnly takes the open drive d out of service if its file system is read-only, so that the
+// file system can be unmounted and repaired. If a quorum needs the drive's reads, it stays in service until
+// a write fails. The caller must hold sl.check.
 func (s *Set) checkReadOnly(sl *slot, d *disk.Drive) {
-	sl.readOnlyChecked = time.Now()
 	readOnly := d.IsReadOnly()
+	if readOnly && s.quarantineUnlessNeeded(d, readOnlyReason, syscall.EROFS) {
+		s.closeLostDrive(sl, d, d.Fault(), nil)
+		return
+	}
 	sl.mu.Lock()
 	changed := sl.readOnly != readOnly
 	sl.readOnly = readOnly
@@ -104,6 +111,19 @@ func (s *Set) checkReadOnly(sl *slot, d *disk.Drive) {
 	if changed && readOnly {
 		s.log.Error("the file system of a drive has become read-only", "path", sl.path, "drive", d.Num())
 	}
+}
+
+const readOnlyReason = "its file system is read-only"
+
+// quarantineUnlessNeeded takes d out of service unless a quorum needs it, and reports whether it did.
+func (s *Set) quarantineUnlessNeeded(d *disk.Drive, reason string, err error) bool {
+	s.needMu.Lock()
+	defer s.needMu.Unlock()
+	if s.IsNeeded(d.Num()) {
+		return false
+	}
+	d.Quarantine(reason, err)
+	return true
 }
 
 // tryReopen puts the slot's offline drive back in service, if it opens.
@@ -274,6 +294,7 @@ func (s *Set) reopen(ctx context.Context, op string, sl *slot) error {
 	// The first check closes a drive that has just failed. The second opens the drive, once nothing
 	// holds it back.
 	sl.rechecked = false
+	sl.problemsChecked = time.Time{}
 	s.checkPathLocked(sl)
 	if d := sl.current(); d != nil {
 		d.ClearReadProblem()

@@ -25,8 +25,8 @@ func (d *diagnosis) checkFailingDrives() {
 			continue
 		}
 		d.add(x, branch(
-			manual(Review, "Check dmesg, the cable, the power supply and the disk's SMART data. Repair a read-only file system, and "+
-				"mount it again. If the disk is failing, see docs/operations/replacing-drives.md.").on(drive.Node, drive),
+			manual(Review, "Check dmesg, the cable, the power supply and the disk's SMART data. To repair a read-only file system, "+
+				"stop the server first. If the disk is failing, see docs/operations/replacing-drives.md.").on(drive.Node, drive),
 			reopenStep(drive).saying("Once you have fixed the cause, this clears the recorded failures.")))
 	}
 }
