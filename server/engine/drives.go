@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -19,6 +20,8 @@ type Drives struct {
 
 	control atomic.Pointer[cluster.Control]
 	repairs atomic.Pointer[func(returned uint16)]
+	// announced maps a drive's number to the *disk.Drive that the control plane was last given for it.
+	announced sync.Map
 }
 
 // OpenDrives opens the drives at paths. If set, o.OnLost and o.OnReturn are called after the
@@ -36,7 +39,7 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 	}
 	o.OnReturn = func(num uint16) {
 		if c := d.control.Load(); c != nil {
-			if is, ok := d.Local(num); ok {
+			if is, ok := d.Local(num); ok && d.markAnnounced(is) {
 				c.DriveReturned(cluster.DriveStore{Num: num, KV: is.Control()})
 			}
 			if returned != nil {
@@ -68,13 +71,29 @@ func NoDrives() *Drives { return &Drives{Set: node.NoDrives()} }
 // state in each of them.
 func (d *Drives) Copies() (stores []cluster.DriveStore) {
 	for _, is := range d.Open() {
+		d.markAnnounced(is)
 		stores = append(stores, cluster.DriveStore{Num: is.Num(), KV: is.Control()})
 	}
 	return stores
 }
 
-// Tell attaches the control plane, which is then notified of lost and returning drives.
-func (d *Drives) Tell(c *cluster.Control) { d.control.Store(c) }
+// markAnnounced records that the control plane has the drive, and reports whether it did not have it before.
+func (d *Drives) markAnnounced(is *disk.Drive) bool {
+	previous, _ := d.announced.Swap(is.Num(), is)
+	return previous != is
+}
+
+// Tell attaches the control plane, which is then notified of lost and returning drives. It is also
+// notified of the drives that were opened since Copies, such as those that were late at the start.
+func (d *Drives) Tell(c *cluster.Control) {
+	d.control.Store(c)
+	for _, is := range d.Open() {
+		if d.markAnnounced(is) {
+			c.AdoptCopy(is.Control())
+			c.DriveReturned(cluster.DriveStore{Num: is.Num(), KV: is.Control()})
+		}
+	}
+}
 
 // Ceiling returns the promise ceiling of a drive, or 0 if the drive is not open. The ceiling is a
 // stored number that only increases, so it reveals a rollback (see disk.Drive.Ceiling).
