@@ -20,6 +20,8 @@ type driveReport struct {
 	metadataDisk map[uint16]string
 	// free holds the bytes that each drive could still store when it last reported its size.
 	free map[uint16]uint64
+	// writesHang is true if a hung drive still serves reads. A partition has no write quorum without it.
+	writesHang bool
 }
 
 // A readiness probe uses a driveReport for up to driveReportTTL, and waits at most
@@ -44,6 +46,7 @@ func (h *Handler) pollDrives(ctx context.Context) {
 			if d.State == string(disk.StateFull) {
 				s.full[num] = true
 			}
+			s.writesHang = s.writesHang || d.ServesReads
 			if d.Disk != "" {
 				s.disk[num] = at + " " + d.Disk
 			}

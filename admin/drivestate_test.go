@@ -45,3 +45,12 @@ func TestEveryDisplayFollowsTheStateOfADrive(t *testing.T) {
 		}
 	}
 }
+
+func TestHungDriveThatAQuorumNeedsMakesTheStoreUnwritable(t *testing.T) {
+	f := doctorFake(0)
+	f.paths[3].State = node.PathHung
+	_, body := ask(t, f.doctorHandler(fourDriveControl(t), nil), http.MethodGet, BasePath+"drives")
+	if !strings.Contains(body, `"writable": false`) {
+		t.Errorf("the drive list reports a writable store: %s", body)
+	}
+}

@@ -115,6 +115,8 @@ func (r Redundancy) unwritable() string {
 		return describeStalled(r.Still, r.Of, r.Until)
 	case r.Here >= r.WritesNeed && r.Crowded > 0:
 		return fmt.Sprintf("uploads fail with 507 in %s because too few online drives have free space and inodes", pluralize(r.Crowded, "partition"))
+	case r.Here >= max(r.WritesNeed, r.ReadsNeed) && r.Readable:
+		return "writes fail with 503 because too few drives complete them"
 	}
 	return fmt.Sprintf("%d of %d drives per partition are online, but writes need %d", r.Here, r.Members, max(r.WritesNeed, r.ReadsNeed))
 }

@@ -77,6 +77,7 @@ func (h *Handler) knownRedundancy(o health.Outstanding, gone uint16) Redundancy 
 	}
 	f, lately := h.knownFacts(o), h.lastDriveReport()
 	r := newRedundancy(f.Layout, safety.Decide(f, without, safety.Temporary).Margin)
+	r.Writable = r.Writable && !lately.writesHang
 	online := func(num uint16) bool { return f.Online[num] && num != gone }
 	r.Disks, r.MayLoseDisks = DisksWithMetadata(f.Layout, online, lately.disk, lately.metadataDisk, r.MayLose)
 	if h.Nodes != nil && r.Still == 0 {
