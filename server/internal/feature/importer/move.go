@@ -263,8 +263,10 @@ func (c *rangeCopy) recopyIfDamaged(ctx context.Context, k *compare.Key, v *remo
 		return err
 	}
 	defer source.Close()
-	if same, _ := c.pair.SameData(ctx, source, local); same { // An unreadable copy is not the same.
-		return nil
+	read := &errorRecorder{Reader: source}
+	same, err := c.pair.SameData(ctx, read, local)
+	if same || read.err != nil || compare.EndsWalk(ctx, err) { // Any other error is that of an unreadable copy.
+		return err
 	}
 
 	if err := keyCopier.remove(ctx, local, true); err != nil {
@@ -276,6 +278,20 @@ func (c *rangeCopy) recopyIfDamaged(ctx context.Context, k *compare.Key, v *remo
 		return errs.E(op, errs.Precondition, problem.Problem)
 	}
 	return err
+}
+
+// errorRecorder is a reader that keeps the error of a failed read.
+type errorRecorder struct {
+	io.Reader
+	err error
+}
+
+func (r *errorRecorder) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		r.err = err
+	}
+	return n, err
 }
 
 // readBack waits until a version has its full redundancy. A write returns at its quorum, and a
