@@ -68,7 +68,7 @@ func TestIdleConnectionsTakeNoDriveOutOfService(t *testing.T) {
 	if online, err := s.metric("ostraka_drive_state", `state="online"`); err != nil || online != 4 {
 		t.Errorf("%v drives are in service, %v; want 4", online, err)
 	}
-	if log := s.log.String(); strings.Contains(log, "out of service") || strings.Contains(log, "replace") {
+	if log := s.log.String(); strings.Contains(log, "drive went offline") || strings.Contains(log, "out of service") || strings.Contains(log, "replace") {
 		t.Errorf("the log reports a drive fault:\n%s", log)
 	}
 }

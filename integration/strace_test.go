@@ -147,6 +147,19 @@ func (l *load) onlyRefusals(when string) (refused int) {
 	return refused
 }
 
+// waitDriveLogged waits for a log line about drive i that has the given message and detail.
+func (s *server) waitDriveLogged(i int, message, detail string) {
+	s.t.Helper()
+	poll(s.t, 6*time.Minute, 20*time.Millisecond, fmt.Sprintf("the message %q for drive %d", message, i+1), func() error {
+		for line := range strings.Lines(s.log.String()) {
+			if strings.Contains(line, message) && strings.Contains(line, s.dirs[i]) && strings.Contains(line, detail) {
+				return nil
+			}
+		}
+		return errors.New("it was not logged")
+	})
+}
+
 // TestFaultEIOOnOneDrive makes writes and syncs on one drive fail. The first failure takes the drive
 // out of service, even if the next sync would succeed, and the load continues. The drive then returns
 // without an operator, and catches up.
@@ -174,13 +187,11 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		i := (n + rng.IntN(4)) % 4
 		l.advance(ops, time.Minute)
 		l.noFailures("before " + c.name)
+		s.log.Reset()
 		in := s.inject(t, c.calls, c.when, c.paths(i)...)
 		in.waitHit()
-		s.waitOnline(3)
-		by, err := s.drives()
-		if err != nil || !strings.Contains(by[s.dirs[i]].Reason, "input/output error") {
-			t.Errorf("%s: drive %d is %+v, %v; want it out of service for an I/O error", c.name, i+1, by[s.dirs[i]], err)
-		}
+		// The drive returns within seconds, so polling its state could miss the outage.
+		s.waitDriveLogged(i, "drive went offline", "input/output error")
 		l.pause() // Requests in flight may still be rejected.
 		refused := l.onlyRefusals(c.name)
 		l.resume()
@@ -195,6 +206,7 @@ func TestFaultEIOOnOneDrive(t *testing.T) {
 		l.noFailures(c.name + ", drive healthy again")
 		l.pause()
 		l.verifyAll()
+		s.waitDriveLogged(i, "drive is back online", "")
 		s.waitOnline(len(s.dirs))
 		l.verifyAll()
 		s.waitHealed(l.present(), 2*time.Minute)
