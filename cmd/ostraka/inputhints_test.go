@@ -10,7 +10,7 @@ import (
 
 func TestAValueAfterASwitchIsNotADrive(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, line := range []string{"server --convert-delete-minio-files false d", "node --convert-skip-unreadable no d", "doctor --json off"} {
+	for _, line := range []string{"server --convert-delete-minio-files false d", "node --new-store no d", "doctor --json off"} {
 		words := strings.Fields(line)
 		if code, _, stderr := command(t, nil, words...); code != 2 || !strings.Contains(stderr, "write "+words[1]+"="+words[2]) {
 			t.Errorf("%s: exit code %d, %q", line, code, stderr)

@@ -19,6 +19,7 @@ import (
 // and of the commands that resume work need no waiting, or have a status command with --wait.
 const withoutWait = `account: close create end-sessions key list open remove
 account limits: list set
+alerts: status test
 : apply backup check-minio-policies export find keys profile recover restore status top trace usage watch zone
 clock: admit-replicas set-back status
 cluster: finalize gateway-secret rotate
@@ -26,8 +27,8 @@ compression: list off on
 drive: add list quarantine
 heal: limit pause resume
 iceberg: disable enable status
-import: cancel open status
-keys: export import list make replace rotate
+import: cancel confirm-deletions open status
+keys: accept export import list make replace rotate
 keys named: create list rotate
 layout: history plan
 lifecycle: status try
