@@ -61,10 +61,11 @@ func (s *fakeStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fail(http.StatusBadRequest, "InvalidTag")
 	case q.Has("uploads"):
 		s.headers[key], s.parts = r.Header, nil
-		fmt.Fprint(w, "<R><UploadId>1</UploadId></R>")
+		fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
 	case q.Has("uploadId"):
 		s.data[key] = s.parts
 		w.Header().Set("Etag", `"etag"`)
+		fmt.Fprint(w, `<CompleteMultipartUploadResult><ETag>"etag"</ETag></CompleteMultipartUploadResult>`)
 	default:
 		s.data[key], s.headers[key] = body, r.Header
 		if w.Header().Set("Etag", `"etag"`); key == "unanswered" {

@@ -25,7 +25,9 @@ func TestRequestStartsOnlyAfterItsSourceIsAdmitted(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n, _ := io.Copy(io.Discard, r.Body)
 		received.Add(n)
-		fmt.Fprint(w, "<VersioningConfiguration></VersioningConfiguration>")
+		if r.Method == http.MethodGet {
+			fmt.Fprint(w, "<VersioningConfiguration></VersioningConfiguration>")
+		}
 	}))
 	t.Cleanup(server.Close)
 	client, err := remote.NewClient(remote.Config{URL: server.URL, Region: "us-east-1", Credentials: auth.Credentials{AccessKeyID: "k", Secret: "s"}})
