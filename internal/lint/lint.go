@@ -65,6 +65,7 @@ var Table = []Rule{
 	{Dir: "s3api/s3access", May: []string{"bucket", "metadata", "object", "auth"},
 		Reason: "describes S3 actions for authorization, so that all interfaces give policies the same condition keys"},
 	{Dir: "crypt/kms", May: []string{"internal", "crypt", "auth"}, Reason: "clients for external KMS servers, with AWS request signing; the use of keys belongs to higher layers"},
+	{Dir: "auth/iam/directory/directorytest", Reason: "starts a real LDAP directory for tests, and contains no product code"},
 	{Dir: "auth/iam", May: []string{"internal", "crypt", "placement", "auth/policy", "bucket", "cluster",
 		"cluster/docstore", "auth"},
 		Reason: "accounts and access decisions; the control plane stores their documents"},
@@ -106,7 +107,8 @@ var Table = []Rule{
 		"metadata", "disk", "node", "cluster", "cluster/docstore", "object", "object/compress", "object/sse", "upkeep",
 		"auth", "auth/iam", "s3api", "declare", "admin", "admin/client", "server"},
 		Reason: "the command line: flags, commands and printing"},
-	{Dir: "integration", May: []string{"internal/shardtest"}, Reason: "tests the real binary as a black box, so it must see only what a user sees"},
+	{Dir: "integration", May: []string{"internal/shardtest", "auth/iam/directory/directorytest"},
+		Reason: "tests the real binary as a black box, so it must see only what a user sees"},
 }
 
 // Forbidden lists the modules that must not be linked, even in tests, by path prefix and with the
