@@ -322,7 +322,7 @@ const steps = {
     await page.getByRole('link', { name: 'Accounts', exact: true }).click()
     await banner.getByRole('link', { name: 'View details' }).click()
     mkdirSync(drive) // a new, empty disk
-    await page.getByRole('button', { name: 'Drive 4: Empty directory' }).click()
+    await page.getByRole('button', { name: 'Drive 4: Offline (empty)' }).click()
     await page.getByText('This directory is empty').waitFor()
     await button('Replace drive').click()
     await page.getByText('Drive 4 will be retired permanently').waitFor()
