@@ -85,7 +85,10 @@ func TestSecondFindingWithTheSameCodeIsNew(t *testing.T) {
 		s.expect(promised, "changed +X")
 		s.report(warning("X", "Replication fails."), warning("X", "Events to 2 target fail."))
 		s.expect(promised, "changed X +X")
-		if p := s.nodes[0].service.state.Problems; p[1].Summary != "Replication fails." {
+		service := s.nodes[0].service
+		service.mu.Lock()
+		defer service.mu.Unlock()
+		if p := service.state.Problems; p[1].Summary != "Replication fails." {
 			s.Errorf("the new problem is %+v, want the one about replication", p[1])
 		}
 	})
@@ -170,7 +173,10 @@ func TestReturnedDriveResumesTheHeartbeatBeforeItClears(t *testing.T) {
 		if n := s.heartbeatsIn(10 * time.Minute); n != 10 {
 			s.Errorf("got %d heartbeats in ten minutes", n)
 		}
-		m, _ := s.nodes[0].service.state.compare(delivery{}, now())
+		service := s.nodes[0].service
+		service.mu.Lock()
+		m, _ := service.state.compare(delivery{}, now())
+		service.mu.Unlock()
 		if got := m.Findings[0].Summary; got != "Drive 7 is offline. This has stopped, but may recur." {
 			s.Errorf("a message would have the summary %q", got)
 		}
