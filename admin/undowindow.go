@@ -17,12 +17,19 @@ type UndoWindow struct {
 	// Starting is true until the leader has started the window, such as after a restore. Until then,
 	// it releases no version.
 	Starting bool `json:"starting,omitempty"`
+	// Strict is true if the window also keeps delete markers, and requires proof of access to a server
+	// for operations that can destroy data. It stays true until a pending change has taken effect.
+	Strict bool `json:"strict"`
+	// CompleteFrom is the earliest time for which the bucket's history is complete and still protected.
+	// It is absent if the window is not strict, or if its history has not started yet.
+	CompleteFrom *time.Time `json:"complete_from,omitempty"`
 }
 
-// UndoWindowChange is a pending change that shortens or disables an undo window.
+// UndoWindowChange is a pending change that shortens or disables an undo window, or leaves strict mode.
 type UndoWindowChange struct {
-	Days int `json:"days"` // 0 disables the window
-	// At is when the change takes effect, by the Object Lock clock. Downtime postpones it.
+	Days   int  `json:"days"`   // 0 disables the window
+	Strict bool `json:"strict"` // the mode after the change
+	// At is when the change takes effect. Downtime postpones it.
 	At time.Time `json:"at"`
 }
 
@@ -30,6 +37,9 @@ type UndoWindowChange struct {
 type UndoWindowRequest struct {
 	Bucket string `json:"bucket"`
 	Days   *int   `json:"days"` // from 1 to 3650; 0 disables the window
+	// Strict enters or leaves strict mode. Leaving it waits like a shorter window. If it is absent, the
+	// mode in force stays.
+	Strict *bool `json:"strict,omitempty"`
 }
 
 // CancelUndoWindowChangeRequest is the body of POST undo-windows/cancel.

@@ -1,6 +1,10 @@
 package bucket
 
 import (
+	"cmp"
+	"slices"
+	"time"
+
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
 )
@@ -17,8 +21,8 @@ const secondsPerDay = 24 * 60 * 60
 // UndoWindow keeps a version from being removed while it is current, and for a number of days after
 // it has become noncurrent. The zero value is no window.
 //
-// Its times are in Unix seconds. They belong to the Object Lock clock of one control plane, so a
-// window that moves to another one must be restarted.
+// Its times are in Unix seconds. Since and ChangeAt belong to the Object Lock clock of one control
+// plane, so a window that moves to another one must be restarted.
 type UndoWindow struct {
 	// Days is the window in force.
 	Days uint32
@@ -27,8 +31,43 @@ type UndoWindow struct {
 	Since int64
 	// ChangeAt is when a pending change takes effect, or 0 if there is none.
 	ChangeAt int64
-	// NextDays is the window after the pending change. It is less than Days, and 0 disables the window.
+	// NextDays is the window after the pending change. It is at most Days, and 0 disables the window.
 	NextDays uint32
+
+	// Strict also keeps each delete marker while an object version lies below it, so that the history
+	// is complete. The remaining fields are zero unless it is set.
+	Strict bool
+	// EndsStrict is true if the pending change leaves strict mode.
+	EndsStrict bool
+	// CompleteFrom is the wall clock's time from which the bucket's history is complete, as far as it
+	// is still protected. It is 0 until every writer is known to enforce strict mode, and after a reset.
+	CompleteFrom int64
+	// PreviousDays is the length before a lengthening that some writers may not enforce yet, or 0.
+	PreviousDays uint32
+}
+
+// HasStrictUndoWindow reports whether any of the buckets has a strict window.
+func HasStrictUndoWindow(buckets []Bucket) bool {
+	return slices.ContainsFunc(buckets, func(b Bucket) bool { return b.Config.UndoWindow().Strict })
+}
+
+// HistoryFrom returns the earliest time for which the bucket's history is complete and still protected,
+// given the wall clock's time. The result can be slightly later than now. ok is false if there is no
+// such time, because the window is not strict or its history has not started.
+func (w UndoWindow) HistoryFrom(now time.Time) (from time.Time, ok bool) {
+	if !w.Strict || w.CompleteFrom == 0 {
+		return time.Time{}, false
+	}
+	oldest := now.Add(time.Second-1).Unix() - int64(w.completeDays())*secondsPerDay
+	return time.Unix(max(w.CompleteFrom, oldest), 0).UTC(), true
+}
+
+// ResetHistory returns the window after versions or delete markers may have been lost. Advance then
+// starts the history again.
+func (w UndoWindow) ResetHistory() UndoWindow {
+	w.CompleteFrom = 0
+	w.PreviousDays = 0
+	return w
 }
 
 // IsEnabled reports whether the window protects versions.
@@ -46,49 +85,98 @@ func (w UndoWindow) ProtectsUntil(noncurrentSince int64) int64 {
 	return max(noncurrentSince, w.Since) + int64(w.Days)*secondsPerDay
 }
 
-// Request returns the window after a request for the given length at the time now. A length that is
-// not shorter applies immediately, and cancels any pending change. A shorter one becomes the
-// pending change. Repeating that request does not postpone it. A new window is not started yet.
-func (w UndoWindow) Request(days uint32, now int64) UndoWindow {
-	switch {
-	case days >= w.Days:
-		return UndoWindow{Days: days, Since: w.Since}
-	case w.IsChanging() && w.NextDays == days:
-		return w
-	}
-	w.NextDays = days
-	w.ChangeAt = w.ProtectsUntil(now)
-	return w
+// UndoRequest is a request to change an undo window.
+type UndoRequest struct {
+	Days uint32 // 0 disables the window
+	// Strict enters or leaves strict mode. If nil, the mode in force stays.
+	Strict *bool
+	// Immediately skips the wait of a request that weakens the window.
+	Immediately bool
 }
 
-// Advance returns the window after it has been started, or after its pending change has taken
-// effect, if either is due. earliest and latest are the bounds of the current time.
-func (w UndoWindow) Advance(earliest, latest int64) UndoWindow {
+// Request returns the window after the request q at the lock time now. The part of q that strengthens
+// the window applies immediately. The part that shortens it or leaves strict mode replaces any pending
+// change. Repeating that request does not postpone it. A new window is not started yet.
+func (w UndoWindow) Request(q UndoRequest, now int64) UndoWindow {
+	strict := w.Strict
+	if q.Strict != nil {
+		strict = *q.Strict
+	}
+	strict = strict && q.Days != 0
+	if q.Immediately {
+		return w.with(q.Days, strict)
+	}
+
+	next := w.with(max(w.Days, q.Days), w.Strict || strict)
+	if next.Days == q.Days && next.Strict == strict {
+		return next
+	}
+	next.NextDays = q.Days
+	next.EndsStrict = next.Strict && !strict
+	next.ChangeAt = next.ProtectsUntil(now)
+	if w.IsChanging() && w.NextDays == next.NextDays && w.EndsStrict == next.EndsStrict {
+		next.ChangeAt = w.ChangeAt
+	}
+	return next
+}
+
+// with returns the window with the given length and mode in force, and no pending change.
+func (w UndoWindow) with(days uint32, strict bool) UndoWindow {
+	if days == 0 {
+		return UndoWindow{}
+	}
+	next := UndoWindow{Days: days, Since: w.Since, Strict: strict}
+	if !strict || w.CompleteFrom == 0 {
+		return next
+	}
+	next.CompleteFrom = w.CompleteFrom
+	if w.completeDays() < days {
+		next.PreviousDays = w.completeDays()
+	}
+	return next
+}
+
+// completeDays returns the length of the window that every writer enforces.
+func (w UndoWindow) completeDays() uint32 { return cmp.Or(w.PreviousDays, w.Days) }
+
+// Advance returns the window after the steps that are due, once every writer enforces w. It starts the
+// window and its history, and applies the pending change. earliest and latest are the bounds of the
+// lock time, and wall is the wall clock's time.
+func (w UndoWindow) Advance(earliest, latest, wall int64) UndoWindow {
+	switch {
+	case w.Strict && w.CompleteFrom == 0:
+		w.CompleteFrom = wall
+	case w.PreviousDays != 0: // The shorter window has released the versions from before this time.
+		w.CompleteFrom = max(w.CompleteFrom, wall-int64(w.PreviousDays)*secondsPerDay)
+		w.PreviousDays = 0
+	}
+
 	switch {
 	case w.IsEnabled() && !w.IsStarted():
 		w.Since = latest
-		return w
-	case !w.IsChanging() || earliest < w.ChangeAt:
-		return w
-	case w.NextDays == 0:
-		return UndoWindow{}
+	case w.IsChanging() && earliest >= w.ChangeAt:
+		return w.with(w.NextDays, w.Strict && !w.EndsStrict)
 	}
-	return UndoWindow{Days: w.NextDays, Since: w.Since}
+	return w
 }
 
-// Restore returns the window after a restore of the saved one. It is never shorter than w. The
-// saved pending change is ignored, because it may have been canceled since.
+// Restore returns the window after a restore of the saved one. It is never shorter or less strict than
+// either. The saved pending change is ignored, because it may have been canceled since, and so are
+// the saved times.
 func (w UndoWindow) Restore(saved UndoWindow) UndoWindow {
-	if saved.Days <= w.Days {
+	days := max(w.Days, saved.Days)
+	strict := w.Strict || saved.Strict
+	if days == w.Days && strict == w.Strict {
 		return w
 	}
-	return UndoWindow{Days: saved.Days, Since: w.Since}
+	return w.with(days, strict)
 }
 
 var undoFormat = fields.Format{Op: "bucket.decodeUndoWindow", Malformed: errs.Corrupt}
 
 // Document returns the stored form of the window, or nil if it is not enabled. Its numbered fields
-// are Days (1), Since (2), ChangeAt (3) and NextDays (4).
+// are Days (1), Since (2), ChangeAt (3), NextDays (4), Strict (5), EndsStrict (6), CompleteFrom (7)
+// and PreviousDays (8). Zero values are omitted, so only a strict window needs cluster version 7.
 func (w UndoWindow) Document() []byte {
 	if !w.IsEnabled() {
 		return nil
@@ -96,7 +184,11 @@ func (w UndoWindow) Document() []byte {
 	b := fields.AppendUint(nil, 1, uint64(w.Days))
 	b = fields.AppendUint(b, 2, uint64(w.Since))
 	b = fields.AppendUint(b, 3, uint64(w.ChangeAt))
-	return fields.AppendUint(b, 4, uint64(w.NextDays))
+	b = fields.AppendUint(b, 4, uint64(w.NextDays))
+	b = fields.AppendBool(b, 5, w.Strict)
+	b = fields.AppendBool(b, 6, w.EndsStrict)
+	b = fields.AppendUint(b, 7, uint64(w.CompleteFrom))
+	return fields.AppendUint(b, 8, uint64(w.PreviousDays))
 }
 
 // UndoWindow returns the bucket's undo window.
@@ -108,7 +200,7 @@ func (c *Config) UndoWindow() UndoWindow {
 }
 
 // undoWindowOf parses the undo window from documents. If the document cannot be parsed, it returns
-// the longest window, so that no version is left unprotected.
+// the longest strict window, so that no version is left unprotected.
 func undoWindowOf(documents map[string][]byte) (w UndoWindow) {
 	document, ok := documents[UndoWindowDocument]
 	if !ok {
@@ -125,12 +217,20 @@ func undoWindowOf(documents map[string][]byte) (w UndoWindow) {
 			w.ChangeAt = f.Int63()
 		case 4:
 			w.NextDays = f.Uint32()
+		case 5:
+			w.Strict = f.Bool()
+		case 6:
+			w.EndsStrict = f.Bool()
+		case 7:
+			w.CompleteFrom = f.Int63()
+		case 8:
+			w.PreviousDays = f.Uint32()
 		default:
 			f.Unknown()
 		}
 	}
 	if f.Err() != nil || !w.IsEnabled() {
-		return UndoWindow{Days: MaxUndoDays}
+		return UndoWindow{Days: MaxUndoDays, Strict: true}
 	}
 	return w
 }

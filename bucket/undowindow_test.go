@@ -9,20 +9,20 @@ func TestUndoWindowWeakensOnlyAfterTheOldWindow(t *testing.T) {
 	disabling := UndoWindow{Days: 30, Since: since, ChangeAt: now + 30*day}
 	due := shortening.ChangeAt
 	for name, test := range map[string]struct{ got, want UndoWindow }{
-		"enable":                     {UndoWindow{}.Request(30, since), UndoWindow{Days: 30}},
-		"disable without a window":   {UndoWindow{}.Request(0, now), UndoWindow{}},
-		"lengthen":                   {shortening.Request(31, now), UndoWindow{Days: 31, Since: since}},
-		"cancel":                     {disabling.Request(30, now), plain},
-		"shorten":                    {plain.Request(7, now), shortening},
-		"disable":                    {plain.Request(0, now), disabling},
-		"repeat":                     {shortening.Request(7, now+day), shortening},
-		"another change waits again": {shortening.Request(0, now+day), UndoWindow{Days: 30, Since: since, ChangeAt: due + day}},
+		"enable":                     {UndoWindow{}.Request(UndoRequest{Days: 30}, since), UndoWindow{Days: 30}},
+		"disable without a window":   {UndoWindow{}.Request(UndoRequest{Days: 0}, now), UndoWindow{}},
+		"lengthen":                   {shortening.Request(UndoRequest{Days: 31}, now), UndoWindow{Days: 31, Since: since}},
+		"cancel":                     {disabling.Request(UndoRequest{Days: 30}, now), plain},
+		"shorten":                    {plain.Request(UndoRequest{Days: 7}, now), shortening},
+		"disable":                    {plain.Request(UndoRequest{Days: 0}, now), disabling},
+		"repeat":                     {shortening.Request(UndoRequest{Days: 7}, now+day), shortening},
+		"another change waits again": {shortening.Request(UndoRequest{Days: 0}, now+day), UndoWindow{Days: 30, Since: since, ChangeAt: due + day}},
 
-		"not due by one clock": {shortening.Advance(due-1, due+day), shortening},
-		"shortened":            {shortening.Advance(due, due), UndoWindow{Days: 7, Since: since}},
-		"disabled":             {disabling.Advance(due, due), UndoWindow{}},
-		"no change":            {plain.Advance(due, due), plain},
-		"start":                {UndoWindow{Days: 30}.Advance(1, since), plain},
+		"not due by one clock": {shortening.Advance(due-1, due+day, now), shortening},
+		"shortened":            {shortening.Advance(due, due, now), UndoWindow{Days: 7, Since: since}},
+		"disabled":             {disabling.Advance(due, due, now), UndoWindow{}},
+		"no change":            {plain.Advance(due, due, now), plain},
+		"start":                {UndoWindow{Days: 30}.Advance(1, since, now), plain},
 
 		"restore none":             {shortening.Restore(UndoWindow{}), shortening},
 		"restore a pending change": {plain.Restore(disabling), plain},
@@ -42,7 +42,7 @@ func TestUndoWindowWeakensOnlyAfterTheOldWindow(t *testing.T) {
 func TestUnreadableUndoWindowProtectsEverything(t *testing.T) {
 	for _, document := range []string{"", "\xff"} {
 		got := Parse(map[string][]byte{UndoWindowDocument: []byte(document)}).UndoWindow()
-		if want := (UndoWindow{Days: MaxUndoDays}); got != want {
+		if want := (UndoWindow{Days: MaxUndoDays, Strict: true}); got != want {
 			t.Errorf("%q: got %+v, want %+v", document, got, want)
 		}
 	}

@@ -47,7 +47,7 @@ type Store struct {
 	// SetCompression enables or disables the compression of new objects in a bucket.
 	SetCompression func(ctx context.Context, bucket string, on bool) error
 	// SetUndoWindow requests an undo window for a bucket. Zero days disables it.
-	SetUndoWindow func(ctx context.Context, bucket string, days int) error
+	SetUndoWindow func(ctx context.Context, name string, q bucket.UndoRequest) error
 	// Draft returns a private copy of the store that accepts and rejects the same changes. Changes
 	// to the copy are visible nowhere else. A dry run is a real run on such a copy.
 	Draft func() *Store

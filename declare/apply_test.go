@@ -93,9 +93,9 @@ func (s *shelf) setCompression(ctx context.Context, name string, on bool) error 
 	return s.SetBucketConfig(ctx, s.all[s.at(name)], bucket.CompressionDocument, map[bool][]byte{true: []byte("zstd")}[on])
 }
 
-func (s *shelf) setUndoWindow(ctx context.Context, name string, days int) error {
+func (s *shelf) setUndoWindow(ctx context.Context, name string, q bucket.UndoRequest) error {
 	b := s.all[s.at(name)]
-	return s.SetBucketConfig(ctx, b, bucket.UndoWindowDocument, b.Config.UndoWindow().Request(uint32(days), 1).Document())
+	return s.SetBucketConfig(ctx, b, bucket.UndoWindowDocument, b.Config.UndoWindow().Request(q, 1).Document())
 }
 
 func (s *shelf) setIceberg(ctx context.Context, name string, on bool) error {

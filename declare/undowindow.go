@@ -59,6 +59,6 @@ func (r *run) undoWindow(c configure, x *Bucket, is *bucket.Bucket) {
 		if r.SetUndoWindow == nil {
 			return errs.E("declare", errs.Unsupported, "this store does not support undo windows")
 		}
-		return r.SetUndoWindow(r.ctx, x.Name, days)
+		return r.SetUndoWindow(r.ctx, x.Name, bucket.UndoRequest{Days: uint32(days)})
 	})
 }

@@ -80,17 +80,11 @@ func (u UndoWindows) cover(ctx context.Context, op string) error {
 	return nil
 }
 
-// Set requests a window of the given length for the named bucket. Zero days disables the window. A
-// window that is shorter than the one in force becomes the pending change.
-func (u UndoWindows) Set(ctx context.Context, name string, days int) error {
+// Set applies the request q to the window of the named bucket. See bucket.UndoWindow.Request. The caller
+// must have required proof of access to a server if q.Immediately is set.
+func (u UndoWindows) Set(ctx context.Context, name string, q bucket.UndoRequest) error {
 	const op = "SetUndoWindow"
-	if days < 0 || days > bucket.MaxUndoDays {
-		return errs.E("object."+op, errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
-	}
-	if err := u.s.requireFeature(op, upgrade.UndoWindow); err != nil {
-		return err
-	}
-	if err := u.s.checkNotBehind(ctx, op); err != nil {
+	if err := u.checkRequest(ctx, op, q); err != nil {
 		return err
 	}
 	b, err := u.s.LatestBucket(ctx, name)
@@ -101,20 +95,37 @@ func (u UndoWindows) Set(ctx context.Context, name string, days int) error {
 		return errs.E("object."+op, errs.Precondition, "an undo window requires Object Lock: enable Object Lock on the bucket first")
 	}
 
-	if days != 0 {
+	if q.Days != 0 {
 		if err := u.cover(ctx, op); err != nil {
 			return err
 		}
 	}
 	var next bucket.UndoWindow
 	err = u.s.ChangeBucketConfig(ctx, b, bucket.UndoWindowDocument, func(c *bucket.Config) ([]byte, error) {
-		next = c.UndoWindow().Request(uint32(days), u.periodStart())
+		next = c.UndoWindow().Request(q, u.periodStart())
 		return next.Document(), nil
 	})
-	if err != nil || !next.IsEnabled() || next.IsStarted() {
+	if err != nil || u.advanced(next) == next {
 		return err
 	}
-	return u.advance(ctx, b) // After a failure, Maintain starts the window.
+	return u.advance(ctx, b, next) // After a failure, Maintain starts the window.
+}
+
+func (u UndoWindows) checkRequest(ctx context.Context, op string, q bucket.UndoRequest) error {
+	if q.Days > bucket.MaxUndoDays {
+		return errs.E("object."+op, errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
+	}
+	required := upgrade.UndoWindow
+	if q.Strict != nil && *q.Strict {
+		if q.Days == 0 {
+			return errs.E("object."+op, errs.Invalid, "a disabled undo window cannot be strict; specify at least 1 day")
+		}
+		required = upgrade.StrictUndoWindow
+	}
+	if err := u.s.requireFeature(op, required); err != nil {
+		return err
+	}
+	return u.s.checkNotBehind(ctx, op)
 }
 
 // Cancel cancels the pending change of the named bucket's window. It fails with the kind
@@ -130,7 +141,7 @@ func (u UndoWindows) Cancel(ctx context.Context, name string) error {
 			return nil, errs.E("object.CancelUndoWindowChange", errs.Precondition,
 				"the bucket's undo window has no pending change; `ostraka admin undo-window list` shows the window in force")
 		}
-		return w.Request(w.Days, 0).Document(), nil
+		return w.Request(bucket.UndoRequest{Days: w.Days}, 0).Document(), nil
 	})
 }
 
@@ -156,7 +167,7 @@ func (u UndoWindows) Maintain(ctx context.Context) error {
 		}
 		err := u.s.fenceSettings(ctx, op, b)
 		if err == nil {
-			err = u.advance(ctx, b)
+			err = u.advance(ctx, b, w)
 		}
 		failures = append(failures, err)
 	}
@@ -164,22 +175,64 @@ func (u UndoWindows) Maintain(ctx context.Context) error {
 }
 
 func (u UndoWindows) advanced(w bucket.UndoWindow) bucket.UndoWindow {
-	return w.Advance(u.periodNow().Unix(), u.periodStart())
+	return w.Advance(u.periodNow().Unix(), u.periodStart(), lockSeconds(u.s.correctedNow()))
 }
 
-// advance starts the window of b, which must be fenced, or applies its pending change if it is due.
-func (u UndoWindows) advance(ctx context.Context, b Bucket) error {
-	// The write is the commit point. It is repeated on top of a concurrent cancellation.
+// advance stores the steps that are due for the window of b, which every writer must enforce. If the
+// window has changed since it was fenced, advance leaves it to the next call of Maintain.
+func (u UndoWindows) advance(ctx context.Context, b Bucket, fenced bucket.UndoWindow) error {
+	// The write is the commit point.
 	var was, next bucket.UndoWindow
 	err := u.s.ChangeBucketConfig(ctx, b, bucket.UndoWindowDocument, func(c *bucket.Config) ([]byte, error) {
 		was = c.UndoWindow()
-		next = u.advanced(was)
+		next = was
+		if was == fenced {
+			next = u.advanced(was)
+		}
 		return next.Document(), nil
 	})
-	if err == nil && next.Days < was.Days {
-		u.s.log.Info("a pending change of an undo window has taken effect", "bucket", b.Name, "days", next.Days, "previous", was.Days)
+	if err == nil && was.IsChanging() && !next.IsChanging() {
+		u.s.log.Info("a pending change of an undo window has taken effect",
+			"bucket", b.Name, "days", next.Days, "previous", was.Days, "strict", next.Strict)
 	}
 	return err
+}
+
+// HistoryFrom returns the earliest time for which the history of b is complete and still protected. It
+// reads only b and the clock. The result can be a second later than the present. HistoryFrom fails with
+// kind Precondition if the window is not strict, and Unavailable if no such time is known at present.
+func (u UndoWindows) HistoryFrom(b Bucket) (time.Time, error) {
+	const op = "object.HistoryFrom"
+	w := b.Config.UndoWindow()
+	if !w.Strict {
+		return time.Time{}, errs.E(op, errs.Precondition, "the bucket has no strict undo window, so its history may be incomplete")
+	}
+	if clock := u.s.CheckClock(); clock.IsBehind() {
+		return time.Time{}, errs.E(op, errs.Unavailable, "the start of the bucket's history is unknown, because "+clock.Problem())
+	}
+	from, ok := w.HistoryFrom(u.s.now())
+	if !ok {
+		return time.Time{}, errs.E(op, errs.Unavailable,
+			"the bucket's history has not started yet; it starts within a minute once there is a leader and enough drives are online")
+	}
+	return from, nil
+}
+
+// ResetHistories records that versions or delete markers of any bucket may have been lost. Maintain
+// then starts the history of each strict window again. ResetHistories needs a leader, but no drives.
+func (u UndoWindows) ResetHistories(ctx context.Context) error {
+	for _, b := range u.s.control.Buckets() {
+		if b.Config.UndoWindow().CompleteFrom == 0 {
+			continue
+		}
+		err := u.s.control.ChangeBucketConfig(ctx, b.ID, bucket.UndoWindowDocument, func(c *bucket.Config) ([]byte, error) {
+			return c.UndoWindow().ResetHistory().Document(), nil
+		})
+		if err != nil && !errs.Is(err, errs.NotFound) {
+			return errs.Wrap("object.ResetHistories", err)
+		}
+	}
+	return nil
 }
 
 // undoWindow returns the window of the request's bucket.

@@ -34,7 +34,9 @@ func (s undoStack) clocksAt(lock, wall time.Duration) {
 	errOf(s.t, s.windows.Maintain(s.t.Context()))
 }
 
-func (s undoStack) setWindow(days int) { errOf(s.t, s.windows.Set(s.t.Context(), "bkt", days)) }
+func (s undoStack) setWindow(days uint32) {
+	errOf(s.t, s.windows.Set(s.t.Context(), "bkt", bucket.UndoRequest{Days: days}))
+}
 
 func (s undoStack) write(o PutOptions) string { return s.mustPut(s.t, "bkt", "k", o).VersionID }
 
@@ -284,7 +286,7 @@ func TestUndoWindowRejectsBadRequests(t *testing.T) {
 		{"bkt", 1, 5, errs.Unsupported},
 	} {
 		s.version.Store(test.version)
-		if err := s.windows.Set(t.Context(), test.bucket, test.days); !errs.Is(err, test.want) {
+		if err := s.windows.Set(t.Context(), test.bucket, bucket.UndoRequest{Days: uint32(test.days)}); !errs.Is(err, test.want) {
 			t.Errorf("%+v: got %v", test, err)
 		}
 	}

@@ -192,7 +192,7 @@ func (r *undoRun) setWindow(days int) bool {
 		if s == nil {
 			return errLink
 		}
-		if err := object.NewUndoWindows(s.store.Store).Set(ctx, replicatedBucket, days); err != nil {
+		if err := object.NewUndoWindows(s.store.Store).Set(ctx, replicatedBucket, bucket.UndoRequest{Days: uint32(days)}); err != nil {
 			return err
 		}
 		b, err := s.store.LatestBucket(ctx, replicatedBucket)

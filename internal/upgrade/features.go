@@ -97,4 +97,6 @@ var (
 	EncryptedPaths  = define(7, "encryption of the paths of webhook URLs")
 
 	ConditionalSettings = define(7, "conditional updates of the bucket settings that are stored in the bucket record")
+
+	StrictUndoWindow = define(7, "strict undo windows")
 )

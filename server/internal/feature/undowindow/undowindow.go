@@ -5,10 +5,12 @@ package undowindow
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -52,9 +54,16 @@ func (s service) describe() []admin.UndoWindow {
 		if !w.IsEnabled() {
 			continue
 		}
-		entry := admin.UndoWindow{Bucket: b.Name, Days: int(w.Days), Starting: !w.IsStarted()}
+		entry := admin.UndoWindow{Bucket: b.Name, Days: int(w.Days), Starting: !w.IsStarted(), Strict: w.Strict}
+		if from, err := s.windows.HistoryFrom(b); err == nil {
+			entry.CompleteFrom = &from
+		}
 		if w.IsChanging() {
-			entry.Pending = &admin.UndoWindowChange{Days: int(w.NextDays), At: time.Unix(w.ChangeAt, 0).UTC()}
+			entry.Pending = &admin.UndoWindowChange{
+				Days:   int(w.NextDays),
+				Strict: w.Strict && !w.EndsStrict,
+				At:     time.Unix(w.ChangeAt, 0).UTC(),
+			}
 		}
 		list = append(list, entry)
 	}
@@ -69,7 +78,11 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 	if q.Bucket == "" || q.Days == nil {
 		return nil, errs.E("undowindow.set", errs.Invalid, `specify "bucket" and "days"; 0 days disables the window`)
 	}
-	if err := s.windows.Set(r.Context(), q.Bucket, *q.Days); err != nil {
+	if *q.Days < 0 || *q.Days > bucket.MaxUndoDays {
+		return nil, errs.E("undowindow.set", errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
+	}
+	request := bucket.UndoRequest{Days: uint32(*q.Days), Strict: q.Strict}
+	if err := s.windows.Set(r.Context(), q.Bucket, request); err != nil {
 		return nil, err
 	}
 	return s.list(r)
