@@ -126,6 +126,9 @@ type Config struct {
 	Relay RelayFunc
 	// TrustRotator is nil on a gateway.
 	TrustRotator TrustRotator
+	// Proof verifies proofs of access to this server. It is nil on a gateway, which forwards the
+	// requests that need one.
+	Proof ServerProof
 	// Finalizer finalizes the cluster. If nil, the cluster counts as finalized.
 	Finalizer Finalizer
 	// Warnings, if set, returns the texts of the `warnings` fields. The doctor does not use them.
@@ -252,6 +255,9 @@ func (h *Handler) authorized(x Route) http.HandlerFunc {
 			e.AccessKey, e.Principal = signed.Identity.AccessKeyID, cmp.Or(signed.Identity.UserARN, signed.Identity.AccountName)
 		}
 		var result any
+		if err == nil && x.Method == http.MethodPost {
+			r = h.withProofCheck(r, signed, x)
+		}
 		if err == nil {
 			result, err = x.handle(r, signed)
 		}

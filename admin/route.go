@@ -146,7 +146,8 @@ func (h *Handler) register(x Route) {
 	h.mux.HandleFunc(x.Method+" "+BasePath+x.Path, do)
 }
 
-// decodeBody reads and parses a signed JSON body of at most limit bytes.
+// decodeBody reads and parses a signed JSON body of at most limit bytes. It fails if the request
+// needs proof of access to a server, and has none.
 func decodeBody[Q any](r *http.Request, signed *auth.Request, limit int) (*Q, error) {
 	const op = "admin.Serve"
 	if signed.Presigned || signed.PayloadSHA256 == "" {
@@ -184,5 +185,5 @@ func decodeBody[Q any](r *http.Request, signed *auth.Request, limit int) (*Q, er
 			return nil, errs.E(op, errs.Invalid, "the request body has extra data after the JSON value")
 		}
 	}
-	return q, nil
+	return q, checkProof(r.Context(), q)
 }

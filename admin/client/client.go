@@ -25,6 +25,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
+	"github.com/ostraka/ostraka/internal/serverproof"
 )
 
 const (
@@ -53,6 +54,9 @@ type Client struct {
 	// DeniedHint is appended to the error message if the server rejects the credentials, or if they
 	// lack a permission.
 	DeniedHint string
+	// ServerTokens are tokens from the server's drives. Each POST request proves that the client has
+	// them, without revealing them.
+	ServerTokens []string
 }
 
 // Request is one call of the admin API.
@@ -154,6 +158,9 @@ func (c *Client) sign(ctx context.Context, r Request) (*http.Request, error) {
 	}
 	if err := auth.SignRequest(req, c.Credentials, region, "s3", auth.HashPayload(body), time.Now()); err != nil {
 		return nil, errs.Wrap(op, err)
+	}
+	if r.Method == http.MethodPost {
+		serverproof.Attach(req.Header, c.ServerTokens)
 	}
 	return req, nil
 }
