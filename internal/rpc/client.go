@@ -112,8 +112,9 @@ type Client struct {
 	lastErr  error
 	posting  int // Posts waiting for queue space
 	// Posts waiting for the small-call connection; sent first once it is established
-	posts []posted
-	ping  pingState
+	posts     []posted
+	ping      pingState
+	bulkLimit bulkLimit
 }
 
 // posted is a request queued by Post.
@@ -332,8 +333,12 @@ func (cl *Client) connect(ctx context.Context, bulk bool) (*clientConn, error) {
 // pick returns a usable connection, or nil if one must be dialed. The caller must hold mu.
 func (cl *Client) pick(bulk bool) *clientConn {
 	if bulk {
-		best, least := leastUsed(cl.bulk)
-		if least > 0 && len(cl.bulk) < cl.c.MaxBulk {
+		limit := cl.bulkLimit.update(&cl.traffic, isIdle(cl.bulk), cl.c.MaxBulk)
+		best, least := leastUsed(cl.bulk[:min(limit, len(cl.bulk))])
+		if best == nil { // The first connections are closing.
+			best, least = leastUsed(cl.bulk)
+		}
+		if least > 0 && len(cl.bulk) < limit {
 			cl.dial(forBulk) // All connections are busy, so open another for the next request.
 		}
 		return cmp.Or(best, cl.sharedConn())

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -79,6 +80,7 @@ type conn struct {
 	lastRead atomic.Int64 // nanoseconds since began
 	began    time.Time
 	progress
+	starvation starvation
 
 	dead chan struct{} // closed when the connection has failed
 	wake chan struct{} // capacity 1; signals that there is data to write
@@ -114,6 +116,7 @@ func newConn(nc net.Conn, peer Peer, h handler, pool *bufpool.Pool, t Timing, su
 		dead: make(chan struct{}), wake: make(chan struct{}, 1), streams: map[uint32]*stream{}}
 	c.r = bufio.NewReaderSize(progressReader{c}, readBuffer)
 	c.traffic = sum
+	c.starvation.link = sum
 	c.maxData = min(max(peer.maxData, MaxData), largeData)
 	return c
 }
@@ -178,10 +181,10 @@ func (c *conn) silentFor() time.Duration {
 	return time.Since(c.began) - time.Duration(c.lastRead.Load())
 }
 
-// watch pings a silent peer and fails the connection after DeadAfter. It runs on the timer.
+// watch pings a silent peer, and fails the connection if it is dead. It runs on the timer.
 func (c *conn) watch() {
 	silent := c.silentFor()
-	if silent >= c.timing.DeadAfter {
+	if c.starvation.isDead(silent, c.timing) {
 		c.fail(unavailable("rpc", "the node is not responding", nil))
 		return
 	}
@@ -496,7 +499,8 @@ func (c *conn) head(f frame) ([]byte, error) {
 // fill reads exactly len(p) bytes.
 func (c *conn) fill(p []byte) error {
 	if _, err := io.ReadFull(c.r, p); err != nil {
-		return broken(err)
+		// If this process has closed the connection, report the reason.
+		return cmp.Or(c.failed(), broken(err))
 	}
 	return nil
 }

@@ -173,11 +173,12 @@ func (s *Server) ServeConn(ctx context.Context, nc net.Conn, peer [16]byte) erro
 		return err
 	}
 	sc := &serverConn{s: s, running: map[uint32]context.CancelFunc{}}
-	sum := new(traffic)
+	link := &traffic{inbound: new(traffic)}
 	if s.c.Peers != nil {
-		sum = &s.c.Peers.Client(p.Node).inbound
+		link = &s.c.Peers.Client(p.Node).traffic
 	}
-	sc.conn = newConn(nc, p, sc, s.c.Pool, s.c.Timing, sum)
+	sc.conn = newConn(nc, p, sc, s.c.Pool, s.c.Timing, link.inbound)
+	sc.starvation.link = link
 	sc.ctx, sc.cancel = context.WithCancel(ctx)
 	defer sc.cancel()
 	if err := s.add(sc); err != nil {
