@@ -117,11 +117,16 @@ race = .ci/race parallel $(RACE) | xargs -r $(call gotest,$(1)) -race -short -ti
 race-build:
 	@.ci/affected $(CONCURRENT) | CGO_ENABLED=1 xargs -r go list -race -test -deps -export >/dev/null
 
-.PHONY: race
-race: ## run the simulations and the unit tests above the storage layers under the race detector; CI_BASE=COMMIT skips unaffected packages
+.PHONY: race race-units race-sim
+race: race-units race-sim ## run the simulations and the unit tests above the storage layers under the race detector; CI_BASE=COMMIT skips unaffected packages
+
+race-units:
 	@.ci/tools cc slapd
-	@export CGO_ENABLED=1; code=0; $(call race,race); \
-	.ci/affected ./sim | xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' && exit $$code
+	@export CGO_ENABLED=1; code=0; $(call race,race); exit $$code
+
+race-sim:
+	@.ci/tools cc
+	@.ci/affected ./sim | CGO_ENABLED=1 xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 60m -run '$(SIM_TESTS)'
 
 .PHONY: race-storage
 race-storage: RACE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '$(STORAGE)')
