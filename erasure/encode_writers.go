@@ -234,9 +234,14 @@ func (s *stream) pollLinks(late time.Duration) {
 		excused, stalled := w.link.Poll()
 		w.excused = min(w.excused+excused, late)
 		if stalled >= s.e.o.LagTimeout {
-			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrLagging))
+			s.dropLagging(w, "its link has stalled")
 		}
 	}
+}
+
+// dropLagging drops a writer with ErrLagging and a reason. The caller holds mu.
+func (s *stream) dropLagging(w *writer, reason string) {
+	s.drop(w, errs.As("erasure.Encode", errs.Timeout, fmt.Errorf("%w: %s", ErrLagging, reason)))
 }
 
 // dropLaggards drops the writers that have not finished gr, if gr is late by lag or more, and either
@@ -249,9 +254,14 @@ func (s *stream) dropLaggards(gr *group, late, lag time.Duration) (left time.Dur
 			continue
 		}
 		own := lag + w.excused - late
-		if own <= 0 || late >= lag && (w.link.IsHung(lag) || s.isOutpaced(w, gr)) {
-			s.drop(w, errs.As("erasure.Encode", errs.Timeout, ErrLagging))
-		} else {
+		switch {
+		case own <= 0:
+			s.dropLagging(w, "the write took too long")
+		case late >= lag && w.link.IsHung(lag):
+			s.dropLagging(w, "its node has the data, but has not written it")
+		case late >= lag && s.isOutpaced(w, gr):
+			s.dropLagging(w, "its link is much slower than the others")
+		default:
 			left = min(left, own)
 		}
 	}
@@ -261,18 +271,19 @@ func (s *stream) dropLaggards(gr *group, late, lag time.Duration) (left time.Dur
 // isOutpaced reports whether the link of w is so much slower than those of the writers that have
 // finished gr that the stream should continue without w. The caller holds mu.
 func (s *stream) isOutpaced(w *writer, gr *group) bool {
-	var finished []Sink
-	remaining := 0
+	var finished, alsoLate []Sink
 	for _, other := range s.writers {
 		if other.err != nil || other == w {
 			continue
 		}
-		remaining++
-		if !other.isWriting(gr) {
+		if other.isWriting(gr) {
+			alsoLate = append(alsoLate, other.sink)
+		} else {
 			finished = append(finished, other.sink)
 		}
 	}
-	return stall.IsOutpaced(w.sink, finished, s.need, remaining > int(s.c.Profile.Data))
+	redundant := len(finished)+len(alsoLate) > int(s.c.Profile.Data)
+	return stall.IsOutpaced(w.sink, finished, s.need, redundant, alsoLate...)
 }
 
 // drop removes a writer from the stream and releases its queued groups. A group that it is

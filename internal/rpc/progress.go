@@ -149,6 +149,8 @@ type traffic struct {
 	last    rateSample // the counters at that time
 	// These hold the differences between samples while sending was not 0.
 	previous, current rateSample
+	// busyShare is the share of the time in which sending was not 0, as a moving average over rateWindow.
+	busyShare float64
 }
 
 type rateSample struct {
@@ -185,7 +187,10 @@ func (t *traffic) update(wasSending, isSending bool) {
 func (t *traffic) sample() {
 	now := time.Now()
 	counters := rateSample{delivered: t.delivered.Load(), received: t.received.Load()}
+	kept := math.Exp(-now.Sub(t.sampled).Seconds() / rateWindow.Seconds())
+	t.busyShare *= kept
 	if t.sending > 0 {
+		t.busyShare += 1 - kept
 		t.current.time += now.Sub(t.sampled)
 		t.current.delivered += counters.delivered - t.last.delivered
 		t.current.received += counters.received - t.last.received
@@ -207,7 +212,7 @@ func (cl *Client) LinkRate() stall.Rate {
 	delivered := float64(t.previous.delivered + t.current.delivered)
 	received := float64(t.previous.received + t.current.received)
 	seconds := max(t.previous.time+t.current.time, time.Microsecond).Seconds()
-	return stall.Rate{Sent: delivered / seconds, Total: (delivered + received) / seconds}
+	return stall.Rate{Sent: delivered / seconds, Total: (delivered + received) / seconds, IsBusy: t.busyShare > 0.5}
 }
 
 // recordRoundTrip records a successful call that was sent at the given time.

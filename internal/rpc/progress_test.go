@@ -89,7 +89,13 @@ func TestLinkRateIsMeasuredOnlyWhileSending(t *testing.T) {
 			if !errs.Is(err, errs.Internal) {
 				t.Fatalf("got %v, want the handler's error", err)
 			}
+			if !cl.LinkRate().IsBusy {
+				t.Error("the link is not busy after four seconds of sending")
+			}
 			time.Sleep(20 * time.Second)
+			if cl.LinkRate().IsBusy {
+				t.Error("the link is busy after 20 idle seconds")
+			}
 		}
 		if got := cl.LinkRate().Sent; got < 0.9*rate || got > 1.1*rate {
 			t.Errorf("measured %.0f bytes per second, want %d", got, rate)

@@ -10,6 +10,9 @@ const (
 	hopelessFactor = 10
 )
 
+// rivalFactor is by how much a busy link must be faster than another to count as taking its share.
+const rivalFactor = 2
+
 // Rate is the recent speed of the link to a node, in bytes per second, while it had data to send. The
 // zero value means that the speed is unknown.
 type Rate struct {
@@ -17,6 +20,8 @@ type Rate struct {
 	// Total also includes the bytes from the node. Its acknowledgments queue behind these, which can
 	// make Sent too low.
 	Total float64
+	// IsBusy is true if the link has had data to send for most of the last seconds.
+	IsBusy bool
 }
 
 // Rater is implemented by clients of another node, and of its drives and shards.
@@ -27,8 +32,11 @@ type Rater interface {
 // IsOutpaced reports whether a write should continue without a late target, although the target's link
 // makes progress. finished holds the targets that wait for it, of which the write needs quorum.
 // Targets that are no Rater are local. If redundant is true, at least k+1 shards remain without the
-// late target.
-func IsOutpaced[T any](late T, finished []T, quorum int, redundant bool) bool {
+// late target. alsoLate holds the other targets of the write.
+//
+// Links that share an uplink can get very unequal parts of it. A low rate therefore counts only after the
+// faster links have become idle, which they do when the writes wait for the late target.
+func IsOutpaced[T any](late T, finished []T, quorum int, redundant bool, alsoLate ...T) bool {
 	target, remote := any(late).(Rater)
 	if !remote || len(finished) < quorum {
 		return false
@@ -45,6 +53,13 @@ func IsOutpaced[T any](late T, finished []T, quorum int, redundant bool) bool {
 	own := target.LinkRate().Total
 	if len(rates) == 0 || own == 0 {
 		return false
+	}
+	for _, other := range slices.Concat(finished, alsoLate) {
+		if r, ok := any(other).(Rater); ok {
+			if rate := r.LinkRate(); rate.IsBusy && rate.Sent > rivalFactor*own {
+				return false
+			}
+		}
 	}
 
 	local := len(finished) - len(rates)
