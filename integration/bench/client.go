@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
@@ -54,9 +53,7 @@ func (c client) createBucket(ctx context.Context, bucket string) error {
 }
 
 func (c client) put(ctx context.Context, bucket string, size int64) error {
-	data := make([]byte, size)
-	_, _ = rand.Read(data) // It never fails. Servers could compress or deduplicate constant data.
-	_, err := c.PutObject(ctx, bucket, onlyKey, bytes.NewReader(data), size, minio.PutObjectOptions{DisableContentSha256: true})
+	_, err := c.PutObject(ctx, bucket, onlyKey, randomData(int(size)), size, minio.PutObjectOptions{DisableContentSha256: true})
 	return err
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -48,6 +49,8 @@ type relay struct {
 	devices   []*os.File
 	work      sync.WaitGroup
 	buffers   sync.Pool // of *packet
+	// bytes counts the IP packets by the lower of their ports, on which a server listens.
+	bytes [1 << 16]atomic.Int64
 }
 
 type packet struct {
@@ -102,10 +105,36 @@ func (r *relay) forward(in, out *os.File, from, to int) {
 			return
 		}
 		p.size = size
+		r.count(p.data[virtioHeader:max(size, virtioHeader)])
 		p.due = time.Now().Add(r.condition.Load().delay(from, to))
 		queue <- p
 	}
 }
+
+// virtioHeader is the size of the header that precedes each packet of a TUN device.
+const virtioHeader = 10
+
+// count counts an IPv4 packet. Both TCP and UDP headers start with the two ports.
+func (r *relay) count(ip []byte) {
+	if len(ip) == 0 || ip[0]>>4 != 4 {
+		return
+	}
+	if header := int(ip[0]&0xf) * 4; len(ip) >= header+4 {
+		port := min(binary.BigEndian.Uint16(ip[header:]), binary.BigEndian.Uint16(ip[header+2:]))
+		r.bytes[port].Add(int64(len(ip)))
+	}
+}
+
+// carried returns the bytes that the relay has copied from or to the ports.
+func (r *relay) carried(ports portRange) (sum int64) {
+	for port := ports.first; port <= ports.last; port++ {
+		sum += r.bytes[port].Load()
+	}
+	return sum
+}
+
+// portRange is the ports on which the nodes of one cluster listen.
+type portRange struct{ first, last uint16 }
 
 // impose applies c to the network and to the cluster s until lift is called.
 func (r *relay) impose(c condition, s *store) (lift func()) {
@@ -113,7 +142,8 @@ func (r *relay) impose(c condition, s *store) (lift func()) {
 	var lifted atomic.Bool
 	var pausing sync.WaitGroup
 	pausing.Go(func() {
-		for p := s.processes[slowNode]; c.SlowNode && !lifted.Load(); {
+		for c.SlowNode && !lifted.Load() {
+			p := s.processes[slowNode]
 			_ = p.Signal(syscall.SIGSTOP) // The load generator reports a process that has exited.
 			sleepUntil(time.Now().Add((slowdown - 1) * time.Millisecond))
 			_ = p.Signal(syscall.SIGCONT)

@@ -17,23 +17,25 @@ import (
 type peer struct {
 	name    string
 	program string // The peer is measured if this program is on PATH.
-	// single starts one node, and cluster starts four. cluster is nil if the peer has no comparable mode.
+	// single starts one node, and cluster starts one for each drive. cluster is nil if the peer has no comparable mode.
 	single, cluster func(ctx context.Context, b *testbed) (*store, error)
 }
 
 var peers = []peer{
 	{minioName, "minio", singleMinIO, minioCluster},
 	{"SeaweedFS", "weed", singleSeaweedFS, nil}, // It applies erasure coding only to full volumes.
-	{"Garage", "garage", garage(1), garage(nodes)},
+	{"Garage", "garage", singleGarage, garageCluster},
 	{"versitygw", "versitygw", singleVersityGW, nil}, // It is a gateway to one file system.
 }
 
 func ostrakaPeer(name, binary string) peer {
 	return peer{name: name, program: binary,
 		single: func(ctx context.Context, b *testbed) (*store, error) {
-			return b.startStandalone(ctx, nodes, "--profile", profile)
+			return b.startStandalone(ctx, b.driveCount(), "--profile", b.profile())
 		},
-		cluster: func(ctx context.Context, b *testbed) (*store, error) { return b.cluster(ctx, nodes, profile, false) }}
+		cluster: func(ctx context.Context, b *testbed) (*store, error) {
+			return b.cluster(ctx, b.driveCount(), b.profile(), false)
+		}}
 }
 
 // startPeer starts a process that logs to a file in the testbed's directory.
@@ -87,7 +89,11 @@ func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := b.startMinIO(0, at[0], filepath.Join(b.dir, "alone", "d{1...4}"))
+	drives := "d1"
+	if n := b.driveCount(); n > 1 {
+		drives = fmt.Sprintf("d{1...%d}", n)
+	}
+	p, err := b.startMinIO(0, at[0], filepath.Join(b.dir, "alone", drives))
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +102,7 @@ func singleMinIO(ctx context.Context, b *testbed) (*store, error) {
 }
 
 func minioCluster(ctx context.Context, b *testbed) (*store, error) {
-	at, err := b.network.addresses(nodes, 1)
+	at, err := b.network.addresses(b.driveCount(), 1)
 	if err != nil {
 		return nil, err
 	}
@@ -175,6 +181,12 @@ rpc_secret = "%[4]s"
 s3_region = "us-east-1"
 api_bind_addr = "%[5]s"
 `
+
+func singleGarage(ctx context.Context, b *testbed) (*store, error) { return garage(1)(ctx, b) }
+
+func garageCluster(ctx context.Context, b *testbed) (*store, error) {
+	return garage(b.driveCount())(ctx, b)
+}
 
 // garage returns the function that starts n Garage nodes. A cluster keeps three copies, so that it
 // survives the loss of two nodes without losing data, as the profile 2+2 does.

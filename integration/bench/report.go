@@ -67,6 +67,8 @@ func (r report) mainRows() []*row { return slices.Concat(r[singleSuite], r[clust
 // sections returns the tables. Those with absolute figures show the given builds of Ostraka.
 func (r report) sections(builds ...string) []section {
 	withMinIO := append(slices.Clone(builds), minioName)
+	idle := slices.Concat(r[idleCPUSuite], r[idleTrafficSuite])
+	withPeers := func(rows []*row) []string { return slices.Concat(builds, peersIn(rows)) }
 	return []section{
 		{readme, "summary", summaryTable(r[singleSuite], r[clusterSuite])},
 		{manualPage, "results", table(r.mainRows(), peersIn(r.mainRows()))},
@@ -75,6 +77,9 @@ func (r report) sections(builds ...string) []section {
 		{manualPage, oneKeySuite, oneKeyTable(r[oneKeySuite], withMinIO)},
 		{manualPage, "latency", latencyTable(r[latencySuite])},
 		{manualPage, pausedSuite, pausedTable(r[pausedSuite], withMinIO)},
+		{manualPage, roundTripsSuite, roundTripTable(r[roundTripsSuite], withPeers(r[roundTripsSuite]))},
+		{manualPage, longLinksSuite, rateTable(r[longLinksSuite], withPeers(r[longLinksSuite]), "One stream, in MiB/s")},
+		{manualPage, "idle", rateTable(idle, withPeers(idle), "Without requests")},
 		{manualPage, hardDisksSuite, hardDiskTable(r[hardDisksSuite])},
 		{manualPage, "missing-shards", missingShardTable(r[hardDisksSuite], append(slices.Clone(builds), ostrakaWithSSD))},
 	}
@@ -99,7 +104,8 @@ func (r report) String() string {
 func (r report) publish(root string) (err error) {
 	for _, s := range suites {
 		rows := r[s.name]
-		if len(rows) == 0 && !s.allPeers {
+		inChart := s.name == singleSuite || s.name == clusterSuite
+		if len(rows) == 0 && !inChart {
 			continue
 		}
 		if !slices.Contains(peersIn(rows), minioName) || len(rows[0].Rounds[ostraka]) < publishedRounds {

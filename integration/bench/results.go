@@ -37,7 +37,9 @@ func isOstraka(name string) bool {
 type contender struct {
 	name string
 	*store
-	bed *testbed
+	bed    *testbed
+	delays *relay    // nil unless the suite is delayed
+	ports  portRange // set only with delays
 }
 
 // comparison holds the settings of a comparison with peers.
@@ -151,12 +153,19 @@ func (c comparison) measureSuite(ctx context.Context, dir string, s suite, serve
 		}
 		defer func() { err = errors.Join(err, delays.close()) }()
 	}
+	if s.noSlowStart {
+		var restore func() error
+		if restore, err = net.skipSlowStart(); err != nil {
+			return nil, err
+		}
+		defer func() { err = errors.Join(err, restore()) }()
+	}
 	var all []contender
 	for _, p := range servers {
 		if !s.includes(p) {
 			continue
 		}
-		b := &testbed{binary: p.program, client: c.binary, dir: filepath.Join(dir, p.name), certificates: certificates}
+		b := &testbed{binary: p.program, client: c.binary, dir: filepath.Join(dir, p.name), certificates: certificates, drives: s.drives}
 		start := p.single
 		if s.nodes > 1 {
 			start = p.cluster
@@ -166,11 +175,17 @@ func (c comparison) measureSuite(ctx context.Context, dir string, s suite, serve
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, b.end()) }()
-		running, err := start(ctx, b)
-		if err != nil {
+		server := contender{name: p.name, bed: b, delays: delays}
+		if s.delayed {
+			server.ports.first = net.lastPort + 1
+		}
+		if server.store, err = start(ctx, b); err != nil {
 			return nil, fmt.Errorf("%s: %w", p.name, err)
 		}
-		all = append(all, contender{p.name, running, b})
+		if s.delayed {
+			server.ports.last = net.lastPort
+		}
+		all = append(all, server)
 	}
 	if s.measure != nil {
 		return s.measure(ctx, all, c.rounds)

@@ -9,10 +9,13 @@ import (
 type suite struct {
 	name     string
 	nodes    int
+	drives   int  // of all nodes together; 0 means four
 	allPeers bool // If false, MinIO is the only peer.
 	secure   bool // The servers use HTTPS.
 	delayed  bool // The workloads have conditions.
 	limited  bool // The servers' disk reads at most limitedDiskRate.
+
+	noSlowStart bool // see network.skipSlowStart
 
 	workloads []workload
 	// measure, if set, runs instead of workloads.
@@ -47,6 +50,11 @@ const (
 	latencySuite   = "latency"
 	pausedSuite    = "paused"
 	hardDisksSuite = "hard-disks"
+
+	roundTripsSuite  = "round-trips"
+	longLinksSuite   = "long-links"
+	idleTrafficSuite = "idle-traffic"
+	idleCPUSuite     = "idle-cpu"
 )
 
 var (
@@ -76,6 +84,10 @@ var suites = []suite{
 		{size: "1MiB", ops: "get", args: latencyArgs, conditions: []condition{nearby, degraded}},
 	}},
 	{name: pausedSuite, nodes: nodes, measure: measurePauses},
+	{name: roundTripsSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, noSlowStart: true, measure: measureRoundTrips},
+	{name: longLinksSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, measure: measureLongLinks},
+	{name: idleTrafficSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, measure: measureIdleTraffic},
+	{name: idleCPUSuite, nodes: 1, drives: 1, allPeers: true, measure: measureIdleCPU},
 	{name: hardDisksSuite, nodes: 1}, // It deploys its own servers; see harddisks.go.
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,9 +31,18 @@ type testbed struct {
 	network *network // if nil, all processes use the loopback interface
 	// If certificates is not empty, the servers use HTTPS with the certificate in that directory.
 	certificates string
+	drives       int // of a peer, on one node or on one node each; 0 means four
 
 	all   []*harness.Process // Ostraka's processes
 	peers []*harness.Process // the processes of other servers
+}
+
+func (b *testbed) driveCount() int { return cmp.Or(b.drives, nodes) }
+
+// profile returns the erasure profile that MinIO uses by default on the testbed's drives.
+func (b *testbed) profile() string {
+	parity := b.driveCount() / 2
+	return fmt.Sprintf("%d+%d", b.driveCount()-parity, parity)
 }
 
 func (b *testbed) url(address string) string {
