@@ -75,9 +75,6 @@ func (g *grid) runPauses(uploads bool) {
 }
 
 func TestClusterDoesNotWaitForAPausedNode(t *testing.T) {
-	if raceEnabled {
-		t.Skip("a simulated cluster is too slow under the race detector")
-	}
 	for _, tc := range []struct {
 		shape   shape
 		uploads bool // k+1 shards remain without any one node
