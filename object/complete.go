@@ -21,14 +21,31 @@ import (
 // with the same list returns the same result, even if another process finished the completion.
 func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID string, list []CompletedPart, o CompleteOptions) (Info, error) {
 	const op = "CompleteUpload"
-	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, true)
+	loc, id, err := s.locateUploadID(ctx, op, bucket, key, uploadID, true)
 	if err != nil {
 		return Info{}, err
 	}
 	u := s.multipart(op, loc, id)
-	etag, err := listETag(op, loc, uploadID, list)
-	if err != nil {
+	etag, listErr := listETag(op, loc, uploadID, list)
+
+	// The parts are read together with the upload. They are used only by a commit that finds the upload
+	// still open, and until then no part loses its data.
+	anySize := o.Origin != nil
+	picked := overlap(ctx, loc, func(ctx context.Context, loc *keyLocation) ([]manifestPart, error) {
+		if listErr != nil {
+			return nil, listErr
+		}
+		return s.multipart(op, loc, id).pickParts(ctx, list, anySize)
+	})
+	defer picked.stop()
+	st, err := u.read(ctx)
+	switch {
+	case err != nil:
 		return Info{}, err
+	case st == nil:
+		return Info{}, u.notFound()
+	case listErr != nil:
+		return Info{}, listErr
 	}
 	if o.Origin != nil {
 		if err := o.Origin.check(ctx, s, op, loc); err != nil {
@@ -64,7 +81,7 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 			return Info{}, err
 		}
 		end(true)
-		st, err = u.beginCompletion(ctx, st, list, etag, &o, begin)
+		st, err = u.beginCompletion(ctx, st, list, picked, etag, &o, begin)
 		if rejected := new(Failure); errors.As(err, &rejected) {
 			// The rejection is true only if the upload is still open. Otherwise another request has
 			// completed or aborted it, and the checks may have seen the upload's own object, or
@@ -145,6 +162,7 @@ func (u multipartUpload) beginCompletion(
 	ctx context.Context,
 	st *metadata.State,
 	list []CompletedPart,
+	picked *overlapped[[]manifestPart],
 	etag string,
 	o *CompleteOptions,
 	begin func(),
@@ -167,7 +185,7 @@ func (u multipartUpload) beginCompletion(
 	if err := checkListSums(u.op, u.loc, up, list); err != nil {
 		return nil, err
 	}
-	parts, err := u.pickParts(ctx, list, o.Origin != nil)
+	parts, err := picked.result()
 	if err != nil {
 		return nil, err
 	}

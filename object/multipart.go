@@ -36,6 +36,18 @@ func (u multipartUpload) read(ctx context.Context) (*metadata.State, error) {
 	return view.State, nil
 }
 
+// readOpen returns the upload, or ErrNoSuchUpload unless it is open.
+func (u multipartUpload) readOpen(ctx context.Context) (*Upload, error) {
+	st, err := u.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if st == nil || st.Current.Status != metadata.UploadOpen {
+		return nil, u.notFound()
+	}
+	return new(uploadOf(u.loc, u.id, st.Current)), nil
+}
+
 // notFound returns ErrNoSuchUpload for the upload.
 func (u multipartUpload) notFound() error { return noUpload(u.op, u.loc, hex.EncodeToString(u.id[:])) }
 

@@ -298,7 +298,15 @@ func TestUploadCanBeAbortedAfterFailedCondition(t *testing.T) {
 	}
 	// Write the key after the completion has first checked its condition but before it commits.
 	etag, _ := listETag("test", pl, up.UploadID, list)
-	st, err = s.multipart("test", pl, id).beginCompletion(ctx, st, list, etag, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, func() {})
+	u := s.multipart("test", pl, id)
+	picked := overlap(ctx, pl, func(ctx context.Context, _ *keyLocation) ([]manifestPart, error) {
+		return u.pickParts(ctx, list, false)
+	})
+	defer picked.stop()
+	if _, err := picked.result(); err != nil {
+		t.Fatal(err)
+	}
+	st, err = u.beginCompletion(ctx, st, list, picked, etag, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}

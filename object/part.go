@@ -28,15 +28,19 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	if o.Size > MaxPutSize {
 		return PartInfo{}, fail(op, &Failure{Reason: ErrEntityTooLarge, Bucket: bucket.Name, Key: key, Size: o.Size})
 	}
-	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, true)
+	loc, id, err := s.locateUploadID(ctx, op, bucket, key, uploadID, true)
 	if err != nil {
 		return PartInfo{}, err
 	}
-	if st.Current.Status != metadata.UploadOpen {
-		return PartInfo{}, noUpload(op, loc, uploadID)
+	upload := o.Upload
+	if upload == nil {
+		upload, err = s.multipart(op, loc, id).readOpen(ctx)
+		if err != nil {
+			return PartInfo{}, err
+		}
 	}
 	algos := slices.Clone(o.Checksums)
-	if a := checksum.Algorithm(st.Current.ChecksumAlgo); a != checksum.None && !slices.Contains(algos, a) {
+	if a := upload.ChecksumAlgorithm; a != checksum.None && !slices.Contains(algos, a) {
 		algos = append(algos, a) // needed for the completion
 	}
 	for _, a := range algos {
@@ -56,7 +60,7 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	defer func() { end(stored) }()
 	h := s.hashing.newHasher(body, o.Size, algos, o.NoMD5 && o.DrawnETag)
 	defer h.close()
-	w, err := s.write(ctx, op, loc, loc.partAddress(id, number), st.Current.Class, h, f, false)
+	w, err := s.write(ctx, op, loc, loc.partAddress(id, number), upload.Class, h, f, false)
 	if err != nil {
 		return PartInfo{}, err
 	}

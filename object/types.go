@@ -309,6 +309,9 @@ type PartOptions struct {
 	Transforms []Transform // as in PutOptions; each part has its own
 	NoMD5      bool        // skip MD5; takes effect only with a random ETag
 	DrawnETag  bool        // use a random ETag; see PutOptions.DrawnETag
+	// Upload, if set, is the result of HeadUpload for the same upload in the same request. It saves
+	// reading the upload again before the body.
+	Upload *Upload
 }
 
 // PartInfo describes a part.

@@ -55,27 +55,36 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 	if o.ChecksumAlgorithm != checksum.None && !o.ChecksumAlgorithm.Permits(o.ChecksumType) {
 		return Upload{}, fail(op, &Failure{Reason: ErrChecksumType, Bucket: bucket.Name, Key: key})
 	}
-	// Record the key's state, so that a conditional completion can detect later writes and
-	// deletions (see checkCompletion).
-	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
-	if err != nil {
-		return Upload{}, err
-	}
-	since := metadata.HeldBy(view.State)
 	now := s.now()
-	v := &metadata.Version{Kind: metadata.VersionUpload, Since: &since, Status: metadata.UploadOpen, ModTime: now.UnixNano(), Headers: o.Headers, Meta: o.Meta,
+	v := &metadata.Version{Kind: metadata.VersionUpload, Status: metadata.UploadOpen, ModTime: now.UnixNano(), Headers: o.Headers, Meta: o.Meta,
 		Tags: o.Tags, Class: class, Owner: o.Owner, ACL: o.ACL, Encryption: o.Encryption, ChecksumAlgo: uint8(o.ChecksumAlgorithm), ChecksumType: uint8(o.ChecksumType), Seq: 1}
 	if err := s.lockVersion(op, v, &o.Lock); err != nil {
 		return Upload{}, err
 	}
+
+	// Record the key's state, so that a conditional completion can detect later writes and
+	// deletions (see checkCompletion). The read runs during the Prepare of the upload's register.
+	object := overlap(ctx, loc, func(ctx context.Context, loc *keyLocation) (*metadata.View, error) {
+		return s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
+	})
+	defer object.stop()
 	id := newUploadID(now, loc.key)
 	_, err = s.update(ctx, op, loc, loc.uploadAddress(id), metadata.Operation{Grows: true},
 		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if base != nil && base.Current != nil {
 				return nil, errs.E("object."+op, errs.Internal, "generated a duplicate upload ID")
 			}
-			return &metadata.Change{Current: v, NextSeq: 2}, nil
+			view, err := object.result()
+			if err != nil {
+				return nil, noChange{} // The read has had its retries. Its error is returned below.
+			}
+			next := *v
+			next.Since = new(metadata.HeldBy(view.State))
+			return &metadata.Change{Current: &next, NextSeq: 2}, nil
 		})
+	if err == nil {
+		_, err = object.result()
+	}
 	if err != nil {
 		return Upload{}, err
 	}
@@ -133,18 +142,29 @@ func uploadOf(loc *keyLocation, id metadata.UploadID, v *metadata.Version) Uploa
 		Locked: v.RetainUntil != 0 || v.LegalHold || v.HoldOff}
 }
 
+// locateUploadID locates an upload's register. It returns ErrNoSuchUpload if the ID is malformed.
+func (s *Store) locateUploadID(
+	ctx context.Context, op string, bucket Bucket, key, uploadID string, write bool,
+) (*keyLocation, metadata.UploadID, error) {
+	loc, err := s.locate(ctx, op, bucket, key, write)
+	if err != nil {
+		return nil, metadata.UploadID{}, err
+	}
+	id, ok := parseUploadID(uploadID)
+	if !ok {
+		return nil, id, noUpload(op, loc, uploadID)
+	}
+	return loc, id, nil
+}
+
 // locateUpload locates and reads an upload's register. It returns ErrNoSuchUpload if there is none.
 // The caller must check the status.
 func (s *Store) locateUpload(
 	ctx context.Context, op string, bucket Bucket, key, uploadID string, write bool,
 ) (*keyLocation, metadata.UploadID, *metadata.State, error) {
-	loc, err := s.locate(ctx, op, bucket, key, write)
+	loc, id, err := s.locateUploadID(ctx, op, bucket, key, uploadID, write)
 	if err != nil {
-		return nil, metadata.UploadID{}, nil, err
-	}
-	id, ok := parseUploadID(uploadID)
-	if !ok {
-		return nil, id, nil, noUpload(op, loc, uploadID)
+		return nil, id, nil, err
 	}
 	st, err := s.multipart(op, loc, id).read(ctx)
 	if err == nil && st == nil {
@@ -160,14 +180,15 @@ func noUpload(op string, loc *keyLocation, uploadID string) error {
 // HeadUpload returns an open upload.
 func (s *Store) HeadUpload(ctx context.Context, bucket Bucket, key, uploadID string) (Upload, error) {
 	const op = "HeadUpload"
-	loc, id, st, err := s.locateUpload(ctx, op, bucket, key, uploadID, false)
+	loc, id, err := s.locateUploadID(ctx, op, bucket, key, uploadID, false)
 	if err != nil {
 		return Upload{}, err
 	}
-	if st.Current.Status != metadata.UploadOpen {
-		return Upload{}, noUpload(op, loc, uploadID)
+	upload, err := s.multipart(op, loc, id).readOpen(ctx)
+	if err != nil {
+		return Upload{}, err
 	}
-	return uploadOf(loc, id, st.Current), nil
+	return *upload, nil
 }
 
 // AbortUpload aborts an upload and deletes its parts. As in S3, it returns ErrNoSuchUpload if the

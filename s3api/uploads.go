@@ -103,7 +103,7 @@ func (h *Handler) uploadPart(c *call) (*response, error) {
 	if err := c.requireChecksumIfLocked(&d, up.Locked, "Put Part"); err != nil {
 		return nil, err
 	}
-	o := object.PartOptions{Size: size, Checksums: partChecksums(&up, d.algorithm)}
+	o := object.PartOptions{Size: size, Checksums: partChecksums(&up, d.algorithm), Upload: &up}
 	if o.Transforms, o.DrawnETag, err = c.encryptPart(&up); err != nil {
 		return nil, err
 	}
