@@ -31,6 +31,15 @@ type Source interface {
 	Close() error
 }
 
+// PendingSource is a Source that may be read while its shard is still being opened, as on another
+// node. If opening fails, reads return that error. Each read takes a round trip, so the reader sends
+// independent ones at the same time.
+type PendingSource interface {
+	Source
+	// WaitOpen waits until the shard is open. Its errors are those of Open.
+	WaitOpen(ctx context.Context) error
+}
+
 // Open is a function that opens one shard for reading. An error of kind errs.NotFound or
 // errs.Corrupt means that the shard needs repair. Any other error means that the shard is currently
 // unreachable. The function may be called concurrently for different shards. ctx lives as long as

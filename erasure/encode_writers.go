@@ -309,14 +309,16 @@ func (s *stream) drop(w *writer, err error) {
 func (s *stream) finish(err error) Result {
 	if err != nil {
 		s.cancel()
+		var stopped []*writer // Those that were dropped earlier have returned, or have had their time.
 		s.mu.Lock()
 		for _, w := range s.writers {
 			if w.err == nil {
 				s.drop(w, err)
+				stopped = append(stopped, w)
 			}
 		}
 		s.mu.Unlock()
-		s.waitWriters()
+		s.waitWriters(stopped)
 	}
 
 	s.mu.Lock()
@@ -342,14 +344,14 @@ func (s *stream) finish(err error) Result {
 	return res
 }
 
-// waitWriters waits, up to LagTimeout, until no writer is in a Write.
-func (s *stream) waitWriters() {
+// waitWriters waits, up to LagTimeout, until none of the writers is in a Write.
+func (s *stream) waitWriters(writers []*writer) {
 	timer := time.NewTimer(s.e.o.LagTimeout)
 	defer timer.Stop()
 	for {
 		s.mu.Lock()
 		busy := false
-		for _, w := range s.writers {
+		for _, w := range writers {
 			busy = busy || w.busy
 		}
 		s.mu.Unlock()

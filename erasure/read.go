@@ -106,14 +106,16 @@ type ChunkReader struct {
 	mu     sync.Mutex
 	shards []*shard
 	closed bool
+	begun  *download // started by OpenRange, and not yet taken over by WriteFlow
 }
 
 // shard is a reader's state for one shard.
 type shard struct {
-	index    int
-	rebuilt  bool          // all of its blocks are needed, even those that contain only padding
-	excluded bool          // never read, because it is being rebuilt
-	lock     chan struct{} // capacity 1: held while opening, and while reading the footer
+	index      int
+	rebuilt    bool          // all of its blocks are needed, even those that contain only padding
+	excluded   bool          // never read, because it is being rebuilt
+	lock       chan struct{} // capacity 1: held while opening
+	footerLock chan struct{} // capacity 1: held while reading the footer
 
 	// Guarded by ChunkReader.mu.
 	src      Source
@@ -139,6 +141,22 @@ func (s *shard) healthy() bool { return !s.failed && !s.excluded && s.hanging ==
 // The error is errs.Corrupt if more than m shards are missing or damaged, and errs.Unavailable if
 // too few are reachable. Both wrap a *ShardsError.
 func OpenChunk(ctx context.Context, c Chunk, open func(ctx context.Context, shard int) (Source, error), o ReadOptions) (*ChunkReader, error) {
+	return OpenRange(ctx, c, open, o, Range{})
+}
+
+// Range holds the arguments of a call of WriteFlow.
+type Range struct {
+	Offset, Length int64
+	Flow           *Flow
+}
+
+// OpenRange is like OpenChunk, but starts to read first while it opens the shards. If the sources are
+// PendingSources, that saves a round trip. The buffers are charged to the Flow until the next WriteFlow,
+// which uses them if it is for the same range, or until Close.
+func OpenRange(ctx context.Context, c Chunk, open Open, o ReadOptions, first Range) (*ChunkReader, error) {
+	if err := cmp.Or(c.check("erasure.OpenChunk"), checkRange("erasure.OpenChunk", c, first.Offset, first.Length)); err != nil {
+		return nil, err
+	}
 	r, err := newReader(ctx, c, open, o, nil)
 	if err != nil {
 		return nil, err
@@ -146,11 +164,31 @@ func OpenChunk(ctx context.Context, c Chunk, open func(ctx context.Context, shar
 	if r.cached() {
 		return r, nil
 	}
+	if first.Length > 0 {
+		r.begun = &download{r: r, flow: first.Flow, fetching: r.ctx, sent: first.Offset, end: first.Offset + first.Length}
+		r.begun.plan()
+	}
 	if err := r.openEnough(ctx); err != nil {
 		r.Close() //nolint:errcheck // the first error is the one that counts
 		return nil, err
 	}
 	return r, nil
+}
+
+func checkRange(op string, c Chunk, off, n int64) error {
+	if off < 0 || n < 0 || off > c.Size-n {
+		return errs.E(op, errs.Invalid, fmt.Sprintf("range %d+%d is outside a chunk of %d bytes", off, n, c.Size))
+	}
+	return nil
+}
+
+// takeBegun returns the download that OpenRange has started, or nil. The caller must release it.
+func (r *ChunkReader) takeBegun() *download {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	d := r.begun
+	r.begun = nil
+	return d
 }
 
 func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, isRebuilt func(int) bool) (*ChunkReader, error) {
@@ -168,7 +206,13 @@ func newReader(ctx context.Context, c Chunk, open Open, o ReadOptions, isRebuilt
 	r.shards = make([]*shard, r.g.n)
 	for j := range r.shards {
 		rebuilt := isRebuilt != nil && isRebuilt(j)
-		r.shards[j] = &shard{index: j, rebuilt: rebuilt, excluded: rebuilt && !o.ReuseBlocks, lock: make(chan struct{}, 1)}
+		r.shards[j] = &shard{
+			index:      j,
+			rebuilt:    rebuilt,
+			excluded:   rebuilt && !o.ReuseBlocks,
+			lock:       make(chan struct{}, 1),
+			footerLock: make(chan struct{}, 1),
+		}
 	}
 	add := func(j int) {
 		if j >= 0 && j < r.g.n && !r.shards[j].excluded && !slices.Contains(r.order, r.shards[j]) {
@@ -202,6 +246,9 @@ func (r *ChunkReader) Close() error {
 	}
 	r.mu.Unlock()
 	r.cancel()
+	if d := r.takeBegun(); d != nil {
+		d.release()
+	}
 	var all []error
 	for _, src := range idle {
 		all = append(all, src.Close())
@@ -220,9 +267,8 @@ func (r *ChunkReader) WriteRange(ctx context.Context, w io.Writer, off, n int64)
 
 // WriteFlow is like WriteRange. If f is not nil, it determines how much is read at a time.
 func (r *ChunkReader) WriteFlow(ctx context.Context, w io.Writer, off, n int64, f *Flow) error {
-	const op = "erasure.WriteRange"
-	if off < 0 || n < 0 || off > r.c.Size-n {
-		return errs.E(op, errs.Invalid, fmt.Sprintf("range %d+%d is outside a chunk of %d bytes", off, n, r.c.Size))
+	if err := checkRange("erasure.WriteRange", r.c, off, n); err != nil {
+		return err
 	}
 	if n == 0 {
 		return nil
@@ -231,6 +277,13 @@ func (r *ChunkReader) WriteFlow(ctx context.Context, w io.Writer, off, n int64, 
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
 	d := &download{r: r, w: w, flow: f, fetching: fetching, sent: off, end: off + n}
+	if begun := r.takeBegun(); begun != nil {
+		if begun.sent == d.sent && begun.end == d.end && begun.flow == f {
+			d.ahead = begun.ahead
+		} else {
+			begun.release()
+		}
+	}
 	return d.run(ctx)
 }
 
@@ -320,13 +373,7 @@ func (r *ChunkReader) openEnough(ctx context.Context) error {
 		s := r.order[next]
 		next++
 		pending[s] = true
-		r.coders.spawn(func() {
-			_, err := r.acquire(r.ctx, s)
-			if err == nil {
-				r.done(s)
-			}
-			results <- outcome{s, err}
-		})
+		r.coders.spawn(func() { results <- outcome{s, r.waitOpen(s)} })
 		return true
 	}
 	for range r.g.k {
@@ -370,6 +417,24 @@ func (r *ChunkReader) openEnough(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// waitOpen opens s, and waits until it is known to be open.
+func (r *ChunkReader) waitOpen(s *shard) error {
+	src, err := r.acquire(r.ctx, s)
+	if err != nil {
+		return err
+	}
+	defer r.done(s)
+	pending, ok := src.(PendingSource)
+	if !ok {
+		return nil
+	}
+	err = pending.WaitOpen(r.ctx)
+	if err != nil {
+		r.fail(s, err, true)
+	}
+	return err
 }
 
 // acquire returns the source of s, opening it if necessary. The caller counts as a user of the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/bufpool"
@@ -586,16 +587,29 @@ func (r *ChunkReader) fetch(ctx context.Context, x *shard, a, b int) attempt {
 	// The last blocks and the footer are read together, so a small shard takes a single read.
 	stored, foot := r.g.span(a, b), 0
 	table := r.tableOf(x)
-	if table == nil && !r.o.Unverified {
-		if b == r.g.blocks() {
-			foot = r.g.footerLen()
-		} else if table, err = r.readTable(ctx, x, src); err != nil {
+	var footerRead sync.WaitGroup
+	var footerErr error
+	switch _, remote := src.(PendingSource); {
+	case table != nil || r.o.Unverified:
+	case b == r.g.blocks():
+		foot = r.g.footerLen()
+	case remote:
+		footerRead.Go(func() { table, footerErr = r.readTable(ctx, x, src) })
+	default:
+		if table, err = r.readTable(ctx, x, src); err != nil {
 			return attempt{err: err}
 		}
 	}
+
 	buf := r.coders.pool.Get(stored + foot)
 	began := time.Now()
-	if err := readFull(ctx, src, buf.Bytes(), r.g.blockOff(a)); err != nil {
+	err = readFull(ctx, src, buf.Bytes(), r.g.blockOff(a))
+	footerRead.Wait()
+	if footerErr != nil { // readTable has recorded the failure.
+		buf.Release()
+		return attempt{err: footerErr}
+	}
+	if err != nil {
 		buf.Release()
 		if ctx.Err() == nil {
 			r.fail(x, err, false)
@@ -637,8 +651,8 @@ func (r *ChunkReader) tableOf(x *shard) []byte {
 // read.
 func (r *ChunkReader) readTable(ctx context.Context, x *shard, src Source) ([]byte, error) {
 	select {
-	case x.lock <- struct{}{}:
-		defer func() { <-x.lock }()
+	case x.footerLock <- struct{}{}:
+		defer func() { <-x.footerLock }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

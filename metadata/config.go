@@ -32,7 +32,10 @@ type ClientConfig struct {
 	Replicas Replicas
 	// Far reports whether a drive belongs to another process. Reads prefer local drives. If nil,
 	// all drives are local.
-	Far    func(drive uint16) bool
+	Far func(drive uint16) bool
+	// InOtherZone, if set, reports whether a remote drive is outside the zone of this process.
+	InOtherZone func(drive uint16) bool
+
 	Now    func() time.Time // default time.Now
 	Rand   func() uint64    // called by many goroutines; default math/rand/v2
 	Logger *slog.Logger     // default: discards

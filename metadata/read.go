@@ -133,8 +133,8 @@ func (c *Client) newQuorumRead(ctx context.Context, g *placement.Group, a *Addre
 }
 
 // readOrder returns the member indexes in the order in which a read queries them. Local drives
-// precede remote ones. Drives that usually respond slowly (Client.SlowLast), and those that have
-// just delayed a read (lateDrives), come last.
+// precede remote ones, and near ones precede distant ones. Drives that usually respond slowly
+// (Client.SlowLast), and those that have just delayed a read (lateDrives), come last.
 func (c *Client) readOrder(g *placement.Group, o *ReadOptions) []int {
 	n := g.Quorum.N
 	first := 0
@@ -159,6 +159,9 @@ func (c *Client) readOrder(g *placement.Group, o *ReadOptions) []int {
 		}
 	}
 	slices.Reverse(order[near:])
+	if n-near > 1 {
+		c.NearFirst(order[near:], g.Drives)
+	}
 
 	c.SlowLast(order, max(g.Quorum.R, o.Ask), func(pos int) uint16 { return g.Drives[pos] })
 	c.late.moveLast(order, g.Drives, c.Now)

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ostraka/ostraka/placement"
 )
 
 // A slow node can respond well before a read is hedged, and still multiply the read's latency. The
@@ -61,15 +63,12 @@ func (t *responseTimes) observe(drive uint16, began, ended time.Time, err error)
 	known.average.Store(average + (took-average)/4)
 }
 
-// nextProbe counts the read, and selects the member to probe, if any.
-func (r *quorumRead) nextProbe() (pos int, ok bool) {
-	t, drives := &r.c.times, r.g.Drives
-	if t.reads.Add(1)%probeEvery != 0 {
-		return 0, false
-	}
-	now, oldest := r.c.Now().UnixNano(), probeAfter
+// nextProbe selects the member to probe, if any, among those without a reply.
+func (c *Client) nextProbe(drives []uint16, replies []*ReadReply) (pos int, ok bool) {
+	t := &c.times
+	now, oldest := c.Now().UnixNano(), probeAfter
 	for p, drive := range drives {
-		if age := time.Duration(now - t.of(drive).updated.Load()).Abs(); age > oldest && r.replies[p] == nil && r.c.Far(drive) {
+		if age := time.Duration(now - t.of(drive).updated.Load()).Abs(); age > oldest && replies[p] == nil && c.Far(drive) {
 			pos, ok, oldest = p, true, age
 		}
 	}
@@ -131,17 +130,24 @@ func (r *quorumRead) probe() {
 	if c.Far == nil || !slices.ContainsFunc(r.g.Drives, c.Far) {
 		return
 	}
-	pos, ok := r.nextProbe()
+	if c.times.reads.Add(1)%probeEvery == 0 {
+		c.probe(r.g, r.a, r.o.BucketEpoch, r.replies)
+	}
+}
+
+// probe reads a in the background from the member of g whose measurement is oldest.
+func (c *Client) probe(g *placement.Group, a *Address, bucketEpoch uint64, replies []*ReadReply) {
+	pos, ok := c.nextProbe(g.Drives, replies)
 	if !ok {
 		return
 	}
-	replica, ok := c.Replicas.Replica(r.g.Drives[pos])
+	replica, ok := c.Replicas.Replica(g.Drives[pos])
 	if !ok {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	call := &readCall{ctx: ctx, m: ReadRequest{Header: c.header(ctx, r.g, pos, r.o.BucketEpoch), Address: *r.a, Unannotated: true}}
-	call.m.Address.Key = slices.Clone(r.a.Key) // The probe outlives the read.
+	call := &readCall{ctx: ctx, m: ReadRequest{Header: c.header(ctx, g, pos, bucketEpoch), Address: *a, Unannotated: true}}
+	call.m.Address.Key = slices.Clone(a.Key) // The probe outlives the read.
 	c.work.Go(func() {
 		defer cancel()
 		timedRead{call, c}.Run(replica)

@@ -15,6 +15,8 @@ type NodeOfDrive struct {
 	// stays false if the node is merely suspected to have failed. Requests are then still sent to
 	// the node's drives, and fail if the node is down.
 	Gone bool
+	// OtherZone is true if this process has a zone, and the drive is in a different one.
+	OtherZone bool
 }
 
 // FleetConfig configures a Fleet.
@@ -100,6 +102,9 @@ func (f *Fleet) Far(num uint16) bool {
 	_, far := (*f.drives.Load())[num]
 	return far
 }
+
+// InOtherZone reports whether a drive is outside the zone of this process.
+func (f *Fleet) InOtherZone(num uint16) bool { return (*f.drives.Load())[num].OtherZone }
 
 // Replica is like Shards, but returns the drive as a metadata.Replica.
 func (f *Fleet) Replica(num uint16) (metadata.Replica, bool) {

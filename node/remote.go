@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
@@ -24,6 +25,8 @@ type Remote struct {
 	stub
 	client  *rpc.Client
 	longest int // maximum size of a single-message request; lower in tests
+
+	createFailed atomic.Bool // The last shard of StartWrite was not created.
 }
 
 // NewRemote returns a Remote for drive number num on the node that client connects to.
@@ -99,6 +102,9 @@ type remoteWriter struct {
 	handle [16]byte
 	s      rpc.Stream
 	left   int64 // bytes still to write; Write is never called concurrently
+	// created is set if the writer comes from StartWrite. It has the stream's receiving side until it is
+	// done.
+	created *confirmation
 
 	once sync.Once // guards Abort
 }
@@ -112,11 +118,14 @@ func (w *remoteWriter) Write(ctx context.Context, p []byte) error {
 	w.left -= int64(len(p))
 	if len(p) > 0 {
 		if err := w.s.Send(ctx, p); err != nil {
-			return earlyEOF(err)
+			return w.created.explain(earlyEOF(err))
 		}
 	}
 	if w.left > 0 || len(p) == 0 {
 		return nil
+	}
+	if err := w.created.wait(ctx); err != nil {
+		return err
 	}
 	_, err := w.s.Recv(ctx)
 	if errors.Is(err, io.EOF) { // The drive has received the whole file.
@@ -136,6 +145,9 @@ func (w *remoteWriter) Abort() {
 	w.once.Do(func() {
 		if w.s != nil {
 			_ = w.s.Close() // cannot fail
+		}
+		if w.created != nil {
+			<-w.created.done // It ends with the stream.
 		}
 		w.r.client.Post(mAbortShard, (&handleRequest{Handle: w.handle}).AppendTo(nil))
 	})
@@ -161,10 +173,15 @@ type remoteSource struct {
 }
 
 // ReadAt implements erasure.Source.
-func (s *remoteSource) ReadAt(ctx context.Context, p []byte, off int64) (n int, err error) {
+func (s *remoteSource) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
+	return s.read(ctx, p, off, false)
+}
+
+// read implements ReadAt. For early, see handleRequest.Early.
+func (s *remoteSource) read(ctx context.Context, p []byte, off int64, early bool) (n int, err error) {
 	for {
 		part := p[n:min(len(p), n+maxRead)]
-		m := handleRequest{Handle: s.handle, Offset: off + int64(n), Length: uint32(len(part))}
+		m := handleRequest{Handle: s.handle, Offset: off + int64(n), Length: uint32(len(part)), Early: early}
 		got, err := s.r.client.CallInto(ctx, mReadShard, m.AppendTo(nil), part)
 		n += got
 		switch {

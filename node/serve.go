@@ -26,6 +26,9 @@ const (
 	// shard.
 	maxWritten = 8192
 	writtenFor = time.Hour
+	// earlyReadWait is how long an early read waits for its shard to be opened. The peer repeats the
+	// read if that takes longer.
+	earlyReadWait = time.Second
 	// handleTables is the number of tables over which the handles are spread.
 	handleTables = 32
 )
@@ -136,8 +139,9 @@ type handleTable struct {
 	// mu guards the fields below, and those of writers and sources.
 	mu      sync.Mutex
 	writers map[handle]*openWriter
-	written []writtenShard // completely received shards, oldest first
+	written []writtenShard // shards that are complete, or were aborted before they arrived; oldest first
 	sources map[handle]*openSource
+	added   chan struct{} // closed when a source is added; nil if no read waits for one
 }
 
 // handle identifies an open shard. The peer generates the ID.
@@ -234,6 +238,9 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 func (t *handleTable) addWriter(h handle, ow *openWriter) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if known := t.writers[h]; known != nil && known.aborted {
+		return errs.E("node.CreateShard", errs.Canceled, "the shard was aborted")
+	}
 	if t.writers[h] != nil {
 		return errs.E("node.CreateShard", errs.Invalid, "internal error: a node reused the ID of a shard write that is in progress")
 	}
@@ -251,16 +258,21 @@ func (t *handleTable) finishWriter(h handle, ow *openWriter, whole bool, now tim
 		return false
 	}
 	ow.complete = true
+	t.keepWriter(h, now)
+	return true
+}
+
+// keepWriter schedules the removal of a writer that has no stream. The caller holds mu.
+func (t *handleTable) keepWriter(h handle, now time.Time) {
 	for len(t.written) > 0 && (len(t.written) >= maxWritten/handleTables || now.Sub(t.written[0].at) > writtenFor) {
 		delete(t.writers, t.written[0].h)
 		t.written = t.written[1:]
 	}
 	t.written = append(t.written, writtenShard{h, now})
-	return true
 }
 
-// abortShard aborts a complete or incomplete shard. It ignores an unknown handle. Such a handle
-// means that the shard was never created, or was finished long ago.
+// abortShard aborts a complete or incomplete shard. It remembers an unknown handle, because the
+// abort uses another connection, and may have overtaken the whole shard.
 func (s *server) abortShard(from rpc.Peer, b []byte) error {
 	var m handleRequest
 	if err := m.Unmarshal(b); err != nil {
@@ -271,6 +283,8 @@ func (s *server) abortShard(from rpc.Peer, b []byte) error {
 	t.mu.Lock()
 	ow := t.writers[h]
 	if ow == nil {
+		t.writers[h] = &openWriter{aborted: true}
+		t.keepWriter(h, s.o.Now())
 		t.mu.Unlock()
 		return nil
 	}
@@ -315,6 +329,10 @@ func (s *server) openShard(ctx context.Context, from rpc.Peer, open []byte, st r
 	if !twice {
 		t.sources[h] = os
 	}
+	if t.added != nil {
+		close(t.added)
+		t.added = nil
+	}
 	t.mu.Unlock()
 	if twice {
 		return errors.Join(errs.E("node.OpenShard", errs.Invalid, "internal error: a node reused the ID of a shard read that is in progress"), src.Close())
@@ -344,6 +362,35 @@ func budgetOwner(ctx context.Context, from rpc.Peer) budget.Owner {
 	return budget.Owner{Account: string(from.Node[:])}
 }
 
+// acquireSource adds a reference to a source, or returns nil if it is not open. If early is true, it
+// waits for the source for up to earlyReadWait.
+func (t *handleTable) acquireSource(ctx context.Context, h handle, early bool) *openSource {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if early && t.sources[h] == nil {
+		ctx, cancel := context.WithTimeout(ctx, earlyReadWait)
+		defer cancel()
+		for t.sources[h] == nil && ctx.Err() == nil {
+			if t.added == nil {
+				t.added = make(chan struct{})
+			}
+			added := t.added
+			t.mu.Unlock()
+			select {
+			case <-added:
+			case <-ctx.Done():
+			}
+			t.mu.Lock()
+		}
+	}
+
+	os := t.sources[h]
+	if os != nil {
+		os.users++
+	}
+	return os
+}
+
 // releaseSource releases one reference to a source, and closes the source if that was the last
 // reference.
 func (t *handleTable) releaseSource(os *openSource) {
@@ -370,12 +417,7 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 	defer s.o.Load.begin(ctx, mReadShard, s.o.Now)()
 	h := handle{from.Node, m.Handle}
 	t := s.table(h)
-	t.mu.Lock()
-	os := t.sources[h]
-	if os != nil {
-		os.users++
-	}
-	t.mu.Unlock()
+	os := t.acquireSource(ctx, h, m.Early)
 	if os == nil {
 		return nil, nil, errs.E(op, errs.Unavailable, "the shard is no longer open")
 	}

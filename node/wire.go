@@ -385,12 +385,16 @@ type handleRequest struct {
 	Handle [16]byte
 	Offset int64
 	Length uint32
+	// Early marks a read that was sent before the shard was known to be open. The server waits for the
+	// handle. Older builds ignore the field.
+	Early bool
 }
 
 func (m *handleRequest) AppendTo(b []byte) []byte {
 	b = fields.AppendAnyBytes(b, 1, m.Handle[:])
 	b = fields.AppendUint(b, 2, uint64(m.Offset))
-	return fields.AppendUint(b, 3, uint64(m.Length))
+	b = fields.AppendUint(b, 3, uint64(m.Length))
+	return fields.AppendBool(b, 1000, m.Early)
 }
 
 func (m *handleRequest) Unmarshal(b []byte) error {
@@ -404,6 +408,8 @@ func (m *handleRequest) Unmarshal(b []byte) error {
 			m.Offset = f.Int63()
 		case 3:
 			m.Length = f.Uint32()
+		case 1000:
+			m.Early = f.Bool()
 		default:
 			f.Unknown()
 		}

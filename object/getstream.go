@@ -25,7 +25,7 @@ func (o *Object) openFirst(view *metadata.View) (err error) {
 
 	first := &o.pieces[0]
 	if !first.data.Inline() {
-		o.nextChunk, err = o.s.openAt(o.ctx, o.loc, first, o.Length, o.missingTally())
+		o.nextChunk, err = o.s.openAt(o.ctx, o.loc, first, o.Length, o.missingTally(), &o.stream)
 		return err
 	}
 
@@ -45,6 +45,7 @@ func (o *Object) openFirst(view *metadata.View) (err error) {
 // skip the damaged shards. If the version and its data were removed, it fails with ErrReplaced.
 func (o *Object) WriteTo(w io.Writer) (int64, error) {
 	defer o.stream.lease.Release()
+	defer o.closeReaders()
 	sent := counter{w: w}
 	for attempt := 0; ; attempt++ {
 		err := o.writePieces(&sent)
@@ -123,7 +124,7 @@ func (o *Object) writeChunks(w io.Writer, i int) error {
 		o.nextChunk = nil
 		if chunk == nil {
 			var err error
-			chunk, err = o.s.openAt(o.ctx, o.loc, &unsent, o.Length, missing)
+			chunk, err = o.s.openAt(o.ctx, o.loc, &unsent, o.Length, missing, &o.stream)
 			if err != nil {
 				return err
 			}
@@ -138,7 +139,7 @@ func (o *Object) writeChunks(w io.Writer, i int) error {
 		var prefetched *chunkReader
 		if next := o.pieceToPrefetch(i, &afterChunk); next != nil && o.stream.mayOpenAhead() {
 			// If this open fails, it is repeated when the chunk is needed.
-			opening.Go(func() { prefetched, _ = o.s.openAt(o.ctx, o.loc, next, o.Length, missing) })
+			opening.Go(func() { prefetched, _ = o.s.openAt(o.ctx, o.loc, next, o.Length, missing, nil) })
 		}
 
 		err := chunk.r.WriteFlow(o.ctx, w, unsent.off-chunk.start, length, o.stream.flow)

@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -25,7 +26,13 @@ func (c *chunkReader) close() { c.r.Close() } //nolint:errcheck // files that we
 
 // openAt opens the chunk that contains the first byte of p. length is the length of the whole
 // response, which decides whether the block cache is used. missing counts the missing shards.
-func (s *Store) openAt(ctx context.Context, loc *keyLocation, p *piece, length int64, missing *atomic.Uint64) (*chunkReader, error) {
+//
+// If stream is not nil and the chunk has remote shards, openAt also starts to read p, which saves a
+// round trip. The caller must not be using stream for another chunk, and must close the result before it
+// releases the stream's lease.
+func (s *Store) openAt(
+	ctx context.Context, loc *keyLocation, p *piece, length int64, missing *atomic.Uint64, stream *readStream,
+) (*chunkReader, error) {
 	d := p.data
 	index := uint32(p.off / d.ChunkSize)
 	start := int64(index) * d.ChunkSize
@@ -38,11 +45,20 @@ func (s *Store) openAt(ctx context.Context, loc *keyLocation, p *piece, length i
 		return nil, err
 	}
 	openShard := func(ctx context.Context, shard int) (src erasure.Source, err error) {
+		_, moving := g.SourceAt(positions[shard]) // The fallback needs the drive's response.
 		err = s.callWithFallback(g, positions[shard], func(drive node.Drive) error {
-			src, err = drive.OpenShard(ctx, chunk.Shard(shard))
+			if remote, ok := drive.(node.Pipeliner); ok && !moving {
+				src, err = remote.StartRead(ctx, chunk.Shard(shard))
+			} else {
+				src, err = drive.OpenShard(ctx, chunk.Shard(shard))
+			}
 			return err
 		})
 		return src, err
+	}
+	var first erasure.Range
+	if stream != nil && s.c.Far != nil && slices.ContainsFunc(g.Drives, s.c.Far) {
+		first = erasure.Range{Offset: p.off - start, Length: min(p.n, end-p.off), Flow: stream.flow}
 	}
 
 	// The callback may run after p and loc have changed, so it uses copies.
@@ -59,13 +75,13 @@ func (s *Store) openAt(ctx context.Context, loc *keyLocation, p *piece, length i
 
 	ctx, span := tracing.Begin(ctx, "open the shards")
 	cache := s.cache.reader(length)
-	r, err := erasure.OpenChunk(ctx, chunk, openShard, erasure.ReadOptions{
+	r, err := erasure.OpenRange(ctx, chunk, openShard, erasure.ReadOptions{
 		Coders:     s.coders,
 		Cache:      cache,
 		Unverified: p.authenticated && cache == nil, // Only verified blocks may be cached.
 		Order:      s.shardOrder(g, positions, int(d.Profile.Data)),
 		OnDamage:   onDamage,
-	})
+	}, first)
 	span.End(err)
 	if err != nil {
 		return nil, err
@@ -74,10 +90,14 @@ func (s *Store) openAt(ctx context.Context, loc *keyLocation, p *piece, length i
 }
 
 // shardOrder returns the shards in the order in which to read them. Local shards come first,
-// because decoding from local parity is cheaper than fetching a remote shard. Those on slow nodes
-// come last. The read needs k shards.
+// because decoding from local parity is cheaper than fetching a remote shard. Remote ones follow by
+// distance, and those on slow nodes come last. The read needs k shards.
 func (s *Store) shardOrder(g placement.Group, positions []int, k int) []int {
-	driveOf := func(shard int) uint16 { return g.Drives[positions[shard]] }
+	drives := make([]uint16, len(positions))
+	for shard, position := range positions {
+		drives[shard] = g.Drives[position]
+	}
+	driveOf := func(shard int) uint16 { return drives[shard] }
 	isRemote := func(shard int) bool { return s.c.Far != nil && s.c.Far(driveOf(shard)) }
 
 	order := make([]int, 0, len(positions))
@@ -88,6 +108,7 @@ func (s *Store) shardOrder(g placement.Group, positions []int, k int) []int {
 			}
 		}
 	}
+	s.c.Meta.NearFirst(order, drives)
 	s.c.Meta.SlowLast(order, k, driveOf)
 	return order
 }
@@ -162,7 +183,7 @@ func (s *Store) readAll(
 	buf := make(appender, 0, d.Size)
 	unread := piece{data: d, addr: addr, n: d.Size}
 	for unread.n > 0 {
-		c, err := s.openAt(ctx, loc, &unread, d.Size, &s.stats.damaged)
+		c, err := s.openAt(ctx, loc, &unread, d.Size, &s.stats.damaged, &readStream{})
 		if err != nil {
 			return nil, err
 		}

@@ -2,7 +2,10 @@ package object
 
 import (
 	"context"
+	"slices"
+	"strconv"
 	"sync"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
@@ -18,31 +21,54 @@ import (
 type coverCache struct {
 	mu           sync.Mutex // guards the fields below
 	layoutNumber uint64     // the layout that bySalt belongs to
+	distances    []int      // of its drives, as used for bySalt
+	measured     time.Time  // when the distances were last compared with the current ones
 	turn         uint64     // counts the calls of get
 	bySalt       [coverSalts]*placement.Cover
 }
 
 const coverSalts = 8 // number of drive sets that listings rotate through
 
-// get returns the next cover of the layout l.
-func (c *coverCache) get(l *placement.Layout) (placement.Cover, error) {
+// distancesLast is the shortest time between two changes of the distances. It limits how often covers
+// are computed.
+const distancesLast = time.Second
+
+// get returns the next cover of the layout l, which prefers the drives that are near according to meta.
+func (c *coverCache) get(l *placement.Layout, meta *metadata.Client) (placement.Cover, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.layoutNumber != l.Number() {
+	if c.layoutNumber != l.Number() || time.Since(c.measured) >= distancesLast {
+		var drives []uint16
+		for _, d := range l.Drives() {
+			drives = append(drives, d.Num)
+		}
+		distances := meta.Distances(nil, drives)
+		if c.layoutNumber != l.Number() || !slices.Equal(distances, c.distances) {
+			clear(c.bySalt[:])
+		}
 		c.layoutNumber = l.Number()
-		clear(c.bySalt[:])
+		c.distances = distances
+		c.measured = time.Now()
 	}
 
 	c.turn++
 	salt := c.turn % coverSalts
 	if c.bySalt[salt] == nil {
-		cover, err := l.Cover(salt)
+		cover, err := l.NearCover(salt, c.distances)
 		if err != nil {
 			return placement.Cover{}, err
 		}
 		c.bySalt[salt] = &cover
 	}
 	return *c.bySalt[salt], nil
+}
+
+// probeDistance measures a drive of a random partition in the background. Without it, a process that only
+// lists would never notice that a node has become slow, or has recovered.
+func (s *Store) probeDistance(l *placement.Layout, b *Bucket) {
+	key := strconv.AppendUint(nil, s.meta.Rand(), 36)
+	address := metadata.Address{Kind: metadata.KindObject, Bucket: b.ID, Key: key}
+	s.meta.Probe(l.Group(l.PartitionOf(b.ID, key)), address, b.Epoch)
 }
 
 // scan returns one page of registers or, if versions is set, of versions.
@@ -105,11 +131,12 @@ func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metad
 		if err != nil {
 			return metadata.ScanPage{}, err
 		}
-		cover, err := s.covers.get(l)
+		cover, err := s.covers.get(l, s.meta)
 		if err != nil {
 			return metadata.ScanPage{}, errs.Wrap("object."+op, err)
 		}
 
+		s.probeDistance(l, b)
 		o.Bucket = b.ID
 		o.BucketEpoch = b.Epoch
 		page, err := scan(ctx, cover, o)

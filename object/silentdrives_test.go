@@ -31,6 +31,12 @@ type remoteStack struct {
 	behind *stack
 	nodes  map[uint16]*remoteNode
 	first  *remoteNode
+	local  uint16 // if not 0, the drive that is called directly
+}
+
+type remoteOptions struct {
+	stackOptions
+	delayed bool // The connections use remoteNode.delay, and buffer their requests.
 }
 
 // remoteNode is a node with one drive.
@@ -38,9 +44,13 @@ type remoteNode struct {
 	node.Drive
 	remote *node.Remote
 	pause  rpctest.Pause
+	delay  rpctest.Delay // the round trip
+
+	otherZone bool
+	full      atomic.Bool
 	// If losesShards is true, the drive promises ballots but fails to make shards durable.
 	losesShards atomic.Bool
-	// before, if set, is called ahead of each step of writing a shard.
+	// before, if set, is called ahead of each step of writing a shard, and of opening one or a scan.
 	before atomic.Pointer[func(step string)]
 }
 
@@ -61,11 +71,24 @@ func (n *remoteNode) pauseAt(step string) {
 
 func (n *remoteNode) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
 	n.reach("create")
+	if n.full.Load() {
+		return nil, errs.E("test", errs.Full, "the drive is full")
+	}
 	w, err := n.Drive.CreateShard(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
 	return observedWriter{w, n}, nil
+}
+
+func (n *remoteNode) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
+	n.reach("open")
+	return n.Drive.OpenShard(ctx, id)
+}
+
+func (n *remoteNode) Scan(ctx context.Context, m *metadata.ScanRequest) (*metadata.ScanReply, error) {
+	n.reach("scan")
+	return n.Drive.Scan(ctx, m)
 }
 
 func (n *remoteNode) PersistChunk(ctx context.Context, id erasure.DataID, chunk uint32) error {
@@ -96,24 +119,34 @@ func (w observedWriter) Write(ctx context.Context, p []byte) error {
 	return w.ShardWriter.Write(ctx, p)
 }
 
-func (r *remoteStack) Shards(num uint16) (node.Drive, bool)        { return r.nodes[num].remote, true }
+func (r *remoteStack) Shards(num uint16) (node.Drive, bool) {
+	if num == r.local {
+		return r.nodes[num], true
+	}
+	return r.nodes[num].remote, true
+}
+
 func (r *remoteStack) Replica(num uint16) (metadata.Replica, bool) { return r.Shards(num) }
 
-func newRemoteStack(t *testing.T, o stackOptions) *remoteStack {
-	r := &remoteStack{behind: newStack(t, o), nodes: map[uint16]*remoteNode{}}
+func newRemoteStack(t *testing.T, o remoteOptions) *remoteStack {
+	r := &remoteStack{behind: newStack(t, o.stackOptions), nodes: map[uint16]*remoteNode{}}
 	r.behind.bucketFor("bkt", Enabled)
 	for _, d := range r.behind.control.Layout().Drives() {
 		local, _ := r.behind.set.Shards(d.Num)
-		r.nodes[d.Num] = newRemoteNode(t, local)
+		r.nodes[d.Num] = newRemoteNode(t, local, o.delayed)
 	}
 	r.first = r.nodes[r.behind.control.Layout().Drives()[0].Num]
 
-	far := func(uint16) bool { return true }
-	meta := metadata.NewClient(metadata.ClientConfig{Replicas: r, Far: far})
+	far := func(num uint16) bool { return num != r.local }
+	inOtherZone := func(num uint16) bool { return r.nodes[num].otherZone }
+	meta := metadata.NewClient(metadata.ClientConfig{Replicas: r, Far: far, InOtherZone: inOtherZone})
 	gateway := r.behind.gateway(meta, stackOptions{tune: func(c *Config) {
 		c.Drives = r
 		c.Far = far
 		c.CacheBytes = -1
+		if o.tune != nil {
+			o.tune(c)
+		}
 	}})
 	r.stack = &stack{t: t, meta: meta, Named: gateway}
 	t.Cleanup(func() {
@@ -127,7 +160,7 @@ func newRemoteStack(t *testing.T, o stackOptions) *remoteStack {
 	return r
 }
 
-func newRemoteNode(t *testing.T, d node.Drive) *remoteNode {
+func newRemoteNode(t *testing.T, d node.Drive, delayed bool) *remoteNode {
 	n := &remoteNode{Drive: d}
 	self := rpc.Identity{Node: [16]byte{1}}
 	peer := rpc.Identity{Node: [16]byte{2}}
@@ -139,6 +172,9 @@ func newRemoteNode(t *testing.T, d node.Drive) *remoteNode {
 	client := rpc.NewClient(rpc.ClientConfig{Self: self, Peer: peer.Node, Dial: func(context.Context) (net.Conn, error) {
 		near, far := net.Pipe()
 		serving.Go(func() { _ = server.ServeConn(context.Background(), n.pause.Wrap(far), self.Node) }) // It ends with the client.
+		if delayed {
+			near = n.delay.Wrap(near)
+		}
 		return near, nil
 	}})
 	t.Cleanup(func() {
@@ -218,7 +254,7 @@ func TestRequestsDoNotWaitForAPausedNode(t *testing.T) {
 		for _, idle := range []time.Duration{0, 5 * time.Minute} {
 			t.Run(fmt.Sprint(name, " after ", idle), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					r := newRemoteStack(t, stackOptions{})
+					r := newRemoteStack(t, remoteOptions{})
 					r.behind.bucketFor("empty", Unversioned)
 					r.check(r.upload("old", data))
 					r.check(r.upload("old", data))
@@ -242,7 +278,7 @@ func TestUploadContinuesIfANodePausesAtAnyStep(t *testing.T) {
 	for _, step := range writeSteps {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRemoteStack(t, stackOptions{})
+				r := newRemoteStack(t, remoteOptions{})
 				r.first.pauseAt(step)
 				if took := r.timed(func() error { return r.upload("k", data) }); took < time.Second || took > pausedWaitLimit {
 					t.Errorf("waited %v, want between a second and %v", took, pausedWaitLimit)
@@ -271,7 +307,7 @@ func TestUploadWaitsForABusyDrive(t *testing.T) {
 	for _, step := range writeSteps {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRemoteStack(t, stackOptions{})
+				r := newRemoteStack(t, remoteOptions{})
 				r.first.before.Store(new(func(reached string) {
 					if reached == step {
 						time.Sleep(stall)
@@ -293,7 +329,7 @@ func TestUploadWithoutASpareShardWaitsForAPausedNode(t *testing.T) {
 	for _, step := range writeSteps {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := newRemoteStack(t, stackOptions{drives: 3, prof: erasure.Profile{Data: 2, Parity: 1}})
+				r := newRemoteStack(t, remoteOptions{stackOptions: stackOptions{drives: 3, prof: erasure.Profile{Data: 2, Parity: 1}}})
 				var once sync.Once
 				r.first.before.Store(new(func(reached string) {
 					if reached == step {
@@ -320,7 +356,7 @@ func TestShortenedWaitRequiresASpareDurableShard(t *testing.T) {
 		t.Run(step, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				profile := erasure.Profile{Data: 4, Parity: 2}
-				r := newRemoteStack(t, stackOptions{drives: 6, prof: profile})
+				r := newRemoteStack(t, remoteOptions{stackOptions: stackOptions{drives: 6, prof: profile}})
 				drives := slices.Clone(r.behind.control.Layout().Drives())
 				for i := range drives {
 					drives[i].Node = [16]byte{byte(1 + i/2)}

@@ -35,7 +35,7 @@ func (o *openingShards) create(ctx context.Context, drive node.Drive, spec disk.
 		defer watch.Stop()
 	}
 
-	writer, err := drive.CreateShard(ctx, spec)
+	writer, err := o.start(ctx, drive, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -43,6 +43,15 @@ func (o *openingShards) create(ctx context.Context, drive node.Drive, spec disk.
 	defer o.mu.Unlock()
 	o.opened = append(o.opened, drive)
 	return writer, nil
+}
+
+// start returns a writer for the shard. A remote drive may not have created the shard yet, and then
+// reports a failure through the writer.
+func (o *openingShards) start(ctx context.Context, drive node.Drive, spec disk.ShardSpec) (disk.ShardWriter, error) {
+	if remote, ok := drive.(node.Pipeliner); ok {
+		return remote.StartWrite(ctx, spec, o.patience)
+	}
+	return drive.CreateShard(ctx, spec)
 }
 
 func (o *openingShards) isOutpaced(drive node.Drive) bool {

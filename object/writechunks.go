@@ -28,6 +28,7 @@ type chunkShards struct {
 	positions []int              // for each shard, the index of its drive in group
 	quorum    int                // the number of shards that must be durable
 	writers   []disk.ShardWriter // for each shard, its writer, or nil if the shard was not written
+	full      int                // the number of drives that have rejected their shard because they are full
 }
 
 // persistTimeout is the time limit for a drive to make one shard durable.
@@ -125,19 +126,27 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 	if abandoned {
 		c.quorum = profile.QuorumWithoutSilent(c.quorum)
 	}
+	c.full = int(fullDrives.Load())
 	if opened >= c.quorum {
 		return c, nil
 	}
-
-	kind := errs.Unavailable
-	if profile.N()-int(fullDrives.Load()) < c.quorum {
-		kind = errs.Full // The quorum is out of reach even if the offline drives return.
-	}
 	cause, _ := lastErr.Load().(error)
-	return c, &errs.Error{
+	return c, c.quorumError(opened, cause)
+}
+
+// isFull reports whether the quorum is out of reach even if the offline drives return.
+func (c *chunkShards) isFull() bool { return len(c.writers)-c.full < c.quorum }
+
+// quorumError returns the error for a chunk of which too few drives have accepted a shard.
+func (c *chunkShards) quorumError(accepted int, cause error) error {
+	kind := errs.Unavailable
+	if c.isFull() {
+		kind = errs.Full
+	}
+	return &errs.Error{
 		Op:   "object.open",
 		Kind: kind,
-		Msg:  fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", opened, index, c.quorum),
+		Msg:  fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", accepted, c.index, c.quorum),
 		Err:  cause,
 	}
 }
@@ -165,6 +174,7 @@ func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64
 		w.s.log.Debug("stopped writing a shard to a slow or failed drive",
 			"drive", c.drive(shard), "data", w.data.ID, "chunk", c.index, "error", shardErr)
 		if errs.Is(shardErr, errs.Full) { // A remote drive reports this only now.
+			c.full++
 			w.fullDrive.Store(uint32(c.drive(shard)))
 		}
 		if errors.Is(shardErr, erasure.ErrSilent) {
@@ -177,6 +187,9 @@ func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64
 	reencoding := w.replaced != nil
 	if full := w.fullDrive.Load(); err != nil && reencoding && full != 0 {
 		return errs.E("object.encode", errs.Full, fmt.Sprintf("drive %d is full", full))
+	}
+	if errs.Is(err, errs.Unavailable) && c.isFull() {
+		return c.quorumError(len(c.writers)-c.full, err)
 	}
 	return err
 }

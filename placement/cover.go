@@ -14,6 +14,8 @@ type Cover struct {
 	layout *Layout
 	drives []uint16 // in the order in which they were chosen
 	failed []uint16 // excluded from selection
+	// tiers groups the indexes of Layout.drives by distance, nearest first. If nil, there is one tier.
+	tiers [][]int
 }
 
 // Cover returns a small set of drives that includes a read quorum of every partition. The given
@@ -23,6 +25,18 @@ type Cover struct {
 // than R members that have not failed.
 func (l *Layout) Cover(salt uint64, failed ...uint16) (Cover, error) {
 	return Cover{layout: l}.grow(salt, failed)
+}
+
+// NearCover is like Cover, but uses a drive only for partitions that the nearer drives do not cover.
+// distances has a number for each element of Drives. Extend has the same preference.
+func (l *Layout) NearCover(salt uint64, distances []int) (Cover, error) {
+	levels := slices.Compact(slices.Sorted(slices.Values(distances)))
+	tiers := make([][]int, len(levels))
+	for i, distance := range distances {
+		tier, _ := slices.BinarySearch(levels, distance)
+		tiers[tier] = append(tiers[tier], i)
+	}
+	return Cover{layout: l, tiers: tiers}.grow(salt, nil)
 }
 
 // Layout returns the layout that is covered.
@@ -37,7 +51,7 @@ func (c Cover) Drives() []uint16 { return c.drives }
 func (c Cover) Extend(salt uint64, failed ...uint16) (next Cover, added []uint16, err error) {
 	failed = append(slices.Clone(c.failed), failed...)
 	kept := slices.DeleteFunc(slices.Clone(c.drives), func(d uint16) bool { return slices.Contains(failed, d) })
-	next, err = Cover{layout: c.layout, drives: kept}.grow(salt, failed)
+	next, err = Cover{layout: c.layout, drives: kept, tiers: c.tiers}.grow(salt, failed)
 	if err != nil {
 		return Cover{}, nil, err
 	}
@@ -67,14 +81,22 @@ func (c Cover) Satisfied(answered func(drive uint16) bool) bool {
 }
 
 // grow adds drives to c until it covers all partitions. In each step, it adds the drive that is a
-// member of the most partitions that are not covered yet.
+// member of the most partitions that are not covered yet, from the nearest tier that has such a member.
 func (c Cover) grow(salt uint64, failed []uint16) (Cover, error) {
 	c.failed = slices.Compact(slices.Sorted(slices.Values(failed)))
 	c.drives = slices.Clone(c.drives)
 
+	if c.tiers == nil {
+		all := make([]int, len(c.layout.drives))
+		for i := range all {
+			all[i] = i
+		}
+		c.tiers = [][]int{all}
+	}
+
 	search := newCoverSearch(c)
 	for search.missing > 0 {
-		best, ok := search.bestDrive(salt)
+		best, ok := search.bestDrive(salt, c.tiers)
 		if !ok {
 			return Cover{}, errs.E("placement.Cover", errs.Unavailable,
 				fmt.Sprintf("with %d drives unavailable, some partitions have no read quorum", len(c.failed)))
@@ -138,18 +160,23 @@ func newCoverSearch(c Cover) coverSearch {
 	return s
 }
 
-// bestDrive returns the usable drive with the highest gain, or false if no drive helps. The salt
-// determines where the search starts, which breaks ties.
-func (s *coverSearch) bestDrive(salt uint64) (best int, ok bool) {
-	bestGain := 0
-	for j := range s.gain {
-		i := int((salt + uint64(j)) % uint64(len(s.gain)))
-		if s.usable[i] && s.gain[i] > bestGain {
-			best = i
-			bestGain = s.gain[i]
+// bestDrive returns the usable drive with the highest gain in the first tier that helps, or false if no
+// drive helps. The salt determines where the search starts, which breaks ties.
+func (s *coverSearch) bestDrive(salt uint64, tiers [][]int) (best int, ok bool) {
+	for _, tier := range tiers {
+		bestGain := 0
+		for j := range tier {
+			i := tier[(salt+uint64(j))%uint64(len(tier))]
+			if s.usable[i] && s.gain[i] > bestGain {
+				best = i
+				bestGain = s.gain[i]
+			}
+		}
+		if bestGain > 0 {
+			return best, true
 		}
 	}
-	return best, bestGain > 0
+	return 0, false
 }
 
 // add counts the drive as part of the cover.

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -41,6 +42,32 @@ func TestAnyRDrivesCoverIfEveryDriveIsInEveryPartition(t *testing.T) {
 		if asked[d] != 7 {
 			t.Errorf("drive %d was selected %d times of 12, want 7: %v", d, asked[d], asked)
 		}
+	}
+}
+
+func TestANearCoverSpreadsOverTheNearestDrivesThatSuffice(t *testing.T) {
+	l := mustLayout(t, cluster(1, equal(6)...), 4, 2, 6) // R is 4.
+	distances := []int{0, 5, 1, 1, 1, 1}
+	asked := map[uint16]int{}
+	for salt := range uint64(4) {
+		c, err := l.NearCover(salt, distances)
+		if err != nil || !covers(l, c.Drives()) {
+			t.Fatalf("salt %d: got the drives %v and the error %v, want a cover", salt, c.Drives(), err)
+		}
+		for _, d := range c.Drives() {
+			asked[d]++
+		}
+
+		next, added, err := c.Extend(salt, 1)
+		if err != nil || slices.Contains(added, 2) {
+			t.Errorf("salt %d: the substitutes are %v with the error %v, want the last near drive", salt, added, err)
+		}
+		if _, added, err = next.Extend(salt, 3); err != nil || !slices.Equal(added, []uint16{2}) {
+			t.Errorf("salt %d: the substitutes are %v with the error %v, want the far drive", salt, added, err)
+		}
+	}
+	if want := map[uint16]int{1: 4, 3: 3, 4: 3, 5: 3, 6: 3}; !maps.Equal(asked, want) {
+		t.Errorf("the drives were selected %v times, want %v", asked, want)
 	}
 }
 

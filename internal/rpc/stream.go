@@ -29,6 +29,9 @@ type Stream interface {
 	Recv(ctx context.Context) ([]byte, error)
 	// RecvBuf is like Recv, but returns the message's buffer, which the caller must release.
 	RecvBuf(ctx context.Context) (*bufpool.Buf, error)
+	// Await waits until done is closed, or returns the error of ctx. It is for a goroutine that depends
+	// on the Recv of another. Timeouts of package stall treat it like a Recv.
+	Await(ctx context.Context, done <-chan struct{}) error
 	// Close cancels the stream and frees its buffers. A server's stream is closed when its handler
 	// returns. Close may be called at any time and more than once.
 	Close() error
@@ -161,6 +164,14 @@ func (s *stream) await(ctx context.Context, wake <-chan struct{}) bool {
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// Await implements Stream.
+func (s *stream) Await(ctx context.Context, done <-chan struct{}) error {
+	if !s.await(ctx, done) {
+		return ended("rpc.Await", ctx)
+	}
+	return nil
 }
 
 // cost returns the window space that a message of n bytes uses. Even an empty message has a cost.

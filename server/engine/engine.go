@@ -59,7 +59,11 @@ func New(c Config) *Engine {
 	all := c.Cluster.All()
 	c.Drives.SetOnline(c.Cluster.Here)
 	nodeScans := func() bool { return c.Objects.Features == nil || c.Objects.Features.Supports(upgrade.NodeScans) }
-	e.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: all, Far: all.Far, NodeScans: nodeScans, Logger: c.Logger, Now: c.Now})
+	meta := metadata.ClientConfig{Replicas: all, Far: all.Far, NodeScans: nodeScans, Logger: c.Logger, Now: c.Now}
+	if fleet, ok := all.(*node.Fleet); ok {
+		meta.InOtherZone = fleet.InOtherZone
+	}
+	e.Meta = metadata.NewClient(meta)
 
 	if member, ok := c.Cluster.(interface{ nodes() *Nodes }); ok {
 		e.prober = newProber(member.nodes(), e.Meta)

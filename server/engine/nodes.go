@@ -38,11 +38,16 @@ func (n *Nodes) Locate() {
 	if l == nil {
 		return
 	}
+	self, _ := view.Member(n.Self)
+	zone := self.Tags.Zone
+	if stored, ok := st.Node(n.Self); ok { // An operator may have changed it.
+		zone = stored.Zone
+	}
 	where := map[uint16]node.NodeOfDrive{}
 	for _, d := range l.Drives() {
 		is, ok := view.Member(d.Node)
 		gone := st.Retired(d.Num) || ok && is.State == gossip.Alive && is.Tags.Drives != nil && !slices.Contains(is.Tags.Drives, d.Num)
-		where[d.Num] = node.NodeOfDrive{Node: d.Node, Gone: gone}
+		where[d.Num] = node.NodeOfDrive{Node: d.Node, Gone: gone, OtherZone: zone != "" && d.Zone != zone}
 	}
 	n.Fleet.SetNodes(where)
 }
