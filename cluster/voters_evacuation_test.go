@@ -141,3 +141,35 @@ func TestDrainedDriveDoesNotGetItsVoterBack(t *testing.T) {
 		t.Errorf("the voters belong on drives %v, want 1, 2 and %d", target, spare)
 	}
 }
+
+// The leader cannot reach the only drive that could take over the vote of a drained drive.
+func TestDrainedDriveStaysUntilItsVoteHasMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, list := singleDriveNodes(t, 4)
+		defer stopAll(list)
+		leader := leading(list)
+		drained := uint16(list[slices.IndexFunc(list, func(p *process) bool { return p != leader && p != list[0] })].node.ID[0])
+		f.cut(list[3].node.ID)
+		settled(t)
+		plan := &command{op: opApplyPlan, move: moveCommand{layout: leader.State().layout.Number(), leaving: []uint16{drained}}}
+		if _, err := leader.submit(t.Context(), plan); err != nil {
+			t.Fatal(err)
+		}
+		open, _ := leader.State().Plan()
+
+		err := leader.ReleaseDrive(t.Context(), open.ID, open.Term, drained)
+		if !errs.Is(err, errs.Busy) || leader.State().Retired(drained) {
+			t.Fatalf("releasing the drive while its vote cannot move: got %v, want a rejection of kind Busy", err)
+		}
+
+		f.heal()
+		settled(t)
+		if err := leader.ReleaseDrive(t.Context(), open.ID, open.Term, drained); err != nil {
+			t.Fatalf("releasing the drive after the link has returned: %v", err)
+		}
+		list[drained-1].DriveLost(drained)
+		leader.kill()
+		settled(t)
+		createOn(t, list[3], "bucket")
+	})
+}

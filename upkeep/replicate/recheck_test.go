@@ -285,3 +285,39 @@ func TestNothingNewIsStoredBeforeTheUpgradeIsFinalized(t *testing.T) {
 		}
 	})
 }
+
+// After a failover, a client deletes a key at the mirror. The old source has sent a deletion of that
+// key without a response, so it cannot tell who has deleted the copy.
+func TestRestartedSourceLeavesAMatchingChangeToTheOperator(t *testing.T) {
+	for name, duringRequest := range map[string]bool{"crash after the timeout": false, "crash during the request": true} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, object.Unversioned, withDeletes, func(w *world) {
+				w.start()
+				w.put("k", "first")
+				w.wait()
+				w.remote.inject(loseFirst(deleted, duringRequest))
+				w.delete("k")
+				pass(300 * time.Millisecond)
+				w.put("k", "new")
+				if !duringRequest {
+					w.wait()
+				}
+				w.powerCut()
+				w.start()
+				w.wait()
+
+				w.remote.arrive("k", deleted)
+				if s, err := w.tryWait(3 * time.Minute); !errs.Is(err, errs.Precondition) || s[0].Failed != 1 {
+					w.t.Fatalf("got %+v, %v, want one failed change", s, err)
+				}
+				pass(time.Hour)
+				w.want(history{"k": {"first", "new", deleted}})
+
+				_, err := w.sender.RetryFailed(w.t.Context(), w.bucket(), destination)
+				w.check(err)
+				w.wait()
+				w.want(history{"k": {"first", "new", deleted, "new"}})
+			})
+		})
+	}
+}

@@ -1,0 +1,178 @@
+//go:build linux || darwin
+
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/doctor"
+)
+
+// This file has directed scenarios in which a drive fails or fills up during a plan.
+
+// simulateCluster runs the steps that build returns, on a cluster that the steps create.
+func simulateCluster(t *testing.T, build func(*liveness) []func()) {
+	const seed = 1
+	x := &disaster{seed: seed, steady: true, tolerable: true, salvaged: map[string]bool{}}
+	x.root = simRoot(t, seed)
+	x.rng = rand.New(rand.NewPCG(seed, 11))
+	x.clustered = true
+	simulate(t, func() { x.runSteps(build(&liveness{disaster: x})...) })
+	if len(x.problems) > 0 {
+		t.Errorf("seed %d: %s\n%s", seed, strings.Join(x.problems, "\n"), x.trace.String())
+	}
+}
+
+// mustRun runs an admin command that must succeed.
+func (x *disaster) mustRun(args ...string) {
+	if code, _, stderr := x.command(x.anyMachine(), append([]string{"admin"}, args...)...); code != 0 {
+		x.failf("ostraka admin %s exits with %d: %s", strings.Join(args, " "), code, stderr)
+	}
+}
+
+// createWidened creates a cluster with one node and the profile 1+0, and writes objects. It then
+// grows the cluster to the given shape, and waits until the objects are re-encoded.
+func (x *disaster) createWidened(shape simShape) {
+	l := &liveness{disaster: x}
+	x.createShape(simShape{nodes: 1, drives: shape.drives, data: 1})
+	x.write(disasterKeys / 2)
+	for len(x.machines) < shape.nodes && !x.failed() {
+		l.joinNode()
+	}
+	wider := erasure.Profile{Data: uint8(shape.data), Parity: uint8(shape.parity)}
+	x.mustRun(append(l.planLayout("--profile", wider.String()), "--wait")...)
+	x.profile = wider
+	l.followDoctorToTheEnd()
+}
+
+// openPlan returns the open plan, or nil.
+func (x *disaster) openPlan() *admin.OpenPlan {
+	var layout admin.LayoutReport
+	x.admin(x.anyMachine(), &layout, "layout", "show")
+	return layout.Plan
+}
+
+// pauseWhileShardsMove runs a command that starts a plan, and pauses healing as soon as the plan has
+// published moves.
+func (x *disaster) pauseWhileShardsMove(command ...string) {
+	x.mustRun("heal", "limit", "16KiB")
+	x.mustRun(command...)
+	for range 30 {
+		time.Sleep(time.Second)
+		if len(x.readLayout().Moving()) > 0 {
+			break
+		}
+	}
+	x.mustRun("heal", "pause")
+	x.mustRun("heal", "limit", "off")
+	time.Sleep(12 * time.Second)
+	if len(x.readLayout().Moving()) == 0 {
+		x.failf("test setup: no shards are moving")
+	}
+}
+
+// checkAllReadable checks that every version can be read.
+func (x *disaster) checkAllReadable() {
+	for i, r := range x.readAll() {
+		if v := x.versions[i]; r.err != nil || r.etag != v.etag {
+			x.failf("%v has ETag %q (%v)", v, r.etag, r.err)
+		}
+	}
+}
+
+// The only drive of the original store fails while a fifth drive is being filled.
+func TestWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
+	simulateCluster(t, func(l *liveness) []func() {
+		create := func() { l.createWidened(simShape{nodes: 4, drives: 1, data: 2, parity: 2}) }
+		rebalance := func() {
+			l.joinNode()
+			l.pauseWhileShardsMove(l.planLayout()...)
+		}
+		replace := func() {
+			old := l.disks[0]
+			l.killDisk(old)
+			time.Sleep(30 * time.Second)
+			l.checkAllReadable()
+			if _, info, _ := l.command(l.machines[1], "admin", "info"); strings.Contains(info, "UNAVAILABLE") {
+				l.failf("all objects are readable, but the status is: %s", info)
+			}
+			check(os.MkdirAll(old.path, 0o700))
+			time.Sleep(2 * time.Second)
+			l.mustRun("heal", "resume")
+			l.mustRun("drive", "replace", old.path, "--old", fmt.Sprint(old.num), "--yes", "--no-wait")
+		}
+		return []func(){create, rebalance, replace, l.followDoctorToTheEnd, l.checkAllReadable}
+	})
+}
+
+// A node is force-removed, and a drive that receives its shards fills up and stays full.
+func TestRebuildLeavesAFullDestination(t *testing.T) {
+	for name, test := range map[string]struct {
+		nodes     int
+		needsNode bool
+	}{
+		"another drive has space": {nodes: 5},
+		"no drive has space":      {nodes: 4, needsNode: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateCluster(t, func(l *liveness) []func() {
+				var full *simDisk
+				create := func() {
+					l.createShape(simShape{nodes: test.nodes, drives: 1, data: 2, parity: 1})
+					l.write(disasterKeys)
+					time.Sleep(12 * time.Second)
+				}
+				removeNode := func() {
+					dead := l.machines[test.nodes-1]
+					l.killNode(dead)
+					time.Sleep(30 * time.Second)
+					l.pauseWhileShardsMove("node", "drain", dead.name, "--dead", "--yes")
+				}
+				fill := func() {
+					full = l.disk(l.readLayout().Moving()[0].To)
+					l.fs.fullDir.Store(&full.path)
+					time.Sleep(30 * time.Second)
+					l.mustRun("heal", "resume")
+				}
+				verify := func() {
+					if added := len(l.machines) > test.nodes; added != test.needsNode {
+						l.failf("the operator has added a node: %v, want %v", added, test.needsNode)
+					}
+					// Every object must have regained its spare shard.
+					other := slices.IndexFunc(l.disks, func(d *simDisk) bool { return d != full })
+					l.killNode(l.disks[other].machine)
+					time.Sleep(30 * time.Second)
+					l.checkAllReadable()
+				}
+				return []func(){create, removeNode, fill, l.addNodesUntilThePlanEnds, verify}
+			})
+		})
+	}
+}
+
+// addNodesUntilThePlanEnds waits for the open plan. Of the doctor's advice, it only adds nodes.
+func (l *liveness) addNodesUntilThePlanEnds() {
+	var text string
+	for range 10 {
+		time.Sleep(30 * time.Second)
+		if l.openPlan() == nil {
+			return
+		}
+		var diagnosis doctor.Diagnosis
+		diagnosis, text = l.consult()
+		for _, f := range diagnosis.Findings {
+			if step := f.Branches[len(f.Branches)-1].Steps[0]; step.Action == doctor.AddNodes {
+				l.perform(step)
+			}
+		}
+	}
+	l.failf("the plan does not finish: %s", text)
+}
