@@ -112,6 +112,8 @@ func (s *State) forRestore(drives []uint16) *State {
 	}
 	next.lastDrive = slices.Max(append(drives, s.lastDrive))
 
+	next.documents = next.documents.without(documentName(RecodedCollection, recodedKey))
+
 	// Drop the records that count each node's process starts (see clone_starts.go). The drives have
 	// recorded more starts than the backup has. If the records were kept, the cluster would mistake
 	// the nodes for clones. The drives' ceilings stay, because they are still lower bounds.

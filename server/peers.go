@@ -128,9 +128,6 @@ func (x clustered) configureAdmin(c *admin.Config, log *slog.Logger) {
 	c.Relay = x.s.member.Proxy.Relay
 	planner := ops.Planner{Member: x.s.member, Control: x.s.control, Engine: x.s.engine, Logger: log}
 	c.DriveOnline, c.Nodes, c.Planner, c.Changes = x.Here, x.s.member.NodeStatuses, planner, planner.Changes
-	if x.s.gateway {
-		c.Healer = peer.NewGatewayHealer(health)
-	}
 }
 
 func (x clustered) wrapAdmin(own *admin.Handler, signatures admin.Verifier) http.Handler {

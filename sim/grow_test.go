@@ -303,7 +303,7 @@ func (g *grid) whole() bool {
 		ok := g.w.cur != nil && g.carriedOut() == ""
 		// While work is pending, a drive may not have learned yet which data was re-encoded.
 		settled := ok && g.w.pending() == ""
-		said := settled && g.w.cur.healer.Load().Recoded(g.w.cur.ctx, func(uint16) bool { return false })
+		said := settled && g.w.cur.healer.Load().Recoded()
 		old := ""
 		if ok {
 			old = g.oldData()

@@ -44,6 +44,9 @@ type Config struct {
 	// Recoder re-encodes data whose profile no longer matches its storage class. If nil,
 	// re-encoding is disabled.
 	Recoder recode.Recoder
+	// Recoded stores the fact that all data has been re-encoded. If nil, the process keeps it in
+	// memory.
+	Recoded recode.Record
 	// WriteOffs maintains the write-offs in records. It is required if records can have any.
 	WriteOffs *object.Losses
 	// Lifecycle applies lifecycle actions. If nil, lifecycle rules are not applied. Day is the
@@ -211,6 +214,7 @@ func New(c Config) *Runner {
 	repairs.WriteOffs = c.WriteOffs
 	p.Passes = heal.NewPasses(repairs, c.SettleAfter)
 	p.Recoding = recode.NewRecoding(e, c.Recoder, c.ClassProfiles)
+	p.Recoding.Record = c.Recoded
 	var endRecode func(context.Context, metadata.Address) error
 	if c.Recoder != nil {
 		endRecode = c.Recoder.EndRecode
@@ -335,12 +339,8 @@ func (r *Runner) Orphans(ctx context.Context, age time.Duration) (removed int, e
 	return r.Parts.Orphans.Orphans(ctx, age)
 }
 
-// Recoded reports whether every drive of the layout has finished a walk that found nothing to
-// re-encode. It skips drives for which the callback returns true. It returns false if any other
-// drive does not respond.
-func (r *Runner) Recoded(ctx context.Context, skip func(num uint16) bool) bool {
-	return r.Parts.Recoding.Recoded(ctx, skip)
-}
+// Recoded reports whether no data has an erasure profile from before a widening. It does no I/O.
+func (r *Runner) Recoded() bool { return r.Parts.Recoding.Recoded() }
 
 // Lost returns the first few records that have too few intact shards. The result more is true if
 // there are others.
@@ -381,15 +381,12 @@ func (r *Runner) localNumbers() (local []uint16) {
 
 // withLocalState runs the callback and fills in the fields Behind and OldProfiles of its result.
 func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstanding {
-	local := r.localNumbers()
 	// Read the list of uncompared drives before the work lists. A comparison that finishes in
 	// between adds its repairs to the work lists, so those repairs are not missed.
 	behind := r.Behind()
 	o := read()
 	o.Behind = behind
-	if l := r.Layout(); l != nil {
-		o.OldProfiles = r.Parts.Recoding.OldProfiles(l, local)
-	}
+	o.OldProfiles = !r.Recoded()
 	return o
 }
 

@@ -35,7 +35,8 @@ func sourceOf(collection string) source {
 		return fromFile
 	case cluster.SecretCollection + "keys", cluster.SecretCollection + "given":
 		return fromPrivateFile
-	case "rewind", "stop-reservation", "key-problems", "starts-refused", "replica-admissions", cluster.UnconfirmedCollection:
+	case "rewind", "stop-reservation", "key-problems", "starts-refused", "replica-admissions",
+		cluster.UnconfirmedCollection, cluster.RecodedCollection:
 		return dropped
 	case "declared", "usage-history", "import", "import-bucket", "import-keys":
 		return fromBackup

@@ -8,6 +8,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/rebalance"
+	"github.com/ostraka/ostraka/upkeep/recode"
 )
 
 // Plane is the interface to the control plane that an Engine uses. Control implements it.
@@ -24,6 +25,7 @@ type Control struct{ *cluster.Control }
 var (
 	_ Plane                 = Control{}
 	_ rebalance.MoveControl = Control{}
+	_ recode.Record         = Control{}
 )
 
 // Layout returns the current layout. It returns nil while a new cluster is waiting for its nodes,

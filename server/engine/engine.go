@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/rebalance"
+	"github.com/ostraka/ostraka/upkeep/recode"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -77,6 +78,9 @@ func New(c Config) *Engine {
 		o.MayHaveLostData = func() bool { return mayHaveLostData(control.State()) }
 		o.AfterLosses = func(t time.Time) bool { return afterLosses(control.State(), t) }
 		u.Losses = func() work.Losses { return control.State() }
+	}
+	if record, ok := c.Control.(recode.Record); ok {
+		u.Recoded = record
 	}
 	if control, ok := c.Control.(clockComparer); ok {
 		o.CheckClock = control.CheckClock

@@ -80,9 +80,7 @@ func (e *Engine) DriveFacts(ctx context.Context) *safety.Facts {
 		defer mu.Unlock()
 		f.Outstanding.Behind = append(f.Outstanding.Behind, missing...)
 	})
-	// A replacement drive looks for data to re-encode only after its rebuild. Until then, it is skipped
-	// like the drive that it replaces.
-	f.Outstanding.OldProfiles = !e.Healer.Recoded(ctx, func(num uint16) bool { return !f.Online[num] || f.Rebuilding[num] })
+	f.Outstanding.OldProfiles = !e.Healer.Recoded()
 	f.LeastParity, f.ClassesAssumed = e.leastParity(ctx, f.Layout, confirmed, true)
 	return f
 }

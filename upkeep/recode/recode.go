@@ -74,6 +74,9 @@ type recodeState struct {
 	// re-encode under these profiles. Data with other profiles can come only from writes that were
 	// in flight at that time.
 	Clean string
+	// Refutes is true if a walk has found a profile from before a widening, although the store was
+	// recorded as re-encoded. The drive's next clean walk resets it.
+	Refutes bool `json:",omitempty"`
 }
 
 // Recoding schedules the re-encoding of the data on the local drives. Its methods Due, Begin, May,
@@ -82,12 +85,16 @@ type Recoding struct {
 	*work.Env
 	Recoder       Recoder
 	ClassProfiles func() string // optional
+	Record        Record        // If nil, each process draws its own conclusion from the walks.
 	Ask           work.Signal   // requests a check for data to re-encode
+
+	conclusion conclusion
 
 	// The fields below are used only by the re-encoding goroutine.
 	sweep             *sweep.Sweep[recodeState, metadata.RegisterRow]
 	layoutFingerprint string // fingerprint of the current layout
 	retryNow          bool   // retry failed versions in this run
+	walkEnded         bool   // a walk has finished in this run
 	// remoteWalkDone records whether each remote drive has finished its walk. It is cached for the
 	// duration of the current walk.
 	remoteWalkDone map[uint16]bool
@@ -190,6 +197,8 @@ func (r *Recoding) Work(ctx context.Context) error {
 	r.retryRequested = false
 	r.mu.Unlock()
 
+	r.updateRecord(ctx) // The walks may take a long time.
+	r.walkEnded = false
 	var failures []error
 	for _, d := range r.Local() {
 		r.remoteWalkDone = make(map[uint16]bool)
@@ -202,6 +211,10 @@ func (r *Recoding) Work(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+	}
+
+	if r.walkEnded {
+		r.updateRecord(ctx)
 	}
 
 	err := errors.Join(failures...)
@@ -237,7 +250,7 @@ func (r *Recoding) Due(ctx context.Context, d node.Drive, s *recodeState) (bool,
 
 	now := r.Now()
 	if s.Mark != r.layoutFingerprint {
-		*s = recodeState{Mark: r.layoutFingerprint, Since: now, Clean: s.Clean}
+		*s = recodeState{Mark: r.layoutFingerprint, Since: now, Clean: s.Clean, Refutes: s.Refutes}
 	}
 	if !s.isWalkDue(now, r.Grace, r.OrphanAge, r.retryNow) {
 		return false, nil
@@ -265,10 +278,12 @@ func (r *Recoding) May(s *recodeState) bool {
 // End records that a drive's walk has finished.
 func (r *Recoding) End(_ node.Drive, s *recodeState) {
 	layout := r.Layout()
+	r.walkEnded = true
 	s.updateDone(r.OrphanAge)
 	// If the layout changed during the last page, the walk proves nothing about the new one.
 	if s.leftNothing() && r.fingerprint(layout) == s.Mark {
 		s.Clean = profilesOf(layout)
+		s.Refutes = false
 	}
 }
 
@@ -277,7 +292,7 @@ func profilesOf(layout *placement.Layout) string {
 	return fmt.Sprintf("%s %s %d", layout.Profile(), layout.Reduced(), layout.Narrow())
 }
 
-// recordClean publishes the result of a local drive's walks for Pending and OldProfiles.
+// recordClean publishes the result of a local drive's walks for Pending.
 func (r *Recoding) recordClean(num uint16, s *recodeState) {
 	layout := r.Layout()
 	// The last walk for this layout has left only data that must wait, such as incomplete uploads.
@@ -291,52 +306,22 @@ func (r *Recoding) recordClean(num uint16, s *recodeState) {
 	r.clean[num] = s.Clean
 	if onlyLate {
 		r.postponed[num] = profilesOf(layout)
+	} else if s.Refutes {
+		delete(r.postponed, num)
 	}
 }
 
 // Pending reports whether objects on the local drives may still have the profile from before a
-// widening. Unlike OldProfiles, it ignores incomplete uploads, which a client can keep open forever.
+// widening. Unlike Recoded, it ignores incomplete uploads, which a client can keep open forever.
 func (r *Recoding) Pending(local []uint16) bool {
 	layout := r.Layout()
-	if r.Recoder == nil || layout == nil || len(layout.Profiles()) == 1 {
+	if r.Recoder == nil || layout == nil || r.Recoded() {
 		return false
 	}
 	profiles := profilesOf(layout)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profiles && r.postponed[num] != profiles })
-}
-
-// OldProfiles reports whether, according to the local drives, data in widened partitions may still
-// have the previous profile.
-func (r *Recoding) OldProfiles(layout *placement.Layout, local []uint16) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return len(layout.Profiles()) > 1 && slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profilesOf(layout) })
-}
-
-// Recoded reports whether every drive of the layout has finished a walk that found nothing to
-// re-encode. It skips drives for which the callback returns true. It returns false if any other
-// drive does not respond.
-func (r *Recoding) Recoded(ctx context.Context, skip func(num uint16) bool) bool {
-	layout := r.Layout()
-	if len(layout.Profiles()) == 1 {
-		return true
-	}
-	for _, d := range layout.Drives() {
-		if skip(d.Num) || len(layout.PartitionsOf(d.Num)) == 0 {
-			continue
-		}
-		drive, online := r.Drive(d.Num)
-		if !online {
-			return false
-		}
-		var s recodeState
-		if err := r.Load(ctx, drive, work.JobRecode, &s); err != nil || s.Clean != profilesOf(layout) {
-			return false
-		}
-	}
-	return true
 }
 
 // mayFindWork reports whether another walk could find work for this process. It returns false if
@@ -379,6 +364,13 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 		switch row.Address.Kind {
 		case metadata.KindObject:
 			stale, err := r.staleVersions(ctx, layout, group, d, row)
+			if err == nil && r.Recoded() && slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
+				// This drive may merely have missed the re-encoding.
+				stale, err = r.staleVersionsOnQuorum(ctx, layout, group, row.Address)
+				if slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
+					r.refute(ctx, d, s)
+				}
+			}
 			switch {
 			case ctx.Err() != nil:
 				return ctx.Err()
@@ -410,8 +402,13 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 			upload := metadata.Address{Kind: metadata.KindUpload, Bucket: row.Address.Bucket, Key: row.Address.Key, Upload: row.Address.Upload}
 			if sweep.Compare(&upload, &checkedUpload) != 0 && r.isResponsible(ctx, group, s) {
 				checkedUpload = upload
-				if r.hasStalePart(ctx, layout, group, &upload, row.Row.State.Current) {
+				part := row.Row.State.Current
+				stale, err := r.hasStalePart(ctx, layout, group, &upload, part)
+				if stale || err != nil {
 					s.Late++
+				}
+				if stale && r.Recoded() && isNarrow(layout, group, part.Data) {
+					r.refute(ctx, d, s)
 				}
 			}
 		}
@@ -432,6 +429,24 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 		saved.Bytes = s.Bytes
 	}
 	return err
+}
+
+// refute records that a drive's walk has found a profile from before a widening, although the store
+// counted as re-encoded.
+func (r *Recoding) refute(ctx context.Context, d node.Drive, s *recodeState) {
+	s.Clean = ""
+	s.Refutes = true
+	// Save this before the page is finished. Otherwise another process would restore the record.
+	saved, err := r.sweep.State(ctx, d)
+	if err == nil {
+		saved.Clean = ""
+		saved.Refutes = true
+		err = r.sweep.Save(ctx, d, saved)
+	}
+	if err != nil {
+		r.Logger.Debug("failed to save the progress of re-encoding; will retry", "drive", d.Num(), "err", err)
+	}
+	r.withdrawRecord(ctx)
 }
 
 // isResponsible reports whether this process should re-encode a partition's data. That is the case

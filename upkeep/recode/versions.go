@@ -28,40 +28,67 @@ type staleVersion struct {
 	profile erasure.Profile
 	width   int
 	chunks  int
+	// narrow is true if some of the data has an outdated profile, and predates a widening.
+	narrow bool
+}
+
+func (v staleVersion) isFromBeforeWidening() bool { return v.narrow }
+
+// isNarrow reports whether data was written before its partition was last widened.
+func isNarrow(l *placement.Layout, g placement.Group, d *metadata.Data) bool {
+	return cmp.Or(int(d.Width), l.FirstWidth()) < len(g.Drives)
 }
 
 // staleVersions returns the versions of an object that may need re-encoding: those whose data has a
 // different profile than their storage class, and all multipart versions. Multipart versions are
 // always included because the profiles of their parts are stored only in the manifest. If the row
 // is undecided, the register is read from a quorum.
-func (r *Recoding) staleVersions(ctx context.Context, l *placement.Layout, g placement.Group, d node.Drive, w *metadata.RegisterRow) (list []staleVersion, err error) {
-	look := func(v *metadata.Version) {
-		want := r.Recoder.ProfileOf(l, v.Class, g.Partition)
-		old := v.Manifest != nil
-		for d := range v.Bodies {
-			old = old || !d.Suits(want)
-		}
-		if old && v.IsLive() && !v.IsWrittenOff() {
-			stale := staleVersion{addr: w.Address, seq: v.Seq, size: v.Size, parts: partsOf(v), class: v.Class}
-			if data := cmp.Or(v.Manifest, v.Data); data != nil {
-				stale.profile = data.Profile
-				stale.chunks = int(data.Chunks())
-				stale.width = cmp.Or(int(data.Width), l.FirstWidth())
-			}
-			list = append(list, stale)
-		}
-	}
-	walk := r.Versions(g, w.Address, &metadata.View{State: &w.Row.State}, work.ExistingThroughout)
-	walk.Members = []node.Drive{d}
+func (r *Recoding) staleVersions(
+	ctx context.Context, l *placement.Layout, g placement.Group, d node.Drive, w *metadata.RegisterRow,
+) ([]staleVersion, error) {
 	if !w.Row.Decided {
-		view, err := r.Meta.Read(ctx, g, w.Address, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
-		if err != nil {
-			return nil, err
-		}
-		walk = r.Versions(g, w.Address, view, work.ExistingThroughout)
+		return r.staleVersionsOnQuorum(ctx, l, g, w.Address)
+	}
+	return r.staleVersionsIn(ctx, l, g, w.Address, &metadata.View{State: &w.Row.State}, d)
+}
+
+// staleVersionsOnQuorum is like staleVersions, but always reads the register from a quorum.
+func (r *Recoding) staleVersionsOnQuorum(ctx context.Context, l *placement.Layout, g placement.Group, a metadata.Address) ([]staleVersion, error) {
+	view, err := r.Meta.Read(ctx, g, a, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
+	if err != nil {
+		return nil, err
+	}
+	return r.staleVersionsIn(ctx, l, g, a, view, nil)
+}
+
+// staleVersionsIn returns the stale versions of a view. If d is not nil, it reads only from d.
+func (r *Recoding) staleVersionsIn(
+	ctx context.Context, l *placement.Layout, g placement.Group, a metadata.Address, view *metadata.View, d node.Drive,
+) (list []staleVersion, err error) {
+	walk := r.Versions(g, a, view, work.ExistingThroughout)
+	if d != nil {
+		walk.Members = []node.Drive{d}
 	}
 	err = walk.Each(ctx, func(v *metadata.Version) error {
-		look(v)
+		want := r.Recoder.ProfileOf(l, v.Class, g.Partition)
+		stale := staleVersion{addr: a, seq: v.Seq, size: v.Size, parts: partsOf(v), class: v.Class}
+		old := v.Manifest != nil
+		for data := range v.Bodies {
+			if !data.Suits(want) {
+				old = true
+				stale.narrow = stale.narrow || isNarrow(l, g, data)
+			}
+		}
+		if !old || !v.IsLive() || v.IsWrittenOff() {
+			return nil
+		}
+
+		if data := cmp.Or(v.Manifest, v.Data); data != nil {
+			stale.profile = data.Profile
+			stale.chunks = int(data.Chunks())
+			stale.width = cmp.Or(int(data.Width), l.FirstWidth())
+		}
+		list = append(list, stale)
 		return nil
 	})
 	if err != nil {
@@ -86,19 +113,16 @@ func (r *Recoding) allOnline(g placement.Group) bool {
 
 // hasStalePart reports whether a part belongs to an incomplete upload and does not have the profile
 // of the upload's class. The resulting object may then need re-encoding.
-func (r *Recoding) hasStalePart(ctx context.Context, l *placement.Layout, g placement.Group, up *metadata.Address, part *metadata.Version) bool {
+func (r *Recoding) hasStalePart(ctx context.Context, l *placement.Layout, g placement.Group, up *metadata.Address, part *metadata.Version) (bool, error) {
 	view, err := r.Meta.Read(ctx, g, *up, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
-	if err != nil {
-		return true // the upload cannot be read, so assume that the part is stale
-	}
-	if view.State == nil || view.State.Current == nil {
-		return false
+	if err != nil || view.State == nil || view.State.Current == nil {
+		return false, err
 	}
 	switch cur := view.State.Current; cur.Status {
 	case metadata.UploadOpen, metadata.UploadCompleting, metadata.UploadAborting:
-		return part.Data != nil && !part.IsWrittenOff() && part.Data.Profile != r.Recoder.ProfileOf(l, cur.Class, g.Partition)
+		return part.Data != nil && !part.IsWrittenOff() && part.Data.Profile != r.Recoder.ProfileOf(l, cur.Class, g.Partition), nil
 	}
-	return false
+	return false, nil
 }
 
 // recodeList re-encodes the listed versions and updates the counters in s. It reports whether a

@@ -189,7 +189,7 @@ func (r *Restarts) newSurvey(ctx context.Context) *survey {
 	for _, x := range st.Replacements() {
 		s.facts.Online[x.Old], s.facts.Rebuilding[x.New] = false, true
 	}
-	s.facts.Outstanding.OldProfiles = !h.Recoded(ctx, func(num uint16) bool { return !s.facts.Online[num] })
+	s.facts.Outstanding.OldProfiles = !h.Recoded()
 	s.addVoters(all, control.Leader())
 	return s
 }
