@@ -37,8 +37,11 @@ type trialPlan struct {
 func (x *examination) addLayout(ctx context.Context, shortages []health.Shortage, fresh bool) {
 	for _, s := range shortages {
 		list := &x.MoveShortages
-		if s.Kind == health.KindRecode {
+		switch s.Kind {
+		case health.KindRecode:
 			list = &x.RecodingShortages
+		case health.KindRebuild:
+			list = &x.RebuildShortages
 		}
 		if i := slices.IndexFunc(*list, func(other doctor.Shortage) bool { return other.Drive == s.Drive }); i >= 0 {
 			(*list)[i].Bytes = max((*list)[i].Bytes, s.Bytes)
@@ -96,6 +99,7 @@ func (x *examination) addOpenPlan() {
 	if !slices.ContainsFunc(plan.Moves, func(m placement.PlannedMove) bool { return m.State == placement.MovePlanned }) {
 		x.MoveShortages = nil // The mover's report is outdated.
 	}
+	x.RedirectsUnsupported = !x.state.Supports(upgrade.RedirectedRebuilds)
 	if len(x.Full) == 0 {
 		return
 	}

@@ -105,7 +105,7 @@ func (s *State) applyMoves(next *State, cmd *command) (any, error) {
 
 	plan := *s.moves.plan
 	plan.Moves = slices.Clone(plan.Moves)
-	needsTerm := cmd.op != opTakeOverPlan && cmd.op != opRevertPlan && cmd.op != opReplan
+	needsTerm := cmd.op != opTakeOverPlan && cmd.op != opRevertPlan && cmd.op != opReplan && cmd.op != opRedirectRebuilds
 	if needsTerm && cmd.term != plan.Term {
 		return nil, errs.E(op, errs.Stale, fmt.Sprintf("another worker has taken over layout plan %d; "+
 			"the request is outdated (current term %d, request's term %d)", plan.ID, plan.Term, cmd.term))
@@ -131,6 +131,8 @@ func (s *State) applyMoves(next *State, cmd *command) (any, error) {
 		next.layout = s.layoutWithoutUnusedProfile(&plan)
 	case opReplan:
 		err = s.replan(&plan, cmd)
+	case opRedirectRebuilds:
+		err = s.redirectRebuilds(&plan, cmd.move.moves)
 	case opReleaseDrive:
 		err = s.releaseDrive(next, &plan, cmd.oldDrive)
 	}
@@ -317,8 +319,8 @@ func (s *State) publishMoves(next *State, plan *MovePlan, cmd *command) error {
 		}
 	}
 
-	var ordinary, successions []placement.Move
-	var spreads, successionSpreads []int
+	var ordinary, successions, handovers []placement.Move
+	var spreads, successionSpreads, handoverSpreads []int
 	var indexes []int // indexes in plan.Moves of the ordinary moves
 	for i, move := range cmd.move.moves {
 		index := plan.find(move)
@@ -333,6 +335,11 @@ func (s *State) publishMoves(next *State, plan *MovePlan, cmd *command) error {
 		if s.isSuccession(move) {
 			successions = append(successions, move)
 			successionSpreads = append(successionSpreads, s.successionSpread(move, int(cmd.move.spreads[i])))
+			continue
+		}
+		if s.IsHandover(move) {
+			handovers = append(handovers, move)
+			handoverSpreads = append(handoverSpreads, int(cmd.move.spreads[i]))
 			continue
 		}
 		ordinary = append(ordinary, move)
@@ -354,6 +361,9 @@ func (s *State) publishMoves(next *State, plan *MovePlan, cmd *command) error {
 	}
 	layout, err := plan.publishSuccessions(layout, successions, successionSpreads)
 	if err != nil {
+		return err
+	}
+	if layout, err = plan.publishHandovers(layout, handovers, handoverSpreads); err != nil {
 		return err
 	}
 	next.layout = layout // the commit point of the membership change

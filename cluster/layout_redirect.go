@@ -361,12 +361,13 @@ func (s *State) isSuccession(move placement.Move) bool {
 }
 
 // checkMove is like Layout.MayMove, but also accepts a move that takes over a force-removed drive's
-// slot while shards are still moving to it (see isSuccession), a return, and a canceled move.
+// slot while shards are still moving to it (see isSuccession), a handover, a return, and a canceled
+// move.
 func (s *State) checkMove(move placement.Move) error {
 	if s.layout.TakesBack(move) && s.Supports(upgrade.ReturningMoves) {
 		return nil
 	}
-	if !s.isSuccession(move) {
+	if !s.isSuccession(move) && !s.IsHandover(move) {
 		return s.layout.MayMove(move)
 	}
 	_, err := s.layout.Swap(move.From, move.To, []uint32{move.Partition})

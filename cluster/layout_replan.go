@@ -34,6 +34,11 @@ func (s *State) Projected() (layout *placement.Layout, err error) {
 			if layout, err = layout.Swap(move.From, move.To, []uint32{move.Partition}); err != nil {
 				return nil, err
 			}
+		case s.IsHandover(move.Move):
+			spread := max(layout.Group(move.Partition).Spread, 1)
+			if layout, err = layout.HandOver([]placement.Move{move.Move}, []int{spread}); err != nil {
+				return nil, err
+			}
 		case s.layout.IsReturn(move.Move):
 			returns = append(returns, move.Move)
 		default:

@@ -71,14 +71,15 @@ func (s *State) BlockedMoves(online, full func(num uint16) bool) (list []placeme
 }
 
 // DestinationsWithoutReturn returns the full drives with published moves that cannot go back,
-// because their source is retired or also full.
+// because their source is also full. Moves off a retired drive are redirected instead; see
+// layout_handover.go.
 func (s *State) DestinationsWithoutReturn(full func(num uint16) bool) (drives []uint16) {
 	if s.moves.plan == nil {
 		return nil
 	}
 	for _, move := range s.moves.plan.Moves {
 		isCopyingShards := move.State == placement.MovePublished && !move.Joins()
-		if isCopyingShards && full(move.To) && (s.Retired(move.From) || full(move.From)) {
+		if isCopyingShards && full(move.To) && full(move.From) {
 			drives = append(drives, move.To)
 		}
 	}

@@ -245,7 +245,7 @@ func TestReplacementKeepsAWidening(t *testing.T) {
 	}
 }
 
-// A move off a retired drive has no source to return to, so only a larger destination finishes it.
+// A move off a retired drive has no source to return to. A larger destination can finish it.
 func TestFullDestinationOfARebuildCanBeReplaced(t *testing.T) {
 	m := newReturning(t, 5, 2, 2)
 	if err := m.abandon(1); err != nil {
@@ -258,9 +258,6 @@ func TestFullDestinationOfARebuildCanBeReplaced(t *testing.T) {
 	full := func(num uint16) bool { return num == list[0].To }
 	if blocked := m.s.BlockedMoves(online, full); blocked != nil {
 		t.Errorf("%v can return to a retired drive", blocked)
-	}
-	if got := m.s.DestinationsWithoutReturn(full); !slices.Equal(got, []uint16{list[0].To}) {
-		t.Errorf("the drives %v need space, want drive %d", got, list[0].To)
 	}
 
 	m.must(&command{op: opBeginReplace, oldDrive: list[0].To, drive: newDrive(99)})

@@ -195,7 +195,7 @@ func (s *State) applyCommand(next *State, cmd *command) (any, error) {
 	case opBeginReplace, opTakeOver, opPublishSwap, opFinishMembership, opFinishReplace, opSetSettings:
 		return s.applyReplace(next, cmd)
 	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive,
-		opForceRemove, opReplan:
+		opForceRemove, opReplan, opRedirectRebuilds:
 		return s.applyMoves(next, cmd)
 	case opBecomeCluster, opPutNode, opRemoveNode, opAddDrives, opPutTrust, opSetZone:
 		unchanged := *next

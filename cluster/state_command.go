@@ -57,6 +57,8 @@ const (
 	opAcceptLoss opCode = 52
 	opReplan     opCode = 53
 
+	opRedirectRebuilds opCode = 54 // requires upgrade.RedirectedRebuilds
+
 	// The following commands require cluster version 1.
 	opPutDocument opCode = 60 // deletes the document if the value is nil
 	opFinalize    opCode = 61
@@ -67,7 +69,7 @@ func (op opCode) isKnown() bool {
 	return (opInit <= op && op <= opPutTrust) ||
 		op == opExpect || op == opLayOut ||
 		(opApplyPlan <= op && op <= opReleaseDrive) ||
-		(opForceRemove <= op && op <= opReplan) ||
+		(opForceRemove <= op && op <= opRedirectRebuilds) ||
 		op == opPutDocument || op == opFinalize
 }
 

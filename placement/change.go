@@ -250,6 +250,7 @@ func (l *Layout) Moved(moves []Move) *Layout {
 	n := l.next()
 	n.sources = sources
 	n.trimSources()
+	n.trimPartial()
 	return n
 }
 

@@ -55,6 +55,9 @@ func (l *Layout) Append(b []byte) []byte {
 	if l.stages != nil {
 		b = fields.AppendAnyBytes(b, 12, appendRuns(nil, l.stages))
 	}
+	if l.partial != nil {
+		b = fields.AppendAnyBytes(b, 16, appendSlots(nil, l.partial))
+	}
 	b = append(b, l.extra...)
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b[start:]))
 }
@@ -124,7 +127,7 @@ func Decode(b []byte) (*Layout, error) {
 
 func decodeBody(b []byte) (*Layout, error) {
 	l := &Layout{}
-	var rows, table, epochs, spreads, sources, stages []byte
+	var rows, table, epochs, spreads, sources, stages, partial []byte
 	for len(b) > 0 {
 		f, size, err := nextField(b)
 		if err != nil {
@@ -161,6 +164,8 @@ func decodeBody(b []byte) (*Layout, error) {
 			}
 		case f.num == 12:
 			stages = f.bytes
+		case f.num == 16:
+			partial = f.bytes
 		case f.num >= optionalFields:
 			l.extra = append(l.extra, b[:size]...)
 		case f.num <= 12:
@@ -204,7 +209,10 @@ func decodeBody(b []byte) (*Layout, error) {
 	if l.spreads, err = decodeRuns[uint8](spreads, l.Partitions(), uint64(n)); err != nil || sources == nil {
 		return l, err
 	}
-	return l, l.decodeSources(sources)
+	if err := l.decodeSources(sources); err != nil {
+		return nil, err
+	}
+	return l, l.decodePartial(partial)
 }
 
 // decodeProfiles decodes the layout's earlier profiles.

@@ -57,6 +57,7 @@
 //	10 source drives: runs of (drive number or 0, length) over all positions, varints (bytes)
 //	11 earlier profiles, oldest first: k,m of the profile, k,m of the reduced one (bytes)
 //	12 stages: runs of (index into the earlier profiles, or their count; length), varints (bytes)
+//	16 slots that were handed over and are still moving: (partition, position), varints (bytes)
 //
 // In the row of a partition that is narrower than the profile, each unassigned position holds the
 // number of drives. The fields of a drive are 1 number, 2 ID, 3 node, 4 zone, 5 capacity and 6

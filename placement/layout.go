@@ -75,6 +75,7 @@ type Layout struct {
 	// previous members that still hold shards, indexed like table; 0 for none; nil if there are
 	// none
 	sources []uint16
+	partial []slot // the slots that were handed over and are still moving, ascending
 	extra   []byte // unknown optional fields, preserved
 }
 

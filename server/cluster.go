@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
@@ -77,3 +78,9 @@ func (h memberHost) DecryptTrust(stored []byte) ([]byte, error) {
 	return h.s.keys.DecryptTrust(stored)
 }
 func (h memberHost) OnClose(f func(context.Context) error) { h.s.onClose(f) }
+
+// sharedMetadataDisks returns the drives that share a metadata disk. Only the mover of a layout plan
+// calls it, so the process is a member of a cluster.
+func (s *stack) sharedMetadataDisks(ctx context.Context) placement.SharedDisks {
+	return s.member.MetadataDisks(ctx).Shared
+}

@@ -426,6 +426,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 			Load:          s.peers.load,
 			Settings:      ops.HealSettings(s.control.State()),
 			Targets:       s.targets,
+			SharedDisks:   s.sharedMetadataDisks,
 		},
 	})
 	s.onClose(s.engine.Close)

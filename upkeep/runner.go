@@ -85,6 +85,8 @@ type Config struct {
 	Deletions func() []metadata.Fence
 	// Moves provides the layout plans. If nil, there are none.
 	Moves rebalance.MoveControl
+	// SharedDisks, if set, returns the drives of all nodes that share a metadata disk.
+	SharedDisks func(context.Context) placement.SharedDisks
 	// Retired, if set, reports whether a drive is permanently out of service, even if it is still
 	// in the layout.
 	Retired func(num uint16) bool
@@ -236,6 +238,7 @@ func New(c Config) *Runner {
 	}
 	p.Check.RequestsSaved = p.Rebuilds.UpdateOwedChecks // A restart must not request a running check again.
 	p.Moves = rebalance.NewMoves(p.Rebuilds, c.Moves)
+	p.Moves.SharedDisks = c.SharedDisks
 	e.PlanOpen = p.Moves.Open
 	p.Blocked = rebalance.NewBlockedPartitions(p.Moves)
 	p.Blocked.Joining = c.Unattended

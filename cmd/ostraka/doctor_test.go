@@ -76,7 +76,8 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 		WriteOffsUnsupported: is(), NoRecoveryDrive: is()}
 	shortages := func() []doctor.Shortage { return []doctor.Shortage{{Drive: 7, Bytes: 1}}[:number()/2] }
 	f.LayoutFacts = doctor.LayoutFacts{Narrow: number(), Shortfalls: list(), Obstacles: list(), Replacing: is(), Undrained: drives(),
-		MoveShortages: shortages(), FullDestinations: drives(), ReturnsUnsupported: is(), RecodingShortages: shortages(), MayDrain: is()}
+		MoveShortages: shortages(), FullDestinations: drives(), ReturnsUnsupported: is(), RecodingShortages: shortages(), MayDrain: is(),
+		RebuildShortages: shortages(), RedirectsUnsupported: is()}
 	node := doctor.Node{Name: "it's n1", Ref: "it's n1", Offline: text()}
 	for _, num := range drives() {
 		f.Offline = append(f.Offline, doctor.Drive{Number: num, Node: node, Path: "/mnt/$(d)", Release: is(), Reopen: is(),

@@ -43,6 +43,10 @@ type LayoutFacts struct {
 	RecodingShortages  []Shortage
 	// DestinationsWithoutReturn lists the full drives with started moves that no revert can take back.
 	DestinationsWithoutReturn []uint16
+	// RebuildShortages holds the space that moves off force-removed drives wait for. No other drive
+	// can take these moves, or RedirectsUnsupported is true.
+	RebuildShortages     []Shortage
+	RedirectsUnsupported bool
 
 	// MayDrain is true if enough drives remain without the offline ones. DrainFinalizes is true if
 	// force-removing them finalizes the upgrade.
@@ -92,6 +96,11 @@ func (d *diagnosis) checkOpenPlan() {
 			branch(revert, manual(Review, "Then repeat the drain.")))
 	}
 
+	if len(d.RebuildShortages) > 0 {
+		d.addRebuildShortages()
+		return // A revert would not help until the rebuilds have finished.
+	}
+
 	drives, details := describeShortages(d.MoveShortages)
 	steps := []Step{manual(Review, "If the plan's goal needs more capacity, add drives."),
 		revert.saying("This cancels the waiting moves, so that you can create a new plan.")}
@@ -104,7 +113,7 @@ func (d *diagnosis) checkOpenPlan() {
 		// The plan would stay open after a revert, so no new plan could start.
 		drives = slices.Compact(slices.Sorted(slices.Values(slices.Concat(drives, d.DestinationsWithoutReturn))))
 		details = append(details, "started moves to "+numbered(d.DestinationsWithoutReturn)+
-			" cannot return, because their source drives are retired or full")
+			" cannot return, because their source drives are also full")
 		steps = []Step{manual(Review, "Enlarge the file system of "+numbered(d.DestinationsWithoutReturn)+", or use a larger disk. "+
 			`See "When a plan does not fit" in docs/operations/adding-and-removing-nodes.md.`)}
 	}
@@ -113,10 +122,25 @@ func (d *diagnosis) checkOpenPlan() {
 	}
 	x := Finding{Code: PlanNeedsSpace, Severity: Warning, Drives: drives, Details: details,
 		Summary: fmt.Sprintf("Plan %d is waiting for free space on %s.", d.Plan.ID, numbered(drives))}
-	d.add(x,
-		branch(manual(Review, "Delete other programs' files, or objects and old versions. The plan then continues.")).
-			when(IfCanFreeSpace, "you can free that space"),
-		Branch{Steps: steps, Irreversible: len(d.FullDestinations) > 0 && d.ReturnsUnsupported})
+	d.add(x, freeSpaceForPlan(), Branch{Steps: steps, Irreversible: len(d.FullDestinations) > 0 && d.ReturnsUnsupported})
+}
+
+func freeSpaceForPlan() Branch {
+	return branch(manual(Review, "Delete other programs' files, or objects and old versions. The plan then continues.")).
+		when(IfCanFreeSpace, "you can free that space")
+}
+
+// addRebuildShortages covers the moves off force-removed drives for which no drive has space.
+func (d *diagnosis) addRebuildShortages() {
+	drives, details := describeShortages(d.RebuildShortages)
+	x := Finding{Code: PlanNeedsSpace, Severity: Warning, Drives: drives, Details: details,
+		Summary: fmt.Sprintf("Plan %d cannot rebuild the data of force-removed drives without free space on %s.", d.Plan.ID, numbered(drives))}
+	otherwise := branch(Step{Action: AddNodes, Count: 1,
+		Text: "Add a drive or a node with that much space, and do not rebalance. The rebuild continues there automatically."})
+	if d.RedirectsUnsupported {
+		otherwise = irreversible(admin("cluster", "finalize").saying("The rebuild can then continue on other drives."))
+	}
+	d.add(x, freeSpaceForPlan(), otherwise)
 }
 
 func (d *diagnosis) checkTolerance() {

@@ -37,6 +37,14 @@ PLAN_NEEDS_SPACE: admin cluster finalize; admin layout revert 4`},
 			Facts{Plan: plan, LayoutFacts: LayoutFacts{MoveShortages: []Shortage{{1, 5}}, DestinationsWithoutReturn: []uint16{1}}}, `
 PLAN_NEEDS_SPACE can_free_space: review
 PLAN_NEEDS_SPACE: review`},
+		"a rebuild that fits nowhere": {
+			Facts{Plan: plan, LayoutFacts: LayoutFacts{MoveShortages: []Shortage{{1, 5}}, RebuildShortages: []Shortage{{1, 5}}}}, `
+PLAN_NEEDS_SPACE can_free_space: review
+PLAN_NEEDS_SPACE: add_nodes`},
+		"a rebuild before an upgrade is finalized": {
+			Facts{Plan: plan, LayoutFacts: LayoutFacts{RebuildShortages: []Shortage{{1, 5}}, RedirectsUnsupported: true}}, `
+PLAN_NEEDS_SPACE can_free_space: review
+PLAN_NEEDS_SPACE: admin cluster finalize`},
 		"re-encoding": {Facts{LayoutFacts: LayoutFacts{RecodingShortages: []Shortage{{1, 5}}}}, "\nRECODING_NEEDS_SPACE: review"},
 	} {
 		if got := transcript(&test.facts); got != test.want {

@@ -96,6 +96,8 @@ var (
 	RebuildsInPlace = define(7, "automatic rebuilds of damaged metadata databases")
 	EncryptedPaths  = define(7, "encryption of the paths of webhook URLs")
 
+	RedirectedRebuilds = define(7, "passing the rebuild of a force-removed drive from a full drive to another one")
+
 	ConditionalSettings = define(7, "conditional updates of the bucket settings that are stored in the bucket record")
 
 	StrictUndoWindow = define(7, "strict undo windows")

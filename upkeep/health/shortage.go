@@ -2,7 +2,7 @@ package health
 
 // Shortage is the free space that a job is missing on a drive.
 type Shortage struct {
-	Kind  string // KindMove or KindRecode
+	Kind  string // KindMove, KindRecode, or KindRebuild for moves off a force-removed drive
 	Drive uint16
 	Bytes uint64
 }

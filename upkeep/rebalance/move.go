@@ -63,6 +63,10 @@ type planRun struct {
 	admitted          map[placement.Move]bool
 	movesWithoutSpace int
 	shortages         []health.Shortage // guarded by Moves.mu
+	// rebuildShortages holds the space that rebuilds lack although no other drive can take them. It
+	// is guarded by Moves.mu.
+	rebuildShortages []health.Shortage
+	failed           bool // The last attempt to advance the plan has failed.
 }
 
 // moveProgress is the progress of the move job, stored on the drives.
@@ -103,6 +107,8 @@ type Moves struct {
 	Fences             func() []metadata.Fence // optional
 	Batch              int                     // maximum partitions per membership change
 	Soon               atomic.Bool             // retry partitions that are in backoff
+	// SharedDisks, if set, returns the drives that share a metadata disk.
+	SharedDisks func(context.Context) placement.SharedDisks
 	// AskFill requests a call of FillLocal, which alone uses the two fields that follow.
 	AskFill           work.Signal
 	localShardCopier  *Filler
@@ -207,7 +213,10 @@ func (m *Moves) Work(ctx context.Context, onlyStartedMoves bool) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err != nil {
+	run.failed = err != nil
+	if err == nil {
+		m.setRebuildShortages(run, nil)
+	} else {
 		if errs.Is(err, errs.Stale) {
 			run.Term = 0 // another process took over the plan; check again
 		}
@@ -222,6 +231,13 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, onlyStartedMoves 
 	const op = "rebalance.advancePlan"
 	if err := m.loadProgress(ctx, run); err != nil {
 		return errs.Wrap(op, err)
+	}
+	// Measuring the drives takes time, so blocked partitions are retried first.
+	isUrgent := run.blocksPartitions() && run.blockedAttempts <= maxImmediateRetries
+	if run.failed && !isUrgent && !onlyStartedMoves && !m.Paused() {
+		if err := m.redirectRebuilds(ctx, run); err != nil {
+			return errs.Wrap(op, err)
+		}
 	}
 	if run.Term == 0 || run.needsNewTerm {
 		term, err := m.Plans.TakeOverPlan(ctx, run.Plan.ID)

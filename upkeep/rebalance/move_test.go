@@ -91,6 +91,13 @@ func (control *fakeMoveControl) TakeOverPlan(_ context.Context, id uint64) (uint
 	return control.term, nil
 }
 
+// RedirectRebuilds finds no other destinations.
+func (control *fakeMoveControl) RedirectRebuilds(
+	_ context.Context, _ uint64, stuck []placement.Move, _ cluster.SpaceBudget,
+) ([]placement.Move, error) {
+	return stuck, nil
+}
+
 func (control *fakeMoveControl) findMove(move placement.Move) *placement.PlannedMove {
 	i := slices.IndexFunc(control.plan.Moves, func(planned placement.PlannedMove) bool { return planned.Move == move })
 	if i < 0 {

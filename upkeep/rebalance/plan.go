@@ -18,13 +18,17 @@ type MovePlan struct {
 	Abandoned []uint64          // see cluster.State.Abandoned
 	// Replacements are the drive replacements in progress, on all nodes.
 	Replacements []cluster.Replacement
+	// HandsOver is cluster.State.IsHandover. If nil, no move is a handover.
+	HandsOver func(placement.Move) bool
 }
+
+func (p *MovePlan) isHandover(move placement.Move) bool { return p.HandsOver != nil && p.HandsOver(move) }
 
 func (p *MovePlan) isLost(driveNum uint16) bool { return p.Lost != nil && p.Lost(driveNum) }
 
-// pendingMoves returns the unpublished moves in the order of execution: started moves, returns,
-// moves off lost drives, and the rest. Until its lost members are replaced, a partition may be
-// unable to make any other move.
+// pendingMoves returns the unpublished moves in the order of execution: started moves, returns and
+// handovers, moves off lost drives, and the rest. Until its lost members are replaced, a partition
+// may be unable to make any other move.
 func (p *MovePlan) pendingMoves(layout *placement.Layout) []placement.PlannedMove {
 	var started, returns, movesFromLostDrives, otherMoves []placement.PlannedMove
 	for _, move := range p.Moves {
@@ -33,6 +37,8 @@ func (p *MovePlan) pendingMoves(layout *placement.Layout) []placement.PlannedMov
 		case move.State == placement.MoveBegun:
 			started = append(started, move)
 		case layout.IsReturn(move.Move):
+			returns = append(returns, move)
+		case p.isHandover(move.Move) && !lacksWriteQuorum(layout.Group(move.Partition), p.isLost):
 			returns = append(returns, move)
 		case p.isLost(move.From):
 			movesFromLostDrives = append(movesFromLostDrives, move)
@@ -69,7 +75,7 @@ func (p *MovePlan) awaitsReplacement(layout *placement.Layout, move placement.Mo
 // layoutAllowsMove reports whether a move can start now. Normally that requires that no shards of
 // the partition are moving. However, the move may replace a force-removed member if that member was
 // still receiving shards, or if the shards might wait for the move: the partition has no write
-// quorum, or an abandoned replacement may have blocked it.
+// quorum, or an abandoned replacement may have blocked it. A handover can also start.
 func (p *MovePlan) layoutAllowsMove(layout *placement.Layout, move placement.Move) bool {
 	if layout.TakesBack(move) {
 		return true
@@ -78,7 +84,7 @@ func (p *MovePlan) layoutAllowsMove(layout *placement.Layout, move placement.Mov
 	if group.Former == nil {
 		return layout.MayMove(move) == nil
 	}
-	if !p.isLost(move.From) {
+	if !p.isLost(move.From) && !p.isHandover(move) {
 		return false
 	}
 	if _, moving := group.SourceAt(move.Position); !moving {
@@ -104,6 +110,9 @@ type MoveControl interface {
 	PublishMoves(ctx context.Context, id, term uint64, moves []placement.Move, spreads []int, fences []metadata.Fence) error
 	// MovesDone records that all shards of the moves were verified on their destination drives.
 	MovesDone(ctx context.Context, id, term uint64, moves []placement.Move) error
+	// RedirectRebuilds gives other destinations to moves off lost drives, and returns the moves for
+	// which the budget accepts none.
+	RedirectRebuilds(ctx context.Context, id uint64, stuck []placement.Move, budget cluster.SpaceBudget) (remaining []placement.Move, err error)
 	// ReleaseDrive removes a drive that no longer has any role from the layout.
 	ReleaseDrive(ctx context.Context, id, term uint64, driveNum uint16) error
 }

@@ -43,6 +43,8 @@ func (m *Moves) admitMoves(ctx context.Context, run *planRun, skipped map[placem
 		switch {
 		case move.State != placement.MovePlanned || move.Joins() || !isFirstMove || skipped[move.Move]:
 		case !run.Plan.layoutAllowsMove(b.layout, move.Move) || run.Plan.awaitsReplacement(b.layout, move.Move):
+		case run.Plan.isHandover(move.Move):
+			candidates[move.To] = append(candidates[move.To], move.Move)
 		case continuesMove(b.layout, move.Move) || run.Plan.restoresQuorum(b.layout, move.Move):
 			admitted[move.Move] = true
 		default:
@@ -180,5 +182,5 @@ func (m *Moves) Shortages() []health.Shortage {
 	if m.currentRun == nil {
 		return nil
 	}
-	return m.currentRun.shortages
+	return slices.Concat(m.currentRun.shortages, m.currentRun.rebuildShortages)
 }

@@ -105,7 +105,8 @@ func (s *scenario) count(g placement.Group, least grade, except []uint16) (n int
 	for pos, num := range g.Drives {
 		// While a position is being moved, each shard is on only one of its two drives.
 		former, moving := g.SourceAt(pos)
-		if s.is(num, least) && (least == online || !moving || s.is(former, least)) && !slices.Contains(except, num) {
+		hasAllShards := !moving || s.is(former, least) && !s.Layout.HasPartialSource(g.Partition, pos)
+		if s.is(num, least) && (least == online || hasAllShards) && !slices.Contains(except, num) {
 			n++
 		}
 	}

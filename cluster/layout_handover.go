@@ -1,0 +1,156 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/placement"
+)
+
+// This file redirects the rebuilds of a plan whose destination has no space. A rebuild is a move
+// off a retired drive, so it has no source to return to. It applies only with
+// upgrade.RedirectedRebuilds.
+//
+//   - An unpublished move gets another destination, as it does if its destination is force-removed.
+//   - A published move gets a handover: an ordinary move of the same slot, from the full drive to
+//     another one. Publishing the handover ends the original move. See placement.Layout.HandOver.
+
+// IsHandover reports whether move passes a slot on from a working drive on which it is still being
+// rebuilt.
+func (s *State) IsHandover(move placement.Move) bool {
+	if move.Joins() || move.Canceled() || move.Partition >= s.layout.Partitions() || s.Retired(move.From) {
+		return false
+	}
+	group := s.layout.Group(move.Partition)
+	if group.Position(move.From) != move.Position || !s.Supports(upgrade.RedirectedRebuilds) {
+		return false
+	}
+	source, moving := group.SourceAt(move.Position)
+	return moving && s.Retired(source) && move.To != source
+}
+
+// SpaceBudget decides which drives have space for a redirected rebuild.
+type SpaceBudget interface {
+	// Accepts reports whether the destination of move can take it.
+	Accepts(move placement.Move) bool
+	// Reserve deducts move from the space of its destination.
+	Reserve(move placement.Move)
+}
+
+// RedirectRebuilds gives other destinations to the listed rebuilds of the open plan. It chooses
+// among the drives that the budget accepts, as State.Successors does. It returns the moves for
+// which it has found none. If there are any others, the plan has a new term.
+func (c *Control) RedirectRebuilds(ctx context.Context, id uint64, stuck []placement.Move,
+	budget SpaceBudget) (remaining []placement.Move, err error) {
+	redirected, remaining := c.State().chooseRebuildDestinations(stuck, budget)
+	if len(redirected) > 0 {
+		_, err = c.submit(ctx, &command{op: opRedirectRebuilds, id: id, move: moveCommand{moves: redirected}})
+	}
+	return remaining, errs.Wrap("cluster.RedirectRebuilds", err)
+}
+
+// chooseRebuildDestinations returns the moves for opRedirectRebuilds, and the stuck moves that have
+// no alternative.
+func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBudget) (redirected, remaining []placement.Move) {
+	plan := s.moves.plan
+	if plan == nil || !s.Supports(upgrade.RedirectedRebuilds) {
+		return nil, stuck
+	}
+	var candidate placement.Move
+	destinations := s.newChooser(func(num uint16) bool {
+		move := candidate
+		move.To = num
+		return s.mayReceive(plan, num) && budget.Accepts(move)
+	})
+	published := make(map[placement.Move]bool)
+	for _, move := range plan.Moves {
+		destinations.taken[move.Partition] = append(destinations.taken[move.Partition], move.To)
+		published[move.Move] = move.State == placement.MovePublished
+	}
+
+	for _, move := range stuck {
+		candidate = move
+		if published[move] {
+			candidate.From = move.To
+		}
+		to, err := destinations.choose(move.Partition, move.Position, move.To)
+		if err != nil {
+			remaining = append(remaining, move)
+			continue
+		}
+		candidate.To = to
+		budget.Reserve(candidate)
+		redirected = append(redirected, candidate)
+	}
+	return redirected, remaining
+}
+
+// mayReceive reports whether a drive may become the destination of further moves of plan.
+func (s *State) mayReceive(plan *MovePlan, num uint16) bool {
+	return !s.Retired(num) && !s.isJoining(num) && !slices.Contains(plan.Leaving, num)
+}
+
+// redirectRebuilds applies opRedirectRebuilds. The plan keeps running while the destinations are
+// chosen, so it skips the moves that no longer fit. That also makes a retry harmless.
+func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) error {
+	if !s.Supports(upgrade.RedirectedRebuilds) {
+		return errNotFinalized("cluster.RedirectRebuilds")
+	}
+	for _, move := range list {
+		isTaken := slices.ContainsFunc(plan.Moves, func(other placement.PlannedMove) bool {
+			return other.Partition == move.Partition && other.To == move.To
+		})
+		if !isTaken && s.mayReceive(plan, move.To) && !s.layout.TakesBack(move) && s.checkMove(move) == nil {
+			s.redirectRebuild(plan, move)
+		}
+	}
+	s.cancelIncompleteDrains(plan)
+	plan.Term++ // The mover must reload the plan.
+	return nil
+}
+
+// redirectRebuild makes move part of plan, if it continues a rebuild.
+func (s *State) redirectRebuild(plan *MovePlan, move placement.Move) {
+	isHandover := s.IsHandover(move)
+	if move.Joins() || !isHandover && !s.Retired(move.From) {
+		return
+	}
+	i := slices.IndexFunc(plan.Moves, func(other placement.PlannedMove) bool {
+		return slotOf(other.Move) == slotOf(move) && other.From == move.From && other.State != placement.MovePublished
+	})
+	switch {
+	case i < 0 && isHandover:
+		plan.Moves = slices.Insert(plan.Moves, 0, placement.PlannedMove{Move: move})
+		plan.Total++
+	case i >= 0 && !s.layout.TakesBack(plan.Moves[i].Move):
+		previous := plan.Moves[i].To
+		plan.Moves[i].To = move.To
+		// The plan may have been going to move the slot on from its previous destination.
+		plan.dropMoves(func(other placement.PlannedMove) bool {
+			return slotOf(other.Move) == slotOf(move) && other.From == previous && s.isDroppable(other)
+		})
+	}
+}
+
+// publishHandovers publishes the given handovers, ends the rebuilds that they continue, and returns
+// the new layout.
+func (p *MovePlan) publishHandovers(layout *placement.Layout, list []placement.Move, spreads []int) (*placement.Layout, error) {
+	if len(list) == 0 {
+		return layout, nil
+	}
+	layout, err := layout.HandOver(list, spreads)
+	if err != nil {
+		return nil, err
+	}
+	for _, move := range list {
+		p.dropMoves(func(earlier placement.PlannedMove) bool {
+			return earlier.State == placement.MovePublished && slotOf(earlier.Move) == slotOf(move)
+		})
+		published := &p.Moves[p.find(move)]
+		published.State = placement.MovePublished
+		published.At = layout.Number()
+	}
+	return layout, nil
+}

@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/placement"
+)
+
+// fullDrives is a SpaceBudget in which the listed drives have no space.
+type fullDrives []uint16
+
+func (f fullDrives) Accepts(move placement.Move) bool { return !slices.Contains(f, move.To) }
+func (fullDrives) Reserve(placement.Move)             {}
+
+// newRebuilding force-removes drive 1 of a 2+1 layout, and starts the first move of its rebuild.
+func newRebuilding(t *testing.T) (*moving, placement.Move) {
+	t.Helper()
+	m := newReturning(t, 6, 2, 1)
+	if err := m.abandon(1); err != nil {
+		t.Fatal(err)
+	}
+	list := m.drained(1)
+	m.begun(list, []uint16{1}, placement.Profiles{})
+	return m, list[0]
+}
+
+// redirect redirects a move whose destination is full, twice as after a lost response. It returns the
+// new move.
+func (m *moving) redirect(stuck placement.Move) placement.Move {
+	m.t.Helper()
+	redirected, remaining := m.s.chooseRebuildDestinations([]placement.Move{stuck}, fullDrives{stuck.To})
+	if len(redirected) != 1 || len(remaining) > 0 {
+		m.t.Fatalf("%v is redirected as %v, and %v remain", stuck, redirected, remaining)
+	}
+	for range 2 {
+		m.must(&command{op: opRedirectRebuilds, id: m.s.moves.plan.ID, move: moveCommand{moves: redirected}})
+	}
+	return redirected[0]
+}
+
+func (m *moving) beginMove(move placement.Move) {
+	m.t.Helper()
+	m.must(&command{op: opBeginMoves, id: m.s.moves.plan.ID, term: m.term(), move: moveCommand{moves: []placement.Move{move}}})
+}
+
+// wantRebuiltOn finishes the plan, and checks which drive has the slot of move.
+func (m *moving) wantRebuiltOn(move placement.Move, want uint16) {
+	m.t.Helper()
+	m.finish()
+	l := m.s.Layout()
+	_, hasLostDrive := l.Drive(1)
+	got := l.Group(move.Partition).Drives[move.Position]
+	if got != want || hasLostDrive || len(l.Moving()) > 0 || l.HasPartialSource(move.Partition, move.Position) {
+		m.t.Errorf("the layout has the drives %v and the group %+v, want the slot on drive %d", l.Drives(), l.Group(move.Partition), want)
+	}
+}
+
+func TestUnpublishedRebuildGetsAnotherDestination(t *testing.T) {
+	m, rebuild := newRebuilding(t)
+	before := *m.s.moves.plan
+	redirected := m.redirect(rebuild)
+	plan := m.s.moves.plan
+	if redirected.From != 1 || plan.find(rebuild) >= 0 || plan.Total != before.Total || plan.Term == before.Term {
+		t.Fatalf("after redirecting %v as %v, the plan is %+v", rebuild, redirected, plan)
+	}
+	m.wantRebuiltOn(rebuild, redirected.To)
+}
+
+// The full drive may have the only spare shard of a recent write, so it must become the source.
+func TestPublishedRebuildIsHandedOver(t *testing.T) {
+	m, rebuild := newRebuilding(t)
+	m.publishMoves(rebuild)
+	total := m.s.moves.plan.Total
+	handover := m.redirect(rebuild)
+	m.beginMove(handover)
+	if l, err := m.s.Projected(); err != nil || l.Group(rebuild.Partition).Drives[rebuild.Position] != handover.To {
+		t.Fatalf("the projected layout does not have the handover %v: %v", handover, err)
+	}
+
+	m.publishMoves(handover)
+	l := m.s.Layout()
+	source, _ := l.Group(rebuild.Partition).SourceAt(rebuild.Position)
+	if plan := m.s.moves.plan; source != rebuild.To || plan.find(rebuild) >= 0 || plan.Total != total {
+		t.Fatalf("the group is %+v and the plan %+v, want drive %d as the source", l.Group(rebuild.Partition), plan, rebuild.To)
+	}
+	if !l.HasPartialSource(rebuild.Partition, rebuild.Position) {
+		t.Error("the source counts as having all shards")
+	}
+	m.wantRebuiltOn(rebuild, handover.To)
+}
+
+func TestHandoverOutlastsTheFailureOfEitherDrive(t *testing.T) {
+	for _, state := range []placement.MoveState{placement.MovePlanned, placement.MoveBegun, placement.MovePublished} {
+		for _, sourceFails := range []bool{false, true} {
+			m, rebuild := newRebuilding(t)
+			m.publishMoves(rebuild)
+			handover := m.redirect(rebuild)
+			if state != placement.MovePlanned {
+				m.beginMove(handover)
+			}
+			if state == placement.MovePublished {
+				m.publishMoves(handover)
+			}
+			failed := handover.To
+			if sourceFails {
+				failed = handover.From
+			}
+			if err := m.abandon(failed); err != nil {
+				t.Fatalf("state %d, removing drive %d of %v: %v", state, failed, handover, err)
+			}
+
+			m.finish()
+			l := m.s.Layout()
+			if member := l.Group(rebuild.Partition).Drives[rebuild.Position]; m.s.Retired(member) || len(l.Moving()) > 0 {
+				t.Errorf("state %d, without drive %d of %v: the group is %+v", state, failed, handover, l.Group(rebuild.Partition))
+			}
+		}
+	}
+}
+
+func TestOnlyRebuildsAreRedirected(t *testing.T) {
+	m := newReturning(t, 6, 2, 1)
+	move := m.firstMoveOff()
+	m.begun([]placement.Move{move}, nil, placement.Profiles{})
+	m.redirect(move)
+	m.wantMoves(placement.PlannedMove{Move: move, State: placement.MoveBegun})
+	m.publishMoves(move)
+	m.redirect(move)
+	m.wantMoves(placement.PlannedMove{Move: move, State: placement.MovePublished})
+}
+
+func TestRebuildsAreNotRedirectedBeforeTheUpgradeIsFinalized(t *testing.T) {
+	m, rebuild := newRebuilding(t)
+	m.publishMoves(rebuild)
+	stuck := []placement.Move{rebuild}
+	handovers, _ := m.s.chooseRebuildDestinations(stuck, fullDrives{})
+	m.s.Version = 6
+	if redirected, remaining := m.s.chooseRebuildDestinations(stuck, fullDrives{}); len(redirected) > 0 || !slices.Equal(remaining, stuck) {
+		t.Errorf("%v are redirected, and %v remain", redirected, remaining)
+	}
+	_, err := m.do(&command{op: opRedirectRebuilds, id: m.s.moves.plan.ID, move: moveCommand{moves: handovers}})
+	if !errs.Is(err, errs.Precondition) || m.s.IsHandover(handovers[0]) {
+		t.Errorf("got %v, want a rejection of kind Precondition", err)
+	}
+}
