@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/replay"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -351,6 +353,21 @@ func (x *site) wait(ctx context.Context, s *server, name string) error {
 	return err
 }
 
+// waitOrRetry is like wait. If a process has left a late request to the operator, because it has not
+// sent that request, waitOrRetry has the copy replaced, and returns the error of the wait.
+func (x *site) waitOrRetry(ctx context.Context, s *server, name string) error {
+	err := x.wait(ctx, s, name)
+	if name != mirroredBucket || !errs.Is(err, errs.Precondition) {
+		return err
+	}
+	b, failure := s.store.HeadBucket(ctx, name)
+	if failure == nil {
+		x.w.count("ambiguous copy replaced")
+		_, failure = s.sender.RetryFailed(ctx, b, b.Config.Replication().Destinations()[0])
+	}
+	return errors.Join(err, failure)
+}
+
 // round runs the clients while it injects faults.
 func (p *pair) round() {
 	var clients sync.WaitGroup
@@ -434,7 +451,9 @@ func (p *pair) converge() {
 	for range len(p.sites) { // A change may pass through all sites.
 		for _, x := range p.sites {
 			for _, name := range x.replicated() {
-				x.must("waiting for "+name, func(ctx context.Context, s *server) error { return x.wait(ctx, x.storageNode(s), name) })
+				x.must("waiting for "+name, func(ctx context.Context, s *server) error {
+					return x.waitOrRetry(ctx, x.storageNode(s), name)
+				})
 			}
 		}
 		sleep(45 * time.Second) // A late transfer can make a key pending again.

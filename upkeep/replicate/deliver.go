@@ -72,6 +72,12 @@ func tagsOf(v *object.MarkedVersion) func(key, value string) bool {
 // send transfers the deletion and the versions in k.
 func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklog) (more bool, err error) {
 	key := string(a.Key)
+	check := k.Check(l.id.destination)
+	hadNoCheck := !check.NeedsVerification()
+	if hadNoCheck {
+		l.setOwnCheck(key, false)
+	}
+
 	var transfers []*Transfer
 	if m := (&object.ReplicationState{Marks: k.Deletion}).Mark(l.id.destination); isDue(m) && !isObsolete(k.Bucket, key, m, true) {
 		transfers = l.appendTransfer(transfers, k.Bucket, key, nil, *m)
@@ -104,6 +110,9 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 	for _, t := range transfers {
 		ack, err := l.transfer(ctx, a, destination, t)
 		ack.Hiding = hiding[t]
+		if mayLeaveCheck := err != nil || ack.Unanswered || ack.MayRepeat; hadNoCheck && mayLeaveCheck {
+			l.setOwnCheck(key, true)
+		}
 		switch {
 		case err == nil:
 			acks, more = append(acks, ack), partial

@@ -68,6 +68,7 @@ type lane struct {
 	busy      map[string]bool // keys being delivered; true if the key was offered again meanwhile
 	troubled  map[string]trouble
 	doubts    map[string]doubt
+	ownChecks map[string]bool               // see ownchecks.go
 	reminders map[string]time.Time          // when keys are to be offered again
 	deferred  map[string]bool               // keys that wait for a transfer of a large object to finish
 	overflow  bool                          // a key did not fit into deferred
@@ -148,7 +149,7 @@ func newLane(s *Sender, id laneID, status LaneStatus, stop context.CancelFunc) *
 		large: make(chan struct{}, maxConcurrentLarge), acks: make(chan ackRequest, maxConcurrentKeys), changing: make(chan struct{}, 1),
 		lookups: rate.NewLimiter(missingPerSecond, missingBurst), answered: rate.NewLimiter(answeredPerSecond, answeredBurst), status: status,
 		busy: map[string]bool{}, troubled: map[string]trouble{}, deferred: map[string]bool{},
-		doubts: map[string]doubt{}, reminders: map[string]time.Time{}}
+		doubts: map[string]doubt{}, ownChecks: map[string]bool{}, reminders: map[string]time.Time{}}
 }
 
 // offer queues a key for delivery. If the queue is full, it leaves the key to the next walk and
@@ -294,6 +295,7 @@ func (l *lane) start(ctx context.Context, key string, running *sync.WaitGroup) {
 	unsaved, fails := l.troubled[key].unsaved, l.troubled[key].fails
 	if !local && unsaved == nil {
 		delete(l.doubts, key)
+		delete(l.ownChecks, key)
 		l.forget(key)
 		l.offerDeferred()
 		l.mu.Unlock()

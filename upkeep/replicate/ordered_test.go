@@ -352,7 +352,10 @@ func TestLateRequestToAVersionIsRepaired(t *testing.T) {
 					} else {
 						r.repeat(0)
 					}
-					if pass(2 * time.Minute); r.want("data", deleted, "newest")[0].tags != hashOfTag("new") {
+					if pass(2 * time.Minute); c.crash {
+						w.retryAmbiguous()
+					}
+					if r.want("data", deleted, "newest")[0].tags != hashOfTag("new") {
 						w.t.Error("the copy has outdated tags")
 					}
 					if pass(2*c.delay + time.Minute); w.survey().Rechecks != 0 {

@@ -19,6 +19,9 @@ import (
 // rejects a request that arrives more than 15 minutes after it was signed.
 const recheckFor = 16 * time.Minute
 
+// ambiguousCopy is the failure of a key whose copy only an operator may replace.
+const ambiguousCopy = "either a delayed request or a client has changed the copy: examine it, and run `ostraka admin replication retry` to replace it"
+
 var recheckDelay = retry.Backoff{First: 4 * time.Second, Max: 90 * time.Second}
 
 // doubt is the schedule for verifying one key. It is kept only in memory, so that it needs no common
@@ -171,8 +174,15 @@ func (s *Sender) verifyTransfer(ctx context.Context, a metadata.Address, t *Tran
 		log.Warn("a client has changed a key at the replication destination; keeping that change")
 		return intact, nil
 	case Ambiguous:
-		failure = "either a delayed request or a client has changed the copy: examine it, and run `ostraka admin replication retry` to replace it"
+		failure = ambiguousCopy
 	default:
+		if !s.ownsCheck(laneID{b.ID, destination}, t.Key) {
+			if _, local := s.owner(&a); !local {
+				return undelivered, nil // The responsible process decides at its next recheck.
+			}
+			failure = ambiguousCopy
+			break
+		}
 		log.Warn("a delayed request has changed a key at the replication destination; restoring the source's state")
 	}
 	if err := s.marks.Reopen(ctx, a, seq, t.Mark, difference != OtherAttributes, failure); err != nil {

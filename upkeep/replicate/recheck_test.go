@@ -35,6 +35,16 @@ func (r *remote) arrive(key, data string) {
 	r.change(func() { r.history[key] = append(r.history[key], data) })
 }
 
+// retryAmbiguous has the operator replace the copies that a restarted sender has not repaired.
+func (w *world) retryAmbiguous() {
+	w.t.Helper()
+	n, err := w.sender.RetryFailed(w.t.Context(), w.bucket(), destination)
+	if w.check(err); n == 0 {
+		w.t.Error("no change has failed")
+	}
+	w.wait()
+}
+
 func TestLateRequestIsRepaired(t *testing.T) {
 	for name, c := range map[string]struct {
 		versioning  object.Versioning
@@ -76,7 +86,10 @@ func TestLateRequestIsRepaired(t *testing.T) {
 					w.t.Errorf("before the late request: got %+v, want one key to recheck", s)
 				}
 				w.remote.arrive("k", c.late)
-				pass(2 * time.Minute)
+				if pass(2 * time.Minute); c.crash {
+					w.want(history{"k": {"first", c.next, c.late}})
+					w.retryAmbiguous()
+				}
 				w.want(history{"k": {"first", c.next, c.late, c.next}})
 				if pass(8 * time.Minute); w.survey().Rechecks != 0 || w.indexed() != 0 {
 					w.t.Errorf("%d index rows remain: %+v", w.indexed(), w.survey())
@@ -312,10 +325,7 @@ func TestRestartedSourceLeavesAMatchingChangeToTheOperator(t *testing.T) {
 				}
 				pass(time.Hour)
 				w.want(history{"k": {"first", "new", deleted}})
-
-				_, err := w.sender.RetryFailed(w.t.Context(), w.bucket(), destination)
-				w.check(err)
-				w.wait()
+				w.retryAmbiguous()
 				w.want(history{"k": {"first", "new", deleted, "new"}})
 			})
 		})
