@@ -22,6 +22,7 @@ import (
 // admitCandidate returns the command that the transport's server must receive instead of the given
 // one. The library uses the ID in a vote request only for the rule above, and records the vote
 // under the candidate's address. The result therefore carries the ID of a known voter.
+// TestRaftLibraryIdentifiesCandidatesByTheirAddress fails if the library changes that.
 func (t *transport) admitCandidate(command any) any {
 	// Servers in one process share the request, so it must be copied.
 	switch request := command.(type) {
