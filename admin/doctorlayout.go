@@ -96,6 +96,9 @@ func (x *examination) addOpenPlan() {
 			return len(x.state.Layout().PartitionsOf(num)) == 0
 		})
 	}
+	if len(plan.Moves) == 0 && x.h.Voters != nil {
+		x.AwaitedVotes, x.VoteCandidates = x.state.AwaitedVotes(x.h.Voters())
+	}
 	if !slices.ContainsFunc(plan.Moves, func(m placement.PlannedMove) bool { return m.State == placement.MovePlanned }) {
 		x.MoveShortages = nil // The mover's report is outdated.
 	}

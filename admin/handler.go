@@ -82,6 +82,7 @@ type Config struct {
 	Owner    string
 	Ready    func(ctx context.Context) error // returns nil if S3 requests can be served
 	NoLeader func() string                   // explains why there is no leader, or returns ""; may be nil
+	Voters   func() []cluster.Voter          // the voters of the control plane; may be nil
 	Metrics  http.Handler
 	History  *History // If nil, the history route is disabled.
 	// Histories fetches the request statistics of the other processes. It is nil in a standalone

@@ -578,11 +578,16 @@ func (c *Control) RevertPlanAndMoves(ctx context.Context, id uint64, started []p
 }
 
 // ReleaseDrive permanently removes a drive from the layout after a plan has drained it. If the
-// drive hosts a Raft voter, the voter is moved first. The error is of kind Invalid while the drive
-// is still a member of a partition, or while a partition's shards are still moving off it.
+// drive hosts a Raft voter, the voter is moved first. The error is of kind Busy if it has not moved
+// although another drive could take it (see State.AwaitedVotes). It is of kind Invalid while the
+// drive is still a member of a partition, or while a partition's shards are still moving off it.
 func (c *Control) ReleaseDrive(ctx context.Context, id, term uint64, num uint16) error {
 	if err := c.evacuate(ctx, num); err != nil {
 		return errs.Wrap("cluster.ReleaseDrive", err)
+	}
+	if drained, _ := c.State().AwaitedVotes(c.Voters()); slices.Contains(drained, num) {
+		return errs.E("cluster.ReleaseDrive", errs.Busy, fmt.Sprintf("cannot remove drive %d yet: "+
+			"its vote in the control plane must first move to another drive (see `ostraka doctor`)", num))
 	}
 	_, err := c.submit(ctx, &command{op: opReleaseDrive, id: id, term: term, oldDrive: num})
 	return err

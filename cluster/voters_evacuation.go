@@ -116,6 +116,34 @@ func (s *State) isDrained(num uint16) bool {
 	return open && slices.Contains(plan.Leaving, num) && len(s.layout.PartitionsOf(num)) == 0
 }
 
+// AwaitedVotes returns the drives that the open plan cannot remove yet, because the drives that
+// stay have too few votes without theirs. It also returns the drives that could take those votes.
+func (s *State) AwaitedVotes(voters []Voter) (drained, candidates []uint16) {
+	plan, open := s.Plan()
+	if !open {
+		return nil, nil
+	}
+	after := *s
+	for _, num := range plan.Leaving {
+		after.retire(num)
+	}
+	hasVote := func(num uint16) bool {
+		return slices.ContainsFunc(voters, func(v Voter) bool { return v.Drive == num })
+	}
+
+	staying := after.unretiredDrives()
+	candidates = slices.DeleteFunc(slices.Clone(staying), hasVote)
+	if len(candidates) == 0 || len(staying)-len(candidates) >= after.desiredClusterVoters() {
+		return nil, nil
+	}
+	for _, num := range plan.Leaving {
+		if hasVote(num) && !s.Retired(num) {
+			drained = append(drained, num)
+		}
+	}
+	return drained, candidates
+}
+
 // evacuate moves the voter off a drive that is being retired, so that the drive can be closed. If
 // the move does not finish in time, the background loop that maintains the voters
 // (Control.maintainVoters) completes it later. However, if the drive still has the only voter, the

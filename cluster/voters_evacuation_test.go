@@ -161,6 +161,10 @@ func TestDrainedDriveStaysUntilItsVoteHasMoved(t *testing.T) {
 		if !errs.Is(err, errs.Busy) || leader.State().Retired(drained) {
 			t.Fatalf("releasing the drive while its vote cannot move: got %v, want a rejection of kind Busy", err)
 		}
+		awaited, candidates := leader.State().AwaitedVotes(leader.Voters())
+		if !slices.Equal(awaited, []uint16{drained}) || !slices.Equal(candidates, []uint16{4}) {
+			t.Errorf("the votes of %v wait for %v, want that of drive %d to wait for drive 4", awaited, candidates, drained)
+		}
 
 		f.heal()
 		settled(t)

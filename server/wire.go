@@ -574,6 +574,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 		Owner:          s.account(),
 		Ready:          status.ready,
 		NoLeader:       status.noLeader,
+		Voters:         s.control.Voters,
 		Metrics:        metrics.Handler(),
 		MetricsAllowed: s.process.metricsAllowed,
 		Logger:         log,

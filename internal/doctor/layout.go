@@ -34,6 +34,10 @@ type LayoutFacts struct {
 
 	// Undrained lists the drives that the open plan is to remove, but has no moves left to empty.
 	Undrained []uint16
+	// AwaitedVotes lists the emptied drives that the open plan removes once their votes in the
+	// control plane have moved to any of VoteCandidates.
+	AwaitedVotes   []uint16
+	VoteCandidates []uint16
 	// MoveShortages holds the space that unstarted moves wait for. FullDestinations lists the full
 	// drives with started moves that can return to their sources, which ReturnsUnsupported may
 	// prevent.
@@ -94,6 +98,12 @@ func (d *diagnosis) checkOpenPlan() {
 		d.add(Finding{Code: DrainIncomplete, Severity: Warning, Drives: d.Undrained,
 			Summary: fmt.Sprintf("Plan %d has no moves left, but has not emptied %s.", d.Plan.ID, numbered(d.Undrained))},
 			branch(revert, manual(Review, "Then repeat the drain.")))
+	} else if len(d.AwaitedVotes) > 0 {
+		d.add(Finding{Code: DrainIncomplete, Severity: Warning, Drives: d.AwaitedVotes,
+			Summary: fmt.Sprintf("Plan %d removes %s once another drive has taken over voting in the control plane.", d.Plan.ID, numbered(d.AwaitedVotes)),
+			Details: []string{"a vote can move to " + numbered(d.VoteCandidates)}},
+			wait("The vote moves within seconds if the leader can reach such a drive. Keep the drained drives running, "+
+				"and resolve the findings about drives, nodes and their links."))
 	}
 
 	if len(d.RebuildShortages) > 0 {

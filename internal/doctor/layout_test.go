@@ -26,6 +26,8 @@ DRIVE_OFFLINE no_empty_disk: admin drive drain 2 --dead --yes
 DRIVE_OFFLINE: provide_drive; admin drive replace /d2 --old 2 --yes --no-wait`},
 		"a drain without moves": {Facts{Plan: plan, LayoutFacts: LayoutFacts{Undrained: []uint16{3}}}, `
 DRAIN_INCOMPLETE: admin layout revert 4; review`},
+		"a drain that waits for a vote": {Facts{Plan: plan, LayoutFacts: LayoutFacts{AwaitedVotes: []uint16{3}, VoteCandidates: []uint16{4}}}, `
+DRAIN_INCOMPLETE: wait`},
 		"waiting moves": {Facts{Plan: plan, LayoutFacts: LayoutFacts{MoveShortages: []Shortage{{1, 5}}}}, `
 PLAN_NEEDS_SPACE can_free_space: review
 PLAN_NEEDS_SPACE: review; admin layout revert 4`},
