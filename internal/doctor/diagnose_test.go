@@ -37,6 +37,7 @@ NODE_OFFLINE can_return: bring_back
 NODE_OFFLINE: shut_down; admin node drain n1 --dead --yes`},
 		"beyond the tolerance": {Facts{Offline: mixed[:2], Removal: RemovalLossy, Shortage: 1, NoLeader: "x", VotersLost: true, PendingLoss: &PendingLoss{}}, `
 NO_LEADER can_return: bring_back
+NO_LEADER not_salvaged: stop_servers; salvage --to DIRECTORY DRIVE...; start_servers
 NO_LEADER: admin recover --yes
 TOO_MANY_OFFLINE can_return: bring_back
 TOO_MANY_OFFLINE not_salvaged: stop_servers; salvage --to DIRECTORY DRIVE...; start_servers

@@ -183,7 +183,11 @@ func (d *diagnosis) checkLeader() {
 		d.add(x, recoverVoters)
 	default: // Any offline drive may have a newer state than the online ones.
 		x.Drives = numbers(d.Offline)
-		d.add(x, d.returnOr("an offline drive can return with its data", d.outages(), recoverVoters)...)
+		lastResorts := []Branch{recoverVoters}
+		if d.Removal == RemovalLossy && recoverVoters.Irreversible {
+			lastResorts = []Branch{salvageFirst(), recoverVoters}
+		}
+		d.add(x, d.returnOr("an offline drive can return with its data", d.outages(), lastResorts...)...)
 	}
 }
 
