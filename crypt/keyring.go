@@ -48,6 +48,10 @@ func (e *MissingKeyError) Error() string { return "master key " + e.ID.String() 
 // maxKeys limits the size of a ring. It allows a new key every week for twenty years.
 const maxKeys = 1040
 
+// MaxKeysAfterImport is the size up to which an import may fill a ring. Keys are never removed, so
+// the other half is left for rotations and restores.
+const MaxKeysAfterImport = maxKeys / 2
+
 // Keyring holds a cluster's master keys: the active key, which encrypts, and other keys, which only
 // decrypt. Keys are never removed, because a backup may need them. A Keyring is immutable and safe
 // for concurrent use; methods that change it return a new one.

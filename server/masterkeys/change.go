@@ -74,11 +74,25 @@ func (k *Keys) Rotate(ctx context.Context) (id crypt.KeyID, err error) {
 	})
 }
 
-// Import adds the keys of another ring, for decryption only. If toDrives is set, all keys are
-// stored on the drives again, and they stay there until every node has been restarted with a key
-// file.
+// Restore adds the keys of a backup's ring, for decryption only. Unlike Import, it may fill the
+// ring.
+func (k *Keys) Restore(ctx context.Context, saved *crypt.Keyring) error {
+	return k.change(ctx, func(_ *document, has *crypt.Keyring) (*crypt.Keyring, error) { return has.Merge(saved) })
+}
+
+// Import adds the keys of another ring, for decryption only, up to crypt.MaxKeysAfterImport. If
+// toDrives is set, all keys are stored on the drives again, and they stay there until every node has
+// been restarted with a key file.
 func (k *Keys) Import(ctx context.Context, more *crypt.Keyring, toDrives bool) error {
-	err := k.change(ctx, func(_ *document, has *crypt.Keyring) (*crypt.Keyring, error) { return has.Merge(more) })
+	err := k.change(ctx, func(_ *document, has *crypt.Keyring) (*crypt.Keyring, error) {
+		added := len(slices.DeleteFunc(more.IDs(), has.Has))
+		if total := len(has.IDs()) + added; added > 0 && total > crypt.MaxKeysAfterImport {
+			return nil, errs.E("masterkeys", errs.Invalid, fmt.Sprintf(
+				"the import would leave %d master keys, but imports may fill the key ring only up to %d, so that it can still be rotated: "+
+					"import a file with fewer keys, or restore a backup that has them", total, crypt.MaxKeysAfterImport))
+		}
+		return has.Merge(more)
+	})
 	if err != nil || !toDrives {
 		return err
 	}

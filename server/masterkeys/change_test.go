@@ -119,6 +119,41 @@ func TestImportedKeysDecryptTheirData(t *testing.T) {
 	}
 }
 
+func TestImportsLeaveHalfOfTheRingForRotationsAndRestores(t *testing.T) {
+	newRing := func(keys int) *crypt.Keyring {
+		ring := crypt.NewKeyring(crypt.NewKey())
+		for range keys - 1 {
+			var err error
+			if ring, err = ring.Add(crypt.NewKey()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return ring
+	}
+	x := newPlane().process(t, 0, "")
+	opened(t, x.Keys)
+	imported := newRing(crypt.MaxKeysAfterImport - 1)
+	if err := x.Import(t.Context(), imported, false); err != nil {
+		t.Fatalf("filling half of the ring: %v", err)
+	}
+	if err := x.Import(t.Context(), newRing(1), false); !errs.Is(err, errs.Invalid) {
+		t.Errorf("importing one more key: got %v, want Invalid", err)
+	}
+
+	if err := x.Restore(t.Context(), newRing(3)); err != nil {
+		t.Errorf("restoring three keys: %v", err)
+	}
+	if _, err := x.Rotate(t.Context()); err != nil {
+		t.Errorf("rotating: %v", err)
+	}
+	if err := x.Import(t.Context(), imported, true); err != nil {
+		t.Errorf("importing keys that the ring has: %v", err)
+	}
+	if status, err := x.Status(); err != nil || len(status.Keys) != crypt.MaxKeysAfterImport+4 {
+		t.Errorf("the ring has %d keys (%v), want %d", len(status.Keys), err, crypt.MaxKeysAfterImport+4)
+	}
+}
+
 func TestKeysReturnToTheDrives(t *testing.T) {
 	p := newPlane()
 	file := filepath.Join(t.TempDir(), "keys")

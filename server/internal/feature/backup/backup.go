@@ -197,7 +197,7 @@ func (s Service) importMasterKeys(ctx context.Context, saved *crypt.Keyring, a *
 	if a.DryRun {
 		return func() (*crypt.Keyring, error) { return live.Merge(saved) }, nil
 	}
-	return s.Keys.MasterKeys, s.Keys.Master.Import(ctx, saved, false)
+	return s.Keys.MasterKeys, s.Keys.Master.Restore(ctx, saved)
 }
 
 func items(steps []docstore.Step) (list []admin.RestoreItem) {
