@@ -102,6 +102,21 @@ func TestSecondRestoreOfABackupRaisesBucketEpochsAgain(t *testing.T) {
 }
 
 // A drive lets a plan undo a membership change that has the plan's own ID.
+func TestRestoreDropsTheRecordOfReencoding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k, _ := founded(t, 1)
+		defer settle(k)
+		for _, fingerprint := range []string{"", "first", "", "second", "third"} {
+			if err := k.SetRecodedProfiles(t.Context(), fingerprint); err != nil || k.RecodedProfiles() != fingerprint {
+				t.Fatalf("after storing %q, the record is %q (%v)", fingerprint, k.RecodedProfiles(), err)
+			}
+		}
+		if d, restored := k.State().forRestore(nil).Document(RecodedCollection, recodedKey); restored {
+			t.Errorf("a restore keeps the record %q", d.Value)
+		}
+	})
+}
+
 func TestSecondRestoreOfABackupReusesNoPlanID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := founded(t, 1)

@@ -42,6 +42,7 @@ func (x *disaster) mustRun(args ...string) {
 // grows the cluster to the given shape, and waits until the objects are re-encoded.
 func (x *disaster) createWidened(shape simShape) {
 	l := &liveness{disaster: x}
+	x.steady = true
 	x.createShape(simShape{nodes: 1, drives: shape.drives, data: 1})
 	x.write(disasterKeys / 2)
 	for len(x.machines) < shape.nodes && !x.failed() {
@@ -63,7 +64,7 @@ func (x *disaster) openPlan() *admin.OpenPlan {
 // pauseWhileShardsMove runs a command that starts a plan, and pauses healing as soon as the plan has
 // published moves.
 func (x *disaster) pauseWhileShardsMove(command ...string) {
-	x.mustRun("heal", "limit", "16KiB")
+	x.mustRun("heal", "limit", "64KiB")
 	x.mustRun(command...)
 	for range 30 {
 		time.Sleep(time.Second)

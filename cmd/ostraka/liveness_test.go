@@ -34,6 +34,7 @@ import (
 var (
 	flagJob     = flag.String("job", "", "run only these jobs in the liveness phase, separated by commas")
 	flagLasting = flag.String("lasting", "", "inject only these faults in the liveness phase, separated by commas")
+	flagStore   = flag.String("store", "", "create only this kind of store in TestSimLiveness")
 )
 
 const (
@@ -45,11 +46,21 @@ const (
 	lastingBucket = "lasting"
 )
 
-// These are the stores of TestSimLiveness. Two of three seeds are clusters.
-var (
-	standaloneShapes = []simShape{{1, 3, 2, 1}, {1, 4, 2, 1}, {1, 4, 2, 2}, {1, 5, 2, 2}, {1, 6, 4, 2}}
-	clusterShapes    = []simShape{{3, 1, 2, 1}, {4, 1, 2, 1}, {3, 2, 2, 1}, {4, 1, 2, 2}, {3, 2, 4, 2}}
-)
+// livenessStore is a kind of store for TestSimLiveness.
+type livenessStore struct {
+	name   string
+	shapes []simShape
+	create func(*disaster, simShape)
+}
+
+// storeOf returns the kind of store for a seed. Of every nine seeds, three are standalone servers and
+// three are plain clusters. The others get one of the remaining kinds each.
+func storeOf(seed uint64) livenessStore {
+	if i := slices.IndexFunc(livenessStores, func(s livenessStore) bool { return s.name == *flagStore }); i >= 0 {
+		return livenessStores[i]
+	}
+	return livenessStores[[9]int{4, 1, 0, 1, 2, 0, 1, 3, 0}[seed%9]]
+}
 
 // TestSimLiveness runs the liveness phase on a new store, which is cheaper than after a disaster.
 func TestSimLiveness(t *testing.T) {
@@ -60,16 +71,20 @@ func TestSimLiveness(t *testing.T) {
 	for _, fault := range lastingFaults {
 		expected = append(expected, "lasting: "+fault.name)
 	}
-	if *flagJob != "" || *flagLasting != "" {
+	for _, store := range livenessStores {
+		expected = append(expected, "store: "+store.name)
+	}
+	if *flagJob != "" || *flagLasting != "" || *flagStore != "" {
 		expected = nil
 	}
 	simulateSeeds(t, expected, func(x *disaster) {
-		x.clustered = x.seed%3 != 2
-		shapes := standaloneShapes
-		if x.clustered {
-			shapes = clusterShapes
+		store := storeOf(x.seed)
+		x.clustered = store.name != "standalone"
+		create := func() {
+			x.count("store: " + store.name)
+			store.create(x, store.shapes[x.rng.IntN(len(store.shapes))])
 		}
-		x.runSteps(func() { x.createShape(shapes[x.rng.IntN(len(shapes))]) }, func() { x.write(disasterKeys / 2) }, x.checkLiveness)
+		x.runSteps(create, func() { x.write(disasterKeys / 2) }, x.checkLiveness)
 	})
 }
 
@@ -114,6 +129,7 @@ type liveness struct {
 	// The faults set these fields.
 	lost      map[uint16]bool // the drives of layout that the operator will have to give up
 	offline   map[uint16]bool // those of them that no node can reach
+	full      *simDisk        // the disk that fills up, if any
 	cut       [2]*simMachine  // the ends of the cut link, if any
 	nodeFault bool            // A fault affects a whole machine.
 	throttled bool            // The heal limit is set.
@@ -350,14 +366,14 @@ func (l *liveness) takeOffline(disks ...*simDisk) {
 }
 
 // hasQuorum reports whether a machine can reach a write quorum of every partition. A replacement's
-// new drive does not count. A plan can move a quorum to the other end of a cut link.
-func (l *liveness) hasQuorum(m *simMachine) bool {
-	var unreachable []*simDisk
+// new drive does not count, and neither do the given disks. A plan can move a quorum to those disks,
+// or to the other end of a cut link.
+func (l *liveness) hasQuorum(m *simMachine, unreachable ...*simDisk) bool {
 	if i := slices.Index(l.cut[:], m); i >= 0 {
-		unreachable = l.disksOf(l.cut[1-i])
+		unreachable = append(unreachable, l.disksOf(l.cut[1-i])...)
 	}
 	enough := func(g placement.Group, offline int) bool { return len(g.Drives)-offline >= g.Quorum.W }
-	if l.planned != nil && unreachable != nil && !everyPartition(l.readLayout(), l.offline, unreachable, enough) {
+	if (l.planned != nil || l.full != nil) && unreachable != nil && !everyPartition(l.readLayout(), l.offline, unreachable, enough) {
 		return false
 	}
 	return everyPartition(l.layout, l.offline, unreachable, enough)
@@ -407,6 +423,9 @@ func (l *liveness) tryRequests(m *simMachine) error {
 		} else {
 			l.count("version verified")
 		}
+	}
+	if l.fs.fullDir.Load() != nil && !l.hasQuorum(m, l.full) {
+		return err // A full drive accepts no new data.
 	}
 	// Full copies survive the removal of a node, even if they were written without a spare shard.
 	for i := range 4 {

@@ -95,6 +95,9 @@ func (l *liveness) checkFinalLayout(addedNodes bool) {
 		_, remains := final.Drive(d.Num)
 		return !remains
 	})
+	if l.full != nil {
+		survivors = slices.DeleteFunc(survivors, func(d placement.Drive) bool { return d.Num == l.full.num })
+	}
 	if addedNodes && len(survivors) >= final.N() {
 		l.failf("the operator had to add nodes, although %d drives remained", len(survivors))
 	}
@@ -128,9 +131,38 @@ func (l *liveness) chooseFullDrive() *onset {
 	if l.planned == nil || l.nodeFault {
 		return nil
 	}
-	l.nodeFault = true // A failure in addition might leave too few drives for a write.
-	d := l.disks[l.rng.IntN(len(l.disks))]
-	widens := l.planned.N() > l.layout.N()
+	l.nodeFault = true // Only chooseDeadAndFullDrive adds a failure.
+	return l.fillDisk(l.disks[l.rng.IntN(len(l.disks))])
+}
+
+// chooseDeadAndFullDrive makes one drive of a cluster fail, and fills another. If the operator has no
+// empty disk, the full drive can become a destination of the rebuild.
+func (l *liveness) chooseDeadAndFullDrive() *onset {
+	if !l.clustered {
+		return nil
+	}
+	failure := l.chooseDeadDrive()
+	if failure == nil {
+		return nil
+	}
+	working := slices.DeleteFunc(slices.Clone(l.disks), func(d *simDisk) bool { return l.lost[d.num] || d == l.newDisk })
+	filling := l.fillDisk(working[l.rng.IntN(len(working))])
+	return &onset{
+		strike: func() {
+			failure.strike()
+			filling.strike()
+		},
+		complete: func() {
+			failure.complete()
+			filling.complete()
+		},
+	}
+}
+
+// fillDisk implements chooseFullDrive for the given disk.
+func (l *liveness) fillDisk(d *simDisk) *onset {
+	l.full = d
+	widens := l.planned != nil && l.planned.N() > l.layout.N()
 	freeLater := func() {
 		for {
 			select {

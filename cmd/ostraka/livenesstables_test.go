@@ -14,6 +14,20 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 )
 
+// livenessStores are the kinds of stores that TestSimLiveness creates. See storeOf.
+var livenessStores = []livenessStore{
+	{"standalone", []simShape{{1, 3, 2, 1}, {1, 4, 2, 1}, {1, 4, 2, 2}, {1, 5, 2, 2}, {1, 6, 4, 2}}, (*disaster).createShape},
+	{"cluster", []simShape{{3, 1, 2, 1}, {4, 1, 2, 1}, {3, 2, 2, 1}, {4, 1, 2, 2}, {3, 2, 4, 2}}, (*disaster).createShape},
+	{"zones", []simShape{{3, 2, 2, 1}, {4, 1, 2, 1}, {5, 1, 2, 1}, {5, 1, 2, 2}}, (*disaster).createInZones},
+	{"no-parity", []simShape{{1, 1, 1, 0}, {2, 1, 1, 0}, {3, 1, 1, 0}}, (*disaster).createShape},
+	{"widened", []simShape{{3, 1, 2, 1}, {4, 1, 2, 1}, {4, 1, 2, 2}}, (*disaster).createWidened},
+}
+
+func (x *disaster) createInZones(shape simShape) {
+	x.zones = 3
+	x.createShape(shape)
+}
+
 // livenessJobs are the jobs of the liveness phase. A run starts one of them.
 var livenessJobs = []livenessJob{
 	{"replacement", (*liveness).prepareReplacement},
@@ -36,10 +50,15 @@ var lastingFaults = []lastingFault{
 	{"bad-sectors", (*liveness).chooseBadSectors},
 	{"transient-sectors", (*liveness).chooseTransientSectors},
 	{"full-drive", (*liveness).chooseFullDrive},
+	{"dead-and-full-drive", (*liveness).chooseDeadAndFullDrive},
+	{"dead-zone", (*liveness).chooseDeadZone},
 }
 
 // prepareReplacement destroys a disk, and mounts an empty one in its place.
 func (l *liveness) prepareReplacement() []string {
+	if l.parity == 0 {
+		return nil
+	}
 	old := l.disks[l.rng.IntN(len(l.disks))]
 	l.killDisk(old)
 	l.takeOffline(old)
@@ -121,6 +140,29 @@ func (l *liveness) chooseStoppedNode(silent bool) *onset {
 			l.cutPower(m)
 		},
 		complete: func() { l.killNode(m) },
+	}
+}
+
+// chooseDeadZone stops all nodes of a zone.
+func (l *liveness) chooseDeadZone() *onset {
+	if l.zones == 0 || l.nodeFault {
+		return nil
+	}
+	zone := l.anyMachine().zone
+	machines := slices.DeleteFunc(l.runningMachines(), func(m *simMachine) bool { return m.zone != zone })
+	disks := slices.DeleteFunc(slices.Clone(l.disks), func(d *simDisk) bool { return d.machine.zone != zone })
+	if !l.tolerates(disks...) {
+		return nil
+	}
+	l.nodeFault = true
+	l.takeOffline(disks...)
+	return &onset{
+		strike: func() { l.cutPower(machines...) },
+		complete: func() {
+			for _, m := range machines {
+				l.killNode(m)
+			}
+		},
 	}
 }
 

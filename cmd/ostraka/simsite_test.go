@@ -47,6 +47,7 @@ type simSite struct {
 	began     time.Time
 	profile   erasure.Profile
 	clustered bool
+	zones     int // If not 0, the nodes take turns in this many zones.
 	fs        *simFS
 	network   *simNetwork
 	machines  []*simMachine
@@ -64,6 +65,7 @@ type simSite struct {
 // simMachine is a computer that runs one server.
 type simMachine struct {
 	name    string
+	zone    string
 	ip      netip.Addr
 	paths   []string // the drive directories
 	off     bool     // The machine has failed, and restarts skip it.
@@ -136,6 +138,9 @@ func (s *simSite) count(event string) {
 func (s *simSite) addMachine(drives int) *simMachine {
 	n := len(s.machines) + 1
 	m := &simMachine{name: fmt.Sprint("n", n), ip: netip.AddrFrom4([4]byte{127, 0, 0, byte(n)})}
+	if s.zones > 0 {
+		m.zone = fmt.Sprint("z", n%s.zones)
+	}
 	for i := range drives {
 		path := filepath.Join(s.root, m.name, fmt.Sprint("d", i+1))
 		check(os.MkdirAll(path, 0o700))
@@ -155,6 +160,9 @@ func (s *simSite) launch(m *simMachine, extra ...string) {
 	if s.clustered {
 		args = append(args, "--node-address", m.ip.String()+":7000", "--name", m.name,
 			"--cluster-secret-file", filepath.Join(s.root, "secret"))
+	}
+	if m.zone != "" {
+		args = append(args, "--zone", m.zone)
 	}
 	if m != s.machines[0] {
 		for _, other := range s.machines {

@@ -22,7 +22,9 @@ type MovePlan struct {
 	HandsOver func(placement.Move) bool
 }
 
-func (p *MovePlan) isHandover(move placement.Move) bool { return p.HandsOver != nil && p.HandsOver(move) }
+func (p *MovePlan) isHandover(move placement.Move) bool {
+	return p.HandsOver != nil && p.HandsOver(move)
+}
 
 func (p *MovePlan) isLost(driveNum uint16) bool { return p.Lost != nil && p.Lost(driveNum) }
 

@@ -1,0 +1,105 @@
+package rebalance_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/work"
+)
+
+// memoryRecord is a recode.Record.
+type memoryRecord struct{ fingerprint string }
+
+func (r *memoryRecord) RecodedProfiles() string { return r.fingerprint }
+
+func (r *memoryRecord) SetRecodedProfiles(_ context.Context, fingerprint string) error {
+	r.fingerprint = fingerprint
+	return nil
+}
+
+// newWidenedWorld returns a world that was widened from 1+0 to 2+2, and has not been re-encoded.
+func newWidenedWorld(t *testing.T) (*world, *fakeMoveControl) {
+	w := newSingleDriveWorld(t, object.Unversioned, 5)
+	w.Fill(8)
+	w.Heal()
+	control := w.installFakeMoveControl()
+	w.widen(control, 2, 2)
+	w.runPlanToCompletion(control)
+	return w, control
+}
+
+// walkUntilRecoded runs the re-encoding job until the store counts as re-encoded.
+func (w *world) walkUntilRecoded() {
+	w.T.Helper()
+	for range 4 {
+		w.Clock.Pass(time.Hour)
+		if err := w.Recode(); err != nil {
+			w.T.Fatal(err)
+		}
+		w.Heal()
+	}
+	if !w.Healer.Recoded() || w.Old() > 0 {
+		w.T.Fatalf("re-encoded: %v, with %d old data IDs", w.Healer.Recoded(), w.Old())
+	}
+}
+
+// Release 0.6.0 kept the results of the walks only on the drives.
+func TestStoreWithoutARecordGetsOneDuringAPlan(t *testing.T) {
+	t.Parallel()
+	w, control := newWidenedWorld(t)
+	w.walkUntilRecoded()
+	newDrive, _ := w.Shards(5)
+	if err := newDrive.SetJob(t.Context(), work.JobRecode, nil); err != nil {
+		t.Fatal(err)
+	}
+	control.startPlan(w.movesBetween(2, 5))
+	if err := w.Healer.Parts.Moves.ChangeMembers(t.Context(), control.takeOver(), false); err != nil {
+		t.Fatal(err)
+	}
+	w.Down[1].Store(true)
+
+	record := new(memoryRecord)
+	w.Rewire(func(config *upkeep.Config) { config.Recoded = record })
+	if w.Healer.Recoded() {
+		t.Fatal("the store counts as re-encoded before its drives were examined")
+	}
+	if err := w.Recode(); err != nil {
+		t.Fatal(err)
+	}
+	w.Reborn()
+	if record.fingerprint == "" || w.Healer.Outstanding(t.Context()).OldProfiles || w.Healer.Status().AwaitsRecoding {
+		t.Errorf("with the record %q, the store still counts as having old profiles", record.fingerprint)
+	}
+}
+
+func TestRecordIsWithdrawnIfAWalkFindsAnOldProfile(t *testing.T) {
+	t.Parallel()
+	w, _ := newWidenedWorld(t)
+	const fingerprint = "2+2 2+1 0"
+	record := &memoryRecord{fingerprint}
+	w.Rewire(func(config *upkeep.Config) { config.Recoded = record })
+	if !w.Healer.Recoded() {
+		t.Fatalf("test setup: the profiles are %v", w.Control.Layout().Profiles())
+	}
+
+	w.Down[4].Store(true) // The data cannot be re-encoded.
+	for range 3 {
+		w.Clock.Pass(time.Hour)
+		if err := w.Recode(); err != nil {
+			t.Log(err)
+		}
+		w.Reborn()
+		if record.fingerprint != "" || w.Healer.Recoded() || !w.Healer.Status().AwaitsRecoding {
+			t.Fatalf("with %d old data IDs, the record is %q", w.Old(), record.fingerprint)
+		}
+	}
+
+	w.Down[4].Store(false)
+	w.walkUntilRecoded()
+	if record.fingerprint != fingerprint {
+		t.Errorf("after re-encoding, the record is %q, want %q", record.fingerprint, fingerprint)
+	}
+}
