@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -117,4 +118,25 @@ func shellWord(text string) string {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// StrictWindowAdvice returns the steps that an operator must take after enabling the first strict undo
+// window, because secrets from before that time still work.
+func StrictWindowAdvice(inCluster bool) []string {
+	advice := []string{
+		"Commands that can destroy data or admit a node must now run on a server. Replace remote backup scripts with automatic backups.",
+	}
+	if !inCluster {
+		return append(advice, "Earlier backups of the control plane still contain its secrets, so keep them safe.")
+	}
+	return append(advice,
+		"The window does not protect against earlier backups, cluster secrets or gateways. "+
+			"Run `ostraka admin node list`, and remove the nodes and gateways that you do not know.",
+		"Then run these commands on a node: `ostraka admin cluster rotate secret --file FILE`, "+
+			"`ostraka admin cluster rotate authority --now` and `ostraka admin cluster rotate gossip-key`. Copy the new secret to all machines.")
+}
+
+// hasStrictWindow reports whether any bucket has a strict undo window.
+func (h *Handler) hasStrictWindow() bool {
+	return h.AllBuckets != nil && bucket.HasStrictUndoWindow(h.AllBuckets())
 }

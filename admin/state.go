@@ -41,7 +41,12 @@ func (h *Handler) applyState(r *http.Request, q *StateRequest) (*declare.Report,
 	if err != nil {
 		return nil, err
 	}
-	return h.Declarer.Apply(r.Context(), s, declare.Options{DryRun: q.DryRun, Prune: q.Prune, Remove: q.Remove, Secrets: declare.SecretsIn(q.Secrets)})
+	wasStrict := h.hasStrictWindow()
+	report, err := h.Declarer.Apply(r.Context(), s, declare.Options{DryRun: q.DryRun, Prune: q.Prune, Remove: q.Remove, Secrets: declare.SecretsIn(q.Secrets)})
+	if err == nil && !wasStrict && h.hasStrictWindow() {
+		report.Notes = append(report.Notes, StrictWindowAdvice(h.Nodes != nil)...)
+	}
+	return report, err
 }
 
 func (h *Handler) exportState(r *http.Request) (StateFile, error) {

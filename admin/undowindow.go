@@ -6,6 +6,8 @@ import "time"
 // undo-windows/cancel.
 type UndoWindowList struct {
 	Windows []UndoWindow `json:"windows"` // sorted by bucket name
+	// Advice lists the next steps for the operator, if the request has enabled the first strict window.
+	Advice []string `json:"advice,omitempty"`
 }
 
 // UndoWindow keeps the versions of a bucket from being removed while they are current, and for a

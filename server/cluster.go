@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
+	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
 	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
@@ -36,7 +37,7 @@ func (s *stack) openCluster(ctx context.Context, cfg *config.Server, ln net.List
 	s.member = peer.NewMember(peer.Config{
 		Settings: cfg, Listener: ln, Drives: s.drives, Host: memberHost{s, cfg, want, log}, Version: s.process.version,
 		Requests: func() int { return int(s.inFlight.Load()) }, ReportWaiting: s.reportWaiting, Stop: s.stop, Logger: log,
-		Capacity: peerCapacity(s.budget, s.buffers, s.limits),
+		Capacity: peerCapacity(s.budget, s.buffers, s.limits), RecordJoin: undowindow.RecordJoin,
 	})
 	s.mesh = s.member.Mesh()
 	s.peers = clustered{s.member.Nodes, s, s.mesh}

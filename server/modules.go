@@ -63,6 +63,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		storageclass.Module(env, s.classes),
 		s.streams.Module(env, s.drives.Open),
 		undowindow.Module(env),
+		s.windows.Module(env),
 	}
 }
 

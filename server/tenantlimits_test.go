@@ -103,7 +103,8 @@ func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 	operatorOnly := strings.Fields(`
 		declared stop-reservation spare-claim account-limits account-quota rate-limit compat compat-defaults
 		secret-keys secret-master-keys secret-named-keys secret-notify-target
-		secret-remote remote-grants replica-admissions import import-bucket import-keys`)
+		secret-remote remote-grants replica-admissions import import-bucket import-keys
+		undo-window-events undo-window-notices`)
 	c := newTenantClient(t)
 	catalog := c.s.collections()
 	measure := func() (charged int64, sizes map[string]int64) {

@@ -61,6 +61,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/replication"
 	"github.com/ostraka/ostraka/server/internal/feature/storageclass"
 	"github.com/ostraka/ostraka/server/internal/feature/streams"
+	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
 	"github.com/ostraka/ostraka/server/internal/keys"
 	"github.com/ostraka/ostraka/server/internal/machine"
 	"github.com/ostraka/ostraka/server/internal/ops"
@@ -145,6 +146,7 @@ type stack struct {
 	// bucketDirs is nil unless directories in the drive stand for buckets.
 	bucketDirs *directoryBuckets
 	rates      *ratelimit.Enforcer
+	windows    undowindow.Guard
 	catalog    *iceberg.Service
 
 	replication *replication.Service
@@ -266,6 +268,7 @@ func open(
 	s.openEngine(cfg, log)
 	s.encryption = s.keys.ObjectEncryption(s.buffers, s.limits.requests)
 	s.alerts = newAlerts(s, cfg, alertTargets, log)
+	s.windows = guardUndoWindows(ctx, s, log)
 	s.openModules(cfg, log)
 	s.startUpkeep(ctx, cfg, log)
 	s.policies.RepairAtStartup(ctx)
@@ -588,6 +591,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s.peers.configureAdmin(&adminConfig, log)
 	if cfg.Role != config.GatewayRole { // A gateway is never the leader.
 		adminConfig.TrustRotator = ops.TrustRotator{Member: s.member, Logger: log}
+		adminConfig.Proof = s.windows
 	}
 	adminConfig.LeastParity = func(l *placement.Layout) safety.ClassParity { return ops.LeastParity(s.engine, l) }
 	adminConfig.AttachDrive = ops.Attacher{Drives: s.drives, Engine: s.engine, MetadataDirs: cfg.MetadataDirs}.Attach

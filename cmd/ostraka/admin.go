@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/internal/secretfile"
 )
 
@@ -27,6 +29,10 @@ type endpoint struct {
 	source                          string // Where the credentials came from, for error messages.
 	denied                          error  // why a file that may contain credentials could not be read
 	noServer                        error  // Why the local server's address is unusable.
+
+	serverDrive string   // the value of --server-drive
+	localDrives []string // the drives that may have the local server's token
+	localCert   string   // If the endpoint is the local server, this is its certificate file.
 }
 
 // flags defines the connection flags on c. Their defaults come from the environment.
@@ -50,6 +56,10 @@ func (e *endpoint) flags(c *cobra.Command, p process) {
 
 // resolve finds the credentials and the server that the flags do not specify.
 func (e *endpoint) resolve(p process) error {
+	e.localDrives = p.localSettings().Drives
+	if drive := p.getenv(config.EnvPrefix + "SERVER_DRIVE"); drive != "" {
+		e.localDrives = append(e.localDrives, drive)
+	}
 	if err := e.findKeys(p); err != nil {
 		return err
 	}
@@ -126,6 +136,10 @@ A bucket can be written as BUCKET or s3://BUCKET, and an object as BUCKET/KEY or
 An empty time, size or name is an error, and so is repeating a filter that takes one value. An
 empty --prefix, such as from an unset shell variable, selects the whole bucket and prints a note.
 
+While a bucket has a strict undo window, the commands that can destroy data or admit a node must
+run on a server, as a user who can read its drives. If the server has no configuration file, pass
+one of its drives as --server-drive.
+
 To create users and buckets, use an IAM or S3 client, the web console, or "ostraka admin apply".
 
 Exit codes:
@@ -141,6 +155,8 @@ Exit codes:
   ostraka admin drive replace /mnt/d3
   ostraka admin heal status --watch`
 	e.flags(c, p)
+	c.PersistentFlags().StringVar(&e.serverDrive, "server-drive", "", "`PATH` of a drive of the local server, to prove access to that server "+
+		"(OSTRAKA_SERVER_DRIVE; default: the drives in its configuration)")
 	return c
 }
 
@@ -176,6 +192,11 @@ func (e *endpoint) send(ctx context.Context, r request, to any) (raw []byte, err
 	if err != nil {
 		return nil, err
 	}
+	if r.method == http.MethodPost {
+		if c.ServerTokens, err = e.serverTokens(); err != nil {
+			return nil, err
+		}
+	}
 	return c.Do(ctx, client.Request{Method: r.method, Path: r.path, Query: r.query, Body: r.body, Timeout: r.timeout}, to)
 }
 
@@ -195,6 +216,8 @@ func (e *endpoint) client() (*client.Client, error) {
 	}
 	if roots != nil {
 		c.Transport = client.Trusting(roots)
+	} else if local := e.localTLS(); local != nil {
+		c.Transport = outbound.NewTransport(outbound.Options{Proxy: http.ProxyFromEnvironment, TLS: local})
 	}
 	return &c, nil
 }

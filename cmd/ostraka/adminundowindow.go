@@ -137,5 +137,11 @@ func printUndoWindows(w io.Writer, l *admin.UndoWindowList) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\n", x.Bucket, length, pending)
 	}
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	for _, step := range l.Advice {
+		fmt.Fprintf(w, "\n%s\n", step)
+	}
+	return nil
 }

@@ -22,7 +22,7 @@ import (
 
 // This file finds the credentials and endpoint that the user did not specify. Credentials come from
 // the first of these sources: flags, the environment, the profile in AWS_PROFILE, the local
-// server's drives (if they and the server's configuration are readable), the default AWS
+// server's drives (from --server-drive or its configuration, if they are readable), the default AWS
 // profile, and MinIO's root user variables. The endpoint defaults to the local server.
 
 // findKeys sets the credentials from the first source that has any, and records that source.
@@ -52,9 +52,15 @@ func (e *endpoint) findKeys(p process) error {
 		return nil
 	}
 	cfg, err := p.localServer()
-	if cfg != nil {
+	var drives []string
+	if drive := cmp.Or(e.serverDrive, p.getenv(config.EnvPrefix+"SERVER_DRIVE")); drive != "" {
+		drives = []string{drive}
+	} else if cfg != nil {
+		drives = cfg.Drives
+	}
+	if len(drives) > 0 {
 		var k rootkeys.Keys
-		if k, _, err = rootkeys.Read(driveDirs(cfg.Drives)); err == nil && !k.IsZero() {
+		if k, _, err = rootkeys.Read(driveDirs(drives)); err == nil && !k.IsZero() {
 			e.access, e.secret = k.Access, k.Secret
 			e.source = "the drives of the local server"
 			return nil
@@ -97,15 +103,9 @@ func (e *endpoint) useVariables(p process, access, secret string) bool {
 }
 
 // findServer sets the endpoint from the local server's configuration file and environment variables,
-// like `ostraka health`. It trusts that server's self-signed certificate.
+// like `ostraka health`. It trusts that server's certificate.
 func (e *endpoint) findServer(p process) error {
-	cfg, _ := p.localServer()
-	if cfg == nil { // There is no file, or the server has further settings on its command line.
-		cfg, _ = config.LoadPartial(config.Sources{Environ: p.environ, Read: os.ReadFile})
-	}
-	if cfg == nil { // Invalid settings of a server must not disable the commands that repair it.
-		cfg = &config.Server{Address: p.getenv(config.EnvPrefix + "ADDRESS")}
-	}
+	cfg := p.localSettings()
 	at, err := localDialAddress(cmp.Or(cfg.Address, "127.0.0.1:9000"))
 	if err != nil || !isURLHost(at) {
 		msg := fmt.Sprintf("the local server's address %q is not HOST:PORT: correct OSTRAKA_ADDRESS, or use --endpoint", cfg.Address)
@@ -114,11 +114,24 @@ func (e *endpoint) findServer(p process) error {
 	e.url = "http://" + at
 	if cfg.TLS() {
 		e.url = "https://" + at
+		e.localCert = cfg.TLSCert
 	}
 	if cfg.TLSSelfSigned && e.ca == "" {
 		e.ca = cfg.TLSCert
 	}
 	return nil
+}
+
+// localSettings returns as much of the local server's settings as can be found.
+func (p process) localSettings() *config.Server {
+	cfg, _ := p.localServer()
+	if cfg == nil { // There is no file, or the server has further settings on its command line.
+		cfg, _ = config.LoadPartial(config.Sources{Environ: p.environ, Read: os.ReadFile})
+	}
+	if cfg == nil { // Invalid settings of a server must not disable the commands that repair it.
+		cfg = &config.Server{Address: p.getenv(config.EnvPrefix + "ADDRESS")}
+	}
+	return cfg
 }
 
 // isURLHost reports whether a URL with this address has exactly that host and port. For example,

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -63,7 +64,9 @@ func TestAnAdminCommandFindsTheServerOfThisMachine(t *testing.T) {
 		}
 		e.region = ""
 		e.source = ""
-		if e != c.want {
+		e.localDrives = nil
+		e.localCert = ""
+		if !reflect.DeepEqual(e, c.want) {
 			t.Errorf("%s: %+v, want %+v", c.name, e, c.want)
 		}
 	}

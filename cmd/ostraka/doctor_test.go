@@ -50,6 +50,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.SlowClock("a reason"), doctor.FastClock("a reason"), doctor.ClocksDisagree()},
 		[]doctor.Finding{doctor.FastLockTime("2 days", false), doctor.FastLockTime("2 days", true)},
 		doctor.ChangingUndoWindows([]doctor.UndoWindowChange{{Bucket: "photos", Days: 7}}),
+		[]doctor.Finding{doctor.UndoWindowEvent{Bucket: "photos", Days: 7}.Finding(), doctor.UndoWindowEvent{Node: "n2"}.Finding()},
 	)
 }
 

@@ -111,6 +111,8 @@ func Codes() []string {
 		StatusUnknown,
 		Repairing,
 		NotVerified,
+		UndoWindowChanged,
+		NodeJoined,
 		ScrubPaused,
 		FileLimitLow,
 		NoRedundancy,

@@ -100,5 +100,5 @@ var (
 
 	ConditionalSettings = define(7, "conditional updates of the bucket settings that are stored in the bucket record")
 
-	StrictUndoWindow = define(7, "strict undo windows")
+	StrictUndoWindow = define(7, "strict undo windows, and the record of changes to undo windows")
 )

@@ -5,6 +5,7 @@ package controlplane
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
@@ -19,6 +20,8 @@ type Control struct {
 	engine.Control
 	refresher    *refresher
 	syncGateways GatewaySync // nil in a standalone server
+
+	undoWindowHook atomic.Pointer[UndoWindowHook]
 }
 
 var (
@@ -81,7 +84,12 @@ func (c *Control) SetBucketConfig(ctx context.Context, id uint64, document strin
 // configuration, so that concurrent changes are not lost.
 func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, document string, change func(is *bucket.Config) ([]byte, error)) error {
 	covered := c.checksRevisions() && bucket.DeclarationOf(document).DecidesRequests
-	err := c.Control.ChangeBucketConfig(ctx, id, document, change)
+	var err error
+	if hook := c.undoWindowHook.Load(); hook != nil && document == bucket.UndoWindowDocument {
+		err = c.changeUndoWindow(ctx, id, *hook, change)
+	} else {
+		err = c.Control.ChangeBucketConfig(ctx, id, document, change)
+	}
 	if err == nil && document != placement.NoReduced { // Gateways do not use this document.
 		c.syncBucketChange(ctx, covered)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth/iam/api"
+	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -59,6 +60,9 @@ type proxyMessage struct {
 	Relayed bool        `json:",omitempty"` // true if the request concerns the receiving node; see admin.Relayed
 
 	TLSVersion uint16 `json:",omitempty"` // of the client's connection, for policy conditions
+	// Proven is true if the sender has verified the client's proof of access to a server. Only a storage
+	// node is trusted with it.
+	Proven bool `json:",omitempty"`
 }
 
 const maxForwardedBody = 1 << 20 // bytes; the forwarded admin routes accept less
@@ -141,6 +145,7 @@ func (p *Proxy) Relay(r *http.Request, body []byte, to admin.NodeStatus) (status
 	}
 	q := requestMessage(r, body)
 	q.Relayed = true
+	q.Proven = admin.HasProof(r.Context())
 	answer, err := exchange(r.Context(), q, p.mesh.Client(id).Call)
 	if errs.Is(err, errs.Denied) {
 		err = olderNodeError("node "+to.Name, err)
@@ -263,6 +268,9 @@ func (p *Proxy) serveForwarded(ctx context.Context, payload []byte) ([]byte, err
 	}
 	if served == nil {
 		return nil, errs.E(op, errs.Unavailable, "the node is starting, or is a gateway")
+	}
+	if q.Proven && trust.RoleOf(ctx) == trust.Node {
+		ctx = admin.WithProof(ctx)
 	}
 	hop := admin.ViaGateway
 	if q.Relayed {

@@ -65,8 +65,11 @@ type Config struct {
 	ReportWaiting func(reason string)
 	// Stop shuts the server down if it must no longer serve, for example because another process
 	// has started as the same node.
-	Stop   context.CancelCauseFunc
-	Logger *slog.Logger
+	Stop context.CancelCauseFunc
+	// RecordJoin is called before this node admits a new storage node that has connected from the given
+	// address. If it fails, that node must try again.
+	RecordJoin func(ctx context.Context, control *cluster.Control, node disk.ID, address string) error
+	Logger     *slog.Logger
 }
 
 // Capacity limits what this process does for the others. The zero value selects defaults.
@@ -105,6 +108,7 @@ func NewMember(c Config) *Member {
 	}
 	mesh := newMesh(c.Settings, c.Listener, self, c.ReportWaiting, c.Requests, c.Logger.With("node", self.String()[:8]))
 	mesh.stop, mesh.capacity = c.Stop, c.Capacity
+	mesh.recordJoin = c.RecordJoin
 	c.Host.OnClose(mesh.close)
 	m := &Member{Proxy: &Proxy{mesh: mesh}, cfg: c.Settings, log: c.Logger, host: c.Host, version: c.Version, drives: c.Drives, mesh: mesh}
 	mesh.Handle(methodAdmin, m.Proxy.serveForwarded)

@@ -68,6 +68,8 @@ type Mesh struct {
 	// claim, if set, is called during start, once this process can reach other nodes but before it
 	// is announced through gossip.
 	claim func() error
+	// recordJoin is Config.RecordJoin.
+	recordJoin func(ctx context.Context, control *cluster.Control, node disk.ID, address string) error
 
 	handlers map[rpc.Method]*atomic.Pointer[Handler] // the map is read-only after newMesh
 
@@ -393,7 +395,7 @@ func (m *Mesh) hasDrives(id disk.ID) bool {
 }
 
 // admit decides whether an applicant may join, and returns the gossip addresses of the members.
-func (m *Mesh) admit(_ context.Context, a trust.Applicant) ([]string, error) {
+func (m *Mesh) admit(ctx context.Context, a trust.Applicant) ([]string, error) {
 	g := m.group.Load()
 	if g == nil {
 		return nil, errs.E("server.Admit", errs.Unavailable, "the node is starting")
@@ -407,6 +409,13 @@ func (m *Mesh) admit(_ context.Context, a trust.Applicant) ([]string, error) {
 	}
 	if c := m.control.Load(); c != nil && a.Version < trust.JoinFor(c.State().Version) {
 		return nil, errs.E("server.Admit", errs.Denied, "the cluster is finalized at a newer version of Ostraka: upgrade the joining process")
+	}
+	if c := m.control.Load(); c != nil && a.Full && c.State().Initialized() && !m.hasDrives(a.Node) {
+		ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+		defer cancel()
+		if err := m.recordJoin(ctx, c, a.Node, a.Remote.String()); err != nil {
+			return nil, errs.As("server.Admit", errs.Unavailable, err)
+		}
 	}
 	list := []string{m.cfg.GossipAdvertised()}
 	for _, is := range g.View().Members {

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,4 +51,29 @@ func syncGateway(ctx context.Context, client *rpc.Client, maySkipSilent func() b
 		return nil
 	}
 	return err
+}
+
+// SyncNodes asks the other storage nodes to apply the committed control plane changes, and returns the
+// names of those that have not. It omits the offline nodes that have no drives left.
+func (m *Member) SyncNodes(ctx context.Context) (missed []string) {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	state := m.control.State()
+	lost := LostNodes(state, m.Nodes.Alive, nil)
+	nodes := state.Nodes()
+	failures := make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, n := range nodes {
+		if n.ID != m.mesh.self && n.Roles&cluster.RoleStorage != 0 && !slices.Contains(lost, n.ID) {
+			asking.Go(func() { _, failures[i] = m.mesh.Client(n.ID).Call(ctx, MethodSync, nil) })
+		}
+	}
+	asking.Wait()
+
+	for i, n := range nodes {
+		if failures[i] != nil {
+			missed = append(missed, controlplane.NodeName(n))
+		}
+	}
+	return missed
 }

@@ -82,10 +82,15 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 		return nil, errs.E("undowindow.set", errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
 	}
 	request := bucket.UndoRequest{Days: uint32(*q.Days), Strict: q.Strict}
+	wasStrict := bucket.HasStrictUndoWindow(s.Control.State().Buckets())
 	if err := s.windows.Set(r.Context(), q.Bucket, request); err != nil {
 		return nil, err
 	}
-	return s.list(r)
+	list := &admin.UndoWindowList{Windows: s.describe()}
+	if !wasStrict && bucket.HasStrictUndoWindow(s.Control.State().Buckets()) {
+		list.Advice = admin.StrictWindowAdvice(s.Settings.InCluster())
+	}
+	return list, nil
 }
 
 func (s service) cancel(r *http.Request, q *admin.CancelUndoWindowChangeRequest) (*admin.UndoWindowList, error) {

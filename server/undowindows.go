@@ -1,0 +1,20 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
+)
+
+// guardUndoWindows stores a new server token on the drives, and makes all changes of undo windows pass
+// through the returned guard.
+func guardUndoWindows(ctx context.Context, s *stack, log *slog.Logger) undowindow.Guard {
+	g := undowindow.Guard{Token: undowindow.NewToken(s.drives.Status, log), Control: s.control}
+	if s.member != nil {
+		g.SyncNodes = s.member.SyncNodes
+	}
+	g.Store(ctx)
+	s.control.SetUndoWindowHook(g.BeforeChange)
+	return g
+}
