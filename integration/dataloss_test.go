@@ -259,11 +259,32 @@ func (o *runbookOperator) writeObjectsOn(drives ...int) {
 	}
 }
 
+// createStrictBucket creates a bucket with a strict undo window. The operator's further commands prove
+// access to the server.
+func (o *runbookOperator) createStrictBucket(name string) {
+	o.t.Helper()
+	if _, err := o.s.s3().CreateBucket(o.t.Context(), &s3.CreateBucketInput{Bucket: &name, ObjectLockEnabledForBucket: new(true)}); err != nil {
+		o.t.Fatal(err)
+	}
+	o.run("ostraka admin undo-window set " + name + " 30 --strict --yes")
+	wantText(o.t, o.s.adminExit(1, "keys", "export"), "--server-drive")
+	o.s.adminEnv = []string{"OSTRAKA_SERVER_DRIVE=" + o.s.dirs[0]}
+}
+
 func TestDataLossRunbookOnOneServer(t *testing.T) {
 	t.Parallel()
+	followRunbookOnOneServer(t, func(o *runbookOperator) { o.s.bucket(t, "photos") })
+}
+
+func TestDataLossRunbookWithAStrictWindow(t *testing.T) {
+	t.Parallel()
+	followRunbookOnOneServer(t, func(o *runbookOperator) { o.createStrictBucket("photos") })
+}
+
+func followRunbookOnOneServer(t *testing.T, createBucket func(*runbookOperator)) {
 	s := start(t, 8, "--profile", "2+2", "--shutdown-delay", "0s")
-	s.bucket(t, "photos")
 	o := &runbookOperator{t: t, s: s, replace: []string{"/mnt", filepath.Dir(s.dirs[0])}}
+	createBucket(o)
 	o.write(0)
 	o.writeObjectsOn(6, 7, 8)
 	s.stop(time.Minute)
@@ -315,10 +336,13 @@ func fillCluster(t *testing.T) (*runbookOperator, []*member) {
 }
 
 // loseNodes fills a cluster, kills its first nodes, runs the script that recovers the control plane,
-// and adds new nodes.
-func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
+// and adds new nodes. If strict is set, another bucket has a strict undo window.
+func loseNodes(t *testing.T, dead int, strict bool, recovery string) *runbookOperator {
 	t.Helper()
 	o, nodes := fillCluster(t)
+	if strict {
+		o.createStrictBucket("vault")
+	}
 	for _, m := range nodes[:dead] {
 		m.kill()
 	}
@@ -334,7 +358,7 @@ func loseNodes(t *testing.T, dead int, recovery string) *runbookOperator {
 
 func TestDataLossRunbookInACluster(t *testing.T) {
 	t.Parallel()
-	o := loseNodes(t, 3, commandsOf(t, dataLossPage, "3. Recover the control plane", "4. Retire the lost drives"))
+	o := loseNodes(t, 3, true, commandsOf(t, dataLossPage, "3. Recover the control plane", "4. Retire the lost drives"))
 	o.followSection("Retiring dead nodes")
 	o.waitForLayout("LOSS_NOT_ACCEPTED")
 	o.acceptLoss(func() {})
@@ -352,7 +376,7 @@ func TestRunbookForSeveralFailedNodes(t *testing.T) {
 	t.Parallel()
 	steps := strings.SplitAfterN(commandsOf(t, "docs/operations/adding-and-removing-nodes.md",
 		"Replacing several failed nodes", "Expanding a single node into a cluster"), "\n", 3)
-	o := loseNodes(t, 2, steps[0])
+	o := loseNodes(t, 2, false, steps[0])
 	o.run(steps[1])
 	o.waitForLayout("blocked: ")
 	o.run(steps[2])

@@ -52,6 +52,7 @@ func (s *server) adminExit(want int, args ...string) string {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, *exe, append([]string{"admin"}, args...)...)
 	cmd.Env = append(os.Environ(), "OSTRAKA_ACCESS_KEY="+accessKey, "OSTRAKA_SECRET_KEY="+secretKey, "OSTRAKA_ENDPOINT="+s.url())
+	cmd.Env = append(cmd.Env, s.adminEnv...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()

@@ -44,6 +44,8 @@ type server struct {
 	protocols *http.Protocols // used by clients; if nil, HTTP/1.1
 	caFile    string          // CA file for the server's certificate; empty without TLS
 
+	adminEnv []string // additional variables for `ostraka admin`
+
 	proc *harness.Process // nil after kill or stop
 	log  *harness.Log
 }
@@ -197,6 +199,7 @@ func (s *server) ostrakaWithin(timeout time.Duration, args ...string) (stdout, s
 	defer cancel()
 	cmd := exec.CommandContext(ctx, *exe, args...)
 	cmd.Env = append(os.Environ(), "OSTRAKA_ACCESS_KEY="+accessKey, "OSTRAKA_SECRET_KEY="+secretKey, "OSTRAKA_ENDPOINT="+s.url())
+	cmd.Env = append(cmd.Env, s.adminEnv...)
 	var o, e bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &o, &e
 	err = cmd.Run()
