@@ -105,8 +105,9 @@ func (h *Handler) coreRoutes() []Route {
 		// Reads and verifies every shard of an object, and queues any damage for healing.
 		Post("object/verify", "admin:VerifyObject", h.verifyObject),
 
-		// Exports accounts, users, policies and buckets as a declared state, without secrets.
-		Get("state", "admin:ExportState", h.exportState).If(h.Declarer != nil),
+		// Exports accounts, users, policies and buckets as a declared state, without secrets. With
+		// `complete=true`, the file also declares absent settings, account limits and remotes.
+		Get("state", "admin:ExportState", h.exportState, "complete").If(h.Declarer != nil),
 		// Applies a declared state, which may exceed 64 KiB. An invalid file changes nothing, and the
 		// error lists every invalid line. The response reports the changes that failed.
 		PostUpTo("state/apply", "admin:ApplyState", maxState, h.applyState).If(h.Declarer != nil).WithSecrets(),

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // Declarer applies and exports declared state.
@@ -13,6 +14,8 @@ type Declarer interface {
 	Apply(ctx context.Context, s *declare.State, o declare.Options) (*declare.Report, error)
 	// Export returns the current configuration as a state file.
 	Export(ctx context.Context) ([]byte, error)
+	// ExportComplete is like Export, but also declares the absent settings.
+	ExportComplete(ctx context.Context) ([]byte, error)
 }
 
 // StateRequest is the body of POST state/apply.
@@ -50,6 +53,14 @@ func (h *Handler) applyState(r *http.Request, q *StateRequest) (*declare.Report,
 }
 
 func (h *Handler) exportState(r *http.Request) (StateFile, error) {
-	file, err := h.Declarer.Export(r.Context())
+	export := h.Declarer.Export
+	switch r.URL.Query().Get("complete") {
+	case "true":
+		export = h.Declarer.ExportComplete
+	case "", "false":
+	default:
+		return StateFile{}, errs.E("admin.exportState", errs.Invalid, "complete must be true or false")
+	}
+	file, err := export(r.Context())
 	return StateFile{File: string(file)}, err
 }

@@ -38,6 +38,10 @@ type Store struct {
 	}
 	// RateLimits gets and sets rate limits.
 	RateLimits RateLimits
+	// Limits gets and sets the account limits. If nil, they cannot be declared.
+	Limits AccountLimits
+	// Remotes holds the remotes. If nil, they cannot be declared.
+	Remotes RemoteStore
 	// Targets holds the notification targets. If nil, targets cannot be declared.
 	Targets TargetStore
 	// Features reports which features the cluster supports. If nil, it supports all of them.
@@ -117,6 +121,8 @@ type run struct {
 	remove map[string]bool
 	// incomplete contains the things for which at least one change failed.
 	incomplete nameSet
+	// wrongRemotes lists the declared remotes that are missing or differ from their declaration.
+	wrongRemotes []string
 }
 
 // place pairs a declared account with the stored account.
@@ -149,6 +155,7 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 	}
 	places := r.places()
 	each(r, places, func(p place) { r.open(p, false) })
+	each(r, places, r.limits)
 	each(r, places, r.whole)
 	// Create items before the items that refer to them: first policies, then groups, users and
 	// roles, and finally trust policies.
@@ -169,6 +176,7 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 	each(r, places, func(p place) { // Roles can trust each other, so all must exist first.
 		eachOf(r, p.Roles, func(x *Role) { r.trust(p, x) })
 	})
+	eachOf(r, state.Remotes, func(x *Remote) { r.remote(places[0], x) })
 	each(r, places, func(p place) {
 		r.quota(p)
 		r.principalRateLimit(p, p.Line, r.thing(p, "account", ""), "", p.RateLimit)
@@ -179,6 +187,7 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 		eachOf(r, p.Buckets, func(x *Bucket) { r.linkBucket(p, x) })
 	})
 	each(r, places, r.prune)
+	r.pruneDeployment()
 	each(r, places, func(p place) { r.open(p, true) })
 	return r.report, r.gone
 }

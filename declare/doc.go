@@ -8,8 +8,8 @@
 //   - parse.go, write.go and yaml.go read and write state files. document.go handles the policies
 //     in them, and secret.go resolves references to secrets.
 //   - apply.go applies a state, using account.go, iam.go, buckets.go, settings.go, targets.go,
-//     s3.go and prune.go.
-//   - export.go exports a state.
+//     remotes.go, accountlimits.go, s3.go and prune.go.
+//   - export.go exports a state, and complete.go adds the absent settings to it.
 //   - serviceaccount.go handles service accounts and disabled users and groups.
 //   - minio.go converts a MinIO export, miniolive.go imports from a running MinIO server, and
 //     miniorepair.go corrects earlier imports.

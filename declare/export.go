@@ -22,6 +22,16 @@ environment variable that the key refers to, or replace the reference with file:
 // Export returns a state file that describes the store. Equal states produce identical files, even
 // in different deployments.
 func (s *Store) Export(ctx context.Context) ([]byte, error) {
+	state, err := s.exportState(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	return state.Encode(exportComment)
+}
+
+// exportState returns the settings that exist. If complete is true, it includes the account limits
+// and the remotes.
+func (s *Store) exportState(ctx context.Context, complete bool) (*State, error) {
 	if err := s.Refresh(ctx); err != nil {
 		return nil, err
 	}
@@ -52,13 +62,19 @@ func (s *Store) Export(ctx context.Context) ([]byte, error) {
 		if x.Targets, err = e.targets(a.ID, x.Name); err != nil {
 			return nil, err
 		}
+		if complete && s.Limits != nil {
+			x.Limits = new(s.Limits.Of(a))
+		}
 		if i == 0 {
 			state.Operator = *x
 			continue
 		}
 		state.Accounts = append(state.Accounts, *x)
 	}
-	return state.Encode(exportComment)
+	if complete {
+		state.Remotes = e.remotes()
+	}
+	return state, nil
 }
 
 type exporter struct {

@@ -394,8 +394,15 @@ func (r *run) keys(p place, thing string, user *string, want []Key) {
 		case err != nil && i < 0:
 			r.note(k.Line, thing, change, err)
 			continue
+		case err != nil && r.isSecretReplaced(k):
+			if !r.isPruning() {
+				r.reject(k.Line, thing, "the secret of access key "+k.ID+" was set after the export; supply the original secret, or add --prune to remove the key")
+			}
+			continue
 		case err != nil:
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: access key %s keeps its current secret, because the declared secret is unavailable: %s", thing, k.ID, errs.Public(err)))
+			if !r.isComplete() { // In a complete file, the secret is known to be unchanged.
+				r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: access key %s keeps its current secret, because the declared secret is unavailable: %s", thing, k.ID, errs.Public(err)))
+			}
 			if have[i].Inactive == k.Inactive {
 				continue
 			}

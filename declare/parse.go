@@ -45,6 +45,8 @@ func (r *reader) state(file []byte) (*State, error) {
 	known := r.account(&s.Operator)
 	delete(known, "closed") // The operator account cannot be closed.
 	delete(known, "keys")
+	known[completeField] = func(n *yaml.Node) { s.CompleteAsOf = r.completeAsOf(n) }
+	known["remotes"] = section(r, "remotes", &s.Remotes, r.remote)
 	known["accounts"] = func(n *yaml.Node) {
 		s.Accounts = []Account{}
 		r.members(n, "accounts", func(name, value *yaml.Node) {
@@ -74,6 +76,7 @@ func (r *reader) account(a *Account) map[string]func(*yaml.Node) {
 		"alias":               func(n *yaml.Node) { a.Alias = r.alias(n) },
 		"quota":               func(n *yaml.Node) { a.Quota = r.size(n, "quota") },
 		"rate-limit":          r.rateLimit("rate-limit", &a.RateLimit),
+		"account-limits":      func(n *yaml.Node) { a.Limits = r.limits(n) },
 		"public-access-block": func(n *yaml.Node) { a.Block = r.block(n, "public-access-block") },
 		"password-policy":     func(n *yaml.Node) { a.Passwords = r.passwords(n) },
 		"keys":                r.keys("keys", &a.Keys),

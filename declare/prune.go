@@ -10,10 +10,20 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
+// pruneDeployment is like prune, for the items that belong to no declared account.
+func (r *run) pruneDeployment() {
+	if r.isPruning() && r.refresh() {
+		r.pruneRemotes()
+		r.pruneAccounts()
+	}
+}
+
+func (r *run) isPruning() bool { return r.Prune || len(r.remove) > 0 }
+
 // prune reports the items that are missing from the file's sections, and deletes those in
 // Options.Remove. It never deletes accounts; `ostraka admin account remove` does that.
 func (r *run) prune(p place) {
-	if !r.Prune && len(r.remove) == 0 {
+	if !r.isPruning() {
 		return
 	}
 	id := p.is.ID
@@ -47,7 +57,12 @@ func (r *run) prune(p place) {
 		}
 	})
 	for _, u := range p.Users {
-		if is := get(p, &r.People.Users, u.Name); is != nil && u.Keys != nil {
+		is := get(p, &r.People.Users, u.Name)
+		if is == nil {
+			continue
+		}
+		r.prunePassword(p, is)
+		if u.Keys != nil {
 			r.pruneKeys(p, r.thing(p, "user", u.Name), is.ID, u.Keys, is.Keys)
 		}
 	}
@@ -139,10 +154,14 @@ func (r *run) removePolicy(p place, thing string, m *iam.Managed) bool {
 
 func (r *run) pruneKeys(p place, of, user string, declared []Key, have []iam.AccessKey) {
 	for _, k := range have {
-		if slices.ContainsFunc(declared, func(d Key) bool { return d.ID == k.ID }) {
-			continue
+		thing := of + ", access key " + k.ID
+		if i := slices.IndexFunc(declared, func(d Key) bool { return d.ID == k.ID }); i >= 0 {
+			if !r.isSecretReplaced(declared[i]) {
+				continue
+			}
+			thing += " with a secret set after the export"
 		}
-		r.surplus(of+", access key "+k.ID, "", func(thing string) bool {
+		r.surplus(thing, "", func(thing string) bool {
 			return r.do(0, thing, "remove", func() error { return r.People.TakeKey(r.ctx, p.is.ID, user, k.ID) })
 		})
 	}

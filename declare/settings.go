@@ -158,7 +158,9 @@ func (r *run) settings(c configure, x *Bucket, late bool) {
 			r.inventories(c, *shape.(*[]inventoryShape), is)
 		case text == "" && !s.isSet(is):
 		case text == "" && s.field == objectLock.field:
-			r.reject(c.line, c.thing, "Object Lock cannot be disabled; to remove the default retention, declare {ObjectLockEnabled: Enabled}")
+			r.removeObjectLock(c)
+		case r.usesWrongRemote(shape):
+			r.withhold(c.line, c.thing, "the replication rules are not set")
 		case text == "" && !s.emptyPut:
 			c.putIfDifferent(change, s.subresource, nil)
 		default:

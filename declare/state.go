@@ -14,6 +14,9 @@ import (
 type State struct {
 	Operator Account   // The operator account, declared at the top level of the file.
 	Accounts []Account // All other accounts.
+	Remotes  []Remote
+	// CompleteAsOf is the time of a complete export, and zero in other files. See complete.go.
+	CompleteAsOf time.Time
 }
 
 // Account is an account and its contents.
@@ -24,6 +27,7 @@ type Account struct {
 	Alias     *string        // An empty string removes the alias.
 	Quota     *bytesize.Size // Combined quota of all buckets; 0 removes it.
 	RateLimit *RateLimit     // The zero value removes the limit.
+	Limits    *Limits        // For the operator account, the defaults of all other accounts.
 	Block     *Block         // Applies to all buckets.
 	Passwords *Passwords
 	Keys      []Key // Keys of the root user.

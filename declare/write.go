@@ -20,7 +20,11 @@ import (
 // Encode returns the state as a file that Parse reads back unchanged, with comment as its header.
 func (s *State) Encode(comment string) ([]byte, error) {
 	top := mapping()
+	if !s.CompleteAsOf.IsZero() {
+		top.add(completeField, str(s.CompleteAsOf.Format(time.RFC3339Nano)))
+	}
 	top.account(&s.Operator)
+	write(top, "remotes", s.Remotes, writeRemote)
 	if s.Accounts != nil {
 		all := mapping()
 		for i := range s.Accounts {
@@ -113,6 +117,7 @@ func (w writer) account(a *Account) {
 	w.alias(a.Alias)
 	w.size(a.Quota)
 	w.rateLimit(a.RateLimit)
+	w.limits(a.Limits)
 	w.block(a.Block)
 	w.passwords(a.Passwords)
 	write(w, "keys", a.Keys, writeKey)

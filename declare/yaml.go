@@ -149,7 +149,7 @@ func (r *reader) fields(n *yaml.Node, what string, known map[string]func(*yaml.N
 // replacedWhole are the fields whose value replaces the stored one as a whole. If a part of such a
 // value is blank, skipping only that part would remove it, so the whole field is skipped.
 var replacedWhole = []string{
-	"public-access-block", "password-policy", "acl", "cors", "lifecycle", "rate-limit",
+	"public-access-block", "password-policy", "acl", "cors", "lifecycle", "rate-limit", "account-limits", "remotes",
 	"encryption", "object-lock", "website", "notifications", "logging", "inventory", "notification-targets", "replication",
 }
 
@@ -172,11 +172,11 @@ func (r *reader) findBlanks(n *yaml.Node, what string, depth int) (found bool) {
 func blankHint(field string) string {
 	const keep = "delete the line to keep the current value"
 	switch field {
-	case "policies", "groups", "inline", "tags", "clients", "thumbprints", "cors", "lifecycle", "inventory":
+	case "policies", "groups", "inline", "tags", "clients", "thumbprints", "grants", "cors", "lifecycle", "inventory":
 		return "write [] to declare that there are none, or " + keep
-	case "users", "roles", "buckets", "keys", "oidc-providers", "accounts", "notification-targets":
+	case "users", "roles", "buckets", "keys", "oidc-providers", "accounts", "notification-targets", "remotes":
 		return "write [] to declare that there are none, or delete the line"
-	case "boundary", "policy", "public-access-block", "password-policy", "alias", "quota", "rate-limit", "ownership",
+	case "boundary", "policy", "public-access-block", "password-policy", "alias", "quota", "rate-limit", "account-limits", "ownership",
 		"encryption", "website", "notifications", "logging", "replication", "undo-window":
 		return "write the word none to remove the setting, or " + keep
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
+	"github.com/ostraka/ostraka/server/internal/feature/accountlimits"
 	"github.com/ostraka/ostraka/server/internal/feature/compression"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
@@ -45,6 +46,8 @@ func (s *stack) openDeclared(iamHandler *api.Handler, s3Config s3api.Config) *de
 		},
 	}
 	store.RateLimits = ratelimit.New(s.env)
+	store.Limits = accountlimits.Declared{Env: s.env}
+	store.Remotes = s.declaredRemotes()
 	store.SetCompression = compression.Setter(s.env)
 	store.SetUndoWindow = object.NewUndoWindows(s.engine.Objects).Set
 	store.SetIceberg = s.catalog.Set

@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/notify"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
+	"github.com/ostraka/ostraka/server/internal/feature/remote"
 	"github.com/ostraka/ostraka/server/internal/feature/replication"
 )
 
@@ -49,6 +50,9 @@ func draftOf(
 		accountlimits.Enforce(draftEnv)
 		d.Quotas, d.SetCompression = quota.New(draftEnv), compression.Setter(draftEnv)
 		d.RateLimits = ratelimit.New(draftEnv)
+		d.Limits = accountlimits.Declared{Env: draftEnv}
+		// Canceling an import needs the drives, so a draft assumes that it succeeds.
+		d.Remotes = remote.Declared{Env: draftEnv, Guard: replication.Guard(draftEnv)}
 		d.SetUndoWindow = object.NewUndoWindows(objects).Set
 		d.SetIceberg = catalog.DraftSetter(draftEnv)
 		d.Draft = draftOf(&d, catalog, plane.Draft, env, iamConfig, s3)

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/compare"
@@ -17,13 +18,28 @@ func remoteModules(s *stack, env feature.Env) []feature.Module {
 	remotes := remote.New(env, s.keys.MasterKeys)
 	storage := compare.Storage{Objects: env.Engine.Objects, Encryption: s.encryption, Compression: s.compressor, StoreID: env.Operator.Canonical}
 	s.replication = replication.New(env, transport.New(transport.Config{Storage: storage, Remotes: remotes}))
-	imports, rules := importer.Guard(env), replication.Guard(env)
 	s.imports = importer.Config{Env: env, Storage: storage, Remotes: remotes, Declared: s.declareForJobs.Load, HasTarget: s.targets.Has}
 	return []feature.Module{
-		remotes.Module(func(name string, removing bool) error { return cmp.Or(imports(name, removing), rules(name, removing)) }),
+		remotes.Module(remoteGuard(env)),
 		compare.Module(storage, remotes, s.replication.KeepsVersions),
 		s.replication.Module(s.process.metricsRestricted),
 		importer.Module(s.imports),
 		conversion.Module(env, s.conversion),
+	}
+}
+
+// remoteGuard protects the remotes that imports and replication rules use.
+func remoteGuard(env feature.Env) remote.Guard {
+	imports := importer.Guard(env)
+	rules := replication.Guard(env)
+	return func(name string, removing bool) error { return cmp.Or(imports(name, removing), rules(name, removing)) }
+}
+
+// declaredRemotes returns the remotes for the declared state.
+func (s *stack) declaredRemotes() remote.Declared {
+	return remote.Declared{
+		Env:          s.env,
+		Guard:        remoteGuard(s.env),
+		CancelImport: func(ctx context.Context, name string) error { return importer.Abandon(ctx, s.imports, name) },
 	}
 }

@@ -70,6 +70,16 @@ func (s *Store) storeSecret(ctx context.Context, k keySecret, id, secret string)
 	return err
 }
 
+// SecretChosenAt returns when an access key got a secret that the server did not generate. It returns
+// the zero time for a generated secret, which never changes, and for an unknown key.
+func (s *Store) SecretChosenAt(id string) time.Time {
+	k, _, err := read[keySecret](s, s.docs.Snapshot(), keyCollection, id)
+	if err != nil || k.Set == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(k.Set)
+}
+
 // ForgetSecret removes the secret of an access key.
 func (s *Store) ForgetSecret(ctx context.Context, id string) error {
 	d, ok := s.docs.Snapshot().Document(keyCollection, id)

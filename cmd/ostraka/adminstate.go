@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"time"
@@ -40,7 +41,9 @@ you run it.
 
 --prune deletes items that the file does not mention. If the file omits a whole section, such as
 users, no items of that kind are deleted. The command first lists the items to delete and asks for
-confirmation. A bucket that contains objects is never deleted.`,
+confirmation. A bucket that contains objects is never deleted. With a file from
+"ostraka admin export --complete", it also closes the accounts that the file does not mention, and
+removes the passwords and secret keys that were set after the export.`,
 		Example: `  ostraka admin apply state.yaml --dry-run
   ostraka admin apply state.yaml
   ostraka admin apply old-iam-info.zip --minio-root minioadmin`,
@@ -197,22 +200,31 @@ func printReport(w io.Writer, r *declare.Report) error {
 
 func exportCommand(p process, e *endpoint) *cobra.Command {
 	var file, zip, root, secrets string
+	var complete bool
 	c := &cobra.Command{
-		Use:   "export [--file FILE]",
+		Use:   "export [--complete] [--file FILE]",
 		Short: "Export accounts, users, policies and buckets as a state file",
 		Long: `Writes the current configuration as a state file, which you can apply to this or another
 deployment with "ostraka admin apply". The file contains no objects and no secrets. In place of
 each secret key, the file has the name of an environment variable. You need to set that variable
 only if you apply the file to a deployment where the access key does not exist yet.
 
+With --complete, the file also declares the settings that are absent, the account limits and the
+remotes. If you later apply it with --prune, the command undoes the changes to all of these. Save
+such a file outside the deployment, so that you can recover from stolen root keys.
+
 With --minio, the command converts a ZIP from "mc admin cluster iam export" without contacting a
 server, so that you can review and edit the result before you apply it.`,
 		Example: `  ostraka admin export --file state.yaml
+  ostraka admin export --complete --file saved-state.yaml
   ostraka admin export --minio old-iam-info.zip --file state.yaml --secrets secrets.env`,
 		Args: exactly(0, "export takes no argument; use --file to specify the output file"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if zip == "" && (root != "" || secrets != "") {
 				return errs.E("admin", errs.Invalid, "--minio-root and --secrets require --minio; to save the secrets of an Ostraka deployment, use `ostraka admin backup`")
+			}
+			if zip != "" && complete {
+				return errs.E("admin", errs.Invalid, "use either --complete or --minio")
 			}
 			var text string
 			if zip != "" {
@@ -222,7 +234,11 @@ server, so that you can review and edit the result before you apply it.`,
 				}
 			} else {
 				var a admin.StateFile
-				if _, err := e.send(cmd.Context(), request{method: http.MethodGet, path: "state"}, &a); err != nil {
+				q := request{method: http.MethodGet, path: "state"}
+				if complete {
+					q.query = url.Values{"complete": {"true"}}
+				}
+				if _, err := e.send(cmd.Context(), q, &a); err != nil {
 					return err
 				}
 				text = a.File
@@ -238,6 +254,7 @@ server, so that you can review and edit the result before you apply it.`,
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "write the state to `FILE` instead of standard output")
+	c.Flags().BoolVar(&complete, "complete", false, "also declare absent settings, so that \"apply --prune\" undoes later changes")
 	c.Flags().StringVar(&zip, "minio", "", "convert this `ZIP` from \"mc admin cluster iam export\" instead of contacting a server")
 	c.Flags().StringVar(&root, "minio-root", "", "`NAME` of MinIO's root user; its service accounts become keys of an administrator")
 	c.Flags().StringVar(&secrets, "secrets", "", "write the ZIP's secrets to `FILE` as shell exports, readable only by you")

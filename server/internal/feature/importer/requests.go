@@ -299,7 +299,23 @@ func errNotImporting(name, remoteName string) error {
 
 // cancel stops imports, and releases buckets if the request says so. It deletes no object.
 func (s *service) cancel(r *http.Request, q *admin.ImportCancelRequest) (*admin.ImportList, error) {
-	ctx := r.Context()
+	return s.cancelImports(r.Context(), q, s.runner.Wake)
+}
+
+// Abandon cancels the import from a remote, if there is one, and releases its buckets.
+func Abandon(ctx context.Context, c Config, remote string) error {
+	state := c.Control.State()
+	if _, exists := state.Document(jobs.Name, remote); !exists && len(readOnlyBuckets(state, remote)) == 0 {
+		return nil
+	}
+	s := &service{Config: c}
+	_, err := s.cancelImports(ctx, &admin.ImportCancelRequest{Remote: remote, Release: true}, func() {})
+	return err
+}
+
+// cancelImports implements cancel. It calls stopPasses once the imports are stored as canceled.
+// Otherwise, the leader stops them within a second.
+func (s *service) cancelImports(ctx context.Context, q *admin.ImportCancelRequest, stopPasses func()) (*admin.ImportList, error) {
 	switch {
 	case len(q.Buckets) > 0 && !q.Release:
 		return nil, errs.E(op, errs.Invalid, "to specify buckets, add --release; without --release, the command cancels the whole import")
@@ -345,7 +361,7 @@ func (s *service) cancel(r *http.Request, q *admin.ImportCancelRequest) (*admin.
 		}
 		s.Logger.Info("an operator canceled an import", "remote", name)
 	}
-	s.runner.Wake()
+	stopPasses()
 	for _, b := range release {
 		if err := s.release(ctx, q.Remote, b, admin.BucketReleased); err != nil {
 			return nil, err

@@ -233,10 +233,17 @@ func (g Grants) change(ctx context.Context, account, remote string, f func(*gran
 	})
 }
 
+func checkPatterns(list []string) error {
+	if slices.ContainsFunc(list, func(pattern string) bool { return !validPattern.MatchString(pattern) }) {
+		return errs.E(op, errs.Invalid, "specify each bucket by its name, or by a pattern that ends in *, such as team-*")
+	}
+	return nil
+}
+
 // resolve validates a request, and returns the ID of its account.
 func (g Grants) resolve(ctx context.Context, q *admin.RemoteGrantRequest) (account string, err error) {
-	if slices.ContainsFunc(q.Buckets, func(pattern string) bool { return !validPattern.MatchString(pattern) }) {
-		return "", errs.E(op, errs.Invalid, "specify each bucket by its name, or by a pattern that ends in *, such as team-*")
+	if err := checkPatterns(q.Buckets); err != nil {
+		return "", err
 	}
 	if err := g.Env.Control.Refresh(ctx); err != nil || q.Account == "" {
 		return g.Env.Operator.ID, err
