@@ -220,7 +220,8 @@ func TestRewindCommand(t *testing.T) {
 		c.ok(c.EnableVersioning(ctx, "limited"))
 		c.remove("limited", "key", "")
 		s.adminExit(0, "quota", "set", "limited", "2KiB")
-		wantText(t, s.adminExit(3, args...), `"key": failed: The request would exceed the bucket's quota`, "1 key could not be restored")
+		wantText(t, s.adminExit(0, "rewind", "limited", "--activity"), "FIRST CHANGE", "  0         1  ")
+		wantText(t, s.adminExit(0, args...), "1 restored")
 	})
 
 	t.Run("cancel", func(t *testing.T) {

@@ -372,7 +372,12 @@ func (r *Rewind) shareData(
 		return err
 	}
 	annotations := s.annotationsToCopy(op, loc, source, &CopyOptions{Annotations: r.Form})
-	end, err := s.admitQuota(ctx, op, loc, target.Size+annotations.size())
+	// Shared data takes no space, and the damage that a rewind repairs may have filled the quota.
+	admission := ctx
+	if annotations.size() == 0 {
+		admission = WithoutQuota(ctx)
+	}
+	end, err := s.admitQuota(admission, op, loc, annotations.size())
 	if err != nil {
 		return err
 	}

@@ -23,9 +23,9 @@ type rewinder struct {
 }
 
 func rewindCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON, sure, dryRun, status, cancel bool
+	var asJSON, sure, dryRun, status, cancel, activity bool
 	var q admin.RewindRequest
-	var to string
+	var to, since string
 	c := &cobra.Command{
 		Use: "rewind BUCKET --to TIME", Short: "Restore a versioned bucket to a point in time",
 		Long: `Returns each key to its state at TIME. The version that was current at TIME is copied to become
@@ -37,7 +37,9 @@ Keys are restored one by one, not atomically. If a client writes to a key after 
 started, that write is kept.
 
 TIME can be a date ("2026-03-01"), a time of day ("14:30"), a date with a time, or a relative time
-("2h ago"). This machine's time zone applies unless you add Z, UTC or an offset such as +02:00.
+("2h ago"). This machine's time zone applies unless you add Z, UTC or an offset such as +02:00. To
+find out when the damage began, use --activity. It shows how many versions were replaced or deleted
+in each hour of the last 30 days, or of the bucket's undo window if that is longer.
 
 Some keys may have no version from before TIME, because they were created later or because their
 old versions have expired. By default, the command lists these keys and leaves them unchanged.
@@ -50,7 +52,8 @@ Use credentials of the account that owns the bucket. The rewind runs on the serv
 command shows its progress until it finishes. If any key could not be restored, the command lists
 it and exits with code 3. With --json, the command prints one JSON line for each status update. In
 a dry run, it prints one line for each page of results.`,
-		Example: `  ostraka admin rewind photos --to "2026-03-01 14:30" --dry-run
+		Example: `  ostraka admin rewind photos --activity
+  ostraka admin rewind photos --to "2026-03-01 14:30" --dry-run
   ostraka admin rewind photos --to "2h ago" --prefix albums/ --delete-newer
   ostraka admin rewind photos --status`,
 		Args: exactly(1, "missing argument: the name of the bucket"),
@@ -59,6 +62,12 @@ a dry run, it prints one line for each page of results.`,
 			defer r.end()
 			r.Bucket = args[0]
 			switch {
+			case activity && (status || cancel || to != "" || q.DeleteNewer || q.Times != "" || dryRun):
+				return errs.E("admin", errs.Invalid, "--activity changes nothing, and can be combined only with --prefix, --since and --json")
+			case activity:
+				return r.activity(ctx, since)
+			case since != "":
+				return errs.E("admin", errs.Invalid, "--since requires --activity; to choose the time of a rewind, use --to")
 			case (status || cancel) && (status && cancel || to != "" || q.Prefix != "" || q.DeleteNewer || q.Times != "" || dryRun):
 				return errs.E("admin", errs.Invalid, "use only one of --status, --cancel, or the flags that start a rewind (such as --to)")
 			case status:
@@ -66,7 +75,7 @@ a dry run, it prints one line for each page of results.`,
 			case cancel:
 				return r.cancel(ctx)
 			case to == "":
-				return errs.E("admin", errs.Invalid, `missing --to: specify a time such as "2026-03-01 14:30" or "2h ago"`)
+				return errs.E("admin", errs.Invalid, `missing --to: specify a time such as "2026-03-01 14:30" or "2h ago"; --activity shows when versions were replaced`)
 			}
 			if r.To, err = parsePastTime(to, time.Now()); err != nil {
 				return err
@@ -82,6 +91,8 @@ a dry run, it prints one line for each page of results.`,
 	fs.StringVar(&q.Prefix, "prefix", "", "restore only the keys that start with `PREFIX`")
 	fs.BoolVar(&q.DeleteNewer, "delete-newer", false, "add a delete marker to each key whose versions are all newer than the --to time")
 	fs.StringVar(&q.Times, "times", "", "date replicas from other sites by this `KIND` of time: original (when written) or arrival (when received)")
+	fs.BoolVar(&activity, "activity", false, "show how many versions were replaced or deleted in each hour, and change nothing")
+	fs.StringVar(&since, "since", "", "with --activity, start at `TIME`")
 	fs.BoolVar(&dryRun, "dry-run", false, "list the changes without making them")
 	fs.BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	fs.BoolVar(&status, "status", false, "follow the bucket's latest rewind and show its result")

@@ -36,6 +36,8 @@ const (
 	refreshTimeout = 2 * time.Second
 )
 
+var errLongPrefix = errs.E(op, errs.Invalid, "the prefix exceeds the maximum key length")
+
 // Config holds the dependencies of the feature.
 type Config struct {
 	feature.Env
@@ -60,6 +62,10 @@ func Module(c Config) feature.Module {
 		Routes: []admin.Route{
 			// Returns a bucket's latest point-in-time restore.
 			admin.GetPerBucket("rewinds", s.status, "bucket"),
+			// Counts the versions that were replaced or deleted in each hour, for up to 1,000 keys per page.
+			// `since` is an RFC 3339 time. Its default is 30 days ago, or the start of a longer undo window.
+			// `after` is the value of `next` from the previous page.
+			admin.GetPerBucket("rewinds/activity", s.activity, "bucket", "prefix", "since", "after"),
 			// Reports what a point-in-time restore would do, for up to 500 keys per page.
 			admin.PostPerBucket("rewinds/preview", s.preview),
 			// Starts a point-in-time restore. Fails with 400 if `to` is in the future, and with 412 if
@@ -103,7 +109,7 @@ func (s *service) prepare(r *http.Request, signed *auth.Request, q *admin.Rewind
 		return nil, nil, errs.E(op, errs.Invalid, "the time "+q.To.UTC().Format(time.RFC3339)+" is in the future: the server's time is "+
 			now.Format(time.RFC3339))
 	case len(q.Prefix) > object.MaxKeyLen:
-		return nil, nil, errs.E(op, errs.Invalid, "the prefix exceeds the maximum key length")
+		return nil, nil, errLongPrefix
 	}
 	a, err := s.open(r, signed, q.Bucket)
 	if err == nil {
@@ -124,17 +130,26 @@ func (s *service) prepare(r *http.Request, signed *auth.Request, q *admin.Rewind
 	}}, a, nil
 }
 
+// decodePosition returns the key after which a page starts.
+func decodePosition(text string) (string, error) {
+	key, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || len(key) > object.MaxKeyLen {
+		return "", errs.E(op, errs.Invalid, `"after" must be the value of "next" from the previous page`)
+	}
+	return string(key), nil
+}
+
 // preview returns one page of a dry run. It keeps no state, so the next page can come from any node.
 func (s *service) preview(r *http.Request, signed *auth.Request, q *admin.RewindPreviewRequest) (*admin.RewindPreview, error) {
-	after, err := base64.RawURLEncoding.DecodeString(q.After)
-	if err != nil || len(after) > object.MaxKeyLen {
-		return nil, errs.E(op, errs.Invalid, `"after" must be the value of "next" from the previous page`)
+	after, err := decodePosition(q.After)
+	if err != nil {
+		return nil, err
 	}
 	j, a, err := s.prepare(r, signed, &admin.RewindRequest{Bucket: q.Bucket, To: q.To, Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times})
 	if err != nil {
 		return nil, err
 	}
-	page, err := s.page(r.Context(), j, a, string(after), true)
+	page, err := s.page(r.Context(), j, a, after, true)
 	if err != nil {
 		return nil, err
 	}

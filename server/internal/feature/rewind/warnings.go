@@ -29,7 +29,7 @@ func warnings(ctx context.Context, a *access, prefix string) (list []string) {
 		list = append(list, text)
 	}
 	if config.Quota().Bytes > 0 {
-		list = append(list, "restored versions count toward the bucket's quota with their full size; a key is not restored if it would exceed the quota")
+		list = append(list, "restored versions count toward the bucket's quota with their full size; they may exceed it, unless their data or annotations must be copied")
 	}
 	if config.Replication() != nil {
 		list = append(list, "the bucket's replication rules will apply to the restored versions and delete markers")
