@@ -8,6 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -85,7 +86,7 @@ const drivePollInterval = 30 * time.Second
 // WatchDrives polls the drives until ctx is done, so that the free space of a drive is known after
 // it has gone offline.
 func (h *Handler) WatchDrives(ctx context.Context) {
-	for wait := sampleWait; retry.Sleep(ctx, wait); wait = min(2*wait, drivePollInterval) {
+	for wait := sampleWait; retry.Sleep(ctx, tick.Within(wait)); wait = min(2*wait, drivePollInterval) {
 		h.pollDrives(ctx)
 	}
 }

@@ -76,6 +76,9 @@ func removeBeforeAdding(voters []raft.ServerID, isStopped func(raft.ServerID) bo
 func (c *Control) maintainVoters() {
 	offlineSince := map[uint16]time.Time{} // when each drive was first seen offline
 	for {
+		if !c.awaitSecondDrive() {
+			return
+		}
 		select {
 		case <-time.After(tick.Next(voterCheckInterval)):
 		case <-c.closing:
@@ -112,6 +115,28 @@ func (c *Control) maintainVoters() {
 			c.log.Debug("failed to change the control plane's voting members; will retry", "err", err)
 		}
 	}
+}
+
+// awaitSecondDrive blocks while a standalone server has only one drive, and that drive is its only
+// known voter, because no voter can then move. It returns false when Close is called.
+func (c *Control) awaitSecondDrive() bool {
+	for c.config.Network == nil {
+		changed := c.Changed()
+		s := c.State()
+		if !s.Initialized() || len(s.Layout().Drives()) > 1 {
+			break
+		}
+		voters, _ := c.currentVoters()
+		if len(voters) != 1 || voters[0].Drive != s.Layout().Drives()[0].Num {
+			break
+		}
+		select {
+		case <-changed:
+		case <-c.closing:
+			return false
+		}
+	}
+	return true
 }
 
 // localDriveNums returns the local online drives in ascending order.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"sync/atomic"
+	"time"
 
 	"github.com/dgraph-io/ristretto/v2"
 	"github.com/zeebo/xxh3"
@@ -94,6 +95,8 @@ func newBlockCache(size int64, pool *bufpool.Pool) *blockCache {
 		NumCounters: max(10*size/typicalBlockSize, 1024),
 		MaxCost:     size,
 		BufferItems: 64,
+		// Blocks never expire. By default, the search for expired items wakes the process every 2.5 seconds.
+		TtlTickerDurationInSec: int64(24 * time.Hour / time.Second),
 		// The cost passed to Set already includes the per-block overhead.
 		IgnoreInternalCost: true,
 		KeyToHash:          func(k uint64) (uint64, uint64) { return k, 0 },

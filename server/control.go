@@ -70,7 +70,8 @@ func (s *stack) openControlCopies(ctx context.Context, settings *config.Server, 
 		return err
 	}
 	s.control = controlplane.New(c)
-	s.keys = keys.New(keys.Config{Settings: settings, Control: s.control, Mesh: s.mesh, Node: s.peers.id(), KMS: s.kms, Dirs: s.openDirs, Logger: log})
+	s.keys = keys.New(keys.Config{Settings: settings, Control: s.control, Mesh: s.mesh, Node: s.peers.id(), KMS: s.kms,
+		Dirs: s.openDirs, Paths: s.openPaths, Logger: log})
 	s.onClose(func(context.Context) error {
 		s.control.Close()
 		return nil

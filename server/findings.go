@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/server/internal/peer"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -142,7 +143,7 @@ func offlineDrives(s *stack) (n int) {
 
 // watch tracks the conditions that take time or I/O to detect, until ctx is done.
 func (x *selfCheck) watch(ctx context.Context) {
-	for retry.Sleep(ctx, watchInterval) {
+	for retry.Sleep(ctx, tick.Within(watchInterval)) {
 		work := append(x.jobs(), failingScrubs(x.s.engine.Healer.Scrubs())...)
 		for _, m := range x.s.modules {
 			if m.Work != nil {

@@ -418,6 +418,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 		},
 		Upkeep: upkeep.Config{
 			Keys:          s.keys.KeyCheck(),
+			Changed:       s.control.Changed,
 			Grace:         cfg.TestGrace,
 			Every:         cfg.TestGrace,
 			OrphanAge:     cfg.TestOrphanAge,
@@ -504,6 +505,14 @@ func (s *stack) openDirs() (dirs []string) {
 		}
 	}
 	return dirs
+}
+
+// openPaths is like openDirs, but does not verify that the drives are still present.
+func (s *stack) openPaths() (paths []string) {
+	for _, d := range s.drives.Open() {
+		paths = append(paths, d.Path())
+	}
+	return paths
 }
 
 // openHandlers creates the HTTP handlers for S3, IAM and the admin API.

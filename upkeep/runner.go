@@ -35,6 +35,9 @@ type Config struct {
 	Drives  work.Drives
 	// NameOfBucket, if set, returns a bucket's name for messages, or "" if the bucket does not exist.
 	NameOfBucket func(id uint64) string
+	// Changed, if set, returns a channel that is closed at the next change of the control plane.
+	// Otherwise, idle jobs poll the buckets every second.
+	Changed func() <-chan struct{}
 	// Local returns this process's open drives, whose work lists the Runner processes. Drives that
 	// have the Info method of disk.Drive are also checked for being full.
 	Local func() []node.Drive
@@ -208,6 +211,7 @@ func New(c Config) *Runner {
 		Coders: c.Coders, Logger: c.Logger, Now: c.Now, Retired: c.Retired, Concurrency: c.Concurrency, Page: c.Page, Every: c.Every, Grace: c.Grace,
 		OrphanAge: c.OrphanAge, Pace: work.NewPace(c.Load, c.Now), AskPass: work.NewSignal(), AskJobs: work.NewSignal(), AskUpkeep: work.NewSignal()}
 	e.CheckClock = c.CheckClock
+	e.Changed = c.Changed
 	e.AcceptedLosses, e.NameOfBucket = c.Losses, c.NameOfBucket
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewInvalidations(e)}

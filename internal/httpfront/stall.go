@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/tick"
 )
 
 // StallTimeouts holds the timeouts for stalled clients. Time that a client spends waiting for the
@@ -125,11 +127,10 @@ func (x *exchange) end() {
 
 // run checks for stalled requests until ctx is done.
 func (w *watch) run(ctx context.Context) {
-	tick := time.NewTicker(max(min(w.Send, w.Take)/8, time.Millisecond))
-	defer tick.Stop()
+	interval := max(min(w.Send, w.Take)/8, time.Millisecond)
 	for {
 		select {
-		case <-tick.C:
+		case <-time.After(tick.Within(interval)):
 			w.abortStalled()
 		case <-ctx.Done():
 			return

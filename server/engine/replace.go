@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/rebalance"
 )
@@ -101,15 +102,13 @@ func NewReplacer(c ReplacerConfig) *Replacer {
 
 // Run prepares replacements until ctx ends.
 func (r *Replacer) Run(ctx context.Context) {
-	tick := time.NewTicker(prepareEvery)
-	defer tick.Stop()
 	for {
 		r.Prepare(ctx)
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.kick:
-		case <-tick.C:
+		case <-time.After(tick.Within(prepareEvery)):
 		}
 	}
 }

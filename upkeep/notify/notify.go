@@ -238,15 +238,22 @@ func (n *Notifier) Run(ctx context.Context) {
 	running.Go(func() { n.resyncStalled(ctx) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var tells bool      // whether any bucket has a notification configuration (cached)
-	var known time.Time // when the cached value above expires
+	var tells bool              // whether any bucket has a notification configuration (cached)
+	var known time.Time         // when the cached value above expires
+	var changed <-chan struct{} // nil unless the Notifier is idle
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-changed:
+			changed = nil
+			timer.Reset(tick.Next(quietEvery))
+			continue
 		case <-n.wake:
 		case <-timer.C:
 		}
+		changed = nil
+		nextChange := n.NextChange()
 		n.findPending(ctx)
 		n.send(ctx, &running)
 		n.ackEvents(ctx, &running)
@@ -260,10 +267,20 @@ func (n *Notifier) Run(ctx context.Context) {
 			timer.Reset(busyEvery)
 		case tells:
 			timer.Reset(pollInterval)
-		default:
+		case n.hasWork():
 			timer.Reset(tick.Next(quietEvery))
+		default:
+			changed = nextChange
+			timer.Reset(tick.Next(sweepEvery / 2))
 		}
 	}
+}
+
+// hasWork reports whether the Notifier tracks an event, or is reading an event index.
+func (n *Notifier) hasWork() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.known) > 0 || len(n.walking) > 0
 }
 
 // queueOf returns the queue of a target, creating it if necessary. The caller must hold n.mu.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -83,7 +84,9 @@ func (s *Sender) Run(ctx context.Context) {
 			return
 		case <-timer.C:
 		}
-		if now := time.Now(); now.Sub(read) >= quietEvery {
+		var changed <-chan struct{}
+		if now := time.Now(); !active || now.Sub(read) >= quietEvery {
+			changed = s.env.NextChange()
 			read = now
 			plans, removed := s.loadPlans()
 			if s.updateLanes(ctx, &running); removed {
@@ -99,8 +102,9 @@ func (s *Sender) Run(ctx context.Context) {
 		if active {
 			s.offerRecent(ctx, &running)
 			timer.Reset(pollEvery)
-		} else {
-			timer.Reset(quietEvery)
+		} else { // No bucket has rules.
+			tick.AwaitChange(ctx, changed, time.Minute)
+			timer.Reset(0)
 		}
 	}
 }
@@ -184,7 +188,7 @@ func (s *Sender) startLanes(ctx context.Context, bucket uint64, running *sync.Wa
 // drives, because the responsible drive may be missing a key.
 func (s *Sender) findMarked(ctx context.Context, running *sync.WaitGroup) {
 	var readAll time.Time
-	for ok := true; ok; ok = retry.Sleep(ctx, findEvery) {
+	for ok := true; ok; ok = retry.Sleep(ctx, tick.Within(findEvery)) {
 		s.mu.Lock()
 		active := len(s.plans) > 0
 		s.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/loss"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/heal"
@@ -154,7 +155,7 @@ func (sc *Scrubs) Run(ctx context.Context) {
 				})
 			}
 		}
-		timer := time.NewTimer(drivePollInterval)
+		timer := time.NewTimer(tick.Within(drivePollInterval))
 		select {
 		case <-timer.C:
 		case <-sc.Ask: // the settings changed, or a scrub was requested

@@ -56,6 +56,8 @@ type Env struct {
 	NameOfBucket func(id uint64) string
 	// AcceptedLosses is optional. Use the Losses method.
 	AcceptedLosses func() Losses
+	// Changed is optional. Use the NextChange method.
+	Changed func() <-chan struct{}
 	// PlanOpen reports whether any process is executing a layout plan. Replacing reports whether a
 	// local drive is replacing another. Work that depends on partition membership waits until both
 	// are false.

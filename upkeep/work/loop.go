@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 )
 
 // Signal wakes a loop. Sending never blocks, and pending signals are coalesced into one.
@@ -52,7 +53,7 @@ func Every(ctx context.Context, log *slog.Logger, ask Signal, period time.Durati
 		if ctx.Err() != nil {
 			return
 		}
-		timer.Reset(period)
+		timer.Reset(tick.Within(period))
 		rested = time.Now().Add(min(nudgePause, period))
 	}
 }
@@ -71,3 +72,15 @@ func Passed(now, since time.Time, d time.Duration) bool {
 // ClockSkew is how far in the future a stored time may be before the clock is assumed to have been
 // set back.
 const ClockSkew = time.Minute
+
+// NextChange returns a channel that is closed when the buckets or their settings may have changed.
+// Call it before reading them. If the Env cannot report changes, the channel is already closed, so
+// that a caller of tick.AwaitChange polls.
+func (e *Env) NextChange() <-chan struct{} {
+	if e.Changed != nil {
+		return e.Changed()
+	}
+	closed := make(chan struct{})
+	close(closed)
+	return closed
+}

@@ -62,6 +62,7 @@ type Job func(ctx context.Context)
 // Control is the part of the control plane that features use.
 type Control interface {
 	State() *cluster.State
+	Changed() <-chan struct{}
 	Leads() bool
 	EnforceLimits(tenant func(canonical string) cluster.Tenant)
 	Refresh(ctx context.Context) error

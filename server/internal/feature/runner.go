@@ -21,18 +21,23 @@ type Task struct {
 
 // Runner runs a feature's tasks while this process is the leader.
 type Runner struct {
-	leads func() bool
-	plan  Plan
-	wake  chan struct{}
+	leads   func() bool
+	changed func() <-chan struct{}
+	plan    Plan
+	wake    chan struct{}
 }
 
 // Plan returns the tasks that should run. A running task that it omits is canceled. Only the leader
-// calls it, about once per second and never concurrently. running reports whether a task has yet to return.
+// calls it, and never concurrently. It is called about once per second while there are tasks, and
+// otherwise after each change of the control plane. running reports whether a task has yet to return.
 type Plan func(ctx context.Context, running func(name string) bool) []Task
 
-// NewRunner returns a runner for the tasks of plan.
-func NewRunner(leads func() bool, plan Plan) *Runner {
-	return &Runner{leads: leads, plan: plan, wake: make(chan struct{}, 1)}
+// idlePlanInterval is the longest time between two calls of a plan that returns no tasks.
+const idlePlanInterval = 30 * time.Second
+
+// NewRunner returns a runner for the tasks of plan. changed is Control.Changed.
+func NewRunner(leads func() bool, changed func() <-chan struct{}, plan Plan) *Runner {
+	return &Runner{leads: leads, changed: changed, plan: plan, wake: make(chan struct{}, 1)}
 }
 
 // Wake makes the runner call its plan without delay. It does not block.
@@ -62,7 +67,9 @@ func (r *Runner) Run(ctx context.Context) {
 			}
 		}
 		var tasks []Task
-		if r.leads() {
+		changed := r.changed()
+		leads := r.leads()
+		if leads {
 			tasks = r.plan(ctx, func(name string) bool { return workers[name] != nil })
 		}
 		unwanted := maps.Clone(workers)
@@ -87,10 +94,26 @@ func (r *Runner) Run(ctx context.Context) {
 		for _, w := range unwanted {
 			w.stop()
 		}
+		if leads && len(tasks)+len(workers) == 0 && !r.awaitChange(ctx, changed) {
+			continue
+		}
 		select {
 		case <-ctx.Done():
 		case <-r.wake:
 		case <-time.After(tick.Next(time.Second)):
 		}
 	}
+}
+
+// awaitChange waits while the runner has nothing to do. It returns true if the control plane has
+// changed, and false if the wait has ended for another reason.
+func (r *Runner) awaitChange(ctx context.Context, changed <-chan struct{}) bool {
+	select {
+	case <-changed:
+		return true
+	case <-ctx.Done():
+	case <-r.wake:
+	case <-time.After(tick.Next(idlePlanInterval)):
+	}
+	return false
 }

@@ -13,7 +13,7 @@ func TestRunnerRunsOneGenerationOnTheLeader(t *testing.T) {
 		var leads atomic.Bool
 		var wanted, running atomic.Uint64
 		fail := make(chan struct{})
-		r := NewRunner(leads.Load, func(context.Context, func(string) bool) []Task {
+		r := NewRunner(leads.Load, func() <-chan struct{} { return nil }, func(context.Context, func(string) bool) []Task {
 			generation := wanted.Load()
 			return []Task{{Name: "a", Generation: generation, Run: func(ctx context.Context) {
 				if other := running.Swap(generation); other != 0 {
@@ -43,6 +43,27 @@ func TestRunnerRunsOneGenerationOnTheLeader(t *testing.T) {
 			if synctest.Wait(); running.Load() != step.want {
 				t.Fatalf("%s: generation %d is running, want %d", step.name, running.Load(), step.want)
 			}
+		}
+	})
+}
+
+func TestIdleRunnerWaitsForAChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var plans atomic.Int64
+		changed := make(chan struct{})
+		r := NewRunner(func() bool { return true }, func() <-chan struct{} { return changed }, func(context.Context, func(string) bool) []Task {
+			plans.Add(1)
+			return nil
+		})
+		go r.Run(t.Context())
+		<-time.After(idlePlanInterval / 2)
+		if got := plans.Load(); got != 1 {
+			t.Fatalf("the idle runner has called its plan %d times, want once", got)
+		}
+		changed <- struct{}{}
+		<-time.After(time.Second)
+		if synctest.Wait(); plans.Load() != 2 {
+			t.Errorf("a second after a change, the runner has called its plan %d times, want twice", plans.Load())
 		}
 	})
 }

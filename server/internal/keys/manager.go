@@ -3,9 +3,11 @@ package keys
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/auth/iam"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/crypt/kms"
@@ -13,7 +15,9 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/rpc"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/peer"
@@ -21,8 +25,13 @@ import (
 	"github.com/ostraka/ostraka/server/namedkeys"
 )
 
-// maintainEvery is how often the key files and stored secrets are brought up to date.
-const maintainEvery = 2 * time.Second
+const (
+	// maintainEvery is how often the Manager checks whether anything has changed that affects the key
+	// files and stored secrets.
+	maintainEvery = 2 * time.Second
+	// recheckEvery is how often they are brought up to date without such a change.
+	recheckEvery = 10 * time.Second
+)
 
 // Config holds the dependencies of a Manager.
 type Config struct {
@@ -32,7 +41,9 @@ type Config struct {
 	Node     disk.ID      // Zero in a standalone server.
 	KMS      *kms.Service // Nil if no external KMS is configured.
 	// Dirs returns the directories of the local drives that are online.
-	Dirs   func() []string
+	Dirs func() []string
+	// Paths is like Dirs, but does no I/O, so it can include a drive that has just disappeared.
+	Paths  func() []string
 	Logger *slog.Logger
 }
 
@@ -120,18 +131,41 @@ func (m *Manager) maintain(ctx context.Context, collections docstore.Catalog) {
 	var files rootFiles
 	var schedule reencryptSchedule
 	recorded := false
+	var last maintenance
 	for {
-		m.Root.syncFiles(ctx, &files)
-		m.Master.Follow(ctx)
+		if m.isMaintenanceDue(&last) || !recorded || files.failure != "" {
+			m.Root.syncFiles(ctx, &files)
+			m.Master.Follow(ctx)
+			if recorded = recorded || m.Root.recordGiven(ctx); m.c.Control.Leads() {
+				m.Root.dropExpired(ctx)
+				m.reencryptIfDue(ctx, collections, &schedule)
+			}
+		}
 		if err := m.iam.NoteUse(ctx); err != nil && ctx.Err() == nil {
 			m.c.Logger.Debug("failed to record when access keys were last used; will retry", "err", err)
 		}
-		if recorded = recorded || m.Root.recordGiven(ctx); m.c.Control.Leads() {
-			m.Root.dropExpired(ctx)
-			m.reencryptIfDue(ctx, collections, &schedule)
-		}
-		if !retry.Sleep(ctx, maintainEvery) {
+		if !retry.Sleep(ctx, tick.Within(maintainEvery)) {
 			return
 		}
 	}
+}
+
+// maintenance describes the conditions under which the keys were last maintained.
+type maintenance struct {
+	at    time.Time
+	state *cluster.State
+	leads bool
+	paths []string
+}
+
+// isMaintenanceDue reports whether the keys need maintenance. If they do, it updates last.
+func (m *Manager) isMaintenanceDue(last *maintenance) bool {
+	now := maintenance{at: time.Now(), state: m.c.Control.State(), leads: m.c.Control.Leads(), paths: m.c.Paths()}
+	staged, _, err := rootkeys.Staged(now.paths)
+	changed := now.state != last.state || now.leads != last.leads || !slices.Equal(now.paths, last.paths)
+	if !changed && staged.IsZero() && err == nil && now.at.Sub(last.at) < recheckEvery-maintainEvery/2 {
+		return false
+	}
+	*last = now
+	return true
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 )
 
 // Probe checks one source of key problems. It returns messages that say what failed and what to do,
@@ -104,7 +105,7 @@ func (m *Monitor) watch(ctx context.Context, id probeID, probe Probe) {
 		m.mu.Lock()
 		m.found[id], previous = problems, problems
 		m.mu.Unlock()
-		if !retry.Sleep(ctx, next) {
+		if !retry.Sleep(ctx, tick.Within(next)) {
 			return
 		}
 	}

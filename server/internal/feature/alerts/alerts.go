@@ -30,6 +30,7 @@ import (
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 )
 
 const (
@@ -124,11 +125,12 @@ func (s *Service) Run(ctx context.Context) {
 		s.Cluster.Serve(s.serve)
 	}
 
-	ticker := time.NewTicker(checkEvery)
-	defer ticker.Stop()
+	timer := time.NewTimer(tick.Within(checkEvery))
+	defer timer.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(tick.Within(checkEvery))
 			s.reload()
 			s.check(ctx)
 		case <-s.delivered: // A successor must not repeat the message.

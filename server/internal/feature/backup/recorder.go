@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/server/backup"
@@ -94,7 +95,7 @@ func (r *Recorder) Run(ctx context.Context, control States) {
 		last = ctx.Err() != nil
 		changed, s, began := control.Changed(), control.State(), time.Now()
 		var file *recoveryFile
-		timer.Reset(retryEvery)
+		timer.Reset(tick.Within(retryEvery))
 		switch debt := max(paidAt.Sub(began), 0); {
 		case s == recorded || !s.Supports(upgrade.RecoveryFiles):
 		case debt > maxDebt && !last && !isUrgent(s, recorded):

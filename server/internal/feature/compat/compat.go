@@ -12,14 +12,16 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (
-	syncInterval = 2 * time.Second
+	syncInterval = 2 * time.Second // between the attempts after a failure
+	// recheckInterval is how long a returning drive can keep an outdated mode.
+	recheckInterval = 10 * time.Second
 	// storeTimeout bounds one attempt to store the mode. A node must start without a leader, because
 	// the election may need its vote.
 	storeTimeout = 10 * time.Second
@@ -114,8 +116,16 @@ func (m *Mode) Module(env feature.Env) feature.Module {
 }
 
 func (m *Mode) run(ctx context.Context) {
-	for retry.Sleep(ctx, syncInterval) {
+	for {
+		changed := m.control.Changed()
 		m.sync(ctx)
+		wait := recheckInterval
+		if m.failure != "" {
+			wait = syncInterval
+		}
+		if !tick.AwaitChange(ctx, changed, wait) {
+			return
+		}
 	}
 }
 

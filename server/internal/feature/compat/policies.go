@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/doctor"
-	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
@@ -59,12 +59,13 @@ func (p *Policies) RepairAtStartup(ctx context.Context) {
 
 // run repairs policies on every node, because the leader may still run the previous release.
 func (p *Policies) run(ctx context.Context) {
-	var repaired *cluster.State // the last state that needed no repair
 	for {
-		if state := p.env.Control.State(); repaired != state && p.repairAll(ctx) {
-			repaired = state
+		changed := p.env.Control.Changed()
+		wait := time.Hour
+		if !p.repairAll(ctx) {
+			wait = syncInterval
 		}
-		if !retry.Sleep(ctx, syncInterval) {
+		if !tick.AwaitChange(ctx, changed, wait) {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature/iceberg/tablemeta"
 )
@@ -145,7 +146,7 @@ func (w *warehouse) finishPurges(ctx context.Context) (failed error) {
 // runPurges calls finishPurges and sweep for every warehouse while this process is the leader.
 func (s *Service) runPurges(ctx context.Context) {
 	var swept map[uint64]string // the result of sweep, by bucket ID
-	for retry.Sleep(ctx, purgeInterval) {
+	for retry.Sleep(ctx, tick.Within(purgeInterval)) {
 		previous := swept
 		swept = map[uint64]string{}
 		for _, b := range s.Control.State().Buckets() {

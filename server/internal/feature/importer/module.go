@@ -57,7 +57,8 @@ type service struct {
 // Module returns the import feature.
 func Module(c Config) feature.Module {
 	s := &service{Config: c}
-	s.runner = feature.NewRunner(func() bool { return c.Control.Leads() && c.Declared() != nil }, s.plan)
+	leads := func() bool { return c.Control.Leads() && c.Declared() != nil }
+	s.runner = feature.NewRunner(leads, func() <-chan struct{} { return c.Control.Changed() }, s.plan)
 	m := feature.Module{
 		Name: "import", Requires: upgrade.Import, Collections: docstore.Catalog{jobs, records, extraKeys},
 		Routes: []admin.Route{

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam/issuer"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
@@ -40,7 +41,7 @@ func (w watcher) issuers() (list []issuer.Issuer) {
 }
 
 func (w watcher) run(ctx context.Context) {
-	for retry.Sleep(ctx, checkEvery) {
+	for retry.Sleep(ctx, tick.Within(checkEvery)) {
 		for _, by := range w.issuers() {
 			// Recheck skips unused providers. If the console's provider is down, no user gets as far as
 			// presenting a token, so this lookup uses it. The finding reports a failure.

@@ -56,7 +56,7 @@ type service struct {
 // Module returns the point-in-time restore feature.
 func Module(c Config) feature.Module {
 	s := &service{Config: c, ended: map[string]uint64{}, slots: make(chan struct{}, concurrentRewinds)}
-	s.runner = feature.NewRunner(func() bool { return c.Control.Leads() }, s.plan)
+	s.runner = feature.NewRunner(func() bool { return c.Control.Leads() }, func() <-chan struct{} { return c.Control.Changed() }, s.plan)
 	m := feature.Module{
 		Name: "rewind", Requires: upgrade.Rewind, Collections: docstore.Catalog{jobs},
 		Routes: []admin.Route{
