@@ -27,6 +27,8 @@ type UsableBucket struct {
 	// Paused is true if replication and lifecycle rules are paused. It is omitted for a shared bucket.
 	Paused    bool `json:"paused,omitempty"`
 	Warehouse bool `json:"warehouse,omitempty"` // true if the bucket has an Iceberg catalog
+	// StrictUndoWindow is true if the bucket keeps its delete markers, so that undeleting needs a copy.
+	StrictUndoWindow bool `json:"strict_undo_window,omitempty"`
 }
 
 // serveUsableBuckets lists the buckets that the caller can use. It accepts any valid signature. It
@@ -55,7 +57,8 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 		if auth.CanUseBucket(r.Context(), h.Decider, &signed.Identity, keys, &b) {
 			usable = append(usable, UsableBucket{Bucket: b.Name, Created: b.Created, Shared: shared,
 				ReadOnly: b.Config.ImportedFrom() != "", Closed: b.Config.Closed(),
-				Paused: !shared && b.Config.Paused() != "", Warehouse: b.Config.IsWarehouse()})
+				Paused: !shared && b.Config.Paused() != "", Warehouse: b.Config.IsWarehouse(),
+				StrictUndoWindow: b.Config.UndoWindow().Strict})
 		}
 	}
 	slices.SortFunc(usable, func(a, b UsableBucket) int { return strings.Compare(a.Bucket, b.Bucket) })

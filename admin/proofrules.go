@@ -65,7 +65,7 @@ func harmlessRoutes() []string {
 		quotas rate-limits remotes replication rewinds scrub state status top trace undo-windows usage
 		usage/history usage/mine`,
 		`alerts/test compare imports/check layout/plan lifecycle/try notify/test object/verify remotes/test
-		replication/wait rewinds/preview`,
+		replication/wait rewinds/activity rewinds/preview`,
 
 		// These routes copy data between the drives of admitted nodes, and delete a shard only after it
 		// has been stored elsewhere. They can reduce or delay redundancy, which the doctor reports.

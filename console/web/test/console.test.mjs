@@ -1022,12 +1022,13 @@ const steps = {
     const card = page.locator('#undoWindow')
     const toggle = async (question) => {
       await card.getByRole('switch', { name: 'Enable the undo window' }).click()
+      if (question.includes('root keys')) await card.getByRole('radio', { name: 'Ordinary' }).click()
       await card.getByRole('button', { name: 'Save' }).click()
       await page.getByRole('dialog').getByText(question).waitFor()
       await page.getByRole('dialog').getByRole('button', { name: 'Confirm' }).click()
       await page.getByRole('dialog').waitFor({ state: 'detached' })
     }
-    await toggle('Shortening or disabling this window takes 30 days')
+    await toggle('takes 30 days, even if the drives are full. Does not protect against stolen root keys')
     await card.getByText('30 days', { exact: true }).waitFor()
     await toggle('The change takes effect in 30 days')
     await card.getByText('The window will be disabled on').waitFor()

@@ -7,7 +7,7 @@ type Listed = ObjectVersion & { marker?: boolean }
 const contentOf = (v: Listed) => (v.marker ? '' : `${v.Size} ${v.ETag}`)
 
 /** Lists one page of versions and delete markers in the server's order: by key, and newest first. */
-async function listVersions(s3: S3Client, input: ListObjectVersionsCommandInput) {
+export async function listVersions(s3: S3Client, input: ListObjectVersionsCommandInput) {
   // The SDK returns versions and delete markers in separate lists. Their times can be equal or out of order, so the order is read from the XML.
   let elements: string[] = []
   const command = new ListObjectVersionsCommand(input)

@@ -22,7 +22,7 @@ import { objectsIn } from './walk'
 
 // Copying, moving and tagging.
 
-export type Location = { bucket: string; key: string }
+export type Location = { bucket: string; key: string; version?: string }
 
 export type Transfer = {
   /** The objects and folders to transfer. */
@@ -75,6 +75,13 @@ export async function transfer(s3: S3Client, job: Transfer, task: Task) {
   }
 }
 
+/** Makes a copy of an old version the current object, unless the key has a current object. */
+export async function copyVersionBack(s3: S3Client, from: Location, stop: AbortSignal) {
+  if (hasDotSegment(from.key)) throw new Failure('refused', t.dotSegment)
+  const to = { bucket: from.bucket, key: from.key }
+  return copyObject(s3, { from, to, entries: [], move: false, replace: false }, await headSource(s3, from), stop)
+}
+
 /** Sets a tag on objects, and on all objects in folders, and keeps their other tags. */
 export async function setTag(s3: S3Client, Bucket: string, entries: Entry[], tag: Tag, task: Task) {
   for await (const objects of objectsIn(s3, Bucket, entries, task.stop)) {
@@ -88,9 +95,9 @@ export async function setTag(s3: S3Client, Bucket: string, entries: Entry[], tag
 }
 
 /** Returns the attributes of a source object. It explains failures itself, because the response to HEAD has no error message. */
-async function headSource(s3: S3Client, { bucket, key }: Location): Promise<HeadObjectCommandOutput> {
+async function headSource(s3: S3Client, { bucket, key, version }: Location): Promise<HeadObjectCommandOutput> {
   try {
-    return await s3.send(new HeadObjectCommand({ Bucket: bucket, Key: key }))
+    return await s3.send(new HeadObjectCommand({ Bucket: bucket, Key: key, VersionId: version }))
   } catch (e) {
     const { kind, requestId } = failureOf(e)
     const reasons: Partial<Record<Kind, string>> = t.transfer.unreadable
@@ -130,7 +137,8 @@ async function copyObject(s3: S3Client, job: Transfer, head: HeadObjectCommandOu
 async function sendCopy(s3: S3Client, job: Transfer, head: HeadObjectCommandOutput, stop: AbortSignal) {
   const { from, to } = job
   const IfNoneMatch = job.replace ? undefined : '*'
-  const source = { CopySource: `${from.bucket}/${from.key}`.split('/').map(encodeURIComponent).join('/'), CopySourceIfMatch: head.ETag }
+  const path = `${from.bucket}/${from.key}`.split('/').map(encodeURIComponent).join('/')
+  const source = { CopySource: from.version ? `${path}?versionId=${encodeURIComponent(from.version)}` : path, CopySourceIfMatch: head.ETag }
   const target = {
     Bucket: to.bucket,
     Key: to.key,
@@ -176,7 +184,7 @@ async function exists(s3: S3Client, at: Location): Promise<boolean> {
 
 /** Returns the attributes that CopyObject would copy, for a multipart copy. It fails if moving the object would lose its annotations. */
 async function attributes(s3: S3Client, { from, move }: Transfer, head: HeadObjectCommandOutput) {
-  const at = { Bucket: from.bucket, Key: from.key }
+  const at = { Bucket: from.bucket, Key: from.key, VersionId: from.version }
   const { TagSet = [] } = await s3.send(new GetObjectTaggingCommand(at))
   if (move && (await s3.send(new ListObjectAnnotationsCommand(at))).Annotations?.length) throw new Failure('refused', t.transfer.annotated)
   const { CacheControl, ContentDisposition, ContentEncoding, ContentLanguage, ContentType, Metadata, ExpiresString } = head

@@ -31,6 +31,22 @@ export async function* objectsIn(s3: S3Client, Bucket: string, entries: Entry[],
   }
 }
 
+/**
+ * Yields all object versions in a bucket, oldest first within a page, and then all delete markers. A strict undo window rejects the removal
+ * of a marker that has a version below it.
+ */
+export async function* versionsToDelete(s3: S3Client, Bucket: string, stop: AbortSignal): Pages {
+  let hasMarkers = false
+  for await (const items of versionsIn(s3, Bucket, stop)) {
+    hasMarkers ||= items.some(isMarker)
+    yield items.filter((item) => !isMarker(item)).reverse()
+  }
+  if (!hasMarkers) return
+  for await (const items of versionsIn(s3, Bucket, stop)) yield items.filter(isMarker).reverse()
+}
+
+const isMarker = (item: Item) => item.size === undefined
+
 /** Yields all versions and delete markers in a bucket. It throws if `stop` is aborted. */
 export async function* versionsIn(s3: S3Client, Bucket: string, stop: AbortSignal): Pages {
   let markers = {}

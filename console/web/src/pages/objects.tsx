@@ -7,6 +7,7 @@ import t from '#text/objects'
 import { arn, usePermissions } from '../api/permissions'
 import { failureOf } from '../api/failure'
 import { removeDeleteMarker, type Entry, listFolder, listWithDeleted } from '../api/objects'
+import { undeleteByCopy } from '../api/undelete'
 import type { Conditions } from '../api/search'
 import { FileIcon } from '../components/FileIcon'
 import { ago, bytes, count, dateTime } from '../components/format'
@@ -58,6 +59,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   const state = useBucketState(bucket)
   const may = usePermissions(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:DeleteObjectVersion', 's3:GetObjectTagging', 's3:PutObjectTagging'], arn(bucket, at))
   if (state?.read_only) for (const action of ['s3:PutObject', 's3:DeleteObject', 's3:DeleteObjectVersion', 's3:PutObjectTagging'] as const) may[action] = false
+  const mayUndelete = may[state?.strict_undo_window ? 's3:PutObject' : 's3:DeleteObjectVersion']
   const maySeeSettings = usePermissions(['s3:GetBucketVersioning'], arn(bucket))['s3:GetBucketVersioning']
   const versioned = useShowsVersions(bucket)
   const deleted = showDeleted && versioned
@@ -117,7 +119,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
     rename: may['s3:GetObject'] && may['s3:PutObject'] && may['s3:DeleteObject'],
     move: may['s3:GetObject'] && may['s3:DeleteObject'],
     size: true, // The folder's parent was listed.
-    restore: versioned && may['s3:DeleteObjectVersion'],
+    restore: versioned && mayUndelete,
     download: may['s3:GetObject'],
     tag: may['s3:GetObjectTagging'] && may['s3:PutObjectTagging'],
     delete: may['s3:DeleteObject'],
@@ -175,14 +177,14 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
         width: phone ? '32px' : '72px',
         cell: (r) =>
           r.deletedBy
-            ? may['s3:DeleteObjectVersion'] && (
+            ? mayUndelete && (
                 <ActionIcon
                   variant="subtle"
                   color="gray"
                   title={t.undelete}
                   aria-label={t.undeleteOne(last(r.key))}
                   onClick={() =>
-                    void removeDeleteMarker(s3, bucket, r.key, r.deletedBy!).then(() => {
+                    void (state?.strict_undo_window ? undeleteByCopy(s3, bucket, r.key) : removeDeleteMarker(s3, bucket, r.key, r.deletedBy!)).then(() => {
                       done(t.undeleted(last(r.key)))
                       return refresh()
                     }, failed)

@@ -4,10 +4,12 @@ import object from '#text/object'
 import t from '#text/objects'
 import type { Entry } from '../../api/objects'
 import { restoreFolder } from '../../api/remove'
+import { restoreFolderByCopy } from '../../api/undelete'
 import { setTag } from '../../api/transfer'
 import { count } from '../../components/format'
 import { TaskDialog } from '../../components/TaskDialog'
 import { useSession } from '../../shell/session'
+import { useBucketState } from './BucketBadges'
 import { FolderSize } from './Count'
 import { DeleteDialog } from './Delete'
 import { EmptyBucket } from './EmptyBucket'
@@ -92,17 +94,19 @@ const periods = Object.entries(t.transfer.periods).map(([value, label]) => ({ va
 
 function RestoreDialog({ bucket, entries: [folder], close }: Props) {
   const { s3 } = useSession()
+  const strict = useBucketState(bucket)?.strict_undo_window
+  const restore = strict ? restoreFolderByCopy : restoreFolder
   const [period, setPeriod] = useState('day')
   const hours = { hour: 1, day: 24, week: 168 }[period]
   return (
     <TaskDialog
       title={t.transfer.restoreTitle(folder.key || bucket)}
       confirmLabel={t.transfer.restore}
-      run={(task) => restoreFolder(s3, bucket, folder.key, new Date(hours ? Date.now() - hours * 3600_000 : 0), task)}
+      run={(task) => restore(s3, bucket, folder.key, new Date(hours ? Date.now() - hours * 3600_000 : 0), task)}
       summary={({ done }) => t.transfer.restored(done, count(done))}
       close={close}
     >
-      <Text size="sm">{t.transfer.restoreHelp}</Text>
+      <Text size="sm">{strict ? t.transfer.restoreByCopyHelp : t.transfer.restoreHelp}</Text>
       <Select label={t.transfer.period} data={periods} value={period} onChange={(v) => v && setPeriod(v)} allowDeselect={false} />
     </TaskDialog>
   )

@@ -6,7 +6,7 @@ import { arn, usePermissions } from '../../api/permissions'
 import { abortUpload, listUploads, type UploadMarkers } from '../../api/multipart'
 import { remove } from '../../api/remove'
 import type { Task } from '../../api/task'
-import { objectsIn, versionsIn } from '../../api/walk'
+import { objectsIn, versionsIn, versionsToDelete } from '../../api/walk'
 import { count } from '../../components/format'
 import { IconTrash, IconUpload } from '../../components/icons'
 import { Link, to } from '../../components/router'
@@ -86,7 +86,7 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
   }
   const run = async (task: Task) => {
     counted.stop()
-    await remove(s3, bucket, list(task.stop), task)
+    await remove(s3, bucket, versioned ? versionsToDelete(s3, bucket, task.stop) : list(task.stop), task)
     if (may.listUploads) await abortUploads(task)
   }
 

@@ -12,6 +12,7 @@ import { IconWarning } from '../../components/icons'
 import { Link, to } from '../../components/router'
 import { Failed, Stale } from '../../components/State'
 import { useSession } from '../../shell/session'
+import { RewindActivity } from './RewindActivity'
 
 type Labels = typeof t.outcomes
 
@@ -38,7 +39,8 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
   const queries = useQueryClient()
   const [deleteNewer, setDeleteNewer] = useState(false)
   const [times, setTimes] = useState<string | null>(null)
-  const request = { bucket, prefix, to: asof, delete_newer: deleteNewer, times: times ?? undefined }
+  const [target, setTarget] = useState(asof)
+  const request = { bucket, prefix, to: target, delete_newer: deleteNewer, times: times ?? undefined }
   const queryKey = ['rewind-preview', request]
   const preview = useQuery({
     queryKey,
@@ -65,7 +67,8 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
   const nothing = p && !p.next && p.counts.restored + p.counts.deleted === 0
   return (
     <Form title={t.title(prefix || bucket)} size="lg" close={close} confirmLabel={t.start} ready={!!p && !nothing} busy={start.isPending} error={start.error} save={start.mutate}>
-      <Text size="sm">{t.why(exactTime(asof))}</Text>
+      <Text size="sm">{t.why(exactTime(target))}</Text>
+      <RewindActivity bucket={bucket} prefix={prefix} choose={setTarget} />
       <Checkbox label={t.deleteNewer} description={t.deleteNewerWhy} checked={deleteNewer} onChange={(e) => setDeleteNewer(e.currentTarget.checked)} />
       {(times || (p && p.counts.failed > 0)) && <Select label={t.times} description={t.timesWhy} data={timeChoices} value={times} onChange={setTimes} />}
       {preview.isError ? (

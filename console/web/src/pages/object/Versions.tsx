@@ -5,6 +5,7 @@ import { useState } from 'react'
 import t from '#text/object'
 import { arn, usePermissions } from '../../api/permissions'
 import { removeDeleteMarker, decodeKey } from '../../api/objects'
+import { undeleteByCopy } from '../../api/undelete'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { bytes, dateTime } from '../../components/format'
 import { IconDownload, IconEye, IconRestore, IconTrash } from '../../components/icons'
@@ -22,7 +23,9 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
   const { s3 } = useSession()
   const queryClient = useQueryClient()
   const may = usePermissions(['s3:GetObjectVersion', 's3:PutObject', 's3:DeleteObjectVersion'], arn(bucket, name))
-  if (useBucketState(bucket)?.read_only) may['s3:PutObject'] = may['s3:DeleteObjectVersion'] = false
+  const state = useBucketState(bucket)
+  const strict = state?.strict_undo_window
+  if (state?.read_only) may['s3:PutObject'] = may['s3:DeleteObjectVersion'] = false
   const versions = useQuery({
     queryKey: ['versions', bucket, name],
     queryFn: async () => {
@@ -39,10 +42,10 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
     await Promise.all([changed(), ...['versions', 'object', 'text', 'preview', 'tags', 'annotations'].map((k) => queryClient.invalidateQueries({ queryKey: [k, bucket, name] }))])
   }
   const restore = useMutation({
-    mutationFn: (v: Version) =>
-      v.isDeleteMarker
-        ? removeDeleteMarker(s3, bucket, name, v.id)
-        : s3.send(new CopyObjectCommand({ Bucket: bucket, Key: name, CopySource: `${bucket}/${name.split('/').map(encodeURIComponent).join('/')}?versionId=${v.id}` })),
+    mutationFn: async (v: Version) => {
+      if (v.isDeleteMarker) await (strict ? undeleteByCopy(s3, bucket, name) : removeDeleteMarker(s3, bucket, name, v.id))
+      else await s3.send(new CopyObjectCommand({ Bucket: bucket, Key: name, CopySource: `${bucket}/${name.split('/').map(encodeURIComponent).join('/')}?versionId=${v.id}` }))
+    },
     onSuccess: () => {
       done(t.restored)
       return refresh()
@@ -84,8 +87,8 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
                       <ActionButton label={t.download} icon={<IconDownload size={16} />} act={() => void download(s3, bucket, name, v.id).catch(failed)} />
                     </>
                   )}
-                  {(v.isDeleteMarker ? v.latest && may['s3:DeleteObjectVersion'] : !v.latest && may['s3:PutObject']) && (
-                    <ActionButton label={v.isDeleteMarker ? t.restore : t.restoreOne(dateTime(v.modified))} icon={<IconRestore size={16} />} act={() => restore.mutate(v)} />
+                  {(v.isDeleteMarker ? v.latest && may[strict ? 's3:PutObject' : 's3:DeleteObjectVersion'] : !v.latest && may['s3:PutObject']) && (
+                    <ActionButton label={v.isDeleteMarker ? (strict ? t.restoreLast : t.restore) : t.restoreOne(dateTime(v.modified))} icon={<IconRestore size={16} />} act={() => restore.mutate(v)} />
                   )}
                   {may['s3:DeleteObjectVersion'] && !v.isDeleteMarker && <ActionButton label={t.deleteVersion(dateTime(v.modified))} icon={<IconTrash size={16} />} act={() => setRemoving(v)} />}
                 </Group>

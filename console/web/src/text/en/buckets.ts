@@ -41,7 +41,7 @@ export default {
     effect: 'This permanently deletes all objects in the bucket.',
     effectOnVersions:
       'This permanently deletes all objects in the bucket, including their previous versions and delete markers. ' +
-      'Versions that Object Lock protects are kept. If a version remains, it can become current, even if its object was deleted.',
+      'Versions that Object Lock or an undo window protects are kept. If a version remains, it can become current, even if its object was deleted.',
     abortsUploads: 'Incomplete uploads are aborted.',
     keepsUploads: 'Incomplete uploads are kept, because you do not have permission to list them.',
     summary: (deleted: string, uploads: number, shown: string) =>

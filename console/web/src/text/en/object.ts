@@ -80,6 +80,7 @@ export default {
   current: 'Current',
   deletion: 'Delete marker',
   restore: 'Remove delete marker',
+  restoreLast: 'Restore the last version',
   restoreOne: (t: string) => `Restore the version from ${t}`,
   restored: 'Version restored',
   deleteVersion: (t: string) => `Permanently delete the version from ${t}`,

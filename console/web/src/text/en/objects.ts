@@ -114,6 +114,8 @@ export default {
     restoreFolder: 'Restore deleted objects',
     restoreTitle: (name: string) => `Restore deleted objects in ${name}`,
     restoreHelp: 'Removes the delete markers in this folder and its subfolders, so that the latest version of each object becomes current again.',
+    restoreByCopyHelp:
+      'Makes a copy of the last version of each deleted object in this folder and its subfolders. The bucket’s strict undo window keeps the delete markers.',
     period: 'Restore objects that were deleted',
     periods: { hour: 'In the last hour', day: 'In the last 24 hours', week: 'In the last 7 days', ever: 'At any time' },
     restored: (n: number, shown: string) => `Restored ${objects(n, shown)}`,
@@ -121,6 +123,7 @@ export default {
   deleted: 'Deleted',
   showDeleted: 'Show deleted',
   undelete: 'Restore',
+  nothingToUndelete: 'The object is no longer deleted, or has no version to restore.',
   undeleteOne: (name: string) => `Restore ${name}`,
   undeleted: (name: string) => `Restored ${name}`,
   delete: 'Delete',

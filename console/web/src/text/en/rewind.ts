@@ -23,6 +23,16 @@ export default {
   why: (time: string) =>
     `Returns each object, including those in subfolders, to its state as of ${time}. The restore adds versions and delete markers, and removes no version. ` +
     'It works object by object, so it is not an atomic snapshot.',
+  activity: {
+    title: 'Changes per hour',
+    counting: 'Counting the changes',
+    help: 'To undo the changes of an hour and all later ones, select that hour.',
+    none: 'No version was replaced or deleted recently.',
+    hour: 'Hour',
+    replaced: 'Replaced',
+    deleted: 'Deleted',
+    choose: (time: string) => `Restore to just before this hour’s first change, at ${time}`,
+  },
   deleteNewer: 'Delete objects that have no version older than the selected time',
   times: 'Date replicas by',
   timesWhy: 'Choose a time if the dry run reports objects whose result depends on it. This affects only versions that were replicated from another site.',

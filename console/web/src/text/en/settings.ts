@@ -90,9 +90,22 @@ export default {
     title: 'Undo window',
     why:
       'Keeps every version while it is current, and for a number of days after it was overwritten or deleted. ' +
-      'Not even the root user can remove it earlier, so you can restore the bucket after a ransomware attack.',
+      'You can then restore the bucket after a ransomware attack.',
     on: 'Enable the undo window',
     needs: 'Requires Object Lock. Protected versions count toward quotas.',
+    mode: 'Mode',
+    strict: 'Strict (recommended)',
+    strictWhy:
+      'Also protects against stolen root keys. Delete markers are kept too. While any bucket has a strict window, ' +
+      'you can take or restore a backup, force a drive operation or rotate cluster secrets only on a server, and not in the console.',
+    ordinary: 'Ordinary',
+    ordinaryWhy:
+      'Does not protect against stolen root keys, which can destroy the data through drive and cluster operations. ' +
+      'Delete markers can be removed, so a restore may bring deleted objects back.',
+    strictBadge: (length: string) => `${length}, strict`,
+    completeFrom: (time: string) => `The history is complete from ${time}. You can restore the bucket to any time since then.`,
+    notCompleteYet: 'The complete history has not started yet. It starts within a minute if the control plane has a leader.',
+    nextSteps: 'Next steps',
     days: 'Window in days',
     length: (days: number) => (days === 1 ? '1 day' : `${days} days`),
     incomplete: 'Enter 1 to 3,650 days.',
@@ -103,6 +116,7 @@ export default {
       `The change takes effect in ${length}. Until then, the current window applies, and you can cancel the change.`,
     yes: 'Confirm',
     shortening: (length: string, date: string) => `The window will be shortened to ${length} on ${date}.`,
+    leavingStrict: (date: string) => `The window will leave strict mode on ${date}.`,
     disabling: (date: string) => `The window will be disabled on ${date}.`,
     cancel: 'Cancel the change',
   },
