@@ -1,25 +1,24 @@
 package integration
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/minio/minio-go/v7"
 )
 
-// TestRansomwareGuideAsWritten backs up with restic, attacks the bucket with the root keys, and
-// recovers with the commands of the guide.
+// TestRansomwareGuideAsWritten backs up with restic, damages the bucket with an application's key and
+// then with the root keys, and recovers each time with the commands of the guide.
 func TestRansomwareGuideAsWritten(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("restic"); err != nil {
@@ -32,44 +31,81 @@ func TestRansomwareGuideAsWritten(t *testing.T) {
 	s := start(t, 4)
 	site := ostrakaSite(t, s)
 	dir := t.TempDir()
+	root := pair{access: accessKey, secret: secretKey}
 	run := func(commands string) string {
 		t.Helper()
-		const setup = `export PATH=$PWD/bin:$PATH ENDPOINT=%s OSTRAKA_ENDPOINT=%[1]s OSTRAKA_ACCESS_KEY=%s OSTRAKA_SECRET_KEY=%s
-			export AWS_ACCESS_KEY_ID=%[2]s AWS_SECRET_ACCESS_KEY=%[3]s AWS_DEFAULT_REGION=%s
+		const setup = `export PATH=$PWD/bin:$PATH ENDPOINT=%s OSTRAKA_ENDPOINT=%[1]s
+			export AWS_ACCESS_KEY_ID='%s' AWS_SECRET_ACCESS_KEY='%s' AWS_DEFAULT_REGION=%s
 			export RESTIC_REPOSITORY="s3:$ENDPOINT/backups" RESTIC_PASSWORD=choose-one
 			cd '%s'
 			`
-		return follow(t, fmt.Sprintf(setup, s.url(), accessKey, secretKey, region, dir)+commands)
+		return follow(t, fmt.Sprintf(setup, s.url(), root.access, root.secret, region, dir)+commands)
 	}
-	guide := func(from, to string) string { return commandsOf(t, "docs/guides/ransomware-protection.md", from, to) }
+	guide := func(from, to string) string {
+		commands := commandsOf(t, "docs/guides/ransomware-protection.md", from, to)
+		return strings.NewReplacer("/mnt/d1", s.dirs[0], "--prune\n", "--prune --yes\n").Replace(commands)
+	}
+	const verify = "restic unlock --remove-all; restic check --read-data; rm -rf restored; restic restore latest --target restored\n" +
+		"diff -r documents restored/documents\n"
 
 	t.Log("the first backup is pruned, and the second one depends on some of its data")
 	run("mkdir documents; head -c 3M /dev/urandom > documents/old; head -c 1M /dev/urandom > documents/draft\n" +
 		guide("Enabling the undo window", "Recovering from an attack") +
 		"rm documents/draft; echo new > documents/new; restic backup documents; restic forget --keep-last 1 --prune\n")
-	before := timeNow()
+	const list = "aws --endpoint-url $ENDPOINT s3api list-objects-v2 --bucket backups --query 'Contents[].[Key,ETag]' --output text"
+	run(list + " > objects")
+	const compare = list + " | diff objects -\n"
+	before := "BEFORE=" + timeNow() + "\n"
 
+	t.Log("an application's key overwrites and deletes everything")
+	for _, v := range listVersions(t, site) {
+		site.put("backups", v.Key, "encrypted")
+		site.remove("backups", v.Key, "")
+	}
+	removeAllVersions(t, site)
+	wantText(t, run(before+guide("Recovering from an attack", "Recovering from stolen root keys")+verify+compare), "FIRST CHANGE", "no errors were found")
+
+	t.Log("the root keys change everything that they can")
 	attackBucket(t, site)
 	wantText(t, s.adminExit(0, "undo-window", "disable", "backups"), "30 days", "disabled on")
 	findings, _, _ := s.ostraka("doctor")
 	wantText(t, findings, "UNDO_WINDOW_CHANGING", "undo-window cancel backups")
 	removeAllVersions(t, site)
+	intruder := s.createUser("intruder", `{"Version": "2012-10-17", "Statement": {"Effect": "Allow", "Action": "*", "Resource": "*"}}`)
+	run("cat > changes.yaml <<'END'\n" + intrudersSettings + "END\nostraka admin apply changes.yaml\n")
 
-	out := run("BEFORE=" + before + "\n" + guide("Recovering from an attack", "Shortening or disabling the window") +
-		"restic restore latest --target restored\n")
-	wantText(t, out, "no errors were found")
-	for _, name := range []string{"documents/old", "documents/new"} {
-		want, _ := os.ReadFile(filepath.Join(dir, name))
-		got, err := os.ReadFile(filepath.Join(dir, "restored", name))
-		if err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%s was restored with %d bytes, want the original %d: %v", name, len(got), len(want), err)
-		}
-	}
-	if findings, _, _ = s.ostraka("doctor"); strings.Contains(findings, "UNDO_WINDOW_CHANGING") {
+	s.stop(time.Minute) // The guide's first step replaces keys that the server has generated.
+	s.ownKeys()
+	s.start()
+	stolen := s.storedKeys()
+	run(before + guide("Recovering from stolen root keys", "Replacing the secrets of a cluster") + verify + compare +
+		"ostraka admin export --complete | grep -v complete-as-of | diff <(grep -v complete-as-of saved-state.yaml) -\n")
+	root = s.storedKeys()
+	s.wantS3(intruder, "GET /backups", "InvalidAccessKeyId")
+	s.wantS3(aws.Credentials{AccessKeyID: stolen.access, SecretAccessKey: stolen.secret}, "GET /backups", "InvalidAccessKeyId")
+	if findings := run("ostraka doctor || true\n"); strings.Contains(findings, "UNDO_WINDOW_CHANGING") {
 		t.Errorf("the doctor still reports a pending change:\n%s", findings)
 	}
-	wantText(t, run(guide("Shortening or disabling the window", "What the window protects")), "7 days from", "disabled on")
+
+	out := run(guide("Shortening or disabling the window", "What the window protects"))
+	wantText(t, out, "7 days from", "not strict from", "disabled on")
+	if !regexp.MustCompile(`backups +7 days +none +strict`).MatchString(out) {
+		t.Errorf("the window was not shortened immediately:\n%s", out)
+	}
 }
+
+// intrudersSettings would each disturb a recovery, or give access afterward.
+const intrudersSettings = `
+rate-limit: {requests: 1}
+quota: 1KiB
+buckets:
+  backups:
+    rate-limit: {bytes: 1KiB}
+    public-access-block: none
+    policy: {Version: 2012-10-17, Statement: {Effect: Deny, Principal: "*", Action: "s3:PutObject", Resource: "arn:aws:s3:::backups/*"}}
+    lifecycle: [{ID: expire, Status: Enabled, Filter: {}, Expiration: {Days: 1}}]
+    object-lock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: COMPLIANCE, Years: 50}}}
+`
 
 // attackBucket does all the damage to the bucket "backups" that the root keys allow.
 func attackBucket(t *testing.T, site *replicationSite) {
@@ -121,14 +157,17 @@ func listVersions(t *testing.T, site *replicationSite) (list []minio.ObjectInfo)
 	return list
 }
 
-// removeAllVersions checks that of all versions, only the delete markers can be removed.
+// removeAllVersions tries to remove every version, and checks that each attempt fails. Every key must
+// have started with an object version.
 func removeAllVersions(t *testing.T, site *replicationSite) {
 	for _, v := range listVersions(t, site) {
 		err := site.RemoveObject(t.Context(), "backups", v.Key, minio.RemoveObjectOptions{VersionID: v.VersionID, GovernanceBypass: true})
+		want := "undo window protects this version until 2"
 		if v.IsDeleteMarker {
-			site.ok(err)
-		} else if err == nil || !strings.Contains(err.Error(), "undo window protects this version until 2") {
-			t.Fatalf("deleting version %s of %s returned %v, want a rejection with a date", v.VersionID, v.Key, err)
+			want = "keeps a delete marker"
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("deleting version %s of %s returned %v, want a rejection with %q", v.VersionID, v.Key, err, want)
 		}
 	}
 }
