@@ -154,7 +154,11 @@ func TestOnlyACompleteFilePrunesAccountsAndNewSecrets(t *testing.T) {
 	}
 
 	older := asOf(-time.Hour) + file
-	want := []string{"user ann, password set after the export", "user ann, access key " + key + " with a secret set after the export", "access to account other"}
+	want := []string{
+		"user ann, password set after the export",
+		"user ann, access key " + key + " with a secret set after the export",
+		"access to account other",
+	}
 	if got := removals(older); !slices.Equal(got, want) {
 		t.Errorf("a file that is older than the secrets prunes %q, want %q", got, want)
 	}
