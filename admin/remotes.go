@@ -62,6 +62,14 @@ type RemoteName struct {
 	Name string `json:"name"`
 }
 
+// RemoteBucket is the response of GET remotes/bucket.
+type RemoteBucket struct {
+	Exists    bool `json:"exists"`
+	Versioned bool `json:"versioned"`
+	// HasObjects reports whether the bucket has current objects. It is omitted if the bucket cannot be listed.
+	HasObjects *bool `json:"has_objects,omitempty"`
+}
+
 // KeyProblem describes a key that differs between two buckets or cannot be copied.
 type KeyProblem struct {
 	Key       string `json:"key"` // empty if the problem concerns the whole bucket

@@ -45,7 +45,7 @@ type ReplicationRule struct {
 	DeleteMarkers        bool              `json:"delete_markers"`
 	Deletes              bool              `json:"deletes"`
 	ReplicaModifications bool              `json:"replica_modifications"`
-	Existing             bool              `json:"existing"`
+	Existing             bool              `json:"existing"`  // if false, the status ignores objects that are older than the rule
 	Bandwidth            int64             `json:"bandwidth"` // bytes per second; 0 is unlimited
 	// Replicas is "forward", "skip" or "verify". It applies to the versions received from other sites.
 	Replicas               string `json:"replicas,omitempty"`
@@ -104,6 +104,9 @@ type ReplicationAddRequest struct {
 	Deletes       bool          `json:"deletes,omitempty"`
 	Existing      bool          `json:"existing,omitempty"`
 	Bandwidth     bytesize.Size `json:"bandwidth,omitempty"` // bytes per second; 0 is unlimited
+	// CreateDestination creates the destination bucket unless it exists, and enables its versioning. It
+	// needs admin:GrantRemote.
+	CreateDestination bool `json:"create_destination,omitempty"`
 
 	// If the request replaces a rule, the options below keep their values if they are omitted.
 

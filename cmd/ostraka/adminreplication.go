@@ -57,7 +57,10 @@ func replicationAddCommand(p process, e *endpoint) *cobra.Command {
 		Use: "add BUCKET REMOTE/BUCKET", Short: "Add a replication rule",
 		Long: `Adds a rule that replicates BUCKET to REMOTE/BUCKET. An existing rule with the same destination
 and prefix is replaced. The command first checks the destination, and exits with code 3 if the
-destination cannot be used.
+destination cannot be used. Without --existing, the objects that BUCKET already has are not copied.
+
+--create-destination creates the destination bucket unless it exists, and enables its versioning. If
+BUCKET has Object Lock, a new destination gets it too. This option needs admin:GrantRemote.
 
 A bucket can replicate to a destination only with a grant (see "ostraka admin remote grant"). If
 you have the permission admin:GrantRemote, the command creates that grant for BUCKET.
@@ -70,6 +73,7 @@ and the replication is incomplete if the destination does not have them. In a ch
 --replicas forward. If you replace a rule, --replicas, --drop-tags and --unversioned-destination
 keep their values unless you specify them.`,
 		Example: `  ostraka admin replication add photos dr/photos --existing --delete-markers
+  ostraka admin replication add photos offsite/photos-backup --existing --create-destination
   ostraka admin replication add cache offsite/cache --prefix reports/ --deletes --bandwidth 50MiB`,
 		Args: exactly(2, "expected two arguments: the bucket and REMOTE/BUCKET"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -85,13 +89,15 @@ keep their values unless you specify them.`,
 			if cmd.Flags().Changed("unversioned-destination") {
 				q.UnversionedDestination = &unversioned
 			}
-			return show(cmd, p, e, request{method: http.MethodPost, path: "replication/add", body: q}, asJSON, printReplication)
+			// The response has its own note if the rule excludes existing objects.
+			return show(cmd, p, e, request{method: http.MethodPost, path: "replication/add", body: q}, asJSON, printRulesAndBacklog)
 		},
 	}
 	c.Flags().StringVar(&q.Prefix, "prefix", "", "replicate only keys that start with `PREFIX`")
 	c.Flags().BoolVar(&q.DeleteMarkers, "delete-markers", false, "replicate the delete markers of a versioned bucket")
 	c.Flags().BoolVar(&q.Deletes, "deletes", false, "replicate object deletions (unversioned buckets only)")
 	c.Flags().BoolVar(&q.Existing, "existing", false, "also replicate the objects that already exist")
+	c.Flags().BoolVar(&q.CreateDestination, "create-destination", false, "create the destination bucket if necessary, and enable its versioning")
 	c.Flags().StringVar(&bandwidth, "bandwidth", "", "send at most `SIZE` per second, such as 50MiB")
 	c.Flags().StringVar(&q.Replicas, "replicas", "", "`MODE` for versions received from other sites: forward, skip or verify (default verify)")
 	c.Flags().BoolVar(&dropTags, "drop-tags", false, "send an object without its tags if the destination rejects them")
@@ -133,8 +139,8 @@ destination is disabled, was deleted or replaced, or is missing replicas from ot
 --timeout expires first, the exit code is 1. With --json, the command prints one JSON line for each
 response.
 
-The command lists withheld deletions, and the written-off versions that were lost before their
-replication. They do not affect the exit code.`,
+The command lists the rules that exclude older objects, withheld deletions, and the written-off
+versions that were lost before their replication. They do not affect the exit code.`,
 		Example: "  ostraka admin replication wait photos --timeout 10m", Args: exactly(1, "missing argument: bucket name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -184,21 +190,56 @@ func (f *follower) replication(ctx context.Context, bucket string) error {
 		}
 		return w.Done, nil
 	})
-	return f.finish(err, describeCompletion(bucket, last.Destinations))
+	return f.finish(err, describeCompletion(&last))
 }
 
 // describeCompletion returns the result of a successful wait, including the changes that were not sent.
-func describeCompletion(bucket string, destinations []admin.ReplicationStatus) string {
+func describeCompletion(b *admin.BucketReplication) string {
 	var unsent strings.Builder
-	for i := range destinations {
-		printLostVersions(&unsent, bucket, &destinations[i])
-		printWithheldDeletions(&unsent, bucket, &destinations[i])
+	printExclusions(&unsent, b)
+	for i := range b.Destinations {
+		printLostVersions(&unsent, b.Bucket, &b.Destinations[i])
+		printWithheldDeletions(&unsent, b.Bucket, &b.Destinations[i])
 	}
-	text := bucket + ": all earlier changes are replicated"
+	text := b.Bucket + ": all earlier changes are replicated"
 	if unsent.Len() > 0 {
 		text += ", except for the following\n" + strings.TrimSuffix(unsent.String(), "\n")
 	}
 	return text
+}
+
+// printExclusions lists the rules that exclude older objects, each with the way to copy those objects.
+func printExclusions(w io.Writer, b *admin.BucketReplication) {
+	for i := range b.Rules {
+		r := &b.Rules[i]
+		if r.Disabled || r.Existing {
+			continue
+		}
+		fmt.Fprintf(w, "\n%s to %s: the rule %s excludes objects that are older than the rule; to copy them, %s\n",
+			b.Bucket, r.Destination, oneLine(r.ID), howToIncludeExisting(b.Bucket, r))
+	}
+}
+
+// howToIncludeExisting returns the step that adds existing objects to a rule, and keeps its other options.
+func howToIncludeExisting(bucket string, r *admin.ReplicationRule) string {
+	// A prefix with an escape may have been changed for display, so a command would select other keys.
+	if len(r.Tags) > 0 || strings.ContainsFunc(r.Prefix, func(c rune) bool { return c == '\\' || !strconv.IsPrint(c) }) {
+		return "enable the rule's ExistingObjectReplication with an S3 client"
+	}
+	command := "ostraka admin replication add " + bucket + " " + r.Destination + " --existing"
+	if r.Prefix != "" {
+		command += " --prefix='" + shellQuoted(r.Prefix) + "'"
+	}
+	if r.DeleteMarkers {
+		command += " --delete-markers"
+	}
+	if r.Deletes {
+		command += " --deletes"
+	}
+	if r.Bandwidth > 0 {
+		command += " --bandwidth " + strconv.FormatInt(r.Bandwidth, 10)
+	}
+	return "run: " + command
 }
 
 // printLostVersions lists the versions that were lost before they reached a destination, if any.
@@ -300,6 +341,14 @@ code 3. Use --force to discard those changes and remove the rules.`,
 const maxStalledShown = 10
 
 func printReplication(w io.Writer, l *admin.ReplicationList) error {
+	err := printRulesAndBacklog(w, l)
+	for i := range l.Buckets {
+		printExclusions(w, &l.Buckets[i])
+	}
+	return err
+}
+
+func printRulesAndBacklog(w io.Writer, l *admin.ReplicationList) error {
 	rules, states := [][]any{}, [][]any{}
 	for _, b := range l.Buckets {
 		for i := range b.Rules {

@@ -33,25 +33,53 @@ func TestReplicationOutputQualifiesTheWatermark(t *testing.T) {
 	}
 
 	const want = "photos to dr/photos: 1 version lost before replication\n" + `"photos/a\nb" (version v1): written off`
-	for command, got := range map[string]string{"status": status.String(), "wait": describeCompletion(b.Bucket, b.Destinations)} {
+	for command, got := range map[string]string{"status": status.String(), "wait": describeCompletion(&b)} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s prints %q, want it to contain %q", command, got, want)
 		}
 	}
-	if got := describeCompletion("photos", []admin.ReplicationStatus{{}}); got != "photos: all earlier changes are replicated" {
+	if got := describeCompletion(&admin.BucketReplication{Bucket: "photos"}); got != "photos: all earlier changes are replicated" {
 		t.Errorf("without lost versions, wait prints %q", got)
 	}
 }
 
 func TestReplicationWaitListsWithheldDeletions(t *testing.T) {
-	got := describeCompletion("photos", []admin.ReplicationStatus{{
+	got := describeCompletion(&admin.BucketReplication{Bucket: "photos", Destinations: []admin.ReplicationStatus{{
 		Destination:       "dr/photos",
 		WithheldDeletions: 1,
 		Withheld:          []admin.KeyProblem{{Key: "k", Problem: "not sent"}},
-	}})
+	}}})
 	for _, want := range []string{"are replicated, except for", "photos to dr/photos: 1 deletion withheld", `"photos/k": not sent`} {
 		if !strings.Contains(got, want) {
 			t.Errorf("wait prints %q, want it to contain %q", got, want)
+		}
+	}
+}
+
+func TestReplicationOutputNamesRulesThatExcludeOlderObjects(t *testing.T) {
+	const add = "to copy them, run: ostraka admin replication add photos dr/photos --existing"
+	for _, c := range []struct {
+		rule admin.ReplicationRule
+		want string // empty if nothing is excluded
+	}{
+		{admin.ReplicationRule{}, add},
+		{admin.ReplicationRule{Prefix: "a'b", Deletes: true, Bandwidth: 1500}, add + ` --prefix='a'\''b' --deletes --bandwidth 1500`},
+		{admin.ReplicationRule{DeleteMarkers: true}, add + " --delete-markers"},
+		{admin.ReplicationRule{Prefix: "a\nb"}, "ExistingObjectReplication"},
+		{admin.ReplicationRule{Tags: map[string]string{"a": "b"}}, "ExistingObjectReplication"},
+		{admin.ReplicationRule{Existing: true}, ""},
+		{admin.ReplicationRule{Disabled: true}, ""},
+	} {
+		c.rule.Destination = "dr/photos"
+		b := admin.BucketReplication{Bucket: "photos", Rules: []admin.ReplicationRule{c.rule}}
+		var status strings.Builder
+		if err := printReplication(&status, &admin.ReplicationList{Buckets: []admin.BucketReplication{b}}); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []string{status.String(), describeCompletion(&b)} {
+			if strings.Contains(got, "older than the rule") != (c.want != "") || !strings.Contains(got, c.want) {
+				t.Errorf("for the rule %+v, the output is %q, want the advice %q", c.rule, got, c.want)
+			}
 		}
 	}
 }

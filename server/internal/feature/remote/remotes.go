@@ -4,7 +4,7 @@
 // arbitrary address. Remotes are control plane documents in a secret collection, whose values never
 // reach gateways. Their secret keys are encrypted with the master keys.
 //
-// A Client sends only GET and HEAD requests. It does not decide what to copy or delete.
+// A Client writes only through Bucket.Do. It does not decide what to copy or delete.
 package remote
 
 import (
@@ -117,6 +117,9 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 			// Connects to a remote with its stored settings, and changes nothing. Fails with 412 if the
 			// remote is unreachable or rejects the credentials.
 			admin.Post("remotes/test", "admin:SetRemote", test),
+			// Reports whether the bucket `bucket` exists at the remote `remote`, and whether it is versioned
+			// and has objects. Fails with 412 if the remote is unreachable or denies access.
+			admin.Get("remotes/bucket", "admin:GrantRemote", r.inspectBucket, "remote", "bucket"),
 			// Removes a remote. Fails with 412 while an import or a replication rule uses it.
 			admin.Post("remotes/remove", "admin:RemoveRemote", remove),
 			// Allows an account to replicate to buckets of a remote.

@@ -65,6 +65,7 @@ func (s *Service) Module(named bool) feature.Module {
 			admin.Post("replication/wait", "admin:GetReplication", s.wait).OrOnBucket(get),
 			// Adds or replaces a rule. If the caller has admin:GrantRemote, it also grants the rule's prefix
 			// to the bucket. Fails with 412 if the destination cannot be used.
+			// With `create_destination`, it first creates the destination bucket, with versioning.
 			// A replaced rule keeps `replicas`, `drop_tags` and `unversioned_destination` if they are omitted.
 			admin.Post("replication/add", "admin:SetReplication", s.add).OrOnBucket(put),
 			// Removes rules. Without `force`, it fails with 412 if changes are or may be pending.

@@ -68,10 +68,17 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 	if err := s.authorizeRule(ctx, b, &rule); err != nil {
 		return nil, err
 	}
-	notes, err := s.prepareDestination(ctx, b, &rule)
+	var notes []string
+	if q.CreateDestination {
+		if notes, err = s.createDestination(ctx, b, &rule); err != nil {
+			return nil, err
+		}
+	}
+	grantNotes, err := s.prepareDestination(ctx, b, &rule)
 	if err != nil {
 		return nil, err
 	}
+	notes = append(notes, grantNotes...)
 	if admin.BucketUserOf(ctx) != nil {
 		ctx = cluster.WithCharge(ctx, cluster.Charge{Owner: b.Owner})
 	}
@@ -114,6 +121,20 @@ func (s *Service) authorizeRule(ctx context.Context, b object.Bucket, rule *buck
 		return nil
 	}
 	return cmp.Or(err, s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix))
+}
+
+// createDestination creates a rule's destination bucket with versioning. A grant does not allow that,
+// because it covers only objects.
+func (s *Service) createDestination(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule) (notes []string, err error) {
+	if !admin.OperatorMay(ctx, "admin:GrantRemote") {
+		return nil, errs.E(op, errs.Denied, "to create the destination, you need the permissions admin:SetReplication and admin:GrantRemote")
+	}
+	if rule.UnversionedDestination {
+		return nil, errs.E(op, errs.Invalid, "--create-destination enables versioning, so the rule cannot have --unversioned-destination")
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*checkTimeout)
+	defer cancel()
+	return s.transport.Create(ctx, b, rule)
 }
 
 // prepareDestination checks a rule's destination. If the caller may grant remotes, it grants the

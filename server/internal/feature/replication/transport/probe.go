@@ -148,7 +148,7 @@ func (s *site) protocolFor(storeID string, source *object.Bucket) (string, error
 	case !mirror && s.isOstraka && !s.versioned():
 		problem = "versioning is not enabled on the destination bucket: enable it there"
 	case source.ObjectLock && s.noLock:
-		problem = "the source bucket has Object Lock, but the destination bucket does not: enable Object Lock on the destination bucket"
+		problem = needsObjectLock
 	case mirror:
 		return S3, nil
 	case s.isOstraka:
