@@ -57,6 +57,8 @@ type FindingRecord struct {
 	Appeared time.Time  `json:"appeared"`
 	Cleared  *time.Time `json:"cleared,omitempty"` // omitted while the finding lasts
 	New      bool       `json:"new,omitempty"`     // in an alert: true if it is new, or has become an error
+	// AbsentSince is set in the history if the finding has ended, but not long enough ago to count as cleared.
+	AbsentSince *time.Time `json:"absent_since,omitempty"`
 }
 
 // AlertMessage is the body of the request that a webhook receives for an alert.

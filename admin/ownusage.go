@@ -18,10 +18,15 @@ type MyBucket struct {
 	Objects int64  `json:"objects"`               // current versions
 	Bytes   int64  `json:"bytes"`                 // size of all versions
 	Quota   int64  `json:"quota_bytes,omitempty"` // omitted if the bucket has no quota
+
+	Noncurrent      int64 `json:"noncurrent_versions,omitempty"`
+	NoncurrentBytes int64 `json:"noncurrent_bytes,omitempty"` // included in Bytes
+	Uploads         int64 `json:"uploads,omitempty"`          // incomplete multipart uploads
+	UploadBytes     int64 `json:"upload_bytes,omitempty"`     // size of their parts; not in Bytes
 }
 
 // serveCallerUsage returns the usage of the buckets that the caller may list. It accepts any valid
-// signature, because the caller could compute the same figures by listing the buckets.
+// signature, because the figures are only totals of those buckets.
 func (h *Handler) serveCallerUsage(w http.ResponseWriter, r *http.Request) {
 	a, err := h.callerUsage(r)
 	if err != nil {
@@ -57,7 +62,17 @@ func (h *Handler) callerUsage(r *http.Request) (*Mine, error) {
 		}
 		ask.Bucket, ask.Resource = &b, auth.Resource{ARN: s3Prefix + b.Name, Owner: b.Owner}
 		if err := auth.Decide(r.Context(), h.Decider, &ask); err == nil {
-			a.Buckets = append(a.Buckets, MyBucket{Bucket: b.Name, Objects: u.Buckets[i].Objects, Bytes: u.Buckets[i].Bytes, Quota: b.Config.Quota().Bytes})
+			usage := &u.Buckets[i]
+			a.Buckets = append(a.Buckets, MyBucket{
+				Bucket:          b.Name,
+				Objects:         usage.Objects,
+				Bytes:           usage.Bytes,
+				Quota:           b.Config.Quota().Bytes,
+				Noncurrent:      usage.Noncurrent,
+				NoncurrentBytes: usage.NoncurrentBytes,
+				Uploads:         usage.Uploads,
+				UploadBytes:     usage.UploadBytes,
+			})
 		} else if !errs.Is(err, errs.Denied) {
 			return nil, err
 		}

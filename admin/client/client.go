@@ -181,14 +181,19 @@ func (c *Client) failure(resp *http.Response, body []byte) error {
 	if f.Error.Message == "there is nothing at this path" { // Releases with cluster version 2 report an unknown route in this way.
 		f.Error.Message = "the server or the cluster's leader runs an older version that does not support this request: upgrade all nodes"
 	}
-	kind, ok := failureKinds[resp.StatusCode]
+	return c.describeFailure(resp.StatusCode, s3.Code, f.Error.Message)
+}
+
+// describeFailure returns the error for a response's status, error code and message.
+func (c *Client) describeFailure(status int, code, message string) error {
+	kind, ok := failureKinds[status]
 	if !ok {
 		kind = errs.Unavailable
 	}
-	if kind == errs.Denied || s3.Code == "InvalidToken" || s3.Code == "ExpiredToken" { // S3 reports these with status 400.
-		f.Error.Message += c.DeniedHint
+	if kind == errs.Denied || code == "InvalidToken" || code == "ExpiredToken" { // S3 reports these with status 400.
+		message += c.DeniedHint
 	}
-	return errs.E(op, kind, f.Error.Message)
+	return errs.E(op, kind, message)
 }
 
 var failureKinds = map[int]errs.Kind{

@@ -114,13 +114,13 @@ func (e *endpoint) roots() (*x509.CertPool, error) {
 
 func adminCommand(p process, e *endpoint) *cobra.Command {
 	c := group("admin", "Inspect and manage a running server or cluster", signposts()...)
-	addSection(c, "Monitor", infoCommand(p, e), statusCommand(p, e), usageCommand(p, e), topCommand(p, e),
+	addSection(c, "Monitor", infoCommand(p, e), statusCommand(p, e), historyCommand(p, e), usageCommand(p, e), topCommand(p, e),
 		traceCommand(p, e), profileCommand(p, e), alertsCommand(p, e))
 	addSection(c, "Drives and nodes", driveCommand(p, e), nodeAdminCommand(p, e), zoneCommand(p, e),
 		layoutCommand(p, e), clusterCommand(p, e), healCommand(p, e), scrubCommand(p, e))
 	addSection(c, "Buckets and objects", findCommand(p, e), objectCommand(p, e), watchCommand(p, e),
 		lifecycleCommand(p, e), compressionCommand(p, e), notifyCommand(p, e), icebergCommand(p, e))
-	addSection(c, "Accounts, keys and limits", accountCommand(p, e), keysCommand(p, e), applyCommand(p, e),
+	addSection(c, "Accounts, keys and limits", accountCommand(p, e), appKeyCommand(p, e), keysCommand(p, e), applyCommand(p, e),
 		exportCommand(p, e), quotaCommand(p, e), rateLimitCommand(p, e))
 	addSection(c, "Replication and migration", remoteCommand(p, e), replicationCommand(p, e), importCommand(p, e),
 		alwaysWaits(compareCommand(p, e)), checkMinIOCommand(p, e))
@@ -140,7 +140,8 @@ While a bucket has a strict undo window, the commands that can destroy data or a
 run on a server, as a user who can read its drives. If the server has no configuration file, pass
 one of its drives as --server-drive.
 
-To create users and buckets, use an IAM or S3 client, the web console, or "ostraka admin apply".
+To give an application a key for one bucket, run "ostraka admin app-key". To create other users, and
+buckets, use an IAM or S3 client, the web console, or "ostraka admin apply".
 
 Exit codes:
 

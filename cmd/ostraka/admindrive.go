@@ -124,7 +124,8 @@ drive is offline, the command replaces that drive. In other cases, specify the d
 In a cluster, you can send the command to any node or gateway. If several nodes use the same PATH
 and each has an offline drive, select the node with --node or the drive with --old.
 
-Warning: The old drive is retired permanently. It is never used again, even if it comes back.
+Warning: The old drive is retired permanently, and does not return to service. Keep its disk and
+files until the rebuild has finished without lost objects, because it can supply missing shards.
 
 Unless you pass --force, the command is rejected in these cases:
 

@@ -117,7 +117,14 @@ func notifyNameCommand(p process, e *endpoint, verb, short, long string) *cobra.
 		Use: verb + " NAME", Short: short, Long: long, Example: "  ostraka admin notify " + verb + " thumbnails", Args: exactly(1, "missing argument: target name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Name = args[0]
-			return show(cmd, p, e, request{method: http.MethodPost, path: "notify/" + verb, body: q}, asJSON, printTargets)
+			format := printTargets
+			if verb == "test" { // The delivery counts do not include tests.
+				format = func(w io.Writer, _ *admin.NotifyTargets) error {
+					_, err := fmt.Fprintln(w, "the test event was delivered to", q.Name)
+					return err
+				}
+			}
+			return show(cmd, p, e, request{method: http.MethodPost, path: "notify/" + verb, body: q}, asJSON, format)
 		},
 	}
 	accountOfTarget(c, &q)

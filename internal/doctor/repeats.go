@@ -97,7 +97,7 @@ func (r *Repeats) Findings(now time.Time) []Finding {
 func RepeatedWarnings(messages []string) Finding {
 	return Finding{Code: WarningRepeats, Severity: Warning, Details: messages,
 		Summary: "The server keeps logging " + count(len(messages), "warning") + ".",
-		Branches: []Branch{branch(manual(Review, "Find each message in the server's log, whose line has the cause, and fix that cause. "+
+		Branches: []Branch{branch(manual(Review, "Search the server's log for each of these messages. The log line names the cause, which you need to fix. "+
 			"The finding clears when the messages have stopped."))}}
 }
 

@@ -167,7 +167,7 @@ func TestEveryAdminRouteHasACommand(t *testing.T) {
 		"may":                "the console uses it to hide controls",
 		"remotes/test":       "the console uses it; `remote set` runs the same test",
 		"usage/mine":         "the console shows it to users without admin permissions",
-		"findings/history":   "it is for scripts and dashboards",
+		"remotes/bucket":     "the console uses it; `replication add --create-destination` reports the same",
 		"usage/history":      "the console draws it as a chart",
 		"nodes/can-stop/all": "the console uses it to check all nodes at once",
 	}

@@ -415,6 +415,31 @@ func TestHistoryIsKeptWithoutAlerts(t *testing.T) {
 	})
 }
 
+func TestHistoryShowsThatADriveHasReturnedBeforeItClears(t *testing.T) {
+	simulate(t, 3, "", func(s *site) {
+		check := func(returned time.Time) {
+			for _, n := range s.nodes {
+				history, err := n.service.history(nil)
+				if err != nil || len(history.Findings) != 1 || history.Findings[0].Cleared != nil {
+					s.Fatalf("node %q has the history %+v, %v; want one finding that has not cleared", n.name, history, err)
+				}
+				got := history.Findings[0].AbsentSince
+				if (got == nil) != returned.IsZero() || got != nil && got.Sub(returned).Abs() > time.Minute {
+					s.Errorf("node %q reports the finding as absent since %v, want %v", n.name, got, returned)
+				}
+			}
+		}
+		s.report(offline(7))
+		s.pass(10 * time.Minute)
+		check(time.Time{})
+
+		s.report()
+		returned := time.Now()
+		s.pass(10 * time.Minute)
+		check(returned)
+	})
+}
+
 func TestFileIsReloaded(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "urls")
 	simulate(t, 1, "", func(s *site) {

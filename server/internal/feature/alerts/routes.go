@@ -60,6 +60,9 @@ func (s *Service) history(*http.Request) (*admin.FindingHistory, error) {
 	defer s.mu.Unlock()
 	history := &admin.FindingHistory{Findings: []admin.FindingRecord{}}
 	for _, r := range records(s.state.raised()) {
+		if r.absent > checkEvery { // A single check can miss a finding.
+			r.AbsentSince = new(now().Add(-r.absent).Round(time.Second))
+		}
 		history.Findings = append(history.Findings, r.FindingRecord)
 	}
 	for _, r := range slices.Backward(s.state.History) {

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+)
+
+func historyCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	return jsonFlag(&cobra.Command{
+		Use:     "history",
+		Aliases: []string{"findings"},
+		Short:   "Show past problems, such as a drive that was offline overnight",
+		Long: `Lists the doctor's findings with the times at which they appeared and ended, newest first. The list
+has the current problems and the last 200 that have cleared. A problem is recorded once it has lasted
+for three minutes, also if no alerts are configured.
+
+For advice on the current problems, run "ostraka doctor".`,
+		Example: "  ostraka admin history",
+		Args:    exactly(0, "history takes no argument"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return show(cmd, p, e, request{method: http.MethodGet, path: "findings/history"}, asJSON, printFindingHistory)
+		},
+	}, &asJSON)
+}
+
+func printFindingHistory(w io.Writer, history *admin.FindingHistory) error {
+	if len(history.Findings) == 0 {
+		_, err := fmt.Fprintln(w, "no problems are recorded; a problem is recorded once it has lasted for three minutes")
+		return err
+	}
+	slices.SortStableFunc(history.Findings, func(a, b admin.FindingRecord) int { return b.Appeared.Compare(a.Appeared) })
+	t := table(w)
+	fmt.Fprintln(t, "APPEARED\tENDED\tDURATION\tSEVERITY\tCODE\tSUMMARY")
+	for _, f := range history.Findings {
+		ended := "ongoing"
+		lasted := "-"
+		end := cmp.Or(f.Cleared, f.AbsentSince)
+		switch {
+		case f.Event != "": // A past change has no duration.
+			ended = "-"
+		case end != nil:
+			ended = moment(end)
+			lasted = duration(end.Sub(f.Appeared))
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", moment(&f.Appeared), ended, lasted, f.Severity, f.Code, f.Summary)
+	}
+	return t.Flush()
+}
