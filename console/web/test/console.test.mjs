@@ -31,7 +31,7 @@ const file = (name, body) => {
 const named = (path) => path.split('/').pop()
 
 const stored = () => page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }]))
-const banner = page.getByRole('status', { name: 'Cluster health' })
+const banner = page.getByRole('status', { name: 'Storage health' })
 const readOnly = 'arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess'
 const adminOf = (server, ...args) =>
   promisify(execFile)(process.argv[2], ['admin', ...args, '--endpoint', server.s3, '--access-key', keys.accessKeyId, '--secret-key', keys.secretAccessKey])
@@ -159,8 +159,8 @@ const steps = {
     for (const [Key, Body] of Object.entries(later)) await s3.send(new PutObjectCommand({ Bucket: 'first', Key, Body, Metadata: { by: 'test' } }))
     await page.reload()
     await page.getByRole('tab', { name: 'Share' }).click()
+    await page.getByText(/A new link works for (3 h|4 h).*The link expires with your session/).waitFor()
     await button('Create link').click()
-    await page.getByText('The link expires with your session').waitFor()
     const link = await page.getByLabel(/^Link/).inputValue()
     const seconds = Number(new URL(link).searchParams.get('X-Amz-Expires'))
     assert.ok(seconds > 3 * 3600 && seconds <= 4 * 3600, `the link lasts ${seconds} s`)
@@ -277,15 +277,15 @@ const steps = {
   },
 
   async 'leaving a page with unsaved changes requires confirmation'() {
-    await page.getByRole('link', { name: 'Cluster', exact: true }).click()
+    await page.getByRole('link', { name: 'Health', exact: true }).click()
     await button('Stay on page').click()
     await page.goBack()
     await page.getByText('Leave without saving?').waitFor()
     await button('Stay on page').click()
     await page.getByText(/prevented by the BlockPublicPolicy setting/).waitFor() // all is as it was
-    await page.getByRole('link', { name: 'Cluster', exact: true }).click()
+    await page.getByRole('link', { name: 'Health', exact: true }).click()
     await button('Leave').click()
-    await heading('Cluster')
+    await heading('Health')
   },
 
   async 'a rebalance is previewed and started'() {
@@ -306,30 +306,31 @@ const steps = {
   },
 
   async 'a drive goes offline, its replacement is previewed, and it comes back'() {
-    await page.getByRole('link', { name: 'Cluster', exact: true }).click()
-    await page.getByText('Healthy').or(page.getByText('Checking')).first().waitFor()
+    await page.getByRole('link', { name: 'Health', exact: true }).click()
+    const working = page.locator('.o-health').getByText(/^(Healthy|Working, without disk redundancy)$/)
+    await working.or(page.getByText('Checking')).first().waitFor()
     await page.getByText('Not safe to stop').waitFor() // It is the only node.
     await accessible('the store')
     const drive = store.paths[3]
     renameSync(drive, drive + '.away')
-    await page.getByRole('button', { name: /: Offline/ }).waitFor()
-    await page.getByText('Healthy').waitFor({ state: 'detached' })
+    await page.getByRole('button', { name: /^Drive 4 Offline/ }).waitFor()
+    await working.waitFor({ state: 'detached' })
     await page.locator('.o-tile[data-state=bad] svg').waitFor()
     await accessible('a failed drive', '.o-zones')
     await findings.getByText('DRIVE_OFFLINE').waitFor()
-    assert.match(await findings.innerText(), /If it can return with its data:[^]*Otherwise: This cannot be undone[^]*ostraka admin drive /)
+    assert.match(await findings.innerText(), /If it can return with its data:[^]*If that is not the case:[^]*You cannot undo these steps/)
     await atBothWidths(() => usable('a finding', '[aria-label=Findings]'))
     await page.getByRole('link', { name: 'Accounts', exact: true }).click()
     await banner.getByRole('link', { name: 'View details' }).click()
     mkdirSync(drive) // a new, empty disk
-    await page.getByRole('button', { name: 'Drive 4: Offline (empty)' }).click()
+    await page.getByRole('button', { name: 'Drive 4 Offline (empty)' }).click()
     await page.getByText('This directory is empty').waitFor()
     await button('Replace drive').click()
-    await page.getByText('Drive 4 will be retired permanently').waitFor()
+    await page.getByText(/Drive 4 will be retired permanently.*Keep the old disk/).waitFor()
     await accessible('a drive replacement')
     await page.keyboard.press('Escape')
     renameSync(drive + '.away', drive)
-    await page.getByRole('button', { name: 'Drive 4: Online' }).waitFor()
+    await page.getByRole('button', { name: 'Drive 4 Online' }).waitFor()
   },
 
   async 'catch-up progress, limited capacity and unknown health are shown'() {
@@ -510,7 +511,7 @@ const steps = {
     await heading('first')
     await page.getByRole('link', { name: /notes/ }).waitFor()
     for (const name of ['Upload', 'Create bucket']) assert.equal(await button(name).count(), 0, name)
-    for (const name of ['Cluster', 'Users']) assert.equal(await page.getByRole('link', { name, exact: true }).count(), 0, name)
+    for (const name of ['Health', 'Users']) assert.equal(await page.getByRole('link', { name, exact: true }).count(), 0, name)
     await page.getByRole('link', { name: 'Settings' }).click()
     assert.ok(await page.getByLabel('Expire current versions after').isDisabled(), 'who may only read can type')
     assert.equal(await button('Add rule').count(), 0)
@@ -605,6 +606,7 @@ const steps = {
       const old = new S3Client({ endpoint: source.s3, region: 'us-east-1', credentials: keys, forcePathStyle: true })
       await old.send(new CreateBucketCommand({ Bucket: 'photos' }))
       await old.send(new PutObjectCommand({ Bucket: 'photos', Key: 'one', Body: 'imported' }))
+      await page.getByRole('link', { name: 'Backup and import' }).click()
       await page.getByRole('link', { name: 'Imports', exact: true }).click()
       await page.getByText('No imports').waitFor()
       const credentials = file('credentials', `[default]\naws_access_key_id = ${keys.accessKeyId}\naws_secret_access_key = ${keys.secretAccessKey}\n`)
@@ -620,6 +622,7 @@ const steps = {
       await page.getByText('The bucket rejects changes until its import is finished').waitFor()
       await button('Download as ZIP').waitFor()
       assert.equal(await button('Upload').count(), 0)
+      await page.getByRole('link', { name: 'Backup and import' }).click()
       await page.getByRole('link', { name: 'Imports', exact: true }).click()
       await admin('import', 'finish', 'old')
       await card.getByRole('row', { name: /photos.*Finished.*Writable/ }).waitFor()
@@ -642,7 +645,6 @@ const steps = {
     await dialog.getByRole('combobox', { name: 'Remote' }).click()
     await page.getByRole('option', { name: 'site' }).click()
     await dialog.getByRole('combobox', { name: 'Destination bucket' }).fill('copies')
-    await dialog.getByLabel('Replicate existing objects').check()
     await button('Save rule').click()
     await card.getByText(/Every change acknowledged before .* has reached the destination/).waitFor()
 
@@ -1120,7 +1122,7 @@ const steps = {
       await signIn(page)
       await atBothWidths(async () => {
         await findings.getByText('OBJECTS_LOST').waitFor()
-        await page.getByRole('button', { name: `Hot spare. ${spare}` }).waitFor()
+        await page.getByRole('button', { name: `Hot spare ${spare}` }).waitFor()
         await page.getByText(`, in ${backups}.`).waitFor()
         await usable('a cluster with a loss', 'main')
         assert.doesNotMatch(await page.locator('main').innerText(), /Healthy|`/)

@@ -42,16 +42,17 @@ export async function openConsole(store, { phoneWidth = 375 } = {}) {
       await page.emulateMedia({ colorScheme: scheme })
       await page.waitForFunction((s) => document.documentElement.dataset.mantineColorScheme === s, scheme)
       const rules = scheme === 'dark' ? { type: 'rule', values: ['color-contrast'] } : ['wcag2a', 'wcag2aa', 'wcag21aa', 'best-practice']
-      const found = await page.evaluate(async ([runOnly, within]) => {
+      const experimental = { 'label-content-name-mismatch': { enabled: scheme === 'light' } } // Tags do not select such rules.
+      const found = await page.evaluate(async ([options, within]) => {
         // The page can change while axe inspects it, so a violation counts only if it persists.
         for (let attempt = 1; ; attempt++) {
           for (let i = 0; i < 2; i++) await new Promise(requestAnimationFrame) // Color transitions start in the next frames.
           const finite = document.getAnimations().filter((a) => a.effect.getComputedTiming().endTime !== Infinity)
           await Promise.allSettled(finite.map((a) => a.finished))
-          const { violations } = await axe.run(within, { runOnly, resultTypes: ['violations'] })
+          const { violations } = await axe.run(within, { ...options, resultTypes: ['violations'] })
           if (violations.length === 0 || attempt === 3) return violations
         }
-      }, [rules, within])
+      }, [{ runOnly: rules, rules: experimental }, within])
       if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${what}, ${scheme}.png`), fullPage: true })
       const bad = found.flatMap((v) => v.nodes.map((n) => `${v.id}: ${n.target.join(' ')}: ${n.failureSummary.split('\n')[1]?.trim()}`))
       assert.deepEqual(bad, [], `axe finds in ${what}, ${scheme}`)

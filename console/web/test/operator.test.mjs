@@ -86,7 +86,7 @@ const steps = {
       await figure('Throughput').waitFor()
       if (!phone) await assertOnFirstScreen(figure('Available capacity'), region('Traffic'))
       for (const [i, path] of store.paths.entries()) {
-        const tile = page.getByRole('button', { name: `Drive ${i + 1}: Online. ${path}` })
+        const tile = page.getByRole('button', { name: `Drive ${i + 1} Online ${path}` })
         assert.match(await tile.innerText(), /\/d\d\s+\d+% of [\d.]+ \w+ used\s+No errors$/)
       }
       await region('Largest buckets').getByRole('listitem').filter({ hasText: /^media1 object2\.00 MiB$/ }).waitFor()
@@ -103,7 +103,7 @@ const steps = {
     })
     await visit('/store')
     await page.getByText('drives share a disk, and its failure can lose data').waitFor()
-    assert.equal(await page.getByText('full redundancy').count(), 0)
+    assert.equal(await page.getByText(/full redundancy|Healthy/).count(), 0)
     await page.unrouteAll({ behavior: 'wait' })
   },
 
@@ -135,9 +135,9 @@ const steps = {
     await region('Findings').getByText('DRIVE_OFFLINE').waitFor()
     const tile = (name) => page.getByRole('button', { name })
     await atBothWidths(async (phone) => {
-      await tile('Drive 1: Online').getByText('2 read errors, 1 write error').waitFor()
-      assert.equal(await tile('Drive 1: Online').locator('bdi').textContent(), `/mnt/${hostile}`)
-      for (const name of ['Drive 2: Not responding', 'Drive 4: Offline']) assert.doesNotMatch(await tile(name).innerText(), /No errors/)
+      await tile('Drive 1 Online').getByText('2 read errors, 1 write error').waitFor()
+      assert.equal(await tile('Drive 1 Online').locator('bdi').textContent(), `/mnt/${hostile}`)
+      for (const name of ['Drive 2 Not responding', 'Drive 4 Offline']) assert.doesNotMatch(await tile(name).innerText(), /No errors/)
       if (phone) await assertOnFirstScreen(region('Findings').locator('summary').first())
       else await assertOnFirstScreen(region('Findings'), figure('Available capacity'), region('Traffic'))
       await assertNoInjection()
@@ -243,7 +243,6 @@ const steps = {
       await button('Continue').click()
       await dialog.getByRole('combobox', { name: 'Destination bucket' }).waitFor()
       await page.locator('[role=dialog]:focus-within').waitFor()
-      await dialog.getByLabel('Replicate existing objects').check()
       await dialog.getByRole('combobox', { name: 'Destination bucket' }).fill(`${Bucket}-copy`)
       await button('Save rule').click()
       await announced('Replication rule saved')
@@ -295,7 +294,7 @@ const steps = {
     await signInWith('reader', ['s3:ListAllMyBuckets'])
     await page.getByRole('link', { name: 'Buckets', exact: true }).click()
     await page.getByRole('link', { name: 'media' }).waitFor()
-    assert.equal(await page.getByRole('link', { name: /^(Remotes|Cluster)$/ }).count(), 0)
+    assert.equal(await page.getByRole('link', { name: /^(Backup and import|Health)$/ }).count(), 0)
   },
 }
 

@@ -7,3 +7,5 @@ export function useBucketNames(): string[] {
   const { data } = useQuery({ queryKey: ['buckets', 'mine'], queryFn: () => admin.get('buckets/mine') })
   return data?.buckets?.map((b) => b.bucket) ?? []
 }
+
+export const isBucketName = (name: string) => /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name)

@@ -33,6 +33,7 @@ export type GetResponses = {
   quotas: QuotaList
   'rate-limits': RateLimitList
   remotes: RemoteList
+  'remotes/bucket': RemoteBucket
   replication: ReplicationList
   rewinds: RewindStatus
   scrub: ScrubReport
@@ -527,6 +528,7 @@ export type FindingHistory = {
 }
 
 export type FindingRecord = {
+  absent_since?: string
   appeared: string
   cleared?: string
   code: string
@@ -968,8 +970,12 @@ export type Mine = {
 export type MyBucket = {
   bucket: string
   bytes: number
+  noncurrent_bytes?: number
+  noncurrent_versions?: number
   objects: number
   quota_bytes?: number
+  upload_bytes?: number
+  uploads?: number
 }
 
 export type NamedKey = {
@@ -1277,6 +1283,12 @@ export type Remote = {
   url: string
 }
 
+export type RemoteBucket = {
+  exists: boolean
+  has_objects?: boolean
+  versioned: boolean
+}
+
 export type RemoteGrant = {
   account: string
   account_name: string
@@ -1356,6 +1368,7 @@ export type Replacement = {
 export type ReplicationAddRequest = {
   bandwidth?: number | string
   bucket?: string
+  create_destination?: boolean
   delete_markers?: boolean
   deletes?: boolean
   destination?: string
@@ -1732,14 +1745,17 @@ export type TrustRequest = {
 
 export type UndoWindow = {
   bucket: string
+  complete_from?: string
   days: number
   pending?: UndoWindowChange
   starting?: boolean
+  strict: boolean
 }
 
 export type UndoWindowChange = {
   at: string
   days: number
+  strict: boolean
 }
 
 export type UndoWindowList = {
@@ -1749,6 +1765,7 @@ export type UndoWindowList = {
 export type UndoWindowRequest = {
   bucket?: string
   days?: number | null
+  strict?: boolean
 }
 
 export type Unreserved = {

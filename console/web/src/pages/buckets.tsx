@@ -4,14 +4,15 @@ import { type Bucket, CreateBucketCommand, DeleteBucketCommand, GetBucketPolicyS
 import { useMemo, useState } from 'react'
 import t from '#text/buckets'
 import common from '#text/common'
-import type { Mine, UsableBucket } from '../api/schema'
+import type { Mine, MyBucket, UsableBucket } from '../api/schema'
+import { isBucketName } from '../api/bucketNames'
 import { failureOf } from '../api/failure'
 import { usePermissions } from '../api/permissions'
 import type { Session } from '../api/session'
 import { ConfirmDialog } from '../components/ConfirmDialog'
 import { type Column, DataTable } from '../components/DataTable'
 import { ago, bytes, count, usageColor, dateTime } from '../components/format'
-import { IconBucket, IconGlobe, IconLock, IconMore, IconPlus, IconSearch, IconSettings, IconTrash } from '../components/icons'
+import { IconBucket, IconGlobe, IconInfo, IconLock, IconMore, IconPlus, IconSearch, IconSettings, IconTrash } from '../components/icons'
 import { done } from '../components/notices'
 import { Page } from '../components/Page'
 import { Refresh } from '../components/Refresh'
@@ -19,13 +20,17 @@ import { navigate, Link, to } from '../components/router'
 import { Failed, Loaded, EmptyState } from '../components/State'
 import { useSession } from '../shell/session'
 import { BucketBadges } from './object/BucketBadges'
+import { BucketSetupItems, type Setup, SetupDialog, useBucketSetup } from './object/BucketSetup'
+import { describeHidden, totalBytes, UsageDialog } from './object/BucketUsage'
 import { BucketTaskItems, EmptyBucket } from './object/EmptyBucket'
 
 type Access = 'public' | 'private' | undefined
 
-type Row = { bucket: Bucket; name: string; bytes?: number; objects?: number; quota?: number; access: Access; state?: UsableBucket }
+type Row = { bucket: Bucket; name: string; usage?: MyBucket; access: Access; state?: UsableBucket }
 
-const sum = (u: Mine, of: 'objects' | 'bytes') => (u.buckets ?? []).reduce((n, b) => n + b[of], 0)
+type Dialog = Setup | 'usage' | 'empty'
+
+const sum = (u: Mine, of: (b: MyBucket) => number) => (u.buckets ?? []).reduce((n, b) => n + of(b), 0)
 
 /** Lists the account's buckets. */
 export async function listBuckets(s3: S3Client): Promise<Bucket[]> {
@@ -58,7 +63,8 @@ export default function Buckets() {
   const [nameFilter, setNameFilter] = useState('')
   const [creating, setCreating] = useState(false)
   const [deleting, setDeleting] = useState('')
-  const [emptying, setEmptying] = useState('')
+  const [dialog, setDialog] = useState<{ kind: Dialog; bucket: string }>()
+  const closeDialog = () => setDialog(undefined)
   const queryClient = useQueryClient()
   const reload = () => Promise.all(['buckets', 'usage', 'access'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
 
@@ -68,10 +74,9 @@ export default function Buckets() {
       .filter((b) => b.Name!.includes(nameFilter.trim().toLowerCase()))
       .map((bucket): Row => {
         const name = bucket.Name!
-        const of = usageByBucket.get(name)
         const state = buckets.data?.states.get(name)
         // The policy status is cached, and may be older than the restore that closed the bucket.
-        return { bucket, name, objects: of?.objects, bytes: of?.bytes, quota: of?.quota_bytes, access: state?.closed ? 'private' : access.get(name), state }
+        return { bucket, name, usage: usageByBucket.get(name), access: state?.closed ? 'private' : access.get(name), state }
       })
   }, [buckets.data, usage.data, access, nameFilter])
 
@@ -90,8 +95,14 @@ export default function Buckets() {
           </Group>
         ),
       },
-      { id: 'objects', title: t.objects, number: true, wide: true, by: (r) => r.objects ?? -1, cell: (r) => (r.objects === undefined ? '–' : count(r.objects)) },
-      { id: 'size', title: t.size, number: true, by: (r) => r.bytes ?? -1, cell: (r) => <Size of={r} /> },
+      { id: 'objects', title: t.objects, number: true, wide: true, by: (r) => r.usage?.objects ?? -1, cell: (r) => (r.usage ? count(r.usage.objects) : '–') },
+      {
+        id: 'size',
+        title: t.size,
+        number: true,
+        by: (r) => (r.usage ? totalBytes(r.usage) : -1),
+        cell: (r) => (r.usage ? <Size of={r.usage} open={() => setDialog({ kind: 'usage', bucket: r.name })} /> : '–'),
+      },
       { id: 'access', title: t.access, wide: true, by: (r) => r.access ?? '', cell: (r) => <AccessBadge access={r.access} /> },
       {
         id: 'created',
@@ -110,7 +121,7 @@ export default function Buckets() {
         hideTitle: true,
         number: true,
         cell: (r) => (
-          <More name={r.name} empty={() => setEmptying(r.name)} remove={may['s3:DeleteBucket'] ? () => setDeleting(r.name) : undefined} />
+          <More name={r.name} open={(kind) => setDialog({ kind, bucket: r.name })} remove={may['s3:DeleteBucket'] ? () => setDeleting(r.name) : undefined} />
         ),
       },
     ] satisfies Column<Row>[]
@@ -145,7 +156,7 @@ export default function Buckets() {
                   <TextInput size="sm" w={{ base: '100%', xs: 260 }} leftSection={<IconSearch size={16} />} placeholder={t.find} aria-label={t.find} value={nameFilter} onChange={(e) => setNameFilter(e.currentTarget.value)} />
                   {usage.data && (
                     <Text size="sm" c="dimmed">
-                      {t.total(count(all.length), count(sum(usage.data, 'objects')), bytes(sum(usage.data, 'bytes')))}
+                      {t.total(count(all.length), count(sum(usage.data, (b) => b.objects)), bytes(sum(usage.data, totalBytes)))}
                     </Text>
                   )}
                 </Group>
@@ -167,7 +178,9 @@ export default function Buckets() {
         </Loaded>
       )}
       <Create open={creating} close={() => setCreating(false)} />
-      {emptying && <EmptyBucket bucket={emptying} close={() => setEmptying('')} />}
+      {dialog?.kind === 'empty' && <EmptyBucket bucket={dialog.bucket} close={closeDialog} />}
+      {dialog?.kind === 'usage' && <UsageDialog bucket={dialog.bucket} close={closeDialog} />}
+      {(dialog?.kind === 'appKey' || dialog?.kind === 'backUp') && <SetupDialog kind={dialog.kind} bucket={dialog.bucket} close={closeDialog} />}
       <ConfirmDialog
         open={!!deleting}
         close={() => setDeleting('')}
@@ -230,19 +243,28 @@ function AccessBadge({ access }: { access: Access }) {
   )
 }
 
-function Size({ of }: { of: Row }) {
-  if (of.bytes === undefined) return '–'
-  if (!of.quota) return bytes(of.bytes)
-  const part = (100 * of.bytes) / of.quota
+function Size({ of, open }: { of: MyBucket; open: () => void }) {
+  const total = bytes(totalBytes(of))
+  const size = of.quota_bytes ? t.ofQuota(total, bytes(of.quota_bytes)) : total
+  const part = of.quota_bytes ? (100 * totalBytes(of)) / of.quota_bytes : undefined
+  const hidden = describeHidden(of)
   return (
     <Stack gap={3} align="flex-end">
-      {t.ofQuota(bytes(of.bytes), bytes(of.quota))}
-      <Progress value={part} color={usageColor(part)} size={4} w={90} aria-label={t.quotaUsed(Math.round(part))} />
+      <button type="button" className="o-sort o-size" title={t.usage.show(size, of.bucket)} onClick={open}>
+        {size}
+      </button>
+      {part !== undefined && <Progress value={part} color={usageColor(part)} size={4} w={90} aria-label={t.quotaUsed(Math.round(part))} />}
+      {hidden && (
+        <Text size="xs" c="dimmed" maw={{ base: 150, sm: 230 }} style={{ whiteSpace: 'normal' }}>
+          {hidden}
+        </Text>
+      )}
     </Stack>
   )
 }
 
-function More({ name, empty, remove }: { name: string; empty: () => void; remove?: () => void }) {
+function More({ name, open, remove }: { name: string; open: (dialog: Dialog) => void; remove?: () => void }) {
+  useBucketSetup(name) // This loads the permissions before the menu opens, so that its items do not move.
   return (
     <Menu position="bottom-end" withinPortal>
       <Menu.Target>
@@ -254,13 +276,17 @@ function More({ name, empty, remove }: { name: string; empty: () => void; remove
         <Menu.Item component={Link} href={to('settings', name)} leftSection={<IconSettings size={16} />}>
           {t.settings}
         </Menu.Item>
+        <BucketSetupItems bucket={name} open={open} />
+        <Menu.Item leftSection={<IconInfo size={16} />} onClick={() => open('usage')}>
+          {t.usage.action}
+        </Menu.Item>
         {remove && (
           <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={remove}>
             {t.delete}
           </Menu.Item>
         )}
         {/* These items appear when the permissions have loaded. They come last, so that they move no other item. */}
-        <BucketTaskItems bucket={name} empty={empty} />
+        <BucketTaskItems bucket={name} empty={() => open('empty')} />
       </Menu.Dropdown>
     </Menu>
   )
@@ -287,7 +313,7 @@ function Create({ open, close }: { open: boolean; close: () => void }) {
     create.reset()
     close()
   }
-  const nameError = name && !/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(name) ? t.nameRule : undefined
+  const nameError = name && !isBucketName(name) ? t.nameRule : undefined
   return (
     <Modal opened={open} onClose={dismiss} title={t.create} centered closeButtonProps={{ 'aria-label': common.close }}>
       <form

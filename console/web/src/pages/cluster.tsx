@@ -8,12 +8,15 @@ import type { HealStatus, Info, Job } from '../api/schema'
 import { usePermissions } from '../api/permissions'
 import { Message } from '../components/Code'
 import { ago, bytes, count, duration, usageColor, dateTime } from '../components/format'
-import { IconCheck, IconRefresh, IconWarning } from '../components/icons'
+import { IconCheck, IconInfo, IconRefresh, IconWarning } from '../components/icons'
 import { Page } from '../components/Page'
 import { Link, to } from '../components/router'
 import { Loaded } from '../components/State'
 import { useSession } from '../shell/session'
+import { Backups } from './cluster/Backups'
 import { CatchingUp } from './cluster/CatchingUp'
+import { FinalizeButton } from './cluster/Finalize'
+import { FindingHistory, RecentProblems } from './cluster/FindingHistory'
 import { Findings } from './cluster/Findings'
 import { StorageUsage } from './cluster/StorageUsage'
 import { type Health, useHealth } from './cluster/health'
@@ -29,22 +32,27 @@ const isRebalancing = (j: Job) => j.kind === 'move' && j.state !== 'done'
 /** The operator's dashboard. Its first screen has the health, the findings, the capacity and the traffic. */
 export default function ClusterPage() {
   const { admin } = useSession()
-  const may = usePermissions(['admin:ListDrives', 'admin:ListNodes', 'admin:GetHealing', 'admin:GetLayout', 'admin:GetUsage'])
+  const may = usePermissions(['admin:ListDrives', 'admin:ListNodes', 'admin:GetHealing', 'admin:GetLayout', 'admin:GetUsage', 'admin:GetStatus', 'admin:GetReplication', 'admin:Finalize'])
   const every = { refetchInterval: 5_000 }
-  const { info, health, findings } = useHealth(every.refetchInterval)
+  const { info, health, findings } = useHealth(every)
   const drives = useQuery({ queryKey: ['drives'], queryFn: () => admin.get('drives'), enabled: may['admin:ListDrives'], ...every })
   const nodes = useQuery({ queryKey: ['nodes'], queryFn: () => admin.get('nodes'), enabled: may['admin:ListNodes'], ...every })
   const heal = useQuery({ queryKey: ['heal'], queryFn: () => admin.get('heal'), enabled: may['admin:GetHealing'], ...every })
   const about = info.data && dashboard.about(info.data.version, duration(info.data.uptime_seconds))
+  const finalization = info.data?.finalization
+  const actions = (
+    <>
+      <Text size="xs" c="dimmed">{about}</Text>
+      {finalization && may['admin:Finalize'] && <FinalizeButton of={finalization} />}
+    </>
+  )
   return (
-    <Page title={t.title} actions={<Text size="xs" c="dimmed">{about}</Text>}>
+    <Page title={t.title} actions={actions}>
       <Loaded of={info}>
         {(i) => (
-          <div className="o-overview" data-findings={findings.length > 0 || undefined}>
-            <div className="o-status">
-              {health && <HealthCard health={health} of={i} heal={heal.data} />}
-              <Findings findings={findings} />
-            </div>
+          <div className="o-overview">
+            {health && <HealthCard health={health} of={i} heal={heal.data} />}
+            <Findings findings={findings} context={{ drives: drives.data?.drives ?? [], nodes: nodes.data?.nodes ?? [], finalization }} />
             <Figures of={i} heal={heal.data} />
           </div>
         )}
@@ -56,6 +64,8 @@ export default function ClusterPage() {
           <LayoutBar nodes={nodes.data?.nodes ?? []} move={heal.data?.jobs?.find(isRebalancing)} />
         </DriveMap>
       )}</Loaded>}
+      {may['admin:GetStatus'] && <FindingHistory />}
+      {may['admin:GetReplication'] && <Backups />}
       {may['admin:GetUsage'] && (
         <div className="o-usage">
           <LargestBuckets />
@@ -68,14 +78,17 @@ export default function ClusterPage() {
   )
 }
 
+const icons = { good: IconCheck, neutral: IconInfo, busy: IconRefresh, warning: IconWarning, bad: IconWarning }
+
 function HealthCard({ health: h, of: i, heal }: { health: Health; of: Info; heal?: HealStatus }) {
-  const may = usePermissions(['admin:GetReplication', 'admin:ListNotificationTargets'])
+  const may = usePermissions(['admin:GetReplication', 'admin:ListNotificationTargets', 'admin:GetStatus'])
+  const Icon = icons[h.level]
   const failing = !!(i.delivery?.failing_destinations || i.delivery?.failing_targets)
-  const verified = h.level === 'good' && !!heal?.verified_registers && heal.verified_from
+  const verified = (h.level === 'good' || h.level === 'neutral') && !!heal?.verified_registers && heal.verified_from
   return (
     <Paper className="o-health" data-level={h.level} p="sm" role="status">
       <Group wrap="nowrap" align="flex-start" gap="md">
-        <span className="o-health-icon">{h.level === 'good' ? <IconCheck size={26} /> : h.level === 'busy' ? <IconRefresh size={26} /> : <IconWarning size={26} />}</span>
+        <span className="o-health-icon"><Icon size={26} /></span>
         <div>
           <Text fz={22} fw={700} lh={1.2}>
             {h.word}
@@ -83,6 +96,7 @@ function HealthCard({ health: h, of: i, heal }: { health: Health; of: Info; heal
           <Text size="sm">
             <Message text={h.text} /> {verified && t.verifiedAt(dateTime(verified))}
           </Text>
+          <RecentProblems enabled={may['admin:GetStatus']} />
           {h.why.length > 0 && (
             <ul className="o-reasons">
               {h.why.map((w) => (

@@ -1,9 +1,10 @@
 import { Alert, Badge, Button, Stack, Text } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import backup from '#text/backup'
 import t from '#text/delivery'
 import replication from '#text/replication'
-import type { NotifyTarget, ReplicationRule, ReplicationStatus } from '../api/schema'
+import type { NotifyTarget } from '../api/schema'
 import { usePermissions } from '../api/permissions'
 import { Message } from '../components/Code'
 import { type Column, DataTable } from '../components/DataTable'
@@ -12,14 +13,14 @@ import { IconWarning } from '../components/icons'
 import { Page } from '../components/Page'
 import { Link, to } from '../components/router'
 import { Loaded } from '../components/State'
+import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { Section } from './iam/Section'
-import { DestinationState, describeRule } from './settings/ReplicationState'
+import { BackUp, useMayBackUp } from './remotes/BackUp'
+import { type Destination, DestinationState, describeRule, destinationsOf, excludesExisting, ExclusionHint } from './settings/ReplicationState'
 
 const refetchInterval = 10_000
 const rowsPerPage = 100
-
-type Destination = ReplicationStatus & { bucket: string; rules: ReplicationRule[] }
 
 /** Shows all replication rules and notification targets, with the failing ones first. */
 export default function Delivery() {
@@ -37,8 +38,12 @@ export default function Delivery() {
     const error = (d.state === 'pending' || d.state === 'backfilling') && errorOf(d.destination, d.bucket)
     return error ? { ...d, state: 'failing', error } : d
   }
+  const mayBackUp = useMayBackUp()
+  const [backingUp, setBackingUp] = useState(false)
   return (
-    <Page title={t.title}>
+    <Page title={t.title} actions={mayBackUp && <Button onClick={() => setBackingUp(true)}>{backup.title}</Button>}>
+      {backingUp && <BackUp close={() => setBackingUp(false)} />}
+      <SectionTabs />
       {!!delivery?.unknown_nodes?.length && (
         <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
           {t.unknown(delivery.unknown_nodes.join(', '))}
@@ -47,14 +52,12 @@ export default function Delivery() {
       {may['admin:GetReplication'] && (
         <Section title={t.rules}>
           <Loaded of={rules}>
-            {({ buckets }) => (
+            {(list) => (
               <FailuresFirst
                 label={t.rules}
                 empty={t.noRules}
                 columns={destinationColumns}
-                rows={(buckets ?? []).flatMap(({ bucket, rules, destinations }) =>
-                  (destinations ?? []).map((d) => withError({ ...d, bucket, rules: rules?.filter((r) => r.destination === d.destination) ?? [] })),
-                )}
+                rows={destinationsOf(list).map(withError)}
                 rowKey={(d) => `${d.bucket} ${d.destination}`}
                 fails={(d) => d.state === 'failing' || !!d.error}
               />
@@ -124,7 +127,7 @@ const destinationColumns: Column<Destination>[] = [
         → {d.destination}
         {d.rules.map((rule) => (
           <div key={rule.id}>
-            <Detail text={`${replication.rule(rule.id)}: ${describeRule(rule)}`} />
+            <Detail text={`${replication.rule(rule.id)}: ${describeRule(rule, d.versioned)}`} />
             <Detail text={rule.warnings?.join('; ')} color={warning} />
           </div>
         ))}
@@ -138,7 +141,8 @@ const destinationColumns: Column<Destination>[] = [
       const example = d.failures?.[0] ?? d.stalled?.[0]
       return (
         <>
-          <DestinationState of={d} />
+          <DestinationState of={d} rules={d.rules} />
+          {d.rules.some(excludesExisting) && <ExclusionHint bucket={d.bucket} />}
           <Detail text={d.error} color={bad} />
           <Detail text={d.failed > 0 && replication.failed(d.failed, count(d.failed))} color={bad} />
           <Detail text={example && `${example.key}: ${example.problem}`} />

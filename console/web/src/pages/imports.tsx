@@ -8,6 +8,7 @@ import { ago, bytes, count, duration } from '../components/format'
 import { IconDownload, IconWarning } from '../components/icons'
 import { Page } from '../components/Page'
 import { Loaded, EmptyState } from '../components/State'
+import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { StartImport } from './remotes/StartImport'
 
@@ -23,6 +24,7 @@ export default function Imports() {
   })
   return (
     <Page title={t.title} actions={<StartImport />}>
+      <SectionTabs />
       <Text c="dimmed" size="sm">
         {t.why}
       </Text>

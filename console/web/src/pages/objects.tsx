@@ -115,6 +115,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   }
   const [action, setAction] = useState<Action>()
   const allowed = {
+    share: may['s3:GetObject'],
     copy: may['s3:GetObject'],
     rename: may['s3:GetObject'] && may['s3:PutObject'] && may['s3:DeleteObject'],
     move: may['s3:GetObject'] && may['s3:DeleteObject'],

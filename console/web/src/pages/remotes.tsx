@@ -11,6 +11,7 @@ import { IconGlobe, IconTrash } from '../components/icons'
 import { done } from '../components/notices'
 import { Page } from '../components/Page'
 import { Failed, Loaded, EmptyState } from '../components/State'
+import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { AddRemote } from './remotes/AddRemote'
 import { ImportForm } from './remotes/ImportForm'
@@ -25,6 +26,7 @@ export default function Remotes() {
   const may = usePermissions(actions)
   return (
     <Page title={t.title} actions={<AddRemote />}>
+      <SectionTabs />
       <Text c="dimmed" size="sm">
         {t.why}
       </Text>

@@ -1,7 +1,7 @@
 import { Anchor, Breadcrumbs, Stack, Title } from '@mantine/core'
 import { HeadBucketCommand } from '@aws-sdk/client-s3'
-import { useQuery, useQueryClient } from '@tanstack/react-query'
-import type { ComponentType } from 'react'
+import { useIsFetching, useQuery, useQueryClient } from '@tanstack/react-query'
+import { type ComponentType, useEffect } from 'react'
 import objects from '#text/objects'
 import t from '#text/settings'
 import { failureOf } from '../api/failure'
@@ -101,6 +101,9 @@ function AllSettings({ bucket }: { bucket: string }) {
   const may = { ...usePermissions(bucketActions, arn(bucket)), ...usePermissions(adminActions) }
   const seen = settings.filter((s) => may[s.readAction])
   const permissionsLoaded = useQueryClient().getQueryState(['permissions', arn(bucket), ...bucketActions])?.status === 'success'
+  // A link can name a setting. Its position changes while the settings above it load.
+  const loading = useIsFetching({ queryKey: ['settings', bucket], predicate: (query) => query.state.data === undefined })
+  useEffect(() => void document.getElementById(location.hash.slice(1))?.scrollIntoView(), [seen.length, loading])
   if (seen.length === 0) return permissionsLoaded ? <EmptyState icon={<IconLock />} title={t.noneForYou} /> : null
   const groups = Object.entries(t.groups).map(([group, title]) => ({ id: 'group-' + group, title, cards: seen.filter((s) => s.group === group) })).filter((g) => g.cards.length > 0)
   return (

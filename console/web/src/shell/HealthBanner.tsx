@@ -1,14 +1,14 @@
 import { useQuery } from '@tanstack/react-query'
+import { useEffect } from 'react'
 import t from '#text/cluster'
-import { type Health, useHealth } from '../pages/cluster/health'
+import { type Health, type Polling, useHealth } from '../pages/cluster/health'
+import { markTab } from '../components/browserTab'
 import { Message } from '../components/Code'
 import { IconWarning } from '../components/icons'
 import { Link, to } from '../components/router'
 import { endpoint } from '../start'
 
 type Readiness = { status?: string; writes?: boolean; missing?: string[]; no_leader?: string }
-
-const refetchInterval = 10_000
 
 /** Returns the health that the public readiness check reports. It returns null if all is well, or if a reverse proxy blocks the check. */
 async function publicHealth(): Promise<Omit<Health, 'why'> | null> {
@@ -24,13 +24,31 @@ async function publicHealth(): Promise<Omit<Health, 'why'> | null> {
   return ready.missing?.length || ready.no_leader ? { level: 'warning', ...t.banner.degraded } : null
 }
 
-/** Shows above a page that the cluster is degraded or failing, or that its health is unknown. Operators get the details of the Cluster page. */
-export function HealthBanner({ operator, seesDelivery }: { operator: boolean; seesDelivery: boolean }) {
-  const detailed = useHealth(refetchInterval, operator).health
-  const ready = useQuery({ queryKey: ['ready'], queryFn: publicHealth, enabled: !operator, refetchInterval })
+/** Returns the cluster's health if it is degraded, failing or unknown. Operators get the details of the Health page. */
+function useProblem(operator: boolean, polling: Polling) {
+  const detailed = useHealth(polling, operator).health
+  const ready = useQuery({ queryKey: ['ready'], queryFn: publicHealth, enabled: !operator, ...polling })
   const health: Omit<Health, 'why'> | null | undefined = operator ? detailed : ready.data
+  if (!health || health.level === 'good' || health.level === 'neutral' || health.text === t.doctorDenied.text) return undefined
   // Of the background work, only healing means that redundancy is reduced.
-  if (!health || health.level === 'good' || health.text === t.doctorDenied.text || (health.level === 'busy' && health.word !== t.repairing.word)) return null
+  return health.level === 'busy' && health.word !== t.repairing.word ? undefined : health
+}
+
+/** Marks the browser tab while something needs attention. It also polls while the tab is hidden. */
+export function TabMark({ operator }: { operator: boolean }) {
+  const problem = useProblem(operator, { refetchInterval: 60_000, refetchIntervalInBackground: true })
+  const attention = !!problem && problem.level !== 'busy'
+  useEffect(() => {
+    markTab(attention)
+    return () => markTab(false)
+  }, [attention])
+  return null
+}
+
+/** Shows a problem of the cluster above a page. */
+export function HealthBanner({ operator, seesDelivery }: { operator: boolean; seesDelivery: boolean }) {
+  const health = useProblem(operator, { refetchInterval: 10_000 })
+  if (!health) return null
   return (
     <div className="o-health o-banner" data-level={health.level} role="status" aria-label={t.banner.label}>
       <span className="o-health-icon">

@@ -7,20 +7,18 @@ import { usePermissions } from '../api/permissions'
 import { IconMoon, IconSignOut, IconSun, IconWarning, Logo } from '../components/icons'
 import { navigate, Link, to, useLocation } from '../components/router'
 import { EmptyState } from '../components/State'
-import { type Route, routes } from '../routes'
+import { isAllowed, menuActions, type Route, routes, sectionOf } from '../routes'
 import { ClockBanner } from './ClockBanner'
-import { HealthBanner } from './HealthBanner'
+import { HealthBanner, TabMark } from './HealthBanner'
 import { useSession } from './session'
 import { Uploads } from './Uploads'
-
-const menuActions = [...new Set(routes.flatMap((r) => r.needs ?? []))]
 
 /** The frame around every page. */
 export function Shell({ signOut }: { signOut: () => void }) {
   const [open, menu] = useDisclosure(false)
   const { page } = useLocation()
   const may = usePermissions(menuActions)
-  const allowed = (r: Route) => !r.needs || r.needs.some((a) => may[a])
+  const allowed = (r: Route) => isAllowed(r, may)
   const at = page ? routes.find((r) => r.path === page) : routes[0]
   return (
     <AppShell header={{ height: { base: 52, sm: 0 } }} navbar={{ width: 216, breakpoint: 'sm', collapsed: { mobile: !open } }} padding={{ base: 'md', sm: 'lg' }}>
@@ -38,27 +36,28 @@ export function Shell({ signOut }: { signOut: () => void }) {
           <Brand />
         </Group>
         <AppShell.Section grow>
-          {routes.map(
-            (r) =>
-              r.menu &&
-              allowed(r) && (
-                <NavLink
-                  key={r.path}
-                  component={Link}
-                  href={to(r.path)}
-                  label={r.menu.title}
-                  leftSection={<r.menu.icon />}
-                  active={at === r || at?.parent === r.path}
-                  aria-current={at === r ? 'page' : undefined}
-                  onClick={menu.close}
-                />
-              ),
-          )}
+          {routes.map((r) => {
+            const [first] = sectionOf(r, may)
+            if (!r.menu || !first) return null
+            return (
+              <NavLink
+                key={r.path}
+                component={Link}
+                href={to(first.path)}
+                label={r.menu.title}
+                leftSection={<r.menu.icon />}
+                active={at === r || at?.parent === r.path}
+                aria-current={at === first ? 'page' : undefined}
+                onClick={menu.close}
+              />
+            )
+          })}
         </AppShell.Section>
         <UserMenu signOut={signOut} />
       </AppShell.Navbar>
       <AppShell.Main id="page" tabIndex={-1}>
         <ClockBanner />
+        <TabMark operator={may['admin:GetInfo']} />
         {!(at?.path === 'store' && allowed(at)) && <HealthBanner operator={may['admin:GetInfo']} seesDelivery={may['admin:GetReplication'] || may['admin:ListNotificationTargets']} />}
         <ErrorBoundary key={at?.path}>
           <Suspense

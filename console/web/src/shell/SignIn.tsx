@@ -5,6 +5,7 @@ import type { Failure } from '../api/failure'
 import { signInWithProvider } from '../api/oidc'
 import { Session } from '../api/session'
 import { changeRequired, credentialsForLDAP, credentialsForPassword } from '../api/signin'
+import { setTabTitle } from '../components/browserTab'
 import { Message } from '../components/Code'
 import { IconWarning, Logo } from '../components/icons'
 import { Failed } from '../components/State'
@@ -31,7 +32,7 @@ export function SignIn({ expired, onSignedIn }: { expired: boolean; onSignedIn: 
   const waits = useReadiness()
 
   useEffect(() => {
-    document.title = t.title + ' · Ostraka'
+    setTabTitle(t.title)
   }, [])
 
   async function submit(form: FormData) {

@@ -17,6 +17,13 @@ type DriveAction = { path: 'drives/replace' | 'drives/quarantine' | 'drives/rele
 
 const outOfService = ['absent', 'quarantined', 'retired', 'faulty', 'hung']
 
+/** Reports whether a replacement can start from this drive's panel. */
+export function replaceable(d: DriveStatus, all: DriveStatus[]): boolean {
+  // An empty directory can replace the drive that was at its path, or an offline drive of the same node.
+  const needsReplacement = (o: DriveStatus) => o.node === d.node && o.role === 'member' && (o.state === 'empty' || outOfService.includes(o.state))
+  return d.state === 'empty' ? all.some(needsReplacement) : outOfService.includes(d.state)
+}
+
 /** Shows a drive and its actions. Each action is previewed with a dry run first. */
 export function DrivePanel({ drive: d, all, self, standalone, close }: { drive: DriveStatus; all: DriveStatus[]; self?: string; standalone: boolean; close: () => void }) {
   const { admin } = useSession()
@@ -46,9 +53,7 @@ export function DrivePanel({ drive: d, all, self, standalone, close }: { drive: 
     },
   })
   const mayAdd = !standalone && d.state === 'empty' && d.number === null && may['admin:AddDrive']
-  // An empty directory can replace the drive that was at its path, or an offline drive of the same node.
-  const needsReplacement = (o: DriveStatus) => o.node === d.node && o.role === 'member' && (o.state === 'empty' || outOfService.includes(o.state))
-  const mayReplace = may['admin:ReplaceDrive'] && (d.state === 'empty' ? all.some(needsReplacement) : outOfService.includes(d.state))
+  const mayReplace = may['admin:ReplaceDrive'] && replaceable(d, all)
   const replace: DriveAction = { path: 'drives/replace', body: { path: d.path, ...onNode, ...(d.number !== null && { old: d.number }) } }
   const drive = { drive: d.number ?? undefined }
   return (

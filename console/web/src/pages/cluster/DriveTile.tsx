@@ -40,9 +40,8 @@ export function DriveTile({ drive: d, open }: { drive: DriveStatus; open: () => 
   const percent = Math.round(100 * (1 - d.free_bytes / d.total_bytes))
   const usage = d.total_bytes > 0 && text.usage(percent, bytes(d.total_bytes))
   const errors = errorsOf(d)
-  const label = [isSpare(d) ? t.hotSpare : t.driveName(d.number, state), d.path, usage, errors].filter(Boolean).join('. ')
   return (
-    <UnstyledButton className="o-tile" data-state={level} onClick={open} aria-label={label}>
+    <UnstyledButton className="o-tile" data-state={level} onClick={open}>
       {isSpare(d) ? <Head name={t.hotSpare} /> : <Head name={nameOf(d.number)} state={state} failed={level === 'bad'} />}
       <span className="o-tile-path" title={d.path}>
         <bdi dir="ltr">{d.path}</bdi>

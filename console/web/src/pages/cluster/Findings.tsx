@@ -1,14 +1,17 @@
 import { Badge, Paper, Text, Title } from '@mantine/core'
+import type { ReactNode } from 'react'
 import text from '#text/cluster'
-import type { DoctorBranch as Branch, DoctorFinding as Finding } from '../../api/schema'
+import type { DoctorBranch as Branch, DoctorFinding as Finding, DoctorStep } from '../../api/schema'
 import { CodeBlock, Message, shellQuote } from '../../components/Code'
+import { type StepContext, useStepButtons } from './stepButtons'
 
 const t = text.findings
 
-const colors: Record<string, string> = { error: 'red', warning: 'yellow', info: 'gray' }
+export const severityColors: Record<string, string> = { error: 'red', warning: 'yellow', info: 'gray' }
 
 /** Lists the doctor's findings in the order in which to resolve them. The first one that needs attention is expanded. */
-export function Findings({ findings }: { findings: Finding[] }) {
+export function Findings({ findings, context }: { findings: Finding[]; context: StepContext }) {
+  const buttonFor = useStepButtons(context)
   if (findings.length === 0) return null
   const first = findings.find((f) => f.severity !== 'info')
   return (
@@ -21,7 +24,7 @@ export function Findings({ findings }: { findings: Finding[] }) {
           <li key={`${f.code} ${findings.slice(0, i).filter((other) => other.code === f.code).length}`}>
             <details className="o-finding" open={f === first}>
               <summary>
-                <Badge component="span" size="sm" variant="light" color={colors[f.severity]} tt="none" mr={6}>
+                <Badge component="span" size="sm" variant="light" color={severityColors[f.severity]} tt="none" mr={6}>
                   {t.severities[f.severity] ?? f.severity}
                 </Badge>
                 <Message text={f.summary} /> <span className="o-mono o-dimmed">{f.code}</span>
@@ -35,7 +38,9 @@ export function Findings({ findings }: { findings: Finding[] }) {
                   ))}
                 </ul>
               )}
-              {f.branches?.map((branch, j) => <Advice key={j} branch={branch} alternative={j > 0} />)}
+              <div className="o-branches">
+                {f.branches?.map((branch, j) => <Advice key={j} branch={branch} alternative={j > 0} buttonFor={buttonFor} />)}
+              </div>
             </details>
           </li>
         ))}
@@ -44,20 +49,41 @@ export function Findings({ findings }: { findings: Finding[] }) {
   )
 }
 
-function Advice({ branch, alternative }: { branch: Branch; alternative: boolean }) {
+function Advice({ branch, alternative, buttonFor }: { branch: Branch; alternative: boolean; buttonFor: (step: DoctorStep) => ReactNode }) {
   return (
     <div className="o-advice">
       <Text size="sm" fw={600}>
-        {t.branch(branch.condition, alternative)} {branch.irreversible && <span className="o-irreversible">{t.irreversible}</span>}
+        {t.branch(branch.condition, alternative)}
       </Text>
       <ol>
-        {branch.steps?.map((step, i) => (
-          <li key={i}>
-            {step.text ? <Message text={step.text} /> : t.run}
-            {step.command && <CodeBlock text={step.command.map(shellQuote).join(' ')} label={t.copy} />}
-          </li>
-        ))}
+        {branch.steps?.map((step, i) => <Step key={i} step={step} button={buttonFor(step)} />)}
       </ol>
+      {branch.irreversible && (
+        <Text size="sm" mt={4} className="o-irreversible">
+          {t.irreversible}
+        </Text>
+      )}
     </div>
+  )
+}
+
+/** Shows a step. If it has a button, its command is collapsed. */
+function Step({ step, button }: { step: DoctorStep; button: ReactNode }) {
+  const command = step.command && <CodeBlock text={step.command.map(shellQuote).join(' ')} label={t.copy} />
+  return (
+    <li>
+      {step.text ? <Message text={step.text} /> : !button && t.run}
+      {button ? (
+        <div className="o-step-button">
+          {button}
+          <details>
+            <summary>{t.showCommand}</summary>
+            {command}
+          </details>
+        </div>
+      ) : (
+        command
+      )}
+    </li>
   )
 }

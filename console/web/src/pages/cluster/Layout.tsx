@@ -68,6 +68,22 @@ export function LayoutBar({ nodes, move }: { nodes: NodeStatus[]; move?: Job }) 
   )
 }
 
+/** A button that opens the plan of a rebalance. */
+export function RebalanceButton({ nodes }: { nodes: NodeStatus[] }) {
+  const { admin } = useSession()
+  const mayApply = usePermissions(['admin:ApplyLayout'])['admin:ApplyLayout']
+  const layout = useQuery({ queryKey: ['layout'], queryFn: () => admin.get('layout') })
+  const [open, setOpen] = useState(false)
+  return (
+    <>
+      <Button size="xs" variant="default" disabled={!layout.data} onClick={() => setOpen(true)}>
+        {x.plan}
+      </Button>
+      {open && layout.data && <PlanDialog layout={layout.data} nodes={nodes} mayApply={mayApply} close={() => setOpen(false)} />}
+    </>
+  )
+}
+
 /** Compares a planned layout with the current one, and applies it. */
 function PlanDialog({ layout, nodes, mayApply, close }: { layout: LayoutReport; nodes: NodeStatus[]; mayApply: boolean; close: () => void }) {
   const { admin } = useSession()

@@ -6,7 +6,7 @@ import type { Delivery, DoctorDiagnosis as Diagnosis, DoctorFinding as Finding, 
 import { failureOf } from '../../api/failure'
 import { useSession } from '../../shell/session'
 
-export type Health = { level: 'good' | 'busy' | 'warning' | 'bad'; word: string; text: string; why: string[]; link?: 'delivery' }
+export type Health = { level: 'good' | 'neutral' | 'busy' | 'warning' | 'bad'; word: string; text: string; why: string[]; link?: 'delivery' }
 
 /** Names the first failing destinations and targets, and the nodes whose failures are unknown. */
 function deliveryProblems(d?: Delivery | null): string[] {
@@ -39,8 +39,10 @@ function healthOf(i: Info, diagnosis: Diagnosis | undefined, undiagnosed: { word
   if (i.catching_up?.length) return is('busy', t.repairing)
   if (i.heal_state === 'working') return is('busy', r.wanting === 0 && r.here === r.members ? t.moving : t.repairing)
   if (i.heal_state === 'unknown') return is('busy', t.checking)
-  if (findings.some((f) => f.code === 'NO_REDUNDANCY')) return is('good', t.noParity)
-  return is('good', r.disks && r.may_lose_disks === 0 ? t.sharedDisk : t.healthy)
+  // A deployment without redundancy can be intended. It is neither a problem nor healthy.
+  if (findings.some((f) => f.code === 'NO_REDUNDANCY')) return is('neutral', t.noParity)
+  const sharesDisk = findings.some((f) => f.code === 'DRIVES_SHARE_DISK') || (r.disks && r.may_lose_disks === 0)
+  return sharesDisk ? is('neutral', t.sharedDisk) : is('good', t.healthy)
 }
 
 const overdueSeconds = 30
@@ -59,13 +61,21 @@ function useOverdue(isFetching: boolean) {
   return overdue
 }
 
+export type Polling = { refetchInterval: number; refetchIntervalInBackground?: boolean }
+
 /** Polls the cluster's state and the doctor. `health` is undefined until both have responded or failed, or one is overdue. */
-export function useHealth(refetchInterval: number, enabled = true) {
+export function useHealth(polling: Polling, enabled = true) {
   const { admin } = useSession()
   const isDenied = (error: unknown) => !!error && failureOf(error).kind === 'denied'
-  const info = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled, refetchInterval })
+  const info = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled, ...polling })
   // The key starts with 'info', so that every change that refreshes the state also refreshes the findings.
-  const doctor = useQuery({ queryKey: ['info', 'doctor'], queryFn: () => admin.get('doctor'), enabled, refetchInterval: (query) => !isDenied(query.state.error) && refetchInterval })
+  const doctor = useQuery({
+    queryKey: ['info', 'doctor'],
+    queryFn: () => admin.get('doctor'),
+    enabled,
+    ...polling,
+    refetchInterval: (query) => !isDenied(query.state.error) && polling.refetchInterval,
+  })
   const diagnosis = doctor.isError ? undefined : doctor.data
   const infoOverdue = useOverdue(info.isFetching)
   const doctorOverdue = useOverdue(doctor.isFetching)

@@ -1,8 +1,9 @@
-import { Alert, Checkbox, MultiSelect, TextInput } from '@mantine/core'
+import { Alert, Checkbox, MultiSelect, Text, TextInput } from '@mantine/core'
 import { type AccessKey, CreateAccessKeyCommand, CreateGroupCommand, CreatePolicyCommand, CreateRoleCommand, CreateUserCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
+import { isBucketName, useBucketNames } from '../../api/bucketNames'
 import { addToGroup, listGroups, listPolicies, operations, useIAM } from '../../api/iam'
 import type { Kind } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
@@ -11,8 +12,8 @@ import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { useSession } from '../../shell/session'
-import { templates, trustTemplates } from './documents'
-import { TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
+import { trustTemplates } from './documents'
+import { type BucketAccess, BucketAccessFields, policyFor, TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
 import { NewKey } from './NewKey'
 
 const namePattern = /^[\w+=,.@-]{1,128}$/
@@ -25,10 +26,10 @@ export function NameInput({ name, set, fixed }: { name: string; set: (name: stri
 export const isName = (name: string) => namePattern.test(name)
 
 /**
- * Creates a user, group or role with its policies, and for a user also its groups and an access
- * key.
+ * Creates a user, group or role with its policies, and for a user also its groups, its access to one
+ * bucket and an access key. With `forBucket`, it offers only a key for that bucket, and stays on the current page.
  */
-export function CreateIdentity({ kind, close }: { kind: Kind; close: () => void }) {
+export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBucket?: string; close: () => void }) {
   const iam = useIAM()
   const { account } = useSession()
   const queryClient = useQueryClient()
@@ -36,12 +37,18 @@ export function CreateIdentity({ kind, close }: { kind: Kind; close: () => void 
   const mayAttach = usePermissions([{ user: 'iam:AttachUserPolicy', group: 'iam:AttachGroupPolicy', role: 'iam:AttachRolePolicy' }[kind], 'iam:ListPolicies'], `${at}${kind}/*`)
   const mayKey = usePermissions(['iam:CreateAccessKey'], at + 'user/*')['iam:CreateAccessKey']
   const mayJoin = usePermissions(['iam:AddUserToGroup', 'iam:ListGroups'], at + 'group/*')
-  const withPolicies = Object.values(mayAttach).every(Boolean)
-  const withGroups = kind === 'user' && Object.values(mayJoin).every(Boolean)
+  const withBucket = usePermissions(['iam:PutUserPolicy'], at + 'user/*')['iam:PutUserPolicy'] && kind === 'user'
+  const withPolicies = !forBucket && Object.values(mayAttach).every(Boolean)
+  const withGroups = !forBucket && kind === 'user' && Object.values(mayJoin).every(Boolean)
   const policies = useQuery({ queryKey: ['policies'], queryFn: () => listPolicies(iam), enabled: withPolicies })
   const groups = useQuery({ queryKey: ['groups'], queryFn: () => listGroups(iam), enabled: withGroups })
 
-  const [name, setName] = useState('')
+  const [name, setName] = useState(forBucket ? `${forBucket.slice(0, 60)}-app` : '')
+  const [access, setAccess] = useState<BucketAccess>({ template: 'write', bucket: forBucket ?? '' })
+  const bucket = access.bucket.trim()
+  const bucketExists = useBucketNames().includes(bucket)
+  const validBucket = !bucket || bucketExists || isBucketName(bucket) // A wildcard would cover other buckets.
+  const [granted, setGranted] = useState('') // the bucket whose policy an earlier attempt has stored
   const [trust, setTrust] = useState(trustTemplates.account(account))
   const [arns, setArns] = useState<string[]>([])
   const [into, setInto] = useState<string[]>([])
@@ -57,6 +64,10 @@ export function CreateIdentity({ kind, close }: { kind: Kind; close: () => void 
         if (kind === 'role') await iam.send(new CreateRoleCommand({ RoleName: name, AssumeRolePolicyDocument: trust }))
         setCreated(true)
       }
+      if (granted && granted !== bucket) await operations.user.remove(iam, name, granted)
+      setGranted('')
+      if (bucket) await operations.user.put(iam, name, bucket, policyFor(access))
+      setGranted(bucket)
       for (const arn of arns) await operations[kind].attach(iam, name, arn)
       for (const group of into) await addToGroup(iam, name, group)
       if (kind === 'user' && withKey && mayKey) return (await iam.send(new CreateAccessKeyCommand({ UserName: name }))).AccessKey
@@ -74,16 +85,36 @@ export function CreateIdentity({ kind, close }: { kind: Kind; close: () => void 
     return (
       <NewKey
         of={key}
+        bucket={bucket || undefined}
         close={() => {
           close()
-          navigate(to(kind, name))
+          if (!forBucket) navigate(to(kind, name))
         }}
       />
     )
   }
+  const x = t.bucketAccess
   return (
-    <Form title={t.create[kind]} close={close} confirmLabel={t.create[kind]} ready={isName(name)} busy={create.isPending} error={create.error} save={() => create.mutate()} size={kind === 'role' ? 'lg' : undefined}>
+    <Form
+      title={forBucket ? x.title(forBucket) : t.create[kind]}
+      close={close}
+      confirmLabel={forBucket ? t.createKey : t.create[kind]}
+      ready={isName(name) && validBucket}
+      busy={create.isPending}
+      error={create.error}
+      save={() => create.mutate()}
+      size={kind === 'group' ? undefined : 'lg'}
+    >
+      {forBucket && <Text size="sm">{x.why}</Text>}
       <NameInput name={name} set={setName} fixed={created} />
+      {withBucket && (
+        <div>
+          <BucketAccessFields value={access} set={setAccess} placeholder={x.noBucket} error={!validBucket && x.oneBucket} fixed={!!forBucket} />
+          <Text size="xs" c="dimmed" mt={6}>
+            {bucket ? x.effects[access.template] : x.hint} {bucket && validBucket && !bucketExists && x.missing}
+          </Text>
+        </div>
+      )}
       {kind === 'role' && (
         <>
           <TrustTemplatePicker set={setTrust} />
@@ -103,7 +134,7 @@ export function CreateIdentity({ kind, close }: { kind: Kind; close: () => void 
           limit={100}
         />
       )}
-      {kind === 'user' && mayKey && <Checkbox label={t.withKey} description={t.withKeyWhy} checked={withKey} onChange={(e) => setWithKey(e.currentTarget.checked)} />}
+      {kind === 'user' && mayKey && !forBucket && <Checkbox label={t.withKey} description={t.withKeyWhy} checked={withKey} onChange={(e) => setWithKey(e.currentTarget.checked)} />}
       {created && create.isError && <Alert color="yellow" variant="light">{t.incompleteSetup(name)}</Alert>}
     </Form>
   )
@@ -115,7 +146,7 @@ export function CreatePolicy({ close }: { close: () => void }) {
   const queryClient = useQueryClient()
   const [name, setName] = useState('')
   const [description, setDescription] = useState('')
-  const [text, setText] = useState(templates.read('*'))
+  const [text, setText] = useState('')
   const create = useMutation({
     mutationFn: async () => required((await iam.send(new CreatePolicyCommand({ PolicyName: name, Description: description || undefined, PolicyDocument: text }))).Policy),
     onSuccess: (p) => {

@@ -1,15 +1,15 @@
-import { Autocomplete, Group, NativeSelect, Text, Textarea } from '@mantine/core'
+import { Autocomplete, Group, NativeSelect, SimpleGrid, Text, Textarea } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import { type IAMClient, SimulateCustomPolicyCommand } from '@aws-sdk/client-iam'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
+import { useBucketNames } from '../../api/bucketNames'
 import { failureOf } from '../../api/failure'
 import { useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
 import { IconCheck, IconWarning } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { listBuckets } from '../buckets'
 import { templates, trustTemplates } from './documents'
 
 const denyAll = '{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}'
@@ -60,6 +60,7 @@ export function Editor({ text, set, trust = false, label = t.editor.text, fixed 
       <Textarea
         label={label}
         value={text}
+        placeholder={trust ? undefined : t.editor.empty}
         readOnly={fixed}
         onChange={(e) => set(e.currentTarget.value)}
         autosize
@@ -97,28 +98,54 @@ export function Editor({ text, set, trust = false, label = t.editor.text, fixed 
   )
 }
 
-/** Fills the editor with a policy template for a bucket. */
-export function TemplatePicker({ set }: { set: (text: string) => void }) {
-  const { s3 } = useSession()
-  const buckets = useQuery({ queryKey: ['buckets'], queryFn: () => listBuckets(s3) })
-  const [template, setTemplate] = useState<keyof typeof templates>('read')
-  const [bucket, setBucket] = useState('')
-  const write = (w: typeof template, b: string) => {
-    setTemplate(w)
-    setBucket(b)
-    set(templates[w](b.trim() || '*'))
-  }
+/** A policy template, and the bucket to which it applies. */
+export type BucketAccess = { template: keyof typeof templates; bucket: string }
+
+/** Returns the policy for a bucket, or '' if no bucket is given. */
+export const policyFor = ({ template, bucket }: BucketAccess) => (bucket.trim() ? templates[template](bucket.trim()) : '')
+
+/** The fields that select a bucket and a policy template. */
+export function BucketAccessFields({ value, set, placeholder, error, fixed }: {
+  value: BucketAccess
+  set: (value: BucketAccess) => void
+  placeholder: string
+  error?: string | false
+  /** If true, the bucket cannot be changed. */
+  fixed?: boolean
+}) {
+  const names = useBucketNames()
   return (
-    <Group grow align="flex-start">
+    <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
+      <Autocomplete
+        label={t.editor.bucket}
+        placeholder={placeholder}
+        value={value.bucket}
+        onChange={(bucket) => set({ ...value, bucket })}
+        data={names}
+        limit={50}
+        error={error}
+        readOnly={fixed}
+        spellCheck={false}
+        autoCapitalize="none"
+      />
       <NativeSelect
         label={t.editor.template}
-        value={template}
-        onChange={(e) => write(e.currentTarget.value as typeof template, bucket)}
-        data={(Object.keys(templates) as (typeof template)[]).map((value) => ({ value, label: t.editor.templates[value] }))}
+        value={value.template}
+        onChange={(e) => set({ ...value, template: e.currentTarget.value as BucketAccess['template'] })}
+        data={Object.entries(t.editor.templates).map(([template, label]) => ({ value: template, label }))}
       />
-      <Autocomplete label={t.editor.bucket} placeholder="*" value={bucket} onChange={(b) => write(template, b)} data={buckets.data?.map((b) => b.Name!)} limit={50} spellCheck={false} autoCapitalize="none" />
-    </Group>
+    </SimpleGrid>
   )
+}
+
+/** Fills the editor with a policy template for a bucket. */
+export function TemplatePicker({ set }: { set: (text: string) => void }) {
+  const [access, setAccess] = useState<BucketAccess>({ template: 'read', bucket: '' })
+  const write = (next: BucketAccess) => {
+    setAccess(next)
+    set(policyFor(next))
+  }
+  return <BucketAccessFields value={access} set={write} placeholder={t.editor.bucketOrAll} />
 }
 
 /** Fills the editor with a trust policy template. */

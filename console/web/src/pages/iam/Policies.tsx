@@ -12,7 +12,7 @@ import { done, failed } from '../../components/notices'
 import { Link, to } from '../../components/router'
 import { Failed, Loaded } from '../../components/State'
 import { isName, NameInput } from './Create'
-import { formatDocument, templates } from './documents'
+import { formatDocument } from './documents'
 import { TemplatePicker, Editor } from './Editor'
 import { Section } from './Section'
 
@@ -203,7 +203,7 @@ function useInherited({ kind, name }: Identity, arn: string) {
 function Inline({ of: h, name: old, fixed, close, saved }: { of: Identity; name: string; fixed: boolean; close: () => void; saved: () => Promise<unknown> }) {
   const iam = useIAM()
   const [name, setName] = useState(old)
-  const [typed, setTyped] = useState<string | undefined>(old ? undefined : templates.read('*'))
+  const [typed, setTyped] = useState<string | undefined>(old ? undefined : '')
   const stored = useQuery({ queryKey: ['of', h.kind, h.name, 'text', old], queryFn: async () => formatDocument(await operations[h.kind].text(iam, h.name, old)), enabled: !!old })
   const text = typed ?? stored.data
   const save = useMutation({

@@ -10,15 +10,17 @@ import { count } from '../../components/format'
 import { TaskDialog } from '../../components/TaskDialog'
 import { useSession } from '../../shell/session'
 import { useBucketState } from './BucketBadges'
+import { type Setup, SetupDialog } from './BucketSetup'
 import { FolderSize } from './Count'
 import { DeleteDialog } from './Delete'
 import { EmptyBucket } from './EmptyBucket'
 import { last } from './Path'
+import { ShareDialog } from './Share'
 import { TransferDialog } from './Transfer'
 
 /** A dialog that the user has opened for objects and folders. Copy and rename take a new path, and copyInto and moveInto a folder. */
 export type Action = {
-  kind: 'copy' | 'rename' | 'copyInto' | 'moveInto' | 'restore' | 'size' | 'tag' | 'delete' | 'empty'
+  kind: 'copy' | 'rename' | 'copyInto' | 'moveInto' | 'restore' | 'size' | 'tag' | 'delete' | 'empty' | 'share' | Setup
   entries: Entry[]
 }
 
@@ -50,6 +52,11 @@ export function ActionDialog({ action, bucket, at, close, deselect }: {
       return <TagDialog {...props} />
     case 'delete':
       return <DeleteDialog {...props} succeeded={deselect} />
+    case 'share':
+      return <ShareDialog bucket={bucket} name={action.entries[0].key} close={close} />
+    case 'appKey':
+    case 'backUp':
+      return <SetupDialog kind={action.kind} bucket={bucket} close={close} />
     case 'empty':
       return <EmptyBucket bucket={bucket} close={close} />
   }

@@ -8,6 +8,7 @@ import { bytes, count } from '../../components/format'
 import { Failed } from '../../components/State'
 import { useReturnFocus } from '../../components/useReturnFocus'
 import { useSession } from '../../shell/session'
+import { UsageDetails } from './BucketUsage'
 
 const t = text.count
 
@@ -95,6 +96,7 @@ export function FolderSize({ bucket, folder, close }: { bucket: string; folder: 
         <Text size="sm" c="dimmed">
           {t.help}
         </Text>
+        {!folder && <UsageDetails bucket={bucket} />}
         <Group justify="flex-end">
           <Button variant="default" onClick={counting ? counted.stop : close} data-autofocus>
             {counting ? common.cancel : common.task.done}

@@ -1,15 +1,20 @@
 import { ActionIcon, Menu } from '@mantine/core'
+import object from '#text/object'
 import t from '#text/objects'
 import type { Entry } from '../../api/objects'
-import { IconCopy, IconDownload, IconInfo, IconMore, IconPencil, IconRestore } from '../../components/icons'
+import { IconCopy, IconDownload, IconInfo, IconLink, IconMore, IconMove, IconPencil, IconRestore, IconTrash } from '../../components/icons'
 import type { Action } from './ActionDialog'
+import { BucketSetupItems, useBucketSetup } from './BucketSetup'
 import { BucketTaskItems, useBucketTasks } from './EmptyBucket'
 
 const items = [
+  { kind: 'share', label: object.share, Icon: IconLink, applies: (e: Entry) => !e.folder && !e.deleted },
   { kind: 'copy', label: t.transfer.copy, Icon: IconCopy, applies: (e: Entry) => !e.deleted },
+  { kind: 'move', label: t.transfer.move, Icon: IconMove, applies: (e: Entry) => !e.deleted },
   { kind: 'rename', label: t.transfer.rename, Icon: IconPencil, applies: (e: Entry) => !e.deleted },
   { kind: 'size', label: t.count.action, Icon: IconInfo, applies: (e: Entry) => e.folder && !e.deleted },
   { kind: 'restore', label: t.transfer.restoreFolder, Icon: IconRestore, applies: (e: Entry) => e.folder },
+  { kind: 'delete', label: t.delete, Icon: IconTrash, applies: (e: Entry) => !e.deleted },
 ] as const
 
 /** The menu of a row in a folder. It offers the actions that are allowed, and is omitted if there are none. `download` adds that action. */
@@ -36,7 +41,12 @@ export function EntryMenu({ name, entry, allowed, open, download }: {
           </Menu.Item>
         )}
         {offered.map(({ kind, label, Icon }) => (
-          <Menu.Item key={kind} leftSection={<Icon size={16} />} onClick={() => open({ kind, entries: [entry] })}>
+          <Menu.Item
+            key={kind}
+            color={kind === 'delete' ? 'red' : undefined}
+            leftSection={<Icon size={16} />}
+            onClick={() => open({ kind: kind === 'move' ? 'moveInto' : kind, entries: [entry] })}
+          >
             {label}
           </Menu.Item>
         ))}
@@ -53,8 +63,9 @@ export function FolderMenu({ bucket, at, mayList, open }: {
   open: (action: Action) => void
 }) {
   const tasks = useBucketTasks(bucket)
+  const setup = useBucketSetup(bucket)
   const entries = [{ key: at, folder: true }]
-  const hasTasks = !at && (tasks.empty || tasks.listUploads)
+  const hasTasks = !at && (tasks.empty || tasks.listUploads || setup.appKey || setup.backUp)
   if (!mayList && !hasTasks) return null
   return (
     <Menu position="bottom-end">
@@ -64,6 +75,7 @@ export function FolderMenu({ bucket, at, mayList, open }: {
         </ActionIcon>
       </Menu.Target>
       <Menu.Dropdown>
+        {hasTasks && <BucketSetupItems bucket={bucket} open={(kind) => open({ kind, entries })} />}
         {mayList && (
           <Menu.Item leftSection={<IconInfo size={16} />} onClick={() => open({ kind: 'size', entries })}>
             {t.count.action}

@@ -1,14 +1,17 @@
-import { Button, Group, Select, Stack, Text, TextInput } from '@mantine/core'
+import { Button, Group, Modal, Select, Stack, Text, TextInput } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import common from '#text/common'
 import t from '#text/object'
 import { Failure } from '../../api/failure'
 import { hasDotSegment, presignedURL } from '../../api/objects'
 import { Copy } from '../../components/Copy'
-import { dateTime } from '../../components/format'
+import { dateTime, duration } from '../../components/format'
 import { Failed } from '../../components/State'
+import { useReturnFocus } from '../../components/useReturnFocus'
 import { useSession } from '../../shell/session'
 import { endpoint, s3PortUnknown } from '../../start'
+import { last } from './Path'
 
 const durations = [
   { value: '3600', label: t.hour },
@@ -16,19 +19,37 @@ const durations = [
   { value: '604800', label: t.week }, // the longest that S3 allows
 ]
 
+export function ShareDialog({ bucket, name, close }: { bucket: string; name: string; close: () => void }) {
+  useReturnFocus()
+  return (
+    <Modal opened onClose={close} title={t.shareTitle(last(name))} centered size="lg" closeButtonProps={{ 'aria-label': common.close }}>
+      <Share bucket={bucket} name={name} />
+    </Modal>
+  )
+}
+
+/** Returns a link's lifetime in seconds. A link stops working when the credentials that signed it expire. */
+const lifetimeOf = (seconds: number, expiration?: Date | null) =>
+  Math.min(seconds, expiration ? Math.floor((expiration.getTime() - Date.now()) / 1000) : Infinity)
+
 /** Creates presigned URLs. */
 export function Share({ bucket, name }: { bucket: string; name: string }) {
   const { s3, temporary } = useSession()
   const [seconds, setSeconds] = useState('86400')
+  const getExpiration = async () => (await s3.config.credentials()).expiration ?? null
+  // The time of the check makes each result new, so that the remaining lifetime is displayed again.
+  const session = useQuery({
+    queryKey: ['sessionExpiration'],
+    queryFn: async () => ({ expiration: await getExpiration(), checked: Date.now() }),
+    gcTime: 0,
+    refetchInterval: 30_000,
+  }).data
+  const lifetime = lifetimeOf(Number(seconds), session?.expiration)
   const make = useMutation({
     mutationFn: async () => {
-      // A link stops working when the credentials that signed it expire.
-      const { expiration } = await s3.config.credentials()
-      const now = Date.now()
-      const validSeconds = Math.min(Number(seconds), expiration ? Math.floor((expiration.getTime() - now) / 1000) : Infinity)
+      const validSeconds = lifetimeOf(Number(seconds), await getExpiration())
       if (validSeconds < 1) throw new Failure('expired', '')
-      const note = validSeconds < Number(seconds) ? t.shareShortened : temporary && !expiration ? t.shareSession : undefined
-      return { url: await presignedURL(s3, bucket, name, validSeconds), until: new Date(now + validSeconds * 1000), note }
+      return { url: await presignedURL(s3, bucket, name, validSeconds), until: new Date(Date.now() + validSeconds * 1000) }
     },
   })
   const publicURL = usePublicURL(bucket, name)
@@ -42,8 +63,14 @@ export function Share({ bucket, name }: { bucket: string; name: string }) {
           {t.createLink}
         </Button>
       </Group>
+      {session && (
+        <Text size="sm" role="status" className={lifetime < Number(seconds) ? 'o-warning-text' : 'o-dimmed'}>
+          {t.lifetime(duration(lifetime), dateTime(new Date(Date.now() + lifetime * 1000)))}{' '}
+          {lifetime < Number(seconds) ? t.shareShortened : temporary && !session.expiration && t.shareSession}
+        </Text>
+      )}
       {make.isError && <Failed error={make.error} />}
-      {make.data && <Address label={`${t.link}, ${t.until(dateTime(make.data.until))}`} note={make.data.note} url={make.data.url} />}
+      {make.data && <Address label={`${t.link}, ${t.until(dateTime(make.data.until))}`} url={make.data.url} />}
     </Stack>
   )
 }

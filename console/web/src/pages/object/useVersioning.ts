@@ -11,6 +11,7 @@ export function useVersioning(bucket: string, fresh = false): Versioning | undef
   const { s3 } = useSession()
   const { data, isFetchedAfterMount } = useQuery({
     queryKey: ['versioning', bucket],
+    enabled: !!bucket,
     staleTime: 60_000,
     refetchOnMount: fresh ? 'always' : true,
     queryFn: (): Promise<Versioning> =>

@@ -27,6 +27,17 @@ export function AddRemote({ small }: { small?: boolean }) {
 }
 
 function RemoteForm({ close }: { close: () => void }) {
+  const remote = useNewRemote(close)
+  const { ready, save } = remote
+  return (
+    <Form title={t.add} size="lg" close={close} confirmLabel={t.save} ready={ready} busy={save.isPending} error={save.error} save={save.mutate}>
+      <RemoteFields of={remote} />
+    </Form>
+  )
+}
+
+/** Holds the state of a form for a new remote. It calls `added` once the remote is saved. */
+export function useNewRemote(added: (name: string) => void) {
   const { admin } = useSession()
   const setRemotes = useSetRemotes()
   const [values, setValues] = useState<RemoteRequest>({})
@@ -42,7 +53,8 @@ function RemoteForm({ close }: { close: () => void }) {
     onSuccess: (list) => {
       setRemotes(list)
       done(t.added(request.name ?? ''))
-      close()
+      setValues({})
+      added(request.name ?? '')
     },
     gcTime: 0, // The function refers to the secret key.
   })
@@ -52,9 +64,13 @@ function RemoteForm({ close }: { close: () => void }) {
     onChange: (e: ChangeEvent<{ value: string }>) => setValues({ ...values, [name]: e.currentTarget.value }),
   })
   const ready = !!(request.name && request.url && request.access_key && request.secret_key)
+  return { values, field, ready, save }
+}
+
+export function RemoteFields({ of: { values, field } }: { of: ReturnType<typeof useNewRemote> }) {
   const styles = Object.entries(t.styles).map(([value, label]) => ({ value, label }))
   return (
-    <Form title={t.add} size="lg" close={close} confirmLabel={t.save} ready={ready} busy={save.isPending} error={save.error} save={save.mutate}>
+    <>
       <TextInput label={t.name} description={t.nameWhy} data-autofocus {...field('name')} />
       <TextInput label={t.url} description={t.urlWhy} placeholder={t.urlExample} inputMode="url" {...field('url')} />
       <TextInput label={t.accessKey} {...field('access_key')} />
@@ -69,6 +85,6 @@ function RemoteForm({ close }: { close: () => void }) {
           <Textarea label={t.ca} description={t.caWhy} rows={3} classNames={{ input: 'o-code' }} {...field('ca')} />
         </Stack>
       </details>
-    </Form>
+    </>
   )
 }

@@ -5,6 +5,7 @@ import { usePermissions } from '../../api/permissions'
 import { Failure } from '../../api/failure'
 import { bytes, exactSize, usageColor } from '../../components/format'
 import { useSession } from '../../shell/session'
+import { totalBytes } from '../object/BucketUsage'
 import { type SettingProps, Setting } from './Setting'
 
 export function Quota({ bucket }: SettingProps) {
@@ -29,7 +30,7 @@ export function Quota({ bucket }: SettingProps) {
       {(v, change) => (
         <Stack gap="sm">
           <TextInput label={x.size} description={x.sizeWhy} maw={260} value={v.size} onChange={(e) => change({ size: e.currentTarget.value })} autoComplete="off" spellCheck={false} />
-          {usage.data && <Used bytes={usage.data.bytes} of={usage.data.quota_bytes} />}
+          {usage.data && <Used bytes={totalBytes(usage.data)} of={usage.data.quota_bytes} />}
         </Stack>
       )}
     </Setting>

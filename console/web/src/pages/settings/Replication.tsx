@@ -1,6 +1,7 @@
 import { ActionIcon, Alert, Button, Group, List, Paper, Stack, Text } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import backup from '#text/backup'
 import t from '#text/replication'
 import type { BucketReplication, KeyProblem, ReplicationRule, ReplicationStatus } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
@@ -11,12 +12,13 @@ import { IconPencil, IconPlus, IconTrash, IconWarning } from '../../components/i
 import { Failed, Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { AddRemote } from '../remotes/AddRemote'
+import { BackUp, useMayBackUp } from '../remotes/BackUp'
 import { useRemotes } from '../remotes/remotes'
 import { isEditable, RemoveRule, RuleForm, useChanged } from './ReplicationRule'
-import { DestinationState, describeRule } from './ReplicationState'
+import { DestinationState, describeRule, excludesExisting } from './ReplicationState'
 import { type SettingProps, SettingFrame } from './Setting'
 
-type Dialog = { kind: 'add' } | { kind: 'edit' | 'remove'; rule: ReplicationRule } | { kind: 'resync'; destination: string }
+type Dialog = { kind: 'add' | 'backUp' } | { kind: 'edit' | 'remove'; rule: ReplicationRule } | { kind: 'resync'; destination: string }
 
 const isBusy = (d: ReplicationStatus) => d.pending > 1000
 
@@ -34,6 +36,7 @@ export function Replication({ bucket, may }: SettingProps) {
   // An operator can use any remote, because adding a rule also grants its destination.
   const operator = usePermissions(['admin:ListRemotes', 'admin:SetReplication'])
   const mayUseAll = mayChange && operator['admin:ListRemotes'] && operator['admin:SetReplication']
+  const mayBackUp = useMayBackUp()
   const remotes = useRemotes(mayUseAll)
   const names = [...new Set([...(remotes.data?.remotes ?? []).map((r) => r.name), ...(status.data?.granted ?? []).map((g) => g.split('/')[0])])]
   const [dialog, setDialog] = useState<Dialog>()
@@ -47,6 +50,13 @@ export function Replication({ bucket, may }: SettingProps) {
             <Stack gap="sm">
               {of.destinations?.map((d) => <Destination key={d.destination} of={of} status={d} open={mayChange ? setDialog : undefined} />)}
               {remotes.isError && <Failed error={remotes.error} retry={() => void remotes.refetch()} />}
+              {mayBackUp && (
+                <Group>
+                  <Button size="xs" variant={rules.length ? 'default' : 'filled'} onClick={() => setDialog({ kind: 'backUp' })}>
+                    {backup.action}
+                  </Button>
+                </Group>
+              )}
               {mayChange && names.length > 0 && (
                 <Group>
                   <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => setDialog({ kind: 'add' })}>
@@ -67,6 +77,7 @@ export function Replication({ bucket, may }: SettingProps) {
           )
         }
       </Loaded>
+      {dialog?.kind === 'backUp' && <BackUp bucket={bucket} close={close} />}
       {dialog?.kind === 'remove' && <RemoveRule bucket={bucket} rule={dialog.rule} close={close} />}
       {dialog?.kind === 'resync' && (
         <ConfirmDialog
@@ -89,7 +100,10 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
   const retry = useMutation({
     mutationFn: () => admin.post('replication/retry', { bucket: of.bucket, destination: d.destination }).then(() => changed(t.retrying)),
   })
-  const watermark = d.lost_versions || d.withheld_deletions ? t.watermarkWithLosses : t.watermark
+  const rules = of.rules?.filter((r) => r.destination === d.destination) ?? []
+  const partialRules = rules.filter(excludesExisting)
+  const losses = !!(d.lost_versions || d.withheld_deletions)
+  const watermark = (time: string) => (partialRules.length > 0 ? t.watermarkOfNew(time, losses) : losses ? t.watermarkWithLosses(time) : t.watermark(time))
   const backlog = [
     !!d.unanswered_keys && t.unanswered(d.unanswered_keys, count(d.unanswered_keys)),
     d.pending > 0 ? t.pending(d.pending, count(d.pending), bytes(d.pending_bytes)) : d.state === 'current' && t.nothingPending,
@@ -104,7 +118,7 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
           <Text size="sm" fw={600}>
             {d.destination}
           </Text>
-          <DestinationState of={d} />
+          <DestinationState of={d} rules={rules} />
         </Group>
         <div>
           <Text size="sm">{d.watermark ? watermark(exactTime(d.watermark)) : t.noWatermark}</Text>
@@ -112,6 +126,7 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
             {backlog.filter(Boolean).join(' ')}
           </Text>
         </div>
+        {partialRules.map((r) => <Exclusion key={r.id} rule={r} of={of} mayChange={!!open} />)}
         {d.error && (
           <Alert color="red" variant="light" icon={<IconWarning />} role="status">
             <Text size="sm" className="o-sentence">
@@ -130,7 +145,7 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
           </Text>
         )}
         <ul className="o-unstyled-list o-rules">
-          {of.rules?.filter((r) => r.destination === d.destination).map((r) => <Rule key={r.id} rule={r} of={of} open={open} />)}
+          {rules.map((r) => <Rule key={r.id} rule={r} of={of} open={open} />)}
         </ul>
         {retry.isError && <Failed error={retry.error} />}
         {open && (
@@ -147,6 +162,35 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
         )}
       </Stack>
     </Paper>
+  )
+}
+
+/** Warns that a rule leaves out older objects, and offers to include them. */
+function Exclusion({ rule, of, mayChange }: { rule: ReplicationRule; of: BucketReplication; mayChange: boolean }) {
+  const { admin } = useSession()
+  const changed = useChanged(of.bucket)
+  const { destination, prefix, delete_markers, deletes, bandwidth } = rule
+  const include = useMutation({
+    mutationFn: async () => {
+      await admin.post('replication/add', { bucket: of.bucket, destination, prefix, delete_markers, deletes, bandwidth, existing: true })
+      await changed(t.copyingExisting)
+    },
+  })
+  const editable = isEditable(rule, of)
+  return (
+    <>
+      <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
+        <Text size="sm">
+          {t.excludedBy(rule.id)} {!editable && t.excludedNotEditable}
+        </Text>
+        {mayChange && editable && (
+          <Button mt="xs" size="xs" variant="default" loading={include.isPending} onClick={() => include.mutate()}>
+            {t.copyExisting}
+          </Button>
+        )}
+      </Alert>
+      {include.isError && <Failed error={include.error} />}
+    </>
   )
 }
 
@@ -175,7 +219,7 @@ function Rule({ rule, of, open }: { rule: ReplicationRule; of: BucketReplication
       <div className="o-grow">
         <Text size="sm">{t.rule(rule.id)}</Text>
         <Text size="xs" c="dimmed">
-          {describeRule(rule)}
+          {describeRule(rule, of.versioned)}
         </Text>
         {rule.warnings?.map((warning) => (
           <Text key={warning} size="xs" className="o-warning-text o-sentence">

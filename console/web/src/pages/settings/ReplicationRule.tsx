@@ -38,7 +38,7 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
   const [remote, setRemote] = useState(rule?.destination.split('/')[0] ?? remotes[0])
   const [target, setTarget] = useState(rule?.destination.split('/')[1] ?? '')
   const [prefix, setPrefix] = useState(rule?.prefix ?? '')
-  const [existing, setExisting] = useState(rule?.existing ?? false)
+  const [existing, setExisting] = useState(rule?.existing ?? true)
   const [deletes, setDeletes] = useState(!!(rule?.delete_markers || rule?.deletes))
   const [bandwidth, setBandwidth] = useState(exactSize(rule?.bandwidth ?? 0))
   const destination = `${remote}/${target.trim()}`
@@ -69,7 +69,7 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
         />
       </SimpleGrid>
       <TextInput label={t.prefix} placeholder={t.all} error={taken && t.taken} value={prefix} onChange={(e) => setPrefix(e.currentTarget.value)} disabled={!!rule} {...plainText} />
-      <Checkbox label={t.existing} checked={existing} onChange={(e) => setExisting(e.currentTarget.checked)} />
+      <Checkbox label={t.existing} description={t.existingWhy} checked={existing} onChange={(e) => setExisting(e.currentTarget.checked)} />
       <Checkbox label={of.versioned ? t.deleteMarkers : t.deletes} description={of.versioned ? t.deleteMarkersWhy : t.deletesWhy} checked={deletes} onChange={(e) => setDeletes(e.currentTarget.checked)} />
       <TextInput label={t.bandwidth} description={t.bandwidthWhy} value={bandwidth} onChange={(e) => setBandwidth(e.currentTarget.value)} {...plainText} />
     </Form>

@@ -1,22 +1,48 @@
-import { Badge } from '@mantine/core'
+import { Anchor, Badge, Text } from '@mantine/core'
 import t from '#text/replication'
-import type { ReplicationRule, ReplicationStatus } from '../../api/schema'
+import type { ReplicationList, ReplicationRule, ReplicationStatus } from '../../api/schema'
 import { bytes } from '../../components/format'
+import { Link, to } from '../../components/router'
 
 const colors: Record<string, string> = { failing: 'red', disabled: 'gray', unknown: 'gray' }
 
-export function DestinationState({ of: d }: { of: ReplicationStatus }) {
+/** The status of a destination, with its source bucket and its rules. */
+export type Destination = ReplicationStatus & { bucket: string; versioned: boolean; rules: ReplicationRule[] }
+
+/** Returns the destinations of all buckets. */
+export const destinationsOf = (list: ReplicationList): Destination[] =>
+  (list.buckets ?? []).flatMap(({ bucket, versioned, rules, destinations }) =>
+    (destinations ?? []).map((d) => ({ ...d, bucket, versioned, rules: rules?.filter((r) => r.destination === d.destination) ?? [] })),
+  )
+
+/** Reports whether a rule leaves out the objects that are older than the rule. An empty backlog then does not mean a complete copy. */
+export const excludesExisting = (r: ReplicationRule) => !r.disabled && !r.existing
+
+export function DestinationState({ of: d, rules }: { of: ReplicationStatus; rules: ReplicationRule[] }) {
+  const partial = d.state === 'current' && rules.some(excludesExisting)
   return (
-    <Badge variant="light" color={d.error ? 'red' : colors[d.state]} tt="none" miw="max-content">
-      {t.states[d.state] ?? d.state}
+    <Badge variant="light" color={d.error ? 'red' : partial ? 'yellow' : colors[d.state]} tt="none" miw="max-content">
+      {partial ? t.newOnly : (t.states[d.state] ?? d.state)}
     </Badge>
   )
 }
 
+/** States that older objects are left out, and links to the setting that copies them. */
+export function ExclusionHint({ bucket }: { bucket: string }) {
+  return (
+    <Text size="xs" mt={2} className="o-warning-text">
+      {t.excluded}{' '}
+      <Anchor component={Link} href={to('settings', bucket) + '#replication'} inherit c="inherit" underline="always">
+        {t.copyExisting}
+      </Anchor>
+    </Text>
+  )
+}
+
 /** Summarizes a rule's scope and options in one line. */
-export function describeRule(r: ReplicationRule): string {
+export function describeRule(r: ReplicationRule, versioned: boolean): string {
   const x = t.summary
-  const included = [r.existing && x.existing, r.delete_markers && x.deleteMarkers, r.deletes && x.deletes, r.replica_modifications && x.replicaModifications].filter(Boolean)
+  const included = [r.existing && x.existing, r.delete_markers && x.deleteMarkers, r.deletes && x.deletes].filter(Boolean)
   const tags = Object.entries(r.tags ?? {}).map(([key, value]) => x.tag(key, value))
   return [
     r.disabled && x.disabled,
@@ -25,6 +51,7 @@ export function describeRule(r: ReplicationRule): string {
     included.length > 0 && x.includes(included.join(', ')),
     !r.existing && x.notExisting,
     x.replicas[r.replicas ?? ''],
+    versioned && !r.replica_modifications && x.noReplicaModifications,
     r.drop_tags && x.dropTags,
     r.unversioned_destination && x.unversioned,
     r.storage_class && x.storageClass(r.storage_class),

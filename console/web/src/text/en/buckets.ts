@@ -1,3 +1,5 @@
+const list = new Intl.ListFormat('en')
+
 export default {
   title: 'Buckets',
   create: 'Create bucket',
@@ -33,6 +35,27 @@ export default {
   created_: (name: string) => `Created bucket ${name}`,
   more: (name: string) => `Actions for ${name}`,
   settings: 'Settings',
+  createKey: 'Create access key',
+  usage: {
+    action: 'Space used',
+    title: (name: string) => `Space used by ${name}`,
+    show: (size: string, name: string) => `${size}: show what uses the space in ${name}`,
+    total: (size: string) => `${size} in total`,
+    unknown: 'The usage of this bucket is not available.',
+    kinds: { current: 'Current objects', old: 'Old versions', uploads: 'Incomplete uploads' },
+    meanings: {
+      current: 'The objects that you see in the bucket.',
+      old: 'Overwritten and deleted objects that versioning keeps. Lifecycle rules call them noncurrent versions.',
+      uploads: 'Parts of uploads that were interrupted, or are still running.',
+    },
+    amounts: { old: (size: string) => `${size} of old versions`, uploads: (size: string) => `${size} of incomplete uploads` },
+    including: (amounts: string[]) => `Includes ${list.format(amounts)}`,
+    expireCurrent: 'Expire objects with a lifecycle rule',
+    expireOld: 'Delete old versions with a lifecycle rule',
+    reviewUploads: 'Review and abort uploads',
+    expireUploads: 'Abort uploads with a lifecycle rule',
+    logical: 'These sizes do not include parity or compression, so the space on the drives differs.',
+  },
   incompleteUploads: 'Incomplete uploads',
   empty: {
     action: 'Empty bucket',

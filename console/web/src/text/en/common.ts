@@ -30,7 +30,7 @@ export default {
     label: 'Clock',
     differs: (by: string, ahead: boolean) => `This device’s clock is ${by} ${ahead ? 'ahead of' : 'behind'} the server’s.`,
     advice: 'Uploads, downloads and other requests can fail until the clocks agree. Check the date, time and time zone on both.',
-    health: 'The console cannot check the cluster until this device’s clock agrees with the server’s.',
+    health: 'The console cannot check the server’s health until this device’s clock agrees with the server’s.',
   },
   unsaved: 'Leave without saving?',
   unsavedWhy: 'If you leave this page, your unsaved changes will be lost.',

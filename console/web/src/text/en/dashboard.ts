@@ -8,6 +8,6 @@ export default {
   largest: 'Largest buckets',
   noBuckets: 'There are no buckets yet.',
   objects: (n: number, shown: string) => `${shown} ${n === 1 ? 'object' : 'objects'}`,
-  total: (n: number, shown: string, size: string) =>
-    `${size} in ${shown} ${n === 1 ? 'bucket' : 'buckets'}, including previous versions and incomplete uploads.`,
+  total: (n: number, shown: string, size: string, hidden: string) =>
+    `${size} in ${shown} ${n === 1 ? 'bucket' : 'buckets'}.${hidden && ` ${hidden}.`}`,
 }

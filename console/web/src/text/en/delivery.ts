@@ -1,7 +1,7 @@
 export default {
   title: 'Replication and events',
   rules: 'Replication rules',
-  noRules: 'No bucket has replication rules. You can add one on a bucket’s Settings page, or on the Remotes page.',
+  noRules: 'No bucket is backed up or replicated. For a rule with a prefix or a bandwidth limit, open the bucket’s Settings page.',
   targets: 'Notification targets',
   noTargets: 'There are no notification targets. You can create one on a bucket’s Settings page.',
   route: 'Bucket and destination',

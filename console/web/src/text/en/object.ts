@@ -65,6 +65,8 @@ export default {
   },
   share: 'Share',
   shareWhy: 'Anyone with the link (a presigned URL) can download this object without credentials until the link expires.',
+  shareTitle: (name: string) => `Share ${name}`,
+  lifetime: (length: string, until: string) => `A new link works for ${length}, until ${until}.`,
   shareSession: 'You are using temporary credentials. If they expire before the link does, the link stops working.',
   shareShortened: 'The link expires with your session. For a link that lasts longer, sign in again with an access key, and do not reload the page before you create the link.',
   publicURL: 'Public URL',

@@ -73,7 +73,7 @@ export default {
   count: {
     action: 'Calculate size',
     title: (name: string) => `Size of ${name}`,
-    help: 'This includes all subfolders, but not previous versions or incomplete uploads.',
+    help: 'This includes all subfolders, but not old versions or incomplete uploads.',
     objects,
     counting: (amount: string) => `Counting: ${amount} so far`,
     complete: (amount: string) => amount,

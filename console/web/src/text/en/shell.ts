@@ -1,6 +1,8 @@
 export default {
   skip: 'Skip to main content',
   menu: 'Menu',
+  section: 'Related pages',
+  attention: (title: string) => `(!) ${title}`,
   header: 'Header',
   signOut: 'Sign out',
   dark: 'Switch to dark mode',
@@ -11,5 +13,5 @@ export default {
   updated: 'This page failed to load',
   updatedWhy: 'The server may have been upgraded. Reload the page.',
   reload: 'Reload',
-  pages: { buckets: 'Buckets', connect: 'Connect', store: 'Cluster', users: 'Users', accounts: 'Accounts', remotes: 'Remotes', imports: 'Imports', delivery: 'Replication and events', activity: 'Activity', settings: 'Settings' },
+  pages: { buckets: 'Buckets', connect: 'Connect', store: 'Health', transfers: 'Backup and import', users: 'Users', accounts: 'Accounts', remotes: 'Remotes', imports: 'Imports', delivery: 'Replication and events', activity: 'Activity', settings: 'Settings' },
 }

@@ -1,0 +1,70 @@
+import { Anchor, Button, Group, Paper, Text, Title } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import { useState } from 'react'
+import t from '#text/backup'
+import type { ReplicationList } from '../../api/schema'
+import { ago, exactTime } from '../../components/format'
+import { Link, to } from '../../components/router'
+import { Loaded } from '../../components/State'
+import { useSession } from '../../shell/session'
+import { BackUp, useMayBackUp } from '../remotes/BackUp'
+import { DestinationState, destinationsOf, excludesExisting, ExclusionHint } from '../settings/ReplicationState'
+
+const maxShown = 5
+
+/** Shows how old the copies of the replicated buckets are, starting with the oldest. */
+export function Backups() {
+  const { admin } = useSession()
+  const list = useQuery({ queryKey: ['replication'], queryFn: () => admin.get('replication'), refetchInterval: 10_000 })
+  const mayBackUp = useMayBackUp()
+  const [open, setOpen] = useState(false)
+  return (
+    <section aria-label={t.list}>
+      <Group justify="space-between" mb="xs">
+        <Title order={2} size="h3">
+          {t.list}
+        </Title>
+        {mayBackUp && (
+          <Button size="xs" variant="default" onClick={() => setOpen(true)}>
+            {t.title}
+          </Button>
+        )}
+      </Group>
+      <Paper withBorder p="sm">
+        <Loaded of={list}>{(all) => <Copies of={all} />}</Loaded>
+      </Paper>
+      {open && <BackUp close={() => setOpen(false)} />}
+    </section>
+  )
+}
+
+function Copies({ of }: { of: ReplicationList }) {
+  const timeOf = (watermark?: string) => (watermark ? Date.parse(watermark) : 0)
+  const copies = destinationsOf(of).sort((a, b) => timeOf(a.watermark) - timeOf(b.watermark))
+  if (copies.length === 0) {
+    return (
+      <Text size="sm" c="dimmed">
+        {t.none}
+      </Text>
+    )
+  }
+  return (
+    <>
+      <ul className="o-unstyled-list o-divided o-copies">
+        {copies.slice(0, maxShown).map((d) => (
+          <li key={`${d.bucket} ${d.destination}`}>
+            <div>
+              <span className="o-name">{d.bucket}</span> → {d.destination}
+              {d.rules.some(excludesExisting) && <ExclusionHint bucket={d.bucket} />}
+            </div>
+            <span title={d.watermark && exactTime(d.watermark)}>{d.watermark ? t.age(ago(d.watermark)) : t.noAge}</span>
+            <DestinationState of={d} rules={d.rules} />
+          </li>
+        ))}
+      </ul>
+      <Anchor component={Link} href={to('delivery')} size="sm">
+        {t.viewAll(copies.length - maxShown)}
+      </Anchor>
+    </>
+  )
+}

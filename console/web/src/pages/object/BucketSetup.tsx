@@ -1,0 +1,51 @@
+import { Menu } from '@mantine/core'
+import { lazy, Suspense } from 'react'
+import backup from '#text/backup'
+import t from '#text/buckets'
+import { usePermissions } from '../../api/permissions'
+import { IconKey, IconSend } from '../../components/icons'
+import { useSession } from '../../shell/session'
+import { BackUp, useMayBackUp } from '../remotes/BackUp'
+import { useBucketState } from './BucketBadges'
+
+// The IAM client is large, so it is loaded only when the dialog opens.
+const CreateIdentity = lazy(async () => ({ default: (await import('../iam/Create')).CreateIdentity }))
+
+/** A dialog that sets up the use of a bucket. */
+export type Setup = 'appKey' | 'backUp'
+
+/** Returns the setup dialogs that the user may use. */
+export function useBucketSetup(bucket: string): Record<Setup, boolean> {
+  const { account } = useSession()
+  const iam = usePermissions(['iam:CreateUser', 'iam:PutUserPolicy', 'iam:CreateAccessKey'], `arn:aws:iam::${account}:user/*`)
+  const shared = useBucketState(bucket)?.shared // A user's own policy cannot open another account's bucket.
+  return { appKey: !shared && Object.values(iam).every(Boolean), backUp: useMayBackUp() }
+}
+
+/** The menu items that open the setup dialogs. */
+export function BucketSetupItems({ bucket, open }: { bucket: string; open: (dialog: Setup) => void }) {
+  const may = useBucketSetup(bucket)
+  return (
+    <>
+      {may.appKey && (
+        <Menu.Item leftSection={<IconKey size={16} />} onClick={() => open('appKey')}>
+          {t.createKey}
+        </Menu.Item>
+      )}
+      {may.backUp && (
+        <Menu.Item leftSection={<IconSend size={16} />} onClick={() => open('backUp')}>
+          {backup.action}
+        </Menu.Item>
+      )}
+    </>
+  )
+}
+
+export function SetupDialog({ kind, bucket, close }: { kind: Setup; bucket: string; close: () => void }) {
+  if (kind === 'backUp') return <BackUp bucket={bucket} close={close} />
+  return (
+    <Suspense>
+      <CreateIdentity kind="user" forBucket={bucket} close={close} />
+    </Suspense>
+  )
+}
