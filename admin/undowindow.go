@@ -42,6 +42,9 @@ type UndoWindowRequest struct {
 	// Strict enters or leaves strict mode. Leaving it waits like a shorter window. If it is absent, the
 	// mode in force stays.
 	Strict *bool `json:"strict,omitempty"`
+	// Immediately applies a weaker window without the wait. It requires proof of access to a server, and
+	// ends no retention or legal hold.
+	Immediately bool `json:"immediately,omitempty"`
 }
 
 // CancelUndoWindowChangeRequest is the body of POST undo-windows/cancel.

@@ -18,6 +18,30 @@ const MaxUndoDays = 3650
 
 const secondsPerDay = 24 * 60 * 60
 
+// UndoTime is a moment on the two clocks that time an undo window, in Unix seconds. A period ends once
+// it has passed on both. The Object Lock clock stops during downtime, so it is usually behind.
+type UndoTime struct{ Wall, Lock int64 }
+
+// NewUndoTime returns the moment that is stored as a wall time, and the lag of the Object Lock clock.
+func NewUndoTime(wall, lag int64) UndoTime { return UndoTime{Wall: wall, Lock: wall - lag} }
+
+// Lag returns how far the Object Lock clock is behind the wall clock.
+func (t UndoTime) Lag() int64 { return t.Wall - t.Lock }
+
+// Reached reports whether both clocks of t have reached end.
+func (t UndoTime) Reached(end UndoTime) bool { return t.Wall >= end.Wall && t.Lock >= end.Lock }
+
+// Expect returns the wall clock's time at which end is reached, if there is no downtime after t. The
+// delay by the Object Lock clock is rounded, so that the result is stable across calls and servers.
+func (t UndoTime) Expect(end UndoTime) time.Time {
+	const ignored, step = 60, 10 * 60
+	delay := t.Lag() - end.Lag()
+	if delay < ignored {
+		return time.Unix(end.Wall, 0).UTC()
+	}
+	return time.Unix(end.Wall+(delay+step-1)/step*step, 0).UTC()
+}
+
 // UndoWindow keeps a version from being removed while it is current, and for a number of days after
 // it has become noncurrent. The zero value is no window.
 //
@@ -33,6 +57,8 @@ type UndoWindow struct {
 	ChangeAt int64
 	// NextDays is the window after the pending change. It is at most Days, and 0 disables the window.
 	NextDays uint32
+	// SinceLag and ChangeLag are how far the Object Lock clock is behind Since and ChangeAt.
+	SinceLag, ChangeLag int64
 
 	// Strict also keeps each delete marker while an object version lies below it, so that the history
 	// is complete. The remaining fields are zero unless it is set.
@@ -79,10 +105,15 @@ func (w UndoWindow) IsStarted() bool { return w.Since != 0 }
 // IsChanging reports whether a change is pending.
 func (w UndoWindow) IsChanging() bool { return w.ChangeAt != 0 }
 
+// ChangeTime returns when the pending change takes effect.
+func (w UndoWindow) ChangeTime() UndoTime { return NewUndoTime(w.ChangeAt, w.ChangeLag) }
+
 // ProtectsUntil returns when a started window releases a version that became noncurrent at the
-// given time. That time is 0 if the version was replaced while the bucket had no window.
-func (w UndoWindow) ProtectsUntil(noncurrentSince int64) int64 {
-	return max(noncurrentSince, w.Since) + int64(w.Days)*secondsPerDay
+// given time. That time is zero if the version was replaced while the bucket had no window.
+func (w UndoWindow) ProtectsUntil(noncurrent UndoTime) UndoTime {
+	start := NewUndoTime(w.Since, w.SinceLag)
+	length := int64(w.Days) * secondsPerDay
+	return UndoTime{Wall: max(noncurrent.Wall, start.Wall) + length, Lock: max(noncurrent.Lock, start.Lock) + length}
 }
 
 // UndoRequest is a request to change an undo window.
@@ -94,10 +125,10 @@ type UndoRequest struct {
 	Immediately bool
 }
 
-// Request returns the window after the request q at the lock time now. The part of q that strengthens
+// Request returns the window after the request q at the time now. The part of q that strengthens
 // the window applies immediately. The part that shortens it or leaves strict mode replaces any pending
 // change. Repeating that request does not postpone it. A new window is not started yet.
-func (w UndoWindow) Request(q UndoRequest, now int64) UndoWindow {
+func (w UndoWindow) Request(q UndoRequest, now UndoTime) UndoWindow {
 	strict := w.Strict
 	if q.Strict != nil {
 		strict = *q.Strict
@@ -113,10 +144,12 @@ func (w UndoWindow) Request(q UndoRequest, now int64) UndoWindow {
 	}
 	next.NextDays = q.Days
 	next.EndsStrict = next.Strict && !strict
-	next.ChangeAt = next.ProtectsUntil(now)
+	at := next.ProtectsUntil(now)
 	if w.IsChanging() && w.NextDays == next.NextDays && w.EndsStrict == next.EndsStrict {
-		next.ChangeAt = w.ChangeAt
+		at = w.ChangeTime()
 	}
+	next.ChangeAt = at.Wall
+	next.ChangeLag = at.Lag()
 	return next
 }
 
@@ -125,7 +158,7 @@ func (w UndoWindow) with(days uint32, strict bool) UndoWindow {
 	if days == 0 {
 		return UndoWindow{}
 	}
-	next := UndoWindow{Days: days, Since: w.Since, Strict: strict}
+	next := UndoWindow{Days: days, Since: w.Since, SinceLag: w.SinceLag, Strict: strict}
 	if !strict || w.CompleteFrom == 0 {
 		return next
 	}
@@ -141,8 +174,9 @@ func (w UndoWindow) completeDays() uint32 { return cmp.Or(w.PreviousDays, w.Days
 
 // Advance returns the window after the steps that are due, once every writer enforces w. It starts the
 // window and its history, and applies the pending change. earliest and latest are the bounds of the
-// lock time, and wall is the wall clock's time.
-func (w UndoWindow) Advance(earliest, latest, wall int64) UndoWindow {
+// current time. The history is dated by the wall clock of earliest, which is this server's.
+func (w UndoWindow) Advance(earliest, latest UndoTime) UndoWindow {
+	wall := earliest.Wall + 1 // The fraction of the second has been cut off.
 	switch {
 	case w.Strict && w.CompleteFrom == 0:
 		w.CompleteFrom = wall
@@ -153,8 +187,9 @@ func (w UndoWindow) Advance(earliest, latest, wall int64) UndoWindow {
 
 	switch {
 	case w.IsEnabled() && !w.IsStarted():
-		w.Since = latest
-	case w.IsChanging() && earliest >= w.ChangeAt:
+		w.Since = latest.Wall
+		w.SinceLag = latest.Lag()
+	case w.IsChanging() && earliest.Reached(w.ChangeTime()):
 		return w.with(w.NextDays, w.Strict && !w.EndsStrict)
 	}
 	return w
@@ -175,8 +210,9 @@ func (w UndoWindow) Restore(saved UndoWindow) UndoWindow {
 var undoFormat = fields.Format{Op: "bucket.decodeUndoWindow", Malformed: errs.Corrupt}
 
 // Document returns the stored form of the window, or nil if it is not enabled. Its numbered fields
-// are Days (1), Since (2), ChangeAt (3), NextDays (4), Strict (5), EndsStrict (6), CompleteFrom (7)
-// and PreviousDays (8). Zero values are omitted, so only a strict window needs cluster version 7.
+// are Days (1), Since (2), ChangeAt (3), NextDays (4), Strict (5), EndsStrict (6), CompleteFrom (7),
+// PreviousDays (8), SinceLag (9) and ChangeLag (10). Zero values are omitted. The fields from 5 on need
+// cluster version 7.
 func (w UndoWindow) Document() []byte {
 	if !w.IsEnabled() {
 		return nil
@@ -188,7 +224,9 @@ func (w UndoWindow) Document() []byte {
 	b = fields.AppendBool(b, 5, w.Strict)
 	b = fields.AppendBool(b, 6, w.EndsStrict)
 	b = fields.AppendUint(b, 7, uint64(w.CompleteFrom))
-	return fields.AppendUint(b, 8, uint64(w.PreviousDays))
+	b = fields.AppendUint(b, 8, uint64(w.PreviousDays))
+	b = fields.AppendUint(b, 9, uint64(w.SinceLag))
+	return fields.AppendUint(b, 10, uint64(w.ChangeLag))
 }
 
 // UndoWindow returns the bucket's undo window.
@@ -225,6 +263,10 @@ func undoWindowOf(documents map[string][]byte) (w UndoWindow) {
 			w.CompleteFrom = f.Int63()
 		case 8:
 			w.PreviousDays = f.Uint32()
+		case 9:
+			w.SinceLag = f.Int63()
+		case 10:
+			w.ChangeLag = f.Int63()
 		default:
 			f.Unknown()
 		}

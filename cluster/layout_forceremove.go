@@ -134,6 +134,9 @@ func (s *State) forceRemove(next *State, cmd *command) (any, error) {
 	next.replacements = slices.DeleteFunc(slices.Clone(s.replacements), func(r Replacement) bool {
 		return isRemoved(r.New)
 	})
+	if losses := s.LossesOf(drives); len(losses.Stuck)+len(losses.Begun) > 0 {
+		next.resetHistories()
+	}
 	for _, num := range drives {
 		next.retire(num) // the commit point: the drives are never used again
 	}

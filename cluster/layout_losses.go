@@ -242,6 +242,7 @@ func (s *State) acceptLoss(next *State, cmd *command) error {
 	loss.Accepted = cmd.time
 	next.documents = s.documents.with(new(loss.document(next.Applied))) // the commit point
 	next.pauseBuckets(pausedByLoss, nil)
+	next.resetHistories()
 	return nil
 }
 

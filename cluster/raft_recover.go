@@ -259,7 +259,7 @@ func (c *Control) beginGeneration(ctx context.Context, others peerStatus) (Recov
 	if err != nil {
 		return r, err
 	}
-	r, err = c.createGeneration(ctx, r)
+	r, err = c.createGeneration(ctx, r, true)
 	c.startVoters()
 	return r, err
 }
@@ -284,7 +284,8 @@ func (c *Control) startVoters() {
 }
 
 // createGeneration performs the durable part of a recovery. It skips drives that cannot be written.
-func (c *Control) createGeneration(ctx context.Context, recovery Recovery) (Recovery, error) {
+// mayLackChanges is false if the caller has accounted for the changes that the state has missed.
+func (c *Control) createGeneration(ctx context.Context, recovery Recovery, mayLackChanges bool) (Recovery, error) {
 	c.lifecycleLock.Lock()
 	defer c.lifecycleLock.Unlock()
 	term := c.stopAllVoters() + 1
@@ -302,6 +303,9 @@ func (c *Control) createGeneration(ctx context.Context, recovery Recovery) (Reco
 		c.mu.Unlock()
 		next := s.nextGeneration(id)
 		next.skipBucketNumbers() // The missing drives may have changes that s lacks.
+		if mayLackChanges {
+			next.resetHistories() // A window may have been shorter than s shows.
+		}
 		recovery.Generation = id.number
 		recovery.Applied = s.Applied
 		recovery.Drives = nil

@@ -75,7 +75,7 @@ func (c *Control) Replace(ctx context.Context, s *State) error {
 	c.mu.Unlock()
 	c.lifecycleLock.Unlock()
 
-	_, err := c.createGeneration(ctx, Recovery{})
+	_, err := c.createGeneration(ctx, Recovery{}, false)
 	if err == nil {
 		c.startClaim.awaitsNumber.Store(false) // No clone can have the IDs of the new voters.
 		c.startVoters()

@@ -19,14 +19,19 @@ func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) 
 			reasons += "; " + reason
 			reasons = strings.TrimPrefix(reasons, "; ") // The first reason needs no separator.
 		}
-		// The new revision makes a concurrent resume fail its compare-and-swap.
-		s.documents = s.documents.with(&Document{
-			Collection: bucketCollection,
-			Key:        configurationKey(b.ID, bucket.PausedDocument),
-			Revision:   s.Applied,
-			Value:      []byte(reasons),
-		})
-		b.Config = b.Config.With(bucket.PausedDocument, []byte(reasons))
-		s.putBucket(&b)
+		s.putBucketDocument(b, bucket.PausedDocument, []byte(reasons))
 	}
+}
+
+// putBucketDocument sets a document of b in a state that is not published yet. It starts no bucket
+// epoch. The new revision makes a concurrent change of the document fail its compare-and-swap.
+func (s *State) putBucketDocument(b bucket.Bucket, name string, value []byte) {
+	s.documents = s.documents.with(&Document{
+		Collection: bucketCollection,
+		Key:        configurationKey(b.ID, name),
+		Revision:   s.Applied,
+		Value:      value,
+	})
+	b.Config = b.Config.With(name, value)
+	s.putBucket(&b)
 }

@@ -177,5 +177,6 @@ func (s *State) WithLostRecords(uncertain map[uint32]bool, holdAll bool, now tim
 	next := *s
 	next.documents = s.documents.with(new(loss.document(s.Applied)))
 	next.pauseBuckets(pausedByLoss, nil)
+	next.resetHistories()
 	return &next, loss.ID
 }

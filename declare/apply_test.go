@@ -95,7 +95,7 @@ func (s *shelf) setCompression(ctx context.Context, name string, on bool) error 
 
 func (s *shelf) setUndoWindow(ctx context.Context, name string, q bucket.UndoRequest) error {
 	b := s.all[s.at(name)]
-	return s.SetBucketConfig(ctx, b, bucket.UndoWindowDocument, b.Config.UndoWindow().Request(q, 1).Document())
+	return s.SetBucketConfig(ctx, b, bucket.UndoWindowDocument, b.Config.UndoWindow().Request(q, bucket.UndoTime{}).Document())
 }
 
 func (s *shelf) setIceberg(ctx context.Context, name string, on bool) error {

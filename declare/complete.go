@@ -128,6 +128,7 @@ func (b *Bucket) declareAbsent() {
 	declareZero(&b.Compression)
 	declareZero(&b.Iceberg)
 	declareZero(&b.UndoWindow)
+	declareZero(&b.UndoWindowStrict)
 	if b.ACL == nil {
 		b.ACL = []Grant{{Account: OwnAccount, Permission: bucket.FullControl}}
 	}

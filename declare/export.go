@@ -285,6 +285,7 @@ func (e *exporter) bucket(owner *iam.Account, b *bucket.Bucket) (x Bucket, err e
 	x.ABAC, x.Compression = some(b.Config.ABAC(), false), some(b.Config.Compresses(), false)
 	x.Iceberg = some(b.Config.IsWarehouse(), false)
 	x.UndoWindow = some(int(b.Config.UndoWindow().Days), 0)
+	x.UndoWindowStrict = some(b.Config.UndoWindow().Strict, false)
 	x.MFADeleteDisabled = b.Config.Document(bucket.MFADeleteDocument) != nil
 	x.AccelerateSuspended = b.Config.Document(bucket.AccelerateDocument) != nil
 	x.Settings, err = e.settings(owner, b)

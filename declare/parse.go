@@ -288,6 +288,9 @@ func (r *reader) bucket(name, value *yaml.Node) Bucket {
 		"iceberg":     func(n *yaml.Node) { b.Iceberg = new(one(r, n, what+": iceberg", switches)) },
 		"compression": func(n *yaml.Node) { b.Compression = new(one(r, n, what+": compression", switches)) },
 		"undo-window": func(n *yaml.Node) { b.UndoWindow = r.undoWindow(n, what+": undo-window") },
+		"undo-window-strict": func(n *yaml.Node) {
+			b.UndoWindowStrict = new(one(r, n, what+": undo-window-strict", switches))
+		},
 		"mfa-delete": func(n *yaml.Node) {
 			b.MFADeleteDisabled = one(r, n, what+": mfa-delete", map[string]bool{"disabled": true})
 		},
@@ -307,6 +310,7 @@ func (r *reader) bucket(name, value *yaml.Node) Bucket {
 		}
 	}
 	r.fields(value, what, known)
+	r.checkUndoWindow(name, what, &b)
 	return b
 }
 

@@ -31,6 +31,7 @@ buckets:
     accelerate: suspended
     compression: true
     undo-window: 30
+    undo-window-strict: true
     rate-limit: {requests: 100}
     object-lock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: GOVERNANCE, Days: 30}}}
     encryption: {Rules: [{ApplyServerSideEncryptionByDefault: {SSEAlgorithm: AES256}}]}

@@ -145,7 +145,8 @@ type Bucket struct {
 	ABAC                  *bool
 	Compression           *bool
 	Iceberg               *bool
-	UndoWindow            *int // in days; 0 disables the window
+	UndoWindow            *int  // in days; 0 disables the window
+	UndoWindowStrict      *bool // requires UndoWindow
 	// MFADeleteDisabled and AccelerateSuspended declare the only status that these features can have.
 	MFADeleteDisabled, AccelerateSuspended bool
 	// Settings contains the declared settings of settings.go by field name, each as JSON in which

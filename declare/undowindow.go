@@ -24,6 +24,15 @@ func (r *reader) undoWindow(n *yaml.Node, what string) *int {
 	return &days
 }
 
+// checkUndoWindow rejects a mode that is declared without the window that it belongs to.
+func (r *reader) checkUndoWindow(n *yaml.Node, what string, b *Bucket) {
+	switch {
+	case b.UndoWindowStrict == nil:
+	case b.UndoWindow == nil, *b.UndoWindow == 0 && *b.UndoWindowStrict:
+		r.reject(n, "%s: undo-window-strict requires undo-window with a number of days", what)
+	}
+}
+
 func (w writer) undoWindow(days *int) {
 	switch {
 	case days == nil:
@@ -35,30 +44,47 @@ func (w writer) undoWindow(days *int) {
 }
 
 // undoWindow applies the undo window of a bucket. Like any other request, it only schedules a
-// shorter window. Declaring the window in force cancels a pending change.
+// weaker window. Declaring the window in force cancels a pending change.
 func (r *run) undoWindow(c configure, x *Bucket, is *bucket.Bucket) {
 	if x.UndoWindow == nil {
 		return
 	}
-	days := *x.UndoWindow
+	q := bucket.UndoRequest{Days: uint32(*x.UndoWindow), Strict: x.UndoWindowStrict}
 	has := is.Config.UndoWindow()
-	var change string
-	switch {
-	case days > int(has.Days):
-		change = fmt.Sprintf("set undo-window %d", days)
-	case days == int(has.Days) && has.IsChanging():
-		change = "cancel the pending change of the undo window"
-	case days == int(has.Days), has.IsChanging() && days == int(has.NextDays):
+	next := has.Request(q, bucket.UndoTime{})
+	if next == has {
 		return
-	case days == 0:
-		change = "disable the undo window after it has passed"
-	default:
-		change = fmt.Sprintf("set undo-window %d after the current window has passed", days)
 	}
-	r.do(x.Line, c.thing, change, func() error {
+	r.do(x.Line, c.thing, describeUndoChange(has, next), func() error {
 		if r.SetUndoWindow == nil {
 			return errs.E("declare", errs.Unsupported, "this store does not support undo windows")
 		}
-		return r.SetUndoWindow(r.ctx, x.Name, bucket.UndoRequest{Days: uint32(days)})
+		return r.SetUndoWindow(r.ctx, x.Name, q)
 	})
+}
+
+// describeUndoChange describes the change from one window to a different one.
+func describeUndoChange(has, next bucket.UndoWindow) string {
+	var steps []string
+	if next.Days > has.Days {
+		steps = append(steps, fmt.Sprintf("set undo-window %d", next.Days))
+	}
+	if next.Strict && !has.Strict {
+		steps = append(steps, "make the undo window strict")
+	}
+
+	switch {
+	case !next.IsChanging() && len(steps) == 0:
+		return "cancel the pending change of the undo window"
+	case !next.IsChanging():
+	case next.NextDays == 0:
+		steps = append(steps, "disable the undo window after it has passed")
+	case next.NextDays == next.Days:
+		steps = append(steps, "leave strict mode after the undo window has passed")
+	case next.EndsStrict:
+		steps = append(steps, fmt.Sprintf("set undo-window %d and leave strict mode after the current window has passed", next.NextDays))
+	default:
+		steps = append(steps, fmt.Sprintf("set undo-window %d after the current window has passed", next.NextDays))
+	}
+	return strings.Join(steps, ", and ")
 }

@@ -273,6 +273,7 @@ func (w writer) bucket(b *Bucket) {
 	}
 	w.settings(b.Settings)
 	w.undoWindow(b.UndoWindow)
+	w.flag("undo-window-strict", b.UndoWindowStrict)
 	if b.CORS == nil {
 		return
 	}

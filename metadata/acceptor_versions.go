@@ -67,6 +67,26 @@ func (a *Acceptor) queryVersions(addr *Address, row *Row, q *Query) (list []Vers
 	return list, nil
 }
 
+// OnlyMarkersBelow reports whether rows, which are the result of q, prove that no object version has
+// a sequence number under q.Below. If it returns false, such a version may or may not exist. All
+// drives must support Query.Page.
+func OnlyMarkersBelow(q Query, rows []Version) bool {
+	var count, size int
+	for i := range rows {
+		if rows[i].Seq >= q.Below {
+			continue
+		}
+		if rows[i].Kind != VersionDeleteMarker {
+			return false
+		}
+		count++
+		size += len(rows[i].AppendTo(nil))
+	}
+	// The page has reached the oldest row if neither limit of readVersionRows can have ended it. Half
+	// of the size limit allows for the framing of the stored rows.
+	return count < min(max(q.Page, 1), maxPage) && size <= maxPageBytes/2
+}
+
 // readVersionRows reads up to limit version rows with sequence numbers under below, newest first.
 // The result more is true if further rows exist.
 func (a *Acceptor) readVersionRows(addr *Address, below uint64, limit int) (list []Version, more bool, err error) {

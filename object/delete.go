@@ -3,6 +3,8 @@ package object
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -115,7 +117,8 @@ func (s *Store) DeleteMany(ctx context.Context, bucket Bucket, keys []DeleteRequ
 	if len(keys) > MaxDeleteKeys {
 		return nil, errs.E("object."+op, errs.Invalid, "too many keys")
 	}
-	if _, err := s.bucket(ctx, op, bucket, true); err != nil {
+	b, err := s.bucket(ctx, op, bucket, true)
+	if err != nil {
 		return nil, err
 	}
 	out := make([]DeleteOutcome, len(keys))
@@ -130,8 +133,25 @@ func (s *Store) DeleteMany(ctx context.Context, bucket Bucket, keys []DeleteRequ
 	}
 	var wait sharedRetryBudget
 	s.updateBatch(len(order), func(i int, turn *metadata.Turn) {
-		for _, n := range byKey[order[i]] {
+		run := func(n int) {
 			out[n].DeleteResult, out[n].Err = s.deleteKey(ctx, bucket, order[i], &keys[n].DeleteOptions, &wait, turn)
+		}
+		entries := byKey[order[i]]
+		for _, n := range entries {
+			run(n)
+		}
+		if !b.Config.UndoWindow().Strict {
+			return
+		}
+
+		// Clients empty a bucket in the order of a listing, newest first. A delete marker that was kept can
+		// be removed if later entries have removed the versions below it.
+		removedLater := false
+		for _, n := range slices.Backward(entries) {
+			if removedLater && errors.Is(out[n].Err, ErrLocked) {
+				run(n)
+			}
+			removedLater = removedLater || out[n].Err == nil
 		}
 	})
 	return out, nil

@@ -192,6 +192,7 @@ func (e *expiring) removeNoncurrent(
 ) (*metadata.Change, expiredBatch, error) {
 	var batch expiredBatch
 	c := emptyChange(base)
+	keepsMarkers := false // A marker that is kept also keeps the markers above it.
 	for ; batch.handled < len(seqs); batch.handled++ {
 		seq := seqs[batch.handled]
 		v := r.bySeq(seq)
@@ -200,12 +201,22 @@ func (e *expiring) removeNoncurrent(
 			continue
 		}
 		dead, err := round.releaseData(v)
+		if err == nil && !v.IsLive() && round.undoWindow().IsEnabled() {
+			if keepsMarkers {
+				batch.Locked++
+				continue
+			}
+			// A version that this round removes still counts. The key's next evaluation removes the marker.
+			err = round.checkMarker(base, r, v, r.lastOfLeadingMarkers(seqs[batch.handled:]))
+			keepsMarkers = errors.Is(err, ErrLocked)
+		}
 		switch {
 		case errors.Is(err, ErrLocked), awaitsDelivery(v):
 			batch.Locked++
 			continue
 		case err != nil && len(c.Drop) > 0:
-			// The version's upload must first be marked completed, so leave it for the next round.
+			// The version's upload must first be marked completed, or the rows below the marker must be
+			// read, so leave it for the next round.
 			return c, batch, nil
 		case err != nil:
 			return nil, batch, err

@@ -121,7 +121,8 @@ func (s *Store) simulateRules(
 			v := versions[d.Version]
 			locks.currentSeq = versions[0].Seq
 			_, err := locks.releaseData(&v)
-			locked := errors.Is(err, ErrLocked)
+			isKeptMarker := !v.IsLive() && b.Config.UndoWindow().IsEnabled() && versionRows(versions).hasObjectBelow(v.Seq)
+			locked := errors.Is(err, ErrLocked) || isKeptMarker
 			replaced := b.Versioning != Enabled && v.ID == (metadata.VersionID{})
 			switch {
 			case lockedVersions[v.Seq]:

@@ -78,6 +78,9 @@ type roundState struct {
 	currentSeq uint64
 	// requestedNewest is true if the current round has also requested the newest version row.
 	requestedNewest bool
+	query           metadata.Query // of the current round
+	// hasSearched is true once query has been changed for checkMarker.
+	hasSearched bool
 	// timedSeqs makes the sequence numbers of new versions comparable across sites. See nextSeq.
 	timedSeqs bool
 	bucket    *Bucket // the request's current revision

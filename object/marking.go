@@ -66,7 +66,8 @@ func (m *marking) apply(base *metadata.State, r versionRows, c *metadata.Change)
 		}
 		deletion.Checks = nil // A check would make the destination match the removal.
 		if m.checks && addsMarker(base, c) {
-			c.Current.Replication = (&ReplicationState{hidesLost: true}).encode()
+			stamped, _ := parseReplication(c.Current.Replication) // A new version has at most an arrival time.
+			c.Current.Replication = (&ReplicationState{Arrived: stamped.Arrived, hidesLost: true}).encode()
 		}
 	} else if !m.loc.unmarked {
 		if err := m.markChange(base, r, c, &deletion); err != nil {

@@ -65,8 +65,10 @@ type Stamps struct{ Tags, Retention, Hold uint64 }
 
 // ReplicationState is the content of metadata.Version.Replication and metadata.Backlog.Deletion.
 type ReplicationState struct {
-	Replica bool      // the version was written by replication from another site
-	Arrived time.Time // when this site stored the replica, or imported the version under an undo window
+	Replica bool // the version was written by replication from another site
+	// Arrived is when this site stored the replica. Under an undo window, it is also set for imported
+	// versions, and for those that have inherited a later modification time.
+	Arrived time.Time
 	// Via lists the IDs of the buckets that a replica has passed through, starting with its origin. It
 	// omits the sites of cluster version 3.
 	Via    []string

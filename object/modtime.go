@@ -33,12 +33,15 @@ type PeerClocks interface {
 // To a node with a slow clock, every recent object looks that way. Its overwrites must not lose the
 // correct time, or lifecycle rules would expire them early, so the other nodes' clocks must agree.
 func isFarAhead(v *metadata.Version, now time.Time, peers PeerClocks) bool {
-	modified := time.Unix(0, v.ModTime)
+	return isTimeFarAhead(time.Unix(0, v.ModTime), now, peers)
+}
+
+func isTimeFarAhead(t, now time.Time, peers PeerClocks) bool {
 	limit := now.Add(ordinarySkew)
-	if !modified.After(limit) {
+	if !t.After(limit) {
 		return false
 	}
-	return peers == nil || modified.After(limit.Add(-peers.ClockAhead()))
+	return peers == nil || t.After(limit.Add(-peers.ClockAhead()))
 }
 
 // mayOrderByTime reports whether b has a replication destination that is not known to be Ostraka.
@@ -68,6 +71,22 @@ func nextModTime(base *metadata.State, r versionRows, replaces bool, now time.Ti
 		inherited = min(inherited, storedAt(previous).UnixNano())
 	}
 	return max(now.UnixNano(), inherited), nil
+}
+
+// stampArrival stores the arrival time of the new version v if it has inherited a later modification
+// time, and the bucket has an undo window. A rewind would otherwise take v for a version from the
+// future, and skip its key. previous is the version that v follows, or nil.
+func (r *roundState) stampArrival(v, previous *metadata.Version, now time.Time) {
+	if previous == nil || !r.undoWindow().IsEnabled() {
+		return
+	}
+	arrived := now
+	if before := storedAt(previous); before.After(now) && !isTimeFarAhead(before, now, r.peers) {
+		arrived = before // Ordinary skew must not reorder the two.
+	}
+	if v.ModTime > arrived.UnixNano() {
+		v.Replication = (&ReplicationState{Arrived: arrived}).encode()
+	}
 }
 
 // appendedModTime returns the modification time of v after an append. It differs from the current

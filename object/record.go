@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -135,6 +136,7 @@ func pushVersion(
 		return nil, err
 	}
 	v.ModTime = modTime
+	round.stampArrival(v, previous, now)
 
 	if state == Enabled {
 		v.ID = newVersionID(v.Seq, salt)
@@ -202,6 +204,9 @@ func deleteCurrent(
 // removeVersion permanently removes v, which must be base's current version or in r.
 func removeVersion(base *metadata.State, r versionRows, v *metadata.Version, round *roundState) (*metadata.Change, error) {
 	dead, err := round.releaseData(v)
+	if err == nil && !v.IsLive() && round.undoWindow().Strict {
+		err = round.checkMarker(base, r, v, v.Seq)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -219,12 +224,19 @@ func removeVersion(base *metadata.State, r versionRows, v *metadata.Version, rou
 	// The newest noncurrent version, if there is one, becomes current.
 	c.Current = nil
 	if c.Older > 0 {
+		if round.hasSearched && round.query.Below < v.Seq {
+			return nil, needNewestRow{}
+		}
 		next := r.below(v.Seq)
+		if round.hasSearched && next.IsLive() && !slices.Contains(round.requestedRows, next.Seq) {
+			return nil, &needRow{next.Seq} // The rows of a page are incomplete.
+		}
 		if next == nil {
 			return nil, fmt.Errorf("internal error: the object should have %d older versions, but none was found", c.Older)
 		}
 		promoted := *next
 		promoted.NoncurrentSince = 0
+		promoted.NoncurrentLag = 0
 		c.Current = &promoted
 		c.Drop = append(c.Drop, next.Seq)
 		c.Older--

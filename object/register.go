@@ -122,6 +122,7 @@ func (s *Store) updateBody(
 	}
 	o.Round = func(b metadata.Ballot) {
 		round.ballot = b
+		round.query = o.Query
 		round.requestedRows = o.Query.Seqs
 		round.requestedNewest = o.Query.Below == ^uint64(0)
 	}
@@ -179,6 +180,7 @@ func (s *Store) updateBody(
 		}
 		var row *needRow
 		var missingRows needRows
+		var rowsBelow *needRowsBelow
 		var up *needCompleted
 		var same unchanged
 		switch {
@@ -222,6 +224,11 @@ func (s *Store) updateBody(
 		case errors.As(err, &missingRows):
 			i++
 			o.Query.Seqs = slices.Concat(o.Query.Seqs, missingRows)
+		case errors.As(err, &rowsBelow):
+			i++
+			o.Query.Below = rowsBelow.seq
+			o.Query.Page = rowsBelow.page
+			round.hasSearched = true
 		case errors.As(err, &needNewestRow{}):
 			i++
 			o.Query.Below = ^uint64(0)

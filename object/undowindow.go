@@ -15,13 +15,14 @@ import (
 
 // This file implements the undo window of a bucket (see bucket.UndoWindow).
 //
-// A period starts at an upper bound of both lock time and the wall clock's time, and ends by the
-// earlier of the two, so neither clock can shorten it. Reading them needs no leader. Removals
+// A period starts at an upper bound of both lock time and the wall clock's time, and ends once it has
+// passed on both, so neither clock can shorten it. The start also records how far lock time is behind,
+// so that earlier downtime does not extend the period. Reading the clocks needs no leader. Removals
 // consider only the window in force: a pending change takes effect when the leader stores its
 // result.
 //
 // A new window is stored, then fenced, and only then started. Its start is therefore later than
-// every write that did not know of it.
+// every write that did not know of it. The same holds for the start of a strict window's history.
 
 const (
 	// undoCover is how far ahead lock time is covered while a bucket has an undo window. If there is
@@ -36,6 +37,8 @@ const (
 type boundedClock interface {
 	Latest(wall time.Time, margin time.Duration) time.Time
 	Earliest() time.Time
+	Lag(wall time.Time, margin time.Duration) time.Duration
+	Confirm(ctx context.Context) error
 }
 
 // UndoWindows changes and maintains the undo windows of a Store's buckets.
@@ -44,26 +47,47 @@ type UndoWindows struct{ s *Store }
 // NewUndoWindows returns the UndoWindows of s.
 func NewUndoWindows(s *Store) UndoWindows { return UndoWindows{s} }
 
-// periodStart returns the time from which a period that starts now counts, in Unix seconds.
-func (u UndoWindows) periodStart() int64 {
-	latest := u.s.correctedNow()
+// periodStart returns the time from which a period that starts now counts.
+func (u UndoWindows) periodStart() bucket.UndoTime {
+	wall := u.s.correctedNow()
+	latest := wall
+	var lag time.Duration
 	if locks, ok := u.s.c.Locks.(boundedClock); ok {
-		latest = locks.Latest(latest, undoCover)
-	} else if lockTime := u.s.c.Locks.Now(); lockTime.After(latest) {
+		latest = locks.Latest(wall, undoCover)
+		lag = locks.Lag(wall, undoCover)
+	} else if lockTime := u.s.c.Locks.Now(); lockTime.After(wall) {
 		latest = lockTime
+	} else {
+		lag = wall.Sub(lockTime)
 	}
-	return lockSeconds(latest.Add(undoMargin))
+	if !u.s.c.Features.Supports(upgrade.UndoWindowLag) {
+		lag = 0
+	}
+	return bucket.NewUndoTime(lockSeconds(latest.Add(undoMargin)), int64(lag/time.Second))
 }
 
 // periodNow returns the time by which periods end.
-func (u UndoWindows) periodNow() time.Time {
-	now := retentionClock(u).Now()
+func (u UndoWindows) periodNow() bucket.UndoTime {
+	lockTime := u.s.c.Locks.Now()
 	if locks, ok := u.s.c.Locks.(boundedClock); ok {
-		if earliest := locks.Earliest(); earliest.Before(now) {
-			return earliest
-		}
+		lockTime = locks.Earliest()
 	}
-	return now
+	return bucket.UndoTime{Wall: u.s.correctedNow().Unix(), Lock: lockTime.Unix()}
+}
+
+// Expect returns the wall clock's time at which a period ends, if there is no further downtime.
+func (u UndoWindows) Expect(end bucket.UndoTime) time.Time { return u.periodNow().Expect(end) }
+
+// LockLag returns how far lock time is behind the wall clock. Retentions end that much after their date.
+func (u UndoWindows) LockLag() time.Duration { return u.s.correctedNow().Sub(u.s.c.Locks.Now()) }
+
+// ConfirmClock lets this process learn how far lock time is behind. Until it has succeeded once, the
+// periods that start in this process are extended by all earlier downtime.
+func (u UndoWindows) ConfirmClock(ctx context.Context) error {
+	if locks, ok := u.s.c.Locks.(boundedClock); ok {
+		return locks.Confirm(ctx)
+	}
+	return nil
 }
 
 // cover makes lock time run for another undoCover. If lock time has stopped and no window has
@@ -71,6 +95,9 @@ func (u UndoWindows) periodNow() time.Time {
 func (u UndoWindows) cover(ctx context.Context, op string) error {
 	if u.s.drives == nil { // A draft must not change the real lock clock.
 		return nil
+	}
+	if err := u.ConfirmClock(ctx); err != nil {
+		return errs.Wrap("object."+op, err)
 	}
 	for range 2 { // A restart can move lock time past the date of the first call.
 		if err := u.s.c.Locks.Cover(ctx, u.s.c.Locks.Now().Add(undoCover)); err != nil {
@@ -141,7 +168,7 @@ func (u UndoWindows) Cancel(ctx context.Context, name string) error {
 			return nil, errs.E("object.CancelUndoWindowChange", errs.Precondition,
 				"the bucket's undo window has no pending change; `ostraka admin undo-window list` shows the window in force")
 		}
-		return w.Request(bucket.UndoRequest{Days: w.Days}, 0).Document(), nil
+		return w.Request(bucket.UndoRequest{Days: w.Days}, bucket.UndoTime{}).Document(), nil
 	})
 }
 
@@ -175,7 +202,7 @@ func (u UndoWindows) Maintain(ctx context.Context) error {
 }
 
 func (u UndoWindows) advanced(w bucket.UndoWindow) bucket.UndoWindow {
-	return w.Advance(u.periodNow().Unix(), u.periodStart(), lockSeconds(u.s.correctedNow()))
+	return w.Advance(u.periodNow(), u.periodStart())
 }
 
 // advance stores the steps that are due for the window of b, which every writer must enforce. If the
@@ -218,23 +245,6 @@ func (u UndoWindows) HistoryFrom(b Bucket) (time.Time, error) {
 	return from, nil
 }
 
-// ResetHistories records that versions or delete markers of any bucket may have been lost. Maintain
-// then starts the history of each strict window again. ResetHistories needs a leader, but no drives.
-func (u UndoWindows) ResetHistories(ctx context.Context) error {
-	for _, b := range u.s.control.Buckets() {
-		if b.Config.UndoWindow().CompleteFrom == 0 {
-			continue
-		}
-		err := u.s.control.ChangeBucketConfig(ctx, b.ID, bucket.UndoWindowDocument, func(c *bucket.Config) ([]byte, error) {
-			return c.UndoWindow().ResetHistory().Document(), nil
-		})
-		if err != nil && !errs.Is(err, errs.NotFound) {
-			return errs.Wrap("object.ResetHistories", err)
-		}
-	}
-	return nil
-}
-
 // undoWindow returns the window of the request's bucket.
 func (r *roundState) undoWindow() bucket.UndoWindow {
 	if r.bucket == nil {
@@ -252,7 +262,9 @@ func (r *roundState) stampNoncurrent(base *metadata.State, rs versionRows, c *me
 	for i := range c.Put {
 		v := &c.Put[i]
 		if was := atSeq(base, rs, v.Seq); v.IsLive() && (was == nil || was.Seq == r.currentSeq) {
-			v.NoncurrentSince = r.windows.periodStart()
+			start := r.windows.periodStart()
+			v.NoncurrentSince = start.Wall
+			v.NoncurrentLag = start.Lag()
 		}
 	}
 }
@@ -264,19 +276,24 @@ func (r *roundState) checkUndoWindow(v *metadata.Version) error {
 		return nil
 	}
 	current := v.Seq == r.currentSeq
-	since := v.NoncurrentSince
+	since := bucket.NewUndoTime(v.NoncurrentSince, v.NoncurrentLag)
 	if current || !w.IsStarted() {
 		since = r.windows.periodStart()
 	}
-	until := time.Unix(w.ProtectsUntil(since), 0).UTC()
+	end := w.ProtectsUntil(since)
 	now := r.windows.periodNow()
-	if !until.After(now) {
+	if now.Reached(end) {
 		return nil
 	}
 
+	until := now.Expect(end)
 	message := "Access Denied because the bucket's undo window protects this version until " + until.Format(time.RFC3339)
-	if current {
+	switch {
+	case current:
 		message += " at the earliest. The window starts when the version is overwritten, or deleted without a version ID"
+	case until.Sub(time.Unix(end.Lock, 0)) >= undoMargin:
+		message += ". The window lasts until " + time.Unix(end.Lock, 0).UTC().Format(time.RFC3339) +
+			" on the Object Lock clock, which is behind because it stops during downtime"
 	}
-	return fail("lock", &Failure{Reason: ErrLocked, VersionID: versionIDOf(v), RetainUntil: until, LockTime: now, Message: message})
+	return fail("lock", &Failure{Reason: ErrLocked, VersionID: versionIDOf(v), Message: message})
 }

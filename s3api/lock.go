@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -384,17 +385,23 @@ func (c *call) lockKey(name string) (value string, unread bool) {
 	return "", false
 }
 
-// lockMessage returns the error message for a locked version. It adds an explanation if the
-// retention date has passed on the system clock but not yet on the cluster's Object Lock clock (see
-// docs/internals/decisions).
+// lockMessage returns the error message for a locked version. It adds an explanation and a realistic
+// date if the cluster's Object Lock clock is behind the system clock (see docs/internals/decisions).
 func (c *call) lockMessage(of *object.Failure) string {
 	text := of.Error() + "."
-	if of.RetainUntil.IsZero() || of.RetainUntil.After(c.h.Now()) {
+	now := c.h.Now()
+	isRunning := of.LockTime.Unix() > 0
+	lag := now.Sub(of.LockTime)
+	if of.RetainUntil.IsZero() || of.RetainUntil.After(now) && (!isRunning || lag <= wallclock.Tolerance) {
 		return text
 	}
 	text += " It is retained until " + of.RetainUntil.UTC().Format(time.RFC3339) + " according to the cluster's Object Lock clock"
-	if of.LockTime.Unix() > 0 {
+	if isRunning {
 		text += ", which reads " + of.LockTime.UTC().Format(time.RFC3339)
 	}
-	return text + ". That clock can be behind the system time, because it stops while the cluster is down and ignores jumps of the system clock."
+	text += ". That clock can be behind the system time, because it stops while the cluster is down and ignores jumps of the system clock."
+	if isRunning {
+		text += " Without further downtime, the retention ends at about " + of.RetainUntil.Add(lag).UTC().Format(time.RFC3339) + "."
+	}
+	return text
 }

@@ -3,10 +3,13 @@ package server
 import (
 	"encoding/json"
 	"fmt"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/config"
@@ -35,7 +38,7 @@ func (s undoSite) apply(window string) (changes int) {
 	return applyState(s.t, s.stack, undoState(window), declare.Options{})
 }
 
-// wantWindow compares the listed window with a text such as "30", "30, then 7" or "".
+// wantWindow compares the listed window with a text such as "30", "30 strict, then 7" or "".
 func (s undoSite) wantWindow(when, want string) {
 	s.t.Helper()
 	mustSucceed(s.t, object.NewUndoWindows(s.engine.Objects).Maintain(s.t.Context()))
@@ -44,8 +47,17 @@ func (s undoSite) wantWindow(when, want string) {
 	got := ""
 	for _, w := range list.Windows {
 		got += fmt.Sprint(w.Days)
+		if w.Strict {
+			got += " strict"
+		}
 		if w.Pending != nil {
 			got += fmt.Sprint(", then ", w.Pending.Days)
+		}
+		if w.Pending != nil && w.Pending.Strict {
+			got += " strict"
+		}
+		if w.Strict != (w.CompleteFrom != nil) {
+			s.t.Errorf("%s: strict is %v, but the history is complete from %v", when, w.Strict, w.CompleteFrom)
 		}
 		if w.Starting {
 			got += ", starting"
@@ -162,6 +174,83 @@ func TestRestoresNeverWeakenAnUndoWindow(t *testing.T) {
 	mustSucceed(t, err)
 	b, _ := composed.State.Bucket("vault")
 	if got, want := b.Config.UndoWindow(), (bucket.UndoWindow{Days: 30}); got != want {
+		t.Errorf("a recovered control plane has the window %+v, want %+v", got, want)
+	}
+}
+
+func TestDeclaredStateKeepsStrictModeUnlessItIsDeclared(t *testing.T) {
+	t.Parallel()
+	s := newUndoSite(t)
+	for _, step := range []struct{ declared, want string }{
+		{"30, undo-window-strict: true", "30 strict"},
+		{"40", "40 strict"},
+		{"7", "40 strict, then 7 strict"},
+		{"40, undo-window-strict: false", "40 strict, then 40"},
+		{"40", "40 strict"},
+		{"none, undo-window-strict: false", "40 strict, then 0"},
+	} {
+		if first, second := s.apply(step.declared), s.apply(step.declared); first == 0 || second != 0 {
+			t.Errorf("declaring %s made %d and then %d changes, want some and then 0", step.declared, first, second)
+		}
+		s.wantWindow("after declaring "+step.declared, step.want)
+	}
+	if file, err := s.declare.Export(t.Context()); err != nil || !strings.Contains(string(file), "undo-window-strict: true\n") {
+		t.Errorf("the export does not have the mode in force: %v\n%s", err, file)
+	}
+	for _, bad := range []string{undoState("none, undo-window-strict: true"), "buckets: {vault: {undo-window-strict: true}}"} {
+		if _, err := declare.Parse([]byte(bad)); err == nil {
+			t.Errorf("%s was accepted", bad)
+		}
+	}
+}
+
+func TestImmediateShorteningNeedsProofEvenForAnOrdinaryWindow(t *testing.T) {
+	t.Parallel()
+	s := newUndoSite(t)
+	s.apply("3650")
+	s.admin(403, "root", "undo-windows/set", admin.UndoWindowRequest{Bucket: "vault", Days: new(30), Immediately: true})
+	s.admin(400, "root", "undo-windows/set", admin.UndoWindowRequest{Bucket: "vault", Days: new(0), Strict: new(true)})
+	s.wantWindow("after the rejections", "3650")
+
+	const path = admin.BasePath + "undo-windows/set"
+	const body = `{"bucket": "vault", "days": 30, "immediately": true}`
+	r := httptest.NewRequestWithContext(admin.WithProof(t.Context()), "POST", "http://localhost"+path, strings.NewReader(body))
+	r.RequestURI = path
+	keys := auth.Credentials{AccessKeyID: accessKeyOf("root"), Secret: siteSecret}
+	mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload([]byte(body)), time.Now()))
+	s.handler.ServeHTTP(httptest.NewRecorder(), r)
+	s.wantWindow("with the proof", "30")
+}
+
+func TestRestoresKeepStrictMode(t *testing.T) {
+	t.Parallel()
+	s := newUndoSite(t)
+	s.apply("60")
+	ordinary := s.backUp()
+	s.apply("60, undo-window-strict: true")
+	s.apply("60, undo-window-strict: false")
+	leaving := s.backUp()
+	lost := s.control.State()
+	s.apply("60")
+	applyState(t, s.stack, "buckets: {vault: {quota: 2GiB}}\n", declare.Options{})
+	s.restore(ordinary)
+	s.wantWindow("after restoring an ordinary window", "60 strict")
+
+	for _, existing := range []string{"", "60"} {
+		other := newUndoSite(t)
+		if existing != "" {
+			other.apply(existing)
+		}
+		other.restore(leaving)
+		other.wantWindow("in another store with the window "+existing, "60 strict")
+	}
+
+	keys, err := s.keys.MasterKeys()
+	mustSucceed(t, err)
+	composed, err := backup.Compose(backup.Inputs{Keys: keys, Files: []*backup.Recovery{backup.Extract(lost)}})
+	mustSucceed(t, err)
+	b, _ := composed.State.Bucket("vault")
+	if got, want := b.Config.UndoWindow(), (bucket.UndoWindow{Days: 60, Strict: true}); got != want {
 		t.Errorf("a recovered control plane has the window %+v, want %+v", got, want)
 	}
 }

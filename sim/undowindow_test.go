@@ -30,7 +30,8 @@ var undoFaults = []string{"cut", "one-way", "power", "leader", "power-all", "res
 // undoRun is one run of the simulation, and its model. It has one client.
 type undoRun struct {
 	*clockRun
-	skipped time.Duration
+	skipped  time.Duration
+	downtime time.Duration // the part of skipped that lock time has not counted
 
 	days      int             // lower bound of the window in force
 	changes   []undoChange    // requests that may shorten the window
@@ -50,6 +51,12 @@ type undoneVersion struct {
 }
 
 func TestSimUndoWindow(t *testing.T) {
+	playUndoSeeds(t, []string{"deletion denied", "replica forged", "window changed", "version verified"}, (*undoRun).run)
+}
+
+// playUndoSeeds calls run for the seeds that the flags select. The default seed must reach the
+// situations in want.
+func playUndoSeeds(t *testing.T, want []string, run func(*undoRun)) {
 	runs := *flagRuns
 	from := *flagFrom
 	byDefault := runs == 0 && *flagSeed == 0
@@ -59,25 +66,25 @@ func TestSimUndoWindow(t *testing.T) {
 	}
 	counts := map[string]int{}
 	for seed := from; seed < from+uint64(runs); seed++ {
-		for kind, n := range playUndoWindow(t, seed) {
+		for kind, n := range playUndoWindow(t, seed, run) {
 			counts[kind] += n
 		}
 	}
 	t.Logf("%d runs: %v", runs, counts)
 	if byDefault {
-		reached(t, counts, []string{"deletion denied", "replica forged", "window changed", "version verified"})
+		reached(t, counts, want)
 	}
 }
 
 // playUndoWindow runs one seed, and returns how often each situation has occurred.
-func playUndoWindow(t *testing.T, seed uint64) map[string]int {
+func playUndoWindow(t *testing.T, seed uint64, run func(*undoRun)) map[string]int {
 	defer replay.Watch(t, seed)()
 	var p *pair
 	left := bubble(t, func() {
 		p = newPair(4*seed+2, true, "") // Such a seed enables the features, and two-way replication.
 		p.converging = true
 		r := &undoRun{clockRun: newClockRun(p)}
-		r.run()
+		run(r)
 		r.grid.end()
 		p.sites[1].w.shutDown()
 		for _, x := range p.sites {
@@ -95,20 +102,25 @@ func playUndoWindow(t *testing.T, seed uint64) map[string]int {
 	return p.sites[0].w.faults
 }
 
-func (r *undoRun) run() {
+// prepare starts the sites, and adds a lifecycle rule that removes all that it can.
+func (r *undoRun) prepare() {
 	r.pair.start()
 	r.must("removing the replication rule", func(ctx context.Context, s *server) error { // Forged replicas stay at this site.
 		return s.store.SetBucketConfig(ctx, replicatedBucket, bucket.ReplicationDocument, nil)
 	})
-	r.mustSetWindow(2)
 	rules := bucket.Lifecycle{Rules: []bucket.LifecycleRule{{
 		ID: "noncurrent", Status: bucket.RuleEnabled, Filter: &bucket.LifecycleFilter{},
 		NoncurrentVersionExpiration: &bucket.NoncurrentExpiration{NoncurrentDays: 1},
+		Expiration:                  &bucket.LifecycleExpiration{ExpiredObjectDeleteMarker: new(true)},
 	}}}
 	r.must("adding a lifecycle rule", func(ctx context.Context, s *server) error {
 		return s.store.SetBucketConfig(ctx, replicatedBucket, bucket.LifecycleDocument, rules.Document())
 	})
+}
 
+func (r *undoRun) run() {
+	r.prepare()
+	r.mustSetWindow(2)
 	for round := 0; round < 5 && !r.pair.failed(); round++ {
 		endFault := r.grid.fault(options{faults: undoFaults})
 		for range 10 {
@@ -153,7 +165,7 @@ func (r *undoRun) skipTime(d time.Duration) {
 		}
 		stored, _ := control.State().Document("lock", "time")
 		covered := lockclock.New(control, r.w.log).Covered()
-		value := fields.AppendFixed(nil, 1, uint64(r.now().UnixMilli()))
+		value := fields.AppendFixed(nil, 1, uint64(r.now().Add(-r.downtime).UnixMilli()))
 		value = fields.AppendFixed(value, 2, uint64(covered.UnixMilli()))
 		_, err := control.PutDocument(ctx, cluster.Document{Collection: "lock", Key: "time", Revision: stored.Revision, Value: value})
 		return err

@@ -93,6 +93,9 @@ type Clock struct {
 	// syncedAt is the monotonic time from which no peer's lock time is more than syncMargin ahead.
 	// It is never until synchronize has succeeded.
 	syncedAt time.Duration
+	// isConfirmed is true once this process has had the latest reading. Before that, it cannot tell its
+	// own downtime from that of the whole cluster.
+	isConfirmed bool
 }
 
 // documents is a narrower form of Control that is easier to fake in the model test.
@@ -256,6 +259,7 @@ func (k *Clock) change(ctx context.Context, f func(r reading, now int64) (*readi
 		if err == nil {
 			k.mu.Lock()
 			defer k.mu.Unlock()
+			k.isConfirmed = true
 			if written.Revision > k.revision {
 				k.learn(written)
 			}

@@ -21,6 +21,9 @@ import (
 //
 // A gateway may not save lock time. It waits for a new reading instead, and if it is ahead of that
 // reading, its lead does not count toward the end of a period (see Earliest).
+//
+// Lock time falls behind the wall clock with all downtime. A period therefore has a start on each
+// clock (see Lag), so that only downtime within the period extends it.
 
 const (
 	// maxReadingAge is the longest time between two saves of lock time.
@@ -54,6 +57,41 @@ type leaderControl interface {
 // the covered date, unless a retention has put that more than the given margin ahead. Otherwise,
 // the result allows for the peers' lead.
 func (k *Clock) Latest(wall time.Time, margin time.Duration) time.Time {
+	latest, _ := k.bound(wall, margin)
+	return time.UnixMilli(max(latest, wall.UnixMilli())).UTC()
+}
+
+// Lag returns how far the lock time of every process is at least behind the given time of the wall
+// clock. margin is as in Latest. The result is 0 if this process may have an outdated reading (see
+// Confirm).
+func (k *Clock) Lag(wall time.Time, margin time.Duration) time.Duration {
+	latest, isConfirmed := k.bound(wall, margin)
+	if !isConfirmed {
+		return 0
+	}
+	return max(wall.Sub(time.UnixMilli(latest)), 0)
+}
+
+// Confirm fetches the latest reading, unless this process has had it since it started.
+func (k *Clock) Confirm(ctx context.Context) error {
+	k.mu.Lock()
+	isConfirmed := k.isConfirmed
+	k.mu.Unlock()
+	if isConfirmed || !k.hasPeers() {
+		return nil
+	}
+	if err := k.c.refresh(ctx); err != nil {
+		return errs.Wrap("lockclock.Confirm", err)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.isConfirmed = true
+	return nil
+}
+
+// bound returns the latest lock time that any process may have, in Unix milliseconds. It is reliable
+// without the help of the wall clock only if isConfirmed is true.
+func (k *Clock) bound(wall time.Time, margin time.Duration) (latest int64, isConfirmed bool) {
 	hasLeader := k.hasLeader()
 	hasPeers := k.hasPeers()
 	k.mu.Lock()
@@ -70,8 +108,8 @@ func (k *Clock) Latest(wall time.Time, margin time.Duration) time.Time {
 	case hasPeers:
 		lead = syncMargin
 	}
-	latest := max(own, min(k.known.covered, own+lead.Milliseconds()))
-	return time.UnixMilli(max(latest, wall.UnixMilli())).UTC()
+	latest = max(own, min(k.known.covered, own+lead.Milliseconds()))
+	return latest, k.known.covered != 0 && (k.isConfirmed || !hasPeers)
 }
 
 // Earliest returns Now without this process's lead over the saved reading, which its peers may not
@@ -95,6 +133,9 @@ func (k *Clock) synchronize(ctx context.Context) error {
 	}
 	if !k.hasPeers() || !k.keepsRunning() {
 		return nil
+	}
+	if err := k.Confirm(ctx); err != nil {
+		return err
 	}
 	if k.isGateway {
 		return k.followReadings(ctx)

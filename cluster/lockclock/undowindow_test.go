@@ -190,3 +190,31 @@ func TestGatewayThatOutlivesTheNodesEndsNoPeriodEarly(t *testing.T) {
 		t.Errorf("the gateway's time is %v after the start of a new period", now.Sub(start))
 	}
 }
+
+func TestLagCountsOnlyDowntimeOfTheWholeCluster(t *testing.T) {
+	const downtime = 200 * 24 * time.Hour
+	w, leader, follower := coveredForAWeek(t)
+	w.now += downtime
+	leader.start()
+	if got := leader.clock.Lag(begin.Add(w.now), week); got != downtime {
+		t.Errorf("a standalone server has the lag %v, want %v", got, downtime)
+	}
+
+	// The follower stays down for longer, and returns with an outdated reading.
+	leader.joinPeers()
+	w.tickFor(t.Context(), 5*24*time.Hour, leader)
+	follower.start()
+	follower.joinPeers()
+	if got := follower.clock.Lag(begin.Add(w.now), week); got != 0 {
+		t.Errorf("before it has the latest reading, the follower has the lag %v, want 0", got)
+	}
+	if err := follower.clock.Confirm(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for _, slack := range []time.Duration{maxReadingAge, syncMargin + syncTolerance} {
+		if got := follower.clock.Lag(begin.Add(w.now), week); got > downtime || got < downtime-slack {
+			t.Errorf("the follower has the lag %v, want %v or up to %v less", got, downtime, slack)
+		}
+		w.tickFor(t.Context(), 10*time.Minute, leader, follower)
+	}
+}

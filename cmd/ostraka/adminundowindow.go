@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,21 +25,29 @@ func undoWindowCommand(p process, e *endpoint) *cobra.Command {
 			return show(cmd, p, e, request{method: http.MethodGet, path: "undo-windows"}, asJSON, printUndoWindows)
 		},
 	}
-	return group("undo-window", "Keep replaced and deleted versions, even if the root keys are stolen",
+	return group("undo-window", "Keep replaced and deleted versions for a number of days",
 		jsonFlag(list, &asJSON), setUndoWindowCommand(p, e), disableUndoWindowCommand(p, e), cancelUndoWindowCommand(p, e))
 }
 
 func setUndoWindowCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON, sure bool
+	var o undoWindowOptions
+	var strict bool
 	c := &cobra.Command{
-		Use: "set BUCKET DAYS", Short: "Enable the undo window of a bucket, or change its length",
+		Use: "set BUCKET DAYS", Short: "Enable the undo window of a bucket, or change its length or mode",
 		Long: `Sets the undo window of a bucket with Object Lock. No user can then remove a version while it is
 current, or for DAYS days after it was overwritten or deleted. Existing versions are covered too.
 
-A longer window applies immediately. A shorter one takes effect after the current window has
-passed, so you cannot free the space of protected versions early, even if the drives are full.`,
-		Args:    exactly(2, "missing arguments: bucket name and number of days"),
-		Example: "  ostraka admin undo-window set backups 30",
+Add --strict to protect the bucket against stolen root keys. A strict window also keeps delete
+markers, and admin commands that can destroy data or admit a node must then run on a server. In a
+cluster, all storage nodes must be online when you enable the first strict window. Without
+--strict or --strict=false, the mode stays as it is.
+
+A longer window and strict mode apply immediately. A shorter window, and leaving strict mode, take
+effect after the current window has passed. To skip that wait, run the command on a server with
+--immediately. That ends no Object Lock retention or legal hold.`,
+		Args: exactly(2, "missing arguments: bucket name and number of days"),
+		Example: `  ostraka admin undo-window set backups 30 --strict
+  ostraka admin undo-window set backups 7 --immediately`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := parseBucket(cmd, args[0])
 			if err != nil {
@@ -48,33 +58,30 @@ passed, so you cannot free the space of protected versions early, even if the dr
 				return errs.E("admin", errs.Invalid, fmt.Sprintf(
 					"invalid window %q: expected 1 to %d days; to turn it off, run `ostraka admin undo-window disable`", args[1], bucket.MaxUndoDays))
 			}
-
-			if !asJSON {
-				length := formatUndoDays(days)
-				fmt.Fprintf(p.stdout, "No user can remove a version in %s while it is current, or for %s after it was overwritten or deleted.\n",
-					name, length)
-				fmt.Fprintf(p.stdout, "Shortening or disabling this window takes %s, even if the drives are full.\n", length)
+			q := admin.UndoWindowRequest{Bucket: name, Days: &days, Immediately: o.immediately}
+			if cmd.Flags().Changed("strict") {
+				q.Strict = &strict
 			}
-			if err := p.mayGoOn(sure, asJSON); err != nil {
+			if err := confirmUndoWindow(cmd.Context(), p, e, q, o); err != nil {
 				return err
 			}
-			if err := p.ask(sure); err != nil {
-				return err
-			}
-			return show(cmd, p, e, undoWindowRequest(name, days), asJSON, printUndoWindows)
+			return show(cmd, p, e, undoWindowRequest(q), o.asJSON, printUndoWindows)
 		},
 	}
-	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
-	return jsonFlag(c, &asJSON)
+	c.Flags().BoolVar(&strict, "strict", false, "also protect against stolen root keys; --strict=false leaves strict mode")
+	return o.addFlags(c)
 }
 
 func disableUndoWindowCommand(p process, e *endpoint) *cobra.Command {
-	var asJSON bool
-	return jsonFlag(&cobra.Command{
+	var o undoWindowOptions
+	return o.addFlags(&cobra.Command{
 		Use: "disable BUCKET", Short: "Disable the undo window of a bucket after the window has passed",
 		Long: `Disables the undo window of a bucket after the window has passed once more. Until then, the window
 stays in force, the doctor warns of the change, and you can cancel it. The change then releases all
-versions, including those that were overwritten while it was pending.`,
+versions, including those that were overwritten while it was pending.
+
+To skip the wait, run the command on a server with --immediately. It then asks for confirmation.
+That ends no Object Lock retention or legal hold.`,
 		Args:    exactly(1, "missing argument: bucket name"),
 		Example: "  ostraka admin undo-window disable backups",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -82,9 +89,110 @@ versions, including those that were overwritten while it was pending.`,
 			if err != nil {
 				return err
 			}
-			return show(cmd, p, e, undoWindowRequest(name, 0), asJSON, printUndoWindows)
+			q := admin.UndoWindowRequest{Bucket: name, Days: new(0), Immediately: o.immediately}
+			if o.immediately {
+				if err := confirmUndoWindow(cmd.Context(), p, e, q, o); err != nil {
+					return err
+				}
+			}
+			return show(cmd, p, e, undoWindowRequest(q), o.asJSON, printUndoWindows)
 		},
-	}, &asJSON)
+	})
+}
+
+// undoWindowOptions are the flags of the commands that can weaken a window.
+type undoWindowOptions struct{ asJSON, sure, immediately bool }
+
+func (o *undoWindowOptions) addFlags(c *cobra.Command) *cobra.Command {
+	c.Flags().BoolVar(&o.immediately, "immediately", false, "weaken the window without waiting; requires access to a server's drives")
+	c.Flags().BoolVarP(&o.sure, "yes", "y", false, "do not ask for confirmation")
+	return jsonFlag(c, &o.asJSON)
+}
+
+// confirmUndoWindow explains the effect of q on the bucket's present window, and asks for confirmation.
+func confirmUndoWindow(ctx context.Context, p process, e *endpoint, q admin.UndoWindowRequest, o undoWindowOptions) error {
+	if !o.asJSON {
+		var list admin.UndoWindowList
+		_, err := e.send(ctx, request{method: http.MethodGet, path: "undo-windows"}, &list)
+		switch {
+		case errs.Is(err, errs.Denied): // Changing a window does not require the permission to list it.
+			fmt.Fprintln(p.stdout, explainUnknownUndoWindow(q))
+		case err != nil:
+			return err
+		default:
+			var current admin.UndoWindow
+			if i := slices.IndexFunc(list.Windows, func(w admin.UndoWindow) bool { return w.Bucket == q.Bucket }); i >= 0 {
+				current = list.Windows[i]
+			}
+			fmt.Fprintln(p.stdout, strings.Join(explainUndoWindow(current, q), "\n"))
+		}
+	}
+	if err := p.mayGoOn(o.sure, o.asJSON); err != nil {
+		return err
+	}
+	return p.ask(o.sure)
+}
+
+const (
+	undoLocksStay = "Object Lock retentions and legal holds stay in force."
+	undoNotStrict = "Without --strict, the window does not protect against stolen root keys or admin permissions, " +
+		"and a client that removes delete markers makes a rewind restore deleted keys."
+)
+
+// explainUnknownUndoWindow is like explainUndoWindow for a caller who may not list the windows.
+func explainUnknownUndoWindow(q admin.UndoWindowRequest) string {
+	text := "The current window of " + q.Bucket + " is unknown, because you may not list it. "
+	if q.Immediately {
+		return text + "The change applies immediately, and can release protected versions. " + undoLocksStay
+	}
+	text += "A longer window applies immediately, and a weaker one after the current window has passed."
+	if q.Strict == nil || !*q.Strict {
+		text += "\n" + undoNotStrict
+	}
+	return text
+}
+
+// explainUndoWindow returns sentences that describe the effect of q on the current window, which is
+// zero if there is none.
+func explainUndoWindow(current admin.UndoWindow, q admin.UndoWindowRequest) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	days := *q.Days
+	strict := current.Strict
+	if q.Strict != nil {
+		strict = *q.Strict
+	}
+	strict = strict && days != 0
+	isWeaker := days < current.Days || current.Strict && !strict
+	wait := formatUndoDays(max(days, current.Days))
+
+	switch pending := current.Pending; {
+	case days == 0:
+		add("This disables the window of %s immediately. Users and lifecycle rules can then remove all of its versions.", q.Bucket)
+		add(undoLocksStay)
+		return lines
+	case !isWeaker:
+		add("No user can remove a version in %s while it is current, or for %s after it was overwritten or deleted.", q.Bucket, wait)
+		add("Shortening or disabling this window takes %s, unless you do it on a server with --immediately.", wait)
+	case q.Immediately:
+		add("This sets the window of %s to %s immediately. Users and lifecycle rules can then remove the versions "+
+			"that were overwritten or deleted before that period.", q.Bucket, formatUndoDays(days))
+		add(undoLocksStay)
+	case pending != nil && pending.Days == days && pending.Strict == strict:
+		add("This change of the window of %s is already pending, and takes effect on %s.", q.Bucket, moment(&pending.At))
+	default:
+		add("This change takes effect in %s, after the window of %s has passed. Until then, you cannot free the space "+
+			"of protected versions, even if the drives are full.", wait, q.Bucket)
+		add("To skip the wait, run the command on a server with --immediately.")
+	}
+
+	switch {
+	case !strict:
+		add(undoNotStrict)
+	case !current.Strict:
+		add("In strict mode, a delete marker cannot be removed while a version lies below it, " +
+			"and admin commands that can destroy data or admit a node must run on a server.")
+	}
+	return lines
 }
 
 func cancelUndoWindowCommand(p process, e *endpoint) *cobra.Command {
@@ -104,8 +212,8 @@ func cancelUndoWindowCommand(p process, e *endpoint) *cobra.Command {
 	}, &asJSON)
 }
 
-func undoWindowRequest(name string, days int) request {
-	return request{method: http.MethodPost, path: "undo-windows/set", body: admin.UndoWindowRequest{Bucket: name, Days: &days}}
+func undoWindowRequest(q admin.UndoWindowRequest) request {
+	return request{method: http.MethodPost, path: "undo-windows/set", body: q}
 }
 
 func formatUndoDays(days int) string {
@@ -121,13 +229,15 @@ func printUndoWindows(w io.Writer, l *admin.UndoWindowList) error {
 		return err
 	}
 	t := table(w)
-	fmt.Fprintln(t, "BUCKET\tWINDOW\tPENDING CHANGE")
+	fmt.Fprintln(t, "BUCKET\tWINDOW\tPENDING CHANGE\tMODE\tHISTORY COMPLETE FROM")
 	for _, x := range l.Windows {
 		pending := "none"
 		switch {
 		case x.Pending == nil:
 		case x.Pending.Days == 0:
 			pending = "disabled on " + moment(&x.Pending.At)
+		case x.Strict && !x.Pending.Strict:
+			pending = formatUndoDays(x.Pending.Days) + " and not strict from " + moment(&x.Pending.At)
 		default:
 			pending = formatUndoDays(x.Pending.Days) + " from " + moment(&x.Pending.At)
 		}
@@ -135,7 +245,16 @@ func printUndoWindows(w io.Writer, l *admin.UndoWindowList) error {
 		if x.Starting {
 			length += " (starting; releases no version yet)"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\n", x.Bucket, length, pending)
+		mode := "ordinary"
+		history := "-"
+		if x.Strict {
+			mode = "strict"
+			history = "not started yet"
+		}
+		if x.CompleteFrom != nil {
+			history = moment(x.CompleteFrom)
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", x.Bucket, length, pending, mode, history)
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -207,7 +207,7 @@ groups:
         expr: max by (job) (ostraka_findings{code="UNDO_WINDOW_CHANGING"}) > 0
         labels: {severity: critical, code: UNDO_WINDOW_CHANGING}
         annotations:
-          summary: An undo window is about to be shortened or disabled
+          summary: An undo window is about to be weakened or disabled
           description: If you did not request this, credentials may be stolen. Run `ostraka doctor`, and cancel the change.
       - alert: OstrakaBackupFailing
         expr: ostraka_backup_failing > 0

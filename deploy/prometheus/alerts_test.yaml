@@ -192,7 +192,7 @@ tests:
         exp_alerts:
           - exp_labels: {code: UNDO_WINDOW_CHANGING, severity: critical, job: s3}
             exp_annotations:
-              summary: An undo window is about to be shortened or disabled
+              summary: An undo window is about to be weakened or disabled
               description: If you did not request this, credentials may be stolen. Run `ostraka doctor`, and cancel the change.
   - name: backups fail on one node
     interval: 1m

@@ -4,8 +4,9 @@ import "time"
 
 // These are the codes of the findings about clocks.
 const (
-	ClockWrong    = "CLOCK_WRONG"
-	LockTimeAhead = "LOCK_TIME_AHEAD"
+	ClockWrong     = "CLOCK_WRONG"
+	LockTimeAhead  = "LOCK_TIME_AHEAD"
+	LockTimeBehind = "LOCK_TIME_BEHIND"
 )
 
 // IfClockWrong is the value of Branch.If for a server whose system clock is wrong.
@@ -67,6 +68,21 @@ func FastLockTime(lead string, finalized bool) Finding {
 		irreversible(steps...),
 	}
 	return x
+}
+
+// SlowLockTime returns the finding for a lock time that is behind the wall clock by the formatted
+// duration lag, and that an undo window keeps from restarting.
+func SlowLockTime(lag string) Finding {
+	return Finding{Code: LockTimeBehind, Severity: Info,
+		Summary: "Object Lock retentions end about " + lag + " after their dates, because the Object Lock clock is behind.",
+		Details: []string{
+			"That clock stops during downtime, and cannot catch up while any bucket has an undo window.",
+			"An undo window itself is extended only by the downtime after a version was replaced.",
+		},
+		Branches: []Branch{
+			branch(correctClocks()).when(IfClockWrong, "the system clock of a server is wrong"),
+			wait("Allow for the delay when you choose retention periods."),
+		}}
 }
 
 // AddHeldLoss adds a loss that was accepted at the given time and has not been released. checked is

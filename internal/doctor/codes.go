@@ -60,6 +60,7 @@ func Codes() []string {
 		PartitionsBlocked,
 		NotReady,
 		LockTimeAhead,
+		LockTimeBehind,
 		UndoWindowChanging,
 		ObjectsLost,
 		KMSKeyChanged,

@@ -18,7 +18,21 @@ const maxUndoWindowChanges = 10
 type UndoWindowChange struct {
 	Bucket         string
 	Days, NextDays int // NextDays is 0 if the change disables the window.
+	EndsStrict     bool
 	At             time.Time
+}
+
+func (c UndoWindowChange) effect() string {
+	shortened := fmt.Sprintf("is shortened from %d days to %d", c.Days, c.NextDays)
+	switch {
+	case c.NextDays == 0:
+		return "is disabled"
+	case c.NextDays == c.Days:
+		return "leaves strict mode"
+	case c.EndsStrict:
+		return "leaves strict mode and " + shortened
+	}
+	return shortened
 }
 
 // ChangingUndoWindows returns the finding for the given pending changes, if there are any.
@@ -26,16 +40,12 @@ func ChangingUndoWindows(changes []UndoWindowChange) []Finding {
 	if len(changes) == 0 {
 		return nil
 	}
-	x := Finding{Code: UndoWindowChanging, Severity: Warning, Summary: "An undo window is about to be shortened or disabled."}
+	x := Finding{Code: UndoWindowChanging, Severity: Warning, Summary: "An undo window is about to be weakened or disabled."}
 	steps := []Step{
 		manual(Review, "Treat the credentials as stolen: find the request in the audit log, and replace its access key."),
 	}
 	for _, c := range changes[:min(len(changes), maxUndoWindowChanges)] {
-		effect := "is disabled"
-		if c.NextDays != 0 {
-			effect = fmt.Sprintf("is shortened from %d days to %d", c.Days, c.NextDays)
-		}
-		x.Details = append(x.Details, fmt.Sprintf("bucket %s: the window %s on %s", c.Bucket, effect, c.At.UTC().Format(time.RFC3339)))
+		x.Details = append(x.Details, fmt.Sprintf("bucket %s: the window %s on %s", c.Bucket, c.effect(), c.At.UTC().Format(time.RFC3339)))
 		steps = append(steps, admin("undo-window", "cancel", c.Bucket))
 	}
 	steps = append(steps, admin("undo-window", "list").saying("Check that no other change is pending."))

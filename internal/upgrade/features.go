@@ -101,4 +101,5 @@ var (
 	ConditionalSettings = define(7, "conditional updates of the bucket settings that are stored in the bucket record")
 
 	StrictUndoWindow = define(7, "strict undo windows, and the record of changes to undo windows")
+	UndoWindowLag    = define(7, "undo windows that earlier downtime does not extend")
 )

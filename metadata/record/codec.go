@@ -234,6 +234,7 @@ func (v *Version) AppendTo(b []byte) []byte {
 		b = fields.AppendMessage(b, fieldWriteOff, v.WriteOff.appendTo)
 	}
 	b = fields.AppendUint(b, fieldNoncurrentSince, uint64(v.NoncurrentSince))
+	b = fields.AppendUint(b, fieldNoncurrentLag, uint64(v.NoncurrentLag))
 	return append(b, v.Extra...)
 }
 
@@ -370,6 +371,8 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 			v.FirstModTime = int64(f.Uint64())
 		case fieldNoncurrentSince:
 			v.NoncurrentSince = f.Int63()
+		case fieldNoncurrentLag:
+			v.NoncurrentLag = f.Int63()
 		case fieldWriteOff:
 			v.WriteOff = new(WriteOff)
 			f.Message(v.WriteOff.unmarshal)

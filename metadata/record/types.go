@@ -215,6 +215,8 @@ type Version struct {
 	// NoncurrentSince is when the version became noncurrent at this site, in Unix seconds. It is 0
 	// unless the bucket had an undo window at that time.
 	NoncurrentSince int64
+	// NoncurrentLag is how many seconds the Object Lock clock was at least behind NoncurrentSince.
+	NoncurrentLag int64
 	// Extra holds optional fields that this build does not know, byte for byte.
 	Extra []byte
 }

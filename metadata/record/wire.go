@@ -43,6 +43,10 @@ const fieldWriteOff = 1006
 // from cluster version 6, and is optional for the same reason as fieldWriteOff.
 const fieldNoncurrentSince = 1007
 
+// fieldNoncurrentLag is the field number of Version.NoncurrentLag. The field is written only from
+// cluster version 7. A build that ignores it protects the version for longer.
+const fieldNoncurrentLag = 1008
+
 // Decoder limits. They bound memory and work, and each is far above the values that the rest of the
 // system produces.
 const (

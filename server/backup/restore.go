@@ -242,7 +242,7 @@ func keepSetting(existing bucket.Bucket, saved map[string][]byte, name string) {
 // lacksProtection reports whether an existing bucket is missing the versioning, Object Lock, default
 // retention or undo window of the saved one.
 func lacksProtection(existing, saved bucket.Bucket) bool {
-	if saved.Config.UndoWindow().Days > existing.Config.UndoWindow().Days {
+	if hasWeakerUndoWindow(existing, saved) {
 		return true
 	}
 	return saved.Versioning == bucket.Enabled && existing.Versioning != bucket.Enabled || saved.ObjectLock && !existing.ObjectLock ||

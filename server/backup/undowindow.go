@@ -23,9 +23,17 @@ func setRestoredUndoWindow(documents map[string][]byte, existing, saved *bucket.
 	}
 }
 
-// restoreUndoWindow lengthens the window of an existing bucket to that of the saved one.
+// hasWeakerUndoWindow reports whether an existing bucket's window is shorter or less strict than that
+// of the saved one.
+func hasWeakerUndoWindow(existing, saved bucket.Bucket) bool {
+	w := existing.Config.UndoWindow()
+	return w.Restore(saved.Config.UndoWindow()) != w
+}
+
+// restoreUndoWindow makes the window of an existing bucket as long and as strict as that of the saved
+// one.
 func restoreUndoWindow(ctx context.Context, to Target, existing, saved bucket.Bucket) error {
-	if saved.Config.UndoWindow().Days <= existing.Config.UndoWindow().Days {
+	if !hasWeakerUndoWindow(existing, saved) {
 		return nil
 	}
 	changer, ok := to.(configChanger)
@@ -39,9 +47,9 @@ func restoreUndoWindow(ctx context.Context, to Target, existing, saved bucket.Bu
 
 // withRecoveredUndoWindow returns the configuration of a bucket whose control plane was lost. newest
 // is its configuration in the newest input. Later changes may be unknown, such as a cancellation,
-// so the longer window starts again, and no change stays pending.
+// so the longer and stricter window starts again with a new history, and no change stays pending.
 func withRecoveredUndoWindow(c, newest *bucket.Config) *bucket.Config {
-	w := bucket.UndoWindow{Days: max(c.UndoWindow().Days, newest.UndoWindow().Days)}
+	w := bucket.UndoWindow{}.Restore(c.UndoWindow()).Restore(newest.UndoWindow())
 	if !w.IsEnabled() {
 		return c
 	}

@@ -1,4 +1,4 @@
-// Package undowindow provides the admin routes, the background job and the doctor's finding for the
+// Package undowindow provides the admin routes, the background job and the doctor's findings for the
 // undo windows of buckets. Package bucket decides how a window may change, and package object
 // enforces it.
 package undowindow
@@ -7,19 +7,27 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
-// maintainEvery is how often the leader maintains the windows.
-const maintainEvery = time.Minute
+const (
+	// maintainEvery is how often the leader maintains the windows.
+	maintainEvery = time.Minute
+	// confirmEvery is how often a process that has just started tries to confirm its lock time.
+	confirmEvery = time.Second
+)
 
 // Module returns the feature.
 func Module(env feature.Env) feature.Module {
@@ -29,15 +37,16 @@ func Module(env feature.Env) feature.Module {
 		Routes: []admin.Route{
 			// Lists the buckets that have an undo window, with their pending changes.
 			admin.Get("undo-windows", "admin:GetUndoWindows", s.list),
-			// Sets the undo window of a bucket. A window that is not shorter than the one in force applies
-			// immediately, and cancels any pending change. A shorter one takes effect after the window in
-			// force has passed. Errors: 404 for an unknown bucket, and 412 if it does not have Object Lock.
+			// Sets the undo window of a bucket. A longer window and strict mode apply immediately. A
+			// shorter window, and leaving strict mode, take effect after the window in force has passed. Any
+			// other pending change is canceled. Errors: 403 if `immediately` is set without proof of access
+			// to a server, 404 for an unknown bucket, and 412 if it does not have Object Lock.
 			admin.Post("undo-windows/set", "admin:SetUndoWindow", s.set),
 			// Cancels the pending change of a bucket's undo window. Errors: 404 for an unknown bucket, and
 			// 412 if no change is pending.
 			admin.Post("undo-windows/cancel", "admin:SetUndoWindow", s.cancel),
 		},
-		Jobs:     []feature.Job{s.maintain},
+		Jobs:     []feature.Job{s.maintain, s.confirmClock},
 		Findings: s.findings,
 	}
 }
@@ -62,7 +71,7 @@ func (s service) describe() []admin.UndoWindow {
 			entry.Pending = &admin.UndoWindowChange{
 				Days:   int(w.NextDays),
 				Strict: w.Strict && !w.EndsStrict,
-				At:     time.Unix(w.ChangeAt, 0).UTC(),
+				At:     s.windows.Expect(w.ChangeTime()),
 			}
 		}
 		list = append(list, entry)
@@ -81,7 +90,12 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 	if *q.Days < 0 || *q.Days > bucket.MaxUndoDays {
 		return nil, errs.E("undowindow.set", errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
 	}
-	request := bucket.UndoRequest{Days: uint32(*q.Days), Strict: q.Strict}
+	if q.Immediately {
+		if err := admin.RequireProof(r.Context(), immediateCommand(q)...); err != nil {
+			return nil, err
+		}
+	}
+	request := bucket.UndoRequest{Days: uint32(*q.Days), Strict: q.Strict, Immediately: q.Immediately}
 	wasStrict := bucket.HasStrictUndoWindow(s.Control.State().Buckets())
 	if err := s.windows.Set(r.Context(), q.Bucket, request); err != nil {
 		return nil, err
@@ -91,6 +105,18 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 		list.Advice = admin.StrictWindowAdvice(s.Settings.InCluster())
 	}
 	return list, nil
+}
+
+// immediateCommand returns the arguments of `ostraka admin` that send q.
+func immediateCommand(q *admin.UndoWindowRequest) []string {
+	if *q.Days == 0 {
+		return []string{"undo-window", "disable", q.Bucket, "--immediately"}
+	}
+	args := []string{"undo-window", "set", q.Bucket, strconv.Itoa(*q.Days), "--immediately"}
+	if q.Strict != nil {
+		args = append(args, "--strict="+strconv.FormatBool(*q.Strict))
+	}
+	return args
 }
 
 func (s service) cancel(r *http.Request, q *admin.CancelUndoWindowChangeRequest) (*admin.UndoWindowList, error) {
@@ -120,12 +146,38 @@ func (s service) maintain(ctx context.Context) {
 	}
 }
 
-func (s service) findings() []admin.Finding {
-	var changes []doctor.UndoWindowChange
-	for _, w := range s.describe() {
-		if w.Pending != nil {
-			changes = append(changes, doctor.UndoWindowChange{Bucket: w.Bucket, Days: w.Days, NextDays: w.Pending.Days, At: w.Pending.At})
+// confirmClock confirms this process's lock time as soon as there is a leader, if a window exists at
+// the start. The lock clock itself does so only after a minute.
+func (s service) confirmClock(ctx context.Context) {
+	for len(s.describe()) > 0 && s.windows.ConfirmClock(ctx) != nil {
+		if !retry.Sleep(ctx, confirmEvery) {
+			return
 		}
 	}
-	return doctor.ChangingUndoWindows(changes)
 }
+
+func (s service) findings() []admin.Finding {
+	windows := s.describe()
+	if len(windows) == 0 {
+		return nil
+	}
+	var changes []doctor.UndoWindowChange
+	for _, w := range windows {
+		if w.Pending != nil {
+			changes = append(changes, doctor.UndoWindowChange{
+				Bucket:     w.Bucket,
+				Days:       w.Days,
+				NextDays:   w.Pending.Days,
+				EndsStrict: w.Strict && !w.Pending.Strict,
+				At:         w.Pending.At,
+			})
+		}
+	}
+	findings := doctor.ChangingUndoWindows(changes)
+	if lag := s.windows.LockLag(); lag > wallclock.Tolerance && slices.ContainsFunc(windows, isStarted) {
+		findings = append(findings, doctor.SlowLockTime(wallclock.Format(lag.Round(time.Hour))))
+	}
+	return findings
+}
+
+func isStarted(w admin.UndoWindow) bool { return !w.Starting }

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+)
+
+func TestUndoWindowPromptStatesTheRealWait(t *testing.T) {
+	ordinary := admin.UndoWindow{Days: 30}
+	strict := admin.UndoWindow{Days: 30, Strict: true}
+	pending := strict
+	pending.Pending = &admin.UndoWindowChange{Days: 7, Strict: true, At: time.Date(2031, 5, 15, 12, 0, 0, 0, time.UTC)}
+	for name, test := range map[string]struct {
+		current   admin.UndoWindow
+		request   admin.UndoWindowRequest
+		want      string
+		notStrict bool
+	}{
+		"new":           {admin.UndoWindow{}, admin.UndoWindowRequest{Days: new(7)}, "this window takes 7 days", true},
+		"new strict":    {admin.UndoWindow{}, admin.UndoWindowRequest{Days: new(7), Strict: new(true)}, "In strict mode", false},
+		"longer":        {strict, admin.UndoWindowRequest{Days: new(60)}, "this window takes 60 days", false},
+		"shorter":       {ordinary, admin.UndoWindowRequest{Days: new(7)}, "takes effect in 30 days", true},
+		"not strict":    {strict, admin.UndoWindowRequest{Days: new(60), Strict: new(false)}, "takes effect in 60 days", true},
+		"repeated":      {pending, admin.UndoWindowRequest{Days: new(7)}, "takes effect on 2031-05-1", false},
+		"another":       {pending, admin.UndoWindowRequest{Days: new(6)}, "takes effect in 30 days", false},
+		"immediately":   {pending, admin.UndoWindowRequest{Days: new(7), Immediately: true}, "to 7 days immediately", false},
+		"disabling now": {strict, admin.UndoWindowRequest{Days: new(0), Immediately: true}, undoLocksStay, false},
+	} {
+		got := strings.Join(explainUndoWindow(test.current, test.request), "\n")
+		if !strings.Contains(got, test.want) || strings.Contains(got, undoNotStrict) != test.notStrict {
+			t.Errorf("%s: got\n%s\nwant %q, and the warning about an ordinary window: %v", name, got, test.want, test.notStrict)
+		}
+	}
+}
