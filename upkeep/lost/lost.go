@@ -57,6 +57,8 @@ type Query struct {
 type Page struct {
 	Entries []Entry
 	Next    string // empty after the last page
+	// Damaged lists the drives that could not read some of their shard rows, up to this page.
+	Damaged []uint16
 }
 
 // Lister lists affected objects.
@@ -81,7 +83,8 @@ type cursor struct {
 	Drive uint16       `json:"d,omitempty"` // 0 while walking the records
 	After sweep.Cursor `json:"a,omitempty"`
 	// If Below is not 0, the record at After is unfinished, and continues below this version.
-	Below uint64 `json:"b,omitempty"`
+	Below   uint64   `json:"b,omitempty"`
+	Damaged []uint16 `json:"x,omitempty"` // as in Page
 }
 
 // listing is the state of one call of List.
@@ -92,6 +95,7 @@ type listing struct {
 	verify  bool
 	end     time.Time
 	entries []Entry
+	skipped []uint16        // becomes Page.Damaged
 	damaged map[string]bool // the keys of the page that have known damage; see keyOf
 }
 
@@ -105,7 +109,7 @@ func (l *Lister) List(ctx context.Context, q Query) (Page, error) {
 			return Page{}, errs.E(op, errs.Invalid, "the cursor is invalid")
 		}
 	}
-	s := &listing{Lister: l, layout: l.Layout(), verify: q.Verify, end: l.Now().Add(pageTime)}
+	s := &listing{Lister: l, layout: l.Layout(), verify: q.Verify, skipped: at.Damaged, end: l.Now().Add(pageTime)}
 	if s.layout == nil {
 		return Page{}, errs.E(op, errs.Unavailable, "the cluster has no layout yet")
 	}
@@ -117,10 +121,11 @@ func (l *Lister) List(ctx context.Context, q Query) (Page, error) {
 	}
 	next, err := walk(ctx, at)
 	if err != nil || next == nil {
-		return Page{Entries: s.entries}, errs.Wrap(op, err)
+		return Page{Entries: s.entries, Damaged: s.skipped}, errs.Wrap(op, err)
 	}
+	next.Damaged = s.skipped
 	raw, err := json.Marshal(next)
-	return Page{Entries: s.entries, Next: base64.RawURLEncoding.EncodeToString(raw)}, errs.Wrap(op, err)
+	return Page{Entries: s.entries, Next: base64.RawURLEncoding.EncodeToString(raw), Damaged: s.skipped}, errs.Wrap(op, err)
 }
 
 // members returns the online members of a partition.
@@ -150,9 +155,17 @@ func (s *listing) lookup(ctx context.Context, a *metadata.Address) (sweep.Regist
 	return r, nil
 }
 
-// newestHolder returns a drive that has the newest row of r, which must have a row.
-func (s *listing) newestHolder(r *sweep.Register) node.Drive {
+// readNewest calls read with the drives that have the newest row of r, until one of them can read what the
+// caller needs. r must have a row.
+func (s *listing) readNewest(r *sweep.Register, read func(node.Drive) error) (err error) {
 	top, _ := r.Top()
-	num := r.Group.Drives[slices.Index(r.Rows, top)]
-	return s.drives[slices.IndexFunc(s.drives, func(d node.Drive) bool { return d.Num() == num })]
+	for _, d := range s.members(r.Group) {
+		if row := r.Rows[r.Group.Position(d.Num())]; row == nil || row.State.ID != top.State.ID {
+			continue
+		}
+		if err = read(d); !errs.Is(err, errs.Drive) {
+			break
+		}
+	}
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
@@ -127,7 +128,7 @@ func (s *listing) findDamagedKeys(ctx context.Context, records []sweep.Register)
 
 func (s *listing) readRecords(ctx context.Context, at cursor) (*sweep.Page, error) {
 	if at.Below == 0 {
-		return sweep.ReadAroundDamage(ctx, s.Env, s.layout, s.drives, at.After.Address())
+		return sweep.ReadAroundDamage(ctx, s.Env, s.layout, s.drives, at.After.Address(), nil)
 	}
 	r, err := s.lookup(ctx, at.After.Address())
 	return &sweep.Page{List: []sweep.Register{r}, Next: &r.Addr, More: true}, err
@@ -145,9 +146,12 @@ func (s *listing) readVersions(ctx context.Context, r *sweep.Register, below uin
 		}
 		below = top.State.Current.Seq
 	}
-	d := s.newestHolder(r)
-	reply, err := d.Copy(ctx, &metadata.VersionsRequest{Header: metadata.Header{Drive: d.Num(), Partition: r.Group.Partition},
-		Address: r.Addr, Below: below, Limit: concurrency})
+	var reply *metadata.VersionsReply
+	err = s.readNewest(r, func(d node.Drive) (err error) {
+		reply, err = d.Copy(ctx, &metadata.VersionsRequest{Header: metadata.Header{Drive: d.Num(), Partition: r.Group.Partition},
+			Address: r.Addr, Below: below, Limit: concurrency})
+		return err
+	})
 	if err != nil {
 		return nil, 0, err
 	}

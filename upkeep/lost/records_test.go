@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -75,5 +76,48 @@ func TestListGetsPastADamagedDatabase(t *testing.T) {
 	w.DamageRecord("k", 2, 3, 4)
 	if page, err := l.List(t.Context(), lost.Query{}); err == nil {
 		t.Errorf("got %+v without a read quorum, want an error", page.Entries)
+	}
+}
+
+func TestListGetsPastDamagedVersionsAndShardRows(t *testing.T) {
+	w := upkeeptest.New(t, object.Enabled)
+	w.Put("versioned", 175<<10)
+	w.Put("versioned", 175<<10)
+	want := []string{"a", "b", "c", "d", "e"}
+	for _, key := range want {
+		w.Put(key, 175<<10)
+	}
+	w.Heal()
+	damaged := w.DataOf("c")
+	for _, key := range want {
+		for num := range uint16(4) {
+			w.ForgetRecord(1+num, key)
+		}
+	}
+	w.DamageRows(1, damaged)
+	l := lost.Lister{Env: w.Healer.Env, Objects: w.Store.Store, Bucket: w.Control.BucketByID, Uncertain: map[uint32]time.Time{}}
+	for partition := range l.Layout().Partitions() {
+		l.Uncertain[partition] = l.Now().Add(time.Hour)
+	}
+
+	var unrecorded []string
+	var page lost.Page
+	versions := 0
+	for i := 0; i == 0 || page.Next != "" && i < 100; i++ {
+		var err error
+		if page, err = l.List(t.Context(), lost.Query{Cursor: page.Next}); err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range page.Entries {
+			if e.State == lost.Unrecorded {
+				unrecorded = append(unrecorded, e.Key)
+			} else if e.Key == "versioned" {
+				versions++
+			}
+		}
+	}
+	slices.Sort(unrecorded)
+	if !slices.Equal(unrecorded, want) || versions != 2 || !slices.Equal(page.Damaged, []uint16{1}) {
+		t.Errorf("got the unrecorded keys %v, %d versions and the damaged drives %v, want %v, 2 and drive 1", unrecorded, versions, page.Damaged, want)
 	}
 }

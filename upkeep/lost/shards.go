@@ -22,9 +22,12 @@ func (s *listing) walkShards(ctx context.Context, at cursor) (*cursor, error) {
 	if d.Num() != at.Drive {
 		at.After = nil
 	}
-	rows, after, err := sweep.ShardRows(ctx, s.Env, d, at.After)
+	rows, after, skipped, err := sweep.ShardRowsAroundDamage(ctx, s.Env, d, at.After)
 	if err != nil {
 		return nil, err
+	}
+	if skipped && !slices.Contains(s.skipped, d.Num()) {
+		s.skipped = append(s.skipped, d.Num())
 	}
 	for j := range rows {
 		if err := s.examineShard(ctx, d, &rows[j]); err != nil {
@@ -56,14 +59,19 @@ func (s *listing) examineShard(ctx context.Context, holder node.Drive, shard *di
 		if slices.ContainsFunc(top.State.Dead, func(d metadata.DeadData) bool { return d.Data.ID == id }) {
 			return nil
 		}
-		if named, err := s.newestHolder(&r).Names(ctx, *a, id); named || err != nil {
+		var named bool
+		err := s.readNewest(&r, func(d node.Drive) (err error) {
+			named, err = d.Names(ctx, *a, id)
+			return err
+		})
+		if named || err != nil {
 			return err
 		}
 	}
-	// Only the first shard on the first drive stands for the write.
+	// Only the first shard on the first drive that can read its row stands for the write.
 	for _, d := range s.drives {
 		first, err := work.ShardFrom(ctx, d, id, 0)
-		if err != nil {
+		if err != nil && !sweep.IsDamage(s.Env, d, err) {
 			return err
 		}
 		if first == nil {

@@ -381,7 +381,7 @@ func (f *Filler) compareRecords(ctx context.Context, job *copyJob) error {
 			return err
 		}
 		differingRecords := 0
-		err = sweep.ReadSlices(ctx, f.Env, layout, online, differingSlices, func(registers []sweep.Register) error {
+		copyDiffering := func(registers []sweep.Register) error {
 			registers = slices.DeleteFunc(registers, func(register sweep.Register) bool {
 				newest, chosen := register.Top()
 				upToDate := true
@@ -397,6 +397,9 @@ func (f *Filler) compareRecords(ctx context.Context, job *copyJob) error {
 				return errs.E(op, errs.Unavailable, "the new drive is missing records that could not be copied")
 			}
 			return ctx.Err()
+		}
+		err = f.readAroundDamage(job, layout, online, func(drives []node.Drive) error {
+			return sweep.ReadSlices(ctx, f.Env, layout, drives, differingSlices, copyDiffering)
 		})
 		if err != nil || differingRecords == 0 {
 			return err

@@ -72,7 +72,7 @@ func (r *Rebuilds) rebuildPartitionsWithQuorum(ctx context.Context, rebuild *reb
 	for !progress.Walked && !r.Paused() && !r.replacementMustJoin() && !shouldYield() {
 		layout := r.Layout()
 		online, offline := r.Members(layout)
-		page, err := sweep.Read(ctx, r.Env, layout, online, progress.After.Address(), nil)
+		page, err := sweep.ReadAroundDamage(ctx, r.Env, layout, online, progress.After.Address(), nil)
 		if err != nil {
 			return err
 		}

@@ -70,6 +70,8 @@ type Page struct {
 	List []Register // sorted by address
 	Next *metadata.Address
 	More bool
+	// Damaged is true if a drive could not list the page; see ReadAroundDamage.
+	Damaged bool
 }
 
 // Read reads one page of rows from each drive and groups the rows by register, in address order. It
@@ -160,7 +162,7 @@ func (c Cursor) Address() *metadata.Address {
 	return a
 }
 
-// ReadSlices calls f with each page of registers in the given slices.
+// ReadSlices calls f with each page of registers in the given slices. It fails if any drive fails.
 func ReadSlices(ctx context.Context, h *work.Env, l *placement.Layout, drives []node.Drive, only []uint16, f func([]Register) error) error {
 	var after *metadata.Address
 	for {

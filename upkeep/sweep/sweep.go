@@ -221,16 +221,25 @@ func RegistersOf(slices []uint16) Reader[metadata.RegisterRow] {
 
 // ShardRows is a Reader for a drive's shard rows, in ID order.
 func ShardRows(ctx context.Context, _ *work.Env, d node.Drive, after Cursor) ([]disk.ShardRow, Cursor, error) {
-	var last erasure.ShardID
-	if len(after) == len(last.Data)+4 {
-		last.Chunk = binary.BigEndian.Uint32(after[copy(last.Data[:], after):])
-	}
+	last := after.shardID()
 	rows, err := d.ShardRows(ctx, last.Data, last.Chunk, work.ListPage)
 	if err != nil || len(rows) < work.ListPage {
 		return rows, nil, err
 	}
-	last = rows[len(rows)-1].ID
-	return rows, binary.BigEndian.AppendUint32(slices.Clone(last.Data[:]), last.Chunk), nil
+	return rows, shardCursor(rows[len(rows)-1].ID), nil
+}
+
+// shardCursor returns the cursor of ShardRows that continues after the chunk of a shard.
+func shardCursor(last erasure.ShardID) Cursor {
+	return binary.BigEndian.AppendUint32(slices.Clone(last.Data[:]), last.Chunk)
+}
+
+// shardID reverses shardCursor. It returns zero at the beginning.
+func (c Cursor) shardID() (last erasure.ShardID) {
+	if len(c) == len(last.Data)+4 {
+		last.Chunk = binary.BigEndian.Uint32(c[copy(last.Data[:], c):])
+	}
+	return last
 }
 
 // Pages reads all pages of a drive with the given Reader and passes each page to the callback. It

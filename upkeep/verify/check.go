@@ -583,7 +583,7 @@ func (c *Check) checkPage(ctx context.Context) error {
 	} else if state.Round != 0 {
 		depth = matchShardRows
 	}
-	registers, err := sweep.ReadAroundDamage(ctx, c.Env, layout, online, state.After.Address())
+	registers, err := sweep.ReadAroundDamage(ctx, c.Env, layout, online, state.After.Address(), nil)
 	if err != nil {
 		return err
 	}

@@ -54,3 +54,5 @@ func (c *Check) FailsInspection(ctx context.Context, register sweep.Register) (f
 	}
 	return failed
 }
+
+func (c *Check) RunPartialCheck(ctx context.Context) error { return c.runPartialCheck(ctx) }

@@ -43,12 +43,16 @@ type partialCheckState struct {
 	chunkCursor   *erasure.ShardID // the cursor of the second pass; nil during the first
 	started       time.Time
 	checkedShards int64
+	metDamage     bool      // A drive could not list its records or shards, so the result stays invalid.
 	notBefore     time.Time // earliest start of the next partial check
 }
 
 // partialCheckDelayFactor is the delay between partial checks, as a multiple of their duration.
 // Without it, a drive that repeatedly goes offline would keep the other drives busy with checks.
 const partialCheckDelayFactor = 4
+
+// partialCheckRetry is the shortest delay after a partial check that has met a damaged database.
+const partialCheckRetry = time.Minute
 
 // PartialCheckDue reports whether a partial check is enough to make the last result valid again. A
 // partial check examines only the drives that came back online.
@@ -98,7 +102,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		var pageEnd erasure.ShardID
 		var err error
 		if partialCheck.chunkCursor == nil {
-			registers, err = sweep.Read(ctx, c.Env, layout, online, partialCheck.cursor.Address(), keySlices)
+			registers, err = sweep.ReadAroundDamage(ctx, c.Env, layout, online, partialCheck.cursor.Address(), keySlices)
 		} else {
 			registers, pageEnd, err = c.findChunkOwners(ctx, layout, online, *partialCheck.chunkCursor, includesDrive)
 		}
@@ -109,7 +113,8 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		if err != nil {
 			return errs.Wrap("verify.runPartialCheck", err)
 		}
-		if page.findings > page.repaired+int64(len(page.lost)) {
+		partialCheck.metDamage = partialCheck.metDamage || registers.Damaged
+		if !partialCheck.metDamage && page.findings > page.repaired+int64(len(page.lost)) {
 			return errs.E("verify.runPartialCheck", errs.Unavailable, "the integrity check cannot finish: some problems could not be repaired yet")
 		}
 		partialCheck.checkedShards += page.shards
@@ -121,6 +126,10 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 		}
 	}
 	partialCheck.Running = false
+	if partialCheck.metDamage {
+		partialCheck.notBefore = c.Now().Add(max(partialCheckDelayFactor*c.Now().Sub(partialCheck.started), partialCheckRetry))
+		return errs.E("verify.runPartialCheck", errs.Unavailable, "the integrity check is incomplete: a drive could not read its metadata database")
+	}
 	if _, offline := c.Members(layout); len(offline) > 0 || layout.Number() != c.Layout().Number() {
 		return nil // the next call starts over
 	}
@@ -162,7 +171,15 @@ func (c *Check) findChunkOwners(
 		}
 	}
 	online = slices.DeleteFunc(slices.Clone(online), func(drive node.Drive) bool { return !shardHolders[drive.Num()] })
+	page := new(sweep.Page)
 	rowsByDrive, pageEnd, err := work.ReadLaterChunks(ctx, c.Env, online, after)
+	// The other members of a chunk's partition list the same chunks as a drive with a damaged database.
+	for i := 0; i < len(online) && errs.Is(err, errs.Drive); i++ {
+		page.Damaged = true
+		if others := slices.Delete(slices.Clone(online), i, i+1); len(others) > 0 {
+			rowsByDrive, pageEnd, err = work.ReadLaterChunks(ctx, c.Env, others, after)
+		}
+	}
 	rows := slices.SortedFunc(slices.Values(slices.Concat(rowsByDrive...)), func(a, b disk.ShardRow) int { return work.CompareChunks(a.ID, b.ID) })
 	rows = slices.CompactFunc(rows, func(a, b disk.ShardRow) bool { return work.CompareChunks(a.ID, b.ID) == 0 })
 	var mu sync.Mutex // guards owners
@@ -185,7 +202,6 @@ func (c *Check) findChunkOwners(
 			}
 		}
 	})
-	page := new(sweep.Page)
 	for _, key := range slices.Sorted(maps.Keys(owners)) {
 		owner := owners[key]
 		if view, err := owner.Chosen(ctx, c.Meta); err != nil {

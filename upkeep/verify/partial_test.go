@@ -180,3 +180,31 @@ func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 		})
 	}
 }
+
+func TestPartialCheckGetsPastADamagedDatabase(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	for _, key := range []string{"a", "b", "c"} {
+		w.Put(key, 75<<10)
+	}
+	w.Heal()
+	w.Rewire(func(config *upkeep.Config) { config.CheckEvery = 7 * 24 * time.Hour })
+	w.Healer.StartCheck()
+	w.Check()
+	w.Down[2].Store(true)
+	w.Heal()
+	w.Check()
+
+	w.DamageRecord("a", 1)
+	w.Down[2].Store(false)
+	w.Vanish(2, "c")
+	w.Clock.Pass(time.Minute)
+	w.Heal()
+	if err := w.Healer.Parts.Returned.Compare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.Healer.Parts.Check.RunPartialCheck(t.Context()); err == nil {
+		t.Error("the check has passed, although a drive could not read a record")
+	}
+	w.Whole("c")
+}

@@ -73,6 +73,9 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 	if offline := s.Offline(); len(offline) > 0 {
 		out.Unknown = append(out.Unknown, admin.AreGiven(offline)+" offline and could not be examined")
 	}
+	if len(page.Damaged) > 0 {
+		out.Unknown = append(out.Unknown, admin.AreGiven(page.Damaged)+" damaged, and some shards could not be examined for missing records")
+	}
 	if !verify {
 		out.Unknown = append(out.Unknown, "shards were counted but not read, except for keys with known damage; use --verify to read them all")
 	}
