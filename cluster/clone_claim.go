@@ -296,7 +296,8 @@ func (c *startClaim) hasStartToken(start registeredStart) bool {
 func (c *startClaim) driveStartRecords() (list []driveStartRecord) {
 	for _, kv := range c.driveDatabases() {
 		b, err := getRow(kv, rowKey(rowStart))
-		if err == nil && b == nil {
+		// A damaged database is no evidence of a clone. Its node must start in order to rebuild it.
+		if err == nil && b == nil || errs.Is(err, errs.Drive) {
 			continue
 		}
 		var record driveStartRecord

@@ -198,6 +198,12 @@ func readCopy(kv metadata.KV) (*State, error) {
 	return s, err
 }
 
+// HasDamagedCopy reports whether a drive has a copy of the control plane state that cannot be read.
+func HasDamagedCopy(d DriveStore) bool {
+	_, err := readCopy(d.KV)
+	return err != nil
+}
+
 // ReadState returns the newest control plane state that is stored on the drives, without starting
 // the control plane. It skips damaged copies, and fails if there is no readable one.
 func ReadState(drives []DriveStore) (*State, error) {

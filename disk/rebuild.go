@@ -149,14 +149,6 @@ func Rebuild(fsys vfs.FS, path string, next Identity, metadataDirs []string) err
 		if err != nil {
 			return err
 		}
-
-		// The file names the old drive. The node writes it again when the new one opens.
-		if err := fsys.Remove(fsys.PathJoin(path, NodeFile)); err != nil && !vfsx.IsNotExist(err) {
-			return err
-		}
-		if err := vfsx.SyncDir(fsys, path); err != nil {
-			return err
-		}
 		return writeIdentity(fsys, path, &next) // the commit point
 	})
 }

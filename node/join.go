@@ -33,6 +33,12 @@ type nodeFile struct {
 	Drive   disk.ID `json:"drive"`
 }
 
+// describes reports whether the file belongs to the drive with the given identity. During a rebuild in
+// place, the file refers to the successor before the identity does.
+func (b *nodeFile) describes(id *disk.Identity) bool {
+	return b.Cluster == id.Cluster && (b.Drive == id.Drive || b.Drive == id.Successor)
+}
+
 // maxNodeFileSize is the maximum size of the node file in bytes.
 const maxNodeFileSize = 4 << 10
 
@@ -101,7 +107,7 @@ func (s *Set) findNode(found []disk.Inspection) (joining bool, err error) {
 			continue
 		case b == nil:
 			continue
-		case in.Identity != nil && (in.Identity.Cluster != b.Cluster || in.Identity.Drive != b.Drive):
+		case in.Identity != nil && !b.describes(in.Identity):
 			continue // openDrive rejects this drive later, too.
 		case first != nil && (first.Node != b.Node || first.Cluster != b.Cluster):
 			return false, errs.E(op, errs.Invalid, fmt.Sprintf("the drives belong to two different nodes: %s belongs to node %s of cluster %s, and %s to node %s of cluster %s",
@@ -129,7 +135,7 @@ func (s *Set) checkOwner(path string, id *disk.Identity) error {
 	}
 	node := s.Node()
 	switch {
-	case b.Cluster != id.Cluster || b.Drive != id.Drive:
+	case !b.describes(id):
 		return &disk.StatusError{Path: path, Status: disk.WrongDrive, Identity: id,
 			Detail: fmt.Sprintf("is drive %s of cluster %s, but its %s refers to drive %s of cluster %s", id.Drive, id.Cluster, disk.NodeFile, b.Drive, b.Cluster)}
 	case b.Node != node:

@@ -51,7 +51,7 @@ func (s *Set) open(ctx context.Context) error {
 		return err
 	}
 	if !anyOpen {
-		if s.o.Join && s.Fresh() {
+		if s.o.Join && s.Fresh() || s.awaitsRebuild() {
 			return nil
 		}
 		return s.noDrivesError(joining)

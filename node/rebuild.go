@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/disk"
@@ -49,6 +50,18 @@ func (sl *slot) isRetired(num uint16) bool {
 	return sl.num == num && disk.StatusOf(sl.err) == disk.Retired
 }
 
+// awaitsRebuild reports whether the drives belong to a node of a cluster, and one of them has a damaged
+// database or is being rebuilt in place. Such a node must run even without an open drive.
+func (s *Set) awaitsRebuild() bool {
+	return !s.Node().IsZero() && slices.ContainsFunc(s.Status(), func(p PathStatus) bool {
+		if p.State != PathRetired {
+			return false
+		}
+		id := disk.Inspect(s.fs, p.Path).Identity
+		return id != nil && id.Repair == nil && (id.MayReinstate() || !id.Successor.IsZero())
+	})
+}
+
 // CheckRebuild returns an error of kind Precondition if a drive must not be rebuilt in place, whatever
 // the state of the other nodes.
 func (s *Set) CheckRebuild(ctx context.Context, x DamagedDrive) error {
@@ -63,16 +76,13 @@ func (s *Set) CheckRebuild(ctx context.Context, x DamagedDrive) error {
 	sl.mu.Lock()
 	held := sl.hold != nil || x.Identity.Hold != nil
 	sl.mu.Unlock()
-	others := len(s.Open())
-	if x.Open {
-		others--
-	}
+	isLastDrive := !slices.ContainsFunc(s.Open(), func(d *disk.Drive) bool { return d.Num() != x.Identity.Num })
 	switch n := len(x.Identity.RecentRebuilds(s.o.Now())); {
 	case held:
 		return refuse("an operator has quarantined the drive")
 	case n >= maxRebuilds:
 		return refuse("the database on this disk was already rebuilt %d times within 30 days, so the disk is probably failing", n)
-	case others < 1: // After a crash, the node could not start.
+	case isLastDrive && s.Node().IsZero(): // After a crash, no other node could supply the control plane.
 		return refuse("this server has no other drive in service")
 	}
 
@@ -118,6 +128,12 @@ func (s *Set) isPredecessor(found *disk.Identity, want disk.Identity) bool {
 func (s *Set) rebuild(sl *slot, want disk.Identity, mayFormat bool) error {
 	if !mayFormat {
 		return ErrDriveAbsent
+	}
+	// The node's ID must survive a crash, even if this is its only drive.
+	if node := s.Node(); !node.IsZero() {
+		if err := s.writeNodeFile(sl.path, nodeFile{Cluster: s.Cluster(), Node: node, Drive: want.Drive}); err != nil {
+			return err
+		}
 	}
 	next := disk.Identity{Drive: want.Drive, Num: want.Num, Founders: s.founders, Created: s.o.Now().UTC().Truncate(time.Second)}
 	return disk.Rebuild(s.fs, sl.path, next, s.o.Disk.MetadataDirs)

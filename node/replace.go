@@ -136,7 +136,11 @@ var ErrDriveAbsent = errs.E("node.Adopt", errs.Drive, "the directory is empty, b
 	"so it is not formatted again; mount its disk, or replace the drive with `ostraka admin drive replace`")
 
 // OpenAdopted is like Adopt, but never formats. If the directory is empty, it returns ErrDriveAbsent.
+// If the drive is already open, path need not be a drive path any more.
 func (s *Set) OpenAdopted(ctx context.Context, path string, want disk.Identity) error {
+	if d, ok := s.Local(want.Num); ok && d.Identity().Drive == want.Drive {
+		path = d.Path()
+	}
 	return s.adopt(ctx, path, want, false)
 }
 

@@ -107,7 +107,8 @@ type Set struct {
 
 // OpenSet opens the drives at paths, or creates a new cluster if all of them are empty. As long as
 // one drive opens, problems with individual paths are reported by Status instead of as an error.
-// OpenSet fails if the paths contain drives of two clusters, or the same drive twice.
+// A node of a cluster needs no open drive if one awaits a rebuild in place. OpenSet fails if the paths
+// contain drives of two clusters, or the same drive twice.
 func OpenSet(ctx context.Context, paths []string, o Options) (*Set, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default

@@ -2,9 +2,19 @@ package server
 
 import (
 	"context"
+	"errors"
+	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/server/internal/keys"
 	"github.com/ostraka/ostraka/server/internal/ops"
+	"github.com/ostraka/ostraka/server/masterkeys"
 )
 
 // newRebuilds creates the job that rebuilds damaged databases in place. Start it once s.admin is set.
@@ -17,6 +27,64 @@ func newRebuilds(s *stack, spares *ops.Spares) *ops.Rebuilds {
 			return s.admin.IfReplaceable(ctx, drive, start)
 		},
 	})
+}
+
+// RecallCluster implements peer.Host.
+func (h memberHost) RecallCluster() (recorded *cluster.State, trust []byte, failed error) {
+	var newest *backup.Recovery
+	var dirs []string
+	for _, p := range h.s.drives.Status() {
+		if !h.lacksCopyBecauseOfDamage(p) {
+			continue
+		}
+		dirs = append(dirs, p.Path)
+		homes, err := databaseHomes(p.Path, h.cfg.MetadataDirs)
+		failed = errors.Join(failed, err)
+		for _, home := range homes {
+			file, err := backup.ReadRecovery(home, h.s.drives.Cluster())
+			failed = errors.Join(failed, err)
+			if file != nil && !file.Partial && file.NewerThan(newest) {
+				newest = file
+			}
+		}
+	}
+	if newest == nil {
+		return nil, nil, failed
+	}
+
+	ring, err := masterkeys.Gather(nil, dirs, h.cfg.MasterKeyFile, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	stored, _ := newest.State.Trust()
+	if trust, err = keys.DecryptTrustWith(ring, stored); err != nil || len(trust) == 0 {
+		return nil, nil, err
+	}
+	return newest.State, trust, nil
+}
+
+// lacksCopyBecauseOfDamage reports whether damage or a rebuild explains why a drive has provided no copy of
+// the control plane.
+func (h memberHost) lacksCopyBecauseOfDamage(p node.PathStatus) bool {
+	d, isOpen := h.s.drives.Local(p.Num)
+	if !isOpen || !p.Open {
+		return p.State == node.PathRetired
+	}
+	return len(d.OldDatabases()) > 0 || cluster.HasDamagedCopy(cluster.DriveStore{Num: p.Num, KV: d.Control()})
+}
+
+// databaseHomes returns the directories that contain the current and the old databases of a drive.
+func databaseHomes(path string, metadataDirs []string) ([]string, error) {
+	home, err := disk.DatabaseHome(vfs.Default, path, metadataDirs)
+	in := disk.Inspect(vfs.Default, path)
+	if err != nil || in.Identity == nil {
+		return nil, errors.Join(err, in.Err)
+	}
+	homes := []string{home}
+	for _, old := range in.Identity.OldDatabases {
+		homes = append(homes, filepath.Join(home, old))
+	}
+	return homes, nil
 }
 
 // databaseFindings returns a finding for each local drive that has damaged records.

@@ -73,6 +73,17 @@ func (m *Manager) DecryptTrust(stored []byte) ([]byte, error) {
 	return trustSecret.Open(m.MasterKeys, "", &stored)
 }
 
+// DecryptTrustWith is like Manager.DecryptTrust for a process that has no control plane yet. ring may be nil.
+func DecryptTrustWith(ring *crypt.Keyring, stored []byte) ([]byte, error) {
+	masterKeys := func() (*crypt.Keyring, error) {
+		if ring == nil {
+			return nil, errs.E("keys.DecryptTrustWith", errs.Precondition, "no master key was found on the drives or in --master-key-file")
+		}
+		return ring, nil
+	}
+	return trustSecret.Open(masterKeys, "", &stored)
+}
+
 // Reencrypt encrypts the secrets of the cluster, and those in the given collections, with the
 // active master key. It returns how many it rewrote, and may be repeated after an error.
 func (m *Manager) Reencrypt(ctx context.Context, collections docstore.Catalog) (int, error) {

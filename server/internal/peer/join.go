@@ -22,6 +22,8 @@ import (
 //
 //   - If their copy of the control plane has the cluster's trust state, the node restarts. The
 //     certificates and addresses come from that copy, so no other node needs to be running.
+//   - If that copy is damaged, or the only drive is being rebuilt in place, the certificates and addresses
+//     come from a recovery file. The node then gets the control plane from the other nodes.
 //   - If they are empty, or the process is a gateway, and --join is set, the process joins. It
 //     exchanges the secret for a certificate, finds the other nodes through gossip, and gets the
 //     control plane from them. Its directories then receive drive numbers and identities
@@ -50,12 +52,6 @@ func (m *Member) Open(ctx context.Context) error {
 	case stored != nil:
 		err = m.restart(ctx, st, stored)
 	case !st.Initialized() && !m.drives.Forming():
-		// The drives have no copy of the control plane: a join was interrupted, or the copies are lost.
-		if len(m.cfg.Join) == 0 {
-			return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; "+
-				"rejoin the cluster with --join and the address of another node, or bring more of this node's drives online. "+
-				"If no node has a copy, run `ostraka admin restore --drive`")
-		}
 		err = m.rejoinCluster(ctx)
 	case len(m.cfg.Join) > 0:
 		return errs.E("server", errs.Invalid,
@@ -134,8 +130,24 @@ func (m *Member) joinCluster(ctx context.Context) error {
 	return m.run(ctx)
 }
 
-// rejoinCluster joins the cluster again on a node that has no copy of the control plane.
+// rejoinCluster joins the cluster again on a node that has no copy of the control plane, because a join
+// was interrupted, or the copies are damaged or lost.
 func (m *Member) rejoinCluster(ctx context.Context) error {
+	recorded, rawTrust, err := m.host.RecallCluster()
+	if err != nil {
+		m.log.Warn("cannot find the other nodes through the recovery file", "err", err)
+	}
+	isOtherStorageNode := func(n cluster.Node) bool { return n.ID != m.mesh.self && n.Roles&cluster.RoleStorage != 0 }
+	if recorded != nil && slices.ContainsFunc(recorded.Nodes(), isOtherStorageNode) {
+		return m.restartWithoutCopy(ctx, recorded, rawTrust)
+	}
+
+	if len(m.cfg.Join) == 0 {
+		return errs.E("server", errs.Corrupt, "no online drive has a readable copy of the control plane; "+
+			"rejoin the cluster with --join and the address of another node, or bring more of this node's drives online. "+
+			"If no node has a copy, run `ostraka admin restore --drive`. "+
+			"If a metadata database is damaged, run `ostraka doctor` with the drives of all nodes first")
+	}
 	grant, err := m.mesh.join(ctx)
 	if err != nil {
 		return err
@@ -144,6 +156,37 @@ func (m *Member) rejoinCluster(ctx context.Context) error {
 		return err
 	}
 	return m.register(ctx)
+}
+
+// restartWithoutCopy finds the other nodes with the state in a recovery file, and waits for their control
+// plane. That state itself is never used as the control plane, because it omits users and policies.
+func (m *Member) restartWithoutCopy(ctx context.Context, recorded *cluster.State, rawTrust []byte) error {
+	t, err := trust.Decode(rawTrust)
+	if err != nil {
+		return err
+	}
+	m.log.Warn("this node has no readable copy of the control plane; fetching it from the other nodes", "node", m.mesh.self)
+	if err := m.mesh.start(t, nil, gossipAddresses(recorded), m.tags(), m.drives.Shards); err != nil {
+		return err
+	}
+
+	const waiting = "this node has a damaged metadata database, and waits for the control plane of the other nodes " +
+		"(if theirs are damaged too, stop all nodes, and run `ostraka doctor` with their drives)"
+	rejoinAt := time.Now().Add(firstRejoinDelay)
+	err = m.retryUntilAvailable(ctx, waiting, func() error {
+		if time.Now().After(rejoinAt) { // The addresses or keys in the file may be outdated.
+			m.mesh.rejoin(ctx)
+			rejoinAt = time.Now().Add(rejoinInterval)
+		}
+		if !m.control.State().Initialized() {
+			return errs.E("server", errs.Unavailable, "no node has sent the control plane yet")
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return m.host.CheckMasterKeys()
 }
 
 // acceptGrant starts the mesh with the credentials from a successful join request.

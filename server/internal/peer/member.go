@@ -36,6 +36,9 @@ type Host interface {
 	OpenControl(ctx context.Context, c cluster.Config) (*controlplane.Control, error)
 	// RestoreStagedBackup restores a control plane backup that an operator has placed on a drive.
 	RestoreStagedBackup(ctx context.Context) error
+	// RecallCluster returns the state in the newest recovery file, and its decrypted trust state, if the
+	// control plane is unreadable because of a damaged database or its rebuild. Otherwise it returns nil.
+	RecallCluster() (recorded *cluster.State, trust []byte, err error)
 	// FormStore creates the first layout and the first account of a new store.
 	FormStore(ctx context.Context) error
 	// ServeDrives puts the local drives into service. The control plane has a layout by then.
