@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -10,12 +11,15 @@ import (
 	"github.com/ostraka/ostraka/server/internal/repair"
 )
 
-// DatabaseRepair describes the repair of a stopped standalone server's metadata databases.
+// DatabaseRepair describes the repair of the metadata databases of a stopped server or cluster.
 type DatabaseRepair struct {
-	// Drives and MetadataDirs are absolute paths. Drives must include every drive that is not retired.
+	// Drives and MetadataDirs are absolute paths. Drives must include every drive that is not retired,
+	// in a cluster those of all nodes.
 	Drives, MetadataDirs []string
 	// MasterKeyFile is needed only if the server uses one, and its control plane is incomplete.
 	MasterKeyFile string
+	// Dial connects to the nodes of a cluster, to check that they are stopped. If nil, a net.Dialer is used.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Confirm receives the lines of the plan. If it returns an error, nothing is changed.
 	Confirm func(plan []string) error
 }
@@ -35,7 +39,11 @@ func RepairDatabases(ctx context.Context, r DatabaseRepair) (*RepairResult, erro
 }
 
 func (r DatabaseRepair) config(fsys vfs.FS) repair.Config {
+	if r.Dial == nil {
+		r.Dial = new(net.Dialer).DialContext
+	}
 	return repair.Config{
+		Dial:          r.Dial,
 		FS:            fsys,
 		Drives:        disk.ResolvePaths(r.Drives),
 		MetadataDirs:  r.MetadataDirs,

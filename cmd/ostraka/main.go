@@ -13,6 +13,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
 	"os/user"
@@ -92,6 +93,8 @@ type process struct {
 	// terminal, if set, reports whether stdin and stdout are a terminal, and its width.
 	terminal     func() (width int, ok bool)
 	pollInterval time.Duration // Progress polling interval. If zero, the default applies.
+	// dialNode, if set, replaces the operating system's network for connections to a node's address.
+	dialNode func(ctx context.Context, network, address string) (net.Conn, error)
 	// completionTimeout limits the queries of a shell completion. If zero, the default applies.
 	completionTimeout time.Duration
 }

@@ -15,18 +15,20 @@ import (
 )
 
 func repairCommand(p process) *cobra.Command {
-	var r server.DatabaseRepair
+	r := server.DatabaseRepair{Dial: p.dialNode}
 	var sure bool
 	c := &cobra.Command{
 		Use:   "repair [flags] DRIVE...",
-		Short: "Replace the damaged metadata databases of a stopped standalone server",
+		Short: "Replace the damaged metadata databases of a stopped server or cluster",
 		Long: `Gives each damaged DRIVE a new metadata database with everything that is still readable on any
 of the drives. Use it if "ostraka doctor" advises it, for example with a single drive. With enough
 other drives, the running server rebuilds a damaged database automatically.
 
-Stop the server first, run the command as the server's user, and pass all of its drives. The command
-first prints what might be lost. If you confirm, it records that as an accepted loss. It keeps the old
-databases until you run "ostraka admin lost release".
+Stop the server first, run the command as the server's user, and pass all of its drives. In a cluster,
+stop all nodes, and mount the drives of all nodes on one machine.
+
+The command first prints what might be lost. If you confirm, it records that as an accepted loss. It
+keeps the old databases until you run "ostraka admin lost release".
 
 The command is safe to interrupt, even by a power failure. Run it again to finish the repair. See
 docs/operations/database-damage.md.`,
@@ -72,7 +74,7 @@ func printRepair(w io.Writer, r *server.RepairResult) {
 		fmt.Fprintln(w, "no drive that could be read has damaged records, so nothing was changed")
 		return
 	}
-	fmt.Fprintf(w, "repaired %s; start the server\n", admin.Numbered(r.Drives))
+	fmt.Fprintf(w, "repaired %s; start the server, or all nodes\n", admin.Numbered(r.Drives))
 	if r.Inconsistent > 0 {
 		fmt.Fprintf(w, "the versions of %d keys were only partly readable\n", r.Inconsistent)
 	}

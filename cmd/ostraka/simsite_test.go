@@ -321,7 +321,8 @@ func (s *simSite) command(m *simMachine, args ...string) (code int, stdout, stde
 	ctx, cancel := context.WithTimeout(context.Background(), simPatience)
 	defer cancel()
 	var out, errOut bytes.Buffer
-	code = run(ctx, process{args: args, environ: s.environ(m), stdout: &out, stderr: &errOut, interrupted: func() {}})
+	dial := http.DefaultTransport.(*http.Transport).DialContext
+	code = run(ctx, process{args: args, environ: s.environ(m), stdout: &out, stderr: &errOut, interrupted: func() {}, dialNode: dial})
 	return code, out.String(), errOut.String()
 }
 

@@ -18,7 +18,8 @@ type DamagedDrive struct {
 	// Unsafe is true if the reason is that the other drives cannot make up for this one.
 	Obstacle string
 	Unsafe   bool
-	// Repair holds the arguments of `ostraka repair`. It is empty in a cluster.
+	// Repair holds the arguments of `ostraka repair`. It is empty in a cluster, where the operator
+	// chooses the paths at which the drives of the other nodes are mounted.
 	Repair []string
 }
 
@@ -47,20 +48,22 @@ func DamagedDatabase(d DamagedDrive) Finding {
 		x.Branches = []Branch{others, repairBranch(d.Repair, manual(StopServers, "Stop the server."))}
 	default:
 		x.Severity = Error
-		x.Branches = []Branch{others, branch(manual(Review, "Follow \"Damage in a cluster\" in docs/operations/database-damage.md."))}
+		stop := manual(StopServers, "Stop all nodes. Mount the drives of all nodes, and any metadata directories, on one machine; "+
+			"see docs/operations/database-damage.md.")
+		x.Branches = []Branch{others, repairBranch([]string{AllDrives}, stop)}
 	}
 	return x
 }
 
-// repairBranch returns the steps that repair a standalone server, after the steps first.
+// repairBranch returns the steps that repair the databases, after the steps first.
 func repairBranch(arguments []string, first ...Step) Branch {
 	repair := run(append([]string{"repair"}, arguments...)...).
 		saying("Run this as the server's user. It shows what might be lost, and asks before it changes anything.")
-	return irreversible(append(first, repair, manual(StartServers, "Start the server."))...)
+	return irreversible(append(first, repair, manual(StartServers, "Start the server, or all nodes, with the drives at their usual paths."))...)
 }
 
-// checkStoppedDatabases covers a stopped standalone server whose damaged databases need a repair. It
-// reports whether it has added a finding.
+// checkStoppedDatabases covers stopped drives whose damaged databases need a repair. It reports
+// whether it has added a finding.
 func (d *diagnosis) checkStoppedDatabases() bool {
 	s := d.Stopped
 	if len(s.Repair) == 0 {

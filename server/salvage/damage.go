@@ -56,7 +56,7 @@ func (s *source) salvageState() *cluster.State {
 // adviseRepair sets the facts that lead to `ostraka repair`, if that command would accept the drives,
 // and a running server could not rebuild the damaged ones.
 func (s *source) adviseRepair(x *doctor.Stopped) {
-	if s.state == nil || len(s.state.Nodes()) > 0 {
+	if s.state == nil {
 		return
 	}
 	var paths []string

@@ -1,12 +1,15 @@
 package repair
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/server/backup"
+	restore "github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/server/masterkeys"
 )
 
@@ -116,3 +119,47 @@ func (r *run) mayHaveLostSettings() bool {
 	}
 	return r.composed != nil || r.fromDamagedCopy || damaged > 1 || damaged == 1 && len(r.members) < 3
 }
+
+// checkLayout fails if the chosen control plane has lost a change of membership that a drive has taken
+// part in. Its layout would then send requests to drives that no longer have the records.
+func (r *run) checkLayout(ctx context.Context) error {
+	if !r.mayHaveLostSettings() {
+		return nil
+	}
+	for _, m := range r.members {
+		kv := m.Database()
+		if kv == nil {
+			continue
+		}
+		acceptor, err := metadata.NewAcceptor(metadata.AcceptorConfig{
+			KV:    discardWrites{kv},
+			Epoch: func(uint32) (uint64, bool) { return 0, false },
+			Now:   time.Now,
+		})
+		if err == nil {
+			err = restore.CheckEpochs(ctx, r.state, r.composed == nil || r.composed.Confirmed, stoppedAcceptor{acceptor, m})
+		}
+		switch {
+		case errs.Is(err, errs.Precondition):
+			return refuse("the readable control plane has an older layout than drive %d; copy the objects out with `ostraka salvage`", m.Identity.Num)
+		case err != nil && m.Damaged == nil: // A damaged database may be unable to provide evidence.
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// discardWrites lets an acceptor load a database that is only read.
+type discardWrites struct{ metadata.KV }
+
+// Apply implements metadata.KV.
+func (discardWrites) Apply(*metadata.Batch, bool) error { return nil }
+
+// stoppedAcceptor implements restore.EpochSource.
+type stoppedAcceptor struct {
+	*metadata.Acceptor
+	of drive
+}
+
+func (a stoppedAcceptor) Num() uint16  { return a.of.Identity.Num }
+func (a stoppedAcceptor) Path() string { return a.of.Path }

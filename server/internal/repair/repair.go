@@ -1,8 +1,8 @@
-// Package repair gives a stopped standalone server a working store again if too many of its metadata
-// databases are damaged for a rebuild in place. It writes new databases from everything that is
-// readable, and records the rest as an accepted loss. The steps on each drive are in disk/repair.go,
-// the choice of records in metadata/merge.go, that of the control plane in controlplane.go, and the
-// plan that the operator confirms in plan.go.
+// Package repair gives a stopped server or cluster a working store again if too many of its metadata
+// databases are damaged for a rebuild in place. It needs the drives of all nodes. It writes new
+// databases from everything that is readable, and records the rest as an accepted loss. The steps on
+// each drive are in disk/repair.go, the choice of records in metadata/merge.go, that of the control
+// plane in controlplane.go, and the plan that the operator confirms in plan.go.
 package repair
 
 import (
@@ -20,7 +20,10 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/server/internal/controlplane"
+	restore "github.com/ostraka/ostraka/server/internal/feature/backup"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -37,6 +40,8 @@ type Config struct {
 	FS                   vfs.FS
 	Drives, MetadataDirs []string
 	MasterKeyFile        string // needed only if the control plane is incomplete
+	// Dial connects to the nodes of a cluster, to check that they are stopped.
+	Dial restore.DialFunc
 	// Operator returns the operator's account in a cluster.
 	Operator func(cluster disk.ID) backup.Operator
 	// Confirm receives the lines of the plan. If it returns an error, nothing is changed.
@@ -65,6 +70,9 @@ type run struct {
 	given   []drive
 	members []drive  // the drives of the layout that are not retired
 	skipped []string // why paths were not opened
+	// predecessors holds the old databases of drives that are still being rebuilt in place.
+	predecessors []*disk.ReadOnly
+	options      disk.Options
 
 	state *cluster.State
 	// fromDamagedCopy is true if no intact copy of the control plane is as new as state.
@@ -78,7 +86,11 @@ type run struct {
 // Run repairs the damaged drives. It is safe to interrupt and to repeat.
 func Run(ctx context.Context, c Config) (_ *Result, err error) {
 	r := &run{Config: c}
+	r.options = disk.Options{MetadataDirs: c.MetadataDirs, Cache: disk.NewCache(cacheBytes), MemTableSize: 4 << 20, MaxOpenFiles: 100}
 	defer func() {
+		for _, old := range r.predecessors {
+			err = errors.Join(err, old.Close())
+		}
 		for _, d := range r.given {
 			err = errors.Join(err, d.Close())
 		}
@@ -122,20 +134,23 @@ func (r *run) examine(ctx context.Context) error {
 	if err := r.findControlPlane(); err != nil {
 		return err
 	}
-	if len(r.state.Nodes()) > 0 {
-		return refuse("the drives belong to a cluster; run `ostraka doctor` on a running node, and see docs/operations/data-loss.md")
+	// The lock of a drive does not reveal a running node through every network file system.
+	if n := restore.RunningNode(ctx, r.Dial, r.state.Nodes(), disk.ID{}); n != nil {
+		return refuse("node %s accepts connections at %s; stop all nodes first", controlplane.NodeName(*n), n.Address)
 	}
 	if err := r.findMembers(); err != nil {
 		return err
 	}
+	if err := r.checkLayout(ctx); err != nil {
+		return err
+	}
 	r.findUncertain()
-	return nil
+	return r.openPredecessors()
 }
 
 func (r *run) openDrives(ctx context.Context) error {
-	o := disk.Options{MetadataDirs: r.MetadataDirs, Cache: disk.NewCache(cacheBytes), MemTableSize: 4 << 20, MaxOpenFiles: 100}
 	for _, path := range r.Drives {
-		d, err := disk.OpenStopped(ctx, r.FS, path, o)
+		d, err := disk.OpenStopped(ctx, r.FS, path, r.options)
 		switch status := disk.StatusOf(err); {
 		case status == disk.InUse:
 			return refuse("drive %s is in use; stop the server first", path)
@@ -172,12 +187,7 @@ func (r *run) findMembers() error {
 		isListed := func(d drive) bool { return d.Identity.Drive == listed.ID }
 		i := slices.IndexFunc(r.given, isListed)
 		if i < 0 {
-			var skipped string
-			if len(r.skipped) > 0 {
-				skipped = fmt.Sprintf(" (paths not used: %q)", r.skipped)
-			}
-			return refuse("drive %d is offline, and may have newer records; mount it and pass its path, "+
-				"or start the server and retire it with `ostraka admin drive replace --force`%s", listed.Num, skipped)
+			return r.refuseWithout(listed)
 		}
 		if slices.ContainsFunc(r.given[i+1:], isListed) {
 			return refuse("two of the paths are drive %d; pass only the one that the server uses", listed.Num)
@@ -191,6 +201,46 @@ func (r *run) findMembers() error {
 			}
 		}
 		r.members = append(r.members, m)
+	}
+	return nil
+}
+
+// refuseWithout returns the error for a member that is not among the given drives.
+func (r *run) refuseWithout(missing placement.Drive) error {
+	name := fmt.Sprint("drive ", missing.Num)
+	retire := "start the server and retire it with `ostraka admin drive replace --force`"
+	if n, ok := r.state.Node(missing.Node); ok {
+		name += " of node " + controlplane.NodeName(n)
+		retire = "start the nodes and retire it as `ostraka doctor` advises"
+	}
+	var skipped string
+	if len(r.skipped) > 0 {
+		skipped = fmt.Sprintf(" (paths not used: %q)", r.skipped)
+	}
+	return refuse("%s is offline, and may have newer records; mount it on this machine and pass its path, or %s%s", name, retire, skipped)
+}
+
+// openPredecessors opens the old databases of the drives that were rebuilt in place, and are still
+// members of partitions. Their successors do not have the records of those partitions yet.
+func (r *run) openPredecessors() error {
+	for _, m := range r.members {
+		home, err := m.Home()
+		if err != nil {
+			return err
+		}
+		for _, name := range m.Identity.OldDatabases {
+			old, err := disk.OpenSalvaged(r.FS, r.FS.PathJoin(home, name), r.options)
+			if err != nil { // The partitions of a retired drive already count as incomplete.
+				continue
+			}
+			isSource := old.Identity != nil && old.Database() != nil && r.state.Retired(old.Identity.Num) &&
+				len(r.state.Layout().PartitionsOf(old.Identity.Num)) > 0
+			if isSource {
+				r.predecessors = append(r.predecessors, old)
+			} else if err := old.Close(); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -251,6 +301,9 @@ func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
 	var drives []*disk.Stopped
 	for _, m := range r.members {
 		drives = append(drives, m.Stopped)
+		if owner, ok := r.state.NodeOfDrive(m.Identity.Num); ok { // A lower ceiling would look like a rollback.
+			merge.Ceiling = max(merge.Ceiling, r.state.Ceiling(owner, m.Identity.Num))
+		}
 		if m.mayLack(ceilingKey, ceilingKey) {
 			merge.Ceiling = max(merge.Ceiling, uint64(max(now.Add(ceilingLead).UnixMicro(), 0)))
 		}
@@ -259,6 +312,11 @@ func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
 			ceiling, _ := metadata.StoredCeiling(kv) // The clock replaces an unreadable ceiling.
 			merge.Ceiling = max(merge.Ceiling, ceiling)
 		}
+	}
+	for _, old := range r.predecessors {
+		merge.Members = append(merge.Members, metadata.MergeSource{KV: old.Database(), Drive: old.Identity.Num, Damaged: true})
+		ceiling, _ := metadata.StoredCeiling(old.Database()) // The clock replaces an unreadable ceiling.
+		merge.Ceiling = max(merge.Ceiling, ceiling)
 	}
 	for _, ceiling := range node.WitnessedCeilings(ctx, drives) {
 		merge.Ceiling = max(merge.Ceiling, ceiling)
@@ -319,7 +377,7 @@ func (r *run) finish(ctx context.Context) (loss uint64, err error) {
 }
 
 // installControlPlane starts a new Raft generation with the given state, because the repaired drives
-// have no Raft state.
+// have no Raft state. In a cluster, the leader spreads the voters over the nodes once they run.
 func installControlPlane(ctx context.Context, config cluster.Config, state *cluster.State) error {
 	control, err := cluster.Open(ctx, config)
 	if err != nil {

@@ -12,13 +12,21 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// checkEpochs returns an error of kind Precondition if the drive has taken part in a change of membership
+// EpochSource is the part of a drive that CheckEpochs reads. *disk.Drive implements it.
+type EpochSource interface {
+	Num() uint16
+	Path() string
+	Wedge(context.Context, *metadata.WedgeRequest) (*metadata.WedgeReply, error)
+	Rows(context.Context, *metadata.RowsRequest) (*metadata.RowsReply, error)
+}
+
+// CheckEpochs returns an error of kind Precondition if the drive has taken part in a change of membership
 // that s does not contain. It changes nothing.
 //
 // A change that s lists as unfinished is taken over as after a crash. That is safe only if the next epoch
 // has never served a write. If the drive has installed that epoch, s must therefore come from a recovery file
 // (confirmed), and the drive must have no record from the epoch.
-func checkEpochs(ctx context.Context, s *cluster.State, confirmed bool, d *disk.Drive) error {
+func CheckEpochs(ctx context.Context, s *cluster.State, confirmed bool, d EpochSource) error {
 	if s.Retired(d.Num()) {
 		return nil
 	}
@@ -52,14 +60,14 @@ func checkEpochs(ctx context.Context, s *cluster.State, confirmed bool, d *disk.
 	if err != nil || ahead+served == 0 {
 		return err
 	}
-	return errs.E("backup.checkEpochs", errs.Precondition, fmt.Sprintf("the layout of the restore is older than drive %s in %d partitions. "+
+	return errs.E("backup.CheckEpochs", errs.Precondition, fmt.Sprintf("the layout of the restore is older than drive %s in %d partitions. "+
 		"Repeat `ostraka admin restore --drive` with --replace and a newer backup or --recovery-file. "+
 		"If there is none, copy the objects out with `ostraka salvage`", d.Path(), ahead+served))
 }
 
 // countServed counts the partitions in which the drive has a record above the given floor, and removes them
 // from floors.
-func countServed(ctx context.Context, l *placement.Layout, d *disk.Drive, floors map[uint32]metadata.Ballot) (n int, err error) {
+func countServed(ctx context.Context, l *placement.Layout, d EpochSource, floors map[uint32]metadata.Ballot) (n int, err error) {
 	for page := (&metadata.RowsReply{More: true}); page.More && len(floors) > 0; {
 		if page, err = d.Rows(ctx, &metadata.RowsRequest{After: page.Next}); err != nil {
 			return 0, err

@@ -117,13 +117,13 @@ func (d Drives) compose(ctx context.Context, q *backup.Request, replaced *cluste
 
 // check returns an error if another node is running, or if c does not fit the drives.
 func (d Drives) check(ctx context.Context, c *backup.Composed) error {
-	if n := runningNode(ctx, c.State.Nodes(), d.Node); n != nil {
+	if n := RunningNode(ctx, new(net.Dialer).DialContext, c.State.Nodes(), d.Node); n != nil {
 		return errs.E("backup.check", errs.Precondition, fmt.Sprintf("node %s is running, and a restore would roll its cluster back. "+
 			"If the cluster works, cancel the restore and rejoin this node with --join %s. To restore anyway, stop all other nodes first",
 			controlplane.NodeName(*n), n.Address))
 	}
 	for _, drive := range d.Open {
-		if err := checkEpochs(ctx, c.State, c.Confirmed, drive); err != nil {
+		if err := CheckEpochs(ctx, c.State, c.Confirmed, drive); err != nil {
 			return err
 		}
 	}
@@ -173,7 +173,7 @@ func (r *Recorder) CheckDrives(ctx context.Context, s *cluster.State) error {
 		if err := checkNotMissed(file, s, d); err != nil {
 			return err
 		}
-		if err := checkEpochs(ctx, s, true, d); errs.Is(err, errs.Precondition) { // A failing drive must not stop the node.
+		if err := CheckEpochs(ctx, s, true, d); errs.Is(err, errs.Precondition) { // A failing drive must not stop the node.
 			return err
 		}
 	}
@@ -192,16 +192,19 @@ func checkNotMissed(file *backup.Recovery, s *cluster.State, d *disk.Drive) erro
 		"and start this node first", d.Path()))
 }
 
-// runningNode returns another storage node whose address accepts connections, or nil if there is
+// DialFunc is like net.Dialer.DialContext.
+type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
+
+// RunningNode returns another storage node whose address accepts connections, or nil if there is
 // none.
-func runningNode(ctx context.Context, nodes []cluster.Node, self disk.ID) *cluster.Node {
+func RunningNode(ctx context.Context, dial DialFunc, nodes []cluster.Node, self disk.ID) *cluster.Node {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	found := make(chan *cluster.Node, len(nodes))
 	for _, n := range nodes {
 		go func() {
 			if n.ID != self && n.Roles&cluster.RoleStorage != 0 {
-				if conn, err := new(net.Dialer).DialContext(ctx, "tcp", n.Address); err == nil {
+				if conn, err := dial(ctx, "tcp", n.Address); err == nil {
 					conn.Close()
 					found <- &n
 					return
