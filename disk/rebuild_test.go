@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -20,7 +21,10 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-var places = flag.Int("damage.places", 14, "number of places that TestRandomDamageCostsOnlyWhatItTouches damages")
+var (
+	places      = flag.Int("damage.places", 14, "number of places that TestRandomDamageCostsOnlyWhatItTouches damages")
+	damagedKind = flag.String("damage.kind", "", "skip its places in the kinds of file whose names lack this text")
+)
 
 // withLargeObjects adds objects in a pack and in files, and returns them.
 func (x *damageTest) withLargeObjects() []storedObject {
@@ -139,8 +143,8 @@ func (x *damageTest) repair(fs vfs.FS) (gaps []Gap, err error) {
 	return gaps, errors.Join(d.FinishRepair(bg), d.Close(context.Background()))
 }
 
-// lost returns the number of objects without a record or a shard. Each missing record must be in a gap.
-func (x *damageTest) lost(fs vfs.FS, gaps []Gap) (n int) {
+// lost returns the objects without a record or a shard. Each missing record must be in a gap.
+func (x *damageTest) lost(fs vfs.FS, gaps []Gap) (list []storedObject) {
 	x.Helper()
 	d, err := Open(bg, fs, "d", x.options) // The cleanup of openDrive would retain every copy of the drive.
 	x.must(err)
@@ -166,10 +170,10 @@ func (x *damageTest) lost(fs vfs.FS, gaps []Gap) (n int) {
 			x.Fatal(err)
 		}
 		if reply.Row == nil || err != nil {
-			n++
+			list = append(list, o)
 		}
 	}
-	return n
+	return list
 }
 
 func TestRepairKeepsWhatIsReadableAfterACrashAtAnyStep(t *testing.T) {
@@ -189,7 +193,7 @@ func TestRepairKeepsWhatIsReadableAfterACrashAtAnyStep(t *testing.T) {
 				}
 			}
 			x.must(steps(fs))
-			got := x.lost(fs, gaps)
+			got := len(x.lost(fs, gaps))
 			if want < 0 {
 				want = got
 			}
@@ -201,7 +205,8 @@ func TestRepairKeepsWhatIsReadableAfterACrashAtAnyStep(t *testing.T) {
 }
 
 // TestRandomDamageCostsOnlyWhatItTouches damages random places in each kind of database file of a
-// single drive, and repairs the drive if that is necessary. It logs the lost objects.
+// single drive, and repairs the drive if that is necessary. Only objects with a row in a damaged block
+// may be lost. The test logs their number.
 func TestRandomDamageCostsOnlyWhatItTouches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDamageTest(t, nil)
@@ -215,6 +220,9 @@ func TestRandomDamageCostsOnlyWhatItTouches(t *testing.T) {
 		image := x.mem
 		kinds := []string{tableSuffix, blobSuffix, logSuffix, manifestPrefix, "ostraka." + manifestPrefix, optionsPrefix, sumsFile}
 		for _, kind := range kinds {
+			if !strings.Contains(kind, *damagedKind) {
+				continue
+			}
 			for _, isSector := range []bool{false, true} {
 				var losses []int
 				repairs := 0
@@ -222,7 +230,9 @@ func TestRandomDamageCostsOnlyWhatItTouches(t *testing.T) {
 					x.mem = image.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: x.rng})
 					x.sectors.Clear()
 					name, at := x.randomPlace(kind)
+					var touched map[erasure.DataID]bool // One flipped bit is corrected.
 					if isSector {
+						touched = x.objectsInSector(name, at)
 						x.sectors.Spoil(name, at)
 					} else {
 						x.flipBit(name, at)
@@ -235,11 +245,11 @@ func TestRandomDamageCostsOnlyWhatItTouches(t *testing.T) {
 					if len(Inspect(fs, "d").Identity.Rebuilds) > 0 {
 						repairs++
 					}
-					n := x.lost(fs, gaps)
-					if n > 0 && !isSector || n > 100 {
-						t.Errorf("%s at %d, sector %v: %d of %d objects are lost", name, at, isSector, n, len(x.objects))
+					lost := x.lost(fs, gaps)
+					losses = append(losses, len(lost))
+					if others := slices.DeleteFunc(lost, func(o storedObject) bool { return touched[o.data.ID] }); len(others) > 0 {
+						t.Errorf("%s at %d, sector %v: %d objects are lost beside the %d in the damaged blocks", name, at, isSector, len(others), len(touched))
 					}
-					losses = append(losses, n)
 				}
 				slices.Sort(losses)
 				t.Logf("%s, sector %v: %d places, %d repairs; of %d objects, the median lost is %d, and the most %d",

@@ -29,7 +29,7 @@ func TestRepairFindsADamagedRowInAnIntactBlock(t *testing.T) {
 		if len(gaps) != 1 || gaps[0].From == nil {
 			t.Fatalf("got the gaps %q, want only the damaged row", gaps)
 		}
-		if n := x.lost(x.mem, gaps); n != 1 {
+		if n := len(x.lost(x.mem, gaps)); n != 1 {
 			t.Errorf("%d objects are lost, want 1", n)
 		}
 	})

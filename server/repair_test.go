@@ -1,10 +1,8 @@
 package server
 
 import (
-	"bytes"
-	"encoding/json"
+	"crypto/sha256"
 	"errors"
-	"flag"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -14,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -27,9 +26,12 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-var damageRounds = flag.Int("damage.rounds", 1, "how often TestRandomDamageOfADrive damages each deployment")
+// runInVirtualTime is like t.Run, but runs f in a synctest bubble.
+func runInVirtualTime(t *testing.T, name string, f func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, f) })
+}
 
-// damagedStore is a standalone server whose files a test damages.
+// damagedStore is a standalone server whose files a test damages. It runs in virtual time.
 type damagedStore struct {
 	*testing.T
 	rng     *rand.Rand
@@ -42,6 +44,7 @@ func newDamagedStore(t *testing.T, drives int, profile string, separateMetadata 
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	x := &damagedStore{T: t, rng: rand.New(rand.NewPCG(seed, 1)), cfg: testConfig(), objects: map[string]string{}}
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // Some goroutines exit only after their timeouts.
 	for range drives {
 		x.cfg.Drives = append(x.cfg.Drives, t.TempDir())
 		if separateMetadata {
@@ -62,6 +65,7 @@ func newDamagedStore(t *testing.T, drives int, profile string, separateMetadata 
 	mustClose(t, s.stack)
 	s = x.open() // The start moves the log to tables and blob files.
 	x.fill(s, 12)
+	x.put(s, 2_200_000) // Its shards are files, not entries of packs.
 	x.await("the store is healthy", func() bool { return s.engine.Healer.Status().State == health.StateHealthy })
 	mustClose(t, s.stack)
 	return x
@@ -77,21 +81,21 @@ func (x *damagedStore) open() replicationSite {
 
 func (x *damagedStore) fill(s replicationSite, n int) {
 	for i := range n {
-		body := make([]byte, []int{300, 300, 300, 300, 20_000, 150_000}[i%6])
-		for i := range body {
-			body[i] = byte(x.rng.Uint32())
-		}
-		path := fmt.Sprintf("/data/%04d", len(x.objects))
-		s.want(200, "root", "PUT", path, string(body))
-		x.objects[path] = string(body)
+		x.put(s, []int{300, 300, 300, 300, 20_000, 150_000}[i%6])
 	}
+}
+
+func (x *damagedStore) put(s replicationSite, size int) {
+	body := make([]byte, size)
+	_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, x.rng.Uint64()))).Read(body) // It never fails.
+	path := fmt.Sprintf("/data/%04d", len(x.objects))
+	s.want(200, "root", "PUT", path, string(body))
+	x.objects[path] = string(body)
 }
 
 func (x *damagedStore) await(condition string, holds func() bool) {
 	x.Helper()
-	poll := time.NewTicker(100 * time.Millisecond)
-	defer poll.Stop()
-	for end := time.Now().Add(3 * time.Minute); !holds(); <-poll.C {
+	for end := time.Now().Add(10 * time.Minute); !holds(); time.Sleep(time.Second) {
 		if time.Now().After(end) {
 			x.Fatalf("gave up waiting until %s", condition)
 		}
@@ -192,7 +196,7 @@ func (x *damagedStore) repair(drives []string, confirm error) (result *RepairRes
 
 func TestDamagedRecordsAreRebuiltInPlace(t *testing.T) {
 	for _, separateMetadata := range []bool{false, true} {
-		t.Run(fmt.Sprint("metadata directories ", separateMetadata), func(t *testing.T) {
+		runInVirtualTime(t, fmt.Sprint("metadata directories ", separateMetadata), func(t *testing.T) {
 			x := newDamagedStore(t, 3, "2+1", separateMetadata)
 			x.damageTable(0, 100)
 			s := x.open()
@@ -215,181 +219,124 @@ func TestDamagedRecordsAreRebuiltInPlace(t *testing.T) {
 }
 
 func TestRepairOfASingleDrive(t *testing.T) {
-	x := newDamagedStore(t, 1, "", false)
-	x.damageTable(0, 100)
-	s := x.open()
-	before := x.unreadable(s, "reader")
-	x.await("the doctor advises the repair", func() bool {
-		return slices.ContainsFunc(s.stack.admin.Findings(t.Context()), func(f admin.Finding) bool {
-			steps := f.Branches[len(f.Branches)-1].Steps
-			return f.Code == doctor.DatabaseDamaged && len(steps) == 3 && steps[1].Shell() == "ostraka repair "+x.cfg.Drives[0]
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 1, "", false)
+		x.damageTable(0, 100)
+		s := x.open()
+		before := x.unreadable(s, "reader")
+		x.await("the doctor advises the repair", func() bool {
+			return slices.ContainsFunc(s.stack.admin.Findings(t.Context()), func(f admin.Finding) bool {
+				steps := f.Branches[len(f.Branches)-1].Steps
+				return f.Code == doctor.DatabaseDamaged && len(steps) == 3 && steps[1].Shell() == "ostraka repair "+x.cfg.Drives[0]
+			})
 		})
-	})
-	if _, _, err := x.repair(x.cfg.Drives, nil); !errs.Is(err, errs.Precondition) || len(before) == 0 || len(before) > 60 {
-		t.Fatalf("%d objects are unreadable, and a repair beside the server returned %v, want a few and a refusal", len(before), err)
-	}
-	mustClose(t, s.stack)
+		if _, _, err := x.repair(x.cfg.Drives, nil); !errs.Is(err, errs.Precondition) || len(before) == 0 || len(before) > 60 {
+			t.Fatalf("%d objects are unreadable, and a repair beside the server returned %v, want a few and a refusal", len(before), err)
+		}
+		mustClose(t, s.stack)
 
-	stopped, err := salvage.Examine(t.Context(), x.cfg.Drives, nil)
-	mustSucceed(t, err)
-	if !slices.Equal(stopped.Repair, x.cfg.Drives) {
-		t.Errorf("the doctor advises a repair of %v, want %v", stopped.Repair, x.cfg.Drives)
-	}
-	declined := errors.New("declined")
-	if _, plan, err := x.repair(x.cfg.Drives, declined); !errors.Is(err, declined) || !strings.Contains(plan, `keys up to "data/00`) {
-		t.Fatalf("got %v and the plan\n%s\nwant the range of lost keys", err, plan)
-	}
-	result, _, err := x.repair(x.cfg.Drives, nil)
-	mustSucceed(t, err)
-	if result.Loss != 1 {
-		t.Fatalf("got %+v, want the loss 1", result)
-	}
+		stopped, err := salvage.Examine(t.Context(), x.cfg.Drives, nil)
+		mustSucceed(t, err)
+		if !slices.Equal(stopped.Repair, x.cfg.Drives) {
+			t.Errorf("the doctor advises a repair of %v, want %v", stopped.Repair, x.cfg.Drives)
+		}
+		declined := errors.New("declined")
+		if _, plan, err := x.repair(x.cfg.Drives, declined); !errors.Is(err, declined) || !strings.Contains(plan, `keys up to "data/00`) {
+			t.Fatalf("got %v and the plan\n%s\nwant the range of lost keys", err, plan)
+		}
+		result, _, err := x.repair(x.cfg.Drives, nil)
+		mustSucceed(t, err)
+		if result.Loss != 1 {
+			t.Fatalf("got %+v, want the loss 1", result)
+		}
 
-	s = x.open()
-	after := x.unreadable(s, "reader")
-	var page admin.LostPage
-	var unrecorded []string
-	for cursor := ""; cursor != "" || page.Entries == nil; cursor = page.Next {
-		page = admin.LostPage{}
-		mustSucceed(t, json.Unmarshal([]byte(s.want(200, "root", "GET", admin.BasePath+"lost?cursor="+cursor, "")), &page))
-		for _, e := range page.Entries {
+		s = x.open()
+		after := x.unreadable(s, "reader")
+		var unrecorded []string
+		for _, e := range x.listLost(s, false) {
 			if e.State == "unrecorded" {
 				unrecorded = append(unrecorded, "/data/"+e.Key)
 			}
 		}
-	}
-	slices.Sort(after)
-	slices.Sort(unrecorded)
-	if len(after) > len(before) || !slices.Equal(after, unrecorded) {
-		t.Errorf("the unreadable objects are %v, and the unrecorded ones %v, want the same, and at most %d", after, unrecorded, len(before))
-	}
-	s.want(200, "reader", "PUT", after[0], "new")
-	if len(s.drives.Open()[0].OldDatabases()) != 1 {
-		t.Error("the old database was not kept")
-	}
-	s.admin(200, "root", "lost/release", map[string]uint64{"id": result.Loss})
-	x.awaitRedundancy(s)
+		slices.Sort(after)
+		slices.Sort(unrecorded)
+		if len(after) > len(before) || !slices.Equal(after, unrecorded) {
+			t.Errorf("the unreadable objects are %v, and the unrecorded ones %v, want the same, and at most %d", after, unrecorded, len(before))
+		}
+		s.want(200, "reader", "PUT", after[0], "new")
+		if len(s.drives.Open()[0].OldDatabases()) != 1 {
+			t.Error("the old database was not kept")
+		}
+		s.admin(200, "root", "lost/release", map[string]uint64{"id": result.Loss})
+		x.awaitRedundancy(s)
+	})
 }
 
 func TestRepairMergesTheDamagedDrives(t *testing.T) {
-	x := newDamagedStore(t, 3, "2+1", false)
-	x.damageTable(0, 100)
-	x.damageTable(1, 100)
-	if _, _, err := x.repair(x.cfg.Drives[:2], nil); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "drive 3 is offline") {
-		t.Fatalf("a repair without drive 3 returned %v, want a refusal", err)
-	}
-	result, _, err := x.repair(x.cfg.Drives, nil)
-	mustSucceed(t, err)
-	if len(result.Drives) != 2 {
-		t.Fatalf("got %+v, want two repaired drives", result)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 3, "2+1", false)
+		x.damageTable(0, 100)
+		x.damageTable(1, 100)
+		if _, _, err := x.repair(x.cfg.Drives[:2], nil); !errs.Is(err, errs.Precondition) || !strings.Contains(err.Error(), "drive 3 is offline") {
+			t.Fatalf("a repair without drive 3 returned %v, want a refusal", err)
+		}
+		result, _, err := x.repair(x.cfg.Drives, nil)
+		mustSucceed(t, err)
+		if len(result.Drives) != 2 {
+			t.Fatalf("got %+v, want two repaired drives", result)
+		}
 
-	x.cfg.Drives[2] = t.TempDir() // Only this drive had the damaged records.
-	if bad := x.unreadable(x.open(), "reader"); len(bad) > 0 {
-		t.Errorf("%d objects are unreadable from the repaired drives", len(bad))
-	}
+		x.cfg.Drives[2] = t.TempDir() // Only this drive had the damaged records.
+		if bad := x.unreadable(x.open(), "reader"); len(bad) > 0 {
+			t.Errorf("%d objects are unreadable from the repaired drives", len(bad))
+		}
+	})
 }
 
 func TestRepairCompletesALostControlPlaneFromTheRecoveryFile(t *testing.T) {
-	x := newDamagedStore(t, 1, "", false)
-	for _, path := range x.files(0) {
-		if strings.HasSuffix(path, ".log") {
-			x.change(path, func(b []byte) { clear(b[:min(len(b), 4096)]) })
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 1, "", false)
+		for _, path := range x.files(0) {
+			if strings.HasSuffix(path, ".log") {
+				x.change(path, func(b []byte) { clear(b[:min(len(b), 4096)]) })
+			}
+			if strings.HasSuffix(path, ".sst") {
+				x.change(path, func(b []byte) { clear(b[len(b)/8 : len(b)-2000]) })
+			}
 		}
-		if strings.HasSuffix(path, ".sst") {
-			x.change(path, func(b []byte) { clear(b[len(b)/8 : len(b)-2000]) })
+		_, plan, err := x.repair(x.cfg.Drives, nil)
+		mustSucceed(t, err)
+		if !strings.Contains(plan, "revoked ones might return") {
+			t.Errorf("the plan does not warn of the control plane:\n%s", plan)
 		}
-	}
-	_, plan, err := x.repair(x.cfg.Drives, nil)
-	mustSucceed(t, err)
-	if !strings.Contains(plan, "revoked ones might return") {
-		t.Errorf("the plan does not warn of the control plane:\n%s", plan)
-	}
-	s := x.open()
-	s.want(200, "root", "PUT", "/data/new", "new")
-	if bad := x.unreadable(s, "root"); len(bad) == len(x.objects) {
-		t.Error("all objects are unreadable")
-	}
+		s := x.open()
+		s.want(200, "root", "PUT", "/data/new", "new")
+		if bad := x.unreadable(s, "root"); len(bad) == len(x.objects) {
+			t.Error("all objects are unreadable")
+		}
+	})
 }
 
 func TestAttachGetsPastADamagedBlobFile(t *testing.T) {
-	x := newDamagedStore(t, 1, "", false)
-	live := x.cfg.Drives[0]
-	old := t.TempDir()
-	mustSucceed(t, os.CopyFS(old, os.DirFS(live)))
-	for _, path := range x.files(0) {
-		if info, err := os.Stat(path); err == nil && strings.HasSuffix(path, ".blob") && info.Size() > 200_000 {
-			x.change(path, func(b []byte) { copy(b[len(b)*3/4:], "destroyed") })
-			x.change(old+strings.TrimPrefix(path, live), func(b []byte) { copy(b[len(b)/4:], "destroyed") })
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 1, "", false)
+		live := x.cfg.Drives[0]
+		old := t.TempDir()
+		mustSucceed(t, os.CopyFS(old, os.DirFS(live)))
+		for _, path := range x.files(0) {
+			if info, err := os.Stat(path); err == nil && strings.HasSuffix(path, ".blob") && info.Size() > 200_000 {
+				x.change(path, func(b []byte) { copy(b[len(b)*3/4:], "destroyed") })
+				x.change(old+strings.TrimPrefix(path, live), func(b []byte) { copy(b[len(b)/4:], "destroyed") })
+			}
 		}
-	}
-	s := x.open()
-	if bad := x.unreadable(s, "reader"); len(bad) == 0 {
-		t.Fatal("the damage has cost no object")
-	}
-
-	s.admin(200, "root", "drives/attach", admin.AttachRequest{Path: old})
-	if bad := x.unreadable(s, "reader"); len(bad) > 0 {
-		t.Errorf("the objects %v are still unreadable", bad)
-	}
-}
-
-// TestRandomDamageOfADrive flips a bit or destroys a sector in a random file of a drive.
-func TestRandomDamageOfADrive(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the test waits for scrubs and rebuilds in real time")
-	}
-	for _, c := range []struct {
-		drives           int
-		profile          string
-		separateMetadata bool
-	}{{1, "1+0", false}, {1, "1+0", true}, {3, "2+1", false}, {4, "2+2", true}} {
-		for range *damageRounds {
-			t.Run(fmt.Sprint(c), func(t *testing.T) {
-				x := newDamagedStore(t, c.drives, c.profile, c.separateMetadata)
-				files := x.files(x.rng.IntN(c.drives))
-				path := files[x.rng.IntN(len(files))]
-				x.change(path, func(b []byte) {
-					at := x.rng.IntN(len(bytes.TrimRight(b, "\x00")))
-					if x.rng.IntN(2) == 0 {
-						t.Logf("flipping a bit of %s at %d", path, at)
-						b[at] ^= 1 << x.rng.IntN(8)
-					} else {
-						t.Logf("destroying a sector of %s at %d", path, at)
-						clear(b[at-at%4096 : min(at-at%4096+4096, len(b))])
-					}
-				})
-				if c.drives == 1 {
-					x.checkSingleDrive()
-					return
-				}
-				s := x.open()
-				x.scrub(s)
-				x.awaitRedundancy(s)
-				if bad := x.unreadable(s, "reader"); len(bad) > 0 {
-					t.Errorf("the objects %v are unreadable", bad)
-				}
-			})
+		s := x.open()
+		if bad := x.unreadable(s, "reader"); len(bad) == 0 {
+			t.Fatal("the damage has cost no object")
 		}
-	}
-}
 
-// checkSingleDrive repairs the drive if necessary. Each unreadable object must be covered by a loss.
-func (x *damagedStore) checkSingleDrive() {
-	result, plan, err := x.repair(x.cfg.Drives, nil)
-	mustSucceed(x.T, err)
-	s := x.open()
-	x.scrub(s)
-	bad := x.unreadable(s, "root")
-	x.Logf("%d of %d objects are lost; the plan was:\n%s", len(bad), len(x.objects), plan)
-	s.want(200, "root", "PUT", "/data/new", "new")
-	listed := ""
-	if len(bad) > 0 && result.Loss == 0 {
-		listed = s.want(200, "root", "GET", admin.BasePath+"lost?verify=true", "")
-	}
-	for _, path := range bad {
-		if result.Loss == 0 && !strings.Contains(listed, `"`+filepath.Base(path)+`"`) {
-			x.Errorf("%s is unreadable, but is not among the lost objects %s", path, listed)
+		s.admin(200, "root", "drives/attach", admin.AttachRequest{Path: old})
+		if bad := x.unreadable(s, "reader"); len(bad) > 0 {
+			t.Errorf("the objects %v are still unreadable", bad)
 		}
-	}
+	})
 }

@@ -2,17 +2,21 @@ package server
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/backup"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
@@ -32,26 +36,27 @@ func (x *damagedStore) openWithDamagedDrives() replicationSite {
 }
 
 func TestDamagedDriveDoesNotMakeUpForAnother(t *testing.T) {
-	x := newDamagedStore(t, 3, "2+1", false)
-	s := x.openWithDamagedDrives()
-	x.await("the third drive is compared", func() bool { return !slices.Contains(s.engine.Healer.Behind(), 3) })
-	f := s.engine.SafetyFacts(t.Context(), []uint16{1})
-	if v := safety.Decide(f, []uint16{1}, safety.Permanent); v.Answer == safety.Safe || !slices.Contains(f.Outstanding.Behind, 2) {
-		t.Errorf("got %+v with the drives %v behind, want drive 1 to be needed because of drive 2", v, f.Outstanding.Behind)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 3, "2+1", false)
+		s := x.openWithDamagedDrives()
+		x.await("the third drive is compared", func() bool { return !slices.Contains(s.engine.Healer.Behind(), 3) })
+		f := s.engine.SafetyFacts(t.Context(), []uint16{1})
+		if v := safety.Decide(f, []uint16{1}, safety.Permanent); v.Answer == safety.Safe || !slices.Contains(f.Outstanding.Behind, 2) {
+			t.Errorf("got %+v with the drives %v behind, want drive 1 to be needed because of drive 2", v, f.Outstanding.Behind)
+		}
+	})
 }
 
 func TestTwoDamagedDrivesAreRebuiltInTurn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the test waits for two rebuilds in real time")
-	}
-	x := newDamagedStore(t, 4, "2+2", false)
-	s := x.openWithDamagedDrives()
-	s.admin(200, "root", "heal/resume", struct{}{})
-	x.awaitRedundancy(s)
-	if bad := x.unreadable(s, "reader"); len(bad) > 0 {
-		t.Errorf("the objects %v are unreadable", bad)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 4, "2+2", false)
+		s := x.openWithDamagedDrives()
+		s.admin(200, "root", "heal/resume", struct{}{})
+		x.awaitRedundancy(s)
+		if bad := x.unreadable(s, "reader"); len(bad) > 0 {
+			t.Errorf("the objects %v are unreadable", bad)
+		}
+	})
 }
 
 // withDrives calls f with the drives of the stopped server.
@@ -132,7 +137,7 @@ func TestRepairDetectsAnOutdatedDocument(t *testing.T) {
 		profile string
 		loss    uint64
 	}{{1, "1+0", 1}, {3, "2+1", 0}} {
-		t.Run(c.profile, func(t *testing.T) {
+		runInVirtualTime(t, c.profile, func(t *testing.T) {
 			x := newDamagedStore(t, c.drives, c.profile, false)
 			x.exposeOutdatedPolicy()
 			result, plan, err := x.repair(x.cfg.Drives, nil)
@@ -141,6 +146,7 @@ func TestRepairDetectsAnOutdatedDocument(t *testing.T) {
 				t.Errorf("got %+v and the plan\n%s\nwant one drive, the loss %d, and a warning only with a loss", result, plan, c.loss)
 			}
 
+			time.Sleep(time.Second)
 			began := time.Now()
 			s := x.open()
 			if b, _ := s.control.State().Bucket("data"); !b.Config.Closed() && !strings.Contains(s.want(200, "root", "GET", "/data?policy", ""), "Deny") {
@@ -154,4 +160,43 @@ func TestRepairDetectsAnOutdatedDocument(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The records of one block have survived only in the old database of a drive whose rebuild has not started.
+func TestRepairReadsTheOldDatabaseOfARebuiltDrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 3, "2+1", false)
+		s := x.open()
+		s.admin(200, "root", "heal/pause", struct{}{})
+		successor := disk.NewID()
+		mustSucceed(t, s.drives.PrepareRebuild(t.Context(), 1, successor))
+		_, err := s.control.BeginReplace(t.Context(), 1, placement.Drive{ID: successor}, x.cfg.Drives[0])
+		mustSucceed(t, err)
+		x.await("the new drive is open", func() bool { _, open := s.drives.Local(4); return open })
+		mustClose(t, s.stack)
+
+		x.damageTable(1, 100)
+		x.damageTable(2, 100)
+		result, _, err := x.repair(x.cfg.Drives, nil)
+		mustSucceed(t, err)
+		if bad := x.unreadable(x.open(), "reader"); len(bad) > 0 || len(result.Drives) != 2 {
+			t.Errorf("got %+v, and the objects %v are unreadable, want two repaired drives and all objects", result, bad)
+		}
+	})
+}
+
+func TestRepairRefusesALayoutThatIsOlderThanADrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 1, "1+0", false)
+		x.exposeOutdatedPolicy()
+		d, err := disk.Open(t.Context(), vfs.Default, x.cfg.Drives[0], disk.Options{})
+		mustSucceed(t, err)
+		floor := metadata.Ballot{Counter: uint64(time.Now().Add(time.Hour).UnixMicro()), Proposer: 1}
+		_, err = d.Wedge(t.Context(), &metadata.WedgeRequest{Drive: 1, Partitions: []uint32{0}, Epochs: []uint64{2}, Transition: 1, Term: 1, Floor: floor})
+		mustSucceed(t, errors.Join(err, d.Close(t.Context())))
+
+		if _, plan, err := x.repair(x.cfg.Drives, nil); !errs.Is(err, errs.Precondition) || plan != "" {
+			t.Errorf("got %v and the plan\n%s\nwant a refusal before any change", err, plan)
+		}
+	})
 }

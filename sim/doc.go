@@ -54,6 +54,7 @@
 //	22  bit flips at rest         flip, on the weak drive           → every byte; later repaired
 //	    … without a spare shard   flip or replace with m = 1        → only objects below k shards are lost
 //	23  more flips than parity    TestMoreDamageThanParityIsAnErrorAndNeverWrongBytes
+//	    a damaged database        database, then a rebuild in place → histories, integrity check
 //	28  a drive is replaced       replace, repeatedly               → histories, integrity check
 //	29  m drives lost             at the end of every run           → every key
 //	30  r drives lost after ack   pull                              → histories

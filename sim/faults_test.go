@@ -114,7 +114,12 @@ func (w *world) fault(o options) func() {
 				w.replug(d)
 			}
 		}
+	case "database":
+		return w.damageDatabase()
 	case "replace":
+		if len(o.faults) == 0 && w.prefersDatabaseDamage() {
+			return w.damageDatabase()
+		}
 		if w.mayLoseShards() {
 			return w.replace(w.weak)
 		}

@@ -67,8 +67,7 @@ func rebuildInPlace(t *testing.T, seed uint64, profile erasure.Profile) {
 	}
 
 	other := w.drives[(slices.Index(w.drives, d)+1)%len(w.drives)]
-	w.wanted = &wanted{old: d.num, at: d, id: disk.NewID()}
-	must(0, w.cur.set.PrepareRebuild(ctx, d.num, w.wanted.id))
+	w.wanted = &wanted{old: d.num, at: d, id: disk.NewID(), inPlace: true}
 	w.pursue()
 	other.gone.Store(profile.Parity > 1)
 	for range 4 {

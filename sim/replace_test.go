@@ -39,6 +39,8 @@ type wanted struct {
 	old uint16
 	at  *simDrive
 	id  disk.ID
+	// inPlace is true if the new drive is built on the old one's disk; see databasedamage_test.go.
+	inPlace bool
 }
 
 // replaceable reports whether the store currently tolerates the permanent loss of one drive.
@@ -75,6 +77,13 @@ func (w *world) replace(d *simDrive) func() {
 		d.gone.Store(false)
 	}
 	w.count("replace")
+	return w.replaceUnderFaults(&wanted{old: old, at: at, id: disk.NewID()}, d, away)
+}
+
+// replaceUnderFaults requests a replacement of drive d, while another drive may go offline and the power
+// may fail. The returned function brings that drive and those in away back.
+func (w *world) replaceUnderFaults(request *wanted, d *simDrive, away []*simDrive) func() {
+	at := request.at
 	if others := slices.DeleteFunc(w.live(), func(o *simDrive) bool { return o == d || o == at }); len(others) > 0 && w.rng.IntN(3) == 0 {
 		o := others[w.rng.IntN(len(others))]
 		w.tracef("meanwhile drive %d is away", o.num)
@@ -82,7 +91,7 @@ func (w *world) replace(d *simDrive) func() {
 		away = append(away, o)
 		sleep(time.Duration(w.rng.IntN(20)) * time.Second)
 	}
-	w.wanted = &wanted{old: old, at: at, id: disk.NewID()}
+	w.wanted = request
 	w.pursue()
 	for range w.rng.IntN(4) {
 		sleep(time.Duration(w.rng.Int64N(int64([]time.Duration{400 * time.Millisecond, 4 * time.Second, 20 * time.Second}[w.rng.IntN(3)]))))
@@ -128,13 +137,17 @@ func (w *world) pursue() {
 	live := w.live()
 	old := live[slices.IndexFunc(live, func(d *simDrive) bool { return d.num == w.wanted.old })]
 	recordLoss := func() {} // If the new drive is in the same slot, the old disk is already gone.
-	if old != w.wanted.at {
+	if old != w.wanted.at || w.wanted.inPlace {
 		recordLoss = w.prepareRetirement(old)
 	}
 	ctx, cancel := context.WithTimeout(w.cur.ctx, time.Minute)
 	defer cancel()
 	for {
-		r, err := w.cur.control.BeginReplace(ctx, w.wanted.old, placement.Drive{ID: w.wanted.id}, w.wanted.at.dir)
+		var r cluster.Replacement
+		err := w.prepareRebuild(ctx)
+		if err == nil {
+			r, err = w.cur.control.BeginReplace(ctx, w.wanted.old, placement.Drive{ID: w.wanted.id}, w.wanted.at.dir)
+		}
 		// An earlier attempt with an unknown outcome may have succeeded, and its rebuild may have finished.
 		for _, d := range w.cur.control.Layout().Drives() {
 			if err != nil && d.ID == w.wanted.id && w.cur.control.Retired(w.wanted.old) {
@@ -144,6 +157,7 @@ func (w *world) pursue() {
 		if err == nil {
 			w.tracef("drive %d is replaced by %d in %s", r.Old, r.New, r.Path)
 			old.retired = true
+			w.countIf(w.wanted.inPlace, rebuiltInPlace)
 			at := w.wanted.at
 			at.num, at.retired = r.New, false
 			w.weak, w.wanted = at, nil

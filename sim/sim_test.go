@@ -110,6 +110,9 @@ func playAll(t *testing.T, from uint64, runs int, o options) {
 	if runs >= manyRuns || runs >= shortRuns && *flagNearlyFull {
 		reached(t, faults, nearlyFullReached)
 	}
+	if !o.cluster && runs >= manyRuns && len(o.faults) == 0 {
+		reached(t, faults, []string{damageFound, rebuiltInPlace})
+	}
 	if o.cluster && runs >= manyRuns && len(o.faults) == 0 {
 		reached(t, faults, slices.Concat(clusterFaults, clusterReached))
 	}
