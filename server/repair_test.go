@@ -162,6 +162,7 @@ func (x *damagedStore) unreadable(s replicationSite, user string) (paths []strin
 // scrub runs a scrub of all drives, and waits until it has ended or found damaged records.
 func (x *damagedStore) scrub(s replicationSite) {
 	began := time.Now()
+	time.Sleep(time.Second) // A scrub can take no virtual time.
 	s.engine.Healer.StartScrub(0)
 	x.await("the scrub ends", func() bool {
 		isRunning := func(scrub health.ScrubStatus) bool {
@@ -169,7 +170,7 @@ func (x *damagedStore) scrub(s replicationSite) {
 			return open && len(d.Identity().Rebuilds) == 0 && !scrub.LastDone.After(began)
 		}
 		// A drive examines new damage after a second.
-		return time.Since(began) > 2*time.Second && !slices.ContainsFunc(s.engine.Healer.Scrubs(), isRunning)
+		return time.Since(began) > 3*time.Second && !slices.ContainsFunc(s.engine.Healer.Scrubs(), isRunning)
 	})
 }
 

@@ -51,7 +51,7 @@ func TestSimDatabaseDamage(t *testing.T) {
 
 // Each node has a single drive with a Raft voter. The first node has no --join addresses.
 func TestOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
-	simulateCluster(t, func(x *disaster) {
+	simulateDamagedCluster(t, func(x *disaster) {
 		crashes := new(stepCrashes)
 		steps := []func(){func() { crashes.install(x) }, x.createThreeNodes, x.fillTables}
 		for i, part := range []string{damagedLog, damagedVoter, damagedRecords} {
@@ -69,7 +69,7 @@ func TestOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
 
 // All drives have lost some rows, but each row has survived on one of them.
 func TestRepairOfACluster(t *testing.T) {
-	simulateCluster(t, func(x *disaster) {
+	simulateDamagedCluster(t, func(x *disaster) {
 		strike := func() {
 			x.stop(x.machines...)
 			x.damageDatabase(x.disks[0], damagedRecords)
@@ -103,7 +103,7 @@ func TestRepairOfACluster(t *testing.T) {
 
 // Two of three drives have damaged records, so neither can be rebuilt. The running nodes must say so.
 func TestDoctorOfAClusterAdvisesTheRepair(t *testing.T) {
-	simulateCluster(t, func(x *disaster) {
+	simulateDamagedCluster(t, func(x *disaster) {
 		strike := func() {
 			x.admin(x.anyMachine(), new(admin.HealStatus), "heal", "pause")
 			x.stop(x.machines...)
@@ -129,8 +129,8 @@ func TestDoctorOfAClusterAdvisesTheRepair(t *testing.T) {
 	})
 }
 
-// simulateCluster calls run in virtual time, with a random seed unless -seed is set.
-func simulateCluster(t *testing.T, run func(*disaster)) {
+// simulateDamagedCluster calls run in virtual time, with a random seed unless -seed is set.
+func simulateDamagedCluster(t *testing.T, run func(*disaster)) {
 	seed := *flagSeed
 	if seed == 0 {
 		seed = rand.Uint64()
