@@ -225,8 +225,8 @@ type ScanOptions struct {
 // older version.
 type ScanItem struct {
 	Address Address
-	// Prefix is set if the item is a common prefix. The only other field set is then Address.Key,
-	// which is a live key under the prefix.
+	// Prefix is set if the item is a common prefix. The other fields then describe the first key
+	// under the prefix that the scan would list.
 	Prefix  []byte
 	State   *State // the fields Ring, Delta and Dead are omitted
 	Version *Version

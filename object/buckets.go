@@ -30,6 +30,9 @@ func (s *Store) CreateBucket(ctx context.Context, name string, o CreateBucketOpt
 		if !o.AllowReservedSuffix || !WellFormedBucketName(name) {
 			return Bucket{}, fail(op, &Failure{Reason: ErrInvalidBucketName, Bucket: name})
 		}
+		if _, exists := s.control.Bucket(name); !exists && IsViewName(name) {
+			return Bucket{}, fail(op, &Failure{Reason: ErrInvalidBucketName, Bucket: name, Message: "The name is reserved for a view of a bucket"})
+		}
 		if err := s.requireFeature(op, upgrade.ReservedSuffixes); err != nil {
 			return Bucket{}, err
 		}
@@ -85,17 +88,18 @@ func (s *Store) markReducedRedundancy(ctx context.Context, b *Bucket) error {
 }
 
 // HeadBucket returns the bucket with the given name. It refreshes the state from the leader before
-// it reports that a bucket does not exist.
+// it reports that a bucket does not exist, unless no new bucket can have the name.
 func (s *Store) HeadBucket(ctx context.Context, name string) (Bucket, error) {
 	const op = "HeadBucket"
 	b, ok := s.control.Bucket(name)
-	if !ok && WellFormedBucketName(name) {
+	mayBeNew := !ok && WellFormedBucketName(name) && !IsViewName(name)
+	if mayBeNew {
 		if err := freshness.Prove(ctx); err != nil { // This finds a new bucket even without a leader.
 			return Bucket{}, err
 		}
 		b, ok = s.control.Bucket(name)
 	}
-	if !ok && WellFormedBucketName(name) {
+	if !ok && mayBeNew {
 		if err := s.control.Refresh(ctx); err != nil {
 			return Bucket{}, errs.Wrap("object."+op, err)
 		}

@@ -63,12 +63,13 @@ func (s *Store) copy(
 	put := o.Put
 	put.Size, put.Verify = src.Length, nil
 	self := srcBucket.ID == bucket.ID && srcKey == key
-	if self && o.SourceVersionID == nil && !o.ReplaceMeta && !o.ReplaceTags && !o.ForceChange && put.Class == "" &&
+	ofCurrent := o.SourceVersionID == nil && o.SourceAt.IsZero()
+	if self && ofCurrent && !o.ReplaceMeta && !o.ReplaceTags && !o.ForceChange && put.Class == "" &&
 		bytes.Equal(src.Info.Encryption, put.Encryption) {
 		return CopyResult{}, fail(op, &Failure{Reason: ErrCopySelf, Bucket: bucket.Name, Key: key})
 	}
 	if self {
-		put.selfSource = &selfSource{version: src.version, current: o.SourceVersionID == nil, annotations: o.Annotations != nil}
+		put.selfSource = &selfSource{version: src.version, current: ofCurrent, annotations: o.Annotations != nil}
 	}
 	if err := progress.early.setSource(op, src.sourceVersion()); err != nil {
 		return CopyResult{}, err
@@ -151,7 +152,7 @@ func (s *Store) CopyPart(ctx context.Context, srcBucket Bucket, srcKey string, b
 
 // source opens the source of a copy and evaluates its conditions.
 func (s *Store) source(ctx context.Context, op string, bucket Bucket, key string, r *Range, o *CopyOptions) (*Object, error) {
-	g := GetOptions{VersionID: o.SourceVersionID, If: o.SourceIf, Invert: o.SourceInvert, annotations: o.Annotations != nil}
+	g := GetOptions{VersionID: o.SourceVersionID, At: o.SourceAt, If: o.SourceIf, Invert: o.SourceInvert, annotations: o.Annotations != nil}
 	if r != nil {
 		if r.Suffix != 0 || r.Last < r.First || r.First < 0 {
 			return nil, fail(op, &Failure{Reason: ErrInvalidRange, Bucket: bucket.Name, Key: key})

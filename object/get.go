@@ -81,7 +81,7 @@ func (s *Store) open(ctx context.Context, op string, bucket Bucket, key string, 
 
 	var previous erasure.DataID // the data that the previous attempt could not read
 	for attempt := 0; ; attempt++ {
-		v, view, err := s.lookup(ctx, op, loc, o.VersionID, withData)
+		v, view, err := s.lookupSelected(ctx, op, loc, o, withData)
 		if err != nil {
 			return nil, err
 		}
@@ -139,11 +139,7 @@ func hasMissingShards(err error) bool {
 func (s *Store) lookup(
 	ctx context.Context, op string, loc *keyLocation, versionID *string, withInline bool,
 ) (v *metadata.Version, view *metadata.View, err error) {
-	options := metadata.ReadOptions{Inline: withInline, Unannotated: !loc.annotations}
-	if withInline {
-		options.Ask = int(loc.group.Profile.Data) // Query enough drives to decode the data.
-	}
-
+	options := loc.lookupOptions(withInline)
 	if versionID == nil {
 		view, err = s.read(ctx, op, loc, loc.objectAddress(), options)
 		if err == nil {
@@ -160,6 +156,15 @@ func (s *Store) lookup(
 		return nil, nil, fail(op, missingVersionFailure(loc.bucket.Name, string(loc.key), versionID, v))
 	}
 	return v, view, nil
+}
+
+// lookupOptions returns the options with which lookup reads the record.
+func (loc *keyLocation) lookupOptions(withInline bool) metadata.ReadOptions {
+	options := metadata.ReadOptions{Inline: withInline, Unannotated: !loc.annotations}
+	if withInline {
+		options.Ask = int(loc.group.Profile.Data) // Query enough drives to decode the data.
+	}
+	return options
 }
 
 // readVersion reads the record and returns the version with the given ID, or nil. The null

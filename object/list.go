@@ -29,6 +29,9 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 	if err != nil {
 		return ListResult{}, err
 	}
+	if !o.At.IsZero() {
+		return s.listView(ctx, op, b, o)
+	}
 	res := ListResult{Bucket: b}
 	limit := min(o.Limit, MaxListKeys)
 	if limit <= 0 {

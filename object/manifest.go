@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -131,6 +132,16 @@ func (s *Store) manifestOf(
 // greater than the argument after. The result more reports whether further parts exist. An object
 // that is not multipart has no parts.
 func (s *Store) Parts(ctx context.Context, bucket Bucket, key string, versionID *string, after, limit int) (i Info, parts []PartInfo, more bool, err error) {
+	return s.parts(ctx, bucket, key, &GetOptions{VersionID: versionID}, after, limit)
+}
+
+// PartsAt is like Parts for the version of the view at the given time.
+func (s *Store) PartsAt(ctx context.Context, bucket Bucket, key string, at time.Time, after, limit int) (Info, []PartInfo, bool, error) {
+	return s.parts(ctx, bucket, key, &GetOptions{At: at}, after, limit)
+}
+
+// parts implements Parts for the version that o selects.
+func (s *Store) parts(ctx context.Context, bucket Bucket, key string, o *GetOptions, after, limit int) (i Info, parts []PartInfo, more bool, err error) {
 	const op = "Parts"
 	loc, err := s.locate(ctx, op, bucket, key, false)
 	if err != nil {
@@ -138,7 +149,7 @@ func (s *Store) Parts(ctx context.Context, bucket Bucket, key string, versionID 
 	}
 	var all []manifestPart
 	for try := 0; ; try++ {
-		v, view, err := s.lookup(ctx, op, loc, versionID, false)
+		v, view, err := s.lookupSelected(ctx, op, loc, o, false)
 		if err != nil {
 			return Info{}, nil, false, err
 		}

@@ -307,19 +307,27 @@ func (s *Store) findTarget(
 	if view.State.Older <= 1 {
 		return nil, nil
 	}
-	var found *metadata.Version
-	err := s.eachOlder(ctx, loc, view.State, func(v *metadata.Version) (bool, error) {
-		if matches(v) {
-			found = v
-		}
-		return found == nil, nil
-	})
+	found, err := s.findOlder(ctx, loc, view.State, matches)
 	if err != nil || found == nil {
 		return nil, errs.Wrap("object."+rewindOp, err)
 	}
 	if found, err = s.versionAt(ctx, rewindOp, loc, found.Seq); err == nil && found == nil {
 		err = errSourceChanged
 	}
+	return found, err
+}
+
+// findOlder returns the newest noncurrent version of st that matches, or nil. Only the fields that
+// listings need are set.
+func (s *Store) findOlder(
+	ctx context.Context, loc *keyLocation, st *metadata.State, matches func(*metadata.Version) bool,
+) (found *metadata.Version, err error) {
+	err = s.eachOlder(ctx, loc, st, func(v *metadata.Version) (bool, error) {
+		if matches(v) {
+			found = v
+		}
+		return found == nil, nil
+	})
 	return found, err
 }
 

@@ -154,7 +154,8 @@ type Range struct {
 
 // GetOptions holds the options of Get and Head.
 type GetOptions struct {
-	VersionID  *string // nil selects the current version
+	VersionID  *string   // nil selects the current version
+	At         time.Time // if set, selects the version of the view at this time instead; see view.go
 	Range      *Range
 	PartNumber int // position of a part, from 1, or 0 for none; mutually exclusive with Range
 	If         Conditions
@@ -205,6 +206,7 @@ type DeleteOutcome struct {
 // source's record is read.
 type CopyOptions struct {
 	SourceVersionID *string
+	SourceAt        time.Time // GetOptions.At of the source
 	SourceIf        Conditions
 	SourceInvert    Inverter // GetOptions.Invert of the source
 	ReplaceMeta     bool     // x-amz-metadata-directive: REPLACE; use Put.Headers and Put.Meta
@@ -242,6 +244,8 @@ type ListOptions struct {
 	Limit int // keys and common prefixes together, 0..1000
 	// Attributes includes the Headers, Meta, Tags, ACL and Encryption of each object.
 	Attributes bool
+	// At, if set, lists the view at this time. A truncated page may then be empty.
+	At time.Time
 }
 
 // ListResult is one page.

@@ -1,0 +1,212 @@
+package object
+
+import (
+	"context"
+	"slices"
+
+	"github.com/ostraka/ostraka/internal/parallel"
+	"github.com/ostraka/ostraka/metadata"
+)
+
+// This file lists a view. It scans the bucket's current records, including those of deleted keys, and
+// reads older versions only for the keys that have changed since the view's time.
+
+const (
+	viewConcurrency = 8 // keys or folders that one listing resolves concurrently
+	// maxViewNames is the number of keys and folders that a page examines before it ends early.
+	maxViewNames = 10000
+	// firstFolderScan is the number of keys in the first scan of a folder. Later scans are larger.
+	firstFolderScan = 16
+)
+
+// viewListing holds the state of one page of a view's listing.
+type viewListing struct {
+	s        *Store
+	op       string
+	bucket   Bucket
+	o        ListOptions
+	describe func(b Bucket, key string, v *metadata.Version, latest bool) Info
+}
+
+// viewEntry is a key or a folder that may have existed at the view's time.
+type viewEntry struct {
+	key    string          // for a folder, its first key
+	folder string          // the common prefix, or "" for a key
+	state  *metadata.State // the state of key, if its noncurrent versions must be read
+	exists bool            // the key or the folder is known to have existed
+	info   Info            // of a key that existed
+}
+
+// listView implements List for ListOptions.At.
+func (s *Store) listView(ctx context.Context, op string, b Bucket, o ListOptions) (ListResult, error) {
+	if err := s.CheckView(ctx, b, o.At); err != nil {
+		return ListResult{}, err
+	}
+	l := viewListing{s: s, op: op, bucket: b, o: o, describe: briefInfoOf}
+	if o.Attributes {
+		l.describe = infoOf
+	}
+	res, err := l.page(ctx, min(o.Limit, MaxListKeys), maxViewNames)
+	if err == nil {
+		err = s.recheckView(ctx, op, b, o.At)
+	}
+	if err != nil {
+		return ListResult{}, err
+	}
+	return res, nil
+}
+
+// page returns up to limit keys and folders, and ends early once it has examined maxNames. It never ends
+// inside a folder, because its marker would then reveal a key that the caller may not be allowed to list.
+func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult, error) {
+	res := ListResult{Bucket: l.bucket}
+	scan := metadata.ScanOptions{
+		Kind:        metadata.KindObject,
+		WithMarkers: true,
+		Brief:       !l.o.Attributes,
+		Prefix:      bytesOrNil(l.o.Prefix),
+		Delimiter:   bytesOrNil(l.o.Delimiter),
+		After:       bytesOrNil(l.o.After),
+		AfterPrefix: isCommonPrefix(l.o.After, l.o.Prefix, l.o.Delimiter),
+	}
+	found := 0
+	for examined := 0; found < limit && examined < maxNames; examined += scan.Limit {
+		missing := limit - found
+		skipped := examined - found // Probably as many will be skipped again.
+		scan.Limit = min(missing+skipped, MaxListKeys)
+		entries, end, err := l.scan(ctx, scan)
+		if err == nil {
+			err = l.resolve(ctx, entries)
+		}
+		if err != nil {
+			return ListResult{}, err
+		}
+
+		res.Objects = slices.Grow(res.Objects, min(len(entries), missing))
+		for i := range entries {
+			if !entries[i].exists {
+				continue
+			}
+			if found == limit {
+				res.Truncated = true
+				return res, nil
+			}
+			res.addEntry(&entries[i])
+			found++
+		}
+
+		res.Truncated = end.Truncated
+		if !end.Truncated {
+			res.Next = ""
+			break
+		}
+		res.Next = string(end.After)
+		scan.After = end.After
+		scan.AfterPrefix = end.AfterPrefix
+	}
+	return res, nil
+}
+
+// addEntry appends a key or a folder, and advances the marker past it.
+func (res *ListResult) addEntry(e *viewEntry) {
+	if e.folder != "" {
+		res.Next = e.folder
+		res.Prefixes = append(res.Prefixes, e.folder)
+		return
+	}
+	res.Next = e.key
+	res.Objects = append(res.Objects, e.info)
+}
+
+// scan returns the entries of one scan, without the keys whose records show that they did not exist.
+func (l *viewListing) scan(ctx context.Context, o metadata.ScanOptions) ([]viewEntry, metadata.ScanPage, error) {
+	var entries []viewEntry
+	b := l.bucket // The scan may update its copy.
+	end, err := l.s.scanEach(ctx, l.op, &b, o, func(item *metadata.ScanItem) {
+		v, known := currentAt(item.State, l.o.At)
+		if known && !v.IsLive() && item.Prefix == nil {
+			return
+		}
+		if len(entries) == fewObjects {
+			entries = slices.Grow(entries, o.Limit-fewObjects)
+		}
+		entries = append(entries, viewEntry{key: string(item.Address.Key), folder: string(item.Prefix), exists: v.IsLive()})
+		e := &entries[len(entries)-1]
+		switch {
+		case !known: // The scan reuses the structs of the item.
+			e.state = new(*item.State)
+			e.state.Current = new(*item.State.Current)
+		case e.folder == "":
+			e.info = l.describe(b, e.key, v, true)
+		}
+	})
+	return entries, end, err
+}
+
+// resolve determines which of the entries existed.
+func (l *viewListing) resolve(ctx context.Context, entries []viewEntry) error {
+	var pending []*viewEntry
+	for i := range entries {
+		if !entries[i].exists {
+			pending = append(pending, &entries[i])
+		}
+	}
+
+	return parallel.Try(len(pending), viewConcurrency, func(i int) error {
+		e := pending[i]
+		err := l.resolveKey(ctx, e)
+		if err == nil && !e.exists && e.folder != "" {
+			e.exists, err = l.hadObjectAfter(ctx, e.folder, e.key)
+		}
+		return err
+	})
+}
+
+// resolveKey reads the noncurrent versions of an entry's key, if they decide whether it existed.
+func (l *viewListing) resolveKey(ctx context.Context, e *viewEntry) error {
+	if e.state == nil {
+		return nil
+	}
+	loc, err := l.s.locateIn(l.op, l.bucket, []byte(e.key))
+	if err != nil {
+		return err
+	}
+	v, err := l.s.findOlderAt(ctx, l.op, loc, e.state, l.o.At)
+	if v.IsLive() {
+		e.exists = true
+		e.info = l.describe(l.bucket, e.key, v, false)
+	}
+	return err
+}
+
+// hadObjectAfter reports whether any key of a folder existed that follows the given key. It resolves
+// one key at a time, because the listing examines several folders concurrently.
+func (l *viewListing) hadObjectAfter(ctx context.Context, folder, key string) (bool, error) {
+	scan := metadata.ScanOptions{
+		Kind:        metadata.KindObject,
+		WithMarkers: true,
+		Brief:       true,
+		Prefix:      []byte(folder),
+		After:       []byte(key),
+		Limit:       firstFolderScan,
+	}
+	for {
+		entries, end, err := l.scan(ctx, scan)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(entries, func(e viewEntry) bool { return e.exists }) {
+			return true, nil
+		}
+		for i := range entries {
+			if err := l.resolveKey(ctx, &entries[i]); err != nil || entries[i].exists {
+				return err == nil, err
+			}
+		}
+		if !end.Truncated {
+			return false, nil
+		}
+		scan.After = end.After
+		scan.Limit = min(4*scan.Limit, MaxListKeys)
+	}
+}
