@@ -46,7 +46,7 @@ func (c *call) headVersion() (*object.Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	content, err := c.h.Store.Head(c.ctx, c.info, c.key, object.GetOptions{VersionID: version})
+	content, err := c.h.Store.Head(c.ctx, c.info, c.key, object.GetOptions{VersionID: version, At: c.view.time()})
 	if err != nil {
 		return nil, c.readError(err)
 	}

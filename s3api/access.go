@@ -42,6 +42,7 @@ type target struct {
 	version string         // empty if not specified
 	ifMatch string         // ETag condition of a DeleteObjects key
 	object  *object.Info   // the object's record, or nil if it has not been read
+	view    *view          // set if the action is on a view of the bucket; see viewaccess.go
 
 	// listPrefix, if set, authorizes a listing with this prefix instead of the actual request.
 	listPrefix string
@@ -61,6 +62,8 @@ type target struct {
 	asMinIO bool
 	// hidesTags omits the object's tags from the condition keys.
 	hidesTags bool
+	// versionUnread is true if the version is not known until the record has been read.
+	versionUnread bool
 }
 
 // urlTarget returns the resource in the request's URL.
@@ -68,7 +71,7 @@ func (c *call) urlTarget() target {
 	if c.op.name == "CreateBucket" { // The caller will own the new bucket.
 		return target{bucket: &bucket.Bucket{Name: c.bucket, Owner: c.auth.Identity.AccountID}, readsRecord: true}
 	}
-	return target{bucket: &c.info, key: c.key, version: c.query.get("versionId"), readsRecord: c.op.readsRecord}
+	return target{bucket: &c.info, key: c.key, version: c.query.get("versionId"), view: c.view, readsRecord: c.op.readsRecord}
 }
 
 // authorizeOperation authorizes the operation's action on the resource in the request's URL.
@@ -86,8 +89,8 @@ func (c *call) authorizeOperation() error {
 		on.bucket = nil
 	}
 	err := c.allowBefore(action, on)
-	if err == nil {
-		return nil
+	if err == nil || c.view != nil {
+		return err
 	}
 
 	// The action is denied, but a few requests may continue or get a more helpful error.
@@ -142,6 +145,7 @@ func (c *call) allowBefore(action string, on target) error {
 // allowRead completes the decisions that allowBefore deferred, after the object's record or the
 // request body has been read.
 func (c *call) allowRead(record *object.Info) error {
+	c.enterVersion(record)
 	for _, action := range c.undecided {
 		on := c.urlTarget()
 		on.object = record
@@ -176,6 +180,9 @@ type accessQuery struct {
 
 // allow authorizes an action on a target for the caller.
 func (c *call) allow(action string, on target) error {
+	if on.view != nil {
+		return c.allowInView(action, on)
+	}
 	q := &accessQuery{c: c, on: on}
 	q.Identity = &c.auth.Identity
 	q.Action = auth.Action(action)

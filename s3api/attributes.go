@@ -45,7 +45,7 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 		return nil, err
 	}
 	pageSize := min(limit, 1000)
-	info, parts, truncated, err := h.Store.Parts(c.ctx, c.info, c.key, version, after, max(pageSize, 1))
+	info, parts, truncated, err := c.readParts(version, after, max(pageSize, 1))
 	if err != nil {
 		return nil, c.readError(err)
 	}
@@ -82,6 +82,14 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	x.close("GetObjectAttributesResponse")
 	p := respond(x).set("Last-Modified", info.ModTime.UTC().Format(http.TimeFormat))
 	return p.setVersion(&info), nil
+}
+
+// readParts returns the requested version, and a page of its parts.
+func (c *call) readParts(version *string, after, limit int) (info object.Info, parts []object.PartInfo, truncated bool, err error) {
+	if c.view != nil {
+		return c.h.Store.PartsAt(c.ctx, c.info, c.key, c.view.At, after, limit)
+	}
+	return c.h.Store.Parts(c.ctx, c.info, c.key, version, after, limit)
 }
 
 func (x *xmlBuf) attributeParts(info *object.Info, parts []object.PartInfo, after, limit int, truncated bool) {

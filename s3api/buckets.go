@@ -170,6 +170,11 @@ func (c *call) checkNewBucketName() error {
 	case object.ValidBucketName(c.bucket):
 		return nil
 	case !object.WellFormedBucketName(c.bucket):
+	case object.IsViewName(c.bucket):
+		if _, ok := c.ownBucket(); ok {
+			return c.alreadyOwned()
+		}
+		why = "The name is reserved for a read-only view of a bucket at an earlier time."
 	case c.h.minioMode() && c.h.Features.Supports(upgrade.ReservedSuffixes):
 		return nil
 	case c.h.minioMode():
@@ -218,6 +223,9 @@ func (c *call) boolHeader(name string) (bool, error) {
 }
 
 func (h *Handler) headBucket(c *call) (*response, error) {
+	if err := c.checkViewTime(); err != nil {
+		return nil, err
+	}
 	return (&response{noBody: true}).set("X-Amz-Bucket-Region", h.regionOf(&c.info)).set("X-Amz-Bucket-Arn", bucketARN(c.bucket)).
 		set("X-Amz-Access-Point-Alias", "false").set("Content-Type", "application/xml"), nil
 }
@@ -230,6 +238,9 @@ func (h *Handler) deleteBucket(c *call) (*response, error) {
 }
 
 func (h *Handler) getBucketLocation(c *call) (*response, error) {
+	if err := c.checkViewTime(); err != nil {
+		return nil, err
+	}
 	region := h.regionOf(&c.info)
 	if c.info.Region == europe {
 		region = europe

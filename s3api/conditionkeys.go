@@ -49,6 +49,9 @@ func (q *accessQuery) ConditionKey(name string) (values []string, unread bool) {
 	if q.on.hidesTags && policy.IsExistingTagKey(name) {
 		return nil, false
 	}
+	if q.on.versionUnread && name == "s3:VersionId" {
+		return nil, true
+	}
 	r := q.describe()
 	values, unread = r.ConditionKey(name)
 	if q.on.asMinIO && len(values) == 0 && policy.IsAlwaysSetByMinIO(name) {
@@ -135,6 +138,9 @@ func (q *paramKeys) ConditionKey(name string) (values []string, unread bool) {
 	case "s3:x-amz-copy-source":
 		if from, err := c.copySource(); err == nil { // Normalize the source's spelling.
 			_, name := c.accountAndBucket(from.bucket)
+			if c.viewSource != nil {
+				name = c.viewSource.bucket.Name
+			}
 			v = name + "/" + from.key
 		}
 	default:

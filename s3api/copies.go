@@ -85,7 +85,11 @@ func (c *call) copyOptions() (copySource, object.CopyOptions, error) {
 	if err != nil {
 		return src, object.CopyOptions{}, err
 	}
-	return src, object.CopyOptions{SourceVersionID: src.versionID, SourceIf: c.readConditions("X-Amz-Copy-Source-")}, nil
+	o := object.CopyOptions{SourceVersionID: src.versionID, SourceIf: c.readConditions("X-Amz-Copy-Source-")}
+	if c.viewSource != nil {
+		o.SourceAt = c.viewSource.view.At
+	}
+	return src, o, nil
 }
 
 // copySource parses x-amz-copy-source, which may also be the URL of an object on this endpoint.

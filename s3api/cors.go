@@ -209,6 +209,10 @@ func (h *Handler) preflight(c *call) (*response, error) {
 func (c *call) allowOrigin(header http.Header) {
 	origin := c.r.Header["Origin"]
 	b := &c.info
+	if c.view.hidesBucket() {
+		corsRequest{r: c.r, level: c.level, defaults: c.h.DefaultOrigins}.setDefaultHeaders(header, &bucket.Bucket{})
+		return
+	}
 	// A cache must not give a page the response to another origin, or to a request without one. If the
 	// request failed before the lookup, the bucket may have rules too.
 	failedEarly := b.ID == 0 && c.bucket != "" && c.bucketErr == nil && c.rec.Code != ""

@@ -23,6 +23,8 @@ import (
 
 // fakeStore is a naive in-memory object store for testing the handlers.
 type fakeStore struct {
+	ViewStore // Views are tested with the real store.
+
 	AnnotationStore // nil, because annotations are tested only with the real store
 
 	mu      sync.Mutex // guards everything below

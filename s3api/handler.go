@@ -109,6 +109,9 @@ type call struct {
 	query     query
 	info      bucket.Bucket // the bucket that was authorized; unset in CreateBucket
 	bucketErr error         // the error from looking up info
+	view      *view         // set if the URL names a view of info
+	// viewSource is the authorized source of a copy, if it is in a view.
+	viewSource *source
 
 	// Authentication and authorization.
 	auth       *auth.Request
@@ -244,10 +247,15 @@ func (c *call) process(to route) (*response, error) {
 func (c *call) dispatch() (*response, error) {
 	h := c.h
 	if c.level != levelService && c.op.name != "CreateBucket" {
-		c.info, c.bucketErr = c.findBucket(c.bucket)
+		c.info, c.view, c.bucketErr = c.findBucketOrView(c.bucket)
 		if c.bucketErr == nil { // The request may have prefixed the name with an account.
 			c.bucket = c.info.Name
 			c.rec.Bucket = c.info.Name
+		}
+	}
+	if c.view != nil {
+		if err := c.checkViewRequest(); err != nil {
+			return nil, err
 		}
 	}
 
@@ -265,6 +273,9 @@ func (c *call) dispatch() (*response, error) {
 	}
 
 	if err := c.trimLeadingSlashes(); err != nil {
+		return nil, err
+	}
+	if err := c.allowViewSource(); err != nil {
 		return nil, err
 	}
 	if err := c.authorizeOperation(); err != nil {

@@ -73,7 +73,7 @@ func (c *call) trimCopySource() error {
 	if err != nil || !strings.HasPrefix(from.key, "/") {
 		return nil // The handler reports an invalid source.
 	}
-	b, err := c.findBucket(from.bucket)
+	b, _, err := c.findBucketOrView(from.bucket)
 	if err != nil {
 		return nil
 	}

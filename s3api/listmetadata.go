@@ -27,7 +27,7 @@ func (c *call) listedMetadata(page []object.Info, versions bool) ([]object.Info,
 	}
 	// Without a record, a decision that depends on the record counts as allowed.
 	may := func(action string, listed, record *object.Info) bool {
-		on := target{bucket: &c.info, key: listed.Key, readsRecord: true, object: record, implied: true}
+		on := target{bucket: &c.info, key: listed.Key, readsRecord: true, object: record, view: c.view, implied: true}
 		if versions {
 			on.version = listed.VersionID
 		}
@@ -44,7 +44,7 @@ func (c *call) listedMetadata(page []object.Info, versions bool) ([]object.Info,
 		if listed.DeleteMarker || !may(readObject, listed, nil) && !(withTags && may(readTags, listed, nil)) {
 			continue
 		}
-		var o object.GetOptions
+		o := object.GetOptions{At: c.view.time()}
 		if versions {
 			o.VersionID = &listed.VersionID
 		}

@@ -54,9 +54,9 @@ func (c *call) listParams() (listParams, error) {
 // list returns the page of objects that follows the key after.
 func (c *call) list(params *listParams, after string) (object.ListResult, error) {
 	if params.limit == 0 {
-		return object.ListResult{}, nil
+		return object.ListResult{}, c.checkViewTime()
 	}
-	o := object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit}
+	o := object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit, At: c.view.time()}
 	return c.h.Store.List(c.ctx, c.info, o)
 }
 
@@ -74,10 +74,10 @@ func (h *Handler) listObjects(c *call) (*response, error) {
 	}
 
 	x := newXML("ListBucketResult", listSize(&page))
-	x.elem("Name", c.bucket)
+	x.elem("Name", c.listedName())
 	x.key("Prefix", params.prefix, params.encode)
 	x.key("Marker", marker, params.encode)
-	if page.Truncated && params.delimiter != "" {
+	if page.Truncated && (params.delimiter != "" || c.view != nil) { // A view's page may have no last key.
 		x.key("NextMarker", page.Next, params.encode)
 	}
 	x.listTail(&params, page.Truncated)
@@ -123,7 +123,7 @@ func (h *Handler) listObjectsV2(c *call) (*response, error) {
 	}
 
 	x := newXML("ListBucketResult", listSize(&page))
-	x.elem("Name", c.bucket)
+	x.elem("Name", c.listedName())
 	x.key("Prefix", params.prefix, params.encode)
 	if continued {
 		x.elem("ContinuationToken", tok)

@@ -63,7 +63,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 	p.setTagCount(c, info)
 	p.setLock(c, info)
 	p.setIfNotEmpty(ReplicationStatusHeader, info.Replication)
-	if o.VersionID == nil {
+	if o.VersionID == nil && c.view == nil {
 		p.setExpiration(c, info)
 	}
 	p.override(overrides)
@@ -115,7 +115,7 @@ func (p *response) setRange(content *Content) {
 
 // readOptions parses the options of GET and HEAD.
 func (c *call) readOptions() (object.GetOptions, error) {
-	o := object.GetOptions{If: c.readConditions(""), Invert: (*reader)(c)}
+	o := object.GetOptions{At: c.view.time(), If: c.readConditions(""), Invert: (*reader)(c)}
 	var err error
 	if o.VersionID, err = c.query.versionID(); err != nil {
 		return o, err

@@ -25,7 +25,7 @@ const (
 // caller may read it.
 func (c *call) isSOSAPIRequest(err error, o *object.GetOptions) bool {
 	return (c.key == sosapiSystem || c.key == sosapiCapacity) && errors.Is(err, object.ErrNoSuchKey) && o.VersionID == nil &&
-		c.h.Space != nil && !c.auth.Identity.Anonymous && c.allowRead(&object.Info{}) == nil
+		c.view == nil && c.h.Space != nil && !c.auth.Identity.Anonymous && c.allowRead(&object.Info{}) == nil
 }
 
 // serveSOSAPI responds with a generated object. notFound is the error from reading the stored one.

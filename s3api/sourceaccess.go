@@ -15,6 +15,7 @@ import (
 type source struct {
 	copySource
 	bucket    bucket.Bucket
+	view      *view  // set if the source is in a view of the bucket
 	undecided string // action whose authorization depends on the object's record
 	allowed   bool   // that action has been allowed for a record
 
@@ -28,6 +29,7 @@ func (s *source) target(record *object.Info) target {
 		key:          s.key,
 		version:      versionOrEmpty(s.versionID),
 		object:       record,
+		view:         s.view,
 		readsRecord:  true,
 		isCopySource: true,
 	}
@@ -36,17 +38,23 @@ func (s *source) target(record *object.Info) target {
 // allowSource checks that the caller may read a copy's source, and that the source bucket has the
 // expected owner.
 func (c *call) allowSource(from copySource) (*source, error) {
+	if c.viewSource != nil {
+		return c.viewSource, nil
+	}
 	b, err := c.findBucket(from.bucket)
 	if err != nil {
 		return nil, err
 	}
-	s := &source{copySource: from, bucket: b}
+	return c.allowFoundSource(&source{copySource: from, bucket: b})
+}
 
+// allowFoundSource is like allowSource for a source whose bucket has been looked up.
+func (c *call) allowFoundSource(s *source) (*source, error) {
 	action := "s3:GetObject"
-	if from.versionID != nil {
+	if s.versionID != nil {
 		action = "s3:GetObjectVersion"
 	}
-	err = c.allow(action, s.target(nil))
+	err := c.allow(action, s.target(nil))
 	if errors.Is(err, auth.ErrUndecided) {
 		s.undecided = action
 	} else if err != nil {
@@ -79,8 +87,8 @@ func (s *source) check(c *call, record *object.Info, tags bool) error {
 	}
 
 	// MinIO copies tags without permission to read them. Allow that only within the caller's
-	// account.
-	if s.bucket.Owner != c.auth.Identity.AccountID || !c.h.minioMode() {
+	// account, and not from a view, which MinIO does not have.
+	if s.bucket.Owner != c.auth.Identity.AccountID || !c.h.minioMode() || s.view != nil {
 		if err := c.allow(readTagsAction(s.versionID != nil), s.target(record)); err != nil {
 			return err
 		}

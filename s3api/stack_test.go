@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -31,7 +32,10 @@ func (d setDrives) Shards(num uint16) (node.Drive, bool) {
 func (d setDrives) Replica(num uint16) (metadata.Replica, bool) { return d.Shards(num) }
 
 // realStore returns the real object store, backed by four in-memory drives.
-func realStore(t testing.TB) Store {
+func realStore(t testing.TB) Store { return Adapt(newObjectStore(t, nil)) }
+
+// newObjectStore implements realStore. If now is nil, the store uses the system's clock.
+func newObjectStore(t testing.TB, now func() time.Time) *object.Store {
 	t.Helper()
 	// t.Context is canceled before cleanup, which still needs a context.
 	ctx := context.Background()
@@ -64,7 +68,7 @@ func realStore(t testing.TB) Store {
 	}
 	seen := setDrives{set}
 	meta := metadata.NewClient(metadata.ClientConfig{Replicas: seen})
-	store := object.New(object.Config{Control: clustertest.New(layout), Drives: seen, Meta: meta})
+	store := object.New(object.Config{Control: clustertest.New(layout), Drives: seen, Meta: meta, Now: now})
 	t.Cleanup(func() {
 		for _, err := range []error{store.Close(ctx), meta.Close(ctx), set.Close(ctx)} {
 			if err != nil {
@@ -72,7 +76,7 @@ func realStore(t testing.TB) Store {
 			}
 		}
 	})
-	return Adapt(store)
+	return store
 }
 
 // onEveryStore runs a test against both the fake and the real store. The first run tests the

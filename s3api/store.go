@@ -22,6 +22,7 @@ type Store interface {
 	AnnotationStore
 	ListStore
 	UploadStore
+	ViewStore
 }
 
 // BucketStore manages buckets. HeadBucket is called for every request and must be cheap.
@@ -70,6 +71,13 @@ type AnnotationStore interface {
 type ListStore interface {
 	List(ctx context.Context, b bucket.Bucket, o object.ListOptions) (object.ListResult, error)
 	ListVersions(ctx context.Context, b bucket.Bucket, o object.ListVersionsOptions) (object.ListVersionsResult, error)
+}
+
+// ViewStore has the methods that only views need. Other reads take a view's time as an option.
+type ViewStore interface {
+	ViewedBucket(n object.ViewName) (b bucket.Bucket, ok bool)
+	CheckView(ctx context.Context, b bucket.Bucket, at time.Time) error
+	PartsAt(ctx context.Context, b bucket.Bucket, key string, at time.Time, after, limit int) (object.Info, []object.PartInfo, bool, error)
 }
 
 // UploadStore manages multipart uploads.

@@ -60,7 +60,7 @@ func (d *directoryBuckets) adoptForRequest(ctx context.Context) {
 
 func (d *directoryBuckets) HeadBucket(ctx context.Context, name string) (bucket.Bucket, error) {
 	b, err := d.Store.HeadBucket(ctx, name)
-	if !errors.Is(err, object.ErrNoSuchBucket) {
+	if !errors.Is(err, object.ErrNoSuchBucket) || object.IsViewName(name) {
 		return b, err
 	}
 	d.adoptForRequest(ctx)

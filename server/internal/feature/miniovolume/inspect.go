@@ -119,6 +119,9 @@ func (in *inspection) inspectBucket(ctx context.Context, name string) {
 	if !object.WellFormedBucketName(name) {
 		in.report(Unsupported, name, "", unsupported("the bucket's name does not follow the naming rules of S3"))
 	}
+	if object.IsViewName(name) {
+		in.report(Unsupported, name, "", unsupported("the bucket's name is reserved for a view of a bucket"))
+	}
 	b, err := in.OpenBucket(ctx, name)
 	if err == nil {
 		if document, _ := b.Document(ctx, "versioning", ""); hasVersioningExclusions(document) {
