@@ -63,7 +63,7 @@ func harmlessRoutes() []string {
 		findings/history heal history iceberg imports info layout lifecycle lost lost/plan lost/reports
 		master-keys may nodes nodes/can-stop nodes/can-stop/all notify/targets object paused profile
 		quotas rate-limits remotes remotes/bucket replication rewinds scrub state status top trace undo-windows usage
-		usage/history usage/mine`,
+		usage/history usage/mine views`,
 		`alerts/test compare imports/check layout/plan lifecycle/try notify/test object/verify remotes/test
 		replication/wait rewinds/activity rewinds/preview`,
 

@@ -18,7 +18,7 @@ func TestAdminRoutes(t *testing.T) {
 
 	t.Run("policies can name each action", func(t *testing.T) {
 		for _, x := range routes {
-			if x.Action == admin.ActionPerBucket && strings.HasPrefix(x.Path, "rewinds") {
+			if x.Action == admin.ActionPerBucket && (strings.HasPrefix(x.Path, "rewinds") || x.Path == "views") {
 				continue // These routes use S3 actions; package integration tests them.
 			}
 			source := `{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"` + string(x.Action) + `","Resource":"arn:ostraka:admin:::store"}}`

@@ -125,6 +125,7 @@ func adminCommand(p process, e *endpoint) *cobra.Command {
 	addSection(c, "Replication and migration", remoteCommand(p, e), replicationCommand(p, e), importCommand(p, e),
 		alwaysWaits(compareCommand(p, e)), checkMinIOCommand(p, e))
 	addSection(c, "Backup and recovery", backupCommand(p, e), restoreCommand(p, e), alwaysWaits(rewindCommand(p, e)),
+		viewCommand(p, e),
 		undoWindowCommand(p, e), recoverCommand(p, e), lostCommand(p, e), pausedCommand(p, e), clockCommand(p, e))
 	c.Long = `The admin commands call the admin API of a running server. They sign requests with the root
 credentials, or with the credentials of an IAM user or role whose policies allow the required

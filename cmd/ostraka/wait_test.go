@@ -20,7 +20,7 @@ import (
 const withoutWait = `account: close create end-sessions key list open remove
 account limits: list set
 alerts: status test
-: app-key apply backup check-minio-policies export find history keys profile recover restore status top trace usage watch zone
+: app-key apply backup check-minio-policies export find history keys profile recover restore status top trace usage view watch zone
 clock: admit-replicas set-back status
 cluster: finalize gateway-secret rotate
 compression: list off on

@@ -73,6 +73,9 @@ func Module(c Config) feature.Module {
 			admin.PostPerBucket("rewinds/start", s.start),
 			// Cancels a point-in-time restore. After an outage, its counts may omit the last batch of keys.
 			admin.PostPerBucket("rewinds/cancel", s.cancel),
+			// Returns the name of the read-only view of a bucket at the time `at` (RFC 3339), or the reason why
+			// there is no such view. It requires s3:ListBucketVersions.
+			admin.GetPerBucket("views", s.view, "bucket", "at"),
 		},
 	}
 	if !c.IsGateway() {
