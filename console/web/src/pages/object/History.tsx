@@ -1,13 +1,13 @@
 import { ActionIcon, Button, Group, Paper, Text, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
-import { useInfiniteQuery } from '@tanstack/react-query'
+import { useInfiniteQuery, useQuery } from '@tanstack/react-query'
 import { useEffect, useMemo, useState } from 'react'
 import common from '#text/common'
 import objects from '#text/objects'
 import t from '#text/rewind'
 import { listAsOf } from '../../api/history'
 import { arn, usePermissions } from '../../api/permissions'
-import type { Entry } from '../../api/objects'
+import { type Entry, listFolder } from '../../api/objects'
 import { Form } from '../../components/Form'
 import { FileIcon } from '../../components/FileIcon'
 import { bytes, count, exactTime, dateTime } from '../../components/format'
@@ -19,6 +19,7 @@ import { navigate, Link, to } from '../../components/router'
 import { Failed, Loaded, EmptyState } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { download } from './download'
+import { PastActions } from './PastActions'
 import { last, Path } from './Path'
 import { RewindDialog, RewindJob } from './Rewind'
 
@@ -57,12 +58,24 @@ export function ChooseTime({ bucket, at, time }: { bucket: string; at: string; t
   )
 }
 
+/**
+ * Asks the server for the bucket's view at a time. Without a view, the page chooses the versions itself. It also does so for a time with a
+ * fraction of a second, which a view would round, and if the request fails, as it does for a bucket of another account.
+ */
+function useView(bucket: string, asof: string, valid: boolean) {
+  const { admin } = useSession()
+  const enabled = valid && !/\.\d*[1-9]/.test(asof)
+  const { data, isLoading } = useQuery({ queryKey: ['view', bucket, asof], queryFn: () => admin.get('views', { bucket, at: asof }), enabled, gcTime: 0, refetchOnWindowFocus: false })
+  return { name: data?.name, whyNone: data?.strict ? data.reason : undefined, isLoading }
+}
+
 /** A read-only view of a folder at an earlier time. `asof` is in RFC 3339 format, and is passed to the server unchanged to keep its precision. */
 export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; asof: string }) {
   const time = new Date(asof)
   const valid = /^\d{4}-\d\d-\d\dT.+(Z|[+-]\d\d:\d\d)$/.test(asof) && !Number.isNaN(+time)
   const may = usePermissions(['s3:PutObject', 's3:GetObjectVersion'], arn(bucket, at))
-  const [restoring, setRestoring] = useState(false)
+  const view = useView(bucket, asof, valid)
+  const [restoring, setRestoring] = useState<string>() // the prefix
   return (
     <Page
       title={at ? last(at) : bucket}
@@ -70,7 +83,7 @@ export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; a
       actions={
         <>
           {valid && may['s3:PutObject'] && (
-            <Button leftSection={<IconRestore />} onClick={() => setRestoring(true)}>
+            <Button leftSection={<IconRestore />} onClick={() => setRestoring(at)}>
               {at ? t.restoreFolder : t.restoreBucket}
             </Button>
           )}
@@ -87,31 +100,34 @@ export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; a
               <Text size="sm" fw={600}>
                 {t.asOf(exactTime(time))}
               </Text>
-              <Text size="sm">{t.limits}</Text>
+              {!view.isLoading && <Text size="sm">{view.name ? t.viewName(view.name) : t.limits}</Text>}
+              {view.whyNone && <Text size="sm">{t.noView(view.whyNone)}</Text>}
             </div>
             <ChooseTime bucket={bucket} at={at} time={time} />
           </Group>
           {may['s3:PutObject'] && <RewindJob bucket={bucket} />}
-          <Listing bucket={bucket} at={at} asof={asof} mayRead={may['s3:GetObjectVersion']} />
+          {!view.isLoading && <Listing bucket={bucket} at={at} asof={asof} view={view.name} mayRead={may['s3:GetObjectVersion']} mayRestore={may['s3:PutObject']} restoreFolder={setRestoring} />}
         </>
       ) : (
         <EmptyState icon={<IconWarning />} title={t.invalid}>
           <ChooseTime bucket={bucket} at={at} />
         </EmptyState>
       )}
-      {restoring && <RewindDialog bucket={bucket} prefix={at} asof={asof} close={() => setRestoring(false)} />}
+      {restoring !== undefined && <RewindDialog bucket={bucket} prefix={restoring} asof={asof} close={() => setRestoring(undefined)} />}
     </Page>
   )
 }
 
-function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; asof: string; mayRead: boolean }) {
+type ListingProps = { bucket: string; at: string; asof: string; view?: string; mayRead: boolean; mayRestore: boolean; restoreFolder: (prefix: string) => void }
+
+function Listing({ bucket, at, asof, view, mayRead, mayRestore, restoreFolder }: ListingProps) {
   const { s3 } = useSession()
   const [typed, setTyped] = useState('')
   const [nameFilter] = useDebouncedValue(typed, 250)
   const list = useInfiniteQuery({
-    queryKey: ['folder', bucket, at + nameFilter, asof],
+    queryKey: ['folder', view ?? bucket, at + nameFilter, asof],
     initialPageParam: undefined as string | undefined,
-    queryFn: ({ pageParam }) => listAsOf(s3, bucket, at + nameFilter, new Date(asof), pageParam),
+    queryFn: ({ pageParam }) => (view ? listFolder(s3, view, at + nameFilter, pageParam) : listAsOf(s3, bucket, at + nameFilter, new Date(asof), pageParam)),
     getNextPageParam: (page) => page.next,
     refetchOnWindowFocus: false, // A refetch reads all loaded pages again.
   })
@@ -155,14 +171,18 @@ function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; as
       id: 'do',
       title: common.actions,
       hideTitle: true,
-      width: '44px',
+      width: view ? '80px' : '44px',
       cell: (r) =>
-        !r.folder &&
-        mayRead && (
-          <ActionIcon variant="subtle" color="gray" title={objects.download} aria-label={objects.downloadOne(last(r.key))} onClick={() => void download(s3, bucket, r.key, r.version).catch(failed)}>
-            <IconDownload size={16} />
-          </ActionIcon>
-        ),
+        mayRead &&
+        (view ? (
+          <PastActions bucket={bucket} view={view} entry={r} mayRestore={mayRestore} restoreFolder={restoreFolder} />
+        ) : (
+          !r.folder && (
+            <ActionIcon variant="subtle" color="gray" title={objects.download} aria-label={objects.downloadOne(last(r.key))} onClick={() => void download(s3, bucket, r.key, r.version).catch(failed)}>
+              <IconDownload size={16} />
+            </ActionIcon>
+          )
+        )),
     },
   ]
   return (
@@ -176,7 +196,7 @@ function Listing({ bucket, at, asof, mayRead }: { bucket: string; at: string; as
             <div>
               {rows.length > 0 && (
                 <Paper withBorder>
-                  <VirtualList label={objects.inFolder(at || bucket)} columns={columns} rows={rows} rowKey={(r) => r.key} more={more} total={hasNextPage ? undefined : rows.length} />
+                  <VirtualList label={objects.inFolder(at || bucket)} columns={view ? columns.filter((c) => c.id !== 'since') : columns} rows={rows} rowKey={(r) => r.key} more={more} total={hasNextPage ? undefined : rows.length} />
                 </Paper>
               )}
               {isFetchNextPageError ? (
