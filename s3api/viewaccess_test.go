@@ -70,6 +70,7 @@ func TestViewGivesNoMoreAccessThanTheCallerHas(t *testing.T) {
 	)
 	everything := allowing("s3:*")
 	reader := allowing("s3:GetObject", "s3:GetObjectVersion", "s3:ListBucketVersions")
+	ofCurrent := allowing("s3:GetObject", "s3:ListBucketVersions")
 	unrelated := strings.ReplaceAll(everything, ":::bucket", ":::bucket/elsewhere")
 	chosen := w.versions["changed"]
 
@@ -98,8 +99,8 @@ func TestViewGivesNoMoreAccessThanTheCallerHas(t *testing.T) {
 		"deny the chosen version":   {[]string{everything, denying("s3:Get*") + when("StringEquals", "s3:VersionId", chosen)}, lists},
 		"deny another version":      {[]string{everything, denying("s3:Get*") + when("StringEquals", "s3:VersionId", "null")}, all},
 		"deny all versions":         {[]string{everything, denying("s3:Get*") + when("Null", "s3:VersionId", "false")}, lists},
-		"allow the chosen version":  {[]string{allowing("s3:GetObject", "s3:ListBucketVersions"), reader + when("StringEquals", "s3:VersionId", chosen)}, reads},
-		"allow another version":     {[]string{allowing("s3:GetObject", "s3:ListBucketVersions"), reader + when("StringEquals", "s3:VersionId", "null")}, ""},
+		"allow the chosen version":  {[]string{ofCurrent, reader + when("StringEquals", "s3:VersionId", chosen)}, reads},
+		"allow another version":     {[]string{ofCurrent, reader + when("StringEquals", "s3:VersionId", "null")}, ""},
 		"deny the old tag":          {[]string{everything, denying("s3:GetObject") + when("StringEquals", "s3:ExistingObjectTag/state", "old")}, lists},
 		"allow the old tag":         {[]string{allowing("s3:List*"), allowing("s3:Get*") + when("StringEquals", "s3:ExistingObjectTag/state", "old")}, all},
 		"allow the current version": {[]string{allowing("s3:List*"), allowing("s3:Get*") + when("StringEquals", "s3:ExistingObjectTag/state", "new")}, lists},

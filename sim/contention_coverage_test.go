@@ -24,6 +24,7 @@ var unracedOperations = map[string][]string{
 	"it returns an estimate, which TestSim checks once the store is idle": {
 		"Held", "KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
 	"TestSimUndoWindow covers the UndoWindows":                        {"NewUndoWindows"},
+	"TestSimViews and the tests of package object cover views":        {"CheckView", "NameView", "PartsAt", "ViewRange", "ViewedBucket"},
 	"TestSimReplication covers the Replicator":                        {"NewReplicator"},
 	"it acts on lost data, which the contention simulation never has": {"NewLosses"},
 	"the model has no imports, catalogs or point-in-time restores; only directed tests cover them": {
