@@ -186,8 +186,8 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 	each(r, places, func(p place) {
 		eachOf(r, p.Buckets, func(x *Bucket) { r.linkBucket(p, x) })
 	})
+	r.pruneDeployment() // This ends imports, which would keep their buckets from being removed.
 	each(r, places, r.prune)
-	r.pruneDeployment()
 	each(r, places, func(p place) { r.open(p, true) })
 	return r.report, r.gone
 }

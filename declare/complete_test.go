@@ -155,14 +155,14 @@ func TestOnlyACompleteFilePrunesAccountsAndNewSecrets(t *testing.T) {
 
 	older := asOf(-time.Hour) + file
 	want := []string{
+		"access to account other",
 		"user ann, password set after the export",
 		"user ann, access key " + key + " with a secret set after the export",
-		"access to account other",
 	}
 	if got := removals(older); !slices.Equal(got, want) {
 		t.Errorf("a file that is older than the secrets prunes %q, want %q", got, want)
 	}
-	if got := removals(strings.Replace(older, "UNSET", "BUILD_SECRET", 1)); slices.Contains(got, want[1]) {
+	if got := removals(strings.Replace(older, "UNSET", "BUILD_SECRET", 1)); slices.Contains(got, want[2]) {
 		t.Errorf("a key whose secret the file supplies is pruned: %q", got)
 	}
 	if r, err := w.Apply(t.Context(), parsed(t, []byte(older)), Options{Secrets: SecretsIn(nil)}); err != nil || r.Failed != 1 {

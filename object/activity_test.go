@@ -1,14 +1,13 @@
 package object
 
 import (
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/ostraka/ostraka/bucket"
 )
 
 // activity returns the changes since a time: for each time in Unix nanoseconds, whether it was a deletion.
@@ -81,16 +80,34 @@ func TestActivityDatesReplicasByTheirArrival(t *testing.T) {
 }
 
 func TestQuotaStopsOnlyARewindThatCopiesData(t *testing.T) {
-	s := newRewindStack(t, Enabled)
-	for _, key := range []string{"shared", "annotated"} {
-		s.write(key, make([]byte, 1000), PutOptions{})
+	w := newQuotaWorld(t)
+	w.bucketFor("bkt", Enabled)
+	writeAll := func(size int) {
+		for _, key := range []string{"annotated", "shared"} {
+			_, err := w.put("bkt", key, body(1, size), PutOptions{})
+			errOf(t, err)
+		}
 	}
-	_, err := s.annotate("annotated", "note", "text", AnnotationOptions{})
+	advance := func() time.Time {
+		w.now.Add(10)
+		return w.Store.now()
+	}
+	writeAll(1000)
+	_, err := w.annotate("annotated", "note", "text", AnnotationOptions{})
 	errOf(t, err)
-	before := s.tick()
-	for _, key := range []string{"shared", "annotated"} {
-		s.write(key, []byte("damaged"), PutOptions{})
+	r := Rewind{
+		To:        advance(),
+		Authorize: func(string, *Info, *Info) error { return nil },
+		Form:      func(*Info) ([]Transform, bool, error) { return nil, false, nil },
 	}
-	errOf(t, s.Store.SetBucketConfig(t.Context(), bucketOf(s.stack), bucket.QuotaDocument, bucket.Quota{Bytes: 1}.Document()))
-	s.expect(s.rewindTo(before), map[string]RewindOutcome{"shared": RewindRestored, "annotated": RewindFailed})
+	advance()
+	writeAll(500)
+	w.quota("bkt", 1)
+	r.Started = advance()
+
+	page, err := r.Page(t.Context(), w.Store, bucketOf(w.stack), "", 10)
+	errOf(t, err)
+	if got := page.Results; len(got) != 2 || !errors.Is(got[0].Err, ErrQuotaExceeded) || got[1].Outcome != RewindRestored {
+		t.Errorf("got the results %+v, want a quota error and a restored key", got)
+	}
 }

@@ -51,13 +51,29 @@ func draftOf(
 		d.Quotas, d.SetCompression = quota.New(draftEnv), compression.Setter(draftEnv)
 		d.RateLimits = ratelimit.New(draftEnv)
 		d.Limits = accountlimits.Declared{Env: draftEnv}
-		// Canceling an import needs the drives, so a draft assumes that it succeeds.
-		d.Remotes = remote.Declared{Env: draftEnv, Guard: replication.Guard(draftEnv)}
+		d.Remotes = remote.Declared{Env: draftEnv, Guard: replication.Guard(draftEnv), CancelImport: draftImports{plane}.cancel}
 		d.SetUndoWindow = object.NewUndoWindows(objects).Set
 		d.SetIceberg = catalog.DraftSetter(draftEnv)
 		d.Draft = draftOf(&d, catalog, plane.Draft, env, iamConfig, s3)
 		return &d
 	}
+}
+
+// draftImports are the imports of a draft.
+type draftImports struct{ control *cluster.Control }
+
+// cancel only makes the buckets of an import writable, because the other steps need the drives.
+func (d draftImports) cancel(ctx context.Context, remote string) error {
+	for _, b := range d.control.State().Buckets() {
+		if b.Config.ImportedFrom() != remote {
+			continue
+		}
+		err := d.control.ChangeBucketConfig(ctx, b.ID, bucket.ImportDocument, func(*bucket.Config) ([]byte, error) { return nil, nil })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // draftDocuments are the IAM documents of a draft.

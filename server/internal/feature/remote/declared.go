@@ -12,7 +12,7 @@ import (
 type Declared struct {
 	Env   feature.Env
 	Guard Guard
-	// CancelImport ends the import from a remote, if there is one. If nil, nothing is canceled.
+	// CancelImport ends the import from a remote, if there is one.
 	CancelImport func(ctx context.Context, remote string) error
 }
 
@@ -43,10 +43,8 @@ func (d Declared) SetGrant(ctx context.Context, remote string, g declare.RemoteG
 
 // Remove cancels the import from a remote, and removes the remote with its grants.
 func (d Declared) Remove(ctx context.Context, name string) error {
-	if d.CancelImport != nil {
-		if err := d.CancelImport(ctx, name); err != nil {
-			return err
-		}
+	if err := d.CancelImport(ctx, name); err != nil {
+		return err
 	}
 	return New(d.Env, nil).remove(ctx, name, d.Guard)
 }
