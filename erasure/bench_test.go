@@ -68,7 +68,7 @@ func BenchmarkWriteRange(b *testing.B) {
 				b.SetBytes(c.Size)
 				b.ReportAllocs()
 				for b.Loop() {
-					r, err := OpenChunk(context.Background(), c, s.open, ReadOptions{Coders: coders})
+					r, err := OpenChunk(context.Background(), c, s.clone().open, ReadOptions{Coders: coders})
 					if err != nil {
 						b.Fatal(err)
 					}
@@ -90,7 +90,7 @@ func BenchmarkRebuild(b *testing.B) {
 			s := encodeChunk(b, coders, c, testBody(ChunkSize, 1))
 			b.SetBytes(c.Size)
 			for b.Loop() {
-				if err := Rebuild(context.Background(), c, s.open, map[int]Sink{0: discardSink{}}, ReadOptions{Coders: coders}); err != nil {
+				if err := Rebuild(context.Background(), c, s.clone().open, map[int]Sink{0: discardSink{}}, ReadOptions{Coders: coders}); err != nil {
 					b.Fatal(err)
 				}
 			}
