@@ -50,20 +50,18 @@ export function Replication({ bucket, may }: SettingProps) {
             <Stack gap="sm">
               {of.destinations?.map((d) => <Destination key={d.destination} of={of} status={d} open={mayChange ? setDialog : undefined} />)}
               {remotes.isError && <Failed error={remotes.error} retry={() => void remotes.refetch()} />}
-              {mayBackUp && (
-                <Group>
+              <Group gap="xs">
+                {mayBackUp && (
                   <Button size="xs" variant={rules.length ? 'default' : 'filled'} onClick={() => setDialog({ kind: 'backUp' })}>
                     {backup.action}
                   </Button>
-                </Group>
-              )}
-              {mayChange && names.length > 0 && (
-                <Group>
+                )}
+                {mayChange && names.length > 0 && (
                   <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => setDialog({ kind: 'add' })}>
                     {t.add}
                   </Button>
-                </Group>
-              )}
+                )}
+              </Group>
               {mayChange && names.length === 0 && (!mayUseAll || remotes.data) && (
                 <Group gap="xs">
                   <Text size="sm" c="dimmed">

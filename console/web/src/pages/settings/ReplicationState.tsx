@@ -46,7 +46,7 @@ export function describeRule(r: ReplicationRule, versioned: boolean): string {
   const tags = Object.entries(r.tags ?? {}).map(([key, value]) => x.tag(key, value))
   return [
     r.disabled && x.disabled,
-    r.prefix ? x.prefix(r.prefix) : tags.length === 0 && t.all,
+    r.prefix ? x.prefix(r.prefix) : tags.length === 0 && (r.existing ? t.all : x.allNew),
     ...tags,
     included.length > 0 && x.includes(included.join(', ')),
     !r.existing && x.notExisting,

@@ -198,7 +198,7 @@ export default {
     template: 'Template',
     bucket: 'Bucket',
     bucketOrAll: 'A name, or * for all buckets',
-    empty: 'Select a bucket to start from a template, or paste a policy.',
+    empty: 'Select a bucket, or paste a policy.',
     templates: { read: 'Read', write: 'Read, write and delete', add: 'Write without delete', all: 'Full access' },
     trusts: { account: 'Authorized users in this account', oidc: 'OpenID Connect users', ldap: 'LDAP users' },
     newInline: (h: Identity) => `New inline policy for ${h.kind} ${h.name}`,

@@ -10,7 +10,7 @@ export default {
   save: 'Test and add',
   added: (name: string) => `Added remote ${name}`,
   name: 'Name',
-  nameWhy: 'Up to 64 letters, digits, hyphens and underscores.',
+  nameWhy: 'Choose a name for the other store: up to 64 letters, digits, hyphens and underscores.',
   taken: 'A remote with this name already exists.',
   url: 'Endpoint URL',
   urlWhy: 'The address of the S3 API, without a bucket. The server connects to it, not your browser.',

@@ -65,6 +65,7 @@ export default {
   notEditable: 'This rule has settings that the console cannot edit. Change it with an S3 client.',
   summary: {
     disabled: 'Disabled',
+    allNew: 'All new objects',
     prefix: (prefix: string) => `Prefix ${prefix}`,
     tag: (key: string, value: string) => `Tag ${key} = ${value}`,
     storageClass: (name: string) => `Storage class ${name}`,
