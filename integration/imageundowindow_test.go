@@ -80,7 +80,7 @@ func makeStrictWindowImage(t *testing.T, im *image) {
 	all := im.processes(t, dir)
 	startAll(t, all)
 	s := all[0].server
-	s.adminExit(0, "cluster", "finalize", "--yes")
+	s.adminExit(0, "cluster", "finalize")
 	site := ostrakaSite(t, s)
 	site.bucket("strict", true, true)
 	s.adminExit(0, "undo-window", "set", "strict", "30", "--strict", "--yes")
