@@ -105,8 +105,8 @@ func (m *moving) check() {
 					m.t.Fatalf("%s: %+v is published in %+v", m.name, x, g)
 				}
 				open = slices.DeleteFunc(open, func(o placement.Move) bool { return o == x.Move })
-			case g.Drives[x.Position] != x.From || former != 0 && !m.s.isSuccession(x.Move) && !l.TakesBack(x.Move) && !m.s.isDroppable(x) ||
-				m.s.Retired(x.To):
+			case g.Drives[x.Position] != x.From || former != 0 && !m.s.isSuccession(x.Move) && !l.TakesBack(x.Move) && !m.s.isDroppable(x) &&
+				!m.s.IsHandover(x.Move) || m.s.Retired(x.To):
 				m.t.Fatalf("%s: the move %+v is invalid in %+v", m.name, x, g)
 			}
 		}

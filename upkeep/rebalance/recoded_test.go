@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -62,7 +61,8 @@ func TestStoreWithoutARecordGetsOneDuringAPlan(t *testing.T) {
 	w.Down[1].Store(true)
 
 	record := new(memoryRecord)
-	w.Rewire(func(config *upkeep.Config) { config.Recoded = record })
+	w.Healer.Config.Recoded = record
+	w.Reborn()
 	if w.Healer.Recoded() {
 		t.Fatal("the store counts as re-encoded before its drives were examined")
 	}
@@ -80,7 +80,8 @@ func TestRecordIsWithdrawnIfAWalkFindsAnOldProfile(t *testing.T) {
 	w, _ := newWidenedWorld(t)
 	const fingerprint = "2+2 2+1 0"
 	record := &memoryRecord{fingerprint}
-	w.Rewire(func(config *upkeep.Config) { config.Recoded = record })
+	w.Healer.Config.Recoded = record
+	w.Reborn()
 	if !w.Healer.Recoded() {
 		t.Fatalf("test setup: the profiles are %v", w.Control.Layout().Profiles())
 	}
