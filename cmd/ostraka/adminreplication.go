@@ -182,6 +182,7 @@ func (f *follower) replication(ctx context.Context, bucket string) error {
 			return false, err
 		}
 		last = w.Status
+		last.Bucket = bucket
 		q.Token = w.Token
 		if f.asJSON {
 			f.json(raw)
