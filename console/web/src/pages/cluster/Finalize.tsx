@@ -42,7 +42,16 @@ function FinalizeDialog({ of, close }: { of: Finalization; close: () => void }) 
   const urgent = findings.some((f) => f.severity !== 'info')
   const ready = confirmed && !doctor.isPending && !of.older?.length
   return (
-    <Form title={t.action} size="lg" close={close} confirmLabel={t.action} ready={ready} busy={finalize.isPending} error={finalize.error} save={finalize.mutate}>
+    <Form
+      title={t.action}
+      size="lg"
+      close={close}
+      confirmLabel={t.action}
+      ready={ready}
+      busy={finalize.isPending}
+      error={finalize.error}
+      save={finalize.mutate}
+    >
       {doctor.isPending && <Loader size="sm" aria-label={t.checking} />}
       {doctor.isError && <Failed error={doctor.error} heading={t.unchecked} retry={() => void doctor.refetch()} />}
       {doctor.data && (
