@@ -99,20 +99,28 @@ func (r report) String() string {
 	return b.String()
 }
 
-// publish replaces the chart, and the generated tables of the measured suites, in the source tree
-// root. It changes nothing if a suite of the chart or a marker is missing, or a suite is too short.
+// publish replaces the generated tables and the chart of the measured suites in the source tree
+// root. It changes nothing if a marker is missing, a suite is too short, or only one of two suites
+// that share a table was measured.
 func (r report) publish(root string) (err error) {
+	for _, pair := range [][2]string{{singleSuite, clusterSuite}, {idleCPUSuite, idleTrafficSuite}} {
+		if (len(r[pair[0]]) == 0) != (len(r[pair[1]]) == 0) {
+			return fmt.Errorf("-update needs both or neither of the suites %s and %s, because they share a table", pair[0], pair[1])
+		}
+	}
 	for _, s := range suites {
 		rows := r[s.name]
-		inChart := s.name == singleSuite || s.name == clusterSuite
-		if len(rows) == 0 && !inChart {
+		if len(rows) == 0 {
 			continue
 		}
 		if !slices.Contains(peersIn(rows), minioName) || len(rows[0].Rounds[ostraka]) < publishedRounds {
 			return fmt.Errorf("-update needs %d rounds of the suite %s, with MinIO", publishedRounds, s.name)
 		}
 	}
-	files := map[string]string{manualChart: r.chart()}
+	files := map[string]string{}
+	if len(r.mainRows()) > 0 {
+		files[manualChart] = r.chart()
+	}
 	for _, s := range r.sections(ostraka) {
 		if files[s.file] == "" {
 			text, err := os.ReadFile(filepath.Join(root, s.file))

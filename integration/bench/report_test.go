@@ -39,6 +39,20 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 		t.Fatalf("an incomplete report was published; error: %v", err)
 	}
 
+	partial := report{idleCPUSuite: {get(1, condition{}, 2000)}}
+	if err := partial.publish(root); err == nil {
+		t.Fatal("half of the table of idle servers was published")
+	}
+	partial[idleTrafficSuite] = partial[idleCPUSuite]
+	if err := partial.publish(root); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{manualPage: true, readme: false, manualChart: false} {
+		if changed := read(root, name) != read("../..", name); changed != want {
+			t.Errorf("publishing only the idle suites changed %s: %v, want %v", name, changed, want)
+		}
+	}
+
 	results := filepath.Join(root, "results")
 	saveErr := errors.Join(first.save(results, singleSuite), first.save(results, latencySuite))
 	second, err := loadReport(results)
