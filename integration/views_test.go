@@ -67,7 +67,8 @@ func TestViewsGuideAsWritten(t *testing.T) {
 		`)
 	when := time.Now().Truncate(time.Second).Add(time.Second)
 	variables := "WHEN=" + when.UTC().Format(time.RFC3339) + "\n" + commandsOf(t, page, "Naming a view", "Reading a view") + "export VIEW\n"
-	time.Sleep(time.Until(when)) // The names of views have whole seconds.
+	// Listings show whole seconds, so `rclone --s3-version-at` also includes the changes of that second.
+	time.Sleep(time.Until(when.Add(time.Second)))
 
 	for o := range site.ListObjects(t.Context(), "backups", minio.ListObjectsOptions{Recursive: true}) {
 		site.ok(o.Err)
