@@ -1,17 +1,17 @@
-import{n as e}from"./rolldown-runtime.js";import{a as t,c as n,r}from"./mantine.js";import{i,t as a}from"./react.js";import{K as o,W as s,i as c,q as l,r as u,t as d}from"./Code.js";var f=e(i(),1),p={title:`Connect`,why:`An S3 client needs the endpoint, an access key and path-style addressing.`,keys:`Replace ACCESS_KEY and SECRET_KEY with your access key. When you create a key, the console shows these settings with the key filled in.`,endpoint:`S3 endpoint`,copyEndpoint:`Copy endpoint`,portUnknown:`The console cannot find the S3 port, probably because a container maps it to another number. Replace S3_PORT with that number.`,clients:`Clients`,copy:e=>`Copy settings for ${e}`},m=a(),h=o?l.publicS3??`${location.protocol}//${location.hostname}:S3_PORT`:s,g=o&&!l.publicS3;function _(e,t,n){let[r,i]=[u,JSON.stringify];return{"AWS CLI":`export AWS_ACCESS_KEY_ID=${r(t)}
-export AWS_SECRET_ACCESS_KEY=${r(n)}
-export AWS_DEFAULT_REGION=${r(l.region)}
-aws --endpoint-url ${r(e)} s3 ls`,rclone:`rclone config create ostraka s3 provider=Other \\
-  endpoint=${r(e)} region=${r(l.region)} \\
-  access_key_id=${r(t)} \\
-  secret_access_key=${r(n)}
-rclone lsd ostraka:`,boto3:`import boto3
+import{n as e}from"./rolldown-runtime.js";import{a as t,c as n,r}from"./mantine.js";import{i,t as a}from"./react.js";import{K as o,W as s,i as c,q as l,r as u,t as d}from"./Code.js";var f=e(i(),1),p={title:`Connect`,why:`An S3 client needs the endpoint, an access key and path-style addressing.`,keys:`Replace ACCESS_KEY and SECRET_KEY with your access key. To give an application its own key, select “Create access key” in a bucket’s menu. The console then fills in these settings.`,endpoint:`S3 endpoint`,copyEndpoint:`Copy endpoint`,region:`Region`,copyRegion:`Copy region`,portUnknown:`The console cannot find the S3 port, probably because a container maps it to another number. Replace S3_PORT with that number.`,clients:`Clients`,copy:e=>`Copy settings for ${e}`},m=a(),h=o?l.publicS3??`${location.protocol}//${location.hostname}:S3_PORT`:s,g=o&&!l.publicS3;function _(e,t,n,r){let[i,a]=[u,JSON.stringify];return{"AWS CLI":`export AWS_ACCESS_KEY_ID=${i(t)}
+export AWS_SECRET_ACCESS_KEY=${i(n)}
+export AWS_DEFAULT_REGION=${i(l.region)}
+aws --endpoint-url ${i(e)} s3 ls${r?` s3://${r}`:``}`,rclone:`rclone config create ostraka s3 provider=Other${r?` no_check_bucket=true`:``} \\
+  endpoint=${i(e)} region=${i(l.region)} \\
+  access_key_id=${i(t)} \\
+  secret_access_key=${i(n)}
+rclone ${r?`lsf ostraka:${r}`:`lsd ostraka:`}`,boto3:`import boto3
 
 s3 = boto3.client(
     "s3",
-    endpoint_url=${i(e)},
-    region_name=${i(l.region)},
-    aws_access_key_id=${i(t)},
-    aws_secret_access_key=${i(n)},
+    endpoint_url=${a(e)},
+    region_name=${a(l.region)},
+    aws_access_key_id=${a(t)},
+    aws_secret_access_key=${a(n)},
 )
-print(s3.list_buckets()["Buckets"])`}}function v({id:e=`ACCESS_KEY`,secret:i=`SECRET_KEY`}){let[a,o]=f.useState(h),s=Object.entries(_(a.trim(),e,i));return m.jsxs(n,{gap:`sm`,children:[m.jsx(r,{label:p.endpoint,description:g&&p.portUnknown,value:a,onChange:e=>o(e.currentTarget.value),rightSection:m.jsx(c,{text:a,label:p.copyEndpoint}),classNames:{input:`o-mono`},readOnly:!g,spellCheck:!1}),m.jsxs(t,{defaultValue:`0`,keepMounted:!1,children:[m.jsx(t.List,{"aria-label":p.clients,children:s.map(([e],n)=>m.jsx(t.Tab,{value:String(n),children:e},e))}),s.map(([e,n],r)=>m.jsx(t.Panel,{value:String(r),pt:6,children:m.jsx(d,{text:n,label:p.copy(e)})},e))]})]})}export{p as n,v as t};
+print(${r?`s3.list_objects_v2(Bucket=${a(r)}).get("Contents", [])`:`s3.list_buckets()["Buckets"]`})`}}function v({id:e=`ACCESS_KEY`,secret:i=`SECRET_KEY`,bucket:a}){let[o,s]=f.useState(h),u=Object.entries(_(o.trim(),e,i,a));return m.jsxs(n,{gap:`sm`,children:[m.jsxs(`div`,{className:`o-endpoint`,children:[m.jsx(r,{label:p.endpoint,description:g&&p.portUnknown,value:o,onChange:e=>s(e.currentTarget.value),rightSection:m.jsx(c,{text:o,label:p.copyEndpoint}),classNames:{input:`o-mono`},readOnly:!g,spellCheck:!1}),m.jsx(r,{label:p.region,value:l.region,rightSection:m.jsx(c,{text:l.region,label:p.copyRegion}),classNames:{input:`o-mono`},readOnly:!0})]}),m.jsxs(t,{defaultValue:`0`,keepMounted:!1,children:[m.jsx(t.List,{"aria-label":p.clients,children:u.map(([e],n)=>m.jsx(t.Tab,{value:String(n),children:e},e))}),u.map(([e,n],r)=>m.jsx(t.Panel,{value:String(r),pt:6,children:m.jsx(d,{text:n,label:p.copy(e)})},e))]})]})}export{p as n,v as t};

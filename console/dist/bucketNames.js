@@ -1,1 +1,1 @@
-import{f as e,y as t}from"./format.js";function n(){let{admin:n}=e(),{data:r}=t({queryKey:[`buckets`,`mine`],queryFn:()=>n.get(`buckets/mine`)});return r?.buckets?.map(e=>e.bucket)??[]}export{n as t};
+import{r as e,u as t}from"./session.js";function n(){let{admin:n}=e(),{data:r}=t({queryKey:[`buckets`,`mine`],queryFn:()=>n.get(`buckets/mine`)});return r?.buckets?.map(e=>e.bucket)??[]}var r=e=>/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(e);export{n,r as t};

@@ -36,6 +36,7 @@ export type GetResponses = {
   'remotes/bucket': RemoteBucket
   replication: ReplicationList
   rewinds: RewindStatus
+  'rewinds/activity': RewindActivity
   scrub: ScrubReport
   state: StateFile
   status: Status
@@ -45,6 +46,7 @@ export type GetResponses = {
   usage: Usage
   'usage/history': Growth
   'usage/mine': Mine
+  views: BucketView
 }
 
 export type PostRequests = {
@@ -247,6 +249,13 @@ export type AccountRequest = {
   name?: string
 }
 
+export type ActivityHour = {
+  deleted: number
+  first: string
+  hour: string
+  replaced: number
+}
+
 export type AddDriveAnswer = {
   drive: number
   path: string
@@ -362,6 +371,16 @@ export type BucketUsage = {
   upload_bytes: number
   uploads: number
   versions: number
+}
+
+export type BucketView = {
+  at: string
+  bucket: string
+  earliest?: string
+  latest?: string
+  name?: string
+  reason?: string
+  strict: boolean
 }
 
 export type CancelUndoWindowChangeRequest = {
@@ -1521,6 +1540,11 @@ export type Rewind = {
   to: string
 }
 
+export type RewindActivity = {
+  hours: ActivityHour[] | null
+  next?: string
+}
+
 export type RewindCancelRequest = {
   bucket?: string
 }
@@ -1759,12 +1783,14 @@ export type UndoWindowChange = {
 }
 
 export type UndoWindowList = {
+  advice?: string[]
   windows: UndoWindow[] | null
 }
 
 export type UndoWindowRequest = {
   bucket?: string
   days?: number | null
+  immediately?: boolean
   strict?: boolean
 }
 
@@ -1779,6 +1805,7 @@ export type UsableBucket = {
   paused?: boolean
   read_only?: boolean
   shared?: boolean
+  strict_undo_window?: boolean
   warehouse?: boolean
 }
 

@@ -1,0 +1,1 @@
+export{t as CreateIdentity}from"./Create.js";

@@ -1,0 +1,1 @@
+import{n as e}from"./rolldown-runtime.js";import{i as t}from"./react.js";var n=e(t(),1);function r(){n.useEffect(()=>()=>{document.activeElement===document.body&&(document.querySelector(`.o-virtual-list [tabindex="0"]`)??document.getElementById(`page`))?.focus({preventScroll:!0})},[])}export{r as t};
