@@ -105,7 +105,7 @@ await run({
   },
 
   async 'a forced operation shows the command to run on the server'() {
-    await open('/cluster')
+    await open('/store')
     await openDialog(page.getByRole('button', { name: /^Drive 1/ }))
     await inDialog('Quarantine drive').click()
     await dialog.getByRole('checkbox').click()
