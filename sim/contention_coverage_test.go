@@ -28,7 +28,7 @@ var unracedOperations = map[string][]string{
 	"TestSimReplication covers the Replicator":                        {"NewReplicator"},
 	"it acts on lost data, which the contention simulation never has": {"NewLosses"},
 	"the model has no imports, catalogs or point-in-time restores; only directed tests cover them": {
-		"BeginImport", "EndImport", "HasReplicas", "ReadBack", "Rewind.Page", "SetCatalogState"},
+		"Activity.Page", "BeginImport", "EndImport", "HasReplicas", "ReadBack", "Rewind.Page", "SetCatalogState"},
 }
 
 // storeOperations returns the exported functions and methods of package object whose receiver or
