@@ -38,6 +38,75 @@ func TestImageWithUndoWindowOpens(t *testing.T) {
 	wantText(t, s.adminExit(0, "undo-window", "cancel", "vault"), "30 days", "none")
 }
 
+// strictWindowImage contains a strict window that is about to leave strict mode, and a delete marker that
+// it keeps. The Object Lock clock was behind when the window was requested, and when the marker was added.
+const strictWindowImage = imageDir + "/undo/v16.tar.gz"
+
+func TestImageWithStrictUndoWindowOpens(t *testing.T) {
+	t.Parallel()
+	im := &image{Nodes: []imageNode{{Role: "server", Drives: []string{"d1", "d2", "d3", "d4"}}}}
+	if _, err := os.Stat(strictWindowImage); err != nil && *makeImage != "" {
+		makeStrictWindowImage(t, im)
+	}
+	dir := t.TempDir()
+	if err := unpack(strictWindowImage, dir); err != nil {
+		t.Fatal(err)
+	}
+	all := im.processes(t, dir)
+	startAll(t, all)
+	s := all[0].server
+	saved := func(key string) string {
+		_, body := s.sendAs(rootCredentials, "s3", "GET", "/strict/"+key, "")
+		return body
+	}
+
+	wantText(t, strictDeletionError(s, saved("marker")), "keeps a delete marker")
+	wantText(t, strictDeletionError(s, saved("version")), saved("lock-date"))
+	wantText(t, s.adminExit(0, "undo-window", "list"), "3650 days and not strict from")
+	wantText(t, s.adminExit(0, "undo-window", "list", "--json"), saved("complete-from"))
+}
+
+func strictDeletionError(s *server, id string) string {
+	_, body := s.sendAs(rootCredentials, "s3", "DELETE", "/strict/key?versionId="+id, "")
+	return body
+}
+
+// makeStrictWindowImage starts from the older image, whose Object Lock clock has stood still.
+func makeStrictWindowImage(t *testing.T, im *image) {
+	dir := t.TempDir()
+	if err := unpack(undoWindowImage, dir); err != nil {
+		t.Fatal(err)
+	}
+	all := im.processes(t, dir)
+	startAll(t, all)
+	s := all[0].server
+	s.adminExit(0, "cluster", "finalize")
+	site := ostrakaSite(t, s)
+	site.bucket("strict", true, true)
+	s.adminExit(0, "undo-window", "set", "strict", "30", "--strict", "--yes")
+	s.adminExit(0, "undo-window", "set", "strict", "3650", "--yes")
+	id := site.put("strict", "key", "deleted")
+	s.sendAs(rootCredentials, "s3", "DELETE", "/strict/key", "")
+	_, listing := s.sendAs(rootCredentials, "s3", "GET", "/strict?versions", "")
+	find := func(pattern, text string) string {
+		match := regexp.MustCompile(pattern).FindStringSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s does not match %s", pattern, text)
+		}
+		return match[1]
+	}
+	site.put("strict", "marker", find(`<DeleteMarker>.*?<VersionId>(\w+)<`, listing))
+	site.put("strict", "version", id)
+
+	s.adminExit(0, "undo-window", "set", "strict", "3650", "--strict=false", "--yes")
+	site.put("strict", "lock-date", find(`(lasts until \S+ on the Object Lock clock)`, strictDeletionError(s, id)))
+	site.put("strict", "complete-from", find(`"complete_from": ?("[^"]+")`, s.adminExit(0, "undo-window", "list", "--json")))
+	all[0].stop(time.Minute)
+	if err := pack(strictWindowImage, dir); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // deletionError returns the response to a deletion of a version of vault/key.
 func deletionError(s *server, id string) string {
 	_, body := s.sendAs(rootCredentials, "s3", "DELETE", "/vault/key?versionId="+id, "")
