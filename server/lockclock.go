@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/cluster/lockclock"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -31,6 +33,26 @@ func objectLockClock(s *stack) object.LockClock {
 		})
 	}
 	return s.locks
+}
+
+// allNodesOnline reports whether every other storage node is alive in gossip and responds to calls.
+func (s *stack) allNodesOnline() bool {
+	x, isMember := s.peers.(clustered)
+	if !isMember {
+		return true
+	}
+	view := x.View()
+	for _, n := range s.control.State().Nodes() {
+		if n.ID == x.Self || n.Roles&cluster.RoleStorage == 0 {
+			continue
+		}
+		member, isKnown := view.Member(n.ID)
+		isReachable, _ := x.Reach.IsReachable(n.ID)
+		if !isKnown || member.State != gossip.Alive || !isReachable {
+			return false
+		}
+	}
+	return true
 }
 
 // gatewayLockClock is the lock clock of a gateway.

@@ -443,6 +443,7 @@ func (s *stack) startUpkeep(ctx context.Context, cfg *config.Server, log *slog.L
 	h := s.engine.Healer
 	// Any other change of the control plane, such as a node's start, wakes the drives anyway.
 	s.locks.Idle = func(saved uint64) bool { return !h.InWindow() && s.control.State().Applied == saved }
+	s.locks.AllNodesOnline = s.allNodesOnline
 	s.upkeepJobs.Go(func() { s.locks.Run(ctx) })
 	s.peers.attachEngine()
 	if cfg.Role != config.GatewayRole { // Repairs run on the nodes that have the drives.

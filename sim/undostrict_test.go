@@ -249,7 +249,7 @@ func (r *strictRun) rewind(to time.Time) {
 // version that is replaced now.
 func (r *strictRun) requireExpiryAfterDowntime() {
 	r.mustRequest(bucket.UndoRequest{Days: 2, Strict: new(true), Immediately: true})
-	sleep(2 * time.Minute) // Every process confirms its lock time.
+	sleep(6 * time.Minute) // Every process confirms its lock time, and waits for those of the nodes.
 	const key = "after-downtime"
 	id := r.put(key, nil)
 	if r.put(key, nil) == "" || id == "" {

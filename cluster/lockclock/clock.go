@@ -66,6 +66,9 @@ type Clock struct {
 	// Idle, if set, reports whether the drives should stay asleep. The hourly save then waits. The
 	// argument is the control plane revision of the last save. Set Idle before calling Run.
 	Idle func(saved uint64) bool
+	// AllNodesOnline reports whether every storage node is reachable. If nil, they are assumed to be.
+	// Set it before calling Run.
+	AllNodesOnline func() bool
 
 	c   documents
 	log *slog.Logger
@@ -96,6 +99,9 @@ type Clock struct {
 	// isConfirmed is true once this process has had the latest reading. Before that, it cannot tell its
 	// own downtime from that of the whole cluster.
 	isConfirmed bool
+	// fullChecks counts the consecutive checks at which all storage nodes were online, up to
+	// requiredFullChecks. It is 0 while there is no leader or no undo window.
+	fullChecks int
 }
 
 // documents is a narrower form of Control that is easier to fake in the model test.

@@ -23,7 +23,9 @@ import (
 // reading, its lead does not count toward the end of a period (see Earliest).
 //
 // Lock time falls behind the wall clock with all downtime. A period therefore has a start on each
-// clock (see Lag), so that only downtime within the period extends it.
+// clock (see Lag), so that only downtime within the period extends it. A node that has stayed up while
+// the others were down has counted their downtime, and moves their lock time ahead when it rejoins.
+// Until every node has had time to do so, only the covered date bounds lock time.
 
 const (
 	// maxReadingAge is the longest time between two saves of lock time.
@@ -35,6 +37,8 @@ const (
 	syncMargin = syncTolerance + checkInterval
 	// syncWait is how long a process waits for the peers to replace its reading.
 	syncWait = 3 * checkInterval
+	// requiredFullChecks is the number of consecutive checks that span syncWait.
+	requiredFullChecks = int(syncWait/checkInterval) + 1
 
 	never = time.Duration(math.MaxInt64)
 )
@@ -69,7 +73,35 @@ func (k *Clock) Lag(wall time.Time, margin time.Duration) time.Duration {
 	if !isConfirmed {
 		return 0
 	}
+	if k.hasPeers() && !k.hasMetAllNodes() {
+		latest = max(latest, k.Covered().UnixMilli())
+	}
 	return max(wall.Sub(time.UnixMilli(latest)), 0)
+}
+
+// hasMetAllNodes reports whether every storage node has had time to save its lock time since this
+// process started or had no leader.
+func (k *Clock) hasMetAllNodes() bool {
+	hasLeader := k.hasLeader()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return hasLeader && k.fullChecks == requiredFullChecks
+}
+
+// countFullCheck updates fullChecks. A node that goes offline after the count is complete cannot get
+// ahead of this process.
+func (k *Clock) countFullCheck() {
+	isSynchronizing := k.hasLeader() && k.keepsRunning()
+	allOnline := k.AllNodesOnline == nil || k.AllNodesOnline()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case isSynchronizing && k.fullChecks == requiredFullChecks:
+	case isSynchronizing && allOnline:
+		k.fullChecks++
+	default:
+		k.fullChecks = 0
+	}
 }
 
 // Confirm fetches the latest reading, unless this process has had it since it started.
@@ -126,6 +158,7 @@ func (k *Clock) Earliest() time.Time {
 // if the saved reading is behind. It writes only while a bucket has an undo window.
 func (k *Clock) synchronize(ctx context.Context) error {
 	k.Now() // A reading that is noticed late looks older than it is.
+	k.countFullCheck()
 	if !k.hasLeader() {
 		k.setSyncedAt(never)
 		k.oldRevision = 0

@@ -211,10 +211,58 @@ func TestLagCountsOnlyDowntimeOfTheWholeCluster(t *testing.T) {
 	if err := follower.clock.Confirm(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for _, slack := range []time.Duration{maxReadingAge, syncMargin + syncTolerance} {
+	for _, slack := range []time.Duration{week + coverMargin, syncMargin + syncTolerance} {
 		if got := follower.clock.Lag(begin.Add(w.now), week); got > downtime || got < downtime-slack {
 			t.Errorf("the follower has the lag %v, want %v or up to %v less", got, downtime, slack)
 		}
 		w.tickFor(t.Context(), 10*time.Minute, leader, follower)
+	}
+}
+
+// A period ends when lock time has advanced by its length. If its start were before the lock time of a
+// node that rejoins later, a wall clock that is ahead would end it early.
+func TestLagAllowsForANodeThatOutlivedTheOthers(t *testing.T) {
+	const day = 24 * time.Hour
+	for name, test := range map[string]struct{ retention, downtime, cutOff time.Duration }{
+		"rejoins immediately":           {downtime: 5 * day},
+		"stays cut off":                 {downtime: 5 * day, cutOff: 3 * time.Hour},
+		"stops at the covered date":     {downtime: 200 * day, cutOff: 3 * time.Hour},
+		"runs on with a long retention": {retention: tenYears, downtime: 200 * day, cutOff: 3 * time.Hour},
+	} {
+		w, leader, survivor := coveredForAWeek(t)
+		if err := leader.clock.Cover(t.Context(), begin.Add(test.retention)); err != nil {
+			t.Fatal(err)
+		}
+		survivor.joinPeers()
+		w.tickFor(t.Context(), 10*time.Minute, survivor)
+
+		w.now += test.downtime
+		leader.start()
+		leader.joinPeers()
+		rejoinsAt := w.now + test.cutOff
+		leader.clock.AllNodesOnline = func() bool { return w.now > rejoinsAt }
+		if err := leader.clock.Confirm(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		var lead time.Duration
+		for w.now < rejoinsAt+10*time.Minute {
+			wall := begin.Add(w.now)
+			lead = wall.Add(-leader.clock.Lag(wall, week)).Sub(survivor.clock.Now())
+			if lead < 0 {
+				t.Fatalf("%s: a period starts %v before the surviving node's lock time", name, -lead)
+			}
+			online := []*process{leader}
+			if w.now >= rejoinsAt {
+				online = append(online, survivor)
+			}
+			w.tickFor(t.Context(), checkInterval, online...)
+			if err := leader.clock.Cover(t.Context(), leader.clock.Now().Add(week)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if lead > syncMargin+syncTolerance {
+			t.Errorf("%s: periods still start %v late after the node has rejoined", name, lead)
+		}
 	}
 }
