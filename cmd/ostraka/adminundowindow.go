@@ -165,6 +165,9 @@ func explainUndoWindow(current admin.UndoWindow, q admin.UndoWindowRequest) (lin
 	isWeaker := days < current.Days || current.Strict && !strict
 	wait := formatUndoDays(max(days, current.Days))
 
+	if isWeaker && !q.Immediately && days > current.Days {
+		add("This lengthens the window of %s to %s immediately, and schedules a change that ends strict mode.", q.Bucket, wait)
+	}
 	switch pending := current.Pending; {
 	case days == 0:
 		add("This disables the window of %s immediately. Users and lifecycle rules can then remove all of its versions.", q.Bucket)

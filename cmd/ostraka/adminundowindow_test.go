@@ -24,6 +24,7 @@ func TestUndoWindowPromptStatesTheRealWait(t *testing.T) {
 		"longer":        {strict, admin.UndoWindowRequest{Days: new(60)}, "this window takes 60 days", false},
 		"shorter":       {ordinary, admin.UndoWindowRequest{Days: new(7)}, "takes effect in 30 days", true},
 		"not strict":    {strict, admin.UndoWindowRequest{Days: new(60), Strict: new(false)}, "takes effect in 60 days", true},
+		"both effects":  {strict, admin.UndoWindowRequest{Days: new(60), Strict: new(false)}, "to 60 days immediately", true},
 		"repeated":      {pending, admin.UndoWindowRequest{Days: new(7)}, "takes effect on 2031-05-1", false},
 		"another":       {pending, admin.UndoWindowRequest{Days: new(6)}, "takes effect in 30 days", false},
 		"immediately":   {pending, admin.UndoWindowRequest{Days: new(7), Immediately: true}, "to 7 days immediately", false},

@@ -66,9 +66,20 @@ func TestLifecycleWarningsCoverOverlappingRules(t *testing.T) {
 	}
 	got := lifecycleWarnings(&bucket.Lifecycle{Rules: []bucket.LifecycleRule{
 		rule("a", bucket.RuleEnabled), rule("a/b/c", bucket.RuleEnabled), rule("a/c", bucket.RuleEnabled), rule("a/b", bucket.RuleDisabled),
-	}}, "a/b")
+	}}, bucket.UndoWindow{}, "a/b")
 	if len(got) != 2 || !strings.Contains(got[0], `"a" will expire the restored versions 1 day after`) ||
 		!strings.Contains(got[1], `"a/b/c"`) {
 		t.Errorf("got %q, want warnings about the rules a and a/b/c", got)
+	}
+}
+
+func TestLifecycleWarningsAllowForTheUndoWindow(t *testing.T) {
+	l := &bucket.Lifecycle{Rules: []bucket.LifecycleRule{{
+		Prefix: new(""), Status: bucket.RuleEnabled, NoncurrentVersionExpiration: &bucket.NoncurrentExpiration{NoncurrentDays: 7},
+	}}}
+	for days, want := range map[uint32]string{0: "7 days after", 3: "7 days after", 30: "once the undo window has passed"} {
+		if got := lifecycleWarnings(l, bucket.UndoWindow{Days: days}, ""); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("with a window of %d days, got %q, want %q", days, got, want)
+		}
 	}
 }

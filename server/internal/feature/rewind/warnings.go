@@ -18,7 +18,8 @@ const maxRuleWarnings = 10
 func warnings(ctx context.Context, a *access, prefix string) (list []string) {
 	mayRead := func(action auth.Action) bool { return a.allow(ctx, action, a.on("")) == nil }
 	config := a.bucket.Config
-	if list = lifecycleWarnings(config.Lifecycle(), prefix); len(list) > 0 && !mayRead("s3:GetLifecycleConfiguration") {
+	list = lifecycleWarnings(config.Lifecycle(), config.UndoWindow(), prefix)
+	if len(list) > 0 && !mayRead("s3:GetLifecycleConfiguration") {
 		list = []string{"lifecycle rules might expire or transition the versions under this prefix"}
 	}
 	if r := config.Retention(); r.Mode != 0 {
@@ -38,7 +39,7 @@ func warnings(ctx context.Context, a *access, prefix string) (list []string) {
 }
 
 // lifecycleWarnings describes the enabled rules that can match a key under prefix.
-func lifecycleWarnings(l *bucket.Lifecycle, prefix string) (list []string) {
+func lifecycleWarnings(l *bucket.Lifecycle, window bucket.UndoWindow, prefix string) (list []string) {
 	if l == nil {
 		return nil
 	}
@@ -50,7 +51,12 @@ func lifecycleWarnings(l *bucket.Lifecycle, prefix string) (list []string) {
 		warn := func(format string, args ...any) {
 			list = append(list, fmt.Sprintf("the lifecycle rule %q ", rule.ID)+fmt.Sprintf(format, args...))
 		}
-		if e := rule.NoncurrentVersionExpiration; e != nil {
+		switch e := rule.NoncurrentVersionExpiration; {
+		case e == nil:
+		case window.IsEnabled() && e.NoncurrentDays <= int(window.Days):
+			warn("removes noncurrent versions once the undo window has passed: versions that were replaced before the window " +
+				"might already be deleted, and the rewind can be undone only within the window")
+		default:
 			warn("removes versions %s after they become noncurrent: the versions to restore might already be deleted, "+
 				"and the rewind can be undone only until the rule removes the replaced versions", days(e.NoncurrentDays))
 		}
