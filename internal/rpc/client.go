@@ -436,10 +436,16 @@ func (cl *Client) connected(c *clientConn, err error, kind purpose) error {
 	cl.failures, cl.lastErr = 0, nil
 	switch kind {
 	case forBulk:
+		retireStarved(cl.bulk, c)
 		cl.bulk = append(cl.bulk, c)
 	case forExtra:
+		retireStarved(cl.extra, c)
 		cl.extra = append(cl.extra, c)
 	case forSmall:
+		if cl.small != nil { // It stays in a list until it has closed, so that Close finds it.
+			cl.small.retire(c)
+			cl.extra = append(cl.extra, cl.small)
+		}
 		cl.small = c
 		for _, p := range cl.posts {
 			c.post(p.m, p.payload)
@@ -526,6 +532,7 @@ func (c *clientConn) tick(*conn) {
 	if c.kind == forSmall {
 		c.cl.retryFailedDial()
 	}
+	c.replaceIfStarved()
 	c.mu.Lock()
 	n := len(c.calls) + len(c.streams)
 	over := n == 0 && (!c.acceptsRequests() || c.kind != forSmall && time.Since(c.lastUsed) > bulkIdle)

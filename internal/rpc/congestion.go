@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"net"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/stall"
@@ -90,4 +91,53 @@ func (s *starvation) isDead(silent time.Duration, t Timing) bool {
 		return silent >= starvedFactor*t.DeadAfter
 	}
 	return silent >= t.DeadAfter
+}
+
+// isStarved reports whether c would have been closed if the other connections had not been busy.
+func (c *clientConn) isStarved() bool { return c.silentFor() >= c.timing.DeadAfter }
+
+// replaceIfStarved opens a connection that takes the new requests of c. A connection whose path is broken,
+// as after a change of the peer's address or the loss of a NAT mapping, looks like a starved one. Only the
+// requests that were already sent should wait for it.
+func (c *clientConn) replaceIfStarved() {
+	if !c.isStarved() || !c.usable() {
+		return
+	}
+	c.cl.mu.Lock()
+	defer c.cl.mu.Unlock()
+	if !c.cl.closed {
+		c.cl.dial(c.kind)
+	}
+}
+
+// retireStarved retires the starved ones among conns. The caller must hold Client.mu.
+func retireStarved(conns []*clientConn, successor *clientConn) {
+	for _, c := range conns {
+		if c.isStarved() {
+			c.retire(successor)
+		}
+	}
+}
+
+// retire stops using c for new requests, so that it closes after the active ones have ended. If c is
+// silent and one of its addresses has changed, it will not recover, and retire closes it. The caller must
+// hold Client.mu.
+func (c *clientConn) retire(successor *clientConn) {
+	c.mu.Lock()
+	c.goingAway = true
+	c.mu.Unlock()
+
+	if c.isStarved() && hostsOf(c.nc) != hostsOf(successor.nc) {
+		c.cl.work.Go(func() { c.fail(unavailable("rpc", "the node is not responding at its previous address", nil)) })
+	}
+}
+
+// hostsOf returns the local and the remote IP address of a TCP connection, and nothing for other kinds.
+func hostsOf(nc net.Conn) (hosts [2]string) {
+	for i, addr := range []net.Addr{nc.LocalAddr(), nc.RemoteAddr()} {
+		if tcp, ok := addr.(*net.TCPAddr); ok {
+			hosts[i] = tcp.IP.String()
+		}
+	}
+	return hosts
 }

@@ -80,6 +80,77 @@ func TestSilentConnectionSurvivesOnlyBesideBusyOnes(t *testing.T) {
 	}
 }
 
+// connTo is a connection with a given remote IP address.
+type connTo struct {
+	net.Conn
+	ip net.IP
+}
+
+func (c connTo) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.ip} }
+
+func TestNewRequestsLeaveABrokenConnectionBesideBusyOnes(t *testing.T) {
+	for name, tc := range map[string]struct{ isBulk, moves bool }{
+		"small":                   {},
+		"bulk":                    {isBulk: true},
+		"small, with new address": {moves: true},
+		"bulk, with new address":  {isBulk: true, moves: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, func(c *ServerConfig) { c.Timing.DeadAfter = time.Hour })
+				var broken rpctest.Pause
+				var dialed atomic.Int32
+				cl := newClient(t, func(context.Context) (net.Conn, error) {
+					near, far := net.Pipe()
+					if dialed.Add(1) == 1 {
+						w.serve(broken.Wrap(far))
+						return connTo{near, net.IPv4(127, 0, 0, 1)}, nil
+					}
+					w.serve(far)
+					if tc.moves {
+						return connTo{near, net.IPv4(127, 0, 0, 2)}, nil
+					}
+					return connTo{near, net.IPv4(127, 0, 0, 1)}, nil
+				}, nil)
+				t.Cleanup(broken.Resume)
+				call := cl.Call
+				otherCall := cl.CallBulk
+				if tc.isBulk {
+					call = cl.CallBulk
+					otherCall = cl.Call
+				}
+				_, err := call(bg, mEcho, nil)
+				must(t, err)
+
+				broken.Start()
+				pending := make(chan error, 1)
+				go func() {
+					_, err := call(bg, mEcho, nil)
+					pending <- err
+				}()
+				for range 21 { // one check more than DeadAfter
+					_, err := otherCall(bg, mEcho, make([]byte, 32<<10))
+					must(t, err)
+					time.Sleep(time.Second)
+				}
+
+				ctx, cancel := context.WithTimeout(bg, time.Second)
+				defer cancel()
+				_, err = call(ctx, mEcho, nil)
+				must(t, err)
+
+				if hasEnded := len(pending) > 0; hasEnded != tc.moves {
+					t.Errorf("the call on the silent connection has ended: %v, want %v", hasEnded, tc.moves)
+				}
+				broken.Resume()
+				if err := <-pending; (err != nil) != tc.moves {
+					t.Errorf("the call on the silent connection returned %v", err)
+				}
+			})
+		})
+	}
+}
+
 func TestBulkConnectionsFollowTheRateOfTheLink(t *testing.T) {
 	for name, tc := range map[string]struct{ rate, want int }{
 		"slow": {rate: 256 << 10, want: minBulk},

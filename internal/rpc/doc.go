@@ -91,8 +91,9 @@
 // # Dead peers
 //
 // A side that has received nothing for PingEvery sends a ping. After DeadAfter it closes the
-// connection. Until then, each call to a hanging peer waits for its own deadline. A caller that
-// can do without the peer uses Client.IsSilent to stop waiting sooner.
+// connection, unless a full link may have starved it (see congestion.go). Until then, each call to a
+// hanging peer waits for its own deadline. A caller that can do without the peer uses Client.IsSilent
+// to stop waiting sooner.
 //
 // # Slow links
 //
