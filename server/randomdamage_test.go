@@ -22,8 +22,11 @@ import (
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
-var damageRounds = flag.Int("damage.rounds", 0,
-	"how often TestRandomDamageOfADrive damages each kind of file in each way; if 0, it damages one random file")
+var (
+	damageRounds = flag.Int("damage.rounds", 0,
+		"how often TestRandomDamageOfADrive damages each kind of file in each way; if 0, it damages one random file")
+	damageKind = flag.String("damage.kind", "", "a regular expression that selects the kinds of file that it damages")
+)
 
 // These are the ways in which TestRandomDamageOfADrive damages a file.
 const (
@@ -39,7 +42,7 @@ func TestRandomDamageOfADrive(t *testing.T) {
 		drives  int
 		profile string
 	}{{1, "1+0"}, {3, "2+1"}, {4, "2+2"}} {
-		for _, separateMetadata := range []bool{false, true} {
+		for _, separateMetadata := range metadataPlacements() {
 			runInVirtualTime(t, fmt.Sprint(c.profile, " metadata directories ", separateMetadata), func(t *testing.T) {
 				sectors := withBadSectors(t)
 				damageRandomly(newDamagedStore(t, c.drives, c.profile, separateMetadata), sectors)
@@ -57,6 +60,10 @@ func damageRandomly(x *damagedStore, sectors *sectortest.Sectors) {
 		if files[kind] == nil {
 			x.Fatalf("the drive has the kinds of file %q, want also %s", kinds, kind)
 		}
+	}
+	selected := regexp.MustCompile(*damageKind)
+	if kinds = slices.DeleteFunc(kinds, func(kind string) bool { return !selected.MatchString(kind) }); len(kinds) == 0 {
+		x.Fatalf("no kind of file matches %s", selected)
 	}
 	ways := []string{flippedBit, badSector}
 	if *damageRounds == 0 {

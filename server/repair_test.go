@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -149,14 +150,36 @@ func (x *damagedStore) unreadable(s replicationSite, user string) (paths []strin
 		keys := auth.Credentials{AccessKeyID: accessKeyOf(user), Secret: siteSecret}
 		mustSucceed(x.T, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload(nil), time.Now()))
 		w := httptest.NewRecorder()
-		s.handler.ServeHTTP(w, r)
-		if w.Code != 200 {
+		aborted := serveUntilAborted(s.handler, w, r)
+		switch got := w.Body.String(); {
+		case w.Code != 200 || aborted && len(got) < len(body) && strings.HasPrefix(body, got):
 			paths = append(paths, path)
-		} else if w.Body.String() != body {
+		case got != body:
 			x.Fatalf("%s has the wrong contents", path)
 		}
 	}
 	return paths
+}
+
+// serveUntilAborted reports whether h has aborted its response, as it does at a damaged block in the
+// middle of an object.
+func serveUntilAborted(h http.Handler, w http.ResponseWriter, r *http.Request) (aborted bool) {
+	defer func() {
+		p := recover()
+		if aborted = p == http.ErrAbortHandler; p != nil && !aborted {
+			panic(p)
+		}
+	}()
+	h.ServeHTTP(w, r)
+	return false
+}
+
+// metadataPlacements returns the values of separateMetadata that a test covers. A short test covers one.
+func metadataPlacements() []bool {
+	if testing.Short() {
+		return []bool{rand.IntN(2) == 0}
+	}
+	return []bool{false, true}
 }
 
 // scrub runs a scrub of all drives, and waits until it has ended or found damaged records.
@@ -196,7 +219,7 @@ func (x *damagedStore) repair(drives []string, confirm error) (result *RepairRes
 }
 
 func TestDamagedRecordsAreRebuiltInPlace(t *testing.T) {
-	for _, separateMetadata := range []bool{false, true} {
+	for _, separateMetadata := range metadataPlacements() {
 		runInVirtualTime(t, fmt.Sprint("metadata directories ", separateMetadata), func(t *testing.T) {
 			x := newDamagedStore(t, 3, "2+1", separateMetadata)
 			x.damageTable(0, 100)
