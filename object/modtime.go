@@ -73,6 +73,16 @@ func nextModTime(base *metadata.State, r versionRows, replaces bool, now time.Ti
 	return max(now.UnixNano(), inherited), nil
 }
 
+// arrivalTime returns the time at which the round's new version arrives. requested is when its request
+// was ready to commit. Waiting for the key, slow drives and retries can delay a round for minutes, and a
+// view that was served in the meantime must not change. A strict window therefore dates the round itself.
+func (r *roundState) arrivalTime(requested time.Time) time.Time {
+	if !r.undoWindow().Strict {
+		return requested
+	}
+	return r.windows.s.now()
+}
+
 // stampArrival stores the arrival time of the new version v if it has inherited a later modification
 // time, and the bucket has an undo window. A rewind would otherwise take v for a version from the
 // future, and skip its key. previous is the version that v follows, or nil.

@@ -187,6 +187,9 @@ func (in *insertion) apply(base *metadata.State, r versionRows, v *metadata.Vers
 		return nil, errs.E("object."+in.op, errs.Precondition,
 			"the version cannot be inserted at its position in the object's history; delete the newer versions and import them again")
 	}
+	if round.undoWindow().Strict { // The completion of an upload can be resumed long after Origin.describe.
+		v.Replication = (&ReplicationState{Arrived: round.windows.s.now()}).encode()
+	}
 	return in.insert(c, v, round)
 }
 

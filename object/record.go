@@ -11,9 +11,9 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 )
 
-// This file computes the changes that requests make to a record. The functions are pure and use no
-// clock or I/O. They are called from decide callbacks, which an update may run several times, on
-// different base states.
+// This file computes the changes that requests make to a record. The functions do no I/O, and read
+// clocks only through the round. They are called from decide callbacks, which an update may run
+// several times, on different base states.
 //
 // A record's state contains the current version. Each noncurrent version is a separate row, and a
 // round sees only the rows that it has requested. Versions are ordered by sequence number. The null
@@ -131,6 +131,7 @@ func pushVersion(
 		v.Seq = nextSeq(c.NextSeq, metadata.SeqTime(round.ballot, now), salt)
 	}
 	c.NextSeq = v.Seq + 1
+	now = round.arrivalTime(now)
 	modTime, err := nextModTime(base, r, replacesPrevious, now, round)
 	if err != nil {
 		return nil, err

@@ -100,7 +100,7 @@ func (in *insertion) applyReplica(base *metadata.State, r versionRows, v *metada
 	if id, native := parseVersionID(in.id); native && seqOf(id) == v.Seq {
 		v.ID, v.ForeignID = id, ""
 	}
-	s := ReplicationState{Replica: true, Arrived: in.arrived, Stamps: in.replica.Stamps}
+	s := ReplicationState{Replica: true, Arrived: round.arrivalTime(in.arrived), Stamps: in.replica.Stamps}
 	if in.features.Supports(upgrade.ReplicationChecks) {
 		s.Via = in.replica.Via
 		(&marking{loc: in.loc, ballot: round.ballot, now: in.arrived, rules: in.loc.bucket.Config.Replication()}).arrived(&s, v)

@@ -13,8 +13,8 @@ import (
 // marker that it needs. A read therefore checks the window before it starts, and again after it has
 // chosen its versions, because the window may have released some of them in between.
 
-// ViewDelay is how far a view's time must be in the past. A write is dated before its consensus round,
-// whose phases can take 60 and 10 seconds, and which can wait 10 seconds for a new epoch.
+// ViewDelay is how far a view's time must be in the past. A write is dated in its consensus round (see
+// roundState.arrivalTime), which can then take 60 seconds to pin its shards, and 10 to commit.
 const ViewDelay = 90 * time.Second
 
 // ErrViewUnavailable means that a bucket has no view at the requested time.
