@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,11 +25,11 @@ type viewStack struct{ undoStack }
 
 func newViewStack(t *testing.T) viewStack {
 	s := viewStack{newUndoStack(t)}
+	s.at(-time.Second) // The history is complete from the next second.
 	s.request(bucket.UndoRequest{Days: 7, Strict: new(true)})
+	s.at(0)
 	return s
 }
-
-func (s viewStack) request(q bucket.UndoRequest) { errOf(s.t, s.windows.Set(s.t.Context(), "bkt", q)) }
 
 func (s viewStack) store(key, content string, o PutOptions) Info {
 	info, err := s.put("bkt", key, []byte(content), o)
@@ -62,7 +63,9 @@ func (s viewStack) listPages(o ListOptions, maxNames int) (names []string, empty
 			emptyPages++
 		}
 		insideFolder := o.Delimiter != "" && strings.Contains(strings.TrimSuffix(page.Next[len(o.Prefix):], "/"), "/")
-		if size > o.Limit || page.Next <= o.After || insideFolder {
+		endsFolderOfMarker := isCommonPrefix(page.Next, o.Prefix, o.Delimiter) && page.Next != o.After && strings.HasPrefix(o.After, page.Next)
+		hidden := insideFolder && (o.MayReveal == nil || !o.MayReveal(page.Next))
+		if size > o.Limit || page.Next <= o.After && !endsFolderOfMarker || hidden {
 			s.t.Fatalf("%+v: the page has %d entries and the marker %q", o, size, page.Next)
 		}
 		o.After = page.Next
@@ -160,6 +163,39 @@ func TestViewSearchesLongHistoriesAndLargeFolders(t *testing.T) {
 	}
 }
 
+func TestViewPageEndsInsideALargeFolderIfTheCallerMaySeeItsKeys(t *testing.T) {
+	s := newViewStack(t)
+	s.store("b/old", "old", PutOptions{})
+	s.store("c/old", "old", PutOptions{})
+	s.at(time.Hour)
+	const newer = 2*firstFolderScan + 4 // A page examines a folder's first key and firstFolderScan more.
+	for i := range newer {
+		s.store(fmt.Sprintf("a/%02d", i), "new", PutOptions{})
+		s.store(fmt.Sprintf("b/%02d", i), "new", PutOptions{})
+	}
+	s.store("b/old", "new", PutOptions{})
+
+	for name, test := range map[string]struct {
+		mayReveal  func(string) bool
+		emptyPages int
+	}{
+		"no keys":    {nil, 1},
+		"all keys":   {func(string) bool { return true }, 5},
+		"keys of a/": {func(key string) bool { return strings.HasPrefix(key, "a/") }, 3},
+	} {
+		o := ListOptions{At: s.start.Add(time.Minute), Delimiter: "/", Limit: 1, MayReveal: test.mayReveal}
+		if got, empty := s.listPages(o, 1); !slices.Equal(got, []string{"b/", "c/"}) || empty != test.emptyPages {
+			t.Errorf("%s: got %q and %d empty pages, want b/, c/ and %d", name, got, empty, test.emptyPages)
+		}
+		o.Limit = 10
+		for _, maxNames := range []int{1, 20, 1000} {
+			if got, _ := s.listPages(o, maxNames); !slices.Equal(got, []string{"b/", "c/"}) {
+				t.Errorf("%s, %d names per page: got %q, want b/ and c/", name, maxNames, got)
+			}
+		}
+	}
+}
+
 func TestViewIsRefusedOutsideItsRange(t *testing.T) {
 	s := newViewStack(t)
 	s.store("k", "x", PutOptions{})
@@ -192,7 +228,7 @@ func TestViewIsRefusedOutsideItsRange(t *testing.T) {
 	check(3*fullDay, "")
 	check(3*fullDay-time.Second, "between "+date(3*fullDay))
 	s.request(bucket.UndoRequest{Days: 30})
-	check(3*fullDay-time.Second, "between "+date(3*fullDay))
+	check(3*fullDay, "between "+date(3*fullDay+time.Second))
 
 	s.request(bucket.UndoRequest{Days: 2, Immediately: true})
 	s.clocksAt(10*fullDay, 9*fullDay) // Versions may have been released before the wall clock was set back.
@@ -207,7 +243,8 @@ func TestViewIsRefusedOutsideItsRange(t *testing.T) {
 	check(9*fullDay, "no strict undo window")
 }
 
-// watchedReplicas calls a function before each read of a record or its versions, and before each scan.
+// watchedReplicas calls a function before each read of a record or its versions, each scan and each
+// Prepare.
 type watchedReplicas struct {
 	replicas
 	before func(call string)
@@ -230,6 +267,11 @@ func (d watchedDrive) Read(ctx context.Context, m *metadata.ReadRequest) (*metad
 		d.before("read")
 	}
 	return d.Drive.Read(ctx, m)
+}
+
+func (d watchedDrive) Prepare(ctx context.Context, m *metadata.PrepareRequest) (*metadata.PrepareReply, error) {
+	d.before("prepare")
+	return d.Drive.Prepare(ctx, m)
 }
 
 func (d watchedDrive) Versions(ctx context.Context, m *metadata.VersionsRequest) (*metadata.VersionsReply, error) {
@@ -275,6 +317,46 @@ func TestViewFailsIfTheWindowPassesDuringTheRequest(t *testing.T) {
 		}
 		if !errors.Is(err, ErrViewUnavailable) {
 			t.Errorf("the window passed during %q: got %v, want %v", call, err, ErrViewUnavailable)
+		}
+	}
+}
+
+func TestViewOmitsAWriteThatWaitedForItsRound(t *testing.T) {
+	ctx := t.Context()
+	put := func(s viewStack, gateway *Store, origin *Origin) error {
+		return errorOf(gateway.Put(ctx, s.handle(), "k", strings.NewReader("new"), PutOptions{Size: 3, Origin: origin}))
+	}
+	complete := func(s viewStack, gateway *Store, origin *Origin) error {
+		id, parts := s.openUpload(t, "bkt")
+		return errorOf(gateway.CompleteUpload(ctx, s.handle(), "k", id, parts, CompleteOptions{Origin: origin}))
+	}
+	for name, write := range map[string]func(s viewStack, gateway *Store, imported *Origin) error{
+		"PUT":             func(s viewStack, gateway *Store, _ *Origin) error { return put(s, gateway, nil) },
+		"replica":         func(s viewStack, gateway *Store, _ *Origin) error { return put(s, gateway, s.replica(time.Minute)) },
+		"import":          put,
+		"upload":          func(s viewStack, gateway *Store, _ *Origin) error { return complete(s, gateway, nil) },
+		"imported upload": complete,
+		"delete": func(s viewStack, gateway *Store, _ *Origin) error {
+			return errorOf(gateway.Delete(ctx, s.handle(), "k", DeleteOptions{}))
+		},
+	} {
+		s := newViewStack(t)
+		old := s.store("k", "old", PutOptions{}).VersionID
+		s.at(time.Minute)
+		stall := sync.OnceFunc(func() { s.setClock(time.Hour, wallclock.Status{}) })
+		gateway := s.watched(func(call string) {
+			if call == "prepare" {
+				stall()
+			}
+		})
+		errOf(t, write(s, gateway, &Origin{VersionID: "imported", Older: old, ModTime: s.start}))
+		s.setClock(2*time.Hour, wallclock.Status{})
+
+		for at, wantOld := range map[time.Duration]bool{time.Hour: true, time.Hour + time.Second: false} {
+			info, _, err := s.get("bkt", "k", GetOptions{At: s.start.Add(at)})
+			if err != nil && !errors.Is(err, ErrNoSuchKey) || (info.VersionID == old) != wantOld {
+				t.Errorf("%s, view at %v: got the version %q and the error %v; the old version is %q", name, at, info.VersionID, err, old)
+			}
 		}
 	}
 }

@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
@@ -26,6 +27,7 @@ type viewListing struct {
 	bucket   Bucket
 	o        ListOptions
 	describe func(b Bucket, key string, v *metadata.Version, latest bool) Info
+	budget   int // the number of keys and folders that the page may still examine
 }
 
 // viewEntry is a key or a folder that may have existed at the view's time.
@@ -35,6 +37,8 @@ type viewEntry struct {
 	state  *metadata.State // the state of key, if its noncurrent versions must be read
 	exists bool            // the key or the folder is known to have existed
 	info   Info            // of a key that existed
+	// searchAfter is set while it is unknown whether the folder existed. It is the last key examined.
+	searchAfter string
 }
 
 // listView implements List for ListOptions.At.
@@ -56,8 +60,7 @@ func (s *Store) listView(ctx context.Context, op string, b Bucket, o ListOptions
 	return res, nil
 }
 
-// page returns up to limit keys and folders, and ends early once it has examined maxNames. It never ends
-// inside a folder, because its marker would then reveal a key that the caller may not be allowed to list.
+// page returns up to limit keys and folders, and ends early once it has examined maxNames.
 func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult, error) {
 	res := ListResult{Bucket: l.bucket}
 	scan := metadata.ScanOptions{
@@ -70,7 +73,8 @@ func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult
 		AfterPrefix: isCommonPrefix(l.o.After, l.o.Prefix, l.o.Delimiter),
 	}
 	found := 0
-	for examined := 0; found < limit && examined < maxNames; examined += scan.Limit {
+	l.budget = maxNames
+	for examined := 0; found < limit && l.budget > 0; examined += scan.Limit {
 		missing := limit - found
 		skipped := examined - found // Probably as many will be skipped again.
 		scan.Limit = min(missing+skipped, MaxListKeys)
@@ -81,18 +85,32 @@ func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult
 		if err != nil {
 			return ListResult{}, err
 		}
+		l.budget -= scan.Limit
 
 		res.Objects = slices.Grow(res.Objects, min(len(entries), missing))
 		for i := range entries {
-			if !entries[i].exists {
+			e := &entries[i]
+			if !e.exists && e.searchAfter == "" {
 				continue
 			}
 			if found == limit {
 				res.Truncated = true
 				return res, nil
 			}
-			res.addEntry(&entries[i])
-			found++
+
+			pageEnd, err := l.finishFolder(ctx, e)
+			if err != nil {
+				return ListResult{}, err
+			}
+			if e.exists {
+				res.addEntry(e)
+				found++
+			}
+			if pageEnd != "" {
+				res.Next = pageEnd
+				res.Truncated = true
+				return res, nil
+			}
 		}
 
 		res.Truncated = end.Truncated
@@ -143,7 +161,7 @@ func (l *viewListing) scan(ctx context.Context, o metadata.ScanOptions) ([]viewE
 	return entries, end, err
 }
 
-// resolve determines which of the entries existed.
+// resolve determines which of the entries existed. Of each folder, it examines only the first keys.
 func (l *viewListing) resolve(ctx context.Context, entries []viewEntry) error {
 	var pending []*viewEntry
 	for i := range entries {
@@ -156,7 +174,8 @@ func (l *viewListing) resolve(ctx context.Context, entries []viewEntry) error {
 		e := pending[i]
 		err := l.resolveKey(ctx, e)
 		if err == nil && !e.exists && e.folder != "" {
-			e.exists, err = l.hadObjectAfter(ctx, e.folder, e.key)
+			e.searchAfter = e.key
+			err = l.searchFolder(ctx, e, firstFolderScan, 1) // Several folders are searched concurrently.
 		}
 		return err
 	})
@@ -179,34 +198,66 @@ func (l *viewListing) resolveKey(ctx context.Context, e *viewEntry) error {
 	return err
 }
 
-// hadObjectAfter reports whether any key of a folder existed that follows the given key. It resolves
-// one key at a time, because the listing examines several folders concurrently.
-func (l *viewListing) hadObjectAfter(ctx context.Context, folder, key string) (bool, error) {
-	scan := metadata.ScanOptions{
+// finishFolder continues the search of a folder that resolve has left undecided, if e is one. If the
+// search exhausts the budget, finishFolder returns the marker at which the page ends. That marker is
+// inside the folder only if the caller may learn of the key; otherwise the search runs to its end.
+func (l *viewListing) finishFolder(ctx context.Context, e *viewEntry) (pageEnd string, err error) {
+	if e.searchAfter == "" {
+		return "", nil
+	}
+	for limit := firstFolderScan; e.searchAfter != ""; {
+		if l.budget <= 0 && l.mayEndAt(e.searchAfter) {
+			return e.searchAfter, nil
+		}
+		limit = min(4*limit, MaxListKeys)
+		if err := l.searchFolder(ctx, e, limit, viewConcurrency); err != nil {
+			return "", err
+		}
+		l.budget -= limit
+	}
+	if l.budget <= 0 {
+		return e.folder, nil
+	}
+	return "", nil
+}
+
+// mayEndAt reports whether a key inside a folder can be the page's marker. It cannot if the next page
+// would mistake it for a common prefix, which is possible with a delimiter of several characters.
+func (l *viewListing) mayEndAt(key string) bool {
+	return l.o.MayReveal != nil && !isCommonPrefix(key, l.o.Prefix, l.o.Delimiter) && l.o.MayReveal(key)
+}
+
+// searchFolder examines the next limit keys of a folder for one that existed, and updates e.
+func (l *viewListing) searchFolder(ctx context.Context, e *viewEntry, limit, concurrency int) error {
+	keys, end, err := l.scan(ctx, metadata.ScanOptions{
 		Kind:        metadata.KindObject,
 		WithMarkers: true,
 		Brief:       true,
-		Prefix:      []byte(folder),
-		After:       []byte(key),
-		Limit:       firstFolderScan,
+		Prefix:      []byte(e.folder),
+		After:       []byte(e.searchAfter),
+		Limit:       limit,
+	})
+	if err != nil {
+		return err
 	}
-	for {
-		entries, end, err := l.scan(ctx, scan)
-		if err != nil {
-			return false, err
+
+	var found atomic.Bool
+	found.Store(slices.ContainsFunc(keys, func(key viewEntry) bool { return key.exists }))
+	err = parallel.Try(len(keys), concurrency, func(i int) error {
+		if found.Load() {
+			return nil
 		}
-		if slices.ContainsFunc(entries, func(e viewEntry) bool { return e.exists }) {
-			return true, nil
+		err := l.resolveKey(ctx, &keys[i])
+		if keys[i].exists {
+			found.Store(true)
 		}
-		for i := range entries {
-			if err := l.resolveKey(ctx, &entries[i]); err != nil || entries[i].exists {
-				return err == nil, err
-			}
-		}
-		if !end.Truncated {
-			return false, nil
-		}
-		scan.After = end.After
-		scan.Limit = min(4*scan.Limit, MaxListKeys)
+		return err
+	})
+
+	e.exists = found.Load()
+	e.searchAfter = ""
+	if !e.exists && end.Truncated {
+		e.searchAfter = string(end.After)
 	}
+	return err
 }

@@ -57,6 +57,9 @@ func (c *call) list(params *listParams, after string) (object.ListResult, error)
 		return object.ListResult{}, c.checkViewTime()
 	}
 	o := object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit, At: c.view.time()}
+	if c.view != nil {
+		o.MayReveal = c.mayListVersions
+	}
 	return c.h.Store.List(c.ctx, c.info, o)
 }
 
