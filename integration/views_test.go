@@ -110,3 +110,11 @@ func TestViewsGuideAsWritten(t *testing.T) {
 	run(variables + commandsOf(t, page, "Restoring a file", "Reading a bucket without a strict window") +
 		"rclone cat store:backups/config | cmp original/config\n")
 }
+
+func TestImportRejectsTheNameOfAView(t *testing.T) {
+	t.Parallel()
+	p := newImportPair(t)
+	for _, name := range []string{"logs-20270101t120000z-s3alias", "20270101t120000z-id42-s3alias"} {
+		wantText(t, p.adminExit(3, "import", "start", "old", name), "reserved for a view")
+	}
+}

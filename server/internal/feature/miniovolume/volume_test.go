@@ -359,6 +359,16 @@ func TestUnsupportedFeaturesAreNamed(t *testing.T) {
 		"object plain/empty: too few drives are readable (xl.meta is damaged)")
 }
 
+func TestBucketWithTheNameOfAViewIsUnsupported(t *testing.T) {
+	dirs := volumetest.ExtractMetadata(t, "2025-01-1")
+	for _, name := range []string{"20270101t120000z-id42-s3alias", "logs-20270101t120000z-s3alias", "logs-s3alias"} {
+		must(t, os.Mkdir(dirs[0]+"/"+name, 0o700))
+	}
+	wantFindings(t, open(t, dirs),
+		"unsupported 20270101t120000z-id42-s3alias/: the bucket's name is reserved for a view",
+		"unsupported logs-20270101t120000z-s3alias/: the bucket's name is reserved for a view")
+}
+
 func TestStoredSettingsThatRestrictAccess(t *testing.T) {
 	for setting, want := range map[string][]FindingKind{
 		"policy_plugin url=https://example.com": {Restriction}, "policy_opa url=https://example.com": {Restriction},
