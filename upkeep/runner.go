@@ -244,6 +244,7 @@ func New(c Config) *Runner {
 	p.Moves = rebalance.NewMoves(p.Rebuilds, c.Moves)
 	p.Moves.SharedDisks = c.SharedDisks
 	e.PlanOpen = p.Moves.Open
+	p.Recoding.PublishedMoves = p.Moves.Published
 	p.Blocked = rebalance.NewBlockedPartitions(p.Moves)
 	p.Blocked.Joining = c.Unattended
 	p.Blocked.Unattended = func() []rebalance.Replacement {

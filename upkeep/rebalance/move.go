@@ -174,6 +174,21 @@ func (m *Moves) Open() bool {
 	return len(m.Layout().Moving()) > 0
 }
 
+// Published returns how many moves the open plan has published or finished, or 0 if no plan is open.
+func (m *Moves) Published() int {
+	if m.Plans == nil {
+		return 0
+	}
+	plan, _ := m.Plans.Plan()
+	n := plan.Done
+	for _, move := range plan.Moves {
+		if move.State == placement.MovePublished {
+			n++
+		}
+	}
+	return n
+}
+
 // Work advances the plan that is in progress. If onlyStartedMoves is set, it only finishes the
 // membership changes that are blocking partitions.
 func (m *Moves) Work(ctx context.Context, onlyStartedMoves bool) error {

@@ -104,3 +104,49 @@ func TestRecordIsWithdrawnIfAWalkFindsAnOldProfile(t *testing.T) {
 		t.Errorf("after re-encoding, the record is %q, want %q", record.fingerprint, fingerprint)
 	}
 }
+
+// recodeProgress has some fields of the state that the re-encoding job saves on a drive.
+type recodeProgress struct{ Mark, Clean string }
+
+// A drive without a saved state can count as clean during a plan.
+func TestDrivesSaveAStateWhileTheyAwaitTheirFirstWalk(t *testing.T) {
+	t.Parallel()
+	w, _ := newWidenedWorld(t)
+	if err := w.Healer.Parts.Recoding.Work(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if w.Old() == 0 {
+		t.Fatal("test setup: the walks have run")
+	}
+	for _, d := range w.Healer.Local() {
+		var saved recodeProgress
+		if err := w.Healer.Load(t.Context(), d, work.JobRecode, &saved); err != nil || saved.Mark == "" {
+			t.Errorf("drive %d has saved %+v, with the error %v", d.Num(), saved, err)
+		}
+	}
+}
+
+// The drives had clean walks while they were empty, and a plan has since given them old data.
+func TestEarlierCleanWalksDoNotOutweighAnOldProfile(t *testing.T) {
+	t.Parallel()
+	w, _ := newWidenedWorld(t)
+	for _, d := range w.Healer.Local() {
+		if err := work.Save(t.Context(), d, work.JobRecode, &recodeProgress{Mark: "earlier", Clean: "2+2 2+1 0"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	record := new(memoryRecord)
+	w.Healer.Config.Recoded = record
+	w.Reborn()
+
+	w.Down[4].Store(true) // The data cannot be re-encoded.
+	if err := w.Recode(); err != nil {
+		t.Log(err)
+	}
+	if record.fingerprint != "" || w.Healer.Recoded() {
+		t.Fatalf("with %d old data IDs, the record is %q", w.Old(), record.fingerprint)
+	}
+
+	w.Down[4].Store(false)
+	w.walkUntilRecoded()
+}

@@ -74,8 +74,8 @@ type recodeState struct {
 	// re-encode under these profiles. Data with other profiles can come only from writes that were
 	// in flight at that time.
 	Clean string
-	// Refutes is true if a walk has found a profile from before a widening, although the store was
-	// recorded as re-encoded. The drive's next clean walk resets it.
+	// Refutes is true if a walk has found a profile from before a widening, although the store or the
+	// drive counted as re-encoded. The drive's next clean walk resets it.
 	Refutes bool `json:",omitempty"`
 }
 
@@ -87,6 +87,8 @@ type Recoding struct {
 	ClassProfiles func() string // optional
 	Record        Record        // If nil, each process draws its own conclusion from the walks.
 	Ask           work.Signal   // requests a check for data to re-encode
+	// PublishedMoves, if set, returns how many moves the open plan has published or finished.
+	PublishedMoves func() int
 
 	conclusion conclusion
 
@@ -250,7 +252,15 @@ func (r *Recoding) Due(ctx context.Context, d node.Drive, s *recodeState) (bool,
 
 	now := r.Now()
 	if s.Mark != r.layoutFingerprint {
-		*s = recodeState{Mark: r.layoutFingerprint, Since: now, Clean: s.Clean, Refutes: s.Refutes}
+		next := recodeState{Mark: r.layoutFingerprint, Since: now, Clean: s.Clean, Refutes: s.Refutes}
+		// Without a saved state, a drive that awaits its first walk would pass for one that a later
+		// plan is filling; see walks.proveRecoded.
+		if s.Mark == "" && !r.Recoded() && len(r.Layout().PartitionsOf(d.Num())) > 0 {
+			if err := r.sweep.Save(ctx, d, &next); err != nil {
+				return false, err
+			}
+		}
+		*s = next
 	}
 	if !s.isWalkDue(now, r.Grace, r.OrphanAge, r.retryNow) {
 		return false, nil
@@ -364,7 +374,7 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 		switch row.Address.Kind {
 		case metadata.KindObject:
 			stale, err := r.staleVersions(ctx, layout, group, d, row)
-			if err == nil && r.Recoded() && slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
+			if err == nil && r.countsAsRecoded(layout, s) && slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
 				// This drive may merely have missed the re-encoding.
 				stale, err = r.staleVersionsOnQuorum(ctx, layout, group, row.Address)
 				if slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
@@ -407,7 +417,7 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 				if stale || err != nil {
 					s.Late++
 				}
-				if stale && r.Recoded() && isNarrow(layout, group, part.Data) {
+				if stale && r.countsAsRecoded(layout, s) && isNarrow(layout, group, part.Data) {
 					r.refute(ctx, d, s)
 				}
 			}
@@ -431,8 +441,14 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 	return err
 }
 
+// countsAsRecoded reports whether a profile from before a widening would disprove the record, or an
+// earlier walk of the drive. That walk may have covered other partitions, or none.
+func (r *Recoding) countsAsRecoded(layout *placement.Layout, s *recodeState) bool {
+	return r.Recoded() || s.Clean == profilesOf(layout)
+}
+
 // refute records that a drive's walk has found a profile from before a widening, although the store
-// counted as re-encoded.
+// or the drive counted as re-encoded.
 func (r *Recoding) refute(ctx context.Context, d node.Drive, s *recodeState) {
 	s.Clean = ""
 	s.Refutes = true

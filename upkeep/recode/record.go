@@ -127,14 +127,18 @@ func (r *Recoding) hasCleanQuorums(ctx context.Context, layout *placement.Layout
 		states[num] = s
 		return s
 	}
-	return walks{layout: layout, mark: r.fingerprint(layout), suspended: r.PlanOpen(), stateOf: load}.proveRecoded()
+	w := walks{layout: layout, mark: r.fingerprint(layout), stateOf: load}
+	if r.PublishedMoves != nil {
+		w.publishedMoves = r.PublishedMoves()
+	}
+	return w.proveRecoded()
 }
 
 // walks is the evidence that the drives have about re-encoding.
 type walks struct {
-	layout    *placement.Layout
-	mark      string // the fingerprint of layout
-	suspended bool   // No drive can start a walk, because a plan is open.
+	layout         *placement.Layout
+	mark           string // the fingerprint of layout
+	publishedMoves int    // the published and finished moves of the open plan, if any
 	// stateOf returns a drive's saved state, or nil if the drive does not respond.
 	stateOf func(num uint16) *recodeState
 }
@@ -143,13 +147,13 @@ type walks struct {
 // usually reads the states of only a few drives.
 //
 // Walks under the current layout are conclusive. A clean walk under an earlier layout covers only
-// the partitions that the drive had then, which are unknown. It therefore counts only if no drive
-// contradicts it. The drives that a plan is filling have had no chance to walk. They receive their
-// records from drives that have, and count like those.
+// the partitions that the drive had then, which are unknown. It therefore counts only if no other
+// drive still owes a clean walk. The drives that a plan is filling have had no chance to walk. They
+// receive their records from drives that have, and count like those.
 func (w walks) proveRecoded() bool {
 	profiles := profilesOf(w.layout)
 	isClean := func(s *recodeState) bool { return s.Clean == profiles }
-	isCleanOrNew := func(s *recodeState) bool { return isClean(s) || w.suspended && s.Mark == "" }
+	isCleanOrNew := func(s *recodeState) bool { return isClean(s) || w.publishedMoves > 0 && s.Mark == "" }
 	if !w.hasQuorums(isCleanOrNew) || w.count(func(s *recodeState) bool { return s.Refutes }) > 0 {
 		return false
 	}
@@ -161,12 +165,24 @@ func (w walks) proveRecoded() bool {
 		return true
 	}
 
-	contradicts := func(s *recodeState) bool {
-		return !isClean(s) && (s.Clean != "" || s.Bodies > 0 || !s.leftNothing())
+	// Release 0.6.0 saves no state before a drive's first walk. If the drives without one have more
+	// slots than the plan can have given them, some of them had data before the plan.
+	if !w.hasQuorums(isClean) && w.slotsWithoutState() > w.publishedMoves {
+		return false
 	}
+
+	owesWalk := func(s *recodeState) bool { return !isClean(s) && s.Mark != "" }
 	// The walk of an empty drive is always clean.
 	witnesses := w.count(func(s *recodeState) bool { return isClean(s) && s.Rows > 0 })
-	return w.count(contradicts) == 0 && witnesses >= w.layout.Group(0).Quorum.R
+	return w.count(owesWalk) == 0 && witnesses >= w.layout.Group(0).Quorum.R
+}
+
+// slotsWithoutState returns how many slots belong to drives that have saved no state.
+func (w walks) slotsWithoutState() (n int) {
+	for partition := range w.layout.Partitions() {
+		n += w.countAmong(w.layout.Group(partition).Drives, func(s *recodeState) bool { return s.Mark == "" })
+	}
+	return n
 }
 
 // hasQuorums reports whether the states of a read quorum of every partition match.
