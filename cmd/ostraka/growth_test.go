@@ -16,7 +16,8 @@ import (
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
-// This file has directed scenarios in which a drive fails or fills up during a plan.
+// This file has directed scenarios in which a drive fails or fills up during a plan. Like the other
+// simulations of whole servers, those named TestSim… do not run under the race detector.
 
 // simulateCluster runs the steps that build returns, on a cluster that the steps create.
 func simulateCluster(t *testing.T, build func(*liveness) []func()) {
@@ -90,7 +91,7 @@ func (x *disaster) checkAllReadable() {
 }
 
 // The only drive of the original store fails while a fifth drive is being filled.
-func TestWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
+func TestSimWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
 	simulateCluster(t, func(l *liveness) []func() {
 		create := func() { l.createWidened(simShape{nodes: 4, drives: 1, data: 2, parity: 2}) }
 		rebalance := func() {
@@ -114,49 +115,47 @@ func TestWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
 	})
 }
 
-// A node is force-removed, and a drive that receives its shards fills up and stays full.
-func TestRebuildLeavesAFullDestination(t *testing.T) {
-	for name, test := range map[string]struct {
-		nodes     int
-		needsNode bool
-	}{
-		"another drive has space": {nodes: 5},
-		"no drive has space":      {nodes: 4, needsNode: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			simulateCluster(t, func(l *liveness) []func() {
-				var full *simDisk
-				create := func() {
-					l.createShape(simShape{nodes: test.nodes, drives: 1, data: 2, parity: 1})
-					l.write(disasterKeys)
-					time.Sleep(12 * time.Second)
-				}
-				removeNode := func() {
-					dead := l.machines[test.nodes-1]
-					l.killNode(dead)
-					time.Sleep(30 * time.Second)
-					l.pauseWhileShardsMove("node", "drain", dead.name, "--dead", "--yes")
-				}
-				fill := func() {
-					full = l.disk(l.readLayout().Moving()[0].To)
-					l.fs.fullDir.Store(&full.path)
-					time.Sleep(30 * time.Second)
-					l.mustRun("heal", "resume")
-				}
-				verify := func() {
-					if added := len(l.machines) > test.nodes; added != test.needsNode {
-						l.failf("the operator has added a node: %v, want %v", added, test.needsNode)
-					}
-					// Every object must have regained its spare shard.
-					other := slices.IndexFunc(l.disks, func(d *simDisk) bool { return d != full })
-					l.killNode(l.disks[other].machine)
-					time.Sleep(30 * time.Second)
-					l.checkAllReadable()
-				}
-				return []func(){create, removeNode, fill, l.addNodesUntilThePlanEnds, verify}
-			})
-		})
-	}
+func TestSimRebuildLeavesAFullDestination(t *testing.T) { simulateFullDestination(t, 5, false) }
+
+// This scenario first reports a shortage and then redirects, so the race detector sees both.
+func TestRebuildLeavesAFullDestinationForAnAddedNode(t *testing.T) {
+	simulateFullDestination(t, 4, true)
+}
+
+// simulateFullDestination force-removes a node. A drive that receives its shards then fills up and
+// stays full.
+func simulateFullDestination(t *testing.T, nodes int, needsNode bool) {
+	simulateCluster(t, func(l *liveness) []func() {
+		var full *simDisk
+		create := func() {
+			l.createShape(simShape{nodes: nodes, drives: 1, data: 2, parity: 1})
+			l.write(disasterKeys)
+			time.Sleep(12 * time.Second)
+		}
+		removeNode := func() {
+			dead := l.machines[nodes-1]
+			l.killNode(dead)
+			time.Sleep(30 * time.Second)
+			l.pauseWhileShardsMove("node", "drain", dead.name, "--dead", "--yes")
+		}
+		fill := func() {
+			full = l.disk(l.readLayout().Moving()[0].To)
+			l.fs.fullDir.Store(&full.path)
+			time.Sleep(30 * time.Second)
+			l.mustRun("heal", "resume")
+		}
+		verify := func() {
+			if added := len(l.machines) > nodes; added != needsNode {
+				l.failf("the operator has added a node: %v, want %v", added, needsNode)
+			}
+			// Every object must have regained its spare shard.
+			other := slices.IndexFunc(l.disks, func(d *simDisk) bool { return d != full })
+			l.killNode(l.disks[other].machine)
+			time.Sleep(30 * time.Second)
+			l.checkAllReadable()
+		}
+		return []func(){create, removeNode, fill, l.addNodesUntilThePlanEnds, verify}
+	})
 }
 
 // addNodesUntilThePlanEnds waits for the open plan. Of the doctor's advice, it only adds nodes.
