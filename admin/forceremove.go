@@ -44,15 +44,20 @@ func (h *Handler) forceRemove(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer,
 	}
 	h.replacing.Lock() // Keep the safety check and the action atomic.
 	defer h.replacing.Unlock()
-	a, err := h.Planner.JudgeGiveUp(r.Context(), *q)
+	ctx, unlock, err := h.lockRetirements(r.Context(), q.AcceptLoss || q.DryRun)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	a, err := h.Planner.JudgeGiveUp(ctx, *q)
 	if err != nil {
 		return nil, err
 	}
 	a.DryRun = q.DryRun
 	if a.Plan != nil && q.DryRun {
-		h.addPlanWarnings(r.Context(), a.Plan)
+		h.addPlanWarnings(ctx, a.Plan)
 	}
-	v := h.decide(r.Context(), a.Drives, safety.Permanent)
+	v := h.decide(ctx, a.Drives, safety.Permanent)
 	if len(a.Losses) > 0 { // The planner has found partitions that cannot be rebuilt.
 		v.Answer = safety.Unsafe
 	}
@@ -69,12 +74,12 @@ func (h *Handler) forceRemove(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer,
 	case a.Refused != "" && !q.AcceptLoss:
 		return nil, errs.E(op, errs.Precondition, "refused because "+a.Refused+"; bring offline drives back, or use --accept-loss as a last resort")
 	}
-	done, err := h.Planner.GiveUp(r.Context(), a.Drives)
+	done, err := h.Planner.GiveUp(ctx, a.Drives)
 	if err != nil {
 		return nil, err
 	}
 	if done.Plan != nil {
-		h.addPlanWarnings(r.Context(), done.Plan)
+		h.addPlanWarnings(ctx, done.Plan)
 	}
 	done.Drives, done.Safety, done.Losses, done.Warnings = a.Drives, a.Safety, a.Losses, a.Warnings
 	h.Logger.Warn("an operator force-removed drives", "drives", a.Drives, "accept_loss", q.AcceptLoss)

@@ -90,6 +90,11 @@ func (h *Handler) Replace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswe
 	if err != nil {
 		return nil, err
 	}
+	ctx, unlock, err := h.lockRetirements(ctx, q.Force || q.DryRun)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
 	o := h.outstanding(ctx, true)
 	a := &ReplaceAnswer{DryRun: q.DryRun, Old: old, Path: q.Path, Node: self.Name, NodeID: self.ID,
 		Before: h.redundancy(o, 0), After: h.redundancy(o, old)}

@@ -42,8 +42,18 @@ func newStrictServer(t *testing.T, set func(*config.Server), dirs ...string) *st
 // newStrictCluster opens nodes with one drive each, which are named n1, n2 and so on.
 func newStrictCluster(t *testing.T, nodes, gateways int, profile string) *strictStore {
 	x := &strictStore{t: t}
+	x.openNodes(nodes, profile, func(*config.Server) {})
+	for range gateways {
+		x.gateways = append(x.gateways, gatewayOf(t, x.nodes[0].env.Settings))
+	}
+	return x.createVault()
+}
+
+// openNodes opens the nodes of a new cluster, and waits for its first layout.
+func (x *strictStore) openNodes(nodes int, profile string, set func(*config.Server)) {
 	for range nodes {
 		x.addNode(func(cfg *config.Server) {
+			set(cfg)
 			if len(x.nodes) == 0 {
 				cfg.Expect = nodes
 				cfg.Profile = profile
@@ -52,13 +62,9 @@ func newStrictCluster(t *testing.T, nodes, gateways int, profile string) *strict
 	}
 	for _, s := range x.nodes {
 		x.await("the first layout", func() bool {
-			return s.control.State().Expects().Nodes == 0 && s.admin.Redundancy(t.Context()).Here == nodes
+			return s.control.State().Expects().Nodes == 0 && s.admin.Redundancy(x.t.Context()).Here == nodes
 		})
 	}
-	for range gateways {
-		x.gateways = append(x.gateways, gatewayOf(t, x.nodes[0].env.Settings))
-	}
-	return x.createVault()
 }
 
 func (x *strictStore) addNode(set func(*config.Server)) {

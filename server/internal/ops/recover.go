@@ -41,6 +41,8 @@ func (o *Drives) Recover(ctx context.Context) (admin.Recovery, error) {
 	return o.recovery(o.control.Recover(ctx))
 }
 
+const lostQuorum = "the control plane has lost its quorum: bring the drives that store it back online or, if they are permanently lost, run `ostraka admin recover` first"
+
 // explainLostQuorum returns an error with recovery instructions if the control plane has lost its
 // quorum, provided that err is either nil or an error that the lost quorum could have caused.
 // Otherwise it returns err unchanged.
@@ -51,6 +53,5 @@ func (o *Drives) explainLostQuorum(err error) error {
 	if _, planned := o.control.PlanRecovery(); planned != nil {
 		return err
 	}
-	return &errs.Error{Op: "server", Kind: errs.Unavailable, Err: err,
-		Msg: "the control plane has lost its quorum: bring the drives that store it back online or, if they are permanently lost, run `ostraka admin recover` first"}
+	return &errs.Error{Op: "server", Kind: errs.Unavailable, Err: err, Msg: lostQuorum}
 }
