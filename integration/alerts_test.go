@@ -154,3 +154,14 @@ func TestAlertsArriveWithoutAQuorum(t *testing.T) {
 	second.kill()
 	hook.await(t, 2, "NEW: NO_LEADER")
 }
+
+// The simulations of package alerts check that such a message is sent at the next check.
+func TestAlertsAnnounceAChangeOfAnUndoWindow(t *testing.T) {
+	t.Parallel()
+	hook := newAlertHook(t)
+	s := start(t, 2, "--alert-url", hook.URL)
+	ostrakaSite(t, s).bucket("vault", true, true)
+	s.adminExit(0, "undo-window", "set", "vault", "30", "--strict", "--yes")
+	s.adminExit(0, "undo-window", "set", "vault", "3650", "--yes")
+	hook.await(t, 1, "UNDO_WINDOW_CHANGED (info): A request has changed an undo window: it is lengthened from 30 days to 3650.")
+}

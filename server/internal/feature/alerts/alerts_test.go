@@ -249,13 +249,13 @@ func TestProblemThatARestartFixesClears(t *testing.T) {
 
 func TestRecordedChangesAreSentAtOnceAndOnce(t *testing.T) {
 	everywhere(t, oneTarget, func(s *site) {
-		first := doctor.Finding{Code: "WINDOW_CHANGED", Severity: doctor.Info, Summary: "A window was weakened.", Event: "1"}
+		first := doctor.UndoWindowEvent{ID: "1", Bucket: "vault", Days: 30, NextDays: 7, Pending: true}.Finding()
 		second := first
 		second.Event = "2"
 		s.report(first)
-		s.expect(checkEvery, "changed +WINDOW_CHANGED")
+		s.expect(checkEvery, "changed +UNDO_WINDOW_CHANGED")
 		s.report(first, second)
-		s.expect(checkEvery, "changed +WINDOW_CHANGED")
+		s.expect(checkEvery, "changed +UNDO_WINDOW_CHANGED")
 		for _, n := range s.nodes {
 			n.stop()
 			n.start()

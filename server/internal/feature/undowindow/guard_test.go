@@ -78,3 +78,22 @@ func TestFloodOfEventsHidesNoneAndExpiresAfterADay(t *testing.T) {
 		t.Errorf("after a day, %d events are shown and %d are counted", detailed, counted)
 	}
 }
+
+// The test image undo/v16 has these documents, but its events are too old to be shown.
+func TestStoredEventsAndNoticesStayReadable(t *testing.T) {
+	at := time.Date(2027, 1, 2, 17, 14, 35, 0, time.UTC)
+	for fields, want := range map[string]event{
+		`"bucket":"b","days":30,"next_days":3650`:                               {Time: at, Bucket: "b", Days: 30, NextDays: 3650},
+		`"bucket":"b","days":7,"next_days":7,"ends_strict":true,"pending":true`: {Time: at, Bucket: "b", Days: 7, NextDays: 7, EndsStrict: true, Pending: true},
+		`"node":"ab","address":"192.0.2.1:7000"`:                                {Time: at, Node: "ab", Address: "192.0.2.1:7000"},
+		`"omitted":5`:                                                           {Time: at, Omitted: 5},
+	} {
+		got, err := events.Decode("key", []byte(`{"time":"2027-01-02T17:14:35Z",`+fields+`}`))
+		if err != nil || *got != want {
+			t.Errorf("%s: got %+v, %v, want %+v", fields, got, err, want)
+		}
+	}
+	if n, err := notices.Decode(noticeKey, []byte(`{"confirmed":true}`)); err != nil || !n.Confirmed {
+		t.Errorf("the notice is %+v, %v", n, err)
+	}
+}
