@@ -71,7 +71,7 @@ func (s *stack) openControlCopies(ctx context.Context, settings *config.Server, 
 	}
 	s.control = controlplane.New(c)
 	s.keys = keys.New(keys.Config{Settings: settings, Control: s.control, Mesh: s.mesh, Node: s.peers.id(), KMS: s.kms,
-		Dirs: s.openDirs, Paths: s.openPaths, Logger: log})
+		Dirs: s.openDirs, Paths: func() []string { return openPaths(s.drives.Open()) }, Logger: log})
 	s.onClose(func(context.Context) error {
 		s.control.Close()
 		return nil

@@ -36,13 +36,13 @@ func objectLockClock(s *stack) object.LockClock {
 }
 
 // allNodesOnline reports whether every other storage node is alive in gossip and responds to calls.
-func (s *stack) allNodesOnline() bool {
-	x, isMember := s.peers.(clustered)
+func allNodesOnline(p peers, st *cluster.State) bool {
+	x, isMember := p.(clustered)
 	if !isMember {
 		return true
 	}
 	view := x.View()
-	for _, n := range s.control.State().Nodes() {
+	for _, n := range st.Nodes() {
 		if n.ID == x.Self || n.Roles&cluster.RoleStorage == 0 {
 			continue
 		}

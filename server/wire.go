@@ -443,7 +443,7 @@ func (s *stack) startUpkeep(ctx context.Context, cfg *config.Server, log *slog.L
 	h := s.engine.Healer
 	// Any other change of the control plane, such as a node's start, wakes the drives anyway.
 	s.locks.Idle = func(saved uint64) bool { return !h.InWindow() && s.control.State().Applied == saved }
-	s.locks.AllNodesOnline = s.allNodesOnline
+	s.locks.AllNodesOnline = func() bool { return allNodesOnline(s.peers, s.control.State()) }
 	s.upkeepJobs.Go(func() { s.locks.Run(ctx) })
 	s.peers.attachEngine()
 	if cfg.Role != config.GatewayRole { // Repairs run on the nodes that have the drives.
@@ -508,9 +508,10 @@ func (s *stack) openDirs() (dirs []string) {
 	return dirs
 }
 
-// openPaths is like openDirs, but does not verify that the drives are still present.
-func (s *stack) openPaths() (paths []string) {
-	for _, d := range s.drives.Open() {
+// openPaths returns the directories of drives. Unlike openDirs, it does not verify that the drives are
+// still present.
+func openPaths(drives []*disk.Drive) (paths []string) {
+	for _, d := range drives {
 		paths = append(paths, d.Path())
 	}
 	return paths

@@ -30,7 +30,7 @@ type Reports struct {
 
 // NewReports makes the result of local available to the other processes. Call it once, after m.Open.
 func NewReports(m *Member, local func() admin.ProcessReport) *Reports {
-	x := &Reports{mesh: m.mesh, control: m.control, nodes: m.Nodes, isolation: m.isolation(), reachable: m.Reachable, local: local}
+	x := &Reports{mesh: m.mesh, control: m.control, nodes: m.Nodes, isolation: isolationOf(m), reachable: m.Reachable, local: local}
 	m.mesh.Handle(methodFindings, x.serve)
 	return x
 }

@@ -108,7 +108,7 @@ func (m *Member) NodeStatuses(ctx context.Context) []admin.NodeStatus {
 func (m *Member) DescribeUnreadable(l *placement.Layout, online int) string {
 	text := fmt.Sprintf("no partition has more than %d of %d drives online, but reads need %d; missing: %s",
 		online, l.N(), l.Group(0).Quorum.R, strings.Join(m.missing(), "; "))
-	if reason := m.isolation().reason(); reason != "" {
+	if reason := isolationOf(m).reason(); reason != "" {
 		text += ". " + strings.ToUpper(reason[:1]) + reason[1:]
 	}
 	return text

@@ -24,8 +24,8 @@ type isolation struct {
 	control *controlplane.Control
 }
 
-// isolation can be called once the control plane is open.
-func (m *Member) isolation() isolation { return isolation{m.mesh, m.control} }
+// isolationOf can be called once the control plane of m is open.
+func isolationOf(m *Member) isolation { return isolation{m.mesh, m.control} }
 
 // reason returns a message if this node has found no other node since it started, and ""
 // otherwise. The message lists the addresses tried, and explains what to do if they have changed.
@@ -63,7 +63,7 @@ func (x isolation) missingPeers() (at []string) {
 
 // logIsolation logs once that this node cannot find any other, and again when it has found one.
 func (m *Member) logIsolation(told *bool) {
-	if text := m.isolation().reason(); text != "" && !*told {
+	if text := isolationOf(m).reason(); text != "" && !*told {
 		*told = true
 		m.log.Warn(text)
 	} else if *told && len(m.mesh.reachable()) > 0 {
