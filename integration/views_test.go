@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"github.com/ostraka/ostraka/object"
 )
 
 // TestViewsGuideAsWritten overwrites and deletes a restic repository, fills the drives, and reads the
@@ -83,7 +81,7 @@ func TestViewsGuideAsWritten(t *testing.T) {
 	if _, err := site.tryPut("backups", "probe", strings.Repeat("x", mib), minio.PutObjectOptions{}); err == nil {
 		t.Fatal("the drives are not full")
 	}
-	poll(t, object.ViewDelay+time.Minute, 5*time.Second, "the view", func() error {
+	poll(t, 3*time.Minute, 5*time.Second, "the view", func() error {
 		_, _, err := s.ostraka("admin", "view", "backups", "--at", when.Format(time.RFC3339))
 		return err
 	})
