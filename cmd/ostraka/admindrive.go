@@ -266,7 +266,7 @@ func printReplace(w io.Writer, a *admin.ReplaceAnswer) error {
 	if old := (admin.DriveStatus{State: a.OldState}); !old.IsOnline() {
 		oldState = "offline"
 	}
-	fmt.Fprintf(t, "retire\tdrive %d%s (%s), permanently: it will never be used again\n", a.Old, where, oldState)
+	fmt.Fprintf(t, "retire\tdrive %d%s (%s), permanently; keep its disk until the rebuild has finished without lost objects\n", a.Old, where, oldState)
 	fmt.Fprintf(t, "create\ta new drive in the empty directory %s\n", a.Path)
 	fmt.Fprint(t, "rebuild\tthe data of drive ", a.Old, ", while the server continues to handle requests\n")
 	fmt.Fprintf(t, "now\t%s\n", a.Before)

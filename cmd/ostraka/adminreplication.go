@@ -217,17 +217,19 @@ func printExclusions(w io.Writer, b *admin.BucketReplication) {
 			continue
 		}
 		fmt.Fprintf(w, "\n%s to %s: the rule %s excludes objects that are older than the rule; to copy them, %s\n",
-			b.Bucket, r.Destination, oneLine(r.ID), howToIncludeExisting(b.Bucket, r))
+			b.Bucket, r.Destination, oneLine(r.ID), howToIncludeExisting(b, r))
 	}
 }
 
 // howToIncludeExisting returns the step that adds existing objects to a rule, and keeps its other options.
-func howToIncludeExisting(bucket string, r *admin.ReplicationRule) string {
+func howToIncludeExisting(b *admin.BucketReplication, r *admin.ReplicationRule) string {
 	// A prefix with an escape may have been changed for display, so a command would select other keys.
-	if len(r.Tags) > 0 || strings.ContainsFunc(r.Prefix, func(c rune) bool { return c == '\\' || !strconv.IsPrint(c) }) {
+	escaped := strings.ContainsFunc(r.Prefix, func(c rune) bool { return c == '\\' || !strconv.IsPrint(c) })
+	// The command cannot set tags, and enables ReplicaModifications in every versioned bucket.
+	if escaped || len(r.Tags) > 0 || r.ReplicaModifications != b.Versioned {
 		return "enable the rule's ExistingObjectReplication with an S3 client"
 	}
-	command := "ostraka admin replication add " + bucket + " " + r.Destination + " --existing"
+	command := "ostraka admin replication add " + b.Bucket + " " + r.Destination + " --existing"
 	if r.Prefix != "" {
 		command += " --prefix='" + shellQuoted(r.Prefix) + "'"
 	}

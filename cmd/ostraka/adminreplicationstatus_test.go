@@ -67,6 +67,7 @@ func TestReplicationOutputNamesRulesThatExcludeOlderObjects(t *testing.T) {
 		{admin.ReplicationRule{DeleteMarkers: true}, add + " --delete-markers"},
 		{admin.ReplicationRule{Prefix: "a\nb"}, "ExistingObjectReplication"},
 		{admin.ReplicationRule{Tags: map[string]string{"a": "b"}}, "ExistingObjectReplication"},
+		{admin.ReplicationRule{ReplicaModifications: true}, "ExistingObjectReplication"},
 		{admin.ReplicationRule{Existing: true}, ""},
 		{admin.ReplicationRule{Disabled: true}, ""},
 	} {
