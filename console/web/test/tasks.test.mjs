@@ -157,8 +157,10 @@ const steps = {
 
   async 'every status says that a rule leaves out older objects, and one button copies them'() {
     await admin('replication', 'add', 'photos', 'nas/photos', '--create-destination', '--bandwidth', '50MiB', '--wait')
-    const excluded = /Objects that are older than the rule .*are not copied/
+    const excluded = /skips objects that are older than the rule, so the copy may be incomplete/
+    await admin('replication', 'add', 'mail', 'nas/inbox', '--create-destination', '--existing', '--prefix', 'inbox/')
     await visit('/store')
+    await region('Bucket backups').getByRole('listitem').filter({ hasText: 'nas/inbox' }).getByText('Only the objects that match a prefix').waitFor()
     await region('Bucket backups').getByRole('listitem').filter({ hasText: /^notes → nas\/notes-backupCopy as of .*Up to date$/ }).waitFor()
     await region('Bucket backups').getByRole('listitem').filter({ hasText: excluded }).getByText('New objects only').waitFor()
     await look('the dashboard with backups', '[aria-label="Bucket backups"]')
@@ -231,15 +233,17 @@ const steps = {
     // The server records a problem only after three minutes, so the history is supplied here.
     const start = Date.now()
     const hoursAgo = (n) => new Date(start - n * 3600_000).toISOString()
-    const offline = (n) => ({ code: 'DRIVE_OFFLINE', severity: 'warning', summary: `Drive ${n} at /mnt/<b>d${n}</b> is offline.` })
+    const offline = (n) => ({ code: 'DRIVE_OFFLINE', severity: 'warning', drives: [n], summary: `Drive ${n} at /mnt/<b>d${n}</b> is offline.` })
+    await rewrite('drives', ({ drives }) => drives.forEach((d) => Object.assign(d, { disk: 'sdx', model: undefined, serial: `S${d.number}` })))
     await rewrite('findings/history', ({ findings }) => {
       findings.push({ ...offline(2), appeared: hoursAgo(1.5), absent_since: hoursAgo(0.5) }, { ...offline(3), appeared: hoursAgo(9), cleared: hoursAgo(6) })
       findings.push({ ...offline(1), appeared: hoursAgo(50), cleared: hoursAgo(48) })
     })
     await visit('/store')
     await page.locator('.o-health').getByText('2 problems ended in the last 24 hours.').waitFor()
+    await region('History of problems').getByText('serial number S2').waitFor()
     const history = await region('History of problems').innerText()
-    assert.match(history, /Ended\s*Drive 2 [^]*\(1 h\)\s+Ended\s*Drive 3 at \/mnt\/<b>d3<\/b> is offline[^]*\(3 h\)\s+Ended\s*Drive 1 /)
+    assert.match(history, /Ended\s*Drive 2 [^]*\(1 h\).*S2\s+Ended\s*Drive 3 at \/mnt\/<b>d3<\/b> is offline[^]*\(3 h\).*S3\s+Ended\s*Drive 1 /)
     await look('the history of problems', 'main')
     assert.equal(await page.title(), 'Health · Ostraka')
 

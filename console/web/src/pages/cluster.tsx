@@ -1,5 +1,5 @@
 import './cluster/dashboard.css'
-import { Anchor, Group, Paper, Progress, Stack, Text } from '@mantine/core'
+import { Anchor, Group, Paper, Progress, Stack, Text, Title } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import dashboard from '#text/dashboard'
@@ -64,12 +64,17 @@ export default function ClusterPage() {
           <LayoutBar nodes={nodes.data?.nodes ?? []} move={heal.data?.jobs?.find(isRebalancing)} />
         </DriveMap>
       )}</Loaded>}
-      {may['admin:GetStatus'] && <FindingHistory />}
+      {may['admin:GetStatus'] && <FindingHistory drives={drives.data?.drives ?? []} />}
       {may['admin:GetReplication'] && <Backups />}
       {may['admin:GetUsage'] && (
-        <div className="o-usage">
-          <LargestBuckets />
-          <StorageUsage />
+        <div>
+          <Title order={2} size="h3" mb="xs">
+            {dashboard.space}
+          </Title>
+          <div className="o-usage">
+            <LargestBuckets />
+            <StorageUsage />
+          </div>
         </div>
       )}
       {may['admin:GetHealing'] && <Loaded of={heal} quiet={info.isPending}>{(h) => <BackgroundJobs heal={h} but={may['admin:GetLayout'] ? isRebalancing : undefined} replacements={drives.data?.replacements ?? []} />}</Loaded>}
@@ -89,7 +94,7 @@ function HealthCard({ health: h, of: i, heal }: { health: Health; of: Info; heal
     <Paper className="o-health" data-level={h.level} p="sm" role="status">
       <Group wrap="nowrap" align="flex-start" gap="md">
         <span className="o-health-icon"><Icon size={26} /></span>
-        <div>
+        <div className="o-health-text">
           <Text fz={22} fw={700} lh={1.2}>
             {h.word}
           </Text>

@@ -2,13 +2,14 @@ import { Anchor, Button, Group, Paper, Text, Title } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/backup'
+import replication from '#text/replication'
 import type { ReplicationList } from '../../api/schema'
-import { ago, exactTime } from '../../components/format'
+import { ago, count, exactTime } from '../../components/format'
 import { Link, to } from '../../components/router'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
-import { DestinationState, destinationsOf, excludesExisting, ExclusionHint } from '../settings/ReplicationState'
+import { type Destination, DestinationState, destinationsOf, excludesExisting, ExclusionHint } from '../settings/ReplicationState'
 
 const maxShown = 5
 
@@ -56,6 +57,7 @@ function Copies({ of }: { of: ReplicationList }) {
             <div>
               <span className="o-name">{d.bucket}</span> → {d.destination}
               {d.rules.some(excludesExisting) && <ExclusionHint bucket={d.bucket} />}
+              <Gaps of={d} />
             </div>
             <span title={d.watermark && exactTime(d.watermark)}>{d.watermark ? t.age(ago(d.watermark)) : t.noAge}</span>
             <DestinationState of={d} rules={d.rules} />
@@ -66,5 +68,18 @@ function Copies({ of }: { of: ReplicationList }) {
         {t.viewAll(copies.length - maxShown)}
       </Anchor>
     </>
+  )
+}
+
+/** States what a copy is missing even when it is up to date. */
+function Gaps({ of: d }: { of: Destination }) {
+  const enabled = d.rules.filter((r) => !r.disabled)
+  const filtered = enabled.length > 0 && enabled.every((r) => r.prefix || Object.keys(r.tags ?? {}).length > 0)
+  const gaps = [filtered && t.filtered, !!d.lost_versions && replication.lost(d.lost_versions, count(d.lost_versions))].filter(Boolean)
+  if (gaps.length === 0) return null
+  return (
+    <Text size="xs" mt={2} className="o-warning-text">
+      {gaps.join(' ')}
+    </Text>
   )
 }

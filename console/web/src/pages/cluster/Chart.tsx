@@ -5,7 +5,7 @@ import uPlot from 'uplot'
 
 export type Line = { name: string; values: (number | null)[]; color: [light: string, dark: string]; fill?: boolean }
 
-const height = 130
+const height = 110
 const powers = Array.from({ length: 50 }, (_, i) => 2 ** i) // tick intervals for an axis in bytes
 const day = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric' })
 const clock = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-digit' })

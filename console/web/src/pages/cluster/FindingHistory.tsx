@@ -2,7 +2,7 @@ import { Badge, Button, Paper, Text, Title } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import text from '#text/cluster'
-import type { FindingRecord } from '../../api/schema'
+import type { DriveStatus, FindingRecord } from '../../api/schema'
 import { Message } from '../../components/Code'
 import { dateTime, duration } from '../../components/format'
 import { Loaded } from '../../components/State'
@@ -41,7 +41,7 @@ export function RecentProblems({ enabled }: { enabled: boolean }) {
 }
 
 /** Lists the current and past problems, newest first. */
-export function FindingHistory() {
+export function FindingHistory({ drives }: { drives: DriveStatus[] }) {
   const history = useHistory()
   const [showAll, setShowAll] = useState(false)
   return (
@@ -54,7 +54,7 @@ export function FindingHistory() {
           {(all) => (
             <>
               <ol className="o-unstyled-list o-divided">
-                {all.slice(0, showAll ? undefined : maxShown).map((f, i) => <Entry key={i} of={f} />)}
+                {all.slice(0, showAll ? undefined : maxShown).map((f, i) => <Entry key={i} of={f} drives={drives} />)}
               </ol>
               {!showAll && all.length > maxShown && (
                 <Button size="xs" variant="default" my={6} onClick={() => setShowAll(true)}>
@@ -72,7 +72,14 @@ export function FindingHistory() {
   )
 }
 
-function Entry({ of: f }: { of: FindingRecord }) {
+/** Names the physical disk of a problem that concerns one drive, so that the operator can find it in the machine. */
+function describeDisk(f: FindingRecord, drives: DriveStatus[]) {
+  const d = f.drives?.length === 1 && drives.find(({ number }) => number === f.drives?.[0])
+  return d && [d.disk, d.model, d.serial && t.serial(d.serial)].filter(Boolean).join(', ')
+}
+
+function Entry({ of: f, drives }: { of: FindingRecord; drives: DriveStatus[] }) {
+  const disk = describeDisk(f, drives)
   const end = endOf(f)
   const start = dateTime(f.appeared)
   let state = t.ongoing
@@ -93,6 +100,7 @@ function Entry({ of: f }: { of: FindingRecord }) {
       <Text size="xs" c="dimmed">
         {period}
         {!!f.nodes?.length && ` · ${f.nodes.join(', ')}`}
+        {disk && ` · ${t.disk(disk)}`}
       </Text>
     </li>
   )

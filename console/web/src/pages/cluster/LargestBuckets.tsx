@@ -24,7 +24,7 @@ export function LargestBuckets() {
   })
   return (
     <Paper withBorder p="sm" component="section" aria-label={t.largest}>
-      <Title order={2} fz="0.82rem" fw={600} mb={6}>
+      <Title order={3} fz="0.82rem" fw={600} mb={6}>
         {t.largest}
       </Title>
       <Loaded of={usage}>{(u) => <Ranking usage={u} />}</Loaded>

@@ -33,6 +33,7 @@ export default {
   list: 'Bucket backups',
   none: 'No bucket is backed up or replicated to another store.',
   age: (ago: string) => `Copy as of ${ago}`,
+  filtered: 'Only the objects that match a prefix or tags are copied.',
   noAge: 'Age of the copy unknown',
   viewAll: (n: number) => (n > 0 ? `View details and ${n} more` : 'View details'),
 }

@@ -5,6 +5,7 @@ export default {
   usage: (percent: number, total: string) => `${percent}% of ${total} used`,
   noErrors: 'No errors',
   outdated: 'Not responding',
+  space: 'Space used',
   largest: 'Largest buckets',
   noBuckets: 'There are no buckets yet.',
   objects: (n: number, shown: string) => `${shown} ${n === 1 ? 'object' : 'objects'}`,
