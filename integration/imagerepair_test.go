@@ -39,7 +39,7 @@ func TestImageOfARepairedDriveOpens(t *testing.T) {
 	if _, err := os.Stat(repairedImage); err != nil && *makeImage != "" {
 		s := serverOfSingleDrive(t, damagedImage)
 		repairDrives(t, s)
-		packSingleDrive(t, s, repairedImage)
+		packDrives(t, s, repairedImage)
 	}
 	s := serverOfSingleDrive(t, repairedImage)
 	s.start()
@@ -99,7 +99,7 @@ func serverOfSingleDrive(t *testing.T, archive string) *server {
 	return im.processes(t, dir)[0].server
 }
 
-func packSingleDrive(t *testing.T, s *server, archive string) {
+func packDrives(t *testing.T, s *server, archive string) {
 	t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(archive), 0o755), pack(archive, filepath.Dir(s.dirs[0]))); err != nil {
 		t.Fatal(err)
@@ -136,5 +136,5 @@ func makeDamagedImage(t *testing.T) {
 		return err
 	})
 	s.kill()
-	packSingleDrive(t, s, damagedImage)
+	packDrives(t, s, damagedImage)
 }
