@@ -43,7 +43,9 @@ func TestSimDatabaseDamage(t *testing.T) {
 				x.count("second failed drive")
 				x.killDisk(x.disks[order[1]])
 			}
-			x.damageAndAwaitRebuild(d, []string{damagedRecords, damagedVoter, damagedLog}[x.rng.IntN(3)], crashes)
+			// Seeds 1 to 3 damage each part once, and the part of the cluster's seed changes in each round.
+			parts := []string{damagedRecords, damagedVoter, damagedLog}
+			x.damageAndAwaitRebuild(d, parts[(x.seed+(x.seed-1)/3)%3], crashes)
 		}
 		x.runSteps(func() { crashes.install(x) }, x.create, x.fillTables, strike, x.followDoctor, x.checkAllVersions)
 	})
