@@ -1,12 +1,14 @@
 package disk
 
 import (
+	"errors"
 	"math"
 	"runtime"
 	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
@@ -56,8 +58,22 @@ func (p *failurePause) isActive() bool {
 // jobEnd is the result of a flush or a compaction.
 type jobEnd struct{ err error }
 
-// backgroundError is called when a flush, a compaction or statistics collection fails, on the
-// goroutine that failed. Only statistics collection runs without Pebble's lock.
+// spaceQueryError is a failure to get the free space for Pebble, which then uses the last known value.
+type spaceQueryError struct{ error }
+
+func (e spaceQueryError) Unwrap() error { return e.error }
+
+// GetDiskUsage implements vfs.FS.
+func (fs databaseFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
+	usage, err := fs.FS.GetDiskUsage(path)
+	if err != nil {
+		return usage, spaceQueryError{err}
+	}
+	return usage, nil
+}
+
+// backgroundError is called when a flush, a compaction, statistics collection or a query of the free
+// space fails, on the goroutine that failed. Only statistics collection runs without Pebble's lock.
 //
 // If a flush fails while Pebble is opening, backgroundError terminates that goroutine; see store.open.
 func (s *store) backgroundError(err error) {
@@ -65,11 +81,14 @@ func (s *store) backgroundError(err error) {
 	compacted, _ := s.compacted.Load().(jobEnd)
 	isFlush := flushed.err == err        //nolint:errorlint // The identity shows which job has failed.
 	isCompaction := compacted.err == err //nolint:errorlint // The same.
+	_, isSpaceQuery := errors.AsType[spaceQueryError](err)
 	// The guard trips before Pebble sees a failed write.
 	isReadError := !isFlush && s.guard.Tripped() == nil && (damageIn(err) != nil || vfsx.IsMediaError(err))
 	switch {
 	case pebble.IsCorruptionError(err) || errs.Is(err, errs.Corrupt):
 		s.ev.corrupt("compaction", err)
+		return
+	case isReadError && isSpaceQuery: // A pause would block the whole database.
 		return
 	case isReadError && isCompaction:
 		s.compactions.pause.extend(minReadDelay, maxCompactionPause)
