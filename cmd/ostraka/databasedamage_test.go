@@ -52,7 +52,7 @@ func TestSimDatabaseDamage(t *testing.T) {
 }
 
 // Each node has a single drive with a Raft voter. The first node has no --join addresses.
-func TestOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
+func TestSimOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
 	simulateDamagedCluster(t, func(x *disaster) {
 		crashes := new(stepCrashes)
 		steps := []func(){func() { crashes.install(x) }, x.createThreeNodes, x.fillTables}
@@ -70,7 +70,7 @@ func TestOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
 }
 
 // All drives have lost some rows, but each row has survived on one of them.
-func TestRepairOfACluster(t *testing.T) {
+func TestSimRepairOfACluster(t *testing.T) {
 	simulateDamagedCluster(t, func(x *disaster) {
 		strike := func() {
 			x.stop(x.machines...)
