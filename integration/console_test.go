@@ -24,7 +24,10 @@ func TestTheWebConsoleInABrowser(t *testing.T) {
 	}
 	for _, script := range scripts {
 		name := filepath.Base(script)
-		t.Run(strings.TrimSuffix(name, ".test.mjs"), func(t *testing.T) { runConsoleScript(t, name) })
+		t.Run(strings.TrimSuffix(name, ".test.mjs"), func(t *testing.T) {
+			t.Parallel()
+			runConsoleScript(t, name)
+		})
 	}
 }
 
