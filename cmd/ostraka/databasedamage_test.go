@@ -28,26 +28,32 @@ const (
 )
 
 // TestSimDatabaseDamage damages the database of a random drive, which must be rebuilt in place without an
-// operator. The power fails after each step of the rebuild. If the profile tolerates it, another drive
-// fails too. Every third seed is a cluster.
+// operator. The power fails after each step of the rebuild. Every third seed is a cluster. In another
+// third, a second drive has failed earlier, and the profile is 3+3, which can write without both.
 func TestSimDatabaseDamage(t *testing.T) {
 	expected := []string{"standalone", "cluster", damagedRecords, damagedVoter, damagedLog, "second failed drive", "power cut in a rebuild"}
 	simulateSeeds(t, expected, func(x *disaster) {
 		x.tolerable = true
 		x.steady = true
 		crashes := new(stepCrashes)
+		create := x.create
+		hasSecondFailure := x.seed%6 >= 4
+		if hasSecondFailure {
+			create = func() { x.createShape(simShape{1, 6, 3, 3}) }
+		}
 		strike := func() {
 			order := x.rng.Perm(len(x.disks))
 			d := x.disks[order[0]]
-			if x.profile.Parity > 1 && x.rng.IntN(2) == 0 {
+			if hasSecondFailure {
 				x.count("second failed drive")
 				x.killDisk(x.disks[order[1]])
+				time.Sleep(5 * time.Minute) // If the drive was a voter, another one takes its vote.
 			}
 			// Seeds 1 to 3 damage each part once, and the part of the cluster's seed changes in each round.
 			parts := []string{damagedRecords, damagedVoter, damagedLog}
 			x.damageAndAwaitRebuild(d, parts[(x.seed+(x.seed-1)/3)%3], crashes)
 		}
-		x.runSteps(func() { crashes.install(x) }, x.create, x.fillTables, strike, x.followDoctor, x.checkAllVersions)
+		x.runSteps(func() { crashes.install(x) }, create, x.fillTables, strike, x.followDoctor, x.checkAllVersions)
 	})
 }
 
