@@ -99,16 +99,14 @@ func (s *stack) serveDrives(ctx context.Context, cfg *config.Server, want erasur
 		return err
 	}
 	s.drivesGate.control.Store(s.control)
-	s.drives.Serve(s.members, s.control.DriveLost, starts, log)
+	members := func() engine.Members { return s.control.State() }
+	s.drives.Serve(members, s.control.DriveLost, starts, log)
 	s.drives.Tell(s.control.Cluster())
 	if !s.gateway {
 		s.background(func(ctx context.Context) { s.recorder.Run(ctx, s.control) })
 	}
 	return nil
 }
-
-// members returns the current partition membership of the drives.
-func (s *stack) members() engine.Members { return s.control.State() }
 
 // formStore initializes the control plane with the first layout of the founding drives, and the
 // operator's account.
