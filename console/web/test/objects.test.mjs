@@ -639,7 +639,7 @@ await run({
       await page.clock.setSystemTime(Date.now() + (phone ? -2 : 2) * 3600_000)
       await page.goto(`${afar(store.console)}/objects/${Bucket}`)
       await banner.getByText(new RegExp(`clock is (2 h|1 h 59 min|2 h 1 min) ${phone ? 'behind' : 'ahead of'} the server’s`)).waitFor()
-      await page.getByText('The console cannot check the cluster until').waitFor()
+      await page.getByText('The console cannot check the server’s health until').waitFor()
       assert.equal(await page.getByText('Some data may be unavailable').count(), 0)
       await button('Upload').waitFor()
       await upload(`at-${phone}`, 3)
@@ -648,7 +648,7 @@ await run({
 
       await page.clock.setSystemTime(Date.now())
       await banner.waitFor({ state: 'detached' })
-      await page.getByText('The console cannot check the cluster until').waitFor({ state: 'detached' })
+      await page.getByText('The console cannot check the server’s health until').waitFor({ state: 'detached' })
       await button(`Retry uploading at-${phone}`).click()
       await row(`at-${phone}`).waitFor()
     })
