@@ -142,7 +142,7 @@ func (r *run) checkLayout(ctx context.Context) error {
 		switch {
 		case errs.Is(err, errs.Precondition):
 			return refuse("the readable control plane has an older layout than drive %d; copy the objects out with `ostraka salvage`", m.Identity.Num)
-		case err != nil && m.Damaged == nil: // A damaged database may be unable to provide evidence.
+		case err != nil && m.Damaged == nil: // If the database is damaged, a failed check is ignored.
 			return err
 		}
 	}
