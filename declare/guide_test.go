@@ -9,7 +9,7 @@ import (
 )
 
 func TestEveryBucketFieldIsInTheGuide(t *testing.T) {
-	const guide = "../docs/guides/declared-state.md"
+	const guide = "../docs/reference/state-file.md"
 	text, err := os.ReadFile(guide)
 	if err != nil {
 		t.Fatal(err)
