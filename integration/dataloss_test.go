@@ -378,11 +378,11 @@ func TestRunbookForSeveralFailedNodes(t *testing.T) {
 	needLong(t, "a second cluster of six nodes")
 	t.Parallel()
 	steps := strings.SplitAfterN(commandsOf(t, "docs/operations/adding-and-removing-nodes.md",
-		"Replacing several failed nodes", "Expanding a single node into a cluster"), "\n", 3)
-	o := loseNodes(t, 2, false, steps[0])
-	o.run(steps[1])
+		"Replacing several failed nodes", "Expanding a single node into a cluster"), "\n", 2)
+	o := loseNodes(t, 2, false, commandsOf(t, "docs/operations/replacing-drives.md", "Recovering the control plane", ""))
+	o.run(steps[0])
 	o.waitForLayout("blocked: ")
-	o.run(steps[2])
+	o.run(steps[1])
 	for key, want := range o.objects {
 		fetch(t, o.s.s3(), "photos", key, want)
 	}
