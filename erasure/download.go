@@ -78,6 +78,9 @@ func (d *download) send(ctx context.Context, s *segment) (took time.Duration, er
 			return 0, err
 		}
 		start := time.Now()
+		if d.flow != nil {
+			d.flow.quickReads = start.Sub(s.began) <= stepTime
+		}
 		err = d.emit(s, start)
 		took += time.Since(start)
 	}
@@ -86,7 +89,11 @@ func (d *download) send(ctx context.Context, s *segment) (took time.Duration, er
 
 // plan makes sure that the next segment is being read, and starts up to ReadAhead more.
 func (d *download) plan() {
-	for len(d.ahead) <= max(d.r.o.ReadAhead, 0) {
+	readAhead := max(d.r.o.ReadAhead, 0)
+	if d.flow != nil && !d.flow.quickReads {
+		readAhead = min(readAhead, 1)
+	}
+	for len(d.ahead) <= readAhead {
 		off := d.sent
 		if n := len(d.ahead); n > 0 {
 			last := d.ahead[n-1]

@@ -28,6 +28,10 @@ type Flow struct {
 	lease *budget.Lease
 	meter *budget.Meter
 	step  int64 // bytes of data that the client is expected to move in stepTime
+
+	// quickReads is set if the last segment of a download had its turn within stepTime of its start.
+	// Both the drives and the client must be fast for that.
+	quickReads bool
 }
 
 // NewFlow returns the Flow of a stream. prepaid is the part of the lease that is for the Flow: at

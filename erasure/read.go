@@ -32,7 +32,8 @@ type ReadOptions struct {
 	Order []int
 	// ReadAhead is the number of stripe groups fetched ahead of the group being written. The
 	// default is 1, and a negative value disables read-ahead. Without a Flow, a group is up to 1 MiB
-	// per shard and about 2 MiB of data.
+	// per shard and about 2 MiB of data. With a Flow, more than one group is fetched ahead only while
+	// groups arrive within a second, so that a slow link does not get a longer queue.
 	ReadAhead int
 	// Cache, if set, is consulted first and is offered every block that was read.
 	Cache BlockCache

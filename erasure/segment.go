@@ -22,6 +22,7 @@ type segment struct {
 	wanted   int
 	hits     map[int]cacheHit // by block number in the chunk
 	fetching context.Context
+	began    time.Time
 	event    chan struct{} // capacity 1; signaled when a read finishes
 	decoded  *bufpool.Buf
 	// blocks is set by segment.collect. It is indexed by stripe, then by shard. Blocks that are not
@@ -85,6 +86,7 @@ func (t *attempt) has(stripe int) bool {
 func (s *segment) start(ctx context.Context) {
 	r := s.r
 	s.fetching = ctx
+	s.began = time.Now()
 	s.tries = make([]*attempt, r.g.n)
 	toRead := slices.Clone(s.want)
 	for j, want := range s.want {

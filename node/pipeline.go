@@ -21,6 +21,9 @@ type Pipeliner interface {
 	StartWrite(ctx context.Context, spec disk.ShardSpec, timeout time.Duration) (disk.ShardWriter, error)
 	// StartRead is like OpenShard. ctx must live as long as the source.
 	StartRead(ctx context.Context, id erasure.ShardID) (erasure.PendingSource, error)
+	// IsDistant reports whether the link to the drive's node is so long that a stream needs more data in
+	// flight than usual.
+	IsDistant() bool
 }
 
 var _ Pipeliner = (*Remote)(nil)
@@ -91,7 +94,7 @@ func (r *Remote) StartWrite(ctx context.Context, spec disk.ShardSpec, timeout ti
 	}
 
 	w := &remoteWriter{r: r, handle: newHandle(), left: spec.FileSize}
-	m := createRequest{Handle: w.handle, Spec: spec}
+	m := createRequest{Handle: w.handle, Spec: spec, Distant: r.IsDistant()}
 	s, err := r.client.Stream(ctx, mCreateShard, m.AppendTo(r.address(nil)))
 	if err != nil {
 		return nil, err

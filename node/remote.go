@@ -86,7 +86,7 @@ func newHandle() (id [16]byte) {
 // on any connection then finds the shard.
 func (r *Remote) CreateShard(ctx context.Context, spec disk.ShardSpec) (disk.ShardWriter, error) {
 	w := &remoteWriter{r: r, handle: newHandle(), left: spec.FileSize}
-	m := createRequest{Handle: w.handle, Spec: spec}
+	m := createRequest{Handle: w.handle, Spec: spec, Distant: r.IsDistant()}
 	s, err := r.start(ctx, mCreateShard, m.AppendTo(r.address(nil)))
 	if err != nil {
 		w.Abort() // The remote node may have created the shard despite the error.

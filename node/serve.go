@@ -38,8 +38,12 @@ type ServeOptions struct {
 	Pool *bufpool.Pool    // read buffers; if nil, a new pool is created
 	Now  func() time.Time // if nil, time.Now is used
 	Load *Load            // if set, counts the requests from other nodes
-	// Budget, if set, limits the shards that other nodes have open, and the buffers of their reads.
+	// Budget, if set, limits the shards that other nodes have open, the buffers of their reads, and the
+	// widened windows of their writes.
 	Budget *budget.Budget
+	// IgnoreHints makes the server ignore the optional fields Early and Distant of shard requests, as
+	// 0.6.0 does. Simulations of mixed clusters set it.
+	IgnoreHints bool
 }
 
 // foreground lists the methods that serve client requests.
@@ -218,6 +222,10 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 	if err := st.Send(ctx, nil); err != nil {
 		return err
 	}
+
+	mayWiden := m.Distant && !s.o.IgnoreHints
+	window := receiveWindow{stream: st, budget: s.o.Budget, owner: budgetOwner(ctx, from), since: time.Now()}
+	defer window.release()
 	for left := m.Spec.FileSize; left > 0; {
 		buf, err := st.RecvBuf(ctx)
 		if errors.Is(err, io.EOF) {
@@ -226,10 +234,14 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 		if err != nil {
 			return err
 		}
-		left -= int64(len(buf.Bytes()))
+		size := len(buf.Bytes())
+		left -= int64(size)
 		err = buf.Share(ctx, w, buf.Bytes())
 		if buf.Release(); err != nil {
 			return err
+		}
+		if mayWiden && left > rpc.Window {
+			window.observe(size)
 		}
 	}
 	return nil
@@ -417,7 +429,7 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 	defer s.o.Load.begin(ctx, mReadShard, s.o.Now)()
 	h := handle{from.Node, m.Handle}
 	t := s.table(h)
-	os := t.acquireSource(ctx, h, m.Early)
+	os := t.acquireSource(ctx, h, m.Early && !s.o.IgnoreHints)
 	if os == nil {
 		return nil, nil, errs.E(op, errs.Unavailable, "the shard is no longer open")
 	}

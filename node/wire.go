@@ -319,6 +319,8 @@ func (m *owner) Unmarshal(b []byte) error {
 type createRequest struct {
 	Handle [16]byte
 	Spec   disk.ShardSpec
+	// Distant marks a shard that crosses a long link. The server may then widen the stream's window.
+	Distant bool
 }
 
 func (m *createRequest) AppendTo(b []byte) []byte {
@@ -327,7 +329,8 @@ func (m *createRequest) AppendTo(b []byte) []byte {
 	b = fields.AppendUint(b, 3, uint64(m.Spec.FileSize))
 	b = fields.AppendMessage(b, 4, (*owner)(&m.Spec.Owner).AppendTo)
 	b = fields.AppendBool(b, 5, m.Spec.Replace)
-	return fields.AppendBool(b, 1000, m.Spec.Recoded)
+	b = fields.AppendBool(b, 1000, m.Spec.Recoded)
+	return fields.AppendBool(b, 1001, m.Distant)
 }
 
 func (m *createRequest) Unmarshal(b []byte) error {
@@ -347,6 +350,8 @@ func (m *createRequest) Unmarshal(b []byte) error {
 			m.Spec.Replace = f.Bool()
 		case 1000:
 			m.Spec.Recoded = f.Bool()
+		case 1001:
+			m.Distant = f.Bool()
 		default:
 			f.Unknown()
 		}

@@ -75,11 +75,13 @@ func (s *Store) openAt(
 
 	ctx, span := tracing.Begin(ctx, "open the shards")
 	cache := s.cache.reader(length)
+	order := s.shardOrder(g, positions, int(d.Profile.Data))
 	r, err := erasure.OpenRange(ctx, chunk, openShard, erasure.ReadOptions{
 		Coders:     s.coders,
 		Cache:      cache,
 		Unverified: p.authenticated && cache == nil, // Only verified blocks may be cached.
-		Order:      s.shardOrder(g, positions, int(d.Profile.Data)),
+		Order:      order,
+		ReadAhead:  s.readAhead(g, positions, order[:d.Profile.Data]),
 		OnDamage:   onDamage,
 	}, first)
 	span.End(err)
@@ -111,6 +113,20 @@ func (s *Store) shardOrder(g placement.Group, positions []int, k int) []int {
 	s.c.Meta.NearFirst(order, drives)
 	s.c.Meta.SlowLast(order, k, driveOf)
 	return order
+}
+
+// distantReadAhead keeps 6 MiB of each shard in flight, which is more than TCP sends in one round trip.
+const distantReadAhead = 2
+
+// readAhead returns erasure.ReadOptions.ReadAhead for a read of the given shards.
+func (s *Store) readAhead(g placement.Group, positions, shards []int) int {
+	for _, shard := range shards {
+		drive, _ := s.drives.Shards(g.Drives[positions[shard]])
+		if remote, ok := drive.(node.Pipeliner); ok && remote.IsDistant() {
+			return distantReadAhead
+		}
+	}
+	return 1
 }
 
 // shardPositions returns the group of a chunk, and for each shard the index of its drive in that

@@ -87,6 +87,7 @@
 // The window of a stream is Window bytes, or two messages of the largest size if that is more. A
 // sender may have at most one window of bytes that the receiver has not consumed. A slow reader
 // therefore blocks only its own stream, and a receiver never buffers more than one window per stream.
+// On a long link, the window limits the rate, so a receiver can enlarge it once with Stream.Widen.
 //
 // # Dead peers
 //

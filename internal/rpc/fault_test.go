@@ -494,7 +494,7 @@ func TestInvalidFramesAreRejected(t *testing.T) {
 		{"too large a grant", func() []byte {
 			b := appendFrame(nil, frameOpen, 1, len((&request{method: mStreamHang}).appendTo(nil)), 0)
 			b = (&request{method: mStreamHang}).appendTo(b)
-			return binary.LittleEndian.AppendUint32(appendFrame(b, frameWindow, 1, 0, 4), 1)
+			return binary.LittleEndian.AppendUint32(appendFrame(b, frameWindow, 1, 0, 4), ExtraWindow+1)
 		}()},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -16,6 +16,10 @@ const (
 	Window     = 1 << 20   // unconsumed bytes in flight per stream, unless messages are larger
 	MaxPayload = MaxMessage - maxHead
 
+	// ExtraWindow is the number of bytes that Stream.Widen adds to a window. Linux sends at most 4 MiB
+	// per connection and round trip by default, so more would not help.
+	ExtraWindow = 3 * largeData
+
 	// largeData is the size of the stream messages that this build accepts. The encoder writes up to
 	// 1 MiB of a shard at a time, plus its header and footer. If that arrives as one message, the
 	// drive writes it with one I/O operation.

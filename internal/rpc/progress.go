@@ -215,6 +215,9 @@ func (cl *Client) LinkRate() stall.Rate {
 	return stall.Rate{Sent: delivered / seconds, Total: (delivered + received) / seconds, IsBusy: t.busyShare > 0.5}
 }
 
+// RoundTrip returns the shortest time of a recent call, or 0 if there has been none.
+func (cl *Client) RoundTrip() time.Duration { return time.Duration(cl.traffic.roundTrip.Load()) }
+
 // recordRoundTrip records a successful call that was sent at the given time.
 func (cl *Client) recordRoundTrip(sent time.Time) {
 	t := &cl.traffic

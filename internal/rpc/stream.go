@@ -32,6 +32,9 @@ type Stream interface {
 	// Await waits until done is closed, or returns the error of ctx. It is for a goroutine that depends
 	// on the Recv of another. Timeouts of package stall treat it like a Recv.
 	Await(ctx context.Context, done <-chan struct{}) error
+	// Widen lets the peer send ExtraWindow more bytes ahead of Recv. Only the first call has an effect.
+	// The peer must have asked for it, because builds up to 0.6.0 would close the connection.
+	Widen()
 	// Close cancels the stream and frees its buffers. A server's stream is closed when its handler
 	// returns. Close may be called at any time and more than once.
 	Close() error
@@ -52,6 +55,7 @@ type stream struct {
 	inBytes  int          // window bytes used by in and cur
 	cur      *bufpool.Buf // the message that Recv returned last, still in use by the caller
 	taken    int          // bytes consumed by the receiver but not yet granted back
+	extra    int          // bytes that Widen has added to the receiving window
 	recvErr  error        // returned once in is empty; nil if more may arrive
 	sendErr  error        // nil while the stream is open
 	credit   int          // bytes that may be sent
@@ -81,7 +85,7 @@ func (s *stream) deliver(buf *bufpool.Buf) error {
 		buf.Release()
 		return nil
 	}
-	if s.inBytes+s.taken+n > s.c.window() {
+	if s.inBytes+s.taken+n > s.c.window()+s.extra {
 		buf.Release()
 		return errs.E("rpc.Stream", errs.Invalid, "protocol error: the peer sent more data than the flow control window allows")
 	}
@@ -119,7 +123,7 @@ func (s *stream) fail(err error) { s.end(err) }
 func (s *stream) grant(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.credit += n; s.credit > s.c.window() {
+	if s.credit += n; s.credit > s.c.window()+ExtraWindow {
 		return errs.E("rpc.Stream", errs.Invalid, "protocol error: the peer announced a flow control window that is too large")
 	}
 	poke(s.sendWake)
@@ -277,10 +281,25 @@ func (s *stream) releaseMessage() {
 	s.inBytes -= n
 	s.taken += n
 	if s.taken >= Window/4 && s.recvErr == nil {
-		var b [4]byte
-		binary.LittleEndian.PutUint32(b[:], uint32(s.taken))
+		s.postWindow(s.taken)
 		s.taken = 0
-		s.c.post(frameWindow, s.id, b[:])
+	}
+}
+
+// postWindow lets the peer send n more bytes.
+func (s *stream) postWindow(n int) {
+	var b [4]byte
+	binary.LittleEndian.PutUint32(b[:], uint32(n))
+	s.c.post(frameWindow, s.id, b[:])
+}
+
+// Widen implements Stream.
+func (s *stream) Widen() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.extra == 0 && !s.closed && s.recvErr == nil {
+		s.extra = ExtraWindow
+		s.postWindow(ExtraWindow)
 	}
 }
 
