@@ -74,16 +74,6 @@ func checkProof(ctx context.Context, body any) error {
 	return nil
 }
 
-// lockRetirements makes the safety check and the retirement of drives atomic in the whole cluster while
-// a window is strict, because the check is then the only guard of a request without a proof. If
-// unchecked is set, the request is a dry run or overrides the check. The caller must hold h.replacing.
-func (h *Handler) lockRetirements(ctx context.Context, unchecked bool) (locked context.Context, unlock func(), err error) {
-	if unchecked || h.LockRetirements == nil || h.Proof == nil || h.Proof.WhyRequired(ctx) == "" {
-		return ctx, func() {}, nil
-	}
-	return h.LockRetirements(ctx)
-}
-
 // RequireProof returns an error of kind Denied unless the caller of a POST request has proved access to
 // a server, whether or not a window is strict. command holds the arguments of `ostraka admin` that send
 // the request.

@@ -224,3 +224,12 @@ func (h *Handler) driveToReplace(op string, q *ReplaceRequest) (uint16, error) {
 	return 0, errs.E(op, errs.Invalid,
 		"several drives are offline ("+strings.Join(slices.Compact(offline), ", ")+"): specify the drive to replace with --old N")
 }
+
+// lockRetirements makes the safety check and the retirement of drives atomic in the whole cluster. If
+// unchecked is set, the request is a dry run or overrides the check. The caller must hold h.replacing.
+func (h *Handler) lockRetirements(ctx context.Context, unchecked bool) (locked context.Context, unlock func(), err error) {
+	if unchecked || h.LockRetirements == nil {
+		return ctx, func() {}, nil
+	}
+	return h.LockRetirements(ctx)
+}

@@ -18,7 +18,7 @@ func TestConcurrentReplacementsCannotEvadeTheSafetyCheck(t *testing.T) {
 	t.Parallel()
 	x := &strictStore{t: t}
 	x.openNodes(3, "2+1", func(cfg *config.Server) { cfg.Spares = []string{t.TempDir()} })
-	x.createVault().makeStrict()
+	x.createVault()
 	x.awaitVoters()
 	replace := func(s *stack, options string) (int, string) {
 		old := s.control.State().DrivesOf(s.mesh.Self())[0].Num

@@ -98,7 +98,7 @@ func (r *Rebuilds) rebuild(ctx context.Context, x node.DamagedDrive) (unsafe boo
 	if layout := s.Control.State().Layout(); layout != nil && len(layout.Drives()) == 1 {
 		return true, notYet("the server has no other drive")
 	}
-	if err := r.IfReplaceable(ctx, num, func() error { return nil }); err != nil {
+	if err := r.IfReplaceable(ctx, num, nil); err != nil {
 		return true, err
 	}
 	if !s.Control.State().Supports(upgrade.RebuildsInPlace) {

@@ -10,11 +10,13 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 )
 
 const (
-	// retirementKey is the key of the claim in spareClaims. A node that uses a hot spare holds both claims.
+	// retirementKey is the key of the claim in spareClaims. A node that uses a hot spare, or rebuilds a
+	// drive in place, holds both claims.
 	retirementKey = "retirement"
 	// A request checks another node's claim every retirementPoll, for up to retirementWait.
 	retirementWait = 30 * time.Second
@@ -31,8 +33,12 @@ type RetirementLock struct {
 	Logger  *slog.Logger
 }
 
-// Lock implements admin.Config.LockRetirements. It must not be called concurrently.
+// Lock implements admin.Config.LockRetirements. It must not be called concurrently. It locks nothing
+// at a cluster version that cannot store claims.
 func (l RetirementLock) Lock(ctx context.Context) (context.Context, func(), error) {
+	if !l.Control.State().Supports(upgrade.HotSpares) {
+		return ctx, func() {}, nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, spareClaimTTL/2)
 	if err := l.claim(ctx); err != nil {
 		cancel()
