@@ -59,9 +59,9 @@ type packet struct {
 	data [65 << 10]byte // a TCP segment of up to 64 KiB, and its headers
 }
 
-func startRelay(n *network) (*relay, error) {
+func startRelay(n *network, initial condition) (*relay, error) {
 	r := &relay{buffers: sync.Pool{New: func() any { return new(packet) }}}
-	r.condition.Store(&condition{})
+	r.condition.Store(&initial)
 	// A goroutine in sleepUntil keeps its scheduler slot, and must not delay the other links.
 	runtime.GOMAXPROCS(2 * nodes * nodes)
 	for a := range nodes {

@@ -29,7 +29,9 @@ func (r *relay) openDevice(n *network, from, to int) (device *os.File, err error
 		if err != nil {
 			return err
 		}
-		return runIP("link set %s up mtu %d\naddress add %v peer %v dev %[1]s", name, mtu, nodeAddress(from), nodeAddress(to))
+		// CUBIC is the default of Linux, but some machines are configured differently.
+		return runIP("link set %s up mtu %d\naddress add %v peer %v dev %[1]s\nroute replace %[4]v dev %[1]s congctl cubic",
+			name, mtu, nodeAddress(from), nodeAddress(to))
 	})
 	return device, err
 }

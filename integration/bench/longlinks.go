@@ -15,32 +15,30 @@ const streamSize = 64 << 20
 
 var longLinks = []condition{{RoundTrip: 30 * time.Millisecond}, {RoundTrip: 100 * time.Millisecond}}
 
-// measureLongLinks measures the rates of single streams, in MiB/s.
-func measureLongLinks(ctx context.Context, servers []contender, rounds int) (rows []*row, err error) {
-	for _, c := range longLinks {
-		put := &row{Nodes: siteNodes, Op: fmt.Sprint("PUT 64 MiB, ", c), Condition: c, Rounds: map[string][]phase{}}
-		get := &row{Nodes: siteNodes, Op: fmt.Sprint("GET 64 MiB, ", c), Condition: c, Rounds: map[string][]phase{}}
-		rows = append(rows, put, get)
-		for round := range rounds + 1 { // In round 0, the nodes open their connections and measure each other.
-			for _, server := range servers {
-				fmt.Fprintf(os.Stderr, "%s, %v, round %d of %d, %s\n", longLinksSuite, c, round, rounds, server.name)
-				phases, err := timeStreams(ctx, server, c)
-				if err != nil {
-					return nil, fmt.Errorf("%s: %w", server.name, err)
-				}
-				if round > 0 {
-					put.Rounds[server.name] = append(put.Rounds[server.name], phases[0])
-					get.Rounds[server.name] = append(get.Rounds[server.name], phases[1])
-				}
+// measureLongLinks measures the rates of single streams under the relay's condition, in MiB/s.
+func measureLongLinks(ctx context.Context, servers []contender, rounds int) ([]*row, error) {
+	c := *servers[0].delays.condition.Load()
+	put := &row{Nodes: siteNodes, Op: fmt.Sprint("PUT 64 MiB, ", c), Condition: c, Rounds: map[string][]phase{}}
+	get := &row{Nodes: siteNodes, Op: fmt.Sprint("GET 64 MiB, ", c), Condition: c, Rounds: map[string][]phase{}}
+	for round := range rounds + 1 { // In round 0, the nodes open their connections and measure each other.
+		for _, server := range servers {
+			fmt.Fprintf(os.Stderr, "%s, %v, round %d of %d, %s\n", longLinksSuite, c, round, rounds, server.name)
+			phases, err := timeStreams(ctx, server)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", server.name, err)
 			}
-			slices.Reverse(servers)
+			if round > 0 {
+				put.Rounds[server.name] = append(put.Rounds[server.name], phases[0])
+				get.Rounds[server.name] = append(get.Rounds[server.name], phases[1])
+			}
 		}
+		slices.Reverse(servers)
 	}
-	return rows, nil
+	return []*row{put, get}, nil
 }
 
 // timeStreams uploads an object, and downloads it.
-func timeStreams(ctx context.Context, server contender, c condition) ([]phase, error) {
+func timeStreams(ctx context.Context, server contender) ([]phase, error) {
 	clients, err := newClients([]string{server.endpoint})
 	if err != nil {
 		return nil, err
@@ -50,7 +48,6 @@ func timeStreams(ctx context.Context, server contender, c condition) ([]phase, e
 		return nil, err
 	}
 
-	defer server.delays.impose(c, server.store)()
 	r.record(ctx, "PUT", r.put(onlyKey, streamSize))
 	r.record(ctx, "GET", r.get(onlyKey, minio.GetObjectOptions{}))
 	if r.err != nil {

@@ -123,11 +123,30 @@ func (c comparison) servers() []peer {
 	return all
 }
 
-// measureSuite starts the servers that the suite includes, and measures them in turn.
+// measureSuite measures all deployments of a suite.
 func (c comparison) measureSuite(ctx context.Context, dir string, s suite, servers []peer, net *network) (rows []*row, err error) {
 	if s.name == hardDisksSuite {
 		return c.measureHardDisks(ctx, dir)
 	}
+	if len(s.links) == 0 {
+		return c.measureDeployment(ctx, dir, s, servers, net, condition{})
+	}
+	for _, link := range s.links {
+		err := within(dir, func(dir string) error {
+			measured, err := c.measureDeployment(ctx, dir, s, servers, net, link)
+			rows = append(rows, measured...)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}
+
+// measureDeployment starts the servers that the suite includes, and measures them in turn. If the
+// suite is delayed, link is the initial condition.
+func (c comparison) measureDeployment(ctx context.Context, dir string, s suite, servers []peer, net *network, link condition) (rows []*row, err error) {
 	if s.limited {
 		dir = filepath.Join(dir, "disk")
 		var disk *loopDisk
@@ -148,7 +167,7 @@ func (c comparison) measureSuite(ctx context.Context, dir string, s suite, serve
 	}
 	var delays *relay
 	if s.delayed {
-		if delays, err = startRelay(net); err != nil {
+		if delays, err = startRelay(net, link); err != nil {
 			return nil, err
 		}
 		defer func() { err = errors.Join(err, delays.close()) }()

@@ -16,6 +16,10 @@ type suite struct {
 	limited  bool // The servers' disk reads at most limitedDiskRate.
 
 	noSlowStart bool // see network.skipSlowStart
+	// links, if set, makes the suite deploy its servers once for each condition, which applies from
+	// before their start. TCP remembers the shortest round trip of a connection, so a connection that
+	// was opened without the delay would transfer data far too slowly afterwards.
+	links []condition
 
 	workloads []workload
 	// measure, if set, runs instead of workloads.
@@ -85,7 +89,7 @@ var suites = []suite{
 	}},
 	{name: pausedSuite, nodes: nodes, measure: measurePauses},
 	{name: roundTripsSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, noSlowStart: true, measure: measureRoundTrips},
-	{name: longLinksSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, measure: measureLongLinks},
+	{name: longLinksSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, links: longLinks, measure: measureLongLinks},
 	{name: idleTrafficSuite, nodes: siteNodes, drives: siteNodes, allPeers: true, delayed: true, measure: measureIdleTraffic},
 	{name: idleCPUSuite, nodes: 1, drives: 1, allPeers: true, measure: measureIdleCPU},
 	{name: hardDisksSuite, nodes: 1}, // It deploys its own servers; see harddisks.go.
