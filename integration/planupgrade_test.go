@@ -3,8 +3,6 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -143,19 +141,7 @@ func replaceDuringPlan(t *testing.T, body []byte, profile string, drives, newDri
 	m.put("bucket", "k", body)
 	m.runAdmin("heal", "pause")
 
-	m.kill()
-	m.onlyDrives()
-	for i := range newDrives {
-		dir := filepath.Join(filepath.Dir(m.dirs[0]), fmt.Sprint("added", i))
-		if err := os.Mkdir(dir, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		m.dirs = append(m.dirs, dir)
-	}
-	m.start()
-	for _, dir := range m.dirs[drives:] {
-		m.runAdmin("drive", "add", dir)
-	}
+	m.addEmptyDrives(newDrives)
 	total := len(m.dirs)
 	m.applyPlan(total, planFlags...)
 
