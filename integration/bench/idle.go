@@ -77,3 +77,17 @@ func scheduledTime(pid int) (sum time.Duration, err error) {
 	}
 	return sum, nil
 }
+
+// idleTable shows the mean of the rounds instead of their median, which would omit the periodic work
+// that falls into only a few of them.
+func idleTable(rows []*row, servers []string) string {
+	return serverTable(rows, servers, "Without requests", func(r *row, server string) string {
+		rounds := r.Rounds[server]
+		figure := r.figure(server, rate)
+		figure.median = 0
+		for _, p := range rounds {
+			figure.median += rate(p) / float64(len(rounds))
+		}
+		return figure.cell(false)
+	})
+}

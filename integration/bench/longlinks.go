@@ -59,7 +59,6 @@ func timeStreams(ctx context.Context, server contender) ([]phase, error) {
 	return r.phases, nil
 }
 
-// rateTable shows the field PerSecond of each row.
-func rateTable(rows []*row, servers []string, subject string) string {
-	return serverTable(rows, servers, subject, func(r *row, server string) string { return r.figure(server, rate).cell(false) })
+func longLinkTable(rows []*row, servers []string) string {
+	return serverTable(rows, servers, "One stream, in MiB/s", func(r *row, server string) string { return r.figure(server, rate).cell(false) })
 }

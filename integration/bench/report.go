@@ -78,8 +78,8 @@ func (r report) sections(builds ...string) []section {
 		{manualPage, "latency", latencyTable(r[latencySuite])},
 		{manualPage, pausedSuite, pausedTable(r[pausedSuite], withMinIO)},
 		{manualPage, roundTripsSuite, roundTripTable(r[roundTripsSuite], withPeers(r[roundTripsSuite]))},
-		{manualPage, longLinksSuite, rateTable(r[longLinksSuite], withPeers(r[longLinksSuite]), "One stream, in MiB/s")},
-		{manualPage, "idle", rateTable(idle, withPeers(idle), "Without requests")},
+		{manualPage, longLinksSuite, longLinkTable(r[longLinksSuite], withPeers(r[longLinksSuite]))},
+		{manualPage, "idle", idleTable(idle, withPeers(idle))},
 		{manualPage, hardDisksSuite, hardDiskTable(r[hardDisksSuite])},
 		{manualPage, "missing-shards", missingShardTable(r[hardDisksSuite], append(slices.Clone(builds), ostrakaWithSSD))},
 	}

@@ -45,3 +45,11 @@ func TestTablesShowFailuresAndMissingShards(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleTableCountsWorkThatFallsIntoOneRound(t *testing.T) {
+	rounds := []phase{{PerSecond: 1}, {PerSecond: 1}, {PerSecond: 10}}
+	rows := []*row{{Op: "CPU", Rounds: map[string][]phase{ostraka: rounds}}}
+	if got, want := idleTable(rows, []string{ostraka}), "| CPU | 4.0 (1.0–10) |"; !strings.Contains(got, want) {
+		t.Errorf("the table is\n%s\nwant the row %s", got, want)
+	}
+}
