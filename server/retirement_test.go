@@ -10,6 +10,8 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
@@ -70,6 +72,26 @@ func TestConcurrentReplacementsCannotEvadeTheSafetyCheck(t *testing.T) {
 	}
 	markRacing()
 	requests.Wait()
+}
+
+func TestClaimOfAnOfflineNodeDoesNotBlockRetirements(t *testing.T) {
+	t.Parallel()
+	x := &strictStore{t: t}
+	x.openNodes(2, "1+1", func(*config.Server) {})
+	_, unlock, err := x.nodes[0].admin.LockRetirements(t.Context())
+	mustSucceed(t, err)
+	defer unlock()
+
+	second := x.nodes[1]
+	mustSucceed(t, second.control.Refresh(t.Context()))
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, online := range []bool{true, false} {
+		lock := ops.RetirementLock{Control: second.control, Self: second.mesh.Self(), IsOnline: func(uint16) bool { return online }}
+		if _, _, err := lock.Lock(impatient); errs.Is(err, errs.Busy) != online || !online && err != nil {
+			t.Errorf("the holder is online: %t; taking the lock returned %v", online, err)
+		}
+	}
 }
 
 // afterFacts calls do whenever s has gathered the facts for a safety check.

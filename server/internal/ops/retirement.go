@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -11,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/internal/controlplane"
 )
 
@@ -31,6 +33,8 @@ type RetirementLock struct {
 	Control *controlplane.Control
 	Self    disk.ID
 	Logger  *slog.Logger
+	// IsOnline reports whether a drive is online.
+	IsOnline func(drive uint16) bool
 }
 
 // Lock implements admin.Config.LockRetirements. It must not be called concurrently. It locks nothing
@@ -57,7 +61,7 @@ func (l RetirementLock) claim(ctx context.Context) error {
 	}
 	var expires time.Time
 	take := func(held *spareClaim) (*spareClaim, error) {
-		if held != nil && held.Node != l.Self.String() && held.isValid(time.Now()) {
+		if l.mustWaitFor(held) {
 			expires = held.Expires
 			return nil, errRetirementClaimed
 		}
@@ -71,9 +75,20 @@ func (l RetirementLock) claim(ctx context.Context) error {
 		}
 		if time.Now().After(until) || !retry.Sleep(ctx, retirementPoll) {
 			return errs.E(op, errs.Busy, "another node is checking whether it can retire a drive: try again. "+
-				"If that node has crashed, its claim expires at "+expires.UTC().Format(time.DateTime)+" UTC")
+				"If that node has restarted, its claim expires at "+expires.UTC().Format(time.DateTime)+" UTC")
 		}
 	}
+}
+
+// mustWaitFor reports whether a claim keeps this node from retiring drives. The claim of an offline node
+// does not, because the safety check does not count on that node's drives.
+func (l RetirementLock) mustWaitFor(held *spareClaim) bool {
+	if held == nil || held.Node == l.Self.String() || !held.isValid(time.Now()) {
+		return false
+	}
+	return slices.ContainsFunc(l.Control.State().Layout().Drives(), func(d placement.Drive) bool {
+		return disk.ID(d.Node).String() == held.Node && l.IsOnline(d.Num)
+	})
 }
 
 func (l RetirementLock) release(ctx context.Context) {
