@@ -350,6 +350,9 @@ func (r *Runner) Orphans(ctx context.Context, age time.Duration) (removed int, e
 // Recoded reports whether no data has an erasure profile from before a widening. It does no I/O.
 func (r *Runner) Recoded() bool { return r.Parts.Recoding.Recoded() }
 
+// RecodedWidth returns health.Outstanding.RecodedWidth. It does no I/O.
+func (r *Runner) RecodedWidth() int { return r.Parts.Recoding.RecodedWidth() }
+
 // Lost returns the first few records that have too few intact shards. The result more is true if
 // there are others.
 func (r *Runner) Lost() (list []metadata.Address, more bool) { return r.Parts.Check.Lost() }
@@ -387,7 +390,8 @@ func (r *Runner) localNumbers() (local []uint16) {
 	return local
 }
 
-// withLocalState runs the callback and fills in the fields Behind and OldProfiles of its result.
+// withLocalState runs the callback and fills in the fields Behind, OldProfiles and RecodedWidth of its
+// result.
 func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstanding {
 	// Read the list of uncompared drives before the work lists. A comparison that finishes in
 	// between adds its repairs to the work lists, so those repairs are not missed.
@@ -395,6 +399,7 @@ func (r *Runner) withLocalState(read func() health.Outstanding) health.Outstandi
 	o := read()
 	o.Behind = behind
 	o.OldProfiles = !r.Recoded()
+	o.RecodedWidth = r.RecodedWidth()
 	return o
 }
 

@@ -81,6 +81,7 @@ func (e *Engine) DriveFacts(ctx context.Context) *safety.Facts {
 		f.Outstanding.Behind = append(f.Outstanding.Behind, missing...)
 	})
 	f.Outstanding.OldProfiles = !e.Healer.Recoded()
+	f.Outstanding.RecodedWidth = e.Healer.RecodedWidth()
 	f.LeastParity, f.ClassesAssumed = e.leastParity(ctx, f.Layout, confirmed, true)
 	return f
 }

@@ -21,7 +21,7 @@ import (
 const settleTimeout = minBackoff
 
 // Outstanding reads the work lists of the local drives and reports the data that may be missing
-// from some drives. It fills in every field of the result except Behind and OldProfiles. The
+// from some drives. It fills in every field of the result except Behind and those about profiles. The
 // result covers all writes that were acknowledged at least settleTimeout ago.
 //
 // The result omits registers that are on a work list but are not missing anything. Examples are

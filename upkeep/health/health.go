@@ -151,6 +151,9 @@ type Outstanding struct {
 	More   bool // the list in Wants is incomplete
 	// OldProfiles means that data in widened partitions may still have the previous profile.
 	OldProfiles bool
+	// RecodedWidth limits OldProfiles: no data has the profile of a partition with fewer members. It is 0
+	// if that is unknown.
+	RecodedWidth int `json:",omitempty"`
 }
 
 // Want counts the registers of one partition that need the same repair.

@@ -105,6 +105,37 @@ func TestRecordIsWithdrawnIfAWalkFindsAnOldProfile(t *testing.T) {
 	}
 }
 
+// The store is widened from 1+0 to 2+2, and then to 2+3.
+func TestRecordRulesOutEarlierProfilesAfterAFurtherWidening(t *testing.T) {
+	t.Parallel()
+	for name, wasRecoded := range map[string]bool{"true record": true, "false record": false} {
+		t.Run(name, func(t *testing.T) {
+			w, control := newWidenedWorld(t)
+			if wasRecoded {
+				w.walkUntilRecoded()
+			}
+			w.widen(control, 2, 3)
+			w.runPlanToCompletion(control)
+			w.Healer.Config.Recoded = &memoryRecord{"2+2 2+1 0"}
+			w.Reborn()
+			if o := w.Healer.Outstanding(t.Context()); !o.OldProfiles || o.RecodedWidth != 4 {
+				t.Fatalf("old profiles: %t, from the width %d; want them from the width 4", o.OldProfiles, o.RecodedWidth)
+			}
+
+			w.Down[5].Store(true) // The data cannot be re-encoded.
+			for range 3 {
+				w.Clock.Pass(time.Hour)
+				if err := w.Recode(); err != nil {
+					t.Log(err)
+				}
+			}
+			if width := w.Healer.RecodedWidth(); (width == 4) != wasRecoded {
+				t.Errorf("after the walks, the store counts as re-encoded to the width %d", width)
+			}
+		})
+	}
+}
+
 // recodeProgress has some fields of the state that the re-encoding job saves on a drive.
 type recodeProgress struct{ Mark, Clean string }
 

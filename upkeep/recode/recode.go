@@ -299,7 +299,12 @@ func (r *Recoding) End(_ node.Drive, s *recodeState) {
 
 // profilesOf returns a fingerprint of the profiles that all data has after re-encoding.
 func profilesOf(layout *placement.Layout) string {
-	return fmt.Sprintf("%s %s %d", layout.Profile(), layout.Reduced(), layout.Narrow())
+	return profileFingerprint(layout.Profile(), layout.Reduced(), layout.Narrow())
+}
+
+// profileFingerprint identifies profiles, and the number of partitions that do not have them yet.
+func profileFingerprint(standard, reduced erasure.Profile, narrow int) string {
+	return fmt.Sprintf("%s %s %d", standard, reduced, narrow)
 }
 
 // recordClean publishes the result of a local drive's walks for Pending.
@@ -374,10 +379,11 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 		switch row.Address.Kind {
 		case metadata.KindObject:
 			stale, err := r.staleVersions(ctx, layout, group, d, row)
-			if err == nil && r.countsAsRecoded(layout, s) && slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
+			refutes := func(v staleVersion) bool { return v.narrowest < r.claimedWidth(layout, group, s) }
+			if err == nil && slices.ContainsFunc(stale, refutes) {
 				// This drive may merely have missed the re-encoding.
 				stale, err = r.staleVersionsOnQuorum(ctx, layout, group, row.Address)
-				if slices.ContainsFunc(stale, staleVersion.isFromBeforeWidening) {
+				if slices.ContainsFunc(stale, refutes) {
 					r.refute(ctx, d, s)
 				}
 			}
@@ -417,7 +423,7 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 				if stale || err != nil {
 					s.Late++
 				}
-				if stale && r.countsAsRecoded(layout, s) && isNarrow(layout, group, part.Data) {
+				if stale && widthOf(layout, part.Data) < r.claimedWidth(layout, group, s) {
 					r.refute(ctx, d, s)
 				}
 			}
@@ -441,10 +447,13 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 	return err
 }
 
-// countsAsRecoded reports whether a profile from before a widening would disprove the record, or an
+// claimedWidth returns the width below which an outdated profile in g would disprove the record, or an
 // earlier walk of the drive. That walk may have covered other partitions, or none.
-func (r *Recoding) countsAsRecoded(layout *placement.Layout, s *recodeState) bool {
-	return r.Recoded() || s.Clean == profilesOf(layout)
+func (r *Recoding) claimedWidth(layout *placement.Layout, g placement.Group, s *recodeState) int {
+	if r.Recoded() || s.Clean == profilesOf(layout) {
+		return len(g.Drives)
+	}
+	return r.RecodedWidth()
 }
 
 // refute records that a drive's walk has found a profile from before a widening, although the store

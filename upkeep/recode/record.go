@@ -63,6 +63,26 @@ func (r *Recoding) Recoded() bool {
 	return !r.conclusion.refuted && (recorded == profiles || r.conclusion.proven == profiles)
 }
 
+// RecodedWidth returns the width of the profiles in the record, or 0 if there is no valid record. After a
+// further widening, the record still rules out the profiles from before that width. It does no I/O.
+func (r *Recoding) RecodedWidth() int {
+	r.conclusion.mu.Lock()
+	refuted := r.conclusion.refuted
+	r.conclusion.mu.Unlock()
+
+	layout := r.Layout()
+	if layout == nil || refuted {
+		return 0
+	}
+	recorded := r.recorded()
+	for _, p := range layout.Profiles() {
+		if recorded == profileFingerprint(p.Standard, p.Reduced, 0) {
+			return p.Width()
+		}
+	}
+	return 0
+}
+
 // updateRecord creates or withdraws the record. Unlike the walks, it also runs during a plan.
 func (r *Recoding) updateRecord(ctx context.Context) {
 	layout := r.Layout()

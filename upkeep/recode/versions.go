@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -28,16 +29,12 @@ type staleVersion struct {
 	profile erasure.Profile
 	width   int
 	chunks  int
-	// narrow is true if some of the data has an outdated profile, and predates a widening.
-	narrow bool
+	// narrowest is the least width of the data that has an outdated profile, or math.MaxInt.
+	narrowest int
 }
 
-func (v staleVersion) isFromBeforeWidening() bool { return v.narrow }
-
-// isNarrow reports whether data was written before its partition was last widened.
-func isNarrow(l *placement.Layout, g placement.Group, d *metadata.Data) bool {
-	return cmp.Or(int(d.Width), l.FirstWidth()) < len(g.Drives)
-}
+// widthOf returns the number of members that the partition had when the data was written.
+func widthOf(l *placement.Layout, d *metadata.Data) int { return cmp.Or(int(d.Width), l.FirstWidth()) }
 
 // staleVersions returns the versions of an object that may need re-encoding: those whose data has a
 // different profile than their storage class, and all multipart versions. Multipart versions are
@@ -71,12 +68,12 @@ func (r *Recoding) staleVersionsIn(
 	}
 	err = walk.Each(ctx, func(v *metadata.Version) error {
 		want := r.Recoder.ProfileOf(l, v.Class, g.Partition)
-		stale := staleVersion{addr: a, seq: v.Seq, size: v.Size, parts: partsOf(v), class: v.Class}
+		stale := staleVersion{addr: a, seq: v.Seq, size: v.Size, parts: partsOf(v), class: v.Class, narrowest: math.MaxInt}
 		old := v.Manifest != nil
 		for data := range v.Bodies {
 			if !data.Suits(want) {
 				old = true
-				stale.narrow = stale.narrow || isNarrow(l, g, data)
+				stale.narrowest = min(stale.narrowest, widthOf(l, data))
 			}
 		}
 		if !old || !v.IsLive() || v.IsWrittenOff() {
@@ -86,7 +83,7 @@ func (r *Recoding) staleVersionsIn(
 		if data := cmp.Or(v.Manifest, v.Data); data != nil {
 			stale.profile = data.Profile
 			stale.chunks = int(data.Chunks())
-			stale.width = cmp.Or(int(data.Width), l.FirstWidth())
+			stale.width = widthOf(l, data)
 		}
 		list = append(list, stale)
 		return nil

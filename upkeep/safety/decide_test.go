@@ -156,6 +156,12 @@ func TestLossOfADriveWithDataOfAnEarlierProfile(t *testing.T) {
 			t.Errorf("without drive %d: got %v %q, want %v", num, v.Answer, v.Reasons, want)
 		}
 	}
+	for width, want := range map[int]Answer{1: Unknown, 3: Safe} {
+		f.Outstanding.RecodedWidth = width
+		if v := Decide(f, []uint16{1}, Permanent); v.Answer != want {
+			t.Errorf("with data re-encoded to the width %d: got %v %q, want %v", width, v.Answer, v.Reasons, want)
+		}
+	}
 }
 
 // modelObject is an acknowledged object with the drives that really have its shards.

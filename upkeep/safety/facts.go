@@ -127,7 +127,7 @@ func (s *scenario) spareOf(g placement.Group, least grade, except []uint16, pari
 	}
 	// Data that was written when the partition was narrower uses only its first members.
 	for _, p := range s.Layout.Profiles() {
-		if p.Width() >= len(g.Drives) {
+		if p.Width() >= len(g.Drives) || p.Width() < s.Outstanding.RecodedWidth {
 			continue
 		}
 		narrow, earlier := g, p.Standard

@@ -190,6 +190,7 @@ func (r *Restarts) newSurvey(ctx context.Context) *survey {
 		s.facts.Online[x.Old], s.facts.Rebuilding[x.New] = false, true
 	}
 	s.facts.Outstanding.OldProfiles = !h.Recoded()
+	s.facts.Outstanding.RecodedWidth = h.RecodedWidth()
 	s.addVoters(all, control.Leader())
 	return s
 }

@@ -340,7 +340,11 @@ func (all reports) outstanding() (o health.Outstanding) {
 	merged := map[string]*tally{}
 	for _, r := range all {
 		o.Behind, o.Silent = append(o.Behind, r.Outstanding.Behind...), append(o.Silent, r.Outstanding.Silent...)
-		o.More, o.OldProfiles = o.More || r.Outstanding.More, o.OldProfiles || r.Outstanding.OldProfiles
+		o.More = o.More || r.Outstanding.More
+		if r.Outstanding.OldProfiles && (!o.OldProfiles || r.Outstanding.RecodedWidth < o.RecodedWidth) {
+			o.OldProfiles = true
+			o.RecodedWidth = r.Outstanding.RecodedWidth
+		}
 		totals := map[string]int{}
 		for _, w := range r.Outstanding.Wants {
 			key := fmt.Sprint(w.Partition, w.Drives)
