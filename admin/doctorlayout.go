@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -22,7 +21,7 @@ const trialPlanAge = 10 * time.Minute
 // trialPlan caches the plan that `layout plan` would show. Planning can take seconds, and every
 // metrics scrape runs the doctor.
 type trialPlan struct {
-	mu        sync.Mutex // guards the fields below, and is held while planning
+	mu        blockingMutex // guards the fields below, and is held while planning
 	layout    uint64
 	allOnline bool
 	at        time.Time

@@ -153,9 +153,9 @@ type Handler struct {
 	mux      *http.ServeMux
 	declared map[string]Route // by method and full path; includes disabled routes
 
-	replacing        sync.Mutex // serializes changes to the set of drives; guards no field
-	tuning           sync.Mutex // serializes changes to the settings; guards no field
-	profiling        sync.Mutex // held while a profile is recorded; guards no field
+	replacing        blockingMutex // serializes changes to the set of drives; guards no field
+	tuning           blockingMutex // serializes changes to the settings; guards no field
+	profiling        sync.Mutex    // held while a profile is recorded; guards no field
 	outstandingCache outstandingCache
 	driveReports     atomic.Pointer[driveReport]
 	trialPlan        trialPlan

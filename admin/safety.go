@@ -139,7 +139,7 @@ func (h *Handler) inService(num uint16) bool {
 
 // outstandingCache caches the pending repairs, because counting them reads lists from every drive.
 type outstandingCache struct {
-	mu    sync.Mutex // guards the fields below; held while counting
+	mu    blockingMutex // guards the fields below; held while counting
 	last  health.Outstanding
 	until time.Time // expiry of last, for status displays
 }
