@@ -315,7 +315,7 @@ func banner(w io.Writer, cfg *config.Server, at, console net.Addr, s server.Abou
 	} else if s.KeysFile == "" {
 		fmt.Fprintf(t, "  root keys\tfrom the configuration (access key %s)\n", s.AccessKey)
 	} else {
-		fmt.Fprintf(t, "  root keys\tin %s (copied to every drive, readable only by you)\n", s.KeysFile)
+		fmt.Fprintf(t, "  root keys\tin %s (copied to every drive, readable only by the server's user)\n", s.KeysFile)
 		if s.MinIOMode && s.Nodes == 0 {
 			fmt.Fprintln(t, "  \tTHESE KEYS ARE RANDOM: to choose your own, set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, and restart")
 		}

@@ -168,7 +168,8 @@ func (d *diagnosis) addNodes() []Step {
 func (d *diagnosis) checkLeader() {
 	x := Finding{Code: NoLeader, Severity: Error, Details: []string{d.NoLeader},
 		Summary: "The control plane has no leader, so buckets, users and drives cannot be changed."}
-	recoverVoters := irreversible(admin("recover", "--yes").saying("Never start a separate server on the offline drives afterward."))
+	recoverVoters := irreversible(admin("recover", "--yes").saying("First make sure that the offline drives have failed, and that " +
+		"this node is not merely cut off from them. Never start a separate server on the offline drives afterward."))
 	if d.OfflineFull {
 		recoverVoters = wait("A full drive may be a voter. Resolve " + DrivesFull + " first.")
 	}
