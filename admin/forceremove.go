@@ -44,14 +44,20 @@ func (h *Handler) forceRemove(r *http.Request, q *GiveUpRequest) (*GiveUpAnswer,
 	}
 	h.replacing.Lock() // Keep the safety check and the action atomic.
 	defer h.replacing.Unlock()
-	ctx, unlock, err := h.lockRetirements(r.Context(), q.AcceptLoss || q.DryRun)
+	a, err := h.Planner.JudgeGiveUp(r.Context(), *q)
+	if err != nil {
+		return nil, err
+	}
+	unchecked := q.AcceptLoss || q.DryRun
+	ctx, unlock, err := h.lockRetirements(r.Context(), unchecked, a.Drives...)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	a, err := h.Planner.JudgeGiveUp(ctx, *q)
-	if err != nil {
-		return nil, err
+	if !unchecked { // Another node may have retired drives while this one waited for the lock.
+		if a, err = h.Planner.JudgeGiveUp(ctx, *q); err != nil {
+			return nil, err
+		}
 	}
 	a.DryRun = q.DryRun
 	if a.Plan != nil && q.DryRun {

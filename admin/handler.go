@@ -123,10 +123,10 @@ type Config struct {
 	// SafetyFacts gathers the facts for taking drives out of service, except for the full drives.
 	// The Handler never calls it concurrently.
 	SafetyFacts func(ctx context.Context, drives []uint16, loss safety.Loss) *safety.Facts
-	// LockRetirements keeps the other nodes from retiring drives until unlock is called. It returns a
-	// context that ends before the lock expires. The Handler never calls it concurrently. It is nil in a
-	// standalone server.
-	LockRetirements func(ctx context.Context) (locked context.Context, unlock func(), err error)
+	// LockRetirements keeps the other nodes from retiring drives until unlock is called. The caller
+	// wants to retire the given drives. It returns a context that ends before the lock expires. The Handler
+	// never calls it concurrently. It is nil in a standalone server.
+	LockRetirements func(ctx context.Context, drives []uint16) (locked context.Context, unlock func(), err error)
 	// Relay passes a request to the node that it concerns. It is nil in a standalone server.
 	Relay RelayFunc
 	// TrustRotator is nil on a gateway.

@@ -12,7 +12,7 @@ import (
 func (h *Handler) IfReplaceable(ctx context.Context, drive uint16, start func() error) error {
 	h.replacing.Lock() // Keep the safety check and the action atomic.
 	defer h.replacing.Unlock()
-	ctx, unlock, err := h.lockRetirements(ctx, start == nil)
+	ctx, unlock, err := h.lockRetirements(ctx, start == nil, drive)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ func TestAutomaticRebuildHoldsTheClusterWideLock(t *testing.T) {
 	}
 	var steps []string
 	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 2, Parity: 2}, 4), func(c *Config) {
-		c.LockRetirements = func(ctx context.Context) (context.Context, func(), error) {
+		c.LockRetirements = func(ctx context.Context, _ []uint16) (context.Context, func(), error) {
 			steps = append(steps, "lock")
 			return ctx, func() { steps = append(steps, "unlock") }, nil
 		}

@@ -90,7 +90,7 @@ func (h *Handler) Replace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswe
 	if err != nil {
 		return nil, err
 	}
-	ctx, unlock, err := h.lockRetirements(ctx, q.Force || q.DryRun)
+	ctx, unlock, err := h.lockRetirements(ctx, q.Force || q.DryRun, old)
 	if err != nil {
 		return nil, err
 	}
@@ -227,9 +227,9 @@ func (h *Handler) driveToReplace(op string, q *ReplaceRequest) (uint16, error) {
 
 // lockRetirements makes the safety check and the retirement of drives atomic in the whole cluster. If
 // unchecked is set, the request is a dry run or overrides the check. The caller must hold h.replacing.
-func (h *Handler) lockRetirements(ctx context.Context, unchecked bool) (locked context.Context, unlock func(), err error) {
+func (h *Handler) lockRetirements(ctx context.Context, unchecked bool, drives ...uint16) (locked context.Context, unlock func(), err error) {
 	if unchecked || h.LockRetirements == nil {
 		return ctx, func() {}, nil
 	}
-	return h.LockRetirements(ctx)
+	return h.LockRetirements(ctx, drives)
 }

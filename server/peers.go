@@ -126,7 +126,7 @@ func (x clustered) configureAdmin(c *admin.Config, log *slog.Logger) {
 	c.Histories = x.s.member.Histories
 	c.FailingTargets = x.s.member.ShareFailingTargets(moduleList(x.s.modules).failingTargets, x.s.gateway)
 	c.Relay = x.s.member.Proxy.Relay
-	c.LockRetirements = ops.RetirementLock{Control: x.s.control, Self: x.id(), Logger: log, IsOnline: x.Here}.Lock
+	c.LockRetirements = ops.RetirementLock{Control: x.s.control, Self: x.id(), Logger: log}.Lock
 	planner := ops.Planner{Member: x.s.member, Control: x.s.control, Engine: x.s.engine, Logger: log}
 	c.DriveOnline, c.Nodes, c.Planner, c.Changes = x.Here, x.s.member.NodeStatuses, planner, planner.Changes
 }

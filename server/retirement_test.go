@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
@@ -48,15 +47,15 @@ func TestConcurrentReplacementsCannotEvadeTheSafetyCheck(t *testing.T) {
 	})
 	afterFacts(second, markRacing)
 	lock := second.admin.LockRetirements
-	second.admin.LockRetirements = func(ctx context.Context) (context.Context, func(), error) {
+	second.admin.LockRetirements = func(ctx context.Context, drives []uint16) (context.Context, func(), error) {
 		impatient, cancel := context.WithCancel(ctx)
 		cancel()
-		if _, unlock, err := lock(impatient); err == nil {
+		if _, unlock, err := lock(impatient, drives); err == nil {
 			t.Error("two nodes hold the lock")
 			unlock()
 		}
 		markRacing()
-		return lock(ctx)
+		return lock(ctx, drives)
 	}
 
 	var requests sync.WaitGroup
@@ -74,11 +73,11 @@ func TestConcurrentReplacementsCannotEvadeTheSafetyCheck(t *testing.T) {
 	requests.Wait()
 }
 
-func TestClaimOfAnOfflineNodeDoesNotBlockRetirements(t *testing.T) {
+func TestClaimOfANodeDoesNotBlockItsOwnRemoval(t *testing.T) {
 	t.Parallel()
 	x := &strictStore{t: t}
 	x.openNodes(2, "1+1", func(*config.Server) {})
-	_, unlock, err := x.nodes[0].admin.LockRetirements(t.Context())
+	_, unlock, err := x.nodes[0].admin.LockRetirements(t.Context(), nil)
 	mustSucceed(t, err)
 	defer unlock()
 
@@ -86,11 +85,12 @@ func TestClaimOfAnOfflineNodeDoesNotBlockRetirements(t *testing.T) {
 	mustSucceed(t, second.control.Refresh(t.Context()))
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, online := range []bool{true, false} {
-		lock := ops.RetirementLock{Control: second.control, Self: second.mesh.Self(), IsOnline: func(uint16) bool { return online }}
-		if _, _, err := lock.Lock(impatient); errs.Is(err, errs.Busy) != online || !online && err != nil {
-			t.Errorf("the holder is online: %t; taking the lock returned %v", online, err)
-		}
+	driveOf := func(s *stack) []uint16 { return []uint16{second.control.State().DrivesOf(s.mesh.Self())[0].Num} }
+	if _, _, err := second.admin.LockRetirements(impatient, driveOf(second)); !errs.Is(err, errs.Busy) {
+		t.Errorf("locking for another drive returned %v, want errs.Busy", err)
+	}
+	if _, _, err := second.admin.LockRetirements(impatient, driveOf(x.nodes[0])); err != nil {
+		t.Errorf("locking for the holder's drive returned %v", err)
 	}
 }
 

@@ -33,18 +33,16 @@ type RetirementLock struct {
 	Control *controlplane.Control
 	Self    disk.ID
 	Logger  *slog.Logger
-	// IsOnline reports whether a drive is online.
-	IsOnline func(drive uint16) bool
 }
 
 // Lock implements admin.Config.LockRetirements. It must not be called concurrently. It locks nothing
 // at a cluster version that cannot store claims.
-func (l RetirementLock) Lock(ctx context.Context) (context.Context, func(), error) {
+func (l RetirementLock) Lock(ctx context.Context, drives []uint16) (context.Context, func(), error) {
 	if !l.Control.State().Supports(upgrade.HotSpares) {
 		return ctx, func() {}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, spareClaimTTL/2)
-	if err := l.claim(ctx); err != nil {
+	if err := l.claim(ctx, drives); err != nil {
 		cancel()
 		return nil, nil, err
 	}
@@ -54,14 +52,14 @@ func (l RetirementLock) Lock(ctx context.Context) (context.Context, func(), erro
 	}, nil
 }
 
-func (l RetirementLock) claim(ctx context.Context) error {
+func (l RetirementLock) claim(ctx context.Context, drives []uint16) error {
 	const op = "server.LockRetirements"
 	if _, err := l.Control.PlanRecovery(); err == nil {
 		return errs.E(op, errs.Unavailable, lostQuorum)
 	}
 	var expires time.Time
 	take := func(held *spareClaim) (*spareClaim, error) {
-		if l.mustWaitFor(held) {
+		if l.mustWaitFor(held, drives) {
 			expires = held.Expires
 			return nil, errRetirementClaimed
 		}
@@ -75,19 +73,21 @@ func (l RetirementLock) claim(ctx context.Context) error {
 		}
 		if time.Now().After(until) || !retry.Sleep(ctx, retirementPoll) {
 			return errs.E(op, errs.Busy, "another node is checking whether it can retire a drive: try again. "+
-				"If that node has restarted, its claim expires at "+expires.UTC().Format(time.DateTime)+" UTC")
+				"If that node has crashed, its claim expires at "+expires.UTC().Format(time.DateTime)+" UTC")
 		}
 	}
 }
 
-// mustWaitFor reports whether a claim keeps this node from retiring drives. The claim of an offline node
-// does not, because the safety check does not count on that node's drives.
-func (l RetirementLock) mustWaitFor(held *spareClaim) bool {
+// mustWaitFor reports whether a claim keeps this node from retiring the given drives. It does not if
+// they include all drives of its holder, because the safety check then counts on none of those.
+func (l RetirementLock) mustWaitFor(held *spareClaim, drives []uint16) bool {
 	if held == nil || held.Node == l.Self.String() || !held.isValid(time.Now()) {
 		return false
 	}
-	return slices.ContainsFunc(l.Control.State().Layout().Drives(), func(d placement.Drive) bool {
-		return disk.ID(d.Node).String() == held.Node && l.IsOnline(d.Num)
+	state := l.Control.State()
+	return slices.ContainsFunc(state.Layout().Drives(), func(d placement.Drive) bool {
+		stays := !state.Retired(d.Num) && !slices.Contains(drives, d.Num)
+		return stays && disk.ID(d.Node).String() == held.Node
 	})
 }
 
