@@ -53,6 +53,42 @@ func TestFailureAndReplacementCauseOneMessageEach(t *testing.T) {
 	})
 }
 
+func TestNewTargetGetsNoAlertForAProblemThatIsEnding(t *testing.T) {
+	for name, c := range map[string]struct {
+		replaced bool
+		later    []doctor.Finding // reported a minute after the target was added
+		want     []string
+	}{
+		"replaced":      {replaced: true},
+		"offline again": {later: []doctor.Finding{offline(7)}, want: []string{"changed +DRIVE_OFFLINE/7"}},
+		"may recur":     {want: []string{"changed +DRIVE_OFFLINE/7"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 1, "https://b.test/", func(s *site) {
+				s.report(offline(7))
+				s.pass(promised)
+				s.expectAt("b.test", "changed +DRIVE_OFFLINE/7")
+				if c.replaced {
+					s.retire(7)
+				}
+				s.report()
+
+				n := s.nodes[0]
+				n.stop()
+				n.settings.AlertURLs = config.URLs{twoTargets}
+				n.start()
+				s.expect(time.Minute)
+
+				s.report(c.later...)
+				s.expect(promised, c.want...)
+				if c.replaced {
+					s.expectAt("b.test", "cleared -DRIVE_OFFLINE/7")
+				}
+			})
+		})
+	}
+}
+
 func TestIdleWeekSendsNothingAndUsesNoDrive(t *testing.T) {
 	simulate(t, 1, oneTarget, func(s *site) {
 		s.report(doctor.Finding{Code: doctor.NotVerified, Severity: doctor.Info})

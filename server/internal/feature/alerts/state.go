@@ -61,6 +61,19 @@ func (p *problem) marks() []string {
 	return []string{p.key()}
 }
 
+// marksFor returns the marks of a problem in the next list for a target. A problem that has just
+// disappeared gets no new marks. It will either clear, return, or be listed as stopped.
+func (p *problem) marksFor(last delivery) []string {
+	isEnding := p.Event == "" && p.Absent > 0 && p.Absent < clearAfter
+	if !isEnding {
+		return p.marks()
+	}
+	return slices.DeleteFunc(p.marks(), last.isNew)
+}
+
+// isNew reports whether the target has not been notified of a mark.
+func (d delivery) isNew(mark string) bool { return !slices.Contains(d.Marks, mark) }
+
 // records combines the problems that have the same code, severity and summary.
 func records(problems []problem) (list []record) {
 	for _, p := range problems {
@@ -96,8 +109,12 @@ func (s *state) compare(last delivery, now time.Time) (m admin.AlertMessage, mar
 	var listed []problem
 	var newKeys []string
 	for _, p := range s.raised() {
-		marks = append(marks, p.marks()...)
-		isNew := slices.ContainsFunc(p.marks(), func(mark string) bool { return !slices.Contains(last.Marks, mark) })
+		own := p.marksFor(last)
+		if len(own) == 0 {
+			continue
+		}
+		marks = append(marks, own...)
+		isNew := slices.ContainsFunc(own, last.isNew)
 		if isNew {
 			newKeys = append(newKeys, p.key())
 		}
