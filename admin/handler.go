@@ -348,7 +348,12 @@ type Failure struct {
 		Kind    string `json:"kind"`
 		Message string `json:"message"`
 	} `json:"error"`
+	// RemoteDenied means that a remote has denied access. The caller's own credentials were accepted.
+	RemoteDenied bool `json:"remote_denied,omitempty"`
 }
+
+// ErrRemoteDenied matches the errors for which a response sets Failure.RemoteDenied.
+var ErrRemoteDenied = errors.New("the remote has denied access")
 
 // Refuse writes an error response in the format of the admin API.
 func Refuse(w http.ResponseWriter, err error) { writeError(w, err) }
@@ -357,6 +362,7 @@ func Refuse(w http.ResponseWriter, err error) { writeError(w, err) }
 func writeError(w http.ResponseWriter, err error) {
 	var f Failure
 	f.Error.Kind, f.Error.Message = errs.KindOf(err).String(), errs.Public(err)
+	f.RemoteDenied = errs.Is(err, errs.Denied) && errors.Is(err, ErrRemoteDenied)
 	writeJSON(w, statusOf(err), f)
 }
 

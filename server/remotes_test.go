@@ -8,7 +8,10 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/client"
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 func TestStoredRemoteIsTested(t *testing.T) {
@@ -32,5 +35,44 @@ func TestStoredRemoteIsTested(t *testing.T) {
 	code.Store("InvalidAccessKeyId")
 	if got := s.admin(412, "root", "remotes/test", admin.RemoteName{Name: "dr"}); !strings.Contains(got, "InvalidAccessKeyId") {
 		t.Errorf("the response %s does not contain the remote's error", got)
+	}
+}
+
+func TestDenialByARemoteDoesNotBlameTheCaller(t *testing.T) {
+	remote := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/unlistable/" && r.URL.Query().Has("versioning") {
+			return
+		}
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = w.Write([]byte("<Error><Code>AccessDenied</Code></Error>"))
+	}))
+	defer remote.Close()
+	s, _ := newReplicationSites(t)
+	s.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "old", URL: remote.URL, AccessKey: "key", SecretKey: "secret"})
+	local := httptest.NewServer(s.handler)
+	defer local.Close()
+
+	const callerHint, remoteHint = " (the caller's keys)", "the remote's credentials)"
+	for _, c := range []struct {
+		user, path string
+		body       any
+		want       string
+	}{
+		{"root", "compare", admin.CompareRequest{Remote: "old", RemoteBucket: "closed", Bucket: "data"}, remoteHint},
+		{"root", "compare", admin.CompareRequest{Remote: "old", RemoteBucket: "unlistable", Bucket: "data"}, remoteHint},
+		{"root", "imports/check", admin.ImportCheckRequest{Remote: "old", Bucket: "closed"}, remoteHint},
+		{"root", "imports/start", admin.ImportRequest{Remote: "old", Buckets: []string{"closed"}}, remoteHint},
+		{"ann", "compare", admin.CompareRequest{Remote: "old", RemoteBucket: "closed", Bucket: "data"}, callerHint},
+	} {
+		caller := client.Client{
+			Endpoint:    local.URL,
+			Region:      "us-east-1",
+			Credentials: auth.Credentials{AccessKeyID: accessKeyOf(c.user), Secret: siteSecret},
+			DeniedHint:  callerHint,
+		}
+		_, err := caller.Do(t.Context(), client.Request{Method: http.MethodPost, Path: c.path, Body: c.body}, new(any))
+		if !errs.Is(err, errs.Denied) || !strings.HasSuffix(errs.Public(err), c.want) {
+			t.Errorf("%s: %s %+v: got %v, want a denial that ends with %q", c.user, c.path, c.body, err, c.want)
+		}
 	}
 }

@@ -52,7 +52,7 @@ type Client struct {
 	// UntrustedHint is appended to the error message if the server's certificate is not trusted.
 	UntrustedHint string
 	// DeniedHint is appended to the error message if the server rejects the credentials, or if they
-	// lack a permission.
+	// lack a permission. It is not appended if a remote has denied access.
 	DeniedHint string
 	// ServerTokens are tokens from the server's drives. Each POST request proves that the client has
 	// them, without revealing them.
@@ -180,6 +180,9 @@ func (c *Client) failure(resp *http.Response, body []byte) error {
 	}
 	if f.Error.Message == "there is nothing at this path" { // Releases with cluster version 2 report an unknown route in this way.
 		f.Error.Message = "the server or the cluster's leader runs an older version that does not support this request: upgrade all nodes"
+	}
+	if f.RemoteDenied {
+		return errs.E(op, errs.Denied, f.Error.Message+" (check the permissions of the remote's credentials)")
 	}
 	return c.describeFailure(resp.StatusCode, s3.Code, f.Error.Message)
 }

@@ -534,6 +534,7 @@ export type Failure = {
     kind: string
     message: string
   }
+  remote_denied?: boolean
 }
 
 export type Finalization = {

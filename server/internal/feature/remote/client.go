@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 	"github.com/minio/minio-go/v7/pkg/signer"
 
+	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
@@ -143,13 +144,22 @@ func (e *ResponseError) Error() string {
 	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 }
 
+// Is reports whether target is admin.ErrRemoteDenied and the remote has denied access.
+func (e *ResponseError) Is(target error) bool {
+	return target == admin.ErrRemoteDenied && e.deniesAccess()
+}
+
+func (e *ResponseError) deniesAccess() bool {
+	return e.Status == http.StatusForbidden || e.Status == http.StatusUnauthorized
+}
+
 // withKind returns e as an error of the kind that its status implies.
 func (e *ResponseError) withKind() error {
 	kind := errs.Invalid
 	switch {
 	case e.Status == http.StatusNotFound:
 		kind = errs.NotFound
-	case e.Status == http.StatusForbidden, e.Status == http.StatusUnauthorized:
+	case e.deniesAccess():
 		kind = errs.Denied
 	case e.Status == http.StatusNotImplemented, e.Status == http.StatusMethodNotAllowed:
 		kind = errs.Unsupported
