@@ -60,3 +60,35 @@ func TestRuleCreatesItsDestination(t *testing.T) {
 	add(412, "root", "plain", "dr/unlocked")
 	inspect("dr", "unlocked", true, false, false)
 }
+
+func TestDuplicateDestinationCausesANote(t *testing.T) {
+	source, destination := newReplicationSites(t)
+	destination.want(200, "root", "PUT", "/other", "")
+	var remotes admin.RemoteList
+	mustSucceed(t, json.Unmarshal([]byte(source.want(200, "root", "GET", admin.BasePath+"remotes", "")), &remotes))
+	alias := admin.RemoteRequest{Name: "alias", URL: remotes.Remotes[0].URL + "/", AccessKey: accessKeyOf("root"), SecretKey: siteSecret}
+	source.admin(200, "root", "remotes/set", alias)
+
+	const note = "data replicates to both dr/shared and alias/shared"
+	for _, c := range []struct {
+		destination, prefix string
+		notes               int
+	}{
+		{"dr/shared", "a/", 0},
+		{"dr/shared", "a/1", 0},
+		{"alias/other", "", 0},
+		{"alias/shared", "b/", 0},
+		{"alias/shared", "a/2", 1},
+		{"alias/shared", "", 1},
+	} {
+		q := admin.ReplicationAddRequest{Bucket: "data", Destination: c.destination, Prefix: c.prefix}
+		if got := source.admin(200, "root", "replication/add", q); strings.Count(got, "same URL") != c.notes {
+			t.Errorf("%s with the prefix %q: got %s, want %d notes about duplicates", c.destination, c.prefix, got, c.notes)
+		}
+	}
+	for _, path := range []string{"replication", "replication?bucket=data"} {
+		if got := source.want(200, "root", "GET", admin.BasePath+path, ""); !strings.Contains(got, note) {
+			t.Errorf("%s: got %s, want the note %q", path, got, note)
+		}
+	}
+}

@@ -94,6 +94,19 @@ func (g Grants) store(remote string) string {
 	return ""
 }
 
+// Address returns the normalized URL of a remote, or "" if this process does not have the remote.
+func (g Grants) Address(remote string) string {
+	stored, _, _ := collection.Get(g.Env.Control.State(), remote)
+	if stored == nil {
+		return ""
+	}
+	u, err := (&Config{URL: stored.URL}).parseEndpoint()
+	if err != nil {
+		return ""
+	}
+	return strings.ToLower(u.String())
+}
+
 // isValid reports whether a grant is for the store that its remote refers to. A gateway does not know
 // the URLs, but it sends nothing either.
 func (g Grants) isValid(granted *grant, remote string) bool {

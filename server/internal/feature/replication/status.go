@@ -35,6 +35,7 @@ func (s *Service) list(r *http.Request) (*admin.ReplicationList, error) {
 	list := &admin.ReplicationList{Buckets: []admin.BucketReplication{}}
 	for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
 		list.Buckets = append(list.Buckets, s.describe(ctx, b, 0))
+		list.Notes = append(list.Notes, s.duplicateNotes(ctx, &b)...)
 	}
 	return list, nil
 }
@@ -45,6 +46,7 @@ func (s *Service) report(ctx context.Context, name string, notes ...string) (*ad
 	if err != nil {
 		return nil, err
 	}
+	notes = append(notes, s.duplicateNotes(ctx, &b)...)
 	return &admin.ReplicationList{Buckets: []admin.BucketReplication{s.describe(ctx, b, surveyTimeout)}, Notes: notes}, nil
 }
 
