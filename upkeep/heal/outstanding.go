@@ -84,7 +84,9 @@ func (p *Passes) collectOutstanding(
 	if strict {
 		p.dropIntactTasks(ctx, layout, tasks)
 	} else if verifications == nil { // All drives are online.
-		readability = p.undecodableRegisters(tasks)
+		// A repair row accumulates the drives that missed any write to its key, so it can list too many.
+		readability = p.checkReadability(ctx, layout, tasks, nil)
+		maps.Copy(readability, p.undecodableRegisters(tasks))
 	} else if survey != nil {
 		readability = p.checkReadability(ctx, layout, tasks, verifications)
 	}

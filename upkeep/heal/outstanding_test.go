@@ -339,3 +339,25 @@ func TestRepairedDrivesAreNotListedWhileOverwrittenDataAwaitsDeletion(t *testing
 		})
 	}
 }
+
+// Each write of a busy key can miss another drive. Its repair row then lists more drives than the
+// object has parity shards, although the object is readable.
+func TestReadabilityIsCheckedIfMissedWritesListTooManyDrives(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	for drive := uint16(1); drive <= 3; drive++ {
+		w.putWithDriveOffline(drive, "key")
+	}
+	expect := func(want health.Readability) {
+		t.Helper()
+		wants := w.Healer.Outstanding(t.Context()).Wants
+		if len(wants) != 1 || len(wants[0].Drives) != 3 || wants[0].Checked != want {
+			t.Errorf("the pending repairs are %+v, want one that lists three drives and is %s", wants, want)
+		}
+	}
+	expect(health.Readable)
+
+	w.Vanish(1, "key")
+	w.Vanish(2, "key")
+	expect(health.Unreadable)
+}

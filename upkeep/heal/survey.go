@@ -157,9 +157,9 @@ func (p *Passes) forEachData(
 // maxReadabilityChecks is the number of registers whose shards one survey counts.
 const maxReadabilityChecks = 64
 
-// checkReadability checks whether registers are still readable despite the offline drives. It
-// counts the shards of some of the registers at risk, and returns the results by task key. It uses
-// at most half of the time that ctx allows.
+// checkReadability checks whether registers are still readable despite the drives that are offline or
+// listed for repair. It counts the shards of some of the registers at risk, and returns the results by
+// task key. It uses at most half of the time that ctx allows.
 func (p *Passes) checkReadability(
 	ctx context.Context, layout *placement.Layout, tasks map[string]*repairTask, verified map[string]*verification,
 ) map[string]health.Readability {
@@ -168,14 +168,17 @@ func (p *Passes) checkReadability(
 		_, online[member.Num] = p.Drive(member.Num)
 		allOnline = allOnline && online[member.Num]
 	}
-	if allOnline {
-		return nil
+	isAtRisk := func(task *repairTask) bool {
+		listsTooMany := estimateRedundancy(layout, task, online) < 0
+		if allOnline { // The register then counts as readable unless specific drives are missing it.
+			return listsTooMany && task.namesSpecificMembers(layout)
+		}
+		return listsTooMany || len(task.drivesWithUnsettledMark) > 0
 	}
 	var toCheck []*repairTask
 	for _, wasVerified := range []bool{false, true} { // Start with the unverified registers.
 		for _, task := range tasks {
-			if len(toCheck) < maxReadabilityChecks && (verified[task.Key] != nil) == wasVerified &&
-				(len(task.drivesWithUnsettledMark) > 0 || estimateRedundancy(layout, task, online) < 0) {
+			if len(toCheck) < maxReadabilityChecks && (verified[task.Key] != nil) == wasVerified && isAtRisk(task) {
 				toCheck = append(toCheck, task)
 			}
 		}
@@ -209,6 +212,14 @@ func (p *Passes) checkReadability(
 		}
 	})
 	return results
+}
+
+// namesSpecificMembers reports whether the task's work list entries identify the members that need
+// repair. Unsettled marks and rows that list every member do not.
+func (t *repairTask) namesSpecificMembers(layout *placement.Layout) bool {
+	group := layout.Group(layout.PartitionOf(t.Addr.Bucket, t.Addr.Key))
+	listed := slices.Compact(slices.Sorted(slices.Values(t.positions)))
+	return len(t.drivesWithUnsettledMark) == 0 && len(listed) < len(group.Drives)
 }
 
 // undecodableRegisters returns the registers whose last repair could not read enough shards without
