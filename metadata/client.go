@@ -30,6 +30,7 @@ type Client struct {
 	closing  chan struct{} // closed by Close
 	settling settlingWrites
 	keys     keyLocks
+	ordering lateRounds
 	late     lateDrives
 	times    responseTimes
 	shares   atomic.Pointer[shares] // cached for the layout of the last listing

@@ -533,6 +533,7 @@ func (p *proposer) accept() step {
 // The driver may keep calling accepted after stepDone to learn which drives are missing the state.
 func (p *proposer) accepted(pos int, r *AcceptReply, err error) step {
 	if p.phase == phaseDone && p.acks != nil {
+		p.responded[pos] = true
 		if err == nil && r.Accepted {
 			p.acks[pos] = true
 		}

@@ -63,7 +63,8 @@ func (c *Client) resolve(ctx context.Context, g *placement.Group, a *Address, o 
 	p := newProposer(g.Quorum, a.Kind, nil, mutations{})
 	p.seen = seen
 	p.query = o.Query
-	c.propose(ctx, new(keyLock), g, a, p, o.BucketEpoch) // A read never yields, so it needs no history.
+	lock := &keyLock{name: string(headKey(a))} // A read never yields, so it needs no history.
+	c.propose(ctx, lock, g, a, p, o.BucketEpoch)
 
 	v, err := c.result(p)
 	if err != nil {

@@ -90,8 +90,10 @@ func (r *round) settle(cancel context.CancelFunc) {
 		return
 	}
 
+	r.publishLateReplies()
 	r.c.work.Go(func() {
 		defer r.c.settling.done()
+		defer r.releaseAllDrives()
 		expired := r.timer.After(r.c.SettleAfter)
 		defer r.timer.Stop()
 		for late := false; r.waiting > 0 && !late; {

@@ -114,11 +114,13 @@ func (c *Client) propose(ctx context.Context, lock *keyLock, g *placement.Group,
 			a:           a,
 			p:           p,
 			bucketEpoch: bucketEpoch,
+			key:         lock.name,
+			previous:    c.ordering.replies(lock.name),
 			events:      make(chan event, 3*g.Quorum.N), // a Prepare and two Accepts per member
 		}
 		start := time.Now()
 		r.run(ctx)
-		took := time.Since(start)
+		took := time.Since(start) - r.waitedInVain
 		if p.chosen {
 			lock.history.recordCommit(b, took)
 		}
@@ -153,8 +155,16 @@ type round struct {
 	timer        stall.Timer     // limits the current phase
 	tried        []bool          // by member index: the member was sent the state with all version rows
 	manyVersions bool            // the state has more than one page of version rows
+	// waitedInVain is how long the round was stalled before it was abandoned. This time says nothing
+	// about the duration of a rival's round, so it must not lengthen the pause before the retry.
+	waitedInVain time.Duration
 
 	queued []*pending // queued decisions, by member index
+
+	// These fields order the rounds of one key; see ordering.go.
+	key      string      // the name of the key's lock
+	previous lateReplies // of the previous round
+	late     lateReplies // of this round, after it has returned
 }
 
 // event is the result of a call to the drive at pos.
@@ -178,16 +188,21 @@ func (r *round) run(ctx context.Context) {
 
 	start := time.Now()
 	var stalled <-chan time.Time // nil unless the current phase is stalled; see stalled.go
+	var stallTime time.Duration
 	r.broadcast(ctx, phasePrepare)
 	next := stepWait
 	for next != stepDone && next != stepRetry {
 		if stalled == nil && p.isStalled() {
-			stalled = time.After(max(stallWait, time.Since(start)))
+			stallTime = max(stallWait, time.Since(start))
+			stalled = time.After(stallTime)
 		}
 		select {
 		case <-stalled:
 			stalled = nil
 			next = r.stopWaiting()
+			if next == stepRetry {
+				r.waitedInVain = stallTime
+			}
 		case e := <-r.events:
 			next = r.handleEvent(e)
 		case <-expired:
@@ -249,6 +264,7 @@ func (r *round) handleEvent(e event) step {
 	if e.phase == phasePrepare {
 		return r.p.promise(e.pos, e.prepare, e.err)
 	}
+	r.releaseDrive(r.g.Drives[e.pos])
 	return r.p.accepted(e.pos, e.accept, e.err)
 }
 
@@ -279,5 +295,5 @@ func (r *round) call(c *roundCall) {
 		return
 	}
 	c.ctx, c.span = tracing.AtDrive(r.calls, phaseNames[c.e.phase], drive)
-	r.c.start(rep, c)
+	r.startInOrder(drive, rep, c)
 }
