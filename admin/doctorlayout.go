@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -21,7 +22,7 @@ const trialPlanAge = 10 * time.Minute
 // trialPlan caches the plan that `layout plan` would show. Planning can take seconds, and every
 // metrics scrape runs the doctor.
 type trialPlan struct {
-	mu        blockingMutex // guards the fields below, and is held while planning
+	mu        blocking.Mutex // guards the fields below, and is held while planning
 	layout    uint64
 	allOnline bool
 	at        time.Time

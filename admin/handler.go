@@ -20,6 +20,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/audit"
+	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
 	"github.com/ostraka/ostraka/node"
@@ -153,9 +154,9 @@ type Handler struct {
 	mux      *http.ServeMux
 	declared map[string]Route // by method and full path; includes disabled routes
 
-	replacing        blockingMutex // serializes changes to the set of drives; guards no field
-	tuning           blockingMutex // serializes changes to the settings; guards no field
-	profiling        sync.Mutex    // held while a profile is recorded; guards no field
+	replacing        blocking.Mutex // serializes changes to the set of drives; guards no field
+	tuning           blocking.Mutex // serializes changes to the settings; guards no field
+	profiling        sync.Mutex     // held while a profile is recorded; guards no field
 	outstandingCache outstandingCache
 	driveReports     atomic.Pointer[driveReport]
 	trialPlan        trialPlan

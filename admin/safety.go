@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -139,7 +140,7 @@ func (h *Handler) inService(num uint16) bool {
 
 // outstandingCache caches the pending repairs, because counting them reads lists from every drive.
 type outstandingCache struct {
-	mu    blockingMutex // guards the fields below; held while counting
+	mu    blocking.Mutex // guards the fields below; held while counting
 	last  health.Outstanding
 	until time.Time // expiry of last, for status displays
 }

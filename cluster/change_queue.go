@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"sync"
+
+	"github.com/ostraka/ostraka/internal/blocking"
 )
 
 // changeQueues makes the callers in one process take turns in changing a document, so that they do
@@ -14,7 +16,7 @@ type changeQueues struct {
 }
 
 type changeQueue struct {
-	lock    blockingMutex
+	lock    blocking.Mutex
 	callers int // guarded by changeQueues.mu
 }
 
@@ -31,7 +33,7 @@ func (c *changeQueues) acquire(ctx context.Context, key string) bool {
 	c.mu.Lock()
 	q := c.queues[key]
 	if q == nil {
-		q = &changeQueue{lock: newBlockingMutex()}
+		q = &changeQueue{}
 		if c.queues == nil {
 			c.queues = map[string]*changeQueue{}
 		}
@@ -41,7 +43,7 @@ func (c *changeQueues) acquire(ctx context.Context, key string) bool {
 	c.mu.Unlock()
 
 	select {
-	case q.lock <- struct{}{}:
+	case q.lock.LockChan() <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		c.leave(key)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -57,9 +58,9 @@ type Control struct {
 	configChanges changeQueues // see ChangeBucketConfig
 
 	// Acquire the three locks in this order.
-	membershipLock blockingMutex // held while the Raft configuration changes
-	lifecycleLock  blockingMutex // held while a voter starts or stops, so that a drive never has two
-	mu             sync.Mutex    // guards the fields below and orders the publication of states
+	membershipLock blocking.Mutex // held while the Raft configuration changes
+	lifecycleLock  blocking.Mutex // held while a voter starts or stops, so that a drive never has two
+	mu             sync.Mutex     // guards the fields below and orders the publication of states
 
 	voters         map[uint16]*voter      // running Raft servers, by drive number; 0 is the one in memory
 	copies         map[uint16]*copyWriter // online local drives, by drive number
@@ -96,14 +97,6 @@ type Control struct {
 	syncedTerm atomic.Uint64
 }
 
-// blockingMutex is a lock that may be held while blocking. Unlike with a mutex, testing/synctest
-// treats a goroutine that waits for it as durably blocked.
-type blockingMutex chan struct{}
-
-func newBlockingMutex() blockingMutex { return make(blockingMutex, 1) }
-func (m blockingMutex) Lock()         { m <- struct{}{} }
-func (m blockingMutex) Unlock()       { <-m }
-
 // Open loads the control plane state and starts the voters on the drives. Every drive stores a copy
 // of the state, and Open uses the newest one. It logs and skips drives whose rows are damaged.
 func Open(ctx context.Context, config Config) (*Control, error) {
@@ -114,8 +107,6 @@ func Open(ctx context.Context, config Config) (*Control, error) {
 		voters:         map[uint16]*voter{},
 		copies:         map[uint16]*copyWriter{},
 		timedOutWrites: map[*copyWriter]bool{},
-		membershipLock: newBlockingMutex(),
-		lifecycleLock:  newBlockingMutex(),
 		closing:        make(chan struct{}),
 		changed:        make(chan struct{}),
 		reports:        newReportTracker(),
@@ -214,7 +205,7 @@ func (c *Control) transferLeadership() {
 	timer := time.NewTimer(raftHeartbeatTimeout)
 	defer timer.Stop()
 	select {
-	case c.membershipLock <- struct{}{}:
+	case c.membershipLock.LockChan() <- struct{}{}:
 		defer c.membershipLock.Unlock()
 	case <-timer.C:
 		return

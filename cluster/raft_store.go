@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
 	"github.com/ostraka/ostraka/metadata"
@@ -38,7 +39,7 @@ type storage struct {
 
 	// writeLock is a lock that serializes writes. Acquire it before mu. mu is never held during a
 	// write.
-	writeLock blockingMutex
+	writeLock blocking.Mutex
 	// deleteBefore is the index before which the next write deletes log rows. writeLock guards it.
 	deleteBefore uint64
 
@@ -61,7 +62,6 @@ func openStorage(kv metadata.KV, onFailure func(err error, lateResult <-chan err
 	s := &storage{
 		kv:        kv,
 		onFailure: onFailure,
-		writeLock: newBlockingMutex(),
 		logs:      map[uint64]*raft.Log{},
 		stable:    map[string][]byte{},
 		bodies:    map[string]snapshotBody{},

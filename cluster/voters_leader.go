@@ -46,7 +46,7 @@ func (c *Control) recordReport(ctx context.Context, from disk.ID, status *report
 	}
 
 	select {
-	case c.membershipLock <- struct{}{}:
+	case c.membershipLock.LockChan() <- struct{}{}:
 		defer c.membershipLock.Unlock()
 	case <-ctx.Done():
 		return errs.Wrap("cluster.report", ctx.Err())
