@@ -70,13 +70,13 @@ func (r *Runner) Status() health.Status {
 	}
 	blockedPartitions := r.Parts.Blocked.Count()
 	if blockedPartitions > 0 {
-		addReason("%d partitions are blocked while switching to new drives", blockedPartitions)
+		addReason("%s", health.DescribeBlockedPartitions(blockedPartitions))
 	}
 	if at.Failing > 0 {
-		addReason("%d records could not be repaired although their drives are online", at.Failing)
+		addReason("%s", health.DescribeFailing(at.Failing))
 	}
 	if s.Blocked > 0 {
-		addReason("%d records or shards are waiting for offline drives or for a retry", s.Blocked)
+		addReason("%s", health.DescribeBlocked(s.Blocked))
 	}
 	for i := range lost {
 		a := &lost[i]

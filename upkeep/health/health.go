@@ -116,7 +116,46 @@ func (s *Status) DescribeBacklog() string {
 	if s.MoreBacklog {
 		return fmt.Sprintf("%d or more records are waiting for repair", s.Backlog)
 	}
-	return fmt.Sprintf("%d records are waiting for repair", s.Backlog)
+	return countPhrase(int64(s.Backlog), "record is", "records are") + " waiting for repair"
+}
+
+// DescribeFailing returns the entry of Why that reports n records in Failing.
+func DescribeFailing(n int) string {
+	if n == 1 {
+		return "1 record could not be repaired although its drives are online"
+	}
+	return fmt.Sprintf("%d records could not be repaired although their drives are online", n)
+}
+
+// DescribeBlocked returns the entry of Why that reports n records or shards in Blocked.
+func DescribeBlocked(n int) string {
+	return countPhrase(int64(n), "record or shard is", "records or shards are") + " waiting for offline drives or for a retry"
+}
+
+// DescribeBlockedPartitions returns the entry of Why that reports n blocked partitions.
+func DescribeBlockedPartitions(n int) string {
+	return countPhrase(int64(n), "partition is", "partitions are") + " blocked while switching to new drives"
+}
+
+// DescribeMissingKeys returns the entry of Why that reports n versions or parts in MissingKeys.
+func DescribeMissingKeys(n int64) string { return encryptionKeyOf(n) + " is missing" }
+
+// DescribeUncheckedKeys returns the entry of Why that reports n versions or parts whose encryption key
+// could not be checked.
+func DescribeUncheckedKeys(n int64, cause string) string {
+	return encryptionKeyOf(n) + " could not be checked: " + cause
+}
+
+func encryptionKeyOf(n int64) string {
+	return "the encryption key of " + countPhrase(n, "object version or part", "object versions or parts")
+}
+
+// countPhrase returns n, followed by the phrase that agrees with it.
+func countPhrase(n int64, singular, plural string) string {
+	if n == 1 {
+		return "1 " + singular
+	}
+	return fmt.Sprintf("%d %s", n, plural)
 }
 
 // ScrubStatus is the scrub progress of one local drive.

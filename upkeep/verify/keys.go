@@ -2,12 +2,12 @@ package verify
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/heal"
+	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -42,10 +42,10 @@ func (f *KeyFindings) add(err error) {
 // Describe returns the findings as messages for operators.
 func (f KeyFindings) Describe() (messages []string) {
 	if f.Missing > 0 {
-		messages = append(slices.Clone(f.Examples), fmt.Sprintf("the encryption key of %d object versions or parts is missing", f.Missing))
+		messages = append(slices.Clone(f.Examples), health.DescribeMissingKeys(f.Missing))
 	}
 	if f.Unchecked > 0 {
-		messages = append(messages, fmt.Sprintf("the encryption key of %d object versions or parts could not be checked: %s", f.Unchecked, f.Cause))
+		messages = append(messages, health.DescribeUncheckedKeys(f.Unchecked, f.Cause))
 	}
 	return messages
 }

@@ -481,17 +481,17 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 	}
 	if other.MissingKeys > s.MissingKeys {
 		s.MissingKeys = other.MissingKeys
-		add(health.StateDegraded, "the encryption key of %d object versions or parts is missing", other.MissingKeys)
+		add(health.StateDegraded, "%s", health.DescribeMissingKeys(other.MissingKeys))
 	}
 	if other.AwaitsRecoding && !s.AwaitsRecoding {
 		s.AwaitsRecoding = true
 		add(health.StateWorking, health.AwaitingRecoding)
 	}
 	if other.Failing > 0 {
-		add(health.StateDegraded, "%d records could not be repaired although their drives are online", other.Failing)
+		add(health.StateDegraded, "%s", health.DescribeFailing(other.Failing))
 	}
 	if other.Blocked > 0 && s.Blocked == 0 {
-		add(health.StateDegraded, "%d records or shards are waiting for offline drives or for a retry", other.Blocked)
+		add(health.StateDegraded, "%s", health.DescribeBlocked(other.Blocked))
 	}
 	if other.Backlog > 0 && s.Backlog == 0 {
 		add(health.StateWorking, "%s", other.DescribeBacklog())
