@@ -89,8 +89,10 @@ func (r *settingsRun) block([]byte) ([]byte, error) {
 	case plan.block.RestrictPublicBuckets:
 	case block.RestrictPublicBuckets:
 		r.warnf("the bucket is public at the remote, but the local public access block was kept; " + hint)
-	default:
+	case r.source.IsLive():
 		r.notef("the bucket policy allows public access, both at the remote and in the imported bucket")
+	default:
+		r.notef("the bucket policy allows public access, as it did in MinIO")
 	}
 	if !plan.policyIsPublic && r.local().Config.PolicyIsPublic() && local.RestrictPublicBuckets {
 		block.RestrictPublicBuckets = true // Nothing at the source justifies exposing the local policy.
