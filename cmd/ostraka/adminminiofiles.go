@@ -40,7 +40,9 @@ command lists the changes, and requires --accept-changes or a second confirmatio
 			if _, err := e.send(cmd.Context(), call(admin.DeleteMinIOFilesRequest{DryRun: true}), &plan); err != nil {
 				return err
 			}
-			if err := printMinIOFiles(p.stdout, &plan); err != nil || plan.Deleted {
+			if sure && !plan.Deleted { // There is no prompt, so only the result reports the counts.
+				printMinIOWarnings(p.stdout, &plan)
+			} else if err := printMinIOFiles(p.stdout, &plan); err != nil || plan.Deleted {
 				return err
 			}
 			if plan.Obstacle != "" {
@@ -69,19 +71,24 @@ func printMinIOFiles(w io.Writer, f *admin.MinIOFiles) error {
 	verb := "deleted"
 	if !f.Deleted {
 		verb = "would delete"
-		for _, change := range f.Changes {
-			fmt.Fprintln(w, oneLine(change))
-		}
-		if f.ChangeCount > 0 {
-			fmt.Fprintf(w, "%s in MinIO since the conversion (%d listed)\n", countOf(f.ChangeCount, "change"), len(f.Changes))
-		}
-		if f.AcceptedLoss {
-			fmt.Fprintln(w, "warning: this store has lost data, which MinIO's files may still have")
-		}
-		if f.Obstacle != "" {
-			fmt.Fprintln(w, "not possible yet:", oneLine(f.Obstacle))
-		}
+		printMinIOWarnings(w, f)
 	}
 	_, err := fmt.Fprintf(w, "%s %s of MinIO; %s kept\n", verb, countOf(f.Objects, "object"), countOf(f.Kept, "skipped or changed item"))
 	return err
+}
+
+// printMinIOWarnings prints the reasons against a deletion that a dry run has found.
+func printMinIOWarnings(w io.Writer, f *admin.MinIOFiles) {
+	for _, change := range f.Changes {
+		fmt.Fprintln(w, oneLine(change))
+	}
+	if f.ChangeCount > 0 {
+		fmt.Fprintf(w, "%s in MinIO since the conversion (%d listed)\n", countOf(f.ChangeCount, "change"), len(f.Changes))
+	}
+	if f.AcceptedLoss {
+		fmt.Fprintln(w, "warning: this store has lost data, which MinIO's files may still have")
+	}
+	if f.Obstacle != "" {
+		fmt.Fprintln(w, "not possible yet:", oneLine(f.Obstacle))
+	}
 }
