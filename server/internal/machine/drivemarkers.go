@@ -141,9 +141,38 @@ func (n *Markers) CheckFormat() error {
 		return err
 	}
 	if n.cfg.InCluster() && len(n.cfg.Join) == 0 {
-		return checkBootstrap(n.cfg)
+		if err := checkBootstrap(n.cfg); err != nil {
+			return err
+		}
+		return n.checkSecretDirectory()
 	}
 	return nil
+}
+
+// checkSecretDirectory returns an error if the directory of the cluster secret file is missing. A new
+// cluster writes that file only after its drives are formatted.
+func (n *Markers) checkSecretDirectory() error {
+	dir := filepath.Dir(n.cfg.SecretFile)
+	_, err := os.Stat(dir)
+	if !errors.Is(err, fs.ErrNotExist) || n.createsDirectory(dir) {
+		return nil
+	}
+	return errs.E("server", errs.Invalid, "the directory "+dir+" of the --cluster-secret-file does not exist: "+
+		"create it, or correct the path. No drive was formatted")
+}
+
+// createsDirectory reports whether writing the drive markers creates dir.
+func (n *Markers) createsDirectory(dir string) bool {
+	dir, _ = filepath.Abs(dir) // It fails only without a working directory.
+	for _, path := range n.cfg.Drives {
+		for _, file := range n.files(path) {
+			file, _ = filepath.Abs(file)
+			if strings.HasPrefix(file, dir+string(filepath.Separator)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // checkAbandoned refuses to format directories that held drives, unless the operator has abandoned

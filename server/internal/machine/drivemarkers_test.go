@@ -45,6 +45,27 @@ func TestSecretCreatesOnlyOneCluster(t *testing.T) {
 	}
 }
 
+func TestMissingSecretDirectoryPreventsFormatting(t *testing.T) {
+	root := t.TempDir()
+	cfg := &config.Server{
+		Drives:         []string{filepath.Join(root, "d1")},
+		StateDirectory: filepath.Join(root, "state"),
+		Cluster:        config.Cluster{NodeAddress: "127.0.0.1:7000"},
+	}
+	missing := filepath.Join(root, "missing")
+	cfg.SecretFile = filepath.Join(missing, "secret")
+	if err := mayBegin(cfg); !errs.Is(err, errs.Invalid) || !strings.Contains(errs.Public(err), missing) {
+		t.Errorf("got %v, want Invalid with the directory %s", err, missing)
+	}
+
+	for _, dir := range []string{cfg.StateDirectory, filepath.Join(root, markerDir)} {
+		cfg.SecretFile = filepath.Join(dir, "secret")
+		if err := mayBegin(cfg); err != nil {
+			t.Errorf("with the secret in %s, which the server creates: %v", dir, err)
+		}
+	}
+}
+
 func mayBegin(cfg *config.Server) error {
 	return (&Markers{cfg: cfg, log: slog.New(slog.DiscardHandler)}).CheckFormat()
 }
