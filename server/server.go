@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/devices"
@@ -122,13 +123,27 @@ type About struct {
 	MetadataDisks map[uint16]string
 	// Offline is the number of drives of the layout that are neither online nor retired.
 	Offline int
+	// Expected describes the nodes that a new cluster waits for. If it is not zero, Layout is a
+	// placeholder, and its erasure profile will never be used.
+	Expected cluster.Expectation
 }
 
 // About returns the current description of the server.
 func (s *Server) About() About {
-	return About{Cluster: s.stack.drives.Cluster(), Layout: s.stack.layout(), Drives: s.stack.drives.Status(), Disks: physicalDisks(s.stack.drives),
-		MinIOMode: s.stack.minioMode(), MetadataDisks: metadataDisks(s.stack.drives.Set), Offline: offlineDrives(s.stack),
-		AccessKey: s.stack.keys.Root.AccessKey, KeysFile: s.stack.keys.Root.File, Nodes: len(s.stack.control.State().Nodes())}
+	state := s.stack.control.State()
+	return About{
+		Cluster:       s.stack.drives.Cluster(),
+		Nodes:         len(state.Nodes()),
+		Layout:        state.Layout(),
+		Drives:        s.stack.drives.Status(),
+		Disks:         physicalDisks(s.stack.drives),
+		AccessKey:     s.stack.keys.Root.AccessKey,
+		KeysFile:      s.stack.keys.Root.File,
+		MinIOMode:     s.stack.minioMode(),
+		MetadataDisks: metadataDisks(s.stack.drives.Set),
+		Offline:       offlineDrives(s.stack),
+		Expected:      state.Expects(),
+	}
 }
 
 // Findings returns the doctor's findings, without the names of buckets and keys. It returns nil once the

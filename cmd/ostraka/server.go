@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -271,7 +272,7 @@ func banner(w io.Writer, cfg *config.Server, at, console net.Addr, s server.Abou
 	}
 	if cfg.LogFormat == "json" { // Log collectors expect every line to be JSON.
 		slog.New(slog.NewJSONHandler(w, nil)).Info("ostraka serves", "role", cfg.Role, "version", version, "url", url, "region", cfg.Region, "cluster", s.Cluster,
-			"profile", s.Layout.Profile().String(), "drives", open(s.Drives), "access_key", s.AccessKey, "keys_file", s.KeysFile, "console", web,
+			"profile", profileName(s), "drives", open(s.Drives), "access_key", s.AccessKey, "keys_file", s.KeysFile, "console", web,
 			"compat", compat)
 		return nil
 	}
@@ -292,7 +293,10 @@ func banner(w io.Writer, cfg *config.Server, at, console net.Addr, s server.Abou
 		}
 		fmt.Fprintln(t)
 	}
-	if s.Offline > 0 {
+	if s.Expected.Nodes > 0 {
+		fmt.Fprintf(t, "  profile\t%s; the new cluster is waiting until it has %s\n",
+			cmp.Or(profileName(s), "not chosen yet"), countOf(int64(s.Expected.Nodes), "storage node"))
+	} else if s.Offline > 0 {
 		fmt.Fprintf(t, "  profile\t%s, but the failure tolerance is reduced: %d of %d drives are not online\n",
 			s.Layout.Profile(), s.Offline, len(s.Layout.Drives()))
 	} else {
@@ -333,6 +337,18 @@ func banner(w io.Writer, cfg *config.Server, at, console net.Addr, s server.Abou
 	}
 	_, err := w.Write(text.Bytes())
 	return err
+}
+
+// profileName returns the erasure profile that the cluster has or will get. It returns "" if a new
+// cluster chooses its profile only once the expected nodes have joined.
+func profileName(s server.About) string {
+	switch {
+	case s.Expected.Nodes == 0:
+		return s.Layout.Profile().String()
+	case s.Expected.Profile.Valid():
+		return s.Expected.Profile.String()
+	}
+	return ""
 }
 
 // dialable returns an address at which a local client can reach a.

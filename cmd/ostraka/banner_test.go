@@ -1,0 +1,45 @@
+package main
+
+import (
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/server"
+)
+
+func TestBannerOmitsThePlaceholderProfileOfAWaitingCluster(t *testing.T) {
+	members := []placement.Drive{{Num: 1, ID: disk.NewID()}, {Num: 2, ID: disk.NewID()}}
+	layout, err := placement.NewLayout(members, erasure.Profile{Data: 1, Parity: 1}, 4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9000}
+	automatic := cluster.Expectation{Nodes: 3}
+	configured := cluster.Expectation{Nodes: 3, Profile: erasure.Profile{Data: 4, Parity: 2}}
+
+	for _, c := range []struct {
+		format   string
+		expected cluster.Expectation
+		want     string
+	}{
+		{"text", cluster.Expectation{}, "1+1, tolerates the loss of 1 drive"},
+		{"text", automatic, "not chosen yet; the new cluster is waiting until it has 3 storage nodes\n"},
+		{"text", configured, "4+2; the new cluster is waiting until it has 3 storage nodes\n"},
+		{"json", cluster.Expectation{}, `"profile":"1+1"`},
+		{"json", automatic, `"profile":""`},
+		{"json", configured, `"profile":"4+2"`},
+	} {
+		var out strings.Builder
+		about := server.About{Nodes: 1, Layout: layout, Expected: c.expected}
+		err := banner(&out, &config.Server{LogFormat: c.format}, address, nil, about)
+		if err != nil || !strings.Contains(out.String(), c.want) {
+			t.Errorf("%s, %+v: got %q and the error %v, want %q", c.format, c.expected, out.String(), err, c.want)
+		}
+	}
+}
