@@ -89,8 +89,14 @@ func TestClaimOfANodeDoesNotBlockItsOwnRemoval(t *testing.T) {
 	if _, _, err := second.admin.LockRetirements(impatient, driveOf(second)); !errs.Is(err, errs.Busy) {
 		t.Errorf("locking for another drive returned %v, want errs.Busy", err)
 	}
-	if _, _, err := second.admin.LockRetirements(impatient, driveOf(x.nodes[0])); err != nil {
-		t.Errorf("locking for the holder's drive returned %v", err)
+	_, rejectRemoval, err := second.admin.LockRetirements(impatient, driveOf(x.nodes[0]))
+	if err != nil {
+		t.Fatalf("locking for the holder's drive returned %v", err)
+	}
+
+	rejectRemoval()
+	if _, _, err := second.admin.LockRetirements(impatient, driveOf(second)); !errs.Is(err, errs.Busy) {
+		t.Errorf("after a rejected removal of the holder, locking for another drive returned %v, want errs.Busy", err)
 	}
 }
 

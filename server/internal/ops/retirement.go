@@ -42,20 +42,22 @@ func (l RetirementLock) Lock(ctx context.Context, drives []uint16) (context.Cont
 		return ctx, func() {}, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, spareClaimTTL/2)
-	if err := l.claim(ctx, drives); err != nil {
+	displaced, err := l.claim(ctx, drives)
+	if err != nil {
 		cancel()
 		return nil, nil, err
 	}
 	return ctx, func() {
 		cancel()
-		l.release(context.WithoutCancel(ctx))
+		l.release(context.WithoutCancel(ctx), displaced)
 	}, nil
 }
 
-func (l RetirementLock) claim(ctx context.Context, drives []uint16) error {
+// claim takes the claim. If that overrides another node's claim, it returns the latter.
+func (l RetirementLock) claim(ctx context.Context, drives []uint16) (displaced spareClaim, err error) {
 	const op = "server.LockRetirements"
 	if _, err := l.Control.PlanRecovery(); err == nil {
-		return errs.E(op, errs.Unavailable, lostQuorum)
+		return displaced, errs.E(op, errs.Unavailable, lostQuorum)
 	}
 	var expires time.Time
 	take := func(held *spareClaim) (*spareClaim, error) {
@@ -63,16 +65,19 @@ func (l RetirementLock) claim(ctx context.Context, drives []uint16) error {
 			expires = held.Expires
 			return nil, errRetirementClaimed
 		}
+		if held != nil && held.Node != l.Self.String() {
+			displaced = *held
+		}
 		return &spareClaim{Node: l.Self.String(), Expires: time.Now().Add(spareClaimTTL).UTC()}, nil
 	}
 	for until := time.Now().Add(retirementWait); ; {
 		// An interrupted change could leave a claim that is never released.
 		err := l.update(context.WithoutCancel(ctx), take)
 		if !errors.Is(err, errRetirementClaimed) {
-			return errs.Wrap(op, err)
+			return displaced, errs.Wrap(op, err)
 		}
 		if time.Now().After(until) || !retry.Sleep(ctx, retirementPoll) {
-			return errs.E(op, errs.Busy, "another node is checking whether it can retire a drive: try again. "+
+			return displaced, errs.E(op, errs.Busy, "another node is checking whether it can retire a drive: try again. "+
 				"If that node has crashed, its claim expires at "+expires.UTC().Format(time.DateTime)+" UTC")
 		}
 	}
@@ -91,12 +96,14 @@ func (l RetirementLock) mustWaitFor(held *spareClaim, drives []uint16) bool {
 	})
 }
 
-func (l RetirementLock) release(ctx context.Context) {
+// release restores the claim that this node has displaced, because its holder may still be running if
+// its removal was rejected. After a removal, that claim blocks nothing.
+func (l RetirementLock) release(ctx context.Context, displaced spareClaim) {
 	err := l.update(ctx, func(held *spareClaim) (*spareClaim, error) {
 		if held == nil || held.Node != l.Self.String() {
 			return nil, nil
 		}
-		return new(spareClaim), nil
+		return &displaced, nil
 	})
 	if err != nil {
 		l.Logger.Warn("failed to release the claim to retire drives, so other nodes must wait until it expires", "err", err)
