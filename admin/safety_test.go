@@ -70,6 +70,26 @@ func TestClusterHealthChecks(t *testing.T) {
 	}
 }
 
+// The shards of a key with many versions are not counted, and its repair row can list too many drives.
+func TestUncheckedRecordIsOnlyDoubtfulWhileAllDrivesAreOnline(t *testing.T) {
+	l := hosts(t, erasure.Profile{Data: 2, Parity: 2}, slices.Repeat([]uint64{1 << 30}, 4)...)
+	f := newFake()
+	f.paths = serving(l)
+	h := f.handlerOf(l)
+	pending := health.Outstanding{Wants: []health.Want{{Partition: 1, Drives: []uint16{1, 2, 3}, Registers: 1}}}
+	if r := h.reportedRedundancy(pending); !r.Readable || r.Doubtful != 1 || r.Unknown == "" {
+		t.Errorf("got %+v, want one doubtful record and an unknown result", r)
+	}
+
+	pending.Wants[0].Checked = health.Readable
+	if r := h.reportedRedundancy(pending); r.Doubtful != 0 {
+		t.Errorf("after the check: got %+v, want no doubtful record", r)
+	}
+	if r := h.redundancy(pending, 4); r.Doubtful != 1 {
+		t.Errorf("without a drive that the check has counted: got %+v, want one doubtful record", r)
+	}
+}
+
 func TestReportedRedundancyCoversMissedWrites(t *testing.T) {
 	l := hosts(t, erasure.Profile{Data: 7, Parity: 3}, slices.Repeat([]uint64{1 << 30}, 10)...)
 	f := newFake()

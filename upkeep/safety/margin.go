@@ -1,6 +1,8 @@
 package safety
 
 import (
+	"slices"
+
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -81,11 +83,15 @@ func (s *scenario) addPending(m *Margin, w health.Want) {
 	spare, doubtful, unreadable := 0, false, w.Checked == health.Unreadable
 	if !unreadable && w.Partition < s.Layout.Partitions() {
 		g := s.Layout.Group(w.Partition)
+		// The check has counted the shards on all online drives.
+		isReadable := w.Checked == health.Readable && !slices.ContainsFunc(s.without, s.removesOnline)
 		if k := int(g.Profile.Data); s.attributed(w) {
 			spare = s.count(g, current, w.Drives) - k
-			unreadable = w.Checked != health.Readable && s.count(g, filled, w.Drives) < k
+			doubtful = !isReadable && s.count(g, filled, w.Drives) < k
+			// If no member is absent, the drives have probably missed different writes of a busy key.
+			unreadable = doubtful && s.count(g, filled, nil) < len(g.Drives)
 		} else {
-			doubtful = w.Checked != health.Readable && !s.coversAckedWrites(g, filled, int(g.Profile.Parity))
+			doubtful = !isReadable && !s.coversAckedWrites(g, filled, int(g.Profile.Parity))
 		}
 	}
 	m.MayLose = min(m.MayLose, spare)
