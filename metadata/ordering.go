@@ -12,9 +12,9 @@ import (
 // next Prepare reaches such a drive first, the drive rejects that Accept. If the key has older
 // versions, the drive then also misses every later write, until healing has verified all of them.
 
-// maxOrderingDelay limits how long a message waits for the drive's reply to the previous Accept. An
-// Accept that is this far ahead is unlikely to be overtaken, and a distant drive must not fall
-// further behind with each write.
+// maxOrderingDelay limits how long a message waits for the drive's reply to the previous Accept, so
+// that a distant drive does not fall further behind with each write. If a drive lags by this much,
+// its messages are only sent in order, and can again overtake each other.
 const maxOrderingDelay = 10 * time.Millisecond
 
 // lateReplies has a channel for each drive whose reply to an Accept was outstanding when the write
@@ -63,7 +63,8 @@ func (l *lateRounds) replies(key string) lateReplies {
 func (r *round) publishLateReplies() {
 	r.late = make(lateReplies)
 	for pos, drive := range r.g.Drives {
-		if !r.p.responded[pos] && !r.p.behind[pos] {
+		isCatchingUp := r.tried != nil && r.tried[pos]
+		if !r.p.responded[pos] && (!r.p.behind[pos] || isCatchingUp) {
 			r.late[drive] = make(chan struct{})
 		}
 	}

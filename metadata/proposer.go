@@ -52,6 +52,7 @@ type proposer struct {
 	state     *State // the proposed state
 	identity  bool   // the proposed state is p.base, unchanged
 	view      View
+	decided   bool  // a drive has p.base marked as chosen
 	outcome   error // the result to return once p.state is chosen
 	err       error
 	abandoned bool   // the outcome can never be known
@@ -339,7 +340,8 @@ func (p *proposer) fail() step {
 func (p *proposer) choose() step {
 	var top *Row
 	var floor Ballot
-	carry, decided := 0, false
+	carry := 0
+	p.decided = false
 	for _, r := range p.promises {
 		if r == nil {
 			continue
@@ -359,7 +361,7 @@ func (p *proposer) choose() step {
 			if r.Row.Ballot == top.Ballot {
 				carry++
 			}
-			decided = decided || r.Row.Decided && r.Row.State.ID == top.State.ID
+			p.decided = p.decided || r.Row.Decided && r.Row.State.ID == top.State.ID
 		}
 	} else {
 		p.versions = nil
@@ -368,7 +370,7 @@ func (p *proposer) choose() step {
 		p.phase, p.referenced = phaseDone, true
 		return stepDone
 	}
-	chosen := top == nil || decided || carry >= p.q.W || top.State.ID == p.sure
+	chosen := top == nil || p.decided || carry >= p.q.W || top.State.ID == p.sure
 	low := floor
 	if p.mut.noFloorLow {
 		low = Ballot{}
@@ -657,11 +659,21 @@ func (p *proposer) missing() (list []uint8) {
 	return list
 }
 
-// settles reports whether the proposer knows which drives have the state's shards. Only then may it
-// tell the drives to remove their unsettled marks, which are the reminders to check this write. A
-// proposer that only confirmed another proposer's state does not know where the shards are. In that
-// case, the marks stay until a repair has checked the shards.
-func (p *proposer) settles() bool { return p.op != nil && p.outcome == nil }
+// settles reports whether the drives may remove this round's unsettled marks, which are the reminders
+// to check a write. They may if the proposer knows which drives have the state's shards. A proposer that
+// only confirmed another proposer's state does not know that, so its marks stay until a repair has
+// checked the shards.
+//
+// The exception is an identity round whose state was already decided. The round that made that state
+// chosen has left its own marks on a write quorum, and the drives keep those until they are settled.
+// The new marks are still needed in two cases. If a member lacks the new ballot, a membership change
+// finds it through them. If the state is a tombstone, their repair schedules its removal.
+func (p *proposer) settles() bool {
+	if p.op == nil {
+		return p.decided && p.state.Current != nil && !slices.Contains(p.acks, false)
+	}
+	return p.outcome == nil
+}
 
 // topRow is the outcome of a quorum read.
 type topRow struct {

@@ -3,6 +3,7 @@ package metadata
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -190,5 +191,49 @@ func TestMarkThatInheritsTooMuchIsLeftToRepair(t *testing.T) {
 	must(t, w.a.ClearUnsettled(UnsettledRow{Address: w.addr, State: Ballot{Counter: n, Proposer: 1}}))
 	if got := w.marked(); got != 0 {
 		t.Fatalf("the unsettled mark dates from %d, want no mark", got)
+	}
+}
+
+// Orphan collection runs a round on a key for each of its unreferenced data IDs. If those rounds left
+// marks, healing would verify all versions of a busy key again and again.
+func TestIdentityRoundLeavesMarksOnlyForAnUnsettledWrite(t *testing.T) {
+	for _, tc := range []struct {
+		name     string
+		decision *Decision // how the write ended; nil if its writer crashed before the decision
+		marked   bool
+	}{
+		{"settled", &Decision{Settled: true}, false},
+		{"decided, but not settled", &Decision{}, true},
+		{"undecided", nil, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 2)
+				g := c.group("k")
+				header := Header{Partition: g.Partition, Epoch: g.Epoch}
+				ballot := Ballot{Counter: uint64(time.Now().UnixMicro()) + 1, Proposer: 1}
+				version := &Version{Kind: VersionObject, Data: &Data{ID: erasure.NewDataID(), Profile: c.profile, Size: 10}}
+				write := AcceptRequest{Header: header, Address: addr("k"), Ballot: ballot, State: State{ID: ballot, Current: version}}
+				for _, d := range c.drives {
+					_, err := d.Accept(t.Context(), &write)
+					must(t, err)
+					if tc.decision != nil {
+						decision := Decision{Header: header, Address: addr("k"), Ballot: ballot, Settled: tc.decision.Settled}
+						must(t, d.Decide(t.Context(), []Decision{decision}))
+					}
+				}
+
+				cl := c.client()
+				_, _, err := cl.Orphan(t.Context(), g, addr("k"), erasure.NewDataID(), 0)
+				must(t, err)
+				must(t, cl.WaitForSlowDrives(t.Context()))
+				must(t, cl.Close(t.Context()))
+				for i, d := range c.drives {
+					if marks, err := d.Unsettled(nil, 10); err != nil || len(marks) > 0 != tc.marked {
+						t.Errorf("drive %d has the marks %v and the error %v, want a mark: %v", i+1, marks, err, tc.marked)
+					}
+				}
+			})
+		})
 	}
 }
