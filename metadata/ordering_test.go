@@ -10,27 +10,24 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 )
 
-// lateAcceptCluster delays the Accept requests to drive 4, but not its Prepare requests.
+// lateAcceptCluster delays the Accept requests to some drives, but not their Prepare requests.
 type lateAcceptCluster struct {
 	*cluster
-	delay time.Duration
+	from uint16 // the number of the first such drive
 }
 
-type lateAcceptDrive struct {
-	Replica
-	delay time.Duration
-}
+type lateAcceptDrive struct{ Replica }
 
 func (c lateAcceptCluster) Replica(drive uint16) (Replica, bool) {
 	replica, ok := c.cluster.Replica(drive)
-	if drive == 4 {
-		return lateAcceptDrive{replica, c.delay}, ok
+	if drive >= c.from {
+		return lateAcceptDrive{replica}, ok
 	}
 	return replica, ok
 }
 
 func (d lateAcceptDrive) Accept(ctx context.Context, m *AcceptRequest) (*AcceptReply, error) {
-	time.Sleep(d.delay) // The time is virtual.
+	time.Sleep(time.Millisecond) // The time is virtual.
 	return d.Replica.Accept(ctx, m)
 }
 
@@ -45,7 +42,7 @@ func TestWriteDoesNotOvertakeThePreviousWriteOfItsKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const writes = 5
 		c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 2)
-		cl := NewClient(ClientConfig{Replicas: lateAcceptCluster{c, time.Millisecond}, Now: advancingClock()})
+		cl := NewClient(ClientConfig{Replicas: lateAcceptCluster{c, 4}, Now: advancingClock()})
 		began := time.Now()
 		for range writes {
 			must(t, c.push(t.Context(), cl, "k", "v"))

@@ -52,7 +52,6 @@ type proposer struct {
 	state     *State // the proposed state
 	identity  bool   // the proposed state is p.base, unchanged
 	view      View
-	decided   bool  // a drive has p.base marked as chosen
 	outcome   error // the result to return once p.state is chosen
 	err       error
 	abandoned bool   // the outcome can never be known
@@ -156,6 +155,9 @@ func (p *proposer) promise(pos int, r *PrepareReply, err error) step {
 		// A late reply can still confirm that the drive has its shard, which avoids a repair.
 		if err == nil && r.Have && p.phase != phaseIdle {
 			p.have[pos] = true
+		}
+		if err == nil && r.Promised && p.op == nil && p.phase != phaseIdle {
+			p.promises[pos] = r // Only settles reads a late promise.
 		}
 		return stepWait
 	}
@@ -340,8 +342,7 @@ func (p *proposer) fail() step {
 func (p *proposer) choose() step {
 	var top *Row
 	var floor Ballot
-	carry := 0
-	p.decided = false
+	carry, decided := 0, false
 	for _, r := range p.promises {
 		if r == nil {
 			continue
@@ -361,7 +362,7 @@ func (p *proposer) choose() step {
 			if r.Row.Ballot == top.Ballot {
 				carry++
 			}
-			p.decided = p.decided || r.Row.Decided && r.Row.State.ID == top.State.ID
+			decided = decided || r.Row.Decided && r.Row.State.ID == top.State.ID
 		}
 	} else {
 		p.versions = nil
@@ -370,7 +371,7 @@ func (p *proposer) choose() step {
 		p.phase, p.referenced = phaseDone, true
 		return stepDone
 	}
-	chosen := top == nil || p.decided || carry >= p.q.W || top.State.ID == p.sure
+	chosen := top == nil || decided || carry >= p.q.W || top.State.ID == p.sure
 	low := floor
 	if p.mut.noFloorLow {
 		low = Ballot{}
@@ -664,15 +665,28 @@ func (p *proposer) missing() (list []uint8) {
 // only confirmed another proposer's state does not know that, so its marks stay until a repair has
 // checked the shards.
 //
-// The exception is an identity round whose state was already decided. The round that made that state
-// chosen has left its own marks on a write quorum, and the drives keep those until they are settled.
-// The new marks are still needed in two cases. If a member lacks the new ballot, a membership change
-// finds it through them. If the state is a tombstone, their repair schedules its removal.
+// The exception is an identity round that has changed only the ballot. The drives then still have any
+// marks of the round that made the state chosen, and keep those until they are settled. The new marks
+// are still needed in two cases. If a member lacks the new ballot, a membership change finds it through
+// them. If the state is a tombstone, their repair schedules its removal.
 func (p *proposer) settles() bool {
 	if p.op == nil {
-		return p.decided && p.state.Current != nil && !slices.Contains(p.acks, false)
+		return p.allMembersHadDecidedState() && !slices.Contains(p.acks, false) && p.state.Current != nil
 	}
 	return p.outcome == nil
+}
+
+// allMembersHadDecidedState reports whether every member had the proposed state when it promised, and at
+// least one had it marked as chosen.
+func (p *proposer) allMembersHadDecidedState() bool {
+	decided := false
+	for _, r := range p.promises {
+		if r == nil || r.Row == nil || r.Row.State.ID != p.state.ID {
+			return false
+		}
+		decided = decided || r.Row.Decided
+	}
+	return decided
 }
 
 // topRow is the outcome of a quorum read.

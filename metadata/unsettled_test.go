@@ -200,11 +200,13 @@ func TestIdentityRoundLeavesMarksOnlyForAnUnsettledWrite(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		decision *Decision // how the write ended; nil if its writer crashed before the decision
+		drives   int       // the number of drives that have the write
 		marked   bool
 	}{
-		{"settled", &Decision{Settled: true}, false},
-		{"decided, but not settled", &Decision{}, true},
-		{"undecided", nil, true},
+		{"settled", &Decision{Settled: true}, 4, false},
+		{"settled, but missing on a drive", &Decision{Settled: true}, 3, true},
+		{"decided, but not settled", &Decision{}, 4, true},
+		{"undecided", nil, 4, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -214,7 +216,7 @@ func TestIdentityRoundLeavesMarksOnlyForAnUnsettledWrite(t *testing.T) {
 				ballot := Ballot{Counter: uint64(time.Now().UnixMicro()) + 1, Proposer: 1}
 				version := &Version{Kind: VersionObject, Data: &Data{ID: erasure.NewDataID(), Profile: c.profile, Size: 10}}
 				write := AcceptRequest{Header: header, Address: addr("k"), Ballot: ballot, State: State{ID: ballot, Current: version}}
-				for _, d := range c.drives {
+				for _, d := range c.drives[:tc.drives] {
 					_, err := d.Accept(t.Context(), &write)
 					must(t, err)
 					if tc.decision != nil {
@@ -223,7 +225,8 @@ func TestIdentityRoundLeavesMarksOnlyForAnUnsettledWrite(t *testing.T) {
 					}
 				}
 
-				cl := c.client()
+				// The delay keeps an Accept from overtaking its Prepare.
+				cl := NewClient(ClientConfig{Replicas: lateAcceptCluster{c, 1}})
 				_, _, err := cl.Orphan(t.Context(), g, addr("k"), erasure.NewDataID(), 0)
 				must(t, err)
 				must(t, cl.WaitForSlowDrives(t.Context()))

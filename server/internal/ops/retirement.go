@@ -65,7 +65,7 @@ func (l RetirementLock) claim(ctx context.Context, drives []uint16) (displaced s
 			expires = held.Expires
 			return nil, errRetirementClaimed
 		}
-		if held != nil && held.Node != l.Self.String() {
+		if held != nil && held.Node != l.Self.String() && held.isValid(time.Now()) {
 			displaced = *held
 		}
 		return &spareClaim{Node: l.Self.String(), Expires: time.Now().Add(spareClaimTTL).UTC()}, nil
