@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -234,8 +235,10 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 	delay := time.Duration(l.rng.Int64N(int64(10 * time.Second)))
 	m := l.anyMachine()
 
+	var faultsBegan atomic.Bool // The first fault can fail the command before struck is closed.
 	struck := make(chan struct{})
 	strike := sync.OnceFunc(func() {
+		faultsBegan.Store(true)
 		for _, o := range onsets {
 			if o.strike != nil {
 				o.strike()
@@ -255,12 +258,8 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 	starting.Go(func() {
 		code, _, stderr := l.command(m, append([]string{"admin"}, command...)...)
 		l.tracef("ostraka admin %s: exit code %d: %s", strings.Join(command, " "), code, stderr)
-		select {
-		case <-struck:
-		default:
-			if code != 0 {
-				l.failf("`ostraka admin %s` fails before any fault: %s", strings.Join(command, " "), stderr)
-			}
+		if code != 0 && !faultsBegan.Load() {
+			l.failf("`ostraka admin %s` fails before any fault: %s", strings.Join(command, " "), stderr)
 		}
 		if code != 0 {
 			l.finished = nil // The job may not have started.
