@@ -227,6 +227,9 @@ func (x *disaster) createShape(s simShape) {
 	}
 	x.start(x.machines...)
 	time.Sleep(5 * time.Second)
+	for _, m := range x.machines {
+		x.awaitWrites(m)
+	}
 	x.put(plainBucket, nil)
 	x.put(lockedBucket, nil, "X-Amz-Bucket-Object-Lock-Enabled", "true")
 	var list admin.DriveList
@@ -241,6 +244,18 @@ func (x *disaster) createShape(s simShape) {
 			x.disks = append(x.disks, &simDisk{machine: m, num: uint16(*list.Drives[i].Number), path: path, at: path})
 		}
 	}
+}
+
+// awaitWrites waits for up to 30 seconds until a machine accepts writes. A new cluster has no layout
+// until gossip has reported all of its nodes.
+func (x *disaster) awaitWrites(m *simMachine) {
+	for range 30 {
+		if _, _, err := x.request(m, http.MethodGet, "-/ready?writes", nil); err == nil {
+			return
+		}
+		time.Sleep(time.Second)
+	}
+	x.failf("%s does not accept writes after the start", m.name)
 }
 
 // put sends a PUT that must succeed, and returns the ID of the new version.

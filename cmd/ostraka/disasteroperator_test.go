@@ -240,6 +240,8 @@ func (x *disaster) runAdvised(step doctor.Step) bool {
 		}
 	case name == "admin drive attach" && code == 0:
 		old.attached = true
+	case strings.Contains(stderr, claimExpiry):
+		x.awaitClaimExpiry(stderr)
 	}
 	if code == 0 {
 		x.count(name)
@@ -250,6 +252,20 @@ func (x *disaster) runAdvised(step doctor.Step) bool {
 		}
 	}
 	return code == 0 && !x.powerFailed.Load()
+}
+
+// claimExpiry precedes the time in the error for a retirement claim that another node holds.
+const claimExpiry = "If that node has crashed, its claim expires at "
+
+// awaitClaimExpiry waits until the time that such an error shows.
+func (x *disaster) awaitClaimExpiry(stderr string) {
+	_, text, _ := strings.Cut(stderr, claimExpiry)
+	wait := time.Until(must(time.Parse(time.DateTime, text[:len(time.DateTime)])))
+	if wait > maxWaiting {
+		x.failf("a claim blocks the operator for %v", wait)
+	}
+	x.count("claim expired")
+	time.Sleep(wait + time.Second)
 }
 
 // expand returns the arguments of a step's command, with the placeholders replaced.

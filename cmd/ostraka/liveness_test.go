@@ -378,6 +378,14 @@ func (l *liveness) hasQuorum(m *simMachine, unreachable ...*simDisk) bool {
 	return everyPartition(l.layout, l.offline, unreachable, enough)
 }
 
+// planLacksQuorum reports whether the plan gives a partition too few online members for a write quorum.
+// A zone can gain a member, for example, and then fail. A membership change of that partition cannot
+// finish, and blocks it until the operator acts.
+func (l *liveness) planLacksQuorum() bool {
+	enough := func(g placement.Group, offline int) bool { return len(g.Drives)-offline >= g.Quorum.W }
+	return l.planned != nil && !everyPartition(l.planned, l.offline, nil, enough)
+}
+
 // awaitRequests checks that requests succeed through every node that has a quorum.
 func (l *liveness) awaitRequests() {
 	deadline := time.Now().Add(requestPatience)
@@ -394,6 +402,10 @@ func (l *liveness) awaitRequests() {
 		}
 		if err != nil && !l.hasQuorum(m) {
 			continue // The plan has moved partitions since the first request.
+		}
+		if err != nil && l.planLacksQuorum() {
+			l.count("plan without a quorum")
+			continue
 		}
 		if err != nil {
 			l.failf("%s has a quorum, but requests still fail: %v", m.name, err)
