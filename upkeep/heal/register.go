@@ -329,8 +329,18 @@ func (r *Repairs) repairInDeletedBucket(
 	// now. Otherwise such a member would never delete the data: not as garbage, not as an orphan,
 	// and not through State.Dead.
 	online := r.onlinePositions(group)
-	if err := r.Meta.Resync(ctx, group, task.Addr, online); err != nil {
+	if err := r.Meta.ResyncVerified(ctx, group, task.Addr, online, work.StateOf(view)); err != nil {
 		return repairFailed, errs.Wrap(opRepair, err)
+	}
+
+	// The update queries all members, so it can complete an unacknowledged write that the read has
+	// missed. The register must then stay on the work lists, so that the next attempt removes it.
+	latest, err := r.readForRepair(ctx, group, task.Addr)
+	if err != nil {
+		return repairFailed, errs.Wrap(opRepair, err)
+	}
+	if latest.State != nil && latest.State.Current != nil {
+		return changedConcurrently, nil
 	}
 
 	task.verified = &verification{state: work.StateOf(view), epoch: group.Epoch, layoutNumber: layout.Number()}
