@@ -83,7 +83,7 @@ func (s *scenario) addPending(m *Margin, w health.Want) {
 	spare, doubtful, unreadable := 0, false, w.Checked == health.Unreadable
 	if !unreadable && w.Partition < s.Layout.Partitions() {
 		g := s.Layout.Group(w.Partition)
-		// The check has counted the shards on all online drives.
+		// The check counted the shards on all online drives, so it proves nothing if one is removed.
 		isReadable := w.Checked == health.Readable && !slices.ContainsFunc(s.without, s.removesOnline)
 		if k := int(g.Profile.Data); s.attributed(w) {
 			spare = s.count(g, current, w.Drives) - k

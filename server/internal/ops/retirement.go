@@ -53,7 +53,7 @@ func (l RetirementLock) Lock(ctx context.Context, drives []uint16) (context.Cont
 	}, nil
 }
 
-// claim takes the claim. If that overrides another node's claim, it returns the latter.
+// claim takes the claim for this node. If it overrides another node's claim, it returns that claim.
 func (l RetirementLock) claim(ctx context.Context, drives []uint16) (displaced spareClaim, err error) {
 	const op = "server.LockRetirements"
 	if _, err := l.Control.PlanRecovery(); err == nil {
@@ -96,8 +96,9 @@ func (l RetirementLock) mustWaitFor(held *spareClaim, drives []uint16) bool {
 	})
 }
 
-// release restores the claim that this node has displaced, because its holder may still be running if
-// its removal was rejected. After a removal, that claim blocks nothing.
+// release ends this node's claim, and restores any claim that it has displaced. If the removal of the
+// displaced node was rejected, that node may still be retiring a drive. If the node was removed, its
+// claim blocks nothing.
 func (l RetirementLock) release(ctx context.Context, displaced spareClaim) {
 	err := l.update(ctx, func(held *spareClaim) (*spareClaim, error) {
 		if held == nil || held.Node != l.Self.String() {
