@@ -443,7 +443,8 @@ func (s *Store) fenceDrives(ctx context.Context, b Bucket, all bool) error {
 // fenceGrace is how long fenceDrives waits for drives that it does not need.
 const fenceGrace = 250 * time.Millisecond
 
-// fenceOnce sends the fence to every drive once. stale reports that a drive asked for a retry.
+// fenceOnce sends the fence to every drive once. stale reports that a drive asked for a retry,
+// even if enough other drives have stored the fence.
 func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, err error) {
 	const op = "object.fence"
 	l, err := s.layout("fence")
@@ -489,7 +490,7 @@ func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, 
 	if next < l.Partitions() {
 		return stale, errs.E(op, errs.Unavailable, fmt.Sprintf("cannot block writes to the bucket: too few drives of partition %d responded", next))
 	}
-	return false, nil
+	return stale, nil
 }
 
 // fencedEnough reports whether the members of g that are not fenced are too few for a write quorum.

@@ -124,8 +124,13 @@ type scanFunc func(context.Context, placement.Cover, metadata.ScanOptions) (meta
 
 // scanWithRetry fetches a page by calling scan. If the bucket or a partition has a newer epoch, it
 // updates b and retries.
+//
+// A fenced listing needs a read quorum of fenced drives, but Store.fence can succeed with fewer. If such
+// a listing fails, the fence is sent again, until no drive rejects it because of a membership change.
 func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, scan scanFunc) (metadata.ScanPage, error) {
 	var wait retryBudget
+	fenceEpoch := b.Epoch
+	mayLackFence := o.Fenced
 	for {
 		l, err := s.layout(op)
 		if err != nil {
@@ -147,6 +152,12 @@ func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metad
 				return metadata.ScanPage{}, err
 			}
 			return page, nil
+		}
+
+		needsFence := mayLackFence && b.Epoch == fenceEpoch && errs.Is(err, errs.Unavailable)
+		if needsFence && wait.pause(ctx) {
+			mayLackFence, _ = s.fenceOnce(ctx, *b, true) // If this fails, the next scan reports the error.
+			continue
 		}
 
 		layoutReplaced := errs.Is(err, errs.Unavailable) && s.control.Layout().Number() != l.Number()

@@ -171,6 +171,13 @@ func (f faulty) Prepare(ctx context.Context, m *metadata.PrepareRequest) (*metad
 	return f.Drive.Prepare(ctx, m)
 }
 
+func (f faulty) Fence(ctx context.Context, m *metadata.FenceRequest) error {
+	if err := f.fail("fence"); err != nil {
+		return err
+	}
+	return f.Drive.Fence(ctx, m)
+}
+
 func (f faulty) Scan(ctx context.Context, m *metadata.ScanRequest) (*metadata.ScanReply, error) {
 	r, err := f.Drive.Scan(ctx, m)
 	if p := f.s.listed.Load(); p != nil && err == nil {

@@ -1,0 +1,91 @@
+package object
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// partlyFenceableStack returns a 4+2 stack with the bucket "bkt". For the given duration, only the drives
+// 1 to accepting store a fence, and the others return rejection. With this profile, two fenced drives block
+// writes, but a listing needs four.
+func partlyFenceableStack(t *testing.T, accepting uint16, rejection error, duration time.Duration) *stack {
+	s := newStack(t, stackOptions{drives: 6, prof: erasure.Profile{Data: 4, Parity: 2}})
+	s.bucketFor("bkt", Unversioned)
+
+	end := time.Now().Add(duration)
+	fault := func(drive uint16, op string) error {
+		if op == "fence" && drive > accepting && time.Now().Before(end) {
+			return rejection
+		}
+		return nil
+	}
+	s.fault.Store(&fault)
+	return s
+}
+
+func TestBucketDeletionWaitsForDrivesThatChangeEpochs(t *testing.T) {
+	for accepting := range uint16(6) {
+		synctest.Test(t, func(t *testing.T) {
+			s := partlyFenceableStack(t, accepting, errWedged, time.Second)
+			if err := s.DeleteBucket(t.Context(), "bkt"); err != nil {
+				t.Fatalf("%d drives accepted the first fence: %v", accepting, err)
+			}
+			if _, err := s.HeadBucket(t.Context(), "bkt"); !errors.Is(err, ErrNoSuchBucket) {
+				t.Errorf("%d drives accepted the first fence: got %v, want ErrNoSuchBucket", accepting, err)
+			}
+		})
+	}
+}
+
+func TestBucketReopensIfTooFewDrivesStoreTheFence(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		rejection error
+		wantWait  time.Duration
+	}{
+		{"the membership change never ends", errWedged, maxRetryWait},
+		{"the drives have failed", errs.E("test", errs.Drive, "I/O error"), 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := partlyFenceableStack(t, 3, c.rejection, time.Hour)
+				start := time.Now()
+				if err := s.DeleteBucket(t.Context(), "bkt"); !errs.Is(err, errs.Unavailable) {
+					t.Errorf("got %v, want Unavailable", err)
+				}
+				if waited := time.Since(start).Truncate(time.Second); waited != c.wantWait {
+					t.Errorf("the deletion failed after %v, want %v", waited, c.wantWait)
+				}
+				if _, err := s.put("bkt", "k", []byte("x"), PutOptions{}); err != nil {
+					t.Errorf("write after the failed deletion: %v", err)
+				}
+			})
+		})
+	}
+}
+
+func TestFencedListingUsesDrivesThatMissedTheFence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := partlyFenceableStack(t, 4, errWedged, time.Second)
+		if _, err := s.put("bkt", "k", []byte("x"), PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		b, _ := s.control.Bucket("bkt")
+		replicator := NewReplicator(s.Store)
+		if err := replicator.Fence(t.Context(), b); err != nil {
+			t.Fatal(err)
+		}
+
+		s.down[1].Store(true)
+		keys, _, err := replicator.Keys(t.Context(), b, "")
+		if err != nil || !slices.Equal(keys, []string{"k"}) {
+			t.Errorf("got %q and error %v, want the key k", keys, err)
+		}
+	})
+}
