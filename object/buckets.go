@@ -261,9 +261,7 @@ func (s *Store) finishDelete(ctx context.Context, op string, b Bucket, epoch uin
 	if err == nil {
 		// Remove the multipart uploads before the deletion is final. No background task scans a
 		// deleted bucket, so parts that a crash left behind after that point would never be
-		// collected. The cost is that the uploads are lost even if the deletion fails. However,
-		// only the final step can still fail, and any request that finds the bucket in the deleting
-		// state resumes the deletion.
+		// collected. The cost is that these uploads are lost even if the deletion then fails.
 		err = s.endUploads(ctx, op, b)
 	}
 	if err == nil {
@@ -285,9 +283,11 @@ func (s *Store) finishDelete(ctx context.Context, op string, b Bucket, epoch uin
 	// Reopen the bucket even if the client has disconnected.
 	undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.c.CallTimeout)
 	defer cancel()
-	if e := s.control.ReopenBucket(undo, b.ID, epoch); e != nil && !errs.Is(e, errs.NotFound) {
+	reopenErr := s.control.ReopenBucket(undo, b.ID, epoch)
+	endedByOtherRequest := errs.Is(reopenErr, errs.NotFound) || errs.Is(reopenErr, errs.Stale)
+	if reopenErr != nil && !endedByOtherRequest {
 		s.log.Warn("a bucket deletion failed, and writes to the bucket could not be unblocked; retry the deletion to fix this",
-			"bucket", b.Name, "error", e)
+			"bucket", b.Name, "error", reopenErr)
 	}
 	return err
 }
@@ -373,13 +373,20 @@ func (s *Store) ResumeDeletions(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
-// endUploads removes all multipart uploads of a bucket that has no objects.
+// endUploads removes all multipart uploads of a bucket that is being deleted and has no objects.
 func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
+	deletionEpoch := b.Epoch
 	o := metadata.ScanOptions{Kind: metadata.KindUpload, Limit: MaxListKeys, Fenced: true}
 	for {
 		page, err := s.scan(ctx, op, &b, o, false)
 		if err != nil {
 			return err
+		}
+		if len(page.Items) > 0 {
+			// Check after the scan, so that the page has no upload from after the bucket reopened.
+			if err := s.requireDeletion(ctx, op, b, deletionEpoch); err != nil {
+				return err
+			}
 		}
 		for i := range page.Items {
 			a := &page.Items[i].Address
@@ -396,6 +403,22 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 		}
 		o.After, o.AfterPrefix, o.AfterSub = page.After, page.AfterPrefix, page.AfterSub
 	}
+}
+
+// requireDeletion returns an error if another request has finished or canceled the deletion of b that
+// has the given epoch.
+func (s *Store) requireDeletion(ctx context.Context, op string, b Bucket, epoch uint64) error {
+	if err := s.control.Refresh(ctx); err != nil {
+		return errs.Wrap("object."+op, err)
+	}
+	current, exists := s.control.BucketByID(b.ID)
+	if !exists {
+		return fail(op, &Failure{Reason: ErrNoSuchBucket, Bucket: b.Name})
+	}
+	if !current.Deleting || current.Epoch != epoch {
+		return errs.E("object."+op, errs.Busy, "another request canceled the deletion of the bucket")
+	}
+	return nil
 }
 
 // abortAndClear removes one multipart upload of a bucket that has no objects. It aborts the upload

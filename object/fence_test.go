@@ -1,6 +1,7 @@
 package object
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -88,4 +89,35 @@ func TestFencedListingUsesDrivesThatMissedTheFence(t *testing.T) {
 			t.Errorf("got %q and error %v, want the key k", keys, err)
 		}
 	})
+}
+
+// A client gives up on a slow deletion, which reopens the bucket, while a second request is still
+// running the same deletion.
+func TestCanceledBucketDeletionKeepsLaterUploads(t *testing.T) {
+	for _, accepting := range []uint16{0, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			s := partlyFenceableStack(t, accepting, errWedged, time.Second)
+			startDeletion := func(ctx context.Context) <-chan error {
+				result := make(chan error, 1)
+				go func() { result <- s.DeleteBucket(ctx, "bkt") }()
+				synctest.Wait()
+				return result
+			}
+			ctx, disconnect := context.WithCancel(t.Context())
+			first := startDeletion(ctx)
+			second := startDeletion(t.Context())
+			disconnect()
+			if err := <-first; err == nil {
+				t.Fatal("the canceled deletion succeeded")
+			}
+
+			id, parts := s.openUpload(t, "bkt")
+			if err := <-second; !errs.Is(err, errs.Busy) {
+				t.Errorf("%d drives accepted the first fence: the second deletion returned %v, want Busy", accepting, err)
+			}
+			if _, err := s.CompleteUpload(t.Context(), "bkt", "k", id, parts, CompleteOptions{}); err != nil {
+				t.Errorf("%d drives accepted the first fence: completing the upload: %v", accepting, err)
+			}
+		})
+	}
 }
