@@ -84,7 +84,6 @@ func (s *server) runAdmin(args ...string) {
 func TestCanStopWaitsForANodeToCatchUp(t *testing.T) {
 	t.Parallel()
 	all := formCluster(t)
-	all[0].threeVoters(all[1:]...)
 	gateway := newMember(t, "gateway", 0, all[0], "z9")
 	gateway.start()
 	gateway.makeBucket("data")

@@ -168,7 +168,8 @@ func (m *member) zones() (zones []string) {
 	return zones
 }
 
-// formCluster starts three servers that wait for each other, and returns them ready.
+// formCluster starts three servers that wait for each other. It returns them when they are ready, and
+// the control plane has three voters.
 func formCluster(t *testing.T) []*member {
 	t.Helper()
 	first := newMember(t, "server", 2, nil, "z1", "--expect", "3")
@@ -184,6 +185,7 @@ func formCluster(t *testing.T) []*member {
 	for _, m := range all {
 		poll(t, time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
+	first.threeVoters(all[1:]...)
 	return all
 }
 
@@ -245,7 +247,6 @@ func TestThreeServersFormOneCluster(t *testing.T) {
 		t.Errorf("a node with a different secret printed %q, want an error about the secret", out)
 	}
 
-	all[0].threeVoters(all[1:]...)
 	all[1].kill()
 	for i, m := range []*member{all[0], all[2], gateway} {
 		key := fmt.Sprintf("without-%d", i)

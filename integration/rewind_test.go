@@ -148,7 +148,6 @@ func TestRewindSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
 	needLong(t, "three nodes and a gateway go through leader elections")
 	nodes := formCluster(t)
-	nodes[0].threeVoters(nodes[1:]...)
 	gateway := newMember(t, "gateway", 0, nodes[0], "gateway")
 	gateway.start()
 	b := newDamagedBucket(t, gateway.server, 2000, 100)

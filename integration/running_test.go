@@ -203,7 +203,6 @@ func TestCommonHealthCheckPathsWork(t *testing.T) {
 func TestStopWhileWaitingForOtherNodes(t *testing.T) {
 	t.Parallel()
 	all := formCluster(t)
-	all[0].threeVoters(all[1:]...)
 	for _, m := range all {
 		m.onlyDrives()
 		m.stop(time.Minute)
