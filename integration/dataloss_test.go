@@ -332,6 +332,7 @@ func fillCluster(t *testing.T) (*runbookOperator, []*member) {
 	for _, m := range nodes {
 		poll(t, 2*time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
+	nodes[0].threeVoters(nodes[1:]...)
 	nodes[3].makeBucket("photos")
 	o := &runbookOperator{t: t, s: nodes[3].server}
 	o.write(0)

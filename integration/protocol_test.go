@@ -141,6 +141,7 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	for _, m := range append(slices.Clone(nodes), old, current) {
 		poll(t, time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
 	}
+	first.threeVoters(nodes[1:]...)
 	if err := newMinioStore(t, old.server, loadBucket).core.MakeBucket(t.Context(), loadBucket, minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
 	}
