@@ -223,7 +223,7 @@ func (s *Store) ChangeBucketConfig(ctx context.Context, handle Bucket, document 
 //     others cannot form a write quorum. These members then reject any Prepare from an older epoch.
 //   - List it again from a read quorum of fenced members, resolving writes whose outcome is
 //     undecided.
-//   - Make the deletion final.
+//   - Remove the multipart uploads, and make the deletion final.
 func (s *Store) DeleteBucket(ctx context.Context, bucket Bucket) error {
 	const op = "DeleteBucket"
 	b, err := s.bucket(ctx, op, bucket, false)
@@ -394,7 +394,14 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 			if err != nil {
 				return err
 			}
-			if err := s.multipart(op, loc, a.Upload).abortAndClear(ctx); err != nil {
+			u := s.multipart(op, loc, a.Upload)
+			if hasEnded(page.Items[i].State) {
+				// The upload ended before the bucket could reopen, so no object uses its parts.
+				err = u.clear(ctx)
+			} else {
+				err = u.abortAndClear(ctx)
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -405,8 +412,8 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 	}
 }
 
-// requireDeletion returns an error if another request has finished or canceled the deletion of b that
-// has the given epoch.
+// requireDeletion returns an error if another request has finished, canceled or restarted the deletion
+// of b that has the given epoch.
 func (s *Store) requireDeletion(ctx context.Context, op string, b Bucket, epoch uint64) error {
 	if err := s.control.Refresh(ctx); err != nil {
 		return errs.Wrap("object."+op, err)
@@ -416,33 +423,38 @@ func (s *Store) requireDeletion(ctx context.Context, op string, b Bucket, epoch 
 		return fail(op, &Failure{Reason: ErrNoSuchBucket, Bucket: b.Name})
 	}
 	if !current.Deleting || current.Epoch != epoch {
-		return errs.E("object."+op, errs.Busy, "another request canceled the deletion of the bucket")
+		return errs.E("object."+op, errs.Busy, "another request canceled or restarted the deletion of the bucket")
 	}
 	return nil
 }
 
-// abortAndClear removes one multipart upload of a bucket that has no objects. It aborts the upload
-// first and then deletes the parts. Otherwise, if the bucket reopened, a client could complete an
-// upload whose parts are gone.
+// abortAndClear removes a multipart upload that had not ended when a bucket deletion listed it. The
+// bucket can reopen at any time, and a client can then complete the upload. The parts are therefore
+// deleted only if the upload has been aborted.
 func (u multipartUpload) abortAndClear(ctx context.Context) error {
 	st, err := u.read(ctx)
 	if err != nil {
 		return err
 	}
-	if st != nil && (st.Current.Status == metadata.UploadOpen || isCompleting(st)) {
-		if err := u.abort(ctx, st); err != nil {
-			now, e := u.read(ctx)
-			switch {
-			case e != nil:
-				return e
-			case now != nil && now.Current.Status == metadata.UploadCompleted:
-				return fail(u.op, &Failure{Reason: ErrBucketNotEmpty, Bucket: u.loc.bucket.Name})
-			case now != nil && now.Current.Status != metadata.UploadAborted:
-				return err
-			}
+	var abortErr error
+	if !hasEnded(st) {
+		if abortErr = u.abort(ctx, st); abortErr == nil {
+			return u.clear(ctx)
+		}
+		if st, err = u.read(ctx); err != nil {
+			return err
 		}
 	}
-	return u.clear(ctx)
+	switch {
+	case st == nil:
+		return nil // Another request has removed the upload.
+	case st.Current.Status == metadata.UploadAborted:
+		return u.clear(ctx)
+	case st.Current.Status == metadata.UploadCompleted:
+		return fail(u.op, &Failure{Reason: ErrBucketNotEmpty, Bucket: u.loc.bucket.Name})
+	default:
+		return abortErr
+	}
 }
 
 // fence blocks writes from older bucket epochs, by storing the bucket's current epoch on every
@@ -466,8 +478,8 @@ func (s *Store) fenceDrives(ctx context.Context, b Bucket, all bool) error {
 // fenceGrace is how long fenceDrives waits for drives that it does not need.
 const fenceGrace = 250 * time.Millisecond
 
-// fenceOnce sends the fence to every drive once. stale reports that a drive asked for a retry,
-// even if enough other drives have stored the fence.
+// fenceOnce sends the fence to every drive once. stale reports that a drive rejected it because of a
+// membership change, even if enough other drives have stored it.
 func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, err error) {
 	const op = "object.fence"
 	l, err := s.layout("fence")

@@ -101,6 +101,11 @@ func isCompleting(st *metadata.State) bool {
 	return st != nil && st.Current != nil && (st.Current.Status == metadata.UploadCompleting || st.Current.Status == metadata.UploadAborting)
 }
 
+// hasEnded reports whether an upload has been completed, aborted or removed.
+func hasEnded(st *metadata.State) bool {
+	return st == nil || st.Current == nil || st.Current.Status == metadata.UploadCompleted || st.Current.Status == metadata.UploadAborted
+}
+
 // isCurrentUpload reports whether the record's current version was created by the given upload.
 func isCurrentUpload(st *metadata.State, id metadata.UploadID) bool {
 	return st != nil && st.Current != nil && st.Current.Upload == id

@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"slices"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
 )
 
 // partlyFenceableStack returns a 4+2 stack with the bucket "bkt". For the given duration, only the drives
@@ -119,5 +121,33 @@ func TestCanceledBucketDeletionKeepsLaterUploads(t *testing.T) {
 				t.Errorf("%d drives accepted the first fence: completing the upload: %v", accepting, err)
 			}
 		})
+	}
+}
+
+// While a deletion aborts the first of two uploads, the bucket reopens, and a client completes the second.
+func TestCanceledBucketDeletionKeepsThePartsOfANewObject(t *testing.T) {
+	ctx := t.Context()
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	oneID, _ := s.openUpload(t, "bkt")
+	otherID, parts := s.openUpload(t, "bkt") // Both uploads have the same part.
+	id := max(oneID, otherID)                // The uploads of a key are listed by ID.
+	errOf(t, s.meta.WaitForSlowDrives(ctx))
+
+	deleter := s.racedBy(t, "prepare", metadata.KindUpload, func() {
+		b, _ := s.control.Bucket("bkt")
+		noError(t, s.control.ReopenBucket(ctx, b.ID, b.Epoch))
+		_, err := s.CompleteUpload(ctx, "bkt", "k", id, parts, CompleteOptions{})
+		noError(t, err)
+	})
+	if err := deleter.DeleteBucket(ctx, "bkt"); !errors.Is(err, ErrBucketNotEmpty) {
+		t.Errorf("the deletion returned %v, want ErrBucketNotEmpty", err)
+	}
+
+	b, _ := s.control.Bucket("bkt")
+	uploadID, err := hex.DecodeString(id)
+	errOf(t, err)
+	if n := s.partsLeft(b, metadata.UploadID(uploadID)); n != len(parts) {
+		t.Errorf("the object has %d part records, want %d", n, len(parts))
 	}
 }
