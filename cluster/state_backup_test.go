@@ -101,7 +101,6 @@ func TestSecondRestoreOfABackupRaisesBucketEpochsAgain(t *testing.T) {
 	})
 }
 
-// A drive lets a plan undo a membership change that has the plan's own ID.
 func TestRestoreDropsTheRecordOfReencoding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := founded(t, 1)
@@ -117,6 +116,7 @@ func TestRestoreDropsTheRecordOfReencoding(t *testing.T) {
 	})
 }
 
+// A drive lets a plan undo a membership change that has the plan's own ID.
 func TestSecondRestoreOfABackupReusesNoPlanID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, _ := founded(t, 1)

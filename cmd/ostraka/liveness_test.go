@@ -386,6 +386,12 @@ func (l *liveness) planLacksQuorum() bool {
 	return l.planned != nil && !everyPartition(l.planned, l.offline, nil, enough)
 }
 
+// reportsBlockedPartitions reports whether the doctor finds blocked partitions on a machine.
+func (l *liveness) reportsBlockedPartitions(m *simMachine) bool {
+	diagnosis, _ := l.consultAt(m)
+	return slices.ContainsFunc(diagnosis.Findings, func(f doctor.Finding) bool { return f.Code == doctor.PartitionsBlocked })
+}
+
 // awaitRequests checks that requests succeed through every node that has a quorum.
 func (l *liveness) awaitRequests() {
 	deadline := time.Now().Add(requestPatience)
@@ -403,7 +409,7 @@ func (l *liveness) awaitRequests() {
 		if err != nil && !l.hasQuorum(m) {
 			continue // The plan has moved partitions since the first request.
 		}
-		if err != nil && l.planLacksQuorum() {
+		if err != nil && l.planLacksQuorum() && l.reportsBlockedPartitions(m) {
 			l.count("plan without a quorum")
 			continue
 		}
