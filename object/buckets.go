@@ -387,6 +387,10 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 			if err := s.requireDeletion(ctx, op, b, deletionEpoch); err != nil {
 				return err
 			}
+			// Another request may have committed a completion that only a few drives had accepted.
+			if err := s.requireEmpty(ctx, op, b, true); err != nil {
+				return err
+			}
 		}
 		for i := range page.Items {
 			a := &page.Items[i].Address
@@ -395,8 +399,8 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 				return err
 			}
 			u := s.multipart(op, loc, a.Upload)
-			if hasEnded(page.Items[i].State) {
-				// The upload ended before the bucket could reopen, so no object uses its parts.
+			if isFinished(page.Items[i].State) {
+				// The bucket was empty after the upload had finished, so no object uses its parts.
 				err = u.clear(ctx)
 			} else {
 				err = u.abortAndClear(ctx)
@@ -412,8 +416,8 @@ func (s *Store) endUploads(ctx context.Context, op string, b Bucket) error {
 	}
 }
 
-// requireDeletion returns an error if another request has finished, canceled or restarted the deletion
-// of b that has the given epoch.
+// requireDeletion returns an error if another request has finished, canceled or restarted the
+// deletion of b that has the given epoch.
 func (s *Store) requireDeletion(ctx context.Context, op string, b Bucket, epoch uint64) error {
 	if err := s.control.Refresh(ctx); err != nil {
 		return errs.Wrap("object."+op, err)
@@ -428,7 +432,7 @@ func (s *Store) requireDeletion(ctx context.Context, op string, b Bucket, epoch 
 	return nil
 }
 
-// abortAndClear removes a multipart upload that had not ended when a bucket deletion listed it. The
+// abortAndClear removes a multipart upload that was unfinished when a bucket deletion listed it. The
 // bucket can reopen at any time, and a client can then complete the upload. The parts are therefore
 // deleted only if the upload has been aborted.
 func (u multipartUpload) abortAndClear(ctx context.Context) error {
@@ -437,7 +441,7 @@ func (u multipartUpload) abortAndClear(ctx context.Context) error {
 		return err
 	}
 	var abortErr error
-	if !hasEnded(st) {
+	if !isFinished(st) {
 		if abortErr = u.abort(ctx, st); abortErr == nil {
 			return u.clear(ctx)
 		}
@@ -478,8 +482,8 @@ func (s *Store) fenceDrives(ctx context.Context, b Bucket, all bool) error {
 // fenceGrace is how long fenceDrives waits for drives that it does not need.
 const fenceGrace = 250 * time.Millisecond
 
-// fenceOnce sends the fence to every drive once. stale reports that a drive rejected it because of a
-// membership change, even if enough other drives have stored it.
+// fenceOnce sends the fence to every drive once. stale reports that a drive rejected it because of
+// a membership change, even if enough other drives have stored it.
 func (s *Store) fenceOnce(ctx context.Context, b Bucket, all bool) (stale bool, err error) {
 	const op = "object.fence"
 	l, err := s.layout("fence")

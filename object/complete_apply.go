@@ -101,8 +101,8 @@ func isCompleting(st *metadata.State) bool {
 	return st != nil && st.Current != nil && (st.Current.Status == metadata.UploadCompleting || st.Current.Status == metadata.UploadAborting)
 }
 
-// hasEnded reports whether an upload has been completed, aborted or removed.
-func hasEnded(st *metadata.State) bool {
+// isFinished reports whether an upload has been completed, aborted or removed.
+func isFinished(st *metadata.State) bool {
 	return st == nil || st.Current == nil || st.Current.Status == metadata.UploadCompleted || st.Current.Status == metadata.UploadAborted
 }
 

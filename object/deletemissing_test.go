@@ -56,6 +56,12 @@ func TestDeletionOfAMissingKeyOverrulesAFailedWrite(t *testing.T) {
 // putOnFirstDriveOnly runs a PUT that fails after drive 1 has accepted it. Drive 4 must be offline.
 func (s *stack) putOnFirstDriveOnly(t *testing.T, bucket, key string) {
 	t.Helper()
+	s.writeOnFirstDriveOnly(t, func() (Info, error) { return s.put(bucket, key, []byte("failed"), PutOptions{}) })
+}
+
+// writeOnFirstDriveOnly is like putOnFirstDriveOnly for any write.
+func (s *stack) writeOnFirstDriveOnly(t *testing.T, write func() (Info, error)) {
+	t.Helper()
 	var arrived sync.WaitGroup
 	var once [4]sync.Once
 	arrived.Add(3)
@@ -72,8 +78,8 @@ func (s *stack) putOnFirstDriveOnly(t *testing.T, bucket, key string) {
 	s.fault.Store(&fault)
 	defer s.took.Store(nil)
 	defer s.fault.Store(nil)
-	if _, err := s.put(bucket, key, []byte("failed"), PutOptions{}); err == nil {
-		t.Fatal("the PUT succeeded with one drive")
+	if _, err := write(); err == nil {
+		t.Fatal("the write succeeded with one drive")
 	}
 }
 

@@ -1,10 +1,12 @@
 package object
 
 import (
+	"bytes"
 	"context"
 	"encoding/hex"
 	"errors"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,7 +126,8 @@ func TestCanceledBucketDeletionKeepsLaterUploads(t *testing.T) {
 	}
 }
 
-// While a deletion aborts the first of two uploads, the bucket reopens, and a client completes the second.
+// While a deletion aborts the first of two uploads, the bucket reopens, and a client completes the
+// second.
 func TestCanceledBucketDeletionKeepsThePartsOfANewObject(t *testing.T) {
 	ctx := t.Context()
 	s := newStack(t, stackOptions{})
@@ -144,10 +147,123 @@ func TestCanceledBucketDeletionKeepsThePartsOfANewObject(t *testing.T) {
 		t.Errorf("the deletion returned %v, want ErrBucketNotEmpty", err)
 	}
 
+	s.requireParts(t, id, len(parts))
+}
+
+// uploadOfKey returns the upload of the key "k" in the bucket "bkt", in the bucket's current epoch.
+func (s *stack) uploadOfKey(t *testing.T, id string) multipartUpload {
 	b, _ := s.control.Bucket("bkt")
-	uploadID, err := hex.DecodeString(id)
+	loc, err := s.locateIn("test", b, []byte("k"))
+	noError(t, err)
+	decoded, err := hex.DecodeString(id)
+	noError(t, err)
+	return s.multipart("test", loc, metadata.UploadID(decoded))
+}
+
+// requireParts checks the number of part records of an upload of the key "k" in the bucket "bkt".
+func (s *stack) requireParts(t *testing.T, id string, want int) {
+	t.Helper()
+	u := s.uploadOfKey(t, id)
+	if n := s.partsLeft(u.loc.bucket, u.id); n != want {
+		t.Errorf("the upload has %d part records, want %d", n, want)
+	}
+}
+
+// Only drive 1 accepts a completion, and the listings of a deletion miss that drive. A second request for
+// the same deletion then reaches it, and commits the object.
+func TestBucketDeletionKeepsThePartsOfACompletionThatCommitsLate(t *testing.T) {
+	ctx := t.Context()
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	id, parts := s.openUpload(t, "bkt")
+	s.interruptCompletion(t, id, parts)
+	_, err := s.Delete(ctx, "bkt", "k", DeleteOptions{})
 	errOf(t, err)
-	if n := s.partsLeft(b, metadata.UploadID(uploadID)); n != len(parts) {
-		t.Errorf("the object has %d part records, want %d", n, len(parts))
+	errOf(t, s.meta.WaitForSlowDrives(ctx))
+
+	s.down[4].Store(true)
+	s.writeOnFirstDriveOnly(t, func() (Info, error) { return s.CompleteUpload(ctx, "bkt", "k", id, parts, CompleteOptions{}) })
+	errOf(t, s.meta.WaitForSlowDrives(ctx))
+	s.down[4].Store(false)
+	s.down[1].Store(true)
+
+	deleter := s.racedBy(t, "scan", metadata.KindUpload, func() {
+		s.down[1].Store(false)
+		s.down[4].Store(true)
+		if err := s.uploadOfKey(t, id).abortAndClear(ctx); !errors.Is(err, ErrBucketNotEmpty) {
+			t.Errorf("the second request got %v, want ErrBucketNotEmpty", err)
+		}
+	})
+	if err := deleter.DeleteBucket(ctx, "bkt"); !errors.Is(err, ErrBucketNotEmpty) {
+		t.Fatalf("the deletion returned %v, want ErrBucketNotEmpty", err)
+	}
+	s.requireParts(t, id, len(parts))
+}
+
+// staleReads rejects the reads of one bucket epoch, as a drive does during a membership change. It calls
+// beforeRejection first.
+type staleReads struct {
+	metadata.Replica
+	epoch           uint64
+	beforeRejection func()
+}
+
+func (d staleReads) Read(ctx context.Context, m *metadata.ReadRequest) (*metadata.ReadReply, error) {
+	if m.BucketEpoch != d.epoch {
+		return d.Replica.Read(ctx, m)
+	}
+	d.beforeRejection()
+	return nil, errWedged
+}
+
+// wrappedReplicas applies wrap to every replica.
+type wrappedReplicas struct {
+	replicas
+	wrap func(metadata.Replica) metadata.Replica
+}
+
+func (r wrappedReplicas) Replica(num uint16) (metadata.Replica, bool) {
+	d, ok := r.replicas.Replica(num)
+	return r.wrap(d), ok
+}
+
+// A write reads before it updates the record. A bucket deletion starts during that read, so the retried
+// read uses the deletion's epoch.
+func TestWriteDoesNotPassTheFenceAfterARetriedRead(t *testing.T) {
+	for name, write := range map[string]func(g Named, id string, parts []CompletedPart) (Info, error){
+		"completion": func(g Named, id string, parts []CompletedPart) (Info, error) {
+			return g.CompleteUpload(t.Context(), "bkt", "k", id, parts, CompleteOptions{})
+		},
+		"conditional PUT": func(g Named, _ string, _ []CompletedPart) (Info, error) {
+			const size = 100 << 10
+			o := PutOptions{Size: size, If: Conditions{IfNoneMatch: []string{"*"}}}
+			return g.Put(t.Context(), "bkt", "k", bytes.NewReader(body(1, size)), o)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ctx := t.Context()
+			s := newStack(t, stackOptions{})
+			s.bucketFor("bkt", Unversioned)
+			id, parts := s.openUpload(t, "bkt")
+			b, _ := s.control.Bucket("bkt")
+
+			beginDeletion := sync.OnceFunc(func() {
+				_, err := s.control.BeginDeleteBucket(ctx, b.ID)
+				noError(t, err)
+				deleting, _ := s.control.Bucket("bkt")
+				noError(t, s.fence(ctx, deleting))
+			})
+			wrap := func(d metadata.Replica) metadata.Replica { return staleReads{d, b.Epoch, beginDeletion} }
+			meta := metadata.NewClient(metadata.ClientConfig{Replicas: wrappedReplicas{replicas{s, false}, wrap}})
+			g := s.gateway(meta, stackOptions{})
+			defer func() { errOf(t, errors.Join(g.Close(ctx), meta.Close(ctx))) }()
+
+			if _, err := write(g, id, parts); !errs.Is(err, errs.Busy) {
+				t.Errorf("the write returned %v, want Busy", err)
+			}
+			if err := s.DeleteBucket(ctx, "bkt"); err != nil {
+				t.Errorf("resuming the deletion: %v", err)
+			}
+		})
 	}
 }

@@ -72,7 +72,7 @@ func (s *Store) TryLifecycle(ctx context.Context, b Bucket, l *bucket.Lifecycle,
 	if l.AbortsUploads() {
 		o.Kind = metadata.KindUpload
 		err = s.forEachItem(ctx, op, &b, o, false, func(it *metadata.ScanItem) error {
-			if hasEnded(it.State) {
+			if isFinished(it.State) {
 				return nil
 			}
 			if end, rule := l.Aborts(string(it.Address.Key), time.Unix(0, it.State.Current.ModTime), day); !end.IsZero() && !end.After(at) {

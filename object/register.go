@@ -160,6 +160,13 @@ func (s *Store) updateBody(
 		return pin(ctx, b)
 	}
 	for i := 0; ; {
+		if loc.writes && loc.bucket.Deleting {
+			// An earlier read of the request has loaded the epoch of a bucket deletion. With
+			// that epoch, the write would pass the deletion's fence.
+			if err := s.refresh(ctx, op, loc, true); err != nil {
+				return outcome{}, unknownIfSent(op, &o, err)
+			}
+		}
 		if body != nil {
 			if err := body.followLayout(loc.layout); err != nil {
 				return outcome{}, unknownIfSent(op, &o, err)

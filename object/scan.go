@@ -125,9 +125,9 @@ type scanFunc func(context.Context, placement.Cover, metadata.ScanOptions) (meta
 // scanWithRetry fetches a page by calling scan. If the bucket or a partition has a newer epoch, it
 // updates b and retries.
 //
-// A fenced listing needs a read quorum of fenced drives, but Store.fence can succeed with fewer. If such
-// a listing fails, the fence is sent again. This repeats, within the retry budget, while drives reject
-// the fence because of a membership change.
+// A fenced listing needs a read quorum of fenced drives, but Store.fence can succeed with fewer. If
+// such a listing fails, the fence is sent again. This repeats, within the retry budget, while drives
+// reject the fence because of a membership change.
 func (s *Store) scanWithRetry(ctx context.Context, op string, b *Bucket, o metadata.ScanOptions, scan scanFunc) (metadata.ScanPage, error) {
 	var wait retryBudget
 	fenceEpoch := b.Epoch

@@ -98,7 +98,7 @@ func (s *Store) countUsage(ctx context.Context, op string, b Bucket) (n metadata
 	}
 	o = metadata.ScanOptions{Kind: metadata.KindUpload, Limit: s.usage.page}
 	return n, s.forEachItem(ctx, op, &b, o, false, func(it *metadata.ScanItem) error {
-		if hasEnded(it.State) {
+		if isFinished(it.State) {
 			return nil
 		}
 		loc, err := s.locateIn(op, b, it.Address.Key)
