@@ -215,7 +215,7 @@ func (s *Store) ChangeBucketConfig(ctx context.Context, handle Bucket, document 
 // DeleteBucket deletes an empty bucket. Incomplete multipart uploads do not prevent this and are
 // deleted with the bucket, as on AWS.
 //
-// The protocol has five steps. A failure before the last one reopens the bucket for writes.
+// The protocol has six steps. A failure before the last one reopens the bucket for writes.
 //
 //   - List the bucket and check that it is empty.
 //   - Mark it as deleting, with a new bucket epoch.
@@ -223,7 +223,8 @@ func (s *Store) ChangeBucketConfig(ctx context.Context, handle Bucket, document 
 //     others cannot form a write quorum. These members then reject any Prepare from an older epoch.
 //   - List it again from a read quorum of fenced members, resolving writes whose outcome is
 //     undecided.
-//   - Remove the multipart uploads, and make the deletion final.
+//   - Remove the multipart uploads.
+//   - Make the deletion final.
 func (s *Store) DeleteBucket(ctx context.Context, bucket Bucket) error {
 	const op = "DeleteBucket"
 	b, err := s.bucket(ctx, op, bucket, false)

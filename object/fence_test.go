@@ -169,8 +169,8 @@ func (s *stack) requireParts(t *testing.T, id string, want int) {
 	}
 }
 
-// Only drive 1 accepts a completion, and the listings of a deletion miss that drive. A second request for
-// the same deletion then reaches it, and commits the object.
+// Only drive 1 accepts a completion, and the listings of a deletion miss that drive. A second
+// request for the same deletion then reaches it, and commits the object.
 func TestBucketDeletionKeepsThePartsOfACompletionThatCommitsLate(t *testing.T) {
 	ctx := t.Context()
 	s := newStack(t, stackOptions{})
@@ -200,8 +200,8 @@ func TestBucketDeletionKeepsThePartsOfACompletionThatCommitsLate(t *testing.T) {
 	s.requireParts(t, id, len(parts))
 }
 
-// staleReads rejects the reads of one bucket epoch, as a drive does during a membership change. It calls
-// beforeRejection first.
+// staleReads rejects the reads of one bucket epoch, as a drive does during a membership change.
+// It calls beforeRejection first.
 type staleReads struct {
 	metadata.Replica
 	epoch           uint64
@@ -227,8 +227,8 @@ func (r wrappedReplicas) Replica(num uint16) (metadata.Replica, bool) {
 	return r.wrap(d), ok
 }
 
-// A write reads before it updates the record. A bucket deletion starts during that read, so the retried
-// read uses the deletion's epoch.
+// A write reads before it updates the record. A bucket deletion starts during that read, so the
+// retried read uses the deletion's epoch.
 func TestWriteDoesNotPassTheFenceAfterARetriedRead(t *testing.T) {
 	for name, write := range map[string]func(g Named, id string, parts []CompletedPart) (Info, error){
 		"completion": func(g Named, id string, parts []CompletedPart) (Info, error) {
@@ -254,9 +254,7 @@ func TestWriteDoesNotPassTheFenceAfterARetriedRead(t *testing.T) {
 				noError(t, s.fence(ctx, deleting))
 			})
 			wrap := func(d metadata.Replica) metadata.Replica { return staleReads{d, b.Epoch, beginDeletion} }
-			meta := metadata.NewClient(metadata.ClientConfig{Replicas: wrappedReplicas{replicas{s, false}, wrap}})
-			g := s.gateway(meta, stackOptions{})
-			defer func() { errOf(t, errors.Join(g.Close(ctx), meta.Close(ctx))) }()
+			g := s.gatewayThrough(t, wrappedReplicas{replicas{s, false}, wrap})
 
 			if _, err := write(g, id, parts); !errs.Is(err, errs.Busy) {
 				t.Errorf("the write returned %v, want Busy", err)

@@ -151,7 +151,9 @@ func (s *Store) reload(ctx context.Context, op string, loc *keyLocation, write b
 	}
 	next := newKeyLocation(l, b, loc.key)
 	next.writes = loc.writes
+	next.beganInDeletion = loc.beganInDeletion
 	next.retryBudget = loc.retryBudget
+	next.turn = loc.turn
 	next.annotations = loc.annotations
 	next.unmarked, next.recounted = loc.unmarked, loc.recounted
 	next.defaults, next.checked = loc.defaults, loc.checked

@@ -31,6 +31,9 @@ type keyLocation struct {
 	// checked is true if bucket is at least as new as the state that the request's freshness.Check
 	// found. See Store.checkSettings.
 	checked bool
+	// beganInDeletion is true if the bucket was already being deleted when the key was located. Only
+	// such a location may update registers in the deletion's epoch, to remove uploads and parts.
+	beganInDeletion bool
 	// damage caches the result of Store.findDamage.
 	damage damageKnowledge
 }
@@ -112,7 +115,8 @@ func (s *Store) layout(op string) (*placement.Layout, error) {
 
 // newKeyLocation returns the location of a key of b in the layout l.
 func newKeyLocation(l *placement.Layout, b Bucket, key []byte) *keyLocation {
-	return &keyLocation{bucket: b, layout: l, key: key, group: l.Group(l.PartitionOf(b.ID, key))}
+	group := l.Group(l.PartitionOf(b.ID, key))
+	return &keyLocation{bucket: b, layout: l, key: key, group: group, beganInDeletion: b.Deleting}
 }
 
 // locateIn locates the registers of a key in b, without looking up the bucket.

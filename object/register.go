@@ -160,7 +160,7 @@ func (s *Store) updateBody(
 		return pin(ctx, b)
 	}
 	for i := 0; ; {
-		if loc.writes && loc.bucket.Deleting {
+		if loc.bucket.Deleting && !loc.beganInDeletion {
 			// An earlier read of the request has loaded the epoch of a bucket deletion. With
 			// that epoch, the write would pass the deletion's fence.
 			if err := s.refresh(ctx, op, loc, true); err != nil {

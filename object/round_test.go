@@ -54,12 +54,18 @@ func (s *stack) racedBy(t *testing.T, call string, kind metadata.RegisterKind, r
 			once.Do(rival)
 		}
 	}
-	meta := metadata.NewClient(metadata.ClientConfig{Replicas: intercepted{replicas{s, false}, hook}, CallTimeout: time.Minute})
-	g := s.gateway(meta, stackOptions{})
 	t.Cleanup(func() {
-		errOf(t, errors.Join(g.Close(context.Background()), meta.Close(context.Background())))
 		once.Do(func() { t.Errorf("the gateway sent no %s for a register of kind %d", call, kind) })
 	})
+	return s.gatewayThrough(t, intercepted{replicas{s, false}, hook})
+}
+
+// gatewayThrough returns a gateway that reaches the metadata through r. Its timeouts are long, so that
+// a busy machine does not change which messages it sends.
+func (s *stack) gatewayThrough(t *testing.T, r metadata.Replicas) Named {
+	meta := metadata.NewClient(metadata.ClientConfig{Replicas: r, CallTimeout: time.Minute, HedgeAfter: time.Minute})
+	g := s.gateway(meta, stackOptions{})
+	t.Cleanup(func() { errOf(t, errors.Join(g.Close(context.Background()), meta.Close(context.Background()))) })
 	return g
 }
 
@@ -266,5 +272,22 @@ func TestUnknownOutcomeOfLastAttemptIsReported(t *testing.T) {
 	_, err = s.Store.update(t.Context(), "Test", loc, loc.objectAddress(), metadata.Operation{}, apply)
 	if !errs.Is(err, errs.Unknown) {
 		t.Errorf("got %v of kind %v, want an unknown outcome", err, errs.KindOf(err))
+	}
+}
+
+// If a key lost its turn, the other updates of its batch would wait for it while they hold their locks.
+func TestReloadedLocationKeepsItsTurn(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Unversioned)
+	b, _ := s.control.Bucket("bkt")
+	loc, err := s.locate(t.Context(), "test", b, "k", true)
+	errOf(t, err)
+	turn := s.meta.Together(1)[0]
+	defer turn.Leave()
+	loc.turn = turn
+
+	errOf(t, s.reload(t.Context(), "test", loc, true, nil))
+	if loc.turn != turn {
+		t.Error("the location has lost its turn")
 	}
 }
