@@ -16,6 +16,9 @@ import (
 //   - An unpublished move gets another destination, as it does if its destination is force-removed.
 //   - A published move gets a handover: an ordinary move of the same slot, from the full drive to
 //     another one. Publishing the handover ends the original move. See placement.Layout.HandOver.
+//
+// The moves of a partition need distinct destinations, and its other moves wait for its rebuild. If
+// the only drive with space is the destination of an unstarted balancing move, that move is dropped.
 
 // IsHandover reports whether move passes a slot on from a working drive on which it is still being
 // rebuilt.
@@ -59,13 +62,20 @@ func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBu
 		return nil, stuck
 	}
 	var candidate placement.Move
+	var mayDisplace bool
+	balancing := make(map[partitionDrive]bool) // the destinations of the moves that can be displaced
 	destinations := s.newChooser(func(num uint16) bool {
 		move := candidate
 		move.To = num
-		return s.mayReceive(plan, num) && budget.Accepts(move)
+		isAvailable := mayDisplace || !balancing[partitionDrive{move.Partition, num}]
+		return isAvailable && s.mayReceive(plan, num) && budget.Accepts(move)
 	})
 	published := make(map[placement.Move]bool)
 	for _, move := range plan.Moves {
+		if s.isDisplaceable(plan, move) {
+			balancing[partitionDrive{move.Partition, move.To}] = true
+			continue
+		}
 		destinations.taken[move.Partition] = append(destinations.taken[move.Partition], move.To)
 		published[move.Move] = move.State == placement.MovePublished
 	}
@@ -75,7 +85,12 @@ func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBu
 		if published[move] {
 			candidate.From = move.To
 		}
+		mayDisplace = false
 		to, err := destinations.choose(move.Partition, move.Position, move.To)
+		if err != nil {
+			mayDisplace = true
+			to, err = destinations.choose(move.Partition, move.Position, move.To)
+		}
 		if err != nil {
 			remaining = append(remaining, move)
 			continue
@@ -85,6 +100,13 @@ func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBu
 		redirected = append(redirected, candidate)
 	}
 	return redirected, remaining
+}
+
+// isDisplaceable reports whether a rebuild may take the destination of move. That is true of an
+// unstarted move that only balances the drives.
+func (s *State) isDisplaceable(plan *MovePlan, move placement.PlannedMove) bool {
+	isRequired := move.Joins() || s.Retired(move.From) || slices.Contains(plan.Leaving, move.From) || s.IsHandover(move.Move)
+	return s.isDroppable(move) && !isRequired
 }
 
 // mayReceive reports whether a drive may become the destination of further moves of plan.
@@ -99,11 +121,17 @@ func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) error {
 		return errNotFinalized("cluster.RedirectRebuilds")
 	}
 	for _, move := range list {
-		isTaken := slices.ContainsFunc(plan.Moves, func(other placement.PlannedMove) bool {
+		rival := slices.IndexFunc(plan.Moves, func(other placement.PlannedMove) bool {
 			return other.Partition == move.Partition && other.To == move.To
 		})
-		if !isTaken && s.mayReceive(plan, move.To) && !s.layout.TakesBack(move) && s.checkMove(move) == nil {
-			s.redirectRebuild(plan, move)
+		isTaken := rival >= 0 && !s.isDisplaceable(plan, plan.Moves[rival])
+		if isTaken || !s.mayReceive(plan, move.To) || s.layout.TakesBack(move) || s.checkMove(move) != nil {
+			continue
+		}
+		if s.redirectRebuild(plan, move) {
+			plan.dropMoves(func(other placement.PlannedMove) bool {
+				return other.Partition == move.Partition && other.To == move.To && s.isDisplaceable(plan, other)
+			})
 		}
 	}
 	s.cancelIncompleteDrains(plan)
@@ -111,11 +139,11 @@ func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) error {
 	return nil
 }
 
-// redirectRebuild makes move part of plan, if it continues a rebuild.
-func (s *State) redirectRebuild(plan *MovePlan, move placement.Move) {
+// redirectRebuild makes move part of plan if it continues a rebuild, and reports whether it did.
+func (s *State) redirectRebuild(plan *MovePlan, move placement.Move) bool {
 	isHandover := s.IsHandover(move)
 	if move.Joins() || !isHandover && !s.Retired(move.From) {
-		return
+		return false
 	}
 	i := slices.IndexFunc(plan.Moves, func(other placement.PlannedMove) bool {
 		return slotOf(other.Move) == slotOf(move) && other.From == move.From && other.State != placement.MovePublished
@@ -131,7 +159,10 @@ func (s *State) redirectRebuild(plan *MovePlan, move placement.Move) {
 		plan.dropMoves(func(other placement.PlannedMove) bool {
 			return slotOf(other.Move) == slotOf(move) && other.From == previous && s.isDroppable(other)
 		})
+	default:
+		return false
 	}
+	return true
 }
 
 // publishHandovers publishes the given handovers, ends the rebuilds that they continue, and returns

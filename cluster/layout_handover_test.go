@@ -91,6 +91,58 @@ func TestPublishedRebuildIsHandedOver(t *testing.T) {
 	m.wantRebuiltOn(rebuild, handover.To)
 }
 
+// The plan also moves another slot of the rebuild's partition, to the drive called wanted.
+func TestRebuildDisplacesOnlyABalancingMove(t *testing.T) {
+	for _, c := range []struct {
+		name                       string
+		othersHaveSpace, isDrain   bool
+		wantRedirect, wantDisplace bool
+	}{
+		{name: "no other drive has space", wantRedirect: true, wantDisplace: true},
+		{name: "another drive has space", othersHaveSpace: true, wantRedirect: true},
+		{name: "the move drains a drive", isDrain: true},
+	} {
+		for _, isPublished := range []bool{false, true} {
+			m, rebuild := newRebuilding(t)
+			members := m.s.Layout().Group(rebuild.Partition).Drives
+			outsiders := slices.DeleteFunc([]uint16{2, 3, 4, 5, 6}, func(num uint16) bool {
+				return num == rebuild.To || slices.Contains(members, num)
+			})
+			wanted := outsiders[0]
+			position := (rebuild.Position + 1) % len(members)
+			other := placement.Move{Partition: rebuild.Partition, Position: position, From: members[position], To: wanted}
+			plan := m.s.moves.plan
+			plan.Moves = append(plan.Moves, placement.PlannedMove{Move: other})
+			plan.Total++
+			if c.isDrain {
+				plan.Leaving = append(plan.Leaving, other.From)
+			}
+			if isPublished {
+				m.publishMoves(rebuild)
+			}
+
+			full := fullDrives{rebuild.To}
+			if !c.othersHaveSpace {
+				full = append(full, outsiders[1:]...)
+			}
+			redirected, _ := m.s.chooseRebuildDestinations([]placement.Move{rebuild}, full)
+			if (len(redirected) == 1) != c.wantRedirect {
+				t.Fatalf("%s, published %v: the rebuild is redirected as %v", c.name, isPublished, redirected)
+			}
+			if !c.wantRedirect {
+				continue
+			}
+			for range 2 {
+				m.must(&command{op: opRedirectRebuilds, id: plan.ID, move: moveCommand{moves: redirected}})
+			}
+			if isDisplaced := m.s.moves.plan.find(other) < 0; isDisplaced != c.wantDisplace {
+				t.Errorf("%s, published %v: displaced is %v, want %v", c.name, isPublished, isDisplaced, c.wantDisplace)
+			}
+			m.wantRebuiltOn(rebuild, redirected[0].To)
+		}
+	}
+}
+
 func TestHandoverOutlastsTheFailureOfEitherDrive(t *testing.T) {
 	for _, state := range []placement.MoveState{placement.MovePlanned, placement.MoveBegun, placement.MovePublished} {
 		for _, sourceFails := range []bool{false, true} {
