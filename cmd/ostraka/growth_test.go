@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // This file has directed scenarios in which a drive fails or fills up during a plan. Like the other
@@ -74,6 +76,10 @@ func (x *disaster) pauseWhileShardsMove(command ...string) {
 		}
 	}
 	x.mustRun("heal", "pause")
+}
+
+// awaitPause removes the heal limit, and waits for the copies that were running at the pause.
+func (x *disaster) awaitPause() {
 	x.mustRun("heal", "limit", "off")
 	time.Sleep(12 * time.Second)
 	if len(x.readLayout().Moving()) == 0 {
@@ -97,6 +103,7 @@ func TestSimWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
 		rebalance := func() {
 			l.joinNode()
 			l.pauseWhileShardsMove(l.planLayout()...)
+			l.awaitPause()
 		}
 		replace := func() {
 			old := l.disks[0]
@@ -130,6 +137,7 @@ func simulateFullDestination(t *testing.T, nodes int, needsNode bool) {
 		create := func() {
 			l.createShape(simShape{nodes: nodes, drives: 1, data: 2, parity: 1})
 			l.write(disasterKeys)
+			l.fillPartitions()
 			time.Sleep(12 * time.Second)
 		}
 		removeNode := func() {
@@ -139,8 +147,11 @@ func simulateFullDestination(t *testing.T, nodes int, needsNode bool) {
 			l.pauseWhileShardsMove("node", "drain", dead.name, "--dead", "--yes")
 		}
 		fill := func() {
-			full = l.disk(l.readLayout().Moving()[0].To)
+			moves := l.readLayout().Moving()
+			rebuild := slices.IndexFunc(moves, func(m placement.Move) bool { return l.disk(m.From).dead })
+			full = l.disk(moves[rebuild].To)
 			l.fs.fullDir.Store(&full.path)
+			l.awaitPause()
 			time.Sleep(30 * time.Second)
 			l.mustRun("heal", "resume")
 		}
@@ -154,12 +165,25 @@ func simulateFullDestination(t *testing.T, nodes int, needsNode bool) {
 			time.Sleep(30 * time.Second)
 			l.checkAllReadable()
 		}
-		return []func(){create, removeNode, fill, l.addNodesUntilThePlanEnds, verify}
+		return []func(){create, removeNode, fill, l.endPlanWithoutFreeingSpace, verify}
 	})
 }
 
-// addNodesUntilThePlanEnds waits for the open plan. Of the doctor's advice, it only adds nodes.
-func (l *liveness) addNodesUntilThePlanEnds() {
+// fillPartitions writes more data than a destination receives under the heal limit before the pause.
+// A full drive does not delay a move whose shards it already has.
+func (x *disaster) fillPartitions() {
+	for i := range 60 {
+		body := bytes.Repeat([]byte{byte(i)}, 2*simChunkSize)
+		v := &simVersion{bucket: plainBucket, key: fmt.Sprint("large-", i), etag: etagOf(body)}
+		x.put(v.bucket+"/"+v.key, body)
+		x.written[v.etag] = true
+		x.versions = append(x.versions, v)
+	}
+}
+
+// endPlanWithoutFreeingSpace waits for the open plan. Of the doctor's advice, it only adds nodes and
+// reverts the plan. A revert is needed if the plan also balances the remaining drives.
+func (l *liveness) endPlanWithoutFreeingSpace() {
 	var text string
 	for range 10 {
 		time.Sleep(30 * time.Second)
@@ -169,8 +193,14 @@ func (l *liveness) addNodesUntilThePlanEnds() {
 		var diagnosis doctor.Diagnosis
 		diagnosis, text = l.consult()
 		for _, f := range diagnosis.Findings {
-			if step := f.Branches[len(f.Branches)-1].Steps[0]; step.Action == doctor.AddNodes {
-				l.perform(step)
+			if f.Code != doctor.PlanNeedsSpace {
+				continue
+			}
+			for _, step := range f.Branches[len(f.Branches)-1].Steps {
+				isRevert := step.Action == doctor.Run && commandName(step.Command) == "admin layout revert"
+				if step.Action == doctor.AddNodes || isRevert {
+					l.perform(step)
+				}
 			}
 		}
 	}
