@@ -18,7 +18,8 @@ import (
 //     another one. Publishing the handover ends the original move. See placement.Layout.HandOver.
 //
 // The moves of a partition need distinct destinations, and its other moves wait for its rebuild. If
-// the only drive with space is the destination of an unstarted balancing move, that move is dropped.
+// the only drive with space is the destination of an unstarted balancing move, the partition's
+// balancing moves are dropped. The planner chose them together, so none of them is kept alone.
 
 // IsHandover reports whether move passes a slot on from a working drive on which it is still being
 // rebuilt.
@@ -72,7 +73,7 @@ func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBu
 	})
 	published := make(map[placement.Move]bool)
 	for _, move := range plan.Moves {
-		if s.isDisplaceable(plan, move) {
+		if s.IsDisplaceable(move) {
 			balancing[partitionDrive{move.Partition, move.To}] = true
 			continue
 		}
@@ -102,10 +103,11 @@ func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBu
 	return redirected, remaining
 }
 
-// isDisplaceable reports whether a rebuild may take the destination of move. That is true of an
-// unstarted move that only balances the drives.
-func (s *State) isDisplaceable(plan *MovePlan, move placement.PlannedMove) bool {
-	isRequired := move.Joins() || s.Retired(move.From) || slices.Contains(plan.Leaving, move.From) || s.IsHandover(move.Move)
+// IsDisplaceable reports whether a rebuild may take the destination of a move of the open plan. That
+// is true of an unstarted balancing move, which is not part of a widening, a drain or a rebuild.
+func (s *State) IsDisplaceable(move placement.PlannedMove) bool {
+	isDrain := slices.Contains(s.moves.plan.Leaving, move.From)
+	isRequired := move.Joins() || isDrain || s.Retired(move.From) || s.IsHandover(move.Move)
 	return s.isDroppable(move) && !isRequired
 }
 
@@ -124,13 +126,13 @@ func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) error {
 		rival := slices.IndexFunc(plan.Moves, func(other placement.PlannedMove) bool {
 			return other.Partition == move.Partition && other.To == move.To
 		})
-		isTaken := rival >= 0 && !s.isDisplaceable(plan, plan.Moves[rival])
+		isTaken := rival >= 0 && !s.IsDisplaceable(plan.Moves[rival])
 		if isTaken || !s.mayReceive(plan, move.To) || s.layout.TakesBack(move) || s.checkMove(move) != nil {
 			continue
 		}
-		if s.redirectRebuild(plan, move) {
+		if s.redirectRebuild(plan, move) && rival >= 0 {
 			plan.dropMoves(func(other placement.PlannedMove) bool {
-				return other.Partition == move.Partition && other.To == move.To && s.isDisplaceable(plan, other)
+				return other.Partition == move.Partition && s.IsDisplaceable(other)
 			})
 		}
 	}

@@ -111,9 +111,15 @@ func TestRebuildDisplacesOnlyABalancingMove(t *testing.T) {
 			wanted := outsiders[0]
 			position := (rebuild.Position + 1) % len(members)
 			other := placement.Move{Partition: rebuild.Partition, Position: position, From: members[position], To: wanted}
+			position = (position + 1) % len(members)
+			third := placement.Move{Partition: rebuild.Partition, Position: position, From: members[position], To: outsiders[1]}
 			plan := m.s.moves.plan
 			plan.Moves = append(plan.Moves, placement.PlannedMove{Move: other})
 			plan.Total++
+			if c.wantDisplace {
+				plan.Moves = append(plan.Moves, placement.PlannedMove{Move: third})
+				plan.Total++
+			}
 			if c.isDrain {
 				plan.Leaving = append(plan.Leaving, other.From)
 			}
@@ -137,6 +143,9 @@ func TestRebuildDisplacesOnlyABalancingMove(t *testing.T) {
 			}
 			if isDisplaced := m.s.moves.plan.find(other) < 0; isDisplaced != c.wantDisplace {
 				t.Errorf("%s, published %v: displaced is %v, want %v", c.name, isPublished, isDisplaced, c.wantDisplace)
+			}
+			if m.s.moves.plan.find(third) >= 0 {
+				t.Errorf("%s, published %v: the plan keeps the move %v without the displaced one", c.name, isPublished, third)
 			}
 			m.wantRebuiltOn(rebuild, redirected[0].To)
 		}

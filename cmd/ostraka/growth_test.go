@@ -149,6 +149,10 @@ func simulateFullDestination(t *testing.T, nodes int, needsNode bool) {
 		fill := func() {
 			moves := l.readLayout().Moving()
 			rebuild := slices.IndexFunc(moves, func(m placement.Move) bool { return l.disk(m.From).dead })
+			if rebuild < 0 {
+				l.failf("test setup: no rebuild is among the moves %v", moves)
+				return
+			}
 			full = l.disk(moves[rebuild].To)
 			l.fs.fullDir.Store(&full.path)
 			l.awaitPause()
@@ -158,6 +162,12 @@ func simulateFullDestination(t *testing.T, nodes int, needsNode bool) {
 		verify := func() {
 			if added := len(l.machines) > nodes; added != needsNode {
 				l.failf("the operator has added a node: %v, want %v", added, needsNode)
+			}
+			layout := l.readLayout()
+			for _, d := range l.disks {
+				if d.dead && len(layout.PartitionsOf(d.num))+len(layout.MovesFrom(d.num)) > 0 {
+					l.failf("the plan has ended without rebuilding drive %d", d.num)
+				}
 			}
 			// Every object must have regained its spare shard.
 			other := slices.IndexFunc(l.disks, func(d *simDisk) bool { return d != full })

@@ -79,7 +79,7 @@ func (c Control) Plan() (rebalance.MovePlan, bool) {
 		return rebalance.MovePlan{}, false
 	}
 	return rebalance.MovePlan{MovePlan: *p, Elsewhere: !c.Leads(), Lost: c.Retired,
-		Abandoned: s.Abandoned(), Replacements: s.Replacements(), HandsOver: s.IsHandover}, true
+		Abandoned: s.Abandoned(), Replacements: s.Replacements(), HandsOver: s.IsHandover, Displaceable: s.IsDisplaceable}, true
 }
 
 // fences returns the current epoch of each bucket that is being deleted or is past its first epoch.

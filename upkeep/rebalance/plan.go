@@ -20,6 +20,12 @@ type MovePlan struct {
 	Replacements []cluster.Replacement
 	// HandsOver is cluster.State.IsHandover. If nil, no move is a handover.
 	HandsOver func(placement.Move) bool
+	// Displaceable is cluster.State.IsDisplaceable. If nil, a rebuild displaces no move.
+	Displaceable func(placement.PlannedMove) bool
+}
+
+func (p *MovePlan) isDisplaceable(move placement.PlannedMove) bool {
+	return p.Displaceable != nil && p.Displaceable(move)
 }
 
 func (p *MovePlan) isHandover(move placement.Move) bool {

@@ -179,8 +179,14 @@ func (b *redirectBudget) overloadsMetadataDisk(move placement.Move) bool {
 	}
 	group := b.layout.Group(move.Partition)
 	planned := slices.Clone(group.Drives)
+	displaces := slices.ContainsFunc(b.plan.Moves, func(other placement.PlannedMove) bool {
+		return other.Partition == move.Partition && other.To == move.To
+	})
 	for _, other := range b.plan.Moves {
-		if other.Partition == move.Partition && other.State != placement.MovePublished && !other.Joins() {
+		if other.Partition != move.Partition || displaces && b.plan.isDisplaceable(other) {
+			continue
+		}
+		if other.State != placement.MovePublished && !other.Joins() {
 			planned[other.Position] = other.To
 		}
 	}

@@ -47,6 +47,18 @@ func TestRedirectedRebuildsNeedSpaceAndASeparateMetadataDisk(t *testing.T) {
 		}
 	}
 
+	// The rebuild displaces this move, so the destination counts only once.
+	b.plan.Moves = []placement.PlannedMove{{Move: placement.Move{Position: 1, From: members[1], To: move.To}}}
+	b.plan.Displaceable = func(placement.PlannedMove) bool { return true }
+	b.sharedDisks = placement.SharedDisks{"ssd": {move.To}}
+	if !b.Accepts(move) {
+		t.Error("the destination of a displaced move is rejected")
+	}
+	b.sharedDisks = placement.SharedDisks{"ssd": {move.To, members[1]}}
+	if b.Accepts(move) {
+		t.Error("the source of a displaced move counts as leaving the partition")
+	}
+
 	b.sharedDisks = nil
 	b.Reserve(move)
 	if b.Accepts(move) {
