@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -108,18 +109,30 @@ func TestValuesComplete(t *testing.T) {
 	}
 }
 
+// silentServer is an http.RoundTripper that never responds.
+type silentServer struct{}
+
+func (silentServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+// The completion does not wait for the goroutine that sends its request. synctest does, so that the
+// goroutine cannot race with later tests that replace http.DefaultTransport.
 func TestCompletionGivesUpIfTheServerDoesNotRespond(t *testing.T) {
-	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case <-r.Context().Done():
-		case <-time.After(time.Minute):
-			io.WriteString(w, `{"buckets":[{"bucket":"late"}]}`)
+	transport := http.DefaultTransport
+	defer func() { http.DefaultTransport = transport }()
+	http.DefaultTransport = silentServer{}
+
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		if got := completions(t, "http://127.0.0.1:9000", 0, "admin rewind "); got != "" {
+			t.Errorf("got %q, want no completions", got)
 		}
-	}))
-	defer h.Close()
-	if got := completions(t, h.URL, time.Millisecond, "admin rewind "); got != "" {
-		t.Errorf("got %q, want no completions", got)
-	}
+		if waited := time.Since(start); waited != defaultCompletionTimeout {
+			t.Errorf("the completion waited for %v, want %v", waited, defaultCompletionTimeout)
+		}
+	})
 }
 
 func TestCompletedChoicesAreDocumented(t *testing.T) {
