@@ -44,6 +44,16 @@ func (s *server) finalization() *finalization {
 	return is[0].Finalization
 }
 
+func (s *server) checkAdvisesFinalizing() {
+	s.t.Helper()
+	if f := s.finalization(); f == nil || len(f.Waiting) == 0 || len(f.Older) != 0 {
+		s.t.Errorf("before finalizing, the status is %+v, want pending features and no older nodes", f)
+	}
+	if out, stderr, err := s.ostraka("admin", "info"); err != nil || !strings.Contains(out, "ostraka admin cluster finalize") {
+		s.t.Errorf("info does not advise finalizing: %v: %s%s", err, out, stderr)
+	}
+}
+
 // ends waits for a process that must fail to start, and returns its output.
 func (s *server) ends() string {
 	s.t.Helper()
@@ -91,11 +101,10 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 		if (err == nil) != (r.clusterVersion >= 3) || err != nil && !strings.Contains(stderr, "ostraka admin cluster finalize") {
 			t.Errorf("account limits, a feature of cluster version 3, at version %d: %v: %s", r.clusterVersion, err, stderr)
 		}
-		if f := m.finalization(); f == nil || len(f.Waiting) == 0 || len(f.Older) != 0 {
-			t.Errorf("before finalizing, the status is %+v, want pending features and no older nodes", f)
-		}
-		if out, stderr, err := m.ostraka("admin", "info"); err != nil || !strings.Contains(out, "ostraka admin cluster finalize") {
-			t.Errorf("info does not advise finalizing: %v: %s%s", err, out, stderr)
+		if r.needsFinalizing() {
+			m.checkAdvisesFinalizing()
+		} else if f := m.finalization(); f != nil {
+			t.Errorf("at the same cluster version, the finalization status is %+v, want nil", f)
 		}
 		m.stop(time.Minute)
 		if _, err := os.Stat(m.dirs[0] + "/ostraka.recovery"); err == nil && r.clusterVersion < 4 {
@@ -108,6 +117,10 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 		m.put(bucket, key, body[1:])
 		m.get(bucket, key, body[1:])
 	}
+	if !r.needsFinalizing() {
+		return
+	}
+
 	m.stop(time.Minute)
 	m.runs("")
 	m.start()
@@ -137,7 +150,8 @@ func TestPreviousReleaseRejectsNewDrives(t *testing.T) {
 	eachRelease(t, testNewStoreIsRejected)
 }
 
-func testNewStoreIsRejected(t *testing.T, _ *release, old string) {
+func testNewStoreIsRejected(t *testing.T, r *release, old string) {
+	r.skipUnlessItNeedsFinalizing(t)
 	m := &member{server: start(t, 3)}
 	if f := m.finalization(); f != nil {
 		t.Errorf("a new store has the finalization status %+v, want nil", f)
@@ -235,6 +249,7 @@ func TestAClusterIsFinalizedOnceAllItsNodesAreUpgraded(t *testing.T) {
 }
 
 func testRollingUpgrade(t *testing.T, r *release, old string) {
+	r.skipUnlessItNeedsFinalizing(t)
 	body := randomBody(1, 200_000)
 	all := formerCluster(t, old, body)
 

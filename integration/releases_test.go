@@ -32,9 +32,14 @@ var releases = []*release{
 	{version: "0.4.0", commit: "6efc50d66d691df2120f6ac6a1b72c2ccb859092", clusterVersion: 4},
 	{version: "0.5.0", commit: "1dae634da5376c3eaf405a9f73be3b56f9c6cef7", clusterVersion: 5},
 	{version: "0.6.0", commit: "c57a984ca9a6b7ee8882c53dff1de0deb347346d", clusterVersion: 6},
+	{version: "0.7.0", commit: "9b4faa449785a15a3a42e9a09604cc7e375e93d8", clusterVersion: 7},
 }
 
-// previousRelease is the only release that tests use without -long.
+// currentClusterVersion is the cluster version of this build. If it is out of date,
+// TestServerCanBeDowngradedUntilItIsFinalized fails.
+const currentClusterVersion = 7
+
+// previousRelease is the newest release before this build.
 var previousRelease = releases[len(releases)-1]
 
 // releaseAt returns the release that introduced a cluster version.
@@ -53,11 +58,22 @@ func eachRelease(t *testing.T, test func(t *testing.T, r *release, exe string)) 
 	}
 }
 
+// needsFinalizing reports whether an upgrade from the release raises the cluster version.
+func (r *release) needsFinalizing() bool { return r.clusterVersion < currentClusterVersion }
+
+// skipUnlessItNeedsFinalizing skips a test of finalizing if the release has this build's cluster version.
+func (r *release) skipUnlessItNeedsFinalizing(t *testing.T) {
+	t.Helper()
+	if !r.needsFinalizing() {
+		t.Skipf("release %s has the same cluster version as this build", r.version)
+	}
+}
+
 // binary returns the path of the release's binary. If the history does not contain the release, the
-// test does not run.
+// test does not run. Releases before the previous cluster version need -long.
 func (r *release) binary(t *testing.T) string {
 	t.Helper()
-	if r != previousRelease {
+	if r.clusterVersion < currentClusterVersion-1 {
 		needLong(t, "builds release "+r.version)
 	}
 	if *releaseDir != "" {
@@ -101,7 +117,7 @@ func buildRelease(commit string) (exe, notRun string, err error) {
 	}{
 		{"..", []string{"git", "archive", "--format=tar", "-o", archive, commit}},
 		{dir, []string{"tar", "-xf", archive}},
-		{dir, []string{"go", "build", "-buildvcs=false", "-o", built, "./cmd/ostraka"}},
+		{dir, []string{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", built, "./cmd/ostraka"}},
 	} {
 		cmd := exec.Command(step.args[0], step.args[1:]...)
 		cmd.Dir = step.dir

@@ -18,6 +18,7 @@ func TestReleasedFeaturesKeepTheirVersion(t *testing.T) {
 		5: {CurrentSettings, MinIODefaults, VersionChecks, WriteOffs, LocalFills, Packs, DamagedFiles, ScrubChecks,
 			MaintenanceWindow, KeyReactivation},
 		6: {ReturningMoves, StorageClassActions, ClockSafety, UndoWindow},
+		7: {KMSProbes, RebuildsInPlace, EncryptedPaths, RedirectedRebuilds, ConditionalSettings, StrictUndoWindow, UndoWindowLag},
 	}
 	for version, features := range released {
 		for _, f := range features {
