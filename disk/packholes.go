@@ -43,6 +43,7 @@ func (p *packs) reclaim(ctx context.Context) (first error) {
 			return cmp.Or(first, err)
 		}
 		from = append(holes[len(holes)-1].key(nsHole), 0)
+		holes = p.withdrawPackHoles(ctx, holes, failures)
 		first = cmp.Or(first, p.d.run(ctx, "disk.reclaim", func(context.Context) error { return p.free(holes, failures) }))
 	}
 }
@@ -67,6 +68,10 @@ func (p *packs) free(holes []placed, failures map[uint64]error) (first error) {
 		p.ledger.update(pack, func(s *packState) { s.released += totalLength(group) })
 		if cause := failures[pack]; cause != nil {
 			postpone(group, cause)
+			continue
+		}
+		if err := p.checkUnreferenced(group); err != nil {
+			postpone(group, err)
 			continue
 		}
 		switch isUnused, err := p.sealIfUnused(group); {
@@ -99,6 +104,32 @@ func (p *packs) free(holes []placed, failures map[uint64]error) (first error) {
 		postpone(group, p.forget(group))
 	}
 	return first
+}
+
+// checkUnreferenced fails if a live row covers a part of one of the holes.
+func (p *packs) checkUnreferenced(holes []placed) error {
+	for _, hole := range holes {
+		isLive, err := p.hasLiveRow(hole)
+		if err != nil {
+			return err
+		}
+		if isLive {
+			return errs.E("disk.reclaim", errs.Corrupt, "a range that is marked as deleted contains a live shard")
+		}
+	}
+	return nil
+}
+
+func (p *packs) hasLiveRow(hole placed) (isLive bool, _ error) {
+	if !hole.isTail() {
+		row, err := p.currentRow(hole)
+		return row != nil, err
+	}
+	err := p.eachExtent(hole.key(nsExtent), packLimit(nsExtent, hole.pack), func(r extentRow) bool {
+		isLive = !r.deleted && r.offset < hole.end()
+		return !isLive
+	})
+	return isLive, err
 }
 
 // groupByPack splits a list that is sorted by pack.

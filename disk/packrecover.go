@@ -86,7 +86,10 @@ func (p *packs) adopt(r *entryReader) (*ShardRow, error) {
 	d, c := p.d, shardChunk{r.id.Data, r.id.Chunk}
 	defer d.lockShard(c).Unlock()
 	// An interrupted scan may have adopted the entry, which may have been deleted since.
-	if known, err := d.store.Get(r.key(nsExtent)); err != nil || known != nil {
+	if known, err := p.extentAt(r.extent); err != nil || known != nil && !known.isPackHole() {
+		return nil, err
+	}
+	if restored, err := p.restoreExtent(r.placed); err != nil || restored {
 		return nil, err
 	}
 	row, err := d.sweep.rowFromShard(r, p.path(r.pack), r.id)

@@ -53,6 +53,8 @@ type packs struct {
 	warnedHoles atomic.Bool               // see warnIfNoHoles
 	reclaiming  chan struct{}             // holds a value during reclaim
 
+	firstEntries map[uint64]placed // see findFirstEntry
+
 	scanned     chan struct{} // closed once the ends of all packs have been checked for the first time
 	markScanned func()
 

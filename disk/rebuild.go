@@ -40,8 +40,10 @@ func (id *Identity) RecentRebuilds(now time.Time) []time.Time {
 	return slices.DeleteFunc(slices.Clone(id.Rebuilds), func(at time.Time) bool { return now.Sub(at).Abs() > RebuildHistory })
 }
 
+// adoptsShards reports whether the database is incomplete. Each attempt of a repair writes a new
+// database, and release 0.7.0 removed the feature before the repair's commit point.
 func (id *Identity) adoptsShards() bool {
-	return slices.Contains(id.Features.Mandatory, featureAdoptShards)
+	return id.Repair != nil || slices.Contains(id.Features.Mandatory, featureAdoptShards)
 }
 
 func (id *Identity) setAdoptShards(on bool) {
@@ -61,13 +63,13 @@ func (d *Drive) Adoption() (running bool, shards int64) {
 	return d.adopting.Load() && !d.sweep.ranOnce.Load(), d.sweep.adopted.Load()
 }
 
-// finishAdoption is step 5.
+// finishAdoption is step 5. During a repair, it leaves the feature to FinishRepair.
 func (d *Drive) finishAdoption() error {
 	return d.run(d.ctx, "disk.finishAdoption", func(context.Context) error {
 		if err := d.store.Apply(new(metadata.Batch), true); err != nil { // The ends of the packs were not synced.
 			return err
 		}
-		if err := d.updateIdentity(func(id *Identity) bool { id.setAdoptShards(false); return true }); err != nil {
+		if err := d.updateIdentity(func(id *Identity) bool { id.setAdoptShards(id.Repair != nil); return true }); err != nil {
 			return d.failed("write identity", identityFile, err)
 		}
 		d.adopting.Store(false)

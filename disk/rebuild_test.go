@@ -119,7 +119,12 @@ func TestRebuildKeepsShardsAfterACrashAtAnyStep(t *testing.T) {
 }
 
 // repair runs all steps of a repair on the drive "d", which is the only one.
-func (x *damageTest) repair(fs vfs.FS) (gaps []Gap, err error) {
+func (x *damageTest) repair(fs vfs.FS) ([]Gap, error) {
+	return x.repairUntil(fs, func(d *Drive) error { return d.FinishRepair(bg) })
+}
+
+// repairUntil is like repair, but calls last in place of the commit point.
+func (x *damageTest) repairUntil(fs vfs.FS, last func(*Drive) error) (gaps []Gap, err error) {
 	s, err := OpenStopped(bg, fs, "d", x.options)
 	if err != nil {
 		return nil, err
@@ -140,7 +145,7 @@ func (x *damageTest) repair(fs vfs.FS) (gaps []Gap, err error) {
 	x.must(err)
 	d, err := s.Open(bg)
 	x.must(err)
-	return gaps, errors.Join(d.FinishRepair(bg), d.Close(context.Background()))
+	return gaps, errors.Join(last(d), d.Close(context.Background()))
 }
 
 // lost returns the objects without a record or a shard. Each missing record must be in a gap.

@@ -167,6 +167,7 @@ func (s *Stopped) moveAside() error {
 		}
 		id.Repair.Moved = true
 	}
+	id.setAdoptShards(true) // An attempt by release 0.7.0 may have removed the feature.
 	// Write the identity again in any case, because the one that was read may not be durable.
 	id.Revision++
 	if err := writeIdentity(s.fs, s.Path, id); err != nil {
@@ -219,8 +220,8 @@ func (s *Stopped) WriteDatabase(ctx context.Context, merge metadata.Merge, membe
 	return inconsistent, st.Apply(new(metadata.Batch), true)
 }
 
-// copyDriveRows writes the rows that this package owns. It omits the ends of the packs, so that the
-// sweep examines every entry that has no row.
+// copyDriveRows writes the rows that this package owns. It omits the ends of the packs and the
+// holes that belong to no shard, so that the sweep examines every entry that has no row.
 func (s *Stopped) copyDriveRows(ctx context.Context, to *store) error {
 	id := s.Identity
 	b := new(metadata.Batch)
@@ -245,7 +246,7 @@ func (s *Stopped) copyDriveRows(ctx context.Context, to *store) error {
 		b := new(metadata.Batch)
 		switch key, value := it.Key(), it.Value(); key[0] {
 		case nsExtent:
-			if row, ok := parseExtentRow(key, value); ok && row.deleted {
+			if row, ok := parseExtentRow(key, value); ok && row.deleted && !row.isTail() {
 				queueHole(b, row.placed)
 			}
 		case nsShard:
@@ -332,6 +333,7 @@ func (d *Drive) FinishRepair(ctx context.Context) error {
 				return false
 			}
 			now := d.o.Now().UTC().Truncate(time.Second)
+			id.setAdoptShards(d.adopting.Load()) // The server repeats a scan that was incomplete.
 			id.Repair = nil
 			id.Retired = ""
 			id.Rebuilds = append(id.RecentRebuilds(now), now)
