@@ -139,7 +139,7 @@ func (r *ReadOnly) Database() metadata.KV {
 		return nil
 	}
 	if r.salvage != nil {
-		return salvagedKV{r.store}
+		return salvagedKV{r.store, r.salvage}
 	}
 	return r.store
 }
@@ -149,7 +149,7 @@ func (r *ReadOnly) Job(_ context.Context, name string) ([]byte, error) {
 	if r.store == nil {
 		return nil, nil
 	}
-	b, err := r.store.Get(jobKey(name))
+	b, err := r.Database().Get(jobKey(name))
 	if err != nil || b == nil {
 		return nil, err
 	}

@@ -143,6 +143,7 @@ func (x *damageTest) repairUntil(fs vfs.FS, last func(*Drive) error) (gaps []Gap
 	}
 	_, err = s.WriteDatabase(bg, merge, nil)
 	x.must(err)
+	x.must(s.CheckReads(s.Planned))
 	d, err := s.Open(bg)
 	x.must(err)
 	return gaps, errors.Join(last(d), d.Close(context.Background()))

@@ -22,7 +22,7 @@ import (
 //
 //  1. The identity marks the drive as retired by an unfinished repair, so that no server opens it.
 //  2. The old database moves aside, and the identity records that.
-//  3. The new database is written.
+//  3. The new database is written. The caller then checks that it lacks no more than was planned.
 //  4. The drive is opened, and adopts the shards that have no rows.
 //  5. The caller stores the control plane, and then removes the mark.
 //
@@ -44,6 +44,8 @@ type Stopped struct {
 	*ReadOnly
 	// Damaged is why the drive needs a new database, or nil if its records are intact.
 	Damaged error
+	// Planned is the baseline for CheckReads. If the drive is damaged, Gaps sets it.
+	Planned Baseline
 
 	o         Options
 	lock      io.Closer
@@ -75,24 +77,37 @@ func OpenStopped(ctx context.Context, fsys vfs.FS, path string, o Options) (_ *S
 		s.unlocated = s.Identity.Repair.Unlocated
 		return s, s.moveAside()
 	}
-	strict, err := OpenReadOnly(fsys, path, o)
+	if err := s.findDamage(ctx); err != nil {
+		return nil, err
+	}
+	if s.unlocated != "" { // One failed read must not cast doubt on every row.
+		if err := s.findDamage(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return s, s.reopen()
+}
+
+// findDamage sets s.Damaged, s.unlocated and s.Planned.
+func (s *Stopped) findDamage(ctx context.Context) error {
+	strict, err := OpenReadOnly(s.fs, s.Path, s.o)
 	if err != nil {
-		return nil, err
+		return err
 	}
+	s.Planned = strict.Baseline()
 	s.Damaged, err = strict.FindDamage(ctx)
-	if err = errors.Join(err, strict.Close()); err != nil {
-		return nil, err
-	}
+	s.unlocated = ""
 	if s.Damaged != nil && damageIn(s.Damaged) == nil && !errors.Is(s.Damaged, errInvalidRow) {
 		s.unlocated = s.Damaged.Error()
 	}
-	return s, s.reopen()
+	return errors.Join(err, strict.Close())
 }
 
 // Gaps is like ReadOnly.Gaps. It also covers damage that reading the rows does not reveal, such as a
 // log that cannot be verified, or a database that has lost its contents.
 func (s *Stopped) Gaps(ctx context.Context) ([]Gap, error) {
 	gaps, err := s.ReadOnly.Gaps(ctx)
+	s.Planned = s.Baseline()
 	coversAll := func(g Gap) bool { return g.From == nil && g.To == nil }
 	if err == nil && s.unlocated != "" && !slices.ContainsFunc(gaps, coversAll) {
 		gaps = append(gaps, Gap{Cause: s.unlocated})
@@ -102,10 +117,15 @@ func (s *Stopped) Gaps(ctx context.Context) ([]Gap, error) {
 
 func (s *Stopped) reopen() error {
 	view, err := OpenSalvaged(s.fs, s.Path, s.o)
-	if err == nil {
-		s.ReadOnly = view
+	if err != nil {
+		return err
 	}
-	return err
+	// The identity determines which database is opened.
+	if view.Identity == nil || view.Identity.Revision != s.Identity.Revision {
+		return errors.Join(errs.E("disk.OpenStopped", errs.Drive, "failed to read the identity of "+s.Path+" again"), view.Close())
+	}
+	s.ReadOnly = view
+	return nil
 }
 
 func (s *Stopped) closeDatabase() error {

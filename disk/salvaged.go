@@ -27,9 +27,12 @@ func OpenSalvaged(fsys vfs.FS, path string, o Options) (*ReadOnly, error) {
 		return nil, err
 	}
 	r.store = nil
-	r.salvage = &salvageFS{FS: r.databaseFS, replaced: map[string][]byte{}}
+	r.salvage = &salvageFS{FS: r.databaseFS, replaced: map[string][]byte{}, omitted: map[omission]bool{}}
 	if err := r.openSalvaged(&o); err != nil {
 		r.salvage.gaps = append(r.salvage.gaps, Gap{Cause: "the database cannot be opened: " + err.Error()})
+		if r.store != nil || !isDamage(fsys, r.databaseDir, err) {
+			r.salvage.recordFailure(err)
+		}
 	}
 	return r, nil
 }
@@ -105,28 +108,35 @@ func (s *salvageFS) replaceLogs(dir string, cause error) error {
 		if err != nil {
 			return err
 		}
-		s.replace(path, contents)
+		s.replace(path, append([]byte{}, contents...)) // Even an empty log counts as a replacement.
 	}
 	s.gaps = append(s.gaps, Gap{Cause: cause.Error()}) // Pebble is not open yet, so this needs no lock.
 	return nil
 }
 
 // Gaps reads the whole database of a drive that OpenSalvaged has opened, and returns the ranges in
-// which rows may be missing or outdated. It omits damaged inline shards.
+// which rows may be missing or outdated. It omits damaged inline shards, which Baseline counts.
 func (r *ReadOnly) Gaps(ctx context.Context) (gaps []Gap, _ error) {
 	if r.salvage == nil {
 		return nil, errs.E("disk.Gaps", errs.Precondition, "the metadata database of "+r.Path+" was not found")
 	}
 	if r.store != nil {
+		if err := r.examineTables(); err != nil {
+			return nil, err
+		}
 		it, err := r.store.newIter(nil, nil)
 		if err != nil {
 			return nil, err
 		}
 		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+			value := it.valueUnlessDamaged()
+			if value == nil {
+				r.salvage.recordRow(it.Key())
+			}
 			if _, _, isShard := parseShardKey(it.Key()); isShard {
 				continue
 			}
-			if value := it.valueUnlessDamaged(); value == nil || verifyRow(it.Key(), value) != nil {
+			if value == nil || verifyRow(it.Key(), value) != nil {
 				key := bytes.Clone(it.Key())
 				gaps = append(gaps, Gap{From: key, To: key, Cause: "the value of a row is damaged"})
 			}
@@ -140,15 +150,39 @@ func (r *ReadOnly) Gaps(ctx context.Context) (gaps []Gap, _ error) {
 	return append(gaps, r.salvage.gaps...), nil
 }
 
-// salvagedKV hides the rows whose values are damaged.
-type salvagedKV struct{ *store }
+// examineTables opens every table, including those that an iteration skips.
+func (r *ReadOnly) examineTables() error {
+	files, err := r.store.liveFiles()
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		if isBlobFile(file.path) {
+			continue
+		}
+		f, err := r.salvage.Open(file.path)
+		if err != nil {
+			return err
+		}
+		_ = f.Close() // The file was only opened.
+	}
+	return nil
+}
+
+// salvagedKV hides the rows whose values are damaged, and records them for CheckReads.
+type salvagedKV struct {
+	*store
+	salvage *salvageFS
+}
 
 // Get implements metadata.KV.
 func (s salvagedKV) Get(key []byte) ([]byte, error) {
 	value, err := s.store.Get(key)
 	if damageIn(err) != nil {
+		s.salvage.recordRow(key)
 		return nil, nil
 	}
+	s.salvage.recordFailure(err)
 	return value, err
 }
 
@@ -156,16 +190,27 @@ func (s salvagedKV) Get(key []byte) ([]byte, error) {
 func (s salvagedKV) NewIter(lower, upper []byte) (metadata.Iter, error) {
 	it, err := s.newIter(lower, upper)
 	if err != nil {
+		s.salvage.recordFailure(err)
 		return nil, err
 	}
-	return salvagedIter{it}, nil
+	return salvagedIter{it, s.salvage}, nil
 }
 
 // salvagedIter steps over the rows whose values are damaged.
-type salvagedIter struct{ *storeIter }
+type salvagedIter struct {
+	*storeIter
+	salvage *salvageFS
+}
+
+func (i salvagedIter) Close() error {
+	err := i.storeIter.Close()
+	i.salvage.recordFailure(err)
+	return err
+}
 
 func (i salvagedIter) skip(ok bool, step func() bool) bool {
 	for ok && i.valueUnlessDamaged() == nil {
+		i.salvage.recordRow(i.Key())
 		ok = step()
 	}
 	return ok

@@ -47,6 +47,8 @@ type salvageFS struct {
 	mu       sync.Mutex
 	replaced map[string][]byte // by path; nil for an intact table
 	gaps     []Gap
+	omitted  map[omission]bool
+	failed   error // the first failed read that was not treated as damage
 }
 
 // Open implements vfs.FS.
@@ -62,6 +64,7 @@ func (s *salvageFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) 
 		}
 		s.replaced[name] = contents
 		s.gaps = append(s.gaps, gaps...)
+		s.recordReplacement(name, contents)
 	}
 	if contents != nil {
 		return vfs.NewMemFile(contents), nil
@@ -88,6 +91,7 @@ func (s *salvageFS) replace(path string, contents []byte, gaps ...Gap) {
 	defer s.mu.Unlock()
 	s.replaced[path] = append([]byte{}, contents...)
 	s.gaps = append(s.gaps, gaps...)
+	s.recordReplacement(path, contents)
 }
 
 // salvageTable returns a table with the intact rows of the table at path, or nil if that table is

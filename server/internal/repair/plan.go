@@ -33,6 +33,9 @@ func (r *run) plan() (lines []string) {
 		if n := len(gaps) - maxListedGaps; n > 0 {
 			add("  it may have lost the records in %d more ranges", n)
 		}
+		if n := m.Planned.DamagedShards(); n > 0 {
+			add("  WARNING: its shards of %d small objects are unreadable; they are lost unless other drives make up for them", n)
+		}
 	}
 
 	if len(r.uncertain) == 0 {

@@ -64,6 +64,12 @@ type drive struct {
 	gaps []disk.Gap
 }
 
+// predecessor is the old database of a drive that is still being rebuilt in place.
+type predecessor struct {
+	*disk.ReadOnly
+	planned disk.Baseline
+}
+
 // run is a call of Run in progress.
 type run struct {
 	Config
@@ -71,7 +77,7 @@ type run struct {
 	members []drive  // the drives of the layout that are not retired
 	skipped []string // why paths were not opened
 	// predecessors holds the old databases of drives that are still being rebuilt in place.
-	predecessors []*disk.ReadOnly
+	predecessors []predecessor
 	options      disk.Options
 
 	state *cluster.State
@@ -145,7 +151,25 @@ func (r *run) examine(ctx context.Context) error {
 		return err
 	}
 	r.findUncertain()
-	return r.openPredecessors()
+	if err := r.openPredecessors(ctx); err != nil {
+		return err
+	}
+	return r.checkReads()
+}
+
+// checkReads fails if the reads so far have missed anything that the plan counts as readable.
+func (r *run) checkReads() error {
+	for _, m := range r.members {
+		if err := m.CheckReads(m.Planned); err != nil {
+			return err
+		}
+	}
+	for _, old := range r.predecessors {
+		if err := old.CheckReads(old.planned); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *run) openDrives(ctx context.Context) error {
@@ -155,6 +179,8 @@ func (r *run) openDrives(ctx context.Context) error {
 		case status == disk.InUse:
 			return refuse("drive %s is in use; stop the server first", path)
 		case status == disk.TooNew || ctx.Err() != nil:
+			return err
+		case err != nil && r.isUnfinished(path):
 			return err
 		case err != nil: // findMembers fails if the path is needed.
 			r.skipped = append(r.skipped, fmt.Sprintf("%s: %v", path, err))
@@ -176,6 +202,12 @@ func (r *run) openDrives(ctx context.Context) error {
 		return refuse("no drive could be read: %v", r.skipped)
 	}
 	return nil
+}
+
+// isUnfinished reports whether the drive at path has an interrupted repair.
+func (r *run) isUnfinished(path string) bool {
+	id := disk.Inspect(r.FS, path).Identity
+	return id != nil && id.Repair != nil
 }
 
 // findMembers requires every drive of the layout that is not retired.
@@ -222,7 +254,7 @@ func (r *run) refuseWithout(missing placement.Drive) error {
 
 // openPredecessors opens the old databases of the drives that were rebuilt in place, and are still
 // members of partitions. Their successors do not have the records of those partitions yet.
-func (r *run) openPredecessors() error {
+func (r *run) openPredecessors(ctx context.Context) error {
 	for _, m := range r.members {
 		home, err := m.Home()
 		if err != nil {
@@ -236,8 +268,12 @@ func (r *run) openPredecessors() error {
 			isSource := old.Identity != nil && old.Database() != nil && r.state.Retired(old.Identity.Num) &&
 				len(r.state.Layout().PartitionsOf(old.Identity.Num)) > 0
 			if isSource {
-				r.predecessors = append(r.predecessors, old)
-			} else if err := old.Close(); err != nil {
+				_, err = old.Gaps(ctx)
+				r.predecessors = append(r.predecessors, predecessor{old, old.Baseline()})
+			} else {
+				err = old.Close()
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -330,7 +366,7 @@ func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
 		}
 		inconsistent = max(inconsistent, n)
 	}
-	return inconsistent, nil
+	return inconsistent, r.checkReads()
 }
 
 // finish stores the control plane with the loss, and only then lets the repaired drives serve.
