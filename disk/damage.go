@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -39,9 +40,13 @@ func (d *Drive) Damage() DatabaseDamage {
 
 // damageWatcher examines the damaged blocks of a drive's database.
 type damageWatcher struct {
-	d     *Drive
-	found atomic.Pointer[DatabaseDamage] // nil until the first examination
-	blobs map[string]*damagedBlobFile    // by path; only run uses it
+	d          *Drive
+	found      atomic.Pointer[DatabaseDamage]   // nil until the first examination
+	unreadable atomic.Pointer[UnreadableShards] // likewise
+
+	// mu guards blobs. It is held throughout an examination or a discard.
+	mu    blocking.Mutex
+	blobs map[string]*damagedBlobFile // by path
 }
 
 // run examines new damage after minReadDelay, so that a fault that passes has no consequences. It
@@ -101,6 +106,12 @@ func (w *damageWatcher) findRecordedDamage() bool {
 // examine reads all damaged blocks again, handles the damaged inline shards, and publishes the
 // remaining damage.
 func (w *damageWatcher) examine() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.examineLocked()
+}
+
+func (w *damageWatcher) examineLocked() error {
 	s := w.d.store
 	live, err := s.liveFiles()
 	if err != nil {
@@ -143,6 +154,7 @@ func (w *damageWatcher) examine() error {
 	if failed != nil { // An incomplete examination does not show that damage has gone.
 		found.Records = cmp.Or(found.Records, w.d.Damage().Records)
 	}
+	w.unreadable.Store(w.summarize(w.unreadableRows()))
 	return errors.Join(failed, w.publish(found))
 }
 

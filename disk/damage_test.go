@@ -182,7 +182,7 @@ func TestOneBitInABlobFileCostsNothing(t *testing.T) {
 }
 
 func TestDamagedInlineShardCostsOnlyItself(t *testing.T) {
-	for _, outcome := range []string{"repaired", "deleted", "given up"} {
+	for _, outcome := range []string{"repaired", "deleted", "discarded"} {
 		t.Run(outcome, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				x := newDamageTest(t, nil)
@@ -206,7 +206,7 @@ func TestDamagedInlineShardCostsOnlyItself(t *testing.T) {
 				x.objects = kept
 				time.Sleep(2 * blobMinimumAge)
 				x.must(d.store.db.Compact(bg, []byte{0}, []byte{0xff}, false))
-				time.Sleep(keepDamagedShards / 2)
+				time.Sleep(time.Hour / 2)
 				if n, files := x.sectors.Failures(), len(x.files(blobSuffix)); n > 60 || files > 3 {
 					t.Errorf("the sector was read %d times, and there are %d blob files, want pauses", n, files)
 				}
@@ -226,8 +226,14 @@ func TestDamagedInlineShardCostsOnlyItself(t *testing.T) {
 					x.must(victim.put(d))
 				case "deleted":
 					x.must(d.DeleteShard(bg, testAddr, victim.data.ID, 0, metadata.Ballot{Counter: math.MaxUint32}))
+				case "discarded":
+					found := d.UnreadableShards()
+					if found.Count != 1 || found.Bytes < 9000 || found.UnfreedBytes < 30*9000 {
+						t.Errorf("got %+v, want one shard that holds the space of 30 deleted ones", found)
+					}
+					x.must(d.DiscardUnreadable(bg, found.Plan))
 				}
-				time.Sleep(keepDamagedShards)
+				time.Sleep(time.Hour)
 				if outcome != "repaired" {
 					wantKind(t, victim.check(d), errs.NotFound)
 					x.objects = kept[1:]
@@ -298,7 +304,7 @@ func TestDamagedRecordInABlobFileIsNotTakenForAShard(t *testing.T) {
 
 		d = x.open()
 		x.scrub(d)
-		time.Sleep(2 * keepDamagedShards)
+		time.Sleep(2 * time.Hour)
 		_, err := d.Control().Get(key)
 		wantKind(t, err, errs.Drive)
 		it, err := d.Control().NewIter(nil, nil) // A voter must not take a damaged term or vote for zero.

@@ -37,11 +37,17 @@ func (b *damagedBlocks) find(at fileRange) *damageError {
 	return b.blocks[at]
 }
 
-// add records damage. Beyond maxFailedRanges, further blocks are read each time.
+// add records damage. Beyond maxFailedRanges, further blocks are read each time. Tables have a
+// higher limit, so that unreadable shards, which can stay forever, do not hide damaged records.
 func (b *damagedBlocks) add(damage *damageError) {
+	limit := maxFailedRanges
+	if !isBlobFile(damage.at.name) {
+		limit *= 2
+	}
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.blocks[damage.at] != nil || len(b.blocks) >= maxFailedRanges {
+	if b.blocks[damage.at] != nil || len(b.blocks) >= limit {
 		return
 	}
 	b.blocks[damage.at] = damage

@@ -24,24 +24,27 @@ import (
 //     an inline shard, because other shard rows are smaller than separateFrom.
 //  2. Write the shards again that are in the cache, or can still be verified in the file.
 //  3. Queue the repair of the others, which overwrites their rows.
-//  4. Delete the rows that no repair has replaced after keepDamagedShards.
-//  5. Compact the tables that refer to the file.
+//  4. Once all of these rows have been overwritten or deleted, compact the tables that refer to the
+//     file.
+//
+// No step deletes a row. Without parity it is the only copy, and a disk can be unreadable for any
+// length of time without losing a byte. Only garbage collection and the operator (discard.go) delete it.
 //
 // After a crash, a read, a rewrite or the scrub finds the damage again, and the steps are repeated.
 
-// keepDamagedShards is how long a damaged inline shard is kept. Without parity it is the only copy,
-// and a faulty cable can make it look damaged for a while.
-const keepDamagedShards = time.Hour
+// requeueDelay is the time after which step 3 is repeated once, because a record can arrive after its
+// shard.
+const requeueDelay = time.Hour
 
 // errDamagedShard is the error of reading an inline shard whose value is damaged.
 var errDamagedShard = errs.E("disk.Read", errs.Corrupt, "the shard is damaged in the metadata database")
 
 // damagedBlobFile holds the rows that have a damaged value in one blob file.
 type damagedBlobFile struct {
-	blocks  []*damageError // the damage that the rows cover
-	since   time.Time      // when the rows were found
-	shards  []separatedRow
-	records []separatedRow
+	blocks    []*damageError // the damage that the rows cover
+	requeueAt time.Time      // when step 3 is repeated; zero afterward
+	shards    []separatedRow
+	records   []separatedRow
 }
 
 // separatedRow is a row whose value is in a blob file.
@@ -68,11 +71,12 @@ func (w *damageWatcher) examineBlobFile(file liveFile, blocks []*damageError) (*
 	if err := s.forgetReplacedRows(d.ctx, file, found); err != nil {
 		return found, err
 	}
-	if len(found.shards) > 0 && time.Since(found.since) >= keepDamagedShards {
-		err := w.deleteShards(found.shards)
-		if err = errors.Join(err, s.forgetReplacedRows(d.ctx, file, found)); err != nil {
+	isRequeueDue := !found.requeueAt.IsZero() && time.Now().After(found.requeueAt)
+	if len(found.shards) > 0 && isRequeueDue {
+		if err := w.requeueRepairs(found.shards); err != nil {
 			return found, err
 		}
+		found.requeueAt = time.Time{}
 	}
 	if len(found.shards)+len(found.records) > 0 {
 		return found, nil
@@ -95,7 +99,7 @@ func (w *damageWatcher) examineBlobFile(file liveFile, blocks []*damageError) (*
 func (w *damageWatcher) surveyBlobFile(file liveFile) (*damagedBlobFile, error) {
 	d := w.d
 	s := w.d.store
-	found := &damagedBlobFile{since: time.Now()}
+	found := &damagedBlobFile{requeueAt: time.Now().Add(requeueDelay)}
 	if err := s.verifyFile(d.ctx, file.path); err != nil {
 		return found, err
 	}
@@ -292,16 +296,12 @@ func findInlineShard(b []byte, c shardChunk, length int) *ShardRow {
 	return nil
 }
 
-// replaceIfDamaged replaces the row of c, unless a repair or a deletion has done so. If row is nil, it
-// deletes the row.
+// replaceIfDamaged replaces the row of c, unless a repair or a deletion has done so.
 func (d *Drive) replaceIfDamaged(c shardChunk, row *ShardRow) error {
 	return d.run(d.ctx, "disk.replaceIfDamaged", func(context.Context) error {
 		defer d.lockShard(c).Unlock()
 		if _, err := d.row(c); !errors.Is(err, errDamagedShard) {
 			return err
-		}
-		if row == nil {
-			return d.dropShard(c, nil)
 		}
 		return d.putRow(row)
 	})
@@ -323,52 +323,13 @@ func (w *damageWatcher) queueRepairs(shards []separatedRow, owners map[erasure.D
 	return d.run(d.ctx, "disk.queueRepairs", func(context.Context) error { return d.acceptor.AddRepairs(repairs) })
 }
 
-// deleteShards runs step 4. It looks for the owners again, because a record can arrive after its shard.
-func (w *damageWatcher) deleteShards(shards []separatedRow) error {
-	if err := w.d.store.checkDiskReadsCorrectly(); err != nil {
-		return err
-	}
+// requeueRepairs is like queueRepairs, but looks for the owners again.
+func (w *damageWatcher) requeueRepairs(shards []separatedRow) error {
 	owners, err := w.ownersOf(shards)
 	if err != nil {
 		return err
 	}
-	if err := w.queueRepairs(shards, owners); err != nil {
-		return err
-	}
-	for _, row := range shards {
-		if err := w.d.rewriteIfReadable(row.shard()); err != nil {
-			return err
-		}
-		if err := w.d.replaceIfDamaged(row.shard(), nil); err != nil {
-			return err
-		}
-	}
-	w.d.log.Warn("removed damaged shards that could not be repaired; see `ostraka admin lost list`", "count", len(shards))
-	return nil
-}
-
-// checkDiskReadsCorrectly returns an error unless the disk returns the intact footer of a table. If it
-// corrupts every read, the cause is more likely a cable or a controller, and the data may be intact.
-func (s *store) checkDiskReadsCorrectly() error {
-	files, err := s.liveFiles()
-	if err != nil {
-		return err
-	}
-	for _, file := range files {
-		if isBlobFile(file.path) {
-			continue
-		}
-		f, err := s.fs.openBlocks(file.path)
-		if err != nil {
-			continue
-		}
-		err = f.readFromDisk(make([]byte, tableFooter), f.size-tableFooter)
-		_ = f.Close() // The file was only read.
-		if err == nil {
-			return nil
-		}
-	}
-	return errs.E("disk.examineDamage", errs.Drive, "the disk returns no table correctly; check its cable and controller")
+	return w.queueRepairs(shards, owners)
 }
 
 // rowsInBlobFile returns the rows whose values are in a blob file. It reads no values.

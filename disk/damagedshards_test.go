@@ -108,7 +108,7 @@ func testLongReadFault(t *testing.T, inValues bool) {
 
 		left.Store(math.MaxInt64)
 		x.unreadable(d)
-		time.Sleep(3 * keepDamagedShards / 2)
+		time.Sleep(3 * time.Hour / 2)
 		if damage := d.Damage(); inValues && damage.Shards == 0 || !inValues && damage.Records == "" {
 			t.Errorf("got the damage %+v during the fault, want it to be reported", damage)
 		}
@@ -118,4 +118,35 @@ func testLongReadFault(t *testing.T, inValues bool) {
 			x.must(o.check(d))
 		}
 	})
+}
+
+func TestUnreadableShardOutlastsALongFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, nil)
+		x.sectors.Spoil(x.find(x.objects[7]))
+		d := x.open()
+		x.scrub(d)
+		time.Sleep(3 * time.Hour)
+		if damage := d.Damage(); damage.Shards != 1 {
+			t.Errorf("got the damage %+v during the fault, want one shard", damage)
+		}
+
+		x.sectors.Clear()
+		time.Sleep(2 * maxReadDelay)
+		if bad := x.unreadable(d); len(bad) > 0 || d.Damage() != (DatabaseDamage{}) {
+			t.Errorf("%d objects are unreadable, and the damage is %+v, want none", len(bad), d.Damage())
+		}
+	})
+}
+
+func TestDamagedShardsDoNotHideADamagedTable(t *testing.T) {
+	blocks := newDamagedBlocks()
+	for at := range int64(2 * maxFailedRanges) {
+		blocks.add(&damageError{at: fileRange{"000001.blob", at, at + 1}})
+	}
+	inTable := fileRange{"000002.sst", 0, 1}
+	blocks.add(&damageError{at: inTable})
+	if blocks.find(inTable) == nil {
+		t.Error("the damage in the table was not recorded")
+	}
 }

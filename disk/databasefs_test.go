@@ -117,7 +117,7 @@ func TestDamageThatPassesIsForgotten(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		left.Store(0)
-		time.Sleep(2 * keepDamagedShards)
+		time.Sleep(2 * time.Hour)
 		if bad := x.unreadable(d); len(bad) > 0 || d.Damage() != (DatabaseDamage{}) || d.Identity().Damage != "" {
 			t.Errorf("%d objects are unreadable, and the damage is %+v, want none", len(bad), d.Damage())
 		}
