@@ -29,6 +29,7 @@ const markerPrefix = "marker."
 // guard.
 type Guard struct {
 	fs      vfs.FS
+	files   Files // records the names of new files
 	onFault func(op, path string, write bool, err error)
 	tripped atomic.Pointer[error]
 	begun   atomic.Bool                 // a file that matches isLog has been created
@@ -53,7 +54,7 @@ const rejectionDelay = 50 * time.Millisecond
 // NewGuard wraps fs. onFault is called for each failed operation, on that operation's goroutine and
 // before it returns. It must not block.
 func NewGuard(fs vfs.FS, onFault func(op, path string, write bool, err error)) *Guard {
-	return &Guard{fs: fs, onFault: onFault}
+	return &Guard{fs: fs, files: NewFiles(fs, "", false), onFault: onFault}
 }
 
 // KeepSums makes the guard record the checksums of new logs and MANIFESTs in s. Call it before
@@ -128,6 +129,14 @@ func (g *Guard) wrap(f vfs.File, name string, err error) (vfs.File, error) {
 	return &guardFile{File: f, g: g, name: name}, nil
 }
 
+// wrapWritable is like wrap, for a file that is open for writing.
+func (g *Guard) wrapWritable(f vfs.File, name string, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &guardFile{File: f, g: g, name: name, recorded: g.files.recordName(name)}, nil
+}
+
 // Create implements vfs.FS.
 func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if strings.HasPrefix(g.fs.PathBase(name), markerPrefix) {
@@ -151,7 +160,7 @@ func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if isLog(g.fs.PathBase(name)) {
 		return g.wrapLog(f, name, err), nil
 	}
-	return g.wrap(f, name, err)
+	return g.wrapWritable(f, name, err)
 }
 
 // Link implements vfs.FS.
@@ -169,7 +178,7 @@ func (g *Guard) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 func (g *Guard) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	var f vfs.File
 	err := g.change("open", name, false, func() (err error) { f, err = g.fs.OpenReadWrite(name, c, opts...); return err })
-	return g.wrap(f, name, err)
+	return g.wrapWritable(f, name, err)
 }
 
 // OpenDir implements vfs.FS.
@@ -218,7 +227,7 @@ func (g *Guard) ReuseForWrite(oldname, newname string, c vfs.DiskWriteCategory) 
 	if isLog(g.fs.PathBase(newname)) {
 		return g.wrapLog(f, newname, err), nil
 	}
-	return g.wrap(f, newname, err)
+	return g.wrapWritable(f, newname, err)
 }
 
 // MkdirAll implements vfs.FS.
@@ -271,8 +280,9 @@ func (g *Guard) Unwrap() vfs.FS { return g.fs }
 
 type guardFile struct {
 	vfs.File
-	g    *Guard
-	name string
+	g        *Guard
+	name     string
+	recorded *fileName // nil if the file is only read
 }
 
 func (f *guardFile) Read(p []byte) (int, error) {
@@ -307,14 +317,12 @@ func (f *guardFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-func (f *guardFile) Sync() error {
-	f.g.syncs.Add(1)
-	return f.g.change("sync", f.name, false, f.File.Sync)
-}
+func (f *guardFile) Sync() error     { return f.sync(f.File.Sync) }
+func (f *guardFile) SyncData() error { return f.sync(f.File.SyncData) }
 
-func (f *guardFile) SyncData() error {
+func (f *guardFile) sync(sync func() error) error {
 	f.g.syncs.Add(1)
-	return f.g.change("sync", f.name, false, f.File.SyncData)
+	return f.g.change("sync", f.name, false, func() error { return f.recorded.syncAndVerify(sync) })
 }
 
 func (f *guardFile) SyncTo(length int64) (full bool, err error) {

@@ -1,6 +1,7 @@
 package vfsx
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"strings"
@@ -40,6 +41,9 @@ type guardLog struct {
 	g    *Guard
 	name string
 	sum  *summed // nil if no checksum is recorded
+
+	recorded *fileName
+	dir      *fileName // set only for a write-ahead log
 }
 
 func (g *Guard) wrapLog(f vfs.File, name string, err error) vfs.File {
@@ -50,9 +54,11 @@ func (g *Guard) wrapLog(f vfs.File, name string, err error) vfs.File {
 	}
 	l := &guardLog{f: f, g: g, name: name}
 	if f != nil {
+		l.recorded = g.files.recordName(name)
 		l.sum = g.sums.begin(g.fs.PathBase(name))
 		if strings.HasSuffix(name, ".log") {
 			l.f = newPaddedLog(f)
+			l.dir = g.files.recordName(g.fs.PathDir(name))
 		}
 	}
 	return l
@@ -110,17 +116,38 @@ func (l *guardLog) SyncData() error {
 	return nil
 }
 
-// synced syncs the file and records the checksum of the synced data.
+// synced syncs the file and records the checksum of the synced data. If the file has lost its name,
+// it records nothing, because the copy that has the name would then count as damaged.
 func (l *guardLog) synced(sync func() error) error {
 	length, crc := l.sum.written()
 	l.g.syncs.Add(1)
 	begun := time.Now()
-	if err := sync(); err != nil {
+	err := l.recorded.syncAndVerify(sync)
+	if IsNotExist(err) {
+		return errors.Join(err, l.restoreRemovedLog())
+	}
+	if err != nil {
 		return err
 	}
 	l.g.syncTook.Store(int64(time.Since(begun)))
 	l.sum.durable(length, crc)
 	return nil
+}
+
+// restoreRemovedLog writes a write-ahead log to its name again, for example after a cleanup job has
+// removed all files that end in .log. The open file is the last copy of acknowledged writes, and the
+// failed sync is about to close it. If the directory has gone too, as after an unmount, it does nothing.
+func (l *guardLog) restoreRemovedLog() error {
+	log, isWriteAheadLog := l.f.(*paddedLog)
+	canRestore := isWriteAheadLog && l.dir != nil && l.dir.verify() == nil && IsNotExist(l.recorded.verify())
+	if !canRestore {
+		return nil
+	}
+	contents := make([]byte, log.end)
+	if _, err := log.ReadAt(contents, 0); err != nil {
+		return err
+	}
+	return ReplaceFile(l.g.fs, l.name, contents)
 }
 
 // SyncTo implements vfs.File. It records no checksum, because it does not guarantee durability.

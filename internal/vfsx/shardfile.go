@@ -20,7 +20,7 @@ type Writer interface {
 	// Write appends p, which can have any length. Whole pages in aligned memory are not copied.
 	Write(p []byte) (int, error)
 	// SyncData flushes buffered data and makes the data and length durable. Write may be called
-	// afterwards only if the length is a multiple of Align.
+	// afterwards only if the length is a multiple of Align. It fails if the file has lost its name.
 	SyncData() error
 	// Size returns the bytes appended.
 	Size() int64
@@ -88,6 +88,14 @@ func (f Files) Direct() bool { return f.direct }
 // Create creates a file that must not exist yet, and preallocates size bytes if the file system
 // supports it. Without direct I/O, the caller must serialize calls for the same name.
 func (f Files) Create(name string, size int64) (Writer, error) {
+	w, err := f.create(name, size)
+	if err != nil {
+		return nil, err
+	}
+	return namedWriter{Writer: w, name: f.recordName(name)}, nil
+}
+
+func (f Files) create(name string, size int64) (Writer, error) {
 	if f.direct {
 		disk := f.calls.at(name)
 		w, err := count(disk, writeCall, func() (Writer, error) { return createDirect(name, size) })

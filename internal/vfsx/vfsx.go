@@ -9,6 +9,7 @@
 //
 //   - A [Guard] that has tripped allows no further modification. A database that keeps running in
 //     the background after a failed sync therefore cannot turn lost data into an apparent success.
+//   - The sync of a file that a [Guard] or [Files] has created fails if the file has lost its name.
 //   - A [Reader] or [Writer] that uses direct I/O accepts any offset, length and buffer. Unaligned
 //     I/O goes through a bounce buffer.
 package vfsx
