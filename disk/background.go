@@ -75,7 +75,7 @@ func (fs databaseFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 // backgroundError is called when a flush, a compaction, statistics collection or a query of the free
 // space fails, on the goroutine that failed. Only statistics collection runs without Pebble's lock.
 //
-// If a flush fails while Pebble is opening, backgroundError terminates that goroutine; see store.open.
+// For a flush that fails while Pebble is opening, see failedopen.go.
 func (s *store) backgroundError(err error) {
 	flushed, _ := s.flushed.Load().(jobEnd)
 	compacted, _ := s.compacted.Load().(jobEnd)
@@ -104,10 +104,14 @@ func (s *store) backgroundError(err error) {
 	if s.guard.Tripped() == nil {
 		s.ev.writeFailed("background work", s.dir, err)
 	}
-	if isFlush && s.opening.Load() {
-		s.guard.Trip(err)
+	if !isFlush || s.fs.attempt.returned.Load() {
+		return
+	}
+	s.guard.Trip(err)
+	if failedBefore := s.fs.attempt.flushFailed.Swap(true); failedBefore {
+		// Even the flush to memory has failed. Only ending its goroutine stops the retries.
 		s.stall.Do(func() { close(s.stalled) })
-		runtime.Goexit() // see open
+		runtime.Goexit()
 	}
 }
 

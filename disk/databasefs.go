@@ -26,6 +26,7 @@ type databaseFS struct {
 	vfs.FS
 	damage  *damagedBlocks
 	rewrite *blobRewrite // nil if the database is only read
+	attempt *openAttempt // likewise
 	// misread is called if a block was wrong, but could be read again or corrected.
 	misread func(op, path string, err error)
 	// If correctAll is true, one flipped bit is corrected in every block. Otherwise only in the index
@@ -75,6 +76,9 @@ func (fs databaseFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error)
 	}
 	if !hasBlocks(name) {
 		return fs.FS.Open(name, opts...)
+	}
+	if fs.attempt.hasFailed() {
+		return nil, errOpenFailed
 	}
 	if known := fs.damage.find(inodeOf(name)); known != nil {
 		return nil, known

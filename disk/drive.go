@@ -83,8 +83,8 @@ type Options struct {
 	// Calls, if set, counts the drive's file system calls. It must be new. It is fenced when the drive
 	// is closed, or fails to open, so it must be nil for MoveMetadata.
 	Calls *vfsx.Calls
-	// AfterFailure makes Open test that the disk accepts writes, before it opens the database. If Pebble
-	// fails to write while it opens, its memory and files are never released; see store.open.
+	// AfterFailure makes Open test that the disk accepts writes, before it opens the database. That saves
+	// replaying the logs in vain.
 	AfterFailure bool
 
 	repairing bool // see Stopped.Open

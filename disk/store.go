@@ -94,7 +94,7 @@ type store struct {
 
 	opening atomic.Bool
 	stall   sync.Once
-	stalled chan struct{} // closed if a failed write prevents Pebble from opening
+	stalled chan struct{} // closed if pebble.Open will never return
 	// These hold a jobEnd with the result of the last flush and the last compaction.
 	flushed, compacted atomic.Value
 
@@ -135,14 +135,18 @@ const fileCacheShards = 2
 // open opens Pebble in dir. If the last argument is true, a missing database is created. After an
 // error, the store is closed.
 //
-// If a write fails while Pebble is opening, Pebble would retry the same flush forever.
-// backgroundError therefore terminates the flush goroutine, and the pebble.Open call that waits for
-// the flush is abandoned. The call is also abandoned if ctx is done first. In both cases the
-// vfsx.Guard has tripped and blocks all writes, so the abandoned call cannot modify anything.
+// If ctx is done first, the call of pebble.Open is abandoned. The vfsx.Guard then blocks all writes, so
+// that call cannot modify anything. For failed writes, see failedopen.go.
 func (s *store) open(ctx context.Context, dir string, o *Options, create bool) (err error) {
 	s.opened = vfsx.NewOpened(s.guard)
 	s.dir = dir
-	s.fs = databaseFS{FS: s.opened, damage: s.damage, rewrite: new(blobRewrite), misread: s.ev.readFailed}
+	s.fs = databaseFS{
+		FS:      s.opened,
+		damage:  s.damage,
+		rewrite: new(blobRewrite),
+		attempt: &openAttempt{guard: s.guard},
+		misread: s.ev.readFailed,
+	}
 	defer func() {
 		if err != nil {
 			s.guard.Trip(err)
@@ -226,9 +230,10 @@ func (s *store) openPebble(ctx context.Context, dir string, opts *pebble.Options
 			if r.db != nil {
 				_ = r.db.Close() // The caller has stopped waiting.
 			}
-			_ = s.sums.Close()
+			_ = s.closeFiles()
 		}()
 		r.db, r.err = pebble.Open(dir, opts)
+		s.fs.attempt.returned.Store(true)
 	}()
 	var err error
 	select {
@@ -253,10 +258,14 @@ func (s *store) openPebble(ctx context.Context, dir string, opts *pebble.Options
 		err = errors.Join(s.guard.Tripped(), s.ev.fault(), s.db.Close())
 	}
 	if err != nil && !left {
-		_ = s.sums.Close()
+		_ = s.closeFiles()
+		s.fs.attempt.removeOutputs()
 	}
 	return err
 }
+
+// closeFiles closes the checksum file, and the files that Pebble has left open.
+func (s *store) closeFiles() error { return errors.Join(s.opened.CloseLeft(), s.sums.Close()) }
 
 // binding returns the value of bindingKey for the drive with the given identity.
 func binding(id *Identity) []byte { return append(append([]byte{1}, id.Cluster[:]...), id.Drive[:]...) }
@@ -519,7 +528,7 @@ func (s *store) close(ctx context.Context) error {
 	s.mu.Unlock()
 	if poisoned {
 		// The drive is already out of service.
-		_ = errors.Join(s.opened.CloseLeft(), s.sums.Close())
+		_ = s.closeFiles()
 		return nil
 	}
 	done := make(chan error, 1)
@@ -531,7 +540,7 @@ func (s *store) close(ctx context.Context) error {
 		}()
 		s.shortenLog(ctx)
 		err := s.db.Close()
-		done <- errors.Join(err, s.opened.CloseLeft(), s.sums.Close())
+		done <- errors.Join(err, s.closeFiles())
 	}()
 	select {
 	case err := <-done:

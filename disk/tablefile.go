@@ -28,6 +28,10 @@ func (fs databaseFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 			return nil, err
 		}
 	}
+	if hasBlocks(name) && fs.attempt.hasFailed() {
+		return newDiscardedFile()
+	}
+	fs.attempt.beforeCreate(name)
 	f, err := fs.FS.Create(name, category)
 	if err != nil || !hasBlocks(name) {
 		return f, err

@@ -11,9 +11,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// markerPrefix is the name prefix of Pebble's marker files, which identify the current version of a
+// MarkerPrefix is the name prefix of Pebble's marker files, which identify the current version of a
 // file.
-const markerPrefix = "marker."
+const MarkerPrefix = "marker."
 
 // Guard wraps a file system for a database whose writes must not be trusted after one of them has
 // failed. It reports every failed modification and every failed read. Once it has been tripped (see
@@ -139,7 +139,7 @@ func (g *Guard) wrapWritable(f vfs.File, name string, err error) (vfs.File, erro
 
 // Create implements vfs.FS.
 func (g *Guard) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	if strings.HasPrefix(g.fs.PathBase(name), markerPrefix) {
+	if strings.HasPrefix(g.fs.PathBase(name), MarkerPrefix) {
 		// Pebble makes a marker and the file that it points to durable with a single directory
 		// sync. If power fails before that sync, Pebble relies on the file system not to persist
 		// the marker without the file. Not every file system guarantees this order, so sync the

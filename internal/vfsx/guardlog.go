@@ -18,7 +18,7 @@ const ManifestCopyPrefix = "ostraka."
 // opening. See guardLog.
 func isLog(base string) bool {
 	return strings.HasSuffix(base, ".log") || strings.HasSuffix(base, ".blob") || strings.HasSuffix(base, ".dbtmp") || strings.HasPrefix(base, "MANIFEST-") ||
-		strings.HasPrefix(base, "OPTIONS-") || strings.HasPrefix(base, markerPrefix) || strings.HasPrefix(base, ManifestCopyPrefix+"MANIFEST-")
+		strings.HasPrefix(base, "OPTIONS-") || strings.HasPrefix(base, MarkerPrefix) || strings.HasPrefix(base, ManifestCopyPrefix+"MANIFEST-")
 }
 
 // guardLog is a write-ahead log or similar file that is open for writing. Its modifications never

@@ -1,0 +1,103 @@
+package disk
+
+import (
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+)
+
+// descriptorFS counts the open files and directories.
+type descriptorFS struct {
+	vfs.FS
+	open *atomic.Int64
+}
+
+func (fs descriptorFS) count(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	fs.open.Add(1)
+	return descriptor{f, fs.open}, nil
+}
+
+func (fs descriptorFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	return fs.count(fs.FS.Create(name, c))
+}
+
+func (fs descriptorFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	return fs.count(fs.FS.Open(name, opts...))
+}
+
+func (fs descriptorFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+	return fs.count(fs.FS.OpenReadWrite(name, c, opts...))
+}
+
+func (fs descriptorFS) OpenDir(name string) (vfs.File, error) { return fs.count(fs.FS.OpenDir(name)) }
+
+type descriptor struct {
+	vfs.File
+	open *atomic.Int64
+}
+
+func (f descriptor) Close() error {
+	f.open.Add(-1)
+	return f.File.Close()
+}
+
+// The bubble also fails the test if an attempt leaves a goroutine, and with it Pebble's memory, behind.
+func TestFailedOpeningsLeaveNothingBehind(t *testing.T) {
+	for _, c := range []struct {
+		failing   string // all writes fail once a file with this in its name has been created
+		committed bool   // the failure follows the creation of the marker
+	}{{tableSuffix, false}, {blobSuffix, false}, {"/" + manifestPrefix, false}, {"marker.", true}, {".dbtmp", true}} {
+		t.Run(c.failing, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x := newDamageTest(t, nil)
+				d := x.open()
+				for range 10 {
+					x.put(d, newBody(x.rng, 9000, true))
+				}
+				mustClose(t, d)
+				dataFiles := func() []string { return slices.Concat(x.files(tableSuffix), x.files(blobSuffix)) }
+				before := dataFiles()
+
+				var open atomic.Int64
+				var broken atomic.Bool
+				failing := errorfs.Wrap(descriptorFS{x.fs, &open}, errorfs.InjectorFunc(func(op errorfs.Op) error {
+					if op.Kind == errorfs.OpCreate && strings.Contains(op.Path, c.failing) {
+						broken.Store(true)
+					}
+					isWrite := op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileSync
+					if isWrite && broken.Load() {
+						return syscall.EIO
+					}
+					return nil
+				}))
+				for range 3 {
+					broken.Store(false)
+					if _, err := Open(bg, failing, "d", x.options); StatusOf(err) != Unreadable {
+						t.Fatalf("got %v, want the status Unreadable", err)
+					}
+					if c.committed {
+						break // The next attempt has no log to flush.
+					}
+				}
+				if n := open.Load(); n != 0 {
+					t.Errorf("%d files are open, want none", n)
+				}
+				if after := dataFiles(); !c.committed && !slices.Equal(after, before) {
+					t.Errorf("got the files %v, want %v", after, before)
+				}
+				if bad := x.unreadable(x.open()); len(bad) > 0 {
+					t.Errorf("%d objects are unreadable after the fault, want none", len(bad))
+				}
+			})
+		})
+	}
+}
