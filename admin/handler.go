@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -119,6 +120,8 @@ type Config struct {
 	Restarts Restarts
 	// AttachDrive, if set, copies needed shards from the retired drive at path. See AttachRequest.
 	AttachDrive func(ctx context.Context, path, cursor string) (*AttachResult, error)
+	// LocalDrive, if set, returns the drive with the given number if it is online in this process.
+	LocalDrive func(num uint16) (*disk.Drive, bool)
 	// LeastParity, if set, reports the storage classes in use. It waits only briefly for the drives.
 	LeastParity func(*placement.Layout) safety.ClassParity
 	// SafetyFacts gathers the facts for taking drives out of service, except for the full drives.

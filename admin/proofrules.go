@@ -41,6 +41,9 @@ func dangerousRoutes() map[string]proofRule {
 		"lost/release":      ruleFor(func(q *ReleaseLossRequest) []string { return []string{"lost", "release", strconv.FormatUint(q.ID, 10)} }),
 		"lost/write-off":    always("lost", "write-off"),
 
+		// This request can delete the last copy of a protected version.
+		"drives/discard-unreadable": ruleFor(discardCommand),
+
 		// A recovery can discard changes of the control plane, such as a window. A restore can bring
 		// in any state.
 		"recover": ruleFor(recoverCommand),

@@ -41,6 +41,9 @@ func (h *Handler) coreRoutes() []Route {
 		h.perNode(Post("drives/release", "admin:ReleaseDrive", h.release)),
 		// Reopens a faulty drive after the cause has been fixed.
 		h.perNode(Post("drives/reopen", "admin:ReopenDrive", h.reopen)),
+		// Permanently deletes a drive's unreadable shards of small objects, also of locked versions.
+		// Fails with 412 if the drive is offline, or the plan no longer describes these shards.
+		h.perNode(Post("drives/discard-unreadable", "admin:ReleaseLoss", h.discardUnreadable).If(h.LocalDrive != nil)),
 		// Copies missing shards from a retired drive of this deployment.
 		h.perNode(Post("drives/attach", "admin:ReplaceDrive", h.attach).If(h.AttachDrive != nil)),
 		// Force-removes failed drives of a cluster, and starts a plan that moves their partitions. If no

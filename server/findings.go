@@ -65,9 +65,10 @@ func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Sp
 func (x *selfCheck) report() doctor.Report {
 	s := x.s
 	r := doctor.Report{
-		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), x.databaseFindings(), doctor.Memory(x.memory), s.process.problems.list()),
-		Stalls:   x.stalls.List(),
-		Uptime:   time.Since(x.started) + 1, // Zero identifies an older release.
+		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), x.databaseFindings(), x.unreadableShardFindings(),
+			doctor.Memory(x.memory), s.process.problems.list()),
+		Stalls: x.stalls.List(),
+		Uptime: time.Since(x.started) + 1, // Zero identifies an older release.
 	}
 	r.Findings = slices.Concat(r.Findings, moduleList(s.modules).findings(), s.monitor.Findings(), copyFindings(s.control.State()),
 		doctor.Warn(doctor.TraceExportFailing, s.process.traces.Problems()...),

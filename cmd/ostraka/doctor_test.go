@@ -31,6 +31,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.FailingAlerts("target 1", "a reason"), doctor.FailingHeartbeat("a reason"), doctor.RepeatedCrashes(3)},
 		doctor.Expiry(doctor.Authority, time.Unix(0, 0), time.Unix(1, 0)),
 		doctor.Memory(1),
+		[]doctor.Finding{doctor.UnreadableShards(1, 2, 3)},
 		doctor.ChangedKMSKeys([]string{"ledger"}),
 		[]doctor.Finding{doctor.FailingConnections("n2", "a reason")},
 		[]doctor.Finding{

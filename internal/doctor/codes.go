@@ -56,6 +56,7 @@ func Codes() []string {
 		RecodingNeedsSpace,
 		DrivesFull,
 		SpaceNotFreed,
+		ShardsUnreadable,
 		RebuildBlocked,
 		PartitionsBlocked,
 		NotReady,

@@ -67,6 +67,7 @@ export type PostRequests = {
   'compression/set': CompressionRequest
   'drives/add': AddDriveRequest
   'drives/attach': AttachRequest
+  'drives/discard-unreadable': DiscardRequest
   'drives/give-up': GiveUpRequest
   'drives/quarantine': DriveRequest
   'drives/release': DriveRequest
@@ -151,6 +152,7 @@ export type PostResponses = {
   'compression/set': CompressedBuckets
   'drives/add': AddDriveAnswer
   'drives/attach': AttachResult
+  'drives/discard-unreadable': DiscardResult
   'drives/give-up': GiveUpAnswer
   'drives/quarantine': DriveAnswer
   'drives/release': DriveAnswer
@@ -440,6 +442,23 @@ export type Delivery = {
   failing_destinations: number
   failing_targets: number
   unknown_nodes?: string[]
+}
+
+export type DiscardRequest = {
+  drive?: number
+  dry_run?: boolean
+  node?: string
+  path?: string
+  plan?: string
+}
+
+export type DiscardResult = {
+  bytes: number
+  drive: number
+  dry_run: boolean
+  plan?: string
+  shards: number
+  unfreed_bytes: number
 }
 
 export type DomainLoss = {

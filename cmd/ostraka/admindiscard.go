@@ -1,0 +1,95 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ostraka/ostraka/admin"
+)
+
+// discardTimeout is long, because the server reads every bad sector again.
+const discardTimeout = 6 * time.Hour
+
+func discardUnreadableCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON, sure bool
+	var q admin.DiscardRequest
+	c := &cobra.Command{
+		Use:   "discard-unreadable DRIVE",
+		Short: "Permanently delete a drive's unreadable shards of small objects",
+		Long: `A drive keeps the shards of small objects that it cannot read, because the fault may pass. Until
+they are gone, it cannot free the space of other deleted small objects. This command shows the
+unreadable shards of DRIVE (a number or path), and asks for confirmation. It then reads them once
+more, and deletes them if they are all still unreadable.
+
+Warning: Objects that the other drives cannot repair are lost permanently, even if they are
+locked. Their versions remain, and "ostraka admin lost list" lists them. Check the disk and its
+cable first.`,
+		Example: `  ostraka admin drive discard-unreadable 1 --dry-run
+  ostraka admin drive discard-unreadable /mnt/d1`,
+		Args: exactly(1, "missing argument: drive number or path (see `ostraka admin drive list`)"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if q.Drive, q.Path, err = named(args[0]); err != nil {
+				return err
+			}
+			return discardUnreadable(cmd, p, e, q, asJSON, sure)
+		},
+	}
+	c.Flags().BoolVar(&q.DryRun, "dry-run", false, "show the plan without changing anything")
+	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
+	return jsonFlag(nodeFlag(c, &q.Node), &asJSON)
+}
+
+// discardUnreadable shows the plan, asks for confirmation, and applies exactly that plan.
+func discardUnreadable(cmd *cobra.Command, p process, e *endpoint, q admin.DiscardRequest, asJSON, sure bool) error {
+	dryRun := q
+	dryRun.DryRun = true
+	post := request{method: http.MethodPost, path: "drives/discard-unreadable", body: dryRun}
+	var plan admin.DiscardResult
+	raw, err := e.send(cmd.Context(), post, &plan)
+	if err != nil {
+		return err
+	}
+	isFinished := q.DryRun || plan.Shards == 0
+	switch {
+	case !asJSON:
+		err = printDiscardPlan(p.stdout, &plan)
+	case isFinished:
+		_, err = p.stdout.Write(raw)
+	}
+	if err != nil || isFinished {
+		return err
+	}
+
+	if err := p.mayGoOn(sure, asJSON); err != nil {
+		return err
+	}
+	if err := p.ask(sure); err != nil {
+		return err
+	}
+	post.body = admin.DiscardRequest{Drive: plan.Drive, Plan: plan.Plan}
+	post.timeout = discardTimeout
+	return show(cmd, p, e, post, asJSON, printDiscarded)
+}
+
+func printDiscardPlan(w io.Writer, plan *admin.DiscardResult) error {
+	if plan.Shards == 0 {
+		_, err := fmt.Fprintf(w, "drive %d has found no unreadable shards of small objects since it was opened\n", plan.Drive)
+		return err
+	}
+	t := table(w)
+	fmt.Fprintf(t, "drive\t%d\n", plan.Drive)
+	fmt.Fprintf(t, "shards to discard\t%d (%s)\n", plan.Shards, bytesOf(plan.Bytes))
+	fmt.Fprintf(t, "deleted data to free\tup to %s\n", bytesOf(plan.UnfreedBytes))
+	fmt.Fprintln(t, "warning\tobjects that the other drives cannot repair are lost permanently, even if they are locked")
+	return t.Flush()
+}
+
+func printDiscarded(w io.Writer, result *admin.DiscardResult) error {
+	_, err := fmt.Fprintf(w, "discarded the unreadable shards of drive %d; list the lost objects with: ostraka admin lost list\n", result.Drive)
+	return err
+}
