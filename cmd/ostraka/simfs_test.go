@@ -28,6 +28,8 @@ type simFS struct {
 	vfs.FS
 	// beforeSync is called before each sync of a file.
 	beforeSync func()
+	// beforeCall, if set, is called before each call on a working mount. An error fails the call.
+	beforeCall func(op simOp, name string) error
 	// free, if not 0, replaces the free space of every file system, in bytes.
 	free atomic.Uint64
 	// sectors are the unreadable sectors of all drives.
@@ -40,6 +42,35 @@ type simFS struct {
 	// trigger is called before the sync at which syncsToTrigger reaches zero.
 	trigger        func()
 	syncsToTrigger int64
+}
+
+// simOp is a kind of file system call.
+type simOp string
+
+const (
+	opOpen   simOp = "open"
+	opRead   simOp = "read"
+	opStat   simOp = "stat"
+	opList   simOp = "list"
+	opLock   simOp = "lock"
+	opCreate simOp = "create" // also of a directory or link
+	opModify simOp = "modify" // opening an existing file for writing
+	opWrite  simOp = "write"
+	opSync   simOp = "sync"
+	opRename simOp = "rename"
+	opRemove simOp = "remove"
+)
+
+func (op simOp) onlyReads() bool {
+	return op == opOpen || op == opRead || op == opStat || op == opList
+}
+
+// admit returns the error with which a call on a mount fails, or nil.
+func (s *simFS) admit(m *simMount, op simOp, name string) error {
+	if err := m.err(name); err != nil || s.beforeCall == nil {
+		return err
+	}
+	return s.beforeCall(op, name)
 }
 
 // atSync arranges for f to be called before the nth sync from now. If n is 0, it cancels the call.
@@ -96,16 +127,16 @@ func (s *simFS) remount(dir string, rng *rand.Rand) {
 	s.mounts[dir] = &simMount{locked: map[string]bool{}}
 }
 
-// mountOf returns the mount that contains name, or an error if it has failed.
-func (s *simFS) mountOf(name string) (*simMount, error) {
+// mountOf returns the mount that contains name.
+func (s *simFS) mountOf(name string) *simMount {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for dir := name; len(dir) > 1; dir = dir[:max(strings.LastIndexByte(dir, '/'), 0)] {
 		if m := s.mounts[dir]; m != nil {
-			return m, m.err(name)
+			return m
 		}
 	}
-	return &simMount{locked: map[string]bool{}}, nil
+	return &simMount{locked: map[string]bool{}}
 }
 
 func (m *simMount) err(name string) error {
@@ -115,24 +146,24 @@ func (m *simMount) err(name string) error {
 	return nil
 }
 
-func (s *simFS) do(name string, op func() error) error {
-	if _, err := s.mountOf(name); err != nil {
+func (s *simFS) do(op simOp, name string, call func() error) error {
+	if err := s.admit(s.mountOf(name), op, name); err != nil {
 		return err
 	}
-	return op()
+	return call()
 }
 
-func (s *simFS) open(name string, created bool, op func() (vfs.File, error)) (vfs.File, error) {
-	m, err := s.mountOf(name)
+func (s *simFS) open(op simOp, name string, call func() (vfs.File, error)) (vfs.File, error) {
+	m := s.mountOf(name)
+	if err := s.admit(m, op, name); err != nil {
+		return nil, err
+	}
+	file, err := call()
 	if err != nil {
 		return nil, err
 	}
-	file, err := op()
-	if err != nil {
-		return nil, err
-	}
-	f := &simFile{File: file, fs: s, mount: m, name: name, created: created}
-	if created {
+	f := &simFile{File: file, fs: s, mount: m, name: name, created: op == opCreate}
+	if f.created {
 		s.sectors.Replaced(name)
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -142,63 +173,63 @@ func (s *simFS) open(name string, created bool, op func() (vfs.File, error)) (vf
 }
 
 func (s *simFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return s.open(name, true, func() (vfs.File, error) { return s.FS.Create(name, c) })
+	return s.open(opCreate, name, func() (vfs.File, error) { return s.FS.Create(name, c) })
 }
 
 func (s *simFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	return s.open(name, true, func() (vfs.File, error) { return s.FS.ReuseForWrite(old, name, c) })
+	return s.open(opCreate, name, func() (vfs.File, error) { return s.FS.ReuseForWrite(old, name, c) })
 }
 
 func (s *simFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
-	return s.open(name, false, func() (vfs.File, error) { return s.FS.Open(name, o...) })
+	return s.open(opOpen, name, func() (vfs.File, error) { return s.FS.Open(name, o...) })
 }
 
 func (s *simFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
-	return s.open(name, false, func() (vfs.File, error) { return s.FS.OpenReadWrite(name, c, o...) })
+	return s.open(opModify, name, func() (vfs.File, error) { return s.FS.OpenReadWrite(name, c, o...) })
 }
 
 func (s *simFS) OpenDir(name string) (vfs.File, error) {
-	return s.open(name, false, func() (vfs.File, error) { return s.FS.OpenDir(name) })
+	return s.open(opOpen, name, func() (vfs.File, error) { return s.FS.OpenDir(name) })
 }
 
 func (s *simFS) Link(old, name string) error {
-	return s.do(name, func() error { return s.FS.Link(old, name) })
+	return s.do(opCreate, name, func() error { return s.FS.Link(old, name) })
 }
 
 func (s *simFS) Rename(old, name string) error {
-	return s.do(name, func() error {
+	return s.do(opRename, name, func() error {
 		s.sectors.Replaced(name)
 		return s.FS.Rename(old, name)
 	})
 }
 
 func (s *simFS) Remove(name string) error {
-	return s.do(name, func() error { return s.FS.Remove(name) })
+	return s.do(opRemove, name, func() error { return s.FS.Remove(name) })
 }
 
 func (s *simFS) RemoveAll(name string) error {
-	return s.do(name, func() error { return s.FS.RemoveAll(name) })
+	return s.do(opRemove, name, func() error { return s.FS.RemoveAll(name) })
 }
 
 func (s *simFS) MkdirAll(name string, perm os.FileMode) error {
-	return s.do(name, func() error { return s.FS.MkdirAll(name, perm) })
+	return s.do(opCreate, name, func() error { return s.FS.MkdirAll(name, perm) })
 }
 
 func (s *simFS) Stat(name string) (info vfs.FileInfo, err error) {
-	err = s.do(name, func() error { info, err = s.FS.Stat(name); return err })
+	err = s.do(opStat, name, func() error { info, err = s.FS.Stat(name); return err })
 	return info, err
 }
 
 func (s *simFS) List(name string) (list []string, err error) {
-	err = s.do(name, func() error { list, err = s.FS.List(name); return err })
+	err = s.do(opList, name, func() error { list, err = s.FS.List(name); return err })
 	slices.Sort(list)
 	return list, err
 }
 
 // Lock takes a lock that a power cut releases.
 func (s *simFS) Lock(name string) (io.Closer, error) {
-	m, err := s.mountOf(name)
-	if err != nil {
+	m := s.mountOf(name)
+	if err := s.admit(m, opLock, name); err != nil {
 		return nil, err
 	}
 	if err := os.WriteFile(name, nil, 0o600); err != nil {
@@ -246,15 +277,25 @@ type simFile struct {
 	written, synced int64
 }
 
+func (f *simFile) admit(op simOp) error { return f.fs.admit(f.mount, op, f.name) }
+
+// Stat succeeds on a failed mount, because the inode of an open file is in memory.
+func (f *simFile) Stat() (vfs.FileInfo, error) {
+	if err := f.admit(opStat); err != nil && !f.mount.failed.Load() {
+		return nil, err
+	}
+	return f.File.Stat()
+}
+
 func (f *simFile) Read(p []byte) (int, error) {
-	if err := f.mount.err(f.name); err != nil {
+	if err := f.admit(opRead); err != nil {
 		return 0, err
 	}
 	return f.File.Read(p)
 }
 
 func (f *simFile) ReadAt(p []byte, offset int64) (int, error) {
-	if err := f.mount.err(f.name); err != nil {
+	if err := f.admit(opRead); err != nil {
 		return 0, err
 	}
 	if err := f.fs.sectors.Read(f.name, offset, len(p)); err != nil {
@@ -264,13 +305,16 @@ func (f *simFile) ReadAt(p []byte, offset int64) (int, error) {
 }
 
 func (f *simFile) WriteAt(p []byte, offset int64) (int, error) {
-	if err := f.mount.err(f.name); err != nil {
+	if err := f.admit(opWrite); err != nil {
 		return 0, err
 	}
 	return f.File.WriteAt(p, offset)
 }
 
 func (f *simFile) Write(p []byte) (int, error) {
+	if err := f.admit(opWrite); err != nil {
+		return 0, err
+	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	if err := f.mount.err(f.name); err != nil {
@@ -284,6 +328,9 @@ func (f *simFile) Write(p []byte) (int, error) {
 func (f *simFile) Sync() error {
 	f.fs.beforeSync()
 	f.fs.countSync()
+	if err := f.admit(opSync); err != nil {
+		return err
+	}
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
 	err := f.mount.err(f.name)

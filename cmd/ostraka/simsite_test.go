@@ -52,6 +52,8 @@ type simSite struct {
 	network   *simNetwork
 	machines  []*simMachine
 	serverLog io.Writer // If set, it receives the trace and the logs of the servers.
+	// configure, if set, changes the settings of each server.
+	configure func(*config.Server)
 	// syncsLeft, if positive, counts the syncs until the power fails.
 	syncsLeft   atomic.Int64
 	powerFailed atomic.Bool
@@ -182,6 +184,9 @@ func (s *simSite) launch(m *simMachine, extra ...string) {
 	cfg.TestNetwork, cfg.TestLayoutBits, cfg.TestChunkSize, cfg.TestOrphanAge = p.host, 3, simChunkSize, simOrphanAge
 	// With the cache, a read could succeed although its shards are lost.
 	cfg.CacheSize, cfg.MemoryLimit = 0, 1<<30
+	if s.configure != nil {
+		s.configure(cfg)
+	}
 	log := slog.New(slog.DiscardHandler)
 	if s.serverLog != nil {
 		log = slog.New(slog.NewTextHandler(s.serverLog, nil)).With("machine", m.name)
