@@ -196,7 +196,7 @@ ci-tools:
 # The first seed of a nightly run depends on the date, so that each night covers new schedules.
 NIGHTLY_SEED = $(shell date -u +%Y%m%d)0000000
 
-NIGHTLY := $(addprefix nightly-,fuzz sim replay long faults chart platforms ci)
+NIGHTLY := $(addprefix nightly-,fuzz sim steps replay long faults chart platforms ci)
 
 .PHONY: nightly $(NIGHTLY)
 nightly: $(NIGHTLY) ## run fuzzing, new simulation seeds and the long tests; takes hours, and needs root and a disposable machine
@@ -205,6 +205,8 @@ nightly-fuzz:
 nightly-sim:
 	$(MAKE) --no-print-directory sim FROM=$(NIGHTLY_SEED) SEEDS=200000 RUNS=50
 	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' ./metadata ./cmd/ostraka
+nightly-steps:
+	$(MAKE) --no-print-directory steps FROM=$(NIGHTLY_SEED)
 nightly-replay: replay-check
 	$(MAKE) --no-print-directory replay-check GOTOOLCHAIN=$(RELEASE_GO)
 nightly-long: loops integration
@@ -228,6 +230,10 @@ sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clust
 	go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
 	go test -count=1 -run '^TestPackMutations$$' ./disk -args -mutations
 	go test -count=1 -timeout 0 -v -run '^TestSim(Contention|Link)Mutations$$' ./sim -args -planted -from $(FROM)
+
+.PHONY: steps
+steps: ## fail each file system call of the commands that rewrite drives, with seed FROM
+	go test -count=1 -timeout 0 -v -run '^TestEveryStep$$' ./cmd/ostraka -args -steps.sample 0 -seed $(FROM)
 
 REPLAY = go run ./internal/replay/replayer $(if $(SIM),-sim '$(SIM)') $(if $(SCHEDULE),-schedule $(SCHEDULE)) \
 	$(if $(SCHEDULES),-schedules $(SCHEDULES)) $(if $(ARGS),-args '$(ARGS)') $(if $(OVERLAY),-overlay '$(OVERLAY)') \

@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [nightly-fuzz, nightly-sim, nightly-replay, nightly-long, nightly-faults, nightly-chart, nightly-platforms, nightly-ci]
+        target: [nightly-fuzz, nightly-sim, nightly-steps, nightly-replay, nightly-long, nightly-faults, nightly-chart, nightly-platforms, nightly-ci]
     steps:
       - uses: actions/checkout@v5
         with:
