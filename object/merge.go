@@ -173,7 +173,8 @@ type merging struct {
 type dataCopy struct {
 	v          *metadata.Version // one of the versions
 	seqs       []uint64
-	references int // number of referencing versions, including those that are not candidates
+	references int  // number of referencing versions, including those that are not candidates
+	verified   bool // see verifyShards
 }
 
 // maxComparedCopies is the number of copies that are compared with the kept copy in one pass.
@@ -206,6 +207,9 @@ func (m *merging) run(ctx context.Context) error {
 				return nil // the record has reached maxShared
 			}
 			same, err := m.compare(ctx, kept.v, others[:n])
+			if err == nil && len(same) > 0 {
+				err = m.verifyShards(ctx, kept)
+			}
 			if err == nil && len(same) > 0 {
 				err = m.merge(ctx, kept, same)
 			}
@@ -338,6 +342,38 @@ func (m *merging) differing(ctx context.Context, size int64, bodies []io.Reader)
 		}
 	}
 	return differ, nil
+}
+
+// verifyShards returns nil only if every shard of the copy to keep is intact on its drive. Otherwise
+// it queues a repair. The comparison does not prove that, because it reads only k shards, or a cache.
+func (m *merging) verifyShards(ctx context.Context, kept *dataCopy) error {
+	if kept.verified {
+		return nil
+	}
+	o, _, err := m.stored(ctx, kept.v)
+	if err != nil {
+		return err
+	}
+	pieces := o.pieces
+	if kept.v.Manifest != nil {
+		pieces = append(pieces, piece{data: kept.v.Manifest, addr: m.loc.objectAddress()})
+	}
+
+	reader := readBack{Store: m.s, loc: m.loc}
+	for _, p := range pieces {
+		for chunk := range p.data.Chunks() {
+			shardSize := p.data.Size / int64(p.data.Chunks()) / int64(p.data.Profile.Data)
+			if err := m.pace(ctx, int(shardSize)*p.data.Profile.N()); err != nil {
+				return err
+			}
+			if problem := reader.chunkProblem(ctx, p.data, chunk); problem != "" {
+				m.s.requestRepair(m.loc.group, p.addr)
+				return errs.E("object."+m.op, errs.Unavailable, "deduplication is postponed until the copy to keep is repaired: "+problem)
+			}
+		}
+	}
+	kept.verified = true
+	return nil
 }
 
 // merge switches the versions listed in others to the data of the copy being kept, in one record

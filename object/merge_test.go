@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -196,5 +197,30 @@ func TestMergeStartsNewGroupAtSharingLimit(t *testing.T) {
 	}
 	if len(by) != 2 {
 		t.Errorf("%d versions reference %d data IDs: %v", maxSharers+5, len(by), by)
+	}
+}
+
+func TestMergeKeepsAnIntactCopyIfTheOtherLacksShards(t *testing.T) {
+	for _, missing := range []int{1, 4} { // Without any shard, only the block cache has the data.
+		s := newStack(t, stackOptions{})
+		s.bucketFor("bkt", Enabled)
+		for range 2 {
+			_, err := s.put("bkt", "k", body(1, 300<<10), PutOptions{})
+			errOf(t, err)
+		}
+		for range 3 {
+			_, _, err := s.get("bkt", "k", GetOptions{})
+			errOf(t, err)
+			s.Store.cache.blocks.Wait()
+		}
+		newest := s.versionsAt(t, "bkt", "k")[0].Data.ID
+		for _, d := range s.set.Open()[:missing] {
+			errOf(t, d.DeleteShard(t.Context(), disk.NoRecord(), newest, 0, disk.LastBallot()))
+		}
+
+		done, err := s.merge(t, "bkt", "k")
+		if err == nil || s.versionsAt(t, "bkt", "k")[1].Data.ID == newest {
+			t.Errorf("with %d missing shards, Merge returned %+v, %v; want an error, and both copies", missing, done, err)
+		}
 	}
 }
