@@ -155,15 +155,43 @@ func (k *Keys) removeDriveFile(path string) error {
 		}
 	case err == nil:
 		return nil
+	case isReadFailure(err):
+		return unreadableDriveFile(path, err)
 	}
-	return os.Remove(path) // This includes an unreadable file, which has no key to lose.
+	return os.Remove(path)
+}
+
+// isReadFailure reports whether load has failed before it could examine the file's contents.
+func isReadFailure(err error) bool {
+	_, ok := errors.AsType[*os.PathError](err)
+	return ok
+}
+
+func unreadableDriveFile(path string, cause error) error {
+	return fmt.Errorf("%s was left unchanged, because it might contain a master key that the cluster does not have; "+
+		"if it stays unreadable, move it away: %w", path, cause)
 }
 
 // writeDriveFile ensures that a drive's key file contains ring and is accessible only to its owner.
+// It keeps a file that has other keys, or may have them, so that the next attempt can recover those.
 func writeDriveFile(path, ring string) error {
 	if st, err := os.Stat(path); err == nil && st.Mode().Perm() == 0o600 && st.Size() == int64(len(ring)) {
 		if raw, err := os.ReadFile(path); err == nil && string(raw) == ring {
 			return nil
+		}
+	}
+
+	old, err := load(path)
+	if isReadFailure(err) {
+		return unreadableDriveFile(path, err)
+	}
+	if old != nil {
+		next, err := crypt.ParseKeyring([]byte(ring))
+		if err != nil {
+			return err
+		}
+		if _, lacks := (&document{Use: old.InUse(), Keys: old.IDs()}).lacks(next); lacks {
+			return errs.E("masterkeys", errs.Drive, path+" contains a master key that the control plane does not have yet")
 		}
 	}
 	return vfsx.StorePrivate(path, ring)

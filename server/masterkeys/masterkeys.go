@@ -358,7 +358,7 @@ func (k *Keys) recoverFromDrives(ctx context.Context, is *document, dirs []strin
 	if is.Ring == "" {
 		return is, nil
 	}
-	found, _ := readDrives(dirs) // Unreadable files are rewritten later.
+	found, _ := readDrives(dirs) // writeDriveFile keeps the files that this read misses.
 	ring, err := crypt.ParseKeyring([]byte(is.Ring))
 	if found == nil || err != nil {
 		return is, err

@@ -448,3 +448,32 @@ func TestCheckFileReportsAFileThatWouldPreventARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadableKeyFileOnADriveIsKept(t *testing.T) {
+	for _, file := range []string{"", filepath.Join(t.TempDir(), "keys")} {
+		p := newPlane()
+		x := p.process(t, 0, file)
+		opened(t, x.Keys)
+		path := filepath.Join(x.dirs[1], FileName)
+		if err := errors.Join(os.RemoveAll(path), os.Symlink(FileName, path)); err != nil { // Even root cannot read it.
+			t.Fatal(err)
+		}
+		opened(t, p.again(x, 0, file))
+		if _, err := os.Readlink(path); err != nil || !strings.Contains(x.log.String(), "move it away") {
+			t.Errorf("key file %q: %v, want the drive's file unchanged, and advice in the log:\n%s", file, err, x.log)
+		}
+	}
+}
+
+// The read that recovers the drives' keys can fail although the next one succeeds.
+func TestDriveFileWithAnUnknownKeyIsNotOverwritten(t *testing.T) {
+	path := filepath.Join(t.TempDir(), FileName)
+	only := crypt.NewKeyring(crypt.NewKey())
+	if err := writeDriveFile(path, string(only.Encode())); err != nil {
+		t.Fatal(err)
+	}
+	err := writeDriveFile(path, string(crypt.NewKeyring(crypt.NewKey()).Encode()))
+	if err == nil || !same(must(load(path)), only) {
+		t.Errorf("writing other keys returned %v, want an error and an unchanged file", err)
+	}
+}

@@ -189,7 +189,10 @@ func (f *recoveryFile) store(d *disk.Drive, previous *recoveryFile) (written boo
 		return false, err
 	}
 	if previous == nil || backup.LastRestore(previous.State) != backup.LastRestore(f.State) {
-		old, _ := backup.ReadRecovery(homeOf(d), f.State.ClusterID) // A damaged file is replaced.
+		old, err := backup.ReadRecovery(homeOf(d), f.State.ClusterID) // A damaged file is replaced.
+		if _, unread := errors.AsType[*os.PathError](err); unread && backup.LastRestore(f.State) != 0 {
+			return false, fmt.Errorf("the file might have buckets or keys that a restore has missed; if it stays unreadable, move it away: %w", err)
+		}
 		if err := checkNotMissed(old, f.State, d); err != nil || old != nil && old.NewerThan(f.Recovery) {
 			return false, err
 		}
