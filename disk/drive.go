@@ -77,6 +77,9 @@ type Options struct {
 	// StuckAfter is how long a busy drive can go without completing an operation before new calls
 	// are rejected immediately. The default is 5 seconds.
 	StuckAfter time.Duration
+	// HoldSweep postpones a startup sweep that would remove shards until StartSweep is called. Set it
+	// if the drive may have been rolled back.
+	HoldSweep bool
 	// Features reports what the cluster supports. It is called from the time that the drive opens. If
 	// nil, the cluster supports everything.
 	Features upgrade.Gate
@@ -272,6 +275,7 @@ func Open(ctx context.Context, fsys vfs.FS, path string, o Options) (*Drive, err
 		writers: make(map[shardChunk]*shardWriter), osFiles: osFiles, checkFS: checkFS}
 	d.generation.d = d
 	d.sweep.d = d
+	d.sweep.start = make(chan struct{}, 1)
 	d.adopting.Store(in.Identity.adoptsShards())
 	d.damage.d = d
 	d.damage.blobs = map[string]*damagedBlobFile{}

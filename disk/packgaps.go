@@ -17,7 +17,7 @@ import (
 func (p *packs) hasUnknownBytes(ctx context.Context, pack uint64, pace func(size int64) error) (bool, error) {
 	const op = "disk.CompactPacks"
 	d := p.d
-	if id := d.Identity(); id.Generation.Number == 0 && len(id.Rebuilds) == 0 { // Otherwise all bytes have had rows.
+	if !d.keepsUnlistedShards() { // Otherwise all bytes have had rows.
 		return false, nil
 	}
 	gaps, err := call(ctx, d, op, func(context.Context) ([]extent, error) {

@@ -54,9 +54,6 @@ func (id *Identity) setAdoptShards(on bool) {
 	id.Features.Mandatory = features
 }
 
-// keepsUnlistedShards reports whether a shard without a row may have been acknowledged.
-func (d *Drive) keepsUnlistedShards() bool { return d.location != "" || d.adopting.Load() }
-
 // Adoption reports whether the first sweep of a drive with a new database is still looking for the
 // shards that the disk has, and how many it has found. It does no I/O.
 func (d *Drive) Adoption() (running bool, shards int64) {

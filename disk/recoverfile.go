@@ -13,9 +13,13 @@ import (
 // recoverFile is the startup sweep's counterpart of removeUnused for a drive that has a metadata
 // location. On such a drive, a missing row does not prove that the shard was never acknowledged:
 // the database may be a copy from the last seconds before a crash, which has the current
-// generation. The same applies to a drive whose database was rebuilt. recoverFile therefore gives the file a row, and leaves the decision to orphan
-// collection, which consults a quorum. It queues a repair if the file is damaged. It removes only a
-// file without a valid header, or one that was superseded by another shard of the same chunk.
+// generation. The same applies to a drive whose database was rebuilt or rolled back. recoverFile
+// therefore gives the file a row, and leaves the decision to orphan collection, which consults a
+// quorum. It queues a repair if the file is damaged.
+//
+// A file gets no row if its header is damaged, or if the chunk's row describes a shard that is at
+// least as good. Reads and repairs can still use its blocks, so it is removed only if it has neither
+// a header nor a footer, or if the drive has an intact copy of the same shard.
 //
 // Releases before cluster version 5 count every row as a stored shard. Until that version, a damaged
 // file is therefore kept without a row, and startupSweep.run returns to it.
@@ -50,38 +54,44 @@ func (s *startupSweep) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed b
 		return row, false, err
 	}
 	name := d.shardPath(id)
-	superseded, packed := row != nil && row.Inline != nil, row.isPacked()
-	if row.isFile() {
-		_, err := d.fs.Stat(d.shardPath(row.ID))
-		if superseded = err == nil; err != nil && !vfsx.IsNotExist(err) {
-			return nil, false, err
-		}
+	if _, err := d.fs.Stat(name); err != nil { // syncExisting would create a missing file.
+		return nil, false, err
 	}
-	if !superseded {
-		if _, err := d.fs.Stat(name); err != nil { // syncExisting would create a missing file.
-			return nil, false, err
-		}
-		if err := s.syncExisting(name); err != nil {
-			return nil, false, err
-		}
-		row, err := s.rowFromFile(id)
-		better := true
-		if err == nil && packed {
-			better, err = s.improvesOnRow(row)
-		}
-		switch {
-		case err == nil && !better:
-		case err == nil && row.isRemnant() && !d.o.Features.Supports(upgrade.DamagedFiles):
-			s.postponed.Store(true)
-			return nil, false, nil
-		case err == nil:
-			return row, false, d.putRow(row)
-		case !errs.Is(err, errs.Corrupt):
-			return nil, false, err
-		}
+	if err := s.syncExisting(name); err != nil {
+		return nil, false, err
 	}
-	err = d.removeFile(name)
-	return nil, err == nil, err
+
+	var adopt, remove bool
+	found, err := s.rowFromFile(id)
+	if err == nil {
+		adopt, err = s.improvesOnRow(found)
+	} else if errs.Is(err, errs.Corrupt) {
+		remove, err = s.isFileFooterMissing(name)
+	}
+	switch {
+	case err != nil:
+		return nil, false, err
+	case adopt && found.isRemnant() && !d.o.Features.Supports(upgrade.DamagedFiles):
+		s.postponed.Store(true)
+		return nil, false, nil
+	case adopt:
+		return found, false, d.putRow(found)
+	case remove || row.isPacked() && row.ID == id && s.isListedShardIntact(id):
+		err = d.removeFile(name)
+		return nil, err == nil, err
+	}
+	d.log.Info("keeping a damaged or surplus shard file that has no metadata entry", "file", name)
+	return nil, false, nil
+}
+
+// isListedShardIntact reports whether the shard that has the row of id passes verification.
+func (s *startupSweep) isListedShardIntact(id erasure.ShardID) bool {
+	r, name, err := s.d.packs.open(id, s.d.files.Open)
+	if err != nil {
+		return false
+	}
+	row, err := s.rowFromShard(r, name, id)
+	return err == nil && !row.isRemnant()
 }
 
 // rowFromFile verifies every checksum of a shard file, and returns the row that describes it. The
@@ -164,6 +174,20 @@ func (s *startupSweep) isFooterMissing(id erasure.ShardID) (bool, error) {
 		return false, err
 	}
 	defer r.Close()
+	return s.endsWithZeros(r)
+}
+
+// isFileFooterMissing is isFooterMissing for a file, even if its shard also has an entry in a pack.
+func (s *startupSweep) isFileFooterMissing(name string) (bool, error) {
+	r, err := s.d.files.Open(name)
+	if err != nil {
+		return false, err
+	}
+	defer r.Close()
+	return s.endsWithZeros(r)
+}
+
+func (s *startupSweep) endsWithZeros(r vfsx.Reader) (bool, error) {
 	if r.Size() < page {
 		return true, nil
 	}

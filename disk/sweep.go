@@ -42,6 +42,32 @@ type startupSweep struct {
 	postponed atomic.Bool
 	ranOnce   atomic.Bool  // The first pass has ended.
 	adopted   atomic.Int64 // the number of shards without a row that were read
+
+	start      chan struct{} // capacity 1; see StartSweep
+	incomplete atomic.Bool   // see KeepUnlistedShards
+}
+
+// StartSweep starts the sweep that Options.HoldSweep has postponed. Later calls have no effect.
+func (d *Drive) StartSweep() {
+	select {
+	case d.sweep.start <- struct{}{}:
+	default:
+	}
+}
+
+// KeepUnlistedShards declares that the database may be older than the shards. Until the drive is
+// closed, its sweep adopts the shards that have no row, instead of removing them.
+func (d *Drive) KeepUnlistedShards() { d.sweep.incomplete.Store(true) }
+
+// keepsUnlistedShards reports whether a shard without a row may have been acknowledged. Once the
+// database has been replaced, or stored on another disk, that stays true: an earlier sweep may have
+// misread a shard, or missed its directory.
+func (d *Drive) keepsUnlistedShards() bool {
+	if d.location != "" || d.adopting.Load() || d.sweep.incomplete.Load() {
+		return true
+	}
+	id := d.Identity()
+	return id.Generation.Number > 0 || len(id.Rebuilds) > 0
 }
 
 // run removes shard files that have neither a row nor a writer, and so can never be
@@ -49,6 +75,14 @@ type startupSweep struct {
 // once the cluster supports the file's row.
 func (s *startupSweep) run() {
 	d := s.d
+	if d.o.HoldSweep && !d.keepsUnlistedShards() {
+		select {
+		case <-s.start:
+		case <-d.ctx.Done():
+			return
+		}
+	}
+
 	wait := time.Minute
 	for {
 		d.stats.sweeping.Store(true)

@@ -87,7 +87,7 @@ func MoveMetadata(ctx context.Context, m MetadataMove) (err error) {
 // reports and counts the drives that fail to open.
 func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive, failed int, err error) {
 	open = map[int]*disk.Drive{}
-	o := disk.Options{MetadataDirs: m.MetadataDirs, MemTableSize: minMemTable, SweepEvery: -1}
+	o := disk.Options{MetadataDirs: m.MetadataDirs, MemTableSize: minMemTable, SweepEvery: -1, HoldSweep: true}
 	for i, path := range m.Drives {
 		if err := checkDriveOwner(path); err != nil {
 			return open, failed, err
