@@ -22,7 +22,7 @@
 // One goroutine per directory checks it every second, and immediately when its drive reports a
 // fault. If the directory has disappeared or been swapped, the drive is closed and reported as
 // lost. When the directory is back with the same identity, the drive is reopened and reported as
-// returned.
+// returned. It may also return at the path of another offline drive (see moveddrive.go).
 //
 // A drive whose write or sync has failed is closed, and is reopened after a delay that grows while it
 // keeps failing. Reopening recovers from the disk like a restart, so it trusts nothing that the failed

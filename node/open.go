@@ -111,6 +111,7 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	}
 
 	if err := s.checkRollback(sl.path, d); err != nil {
+		s.recordRollback(ctx, d)
 		d.Quarantine("it was rolled back to an earlier state", nil)
 		if closeErr := d.Close(ctx); closeErr != nil {
 			s.log.Warn("a rolled-back drive did not close cleanly", "path", sl.path, "cause", closeErr)
@@ -122,6 +123,8 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 		sl.rollback = err
 		return err
 	}
+
+	sl.lostWrites.Store(s.recallRollback(ctx, d))
 
 	// Look up and cache the drive's file system and disk now, while the drive is responsive. Writes
 	// to other drives need this information.
@@ -137,6 +140,9 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 	}
 	if !sl.setOnline(d, device) {
 		return errors.Join(errs.E("node.OpenSet", errs.Drive, "closed"), d.Close(context.WithoutCancel(ctx)))
+	}
+	if s.sweeping.Load() {
+		s.startSweep(d)
 	}
 	return nil
 }
@@ -233,7 +239,11 @@ func (s *Set) claim(sl *slot, id *disk.Identity) error {
 		return &disk.StatusError{Path: sl.path, Status: disk.WrongDrive, Identity: id,
 			Detail: fmt.Sprintf("is drive %d, which is already open at %s", id.Num, other.path)}
 	}
-	s.byNum.Store(id.Num, sl)
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if !sl.bound || sl.id == id.Drive { // Otherwise disk.Open rejects the drive.
+		s.byNum.Store(id.Num, sl)
+	}
 	return nil
 }
 

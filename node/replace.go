@@ -266,7 +266,8 @@ func (s *Set) Quarantine(ctx context.Context, num uint16, why string) error {
 }
 
 // Release lifts a drive's quarantine, whether an operator requested it or it was automatic, and
-// opens the drive.
+// opens the drive. If the drive is in service, or offline because it was rolled back, Release also
+// acknowledges its lost writes (see PathStatus.LostWrites).
 func (s *Set) Release(ctx context.Context, num uint16) error {
 	const op = "node.Release"
 	sl, err := s.slotOf(op, num)
@@ -286,9 +287,13 @@ func (s *Set) Release(ctx context.Context, num uint16) error {
 	}
 	defer sl.leave()
 	sl.mu.Lock()
+	acknowledges := sl.drive != nil || sl.rollback != nil
 	sl.hold = nil
 	sl.mu.Unlock()
-	return s.reopen(ctx, op, sl)
+	if err := s.reopen(ctx, op, sl); err != nil || !acknowledges {
+		return err
+	}
+	return s.acknowledgeRollback(ctx, sl)
 }
 
 // writeHold records an operator's quarantine (a hold) in the identity of a closed drive. A nil

@@ -42,6 +42,27 @@ func (s *Set) closeAllRolledBack() {
 	all.Wait()
 }
 
+// StartSweeps starts the sweeps that disk.Options.HoldSweep has postponed, and those of drives that
+// open later. Call it once rollbacks can be detected. A sweep removes the shards that have no row,
+// and a database that was rolled back has no rows for the newest ones.
+func (s *Set) StartSweeps() {
+	if s.sweeping.Swap(true) {
+		return
+	}
+	for _, d := range s.Open() {
+		s.startSweep(d)
+	}
+}
+
+func (s *Set) startSweep(d *disk.Drive) {
+	w := s.witness.Load()
+	lacksWitnesses := w != nil && !w.hasMajority(s.Open())
+	if lacksWitnesses || s.checkRollback(d.Path(), d) != nil {
+		d.KeepUnlistedShards()
+	}
+	d.StartSweep()
+}
+
 // RaiseCeilings raises the promise ceiling of each open drive that was written since the last call,
 // or of every open drive if idle is true. It returns the durable ceilings by drive number. It skips
 // drives that were rolled back, because a higher ceiling would hide the rollback.
@@ -81,7 +102,7 @@ func (s *Set) checkCeiling(path string, num uint16, ceiling func() uint64) error
 		Path:   path,
 		Status: disk.Held,
 		Detail: fmt.Sprintf("is drive %d, which was rolled back to an earlier state (for example, from a snapshot) and is missing acknowledged writes; "+
-			"it is treated as lost: replace the drive, and keep its files until the rebuild is verified", num),
+			"it is treated as lost: keep its files, and run `ostraka doctor`", num),
 	}
 }
 
@@ -99,6 +120,7 @@ func (s *Set) reportedCeiling(num uint16) (reported uint64) {
 // closeRolledBack closes a drive that was rolled back. Only an operator can reopen it. The caller must
 // hold sl.check.
 func (s *Set) closeRolledBack(sl *slot, d *disk.Drive, why error) {
+	s.recordRollback(s.ctx, d)
 	s.closeLostDrive(sl, d, nil, why)
 	sl.mu.Lock()
 	defer sl.mu.Unlock()

@@ -84,6 +84,7 @@ type Set struct {
 	ceilings atomic.Pointer[func(drive uint16) uint64] // see rollback.go
 	witness  atomic.Pointer[Witness]
 	online   atomic.Pointer[func(drive uint16) bool] // see IsNeeded
+	sweeping atomic.Bool                             // StartSweeps was called.
 
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc

@@ -31,12 +31,14 @@ type slot struct {
 	problemsChecked time.Time
 	// staysRetired is the identity of that drive if it has failed the verification.
 	staysRetired atomic.Pointer[disk.Identity]
+	// lostWrites is true if the open drive has a rollback that the operator has not acknowledged.
+	lostWrites atomic.Bool
 
 	// mu guards the fields below.
 	mu    sync.Mutex
 	drive *disk.Drive // the open drive, or nil
 	// bound is true once a drive has been open at this path. Only that drive, identified by the id
-	// field, is then accepted here.
+	// field, is then accepted here, unless followMovedDrive changes the binding.
 	bound bool
 	num   uint16 // number of the drive last seen here, or 0
 	id    disk.ID

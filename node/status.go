@@ -65,6 +65,11 @@ type PathStatus struct {
 	Blocked bool
 	// NoInodes is true if the drive is offline because its file system has too few free inodes.
 	NoInodes bool
+	// RolledBack is true if the drive is offline because it is missing acknowledged writes.
+	RolledBack bool
+	// LostWrites is true if the drive is in service although it was rolled back, and the operator has
+	// not acknowledged that with Release.
+	LostWrites bool
 	// Device is where the drive was when this process last opened it.
 	Device devices.Device
 	// Err is the reason why the drive is not open. Use disk.StatusOf to classify it.
@@ -125,6 +130,7 @@ func (s *Set) status(sl *slot) PathStatus {
 		f := d.Fault()
 		if f == nil {
 			p.describeOpenDrive(d, writesHung, readOnly)
+			p.LostWrites = sl.lostWrites.Load()
 			return p
 		}
 		p.Open, p.Err, p.Since = false, faultError{f}, f.At
@@ -143,7 +149,8 @@ func (s *Set) status(sl *slot) PathStatus {
 			p.By, p.Why, p.Since = ByOperator, se.Identity.Hold.Why, se.Identity.Hold.At
 			return p
 		}
-		p.By = ByDrive // It was rolled back.
+		p.By = ByDrive
+		p.RolledBack = true
 	case full && p.State == PathFaulty:
 		p.State = PathFull
 	case d != nil && d.Fault().Corrupt:

@@ -51,8 +51,13 @@ func (s *Set) checkPath(sl *slot) {
 	if sl.enter(s.ctx, "node.Check") != nil {
 		return
 	}
-	defer sl.leave()
 	s.checkPathLocked(sl)
+	sl.leave()
+
+	if s.followMovedDrive(sl) && sl.enter(s.ctx, "node.Check") == nil {
+		s.checkPathLocked(sl)
+		sl.leave()
+	}
 }
 
 // checkPathLocked is like checkPath, for a caller that holds sl.check.

@@ -94,6 +94,9 @@ func (w *Witness) observe(ctx context.Context, drives ...*disk.Drive) {
 	}
 	w.mu.Unlock()
 	recorded := WitnessedCeilings(ctx, unread)
+	for _, d := range w.drivesBelow(recorded) { // A drive that is fenced off can record nothing.
+		w.set.recordRollback(ctx, d)
+	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,6 +110,18 @@ func (w *Witness) observe(ctx context.Context, drives ...*disk.Drive) {
 			delete(w.seen, num) // The operator may still attach the current copy of the drive.
 		}
 	}
+}
+
+// drivesBelow returns the drives whose initial ceiling is lower than the recorded one.
+func (w *Witness) drivesBelow(recorded map[uint16]uint64) (list []*disk.Drive) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for num, seen := range w.seen {
+		if seen.initial < recorded[num] {
+			list = append(list, seen.drive)
+		}
+	}
+	return list
 }
 
 // hasMajority reports whether the working drives outnumber the other recorded drives that have not

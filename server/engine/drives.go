@@ -56,6 +56,7 @@ func OpenDrives(ctx context.Context, paths []string, o node.Options) (*Drives, e
 		}
 	}
 	o.ConfirmMembers = d.confirmMembers
+	o.Disk.HoldSweep = true // Rollbacks cannot be detected yet.
 	set, err := node.OpenSet(ctx, paths, o)
 	if err != nil {
 		return nil, err
@@ -130,6 +131,8 @@ func (d *Drives) Serve(now func() Members, lost func(num uint16), starts *Starts
 	d.SetRetired(func(num uint16) bool { return now().Retired(num) })
 	if starts != nil {
 		starts.closeRolledBack()
+	} else {
+		d.StartSweeps()
 	}
 	d.SetLayout(func() *placement.Layout { return now().Layout() })
 	d.SetEpoch(func(drive uint16, partition uint32) (uint64, bool) {

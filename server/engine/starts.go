@@ -141,6 +141,7 @@ func (s *Starts) reportCeilings(ctx context.Context, within time.Duration, ceili
 // closeRolledBack closes the drives that were rolled back, and prevents them from returning. It
 // must run before any drive enters service.
 func (s *Starts) closeRolledBack() {
+	isCurrent := s.Control.Claimed() // Otherwise the state may come from the rolled-back drives.
 	told := func(num uint16) uint64 { return s.Control.State().Ceiling(s.Self, num) }
 	for _, d := range s.Drives.Open() {
 		if d.Ceiling() < told(d.Num()) {
@@ -148,4 +149,7 @@ func (s *Starts) closeRolledBack() {
 		}
 	}
 	s.Drives.SetCeilings(told)
+	if isCurrent {
+		s.Drives.StartSweeps()
+	}
 }

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"context"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/errs"
+)
+
+// The evidence of a rollback is stored outside the drive, and can disappear. If all drives lose
+// synced writes together, only the running process has it. A drive that is found to be rolled back
+// therefore gets a job row. The row does not keep the drive out of service. It makes the drive keep
+// the shards that its database does not list, and is reported until the operator acknowledges it.
+//
+// The current copy of the drive has no such row, so mounting that copy ends the report too.
+const rollbackJob = "rolled-back"
+
+// These are the values of the row.
+const (
+	rollbackDetected     = "detected"
+	rollbackAcknowledged = "acknowledged"
+)
+
+// recordRollback stores on an open drive that it was rolled back.
+func (s *Set) recordRollback(ctx context.Context, d *disk.Drive) {
+	d.KeepUnlistedShards()
+	if d.Fault() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	if err := d.SetJob(ctx, rollbackJob, []byte(rollbackDetected)); err != nil {
+		s.log.Error("failed to record that a drive has lost writes; a restart may not report them", "path", d.Path(), "cause", err)
+	}
+}
+
+// recallRollback applies the row of a drive that was just opened. It reports whether the drive has a
+// rollback that the operator has not acknowledged.
+func (s *Set) recallRollback(ctx context.Context, d *disk.Drive) bool {
+	value, err := d.Job(ctx, rollbackJob)
+	if err != nil || value != nil {
+		d.KeepUnlistedShards()
+	}
+	if string(value) != rollbackDetected {
+		return false
+	}
+	s.log.Error("using a drive that has lost acknowledged writes; run `ostraka doctor`", "path", d.Path(), "drive", d.Num())
+	return true
+}
+
+// acknowledgeRollback ends the report of the open drive's lost writes. The caller must hold sl.check.
+func (s *Set) acknowledgeRollback(ctx context.Context, sl *slot) error {
+	d := sl.current()
+	if d == nil || !sl.lostWrites.Load() {
+		return nil
+	}
+	if err := d.SetJob(ctx, rollbackJob, []byte(rollbackAcknowledged)); err != nil {
+		return errs.Wrap("node.Release", err)
+	}
+	sl.lostWrites.Store(false)
+	s.log.Info("an operator has acknowledged the lost writes of a drive", "path", sl.path, "drive", d.Num())
+	return nil
+}
