@@ -197,10 +197,12 @@ func (x *examination) addDrives(ctx context.Context) {
 	}
 	paths, l := x.h.driveStatuses(ctx), x.state.Layout()
 	x.Shortage = l.N()
+	members := 0
 	for _, d := range l.Drives() {
 		if x.state.Retired(d.Num) {
 			continue
 		}
+		members++
 		if nodes[d.Num].Offline == "" {
 			x.Shortage--
 		}
@@ -237,6 +239,8 @@ func (x *examination) addDrives(ctx context.Context) {
 		x.Offline[i].Cause = offlineCause(&x.Offline[i], paths)
 		addLastDevice(&x.Offline[i], paths)
 	}
+	hasOtherCause := func(d doctor.Drive) bool { return d.Cause != doctor.CauseRolledBack }
+	x.AllRolledBack = members > 0 && len(x.Offline) == members && !slices.ContainsFunc(x.Offline, hasOtherCause)
 }
 
 // isAppearing reports whether a drive belongs to a replacement that has only just started.

@@ -198,3 +198,16 @@ func TestNoViewHidesAKnownUnreadableVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstAdviceFitsRolledBackAndMisplacedDrives(t *testing.T) {
+	c := fourDriveControl(t)
+	for state, want := range map[node.PathState]string{node.PathQuarantined: "copy of a running server", node.PathForeign: "restart the server"} {
+		f := doctorFake(1)
+		f.paths[3].State = state
+		f.paths[3].RolledBack = state == node.PathQuarantined
+		got := f.doctorHandler(c, nil).Findings(t.Context())[0].Branches[0].Steps[0].Text
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: the first advice is %q, want it to mention %q", state, got, want)
+		}
+	}
+}

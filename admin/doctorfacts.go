@@ -86,7 +86,7 @@ func addLastDevice(d *doctor.Drive, paths []DriveStatus) {
 	}
 }
 
-// offlineCause determines from the paths of a drive's node whether it is offline for a harmless reason. If
+// offlineCause determines from the paths of a drive's node why the drive is offline. If
 // a path that the server may not read can be the drive's, it sets the drive's reason to that path's.
 func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
 	paths = slices.DeleteFunc(slices.Clone(paths), func(p DriveStatus) bool { return p.Path == "" || p.Node != d.Node.Name })
@@ -106,6 +106,10 @@ func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
 	switch {
 	case len(candidates) == 0:
 		return doctor.CauseUnlisted
+	case candidates[0].RolledBack:
+		return doctor.CauseRolledBack
+	case d.Path != "" && candidates[0].State == string(node.PathForeign):
+		return doctor.CauseForeign
 	case !slices.ContainsFunc(candidates, func(p DriveStatus) bool { return p.State != string(node.PathHung) }):
 		d.Reason = candidates[0].Reason
 		return doctor.CauseHung

@@ -37,7 +37,8 @@ func (h *Handler) coreRoutes() []Route {
 		h.perNode(Post("drives/replace", "admin:ReplaceDrive", h.replace)),
 		// Takes a drive out of service. After a 503, it is out of service, but has not stored that state.
 		h.perNode(Post("drives/quarantine", "admin:QuarantineDrive", h.quarantine)),
-		// Returns a quarantined drive to service. Fails with 400 for a replaced drive.
+		// Returns a quarantined drive to service, or acknowledges the lost writes of an online drive. Fails
+		// with 400 for a replaced drive.
 		h.perNode(Post("drives/release", "admin:ReleaseDrive", h.release)),
 		// Reopens a faulty drive after the cause has been fixed.
 		h.perNode(Post("drives/reopen", "admin:ReopenDrive", h.reopen)),

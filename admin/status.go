@@ -68,6 +68,8 @@ type DriveStatus struct {
 	OutOfInodes bool `json:"out_of_inodes,omitempty"`
 	// true if the drive is offline because the server's user may not access its files
 	PermissionDenied bool `json:"permission_denied,omitempty"`
+	// true if the drive is offline because it is missing acknowledged writes
+	RolledBack bool `json:"rolled_back,omitempty"`
 	// when the drive went offline; omitted if that was before startup
 	Since *time.Time `json:"since,omitempty"`
 	// Role is one of:
@@ -150,7 +152,7 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 	out := make([]DriveStatus, 0, len(paths))
 	for _, p := range paths {
 		d := DriveStatus{Path: p.Path, State: string(p.State), By: p.By, Reason: p.Why, Since: optionalTime(p.Since),
-			ReopenAt: optionalTime(p.ReopenAt), Problem: p.Problem, OutOfInodes: p.NoInodes,
+			ReopenAt: optionalTime(p.ReopenAt), Problem: p.Problem, OutOfInodes: p.NoInodes, RolledBack: p.RolledBack,
 			FileSystem: p.Device.FileSystem, Disk: p.Device.Disk, Model: p.Device.Model, Serial: p.Device.Serial}
 		if p.Known {
 			d.Number = new(int(p.Num))

@@ -74,6 +74,7 @@ func (x *selfCheck) report() doctor.Report {
 		doctor.Warn(doctor.TraceExportFailing, s.process.traces.Problems()...),
 		doctor.Warn(doctor.SparePending, x.spares.Warnings()...),
 		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
+	r.Findings = append(r.Findings, x.lostWrites()...)
 	if files := x.badFiles.Load(); files != nil {
 		r.Findings = append(r.Findings, doctor.Warn(doctor.StartFileUnusable, *files...)...)
 	}
@@ -83,6 +84,17 @@ func (x *selfCheck) report() doctor.Report {
 	r.Findings = append(r.Findings, s.process.logs.findings()...)
 	r.Findings = append(r.Findings, x.repeatedWarnings()...)
 	return r
+}
+
+func (x *selfCheck) lostWrites() []doctor.Finding {
+	var drives []uint16
+	for _, p := range x.s.drives.Status() {
+		if p.LostWrites {
+			drives = append(drives, p.Num)
+		}
+	}
+	slices.Sort(drives)
+	return doctor.LostWrites(drives)
 }
 
 func (x *selfCheck) certificateFindings() (list []doctor.Finding) {

@@ -347,6 +347,7 @@ func releaseCommand(p process, e *endpoint) *cobra.Command {
 		Use:   "release DRIVE",
 		Short: "Return a quarantined drive to service",
 		Long: `Returns DRIVE (a number or path) to service after a quarantine. Healing then brings it up to date.
+If the drive is online and the doctor reports WRITES_LOST for it, this acknowledges the loss.
 
 A server whose drives are all quarantined cannot start. In that case, run this command on its
 machine with the drive's path, and then start the server.`,

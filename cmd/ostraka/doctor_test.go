@@ -32,6 +32,7 @@ func exampleFindings() []doctor.Finding {
 		doctor.Expiry(doctor.Authority, time.Unix(0, 0), time.Unix(1, 0)),
 		doctor.Memory(1),
 		[]doctor.Finding{doctor.UnreadableShards(1, 2, 3)},
+		doctor.LostWrites([]uint16{1, 2}),
 		doctor.ChangedKMSKeys([]string{"ledger"}),
 		[]doctor.Finding{doctor.FailingConnections("n2", "a reason")},
 		[]doctor.Finding{

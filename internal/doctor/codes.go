@@ -64,6 +64,7 @@ func Codes() []string {
 		LockTimeBehind,
 		UndoWindowChanging,
 		ObjectsLost,
+		WritesLost,
 		KMSKeyChanged,
 		KeysMissing,
 		BucketsPrivate,

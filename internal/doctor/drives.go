@@ -62,6 +62,11 @@ func (o outage) remedy() string {
 		return fmt.Sprintf("The server has no permission to use %s. Make the server's user the owner of its files, with chown -R.", o)
 	case o[0].Cause == CauseHung:
 		return hungRemedy(o)
+	case o[0].Cause == CauseRolledBack:
+		return rollbackRemedy(o)
+	case o[0].Cause == CauseForeign:
+		return fmt.Sprintf("Another disk, or other files, have taken the place of %s. Mount the correct disk. "+
+			"If the server's disks are only mounted in another order, restart the server instead.", o)
 	case o[0].Cause == CauseUnlisted:
 		return fmt.Sprintf("No path on the server's command line or in its configuration has %s. Add the path, and restart the server.", o)
 	}
@@ -76,6 +81,9 @@ func (d *diagnosis) returnOr(condition string, outages []outage, lastResorts ...
 	back := bringBack(condition, outages...)
 	if slices.ContainsFunc(outages, outage.isDenied) {
 		return []Branch{branch(back.Steps...)}
+	}
+	if d.AllRolledBack {
+		return []Branch{back, restartWithLostWrites()}
 	}
 	var branches []Branch
 	if d.isIsolated() && slices.ContainsFunc(outages, outage.isNode) {
@@ -175,6 +183,8 @@ func (d *diagnosis) checkLeader() {
 	}
 	switch {
 	case d.NoLeader == "":
+	case d.AllRolledBack:
+		d.add(x, d.returnOr("the current files of the drives still exist", d.outages())...)
 	case d.NoRecoveryDrive:
 		d.add(x, branch(manual(Review, "This node has no online drive, so it cannot recover the control plane. "+
 			"Bring a drive back, or run `ostraka doctor` on a node that has an online drive.")))

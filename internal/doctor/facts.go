@@ -24,6 +24,8 @@ type Facts struct {
 
 	Offline       []Drive // the drives of the layout that are neither online nor retired
 	FailingDrives []Drive // the drives that are in service, but do not work properly
+	// AllRolledBack is true if every drive is offline because it is missing acknowledged writes.
+	AllRolledBack bool
 	// Removal tells whether all offline drives can be retired, and RemovalReasons why not.
 	Removal        Removal
 	RemovalReasons []string
@@ -114,16 +116,18 @@ type Drive struct {
 	Spare           string // the path of an empty hot spare on the same node, if any
 }
 
-// Cause is a harmless reason why a drive is offline.
+// Cause is a known reason why a drive is offline.
 type Cause uint8
 
 // These are the values of Cause.
 const (
-	CauseUnknown  Cause = iota
-	CauseDenied         // The server's user may not access the drive's files.
-	CauseEmpty          // The drive's directory is empty.
-	CauseUnlisted       // None of the server's paths can be the drive's.
-	CauseHung           // The drive's disk does not respond.
+	CauseUnknown    Cause = iota
+	CauseDenied           // The server's user may not access the drive's files.
+	CauseEmpty            // The drive's directory is empty.
+	CauseUnlisted         // None of the server's paths can be the drive's.
+	CauseHung             // The drive's disk does not respond.
+	CauseRolledBack       // The drive is missing acknowledged writes.
+	CauseForeign          // The drive's directory contains another drive, or other files.
 )
 
 // Node is a node of a cluster.

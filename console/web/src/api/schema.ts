@@ -523,6 +523,7 @@ export type DriveStatus = {
   reopen_at?: string
   reserve_bytes?: number
   role?: string
+  rolled_back?: boolean
   serial?: string
   serves_reads?: boolean
   since?: string

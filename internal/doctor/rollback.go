@@ -1,0 +1,41 @@
+package doctor
+
+import "fmt"
+
+// WritesLost means that drives are in service although they were rolled back.
+const WritesLost = "WRITES_LOST"
+
+// LostWrites returns the finding for the online drives whose rollback the operator has not
+// acknowledged, if there are any.
+func LostWrites(drives []uint16) []Finding {
+	if len(drives) == 0 {
+		return nil
+	}
+	steps := []Step{
+		manual(Review, "Recent uploads may be missing, and deleted objects and revoked keys may have returned. Compare the buckets "+
+			"with your clients or replicas, and repeat the lost changes. Unless you restored a snapshot, the disks or their enclosure "+
+			"ignore syncs: disable their write cache, or replace them."),
+		admin("heal", "start", "--watch"),
+	}
+	for _, num := range drives {
+		steps = append(steps, admin("drive", "release", fmt.Sprint(num)).saying("This acknowledges the loss."))
+	}
+	return []Finding{{
+		Code:     WritesLost,
+		Severity: Error,
+		Summary:  fmt.Sprintf("Acknowledged writes were lost on %s.", numbered(drives)),
+		Drives:   drives,
+		Branches: []Branch{branch(steps...)},
+	}}
+}
+
+func rollbackRemedy(o outage) string {
+	return fmt.Sprintf("The files of %s are outdated: they come from a snapshot or from a copy of a running server, or the disk has lost "+
+		"synced writes. Mount the current files. To copy a server, stop it first, and then copy all its drives.", o)
+}
+
+// restartWithLostWrites returns the last resort if all drives were rolled back.
+func restartWithLostWrites() Branch {
+	return irreversible(manual(StopServers, "Stop the server, or all nodes."),
+		manual(StartServers, "Start again. The drives then serve the data that they still have, and the doctor reports "+WritesLost+"."))
+}

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ostraka/ostraka/internal/doctor"
+)
+
+func TestLostWritesAreReportedUntilAcknowledged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(time.Minute) }) // Some goroutines exit only after their timeouts.
+		enclosure := filepath.Join(t.TempDir(), "enclosure")
+		x := &damagedStore{T: t, cfg: testConfig()}
+		x.cfg.TestLayoutBits = 4
+		x.cfg.RootAccessKey = accessKeyOf("root")
+		x.cfg.RootSecretKey = siteSecret
+		x.cfg.Drives = []string{filepath.Join(enclosure, "d1"), filepath.Join(enclosure, "d2")}
+		for _, path := range x.cfg.Drives {
+			mustSucceed(t, os.MkdirAll(path, 0o700))
+		}
+		s := x.open()
+		s.want(200, "root", "PUT", "/data", "")
+		mustClose(t, s.stack)
+		mustSucceed(t, os.CopyFS(enclosure+".old", os.DirFS(enclosure)))
+
+		s = x.open()
+		mustSucceed(t, os.Rename(enclosure, enclosure+".lost"))
+		x.await("the drives are offline", func() bool { return len(s.drives.Open()) == 0 })
+		mustSucceed(t, os.MkdirAll(enclosure, 0o700))
+		for _, path := range x.cfg.Drives {
+			mustSucceed(t, os.Rename(filepath.Join(enclosure+".old", filepath.Base(path)), path))
+		}
+		x.await("the drives are rejected", func() bool { return s.drives.Status()[0].RolledBack && s.drives.Status()[1].RolledBack })
+		advice := s.stack.admin.Findings(t.Context())[0].Branches
+		if len(advice) != 2 || !strings.Contains(advice[0].Steps[0].Text, "snapshot") || advice[1].Steps[0].Action != doctor.StopServers {
+			t.Errorf("the first advice is %+v, want to mount the current files, or else to restart", advice)
+		}
+
+		restart := func(want ...uint16) {
+			t.Helper()
+			mustClose(t, s.stack)
+			s = x.open()
+			s.want(200, "root", "PUT", "/data/key", "value")
+			var got []uint16
+			for _, f := range s.stack.admin.Findings(t.Context()) {
+				if f.Code == doctor.WritesLost {
+					got = f.Drives
+				}
+			}
+			if !slices.Equal(got, want) {
+				t.Fatalf("lost writes are reported for the drives %v, want %v", got, want)
+			}
+		}
+		restart(1, 2)
+		mustSucceed(t, s.drives.Release(t.Context(), 1))
+		mustSucceed(t, s.drives.Quarantine(t.Context(), 2, "a test"))
+		mustSucceed(t, s.drives.Release(t.Context(), 2)) // This only ends the quarantine.
+		restart(2)
+		mustSucceed(t, s.drives.Release(t.Context(), 2))
+		restart()
+	})
+}
