@@ -170,8 +170,16 @@ func (s *Set) recordOpenFailure(sl *slot, err error) {
 func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	calls := sl.newCalls()
 	in := disk.Inspect(calls.WrapChecks(s.fs), sl.path)
+	// disk.Open inspects the path again. It must not find a drive that has skipped the checks below.
+	if in.Status == disk.Empty {
+		return nil, &disk.StatusError{Path: sl.path, Status: disk.Empty,
+			Detail: "is empty, but should contain a formatted drive; check that its disk is mounted"}
+	}
+	if in.Err != nil {
+		return nil, in.Err
+	}
 	cluster := s.Cluster()
-	if in.Status == disk.Identified && in.Identity.Cluster == cluster {
+	if in.Identity.Cluster == cluster {
 		if err := s.checkOwner(sl.path, in.Identity); err != nil {
 			return nil, err
 		}
@@ -192,6 +200,7 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 
 	o := s.o.Disk
 	o.Cluster = cluster
+	o.Drive = in.Identity.Drive
 	o.Calls = calls
 	o.Logger = s.log
 	o.Now = s.o.Now
@@ -203,14 +212,11 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 	}
 	o.AfterFailure = sl.history.isPostponed()
 	sl.mu.Unlock()
-	if in.Identity != nil {
-		num := in.Identity.Num
-		o.Epoch = func(partition uint32) (uint64, bool) {
-			if f := s.epoch.Load(); f != nil {
-				return (*f)(num, partition)
-			}
-			return 0, false
+	o.Epoch = func(partition uint32) (uint64, bool) {
+		if f := s.epoch.Load(); f != nil {
+			return (*f)(in.Identity.Num, partition)
 		}
+		return 0, false
 	}
 	return disk.Open(ctx, s.fs, sl.path, o)
 }

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"errors"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -53,5 +54,34 @@ func TestFullDriveReturnsWhenInodesAreFreed(t *testing.T) {
 		if ev.String() != c.want {
 			t.Fatalf("with %d free inodes: events %q, want %q", c.free, &ev, c.want)
 		}
+	}
+}
+
+func TestDriveServesAfterOneFailedInspection(t *testing.T) {
+	mem := vfs.NewMem()
+	paths := memPaths(t, mem, 2)
+	s := openSet(t, mem, paths, nil)
+	if err := errors.Join(s.MarkFormed(bg), s.Close(bg)); err != nil {
+		t.Fatal(err)
+	}
+
+	var failsOnce atomic.Bool
+	fs := wrapFaults(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpStat && op.Path == "d2" && failsOnce.Swap(false) {
+			return syscall.EIO
+		}
+		return nil
+	}))
+	renameDir(t, mem, "d2", "d2.off")
+	s = openSet(t, fs, paths, nil)
+	renameDir(t, mem, "d2.off", "d2")
+	failsOnce.Store(true)
+	s.Check()
+
+	if err := s.Reopen(bg, "d2"); err != nil {
+		t.Fatal(err)
+	}
+	if _, ok := s.Local(2); !ok {
+		t.Errorf("drive 2 is not in service; states: %s", states(s))
 	}
 }
