@@ -127,6 +127,12 @@ type ReplicationRemoveRequest struct {
 	Force       bool   `json:"force,omitempty"` // discard pending changes
 }
 
+// ReplicationVersioningRequest is the body of POST replication/enable-versioning.
+type ReplicationVersioningRequest struct {
+	Bucket string `json:"bucket"`
+	DryRun bool   `json:"dry_run,omitempty"` // only check the bucket and its destinations
+}
+
 // ReplicationResyncRequest is the body of POST replication/resync.
 type ReplicationResyncRequest struct {
 	Bucket      string `json:"bucket"`

@@ -27,6 +27,9 @@ type Replication struct {
 	// Former lists the destinations that have been removed. The document keeps it after the last rule
 	// is deleted, because versions keep their marks.
 	Former []string `json:"former,omitempty"`
+	// Staged holds the rules that take effect once versioning is enabled. While it is set, Rules is
+	// empty. See Config.WithStagedReplication.
+	Staged *Replication `json:"staged,omitempty"`
 }
 
 // ReplicationRule selects the objects that are copied to one destination.

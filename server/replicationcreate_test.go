@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/json"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -56,7 +57,23 @@ func TestRuleCreatesItsDestination(t *testing.T) {
 	source.want(200, "root", "PUT", "/plain?object-lock", "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>")
 	add(200, "root", "plain", "dr/locked")
 	destination.want(200, "root", "GET", "/locked?object-lock", "")
+	noLocks := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Amz-Bucket-Object-Lock-Enabled") != "" {
+			http.Error(w, "<Error><Code>NotImplemented</Code></Error>", http.StatusNotImplemented)
+			return
+		}
+		destination.handler.ServeHTTP(w, r)
+	}))
+	defer noLocks.Close()
+	source.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "basic", URL: noLocks.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
+	if got := add(200, "root", "plain", "basic/copy"); !strings.Contains(got, "without Object Lock") {
+		t.Errorf("the response does not mention the missing Object Lock: %s", got)
+	}
 	destination.want(200, "root", "PUT", "/unlocked", "")
+	destination.want(200, "root", "PUT", "/existing", "")
+	add(200, "root", "plain", "dr/existing")
+	source.want(200, "root", "PUT", "/plain?object-lock", "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>"+
+		"<Rule><DefaultRetention><Mode>GOVERNANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>")
 	add(412, "root", "plain", "dr/unlocked")
 	inspect("dr", "unlocked", true, false, false)
 }

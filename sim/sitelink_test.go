@@ -144,6 +144,8 @@ func (l siteLink) Ordered() bool { return true }
 
 func (l siteLink) LatestOnly() bool { return false }
 
+func (l siteLink) CheckLock(*replicate.Transfer) error { return nil }
+
 func (l siteLink) Send(ctx context.Context, t *replicate.Transfer) (note string, err error) {
 	from, v := l.s.w.site, t.Version
 	switch from.pair.mutation {

@@ -24,7 +24,7 @@ func replicationCommand(p process, e *endpoint) *cobra.Command {
 	c := group("replication", "Replicate buckets to other S3 stores",
 		waitToReplicate(replicationAddCommand(p, e), p, e), replicationStatusCommand(p, e), alwaysWaits(replicationWaitCommand(p, e)),
 		waitToReplicate(replicationResyncCommand(p, e), p, e), waitToReplicate(replicationRetryCommand(p, e), p, e),
-		replicationRemoveCommand(p, e))
+		replicationVersioningCommand(p, e), replicationRemoveCommand(p, e))
 	c.Long = `Replication copies the changes in a local bucket to a bucket on another S3 store, called a
 remote (see "ostraka admin remote"). These commands change the same configuration as
 PutBucketReplication. You do not need admin permissions: s3:GetReplicationConfiguration on the
@@ -60,7 +60,8 @@ and prefix is replaced. The command first checks the destination, and exits with
 destination cannot be used. Without --existing, the objects that BUCKET already has are not copied.
 
 --create-destination creates the destination bucket unless it exists, and enables its versioning. If
-BUCKET has Object Lock, a new destination gets it too. This option needs admin:GrantRemote.
+BUCKET has Object Lock, a new destination gets it too, if the remote allows that. This option needs
+admin:GrantRemote.
 
 A bucket can replicate to a destination only with a grant (see "ostraka admin remote grant"). If
 you have the permission admin:GrantRemote, the command creates that grant for BUCKET.
@@ -318,6 +319,28 @@ func replicationRetryCommand(p process, e *endpoint) *cobra.Command {
 			return show(cmd, p, e, r, asJSON, printReplication)
 		},
 	}, &asJSON)
+}
+
+func replicationVersioningCommand(p process, e *endpoint) *cobra.Command {
+	var asJSON bool
+	var q admin.ReplicationVersioningRequest
+	c := &cobra.Command{
+		Use: "enable-versioning BUCKET", Short: "Enable the versioning of a mirrored bucket",
+		Long: `Enables the versioning of BUCKET, and replaces its rules with versioned ones for the same
+destinations. All objects that match a rule are then sent again. Pause writes to the bucket first.
+You need the permissions admin:SetReplication and admin:GrantRemote.
+
+If a destination cannot receive versions, or changes are still pending, the command changes nothing
+and exits with code 3. If it is interrupted, the server completes the replacement.`,
+		Example: "  ostraka admin replication enable-versioning photos", Args: exactly(1, "missing argument: bucket name"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			q.Bucket = pathArgument(args, 0)
+			r := request{method: http.MethodPost, path: "replication/enable-versioning", body: q, timeout: pageTimeout}
+			return show(cmd, p, e, r, asJSON, printReplication)
+		},
+	}
+	c.Flags().BoolVar(&q.DryRun, "dry-run", false, "change nothing; only check the bucket and its destinations")
+	return jsonFlag(c, &asJSON)
 }
 
 func replicationRemoveCommand(p process, e *endpoint) *cobra.Command {

@@ -108,6 +108,13 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 	var acks []object.Ack
 	var failed error
 	for _, t := range transfers {
+		if err := checkLock(destination, t); err != nil {
+			failed = err
+			if destination.Ordered() || t.Mark.Delivered {
+				continue
+			}
+			break // If it arrived after the newer versions, it would hide them.
+		}
 		ack, err := l.transfer(ctx, a, destination, t)
 		ack.Hiding = hiding[t]
 		if mayLeaveCheck := err != nil || ack.Unanswered || ack.MayRepeat; hadNoCheck && mayLeaveCheck {
@@ -137,6 +144,21 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 		}
 	}
 	return more, cmp.Or(l.acknowledge(ctx, a, acks...), failed)
+}
+
+// lockError means that a version waits until the destination can store its lock. The destination
+// works for other versions, so this does not count toward an outage.
+type lockError struct{ error }
+
+// checkLock returns a lockError if t would copy a version without its lock.
+func checkLock(d Destination, t *Transfer) error {
+	if t.Version == nil || t.Superseded {
+		return nil
+	}
+	if err := d.CheckLock(t); err != nil {
+		return &lockError{err}
+	}
+	return nil
 }
 
 // findHiding returns the delete markers that must follow each of the transfers that may add an object

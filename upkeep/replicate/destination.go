@@ -59,6 +59,9 @@ type Destination interface {
 	// LatestOnly reports whether the destination keeps only one version per key. If so, it receives only
 	// the newest marked version.
 	LatestOnly() bool
+	// CheckLock returns an error if the version has a lock that the destination cannot store. The
+	// version then stays pending, and is not passed to Send. CheckLock sends no request.
+	CheckLock(t *Transfer) error
 	// Send stores the version, or updates its tags and lock if Transfer.Mark.Delivered shows that the
 	// destination has it. It returns the note to keep with the version. If the version was deleted or
 	// overwritten in the source, Send must return ErrChanged.

@@ -368,7 +368,8 @@ func (l *lane) finish(key string, more bool, err error) (again bool) {
 		return again
 	}
 	e, unsaved := errors.AsType[*unsavedError](err)
-	if !known && !unsaved && !IsUnreadable(err) {
+	_, needsLock := errors.AsType[*lockError](err)
+	if !known && !unsaved && !needsLock && !IsUnreadable(err) {
 		l.streak++
 	}
 	if known || len(l.troubled) < maxTroubled {

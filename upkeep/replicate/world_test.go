@@ -300,6 +300,8 @@ type remote struct {
 	unreadable   error         // the result of Verify, if set
 	limit        *rate.Limiter // rejects the requests above a rate, if set
 	rejected     int
+	// needsLock holds the IDs of the versions that CheckLock rejects.
+	needsLock map[string]bool
 	// opened, if set, receives the transfers instead. Set it before a sender starts.
 	opened replicate.Destination
 }
@@ -408,6 +410,15 @@ func (r *remote) LatestOnly() bool {
 		r.beforeSelection()
 	}
 	return r.latestOnly
+}
+
+func (r *remote) CheckLock(t *replicate.Transfer) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.needsLock[t.Version.VersionID] {
+		return errors.New("no Object Lock")
+	}
+	return nil
 }
 
 func (r *remote) Delete(ctx context.Context, t *replicate.Transfer) error {

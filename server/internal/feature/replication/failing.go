@@ -22,6 +22,8 @@ func (s *Service) failingTargets(ctx context.Context) (list []admin.FailingTarge
 			status := describeDestination(destination, survey, true, s.destinationProblem(ctx, b, rule, survey, false))
 			problem := status.Error
 			switch {
+			case problem == stalledProblem: // Another node sends these changes.
+				problem += ": " + status.Stalled[0].Problem
 			case problem != "":
 			case status.Failed > 0:
 				problem = fmt.Sprintf("%d of its changes failed; fix the cause, and run `ostraka admin replication retry %s`", status.Failed, b.Name)
@@ -34,7 +36,7 @@ func (s *Service) failingTargets(ctx context.Context) (list []admin.FailingTarge
 			}
 		}
 	}
-	return list
+	return append(list, s.stagedTargets()...)
 }
 
 // isOfTenant reports whether an account other than the operator's owns a bucket.

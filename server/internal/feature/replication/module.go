@@ -70,6 +70,10 @@ func (s *Service) Module(named bool) feature.Module {
 			admin.Post("replication/add", "admin:SetReplication", s.add).OrOnBucket(put),
 			// Removes rules. Without `force`, it fails with 412 if changes are or may be pending.
 			admin.Post("replication/remove", "admin:SetReplication", s.remove).OrOnBucket(put),
+			// Enables the versioning of a mirrored bucket, and replaces its rules with versioned ones that
+			// send all objects again. It also needs admin:GrantRemote. Fails with 412, and changes nothing,
+			// if a destination cannot receive versions or if changes stay pending for ten seconds.
+			admin.Post("replication/enable-versioning", "admin:SetReplication", s.enableVersioning),
 			// Sends a bucket's objects again. Without `forget_withheld`, the versions of keys with a withheld
 			// deletion fail.
 			admin.Post("replication/resync", "admin:SetReplication", s.resync).OrOnBucket(put),
@@ -88,7 +92,7 @@ func (s *Service) Module(named bool) feature.Module {
 		}
 	}
 	if s.sender != nil {
-		m.Jobs, m.Metrics = []feature.Job{s.sender.Run, s.transport.Run}, []prometheus.Collector{newCollector(s, named)}
+		m.Jobs, m.Metrics = []feature.Job{s.sender.Run, s.transport.Run, s.resumeStaged}, []prometheus.Collector{newCollector(s, named)}
 		m.FailingTargets = s.failingTargets
 		m.Work = s.work
 	}

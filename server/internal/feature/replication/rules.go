@@ -34,6 +34,9 @@ func (s *Service) bucket(ctx context.Context, name string) (object.Bucket, error
 // changeRules replaces the rules of b with the result of change, which receives a copy of them.
 func (s *Service) changeRules(ctx context.Context, b object.Bucket, change func(*bucket.Replication) error) error {
 	return s.env.Engine.Objects.ChangeBucketConfig(ctx, b, bucket.ReplicationDocument, func(c *bucket.Config) ([]byte, error) {
+		if c.StagedReplication() != nil {
+			return nil, errs.E(op, errs.Precondition, stagedProblem(b.Name))
+		}
 		var next bucket.Replication
 		if is := c.Replication(); is != nil {
 			next.Role, next.Rules = is.Role, slices.Clone(is.Rules)

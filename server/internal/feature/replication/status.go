@@ -27,6 +27,8 @@ const (
 	probeAfter    = 5 * time.Second  // age of the oldest pending change from which the destination is probed
 )
 
+const stalledProblem = "some changes keep failing, and are being retried"
+
 func (s *Service) list(r *http.Request) (*admin.ReplicationList, error) {
 	ctx := r.Context()
 	if query := r.URL.Query(); query.Has("bucket") || admin.BucketUserOf(ctx) != nil {
@@ -36,6 +38,9 @@ func (s *Service) list(r *http.Request) (*admin.ReplicationList, error) {
 	for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
 		list.Buckets = append(list.Buckets, s.describe(ctx, b, 0))
 		list.Notes = append(list.Notes, s.duplicateNotes(ctx, &b)...)
+	}
+	for _, b := range s.stagedBuckets() {
+		list.Notes = append(list.Notes, stagedProblem(b.Name))
 	}
 	return list, nil
 }
@@ -47,6 +52,9 @@ func (s *Service) report(ctx context.Context, name string, notes ...string) (*ad
 		return nil, err
 	}
 	notes = append(notes, s.duplicateNotes(ctx, &b)...)
+	if b.Config.StagedReplication() != nil {
+		notes = append(notes, stagedProblem(b.Name))
+	}
 	return &admin.ReplicationList{Buckets: []admin.BucketReplication{s.describe(ctx, b, surveyTimeout)}, Notes: notes}, nil
 }
 
@@ -179,7 +187,7 @@ func describeDestination(destination string, survey *replicate.Status, enabled b
 	out.Stalled = describeFailures(survey.Stalled)
 	out.Lost = describeFailures(survey.LostVersions)
 	if problem == "" && enabled && len(out.Stalled) > 0 {
-		out.Error = "some changes keep failing, and are being retried"
+		out.Error = stalledProblem
 	}
 	switch {
 	case !enabled: // Changes are not marked, so an empty backlog proves nothing.

@@ -57,6 +57,9 @@ func (t *transfer) hasRetention() bool {
 }
 
 func (t *transfer) setLock(h http.Header) {
+	if t.omitsLock() {
+		return
+	}
 	v := t.Version
 	if t.hasRetention() {
 		h.Set("X-Amz-Object-Lock-Mode", bucket.LockMode(v.RetainMode))
@@ -78,7 +81,7 @@ func holdStatus(on bool) string {
 // changes the current version.
 func (t *transfer) updateAttributes(ctx context.Context, id string) error {
 	v := t.Version
-	if err := t.updateTags(ctx, id); err != nil {
+	if err := t.updateTags(ctx, id); err != nil || t.omitsLock() {
 		return err
 	}
 	putLock := func(s subresource, document []byte, bypass bool) error {

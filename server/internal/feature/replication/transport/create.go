@@ -14,11 +14,10 @@ import (
 
 const versioningEnabled = `<VersioningConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Status>Enabled</Status></VersioningConfiguration>`
 
-const needsObjectLock = "the source bucket has Object Lock, but the destination bucket does not: enable Object Lock on the destination bucket"
-
 // Create creates the destination bucket of a rule unless it exists, and enables its versioning. A new
-// bucket gets Object Lock if the source has it. The notes describe the changes, and warn if the bucket
-// has objects. If the destination is the source itself, Create changes nothing, and Check rejects it.
+// bucket gets Object Lock if the source has it and the remote allows it. The notes describe the changes,
+// and warn if the bucket has objects. If the destination is the source itself, Create changes nothing,
+// and Check rejects it.
 func (d *Destinations) Create(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (notes []string, err error) {
 	fail := func(action string, cause error) error {
 		return errs.E(op, errs.Precondition, "cannot "+action+" "+rule.Destination()+": "+errs.Public(cause))
@@ -33,16 +32,23 @@ func (d *Destinations) Create(ctx context.Context, source object.Bucket, rule *b
 	s, err := probe(ctx, client, rule.Bucket)
 	switch {
 	case responseOf(err).Code == "NoSuchBucket":
-		if b, err = client.CreateBucket(ctx, rule.Bucket, source.ObjectLock); err != nil {
+		note := "created the bucket " + rule.Destination()
+		b, err = client.CreateBucket(ctx, rule.Bucket, source.ObjectLock)
+		lockIsOptional := source.ObjectLock && !hasDefaultRetention(&source)
+		if lockIsOptional && rejectsObject(responseOf(err)) {
+			note += " without Object Lock, which the remote rejected; versions with a retention or legal hold are not copied"
+			b, err = client.CreateBucket(ctx, rule.Bucket, false)
+		}
+		if err != nil {
 			return nil, fail("create", err)
 		}
-		notes = append(notes, "created the bucket "+rule.Destination())
+		notes = append(notes, note)
 	case err != nil:
 		return nil, fail("replicate to", err)
 	case s.identity == s3api.BucketIdentity(d.Storage.StoreID, &source):
 		return nil, nil
-	case source.ObjectLock && s.noLock: // Versioning would not make the bucket usable.
-		return nil, fail("replicate to", errs.E(op, errs.Precondition, needsObjectLock))
+	case hasDefaultRetention(&source) && s.noLock: // Versioning would not make the bucket usable.
+		return nil, fail("replicate to", errs.E(op, errs.Precondition, bucketNeedsLock))
 	default:
 		b = s.Bucket
 		if has := b.HasObjects(ctx); has != nil && *has {

@@ -46,7 +46,7 @@ func (s versionState) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Query().Has("tagging"):
 		fmt.Fprintf(w, "%s", taggingDocument(v.Tags))
 	default:
-		(&transfer{destination: &destination{}, Transfer: &replicate.Transfer{Version: v}}).setLock(w.Header())
+		(&transfer{destination: &destination{site: new(site)}, Transfer: &replicate.Transfer{Version: v}}).setLock(w.Header())
 	}
 }
 

@@ -147,8 +147,8 @@ func (s *site) protocolFor(storeID string, source *object.Bucket) (string, error
 		problem = "an Ostraka destination of a versioned bucket must be versioned: allow s3:GetBucketVersioning there"
 	case !mirror && s.isOstraka && !s.versioned():
 		problem = "versioning is not enabled on the destination bucket: enable it there"
-	case source.ObjectLock && s.noLock:
-		problem = needsObjectLock
+	case hasDefaultRetention(source) && s.noLock:
+		problem = bucketNeedsLock
 	case mirror:
 		return S3, nil
 	case s.isOstraka:

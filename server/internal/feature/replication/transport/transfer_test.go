@@ -73,7 +73,7 @@ func TestProtocolDependsOnBothBuckets(t *testing.T) {
 		{versioned, &site{Bucket: enabled, isOstraka: true, identity: s3api.BucketIdentity("here", &versioned)}, "source bucket itself"},
 		{versioned, &site{Bucket: enabled, isOstraka: true, identity: s3api.BucketIdentity("restored", &versioned)}, Ostraka},
 		{mirror, &site{Bucket: &remote.Bucket{}, isOstraka: true, hasRules: true}, "loop"},
-		{locked, &site{Bucket: enabled, noLock: true}, "Object Lock"},
+		{locked, &site{Bucket: enabled, noLock: true}, S3},
 	} {
 		got, err := c.site.protocolFor("here", &c.source)
 		if got != c.want && (err == nil || len(c.want) < 4 || !strings.Contains(err.Error(), c.want)) {

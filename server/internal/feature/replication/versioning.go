@@ -1,0 +1,193 @@
+package replication
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/tick"
+	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/replicate"
+)
+
+// This file enables the versioning of a mirrored bucket. The control plane rejects that while the
+// bucket has rules, so it takes three changes:
+//
+//  1. Remove the rules, and stage their successors in the same document.
+//  2. Enable versioning.
+//  3. Activate the staged rules.
+//
+// After an interruption, the leader completes the remaining steps. Until then, every node reports the
+// destinations as failing.
+
+const (
+	resumeEvery   = 30 * time.Second       // between attempts to activate staged rules
+	idlePollEvery = 100 * time.Millisecond // between the surveys of a mirror that is being written
+)
+
+func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioningRequest) (*admin.ReplicationList, error) {
+	ctx := r.Context()
+	if !admin.OperatorMay(ctx, "admin:GrantRemote") { // The new rules may send more than the old ones.
+		return nil, errs.E(op, errs.Denied, "to replace a mirror's rules, you need the permissions admin:SetReplication and admin:GrantRemote")
+	}
+	b, err := s.bucket(ctx, q.Bucket)
+	if err != nil {
+		return nil, err
+	}
+
+	switch {
+	case b.Config.StagedReplication() != nil: // An earlier request was interrupted.
+	case b.Config.Replication() == nil:
+		return nil, errs.E(op, errs.NotFound, "the bucket "+b.Name+" has no replication rules: enable its versioning with any S3 client")
+	case b.Versioning == bucket.Enabled:
+		return s.report(ctx, b.Name, "versioning is already enabled")
+	default:
+		next := b.Config.Replication().ForVersionedBucket()
+		err = s.checkVersionedRules(ctx, b, next)
+		if err == nil && !q.DryRun {
+			err = s.stage(ctx, b, next)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if q.DryRun {
+		return s.report(ctx, b.Name, "dry run: versioning can be enabled; nothing was changed")
+	}
+
+	if err := s.activateStaged(ctx, b.Name); err != nil {
+		return nil, errs.E(op, errs.KindOf(err), errs.Public(err)+"; "+stagedProblem(b.Name))
+	}
+	return s.report(ctx, b.Name, "enabled versioning; all objects that match a rule will be sent again")
+}
+
+// checkVersionedRules returns an error unless next can replace the rules of the mirrored bucket b now.
+func (s *Service) checkVersionedRules(ctx context.Context, b object.Bucket, next *bucket.Replication) error {
+	if b.Config.ImportedFrom() != "" {
+		return errs.E(op, errs.Precondition, "the bucket is being imported: run `ostraka admin import finish` first")
+	}
+	if err := next.Validate(bucket.Enabled); err != nil {
+		return err
+	}
+	versioned := b
+	versioned.Versioning = bucket.Enabled
+	for i := range next.Rules {
+		rule := &next.Rules[i]
+		if err := s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
+			return err
+		}
+		if err := s.transport.CheckMirrorCopies(ctx, rule); err != nil {
+			return err
+		}
+		if err := s.checkDestination(ctx, versioned, rule); err != nil {
+			return err
+		}
+	}
+	return s.awaitIdleMirror(ctx, b.Name)
+}
+
+// awaitIdleMirror waits until a survey finds no pending change. A pending deletion would be dropped
+// with its rule. A pending overwrite would be sent as a null version, which an Ostraka destination
+// stores below the mirror's outdated copy.
+func (s *Service) awaitIdleMirror(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	_, err := s.sender.Wait(ctx, name)
+	for err == nil {
+		var surveys []replicate.Status
+		surveys, err = s.sender.Survey(ctx, name)
+		if err == nil && !slices.ContainsFunc(surveys, func(x replicate.Status) bool { return x.Pending > 0 }) {
+			return nil
+		}
+		if !retry.Sleep(ctx, idlePollEvery) {
+			break
+		}
+	}
+	if ctx.Err() != nil {
+		return errs.E(op, errs.Precondition, "the destination has not received all changes yet: "+
+			"pause the writes to the bucket, and try again when the copy is up to date")
+	}
+	return errs.E(op, errs.KindOf(err), errs.Public(err)+"; see `ostraka admin replication status "+name+"`")
+}
+
+// stage removes the rules of b, and stores next as their successors. This is the commit point.
+func (s *Service) stage(ctx context.Context, b object.Bucket, next *bucket.Replication) error {
+	return s.env.Engine.Objects.ChangeBucketConfig(ctx, b, bucket.ReplicationDocument, func(c *bucket.Config) ([]byte, error) {
+		if !bytes.Equal(c.Document(bucket.ReplicationDocument), b.Config.Document(bucket.ReplicationDocument)) {
+			return nil, errs.E(op, errs.Conflict, "another request has changed the replication rules; try again")
+		}
+		return c.WithStagedReplication(next), nil
+	})
+}
+
+// activateStaged enables versioning and activates the staged rules, if the bucket has any. It can be
+// repeated, and can run concurrently.
+func (s *Service) activateStaged(ctx context.Context, name string) error {
+	objects := s.env.Engine.Objects
+	b, err := objects.LatestBucket(ctx, name)
+	if err != nil || b.Config.StagedReplication() == nil {
+		return err
+	}
+	if err := objects.SetVersioning(ctx, b, bucket.Enabled); err != nil {
+		return err
+	}
+	return objects.ChangeBucketConfig(ctx, b, bucket.ReplicationDocument, func(c *bucket.Config) ([]byte, error) {
+		if staged := c.StagedReplication(); staged != nil {
+			return c.WithReplication(staged), nil
+		}
+		return c.Document(bucket.ReplicationDocument), nil
+	})
+}
+
+// resumeStaged completes the interrupted requests on the leader, until ctx is done.
+func (s *Service) resumeStaged(ctx context.Context) {
+	for {
+		changed := s.env.Control.Changed()
+		if s.env.Control.Leads() {
+			for _, b := range s.stagedBuckets() {
+				if err := s.activateStaged(ctx, b.Name); err != nil && ctx.Err() == nil {
+					s.env.Logger.Warn("failed to enable versioning and restart replication; will retry", "bucket", b.Name, "err", err)
+				}
+			}
+		}
+		if !tick.AwaitChange(ctx, changed, resumeEvery) {
+			return
+		}
+	}
+}
+
+func (s *Service) stagedBuckets() (list []object.Bucket) {
+	for _, b := range s.env.Control.State().Buckets() {
+		if b.Config.StagedReplication() != nil {
+			list = append(list, b)
+		}
+	}
+	return list
+}
+
+// stagedTargets returns the destinations that receive nothing because their rules are staged.
+func (s *Service) stagedTargets() (list []admin.FailingTarget) {
+	for _, b := range s.stagedBuckets() {
+		for _, destination := range b.Config.StagedReplication().Destinations() {
+			list = append(list, admin.FailingTarget{
+				Kind:   admin.TargetReplication,
+				Bucket: b.Name,
+				Name:   destination,
+				Error:  stagedProblem(b.Name),
+				Tenant: s.isOfTenant(b),
+			})
+		}
+	}
+	return list
+}
+
+func stagedProblem(name string) string {
+	return "replication has stopped until the server has enabled versioning; " +
+		"if this lasts, run `ostraka admin replication enable-versioning " + name + "`"
+}
