@@ -186,3 +186,14 @@ type ImportBucket struct {
 	// HeldDeletions counts the copies that the remote no longer lists, while their deletion needs a confirmation.
 	HeldDeletions int64 `json:"held_deletions,omitempty"`
 }
+
+// ImportWindowGuide is the section of the manual that explains how to finish an import that an undo
+// window blocks.
+const ImportWindowGuide = "docs/guides/importing.md#buckets-with-an-undo-window"
+
+// ImportWindowWarning returns the warning for a bucket that has an undo window during its import.
+func ImportWindowWarning(bucket string) string {
+	return "with an undo window on " + bucket + ", the import cannot finish once the remote replaces or deletes a copied version, " +
+		"and --force keeps the outdated copies. Set the undo window after `ostraka admin import finish`. " +
+		"If it is already set, see " + ImportWindowGuide
+}

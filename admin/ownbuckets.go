@@ -29,6 +29,7 @@ type UsableBucket struct {
 	Warehouse bool `json:"warehouse,omitempty"` // true if the bucket has an Iceberg catalog
 	// StrictUndoWindow is true if the bucket keeps its delete markers, so that undeleting needs a copy.
 	StrictUndoWindow bool `json:"strict_undo_window,omitempty"`
+	UndoWindowDays   int  `json:"undo_window_days,omitempty"` // the length of the undo window, strict or not
 }
 
 // serveUsableBuckets lists the buckets that the caller can use. It accepts any valid signature. It
@@ -58,7 +59,7 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 			usable = append(usable, UsableBucket{Bucket: b.Name, Created: b.Created, Shared: shared,
 				ReadOnly: b.Config.ImportedFrom() != "", Closed: b.Config.Closed(),
 				Paused: !shared && b.Config.Paused() != "", Warehouse: b.Config.IsWarehouse(),
-				StrictUndoWindow: b.Config.UndoWindow().Strict})
+				StrictUndoWindow: b.Config.UndoWindow().Strict, UndoWindowDays: int(b.Config.UndoWindow().Days)})
 		}
 	}
 	slices.SortFunc(usable, func(a, b UsableBucket) int { return strings.Compare(a.Bucket, b.Bucket) })

@@ -6,7 +6,8 @@ import "time"
 // undo-windows/cancel.
 type UndoWindowList struct {
 	Windows []UndoWindow `json:"windows"` // sorted by bucket name
-	// Advice lists the next steps for the operator, if the request has enabled the first strict window.
+	// Advice lists the next steps for the operator, if the request has enabled the first strict window,
+	// or has set the window of a bucket that is being imported.
 	Advice []string `json:"advice,omitempty"`
 }
 
@@ -45,6 +46,8 @@ type UndoWindowRequest struct {
 	// Immediately applies a weaker window without the wait. It requires proof of access to a server, and
 	// ends no retention or legal hold.
 	Immediately bool `json:"immediately,omitempty"`
+	// DryRun changes nothing, and checks that the window could be set once the bucket has Object Lock.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // CancelUndoWindowChangeRequest is the body of POST undo-windows/cancel.

@@ -111,7 +111,7 @@ func (u UndoWindows) cover(ctx context.Context, op string) error {
 // must have required proof of access to a server if q.Immediately is set.
 func (u UndoWindows) Set(ctx context.Context, name string, q bucket.UndoRequest) error {
 	const op = "SetUndoWindow"
-	if err := u.checkRequest(ctx, op, q); err != nil {
+	if err := u.Check(ctx, q); err != nil {
 		return err
 	}
 	b, err := u.s.LatestBucket(ctx, name)
@@ -138,7 +138,9 @@ func (u UndoWindows) Set(ctx context.Context, name string, q bucket.UndoRequest)
 	return u.advance(ctx, b, next) // After a failure, Maintain starts the window.
 }
 
-func (u UndoWindows) checkRequest(ctx context.Context, op string, q bucket.UndoRequest) error {
+// Check returns an error if Set would reject q for any bucket.
+func (u UndoWindows) Check(ctx context.Context, q bucket.UndoRequest) error {
+	const op = "SetUndoWindow"
 	if q.Days > bucket.MaxUndoDays {
 		return errs.E("object."+op, errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
 	}

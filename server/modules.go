@@ -62,7 +62,7 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		rewind.Module(rewind.Config{Env: env, Encryption: s.encryption, Compression: s.compressor}),
 		storageclass.Module(env, s.classes),
 		s.streams.Module(env, s.drives.Open),
-		undowindow.Module(env),
+		undowindow.Module(env, s.windows),
 		s.windows.Module(env),
 	}
 }

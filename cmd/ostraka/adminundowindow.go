@@ -130,7 +130,17 @@ func confirmUndoWindow(ctx context.Context, p process, e *endpoint, q admin.Undo
 	if err := p.mayGoOn(o.sure, o.asJSON); err != nil {
 		return err
 	}
+	if !o.sure && *q.Days != 0 && isBeingImported(ctx, e, q.Bucket) {
+		fmt.Fprintln(p.stdout, "Warning:", admin.ImportWindowWarning(q.Bucket))
+	}
 	return p.ask(o.sure)
+}
+
+// isBeingImported reports whether a bucket is known to be part of an unfinished import.
+func isBeingImported(ctx context.Context, e *endpoint, name string) bool {
+	var list admin.UsableBuckets
+	_, err := e.send(ctx, request{method: http.MethodGet, path: "buckets/mine"}, &list)
+	return err == nil && slices.ContainsFunc(list.Buckets, func(b admin.UsableBucket) bool { return b.Bucket == name && b.ReadOnly })
 }
 
 const (

@@ -56,6 +56,7 @@ func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.
 		}
 		var others []string
 		result.DroppedRules, result.Warnings, others = sortedNotes(run.settings)
+		result.Warnings = append(windowWarnings(&b), result.Warnings...)
 		problems, notes = run.problems(), slices.Concat(result.DroppedRules, result.Warnings, notes, others)
 	}
 	page, err := s.checkKeys(ctx, pair, q.After)
@@ -131,6 +132,7 @@ func (s *service) previewFinish(ctx context.Context, q *admin.ImportFinishReques
 			return
 		}
 		status.Notes, status.Problems, status.ProblemCount = nil, run.problems(), int64(len(run.failures))
+		status.Warnings = windowWarnings(&b)
 		addSettingNotes(status, run.settings)
 	})
 	return list, nil

@@ -217,8 +217,11 @@ func (c *copier) remove(ctx context.Context, l *object.Info, replaced bool) erro
 		if !replaced {
 			c.locked.Add(1)
 		}
-		return errs.E(op, errs.Denied,
-			"this version was deleted or changed at the remote, but the local copy has a COMPLIANCE lock or an undo window")
+		problem := "this version was deleted or changed at the remote, but the local copy has a COMPLIANCE lock or an undo window"
+		if c.Local.Config.UndoWindow().IsEnabled() {
+			problem += "; see " + admin.ImportWindowGuide
+		}
+		return errs.E(op, errs.Denied, problem)
 	}
 	return err
 }

@@ -72,6 +72,8 @@ func (s *service) start(r *http.Request, q *admin.ImportRequest) (*admin.ImportL
 		if notes, err = appendLockWarning(ctx, notes, source); err != nil {
 			return nil, err
 		}
+		local, _ := s.Control.State().Bucket(name)
+		notes = append(notes, windowWarnings(&local)...)
 	}
 	for _, name := range names {
 		if err := s.adopt(ctx, q.Remote, name); err != nil {

@@ -32,6 +32,9 @@ func (s *service) report(only string) *admin.ImportList {
 	for name, r := range records.All(state) {
 		if b, ok := state.Bucket(name); ok && b.ID == r.BucketID {
 			r.Status.Name, r.Status.ReadOnly, r.Status.Closed = name, b.Config.ImportedFrom() != "", b.Config.Closed()
+			if r.Status.ReadOnly {
+				r.Status.Warnings = windowWarnings(&b)
+			}
 			byRemote[r.Remote] = append(byRemote[r.Remote], r)
 		}
 	}
@@ -47,6 +50,7 @@ func (s *service) report(only string) *admin.ImportList {
 // addSettingNotes adds the notes about a bucket's settings to its status, the most important first.
 func addSettingNotes(b *admin.ImportBucket, settings map[string]setting) {
 	dropped, warnings, others := sortedNotes(settings)
+	warnings = slices.Concat(b.Warnings, warnings)
 	if b.Closed {
 		warnings = slices.Insert(warnings, 0, "only the root user has access, because a protective setting could not be copied; "+
 			"remove the cause, or configure the bucket yourself and run `ostraka admin import open "+b.Name+"`")

@@ -87,7 +87,7 @@ func (g Guard) BeforeChange(ctx context.Context, name string, was, next bucket.U
 
 // announce returns once every storage node has the notice.
 func (g Guard) announce(ctx context.Context) error {
-	if n, _, err := notices.Get(g.Control.State(), noticeKey); err == nil && n != nil && n.Confirmed {
+	if g.isAnnounced() {
 		return nil
 	}
 	store := docstore.On(g.Control)
@@ -95,10 +95,23 @@ func (g Guard) announce(ctx context.Context) error {
 		if err := notices.Set(ctx, store, noticeKey, &notice{}); err != nil {
 			return err
 		}
-		if missed := g.SyncNodes(ctx); len(missed) > 0 {
-			return errs.E("undowindow.announce", errs.Precondition, "the first strict undo window requires all storage nodes to be online, "+
-				"but these did not respond: "+strings.Join(missed, ", ")+". Start or remove them, and use an ordinary window until then")
+		if err := g.syncAllNodes(ctx); err != nil {
+			return err
 		}
 	}
 	return notices.Set(ctx, store, noticeKey, &notice{Confirmed: true})
+}
+
+func (g Guard) isAnnounced() bool {
+	n, _, err := notices.Get(g.Control.State(), noticeKey)
+	return err == nil && n != nil && n.Confirmed
+}
+
+// syncAllNodes returns an error unless every storage node has applied all committed changes.
+func (g Guard) syncAllNodes(ctx context.Context) error {
+	if missed := g.SyncNodes(ctx); len(missed) > 0 {
+		return errs.E("undowindow.announce", errs.Precondition, "the first strict undo window requires all storage nodes to be online, "+
+			"but these did not respond: "+strings.Join(missed, ", ")+". Start or remove them, and use an ordinary window until then")
+	}
+	return nil
 }

@@ -30,8 +30,8 @@ const (
 )
 
 // Module returns the feature.
-func Module(env feature.Env) feature.Module {
-	s := service{Env: env, windows: object.NewUndoWindows(env.Engine.Objects)}
+func Module(env feature.Env, guard Guard) feature.Module {
+	s := service{Env: env, guard: guard, windows: object.NewUndoWindows(env.Engine.Objects)}
 	return feature.Module{
 		Name: "undo-window", Requires: upgrade.UndoWindow,
 		Routes: []admin.Route{
@@ -53,6 +53,7 @@ func Module(env feature.Env) feature.Module {
 
 type service struct {
 	feature.Env
+	guard   Guard
 	windows object.UndoWindows
 }
 
@@ -96,6 +97,12 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 		}
 	}
 	request := bucket.UndoRequest{Days: uint32(*q.Days), Strict: q.Strict, Immediately: q.Immediately}
+	if q.DryRun {
+		if err := s.check(r.Context(), q.Bucket, request); err != nil {
+			return nil, err
+		}
+		return s.list(r)
+	}
 	wasStrict := bucket.HasStrictUndoWindow(s.Control.State().Buckets())
 	if err := s.windows.Set(r.Context(), q.Bucket, request); err != nil {
 		return nil, err
@@ -104,7 +111,25 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 	if !wasStrict && bucket.HasStrictUndoWindow(s.Control.State().Buckets()) {
 		list.Advice = admin.StrictWindowAdvice(s.Settings.InCluster())
 	}
+	if b, _ := s.Control.State().Bucket(q.Bucket); request.Days != 0 && b.Config.ImportedFrom() != "" {
+		list.Advice = slices.Insert(list.Advice, 0, "Warning: "+admin.ImportWindowWarning(b.Name))
+	}
 	return list, nil
+}
+
+// check returns an error if a bucket's window could not be set even with Object Lock. Object Lock
+// cannot be disabled, so callers check before they enable it.
+func (s service) check(ctx context.Context, name string, q bucket.UndoRequest) error {
+	if err := s.windows.Check(ctx, q); err != nil {
+		return err
+	}
+	if _, err := s.Engine.Objects.LatestBucket(ctx, name); err != nil {
+		return err
+	}
+	if q.Strict == nil || !*q.Strict || s.guard.SyncNodes == nil || s.guard.isAnnounced() {
+		return nil
+	}
+	return s.guard.syncAllNodes(ctx)
 }
 
 // immediateCommand returns the arguments of `ostraka admin` that send q.

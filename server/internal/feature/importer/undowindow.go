@@ -1,0 +1,15 @@
+package importer
+
+import (
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/bucket"
+)
+
+// windowWarnings returns a warning if a bucket has an undo window. The import is still accepted,
+// because it finishes if the source removes no version.
+func windowWarnings(b *bucket.Bucket) []string {
+	if !b.Config.UndoWindow().IsEnabled() {
+		return nil
+	}
+	return []string{admin.ImportWindowWarning(b.Name)}
+}
