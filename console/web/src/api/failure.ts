@@ -60,3 +60,16 @@ export function clockFailure(status: number, date: string | null): Failure | und
 
 /** Reports whether a retry may succeed. */
 export const isTransient = (error: unknown) => ['unreachable', 'unavailable'].includes(failureOf(error).kind)
+
+/**
+ * Returns the result of a call, or `none` if it fails with the code that means "not configured".
+ * Other failures are rethrown.
+ */
+export async function orNone<T, N>(call: Promise<T>, code: string, none: N): Promise<T | N> {
+  try {
+    return await call
+  } catch (e) {
+    if (failureOf(e).code === code) return none
+    throw e
+  }
+}

@@ -119,6 +119,7 @@ export type PostRequests = {
   'remotes/set': RemoteRequest
   'remotes/test': RemoteName
   'replication/add': ReplicationAddRequest
+  'replication/enable-versioning': ReplicationVersioningRequest
   'replication/remove': ReplicationRemoveRequest
   'replication/resync': ReplicationResyncRequest
   'replication/retry': ReplicationRequest
@@ -204,6 +205,7 @@ export type PostResponses = {
   'remotes/set': RemoteList
   'remotes/test': RemoteList
   'replication/add': ReplicationList
+  'replication/enable-versioning': ReplicationList
   'replication/remove': ReplicationList
   'replication/resync': ReplicationList
   'replication/retry': ReplicationList
@@ -1484,6 +1486,11 @@ export type ReplicationStatus = {
   withheld_deletions?: number
 }
 
+export type ReplicationVersioningRequest = {
+  bucket?: string
+  dry_run?: boolean
+}
+
 export type ReplicationWait = {
   done: boolean
   status: BucketReplication
@@ -1811,6 +1818,7 @@ export type UndoWindowList = {
 export type UndoWindowRequest = {
   bucket?: string
   days?: number | null
+  dry_run?: boolean
   immediately?: boolean
   strict?: boolean
 }
@@ -1827,6 +1835,7 @@ export type UsableBucket = {
   read_only?: boolean
   shared?: boolean
   strict_undo_window?: boolean
+  undo_window_days?: number
   warehouse?: boolean
 }
 

@@ -23,10 +23,12 @@ import { BucketBadges } from './object/BucketBadges'
 import { BucketSetupItems, type Setup, SetupDialog, useBucketSetup } from './object/BucketSetup'
 import { describeHidden, totalBytes, UsageDialog } from './object/BucketUsage'
 import { BucketTaskItems, EmptyBucket } from './object/EmptyBucket'
+import { ProtectionBadges, useBackups } from './object/ProtectionBadges'
+import type { Destination } from './settings/ReplicationState'
 
 type Access = 'public' | 'private' | undefined
 
-type Row = { bucket: Bucket; name: string; usage?: MyBucket; access: Access; state?: UsableBucket }
+type Row = { bucket: Bucket; name: string; usage?: MyBucket; access: Access; state?: UsableBucket; backups?: Destination[] }
 
 type Dialog = Setup | 'usage' | 'empty'
 
@@ -60,13 +62,14 @@ export default function Buckets() {
   const buckets = useQuery({ queryKey: ['buckets', 'visible'], queryFn: () => visibleBuckets(session) })
   const usage = useQuery({ queryKey: ['usage'], queryFn: () => admin.get('usage/mine'), refetchInterval: 30_000 })
   const access = useAccess(buckets.data?.all)
+  const destinations = useBackups()
   const [nameFilter, setNameFilter] = useState('')
   const [creating, setCreating] = useState(false)
   const [deleting, setDeleting] = useState('')
   const [dialog, setDialog] = useState<{ kind: Dialog; bucket: string }>()
   const closeDialog = () => setDialog(undefined)
   const queryClient = useQueryClient()
-  const reload = () => Promise.all(['buckets', 'usage', 'access'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
+  const reload = () => Promise.all(['buckets', 'usage', 'access', 'replication'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
 
   const rows = useMemo(() => {
     const usageByBucket = new Map(usage.data?.buckets?.map((b) => [b.bucket, b]))
@@ -75,10 +78,11 @@ export default function Buckets() {
       .map((bucket): Row => {
         const name = bucket.Name!
         const state = buckets.data?.states.get(name)
+        const backups = destinations?.filter((d) => d.bucket === name)
         // The policy status is cached, and may be older than the restore that closed the bucket.
-        return { bucket, name, usage: usageByBucket.get(name), access: state?.closed ? 'private' : access.get(name), state }
+        return { bucket, name, usage: usageByBucket.get(name), access: state?.closed ? 'private' : access.get(name), state, backups }
       })
-  }, [buckets.data, usage.data, access, nameFilter])
+  }, [buckets.data, usage.data, access, destinations, nameFilter])
 
   const columns = useMemo(() => {
     return [
@@ -92,6 +96,7 @@ export default function Buckets() {
               {r.name}
             </Link>
             <BucketBadges of={r.state} />
+            <ProtectionBadges of={r.state} backups={r.backups} />
           </Group>
         ),
       },
@@ -180,7 +185,7 @@ export default function Buckets() {
       <Create open={creating} close={() => setCreating(false)} />
       {dialog?.kind === 'empty' && <EmptyBucket bucket={dialog.bucket} close={closeDialog} />}
       {dialog?.kind === 'usage' && <UsageDialog bucket={dialog.bucket} close={closeDialog} />}
-      {(dialog?.kind === 'appKey' || dialog?.kind === 'backUp') && <SetupDialog kind={dialog.kind} bucket={dialog.bucket} close={closeDialog} />}
+      {dialog && dialog.kind !== 'empty' && dialog.kind !== 'usage' && <SetupDialog kind={dialog.kind} bucket={dialog.bucket} close={closeDialog} />}
       <ConfirmDialog
         open={!!deleting}
         close={() => setDeleting('')}

@@ -66,7 +66,9 @@ const columns: Column<ImportBucket>[] = [
 
 function ImportCard({ of: x }: { of: Import }) {
   const buckets = x.buckets ?? []
-  const notes = [...(x.notes ?? []), ...buckets.flatMap((b) => (b.notes ?? []).map((note) => `${b.name}: ${note}`))]
+  const warnings = buckets.flatMap((b) => (b.warnings ?? []).map((warning) => `${b.name}: ${warning}`))
+  const bucketNotes = buckets.flatMap((b) => (b.notes ?? []).map((note) => `${b.name}: ${note}`))
+  const notes = [...(x.notes ?? []), ...bucketNotes.filter((note) => !warnings.includes(note))]
   const percent = x.progress == null ? undefined : Math.floor(100 * x.progress)
   const facts = [
     isRunning(x) && (percent === undefined ? t.counting : t.percent(percent)),
@@ -88,6 +90,15 @@ function ImportCard({ of: x }: { of: Import }) {
         {x.error && (
           <Alert color="red" variant="light" icon={<IconWarning />}>
             <Message text={x.error} />
+          </Alert>
+        )}
+        {warnings.length > 0 && (
+          <Alert color="yellow" variant="light" icon={<IconWarning />} role="note">
+            <List size="sm" style={wrapped}>
+              {warnings.map((warning) => (
+                <List.Item key={warning}><Message text={warning} /></List.Item>
+              ))}
+            </List>
           </Alert>
         )}
         <DataTable label={t.buckets(x.remote)} columns={columns} rows={buckets} rowKey={(b) => b.name} />

@@ -56,6 +56,7 @@ export function ActionDialog({ action, bucket, at, close, deselect }: {
       return <ShareDialog bucket={bucket} name={action.entries[0].key} close={close} />
     case 'appKey':
     case 'backUp':
+    case 'protect':
       return <SetupDialog kind={action.kind} bucket={bucket} close={close} />
     case 'empty':
       return <EmptyBucket bucket={bucket} close={close} />

@@ -2,24 +2,27 @@ import { Menu } from '@mantine/core'
 import { lazy, Suspense } from 'react'
 import backup from '#text/backup'
 import t from '#text/buckets'
+import protect from '#text/protect'
 import { usePermissions } from '../../api/permissions'
-import { IconKey, IconSend } from '../../components/icons'
+import { IconKey, IconLock, IconSend } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
 import { useBucketState } from './BucketBadges'
 
 // The IAM client is large, so it is loaded only when the dialog opens.
 const CreateIdentity = lazy(async () => ({ default: (await import('../iam/Create')).CreateIdentity }))
+const Protect = lazy(async () => ({ default: (await import('./Protect')).Protect }))
 
 /** A dialog that sets up the use of a bucket. */
-export type Setup = 'appKey' | 'backUp'
+export type Setup = 'appKey' | 'backUp' | 'protect'
 
 /** Returns the setup dialogs that the user may use. */
 export function useBucketSetup(bucket: string): Record<Setup, boolean> {
   const { account } = useSession()
   const iam = usePermissions(['iam:CreateUser', 'iam:PutUserPolicy', 'iam:CreateAccessKey'], `arn:aws:iam::${account}:user/*`)
   const shared = useBucketState(bucket)?.shared // A user's own policy cannot open another account's bucket.
-  return { appKey: !shared && Object.values(iam).every(Boolean), backUp: useMayBackUp() }
+  const maySetWindow = usePermissions(['admin:SetUndoWindow'])['admin:SetUndoWindow']
+  return { appKey: !shared && Object.values(iam).every(Boolean), backUp: useMayBackUp(), protect: maySetWindow }
 }
 
 /** The menu items that open the setup dialogs. */
@@ -37,6 +40,11 @@ export function BucketSetupItems({ bucket, open }: { bucket: string; open: (dial
           {backup.action}
         </Menu.Item>
       )}
+      {may.protect && (
+        <Menu.Item leftSection={<IconLock size={16} />} onClick={() => open('protect')}>
+          {protect.action}
+        </Menu.Item>
+      )}
     </>
   )
 }
@@ -45,7 +53,7 @@ export function SetupDialog({ kind, bucket, close }: { kind: Setup; bucket: stri
   if (kind === 'backUp') return <BackUp bucket={bucket} close={close} />
   return (
     <Suspense>
-      <CreateIdentity kind="user" forBucket={bucket} close={close} />
+      {kind === 'protect' ? <Protect bucket={bucket} close={close} /> : <CreateIdentity kind="user" forBucket={bucket} close={close} />}
     </Suspense>
   )
 }

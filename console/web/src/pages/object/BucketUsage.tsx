@@ -9,6 +9,7 @@ import { Link, to } from '../../components/router'
 import { Loaded } from '../../components/State'
 import { useReturnFocus } from '../../components/useReturnFocus'
 import { useSession } from '../../shell/session'
+import { useBucketState } from './BucketBadges'
 
 const t = text.usage
 
@@ -51,6 +52,8 @@ export function UsageDetails({ bucket }: { bucket: string }) {
   const { admin } = useSession()
   const usage = useQuery({ queryKey: ['usage'], queryFn: () => admin.get('usage/mine'), refetchOnMount: 'always' })
   const may = usePermissions(['s3:GetLifecycleConfiguration', 's3:ListBucketMultipartUploads'], arn(bucket))
+  const state = useBucketState(bucket)
+  const undoDays = state?.undo_window_days
   const link = (href: string, label: string) => (
     <Anchor component={Link} href={href} size="sm">
       {label}
@@ -58,8 +61,8 @@ export function UsageDetails({ bucket }: { bucket: string }) {
   )
   const lifecycle = (label: string) => may['s3:GetLifecycleConfiguration'] && link(to('settings', bucket) + '#lifecycle', label)
   const remedies: Record<(typeof kinds)[number], ReactNode> = {
-    current: lifecycle(t.expireCurrent),
-    old: lifecycle(t.expireOld),
+    current: state && !undoDays && lifecycle(t.expireCurrent),
+    old: undoDays ? <Text size="sm">{t.protectedOld(undoDays)}</Text> : state && lifecycle(t.expireOld),
     uploads: (
       <>
         {may['s3:ListBucketMultipartUploads'] && link(to('uploads', bucket), t.reviewUploads)}

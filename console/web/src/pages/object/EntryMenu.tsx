@@ -65,7 +65,7 @@ export function FolderMenu({ bucket, at, mayList, open }: {
   const tasks = useBucketTasks(bucket)
   const setup = useBucketSetup(bucket)
   const entries = [{ key: at, folder: true }]
-  const hasTasks = !at && (tasks.empty || tasks.listUploads || setup.appKey || setup.backUp)
+  const hasTasks = !at && (tasks.empty || tasks.listUploads || Object.values(setup).some(Boolean))
   if (!mayList && !hasTasks) return null
   return (
     <Menu position="bottom-end">

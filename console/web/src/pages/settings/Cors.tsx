@@ -1,9 +1,10 @@
 import { ActionIcon, Alert, Button, Checkbox, Group, NumberInput, Paper, SimpleGrid, Stack, Text, TextInput } from '@mantine/core'
 import { DeleteBucketCorsCommand, GetBucketCorsCommand, PutBucketCorsCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { IconClose, IconPlus, IconWarning } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 // Lists are typed as text, separated by spaces or commas.
 type Rule = { id?: string; origins: string; methods: string[]; headers: string; expose: string; age: number | '' }

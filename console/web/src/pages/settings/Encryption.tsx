@@ -2,12 +2,13 @@ import { Autocomplete, Button, Group, Radio, Stack } from '@mantine/core'
 import { GetBucketEncryptionCommand, PutBucketEncryptionCommand, type ServerSideEncryptionRule } from '@aws-sdk/client-s3'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
 import { IconPlus } from '../../components/icons'
 import { done, failed } from '../../components/notices'
 import { useSession } from '../../shell/session'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Encryption = { algorithm: '' | 'AES256' | 'aws:kms'; key: string; rule?: ServerSideEncryptionRule }
 

@@ -2,13 +2,14 @@ import { ActionIcon, Alert, Button, Group, Paper, Stack, Switch, Table, Text } f
 import { DeleteBucketLifecycleCommand, GetBucketLifecycleConfigurationCommand, type LifecycleRule, PutBucketLifecycleConfigurationCommand, type TransitionDefaultMinimumObjectSize } from '@aws-sdk/client-s3'
 import { useMutation } from '@tanstack/react-query'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import { bytes, count, dateTime } from '../../components/format'
 import { IconClose, IconPlus } from '../../components/icons'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { hasNoAction, RuleFields, withoutFields } from './LifecycleRule'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Rules = { rules: LifecycleRule[]; smallest?: TransitionDefaultMinimumObjectSize }
 

@@ -1,8 +1,9 @@
 import { Group, NumberInput, Radio, Select, Stack, Switch, Text } from '@mantine/core'
 import { GetObjectLockConfigurationCommand, type ObjectLockRetentionMode, PutObjectLockConfigurationCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { useSession } from '../../shell/session'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Lock = { on: boolean; mode: ObjectLockRetentionMode | ''; length: number | ''; unit: 'Days' | 'Years' }
 

@@ -1,8 +1,9 @@
 import { Radio, Stack } from '@mantine/core'
 import { GetBucketOwnershipControlsCommand, type ObjectOwnership, PutBucketOwnershipControlsCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { useSession } from '../../shell/session'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 const rules = ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'] as const
 

@@ -2,10 +2,11 @@ import { Button, Menu, Stack, Text, Textarea } from '@mantine/core'
 import { DeleteBucketPolicyCommand, GetBucketPolicyCommand, PutBucketPolicyCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import type { Block } from './PublicAccess'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type OneOrMany = string | string[]
 type Statement = {

@@ -1,8 +1,9 @@
 import { Stack, Switch } from '@mantine/core'
 import { DeletePublicAccessBlockCommand, GetPublicAccessBlockCommand, PutPublicAccessBlockCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { useSession } from '../../shell/session'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 const locks = ['RestrictPublicBuckets', 'BlockPublicPolicy', 'BlockPublicAcls', 'IgnorePublicAcls'] as const
 export type Block = Record<(typeof locks)[number], boolean>

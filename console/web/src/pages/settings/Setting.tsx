@@ -2,7 +2,6 @@ import { Alert, Badge, Button, Group, Paper, Text, Title } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useRef, useState } from 'react'
 import t from '#text/settings'
-import { failureOf } from '../../api/failure'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { IconCheck, IconWarning } from '../../components/icons'
 import { Failed, Loaded } from '../../components/State'
@@ -12,19 +11,6 @@ import { useUnsaved } from '../../components/unsaved'
 export type SettingProps = { bucket: string; may: Record<string, boolean> }
 
 export type Id = 'versioning' | 'lifecycle' | 'replication' | 'lock' | 'undoWindow' | 'encryption' | 'compression' | 'quota' | 'block' | 'policy' | 'ownership' | 'acl' | 'cors' | 'website' | 'logging' | 'notifications' | 'inventory' | 'tags'
-
-/**
- * Returns the result of a call, or `none` if it fails with the code that means "not configured".
- * Other failures are rethrown.
- */
-export async function orNone<T, N>(call: Promise<T>, code: string, none: N): Promise<T | N> {
-  try {
-    return await call
-  } catch (e) {
-    if (failureOf(e).code === code) return none
-    throw e
-  }
-}
 
 /** Reports that another client changed the setting during editing. */
 class ConcurrentChange extends Error {}

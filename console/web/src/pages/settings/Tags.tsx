@@ -1,9 +1,10 @@
 import { ActionIcon, Button, Group, Stack, TextInput } from '@mantine/core'
 import { DeleteBucketTaggingCommand, GetBucketTaggingCommand, PutBucketTaggingCommand, type Tag } from '@aws-sdk/client-s3'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { IconClose, IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 export function BucketTags({ bucket, may }: SettingProps) {
   const { s3 } = useSession()

@@ -1,20 +1,21 @@
 import { Alert, Button, List, NumberInput, Radio, Stack, Switch, Text } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
+import protect from '#text/protect'
 import t from '#text/settings'
+import { defaultUndoDays, maxUndoDays } from '../../api/protection'
 import type { UndoWindowChange } from '../../api/schema'
 import { Message } from '../../components/Code'
 import { dateTime, exactTime } from '../../components/format'
 import { IconWarning } from '../../components/icons'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
+import { useBucketState } from '../object/BucketBadges'
 import { type SettingProps, Setting } from './Setting'
 
 type Window = { on: boolean; days: number | ''; strict: boolean; pending?: UndoWindowChange }
 
 const x = t.undoWindow
-const defaultDays = 30
-const maxDays = 3650
 
 /** Returns the length of a window in days, or 0 if it is off. */
 const daysOf = (v: Window) => (v.on ? Number(v.days) : 0)
@@ -30,6 +31,7 @@ function confirmation(next: Window, before: Window) {
 export function UndoWindow({ bucket, may }: SettingProps) {
   const { admin } = useSession()
   const queries = useQueryClient()
+  const importing = useBucketState(bucket)?.read_only
   const [advice, setAdvice] = useState<string[]>([])
   return (
     <Setting<Window>
@@ -38,7 +40,7 @@ export function UndoWindow({ bucket, may }: SettingProps) {
       may={may['admin:SetUndoWindow']}
       get={async () => {
         const found = (await admin.get('undo-windows')).windows?.find((w) => w.bucket === bucket)
-        return { on: !!found, days: found?.days ?? defaultDays, strict: found?.strict ?? true, pending: found?.pending ?? undefined }
+        return { on: !!found, days: found?.days ?? defaultUndoDays, strict: found?.strict ?? true, pending: found?.pending ?? undefined }
       }}
       put={async (v) => {
         const response = await admin.post('undo-windows/set', { bucket, days: daysOf(v), strict: v.on ? v.strict : undefined })
@@ -46,24 +48,19 @@ export function UndoWindow({ bucket, may }: SettingProps) {
         void queries.invalidateQueries({ queryKey: ['buckets', 'mine'] })
       }}
       badge={(v) => v.on && (v.strict ? x.strictBadge(x.length(daysOf(v))) : x.length(daysOf(v)))}
-      validate={(v) => v.on && (daysOf(v) < 1 || daysOf(v) > maxDays) && x.incomplete}
+      validate={(v) => v.on && (daysOf(v) < 1 || daysOf(v) > maxUndoDays) && x.incomplete}
       confirmation={confirmation}
       confirmLabel={x.yes}
     >
       {(v, change, saved) => (
         <Stack gap="md">
           {saved.pending && <PendingChange bucket={bucket} change={saved.pending} from={saved} />}
-          {advice.length > 0 && (
-            <Alert variant="light" title={x.nextSteps} role="status">
-              <List size="sm">
-                {advice.map((step) => (
-                  <List.Item key={step}>
-                    <Message text={step} />
-                  </List.Item>
-                ))}
-              </List>
+          {importing && !saved.on && v.on && (
+            <Alert color="yellow" variant="light" icon={<IconWarning />}>
+              {protect.importing}
             </Alert>
           )}
+          <NextSteps advice={advice} />
           {saved.on && saved.strict && <CompleteFrom bucket={bucket} />}
           <Switch
             label={x.on}
@@ -92,6 +89,22 @@ export function UndoWindow({ bucket, may }: SettingProps) {
         </Stack>
       )}
     </Setting>
+  )
+}
+
+/** Shows the server's advice after a window was set. */
+export function NextSteps({ advice }: { advice: string[] }) {
+  if (advice.length === 0) return null
+  return (
+    <Alert variant="light" title={x.nextSteps} role="status">
+      <List size="sm">
+        {advice.map((step) => (
+          <List.Item key={step}>
+            <Message text={step} />
+          </List.Item>
+        ))}
+      </List>
+    </Alert>
   )
 }
 

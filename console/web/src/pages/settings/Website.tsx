@@ -1,9 +1,10 @@
 import { Group, Radio, Select, Stack, TextInput } from '@mantine/core'
 import { DeleteBucketWebsiteCommand, GetBucketWebsiteCommand, type Protocol, PutBucketWebsiteCommand, type RoutingRule } from '@aws-sdk/client-s3'
 import t from '#text/settings'
+import { orNone } from '../../api/failure'
 import { useSession } from '../../shell/session'
 import { PreservedFields } from './Lifecycle'
-import { type SettingProps, orNone, Setting } from './Setting'
+import { type SettingProps, Setting } from './Setting'
 
 type Site = { mode: '' | 'pages' | 'redirect'; index: string; error: string; host: string; protocol: string; rules?: RoutingRule[] }
 

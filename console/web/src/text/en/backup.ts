@@ -25,7 +25,7 @@ export default {
   enableVersioning: (bucket: string) => `Also enable versioning on ${bucket}`,
   enableVersioningWhy:
     'Optional. Overwritten and deleted objects are then kept here too, which uses more space. ' +
-    'You cannot change the bucket’s versioning while it is backed up.',
+    'Select this if you plan to protect the bucket against ransomware, which would otherwise copy all objects again.',
   suspended: 'Required, because a bucket with suspended versioning cannot be replicated.',
   start: 'Start backup',
   started: (bucket: string) => `Started the backup of ${bucket}`,

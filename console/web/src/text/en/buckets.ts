@@ -19,6 +19,13 @@ export default {
     paused: { label: 'Paused', why: 'Replication and lifecycle rules do not run until an operator resumes them.' },
     warehouse: { label: 'Iceberg', why: 'This bucket is an Iceberg warehouse. Changing a table’s files directly can damage the table.' },
   },
+  protection: {
+    strict: 'Protected',
+    strictWhy: 'A strict undo window keeps the recent history, even against stolen root keys.',
+    ordinary: 'Undo window',
+    ordinaryWhy: 'An ordinary undo window keeps the recent history, but does not protect against stolen root keys.',
+    backups: { complete: 'Backed up', partial: 'Partly backed up', unconfirmed: 'Backup pending', failing: 'Backup failing', stopped: 'Backup stopped' },
+  },
   total: (buckets: string, objects: string, size: string) => `${buckets} ${buckets === '1' ? 'bucket' : 'buckets'}, ${objects} ${objects === '1' ? 'object' : 'objects'}, ${size}`,
   ofQuota: (size: string, quota: string) => `${size} of ${quota}`,
   quotaUsed: (part: number) => `${part}% of the quota used`,
@@ -52,6 +59,9 @@ export default {
     including: (amounts: string[]) => `Includes ${list.format(amounts)}`,
     expireCurrent: 'Expire objects with a lifecycle rule',
     expireOld: 'Delete old versions with a lifecycle rule',
+    protectedOld: (days: number) =>
+      `The undo window protects each version for ${days === 1 ? '1 day' : `${days} days`} after it was overwritten or deleted. ` +
+      'Only then can a lifecycle rule free its space.',
     reviewUploads: 'Review and abort uploads',
     expireUploads: 'Abort uploads with a lifecycle rule',
     logical: 'These sizes do not include parity or compression, so the space on the drives differs.',

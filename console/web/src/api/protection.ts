@@ -1,0 +1,137 @@
+// The checks and the steps that protect a bucket against ransomware.
+
+import {
+  GetBucketLifecycleConfigurationCommand,
+  GetBucketVersioningCommand,
+  GetObjectLockConfigurationCommand,
+  type LifecycleRule,
+  ListObjectVersionsCommand,
+  PutBucketLifecycleConfigurationCommand,
+  PutBucketVersioningCommand,
+  PutObjectLockConfigurationCommand,
+} from '@aws-sdk/client-s3'
+import t from '#text/protect'
+import { Failure, orNone } from './failure'
+import { arn } from './permissions'
+import type { UndoWindow } from './schema'
+import type { Session } from './session'
+
+export const defaultUndoDays = 30
+export const maxUndoDays = 3650
+
+/** The state of a bucket that can be protected. */
+export type Protection = {
+  versioned: boolean
+  locked: boolean
+  window?: UndoWindow
+  /** The destinations of the rules that must be replaced, because the bucket is unversioned. */
+  mirrors: string[]
+  /** The reason why the lifecycle rule could delete history that the user wants to keep. */
+  history?: 'hasHistory' | 'mayHaveHistory' | 'hasRule'
+}
+
+export type Choices = { days: number; cleanUp: boolean }
+
+export type Step = 'versioning' | 'mirror' | 'lock' | 'window' | 'cleanUp'
+
+const readLifecycle = ({ s3 }: Session, Bucket: string) =>
+  orNone(s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket })), 'NoSuchLifecycleConfiguration', undefined)
+
+/** Reads the state of a bucket, and throws if the server would reject a step. It changes nothing. */
+export async function checkProtection(session: Session, bucket: string): Promise<Protection> {
+  const { s3, admin } = session
+  await checkPermissions(session, bucket)
+  const [versioning, lock, lifecycle, usable, { windows }] = await Promise.all([
+    s3.send(new GetBucketVersioningCommand({ Bucket: bucket })),
+    orNone(s3.send(new GetObjectLockConfigurationCommand({ Bucket: bucket })), 'ObjectLockConfigurationNotFoundError', undefined),
+    readLifecycle(session, bucket),
+    admin.get('buckets/mine'),
+    admin.post('undo-windows/set', { bucket, days: defaultUndoDays, strict: true, dry_run: true }),
+  ])
+  if (usable.buckets?.some((b) => b.bucket === bucket && b.read_only)) throw new Failure('refused', t.importing)
+
+  const state: Protection = {
+    versioned: versioning.Status === 'Enabled',
+    locked: lock?.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled',
+    window: windows?.find((w) => w.bucket === bucket),
+    mirrors: versioning.Status ? [] : await checkMirrors(session, bucket),
+  }
+  if (lifecycle?.Rules?.some((r) => r.NoncurrentVersionExpiration || r.NoncurrentVersionTransitions?.length)) state.history = 'hasRule'
+  else if (versioning.Status) state.history = await findHistory(session, bucket)
+  return state
+}
+
+async function checkPermissions({ admin }: Session, bucket: string) {
+  const actions = ['s3:PutBucketVersioning', 's3:PutBucketObjectLockConfiguration', 's3:PutLifecycleConfiguration']
+  const { may } = await admin.get('may', { actions: actions.join(','), resource: arn(bucket) })
+  const missing = actions.filter((action) => !may?.[action])
+  if (missing.length > 0) throw new Failure('denied', t.needs(missing))
+}
+
+/** Returns the destinations of an unversioned bucket, and throws if one cannot receive versions. */
+async function checkMirrors({ admin }: Session, bucket: string): Promise<string[]> {
+  const { buckets } = await admin.get('replication', { bucket })
+  const destinations = buckets?.[0]?.destinations?.map((d) => d.destination) ?? []
+  if (destinations.length > 0) await admin.post('replication/enable-versioning', { bucket, dry_run: true })
+  return destinations
+}
+
+/** Looks for noncurrent versions. The usage counters can lag, so only a complete listing proves that there are none. */
+async function findHistory({ s3 }: Session, Bucket: string): Promise<Protection['history']> {
+  const page = await s3.send(new ListObjectVersionsCommand({ Bucket, EncodingType: 'url' }))
+  if (page.Versions?.some((v) => !v.IsLatest)) return 'hasHistory'
+  return page.IsTruncated ? 'mayHaveHistory' : undefined
+}
+
+/** Returns the steps that remain, in their order. */
+export function stepsFor({ versioned, mirrors, locked, window }: Protection, { days, cleanUp }: Choices): Step[] {
+  const steps: Step[] = []
+  if (!versioned) steps.push(mirrors.length > 0 ? 'mirror' : 'versioning')
+  if (!locked) steps.push('lock')
+  if (!window?.strict || window.pending || window.days < days) steps.push('window')
+  if (cleanUp) steps.push('cleanUp') // Without the window, the rule would delete versions after one day.
+  return steps
+}
+
+/** Checks the bucket again, runs the remaining steps, and returns the server's advice. */
+export async function protect(session: Session, bucket: string, choices: Choices): Promise<string[]> {
+  const { s3, admin } = session
+  const state = await checkProtection(session, bucket)
+  let advice: string[] = []
+  const actions: Record<Step, () => Promise<unknown>> = {
+    versioning: () => s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: 'Enabled' } })),
+    // The server completes this request even if the browser is closed, so the bucket cannot lose its rules.
+    mirror: () => admin.post('replication/enable-versioning', { bucket }),
+    lock: () => s3.send(new PutObjectLockConfigurationCommand({ Bucket: bucket, ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled' } })),
+    window: async () => {
+      const days = Math.max(choices.days, state.window?.days ?? 0)
+      advice = (await admin.post('undo-windows/set', { bucket, days, strict: true })).advice ?? []
+    },
+    cleanUp: () => addCleanUpRule(session, bucket),
+  }
+  for (const step of stepsFor(state, choices)) await actions[step]()
+  return advice
+}
+
+/** Adds a rule that deletes each noncurrent version as soon as the window releases it. The other rules stay. */
+async function addCleanUpRule(session: Session, Bucket: string) {
+  const stored = await readLifecycle(session, Bucket)
+  // A configuration cannot mix rules that have a Filter with those that have the older Prefix.
+  const rules = (stored?.Rules ?? []).map(({ Prefix, ...rule }): LifecycleRule => ({ ...rule, Filter: rule.Filter ?? { Prefix: Prefix ?? '' } }))
+  let ID = 'cleanup'
+  for (let n = 2; rules.some((r) => r.ID === ID); n++) ID = `cleanup-${n}`
+  const rule: LifecycleRule = {
+    ID,
+    Status: 'Enabled',
+    Filter: { Prefix: '' },
+    NoncurrentVersionExpiration: { NoncurrentDays: 1 },
+    Expiration: { ExpiredObjectDeleteMarker: true },
+  }
+  await session.s3.send(
+    new PutBucketLifecycleConfigurationCommand({
+      Bucket,
+      LifecycleConfiguration: { Rules: [...rules, rule] },
+      TransitionDefaultMinimumObjectSize: stored?.TransitionDefaultMinimumObjectSize,
+    }),
+  )
+}

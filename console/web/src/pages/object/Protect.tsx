@@ -1,0 +1,129 @@
+import { Alert, Button, Checkbox, Group, List, Loader, Modal, NumberInput, Stack, Text } from '@mantine/core'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import common from '#text/common'
+import t from '#text/protect'
+import settings from '#text/settings'
+import { checkProtection, defaultUndoDays, maxUndoDays, protect, type Protection, type Step, stepsFor } from '../../api/protection'
+import { Message } from '../../components/Code'
+import { Form } from '../../components/Form'
+import { IconWarning } from '../../components/icons'
+import { Failed } from '../../components/State'
+import { useSession } from '../../shell/session'
+import { NextSteps } from '../settings/UndoWindow'
+
+type Props = { bucket: string; close: () => void }
+
+const lengthOf = settings.undoWindow.length
+
+/** Checks a bucket, shows the steps, and then enables versioning, Object Lock and a strict undo window. */
+export function Protect({ bucket, close }: Props) {
+  const session = useSession()
+  const queries = useQueryClient()
+  const check = useQuery({
+    queryKey: ['protection', bucket],
+    queryFn: () => checkProtection(session, bucket),
+    gcTime: 0,
+    staleTime: Infinity,
+    retry: false,
+  })
+  const state = check.isError || check.isFetching ? undefined : check.data
+  const [typedDays, setDays] = useState<number | string>()
+  const [chosenCleanUp, setCleanUp] = useState<boolean>()
+  const minDays = check.data?.window?.days ?? 1
+  const days = Number(typedDays ?? check.data?.window?.days ?? defaultUndoDays)
+  const validDays = days >= minDays && days <= maxUndoDays
+  const cleanUp = chosenCleanUp ?? (!!state && !state.history && !state.window)
+  const steps = state ? stepsFor(state, { days, cleanUp }) : []
+
+  const run = useMutation({
+    mutationFn: () => protect(session, bucket, { days, cleanUp }),
+    onError: () => {
+      setCleanUp(cleanUp)
+      void check.refetch()
+    },
+    onSettled: () => {
+      for (const key of ['buckets', 'settings', 'versioning', 'replication']) void queries.invalidateQueries({ queryKey: [key] })
+    },
+  })
+  if (run.isSuccess) return <Result bucket={bucket} days={days} advice={run.data} close={close} />
+
+  const frame = { title: t.title(bucket), close, size: 'lg', confirmLabel: t.confirm }
+  return (
+    <Form {...frame} ready={validDays && steps.length > 0} busy={run.isPending} error={null} save={run.mutate}>
+      <Text size="sm">{state?.window?.strict ? t.isProtected(bucket, lengthOf(state.window.days)) : t.why}</Text>
+      {check.isFetching && (
+        <Group gap="xs" role="status">
+          <Loader size="xs" aria-hidden />
+          <Text size="sm">{t.checking}</Text>
+        </Group>
+      )}
+      {check.isError && !check.isFetching && <Failed error={check.error} heading={t.blocked} retry={() => void check.refetch()} />}
+      {state && (
+        <>
+          <NumberInput
+            label={t.days}
+            description={t.daysWhy}
+            error={!validDays && t.daysRange(minDays)}
+            styles={{ wrapper: { width: 160 } }}
+            allowDecimal={false}
+            allowNegative={false}
+            disabled={run.isPending}
+            value={typedDays ?? days}
+            onChange={setDays}
+          />
+          <Checkbox
+            label={t.cleanUp}
+            description={
+              <>
+                {t.cleanUpWhy(lengthOf(days))} {state.history && <b className="o-warning-text">{t[state.history]}</b>}
+              </>
+            }
+            disabled={run.isPending}
+            checked={cleanUp}
+            onChange={(e) => setCleanUp(e.currentTarget.checked)}
+          />
+          {steps.length > 0 && <Steps steps={steps} of={state} days={days} />}
+          {!state.window?.strict && (
+            <Alert color="yellow" variant="light" icon={<IconWarning />} title={t.serverOnlyTitle} role="note">
+              <Message text={t.serverOnly} />
+            </Alert>
+          )}
+        </>
+      )}
+      {run.isError && <Failed error={run.error} heading={t.interrupted} />}
+    </Form>
+  )
+}
+
+function Steps({ steps, of, days }: { steps: Step[]; of: Protection; days: number }) {
+  const texts: Record<Step, string> = { ...t.steps, mirror: t.steps.mirror(of.mirrors), window: t.steps.window(lengthOf(days)) }
+  return (
+    <div>
+      <Text size="sm" fw={600} mb={4}>
+        {t.stepsTitle}
+      </Text>
+      <List type="ordered" size="sm" spacing={4} aria-label={t.stepsTitle}>
+        {steps.map((step) => (
+          <List.Item key={step}>{texts[step]}</List.Item>
+        ))}
+      </List>
+    </div>
+  )
+}
+
+function Result({ bucket, days, advice, close }: Props & { days: number; advice: string[] }) {
+  return (
+    <Modal opened onClose={close} title={t.title(bucket)} centered size="lg" closeButtonProps={{ 'aria-label': common.close }}>
+      <Stack>
+        <Text size="sm">{t.isProtected(bucket, lengthOf(days))}</Text>
+        <NextSteps advice={advice} />
+        <Group justify="flex-end">
+          <Button onClick={close} data-autofocus>
+            {common.task.done}
+          </Button>
+        </Group>
+      </Stack>
+    </Modal>
+  )
+}
