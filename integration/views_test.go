@@ -63,6 +63,7 @@ func TestViewsGuideAsWritten(t *testing.T) {
 		restic -r "s3:$ENDPOINT/backups" backup documents
 		rclone copy store:backups original
 		`)
+	addDeletedKeys(t, site, "data/0-", 12000) // These precede all of restic's keys in that folder.
 	when := time.Now().Truncate(time.Second).Add(time.Second)
 	variables := "WHEN=" + when.UTC().Format(time.RFC3339) + "\n" + commandsOf(t, page, "Naming a view", "Reading a view") + "export VIEW\n"
 	// Listings show whole seconds, so `rclone --s3-version-at` also includes the changes of that second.
@@ -107,6 +108,18 @@ func TestViewsGuideAsWritten(t *testing.T) {
 	})
 	run(variables + commandsOf(t, page, "Restoring a file", "Reading a bucket without a strict window") +
 		"rclone cat store:backups/config | cmp original/config\n")
+}
+
+// addDeletedKeys adds delete markers to the bucket "backups".
+func addDeletedKeys(t *testing.T, site *replicationSite, prefix string, count int) {
+	keys := make(chan minio.ObjectInfo, count)
+	for i := range count {
+		keys <- minio.ObjectInfo{Key: fmt.Sprint(prefix, i)}
+	}
+	close(keys)
+	for failure := range site.RemoveObjects(t.Context(), "backups", keys, minio.RemoveObjectsOptions{}) {
+		site.ok(failure.Err)
+	}
 }
 
 func TestImportRejectsTheNameOfAView(t *testing.T) {

@@ -244,11 +244,8 @@ type ListOptions struct {
 	Limit int // keys and common prefixes together, 0..1000
 	// Attributes includes the Headers, Meta, Tags, ACL and Encryption of each object.
 	Attributes bool
-	// At, if set, lists the view at this time. A truncated page may then be empty.
+	// At, if set, lists the view at this time.
 	At time.Time
-	// MayReveal reports whether the caller may learn of a key inside a common prefix. If it may, a page of
-	// a view can end at that key. If MayReveal is nil, a page never ends inside a common prefix.
-	MayReveal func(key string) bool
 }
 
 // ListResult is one page.

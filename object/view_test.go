@@ -43,35 +43,30 @@ func (s viewStack) handle() Bucket {
 	return b
 }
 
-// listPages returns the keys with their version IDs, and the folders. Each page examines few names.
-func (s viewStack) listPages(o ListOptions, maxNames int) (names []string, emptyPages int) {
+// listPages returns the keys with their version IDs, and the folders. It requires that the marker of each
+// truncated page is its last entry.
+func (s viewStack) listPages(o ListOptions) (names []string) {
 	for range 1000 {
-		l := viewListing{s: s.Store, op: "List", bucket: s.handle(), o: o, describe: briefInfoOf}
-		page, err := l.page(s.t.Context(), o.Limit, maxNames)
+		page, err := s.List(s.t.Context(), "bkt", o)
 		errOf(s.t, err)
+		entries := slices.Clone(page.Prefixes)
 		for _, info := range page.Objects {
+			entries = append(entries, info.Key)
 			names = append(names, info.Key+" "+info.VersionID)
 		}
 		names = append(names, page.Prefixes...)
 		if !page.Truncated {
 			slices.Sort(names)
-			return names, emptyPages
+			return names
 		}
 
-		size := len(page.Objects) + len(page.Prefixes)
-		if size == 0 {
-			emptyPages++
-		}
-		insideFolder := o.Delimiter != "" && strings.Contains(strings.TrimSuffix(page.Next[len(o.Prefix):], "/"), "/")
-		endsFolderOfMarker := isCommonPrefix(page.Next, o.Prefix, o.Delimiter) && page.Next != o.After && strings.HasPrefix(o.After, page.Next)
-		hidden := insideFolder && (o.MayReveal == nil || !o.MayReveal(page.Next))
-		if size > o.Limit || page.Next <= o.After && !endsFolderOfMarker || hidden {
-			s.t.Fatalf("%+v: the page has %d entries and the marker %q", o, size, page.Next)
+		if len(entries) == 0 || len(entries) > o.Limit || page.Next != slices.Max(entries) {
+			s.t.Fatalf("%+v: the page has the entries %q and the marker %q", o, entries, page.Next)
 		}
 		o.After = page.Next
 	}
 	s.t.Fatalf("%+v: the listing does not end", o)
-	return nil, 0
+	return nil
 }
 
 // pastObject is an object in the recorded past.
@@ -138,7 +133,7 @@ func TestViewEqualsTheRecordedPast(t *testing.T) {
 		for _, o := range []ListOptions{{}, {Delimiter: "/"}, {Prefix: "a/", Delimiter: "/"}} {
 			o.At = at
 			o.Limit = 1 + random.IntN(5)
-			if got, _ := s.listPages(o, 1+random.IntN(8)); !slices.Equal(got, wantedListing(want, o)) {
+			if got := s.listPages(o); !slices.Equal(got, wantedListing(want, o)) {
 				t.Errorf("hour %d, %+v:\ngot  %q\nwant %q", hour, o, got, wantedListing(want, o))
 			}
 		}
@@ -155,44 +150,43 @@ func TestViewSearchesLongHistoriesAndLargeFolders(t *testing.T) {
 		}
 	}
 	at := s.start.Add(time.Minute)
-	if got, empty := s.listPages(ListOptions{At: at, Delimiter: "/", Limit: 2}, 4); !slices.Equal(got, []string{"z/"}) || empty == 0 {
-		t.Errorf("got %q after %d empty pages, want only z/ after some", got, empty)
+	if got := s.listPages(ListOptions{At: at, Delimiter: "/", Limit: 2}); !slices.Equal(got, []string{"z/"}) {
+		t.Errorf("got %q, want only z/", got)
 	}
 	if info, content, err := s.get("bkt", "z/old", GetOptions{At: at}); info.VersionID != old.VersionID || string(content) != "old" {
 		t.Errorf("got %q and the error %v, want the oldest version", content, err)
 	}
 }
 
-func TestViewPageEndsInsideALargeFolderIfTheCallerMaySeeItsKeys(t *testing.T) {
+func TestViewSearchesMostlyDeletedFoldersUntilTheRequestEnds(t *testing.T) {
 	s := newViewStack(t)
-	s.store("b/old", "old", PutOptions{})
-	s.store("c/old", "old", PutOptions{})
-	s.at(time.Hour)
-	const newer = 2*firstFolderScan + 4 // A page examines a folder's first key and firstFolderScan more.
-	for i := range newer {
-		s.store(fmt.Sprintf("a/%02d", i), "new", PutOptions{})
-		s.store(fmt.Sprintf("b/%02d", i), "new", PutOptions{})
+	var deletions []DeleteRequest
+	for i := range 4 * (firstFolderScan + 4) {
+		deletions = append(deletions, DeleteRequest{Key: fmt.Sprintf("%c/%02d", 'a'+i%4, i)})
 	}
-	s.store("b/old", "new", PutOptions{})
+	errOf(t, errorOf(s.DeleteMany(t.Context(), "bkt", deletions)))
+	state := map[string]pastObject{}
+	for _, key := range []string{"b/kept", "c/kept"} {
+		state[key] = pastObject{versionID: s.store(key, "old", PutOptions{}).VersionID}
+	}
+	s.at(time.Hour)
+	s.store("b/kept", "new", PutOptions{})
+	at := s.start.Add(time.Minute)
 
-	for name, test := range map[string]struct {
-		mayReveal  func(string) bool
-		emptyPages int
-	}{
-		"no keys":    {nil, 1},
-		"all keys":   {func(string) bool { return true }, 5},
-		"keys of a/": {func(key string) bool { return strings.HasPrefix(key, "a/") }, 3},
-	} {
-		o := ListOptions{At: s.start.Add(time.Minute), Delimiter: "/", Limit: 1, MayReveal: test.mayReveal}
-		if got, empty := s.listPages(o, 1); !slices.Equal(got, []string{"b/", "c/"}) || empty != test.emptyPages {
-			t.Errorf("%s: got %q and %d empty pages, want b/, c/ and %d", name, got, empty, test.emptyPages)
-		}
-		o.Limit = 10
-		for _, maxNames := range []int{1, 20, 1000} {
-			if got, _ := s.listPages(o, maxNames); !slices.Equal(got, []string{"b/", "c/"}) {
-				t.Errorf("%s, %d names per page: got %q, want b/ and c/", name, maxNames, got)
+	for _, o := range []ListOptions{{}, {Delimiter: "/"}, {Prefix: "b/", Delimiter: "/"}} {
+		o.At = at
+		for _, o.Limit = range []int{1, 2, 3, MaxListKeys} {
+			if got, want := s.listPages(o), wantedListing(state, o); !slices.Equal(got, want) {
+				t.Errorf("%+v: got %q, want %q", o, got, want)
 			}
 		}
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	gateway := s.watched(func(string) { cancel() })
+	if page, err := gateway.List(ctx, s.handle(), ListOptions{At: at, Delimiter: "/", Limit: 1}); !errs.Is(err, errs.Canceled) {
+		t.Errorf("a canceled search returned %+v and the error %v", page, err)
 	}
 }
 

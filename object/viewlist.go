@@ -5,17 +5,23 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/metadata"
 )
 
 // This file lists a view. It scans the bucket's current records, including those of deleted keys, and
 // reads older versions only for the keys that have changed since the view's time.
+//
+// As in any listing, a truncated page is never empty, and its marker is its last entry. Clients stop at
+// an empty page, and ListObjects skips the folder that contains a marker. The search for a page's first
+// entry is therefore limited only by the request's context. It keeps one scan per folder in memory.
 
 const (
 	viewConcurrency = 8 // keys or folders that one listing resolves concurrently
-	// maxViewNames is the number of keys and folders that a page examines before it ends early.
-	maxViewNames = 10000
+	// viewNamesPerEntry is the number of keys and folders that a page examines for each requested entry,
+	// before it may end early.
+	viewNamesPerEntry = 10
 	// firstFolderScan is the number of keys in the first scan of a folder. Later scans are larger.
 	firstFolderScan = 16
 )
@@ -27,7 +33,7 @@ type viewListing struct {
 	bucket   Bucket
 	o        ListOptions
 	describe func(b Bucket, key string, v *metadata.Version, latest bool) Info
-	budget   int // the number of keys and folders that the page may still examine
+	budget   int // the number of keys and folders to examine before the page may end early
 }
 
 // viewEntry is a key or a folder that may have existed at the view's time.
@@ -50,7 +56,7 @@ func (s *Store) listView(ctx context.Context, op string, b Bucket, o ListOptions
 	if o.Attributes {
 		l.describe = infoOf
 	}
-	res, err := l.page(ctx, min(o.Limit, MaxListKeys), maxViewNames)
+	res, err := l.page(ctx, min(o.Limit, MaxListKeys))
 	if err == nil {
 		err = s.recheckView(ctx, op, b, o.At)
 	}
@@ -60,8 +66,8 @@ func (s *Store) listView(ctx context.Context, op string, b Bucket, o ListOptions
 	return res, nil
 }
 
-// page returns up to limit keys and folders, and ends early once it has examined maxNames.
-func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult, error) {
+// page returns up to limit keys and folders.
+func (l *viewListing) page(ctx context.Context, limit int) (ListResult, error) {
 	res := ListResult{Bucket: l.bucket}
 	scan := metadata.ScanOptions{
 		Kind:        metadata.KindObject,
@@ -73,8 +79,9 @@ func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult
 		AfterPrefix: isCommonPrefix(l.o.After, l.o.Prefix, l.o.Delimiter),
 	}
 	found := 0
-	l.budget = maxNames
-	for examined := 0; found < limit && l.budget > 0; examined += scan.Limit {
+	l.budget = viewNamesPerEntry * limit
+	mayEndEarly := func() bool { return found > 0 && l.budget <= 0 }
+	for examined := 0; found < limit && !mayEndEarly(); examined += scan.Limit {
 		missing := limit - found
 		skipped := examined - found // Probably as many will be skipped again.
 		scan.Limit = min(missing+skipped, MaxListKeys)
@@ -93,23 +100,17 @@ func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult
 			if !e.exists && e.searchAfter == "" {
 				continue
 			}
-			if found == limit {
+			if found == limit || !e.exists && mayEndEarly() {
 				res.Truncated = true
 				return res, nil
 			}
 
-			pageEnd, err := l.finishFolder(ctx, e)
-			if err != nil {
+			if err := l.finishFolder(ctx, e); err != nil {
 				return ListResult{}, err
 			}
 			if e.exists {
 				res.addEntry(e)
 				found++
-			}
-			if pageEnd != "" {
-				res.Next = pageEnd
-				res.Truncated = true
-				return res, nil
 			}
 		}
 
@@ -118,7 +119,6 @@ func (l *viewListing) page(ctx context.Context, limit, maxNames int) (ListResult
 			res.Next = ""
 			break
 		}
-		res.Next = string(end.After)
 		scan.After = end.After
 		scan.AfterPrefix = end.AfterPrefix
 	}
@@ -138,6 +138,10 @@ func (res *ListResult) addEntry(e *viewEntry) {
 
 // scan returns the entries of one scan, without the keys whose records show that they did not exist.
 func (l *viewListing) scan(ctx context.Context, o metadata.ScanOptions) ([]viewEntry, metadata.ScanPage, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, metadata.ScanPage{}, errs.Wrap("object."+l.op, err)
+	}
+
 	var entries []viewEntry
 	b := l.bucket // The scan may update its copy.
 	end, err := l.s.scanEach(ctx, l.op, &b, o, func(item *metadata.ScanItem) {
@@ -198,33 +202,16 @@ func (l *viewListing) resolveKey(ctx context.Context, e *viewEntry) error {
 	return err
 }
 
-// finishFolder continues the search of a folder that resolve has left undecided, if e is one. If the
-// search exhausts the budget, finishFolder returns the marker at which the page ends. That marker is
-// inside the folder only if the caller may learn of the key; otherwise the search runs to its end.
-func (l *viewListing) finishFolder(ctx context.Context, e *viewEntry) (pageEnd string, err error) {
-	if e.searchAfter == "" {
-		return "", nil
-	}
+// finishFolder completes the search of a folder that resolve has left undecided, if e is one.
+func (l *viewListing) finishFolder(ctx context.Context, e *viewEntry) error {
 	for limit := firstFolderScan; e.searchAfter != ""; {
-		if l.budget <= 0 && l.mayEndAt(e.searchAfter) {
-			return e.searchAfter, nil
-		}
 		limit = min(4*limit, MaxListKeys)
 		if err := l.searchFolder(ctx, e, limit, viewConcurrency); err != nil {
-			return "", err
+			return err
 		}
 		l.budget -= limit
 	}
-	if l.budget <= 0 {
-		return e.folder, nil
-	}
-	return "", nil
-}
-
-// mayEndAt reports whether a key inside a folder can be the page's marker. It cannot if the next page
-// would mistake it for a common prefix, which is possible with a delimiter of several characters.
-func (l *viewListing) mayEndAt(key string) bool {
-	return l.o.MayReveal != nil && !isCommonPrefix(key, l.o.Prefix, l.o.Delimiter) && l.o.MayReveal(key)
+	return nil
 }
 
 // searchFolder examines the next limit keys of a folder for one that existed, and updates e.

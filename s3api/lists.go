@@ -57,9 +57,6 @@ func (c *call) list(params *listParams, after string) (object.ListResult, error)
 		return object.ListResult{}, c.checkViewTime()
 	}
 	o := object.ListOptions{Prefix: params.prefix, Delimiter: params.delimiter, After: after, Limit: params.limit, At: c.view.time()}
-	if c.view != nil {
-		o.MayReveal = c.mayListVersions
-	}
 	return c.h.Store.List(c.ctx, c.info, o)
 }
 
@@ -80,7 +77,7 @@ func (h *Handler) listObjects(c *call) (*response, error) {
 	x.elem("Name", c.listedName())
 	x.key("Prefix", params.prefix, params.encode)
 	x.key("Marker", marker, params.encode)
-	if page.Truncated && (params.delimiter != "" || c.view != nil) { // A view's page may have no last key.
+	if page.Truncated && (params.delimiter != "" || c.view != nil) { // Release 0.7.0 has promised it for views.
 		x.key("NextMarker", page.Next, params.encode)
 	}
 	x.listTail(&params, page.Truncated)

@@ -47,12 +47,6 @@ func (c *call) allowInView(action string, on target) error {
 	return stricter(err, c.allowChosenVersion(action, on))
 }
 
-// mayListVersions reports whether the caller may list the versions of the request's bucket with the key as
-// the prefix.
-func (c *call) mayListVersions(key string) bool {
-	return c.allow("s3:ListBucketVersions", target{bucket: &c.info, listPrefix: key}) == nil
-}
-
 // allowFirst authorizes the action after which the caller may learn about the view's bucket.
 func (c *call) allowFirst(v *view, action string, on target) error {
 	err := c.allow(action, on)

@@ -1,14 +1,12 @@
 package s3api
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -153,31 +151,6 @@ func TestViewRevealsNothingToACallerWhoCannotListVersions(t *testing.T) {
 	}
 	if a := w.anybody("GET", w.tooOld()+"?location", ""); a.StatusCode != 200 {
 		t.Errorf("GetBucketLocation: %d %s, want the location without the range", a.StatusCode, a.body)
-	}
-}
-
-// revealingPages is a Store whose listings end at the key dir/key if the caller may learn of it.
-type revealingPages struct{ Store }
-
-func (revealingPages) List(_ context.Context, _ bucket.Bucket, o object.ListOptions) (object.ListResult, error) {
-	if o.MayReveal("dir/key") {
-		return object.ListResult{Truncated: true, Next: "dir/key"}, nil
-	}
-	return object.ListResult{}, nil
-}
-
-func TestViewMarkerNamesOnlyAKeyThatTheCallerMayList(t *testing.T) {
-	w := newViewWorld(t, func(c *Config) { c.Store = revealingPages{c.Store} })
-	for condition, want := range map[string]bool{
-		"":                                     true,
-		when("StringEquals", "s3:prefix", "d"): false,
-		when("StringEquals", "s3:delimiter", "/"): false,
-	} {
-		w.want(204, "PUT", "/bucket?policy", policyDoc(allowing("s3:List*")+condition))
-		a := w.anybody("GET", w.view+"?prefix=d&delimiter=/", "")
-		if a.StatusCode != 200 || strings.Contains(a.body, "dir/key") != want {
-			t.Errorf("with the condition %q: got %d %s; the marker should name the key: %t", condition, a.StatusCode, a.body, want)
-		}
 	}
 }
 

@@ -178,17 +178,11 @@ func TestViewOutsideTheRangeNamesTheRange(t *testing.T) {
 	}
 }
 
-// emptyPages is a Store whose listings return an empty page that is not the last.
-type emptyPages struct{ Store }
-
-func (emptyPages) List(context.Context, bucket.Bucket, object.ListOptions) (object.ListResult, error) {
-	return object.ListResult{Truncated: true, Next: "skipped"}, nil
-}
-
-func TestEmptyPageOfAViewHasAMarker(t *testing.T) {
-	w := newViewWorld(t, func(c *Config) { c.Store = emptyPages{c.Store} })
-	w.wantBody(w.view, "<NextMarker>skipped<")
-	w.wantBody(w.view+"?list-type=2", "<NextContinuationToken>"+token("skipped")+"<")
+func TestViewMarkerIsTheLastEntryOfThePage(t *testing.T) {
+	w := newViewWorld(t)
+	w.wantBody(w.view+"?max-keys=1", "<NextMarker>changed<")
+	w.wantBody(w.view+"?max-keys=2&delimiter=/", "<NextMarker>dir/<")
+	w.wantBody(w.view+"?max-keys=2&delimiter=/&list-type=2", "<NextContinuationToken>"+token("dir/")+"<")
 }
 
 // sample returns a request that selects the operation on a bucket's path and the key "changed".

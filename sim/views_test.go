@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"maps"
-	"slices"
-	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,10 +16,11 @@ import (
 // the recorded past, or fail. Without a fault, only a time that the window does not cover may fail.
 
 func TestSimViews(t *testing.T) {
-	want := []string{"view read", "view listed", "view read during a fault", "view refused", "old version in a view", "absent from a view"}
+	want := []string{"view read", "view listed", "view read during a fault", "view refused", "old version in a view", "absent from a view",
+		"view listed with markers", "view listed with tokens", "short page of a view", "mostly deleted folder listed"}
 	playUndoSeeds(t, want, func(u *undoRun) {
 		r := viewRun{strictRun: newStrictRun(u)}
-		r.checks = []func(){r.readViews, r.readViewsDuringFault}
+		r.checks = []func(){r.readViews, r.readViewsDuringFault, sync.OnceFunc(r.addDeletedKeys), r.rotateLogs}
 		r.run()
 	})
 }
@@ -44,8 +43,9 @@ func (r viewRun) readViewsDuringFault() {
 
 func (r viewRun) readViews() {
 	for _, past := range r.history.states {
-		r.listKeys(past)
-		r.listFolders(past)
+		past.at = past.at.Truncate(time.Second) // The name of a view has whole seconds.
+		r.compareListing(past, "")
+		r.compareListing(past, "-")
 		for _, key := range []string{"key-0", "key-1", "key-2"} {
 			r.get(past, key)
 		}
@@ -97,59 +97,5 @@ func (r viewRun) get(past pastState, key string) {
 	r.w.countIf(read, "view read")
 	if read && !past.unknown[key] && etag != past.etags[key] {
 		r.w.failf("in the view at %v, %s has the ETag %q, want %q", past.at, key, etag, past.etags[key])
-	}
-}
-
-// page returns one page of a view's listing. ok is false if the request has failed.
-func (r viewRun) page(past pastState, o object.ListOptions) (page object.ListResult, ok bool) {
-	o.At = past.at
-	ok = r.request(past, func(ctx context.Context, s *server) (err error) {
-		page, err = s.store.List(ctx, replicatedBucket, o)
-		return err
-	})
-	return page, ok
-}
-
-func (r viewRun) listKeys(past pastState) {
-	etags := map[string]string{}
-	o := object.ListOptions{Limit: 1 + r.client.intn(2)}
-	for {
-		page, ok := r.page(past, o)
-		if !ok {
-			return
-		}
-		for _, info := range page.Objects {
-			etags[info.Key] = info.ETag
-		}
-		if !page.Truncated {
-			break
-		}
-		if page.Next <= o.After {
-			r.w.failf("in the view at %v, the page after %q has the marker %q", past.at, o.After, page.Next)
-			return
-		}
-		o.After = page.Next
-
-		if !r.faulty && r.client.intn(8) == 0 {
-			r.changeWindow()
-		} else {
-			r.change()
-		}
-	}
-	r.w.count("view listed")
-	if difference := past.difference(etags); difference != "" {
-		r.w.failf("in the listing of a view, %s", difference)
-	}
-}
-
-// listFolders treats "key-" as a folder, which must be listed exactly if one of its keys existed.
-func (r viewRun) listFolders(past pastState) {
-	page, ok := r.page(past, object.ListOptions{Prefix: "key", Delimiter: "-", Limit: object.MaxListKeys})
-	if !ok || slices.Contains(slices.Collect(maps.Values(past.unknown)), true) {
-		return
-	}
-	existed := slices.ContainsFunc(slices.Collect(maps.Keys(past.etags)), func(key string) bool { return strings.HasPrefix(key, "key-") })
-	if slices.Contains(page.Prefixes, "key-") != existed {
-		r.w.failf("the view at %v has the folders %q, but the bucket had %v", past.at, page.Prefixes, past.etags)
 	}
 }
