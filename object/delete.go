@@ -36,11 +36,15 @@ func (s *Store) delete(ctx context.Context, op string, loc *keyLocation, o *Dele
 	case o.VersionID != nil:
 		return s.deleteVersion(ctx, op, loc, o)
 	}
+	end, exceeded := s.admitMarker(ctx, loc, o)
 	salt, now := newSalt(), s.now()
 	d, result := withResult(func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, DeleteResult, error) {
 		res := DeleteResult{Versioning: loc.bucket.Versioning}
 		if err := checkDelete(op, loc, o, currentOf(base)); err != nil {
 			return nil, res, err
+		}
+		if exceeded != nil && !currentOf(base).IsLive() {
+			return nil, res, unchanged{base}
 		}
 		round.bypass = o.BypassGovernance
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: o.Owner}
@@ -55,7 +59,9 @@ func (s *Store) delete(ctx context.Context, op string, loc *keyLocation, o *Dele
 	})
 	done, err := s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Grows: loc.bucket.Versioning == Enabled},
 		s.withEvent(ctx, loc, "ObjectRemoved:Delete", scopeCurrent, d))
-	return result(done, err), err
+	res := result(done, err)
+	end(res.DeleteMarker)
+	return res, err
 }
 
 func checkDelete(op string, loc *keyLocation, o *DeleteOptions, v *metadata.Version) error {

@@ -265,10 +265,20 @@ func (s *Store) importMarker(ctx context.Context, op string, loc *keyLocation, o
 	if err != nil {
 		return DeleteResult{}, err
 	}
+	end, exceeded := s.admitMarker(ctx, loc, o)
 	_, err = s.update(ctx, op, loc, loc.objectAddress(), metadata.Operation{Query: in.query, Grows: true},
 		in.withEvent(ctx, s, "ObjectRemoved:DeleteMarkerCreated", func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
 			next := marker
-			return in.apply(base, r, &next, round)
+			c, err := in.apply(base, r, &next, round)
+			if err != nil {
+				return nil, err
+			}
+			deletesObject := currentOf(base).IsLive() && !c.Current.IsLive()
+			if exceeded != nil && !deletesObject { // A success would tell the sender that the marker is stored.
+				return nil, fail(op, exceeded)
+			}
+			return c, nil
 		}))
+	end(err == nil)
 	return DeleteResult{Versioning: loc.bucket.Versioning, DeleteMarker: true, VersionID: g.VersionID}, err
 }

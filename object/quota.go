@@ -24,6 +24,20 @@ const (
 	quotaBackoff    = maxUsageAge     // how long writes skip that wait after a failed query
 )
 
+// strictRecordCharge is the number of bytes that each version, delete marker and open upload adds to
+// the usage of a bucket with a strict undo window. Without it, empty objects could fill the drives, and
+// the window would keep them. It equals the limit on the headers of a request.
+const strictRecordCharge = 8 << 10
+
+// RecordCharge returns the number of bytes that quotas add for each version, delete marker and open
+// upload of b.
+func RecordCharge(b *Bucket) int64 {
+	if b.Config.UndoWindow().Strict {
+		return strictRecordCharge
+	}
+	return 0
+}
+
 // quotas tracks this process's writes that the last usage result may not include.
 type quotas struct {
 	mu sync.Mutex // guards the fields below
@@ -102,38 +116,70 @@ func noQuota(bool) {}
 // admitQuota checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded
 // or ErrAccountQuota if it does not. When the write finishes, the caller must call end, passing
 // true if the bytes were stored. If the drives do not report their usage, admit uses the last usage
-// that they reported. If they have never reported any, admit allows every write.
+// that they reported. If they have never reported any, admit allows every write. The
+// RecordCharge of the write itself need not fit; it counts against later writes.
 func (s *Store) admitQuota(ctx context.Context, op string, loc *keyLocation, size int64) (end func(done bool), err error) {
 	if err := s.checkNotBehind(ctx, op); err != nil { // The data would be uploaded in vain.
 		return nil, err
 	}
-	own, account := s.quotaLimits(&loc.bucket)
-	if own == 0 && account == 0 || ctx.Value(noQuotaKey{}) != nil {
+	if !s.hasQuota(ctx, &loc.bucket) {
 		return noQuota, nil
 	}
-	h := s.recentUsage(ctx)
-	if h == nil {
-		return s.trackWrite(loc.bucket.ID, size), nil
-	}
-	over := func(h *UsageReport) *Failure {
-		if own > 0 && s.estimateUsage(h, func(b *Bucket) bool { return b.ID == loc.bucket.ID })+size > own {
-			return &Failure{Reason: ErrQuotaExceeded, Bucket: loc.bucket.Name, Key: string(loc.key), Size: own}
-		}
-		if account > 0 && s.estimateUsage(h, func(b *Bucket) bool { return b.Owner == loc.bucket.Owner })+size > account {
-			return &Failure{Reason: ErrAccountQuota, Bucket: loc.bucket.Name, Key: string(loc.key), Size: account}
-		}
-		return nil
-	}
-	f := over(h)
-	if f != nil { // the cached result misses recent deletions and overwrites
-		if fresh := s.queryUsage(ctx, quotaWait); fresh != nil {
-			f = over(fresh)
-		}
-	}
-	if f != nil {
+	if f := s.checkQuota(ctx, loc, size); f != nil {
 		return nil, fail(op, f)
 	}
-	return s.trackWrite(loc.bucket.ID, size), nil
+	return s.trackWrite(loc.bucket.ID, size+RecordCharge(&loc.bucket)), nil
+}
+
+// hasQuota reports whether a quota applies to a request's writes to b.
+func (s *Store) hasQuota(ctx context.Context, b *Bucket) bool {
+	own, account := s.quotaLimits(b)
+	return (own > 0 || account > 0) && ctx.Value(noQuotaKey{}) == nil
+}
+
+// chargesRecords reports whether a quota applies to a request's delete markers and uploads in b.
+func (s *Store) chargesRecords(ctx context.Context, b *Bucket) bool {
+	return RecordCharge(b) > 0 && s.hasQuota(ctx, b)
+}
+
+// checkQuota returns a failure if size more bytes would exceed a quota.
+func (s *Store) checkQuota(ctx context.Context, loc *keyLocation, size int64) *Failure {
+	f := s.exceededQuota(s.recentUsage(ctx), loc, size)
+	if f != nil { // The cached result misses recent deletions and overwrites.
+		if fresh := s.queryUsage(ctx, quotaWait); fresh != nil {
+			f = s.exceededQuota(fresh, loc, size)
+		}
+	}
+	return f
+}
+
+// exceededQuota is like checkQuota for one usage result, which may be nil.
+func (s *Store) exceededQuota(h *UsageReport, loc *keyLocation, size int64) *Failure {
+	if h == nil {
+		return nil
+	}
+	own, account := s.quotaLimits(&loc.bucket)
+	if own > 0 && s.estimateUsage(h, func(b *Bucket) bool { return b.ID == loc.bucket.ID })+size > own {
+		return &Failure{Reason: ErrQuotaExceeded, Bucket: loc.bucket.Name, Key: string(loc.key), Size: own}
+	}
+	if account > 0 && s.estimateUsage(h, func(b *Bucket) bool { return b.Owner == loc.bucket.Owner })+size > account {
+		return &Failure{Reason: ErrAccountQuota, Bucket: loc.bucket.Name, Key: string(loc.key), Size: account}
+	}
+	return nil
+}
+
+// admitMarker is like admitQuota for a delete marker, but the caller must always call end. If exceeded
+// is not nil, the marker may be added only if it deletes a current object.
+func (s *Store) admitMarker(ctx context.Context, loc *keyLocation, o *DeleteOptions) (end func(done bool), exceeded *Failure) {
+	switch {
+	case !s.chargesRecords(ctx, &loc.bucket):
+		return noQuota, nil
+	case o.Origin != nil:
+		exceeded = s.checkQuota(ctx, loc, 0)
+	default: // A client's deletion succeeds in either case, so it does not wait for a new query.
+		exceeded = s.exceededQuota(s.recentUsage(ctx), loc, 0)
+	}
+	return s.trackWrite(loc.bucket.ID, RecordCharge(&loc.bucket)), exceeded
 }
 
 // trackWrite counts a write while it runs and, if it succeeds, until a usage query includes it.
@@ -159,15 +205,16 @@ func (s *Store) estimateUsage(h *UsageReport, include func(*Bucket) bool) (sum i
 	defer q.mu.Unlock()
 	for _, b := range s.control.Buckets() {
 		if include(&b) {
-			sum += bytesOf(h.Buckets[b.ID]) + q.open[b.ID] + q.since[b.ID] + q.before[b.ID]
+			sum += bytesOf(h.Buckets[b.ID], RecordCharge(&b)) + q.open[b.ID] + q.since[b.ID] + q.before[b.ID]
 		}
 	}
 	return sum
 }
 
-func bytesOf(u metadata.Usage) (n int64) {
+// bytesOf returns the total of u, with a charge in bytes for each record that it counts.
+func bytesOf(u metadata.Usage, charge int64) (n int64) {
 	for _, i := range u {
-		n += i.Bytes
+		n += i.Bytes + i.Count*charge
 	}
 	return n
 }

@@ -50,7 +50,7 @@ func (w *quotaWorld) tune(c *Config) {
 		var most *metadata.UsageReply
 		sum := func(r *metadata.UsageReply) (n int64) {
 			for _, b := range r.Buckets {
-				n += bytesOf(b.Usage)
+				n += bytesOf(b.Usage, 1)
 			}
 			return n
 		}
@@ -179,4 +179,49 @@ func TestQuotaCountsWritesOfOtherProcesses(t *testing.T) {
 	w.now.Add(int64(maxUsageAge / time.Second))
 	_, err = w.put("bkt", "m", body(1, 300), PutOptions{})
 	w.wants("beyond the quota, counting writes by other processes", err, ErrQuotaExceeded)
+}
+
+func TestStrictWindowChargesEveryRecordToTheQuota(t *testing.T) {
+	ctx := t.Context()
+	w := newQuotaWorld(t)
+	w.bucketFor("bkt", Enabled)
+	w.quota("bkt", 3*strictRecordCharge)
+	setWindow := func(strict bool) {
+		window := bucket.UndoWindow{Days: 7, Strict: strict}
+		errOf(t, w.SetBucketConfig(ctx, "bkt", bucket.UndoWindowDocument, window.Document()))
+	}
+	putEmpty := func(key string) error { return errorOf(w.put("bkt", key, nil, PutOptions{})) }
+	wantMarker := func(key string, want bool) {
+		t.Helper()
+		if result, err := w.Delete(ctx, "bkt", key, DeleteOptions{}); err != nil || result.DeleteMarker != want {
+			t.Errorf("deleting %s returned %+v and %v, want a marker: %t", key, result, err, want)
+		}
+	}
+	replicateMarker := func(id string, offset time.Duration) error {
+		at := w.c.Now().Add(offset)
+		origin := &Origin{VersionID: id, ModTime: at, Replica: &Replica{Seq: uint64(at.UnixNano())}}
+		return errorOf(w.Delete(ctx, "bkt", "b", DeleteOptions{Origin: origin}))
+	}
+
+	setWindow(true)
+	w.wants("the first object", putEmpty("a"), nil)
+	wantMarker("missing", true)
+	w.wants("an upload", errorOf(w.CreateUpload(ctx, "bkt", "u", UploadOptions{})), nil)
+	w.wants("an empty object at the quota", putEmpty("b"), nil)
+
+	wantMarker("missing", false)
+	wantMarker("another", false)
+	w.wants("an empty object over the quota", putEmpty("c"), ErrQuotaExceeded)
+	w.wants("an upload over the quota", errorOf(w.CreateUpload(ctx, "bkt", "u", UploadOptions{})), ErrQuotaExceeded)
+	wantMarker("a", true)
+	wantMarker("a", false)
+	w.wants("a replicated marker below an object", replicateMarker("older", -time.Minute), ErrQuotaExceeded)
+	w.wants("a replicated deletion", replicateMarker("newer", time.Minute), nil)
+	if page, err := w.ListVersions(ctx, "bkt", ListVersionsOptions{Limit: 10}); err != nil || len(page.Versions) != 5 {
+		t.Errorf("got %d versions and the error %v, want 2 objects and 3 markers", len(page.Versions), err)
+	}
+
+	setWindow(false)
+	wantMarker("another", true)
+	w.wants("an object under an ordinary window", putEmpty("c"), nil)
 }

@@ -62,6 +62,14 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 		return Upload{}, err
 	}
 
+	if s.chargesRecords(ctx, &loc.bucket) {
+		end, err := s.admitQuota(ctx, op, loc, 0)
+		if err != nil {
+			return Upload{}, err
+		}
+		defer end(true) // After a failure, the next usage query removes the charge.
+	}
+
 	// Record the key's state, so that a conditional completion can detect later writes and
 	// deletions (see checkCompletion). The read runs during the Prepare of the upload's register.
 	object := overlap(ctx, loc, func(ctx context.Context, loc *keyLocation) (*metadata.View, error) {

@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
@@ -70,9 +71,12 @@ func (s *Service) SetAccount(ctx context.Context, id string, bytes int64) error 
 func (s *Service) list(r *http.Request) (*admin.QuotaList, error) {
 	byBucket, byOwner := map[string]int64{}, map[string]int64{}
 	usage, known := s.env.Engine.Objects.KnownUsage(r.Context())
-	for _, b := range usage.Buckets {
-		byBucket[b.Bucket] = b.Bytes + b.UploadBytes
-		byOwner[b.Owner] += b.Bytes + b.UploadBytes
+	for _, u := range usage.Buckets {
+		b, _ := s.env.Control.State().Bucket(u.Bucket)
+		records := u.Versions + u.DeleteMarkers + u.Uploads
+		bytes := u.Bytes + u.UploadBytes + records*object.RecordCharge(&b)
+		byBucket[u.Bucket] = bytes
+		byOwner[u.Owner] += bytes
 	}
 	used := func(n int64) *int64 {
 		if !known {
