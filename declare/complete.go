@@ -199,6 +199,38 @@ func (r *run) pruneAccounts() {
 	}
 }
 
+// pruneBucketAccess makes a bucket private that a complete file does not mention, but that cannot be
+// removed. Blocking public access is not enough, because a policy for anonymous clients at one address
+// does not count as public.
+func (r *run) pruneBucketAccess(p place, b *bucket.Bucket) {
+	block, _ := b.Config.PublicAccessBlock()
+	hasPrivateACL := slices.Equal(b.Config.ACL(b.Owner).Grants, bucket.PrivateACL(b.Owner).Grants)
+	isPrivate := block == bucket.AllBlocked && hasPrivateACL && b.Config.Policy() == nil
+	if !r.isComplete() || isPrivate {
+		return
+	}
+
+	c := configure{run: r, place: p, thing: r.thing(p, "bucket", b.Name), name: b.Name}
+	access := c.thing + ", its policy, ACL and public access"
+	if r.remove[c.thing] { // The bucket was still empty when the operator confirmed its removal.
+		r.remove[access] = true
+	}
+	r.surplus(access, "", func(string) bool {
+		private := &Bucket{
+			Block:  &Block{PublicAccessBlock: bucket.AllBlocked},
+			ACL:    []Grant{{Account: OwnAccount, Permission: bucket.FullControl}},
+			Policy: &Document{},
+		}
+		failures := r.report.Failed
+		r.access(c, private, b)
+		if r.report.Failed > failures || r.gone != nil {
+			return false
+		}
+		r.report.Notes = append(r.report.Notes, c.thing+" is not in the file, so it is made private; its objects are kept")
+		return true
+	})
+}
+
 // removeObjectLock handles a bucket that has Object Lock although the file declares none.
 func (r *run) removeObjectLock(c configure) {
 	if !r.isComplete() {

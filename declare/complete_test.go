@@ -174,6 +174,40 @@ func TestOnlyACompleteFilePrunesAccountsAndNewSecrets(t *testing.T) {
 	}
 }
 
+func TestCompleteExportMakesAKeptBucketPrivate(t *testing.T) {
+	const added = `
+buckets:
+  added:
+    public-access-block: none
+    ownership: ObjectWriter
+    acl: public-read-write
+    policy: {Version: 2012-10-17, Statement: {Effect: Allow, Principal: '*', Action: 's3:*', Resource: 'arn:aws:s3:::added/*'}}
+`
+	w := newWorld(t)
+	saved := w.exportComplete()
+	w.apply("buckets: {added: {ownership: ObjectWriter}}", Options{})
+	private := w.export()
+	w.shelf.full["added"] = true
+
+	// The second item is what a dry run lists if the bucket gets its first object afterward.
+	for _, confirmed := range []string{"bucket added, its policy, ACL and public access", "bucket added"} {
+		w.apply(added, Options{})
+		public := w.export()
+		w.applyAndPrune("buckets: {}")
+		if r := w.apply(saved, Options{Prune: true}); len(r.Removals) != 2 || w.export() != public {
+			t.Errorf("before the confirmation, the removals are %v, and the state is\n%s", r.Removals, w.export())
+		}
+
+		r := w.apply(saved, Options{Remove: []string{confirmed}})
+		if got := w.export(); got != private || len(r.Notes) != 1 {
+			t.Errorf("after removing %q, the notes are %q, and the state is\n%s\nwant\n%s", confirmed, r.Notes, got, private)
+		}
+		if again := w.applyAndPrune(saved); len(again.Changes)+len(again.Notes) > 0 {
+			t.Errorf("the second run changed\n%s%q", lines(again), again.Notes)
+		}
+	}
+}
+
 func TestInvalidDeploymentFieldsAreRejected(t *testing.T) {
 	for file, want := range map[string]string{
 		"complete-as-of: yesterday":                    "must be a time",

@@ -179,6 +179,9 @@ func (r *run) pruneBuckets(p place) {
 			stays = "it contains objects"
 		}
 		r.surplus(r.thing(p, "bucket", b.Name), stays, func(thing string) bool { return r.removeBucket(p, thing, &b) })
+		if stays != "" {
+			r.pruneBucketAccess(p, &b)
+		}
 	}
 }
 

@@ -42,8 +42,8 @@ you run it.
 --prune deletes items that the file does not mention. If the file omits a whole section, such as
 users, no items of that kind are deleted. The command first lists the items to delete and asks for
 confirmation. A bucket that contains objects is never deleted. With a file from
-"ostraka admin export --complete", it also closes the accounts that the file does not mention, and
-removes the passwords and secret keys that were set after the export.`,
+"ostraka admin export --complete", it also closes the accounts that the file does not mention, makes
+the kept buckets private, and removes the passwords and secret keys that were set after the export.`,
 		Example: `  ostraka admin apply state.yaml --dry-run
   ostraka admin apply state.yaml
   ostraka admin apply old-iam-info.zip --minio-root minioadmin`,
