@@ -95,6 +95,43 @@ func TestRootKeysAreReplaced(t *testing.T) {
 	s.follows(1, fourth)
 }
 
+func TestRootKeysOnAQuarantinedDriveAreNotUsed(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, 4)
+	s.ownKeys()
+	s.start()
+	first := s.storedKeys()
+	if _, stderr, err := s.operate(first, "drive", "quarantine", "1", "--yes"); err != nil {
+		t.Fatalf("drive quarantine: %v\n%s", err, stderr)
+	}
+	if second := s.rotated(first); s.storedKeys() != second {
+		t.Error("`admin keys` prints outdated keys")
+	}
+	out, stderr, err := s.ostraka("admin", "keys", "replace", s.dirs[0])
+	if err != nil {
+		t.Fatalf("keys replace: %v\n%s", err, stderr)
+	}
+	third := parsePair(t, out)
+
+	// Release 0.7.0 has staged keys on such a drive.
+	staged := filepath.Join(s.dirs[0], "new-root-keys.json")
+	if err := os.WriteFile(staged, []byte(`{"access_key":"outdated","secret_key":"an outdated secret"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, stderr, err := s.operate(third, "drive", "release", "1"); err != nil {
+		t.Fatalf("drive release: %v\n%s", err, stderr)
+	}
+	poll(t, time.Minute, 50*time.Millisecond, "the removal of the staged keys", func() error {
+		if _, err := os.Stat(staged); err == nil {
+			return errors.New("the file exists")
+		}
+		return nil
+	})
+	if s.storedKeys() != third {
+		t.Error("the returning drive has changed the root keys")
+	}
+}
+
 // Credentials from the configuration take precedence, and an attempt to rotate them explains where
 // to change them.
 func TestConfiguredKeysMustBeRotatedInTheSettings(t *testing.T) {

@@ -28,26 +28,32 @@ func keysCommand(p process, e *endpoint) *cobra.Command {
 		Short: "Print or rotate the root credentials, and manage encryption keys",
 		Long: `Prints the root credentials stored in the drive directory DRIVE, as shell exports. These are the
 credentials generated at the first start, or by the latest rotation. If you omit DRIVE, the
-drives in the local server's configuration file are used.
+drives in the local server's configuration file are used. If DRIVE is out of service, its
+credentials may be outdated, so the command reads another drive of that server, or fails.
 
-The command reads a local file and does not contact a server. Its output contains the secret
-key.`,
+The command reads local files and does not contact a server. Its output contains the secret key.`,
 		Example: `  eval "$(ostraka admin keys data/d1)"
   aws --endpoint-url http://127.0.0.1:9000 s3 ls
   eval "$(ostraka admin keys rotate --keep 24h)"`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			var path string
+			cfg, err := p.localServer()
 			if len(args) == 0 {
-				cfg, err := p.localServer()
 				if cfg == nil || len(cfg.Drives) == 0 {
 					const msg = "missing argument: drive directory (no readable server configuration was found on this machine)"
 					return &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: msg, Err: err}
 				}
-				args = cfg.Drives
 			} else if _, err := os.Stat(args[0]); errors.Is(err, os.ErrNotExist) && len(similarCommands(cmd, args[0])) > 0 {
 				return errs.E("admin", errs.Invalid, unknownCommand(cmd, args[0]))
+			} else {
+				path = filepath.Clean(args[0])
 			}
-			k, _, err := rootkeys.Read(driveDirs(args))
+			drives := newKeyFinder(cfg).find(path)
+			if err := drives.requireUsable(); err != nil {
+				return err
+			}
+			k, err := drives.keys()
 			if err != nil {
 				return err
 			}
@@ -55,7 +61,7 @@ key.`,
 				return errs.E(
 					"admin",
 					errs.NotFound,
-					filepath.Join(args[0], rootkeys.FileName)+" does not exist: either the root credentials come from the server's environment, or this directory is not a drive",
+					filepath.Join(drives[0].dir, rootkeys.FileName)+" does not exist: either the root credentials come from the server's environment, or this directory is not a drive",
 				)
 			}
 			return printKeys(p.stdout, k)
@@ -139,14 +145,18 @@ func replaceKeysCommand(p process) *cobra.Command {
 		Use:   "replace DRIVE",
 		Short: "Reset lost root credentials by writing new ones to a local drive",
 		Long: `Generates new root credentials, prints them, and saves them in the drive directory DRIVE, in a
-file that only its owner can read. The server loads the file within seconds, or at its next
-start, and then deletes it. All previous root credentials are revoked.
+file that only its owner can read. The server loads the file, and then deletes it. All previous
+root credentials are revoked. If DRIVE is out of service, the command uses another drive of that
+server, or fails.
+
+If the server is running, the command waits until the new credentials work. After 30 seconds, it
+deletes the file and fails. A stopped server loads the file at its next start.
 
 The command needs no credentials, because write access to a drive already gives full control.
 Run it as the server's user.`,
 		Example: `  eval "$(sudo -u ostraka ostraka admin keys replace /mnt/d1)"`,
 		Args:    exactly(1, "missing argument: drive directory"),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			args = driveDirs(args)
 			if _, err := os.Stat(filepath.Join(args[0], disk.IdentityFile)); errors.Is(err, os.ErrPermission) {
 				return errs.As("admin", errs.Invalid, err)
@@ -154,8 +164,13 @@ Run it as the server's user.`,
 				return errs.E("admin", errs.NotFound, args[0]+" is not an Ostraka drive")
 			}
 			k := rootkeys.Generate()
-			if err := rootkeys.Stage(args[0], k); err != nil {
-				return errs.Wrap("admin", err)
+			cfg, _ := p.localServer() // The command also works without a configuration file.
+			drives := newKeyFinder(cfg).find(filepath.Clean(args[0]))
+			if err := drives.replaceKeys(cmd.Context(), k); err != nil {
+				return err
+			}
+			if drives[0].use != inService {
+				fmt.Fprintf(p.stderr, "no server has %s open; the credentials take effect when the server starts with that drive\n", drives[0].dir)
 			}
 			return printKeys(p.stdout, k)
 		},

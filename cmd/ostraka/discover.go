@@ -52,15 +52,12 @@ func (e *endpoint) findKeys(p process) error {
 		return nil
 	}
 	cfg, err := p.localServer()
-	var drives []string
-	if drive := cmp.Or(e.serverDrive, p.getenv(config.EnvPrefix+"SERVER_DRIVE")); drive != "" {
-		drives = []string{drive}
-	} else if cfg != nil {
-		drives = cfg.Drives
-	}
-	if len(drives) > 0 {
+	drive := cmp.Or(e.serverDrive, p.getenv(config.EnvPrefix+"SERVER_DRIVE"))
+	if finder := newKeyFinder(cfg); drive != "" || len(finder.configured) > 0 {
+		// If all drives are out of service, their keys are the only way to release one. The server
+		// rejects them if they are outdated.
 		var k rootkeys.Keys
-		if k, _, err = rootkeys.Read(driveDirs(drives)); err == nil && !k.IsZero() {
+		if k, err = finder.find(drive).keys(); err == nil && !k.IsZero() {
 			e.access, e.secret = k.Access, k.Secret
 			e.source = "the drives of the local server"
 			return nil

@@ -417,3 +417,6 @@ func drives(n int) string {
 	}
 	return fmt.Sprintf("%d drives", n)
 }
+
+// driveInUse reports whether a running server has the drive open.
+func driveInUse(dir string) bool { return server.DriveInUse(dir) }

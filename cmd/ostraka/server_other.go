@@ -24,3 +24,6 @@ func mcCommand(p process) *cobra.Command { return rootCommand(p) }
 
 // asService returns p unchanged, because the program never runs as a service on this platform.
 func (p process) asService() process { return p }
+
+// driveInUse returns false, because no server runs on this system.
+func driveInUse(string) bool { return false }

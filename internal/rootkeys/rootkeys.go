@@ -139,15 +139,27 @@ func writeAs(dir, name string, k Keys) error {
 }
 
 // Follow overwrites the key files in dirs with k, regardless of their contents. Call it after the
-// keys have been replaced.
+// keys have been replaced. If it cannot overwrite a file, as on a full disk, it removes the outdated keys.
 func Follow(dirs []string, k Keys) error {
 	var failed []error
 	for _, dir := range dirs {
-		if is, err := readFile(filepath.Join(dir, FileName)); err != nil || is != k {
-			failed = append(failed, Write([]string{dir}, k))
+		name := filepath.Join(dir, FileName)
+		if is, err := readFile(name); err == nil && is == k {
+			continue
 		}
+		err := Write([]string{dir}, k)
+		if err != nil && IsOutdated(dir, k) {
+			err = errors.Join(err, os.Remove(name))
+		}
+		failed = append(failed, err)
 	}
 	return errors.Join(failed...)
+}
+
+// IsOutdated reports whether the key file in dir contains other keys than the current ones.
+func IsOutdated(dir string, current Keys) bool {
+	stored, err := readFile(filepath.Join(dir, FileName))
+	return err == nil && stored != current
 }
 
 // StagedName is the name of the file that holds staged root keys, which the server adopts in place

@@ -85,3 +85,19 @@ func TestKeysAreRandomAndHideTheirSecret(t *testing.T) {
 		t.Error("formatting the keys reveals the secret")
 	}
 }
+
+func TestOutdatedKeysAreRemovedIfTheyCannotBeOverwritten(t *testing.T) {
+	dirs := []string{t.TempDir()}
+	if err := Write(dirs, Generate()); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.MkdirAll(filepath.Join(dirs[0], FileName+".new", "blocked"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := Follow(dirs, Generate()); err == nil {
+		t.Fatal("the write has succeeded without its temporary file")
+	}
+	if k, _, err := Read(dirs); err != nil || !k.IsZero() {
+		t.Errorf("got %v and the error %v, want no keys", k, err)
+	}
+}

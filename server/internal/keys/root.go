@@ -23,6 +23,9 @@ import (
 // maxPreviousPairs bounds how many previous root key pairs can be in their grace period.
 const maxPreviousPairs = 16
 
+// rewriteEvery is how often a failed write of the key files is repeated.
+const rewriteEvery = time.Minute
+
 // Root manages the root access keys.
 //
 // Keys from the settings take precedence, but only in the process whose settings contain them.
@@ -280,18 +283,32 @@ func (r *Root) dropExpired(ctx context.Context) {
 
 // rootFiles is the state of syncFiles.
 type rootFiles struct {
-	revision uint64   // The revision of rootDocument that was written last.
-	dirs     []string // The drives that it was written to.
-	failure  string   // The last error that was logged.
+	revision uint64    // The revision of rootDocument that was written last.
+	dirs     []string  // The drives that were in service at the last call.
+	retryAt  time.Time // When to repeat a failed write, or zero.
+	failure  string    // The last error that was logged.
 }
 
 // syncFiles updates the key files on the drives, and adopts keys that an operator has staged there.
 func (r *Root) syncFiles(ctx context.Context, f *rootFiles) {
 	dirs := r.m.c.Dirs()
-	if d, ok := r.state().Document(rootCollection.Name, rootDocument); ok && (d.Revision != f.revision || !slices.Equal(dirs, f.dirs)) {
-		f.revision, f.dirs = d.Revision, dirs
-		r.writeFiles()
+	for _, dir := range dirs {
+		if !slices.Contains(f.dirs, dir) {
+			r.discardOutdatedStaged(dir)
+		}
 	}
+
+	d, rotated := r.state().Document(rootCollection.Name, rootDocument)
+	isRetryDue := !f.retryAt.IsZero() && time.Now().After(f.retryAt)
+	if rotated && (d.Revision != f.revision || !slices.Equal(dirs, f.dirs) || isRetryDue) {
+		f.revision = d.Revision
+		f.retryAt = time.Time{}
+		if !r.writeFiles() {
+			f.retryAt = time.Now().Add(rewriteEvery)
+		}
+	}
+	f.dirs = dirs
+
 	err := r.adoptStaged(ctx, dirs)
 	if text := errs.Public(err); err != nil && text != f.failure && ctx.Err() == nil {
 		r.log.Error("failed to activate the new root keys from `ostraka admin keys replace`; will retry", "err", err)
@@ -302,20 +319,34 @@ func (r *Root) syncFiles(ctx context.Context, f *rootFiles) {
 	}
 }
 
-// writeFiles writes the newest pair of rootDocument to the drives.
-func (r *Root) writeFiles() {
+// discardOutdatedStaged removes the staged keys from a drive that has returned to service, if it has
+// missed a rotation. They would otherwise revoke the keys that are in use.
+func (r *Root) discardOutdatedStaged(dir string) {
+	dirs := []string{dir}
+	if _, name, _ := rootkeys.Staged(dirs); name != "" && rootkeys.IsOutdated(dir, r.Current()) {
+		r.log.Warn("discarding the root keys from `ostraka admin keys replace`, because their drive has missed a rotation", "file", name)
+		if err := rootkeys.Taken(dirs); err != nil {
+			r.log.Error("failed to discard outdated root keys", "file", name, "err", err)
+		}
+	}
+}
+
+// writeFiles writes the newest pair of rootDocument to the drives, and reports whether it has succeeded.
+func (r *Root) writeFiles() bool {
 	pairs, err := r.pairs()
 	if err != nil || pairs == nil {
-		return
+		return err == nil
 	}
 	dirs := r.m.c.Dirs()
 	if r.FromSettings() { // This process needs no file, but replaced keys must not stay on a drive.
 		_, without, _ := rootkeys.Read(dirs)
 		dirs = slices.DeleteFunc(dirs, func(dir string) bool { return slices.Contains(without, dir) })
 	}
-	if err := rootkeys.Follow(dirs, pairs.newest()); err != nil {
+	err = rootkeys.Follow(dirs, pairs.newest())
+	if err != nil {
 		r.log.Error("failed to write the root keys to some drives", "err", err)
 	}
+	return err == nil
 }
 
 // adoptStaged makes keys that are staged in a drive directory the root keys. This is how lost keys
@@ -330,6 +361,14 @@ func (r *Root) adoptStaged(ctx context.Context, dirs []string) error {
 		return errs.E(op, errs.Precondition, "the root keys are set in this server's configuration, which overrides stored keys: change them in the configuration")
 	case !r.control.Supports(upgrade.Documents):
 		return errs.E(op, errs.Precondition, "the cluster upgrade is not finalized, so the new root keys take effect only at the next start")
+	}
+
+	// The command withdraws its keys if it has to wait too long for a leader.
+	if err := r.control.Refresh(ctx); err != nil {
+		return errs.Wrap(op, err)
+	}
+	if current, _, err := rootkeys.Staged(dirs); err != nil || current != keys {
+		return err
 	}
 	if _, err := r.Replace(ctx, keys, 0); err != nil {
 		return err

@@ -1,0 +1,221 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/internal/rootkeys"
+)
+
+// This file chooses the local drives on which commands read and stage root keys. A server updates the key
+// file, and looks for staged keys, only on its drives in service. Any other drive may have missed a
+// rotation.
+
+const (
+	keyFilePoll  = 100 * time.Millisecond
+	keyFileWait  = 5 * time.Second  // for the server to update the file of a drive that has just returned
+	adoptionWait = 30 * time.Second // for the server to adopt staged keys, which may include an election
+)
+
+// driveUse ranks drives by how reliable their key file is, from the lowest.
+type driveUse int
+
+const (
+	notADrive    driveUse = iota // The directory is missing or unreadable, or has no identity.
+	outOfService                 // The drive is quarantined or retired, so a server does not open it.
+	notOpen                      // The server is stopped, or the drive has failed.
+	inService                    // A running server has the drive open.
+)
+
+// keyDrive is a local drive with its root key file.
+type keyDrive struct {
+	dir      string
+	use      driveUse
+	identity *disk.Identity // nil for notADrive
+	keys     rootkeys.Keys  // zero if the file is missing or unreadable
+	err      error          // why the file is unreadable
+}
+
+// keyDrives is a list of drives with the same use. It is never empty.
+type keyDrives []keyDrive
+
+// keyFinder examines the drives of the local server.
+type keyFinder struct {
+	configured []string // the drives in the server's configuration file, if there is one
+	isOpen     func(dir string) bool
+}
+
+// newKeyFinder returns the keyFinder for a server's settings, which may be nil.
+func newKeyFinder(cfg *config.Server) keyFinder {
+	f := keyFinder{isOpen: driveInUse}
+	if cfg != nil {
+		f.configured = cfg.Drives
+	}
+	return f
+}
+
+// find returns the most reliable drives of the server that has the given drive, starting with that drive
+// if it is one of them. If path is empty, find uses the configured drives, of which there must be one.
+func (f keyFinder) find(path string) keyDrives {
+	for deadline := time.Now().Add(keyFileWait); ; time.Sleep(keyFilePoll) {
+		drives := f.examineServer(path)
+		best := slices.MaxFunc(drives, func(a, b keyDrive) int { return cmp.Compare(a.use, b.use) }).use
+		drives = slices.DeleteFunc(drives, func(d keyDrive) bool { return d.use != best })
+		_, err := keyDrives(drives).keys()
+		isUpdating := best == inService && errs.Is(err, errs.Invalid)
+		if !isUpdating || time.Now().After(deadline) {
+			return drives
+		}
+	}
+}
+
+// examineServer examines a drive, and the other drives of its server. It takes them from the
+// configuration, or else from the paths with which the server was created. A list that lacks the drive
+// itself describes another server, such as the original of a copied drive.
+func (f keyFinder) examineServer(path string) []keyDrive {
+	if path == "" {
+		return f.examineAll(f.configured)
+	}
+	given := f.examine(path)
+	if given.identity == nil {
+		return []keyDrive{given}
+	}
+
+	var founders []string
+	for _, founder := range given.identity.Founders {
+		founders = append(founders, founder.Path)
+	}
+	for _, paths := range [][]string{f.configured, founders} {
+		drives := slices.DeleteFunc(f.examineAll(paths), func(d keyDrive) bool {
+			return d.identity == nil || d.identity.Cluster != given.identity.Cluster
+		})
+		if i := slices.IndexFunc(drives, func(d keyDrive) bool { return isSameDirectory(d.dir, given.dir) }); i >= 0 {
+			return append([]keyDrive{given}, slices.Delete(drives, i, i+1)...)
+		}
+	}
+	return []keyDrive{given}
+}
+
+// examineAll examines drives concurrently. Once a usable one has responded, it waits only
+// briefly for the others, which may be hung.
+func (f keyFinder) examineAll(paths []string) (drives []keyDrive) {
+	results := make(chan keyDrive, len(paths))
+	for _, path := range paths {
+		go func() { results <- f.examine(path) }() // A read that hangs ends with the process.
+	}
+	var deadline <-chan time.Time
+	for range paths {
+		select {
+		case d := <-results:
+			drives = append(drives, d)
+			if deadline == nil && d.use >= notOpen {
+				deadline = time.After(tokenWait)
+			}
+		case <-deadline:
+			return drives
+		}
+	}
+	slices.SortFunc(drives, func(a, b keyDrive) int { return cmp.Compare(a.dir, b.dir) })
+	return drives
+}
+
+func (f keyFinder) examine(path string) keyDrive {
+	dirs := driveDirs([]string{path})
+	d := keyDrive{dir: dirs[0], identity: disk.Inspect(vfs.Default, dirs[0]).Identity}
+	d.keys, _, d.err = rootkeys.Read(dirs)
+	switch {
+	case d.identity == nil:
+		d.use = notADrive
+	case d.identity.Hold != nil || d.identity.Retired != "":
+		d.use = outOfService
+	case f.isOpen(d.dir):
+		d.use = inService
+	default:
+		d.use = notOpen
+	}
+	return d
+}
+
+func isSameDirectory(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
+}
+
+// keys returns the keys on the drives, or zero if none has a key file. The error is of kind Invalid if
+// the files differ. An unreadable file is an error only if no other drive has keys.
+func (drives keyDrives) keys() (rootkeys.Keys, error) {
+	var source keyDrive
+	var unreadable error
+	for _, d := range drives {
+		switch {
+		case d.keys.IsZero():
+			unreadable = cmp.Or(unreadable, d.err)
+		case source.keys.IsZero():
+			source = d
+		case d.keys != source.keys:
+			return rootkeys.Keys{}, errs.E("admin", errs.Invalid, source.dir+" and "+d.dir+" contain different root keys, "+
+				"because one drive has missed a rotation: start the server, or remove the older "+rootkeys.FileName)
+		}
+	}
+	if source.keys.IsZero() {
+		return rootkeys.Keys{}, unreadable
+	}
+	return source.keys, nil
+}
+
+// requireUsable returns an error if no server would open the drives.
+func (drives keyDrives) requireUsable() error {
+	if drives[0].use != outOfService {
+		return nil
+	}
+	return errs.E("admin", errs.Precondition, "the drive "+drives[0].dir+" is quarantined or retired, so the server neither updates "+
+		"nor reads its root keys: specify a drive that is in service. "+
+		"If there is none, try its keys with `OSTRAKA_SERVER_DRIVE="+drives[0].dir+" ostraka doctor`")
+}
+
+// replaceKeys stages new root keys on the first drive. If the server is running, it waits until the
+// server has adopted them, and withdraws them if that does not happen.
+func (drives keyDrives) replaceKeys(ctx context.Context, k rootkeys.Keys) error {
+	if err := drives.requireUsable(); err != nil {
+		return err
+	}
+	target := drives[0]
+	if err := rootkeys.Stage(target.dir, k); err != nil || target.use != inService {
+		return errs.Wrap("admin", err)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, adoptionWait)
+	defer cancel()
+	isAdopted := func() bool {
+		stored, _, err := rootkeys.Read([]string{target.dir})
+		return err == nil && stored == k
+	}
+	for retry.Sleep(ctx, keyFilePoll) {
+		if isAdopted() {
+			return nil
+		}
+	}
+
+	staged := filepath.Join(target.dir, rootkeys.StagedName)
+	if err := os.Remove(staged); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return &errs.Error{Op: "admin", Kind: errs.Drive, Msg: "the server has not adopted the new root keys; delete " + staged, Err: err}
+	}
+	if isAdopted() {
+		return nil
+	}
+	return errs.E("admin", errs.Unavailable, "the running server has not adopted the new root keys, so they were withdrawn; "+
+		"its log gives the reason. Repeat the command as the server's user, "+
+		"on a server that has a leader and no root keys in its configuration, or stop the server first")
+}
