@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/serverproof"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // strictStore is a server or a cluster with the bucket "vault", which has Object Lock.
@@ -298,6 +299,33 @@ func TestNodeThatJoinsUnderAWindowIsRecorded(t *testing.T) {
 		if got := x.events(s, doctor.NodeJoined); len(got) != 1 {
 			t.Errorf("the events are %q, want one", got)
 		}
+	}
+}
+
+func TestRetirementsUnderAStrictWindowAreRecorded(t *testing.T) {
+	t.Parallel()
+	x := newStrictServer(t, nil, t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir())
+	s := x.nodes[0]
+	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30}))
+	mustSucceed(t, s.windows.BeforeRetirement(t.Context(), 1, "drain"))
+	if got := x.events(s, doctor.DriveRetirement); got != nil {
+		t.Errorf("under an ordinary window, the events are %q", got)
+	}
+
+	x.makeStrict()
+	_, err := s.driveOps.Replace(t.Context(), 4, t.TempDir())
+	mustSucceed(t, err)
+	// An event precedes its command, so it does not matter that the control plane rejects these. Drive 4
+	// is already retired, and gets no second event.
+	_, _ = s.control.ApplyPlan(t.Context(), 0, nil, []uint16{3, 4}, placement.Profiles{})
+	_ = s.control.ForceRemove(t.Context(), []uint16{2}, nil)
+
+	var want []string
+	for _, request := range []string{"drain of drive 3", "forced removal of drive 2", "replacement of drive 4"} {
+		want = append(want, "A "+request+" was requested while a bucket has a strict undo window.")
+	}
+	if got := x.events(s, doctor.DriveRetirement); !slices.Equal(got, want) {
+		t.Errorf("the events are\n%q, want\n%q", got, want)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
 )
 
-// guardUndoWindows stores a new server token on the drives, and makes all changes of undo windows pass
-// through the returned guard.
+// guardUndoWindows stores a new server token on the drives, and makes all changes of undo windows and
+// all retirements of drives pass through the returned guard.
 func guardUndoWindows(ctx context.Context, s *stack, log *slog.Logger) undowindow.Guard {
 	g := undowindow.Guard{Token: undowindow.NewToken(s.drives.Status, log), Control: s.control}
 	if s.member != nil {
@@ -16,5 +16,6 @@ func guardUndoWindows(ctx context.Context, s *stack, log *slog.Logger) undowindo
 	}
 	g.Store(ctx)
 	s.control.SetUndoWindowHook(g.BeforeChange)
+	s.control.SetRetirementHook(g.BeforeRetirement)
 	return g
 }

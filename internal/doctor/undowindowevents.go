@@ -10,10 +10,11 @@ import (
 const (
 	UndoWindowChanged = "UNDO_WINDOW_CHANGED"
 	NodeJoined        = "NODE_JOINED"
+	DriveRetirement   = "DRIVE_RETIREMENT"
 )
 
-// UndoWindowEvent is a request that weakens or lengthens an undo window, or the admission of a storage
-// node while a window exists.
+// UndoWindowEvent is a request that weakens or lengthens an undo window, the admission of a storage
+// node while a window exists, or the retirement of a drive while a window is strict.
 type UndoWindowEvent struct {
 	ID   string
 	Time time.Time
@@ -24,6 +25,9 @@ type UndoWindowEvent struct {
 	Pending        bool // The change waits until the window has passed.
 
 	Node, Address string // the ID of the node that has joined, and the address that it connected from
+
+	Drive  uint16 // the drive that is retired
+	Method string // how it is retired, such as "drain"
 
 	Omitted int // If it is not 0, the event stands for this many events whose details were not stored.
 }
@@ -47,6 +51,15 @@ func (e UndoWindowEvent) Finding() Finding {
 		steps = []Step{
 			manual(Review, "Treat the cluster secret as stolen: remove the node, and rotate the secret, the authority and the gossip key."),
 			admin("node", "list").saying("Check that you know every other node."),
+		}
+	case e.Drive != 0:
+		x.Code = DriveRetirement
+		x.Summary = fmt.Sprintf("A %s of drive %d was requested while a bucket has a strict undo window.", e.Method, e.Drive)
+		x.Details = []string{"requested at " + at + "; it retires the drive permanently"}
+		steps = []Step{
+			manual(Review, "Unless the server has replaced a failed drive automatically, treat the credentials as stolen: "+
+				"find the request in the audit log, and replace its access key. Keep the disk."),
+			admin("drive", "list").saying("Check the remaining drives."),
 		}
 	default:
 		x.Summary = "A request has changed an undo window: " + e.effect() + "."

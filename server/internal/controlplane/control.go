@@ -22,6 +22,7 @@ type Control struct {
 	syncGateways GatewaySync // nil in a standalone server
 
 	undoWindowHook atomic.Pointer[UndoWindowHook]
+	retirementHook atomic.Pointer[RetirementHook]
 }
 
 var (

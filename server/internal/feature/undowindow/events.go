@@ -3,7 +3,9 @@ package undowindow
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
@@ -28,7 +30,8 @@ const (
 	maxEvents = 100
 )
 
-// event is a request that weakens or lengthens a window, or the admission of a storage node.
+// event is a request that weakens or lengthens a window, the admission of a storage node, or the
+// retirement of a drive.
 type event struct {
 	Time time.Time `json:"time"`
 
@@ -42,11 +45,29 @@ type event struct {
 	Address string `json:"address,omitempty"`
 
 	Omitted int `json:"omitted,omitempty"` // the number of events that this one stands for
+
+	// If Retirement is set, all other fields are zero. Release 0.7.0 then ignores the event as expired,
+	// instead of mistaking it for a disabled window.
+	Retirement retirement `json:"retirement,omitzero"`
+}
+
+// retirement is a request that takes a drive out of service permanently.
+type retirement struct {
+	Time   time.Time `json:"time"`
+	Drive  uint16    `json:"drive"`
+	Method string    `json:"method"` // See controlplane.RetirementHook.
 }
 
 var events = &docstore.Collection[event]{Name: "undo-window-events", Noun: "undo window event", Restore: docstore.Local}
 
-func (e *event) isExpired(now time.Time) bool { return now.Sub(e.Time) >= eventLifetime }
+func (e *event) occurredAt() time.Time {
+	if e.Retirement.Drive != 0 {
+		return e.Retirement.Time
+	}
+	return e.Time
+}
+
+func (e *event) isExpired(now time.Time) bool { return now.Sub(e.occurredAt()) >= eventLifetime }
 
 // changeEvents returns the events for a change of a window, without their times. A request can both
 // lengthen a window and start to leave strict mode.
@@ -80,6 +101,17 @@ func RecordJoin(ctx context.Context, control *cluster.Control, node disk.ID, add
 		return nil
 	}
 	return record(ctx, docstore.On(control), "node-"+node.String(), event{Node: node.String(), Address: address})
+}
+
+// BeforeRetirement records that a drive is about to be retired, if a window is strict. It implements
+// controlplane.RetirementHook. The number of drives bounds these events, so maxEvents does not hide them.
+func (g Guard) BeforeRetirement(ctx context.Context, drive uint16, method string) error {
+	if !g.isStrict() {
+		return nil
+	}
+	key := fmt.Sprintf("drive-%d-%s", drive, strings.ReplaceAll(method, " ", "-"))
+	r := retirement{Time: time.Now().UTC().Truncate(time.Second), Drive: drive, Method: method}
+	return errs.Wrap("undowindow.BeforeRetirement", events.Set(ctx, docstore.On(g.Control), key, &event{Retirement: r}))
 }
 
 // record stores an event, unless an event with that key exists.
@@ -116,7 +148,7 @@ func eventFindings(state docstore.Reader, now time.Time) (list []admin.Finding) 
 		}
 		recent = append(recent, doctor.UndoWindowEvent{
 			ID:         d.Key,
-			Time:       e.Time,
+			Time:       e.occurredAt(),
 			Bucket:     e.Bucket,
 			Days:       int(e.Days),
 			NextDays:   int(e.NextDays),
@@ -124,6 +156,8 @@ func eventFindings(state docstore.Reader, now time.Time) (list []admin.Finding) 
 			Pending:    e.Pending,
 			Node:       e.Node,
 			Address:    e.Address,
+			Drive:      e.Retirement.Drive,
+			Method:     e.Retirement.Method,
 			Omitted:    e.Omitted,
 		})
 	}

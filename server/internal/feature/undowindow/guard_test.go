@@ -93,6 +93,10 @@ func TestStoredEventsAndNoticesStayReadable(t *testing.T) {
 			t.Errorf("%s: got %+v, %v, want %+v", fields, got, err, want)
 		}
 	}
+	const drain = `{"time":"0001-01-01T00:00:00Z","retirement":{"time":"2027-01-02T17:14:35Z","drive":3,"method":"drain"}}`
+	if e, err := events.Decode("key", []byte(drain)); err != nil || e.isExpired(at) || !e.isExpired(at.Add(eventLifetime)) {
+		t.Errorf("got %+v, %v, want a retirement that expires after a day", e, err)
+	}
 	if n, err := notices.Decode(noticeKey, []byte(`{"confirmed":true}`)); err != nil || !n.Confirmed {
 		t.Errorf("the notice is %+v, %v", n, err)
 	}
