@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -87,11 +89,71 @@ func TestRansomwareGuideAsWritten(t *testing.T) {
 		t.Errorf("the doctor still reports a pending change:\n%s", findings)
 	}
 
-	out := run(guide("Shortening or disabling the window", "What the window protects"))
+	out := run(guide("Shortening or disabling the window", "Freeing space after an attack"))
 	wantText(t, out, "7 days from", "not strict from", "disabled on")
 	if !regexp.MustCompile(`backups +7 days +none +strict`).MatchString(out) {
 		t.Errorf("the window was not shortened immediately:\n%s", out)
 	}
+}
+
+// TestRansomwareGuideFreesFullDrives fills a drive with protected versions, and recovers with the
+// commands of the guide. A lifecycle day lasts a second, so that all good versions are due.
+func TestRansomwareGuideFreesFullDrives(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("aws"); err != nil {
+		lacking(t, "aws is not installed")
+	}
+	needMounts(t)
+	if !inOwnNetwork(t) {
+		return
+	}
+	newNet(t)
+	s := newServer(t, 1, "--unsafe-test-day=1s", "--unsafe-test-grace=1s")
+	s.env = append(s.env, "OSTRAKA_UNSAFE_TESTING=yes")
+	s.onTmpfs(t, 0, 128*mib)
+	s.start()
+	site := ostrakaSite(t, s)
+	setup := fmt.Sprintf(`export PATH=$PWD/bin:$PATH ENDPOINT=%s OSTRAKA_ENDPOINT=%[1]s
+		export AWS_ACCESS_KEY_ID='%s' AWS_SECRET_ACCESS_KEY='%s' AWS_DEFAULT_REGION=%s
+		cd '%s'
+		`, s.url(), accessKey, secretKey, region, t.TempDir())
+	guide := func(from, to string) string {
+		commands := commandsOf(t, "docs/guides/ransomware-protection.md", from, to)
+		return strings.NewReplacer("/mnt/d1", s.dirs[0], "sleep 60", "sleep 1").Replace(commands)
+	}
+	follow(t, setup+guide("Enabling the undo window", "Backing up with restic"))
+	site.put("backups", "overwritten", "good")
+	site.put("backups", "deleted", "good")
+	before := timeNow()
+
+	site.put("backups", "overwritten", "encrypted")
+	site.remove("backups", "deleted", "")
+	poll(t, time.Minute, 100*time.Millisecond, "the good versions to be due", func() error {
+		if at, _ := time.Parse(time.RFC3339, before); time.Since(at) < 3*time.Second {
+			return errors.New("they are too new")
+		}
+		return nil
+	})
+	fill := func() error {
+		_, err := site.tryPut("backups", rand.Text(), strings.Repeat("x", 4*mib), minio.PutObjectOptions{})
+		return err
+	}
+	poll(t, time.Minute, time.Millisecond, "a full drive", func() error {
+		if err := fill(); minio.ToErrorResponse(err).StatusCode != http.StatusInsufficientStorage {
+			return fmt.Errorf("the upload returned %v", err)
+		}
+		return nil
+	})
+	findings, _, _ := s.ostraka("doctor")
+	wantText(t, findings, "ransomware-protection.md")
+
+	follow(t, setup+"BEFORE="+before+"\n"+guide("Freeing space after an attack", "What the window protects"))
+	removeAllVersions(t, site)
+	poll(t, 3*time.Minute, 200*time.Millisecond, "free space", fill)
+	s.adminExit(0, "rewind", "backups", "--to", before, "--times", "arrival", "--delete-newer", "--yes")
+	follow(t, setup+`aws --endpoint-url "$ENDPOINT" s3 sync s3://backups restored
+		test "$(cat restored/*)" = goodgood
+		`)
 }
 
 // intrudersSettings would each disturb a recovery, or give access afterward.

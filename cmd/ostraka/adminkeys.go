@@ -194,7 +194,7 @@ func rotateTrustCommand(p process, e *endpoint) *cobra.Command {
 
 If a drive or a node is stolen, rotate all three secrets and the root credentials ("ostraka
 admin keys rotate").`,
-		Example: `  ostraka admin cluster rotate secret --file /etc/ostraka/secret
+		Example: `  ostraka admin cluster rotate secret --file /var/lib/ostraka/secret
   ostraka admin cluster rotate authority --now`,
 		Args: exactly(1, "missing argument: secret, authority or gossip-key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -244,7 +244,7 @@ func gatewaySecretCommand(p process) *cobra.Command {
 		Long: `Reads the cluster secret from the local FILE, and prints a derived secret that admits gateways but
 not nodes with drives. Use it as the --cluster-secret-file on gateway machines, so that a stolen
 gateway cannot join as a storage node. Run this command again after you rotate the cluster secret.`,
-		Example: `  ostraka admin cluster gateway-secret /etc/ostraka/secret > gateway-secret`,
+		Example: `  ostraka admin cluster gateway-secret /var/lib/ostraka/secret > gateway-secret`,
 		Args:    exactly(1, "missing argument: cluster secret file"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			raw, err := os.ReadFile(args[0])

@@ -84,8 +84,8 @@ and exits.`,
   ostraka server --profile 8+4 --domain s3.example.net '/mnt/d{01...12}'
 
   # The first node of a cluster, and a node that joins it.
-  ostraka server --node-address 10.0.0.1:7000 --cluster-secret-file /etc/ostraka/secret '/mnt/d{1...4}'
-  ostraka server --node-address 10.0.0.2:7000 --cluster-secret-file /etc/ostraka/secret --join 10.0.0.1:7000 '/mnt/d{1...4}'
+  ostraka server --node-address 10.0.0.1:7000 --cluster-secret-file /var/lib/ostraka/secret '/mnt/d{1...4}'
+  ostraka server --node-address 10.0.0.2:7000 --cluster-secret-file /var/lib/ostraka/secret --join 10.0.0.1:7000 '/mnt/d{1...4}'
 
   # All settings in a file.
   ostraka server --config /etc/ostraka.yaml`,
@@ -100,7 +100,7 @@ func gatewayCommand(p process) *cobra.Command {
 		Long: `Serves the S3 API from the drives of other cluster nodes. A gateway is stateless, so it needs
 --join and --cluster-secret-file at every start. It uses the cluster's root credentials unless you
 configure different ones for the gateway.`,
-		Example: `  ostraka gateway --address :9000 --node-address 10.0.0.9:7000 --join 10.0.0.1:7000,10.0.0.2:7000 --cluster-secret-file /etc/ostraka/secret`,
+		Example: `  ostraka gateway --address :9000 --node-address 10.0.0.9:7000 --join 10.0.0.1:7000,10.0.0.2:7000 --cluster-secret-file /var/lib/ostraka/secret`,
 	}, config.GatewayRole)
 }
 
@@ -111,7 +111,7 @@ func nodeCommand(p process) *cobra.Command {
 		Long: `Serves local drives to the gateways and servers of a cluster. On --address, a storage node
 serves only health checks, metrics and the admin API. For details about drives, joining and
 restarting, see "ostraka server --help".`,
-		Example: `  ostraka node --node-address 10.0.0.4:7000 --join 10.0.0.1:7000 --cluster-secret-file /etc/ostraka/secret --zone rack-2 '/mnt/d{1...4}'`,
+		Example: `  ostraka node --node-address 10.0.0.4:7000 --join 10.0.0.1:7000 --cluster-secret-file /var/lib/ostraka/secret --zone rack-2 '/mnt/d{1...4}'`,
 	}, config.NodeRole)
 }
 
