@@ -116,6 +116,7 @@ func Codes() []string {
 		NotVerified,
 		UndoWindowChanged,
 		NodeJoined,
+		DriveRetirement,
 		ScrubPaused,
 		FileLimitLow,
 		NoRedundancy,

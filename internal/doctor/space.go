@@ -66,7 +66,8 @@ func (d *diagnosis) checkSpace() {
 
 func freeSpace() Branch {
 	return branch(admin("usage"), manual(Review, "Move other programs' files off these disks, or add drives and rebalance. "+
-		"Otherwise, delete the incomplete uploads, old versions and objects that you no longer need."))
+		"Otherwise, delete the incomplete uploads, old versions and objects that you no longer need. "+
+		`If an attack has filled a bucket with an undo window, follow "Freeing space after an attack" in docs/guides/ransomware-protection.md.`))
 }
 
 // ControlPlaneUsage returns a finding if the control plane is more than 80% full.
