@@ -23,7 +23,7 @@ endif
 # The binary, tests, linters and tools share one build configuration, and so one build cache.
 # Only the race detector needs a second one.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+export GOFLAGS := $(shell .ci/goflags)
 export PATH := $(CURDIR)/bin/tools/bin:$(PATH)
 export INSTALL
 
@@ -33,7 +33,10 @@ VERSION := $(shell git describe --tags --exact-match --match 'v*' --dirty 2>/dev
 MODULE  := github.com/ostraka/ostraka
 # Before version 4.4, make does not pass exported variables to $(shell).
 PACKAGES = $(or $(shell GOTOOLCHAIN=$(GOTOOLCHAIN) go list ./... 2>/dev/null),$(error `go list ./...` failed; run it to see the cause))
-UNIT     = $(filter-out $(MODULE)/integration $(MODULE)/integration/%,$(PACKAGES))
+# `go test` starts packages in the given order, so the longest ones come first. See `make slowest`.
+LONGEST := $(addprefix $(MODULE)/,server cmd/ostraka object upkeep/rebalance disk sim s3api upkeep/replicate \
+	upkeep/heal cluster metadata node)
+UNIT     = $(LONGEST) $(filter-out $(LONGEST) $(MODULE)/integration $(MODULE)/integration/%,$(PACKAGES))
 TIME    ?= 10s
 SEEDS   ?= 1000000
 RUNS    ?= 1000
@@ -51,20 +54,18 @@ ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOTESTSUM   := gotest.tools/gotestsum@v1.13.0
 
 # $(call gotest,NAME) is `go test` with one line per package and a summary line at the end. It
-# saves the results in bin/results/NAME.json, which `make slowest` reads.
-gotest = go run $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --hide-summary skipped \
-	--jsonfile bin/results/$(1).json -- -count=1
+# saves the results in bin/results/NAME.json and NAME.costs, which `make slowest` reads. With
+# COUNT=1, it does not use Go's test cache.
+gotest = mkdir -p bin/results && : >bin/results/$(1).costs && TEST_COSTS="$$PWD/bin/results/$(1).costs" \
+	go run $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --hide-summary skipped \
+	--jsonfile bin/results/$(1).json --raw-command -- .ci/test -json $(if $(COUNT),-count=$(COUNT))
 
 # Matches the names of the simulations.
 SIM_TESTS := ^TestSim($$|[A-Z])
 
 # These packages start no goroutines and share no mutable state, so they skip the race detector.
 SEQUENTIAL := auth/awsquery|auth/policy|bucket|internal/(bytesize|fields|lint)|metadata/record|placement
-# `make race` runs these packages through the simulations and the server's tests. Their own tests take
-# as long again under the race detector, so they have the target race-storage.
-STORAGE    := /(erasure|disk|metadata|node|cluster|object|upkeep)(/|$$)
 CONCURRENT  = $(shell printf '%s\n' $(UNIT) | grep -vE '/($(SEQUENTIAL))$$')
-RACE        = $(shell printf '%s\n' $(CONCURRENT) | grep -vE '$(STORAGE)')
 
 # The programs that the integration tests run.
 CLIENT_TOOLS := aws chromium npm strace ss nginx slapd haproxy caddy traefik s3cmd s3fs nats-server kcat minio mc pyiceberg rclone restic
@@ -76,6 +77,10 @@ help: ## list the targets
 .PHONY: build
 build: ## build bin/ostraka, a static binary
 	go build -ldflags '-s -w -X main.version=$(VERSION)' -o bin/ostraka ./cmd/ostraka
+
+.PHONY: build-debug
+build-debug: ## build bin/ostraka-debug for a debugger, without optimizations
+	go build -trimpath=false -gcflags='all=-N -l' -o bin/ostraka-debug ./cmd/ostraka
 
 .PHONY: run
 run: build ## serve S3 on 127.0.0.1:9000 from ./data/d1 to ./data/d4
@@ -91,12 +96,16 @@ check: ## format, vet and test the packages with uncommitted changes; BASE=COMMI
 	@.ci/check '$(or $(BASE),HEAD)' '$(SIM_TESTS)'
 
 .PHONY: test
-test: ## run the unit tests, a simulation slice and minio-go against the binary; needs only Go
-	@$(call gotest,test) -short -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
+test: ## run the unit tests, one seed of the main simulations, and minio-go against the binary; needs only Go
+	@$(call gotest,test) -short -parallel 4 -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
+
+.PHONY: test-sim
+test-sim: ## run all simulations of servers and clusters with their fixed seeds
+	@$(call gotest,test-sim) -timeout 60m -run '$(SIM_TESTS)|^TestCluster' ./sim ./cmd/ostraka
 
 .PHONY: test-portable
-test-portable: ## run `make test` with the code that replaces Linux system calls on macOS
-	GOFLAGS='$(GOFLAGS) -tags=portable' $(MAKE) --no-print-directory test
+test-portable: ## run `make test test-sim` with the code that replaces Linux system calls on macOS
+	GOFLAGS="$$GOFLAGS -tags=portable" $(MAKE) --no-print-directory test test-sim
 
 .PHONY: test-arm64
 test-arm64: build ## pass a store back and forth between this binary and an arm64 binary under qemu-user
@@ -105,34 +114,31 @@ test-arm64: build ## pass a store back and forth between this binary and an arm6
 	go test -count=1 -v -run '^TestSmokeOnARM64$$' ./integration -args -ostraka $(CURDIR)/bin/ostraka -arm64 $(CURDIR)/bin/ostraka-arm64
 
 .PHONY: test-all
-test-all: test lint check-macos clients race race-storage race-server ## run the unit tests, linters, real clients, browser, faults and race detector
-
-# $(call race,NAME) runs the unit tests of the packages in RACE under the race detector. If a test
-# fails, it sets the shell variable code to 1, and still runs the remaining tests.
-race = .ci/race parallel $(RACE) | xargs -r $(call gotest,$(1)) -race -short -timeout 40m || code=1; \
-	.ci/race single $(RACE) | xargs -r $(call gotest,$(1)-synctest) -race -cpu 1 -short -timeout 40m -skip '$(SIM_TESTS)' || code=1
+test-all: test test-sim lint check-macos clients race race-server ## run the unit tests, linters, real clients, browser, faults and race detector
 
 # CI compiles for the race detector while the client tests wait for their servers.
 .PHONY: race-build
 race-build:
 	@.ci/affected $(CONCURRENT) | CGO_ENABLED=1 xargs -r go list -race -test -deps -export >/dev/null
 
-.PHONY: race race-units race-sim
-race: race-units race-sim ## run the simulations and the unit tests above the storage layers under the race detector; CI_BASE=COMMIT skips unaffected packages
+.PHONY: race race-single race-parallel race-sim
+race: race-single race-parallel race-sim ## run the unit tests and simulations under the race detector; CI_BASE=COMMIT skips unaffected packages
 
-race-units:
+# $(call race,COMMAND,FLAGS) tests the packages that the command prints, if any, under the race detector.
+race = export CGO_ENABLED=1; packages=$$($(1)); [ -z "$$packages" ] || { $(call gotest,$@) -race -timeout 60m $(2) $$packages; }
+RACE_UNITS = $(filter-out $(MODULE)/sim,$(CONCURRENT))
+
+race-single:
 	@.ci/tools cc slapd
-	@export CGO_ENABLED=1; code=0; $(call race,race); exit $$code
+	@$(call race,.ci/race single $(RACE_UNITS),-short -cpu 1 -skip '$(SIM_TESTS)')
+
+race-parallel:
+	@.ci/tools cc slapd
+	@$(call race,.ci/race parallel $(RACE_UNITS),-short)
 
 race-sim:
 	@.ci/tools cc
-	@.ci/affected ./sim | CGO_ENABLED=1 xargs -r $(call gotest,race-sim) -race -cpu 1 -timeout 60m -run '$(SIM_TESTS)'
-
-.PHONY: race-storage
-race-storage: RACE = $(shell printf '%s\n' $(CONCURRENT) | grep -E '$(STORAGE)')
-race-storage: ## run the unit tests of the storage layers under the race detector
-	@.ci/tools cc
-	@export CGO_ENABLED=1; code=0; $(call race,race-storage); exit $$code
+	@$(call race,.ci/affected ./sim,-cpu 1)
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
 FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|SameDisks|Broker|Kafka|NATS|AMQP|MinIOEvents|^TestNotifications|^TestStreams|^TestListeners
@@ -143,7 +149,7 @@ race-server: client-tools ## test imports, replication, rewinds, brokers and str
 	CGO_ENABLED=1 go build -race -o bin/ostraka-race ./cmd/ostraka
 	@rm -rf bin/races && mkdir bin/races
 	@export GORACE='log_path=$(CURDIR)/bin/races/report atexit_sleep_ms=0'; code=0; \
-	$(call gotest,race-server) -parallel 2 -timeout 60m -run '$(FEATURES)' ./integration -args -ostraka $(CURDIR)/bin/ostraka-race $(CLIENTS) || code=1; \
+	$(call gotest,race-server) -count=1 -parallel 2 -timeout 60m -run '$(FEATURES)' ./integration -args -ostraka $(CURDIR)/bin/ostraka-race $(CLIENTS) || code=1; \
 	! grep -rh '' bin/races && exit $$code
 
 .PHONY: client-tools
@@ -152,7 +158,7 @@ client-tools:
 	@! command -v npm >/dev/null || $(MAKE) --no-print-directory -s $(CONSOLE_PACKAGES)
 
 # $(call clients,FLAGS) runs the integration tests that the flags of `go test` select.
-clients = $(call gotest,$@) -parallel 4 -timeout 60m $(1) ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
+clients = $(call gotest,$@) -count=1 -parallel 4 -timeout 60m $(1) ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka $(CLIENTS)
 
 .PHONY: clients
 clients: build client-tools ## run real clients, a browser, and short fault and power-cut tests against the binary
@@ -169,7 +175,9 @@ clients-slow: build client-tools ## run only the tests in integration/slow-tests
 	@$(call clients,-run '^($(SLOW_TESTS))$$')
 
 .PHONY: slowest
-slowest: ## print the 20 slowest tests of the last test runs
+slowest: ## print the CPU time and duration of each package in the last test runs, and the 20 slowest tests
+	@.ci/costs
+	@echo
 	@cat bin/results/*.json | go run $(GOTESTSUM) tool slowest --num 20
 
 .PHONY: skipped
@@ -200,6 +208,7 @@ NIGHTLY := $(addprefix nightly-,fuzz sim steps replay long faults chart platform
 
 .PHONY: nightly $(NIGHTLY)
 nightly: $(NIGHTLY) ## run fuzzing, new simulation seeds and the long tests; takes hours, and needs root and a disposable machine
+$(NIGHTLY): export COUNT := 1
 nightly-fuzz:
 	$(MAKE) --no-print-directory fuzz TIME=1m
 nightly-sim:
@@ -213,7 +222,7 @@ nightly-long: loops integration
 nightly-faults: powercut
 nightly-chart: chart
 nightly-platforms: test-portable test-arm64
-	$(MAKE) --no-print-directory test GOTOOLCHAIN=$(RELEASE_GO)
+	$(MAKE) --no-print-directory test test-sim GOTOOLCHAIN=$(RELEASE_GO)
 # nightly-long covers the remaining extra part of .ci/run, clients-slow, at full length.
 nightly-ci:
 	.ci/run race-server release

@@ -123,7 +123,7 @@ func run(m *testing.M) int {
 		return m.Run()
 	}
 	*exe = filepath.Join(scratch, "ostraka")
-	build := exec.Command("go", "build", "-o", *exe, "github.com/ostraka/ostraka/cmd/ostraka")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", *exe, "github.com/ostraka/ostraka/cmd/ostraka")
 	if out, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "building the binary: %v\n%s", err, out)
 		return 1

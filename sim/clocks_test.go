@@ -58,6 +58,7 @@ type clockRun struct {
 }
 
 func TestSimClocks(t *testing.T) {
+	skipIfShort(t)
 	runs, from := *flagRuns, *flagFrom
 	byDefault := runs == 0 && *flagSeed == 0
 	if runs == 0 || *flagSeed != 0 {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestClusterCatchesUpOverLongRoundTrips(t *testing.T) {
+	skipIfShort(t)
 	for _, tc := range []struct {
 		name      string
 		callDelay time.Duration // A busy CPU delays each call to a drive by up to this.

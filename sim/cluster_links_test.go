@@ -175,11 +175,13 @@ func (t *trial) inspect(key string, verify bool) []object.ShardLocation {
 }
 
 func TestClusterCompletesUploadsOnSlowLinks(t *testing.T) {
+	skipIfShort(t)
 	t.Run("shards", func(t *testing.T) { playLinkTrial(t, func(t *trial) { t.fillWithUploads(100, chunkSize) }) })
 	t.Run("inline", func(t *testing.T) { playLinkTrial(t, func(t *trial) { t.fillWithUploads(1500, inlineLimit) }) })
 }
 
 func TestClusterCompletesDownloadsOnSlowLinks(t *testing.T) {
+	skipIfShort(t)
 	playLinkTrial(t, func(t *trial) {
 		want := incompressible(chunkSize)
 		t.fillLinks("download", 200, func(string) error {
@@ -199,6 +201,7 @@ func TestClusterCompletesDownloadsOnSlowLinks(t *testing.T) {
 }
 
 func TestClusterTakesNoClosedConnectionForEvidence(t *testing.T) {
+	skipIfShort(t)
 	playLinkTrial(t, func(t *trial) {
 		sleep(10 * time.Second)
 		drive := t.victim.member.m.drives[0]

@@ -75,6 +75,7 @@ func (g *grid) runPauses(uploads bool) {
 }
 
 func TestClusterDoesNotWaitForAPausedNode(t *testing.T) {
+	skipIfShort(t)
 	for _, tc := range []struct {
 		shape   shape
 		uploads bool // k+1 shards remain without any one node

@@ -282,6 +282,7 @@ func playTrials(t *testing.T, seed uint64, without string, isolations []string) 
 
 // Even seeds have three storage nodes, and odd ones have five. For more runs, use -runs and -from.
 func TestClusterActsOnCurrentSettings(t *testing.T) {
+	skipIfShort(t)
 	from, runs := *flagFrom, max(*flagRuns, 2)
 	if *flagSeed != 0 {
 		from, runs = *flagSeed, 1

@@ -1075,6 +1075,7 @@ func (g *grid) lose(c *client, plain []string) {
 // Only nodes with several drives merge listings, and the default runs of TestSimCluster have few
 // such nodes. To repeat a run, use -cluster -dense -seed.
 func TestClusterMergesListingsUnderFaults(t *testing.T) {
+	skipIfShort(t)
 	if raceEnabled {
 		t.Skip("a cluster of six drives is too slow under the race detector")
 	}
@@ -1095,7 +1096,8 @@ func TestSimCluster(t *testing.T) {
 	case *flagSeed != 0:
 		runs, from = 1, *flagSeed
 	case runs == 0:
-		if runs = shortClusterRuns; raceEnabled {
+		runs = shortClusterRuns
+		if raceEnabled || testing.Short() {
 			runs, from = 1, 13 // This seed yields a small cluster.
 		}
 	}

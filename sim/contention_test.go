@@ -38,6 +38,7 @@ var contentionReached = []string{"success during a change of members", "a gatewa
 const manyContentionRuns = 20
 
 func TestSimContention(t *testing.T) {
+	skipIfShort(t)
 	runs, from := max(*flagRuns, 1), *flagFrom
 	switch {
 	case *flagCluster:

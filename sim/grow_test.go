@@ -538,6 +538,7 @@ var clusterReached = []string{"planned", "reverted", "added and drained together
 // node permanently. The few default runs of TestSimCluster may not cover this. The faults that
 // occur vary between runs, so the test tries several seeds if necessary.
 func TestSimClusterGrows(t *testing.T) {
+	skipIfShort(t)
 	if *flagRuns > 0 || *flagSeed > 0 {
 		t.Skip("-runs or -seed is given")
 	}

@@ -551,6 +551,7 @@ func (p *pair) rounds() {
 }
 
 func TestSimReplication(t *testing.T) {
+	skipIfShort(t)
 	runs, from := *flagRuns, *flagFrom
 	switch {
 	case *flagCluster:
@@ -585,6 +586,7 @@ func TestSimReplication(t *testing.T) {
 
 // A backlog must move with its partitions, and must not delay the move.
 func TestSimReplicationDuringDrain(t *testing.T) {
+	skipIfShort(t)
 	const seed = 5
 	_, problems := playPair(t, seed, true, "", func(p *pair) {
 		x := p.sites[0]
@@ -627,6 +629,7 @@ func TestSimReplicationDuringDrain(t *testing.T) {
 
 // Late requests overwrite the last changes of mirrored keys, and the sender crashes before they arrive.
 func TestSimReplicationWithLateRequests(t *testing.T) {
+	skipIfShort(t)
 	scenario := func(p *pair) {
 		x := p.sites[0]
 		for range 20 {
@@ -659,6 +662,7 @@ func TestSimReplicationWithLateRequests(t *testing.T) {
 }
 
 func TestSimReplicationMutations(t *testing.T) {
+	skipIfShort(t)
 	if raceEnabled {
 		t.Skip("the race detector learns nothing from these runs that TestSimReplication does not show")
 	}

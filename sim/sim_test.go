@@ -69,11 +69,22 @@ func TestSim(t *testing.T) {
 		if runs = shortRuns; raceEnabled {
 			runs = shortRuns / 2
 		}
+		if testing.Short() {
+			runs = 1
+		}
 	}
 	if *flagSeed != 0 {
 		runs, from = 1, *flagSeed
 	}
 	playAll(t, from, runs, o)
+}
+
+// skipIfShort leaves a simulation to `make test-sim`, which selects it by its name.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("make test-sim runs it")
+	}
 }
 
 // playAll runs consecutive seeds and logs a summary.

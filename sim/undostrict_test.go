@@ -28,6 +28,7 @@ type strictRun struct {
 }
 
 func TestSimStrictUndoWindow(t *testing.T) {
+	skipIfShort(t)
 	want := []string{"past restored", "deleted key stayed deleted", "past no longer covered", "marker kept", "replica forged", "downtime"}
 	playUndoSeeds(t, want, func(u *undoRun) {
 		r := newStrictRun(u)

@@ -51,6 +51,7 @@ type undoneVersion struct {
 }
 
 func TestSimUndoWindow(t *testing.T) {
+	skipIfShort(t)
 	playUndoSeeds(t, []string{"deletion denied", "replica forged", "window changed", "version verified"}, (*undoRun).run)
 }
 

@@ -16,6 +16,7 @@ import (
 // the recorded past, or fail. Without a fault, only a time that the window does not cover may fail.
 
 func TestSimViews(t *testing.T) {
+	skipIfShort(t)
 	want := []string{"view read", "view listed", "view read during a fault", "view refused", "old version in a view", "absent from a view",
 		"view listed with markers", "view listed with tokens", "short page of a view", "mostly deleted folder listed"}
 	playUndoSeeds(t, want, func(u *undoRun) {

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test, clients, static, clients-slow, race, race-storage, race-server, release]
+        part: [test, sim, clients, static, clients-slow, race, race-sim, race-server, release]
     env:
       CI_BASE: ${{ github.event.pull_request.base.sha }} # Pushes and releases run everything.
     steps:

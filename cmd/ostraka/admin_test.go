@@ -127,6 +127,7 @@ func (s *store) account() string {
 }
 
 func TestTheAdminCommandsAgainstAServer(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, 4)
 	s.compared()
 	s.must([]string{"2+2", "4 of 4 online", "2 more drives can fail"}, "info")

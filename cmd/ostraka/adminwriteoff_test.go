@@ -14,6 +14,7 @@ import (
 )
 
 func TestWriteOffConfirmsTheExactList(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, 4)
 	s.s3(http.MethodPut, "/bucket", nil)
 	for _, key := range []string{"a", "b", "c"} {

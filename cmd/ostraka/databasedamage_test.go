@@ -31,6 +31,7 @@ const (
 // operator. The power fails after each step of the rebuild. Every third seed is a cluster. In another
 // third, a second drive has failed earlier, and the profile is 3+3, which can write without both.
 func TestSimDatabaseDamage(t *testing.T) {
+	skipIfShort(t)
 	expected := []string{"standalone", "cluster", damagedRecords, damagedVoter, damagedLog, "second failed drive", "power cut in a rebuild"}
 	simulateSeeds(t, expected, func(x *disaster) {
 		x.tolerable = true
@@ -59,6 +60,7 @@ func TestSimDatabaseDamage(t *testing.T) {
 
 // Each node has a single drive with a Raft voter. The first node has no --join addresses.
 func TestSimOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
+	skipIfShort(t)
 	simulateDamagedCluster(t, func(x *disaster) {
 		crashes := new(stepCrashes)
 		steps := []func(){func() { crashes.install(x) }, x.createThreeNodes, x.fillTables}
@@ -77,6 +79,7 @@ func TestSimOnlyDriveOfANodeIsRebuiltInPlace(t *testing.T) {
 
 // All drives have lost some rows, but each row has survived on one of them.
 func TestSimRepairOfACluster(t *testing.T) {
+	skipIfShort(t)
 	simulateDamagedCluster(t, func(x *disaster) {
 		strike := func() {
 			x.stop(x.machines...)

@@ -32,7 +32,7 @@ import (
 // with an inventory of the disks.
 
 var (
-	flagRuns      = flag.Int("runs", 3, "the number of disasters to simulate")
+	flagRuns      = flag.Int("runs", 3, "the number of disasters to simulate; one with -short")
 	flagFrom      = flag.Uint64("from", 1, "the seed of the first disaster")
 	flagSeed      = flag.Uint64("seed", 0, "simulate only the disaster with this seed")
 	flagTrace     = flag.Bool("trace", false, "print the steps of each disaster")
@@ -51,10 +51,21 @@ var expectedSituations = []string{"standalone", "cluster", "within tolerance", "
 
 func TestSimDisaster(t *testing.T) { simulateSeeds(t, expectedSituations, (*disaster).run) }
 
+// skipIfShort leaves a simulation to `make test-sim`, which selects it by its name.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("make test-sim runs it")
+	}
+}
+
 // simulateSeeds calls run for each seed that the flags select. In 200 seeds, every expected situation
 // must occur.
 func simulateSeeds(t *testing.T, expected []string, run func(*disaster)) {
 	runs, from := *flagRuns, *flagFrom
+	if testing.Short() {
+		runs = 1
+	}
 	if *flagSeed != 0 {
 		runs, from = 1, *flagSeed
 	}

@@ -98,6 +98,7 @@ func (x *disaster) checkAllReadable() {
 
 // The only drive of the original store fails while a fifth drive is being filled.
 func TestSimWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
+	skipIfShort(t)
 	simulateCluster(t, func(l *liveness) []func() {
 		create := func() { l.createWidened(simShape{nodes: 4, drives: 1, data: 2, parity: 2}) }
 		rebalance := func() {
@@ -122,7 +123,10 @@ func TestSimWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
 	})
 }
 
-func TestSimRebuildLeavesAFullDestination(t *testing.T) { simulateFullDestination(t, 5, false) }
+func TestSimRebuildLeavesAFullDestination(t *testing.T) {
+	skipIfShort(t)
+	simulateFullDestination(t, 5, false)
+}
 
 // This scenario first reports a shortage and then redirects, so the race detector sees both.
 func TestRebuildLeavesAFullDestinationForAnAddedNode(t *testing.T) {

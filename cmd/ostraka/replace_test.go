@@ -53,6 +53,7 @@ func wipe(t *testing.T, dir string) {
 // redundancy, so no other drive may be retired: the other drive may hold data that the first is
 // missing.
 func TestNoDriveIsRetiredWhileAnotherIsNotUpToDate(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, 5)
 	s.stop()
 	s.start(5)
@@ -86,6 +87,7 @@ func TestNoDriveIsRetiredWhileAnotherIsNotUpToDate(t *testing.T) {
 
 // The new disk is not mounted after a restart, and is then given up for a third one at the same path.
 func TestNewDriveIsReplacedDuringItsRebuild(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, 4)
 	body := bytes.Repeat([]byte{1, 2, 3}, 100_000)
 	s.s3(http.MethodPut, "/bucket", nil)
@@ -116,6 +118,7 @@ func TestNewDriveIsReplacedDuringItsRebuild(t *testing.T) {
 // This end-to-end test loses a drive with all its data, replaces it, and checks that all objects
 // are restored. If the old drive then returns, the server must refuse to use it.
 func TestADriveIsReplacedOverARealServer(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, 5)
 	if code, body := s.s3(http.MethodPut, "/bucket", nil); code != http.StatusOK {
 		t.Fatalf("creating a bucket: %d %s", code, body)

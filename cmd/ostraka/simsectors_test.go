@@ -21,6 +21,7 @@ const maxReadDelay = 5 * time.Minute
 // has lost only what it had to. For even seeds, the sectors then become readable, and nothing may stay
 // lost. Every third seed is a cluster.
 func TestSimBadSectors(t *testing.T) {
+	skipIfShort(t)
 	expected := []string{"standalone", "cluster", "one parity shard", "node dead", "drive destroyed", "bad sector read",
 		"admin lost write-off", "version reported", "locked version lost", "loss ended"}
 	simulateSeeds(t, expected, func(x *disaster) {

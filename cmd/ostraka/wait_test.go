@@ -153,6 +153,7 @@ func TestWait(t *testing.T) {
 }
 
 func TestWaitAgainstAServer(t *testing.T) {
+	t.Parallel()
 	s := newStore(t, 4)
 	s.must([]string{"4 of 4 online"}, "info", "--wait")
 	s.compared()
