@@ -3,6 +3,7 @@ package trust
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"log/slog"
 	"sync"
@@ -59,6 +60,12 @@ type Manager struct {
 	state       *State
 	cert        *tls.Certificate       // replaced, never modified
 	connections map[io.Closer][16]byte // open connections and their peer nodes
+	verified    issuance               // the last one that issuedByCurrentCA has verified
+}
+
+// issuance pairs a certificate with the certificate of its CA.
+type issuance struct {
+	leaf, authority *x509.Certificate
 }
 
 // NewManager returns a Manager, and issues this process's certificate if necessary.
@@ -172,7 +179,12 @@ func (m *Manager) adopt(s *State) error {
 // issuedByCurrentCA reports whether the certificate was issued by the current signing CA. The
 // caller holds mu.
 func (m *Manager) issuedByCurrentCA() bool {
-	return m.cert.Leaf.CheckSignatureFrom(m.state.signing().cert) == nil
+	current := issuance{leaf: m.cert.Leaf, authority: m.state.signing().cert}
+	if current != m.verified && current.leaf.CheckSignatureFrom(current.authority) != nil {
+		return false
+	}
+	m.verified = current
+	return true
 }
 
 // Intervals for certificate renewal.

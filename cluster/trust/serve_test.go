@@ -344,12 +344,7 @@ func TestACertificateIsRenewedAtHalfItsLife(t *testing.T) {
 		}
 		good("the gateway's certificate", public)
 		answering.Store(true)
-		// Each simulated minute verifies a signature, so the short run covers only two renewals.
-		halfDays := 100
-		if testing.Short() {
-			halfDays = 16
-		}
-		for range halfDays {
+		for range 100 {
 			time.Sleep(12 * time.Hour)
 			synctest.Wait()
 			good("the node's certificate", full)
