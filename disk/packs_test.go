@@ -639,10 +639,10 @@ func TestHolesFreeSpaceOnARealFileSystem(t *testing.T) {
 	name, _ := list[0].extent(t, d)
 	check(t, errors.Join(list[0].delete(d), d.packs.reclaim(bg)))
 	checkBodies(t, "next to a hole", d, list[1:])
-	var kib int
-	out, err := exec.Command("du", "-k", name).Output()
-	if _, _ = fmt.Sscan(string(out), &kib); err != nil || kib > 700 {
-		t.Errorf("the pack takes %d KiB (%v), want about 600", kib, err)
+	var stat syscall.Stat_t
+	check(t, syscall.Stat(name, &stat))
+	if kib := stat.Blocks / 2; kib > 700 {
+		t.Errorf("the pack takes %d KiB, want about 600", kib)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 // A client with only the gateway secret must not be able to get a certificate for a storage node's
 // ID. With such a certificate, it could receive that node's traffic.
 func TestGatewayCannotJoinWithANodesID(t *testing.T) {
+	t.Parallel()
 	s, cfg := oneNode(t)
 	raw, err := os.ReadFile(cfg.SecretFile)
 	if err != nil {
@@ -45,6 +46,7 @@ func TestGatewayCannotJoinWithANodesID(t *testing.T) {
 // A peer has a gateway certificate for the ID of a storage node. Nodes must refuse to connect to
 // it, so that it cannot receive requests or the Raft log.
 func TestGatewayCannotImpersonateANode(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	state, _, err := s.member.Trust().Trust()
 	if err != nil {

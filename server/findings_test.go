@@ -34,6 +34,7 @@ func awaitFinding(t *testing.T, code string, present bool, stacks ...*stack) {
 }
 
 func TestAGatewaysClockAndCertificateAreReportedThroughAnyProcess(t *testing.T) {
+	t.Parallel()
 	node, nodeConfig := oneNode(t)
 	clock := filepath.Join(t.TempDir(), "clock")
 	setClock := func(offset string) {
@@ -93,6 +94,7 @@ func TestExpiringAndMissingCertificateFiles(t *testing.T) {
 }
 
 func TestCanStopRefusesWithoutTheMasterKeyFile(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t.TempDir())
 	setRootKeys(cfg)
 	cfg.Role = config.ServerRole

@@ -2,9 +2,12 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,15 +47,39 @@ func opened(t *testing.T, set func(*config.Server), dirs ...string) *stack {
 	return s
 }
 
+// gossipPorts counts the ports that freeGossipAddress has tried.
+var gossipPorts atomic.Int64
+
+// freeGossipAddress returns an unused loopback address. A member binds it only seconds later, so its
+// port is below those that the kernel assigns to parallel tests. Each process starts at another port.
+func freeGossipAddress(t *testing.T) string {
+	t.Helper()
+	const first, count = 2000, 7000
+	for range count {
+		port := first + (int64(os.Getpid())*211+gossipPorts.Add(1))%count
+		address := fmt.Sprint("127.0.0.1:", port)
+		stream, err := net.Listen("tcp", address)
+		if err != nil {
+			continue
+		}
+		mustSucceed(t, stream.Close())
+		if packets, err := net.ListenPacket("udp", address); err == nil {
+			mustSucceed(t, packets.Close())
+			return address
+		}
+	}
+	t.Fatal("found no free port for gossip")
+	return ""
+}
+
 // openMember opens a member of a cluster on free loopback ports, which it records in cfg.
 func openMember(t *testing.T, cfg *config.Server) *stack {
 	t.Helper()
 	nodes, err := net.Listen("tcp", "127.0.0.1:0")
 	mustSucceed(t, err)
-	gossip, err := net.Listen("tcp", "127.0.0.1:0")
-	mustSucceed(t, err)
-	cfg.NodeAddress, cfg.Advertise, cfg.GossipAddress = nodes.Addr().String(), nodes.Addr().String(), gossip.Addr().String()
-	mustSucceed(t, gossip.Close()) // Free the port for the server.
+	cfg.NodeAddress = nodes.Addr().String()
+	cfg.Advertise = cfg.NodeAddress
+	cfg.GossipAddress = freeGossipAddress(t)
 	s, err := open(t.Context(), func(error) {}, cfg, nodes, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
 	mustSucceed(t, err)
 	t.Cleanup(func() { mustClose(t, s) })

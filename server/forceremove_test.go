@@ -46,6 +46,7 @@ func offlinePlanner(t *testing.T, s *stack, version uint64) ops.Planner {
 }
 
 func TestForcedRemovalFinalizesOnlyIfPermittedAndNecessary(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	p := offlinePlanner(t, s, 3)
 	s.admin.Planner = p
@@ -86,6 +87,7 @@ func TestForcedRemovalFinalizesOnlyIfPermittedAndNecessary(t *testing.T) {
 
 // The rebuild of drive 8 may need partitions that the abandoned replacements have blocked.
 func TestPlanAfterAForcedRemovalDoesNotWaitForRebuilds(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	ctx, p := t.Context(), offlinePlanner(t, s, cluster.Version)
 	replace := func(old uint16) (id, term uint64) {

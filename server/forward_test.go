@@ -15,6 +15,7 @@ import (
 // Every route of a node must be forwarded by a gateway, be local by design (see admin.Route), or
 // be rejected because it carries secrets. The requests are invalid, so that they change nothing.
 func TestGatewayHandlesEveryAdminRoute(t *testing.T) {
+	t.Parallel()
 	node, cfg := oneNode(t)
 	gateway := gatewayOf(t, cfg)
 	send := func(to *stack, x admin.Route) (int, string) {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestLeaderRecordsUsageHistory(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	now := time.Now()
 	for _, at := range []time.Time{now, now.Add(time.Minute), now.Add(admin.GrowthStep)} {

@@ -30,6 +30,7 @@ func (p improvingPlanner) Plan(context.Context, admin.PlanRequest) (admin.PlanRe
 }
 
 func TestDoctorPlansOncePerLayout(t *testing.T) {
+	t.Parallel()
 	s, cfg := oneNode(t)
 	planner := improvingPlanner{s.admin.Planner, new(atomic.Int32)}
 	s.admin.Planner = planner
@@ -63,6 +64,7 @@ func TestDoctorPlansOncePerLayout(t *testing.T) {
 }
 
 func TestRecoveryDoesNotListWorkingDrivesOfOtherNodes(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	p := offlinePlanner(t, s, cluster.Version)
 	drives := ops.NewDrives(s.drives, p.Control, s.peers.id(), func() {}, p.Logger)
@@ -76,6 +78,7 @@ func TestRecoveryDoesNotListWorkingDrivesOfOtherNodes(t *testing.T) {
 // The destination of a started move dies in a cluster of version 5, and only the source can take
 // the slot. The operator cannot finalize first, because the dead node prevents that.
 func TestRemovalThatNeedsASourceFinalizesWithoutAcceptingALoss(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	ctx := t.Context()
 	p := offlinePlanner(t, s, 5)

@@ -13,6 +13,7 @@ import (
 
 // TestAdminRoutes checks the core routes and the routes of all modules.
 func TestAdminRoutes(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	routes := s.admin.Routes()
 

@@ -10,6 +10,7 @@ import (
 // Only the pool that all streams share has several locks on a large machine, so a node must take the
 // buffers for other processes' shards from it.
 func TestShardsOfPeersUseTheSharedPool(t *testing.T) {
+	t.Parallel()
 	node, cfg := oneNode(t)
 	b, err := node.engine.Objects.CreateBucket(t.Context(), "photos", object.CreateBucketOptions{Owner: node.account()})
 	mustSucceed(t, err)

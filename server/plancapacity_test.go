@@ -8,6 +8,7 @@ import (
 )
 
 func TestPlanReportsTheCapacityWithoutParity(t *testing.T) {
+	t.Parallel()
 	s, _ := oneNode(t)
 	r, err := offlinePlanner(t, s, cluster.Version).Plan(t.Context(), admin.PlanRequest{Profile: "4+2"})
 	mustSucceed(t, err)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/config"
@@ -18,7 +19,10 @@ import (
 func TestConcurrentReplacementsCannotEvadeTheSafetyCheck(t *testing.T) {
 	t.Parallel()
 	x := &strictStore{t: t}
-	x.openNodes(3, "2+1", func(cfg *config.Server) { cfg.Spares = []string{t.TempDir()} })
+	x.openNodes(3, "2+1", func(cfg *config.Server) {
+		cfg.Spares = []string{t.TempDir()}
+		cfg.SpareAfter = time.Second
+	})
 	x.createVault()
 	x.awaitVoters()
 	replace := func(s *stack, options string) (int, string) {

@@ -279,6 +279,7 @@ func TestStolenRootKeysCannotDestroyAStrictBucketOnAServer(t *testing.T) {
 	newStrictServer(t, func(cfg *config.Server) {
 		cfg.Profile = "2+2"
 		cfg.Spares = []string{spare}
+		cfg.SpareAfter = time.Second
 	}, t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()).surviveStolenRootKeys()
 }
 
