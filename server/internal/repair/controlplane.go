@@ -16,6 +16,8 @@ import (
 // findControlPlane chooses the newest readable control plane. If parts of it are missing or outdated,
 // it completes it as a restore does, so that buckets whose access rules may be outdated become private.
 func (r *run) findControlPlane() error {
+	r.fromDamagedCopy = false
+	r.composed = nil
 	files, err := r.readRecoveryFiles()
 	if err != nil {
 		return err
@@ -86,7 +88,7 @@ func (r *run) salvageState() (*cluster.State, bool) {
 // compose sets r.state and r.composed to the combination of a salvaged state and the recovery files.
 func (r *run) compose(in backup.Inputs) (err error) {
 	var dirs []string
-	for _, d := range r.given {
+	for _, d := range slices.Concat(r.given, r.rolledBack) { // A master key is never outdated.
 		dirs = append(dirs, d.Path)
 	}
 	var states []masterkeys.State
@@ -117,6 +119,9 @@ func (r *run) mayHaveLostSettings() bool {
 			damaged++
 		}
 	}
+	if damaged > 0 { // A rolled-back drive may have been the other voter.
+		damaged += len(r.rolledBack)
+	}
 	return r.composed != nil || r.fromDamagedCopy || damaged > 1 || damaged == 1 && len(r.members) < 3
 }
 
@@ -126,7 +131,7 @@ func (r *run) checkLayout(ctx context.Context) error {
 	if !r.mayHaveLostSettings() {
 		return nil
 	}
-	for _, m := range r.members {
+	for _, m := range slices.Concat(r.members, r.rolledBack) {
 		kv := m.Database()
 		if kv == nil {
 			continue

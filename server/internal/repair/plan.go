@@ -38,6 +38,11 @@ func (r *run) plan() (lines []string) {
 		}
 	}
 
+	for _, d := range r.rolledBack {
+		add("WARNING: drive %d at %s was rolled back to an earlier state, so its records are not used", d.Identity.Num, d.Path)
+		add("  it stays unchanged and out of service; run `ostraka salvage` with all drives before you replace it or release a loss")
+	}
+
 	if len(r.uncertain) == 0 {
 		add("all records of objects are readable")
 	} else {

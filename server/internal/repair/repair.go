@@ -54,7 +54,7 @@ type Result struct {
 	Loss   uint64   // the ID of the accepted loss, or 0 if nothing was lost
 	// Inconsistent counts the keys whose versions were only partly readable.
 	Inconsistent int
-	// Skipped lists the paths that could not be read, each with the reason.
+	// Skipped lists the paths that could not be used, each with the reason.
 	Skipped []string
 }
 
@@ -74,8 +74,10 @@ type predecessor struct {
 type run struct {
 	Config
 	given   []drive
-	members []drive  // the drives of the layout that are not retired
+	members []drive  // the drives of the layout that are neither retired nor rolled back
 	skipped []string // why paths were not opened
+	// rolledBack holds the drives that were removed from given and members; see rollback.go.
+	rolledBack []drive
 	// predecessors holds the old databases of drives that are still being rebuilt in place.
 	predecessors []predecessor
 	options      disk.Options
@@ -97,7 +99,7 @@ func Run(ctx context.Context, c Config) (_ *Result, err error) {
 		for _, old := range r.predecessors {
 			err = errors.Join(err, old.Close())
 		}
-		for _, d := range r.given {
+		for _, d := range slices.Concat(r.given, r.rolledBack) {
 			err = errors.Join(err, d.Close())
 		}
 	}()
@@ -145,6 +147,12 @@ func (r *run) examine(ctx context.Context) error {
 		return refuse("node %s accepts connections at %s; stop all nodes first", controlplane.NodeName(*n), n.Address)
 	}
 	if err := r.findMembers(); err != nil {
+		return err
+	}
+	if err := r.excludeRolledBack(ctx); err != nil {
+		return err
+	}
+	if err := r.checkSpace(); err != nil {
 		return err
 	}
 	if err := r.checkLayout(ctx); err != nil {
@@ -210,10 +218,11 @@ func (r *run) isUnfinished(path string) bool {
 	return id != nil && id.Repair != nil
 }
 
-// findMembers requires every drive of the layout that is not retired.
+// findMembers requires every drive of the layout that is neither retired nor rolled back.
 func (r *run) findMembers() error {
+	r.members = nil
 	for _, listed := range r.state.Layout().Drives() {
-		if r.state.Retired(listed.Num) {
+		if r.state.Retired(listed.Num) || r.isRolledBack(listed.Num) {
 			continue
 		}
 		isListed := func(d drive) bool { return d.Identity.Drive == listed.ID }
@@ -224,15 +233,18 @@ func (r *run) findMembers() error {
 		if slices.ContainsFunc(r.given[i+1:], isListed) {
 			return refuse("two of the paths are drive %d; pass only the one that the server uses", listed.Num)
 		}
+		r.members = append(r.members, r.given[i])
+	}
+	return nil
+}
 
-		m := r.given[i]
-		if m.Damaged != nil {
-			if missing := m.MissingSpace(); missing > 0 {
-				return refuse("the disk of %s needs %d MiB more free space to keep its old database beside the new one; "+
-					"free that space, or copy the drive to a larger disk", m.Path, missing>>20+1)
-			}
+// checkSpace fails if a new database does not fit beside the old one.
+func (r *run) checkSpace() error {
+	for _, m := range r.damaged() {
+		if missing := m.MissingSpace(); missing > 0 {
+			return refuse("the disk of %s needs %d MiB more free space to keep its old database beside the new one; "+
+				"free that space, or copy the drive to a larger disk", m.Path, missing>>20+1)
 		}
-		r.members = append(r.members, m)
 	}
 	return nil
 }
@@ -303,7 +315,7 @@ func (r *run) findUncertain() {
 	}
 	isIncomplete := func(num uint16) bool {
 		isNew := slices.ContainsFunc(r.state.Replacements(), func(x cluster.Replacement) bool { return x.New == num })
-		return moving || isNew || lacksRecords[num] || r.state.Retired(num)
+		return moving || isNew || lacksRecords[num] || r.state.Retired(num) || r.isRolledBack(num)
 	}
 
 	r.uncertain = map[uint32]bool{}
