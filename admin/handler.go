@@ -120,6 +120,8 @@ type Config struct {
 	Restarts Restarts
 	// AttachDrive, if set, copies needed shards from the retired drive at path. See AttachRequest.
 	AttachDrive func(ctx context.Context, path, cursor string) (*AttachResult, error)
+	// ReleaseDatabases, if set, deletes the old metadata databases of a local drive.
+	ReleaseDatabases func(ctx context.Context, drive uint16) (*ReleasedDatabases, error)
 	// LocalDrive, if set, returns the drive with the given number if it is online in this process.
 	LocalDrive func(num uint16) (*disk.Drive, bool)
 	// LeastParity, if set, reports the storage classes in use. It waits only briefly for the drives.

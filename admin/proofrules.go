@@ -44,6 +44,9 @@ func dangerousRoutes() map[string]proofRule {
 		// This request can delete the last copy of a protected version.
 		"drives/discard-unreadable": ruleFor(discardCommand),
 
+		// An old database can have the last copy of a version.
+		"drives/release-databases": ruleFor(releaseDatabasesCommand),
+
 		// A recovery can discard changes of the control plane, such as a window. A restore can bring
 		// in any state.
 		"recover": ruleFor(recoverCommand),

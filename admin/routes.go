@@ -47,6 +47,9 @@ func (h *Handler) coreRoutes() []Route {
 		h.perNode(Post("drives/discard-unreadable", "admin:ReleaseLoss", h.discardUnreadable).If(h.LocalDrive != nil)),
 		// Copies missing shards from a retired drive of this deployment.
 		h.perNode(Post("drives/attach", "admin:ReplaceDrive", h.attach).If(h.AttachDrive != nil)),
+		// Deletes the old metadata databases that a drive keeps after a repair or a rebuild in place.
+		// Fails with 412 if the drive is offline, or is still being rebuilt.
+		h.perNode(Post("drives/release-databases", "admin:ReleaseLoss", h.releaseDatabases).If(h.ReleaseDatabases != nil)),
 		// Force-removes failed drives of a cluster, and starts a plan that moves their partitions. If no
 		// plan can start, apply one later. Fails with 412 if a drive is in service, its node is
 		// reachable, or too few drives would remain.

@@ -159,13 +159,18 @@ func (c storedCommands) hasSuccessor(applied, index uint64) bool {
 	return false
 }
 
+// IsFromRepair reports whether WithLostRecords has created the loss.
+func (x Loss) IsFromRepair() bool { return x.Number == repairNumber(x.ID) }
+
+func repairNumber(loss uint64) string { return fmt.Sprintf("%d-repair", loss) }
+
 // WithLostRecords returns a copy of s with an accepted loss, and the ID of that loss. uncertain holds
 // the partitions that may have lost records. Their unreferenced shards are kept, or those of all
 // partitions if holdAll is true. All buckets are paused. The partitions keep their members, so they
 // need no restart.
 func (s *State) WithLostRecords(uncertain map[uint32]bool, holdAll bool, now time.Time) (*State, uint64) {
 	loss := Loss{ID: uint64(len(s.Losses())) + 1, Buckets: s.bucketsByID.Len(), Accepted: now.UnixNano()}
-	loss.Number = fmt.Sprintf("%d-repair", loss.ID)
+	loss.Number = repairNumber(loss.ID)
 	for partition := range s.layout.Partitions() {
 		if uncertain[partition] || holdAll {
 			loss.Partitions.add(partition)

@@ -30,8 +30,7 @@ func (d *Drive) MoveMetadata(ctx context.Context, dir string) (err error) {
 	case d.Identity().Forming:
 		err = errs.E(op, errs.Precondition, "drive "+d.path+" is not fully initialized: start the server once, and try again")
 	case (out || back) && len(d.OldDatabases()) > 0:
-		err = errs.E(op, errs.Precondition, "drive "+d.path+" still keeps its old database from a rebuild: "+
-			"run the server until `ostraka doctor` reports nothing, and try again")
+		err = errs.E(op, errs.Precondition, "the metadata was not moved, because "+releaseAdvice(d.fs, d.path, d.OldDatabases(), d.o.MetadataDirs))
 	case out:
 		err = d.generation.writeRow(generationRow{Current: fresh})
 	case back:

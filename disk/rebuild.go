@@ -23,7 +23,7 @@ import (
 //  3. Rebuild moves the old database aside, and writes the new identity with featureAdoptShards.
 //  4. Open creates the database. Each startup sweep gives the shards rows instead of removing them.
 //  5. A complete sweep removes the feature.
-//  6. RemoveOldDatabases runs once the rebuild is verified.
+//  6. RemoveOldDatabases runs once the rebuild is verified, and no version is lost or written off.
 
 const (
 	// featureAdoptShards is the mandatory feature of a drive whose acknowledged shards may have no rows.
@@ -136,6 +136,7 @@ func Rebuild(fsys vfs.FS, path string, next Identity, metadataDirs []string) err
 		next.Revision = old.Revision + 1
 		next.Rebuilds = append(old.RecentRebuilds(next.Created), next.Created)
 		next.setAdoptShards(true)
+		next.setPinned(old.PinsOldDatabases() || old.HasDatabaseFromRepair())
 
 		var err error
 		if old.HasMetadataDir() {
@@ -154,7 +155,12 @@ func Rebuild(fsys vfs.FS, path string, next Identity, metadataDirs []string) err
 
 // oldDatabaseName returns where the drive's current database is kept, relative to its home.
 func oldDatabaseName(fsys vfs.FS, id *Identity) string {
-	return fsys.PathJoin(metaDir, fmt.Sprintf("%s%d-%d", oldDatabasePrefix, id.Num, len(id.OldDatabases)+1))
+	for n := len(id.OldDatabases) + 1; ; n++ { // Earlier databases may have been released.
+		name := fsys.PathJoin(metaDir, fmt.Sprintf("%s%d-%d", oldDatabasePrefix, id.Num, n))
+		if !slices.Contains(id.OldDatabases, name) {
+			return name
+		}
+	}
 }
 
 // replaceLocation creates a metadata location for next beside that of old, which stays as it is.
@@ -249,33 +255,4 @@ func spaceForCopy(fsys vfs.FS, dir string) (missing uint64) {
 		}
 	}
 	return needed - min(needed, usage.AvailBytes)
-}
-
-// OldDatabases returns the paths of the databases that the drive keeps from before a rebuild.
-func (d *Drive) OldDatabases() (paths []string) {
-	for _, name := range d.Identity().OldDatabases {
-		paths = append(paths, d.fs.PathJoin(d.fs.PathDir(d.subdir(metaDir)), name))
-	}
-	return paths
-}
-
-// RemoveOldDatabases removes the databases that OldDatabases lists. It keeps them while the drive is
-// still adopting shards.
-func (d *Drive) RemoveOldDatabases(ctx context.Context) error {
-	paths := d.OldDatabases()
-	if len(paths) == 0 || d.adopting.Load() {
-		return nil
-	}
-	return d.run(ctx, "disk.RemoveOldDatabases", func(context.Context) error {
-		for _, path := range paths {
-			if err := d.fs.RemoveAll(path); err != nil {
-				return err
-			}
-			if err := vfsx.SyncDir(d.fs, d.fs.PathDir(path)); err != nil {
-				return err
-			}
-		}
-		d.log.Info("removed the old metadata database of a rebuilt drive", "paths", paths)
-		return d.updateIdentity(func(id *Identity) bool { id.OldDatabases = nil; return true })
-	})
 }

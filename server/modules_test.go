@@ -50,6 +50,7 @@ func TestAdminRoutes(t *testing.T) {
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait
 			replication/enable-versioning
 			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/attach drives/discard-unreadable drives/give-up
+			drives/release-databases
 			nodes/zone nodes/readmit nodes/remove nodes/reserve nodes/unreserve layout/plan layout/apply layout/revert
 			heal/start heal/pause heal/resume heal/settings scrub/start scrub/settings object/verify lost/accept lost/release lost/write-off
 			accounts/close accounts/end-sessions accounts/open accounts/remove accounts/limits/set

@@ -3,10 +3,12 @@ package server
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -27,6 +29,19 @@ func newRebuilds(s *stack, spares *ops.Spares) *ops.Rebuilds {
 			return s.admin.IfReplaceable(ctx, drive, start)
 		},
 	})
+}
+
+// newOldDatabases creates the job that manages old databases, and adds their release to c.
+func newOldDatabases(s *stack, c *admin.Config, log *slog.Logger) *ops.OldDatabases {
+	old := ops.NewOldDatabases(ops.OldDatabasesConfig{
+		Set:    s.drives.Set,
+		State:  s.control.State,
+		Healer: c.Healer,
+		Attach: c.AttachDrive,
+		Logger: log,
+	})
+	c.ReleaseDatabases = old.Release
+	return old
 }
 
 // RecallCluster implements peer.Host.
@@ -87,7 +102,7 @@ func databaseHomes(path string, metadataDirs []string) ([]string, error) {
 	return homes, nil
 }
 
-// databaseFindings returns a finding for each local drive that has damaged records.
+// databaseFindings returns a finding for each local drive that has damaged records or old databases.
 func (x *selfCheck) databaseFindings() (list []doctor.Finding) {
 	s := x.s
 	var repair []string
@@ -110,7 +125,7 @@ func (x *selfCheck) databaseFindings() (list []doctor.Finding) {
 			Repair:   repair,
 		}))
 	}
-	return list
+	return append(list, s.oldDatabases.Findings()...)
 }
 
 func repairArguments(metadataDirs []string, masterKeyFile string) (args []string) {

@@ -2,7 +2,9 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -36,6 +38,28 @@ func RepairDatabases(ctx context.Context, r DatabaseRepair) (*RepairResult, erro
 		}
 	}
 	return repair.Run(ctx, r.config(vfs.Default))
+}
+
+// ReleaseOldDatabases deletes the databases that earlier repairs and rebuilds have left on r.Drives,
+// and returns the number of drives that had any. It calls r.Confirm for each of those.
+func ReleaseOldDatabases(r DatabaseRepair) (drives int, _ error) {
+	for _, path := range disk.ResolvePaths(r.Drives) {
+		if err := checkDriveOwner(path); err != nil {
+			return drives, err
+		}
+		found := false
+		err := disk.ReleaseOldDatabases(vfs.Default, path, r.MetadataDirs, func(paths []string, size int64) error {
+			found = true
+			return r.Confirm([]string{fmt.Sprintf("this deletes %d MiB of old databases: %s", size>>20+1, strings.Join(paths, ", "))})
+		})
+		if err != nil {
+			return drives, err
+		}
+		if found {
+			drives++
+		}
+	}
+	return drives, nil
 }
 
 func (r DatabaseRepair) config(fsys vfs.FS) repair.Config {

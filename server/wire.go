@@ -160,9 +160,10 @@ type stack struct {
 	// stopping reports whether shutdown has begun.
 	stopping func() bool
 
-	driveOps *ops.Drives
-	rebuilds *ops.Rebuilds
-	inFlight atomic.Int64 // S3 requests
+	driveOps     *ops.Drives
+	rebuilds     *ops.Rebuilds
+	oldDatabases *ops.OldDatabases
+	inFlight     atomic.Int64 // S3 requests
 
 	stopUpkeep context.CancelFunc
 	upkeepJobs sync.WaitGroup // the lock clock, the healer and the drive replacer
@@ -638,6 +639,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s3Config.Freshness = s.engine.Freshness // A declared state is applied after a refresh.
 	spares := newSpares(s, cfg, &adminConfig, log)
 	s.rebuilds = newRebuilds(s, spares)
+	s.oldDatabases = newOldDatabases(s, &adminConfig, log)
 	shareFindings(s, cfg, &adminConfig, spares)
 	s.admin = admin.New(adminConfig)
 	if !s.gateway {
@@ -646,6 +648,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	s.background(spares.Run)
 	if !s.gateway {
 		s.background(s.rebuilds.Run)
+		s.background(s.oldDatabases.Run)
 	}
 	s.background(s.admin.WatchDrives)
 	adminHandler := s.peers.wrapAdmin(s.admin, adminVerifier)

@@ -21,7 +21,7 @@ import (
 func driveCommand(p process, e *endpoint) *cobra.Command {
 	return group("drive", "List, add, replace, quarantine and drain drives", driveListCommand(p, e), replaceCommand(p, e),
 		quarantineCommand(p, e), waitToCatchUp(releaseCommand(p, e), p, e), waitToCatchUp(reopenCommand(p, e), p, e),
-		alwaysWaits(attachCommand(p, e)), addDriveCommand(p, e), drainDriveCommand(p, e), discardUnreadableCommand(p, e))
+		alwaysWaits(attachCommand(p, e)), addDriveCommand(p, e), drainDriveCommand(p, e), releaseDatabasesCommand(p, e), discardUnreadableCommand(p, e))
 }
 
 func driveListCommand(p process, e *endpoint) *cobra.Command {

@@ -225,7 +225,8 @@ func lostReleaseCommand(p process, e *endpoint) *cobra.Command {
 		Short: "Allow the deletion of the shards that were kept after a loss",
 		Long: `After "lost accept", Ostraka keeps all unreferenced shards of the keys in the restarted partitions,
 because their records might be on a lost drive. This command lets garbage collection delete them.
-LOSS is the number that "lost report" shows.
+LOSS is the number that "lost report" shows. If "ostraka repair" has recorded the loss, its old
+databases are deleted too, once the health state is healthy.
 
 Warning: "ostraka salvage" can then no longer use these shards, and "lost list" no longer shows the
 uncertain and unrecorded keys of this loss.`,

@@ -16,7 +16,7 @@ import (
 
 func repairCommand(p process) *cobra.Command {
 	r := server.DatabaseRepair{Dial: p.dialNode}
-	var sure bool
+	var sure, release bool
 	c := &cobra.Command{
 		Use:   "repair [flags] DRIVE...",
 		Short: "Replace the damaged metadata databases of a stopped server or cluster",
@@ -28,7 +28,7 @@ Stop the server first, run the command as the server's user, and pass all of its
 stop all nodes, and mount the drives of all nodes on one machine.
 
 The command first prints what might be lost. If you confirm, it records that as an accepted loss. It
-keeps the old databases until you run "ostraka admin lost release".
+keeps the old databases until you release them. They contain deleted objects and revoked keys.
 
 The command is safe to interrupt, even by a power failure. Run it again to finish the repair. See
 docs/operations/database-damage.md.`,
@@ -52,6 +52,9 @@ docs/operations/database-damage.md.`,
 				}
 				return p.ask(sure)
 			}
+			if release {
+				return releaseStoppedDatabases(p, r)
+			}
 			result, err := server.RepairDatabases(cmd.Context(), r)
 			if err == nil {
 				printRepair(p.stdout, result)
@@ -63,7 +66,19 @@ docs/operations/database-damage.md.`,
 	fs.StringSliceVar(&r.MetadataDirs, "metadata-dir", nil, "metadata `DIRECTORY` of the server; repeatable, and accepts ranges such as /mnt/ssd{1...3}")
 	fs.StringVar(&r.MasterKeyFile, "master-key-file", "", "`FILE` with the master keys, if they are not stored on the drives")
 	fs.BoolVarP(&sure, "yes", "y", false, "accept the plan without a prompt")
+	fs.BoolVar(&release, "release-databases", false, "repair nothing, but delete the old databases of earlier repairs and rebuilds")
+	c.MarkFlagsMutuallyExclusive("release-databases", "master-key-file")
 	return c
+}
+
+func releaseStoppedDatabases(p process, r server.DatabaseRepair) error {
+	confirm := r.Confirm
+	r.Confirm = func(plan []string) error { return confirm(append(plan, releaseDatabasesWarning)) }
+	n, err := server.ReleaseOldDatabases(r)
+	if err == nil || n > 0 {
+		fmt.Fprintf(p.stdout, "deleted the old databases of %d of %d drives\n", n, len(r.Drives))
+	}
+	return err
 }
 
 func printRepair(w io.Writer, r *server.RepairResult) {

@@ -72,6 +72,7 @@ func Codes() []string {
 		PolicyAllowsListing,
 		ImportDeletionsHeld,
 		LossNotReleased,
+		OldDatabasesKept,
 		NodeNotRemoved,
 		GatewayOffline,
 		DrainIncomplete,

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
-	"github.com/ostraka/ostraka/upkeep/health"
 )
 
 // rebuildPoll is the interval at which Rebuilds looks for damaged drives, which needs no I/O. After a
@@ -31,7 +30,7 @@ type RebuildsConfig struct {
 }
 
 // Rebuilds replaces each local drive that has damaged records with a new drive on the same disk. It
-// follows the rules of Spares, but without their delay. It also removes the old databases.
+// follows the rules of Spares, but without their delay.
 type Rebuilds struct {
 	RebuildsConfig
 
@@ -70,7 +69,6 @@ func (r *Rebuilds) Run(ctx context.Context) {
 		delay = min(2*delay, spareRetry)
 		if len(damaged) == 0 {
 			delay = rebuildPoll
-			r.removeOldDatabases(ctx)
 		}
 		for _, x := range damaged {
 			unsafe, err := r.rebuild(ctx, x)
@@ -138,23 +136,4 @@ func (r *Rebuilds) start(ctx context.Context, x node.DamagedDrive) error {
 	}
 	r.Spares.Logger.Warn("rebuilding a damaged metadata database in place", "drive", num, "path", x.Path, "cause", x.Cause)
 	return nil
-}
-
-// removeOldDatabases removes the old databases once nothing can need them: no loss awaits its release,
-// and a check that followed all rebuilds has found everything in place.
-func (r *Rebuilds) removeOldDatabases(ctx context.Context) {
-	drives := slices.DeleteFunc(r.Set.Open(), func(d *disk.Drive) bool { return len(d.Identity().OldDatabases) == 0 })
-	if len(drives) == 0 {
-		return
-	}
-	state := r.Spares.Control.State()
-	if len(state.Replacements()) > 0 || state.HoldsAnyShards() || r.Spares.Healing().State != health.StateHealthy {
-		return
-	}
-	for _, d := range drives {
-		if err := d.RemoveOldDatabases(ctx); err != nil && ctx.Err() == nil {
-			r.Spares.Logger.Warn("failed to remove an old metadata database; will retry", "drive", d.Num(), "err", err)
-			retry.Sleep(ctx, spareRetry)
-		}
-	}
 }

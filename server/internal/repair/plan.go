@@ -71,8 +71,9 @@ func (r *run) plan() (lines []string) {
 		add("replication and lifecycle rules pause in all buckets until you run `ostraka admin paused resume`")
 		add("the old databases are kept until you run `ostraka admin lost release`")
 	} else {
-		add("the old databases are kept until an integrity check has verified all objects")
+		add("the old databases are kept until you run `ostraka admin drive release-databases`")
 	}
+	add("the old databases contain deleted objects and revoked keys")
 	return lines
 }
 

@@ -241,10 +241,15 @@ func (r *run) findMembers() error {
 // checkSpace fails if a new database does not fit beside the old one.
 func (r *run) checkSpace() error {
 	for _, m := range r.damaged() {
-		if missing := m.MissingSpace(); missing > 0 {
-			return refuse("the disk of %s needs %d MiB more free space to keep its old database beside the new one; "+
-				"free that space, or copy the drive to a larger disk", m.Path, missing>>20+1)
+		missing := m.MissingSpace()
+		if missing == 0 {
+			continue
 		}
+		advice := "free that space, or copy the drive to a larger disk"
+		if release := m.ReleaseAdvice(); release != "" {
+			advice += "; " + release
+		}
+		return refuse("the disk of %s needs %d MiB more free space to keep its old database beside the new one; %s", m.Path, missing>>20+1, advice)
 	}
 	return nil
 }
@@ -400,9 +405,14 @@ func (r *run) finish(ctx context.Context) (loss uint64, err error) {
 		}
 		open = append(open, d)
 		// Earlier integrity checks say nothing about the new databases. Without a result, the server
-		// starts a check, and keeps the old databases until that has found everything in place.
+		// starts a check.
 		if err := d.SetJob(ctx, work.JobCheck, nil); err != nil {
 			return 0, err
+		}
+		if m.Damaged != nil && !r.hasLoss() { // The release of another loss says nothing about this repair.
+			if err := d.PinOldDatabases(ctx); err != nil {
+				return 0, err
+			}
 		}
 		if d.Identity().Hold == nil {
 			config.Drives = append(config.Drives, cluster.DriveStore{Num: d.Num(), KV: d.Control()})
