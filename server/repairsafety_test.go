@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -197,6 +199,32 @@ func TestRepairRefusesALayoutThatIsOlderThanADrive(t *testing.T) {
 
 		if _, plan, err := x.repair(x.cfg.Drives, nil); !errs.Is(err, errs.Precondition) || plan != "" {
 			t.Errorf("got %v and the plan\n%s\nwant a refusal before any change", err, plan)
+		}
+	})
+}
+
+// The lost end of a log can have the creation of a bucket. Healing must keep that bucket's objects.
+func TestRepairRecordsThatBucketsMayBeForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamagedStore(t, 1, "1+0", false)
+		s := x.open()
+		next := s.control.State().NextBucketID()
+		mustClose(t, s.stack)
+		for _, path := range x.files(0) {
+			if strings.HasSuffix(path, ".log") {
+				x.change(path, func(b []byte) { clear(b) })
+			}
+		}
+		mustSucceed(t, os.Remove(filepath.Join(x.cfg.Drives[0], backup.RecoveryName)))
+		_, plan, err := x.repair(x.cfg.Drives, nil)
+		mustSucceed(t, err)
+
+		s = x.open()
+		if !backup.MayHaveForgotten(s.control.State(), next) || !strings.Contains(plan, "the control plane is readable") {
+			t.Errorf("the next bucket counts as deleted after the plan\n%s", plan)
+		}
+		if bad := x.unreadable(s, "reader"); len(bad) > 0 {
+			t.Errorf("the objects %v are unreadable", bad)
 		}
 	})
 }

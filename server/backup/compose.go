@@ -208,11 +208,25 @@ func (c *composer) documents(buckets []bucket.Bucket, id uint64) ([]cluster.Docu
 	if err != nil {
 		return nil, err
 	}
-	from := c.base.State
-	record := restoreRecord{ID: id, Parent: LastRestore(from), NextBucket: from.NextBucketID(), Revision: from.Revision(), Fingerprint: c.base.fingerprint()}
-	value, err := json.Marshal(record)
-	list = append(list, cluster.Document{Collection: Restores.Name, Key: record.key(), Revision: 1, Value: value})
+	record, err := restoreDocument(id, c.base)
+	list = append(list, record)
 	return slices.Concat(list, master, c.namedKeys(), slices.Collect(c.all[0].State.Documents(Restores.Name))), err
+}
+
+// restoreDocument returns the record of the restore with the given ID, which starts from base.
+func restoreDocument(id uint64, base *Recovery) (cluster.Document, error) {
+	from := base.State
+	record := restoreRecord{ID: id, Parent: LastRestore(from), NextBucket: from.NextBucketID(), Revision: from.Revision(), Fingerprint: base.fingerprint()}
+	value, err := json.Marshal(record)
+	return cluster.Document{Collection: Restores.Name, Key: record.key(), Revision: 1, Value: value}, err
+}
+
+// AsRestored returns a state that supersedes s, which is complete but may lack the latest changes.
+// MayHaveForgotten is true in it for the buckets that such changes have created.
+func AsRestored(s *cluster.State) (*cluster.State, error) {
+	next := s.Superseding(s)
+	record, err := restoreDocument(next.NextBucketID(), Extract(s))
+	return next.Rewrite(s.Buckets(), append(slices.Collect(s.AllDocuments()), record)), err
 }
 
 // namedKeys returns the union of the named keys of all inputs. The base decides which material is active.

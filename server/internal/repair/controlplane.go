@@ -38,7 +38,7 @@ func (r *run) findControlPlane() error {
 		complete = newest.Matches(state) // A damaged block can expose an older value of a document.
 	}
 	if complete && !isOutdated {
-		r.state = state.Superseding(state)
+		r.state = state
 		return nil
 	}
 	return r.compose(backup.Inputs{Backup: state, Incomplete: !complete, Files: files})
@@ -123,6 +123,17 @@ func (r *run) mayHaveLostSettings() bool {
 		damaged += len(r.rolledBack)
 	}
 	return r.composed != nil || r.fromDamagedCopy || damaged > 1 || damaged == 1 && len(r.members) < 3
+}
+
+// nextState returns the control plane that the repair installs, apart from its loss.
+func (r *run) nextState() (*cluster.State, error) {
+	switch {
+	case r.composed != nil:
+		return r.state, nil
+	case r.mayHaveLostSettings(): // Healing must not take a forgotten bucket for a deleted one.
+		return backup.AsRestored(r.state)
+	}
+	return r.state.Superseding(r.state), nil
 }
 
 // checkLayout fails if the chosen control plane has lost a change of membership that a drive has taken

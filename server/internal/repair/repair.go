@@ -419,7 +419,10 @@ func (r *run) finish(ctx context.Context) (loss uint64, err error) {
 		}
 	}
 
-	state := r.state
+	state, err := r.nextState()
+	if err != nil {
+		return 0, err
+	}
 	if r.hasLoss() {
 		state, loss = state.WithLostRecords(r.uncertain, r.mayHaveLostSettings(), time.Now())
 	}
