@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"hash/crc32"
 	"io"
 	"strings"
 	"syscall"
@@ -124,11 +125,38 @@ func copyDatabase(ctx context.Context, fsys vfs.FS, from, to string) (err error)
 		if err := ctx.Err(); err != nil {
 			return errs.Wrap("disk.MoveMetadata", err)
 		}
-		if err := vfs.Copy(fsys, fsys.PathJoin(from, name), fsys.PathJoin(to, name)); err != nil {
+		if err := copyAndVerify(fsys, fsys.PathJoin(from, name), fsys.PathJoin(to, name)); err != nil {
 			return err
 		}
 	}
 	return errors.Join(vfsx.SyncDir(fsys, to), vfsx.SyncDir(fsys, fsys.PathDir(to)))
+}
+
+// copyAndVerify copies and syncs a file, and then compares both files as their disks return them.
+func copyAndVerify(fsys vfs.FS, from, to string) error {
+	if err := vfs.Copy(fsys, from, to); err != nil {
+		return err
+	}
+	want, err := checksumOnDisk(fsys, from)
+	if err != nil {
+		return err
+	}
+	got, err := checksumOnDisk(fsys, to)
+	if err == nil && got != want {
+		return errs.E("disk.MoveMetadata", errs.Drive, to+" reads back with other bytes than its original; check both disks")
+	}
+	return err
+}
+
+func checksumOnDisk(fsys vfs.FS, name string) (uint32, error) {
+	vfsx.EvictFrom(fsys, name)
+	f, err := fsys.Open(name)
+	if err != nil {
+		return 0, err
+	}
+	checksum := crc32.NewIEEE()
+	_, err = io.Copy(checksum, f)
+	return checksum.Sum32(), errors.Join(err, f.Close())
 }
 
 // sameDirectory reports whether a link or a mount makes a and b the same directory.

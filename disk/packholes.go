@@ -193,7 +193,15 @@ func (p *packs) isUnused(holes []placed) (bool, error) {
 	if vfsx.IsNotExist(err) {
 		return true, nil
 	}
-	return err == nil && fi.Size() <= end, err
+	if err != nil || fi.Size() > end {
+		return false, err
+	}
+	if len(p.d.Identity().Rebuilds) == 0 {
+		return true, nil
+	}
+	// A new database has no row for an entry that was too damaged to be adopted.
+	unknown, err := p.hasUnknownBytes(p.d.ctx, pack, func(int64) error { return nil })
+	return err == nil && !unknown, err
 }
 
 // remove removes a pack, and then its rows. Without them, the startup scan would take the whole pack

@@ -104,3 +104,28 @@ func TestPackHoleFreesNoLiveEntry(t *testing.T) {
 		})
 	}
 }
+
+func TestPackWithAnEntryThatWasNotAdoptedIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, nil)
+		packed := x.withLargeObjects()[:3]
+		d := x.open()
+		time.Sleep(time.Minute)
+		x.must(d.updateIdentity(func(id *Identity) bool { id.Rebuilds = []time.Time{time.Now()}; return true }))
+		var at placed
+		for _, o := range packed {
+			row, err := d.row(shardChunk{o.data.ID, 0})
+			x.must(err)
+			at = row.placed()
+			x.dropRows(d, o)
+			x.flipBit(d.packs.path(at.pack), at.end()-1)
+		}
+		x.queuePackHole(d, at)
+		x.flushAndClose(d)
+
+		d = x.collectPacks(nil)
+		if size, err := d.packs.fileSize(at.pack); err != nil || size < at.end() {
+			t.Errorf("got the size %d and %v, want the pack to be kept", size, err)
+		}
+	})
+}
