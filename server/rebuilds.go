@@ -125,7 +125,10 @@ func (x *selfCheck) databaseFindings() (list []doctor.Finding) {
 			Repair:   repair,
 		}))
 	}
-	return append(list, s.oldDatabases.Findings()...)
+	for _, held := range s.oldDatabases.Held() {
+		list = append(list, doctor.KeptDatabases(held.Drive, held.Paths, held.Bytes))
+	}
+	return list
 }
 
 func repairArguments(metadataDirs []string, masterKeyFile string) (args []string) {

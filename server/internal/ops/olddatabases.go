@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
@@ -42,9 +41,9 @@ type OldDatabasesConfig struct {
 type OldDatabases struct {
 	OldDatabasesConfig
 
-	inUse    chan struct{} // holds a value while an old database is read or removed
-	findings atomic.Pointer[[]doctor.Finding]
-	drives   map[uint16]*keptDatabases // only Run uses it
+	inUse  chan struct{} // holds a value while an old database is read or removed
+	held   atomic.Pointer[[]HeldDatabases]
+	drives map[uint16]*keptDatabases // only Run uses it
 }
 
 // keptDatabases is the state of one drive's old databases.
@@ -61,14 +60,21 @@ func NewOldDatabases(c OldDatabasesConfig) *OldDatabases {
 	return &OldDatabases{OldDatabasesConfig: c, inUse: make(chan struct{}, 1), drives: map[uint16]*keptDatabases{}}
 }
 
-// Findings reports the old databases that the server does not remove automatically. It does no I/O.
-func (o *OldDatabases) Findings() []doctor.Finding {
-	list := o.findings.Load()
+// HeldDatabases describes the old databases of one drive.
+type HeldDatabases struct {
+	Drive uint16
+	Paths []string
+	Bytes int64
+}
+
+// Held lists the old databases that the server does not remove automatically. It does no I/O.
+func (o *OldDatabases) Held() []HeldDatabases {
+	list := o.held.Load()
 	if list == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(*list), func(f doctor.Finding) bool {
-		d, open := o.Set.Local(f.Drives[0])
+	return slices.DeleteFunc(slices.Clone(*list), func(held HeldDatabases) bool {
+		d, open := o.Set.Local(held.Drive)
 		return !open || len(d.OldDatabases()) == 0
 	})
 }
@@ -136,17 +142,17 @@ func (o *OldDatabases) countLost() int {
 	return n
 }
 
-// publish sets the result of Findings.
+// publish sets the result of Held.
 func (o *OldDatabases) publish(drives []*disk.Drive, hasLost bool) {
-	var list []doctor.Finding
+	var list []HeldDatabases
 	for _, d := range drives {
 		kept := o.drives[d.Num()]
 		id := d.Identity()
 		if hasLost || kept.failed || id.PinsOldDatabases() || id.HasDatabaseFromRepair() {
-			list = append(list, doctor.KeptDatabases(d.Num(), d.OldDatabases(), kept.size))
+			list = append(list, HeldDatabases{Drive: d.Num(), Paths: d.OldDatabases(), Bytes: kept.size})
 		}
 	}
-	o.findings.Store(&list)
+	o.held.Store(&list)
 }
 
 func (o *OldDatabases) runPassIfDue(ctx context.Context, d *disk.Drive, lost int) {

@@ -71,6 +71,7 @@ export type PostRequests = {
   'drives/give-up': GiveUpRequest
   'drives/quarantine': DriveRequest
   'drives/release': DriveRequest
+  'drives/release-databases': ReleaseDatabasesRequest
   'drives/reopen': ReopenRequest
   'drives/replace': ReplaceRequest
   'encryption-keys/create': NamedKeyRequest
@@ -157,6 +158,7 @@ export type PostResponses = {
   'drives/give-up': GiveUpAnswer
   'drives/quarantine': DriveAnswer
   'drives/release': DriveAnswer
+  'drives/release-databases': ReleasedDatabases
   'drives/reopen': DriveAnswer
   'drives/replace': ReplaceAnswer
   'encryption-keys/create': NamedKeys
@@ -1309,8 +1311,17 @@ export type Redundancy = {
   writes_need: number
 }
 
+export type ReleaseDatabasesRequest = {
+  drive?: number
+}
+
 export type ReleaseLossRequest = {
   id?: number
+}
+
+export type ReleasedDatabases = {
+  bytes: number
+  drive: number
 }
 
 export type Remote = {
