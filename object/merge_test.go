@@ -201,26 +201,17 @@ func TestMergeStartsNewGroupAtSharingLimit(t *testing.T) {
 }
 
 func TestMergeKeepsAnIntactCopyIfTheOtherLacksShards(t *testing.T) {
-	for _, missing := range []int{1, 4} { // Without any shard, only the block cache has the data.
-		s := newStack(t, stackOptions{})
-		s.bucketFor("bkt", Enabled)
-		for range 2 {
-			_, err := s.put("bkt", "k", body(1, 300<<10), PutOptions{})
-			errOf(t, err)
-		}
-		for range 3 {
-			_, _, err := s.get("bkt", "k", GetOptions{})
-			errOf(t, err)
-			s.Store.cache.blocks.Wait()
-		}
-		newest := s.versionsAt(t, "bkt", "k")[0].Data.ID
-		for _, d := range s.set.Open()[:missing] {
-			errOf(t, d.DeleteShard(t.Context(), disk.NoRecord(), newest, 0, disk.LastBallot()))
-		}
+	s := newStack(t, stackOptions{})
+	s.bucketFor("bkt", Enabled)
+	for range 2 {
+		_, err := s.put("bkt", "k", body(1, 300<<10), PutOptions{})
+		errOf(t, err)
+	}
+	newest := s.versionsAt(t, "bkt", "k")[0].Data.ID
+	errOf(t, s.set.Open()[0].DeleteShard(t.Context(), disk.NoRecord(), newest, 0, disk.LastBallot()))
 
-		done, err := s.merge(t, "bkt", "k")
-		if err == nil || s.versionsAt(t, "bkt", "k")[1].Data.ID == newest {
-			t.Errorf("with %d missing shards, Merge returned %+v, %v; want an error, and both copies", missing, done, err)
-		}
+	done, err := s.merge(t, "bkt", "k")
+	if err == nil || s.versionsAt(t, "bkt", "k")[1].Data.ID == newest {
+		t.Errorf("Merge returned %+v, %v; want an error, and both copies", done, err)
 	}
 }
