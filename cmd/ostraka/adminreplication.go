@@ -24,7 +24,7 @@ func replicationCommand(p process, e *endpoint) *cobra.Command {
 	c := group("replication", "Replicate buckets to other S3 stores",
 		waitToReplicate(replicationAddCommand(p, e), p, e), replicationStatusCommand(p, e), alwaysWaits(replicationWaitCommand(p, e)),
 		waitToReplicate(replicationResyncCommand(p, e), p, e), waitToReplicate(replicationRetryCommand(p, e), p, e),
-		replicationVersioningCommand(p, e), replicationRemoveCommand(p, e))
+		waitToReplicate(replicationVersioningCommand(p, e), p, e), replicationRemoveCommand(p, e))
 	c.Long = `Replication copies the changes in a local bucket to a bucket on another S3 store, called a
 remote (see "ostraka admin remote"). These commands change the same configuration as
 PutBucketReplication. You do not need admin permissions: s3:GetReplicationConfiguration on the
