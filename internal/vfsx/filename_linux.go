@@ -21,3 +21,14 @@ func inodeAt(path string) (Inode, error) {
 	}
 	return Inode{Dev: unix.Mkdev(st.Dev_major, st.Dev_minor), Ino: st.Ino}, pathError("statx", path, err)
 }
+
+// isOnFUSE reports whether the file at path, which has the given inode, is known to be on a FUSE file
+// system that has no block device of its own.
+func isOnFUSE(path string, inode Inode) bool {
+	if unix.Major(inode.Dev) != 0 {
+		return false
+	}
+	var st unix.Statfs_t
+	err := ignoringEINTR(func() error { return unix.Statfs(path, &st) })
+	return err == nil && st.Type == unix.FUSE_SUPER_MAGIC
+}

@@ -65,3 +65,24 @@ func TestLogIsNotRestoredInAnotherDirectory(t *testing.T) {
 		t.Errorf("got the files %v (%v) and the fault %v, want no files and a missing log", entries, err, g.Tripped())
 	}
 }
+
+// Overwriting the file imitates a FUSE mount on which an outdated copy has the same inode.
+func TestReadingBackFindsACopyWithTheSameInode(t *testing.T) {
+	for contents, want := range map[string]error{"one two three": nil, "one two ": ErrReplaced, "one two stale": ErrReplaced} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, "pack")
+		w, err := NewFiles(vfs.Default, dir, false).Create(path, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Close()
+		w.(namedWriter).name.readsBack = true
+		pieces := [][]byte{[]byte("one "), []byte("two "), []byte("three")}
+		if err := errors.Join(WriteAll(w, pieces), os.WriteFile(path, []byte(contents), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if err := w.SyncData(); !errors.Is(err, want) {
+			t.Errorf("with %q under the name, got %v, want %v", contents, err, want)
+		}
+	}
+}

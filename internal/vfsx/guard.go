@@ -297,7 +297,7 @@ func (f *guardFile) ReadAt(p []byte, off int64) (int, error) {
 
 func (f *guardFile) Write(p []byte) (n int, err error) {
 	err = f.g.change("write", f.name, false, func() (err error) {
-		n, err = f.File.Write(p)
+		n, err = f.recorded.write(f.File, p)
 		if err == nil && n < len(p) {
 			err = io.ErrShortWrite
 		}

@@ -78,7 +78,7 @@ func (l *guardLog) change(op string, do func() error) {
 func (l *guardLog) Write(p []byte) (int, error) {
 	l.change("write", func() error {
 		crc := l.sum.next(p)
-		n, err := l.f.Write(p)
+		n, err := l.recorded.write(l.f, p)
 		if err == nil && n < len(p) {
 			err = io.ErrShortWrite
 		}

@@ -40,6 +40,10 @@ func WriteAll(w Writer, pieces [][]byte) error {
 	if v, ok := w.(vectorWriter); ok {
 		return v.writeVectors(pieces)
 	}
+	return writeEach(w, pieces)
+}
+
+func writeEach(w io.Writer, pieces [][]byte) error {
 	for _, p := range pieces {
 		if _, err := w.Write(p); err != nil {
 			return err
