@@ -74,6 +74,8 @@ type grid struct {
 	// doubt records which machine wrongly considers which other machine failed, by machine number.
 	// If the value is true, the suspicion flaps every second.
 	doubt map[[2]int]bool
+
+	beforeJoin func(*machine) // If set, it prepares each machine that a plan adds.
 }
 
 // newGrid creates a random cluster from the seed.
@@ -755,6 +757,9 @@ func (g *grid) beginPlan() (*server, uint64) {
 		}
 		zone := store[w.rng.IntN(len(store))].zone
 		m := w.newMachine(len(g.machines), zone, 1+w.rng.IntN(2))
+		if g.beforeJoin != nil {
+			g.beforeJoin(m)
+		}
 		w.mu.Lock()
 		g.machines = append(g.machines, m)
 		w.mu.Unlock()

@@ -105,6 +105,10 @@ func playUndoWindow(t *testing.T, seed uint64, run func(*undoRun)) map[string]in
 
 // prepare starts the sites, and adds a lifecycle rule that removes all that it can.
 func (r *undoRun) prepare() {
+	r.grid.beforeJoin = func(m *machine) { // Its clock must include the skipped time too.
+		m.skew.Store(int64(r.skipped))
+		m.earliest = time.Now().Add(-earliestAge)
+	}
 	r.pair.start()
 	r.must("removing the replication rule", func(ctx context.Context, s *server) error { // Forged replicas stay at this site.
 		return s.store.SetBucketConfig(ctx, replicatedBucket, bucket.ReplicationDocument, nil)
