@@ -181,7 +181,7 @@ func TestBackgroundWorkResumesAfterAnyFailedOperation(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				seed := upkeeptest.SeedOf(t)
 				rng := rand.New(rand.NewPCG(seed, 2))
-				m := &image{w: newWorldOf(t, object.Unversioned, 4)}
+				m := &image{w: &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}}
 				m.want = m.w.Fill(7)
 				m.w.Heal()
 				work.prepare(m.w, m.want)

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
 // request is an operation on the key "k".
@@ -104,7 +105,7 @@ func TestRequestSurvivesAnyFailedOperation(t *testing.T) {
 	t.Parallel()
 	for _, r := range faultRequests() {
 		t.Run(r.name, func(t *testing.T) {
-			m := &image{w: newWorldOf(t, object.Unversioned, 4)}
+			m := &image{w: &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}}
 			run, after := r.prepare(m.w)
 			m.w.Settle()
 			m.w.Stop()

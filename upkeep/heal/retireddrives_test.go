@@ -21,7 +21,7 @@ import (
 // ID.
 func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 	t.Parallel()
-	w, want := newWorld(t, object.Unversioned), map[string][]byte{}
+	w, want := &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}, map[string][]byte{}
 	for i, size := range []int{25 << 10, 75 << 10, 25 << 10, 75 << 10} {
 		key := fmt.Sprint("photos/", i)
 		want[key] = w.Put(key, size)
@@ -64,7 +64,7 @@ func TestRetiredDriveSuppliesOnlyReferencedShards(t *testing.T) {
 // creates its file.
 func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, object.Unversioned)
+	w := &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}
 	want := w.Put("photo", 25<<10)
 	w.Heal()
 	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
@@ -93,7 +93,7 @@ func TestFailingRepairKeepsAShardThatWasJustAttached(t *testing.T) {
 
 func TestRepairOfALostObjectIsRetriedWithoutItsBackoff(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, object.Unversioned)
+	w := &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}
 	want := w.Put("photo", 25<<10)
 	w.Heal()
 	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})
@@ -159,7 +159,7 @@ func (d rejectionHookDrive) CreateShard(ctx context.Context, spec disk.ShardSpec
 
 func TestAttachWaitsForARepairThatIsWritingTheShard(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, object.Unversioned)
+	w := &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}
 	want := w.Put("photo", 25<<10)
 	w.Heal()
 	retiredDrive, err := disk.OpenReadOnly(w.FS.CrashClone(vfs.CrashCloneCfg{}), w.Paths[0], disk.Options{})

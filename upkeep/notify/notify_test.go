@@ -100,7 +100,7 @@ func TestEveryAcknowledgedChangeIsDelivered(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng, ctx := rand.New(rand.NewPCG(seed, 1)), t.Context()
-			w, r := upkeeptest.New(t, object.Unversioned), &receiver{got: map[string]int{}}
+			w, r := upkeeptest.NewCrashable(t, object.Unversioned, 4), &receiver{got: map[string]int{}}
 			telling(w, "target")
 			n := notifier(w, r)
 			want := map[string]bool{}

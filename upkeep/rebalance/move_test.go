@@ -606,7 +606,7 @@ func TestMovesSurviveACrashAtAnyOperation(t *testing.T) {
 	for round := range rounds {
 		crashed := false
 		t.Run(fmt.Sprint("round ", round), func(t *testing.T) {
-			w := newWorldOf(t, object.Unversioned, 5)
+			w := &world{upkeeptest.NewCrashable(t, object.Unversioned, 5)}
 			want := w.Fill(12)
 			w.Heal()
 			control := w.installFakeMoveControl()

@@ -340,7 +340,7 @@ func TestHealAndReplaceSurviveACrashAtAnyOperation(t *testing.T) {
 	for round := range rounds {
 		crashed := false
 		t.Run(fmt.Sprint("round ", round), func(t *testing.T) {
-			w := newWorldOf(t, object.Unversioned, 4)
+			w := &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}
 			want := w.Fill(14)
 			w.Heal()
 			w.Replace(1, 6)

@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
 
 const reserve = 256 << 10
@@ -43,7 +44,7 @@ func (f *smallFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 // newFullWorld returns a world with the objects that fill writes with the profile from. The first
 // drive is then just below its reserve.
 func newFullWorld(t *testing.T, from erasure.Profile, fill func(*world)) (*world, *smallFS) {
-	w := newWorld(t, object.Unversioned)
+	w := &world{upkeeptest.NewCrashable(t, object.Unversioned, 4)}
 	fs := &smallFS{FS: w.FS}
 	w.Stop()
 	w.Reserve = reserve

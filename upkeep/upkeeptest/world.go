@@ -135,7 +135,19 @@ func New(t *testing.T, versioning object.Versioning) *World { return NewOf(t, ve
 // NewOf returns a World with n drives.
 func NewOf(t testing.TB, versioning object.Versioning, n int) *World {
 	t.Helper()
-	w := &World{T: t, FS: vfs.NewCrashableMem(), Down: make([]atomic.Bool, 16), Replaces: &Replaces{}}
+	return newOn(t, vfs.NewMem(), versioning, n)
+}
+
+// NewCrashable is like NewOf, but the file system supports CrashClone. That is slower, because each
+// sync then copies the whole file.
+func NewCrashable(t testing.TB, versioning object.Versioning, n int) *World {
+	t.Helper()
+	return newOn(t, vfs.NewCrashableMem(), versioning, n)
+}
+
+func newOn(t testing.TB, fs *vfs.MemFS, versioning object.Versioning, n int) *World {
+	t.Helper()
+	w := &World{T: t, FS: fs, Down: make([]atomic.Bool, 16), Replaces: &Replaces{}}
 	w.Clock.At = time.Unix(1_800_000_000, 0)
 	for i := range n {
 		w.Paths = append(w.Paths, fmt.Sprintf("/d%d", i))
