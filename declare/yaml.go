@@ -258,7 +258,11 @@ func (r *reader) json(n *yaml.Node, what string) string {
 		}
 		return toJSON(inner, false)
 	}
-	return toJSON(r.plain(n, what, 0), false)
+	policy := r.plain(n, what, 0)
+	if r.left <= 0 {
+		return "" // The file is already rejected, and encoding a million nodes would be slow.
+	}
+	return toJSON(policy, false)
 }
 
 // plain returns a copy of n with aliases resolved and all scalars converted to strings.
