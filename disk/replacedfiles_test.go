@@ -54,3 +54,43 @@ func TestNoWriteIsAcknowledgedToAFileWithoutAName(t *testing.T) {
 		})
 	}
 }
+
+// A new log in an older database would hide the rollback, and the loss of the writes in between.
+func TestLogIsNotRestoredIntoAnOlderCopy(t *testing.T) {
+	dir := t.TempDir()
+	meta := filepath.Join(dir, metaDir)
+	check(t, Format(vfs.Default, dir, testIdentity(3)))
+	d, err := Open(bg, vfs.Default, dir, testOptions())
+	check(t, err)
+	check(t, d.MarkFormed(bg))
+	mustClose(t, d)
+	older := t.TempDir()
+	check(t, os.CopyFS(older, os.DirFS(meta)))
+
+	d, err = Open(bg, vfs.Default, dir, testOptions())
+	check(t, err)
+	check(t, d.SetJob(bg, "flushed", []byte("value")))
+	check(t, flush(d))
+	check(t, d.SetJob(bg, "logged", []byte("value")))
+	d.store.db.TestOnlyWaitForCleaning()
+
+	// Like rsync --delete, keep the directory itself.
+	paths, err := filepath.Glob(filepath.Join(meta, "*"))
+	check(t, err)
+	for _, path := range paths {
+		check(t, os.RemoveAll(path))
+	}
+	check(t, os.CopyFS(meta, os.DirFS(older)))
+	if err := d.SetJob(bg, "later", []byte("value")); err == nil {
+		t.Error("a write to the removed log succeeded")
+	}
+	mustClose(t, d)
+
+	logs, err := filepath.Glob(filepath.Join(meta, "*.log"))
+	check(t, err)
+	for _, path := range logs {
+		if _, err := os.Stat(filepath.Join(older, filepath.Base(path))); err != nil {
+			t.Errorf("%s was added to the older copy", filepath.Base(path))
+		}
+	}
+}

@@ -54,6 +54,9 @@ func TestWriterCannotSyncAReplacedFile(t *testing.T) {
 func TestLogIsNotRestoredInAnotherDirectory(t *testing.T) {
 	dir := t.TempDir()
 	g := NewGuard(vfs.Default, func(string, string, bool, error) {})
+	if err := WriteFile(g, filepath.Join(dir, "MANIFEST-000002"), []byte("record")); err != nil {
+		t.Fatal(err)
+	}
 	f, err := g.Create(filepath.Join(dir, "000001.log"), WriteCategory)
 	if err != nil {
 		t.Fatal(err)

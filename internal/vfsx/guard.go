@@ -37,6 +37,8 @@ type Guard struct {
 	onSlow  func(string, time.Duration) // optional; see ReportSlow
 	slow    time.Duration
 
+	manifest atomic.Pointer[fileName] // of the MANIFEST that was created last
+
 	syncs    atomic.Uint64
 	syncTook atomic.Int64 // duration of the last log or MANIFEST sync, in nanoseconds
 }

@@ -43,7 +43,6 @@ type guardLog struct {
 	sum  *summed // nil if no checksum is recorded
 
 	recorded *fileName
-	dir      *fileName // set only for a write-ahead log
 }
 
 func (g *Guard) wrapLog(f vfs.File, name string, err error) vfs.File {
@@ -58,7 +57,9 @@ func (g *Guard) wrapLog(f vfs.File, name string, err error) vfs.File {
 		l.sum = g.sums.begin(g.fs.PathBase(name))
 		if strings.HasSuffix(name, ".log") {
 			l.f = newPaddedLog(f)
-			l.dir = g.files.recordName(g.fs.PathDir(name))
+		}
+		if strings.HasPrefix(g.fs.PathBase(name), "MANIFEST-") {
+			g.manifest.Store(l.recorded)
 		}
 	}
 	return l
@@ -136,10 +137,14 @@ func (l *guardLog) synced(sync func() error) error {
 
 // restoreRemovedLog writes a write-ahead log to its name again, for example after a cleanup job has
 // removed all files that end in .log. The open file is the last copy of acknowledged writes, and the
-// failed sync is about to close it. If the directory has gone too, as after an unmount, it does nothing.
+// failed sync is about to close it.
+//
+// It does nothing unless the MANIFEST still has its name. Otherwise, the directory may be an empty
+// mount point, or an older copy of the database, in which a new log would hide the rollback.
 func (l *guardLog) restoreRemovedLog() error {
 	log, isWriteAheadLog := l.f.(*paddedLog)
-	canRestore := isWriteAheadLog && l.dir != nil && l.dir.verify() == nil && IsNotExist(l.recorded.verify())
+	manifest := l.g.manifest.Load()
+	canRestore := isWriteAheadLog && manifest != nil && manifest.verify() == nil && IsNotExist(l.recorded.verify())
 	if !canRestore {
 		return nil
 	}
