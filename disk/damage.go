@@ -22,6 +22,10 @@ import (
 //   - Any other row, and any block of a table, may be a vote in the consensus protocol. The drive
 //     reports that in DatabaseDamage.Records, and needs a new database.
 
+// rereadBudget limits the time that a periodic examination spends on shards that are known to be
+// unreadable. They can stay forever, and a hard disk serves nothing while it retries a bad sector.
+const rereadBudget = 15 * time.Second
+
 // DatabaseDamage describes the confirmed damage in the database of an open drive.
 type DatabaseDamage struct {
 	// Records is the damage that affects other rows than inline shards, or "" if there is none.
@@ -44,9 +48,10 @@ type damageWatcher struct {
 	found      atomic.Pointer[DatabaseDamage]   // nil until the first examination
 	unreadable atomic.Pointer[UnreadableShards] // likewise
 
-	// mu guards blobs. It is held throughout an examination or a discard.
-	mu    blocking.Mutex
-	blobs map[string]*damagedBlobFile // by path
+	// mu guards the fields below. It is held throughout an examination or a discard.
+	mu         blocking.Mutex
+	blobs      map[string]*damagedBlobFile // by path
+	nextReread int                         // index of the block with which rereadBlocks starts
 }
 
 // run examines new damage after minReadDelay, so that a fault that passes has no consequences. It
@@ -103,33 +108,24 @@ func (w *damageWatcher) findRecordedDamage() bool {
 	}
 }
 
-// examine reads all damaged blocks again, handles the damaged inline shards, and publishes the
+// examine reads damaged blocks again, handles the damaged inline shards, and publishes the
 // remaining damage.
 func (w *damageWatcher) examine() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.examineLocked()
+	return w.examineLocked(rereadBudget)
 }
 
-func (w *damageWatcher) examineLocked() error {
+// examineLocked is like examine. For the budget, see rereadBlocks.
+func (w *damageWatcher) examineLocked(budget time.Duration) error {
 	s := w.d.store
 	live, err := s.liveFiles()
 	if err != nil {
 		return err
 	}
-	byFile := map[string][]*damageError{}
-	for _, damage := range s.damage.list() {
-		stillDamaged := slices.ContainsFunc(live, func(f liveFile) bool { return f.path == damage.at.name })
-		if stillDamaged {
-			if stillDamaged, err = s.fs.isStillDamaged(damage.at); err != nil {
-				return err
-			}
-		}
-		if stillDamaged {
-			byFile[damage.at.name] = append(byFile[damage.at.name], damage)
-		} else {
-			s.damage.remove(damage)
-		}
+	byFile, err := w.rereadBlocks(live, budget)
+	if err != nil {
+		return err
 	}
 	maps.DeleteFunc(w.blobs, func(path string, _ *damagedBlobFile) bool { return byFile[path] == nil })
 
@@ -156,6 +152,50 @@ func (w *damageWatcher) examineLocked() error {
 	}
 	w.unreadable.Store(w.summarize(w.unreadableRows()))
 	return errors.Join(failed, w.publish(found))
+}
+
+// rereadBlocks forgets the damage that has gone, and returns the rest by file. Once the failed reads of
+// known shards have used up the budget, it skips such blocks. The next call continues with them.
+func (w *damageWatcher) rereadBlocks(live []liveFile, budget time.Duration) (map[string][]*damageError, error) {
+	s := w.d.store
+	blocks := s.damage.list()
+	first := w.nextReread
+	for n := range blocks {
+		if err := w.d.ctx.Err(); err != nil {
+			return nil, err
+		}
+		i := (first + n) % len(blocks)
+		damage := blocks[i]
+		if !slices.ContainsFunc(live, func(f liveFile) bool { return f.path == damage.at.name }) {
+			s.damage.remove(damage)
+			continue
+		}
+		blob := w.blobs[damage.at.name]
+		hasKnownShards := blob != nil && len(blob.records) == 0 && slices.Contains(blob.blocks, damage)
+		if hasKnownShards && budget <= 0 {
+			continue
+		}
+
+		began := time.Now()
+		stillDamaged, err := s.fs.isStillDamaged(damage.at)
+		switch {
+		case err != nil:
+			return nil, err
+		case !stillDamaged:
+			s.damage.remove(damage)
+		case hasKnownShards:
+			budget -= time.Since(began)
+			w.nextReread = i + 1
+		}
+	}
+
+	byFile := map[string][]*damageError{}
+	for _, damage := range blocks {
+		if s.damage.find(damage.at) == damage {
+			byFile[damage.at.name] = append(byFile[damage.at.name], damage)
+		}
+	}
+	return byFile, nil
 }
 
 // publish sets the result of Drive.Damage. It records damaged records in the identity, so that a

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 // withBlockCache gives the drive a cache that holds all its blocks.
@@ -149,4 +151,63 @@ func TestDamagedShardsDoNotHideADamagedTable(t *testing.T) {
 	if blocks.find(inTable) == nil {
 		t.Error("the damage in the table was not recorded")
 	}
+}
+
+// slowErrorsFS takes ten seconds for each read that fails, like a hard disk that retries a bad sector.
+type slowErrorsFS struct{ vfs.FS }
+
+func (fs slowErrorsFS) Unwrap() vfs.FS { return fs.FS }
+
+func (fs slowErrorsFS) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.FS.Open(name, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return slowErrorsFile{f}, nil
+}
+
+type slowErrorsFile struct{ vfs.File }
+
+func (f slowErrorsFile) ReadAt(p []byte, off int64) (int, error) {
+	n, err := f.File.ReadAt(p, off)
+	if vfsx.IsMediaError(err) {
+		time.Sleep(10 * time.Second)
+	}
+	return n, err
+}
+
+func TestUnreadableShardsDoNotKeepTheDiskBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, func(fs vfs.FS) vfs.FS { return slowErrorsFS{fs} })
+		d := x.open()
+		time.Sleep(time.Minute) // The first compaction replaces the tables.
+		spoilOnly := func(objects []storedObject) {
+			x.sectors.Clear()
+			for _, o := range objects {
+				x.sectors.Spoil(x.find(o))
+			}
+		}
+		spoilOnly(x.objects[:12])
+		x.must(d.store.verifyFiles(bg))
+		time.Sleep(30 * time.Minute)
+
+		before := x.sectors.Failures()
+		time.Sleep(30 * time.Minute)
+		if failed := x.sectors.Failures() - before; failed > 18 {
+			t.Errorf("%d reads failed in 30 minutes, want at most 18, which take a tenth of that time", failed)
+		}
+
+		spoilOnly(x.objects[:8])
+		time.Sleep(30 * time.Minute)
+		if got := d.UnreadableShards().Count; got != 8 {
+			t.Errorf("%d shards are unreadable after 4 of 12 have recovered, want 8", got)
+		}
+
+		confirmed := d.UnreadableShards()
+		before = x.sectors.Failures()
+		x.must(d.DiscardUnreadable(bg, confirmed.Plan))
+		if failed := x.sectors.Failures() - before; failed < confirmed.Count {
+			t.Errorf("the discard read %d shards again, want all %d", failed, confirmed.Count)
+		}
+	})
 }

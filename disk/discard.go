@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -59,7 +60,7 @@ func (w *damageWatcher) discard(ctx context.Context, plan string) error {
 	if err := d.store.checkDiskReadsCorrectly(); err != nil {
 		return err
 	}
-	if err := w.examineLocked(); err != nil {
+	if err := w.examineLocked(math.MaxInt64); err != nil { // Read every shard again.
 		return errs.Wrap(discardOp, err)
 	}
 	shards := w.unreadableRows()
@@ -80,7 +81,7 @@ func (w *damageWatcher) discard(ctx context.Context, plan string) error {
 	if err := d.run(ctx, discardOp, func(context.Context) error { return d.syncDeleted() }); err != nil {
 		return err
 	}
-	_ = w.examineLocked() // This resumes the rewrites. After an error, run tries again.
+	_ = w.examineLocked(0) // This resumes the rewrites. After an error, run tries again.
 	return nil
 }
 

@@ -19,7 +19,7 @@ const heldSpaceWarning = 1 << 30
 // heldBytes is the size of these shards, and of the deleted data that they keep it from freeing.
 func UnreadableShards(drive uint16, shards int, heldBytes int64) Finding {
 	const mib = 1 << 20
-	check := manual(Review, "Check the disk and its cable, and wait for repairs. The server reads the shards again every five minutes.")
+	check := manual(Review, "Check the disk and its cable, and wait for repairs. The server keeps trying to read the shards.")
 	discard := admin("drive", "discard-unreadable", strconv.Itoa(int(drive))).
 		saying("Run this only if you need the space. Objects that the other drives cannot repair are lost permanently.")
 	x := Finding{
