@@ -24,7 +24,7 @@ alerts: status test
 clock: admit-replicas set-back status
 cluster: finalize gateway-secret rotate
 compression: list off on
-drive: add list quarantine
+drive: add discard-unreadable list quarantine release-databases
 heal: limit pause resume
 iceberg: disable enable status
 import: cancel confirm-deletions open status
