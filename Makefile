@@ -58,7 +58,7 @@ GOTESTSUM   := gotest.tools/gotestsum@v1.13.0
 # COUNT=1, it does not use Go's test cache.
 gotest = mkdir -p bin/results && : >bin/results/$(1).costs && TEST_COSTS="$$PWD/bin/results/$(1).costs" \
 	go run $(GOTESTSUM) --format pkgname --format-hide-empty-pkg --hide-summary skipped \
-	--jsonfile bin/results/$(1).json --raw-command -- .ci/test -json $(if $(COUNT),-count=$(COUNT))
+	--jsonfile bin/results/$(1).json --raw-command -- .ci/test -json
 
 # Matches the names of the simulations.
 SIM_TESTS := ^TestSim($$|[A-Z])

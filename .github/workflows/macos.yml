@@ -28,4 +28,4 @@ jobs:
           /usr/bin/make run >/dev/null & # The banner contains the root credentials.
           curl --fail --retry 60 --retry-delay 2 --retry-all-errors http://127.0.0.1:9000/-/ready
           kill $!
-      - run: /usr/bin/make test
+      - run: /usr/bin/make test test-sim

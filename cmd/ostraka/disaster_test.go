@@ -32,7 +32,7 @@ import (
 // with an inventory of the disks.
 
 var (
-	flagRuns      = flag.Int("runs", 3, "the number of disasters to simulate; one with -short")
+	flagRuns      = flag.Int("runs", 0, "the number of disasters to simulate; 0 means three, or one with -short")
 	flagFrom      = flag.Uint64("from", 1, "the seed of the first disaster")
 	flagSeed      = flag.Uint64("seed", 0, "simulate only the disaster with this seed")
 	flagTrace     = flag.Bool("trace", false, "print the steps of each disaster")
@@ -63,8 +63,11 @@ func skipIfShort(t *testing.T) {
 // must occur.
 func simulateSeeds(t *testing.T, expected []string, run func(*disaster)) {
 	runs, from := *flagRuns, *flagFrom
-	if testing.Short() {
-		runs = 1
+	if runs == 0 {
+		runs = 3
+		if testing.Short() {
+			runs = 1
+		}
 	}
 	if *flagSeed != 0 {
 		runs, from = 1, *flagSeed

@@ -176,7 +176,7 @@ func TestDoctorAdviceParsesAndHasARunbook(t *testing.T) {
 		script.WriteString(`printf '%s\n' ` + quoted + "\n")
 		want.WriteString(strings.Join(args, "\n") + "\n")
 	}
-	if got, err := exec.Command("sh", "-c", script.String()).Output(); err != nil || string(got) != want.String() {
+	if got, err := exec.Command("/bin/sh", "-c", script.String()).Output(); err != nil || string(got) != want.String() {
 		t.Errorf("a shell splits the commands into %q (%v), want %q", got, err, &want)
 	}
 }
