@@ -37,7 +37,7 @@ var releases = []*release{
 
 // currentClusterVersion is the cluster version of this build. If it is out of date,
 // TestServerCanBeDowngradedUntilItIsFinalized fails.
-const currentClusterVersion = 7
+const currentClusterVersion = 8
 
 // previousRelease is the newest release before this build.
 var previousRelease = releases[len(releases)-1]

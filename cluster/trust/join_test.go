@@ -337,7 +337,15 @@ func TestCommonProtocolVersionIsNegotiated(t *testing.T) {
 	for _, c := range []struct {
 		oldest, newest byte
 		want           byte
-	}{{1, 1, msgWelcome}, {1, 9, msgWelcome}, {0, 1, msgWelcome}, {2, 2, msgWelcome}, {newestJoin, 9, msgWelcome}, {newestJoin + 1, 9, msgRejected}, {0, 0, msgRejected}} {
+	}{
+		{1, 1, msgWelcome},
+		{1, newestJoin + 1, msgWelcome},
+		{0, 1, msgWelcome},
+		{2, 2, msgWelcome},
+		{newestJoin, newestJoin + 1, msgWelcome},
+		{newestJoin + 1, newestJoin + 1, msgRejected},
+		{0, 0, msgRejected},
+	} {
 		conn := must(tls.Dial("tcp", mb.addr, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}}))(t)
 		conn.SetDeadline(time.Now().Add(30 * time.Second))
 		p := must(newProver(conn, mb.State().verifier))(t)

@@ -2,7 +2,7 @@ package upgrade
 
 // Version is the cluster version at which this build creates and finalizes a store. Version 0 is a
 // cluster that may contain nodes from before cluster versions existed.
-const Version = 7
+const Version = 8
 
 // The feature table. To add a feature, add one line with the current Version. If that version has
 // been released, increase Version first. Never change the version of a released feature.
@@ -102,4 +102,7 @@ var (
 
 	StrictUndoWindow = define(7, "strict undo windows, and the record of changes to undo windows")
 	UndoWindowLag    = define(7, "undo windows that earlier downtime does not extend")
+
+	MirrorVersioning = define(8, "enabling versioning on a bucket that has replication rules")
+	RetirementEvents = define(8, "the record of drive retirements under a strict undo window")
 )

@@ -46,8 +46,7 @@ type event struct {
 
 	Omitted int `json:"omitted,omitempty"` // the number of events that this one stands for
 
-	// If Retirement is set, all other fields are zero. Release 0.7.0 then ignores the event as expired,
-	// instead of mistaking it for a disabled window.
+	// If Retirement is set, all other fields are zero. Storing it requires upgrade.RetirementEvents.
 	Retirement retirement `json:"retirement,omitzero"`
 }
 
@@ -105,8 +104,9 @@ func RecordJoin(ctx context.Context, control *cluster.Control, node disk.ID, add
 
 // BeforeRetirement records that a drive is about to be retired, if a window is strict. It implements
 // controlplane.RetirementHook. The number of drives bounds these events, so maxEvents does not hide them.
+// Until the upgrade is finalized, a retirement proceeds without an event.
 func (g Guard) BeforeRetirement(ctx context.Context, drive uint16, method string) error {
-	if !g.isStrict() {
+	if !g.isStrict() || !g.Control.State().Supports(upgrade.RetirementEvents) {
 		return nil
 	}
 	key := fmt.Sprintf("drive-%d-%s", drive, strings.ReplaceAll(method, " ", "-"))
