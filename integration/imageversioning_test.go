@@ -1,0 +1,68 @@
+package integration
+
+import (
+	"bytes"
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// stagedRulesImage is a server that was killed while it enabled the versioning of a mirror. It also has
+// the event of a drive retirement. The test creates it if -make-image is set and the file does not exist.
+const stagedRulesImage = imageDir + "/versioning/v17.tar.gz"
+
+func TestImageWithStagedReplicationRulesOpens(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat(stagedRulesImage); err != nil && *makeImage != "" {
+		makeStagedRulesImage(t)
+	}
+	s := startFourDriveImage(t, stagedRulesImage)
+	s.awaitBucketSetting("/mirror?replication", "<DeleteMarkerReplication><Status>Enabled")
+	s.awaitBucketSetting("/mirror?versioning", "Enabled")
+	wantText(t, s.adminExit(0, "replication", "status", "--json"), "far/mirror")
+	// Events expire after a day, so TestStoredEventsAndNoticesStayReadable checks its encoding instead.
+}
+
+func makeStagedRulesImage(t *testing.T) {
+	s := startFourDriveImage(t, strictWindowImage)
+	s.adminExit(0, "cluster", "finalize")
+	wantText(t, s.findingsAfterReplacement(), "DRIVE_RETIREMENT")
+	s.waitHealthy(time.Minute)
+	s.addMirror(t)
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _, _ = s.ostraka("admin", "replication", "enable-versioning", "mirror") // The kill makes it fail.
+	}()
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
+		if status, _ := s.sendAs(rootCredentials, "s3", "GET", "/mirror?replication", ""); status == http.StatusNotFound {
+			break
+		}
+	}
+	s.kill()
+	<-done
+
+	// Only the new rules include existing objects.
+	if staged := s.countInLogs(`"staged":`); staged == 0 || s.countInLogs(`"existing":true`) != staged {
+		t.Fatal("the server was not killed while the rules were staged; run the test again")
+	}
+	packDrives(t, s, stagedRulesImage)
+}
+
+// countInLogs counts the occurrences of text in the write-ahead logs of all drives.
+func (s *server) countInLogs(text string) (n int) {
+	for _, dir := range s.dirs {
+		logs, _ := filepath.Glob(filepath.Join(dir, "meta", "*.log")) // The pattern is valid.
+		for _, name := range logs {
+			data, err := os.ReadFile(name)
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			n += bytes.Count(data, []byte(text))
+		}
+	}
+	return n
+}
