@@ -201,34 +201,50 @@ func (r *run) pruneAccounts() {
 
 // pruneBucketAccess makes a bucket private that a complete file does not mention, but that cannot be
 // removed. Blocking public access is not enough, because a policy for anonymous clients at one address
-// does not count as public.
+// does not count as public. The policy's Deny statements stay, because they may restrict the account's
+// own users.
 func (r *run) pruneBucketAccess(p place, b *bucket.Bucket) {
 	block, _ := b.Config.PublicAccessBlock()
 	hasPrivateACL := slices.Equal(b.Config.ACL(b.Owner).Grants, bucket.PrivateACL(b.Owner).Grants)
-	isPrivate := block == bucket.AllBlocked && hasPrivateACL && b.Config.Policy() == nil
+	denials, hasAllow := withoutAllow(b.Config.PolicyText(r.People.NameNow))
+	isPrivate := block == bucket.AllBlocked && hasPrivateACL && !hasAllow
 	if !r.isComplete() || isPrivate {
 		return
 	}
 
 	c := configure{run: r, place: p, thing: r.thing(p, "bucket", b.Name), name: b.Name}
-	access := c.thing + ", its policy, ACL and public access"
+	access := c.thing + ", its grants and public access"
 	if r.remove[c.thing] { // The bucket was still empty when the operator confirmed its removal.
 		r.remove[access] = true
 	}
 	r.surplus(access, "", func(string) bool {
 		private := &Bucket{
-			Block:  &Block{PublicAccessBlock: bucket.AllBlocked},
-			ACL:    []Grant{{Account: OwnAccount, Permission: bucket.FullControl}},
-			Policy: &Document{},
+			Block: &Block{PublicAccessBlock: bucket.AllBlocked},
+			ACL:   []Grant{{Account: OwnAccount, Permission: bucket.FullControl}},
 		}
 		failures := r.report.Failed
 		r.access(c, private, b)
+		if hasAllow && denials == "" {
+			c.put("remove the policy", "policy", nil)
+		} else if hasAllow {
+			c.put("remove the policy's Allow statements", "policy", denials)
+		}
 		if r.report.Failed > failures || r.gone != nil {
 			return false
 		}
 		r.report.Notes = append(r.report.Notes, c.thing+" is not in the file, so it is made private; its objects are kept")
 		return true
 	})
+}
+
+// withoutAllow returns a policy with only its Deny statements, or "" if it has none.
+func withoutAllow(text string) (denials string, hasAllow bool) {
+	all, _ := statementsOf(text) // A stored policy that cannot be parsed allows nothing.
+	kept := slices.DeleteFunc(slices.Clone(all), func(s *yaml.Node) bool { return !isDeny(s) })
+	if len(kept) > 0 {
+		denials = withStatements(text, kept)
+	}
+	return denials, len(kept) < len(all)
 }
 
 // removeObjectLock handles a bucket that has Object Lock although the file declares none.

@@ -190,7 +190,7 @@ buckets:
 	w.shelf.full["added"] = true
 
 	// The second item is what a dry run lists if the bucket gets its first object afterward.
-	for _, confirmed := range []string{"bucket added, its policy, ACL and public access", "bucket added"} {
+	for _, confirmed := range []string{"bucket added, its grants and public access", "bucket added"} {
 		w.apply(added, Options{})
 		public := w.export()
 		w.applyAndPrune("buckets: {}")
@@ -204,6 +204,35 @@ buckets:
 		}
 		if again := w.applyAndPrune(saved); len(again.Changes)+len(again.Notes) > 0 {
 			t.Errorf("the second run changed\n%s%q", lines(again), again.Notes)
+		}
+	}
+}
+
+func TestPruningKeepsTheDenialsOfAKeptBucket(t *testing.T) {
+	const added = `
+users: {intruder: {}}
+buckets:
+  added:
+    public-access-block: none
+    policy:
+      Version: 2012-10-17
+      Statement:
+        - {Effect: Allow, Principal: '*', Action: 's3:PutObject', Resource: 'arn:aws:s3:::added/*'}
+        - {Effect: Deny, Principal: {AWS: 'arn:aws:iam::{account}:user/NAME'}, Action: 's3:GetObject', Resource: 'arn:aws:s3:::added/*'}
+`
+	for _, user := range []string{"ann", "intruder"} { // The same run deletes the intruder.
+		w := newWorld(t)
+		w.apply("users: {ann: {}}", Options{})
+		saved := w.exportComplete()
+		w.apply(strings.Replace(added, "NAME", user, 1), Options{})
+		w.shelf.full["added"] = true
+
+		w.applyAndPrune(saved)
+		if got := w.export(); !strings.Contains(got, "s3:GetObject") || strings.Contains(got, "Allow") {
+			t.Errorf("%s: want only the Deny, got\n%s", user, got)
+		}
+		if again := w.applyAndPrune(saved); len(again.Changes) > 0 {
+			t.Errorf("%s: the second run changed\n%s", user, lines(again))
 		}
 	}
 }
