@@ -202,20 +202,22 @@ func (drives keyDrives) replaceKeys(ctx context.Context, k rootkeys.Keys) error 
 		stored, _, err := rootkeys.Read([]string{target.dir})
 		return err == nil && stored == k
 	}
+	staged := filepath.Join(target.dir, rootkeys.StagedName)
 	for retry.Sleep(ctx, keyFilePoll) {
-		if isAdopted() {
+		// The server removes the staged file last, after it has updated the gateways.
+		if _, err := os.Stat(staged); errors.Is(err, os.ErrNotExist) && isAdopted() {
 			return nil
 		}
 	}
 
-	staged := filepath.Join(target.dir, rootkeys.StagedName)
 	if err := os.Remove(staged); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return &errs.Error{Op: "admin", Kind: errs.Drive, Msg: "the server has not adopted the new root keys; delete " + staged, Err: err}
 	}
 	if isAdopted() {
 		return nil
 	}
-	return errs.E("admin", errs.Unavailable, "the running server has not adopted the new root keys, so they were withdrawn; "+
-		"its log gives the reason. Repeat the command as the server's user, "+
+	// The server may have read the file already, and may still commit the keys.
+	return errs.E("admin", errs.Unavailable, "the running server has not confirmed the new root keys, so their file was deleted, "+
+		"and the previous keys may or may not work; see the server's log. Repeat the command as the server's user, "+
 		"on a server that has a leader and no root keys in its configuration, or stop the server first")
 }

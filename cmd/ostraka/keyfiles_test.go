@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -68,4 +69,24 @@ func TestRootKeysStayStagedOnlyForAStoppedServer(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestReplacingRootKeysWaitsUntilTheServerHasFinished(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dirs := []string{t.TempDir()}
+		keys := rootkeys.Generate()
+		if err := rootkeys.Write(dirs, keys); err != nil {
+			t.Fatal(err)
+		}
+		finish := time.AfterFunc(time.Second, func() {
+			if err := rootkeys.Taken(dirs); err != nil {
+				t.Error(err)
+			}
+		})
+
+		err := keyDrives{{dir: dirs[0], use: inService}}.replaceKeys(t.Context(), keys)
+		if isEarly := finish.Stop(); err != nil || isEarly {
+			t.Errorf("got the error %v; returned before the server had finished: %v", err, isEarly)
+		}
+	})
 }
