@@ -26,7 +26,8 @@ import (
 var needsProof = map[string]string{
 	"drives/quarantine": "force", "drives/replace": "force", "drives/add": "force", "drives/give-up": "accept_loss",
 	"nodes/readmit": "", "lost/accept": "", "lost/release": "", "lost/write-off": "", "recover": "", "backup": "", "restore": "",
-	"cluster/rotate": "", "master-keys/export": "", "master-keys/import": "", "kms-keys/accept": "", "drives/release-databases": "", "drives/discard-unreadable": "",
+	"cluster/rotate": "", "master-keys/export": "", "master-keys/import": "", "kms-keys/accept": "",
+	"drives/release-databases": "", "drives/discard-unreadable": "",
 }
 
 // bodiesFor returns request bodies for a route. They combine all values that are given for the route's
