@@ -13,8 +13,8 @@ import (
 )
 
 // TestEveryStep tests the commands that rewrite drives as SQLite tests its I/O. It records the file
-// system calls of a command, which are its steps. It then runs one trial for each step and fault, on
-// a new copy of the same store.
+// system calls of a command, which are its steps. It then runs one trial for each step and fault,
+// on a new copy of the same store.
 //
 // The commands are in stepcommands_test.go, their stores in stepstores_test.go, the faults in
 // stepfaults_test.go, and the course of a trial in steptrial_test.go.
@@ -55,11 +55,11 @@ type stepSuite struct {
 	// The preparation or the trial without a fault sets the fields below.
 	contents map[string]string // the result of readEverything
 	plan     string            // the plan of a repair
-	shards   int               // the shard files and pack entries that garbage collection leaves
+	shards   int               // the result of countShards after garbage collection
 }
 
-// selectFaults returns the faults that the flags select. The choice depends on their hashes, so it hardly
-// changes if a command gains or loses a step.
+// selectFaults returns the faults that the flags select. The choice depends on their hashes, so it
+// hardly changes if a command gains or loses a step.
 func selectFaults(all []stepFault, seed uint64) (list []stepFault) {
 	for _, f := range all {
 		if strings.Contains(f.String(), *flagStepMatch) && f.hash(seed)%*flagStepParts == *flagStepPart {

@@ -119,8 +119,8 @@ func steppedCommands() []steppedCommand {
 	}}
 }
 
-// repair runs the command on a terminal. While a fault can be the cause, the operator declines a plan with
-// additional losses, so no trial may lose anything.
+// repair runs the command on a terminal. While a fault can be the cause, the operator declines a
+// plan with additional losses, so no trial may lose anything.
 func (x *stepTrial) repair() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), simPatience)
 	defer cancel()
@@ -193,7 +193,8 @@ func (x *stepTrial) moveMetadata(flags ...string) bool {
 	return finished
 }
 
-// attach repeats the command until it succeeds, because a drive takes a while to return after an error.
+// attach repeats the command until it succeeds, because a drive takes a while to return after an
+// error.
 func (x *stepTrial) attach() bool {
 	return x.serve() && x.await(func() bool { return x.ostraka("admin", "drive", "attach", x.path("old")) })
 }
@@ -205,7 +206,8 @@ func (x *stepTrial) replace() bool {
 	return x.serve() && x.await(hasStarted) && x.await(x.isHealthy)
 }
 
-// rebuild lets the server find the damaged records, and waits until it has removed the old database.
+// rebuild lets the server find the damaged records, and waits until it has removed the old
+// database.
 func (x *stepTrial) rebuild() bool {
 	hasEnded := func() bool {
 		id := x.identity(x.path("d1"))

@@ -21,8 +21,8 @@ type fsCall struct {
 	file string
 }
 
-// fsStep is the nth occurrence of a call. Unlike a position among all calls, it does not depend on the
-// order in which goroutines use different files.
+// fsStep is the nth occurrence of a call. Unlike a position among all calls, it does not depend on
+// the order in which goroutines use different files.
 type fsStep struct {
 	fsCall
 	n int
@@ -36,8 +36,8 @@ const (
 	crashFault = "crash"
 	// Only this call fails.
 	passingError = "passing"
-	// If the call only reads, all such calls on its file fail, even after the file has moved. Otherwise,
-	// its disk accepts no more changes.
+	// If the call only reads, all such calls on its file fail, even after the file has moved.
+	// Otherwise, its disk accepts no more changes.
 	lastingError = "lasting"
 )
 
@@ -145,8 +145,8 @@ func (in *stepInjector) strikes(op simOp, path string) bool {
 	return true
 }
 
-// isUnusedShardDir reports whether path is one of a drive's 256 shard directories, and has no files. The
-// last directory stands for all of these.
+// isUnusedShardDir reports whether path is one of a drive's 256 shard directories, and has no
+// files. The last directory stands for all of these.
 func isUnusedShardDir(path string) bool {
 	parent, name := filepath.Split(path)
 	if len(name) != 2 || name == "ff" || !strings.HasSuffix(parent, "/shards/") {

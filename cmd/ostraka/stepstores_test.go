@@ -32,8 +32,8 @@ type storeImage struct {
 	files    map[string][]byte
 }
 
-// captureStore copies a directory. To save time in each trial, it omits the empty shard directories,
-// which a drive creates again if it needs them.
+// captureStore copies a directory. To save time in each trial, it omits the empty shard
+// directories, which a drive creates again if it needs them.
 func captureStore(dir string) storeImage {
 	image := storeImage{captured: time.Now(), files: map[string][]byte{}}
 	check(filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -159,7 +159,7 @@ func (x *stepTrial) swapDisk() {
 	check(os.Mkdir(x.path("d1"), 0o700))
 }
 
-// replaceWithLoss replaces the first drive after the second has lost its shard files and packs. The large
+// replaceWithLoss damages the large shards of the second drive, and replaces the first. The large
 // objects then need the old disk.
 func (x *stepTrial) replaceWithLoss() {
 	for _, shard := range shardtest.Shards(x.fs.FS, x.path("d2")) {

@@ -18,17 +18,20 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 const (
-	// stepGrace is the age at which garbage and orphans are collected, and the interval of the collectors.
+	// stepGrace is the age at which garbage and orphans are collected, and the interval of the
+	// collectors.
 	stepGrace = 3 * time.Second
-	// collectionTime covers the startup sweep, an orphan's way to a hole, and the removal of tombstones
-	// and old databases.
+	// collectionTime covers the startup sweep, an orphan's way to a hole, and the removal of
+	// tombstones and old databases.
 	collectionTime = 4 * stepGrace
-	// faultPatience limits a wait for work that a fault may block. Other waits take up to recoveryPatience.
+	// faultPatience limits a wait for work that a fault may block. Other waits take up to
+	// recoveryPatience.
 	faultPatience    = 3 * time.Second
 	recoveryPatience = 15 * time.Minute
 )
@@ -83,8 +86,9 @@ func (x *stepTrial) prepare() {
 	}
 }
 
-// run runs the command with the fault, and repeats it as the manual advises. Once garbage collection has
-// had its chance to destroy data and the fault has ended, everything must be readable.
+// run runs the command with the fault, and repeats it as the manual advises. Once garbage
+// collection has had its chance to destroy data and the fault has ended, everything must be
+// readable.
 func (x *stepTrial) run() {
 	command := x.suite.command
 	check(os.RemoveAll(x.path("")))
@@ -124,8 +128,8 @@ func (x *stepTrial) run() {
 	x.checkContents()
 }
 
-// crash cuts the power. Until the command has ended, the disks are at another path, so that it cannot
-// change them through package os either.
+// crash cuts the power. Until the command has ended, the disks are at another path, so that it
+// cannot change them through package os either.
 func (x *stepTrial) crash() {
 	x.cutPower(x.machine)
 	for _, dir := range x.mountPoints() {
@@ -206,6 +210,16 @@ func (x *stepTrial) shards() (all []shardtest.Shard) {
 	return all
 }
 
+// countShards counts the different shards in files and packs. If healing has rewritten a shard
+// before a drive could adopt it, the older copy stays until its pack is compacted.
+func (x *stepTrial) countShards() int {
+	ids := map[erasure.ShardID]bool{}
+	for _, shard := range x.shards() {
+		ids[shard.ID] = true
+	}
+	return len(ids)
+}
+
 // collectGarbage waits until the store is healthy, and has neither old databases nor unused shards.
 func (x *stepTrial) collectGarbage() {
 	if release := x.suite.command.release; release != nil {
@@ -214,21 +228,22 @@ func (x *stepTrial) collectGarbage() {
 	time.Sleep(collectionTime)
 	if x.injector.fault.kind == "" {
 		time.Sleep(time.Minute)
-		x.suite.shards = len(x.shards())
+		x.suite.shards = x.countShards()
 	}
 
 	hasOldDatabase := func(path string) bool { return len(x.identity(path).OldDatabases) > 0 }
 	hasEnded := func() bool {
-		return !slices.ContainsFunc(x.machine.paths, hasOldDatabase) && len(x.shards()) <= x.suite.shards && x.isHealthy()
+		return !slices.ContainsFunc(x.machine.paths, hasOldDatabase) && x.countShards() <= x.suite.shards && x.isHealthy()
 	}
 	if !x.await(hasEnded) {
 		x.checkContents() // A loss is the more important problem.
 		x.ostraka("doctor")
-		x.failf("healing or garbage collection does not end; there are %d shards, want %d", len(x.shards()), x.suite.shards)
+		x.failf("healing or garbage collection does not end; there are %d shards, want %d", x.countShards(), x.suite.shards)
 	}
 }
 
-// checkContents compares the store with its expected contents. If those are not known yet, it records them.
+// checkContents compares the store with its expected contents. If those are not known yet, it
+// records them.
 func (x *stepTrial) checkContents() {
 	got := x.readEverything()
 	if x.suite.contents == nil {
