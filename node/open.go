@@ -179,6 +179,10 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 		return nil, in.Err
 	}
 	cluster := s.Cluster()
+	if cluster.IsZero() { // disk.Open would accept a drive of any cluster.
+		return nil, &disk.StatusError{Path: sl.path, Status: disk.Unreadable,
+			Detail: "had no readable drive when the server started; restart the server"}
+	}
 	if in.Identity.Cluster == cluster {
 		if err := s.checkOwner(sl.path, in.Identity); err != nil {
 			return nil, err

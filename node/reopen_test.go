@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/node"
 )
 
 // countedFS reports a given number of free inodes.
@@ -57,7 +58,7 @@ func TestFullDriveReturnsWhenInodesAreFreed(t *testing.T) {
 	}
 }
 
-func TestDriveServesAfterOneFailedInspection(t *testing.T) {
+func TestFailedInspectionLeavesNoDriveHalfOpen(t *testing.T) {
 	mem := vfs.NewMem()
 	paths := memPaths(t, mem, 2)
 	s := openSet(t, mem, paths, nil)
@@ -72,6 +73,12 @@ func TestDriveServesAfterOneFailedInspection(t *testing.T) {
 		}
 		return nil
 	}))
+	failsOnce.Store(true)
+	if alone, err := node.OpenSet(bg, paths[1:], node.Options{FS: fs, Disk: diskOptions()}); err == nil {
+		defer alone.Close(bg)
+		t.Fatalf("the only drive has opened, although its cluster is unknown (%v)", alone.Cluster())
+	}
+
 	renameDir(t, mem, "d2", "d2.off")
 	s = openSet(t, fs, paths, nil)
 	renameDir(t, mem, "d2.off", "d2")
