@@ -65,8 +65,8 @@ func (p *packs) withdrawPackHoles(ctx context.Context, holes []placed, failures 
 	return remaining
 }
 
-// reindex replaces a pack hole with the rows of the pack's entries. The hole's extent row goes last,
-// so that it protects the pack after an interruption.
+// reindex replaces a pack hole with the rows of the pack's entries. The pack counts as unindexed
+// until a scan has succeeded. That prevents its removal, and makes the next start scan it again.
 func (p *packs) reindex(hole placed) error {
 	d := p.d
 	size, err := p.fileSize(hole.pack)
@@ -76,6 +76,7 @@ func (p *packs) reindex(hole placed) error {
 
 	b := new(metadata.Batch)
 	b.Delete(hole.key(nsHole))
+	setIndexedEnd(b, extent{pack: hole.pack})
 	// An empty hole makes reclaim return to the pack, and check whether it is unused.
 	queueHole(b, placed{extent: extent{pack: hole.pack, offset: hole.end()}})
 	if err := d.store.Apply(b, false); err != nil {
@@ -85,6 +86,11 @@ func (p *packs) reindex(hole placed) error {
 		if err := p.adoptTail(extent{pack: hole.pack, length: size}); err != nil {
 			return err
 		}
+	}
+	b = new(metadata.Batch)
+	setIndexedEnd(b, hole.extent)
+	if err := d.store.Apply(b, false); err != nil {
+		return err
 	}
 	defer p.ledger.update(hole.pack, func(s *packState) { s.counted = false })
 	if first, err := p.extentAt(hole.extent); err != nil || !first.isPackHole() {

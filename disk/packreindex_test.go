@@ -129,3 +129,25 @@ func TestPackWithAnEntryThatWasNotAdoptedIsKept(t *testing.T) {
 		}
 	})
 }
+
+// The row of the first entry replaces the pack hole, even if later entries were unreadable.
+func TestPackHoleIsScannedAgainAfterAFailedRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newDamageTest(t, nil)
+		x.options.SweepEvery = -1
+		packed := x.withLargeObjects()[:3]
+		d := x.open()
+		time.Sleep(time.Minute)
+		x.must(d.updateIdentity(func(id *Identity) bool { id.Rebuilds = []time.Time{time.Now()}; return true }))
+		row, err := d.row(shardChunk{packed[2].data.ID, 0})
+		x.must(err)
+		x.dropRows(d, packed[2])
+		x.queuePackHole(d, row.placed())
+
+		x.sectors.Spoil(d.packs.path(row.at.pack), row.at.end()-1)
+		x.must(d.packs.reclaim(bg))
+		x.flushAndClose(d)
+		x.sectors.Clear()
+		x.collectPacks(packed)
+	})
+}
