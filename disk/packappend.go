@@ -241,7 +241,7 @@ func (p *packs) append(jobs []*appendJob) error {
 	if err != nil {
 		if d.fault.Load() == nil { // Free the part that was written.
 			b = new(metadata.Batch)
-			queueHole(b, placed{extent: all})
+			queueHole(b, placed{extent: all, id: jobs[0].row.ID}) // Without an ID, it could be a pack hole.
 			setIndexedEnd(b, all)
 			err = cmp.Or(d.store.Apply(b, false), err)
 		}

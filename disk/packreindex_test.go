@@ -1,10 +1,16 @@
 package disk
 
 import (
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -150,4 +156,21 @@ func TestPackHoleIsScannedAgainAfterAFailedRead(t *testing.T) {
 		x.sectors.Clear()
 		x.collectPacks(packed)
 	})
+}
+
+func TestFailedFirstAppendIsFreedOnARebuiltDrive(t *testing.T) {
+	var full atomic.Bool
+	d := makeDrive(t, wrapFaults(vfs.NewMem(), failWhile(&full, shardsDir, syscall.ENOSPC, errorfs.OpFileSyncData)), packOptions())
+	<-d.packs.scanned
+	check(t, d.updateIdentity(func(id *Identity) bool { id.Rebuilds = []time.Time{time.Now()}; return true }))
+	failed := newBody(newRand(t), 9000, false)
+	full.Store(true)
+	wantKind(t, failed.put(d), errs.Full)
+	full.Store(false)
+
+	check(t, d.packs.reclaim(bg))
+	wantKind(t, failed.check(d), errs.NotFound)
+	if names := packFiles(t, d); len(names) > 0 {
+		t.Errorf("the packs %q still exist, want none", names)
+	}
 }
