@@ -25,8 +25,9 @@ type Inputs struct {
 	Keys     *crypt.Keyring // all master keys that were found, or nil
 	Operator Operator
 	Fences   map[uint64]uint64 // the highest epoch that a drive requires, by bucket ID
-	// Incomplete is true if the backup may have missing or outdated documents. If there are files, one
-	// of them then describes the layout and the keys even if it is older.
+	// Incomplete is true if the backup was salvaged from the drives, and may have missing or outdated
+	// documents. If there are files, one of them then describes the layout and the keys even if it is
+	// older.
 	Incomplete bool
 }
 
@@ -199,6 +200,7 @@ func (c *composer) documents(buckets []bucket.Bucket, id uint64) ([]cluster.Docu
 			}
 		}
 	}
+	list = append(list, c.salvagedStarts()...)
 	for _, b := range buckets { // The owners of laterBuckets may be new too.
 		if account, ok := c.accounts[b.Owner]; ok {
 			list = append(list, account)
@@ -211,6 +213,20 @@ func (c *composer) documents(buckets []bucket.Bucket, id uint64) ([]cluster.Docu
 	record, err := restoreDocument(id, c.base)
 	list = append(list, record)
 	return slices.Concat(list, master, c.namedKeys(), slices.Collect(c.all[0].State.Documents(Restores.Name))), err
+}
+
+// salvagedStarts returns the start records of an incomplete state, except those that are newer in
+// the base. Their ceilings reveal rolled-back drives, and a recovery file is not updated for them.
+func (c *composer) salvagedStarts() (list []cluster.Document) {
+	if !c.Incomplete || c.Backup == nil {
+		return nil
+	}
+	for d := range c.Backup.Documents(startsCollection) {
+		if known, _ := c.base.State.Document(startsCollection, d.Key); d.Revision >= known.Revision {
+			list = append(list, d)
+		}
+	}
+	return list
 }
 
 // restoreDocument returns the record of the restore with the given ID, which starts from base.
