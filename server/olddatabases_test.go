@@ -99,18 +99,42 @@ func TestRebuildInPlaceTakesShardsFromTheOldDatabase(t *testing.T) {
 	}
 }
 
+// newStoreWithWriteOffs returns a stopped store in which a rebuild has ended with a write-off.
+func newStoreWithWriteOffs(t *testing.T) *damagedStore {
+	x := newDamagedStore(t, 3, "2+1", false)
+	x.damageSmallObjects(0)
+	x.damageSmallObjects(1)
+	s := x.open()
+	x.rebuildInPlace(s)
+	time.Sleep(time.Minute)
+	s.admin(200, "root", "lost/write-off", admin.WriteOffRequest{Entries: x.listLost(s, true)})
+	x.await("the store is healthy", func() bool { return s.engine.Healer.Status().State == health.StateHealthy })
+	mustClose(t, s.stack)
+	return x
+}
+
 func TestWriteOffKeepsTheOldDatabase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newDamagedStore(t, 3, "2+1", false)
-		x.damageSmallObjects(0)
-		x.damageSmallObjects(1)
-		s := x.open()
-		x.rebuildInPlace(s)
-		time.Sleep(time.Minute)
-		s.admin(200, "root", "lost/write-off", admin.WriteOffRequest{Entries: x.listLost(s, true)})
-		x.await("the store is healthy", func() bool { return s.engine.Healer.Status().State == health.StateHealthy })
-		mustClose(t, s.stack)
+		x := newStoreWithWriteOffs(t)
 		x.wantKeptUntilReleased(x.open(), 4)
+	})
+}
+
+func TestReleasedRepairKeepsTheDatabaseOfAnEarlierRebuild(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newStoreWithWriteOffs(t)
+		mustClose(t, x.open().stack) // The logs then have no records of objects.
+		x.spoilFiles(0, ".log")
+		x.spoilFiles(2, ".log")
+		result, _, err := x.repair(x.cfg.Drives, nil)
+		mustSucceed(t, err)
+		s := x.open()
+		s.admin(200, "root", "lost/release", map[string]uint64{"id": result.Loss})
+		x.await("the old database of the repair is removed", func() bool {
+			d, _ := s.drives.Local(3)
+			return len(d.OldDatabases()) == 0
+		})
+		x.wantKeptUntilReleased(s, 4)
 	})
 }
 

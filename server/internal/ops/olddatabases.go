@@ -200,6 +200,9 @@ func (o *OldDatabases) mayRemove(d *disk.Drive) bool {
 	if !id.HasDatabaseFromRepair() {
 		return len(status.WrittenOff) == 0
 	}
+	if len(id.OldDatabases) > 1 && len(status.WrittenOff) > 0 { // One may be from an earlier rebuild.
+		return false
+	}
 
 	// Releasing a repair's loss releases its databases too. Release 0.7.0 did not pin those of a repair
 	// without a loss, so the loss must also have been released after the repair.
