@@ -145,7 +145,8 @@ func (c *composer) buckets() (list []bucket.Bucket, reasons map[uint64]string) {
 		if reason != "" && !b.Config.Closed() {
 			b.Config = b.Config.With(bucket.ClosedDocument, []byte(bucket.ClosedByRestore))
 		}
-		if reason == "" && b.Config.Replication() != nil && c.isOutdated(remotesSubject) {
+		replicates := b.Config.Replication() != nil || b.Config.StagedReplication() != nil
+		if reason == "" && replicates && c.isOutdated(remotesSubject) {
 			reason = "the restored remotes may be outdated"
 		}
 		if reason != "" {

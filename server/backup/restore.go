@@ -98,12 +98,21 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 	}
 	for _, x := range b.State.Buckets() {
 		if !x.Deleting {
-			if err := restoreBucket(ctx, to, x, operator, rename, o, &r); err != nil {
+			if err := restoreBucket(ctx, to, withActiveRules(x), operator, rename, o, &r); err != nil {
 				return r, errs.Wrap(op, err)
 			}
 		}
 	}
 	return r, nil
+}
+
+// withActiveRules returns x as it is once the leader has activated its staged replication rules.
+func withActiveRules(x bucket.Bucket) bucket.Bucket {
+	if staged := x.Config.StagedReplication(); staged != nil {
+		x.Versioning = bucket.Enabled
+		x.Config = x.Config.With(bucket.ReplicationDocument, x.Config.WithReplication(staged))
+	}
+	return x
 }
 
 func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Operator, rename func(string) string, o Options, r *Result) error {
