@@ -113,8 +113,8 @@ func (h *Handler) withBucketKeys(r *http.Request, signed *auth.Request) *http.Re
 	return r.WithContext(context.WithValue(r.Context(), bucketKeysKey{}, keys))
 }
 
-// BucketConditionKeys returns the condition keys that a request to an OrOnBucket route has for b. They
-// are those of an S3 request for the bucket's configuration.
+// BucketConditionKeys returns the condition keys that a request to a POST or OrOnBucket route has
+// for b. They are those of an S3 request for the bucket's configuration.
 func BucketConditionKeys(ctx context.Context, b *bucket.Bucket) auth.ConditionKeys {
 	keys, _ := ctx.Value(bucketKeysKey{}).(s3access.Request)
 	keys.Bucket = b
@@ -123,17 +123,37 @@ func BucketConditionKeys(ctx context.Context, b *bucket.Bucket) auth.ConditionKe
 
 type operatorKey struct{}
 
-// withOperator prepares a request for OperatorMay.
+// operatorCaller is a caller that has the admin permission of a route.
+type operatorCaller struct {
+	may      func(auth.Action) bool
+	identity *auth.Identity
+	decider  auth.Decider
+}
+
+// withOperator prepares a request for OperatorMay and AllowOperator.
 func (h *Handler) withOperator(r *http.Request, id *auth.Identity) *http.Request {
 	may := func(action auth.Action) bool { return h.authorize(r, id, action) == nil }
-	return r.WithContext(context.WithValue(r.Context(), operatorKey{}, may))
+	caller := operatorCaller{may: may, identity: id, decider: h.Decider}
+	return r.WithContext(context.WithValue(r.Context(), operatorKey{}, caller))
 }
 
 // OperatorMay reports whether the caller of a POST or OrOnBucket route has both the route's admin
 // permission and another one.
 func OperatorMay(ctx context.Context, action auth.Action) bool {
-	may, ok := ctx.Value(operatorKey{}).(func(auth.Action) bool)
-	return ok && may(action)
+	caller, ok := ctx.Value(operatorKey{}).(operatorCaller)
+	return ok && caller.may(action)
+}
+
+// AllowOperator returns an error of kind Denied unless the caller of a POST or OrOnBucket route has
+// the route's admin permission, and may also perform an S3 action on b.
+func AllowOperator(ctx context.Context, b bucket.Bucket, action auth.Action) error {
+	caller, ok := ctx.Value(operatorKey{}).(operatorCaller)
+	if !ok {
+		return errs.E("admin.Serve", errs.Denied, "you need an admin permission")
+	}
+	request := auth.AccessRequest{Identity: caller.identity, Keys: BucketConditionKeys(ctx, &b)}
+	user := BucketUser{Bucket: b, decider: caller.decider, request: request}
+	return user.Allow(ctx, action, "")
 }
 
 // peekBody returns the body of a request, and leaves it in place for the route.

@@ -256,10 +256,8 @@ func (h *Handler) authorized(x Route) http.HandlerFunc {
 			err = h.authorize(r, &signed.Identity, x.Action)
 			if x.BucketAction != "" && errs.Is(err, errs.Denied) && !signed.Identity.Anonymous {
 				r, err = h.authorizeBucketUser(h.withBucketKeys(r, signed), signed, x)
-			} else if x.BucketAction != "" {
+			} else if x.BucketAction != "" || x.Method == http.MethodPost {
 				r = h.withOperator(h.withBucketKeys(r, signed), &signed.Identity)
-			} else if x.Method == http.MethodPost {
-				r = h.withOperator(r, &signed.Identity)
 			}
 		}
 		if e := audit.Cause(r.Context()); e != nil && signed != nil && !signed.Identity.Anonymous {

@@ -45,6 +45,10 @@ func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioni
 	if err != nil {
 		return nil, err
 	}
+	// Versioning cannot be turned off again, and admin permissions do not cover it.
+	if err := admin.AllowOperator(ctx, b, "s3:PutBucketVersioning"); err != nil {
+		return nil, err
+	}
 
 	switch {
 	case b.Config.StagedReplication() != nil: // An earlier request was interrupted.
