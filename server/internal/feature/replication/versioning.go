@@ -73,7 +73,9 @@ func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioni
 	if err := s.activateStaged(ctx, b.Name); err != nil {
 		return nil, errs.E(op, errs.KindOf(err), errs.Public(err)+"; "+stagedProblem(b.Name))
 	}
-	return s.report(ctx, b.Name, "enabled versioning; all objects that match a rule will be sent again")
+	return s.report(ctx, b.Name, "enabled versioning; all objects that match a rule will be sent again",
+		"the status does not cover writes that ran during this request; "+
+			"once the copy is complete, check it with `ostraka admin compare REMOTE/BUCKET "+b.Name+" --current`")
 }
 
 // checkVersionedRules returns an error unless next can replace the rules of the mirrored bucket b now.
