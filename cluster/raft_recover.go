@@ -305,6 +305,7 @@ func (c *Control) createGeneration(ctx context.Context, recovery Recovery, mayLa
 		next.skipBucketNumbers() // The missing drives may have changes that s lacks.
 		if mayLackChanges {
 			next.resetHistories() // A window may have been shorter than s shows.
+			next.recordSkippedBuckets(s.nextBucketID)
 		}
 		recovery.Generation = id.number
 		recovery.Applied = s.Applied

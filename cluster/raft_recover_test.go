@@ -72,6 +72,9 @@ func contentOf(s *State) []byte {
 		b.Epoch = 0
 		bare.putBucket(&b)
 	}
+	for d := range s.Documents(SkippedBucketsCollection) {
+		bare.documents = bare.documents.without(documentName(d.Collection, d.Key))
+	}
 	return bare.encode()
 }
 
@@ -229,6 +232,19 @@ func TestRecoverySkipsTheBucketEpochsAndIDsOfLostChanges(t *testing.T) {
 		createWithin(t, k, 5*time.Second, "new")
 		if b, _ := k.State().Bucket("new"); b.ID <= forgotten.ID {
 			t.Errorf("the new bucket has the ID %d, want one above the forgotten bucket's %d", b.ID, forgotten.ID)
+		}
+
+		created, _ := k.State().Bucket("new")
+		restarted := openStores(t, crashed(outdated))
+		defer settle(restarted)
+		for id, want := range map[uint64]bool{forgotten.ID - 1: false, forgotten.ID: true, created.ID: false} {
+			if got := restarted.State().MayHaveMissedBucket(id); got != want {
+				t.Errorf("MayHaveMissedBucket(%d) = %v, want %v", id, got, want)
+			}
+		}
+		stored, _ := restarted.State().Document("skipped-buckets", fmt.Sprint(forgotten.ID))
+		if want := fmt.Sprint(created.ID); string(stored.Value) != want {
+			t.Errorf("the stored end of the skipped IDs is %q, want %q", stored.Value, want)
 		}
 	})
 }

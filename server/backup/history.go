@@ -44,7 +44,7 @@ func LastRestore(s *cluster.State) uint64 {
 // MayHaveForgotten reports whether a bucket with the given ID would have been unknown to a restore or
 // recovery. If s has no such bucket, that does not prove that the bucket was deleted.
 func MayHaveForgotten(s *cluster.State, bucket uint64) bool {
-	if bucket >= s.NextBucketID() { // s was recovered from a copy that is older than the bucket.
+	if s.MayHaveMissedBucket(bucket) {
 		return true
 	}
 	return slices.ContainsFunc(restoresOf(s), func(r *restoreRecord) bool { return r.NextBucket <= bucket && bucket < r.ID })

@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"strconv"
+
+	"github.com/ostraka/ostraka/internal/upgrade"
+)
+
+// SkippedBucketsCollection has one document for each recovery, with the bucket IDs that the recovery
+// has skipped. The key is the first of these IDs, and the value is the ID after the last, both in
+// decimal. Releases up to 0.7.0 keep the documents, but ignore them.
+const SkippedBucketsCollection = "skipped-buckets"
+
+// recordSkippedBuckets records that lost changes may have issued the IDs from first up to the next
+// bucket's. s must be a state that is not published yet.
+func (s *State) recordSkippedBuckets(first uint64) {
+	if !s.Supports(upgrade.Documents) {
+		return
+	}
+	s.documents = s.documents.with(&Document{
+		Collection: SkippedBucketsCollection,
+		Key:        strconv.FormatUint(first, 10),
+		Revision:   s.Applied,
+		Value:      strconv.AppendUint(nil, s.nextBucketID, 10),
+	})
+}
+
+// MayHaveMissedBucket reports whether s has not reached the bucket ID yet, or a recovery has skipped
+// it. The absence of such a bucket does not prove that it was deleted.
+func (s *State) MayHaveMissedBucket(id uint64) bool {
+	for d := range s.Documents(SkippedBucketsCollection) {
+		first, firstErr := strconv.ParseUint(d.Key, 10, 64)
+		limit, limitErr := strconv.ParseUint(string(d.Value), 10, 64)
+		isMalformed := firstErr != nil || limitErr != nil
+		if isMalformed || first <= id && id < limit {
+			return true
+		}
+	}
+	return id >= s.nextBucketID
+}
