@@ -21,6 +21,8 @@ type startClaim struct {
 
 	// claimed is true once the cluster has given this process its start number.
 	claimed atomic.Bool
+	// readmitted is true if Readmit was called since the node's previous start. It is set before claimed.
+	readmitted atomic.Bool
 	// awaitsNumber is true while the Raft servers must not start, because this process has no start
 	// number yet.
 	awaitsNumber atomic.Bool
@@ -153,6 +155,9 @@ func (c *startClaim) claimOnce(ctx context.Context, lastReportSeq *uint64) (done
 		return false, refreshErr
 	}
 
+	if last.token == 0 && last.number != 0 { // A restore resets both.
+		c.readmitted.Store(true)
+	}
 	err = c.register(ctx, last, revision)
 	return err == nil, err
 }

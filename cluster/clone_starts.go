@@ -206,6 +206,10 @@ func (s *State) RejectedClone(node disk.ID) (at time.Time, ok bool) {
 // registration is needed.
 func (c *Control) Claimed() bool { return c.startClaim.claimed.Load() }
 
+// Readmitted reports whether this is the node's first start after Readmit, so that its drives may
+// have been rolled back undetectably. The result is final once Claimed returns true.
+func (c *Control) Readmitted() bool { return c.startClaim.readmitted.Load() }
+
 // Superseded returns an error of kind Denied if another process of this node has registered a later
 // start (see ClaimStart).
 func (c *Control) Superseded() error {

@@ -92,9 +92,17 @@ func TestClonedNodeIsRejected(t *testing.T) {
 	if _, stderr, err := first.ostraka("admin", "node", "readmit", "z3"); err != nil {
 		t.Errorf("readmit: %v: %s", err, stderr)
 	}
+	// A copy can have shards that are newer than its database.
+	unlisted := last.dirs[0] + "/shards/00/" + strings.Repeat("0", 31) + "1.0.0"
+	if err := os.WriteFile(unlisted, randomBody(3, 3*4096), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	last.start()
 	first.complete(3)
 	last.get("bucket", "k", after)
+	if _, err := os.Stat(unlisted); err != nil {
+		t.Errorf("the readmitted node has removed a shard that its database does not list: %v", err)
+	}
 }
 
 // outOfService waits until the given number of drives are out of service because they were rolled
@@ -105,6 +113,18 @@ func (m *member) outOfService(drives int) {
 		out, stderr, err := m.ostraka("admin", "drive", "list", "--json")
 		if n := strings.Count(out, "was rolled back"); err != nil || n < drives {
 			return fmt.Errorf("%d of %d: %v: %s%s", n, drives, err, out, stderr)
+		}
+		return nil
+	})
+}
+
+// awaitLostWrites waits until the doctor reports WRITES_LOST, or no longer does.
+func (m *member) awaitLostWrites(want bool) {
+	m.t.Helper()
+	poll(m.t, time.Minute, 200*time.Millisecond, fmt.Sprint("the presence of WRITES_LOST to be ", want), func() error {
+		out, stderr, err := m.ostraka("doctor", "--json") // A finding causes an exit code.
+		if !json.Valid([]byte(out)) || strings.Contains(out, `"WRITES_LOST"`) != want {
+			return fmt.Errorf("%v: %s%s", err, out, stderr)
 		}
 		return nil
 	})
@@ -185,12 +205,17 @@ func TestRolledBackDriveIsRebuilt(t *testing.T) {
 	if out, stderr, err := node.ostraka("admin", "drive", "release", node.dirs[1]); err == nil || !strings.Contains(stderr, "rolled back") {
 		t.Errorf("releasing a rolled-back drive returned %v, want a rejection: %s%s", err, out, stderr)
 	}
-	for _, command := range [][]string{{"node", "readmit", "z3"}, {"drive", "release", node.dirs[1]}} {
+	for _, command := range [][]string{{"node", "readmit", "z3"}, {"drive", "reopen", node.dirs[1]}} {
 		// The operator accepts the drive as it is.
 		if out, stderr, err := node.ostraka(append([]string{"admin"}, command...)...); err != nil {
 			t.Errorf("%q: %v: %s%s", command, err, out, stderr)
 		}
 	}
+	first.awaitLostWrites(true)
+	if out, stderr, err := node.ostraka("admin", "drive", "release", node.dirs[1]); err != nil {
+		t.Errorf("acknowledging the lost writes: %v: %s%s", err, out, stderr)
+	}
+	first.awaitLostWrites(false)
 	node.renewed(node.dirs[0])
 	first.complete(3)
 	for _, m := range all {

@@ -34,6 +34,25 @@ func (s *Set) recordRollback(ctx context.Context, d *disk.Drive) {
 	}
 }
 
+// AssumeRollback makes every drive keep the shards that its database does not list, also after a
+// restart. Call it before StartSweeps if the operator has discarded the evidence of rollbacks. The
+// operator has accepted the lost writes, so they are not reported.
+func (s *Set) AssumeRollback() { s.rollbackAssumed.Store(true) }
+
+// recordAssumedRollback gives an open drive an acknowledged row, unless it has a row already.
+func (s *Set) recordAssumedRollback(d *disk.Drive) {
+	d.KeepUnlistedShards()
+	ctx, cancel := context.WithTimeout(s.ctx, markTimeout)
+	defer cancel()
+	value, err := d.Job(ctx, rollbackJob)
+	if err == nil && value == nil {
+		err = d.SetJob(ctx, rollbackJob, []byte(rollbackAcknowledged))
+	}
+	if err != nil {
+		s.log.Warn("failed to record that a drive may have been rolled back", "path", d.Path(), "cause", err)
+	}
+}
+
 // recallRollback applies the row of a drive that was just opened. It reports whether the drive has a
 // rollback that the operator has not acknowledged.
 func (s *Set) recallRollback(ctx context.Context, d *disk.Drive) bool {

@@ -60,6 +60,9 @@ func (s *Set) startSweep(d *disk.Drive) {
 	if lacksWitnesses || s.checkRollback(d.Path(), d) != nil {
 		d.KeepUnlistedShards()
 	}
+	if s.rollbackAssumed.Load() {
+		s.recordAssumedRollback(d)
+	}
 	d.StartSweep()
 }
 

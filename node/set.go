@@ -86,6 +86,8 @@ type Set struct {
 	online   atomic.Pointer[func(drive uint16) bool] // see IsNeeded
 	sweeping atomic.Bool                             // StartSweeps was called.
 
+	rollbackAssumed atomic.Bool // AssumeRollback was called.
+
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
 	monitor sync.WaitGroup // the goroutine that runs detectHangs

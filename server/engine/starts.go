@@ -149,6 +149,9 @@ func (s *Starts) closeRolledBack() {
 		}
 	}
 	s.Drives.SetCeilings(told)
+	if s.Control.Readmitted() {
+		s.Drives.AssumeRollback()
+	}
 	if isCurrent {
 		s.Drives.StartSweeps()
 	}
