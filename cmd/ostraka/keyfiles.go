@@ -182,7 +182,7 @@ func (drives keyDrives) requireUsable() error {
 	}
 	return errs.E("admin", errs.Precondition, "the drive "+drives[0].dir+" is quarantined or retired, so the server neither updates "+
 		"nor reads its root keys: specify a drive that is in service. "+
-		"If there is none, try its keys with `OSTRAKA_SERVER_DRIVE="+drives[0].dir+" ostraka doctor`")
+		"If all are quarantined, stop the server, and run `ostraka admin drive release "+drives[0].dir+"`")
 }
 
 // replaceKeys stages new root keys on the first drive. If the server is running, it waits until the
