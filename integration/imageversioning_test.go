@@ -19,6 +19,8 @@ func TestImageWithStagedReplicationRulesOpens(t *testing.T) {
 		makeStagedRulesImage(t)
 	}
 	s := startFourDriveImage(t, stagedRulesImage)
+	// Without a change in the control plane, the leader can wait for 30 seconds.
+	ostrakaSite(t, s).bucket("new", false, false)
 	s.awaitBucketSetting("/mirror?replication", "<DeleteMarkerReplication><Status>Enabled")
 	s.awaitBucketSetting("/mirror?versioning", "Enabled")
 	wantText(t, s.adminExit(0, "replication", "status", "--json"), "far/mirror")
