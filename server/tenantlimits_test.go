@@ -99,7 +99,7 @@ func (c *tenantClient) rewind(bucket string) *admin.Rewind {
 // it here.
 func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 	t.Parallel()
-	background := strings.Fields(`lock starts starts-refused restores losses usage-history key-problems kms-probes storage-class secret-given unconfirmed
+	background := strings.Fields(`lock starts starts-refused skipped-buckets restores losses usage-history key-problems kms-probes storage-class secret-given unconfirmed
 		recoded`)
 	operatorOnly := strings.Fields(`
 		declared stop-reservation spare-claim account-limits account-quota rate-limit compat compat-defaults
