@@ -30,6 +30,8 @@ type Config struct {
 	notification *Notification
 	replication  *Replication
 	destinations map[string]DestinationState
+
+	stagedReplication *Replication
 }
 
 // Parse builds a configuration from documents, keyed by name. It retains the map.
@@ -44,6 +46,7 @@ func Parse(documents map[string][]byte) *Config {
 		logging: loggingOf(documents), inventories: inventoriesOf(documents), notification: notificationOf(documents),
 		replication: replicationOf(documents)}
 	c.undoWindow = undoWindowOf(documents)
+	c.stagedReplication = stagedReplicationOf(documents)
 	c.destinations = destinationStatesOf(documents, c.replication)
 	return c
 }

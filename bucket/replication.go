@@ -30,6 +30,9 @@ type Replication struct {
 	// Staged holds the rules that take effect once versioning is enabled. While it is set, Rules is
 	// empty. See Config.WithStagedReplication.
 	Staged *Replication `json:"staged,omitempty"`
+	// WriteHold identifies a request that has stopped the bucket's writes, so that a mirror can send
+	// its last changes before Staged is set. Both fields require upgrade.MirrorVersioning.
+	WriteHold string `json:"write_hold,omitempty"`
 }
 
 // ReplicationRule selects the objects that are copied to one destination.

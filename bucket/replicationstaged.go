@@ -6,7 +6,7 @@ import (
 )
 
 // ForVersionedBucket returns the rules that replace a mirror's rules when versioning is enabled. They
-// include existing objects, because no rule marks the writes during the replacement.
+// include existing objects, so that the destination gets every object as a version.
 func (r *Replication) ForVersionedBucket() *Replication {
 	next := &Replication{Role: r.Role, Rules: slices.Clone(r.Rules)}
 	for i := range next.Rules {
@@ -35,13 +35,38 @@ func (c *Config) WithStagedReplication(next *Replication) []byte {
 
 // StagedReplication returns the rules that wait for versioning to be enabled, or nil.
 func (c *Config) StagedReplication() *Replication {
-	document := c.Document(ReplicationDocument)
-	if document == nil || c.Replication() != nil {
+	if c == nil {
 		return nil
 	}
+	return c.stagedReplication
+}
+
+func stagedReplicationOf(documents map[string][]byte) *Replication {
 	var r Replication
-	if json.Unmarshal(document, &r) != nil {
+	if document, ok := documents[ReplicationDocument]; !ok || json.Unmarshal(document, &r) != nil || len(r.Rules) > 0 {
 		return nil
 	}
 	return r.Staged
+}
+
+// WithWriteHold returns the contents of ReplicationDocument with the same rules, and with the given
+// Replication.WriteHold. The bucket must have rules. Any later WithReplication ends the hold.
+func (c *Config) WithWriteHold(id string) []byte {
+	r := *c.Replication()
+	r.WriteHold = id
+	return r.Encode()
+}
+
+// WriteHold returns Replication.WriteHold, or "" if the bucket has no rules.
+func (c *Config) WriteHold() string {
+	if r := c.Replication(); r != nil {
+		return r.WriteHold
+	}
+	return ""
+}
+
+// ReplacesMirror reports whether a mirror's rules are being replaced. No rule would send a write
+// correctly during that time, so the bucket accepts none.
+func (c *Config) ReplacesMirror() bool {
+	return c.WriteHold() != "" || c.StagedReplication() != nil
 }

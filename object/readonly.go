@@ -24,6 +24,9 @@ func ByImport(ctx context.Context) context.Context { return context.WithValue(ct
 // checkWritable returns an error unless the writer that ctx identifies may write key in b. The
 // key is empty for a change to the bucket itself.
 func checkWritable(ctx context.Context, op string, b Bucket, key string) error {
+	if key != "" && b.Config.ReplacesMirror() {
+		return errs.E("object."+op, errs.Busy, "the bucket's replication rules are being replaced to enable versioning; try again")
+	}
 	switch importing, byImport := b.Config.ImportedFrom() != "", ctx.Value(importKey{}) != nil; {
 	case importing == byImport:
 		return checkReserved(ctx, op, b, key)

@@ -327,8 +327,9 @@ func replicationVersioningCommand(p process, e *endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use: "enable-versioning BUCKET", Short: "Enable the versioning of a mirrored bucket",
 		Long: `Enables the versioning of BUCKET, and replaces its rules with versioned ones for the same
-destinations. All objects that match a rule are then sent again. Pause writes to the bucket first.
-You need the permissions admin:SetReplication and admin:GrantRemote.
+destinations. All objects that match a rule are then sent again. Clients may have to retry their
+writes for a few seconds. You need the permissions admin:SetReplication, admin:GrantRemote and
+s3:PutBucketVersioning.
 
 If a destination cannot receive versions, or changes are still pending, the command changes nothing
 and exits with code 3. If it is interrupted, the server completes the replacement.`,

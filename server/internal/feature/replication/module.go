@@ -71,8 +71,9 @@ func (s *Service) Module(named bool) feature.Module {
 			// Removes rules. Without `force`, it fails with 412 if changes are or may be pending.
 			admin.Post("replication/remove", "admin:SetReplication", s.remove).OrOnBucket(put),
 			// Enables the versioning of a mirrored bucket, and replaces its rules with versioned ones that
-			// send all objects again. It also needs admin:GrantRemote. Fails with 412, and changes nothing,
-			// if a destination cannot receive versions or if changes stay pending for ten seconds.
+			// send all objects again. It also needs admin:GrantRemote and s3:PutBucketVersioning. Writes to
+			// the bucket get 503 during the replacement. Fails with 412, and changes nothing, if a
+			// destination cannot receive versions or if changes stay pending for ten seconds.
 			admin.Post("replication/enable-versioning", "admin:SetReplication", s.enableVersioning),
 			// Sends a bucket's objects again. Without `forget_withheld`, the versions of keys with a withheld
 			// deletion fail.

@@ -3,6 +3,7 @@ package replication
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"net/http"
 	"slices"
 	"time"
@@ -18,17 +19,19 @@ import (
 )
 
 // This file enables the versioning of a mirrored bucket. The control plane rejects that while the
-// bucket has rules, so it takes three changes:
+// bucket has rules, so it takes four changes:
 //
-//  1. Remove the rules, and stage their successors in the same document.
-//  2. Enable versioning.
-//  3. Activate the staged rules.
+//  1. Stop the bucket's writes, and wait until the mirror has sent all changes.
+//  2. Remove the rules, and stage their successors in the same document.
+//  3. Enable versioning.
+//  4. Activate the staged rules, which lets the writes continue.
 //
-// After an interruption, the leader completes the remaining steps. Until then, every node reports the
-// destinations as failing.
+// After an interruption, the leader undoes step 1, or completes the steps after step 2. While rules
+// are staged, every node reports their destinations as failing.
 
 const (
-	resumeEvery   = 30 * time.Second       // between attempts to activate staged rules
+	resumeEvery   = 30 * time.Second       // between checks for interrupted requests
+	retryEvery    = 2 * time.Second        // likewise, while there is one
 	idlePollEvery = 100 * time.Millisecond // between the surveys of a mirror that is being written
 )
 
@@ -52,6 +55,8 @@ func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioni
 
 	switch {
 	case b.Config.StagedReplication() != nil: // An earlier request was interrupted.
+	case b.Config.WriteHold() != "":
+		return nil, errs.E(op, errs.Conflict, "another request is replacing the rules, or was interrupted; try again in a minute")
 	case b.Config.Replication() == nil:
 		return nil, errs.E(op, errs.NotFound, "the bucket "+b.Name+" has no replication rules: enable its versioning with any S3 client")
 	case b.Versioning == bucket.Enabled:
@@ -73,9 +78,7 @@ func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioni
 	if err := s.activateStaged(ctx, b.Name); err != nil {
 		return nil, errs.E(op, errs.KindOf(err), errs.Public(err)+"; "+stagedProblem(b.Name))
 	}
-	return s.report(ctx, b.Name, "enabled versioning; all objects that match a rule will be sent again",
-		"the status does not cover writes that ran during this request; "+
-			"once the copy is complete, check it with `ostraka admin compare REMOTE/BUCKET "+b.Name+" --current`")
+	return s.report(ctx, b.Name, "enabled versioning; all objects that match a rule will be sent again")
 }
 
 // checkVersionedRules returns an error unless next can replace the rules of the mirrored bucket b now.
@@ -100,26 +103,42 @@ func (s *Service) checkVersionedRules(ctx context.Context, b object.Bucket, next
 			return err
 		}
 	}
-	return s.awaitIdleMirror(ctx, b.Name)
+
+	// Writes must not stop for a destination that is unreachable or far behind.
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	if _, err := s.sender.Wait(ctx, b.Name); err != nil {
+		return mirrorError(ctx, b.Name, err)
+	}
+	return nil
 }
 
 // awaitIdleMirror waits until a survey finds no pending change. A pending deletion would be dropped
 // with its rule. A pending overwrite would be sent as a null version, which an Ostraka destination
 // stores below the mirror's outdated copy.
+//
+// Unlike Sender.Wait, it does not wait for the scan of existing objects, which the hold has restarted.
 func (s *Service) awaitIdleMirror(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	_, err := s.sender.Wait(ctx, name)
-	for err == nil {
-		var surveys []replicate.Status
-		surveys, err = s.sender.Survey(ctx, name)
-		if err == nil && !slices.ContainsFunc(surveys, func(x replicate.Status) bool { return x.Pending > 0 }) {
+	hasChanges := func(x replicate.Status) bool { return x.Pending > 0 || x.Failed > 0 }
+	for {
+		surveys, err := s.sender.Survey(ctx, name)
+		isIdle := err == nil && !slices.ContainsFunc(surveys, hasChanges)
+		if isIdle {
+			isIdle, err = s.sender.Confirm(ctx, name, surveys)
+		}
+		if isIdle && err == nil {
 			return nil
 		}
-		if !retry.Sleep(ctx, idlePollEvery) {
-			break
+		if errs.Is(err, errs.Precondition) || !retry.Sleep(ctx, idlePollEvery) {
+			return mirrorError(ctx, name, err)
 		}
 	}
+}
+
+// mirrorError explains why a wait for the mirror has failed.
+func mirrorError(ctx context.Context, name string, err error) error {
 	if ctx.Err() != nil {
 		return errs.E(op, errs.Precondition, "the destination has not received all changes yet: "+
 			"pause the writes to the bucket, and try again when the copy is up to date")
@@ -127,19 +146,40 @@ func (s *Service) awaitIdleMirror(ctx context.Context, name string) error {
 	return errs.E(op, errs.KindOf(err), errs.Public(err)+"; see `ostraka admin replication status "+name+"`")
 }
 
-// stage removes the rules of b, and stores next as their successors. This is the commit point.
-func (s *Service) stage(ctx context.Context, b object.Bucket, next *bucket.Replication) error {
+// stage runs steps 1 and 2: it removes the rules of b, and stores next as their successors.
+func (s *Service) stage(ctx context.Context, b object.Bucket, next *bucket.Replication) (err error) {
+	id := rand.Text()
+	defer func() {
+		if err != nil {
+			s.endWriteHold(context.WithoutCancel(ctx), b, id)
+		}
+	}()
+
+	held := b.Config.WithWriteHold(id)
+	if err := s.swapRules(ctx, b, b.Config.Document(bucket.ReplicationDocument), held); err != nil {
+		return err
+	}
+	if err := s.awaitIdleMirror(ctx, b.Name); err != nil {
+		return err
+	}
+	return s.swapRules(ctx, b, held, b.Config.WithStagedReplication(next)) // This is the commit point.
+}
+
+// swapRules replaces the replication document of b, if it still has the contents from.
+func (s *Service) swapRules(ctx context.Context, b object.Bucket, from, to []byte) error {
 	return s.env.Engine.Objects.ChangeBucketConfig(ctx, b, bucket.ReplicationDocument, func(c *bucket.Config) ([]byte, error) {
-		if !bytes.Equal(c.Document(bucket.ReplicationDocument), b.Config.Document(bucket.ReplicationDocument)) {
+		if !bytes.Equal(c.Document(bucket.ReplicationDocument), from) {
 			return nil, errs.E(op, errs.Conflict, "another request has changed the replication rules; try again")
 		}
-		return c.WithStagedReplication(next), nil
+		return to, nil
 	})
 }
 
 // activateStaged enables versioning and activates the staged rules, if the bucket has any. It can be
 // repeated, and can run concurrently.
 func (s *Service) activateStaged(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, resumeEvery)
+	defer cancel()
 	objects := s.env.Engine.Objects
 	b, err := objects.LatestBucket(ctx, name)
 	if err != nil || b.Config.StagedReplication() == nil {
@@ -156,18 +196,26 @@ func (s *Service) activateStaged(ctx context.Context, name string) error {
 	})
 }
 
-// resumeStaged completes the interrupted requests on the leader, until ctx is done.
+// resumeStaged undoes or completes the interrupted requests on the leader, until ctx is done.
 func (s *Service) resumeStaged(ctx context.Context) {
+	var holds map[string]time.Time
 	for {
 		changed := s.env.Control.Changed()
 		if s.env.Control.Leads() {
+			holds = s.endAbandonedHolds(ctx, holds)
 			for _, b := range s.stagedBuckets() {
 				if err := s.activateStaged(ctx, b.Name); err != nil && ctx.Err() == nil {
 					s.env.Logger.Warn("failed to enable versioning and restart replication; will retry", "bucket", b.Name, "err", err)
 				}
 			}
 		}
-		if !tick.AwaitChange(ctx, changed, resumeEvery) {
+
+		// An election is no change of the state, so poll while a bucket rejects writes.
+		limit := resumeEvery
+		if slices.ContainsFunc(s.env.Control.State().Buckets(), func(b object.Bucket) bool { return b.Config.ReplacesMirror() }) {
+			limit = retryEvery
+		}
+		if !tick.AwaitChange(ctx, changed, limit) {
 			return
 		}
 	}
@@ -199,6 +247,6 @@ func (s *Service) stagedTargets() (list []admin.FailingTarget) {
 }
 
 func stagedProblem(name string) string {
-	return "replication has stopped until the server has enabled versioning; " +
+	return "writes and replication have stopped until the server has enabled versioning; " +
 		"if this lasts, run `ostraka admin replication enable-versioning " + name + "`"
 }

@@ -21,7 +21,7 @@ export default {
     versioning: 'Enable versioning.',
     mirror: (destinations: string[]) =>
       `Enable versioning, and replace the backup rule for ${destinations.join(' and ')} with a versioned one. ` +
-      'All objects are copied again, which can double the backup’s size. Pause writes to the bucket until this step is done.',
+      'All objects are copied again, which can double the backup’s size. Applications may have to retry their writes for a few seconds.',
     lock: 'Enable Object Lock, without a default retention. You can never disable it or versioning again.',
     window: (length: string) => `Set a strict undo window of ${length}. Shortening it takes ${length}, unless you do it on a server.`,
     cleanUp: 'Add the lifecycle rule.',
