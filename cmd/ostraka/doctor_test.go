@@ -33,6 +33,7 @@ func exampleFindings() []doctor.Finding {
 		doctor.Memory(1),
 		[]doctor.Finding{doctor.UnreadableShards(1, 2, 3)},
 		doctor.LostWrites([]uint16{1, 2}),
+		[]doctor.Finding{doctor.KeptDatabases(1, []string{"/mnt/d1/meta/retired-1-1"}, 1<<20)},
 		doctor.ChangedKMSKeys([]string{"ledger"}),
 		[]doctor.Finding{doctor.FailingConnections("n2", "a reason")},
 		[]doctor.Finding{
