@@ -169,7 +169,8 @@ func (x *stepTrial) releaseAfterRepair() {
 	}
 	for _, path := range x.machine.paths {
 		if id := x.identity(path); len(id.OldDatabases) > 0 {
-			x.ostraka("admin", "drive", "release-databases", fmt.Sprint(id.Num), "--yes")
+			// After a lasting fault, the drive takes a while to return.
+			x.await(func() bool { return x.ostraka("admin", "drive", "release-databases", fmt.Sprint(id.Num), "--yes") })
 		}
 	}
 }
