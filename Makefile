@@ -128,9 +128,10 @@ race: race-single race-parallel race-sim ## run the unit tests and simulations u
 race = export CGO_ENABLED=1; packages=$$($(1)); [ -z "$$packages" ] || { $(call gotest,$@) -race -timeout 60m $(2) $$packages; }
 RACE_UNITS = $(filter-out $(MODULE)/sim,$(CONCURRENT))
 
+# The nightly targets run the skipped simulations under the race detector.
 race-single:
 	@.ci/tools cc slapd
-	@$(call race,.ci/race single $(RACE_UNITS),-short -cpu 1 -skip '$(SIM_TESTS)')
+	@$(call race,.ci/race single $(RACE_UNITS),-short -cpu 1 -skip '$(SIM_TESTS)|^TestEveryStep')
 
 race-parallel:
 	@.ci/tools cc slapd
@@ -216,6 +217,7 @@ nightly-sim:
 	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -timeout 30m -run '$(SIM_TESTS)' ./metadata ./cmd/ostraka
 nightly-steps:
 	$(MAKE) --no-print-directory steps FROM=$(NIGHTLY_SEED)
+	CGO_ENABLED=1 go test -count=1 -race -cpu 1 -short -timeout 30m -run '^TestEveryStep$$' ./cmd/ostraka
 nightly-replay: replay-check
 	$(MAKE) --no-print-directory replay-check GOTOOLCHAIN=$(RELEASE_GO)
 nightly-long: loops integration
