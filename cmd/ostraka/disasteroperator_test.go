@@ -32,11 +32,8 @@ func (x *disaster) followDoctor() {
 			x.tracef("doctor: %s", text)
 		}
 		previous = text
-		busy := slices.ContainsFunc(diagnosis.Findings, func(f doctor.Finding) bool {
-			return f.Code == doctor.Repairing || f.Code == doctor.NotVerified
-		})
 		switch {
-		case !diagnosis.NeedsAttention && !busy:
+		case !diagnosis.NeedsAttention && !hasPendingRepairs(diagnosis):
 			return
 		case actions == maxActions || time.Since(acted) > maxWaiting:
 			x.failf("the doctor's advice leads nowhere after %d actions: %s", actions, text)
@@ -48,6 +45,12 @@ func (x *disaster) followDoctor() {
 			time.Sleep(min(consultWait+time.Since(acted)/4, time.Minute))
 		}
 	}
+}
+
+func hasPendingRepairs(diagnosis doctor.Diagnosis) bool {
+	return slices.ContainsFunc(diagnosis.Findings, func(f doctor.Finding) bool {
+		return f.Code == doctor.Repairing || f.Code == doctor.NotVerified
+	})
 }
 
 // consult runs the doctor, and also returns its findings as text.
@@ -73,6 +76,9 @@ func (x *disaster) consultAt(m *simMachine) (diagnosis doctor.Diagnosis, text st
 // there is one.
 func (x *disaster) followFirst(diagnosis doctor.Diagnosis) (acted bool) {
 	for _, f := range diagnosis.Findings {
+		if f.Code == doctor.OldDatabasesKept && hasPendingRepairs(diagnosis) {
+			continue // The advice is to wait for them first.
+		}
 		i := slices.IndexFunc(f.Branches, func(b doctor.Branch) bool { return x.answer(b.If, f) })
 		if i < 0 {
 			x.failf("no branch of %s applies", f.Code)
@@ -216,6 +222,9 @@ func (x *disaster) runAdvised(step doctor.Step) bool {
 	if destructive && x.tolerable {
 		x.failf("the doctor advises `%s` after a tolerable disaster", step.Shell())
 		return false
+	}
+	if slices.Contains(args, "release-databases") || slices.Contains(args, "discard-unreadable") {
+		args = append(args, "--yes") // The operator confirms the prompt.
 	}
 	if name == "admin lost release" {
 		x.checkShardsKept()

@@ -10,8 +10,8 @@ const OldDatabasesKept = "OLD_DATABASES_KEPT"
 
 // KeptDatabases returns the finding for a drive that keeps size bytes of old metadata databases.
 func KeptDatabases(drive uint16, paths []string, size int64) Finding {
-	review := manual(Review, "Check that no objects are missing. The old databases can have their last copies. "+
-		"They also contain deleted objects and revoked keys.")
+	review := manual(Review, "Wait until all repairs have finished, and check that no objects are missing. "+
+		"The old databases can have their last copies. They also contain deleted objects and revoked keys.")
 	return Finding{
 		Code:     OldDatabasesKept,
 		Severity: Info,
