@@ -29,6 +29,8 @@ func (p *Passes) ReadWorkLists(ctx context.Context) ([]*repairTask, error) {
 	return p.readWorkLists(ctx)
 }
 
+func (p *Passes) RunTask(ctx context.Context, task *repairTask) { p.runTask(ctx, task) }
+
 func (r *Repairs) RepairRegister(ctx context.Context, task *repairTask) (repairOutcome, error) {
 	return r.repairRegister(ctx, task)
 }

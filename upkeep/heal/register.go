@@ -84,7 +84,7 @@ func (r *Repairs) repairRegister(ctx context.Context, task *repairTask) (repairO
 	// unchanged, the repair is complete. Otherwise the next round examines only the data that was
 	// added since. A register that keeps changing is finished with the last state that was
 	// repaired.
-	shards := newShardReport(task.earlier)
+	shards := newShardReport(task.earlier, layout)
 	var last *repairedState // the last round that succeeded
 	for range maxRepairRounds {
 		earlierRows := len(task.repairRows)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // This file has the decisions of a register's repair, without I/O. register.go collects the facts
@@ -43,10 +44,11 @@ type shardReport struct {
 	hasWriteOff     bool                    // A version has a write-off, which may be void.
 }
 
-// newShardReport returns an empty report. If earlier is not nil, the report takes over its results.
-func newShardReport(earlier *verification) shardReport {
+// newShardReport returns an empty report. If earlier is not nil, the report takes over its results,
+// unless the layout has changed since. Another drive may then have the slot of an offline one.
+func newShardReport(earlier *verification, layout *placement.Layout) shardReport {
 	report := shardReport{examined: map[erasure.DataID]bool{}, lost: lostChunks{}}
-	if earlier == nil || len(earlier.intactData) == 0 {
+	if earlier == nil || earlier.layoutNumber != layout.Number() || len(earlier.intactData) == 0 {
 		return report
 	}
 

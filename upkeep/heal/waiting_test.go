@@ -136,6 +136,36 @@ func TestVersionsWithSeveralChunksAreVerifiedOnce(t *testing.T) {
 	o.Whole("k")
 }
 
+// A pass can take minutes, so the layout can change between its start and one of its repairs. If the
+// repair took over the earlier verification, a busy key would wait for the retired drive forever.
+func TestWaitEndsIfTheOfflineDriveIsReplacedDuringAPass(t *testing.T) {
+	t.Parallel()
+	o := newWorld(t, object.Enabled).startOutage("k")
+	o.Put("k", severalChunks)
+	o.idle()
+	o.Put("k", severalChunks)
+	o.Settle()
+	o.Clock.Pass(time.Hour)
+	passes := o.Healer.Parts.Passes
+	tasks, err := passes.ReadWorkLists(t.Context())
+	if err != nil || len(tasks) != 1 {
+		t.Fatalf("test setup: got %d tasks and the error %v, want one task", len(tasks), err)
+	}
+
+	o.Replace(o.offline, 5)
+	o.Rebuilt()
+	before := o.verifications.Load()
+	passes.RunTask(t.Context(), tasks[0])
+
+	if count, want := o.verifications.Load()-before, int32(2*3*4); count != want {
+		t.Errorf("the repair verified %d shards, want all %d of both versions", count, want)
+	}
+	if blocked := passes.CurrentStatus().Blocked; blocked != 0 {
+		t.Errorf("after the replacement, %d records wait for offline drives, want 0", blocked)
+	}
+	o.Whole("k")
+}
+
 // A drive that does not know the layout lists the first member in its report. A later write must
 // not hide that report, although the row then lists only the offline drive.
 func TestDamageToWaitingRecordIsRepaired(t *testing.T) {

@@ -63,7 +63,8 @@ type repairTask struct {
 	own        bool          // This process repairs the register first; see Passes.markOwnTasks.
 	small      bool          // The register is known to have at most smallTaskBytes of data.
 	verified   *verification // nil unless the register was verified
-	// earlier is a previous verification that is still valid, or nil. Its data is not read again.
+	// earlier is a previous verification that was valid when the pass began, or nil. Its data is not
+	// read again in the same layout.
 	earlier *verification
 	// If the verified state lists released data, one of these is set by the attempt to delete it.
 	deadDataRemains, deadDataDeleted bool
