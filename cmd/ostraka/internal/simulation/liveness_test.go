@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -10,6 +11,7 @@ import (
 	"maps"
 	"math"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -62,7 +64,7 @@ func storeOf(seed uint64) livenessStore {
 
 // TestSimLiveness runs the liveness phase on a new store, which is cheaper than after a disaster.
 func TestSimLiveness(t *testing.T) {
-	expected := []string{"struck during a sync", "requests verified"}
+	expected := []string{"struck during a sync", "struck during a switch of epochs", "requests verified"}
 	for _, job := range livenessJobs {
 		expected = append(expected, "job: "+job.name)
 	}
@@ -217,6 +219,16 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 	delay := time.Duration(l.rng.Int64N(int64(10 * time.Second)))
 	m := l.anyMachine()
 
+	// Partitions are blocked during only a few of a job's syncs, so half of the runs aim at those.
+	situation := "struck during a sync"
+	var counts func() bool
+	if (l.newDisk != nil || l.planned != nil) && l.rng.IntN(2) == 0 {
+		const mostSyncsOfASwitch = 12
+		situation = "struck during a switch of epochs"
+		counts = isSwitchingEpochs
+		syncs = 1 + l.rng.Int64N(mostSyncsOfASwitch)
+	}
+
 	var faultsBegan atomic.Bool // The first fault can fail the command before struck is closed.
 	struck := make(chan struct{})
 	strike := sync.OnceFunc(func() {
@@ -228,8 +240,9 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 		}
 		close(struck)
 	})
-	l.fs.atSync(syncs, func() {
-		l.count("struck during a sync")
+	l.fs.atSync(syncs, counts, func() {
+		l.count(situation)
+		l.tracef("%s", situation)
 		strike()
 	})
 	timer := time.AfterFunc(delay, strike)
@@ -248,7 +261,7 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 		}
 	})
 	<-struck
-	l.fs.atSync(0, nil)
+	l.fs.atSync(0, nil, nil)
 	l.tracef("the faults strike, at sync %d or after %v", syncs, delay)
 	if d := l.newDisk; d != nil {
 		if identity := disk.Inspect(l.fs.real, d.path).Identity; identity != nil {
@@ -258,6 +271,18 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 	for _, o := range onsets {
 		if o.complete != nil {
 			o.complete()
+		}
+	}
+}
+
+// isSwitchingEpochs reports whether any server is in the part of a membership change that blocks
+// partitions. That part takes no virtual time and logs nothing, so only its stack shows it.
+func isSwitchingEpochs() bool {
+	const function = "reconfig.(*swapRun).switchEpochs"
+	for size := 1 << 20; ; size *= 2 {
+		stacks := make([]byte, size)
+		if n := runtime.Stack(stacks, true); n < size {
+			return bytes.Contains(stacks[:n], []byte(function))
 		}
 	}
 }

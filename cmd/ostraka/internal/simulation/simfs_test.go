@@ -44,6 +44,8 @@ type simFS struct {
 	// trigger is called before the sync at which syncsToTrigger reaches zero.
 	trigger        func()
 	syncsToTrigger int64
+	// syncCounts, if set, reports whether the current sync counts toward the trigger.
+	syncCounts func() bool
 }
 
 func newSimFS(real vfs.FS, beforeSync func()) *simFS {
@@ -55,17 +57,23 @@ func newSimFS(real vfs.FS, beforeSync func()) *simFS {
 	return s
 }
 
-// atSync arranges for f to be called before the nth sync from now. If n is 0, it cancels the call.
-func (s *simFS) atSync(n int64, f func()) {
+// atSync arranges for f to be called before the nth sync from now. If counts is not nil, only the syncs
+// for which it returns true are counted. If n is 0, atSync cancels the call.
+func (s *simFS) atSync(n int64, counts func() bool, f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.syncsToTrigger = n
+	s.syncCounts = counts
 	s.trigger = f
 }
 
 // countSync calls the trigger if it is due.
 func (s *simFS) countSync() {
 	s.mu.Lock()
+	if s.syncCounts != nil && !s.syncCounts() {
+		s.mu.Unlock()
+		return
+	}
 	s.syncsToTrigger--
 	due := s.syncsToTrigger == 0
 	trigger := s.trigger
