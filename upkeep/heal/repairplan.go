@@ -44,8 +44,8 @@ type shardReport struct {
 	hasWriteOff     bool                    // A version has a write-off, which may be void.
 }
 
-// newShardReport returns an empty report. If earlier is not nil, the report takes over its results,
-// unless the layout has changed since. Another drive may then have the slot of an offline one.
+// newShardReport returns an empty report. If earlier is from the same layout, the report reuses its
+// results. In a later layout, another drive may have the slot of an offline one. earlier may be nil.
 func newShardReport(earlier *verification, layout *placement.Layout) shardReport {
 	report := shardReport{examined: map[erasure.DataID]bool{}, lost: lostChunks{}}
 	if earlier == nil || earlier.layoutNumber != layout.Number() || len(earlier.intactData) == 0 {

@@ -64,7 +64,7 @@ func storeOf(seed uint64) livenessStore {
 
 // TestSimLiveness runs the liveness phase on a new store, which is cheaper than after a disaster.
 func TestSimLiveness(t *testing.T) {
-	expected := []string{"struck during a sync", "struck during a switch of epochs", "requests verified"}
+	expected := []string{"struck during a sync", "struck during an epoch change", "requests verified"}
 	for _, job := range livenessJobs {
 		expected = append(expected, "job: "+job.name)
 	}
@@ -219,14 +219,14 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 	delay := time.Duration(l.rng.Int64N(int64(10 * time.Second)))
 	m := l.anyMachine()
 
-	// Partitions are blocked during only a few of a job's syncs, so half of the runs aim at those.
+	// Partitions are blocked during only a few syncs, so half of the replacements and plans aim at those.
 	situation := "struck during a sync"
 	var counts func() bool
 	if (l.newDisk != nil || l.planned != nil) && l.rng.IntN(2) == 0 {
-		const mostSyncsOfASwitch = 12
-		situation = "struck during a switch of epochs"
+		const mostSyncsOfAChange = 12
+		situation = "struck during an epoch change"
 		counts = isSwitchingEpochs
-		syncs = 1 + l.rng.Int64N(mostSyncsOfASwitch)
+		syncs = 1 + l.rng.Int64N(mostSyncsOfAChange)
 	}
 
 	var faultsBegan atomic.Bool // The first fault can fail the command before struck is closed.
@@ -276,7 +276,7 @@ func (l *liveness) startJob(command []string, onsets []*onset) {
 }
 
 // isSwitchingEpochs reports whether any server is in the part of a membership change that blocks
-// partitions. That part takes no virtual time and logs nothing, so only its stack shows it.
+// partitions. That part logs nothing and usually takes no virtual time, so only its stack shows it.
 func isSwitchingEpochs() bool {
 	const function = "reconfig.(*swapRun).switchEpochs"
 	for size := 1 << 20; ; size *= 2 {

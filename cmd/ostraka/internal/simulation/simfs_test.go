@@ -57,8 +57,8 @@ func newSimFS(real vfs.FS, beforeSync func()) *simFS {
 	return s
 }
 
-// atSync arranges for f to be called before the nth sync from now. If counts is not nil, only the syncs
-// for which it returns true are counted. If n is 0, atSync cancels the call.
+// atSync arranges for f to be called before the nth sync from now. If counts is not nil, only the
+// syncs for which it returns true are counted. If n is 0, atSync cancels the call.
 func (s *simFS) atSync(n int64, counts func() bool, f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
