@@ -56,7 +56,15 @@ func damageRandomly(x *damagedStore, sectors *faultfs.Sectors) {
 	drive := x.rng.IntN(len(x.cfg.Drives))
 	files := x.filesByKind(drive)
 	kinds := slices.Sorted(maps.Keys(files))
-	for _, kind := range []string{"N.sst", "N.blob", "N.log", "MANIFEST-N", "OPTIONS-N", "N.pack", "shard file", "ostraka.json", "ostraka.sums"} {
+	wantKinds := []string{"N.sst", "N.blob", "N.log", "MANIFEST-N", "OPTIONS-N", "shard file", "ostraka.json", "ostraka.sums"}
+	hasHoles, err := vfsx.CanPunch(vfs.Default, x.cfg.Drives[drive])
+	if err != nil {
+		x.Fatal(err)
+	}
+	if hasHoles { // Otherwise, as on macOS, the drive writes no packs.
+		wantKinds = append(wantKinds, "N.pack")
+	}
+	for _, kind := range wantKinds {
 		if files[kind] == nil {
 			x.Fatalf("the drive has the kinds of file %q, want also %s", kinds, kind)
 		}
