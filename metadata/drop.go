@@ -180,7 +180,7 @@ func (t *Tombstone) evaluate() {
 // neededUntil returns the value of NeededUntil for a tombstone that all members have replied about.
 func (t *Tombstone) neededUntil() time.Time {
 	for _, r := range t.replies {
-		if r.Row == nil || t.Now.IsZero() {
+		if r == nil || r.Row == nil || t.Now.IsZero() {
 			continue
 		}
 		if until := neededUntil(r.Row, t.Now); until.After(t.Now) {

@@ -42,5 +42,7 @@ type mutations struct {
 	lostBody   bool // one drive does not write the inline copy with the state
 	// a new state references the inline copy of an earlier state that is not yet chosen
 	unsureBase bool
-	awayGone   bool // during a membership change, an offline member counts as retired
+	// a round, a read or a listing trusts a row whose tombstone may have been dropped
+	trustedBase, trustedRead, trustedListing bool
+	awayGone                                 bool // during a membership change, an offline member counts as retired
 }

@@ -57,8 +57,9 @@ type proposer struct {
 	abandoned bool   // the outcome can never be known
 	making    bool   // this round only gets p.base chosen, so that the next round can build on it
 	sure      Ballot // ID of the state that was chosen by the last round in which p.making was true
-	chosen    bool   // p.state is known to be chosen
-	preempted bool   // some round of the operation met a higher ballot
+	doubt     doubt
+	chosen    bool // p.state is known to be chosen
+	preempted bool // some round of the operation met a higher ballot
 
 	orphan     erasure.DataID // if not zero, the round searches for references to this data
 	referenced bool           // a reference to the data in p.orphan was found
@@ -370,6 +371,10 @@ func (p *proposer) choose() step {
 	if p.orphan != (erasure.DataID{}) && slices.ContainsFunc(p.promises, func(r *PrepareReply) bool { return r != nil && r.Names }) {
 		p.phase, p.referenced = phaseDone, true
 		return stepDone
+	}
+	if top != nil && p.doubts(top) && !p.mut.trustedBase {
+		p.doubt = doubt{state: top.State.ID, round: p.ballot}
+		return p.retry()
 	}
 	chosen := top == nil || decided || carry >= p.q.W || top.State.ID == p.sure
 	low := floor
@@ -691,10 +696,11 @@ func (p *proposer) allMembersHadDecidedState() bool {
 
 // topRow is the outcome of a quorum read.
 type topRow struct {
-	row     *Row // nil if the register is absent
-	chosen  bool
-	holders []int // indexes of the members that hold the state
-	highest Ballot
+	row      *Row // nil if the register is absent
+	chosen   bool
+	doubtful bool  // the key may have been deleted since; see doubt.go
+	holders  []int // indexes of the members that hold the state
+	highest  Ballot
 }
 
 // evaluateRead evaluates the replies to a read. A nil entry is a drive that has not responded. The
@@ -737,5 +743,6 @@ func evaluateRead(q placement.Quorum, replies []*ReadReply) (top topRow, enough 
 		top.chosen = top.chosen || r.Row.Decided
 	}
 	top.chosen = top.chosen || carry >= q.W
+	top.doubtful = isDoubtful(q, top.row, replies)
 	return top, true
 }

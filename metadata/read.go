@@ -33,7 +33,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 		return nil, err
 	}
 	r.probe() // Occasionally measure the response time of a drive that the read did not need.
-	if r.top.chosen {
+	if r.top.isResult(topRow{}) {
 		return r.view(ctx)
 	}
 
@@ -51,7 +51,7 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	if err := second.collect(ctx); err != nil {
 		return nil, err
 	}
-	if second.top.chosen {
+	if second.top.isResult(r.top) {
 		return second.view(ctx)
 	}
 	return c.resolve(ctx, &g, &a, &o, second.top.highest)

@@ -63,17 +63,23 @@ func (l *listing) group(key []byte) placement.Group {
 	return layout.Group(layout.PartitionOf(l.o.Bucket, key))
 }
 
-// members returns a function that reports whether a drive is a member of a key's partition. Calls
-// for one key are consecutive, so the function caches the last lookup.
-func (l *listing) members() func(key []byte, drive uint16) bool {
+// newMerger returns the merger for one page. Its lookups for one key are consecutive, so it caches the
+// last key's partition.
+func (l *listing) newMerger() merger {
 	var last []byte
-	var drives []uint16
-	return func(key []byte, drive uint16) bool {
-		if drives == nil || !bytes.Equal(key, last) {
+	var group placement.Group
+	groupOf := func(key []byte) *placement.Group {
+		if group.Drives == nil || !bytes.Equal(key, last) {
 			last = key
-			drives = l.group(key).Drives
+			group = l.group(key)
 		}
-		return slices.Contains(drives, drive)
+		return &group
+	}
+	return merger{
+		member: func(key []byte, drive uint16) bool { return slices.Contains(groupOf(key).Drives, drive) },
+		quorum: func(key []byte) placement.Quorum { return groupOf(key).Quorum },
+		brief:  l.o.Brief,
+		reuse:  l.o.Each != nil,
 	}
 }
 
@@ -106,7 +112,7 @@ func (l *listing) page(ctx context.Context) (ScanPage, error) {
 	limit := pageLimit(l.o.Limit)
 	b := pageBuilder{
 		l:      l,
-		merger: merger{member: l.members(), brief: l.o.Brief, reuse: l.o.Each != nil},
+		merger: l.newMerger(),
 		limit:  limit,
 		need:   limit + 1, // One extra item shows whether the page is truncated.
 	}
@@ -120,12 +126,12 @@ func (l *listing) page(ctx context.Context) (ScanPage, error) {
 // missed many deletions, merging all rows is cheaper than one read for each of its stale rows.
 func (l *listing) stopOmitting(ctx context.Context, m *merger, need int) error {
 	l.omit = false
-	m.quorum = nil
+	m.omitting = false
 	return l.restart(ctx, m, need)
 }
 
 // restart discards the buffered entries, and queries the cover again from the last merged entry.
 func (l *listing) restart(ctx context.Context, m *merger, need int) error {
-	*m = merger{member: m.member, brief: m.brief, reuse: m.reuse, quorum: m.quorum, last: m.last}
+	*m = merger{member: m.member, brief: m.brief, reuse: m.reuse, quorum: m.quorum, omitting: m.omitting, last: m.last}
 	return l.gather(ctx, m, l.planScans(l.cover.Drives(), m.last, need), need)
 }

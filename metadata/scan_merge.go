@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/metadata/record"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // merger incrementally merges the sorted pages that drives return for a listing. A drive that runs
@@ -16,7 +17,7 @@ import (
 // A name (a key or a common prefix) is merged only after every drive has reported its entries up to
 // that name. If a drive has more entries to send, merging therefore pauses at the last entry
 // received from that drive. All drives replied after the listing started, so merging a key is
-// equivalent to reading the key from all of them.
+// equivalent to reading the key from all of them, except that the replies have no floors.
 //
 // A merger does no I/O and is not safe for concurrent use.
 type merger struct {
@@ -25,10 +26,12 @@ type merger struct {
 	member func(key []byte, drive uint16) bool
 	brief  bool // skip the fields that object listings do not show when decoding rows
 	reuse  bool // each call of the next method may overwrite the result of the previous call
-	// quorum returns the read quorum of a key. It is nil until drives are allowed to omit deleted
-	// keys. From then on, a drive that returns no row for a key may have omitted a newer deletion.
-	// A key is therefore known to exist only if a quorum of drives returned rows for it.
-	quorum func(key []byte) int
+	// quorum returns the quorums of the key's partition.
+	quorum func(key []byte) placement.Quorum
+	// omitting is true once drives are allowed to omit deleted keys. From then on, a drive that returns
+	// no row for a key may have omitted a newer deletion. A key is therefore known to exist only if a
+	// read quorum of drives returned rows for it.
+	omitting bool
 	// number of candidates that need a read only because a drive may have omitted a deletion
 	extraReads int
 	sources    []scanSource
@@ -73,7 +76,7 @@ type candidate struct {
 	addr   Address
 	prefix []byte
 	row    *Row // the newest row seen for addr
-	// chosen is true if the row is known to be chosen and no queried member has a newer row.
+	// chosen is true if the row is known to be chosen and no queried member has had a newer row.
 	chosen bool
 	// unknown is set for a common prefix if the search for a live key under it was abandoned.
 	unknown bool
@@ -213,11 +216,8 @@ func (m *merger) next(most int) []candidate {
 				rows[len(rows)-1] = Row{}
 				c.row, c.chosen = &rows[len(rows)-1], false
 			}
-			// Only a live key needs a quorum of rows. If the newest row is a deletion, omitted rows
-			// cannot change the result, because they are deletions too.
-			if m.quorum != nil && c.chosen && c.prefix == nil && c.row.State.Current.IsActive() && votes < m.quorum(c.addr.Key) {
+			if c.chosen && m.mayBeDeleted(&c, votes) {
 				c.chosen = false
-				m.extraReads++
 			}
 		}
 		if c.row != nil || c.prefix != nil {
@@ -225,6 +225,21 @@ func (m *merger) next(most int) []candidate {
 		}
 	}
 	return list
+}
+
+// mayBeDeleted reports whether members that have returned no row for c may have had a newer deletion. The
+// argument votes is the number of members that have returned a row.
+func (m *merger) mayBeDeleted(c *candidate, votes int) bool {
+	current := c.row.State.Current
+	if current == nil || m.omitting && !current.IsActive() {
+		return false // The key is not listed in either case.
+	}
+	q := m.quorum(c.addr.Key)
+	if m.omitting && c.prefix == nil && votes < q.R {
+		m.extraReads++
+		return true
+	}
+	return !rulesOutDeletion(q, votes) // They may have dropped a tombstone; see doubt.go.
 }
 
 // loserTree finds the source with the smallest entry. It is a tournament tree of losers, so each

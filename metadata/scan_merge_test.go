@@ -19,13 +19,23 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// sortedDrive is a fake drive that serves Scan requests from a sorted list of rows.
+// sortedDrive is a fake drive that serves Scan and Read requests from a sorted list of rows.
 type sortedDrive struct {
-	Replica // nil, because the tests call only Scan
+	Replica // nil, because the tests call only those methods
 	rows    []ScanEntry
 	fails   func() bool
 	sent    *atomic.Int64
 	asked   *atomic.Int64
+}
+
+func (d *sortedDrive) Read(_ context.Context, m *ReadRequest) (*ReadReply, error) {
+	d.asked.Add(1)
+	for i := range d.rows {
+		if sameAddress(&d.rows[i].Address, &m.Address) {
+			return &ReadReply{Row: d.rows[i].Row}, nil
+		}
+	}
+	return &ReadReply{}, nil
 }
 
 func (d *sortedDrive) Scan(_ context.Context, m *ScanRequest) (*ScanReply, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata/record"
+	"github.com/ostraka/ostraka/placement"
 )
 
 // testNodes puts the drives of a cluster on remote nodes.
@@ -160,7 +161,7 @@ func TestListingsMergedOnNodesEqualUnmergedListings(t *testing.T) {
 // reader selects nor its decision to confirm that row with a quorum read.
 func TestMergingOnNodesPreservesCandidates(t *testing.T) {
 	member := func(key []byte, drive uint16) bool { return (int(key[len(key)-1])+int(drive))%4 > 0 }
-	quorum := func([]byte) int { return 3 }
+	quorum := func([]byte) placement.Quorum { return placement.Quorum{N: 6, W: 5, R: 3} }
 	describe := func(m *merger) (list []string) {
 		for _, c := range m.next(100) {
 			var b Ballot
@@ -174,7 +175,8 @@ func TestMergingOnNodesPreservesCandidates(t *testing.T) {
 	for range 1000 {
 		seed := rand.Uint64()
 		rng := rand.New(rand.NewPCG(seed, 1))
-		direct, byNode := merger{member: member, quorum: quorum}, merger{member: member, quorum: quorum}
+		direct := merger{member: member, quorum: quorum, omitting: rng.IntN(2) == 0}
+		byNode := direct
 		for node := range uint16(3) {
 			g := &driveGroup{}
 			var pages []*ScanReply

@@ -155,7 +155,7 @@ func (b *pageBuilder) startOmitting() {
 	l := b.l
 	b.sparse = true
 	l.omit = true
-	b.merger.quorum = func(key []byte) int { return l.group(key).Quorum.R }
+	b.merger.omitting = true
 }
 
 // mayEndEarly reports whether the page has skipped so many deleted keys that it may be returned

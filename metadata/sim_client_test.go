@@ -525,7 +525,10 @@ type simRead struct {
 }
 
 // read finds the chosen state of a register.
-func (c *proc) read(reg *register, then func(simRead)) {
+func (c *proc) read(reg *register, then func(simRead)) { c.readAfter(topRow{}, reg, then) }
+
+// readAfter is like read. The argument earlier is the outcome of a first read that was doubtful.
+func (c *proc) readAfter(earlier topRow, reg *register, then func(simRead)) {
 	s := c.s
 	replies := make([]*ReadReply, c.group(reg.part).Quorum.N)
 	stage := c.wait(func() { then(simRead{}) })
@@ -538,7 +541,7 @@ func (c *proc) read(reg *register, then func(simRead)) {
 			case !c.on(stage):
 			case err == nil:
 				replies[pos] = simCarry(s, r)
-				c.judge(reg, replies, then)
+				c.judge(earlier, reg, replies, then)
 			case errs.Is(err, errs.Stale) && c.behind() && c.follow():
 				c.read(reg, then)
 			}
@@ -546,7 +549,7 @@ func (c *proc) read(reg *register, then func(simRead)) {
 	}
 }
 
-func (c *proc) judge(reg *register, replies []*ReadReply, then func(simRead)) {
+func (c *proc) judge(earlier topRow, reg *register, replies []*ReadReply, then func(simRead)) {
 	s := c.s
 	top, enough := evaluateRead(c.group(reg.part).Quorum, replies)
 	if !enough {
@@ -555,12 +558,17 @@ func (c *proc) judge(reg *register, replies []*ReadReply, then func(simRead)) {
 	if s.mut.noResolve {
 		top.chosen = true
 	}
+	if s.mut.trustedRead {
+		top.doubtful = false
+	}
 	if !top.chosen && s.rng.IntN(2) == 0 && slices.Contains(replies, nil) {
 		return // Wait for more replies.
 	}
 	c.stage++
 	switch {
-	case !top.chosen:
+	case top.chosen && top.doubtful && earlier.row == nil:
+		c.readAfter(top, reg, then)
+	case !top.isResult(earlier):
 		c.resolve(reg, top.highest, then)
 	case top.row == nil:
 		then(simRead{ok: true})
@@ -767,6 +775,13 @@ func (c *proc) scan(after []byte, fence uint64, each func(reg *register, row *Ro
 	l.first = 1 + s.rng.IntN(3)
 	l.m.member = func(key []byte, drive uint16) bool {
 		return c.layout[s.keys[key[1]-'0'].part].Position(drive) >= 0
+	}
+	l.m.quorum = func(key []byte) placement.Quorum {
+		q := c.layout[s.keys[key[1]-'0'].part].Quorum
+		if s.mut.trustedListing {
+			q.W = q.N // No member can then have missed a deletion.
+		}
+		return q
 	}
 	s.clock++
 	l.stage = c.wait(func() { then(false) })

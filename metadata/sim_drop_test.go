@@ -79,6 +79,73 @@ func (c *proc) dropStep(list []*Tombstone, step dropStep) {
 	}
 }
 
+// drawHastyHealing randomly decides whether this schedule has features.hasty. Like drawDrops, it uses its
+// own random generator.
+func (s *sim) drawHastyHealing(seed uint64) {
+	if s.mut.trustedBase || s.mut.trustedRead || s.mut.trustedListing {
+		s.with.hasty = true
+		s.with.tombstones = true
+	} else if s.mut == (mutations{}) {
+		s.with.hasty = rand.New(rand.NewPCG(seed, 59)).IntN(3) == 0
+	}
+}
+
+// healHastily repairs the deletions that a drive has missed, and drops their tombstones, while all other
+// messages are delayed. Random delays almost never let so many steps overtake a request.
+func (s *sim) healHastily(drive int) {
+	ctx := context.Background()
+	for _, reg := range s.regs {
+		g := &s.layout[reg.part]
+		position := g.Position(uint16(drive))
+		header := Header{Partition: g.Partition, Epoch: g.Epoch}
+		replies := s.readAllMembers(reg, header)
+		if position < 0 || slices.Contains(replies, nil) || replies[position].Row == nil || !isLive(replies[position].Row) {
+			continue
+		}
+		top, _ := evaluateRead(g.Quorum, replies)
+		if !top.chosen || !droppable(&top.row.State) {
+			continue
+		}
+
+		s.tr("healing repairs %s on drive%d, and drops its tombstone", reg.addr.Key, drive)
+		install := &InstallRequest{Header: header, Address: reg.addr, Row: *top.row, Whole: true}
+		install.Row.Decided = true
+		for _, member := range g.Drives {
+			if s.drives[member].acc.Install(ctx, install) == nil && s.rowAt(int(member), reg) == top.row.Ballot {
+				s.holds(int(member), reg, top.row.Ballot, g.Quorum.W)
+			}
+		}
+
+		replies = s.readAllMembers(reg, header)
+		ballot, ok := evaluateTombstone(replies, g.Quorum.N)
+		if !ok {
+			continue
+		}
+		floors, rows := dropOrder(replies)
+		for _, pos := range slices.Concat(floors, rows) {
+			err := s.drives[g.Drives[pos]].acc.Drop(ctx, &DropRequest{Header: header, Address: reg.addr, Ballot: ballot})
+			if err != nil {
+				break
+			}
+		}
+	}
+}
+
+// readAllMembers reads a register from each member. The reply of a member that is down or fails is nil.
+func (s *sim) readAllMembers(reg *register, header Header) []*ReadReply {
+	var replies []*ReadReply
+	for _, member := range s.layout[reg.part].Drives {
+		var reply *ReadReply
+		if a := s.drives[member].acc; a != nil {
+			if r, err := a.Read(context.Background(), &ReadRequest{Header: header, Address: reg.addr}); err == nil {
+				reply = r
+			}
+		}
+		replies = append(replies, reply)
+	}
+	return replies
+}
+
 // simDropper returns a as a Replica. If alone is true, the result does not implement ManyDropper.
 func simDropper(a *Acceptor, alone bool) Replica {
 	if alone {

@@ -42,7 +42,7 @@ import (
 //	34  delay, reorder, duplicate              sim.deliver
 //	35  clocks ±1 day, jumps                   features.skew: drives and gateways
 //	36  If-None-Match from many gateways       opInm
-//	40  DELETE with a drive down, it returns   opDel, sim.crash, proc.startDrop
+//	40  DELETE with a drive down, it returns   opDel, sim.crash, proc.startDrop; features.hasty
 //	41  Complete against re-upload, abort      sim_upload_test.go
 //	42  a drive is replaced, dead or live      sim_swap_test.go, mover
 //	    a member dies during the change        sim_turn_test.go

@@ -103,6 +103,7 @@ type features struct {
 	turns      bool // members are force-removed during a membership change
 	events     bool // changes create notification events
 	drops      bool // tombstones of many registers are dropped together
+	hasty      bool // healing repairs and drops a tombstone right after a member has sent its old row
 	// the ring omits finished operations and grows under contention; preempted catch-ups are retried
 	contention bool
 }
@@ -220,6 +221,7 @@ func newSim(seed uint64, cfg simConfig, mut mutations, trace bool) *sim {
 	s.drawSharing(seed)
 	s.drawEvents(seed)
 	s.drawDrops(seed)
+	s.drawHastyHealing(seed)
 	s.with.contention = mut == (mutations{}) && rand.New(rand.NewPCG(seed, 53)).IntN(2) == 0
 	if s.with.contention {
 		s.finished = new(finishedOps)
@@ -565,5 +567,8 @@ func (s *sim) deliver(i int, lost, doubled float64) {
 	}
 	if g := m.ask(d.acc); g != nil {
 		s.msgs = append(s.msgs, simMsg{drive: -1, from: m.drive, to: m.to, reply: g})
+	}
+	if s.with.hasty && (m.what == "read" || m.what == "prepare" || m.what == "scan") {
+		s.healHastily(m.drive)
 	}
 }
