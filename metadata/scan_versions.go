@@ -163,7 +163,7 @@ func (c *Client) readVersions(
 	for _, pos := range order {
 		request := &VersionsRequest{Address: *a, Below: below, Limit: limit, Listed: true, Brief: brief}
 		r, err := c.requestVersions(ctx, &g, pos, bucketEpoch, request)
-		if err == nil && r.Row != nil && (r.Row.State.ID == s.ID || r.Row.Decided && s.Index < r.Row.State.Index) {
+		if err == nil && r.Row != nil && (r.Row.State.ID == s.ID || r.Row.Decided && s.ID.Less(r.Row.State.ID)) {
 			return versionPage{&r.Row.State, r.Versions, r.More && len(r.Versions) > 0}, nil
 		}
 		if ctx.Err() != nil {

@@ -134,3 +134,32 @@ func TestVersionsOfConstantlyWrittenKeyAreListed(t *testing.T) {
 		})
 	}
 }
+
+// A member that is offline during a drop keeps the tombstone. After the key has been created again, that
+// tombstone is an earlier state, although it has the higher State.Index.
+func TestLeftoverTombstoneDoesNotHideVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, erasure.Profile{Data: 2, Parity: 1}, 1)
+		cl := c.client()
+		must(t, errors.Join(c.push(t.Context(), cl, "k", "a"), c.push(t.Context(), cl, "k", "b")))
+		must(t, errors.Join(c.pop(t.Context(), cl), c.pop(t.Context(), cl)))
+		time.Sleep(time.Second)
+		g := c.group("k")
+		tombstone := c.read(cl, "k").Ballot
+		for _, drive := range g.Drives[1:] {
+			header := Header{Drive: drive, Partition: g.Partition, Epoch: g.Epoch}
+			must(t, c.drives[drive-1].Drop(t.Context(), &DropRequest{Header: header, Address: addr("k"), Ballot: tombstone}))
+		}
+
+		first := int(g.Drives[0]) - 1
+		c.set(first, func(d *testDrive) { d.gone = true })
+		must(t, errors.Join(c.push(t.Context(), cl, "k", "1"), c.push(t.Context(), cl, "k", "2")))
+		time.Sleep(time.Second)
+		c.set(first, func(d *testDrive) { d.gone = false })
+
+		if got, want := c.listVersions(cl, ScanOptions{}), []string{"2*", "1"}; !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		must(t, cl.Close(t.Context()))
+	})
+}

@@ -364,3 +364,53 @@ func newBusyWorldWithOldData(t *testing.T) (*busyWorld, erasure.DataID) {
 	w.Settle()
 	return w, oldest
 }
+
+// A member can keep a tombstone that the others have dropped. After the key has been created again, that
+// tombstone is an earlier state, although it has the higher State.Index.
+func TestVersionWalkIgnoresALeftoverTombstone(t *testing.T) {
+	t.Parallel()
+	w := newBusyWorld(t, 3)
+	w.write = nil
+	for _, id := range w.versionIDs() {
+		if _, err := w.Store.Delete(t.Context(), "bkt", "busy", object.DeleteOptions{VersionID: &id}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.Settle()
+	l := w.Control.Layout()
+	g := l.Group(l.PartitionOf(busyKey.Bucket, busyKey.Key))
+	first, _ := w.World.Shards(g.Drives[0])
+	second, _ := w.World.Shards(g.Drives[1])
+	header := metadata.Header{Drive: first.Num(), Partition: g.Partition, Epoch: g.Epoch}
+	tombstone, err := first.Versions(t.Context(), &metadata.VersionsRequest{Header: header, Address: busyKey, Below: ^uint64(0)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if dropped, err := w.Meta.Drop(t.Context(), g, busyKey); !dropped || err != nil {
+		t.Fatalf("dropping the tombstone: got %v, %v, want true", dropped, err)
+	}
+
+	w.Put("busy", 20<<10)
+	w.Put("busy", 20<<10)
+	w.Settle()
+	walk := w.walk(work.ExistingThroughout)
+	walk.Members = []node.Drive{outdatedDrive{first, tombstone}, second}
+	visited := 0
+	err = walk.Each(t.Context(), func(*metadata.Version) error {
+		visited++
+		return nil
+	})
+	if visited != 2 || err != nil {
+		t.Errorf("visited %d versions, with the error %v; want 2", visited, err)
+	}
+}
+
+// outdatedDrive answers every request for versions with an earlier reply.
+type outdatedDrive struct {
+	node.Drive
+	reply *metadata.VersionsReply
+}
+
+func (d outdatedDrive) Versions(context.Context, *metadata.VersionsRequest) (*metadata.VersionsReply, error) {
+	return d.reply, nil
+}

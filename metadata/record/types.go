@@ -288,9 +288,11 @@ type DeadData struct {
 // states form a chain. All members of the partition hold the same state at the same ballot; nothing
 // in it is specific to a drive.
 type State struct {
-	ID      Ballot // the ballot under which this state was first proposed
-	Prev    Ballot // ID of the state that it was computed from; zero for the first
-	Index   uint64 // number of states before it in the chain (a sequencer for change feeds)
+	ID   Ballot // the ballot under which this state was first proposed
+	Prev Ballot // ID of the state that it was computed from; zero for the first
+	// Index is the number of states before this one. It restarts when the key's tombstone is
+	// dropped, so only ID shows which of two chosen states is later.
+	Index   uint64
 	Current *Version
 	Older   uint64 // number of version rows, which hold the versions older than Current
 	NextSeq uint64 // sequence for the next version

@@ -226,7 +226,7 @@ func (w *VersionWalk) readPageFromMember(ctx context.Context, below uint64) (ver
 
 		// An undecided state may have deleted versions, and may never be chosen.
 		state := &reply.Row.State
-		isLater := reply.Row.Decided && state.Index > w.state.Index
+		isLater := reply.Row.Decided && w.state.ID.Less(state.ID)
 		mayContinue := isLater && w.mode == ExistingThroughout
 		if state.ID == w.state.ID || mayContinue {
 			w.continueIn(state)
