@@ -177,7 +177,8 @@ func (t *Tombstone) evaluate() {
 	}
 }
 
-// neededUntil returns the value of NeededUntil for a tombstone that all members have replied about.
+// neededUntil returns the value of NeededUntil for a tombstone that can be dropped. Replies are
+// missing only under mutations.dropAtW.
 func (t *Tombstone) neededUntil() time.Time {
 	for _, r := range t.replies {
 		if r == nil || r.Row == nil || t.Now.IsZero() {

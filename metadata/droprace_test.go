@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,8 +14,8 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// heldDrives is a client's view of a cluster in which only the first drive responds at once. Requests
-// reach the other drives after release is closed.
+// heldDrives is a client's view of a cluster in which only the first drive responds at once.
+// Requests reach the other drives after release is closed.
 type heldDrives struct {
 	*cluster
 	release chan struct{}
@@ -172,8 +173,8 @@ func TestRequestDoesNotFindAKeyWhoseTombstoneIsDroppedBetweenItsReplies(t *testi
 	})
 }
 
-// Drives that have missed a write, and have dropped the tombstone of another key, send the same replies
-// as if they had dropped that of this key. The object must remain available.
+// Drives that have missed a write, and have dropped the tombstone of another key, send the same
+// replies as if they had dropped that of this key. The object must remain available.
 func TestRequestFindsAKeyThatDrivesWithAHigherFloorHaveMissed(t *testing.T) {
 	forEachRacedRequest(t, func(t *testing.T, c *cluster, request func(*cluster, *Client) (bool, error)) {
 		cl := c.client()
@@ -206,8 +207,8 @@ func TestDoubtfulReadNeedsNoWriteQuorum(t *testing.T) {
 	})
 }
 
-// missWriteAndRaiseFloor writes racedKey without the first drives, as many as a write tolerates. It then
-// raises the floor of all drives above that write.
+// missWriteAndRaiseFloor writes racedKey without the first drives, as many as a write tolerates. It
+// then raises the floor of all drives above that write.
 func missWriteAndRaiseFloor(t *testing.T, c *cluster, cl *Client) {
 	t.Helper()
 	q := c.group(racedKey).Quorum
@@ -221,4 +222,105 @@ func missWriteAndRaiseFloor(t *testing.T, c *cluster, cl *Client) {
 		c.set(i, func(d *testDrive) { d.gone = false })
 	}
 	removeAndDrop(t, c, cl, "other")
+}
+
+// A doubtful read must not wait for the key's lock. A batch of updates holds the locks of its keys
+// while its other updates read, so two batches could deadlock.
+func TestDoubtfulReadDoesNotWaitForTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, erasure.Profile{Data: 2, Parity: 1}, 0)
+		cl := c.client()
+		missWriteAndRaiseFloor(t, c, cl)
+		c.set(2, func(d *testDrive) { d.gone = true })
+		lock, err := cl.keys.lock(t.Context(), string(headKey(new(addr(racedKey)))))
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if v, err := cl.Read(ctx, c.group(racedKey), addr(racedKey), ReadOptions{}); err != nil || etagOf(v) != "kept" {
+			t.Errorf("got %+v and error %v, want the object", v, err)
+		}
+		lock.unlock()
+		must(t, cl.Close(t.Context()))
+	})
+}
+
+func TestSecondReadConfirmsOnlyTheSameState(t *testing.T) {
+	doubtful := func(id uint64) topRow {
+		return topRow{row: &Row{State: State{ID: Ballot{Counter: id}}}, chosen: true, doubtful: true}
+	}
+	second := doubtful(20)
+	if second.isResult(topRow{}) || second.isResult(doubtful(10)) || !second.isResult(doubtful(20)) {
+		t.Error("a doubtful row must be a result exactly if the earlier read has found its state")
+	}
+}
+
+// A deletion can be chosen after a doubtful round, and be dropped during the next one.
+func TestRoundStaysInDoubtWhileTheFloorPassesItsPreviousBallot(t *testing.T) {
+	old := Ballot{Counter: 10}
+	row := &Row{Ballot: old, Decided: true, State: State{ID: old, Current: &Version{Kind: VersionObject}}}
+	p := newProposer(placement.Quorum{N: 3, W: 2, R: 2}, KindObject, nil, mutations{})
+	for _, round := range []struct {
+		ballot, floor uint64
+		want          step
+	}{
+		{ballot: 30, floor: 20, want: stepRetry},
+		{ballot: 50, floor: 40, want: stepRetry},
+		{ballot: 60, floor: 40, want: stepAccept},
+	} {
+		p.begin(Ballot{Counter: round.ballot})
+		p.promise(0, &PrepareReply{Promised: true, Row: row}, nil)
+		if got := p.promise(1, &PrepareReply{Promised: true, Floor: Ballot{Counter: round.floor}}, nil); got != round.want {
+			t.Fatalf("round %d with floor %d: got step %d, want %d", round.ballot, round.floor, got, round.want)
+		}
+	}
+}
+
+// A new member has no rows, so all rows of a cover with that member are doubtful. The listing must
+// turn to the other drives instead of reading each key. If those are offline, it must still finish.
+func TestListingWithAnEmptyMemberReadsFewKeys(t *testing.T) {
+	const keys = 300
+	for _, othersOffline := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 2)
+			writer := c.client()
+			c.set(0, func(d *testDrive) { d.gone = true })
+			var want []string
+			for i := range keys {
+				want = append(want, fmt.Sprintf("photos/%04d.jpg", i))
+				_, err := c.put(t.Context(), writer, want[i], "v")
+				must(t, err)
+			}
+			time.Sleep(time.Second)
+			must(t, writer.Close(t.Context()))
+			c.set(0, func(d *testDrive) { d.gone = false })
+			c.set(2, func(d *testDrive) { d.gone = othersOffline })
+			c.set(3, func(d *testDrive) { d.gone = othersOffline })
+
+			var reads atomic.Int64
+			reader := NewClient(ClientConfig{Replicas: intercepted{c, func(_ uint16, m any) {
+				if _, ok := m.(*ReadRequest); ok {
+					reads.Add(1)
+				}
+			}}})
+			cover, err := c.now().Cover(0)
+			must(t, err)
+			if !slices.Equal(cover.Drives(), []uint16{1, 2}) {
+				t.Fatalf("the cover has the drives %v, want the empty drive 1 and drive 2", cover.Drives())
+			}
+			page, err := reader.Scan(t.Context(), cover, ScanOptions{Kind: KindObject, Bucket: 7, Limit: 1000})
+			must(t, err)
+			must(t, reader.Close(t.Context()))
+
+			var got []string
+			for i := range page.Items {
+				got = append(got, nameOf(&page.Items[i]))
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("others offline %v: listed %d keys, want all %d in order", othersOffline, len(got), keys)
+			}
+			if most := int64(maxDoubts * len(c.drives)); !othersOffline && reads.Load() > most {
+				t.Errorf("the listing sent %d reads, want at most %d", reads.Load(), most)
+			}
+		})
+	}
 }

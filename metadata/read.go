@@ -37,6 +37,19 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 		return r.view(ctx)
 	}
 
+	if r.top.chosen {
+		// The row is doubtful, which is normal while a new member is being filled. The key's lock
+		// is not needed to confirm it, and would make the readers of a key wait for each other.
+		again := c.newQuorumRead(ctx, &g, &a, &o)
+		defer again.cancel()
+		if err := again.collect(ctx); err != nil {
+			return nil, err
+		}
+		if again.top.isResult(r.top) {
+			return again.view(ctx)
+		}
+	}
+
 	// A writer in this process may be updating the key, so wait for it to finish.
 	lock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {

@@ -66,6 +66,7 @@ func (c *Client) resync(ctx context.Context, g placement.Group, a Address, posit
 			return err
 		}
 
+		// A doubtful row is harmless here. A member that has dropped its tombstone rejects it.
 		if !r.top.chosen || needsNewBallot {
 			// Use the highest bucket epoch to bypass the fence of a bucket deletion. That is safe,
 			// because a repair proposes nothing new.

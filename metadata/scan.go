@@ -12,6 +12,7 @@ const (
 	maxResolve = 8  // registers that one listing resolves concurrently
 	maxGather  = 32 // drives or nodes that one listing queries concurrently
 	maxDecoded = 64 // rows per batch with ScanOptions.Each, which reuses their memory
+	maxDoubts  = 16 // doubtful rows after which a listing queries all drives
 )
 
 // Thresholds of ScanOptions.SkipDeleted, in keys.
@@ -36,9 +37,10 @@ type listing struct {
 	stopAtFirst bool // The listing looks for one live key under a common prefix.
 	full        bool // The page is full, so the scan only decides whether it is truncated.
 
-	shares *shares // predicts the fraction of the keys that each drive has
-	byNode bool    // Other nodes merge the pages of their drives.
-	hedged bool    // The current page has queried substitutes for late drives.
+	shares  *shares // predicts the fraction of the keys that each drive has
+	byNode  bool    // Other nodes merge the pages of their drives.
+	hedged  bool    // The current page has queried substitutes for late drives.
+	widened bool    // The cover has been extended to all drives.
 	// fallback is the cover from before a late drive was first left out, or nil. That drive may only
 	// be slow, so the listing returns to this cover if it runs out of substitutes.
 	fallback *placement.Cover
@@ -63,8 +65,8 @@ func (l *listing) group(key []byte) placement.Group {
 	return layout.Group(layout.PartitionOf(l.o.Bucket, key))
 }
 
-// newMerger returns the merger for one page. Its lookups for one key are consecutive, so it caches the
-// last key's partition.
+// newMerger returns the merger for one page. Its lookups for one key are consecutive, so it caches
+// the last key's partition.
 func (l *listing) newMerger() merger {
 	var last []byte
 	var group placement.Group
@@ -127,6 +129,15 @@ func (l *listing) page(ctx context.Context) (ScanPage, error) {
 func (l *listing) stopOmitting(ctx context.Context, m *merger, need int) error {
 	l.omit = false
 	m.omitting = false
+	return l.restart(ctx, m, need)
+}
+
+// widen queries all drives for the rest of the listing. If a member lacks many rows, for example
+// because it is being filled, the pages of the others are cheaper than one read for each key.
+func (l *listing) widen(ctx context.Context, m *merger, need int) error {
+	l.widened = true
+	l.hedged = false // One of the added drives may be late.
+	l.cover = l.cover.WithAllDrives()
 	return l.restart(ctx, m, need)
 }
 

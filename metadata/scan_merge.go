@@ -28,12 +28,13 @@ type merger struct {
 	reuse  bool // each call of the next method may overwrite the result of the previous call
 	// quorum returns the quorums of the key's partition.
 	quorum func(key []byte) placement.Quorum
-	// omitting is true once drives are allowed to omit deleted keys. From then on, a drive that returns
-	// no row for a key may have omitted a newer deletion. A key is therefore known to exist only if a
-	// read quorum of drives returned rows for it.
+	// omitting is true once drives are allowed to omit deleted keys. From then on, a drive that
+	// returns no row for a key may have omitted a newer deletion. A key is therefore known to exist
+	// only if a read quorum of drives returned rows for it.
 	omitting bool
 	// number of candidates that need a read only because a drive may have omitted a deletion
 	extraReads int
+	doubts     int // number of candidates that need a read only because their row is doubtful
 	sources    []scanSource
 	at         map[uint16]int // drive → index in sources
 	last       *ScanEntry     // last merged entry; nil if there is none
@@ -151,7 +152,8 @@ func (m *merger) done() bool {
 }
 
 // next returns the next candidates, at most the given number. It returns fewer only if it needs
-// more entries from a drive (see merger.needsEntries) or has merged all entries (see merger.done).
+// more entries from a drive (see merger.needsEntries), has merged all entries (see merger.done), or
+// has just reached maxDoubts.
 func (m *merger) next(most int) []candidate {
 	if m.stale {
 		m.stale = false
@@ -167,7 +169,8 @@ func (m *merger) next(most int) []candidate {
 		m.list, m.rows = make([]candidate, 0, left), make([]Row, 0, left)
 	}
 	list, rows := m.list[:0], m.rows[:0]
-	for !dry && len(list) < most {
+	doubtsBefore := m.doubts
+	for !dry && len(list) < most && (m.doubts < maxDoubts || doubtsBefore >= maxDoubts) {
 		i, least := m.match.winner()
 		if least == nil {
 			break
@@ -227,8 +230,8 @@ func (m *merger) next(most int) []candidate {
 	return list
 }
 
-// mayBeDeleted reports whether members that have returned no row for c may have had a newer deletion. The
-// argument votes is the number of members that have returned a row.
+// mayBeDeleted reports whether members that have returned no row for c may have had a newer
+// deletion. The argument votes is the number of members that have returned a row.
 func (m *merger) mayBeDeleted(c *candidate, votes int) bool {
 	current := c.row.State.Current
 	if current == nil || m.omitting && !current.IsActive() {
@@ -239,7 +242,11 @@ func (m *merger) mayBeDeleted(c *candidate, votes int) bool {
 		m.extraReads++
 		return true
 	}
-	return !rulesOutDeletion(q, votes) // They may have dropped a tombstone; see doubt.go.
+	if !rulesOutDeletion(q, votes) { // They may have dropped a tombstone; see doubt.go.
+		m.doubts++
+		return true
+	}
+	return false
 }
 
 // loserTree finds the source with the smallest entry. It is a tournament tree of losers, so each

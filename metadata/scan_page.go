@@ -61,6 +61,10 @@ func (b *pageBuilder) fill(ctx context.Context) error {
 			if err := l.stopOmitting(ctx, m, b.need); err != nil {
 				return err
 			}
+		case m.doubts >= maxDoubts && !l.widened:
+			if err := l.widen(ctx, m, b.need); err != nil {
+				return err
+			}
 		case m.needsEntries():
 			b.planRequest()
 			if b.mayEndEarly() {

@@ -135,8 +135,8 @@ func TestVersionsOfConstantlyWrittenKeyAreListed(t *testing.T) {
 	}
 }
 
-// A member that is offline during a drop keeps the tombstone. After the key has been created again, that
-// tombstone is an earlier state, although it has the higher State.Index.
+// A member that is offline during a drop keeps the tombstone. After the key has been created again,
+// that tombstone is an earlier state, although it has the higher State.Index.
 func TestLeftoverTombstoneDoesNotHideVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, erasure.Profile{Data: 2, Parity: 1}, 1)

@@ -79,8 +79,8 @@ func (c *proc) dropStep(list []*Tombstone, step dropStep) {
 	}
 }
 
-// drawHastyHealing randomly decides whether this schedule has features.hasty. Like drawDrops, it uses its
-// own random generator.
+// drawHastyHealing randomly decides whether this schedule has features.hasty. Like drawDrops, it
+// uses its own random generator.
 func (s *sim) drawHastyHealing(seed uint64) {
 	if s.mut.trustedBase || s.mut.trustedRead || s.mut.trustedListing {
 		s.with.hasty = true
@@ -90,8 +90,8 @@ func (s *sim) drawHastyHealing(seed uint64) {
 	}
 }
 
-// healHastily repairs the deletions that a drive has missed, and drops their tombstones, while all other
-// messages are delayed. Random delays almost never let so many steps overtake a request.
+// healHastily repairs the deletions that a drive has missed, and drops their tombstones, while all
+// other messages are delayed. Random delays almost never let so many steps overtake a request.
 func (s *sim) healHastily(drive int) {
 	ctx := context.Background()
 	for _, reg := range s.regs {
@@ -131,7 +131,8 @@ func (s *sim) healHastily(drive int) {
 	}
 }
 
-// readAllMembers reads a register from each member. The reply of a member that is down or fails is nil.
+// readAllMembers reads a register from each member. The reply of a member that is down or fails is
+// nil.
 func (s *sim) readAllMembers(reg *register, header Header) []*ReadReply {
 	var replies []*ReadReply
 	for _, member := range s.layout[reg.part].Drives {

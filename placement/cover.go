@@ -58,6 +58,26 @@ func (c Cover) Extend(salt uint64, failed ...uint16) (next Cover, added []uint16
 	return next, next.drives[len(kept):], nil
 }
 
+// WithAllDrives returns the cover with every member of any partition, except for drives that have
+// failed.
+func (c Cover) WithAllDrives() Cover {
+	seen := map[uint16]bool{}
+	for _, d := range slices.Concat(c.drives, c.failed) {
+		seen[d] = true
+	}
+
+	c.drives = slices.Clone(c.drives)
+	for p := range c.layout.Partitions() {
+		for _, d := range c.layout.members(p) {
+			if !seen[d] {
+				seen[d] = true
+				c.drives = append(c.drives, d)
+			}
+		}
+	}
+	return c
+}
+
 // Satisfied reports whether the drives that responded include a read quorum of every partition. The
 // callback reports whether a drive responded.
 func (c Cover) Satisfied(answered func(drive uint16) bool) bool {

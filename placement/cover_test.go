@@ -149,3 +149,15 @@ func BenchmarkNewLayout(b *testing.B) {
 		mustLayout(b, cluster(20, equal(100)...), 8, 4, DefaultBits)
 	}
 }
+
+func TestACoverWithAllDrivesOmitsOnlyTheFailedOnes(t *testing.T) {
+	l := mustLayout(t, cluster(1, equal(6)...), 2, 2, 6)
+	c, err := l.Cover(0, 3)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := slices.Sorted(slices.Values(c.WithAllDrives().Drives()))
+	if want := []uint16{1, 2, 4, 5, 6}; !slices.Equal(got, want) {
+		t.Errorf("got the drives %v, want %v", got, want)
+	}
+}

@@ -365,8 +365,8 @@ func newBusyWorldWithOldData(t *testing.T) (*busyWorld, erasure.DataID) {
 	return w, oldest
 }
 
-// A member can keep a tombstone that the others have dropped. After the key has been created again, that
-// tombstone is an earlier state, although it has the higher State.Index.
+// A member can keep a tombstone that the others have dropped. After the key has been created again,
+// that tombstone is an earlier state, although it has the higher State.Index.
 func TestVersionWalkIgnoresALeftoverTombstone(t *testing.T) {
 	t.Parallel()
 	w := newBusyWorld(t, 3)
