@@ -52,7 +52,8 @@ func (d delayedDrive) Scan(ctx context.Context, m *ScanRequest) (*ScanReply, err
 	return d.Replica.Scan(ctx, m)
 }
 
-const listedKeys = 20
+// listedKeys is too low for a listing to query all drives, so each extra request is a hedged one.
+const listedKeys = maxDoubts - 1
 
 // newListedCluster returns a 2+2 cluster whose keys have two versions. Drive 4 has missed all of them.
 func newListedCluster(t *testing.T) *delayedCluster {
@@ -112,10 +113,9 @@ func TestListingHedgesOnlyForALateDrive(t *testing.T) {
 		wait    time.Duration
 	}{
 		{name: "all are slow", delays: [4]time.Duration{slow, slow * 3 / 2, slow, slow}, scans: 2, wait: slow * 3 / 2},
-		// The substitute is drive 4. It has no rows, so the listing then queries the other drives too.
-		{name: "one is late", delays: [4]time.Duration{slow}, scans: 3 + 3, wait: 300 * time.Millisecond},
+		{name: "one is late", delays: [4]time.Duration{slow}, scans: 3, wait: 300 * time.Millisecond},
 		{name: "the substitutes are slower", delays: [4]time.Duration{slow, 0, 2 * slow, 2 * slow}, scans: 3, wait: slow},
-		{name: "a substitute is offline", delays: [4]time.Duration{slow}, offline: []int{2}, scans: 3 + 2, wait: 300 * time.Millisecond},
+		{name: "a substitute is offline", delays: [4]time.Duration{slow}, offline: []int{2}, scans: 3, wait: 300 * time.Millisecond},
 		{name: "there is no substitute", delays: [4]time.Duration{slow}, offline: []int{2, 3}, scans: 2, wait: slow},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
