@@ -239,3 +239,45 @@ func TestATurnIsForOneUpdate(t *testing.T) {
 		must(t, cl.Close(t.Context()))
 	})
 }
+
+// The other updates of a batch hold their keys' locks until every turn has arrived. If a turn waited
+// for a lock in order to read, two batches could wait for each other.
+func TestTurnLeavesItsBatchBeforeAReadWaitsForALock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, erasure.Profile{Data: 2, Parity: 1}, 0)
+		cl := c.client()
+		keys := []string{"a", "b"}
+		for _, key := range keys { // An interrupted write has left an undecided row on one drive.
+			ballot := cl.ballot(Ballot{})
+			request := &AcceptRequest{Header: Header{Drive: 1, Epoch: 1}, Address: addr(key), Ballot: ballot, State: State{ID: ballot}}
+			_, err := c.drives[0].Accept(t.Context(), request)
+			must(t, err)
+		}
+		c.set(2, func(d *testDrive) { d.gone = true })
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		var requests sync.WaitGroup
+		batches := [][]*Turn{cl.Together(2), cl.Together(2)}
+		for i, turns := range batches {
+			op := Operation{ID: OpID(i + 1), Apply: func(*State, []Version) (*Change, error) { return &Change{NextSeq: 1}, nil }}
+			requests.Go(func() {
+				if _, err := turns[0].Update(ctx, c.group(keys[i]), addr(keys[i]), op); err != nil {
+					t.Errorf("updating %s: %v", keys[i], err)
+				}
+			})
+		}
+		synctest.Wait()
+		for i, turns := range batches {
+			other := keys[1-i]
+			requests.Go(func() {
+				defer turns[1].Leave()
+				if _, err := cl.Read(ctx, c.group(other), addr(other), ReadOptions{Turn: turns[1]}); err != nil {
+					t.Errorf("reading %s: %v", other, err)
+				}
+			})
+		}
+		requests.Wait()
+		must(t, cl.Close(t.Context()))
+	})
+}

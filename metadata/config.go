@@ -87,6 +87,9 @@ type ReadOptions struct {
 	// Unannotated allows versions to be returned without annotations. No write may be derived from
 	// such a view.
 	Unannotated bool
+	// Turn is the caller's place in a batch, if it has one. The read leaves the batch before it waits
+	// for the key's lock, which another batch may hold.
+	Turn *Turn
 }
 
 // Overrule selects whether the base state is chosen again before the caller gets an error from

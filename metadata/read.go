@@ -51,6 +51,9 @@ func (c *Client) Read(ctx context.Context, g placement.Group, a Address, o ReadO
 	}
 
 	// A writer in this process may be updating the key, so wait for it to finish.
+	if o.Turn != nil {
+		o.Turn.Leave()
+	}
 	lock, err := c.keys.lock(ctx, string(headKey(&a)))
 	if err != nil {
 		return nil, err

@@ -17,6 +17,7 @@ import (
 // read reads a register of loc from a quorum.
 func (s *Store) read(ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.ReadOptions) (*metadata.View, error) {
 	w := retryBudget{shared: loc.retryBudget}
+	o.Turn = loc.turn
 	for {
 		o.BucketEpoch = loc.bucket.Epoch
 		v, err := s.meta.Read(ctx, loc.group, a, o)
