@@ -9,11 +9,11 @@ import "github.com/ostraka/ostraka/placement"
 //
 // A member that has missed the write sends the same reply as one that has dropped the tombstone, so
 // a doubtful row may be current. A second query decides. A tombstone is dropped only after it has
-// replaced the old row on every member. If the row is still there, no member had therefore dropped
-// such a tombstone when it answered the first query.
+// replaced the old row on every member. If the row still exists, no member had dropped such a
+// tombstone when it answered the first query.
 
-// rulesOutDeletion reports whether so many members have not received a deletion that no write
-// quorum can have accepted one.
+// rulesOutDeletion reports whether every write quorum includes one of the given number of members.
+// If none of those members has received a deletion, no deletion has been chosen.
 func rulesOutDeletion(q placement.Quorum, members int) bool { return members > q.N-q.W }
 
 // hasDroppedNothing reports whether a member's reply shows that it has dropped no tombstone of the

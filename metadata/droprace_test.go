@@ -276,51 +276,83 @@ func TestRoundStaysInDoubtWhileTheFloorPassesItsPreviousBallot(t *testing.T) {
 }
 
 // A new member has no rows, so all rows of a cover with that member are doubtful. The listing must
-// turn to the other drives instead of reading each key. If those are offline, it must still finish.
+// turn to the other drives instead of reading each key. If those fail, it must still finish.
 func TestListingWithAnEmptyMemberReadsFewKeys(t *testing.T) {
-	const keys = 300
-	for _, othersOffline := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 2)
-			writer := c.client()
-			c.set(0, func(d *testDrive) { d.gone = true })
-			var want []string
-			for i := range keys {
-				want = append(want, fmt.Sprintf("photos/%04d.jpg", i))
-				_, err := c.put(t.Context(), writer, want[i], "v")
-				must(t, err)
-			}
-			time.Sleep(time.Second)
-			must(t, writer.Close(t.Context()))
-			c.set(0, func(d *testDrive) { d.gone = false })
-			c.set(2, func(d *testDrive) { d.gone = othersOffline })
-			c.set(3, func(d *testDrive) { d.gone = othersOffline })
+	faults := map[string]func(d *testDrive){
+		"none":    nil,
+		"hung":    func(d *testDrive) { d.hang = true },
+		"offline": func(d *testDrive) { d.gone = true },
+	}
+	options := map[string]ScanOptions{
+		"keys":         {},
+		"prefixes":     {Delimiter: []byte("/")},
+		"skip deleted": {SkipDeleted: true},
+		"callback":     {SkipDeleted: true, Each: func(*ScanItem) {}},
+	}
+	for faultName, fault := range faults {
+		for optionsName, o := range options {
+			t.Run(faultName+"/"+optionsName, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { listWithAnEmptyMember(t, fault, o) })
+			})
+		}
+	}
+}
 
-			var reads atomic.Int64
-			reader := NewClient(ClientConfig{Replicas: intercepted{c, func(_ uint16, m any) {
-				if _, ok := m.(*ReadRequest); ok {
-					reads.Add(1)
-				}
-			}}})
-			cover, err := c.now().Cover(0)
-			must(t, err)
-			if !slices.Equal(cover.Drives(), []uint16{1, 2}) {
-				t.Fatalf("the cover has the drives %v, want the empty drive 1 and drive 2", cover.Drives())
-			}
-			page, err := reader.Scan(t.Context(), cover, ScanOptions{Kind: KindObject, Bucket: 7, Limit: 1000})
-			must(t, err)
-			must(t, reader.Close(t.Context()))
+// listWithAnEmptyMember lists from drives 1 and 2, of which the first is empty. If fault is not nil,
+// it affects the other two drives.
+func listWithAnEmptyMember(t *testing.T, fault func(*testDrive), o ScanOptions) {
+	c := newCluster(t, 4, erasure.Profile{Data: 2, Parity: 2}, 2)
+	writer := c.client()
+	c.set(0, func(d *testDrive) { d.gone = true })
+	live := map[string]bool{}
+	for i := range 300 {
+		key := fmt.Sprintf("album-%03d/%d.jpg", i/2, i%2)
+		_, err := c.put(t.Context(), writer, key, "v")
+		must(t, err)
+		if live[key] = i%7 > 0; !live[key] {
+			must(t, c.remove(t.Context(), writer, key))
+		}
+	}
+	time.Sleep(time.Second)
+	must(t, writer.Close(t.Context()))
+	c.set(0, func(d *testDrive) { d.gone = false })
+	if fault != nil {
+		c.set(2, fault)
+		c.set(3, fault)
+	}
 
-			var got []string
-			for i := range page.Items {
-				got = append(got, nameOf(&page.Items[i]))
-			}
-			if !slices.Equal(got, want) {
-				t.Errorf("others offline %v: listed %d keys, want all %d in order", othersOffline, len(got), keys)
-			}
-			if most := int64(maxDoubts * len(c.drives)); !othersOffline && reads.Load() > most {
-				t.Errorf("the listing sent %d reads, want at most %d", reads.Load(), most)
-			}
-		})
+	var reads atomic.Int64
+	reader := NewClient(ClientConfig{Replicas: intercepted{c, func(_ uint16, m any) {
+		if _, ok := m.(*ReadRequest); ok {
+			reads.Add(1)
+		}
+	}}})
+	cover, err := c.now().Cover(0)
+	must(t, err)
+	if !slices.Equal(cover.Drives(), []uint16{1, 2}) {
+		t.Fatalf("the cover has the drives %v, want 1 and 2", cover.Drives())
+	}
+	var got []string
+	o.Kind, o.Bucket, o.Limit = KindObject, 7, 1000
+	if o.Each != nil {
+		o.Each = func(item *ScanItem) { got = append(got, nameOf(item)) }
+	}
+	began := time.Now()
+	page, err := reader.Scan(t.Context(), cover, o)
+	took := time.Since(began)
+	must(t, err)
+	must(t, reader.Close(t.Context()))
+	for i := range page.Items {
+		got = append(got, nameOf(&page.Items[i]))
+	}
+
+	if want := naiveList(live, o); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if took > hungWaitLimit {
+		t.Errorf("the listing waited %v", took)
+	}
+	if most := int64(maxDoubts * len(c.drives)); fault == nil && reads.Load() > most {
+		t.Errorf("the listing sent %d reads, want at most %d", reads.Load(), most)
 	}
 }

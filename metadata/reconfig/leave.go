@@ -46,8 +46,8 @@ func (r *swapRun) clearJoiningDrives(ctx context.Context) error {
 		}
 		r.markFailed(drive)
 		// In partitions where the change has already started, continue and treat the joining drive
-		// as offline. It has no old rows there: either it was empty when the change reached it, or
-		// it was never a member.
+		// as offline. It was emptied when the change started. That does not hold if the move has
+		// been given another destination since; see the open faults in docs/trust.md.
 		r.retainPartitions((*Change).CanStart)
 	}
 	return nil
