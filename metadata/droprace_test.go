@@ -65,7 +65,8 @@ var racedRequests = map[string]func(*cluster, *Client) (found bool, err error){
 		return listsAnything(c, cl, ScanOptions{Delimiter: []byte("/"), SkipDeleted: true})
 	},
 	"round of a repair": func(c *cluster, cl *Client) (bool, error) {
-		g, a := c.group(racedKey), addr(racedKey)
+		g := c.group(racedKey)
+		a := addr(racedKey)
 		v, err := cl.resolve(c.t.Context(), &g, &a, &ReadOptions{}, Ballot{})
 		return err == nil && etagOf(v) != "", err
 	},
@@ -85,7 +86,9 @@ func listsAnything(c *cluster, cl *Client, o ScanOptions) (bool, error) {
 			return false, err
 		}
 		if slices.Contains(cover.Drives(), 1) {
-			o.Kind, o.Bucket, o.Limit = KindObject, addr(racedKey).Bucket, 10
+			o.Kind = KindObject
+			o.Bucket = 7
+			o.Limit = 10
 			page, err := cl.Scan(c.t.Context(), cover, o)
 			return len(page.Items) > 0, err
 		}
@@ -333,7 +336,9 @@ func listWithAnEmptyMember(t *testing.T, fault func(*testDrive), o ScanOptions) 
 		t.Fatalf("the cover has the drives %v, want 1 and 2", cover.Drives())
 	}
 	var got []string
-	o.Kind, o.Bucket, o.Limit = KindObject, 7, 1000
+	o.Kind = KindObject
+	o.Bucket = 7
+	o.Limit = 1000
 	if o.Each != nil {
 		o.Each = func(item *ScanItem) { got = append(got, nameOf(item)) }
 	}
