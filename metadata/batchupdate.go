@@ -26,7 +26,7 @@ type Many struct {
 }
 
 // Turn is the handle through which one update takes part in a batch (see Many). Its methods must be
-// called from one goroutine.
+// called from one goroutine. A read can end the turn; see ReadOptions.Turn.
 type Turn struct {
 	m    *Many
 	over bool

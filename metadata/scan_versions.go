@@ -98,7 +98,8 @@ func (l *listing) history(
 		p := versionPage{state: s}
 		if s.Older > 0 {
 			need := limit - len(page.Items) + 1
-			p, err = l.c.readVersions(ctx, l.group(a.Key), l.o.BucketEpoch, a, s, below, need, l.o.Brief)
+			o := ReadOptions{BucketEpoch: l.o.BucketEpoch}
+			p, err = l.c.readVersions(ctx, l.group(a.Key), o, a, s, below, need, l.o.Brief)
 			if err != nil {
 				return false, err
 			}
@@ -121,15 +122,15 @@ func (l *listing) history(
 // than the argument below, newest first. They are those of the chosen state s or of a later one,
 // and include a version that has become current since s. Successive calls therefore return every
 // version that exists throughout. The versions have only the fields that listings need. The second
-// result reports whether more versions may follow.
+// result reports whether more versions may follow. Set only o.BucketEpoch and o.Turn.
 func (c *Client) OlderVersions(
-	ctx context.Context, g placement.Group, bucketEpoch uint64, a *Address, s *State, below uint64, limit int,
+	ctx context.Context, g placement.Group, o ReadOptions, a *Address, s *State, below uint64, limit int,
 ) ([]Version, bool, error) {
 	if s.Current != nil {
 		below = min(below, s.Current.Seq)
 	}
 	limit = pageLimit(limit)
-	p, err := c.readVersions(ctx, g, bucketEpoch, a, s, below, limit, false)
+	p, err := c.readVersions(ctx, g, o, a, s, below, limit, false)
 	if err != nil {
 		return nil, false, err
 	}
@@ -152,7 +153,7 @@ type versionPage struct {
 // readVersions reads up to limit version rows whose Seq is less than the argument below, newest
 // first. They belong to the chosen state s or to a later chosen state. See ScanOptions for brief.
 func (c *Client) readVersions(
-	ctx context.Context, g placement.Group, bucketEpoch uint64, a *Address, s *State, below uint64, limit int, brief bool,
+	ctx context.Context, g placement.Group, o ReadOptions, a *Address, s *State, below uint64, limit int, brief bool,
 ) (versionPage, error) {
 	limit = min(limit, maxPage)
 	order := make([]int, len(g.Drives))
@@ -162,7 +163,7 @@ func (c *Client) readVersions(
 	c.late.moveLast(order, g.Drives, c.Now)
 	for _, pos := range order {
 		request := &VersionsRequest{Address: *a, Below: below, Limit: limit, Listed: true, Brief: brief}
-		r, err := c.requestVersions(ctx, &g, pos, bucketEpoch, request)
+		r, err := c.requestVersions(ctx, &g, pos, o.BucketEpoch, request)
 		if err == nil && r.Row != nil && (r.Row.State.ID == s.ID || r.Row.Decided && s.ID.Less(r.Row.State.ID)) {
 			return versionPage{&r.Row.State, r.Versions, r.More && len(r.Versions) > 0}, nil
 		}
@@ -172,7 +173,8 @@ func (c *Client) readVersions(
 	}
 	// No drive knows that its state is chosen, which is normal while the key is being written. A
 	// quorum read returns the rows together with the state, so further writes cannot outrun it.
-	v, err := c.Read(ctx, g, *a, ReadOptions{BucketEpoch: bucketEpoch, Query: Query{Below: below, Page: limit}})
+	o.Query = Query{Below: below, Page: limit}
+	v, err := c.Read(ctx, g, *a, o)
 	if err != nil || v.State == nil {
 		return versionPage{state: new(State)}, err
 	}

@@ -52,7 +52,7 @@ func TestVersionThatBecomesCurrentIsNotOmitted(t *testing.T) {
 		"older versions": func(c *cluster, cl *Client) (list []string) {
 			s := c.read(cl, "k").State
 			for below, more := s.Current.Seq, true; more; {
-				page, again, err := cl.OlderVersions(c.t.Context(), c.group("k"), 0, new(addr("k")), s, below, 1)
+				page, again, err := cl.OlderVersions(c.t.Context(), c.group("k"), ReadOptions{}, new(addr("k")), s, below, 1)
 				must(c.t, err)
 				if more = again; len(page) > 0 {
 					list, below = append(list, page[0].ETag), page[0].Seq

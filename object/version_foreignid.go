@@ -119,8 +119,9 @@ func (s *Store) findImported(ctx context.Context, op string, loc *keyLocation, t
 // throughout is missed, even if it becomes current.
 func (s *Store) eachOlder(ctx context.Context, loc *keyLocation, st *metadata.State, f func(*metadata.Version) (bool, error)) error {
 	addr := loc.objectAddress()
+	o := metadata.ReadOptions{BucketEpoch: loc.bucket.Epoch, Turn: loc.turn}
 	for below, size := st.Current.Seq, firstPage; ; size = searchPage {
-		page, more, err := s.meta.OlderVersions(ctx, loc.group, loc.bucket.Epoch, &addr, st, below, size)
+		page, more, err := s.meta.OlderVersions(ctx, loc.group, o, &addr, st, below, size)
 		for i := range page {
 			if more, err := f(&page[i]); !more || err != nil {
 				return err
