@@ -439,7 +439,7 @@ func (w *world) wipe(wait time.Duration) {
 			w.failf("files are left on drive %d of an empty store: %v", d.num, files)
 		}
 		names, _ := d.cur.fs.List(d.dir + "/shards")
-		if len(names) > disk.ShardDirs && w.hasRollbackRow(d.num) {
+		if len(names) > disk.ShardDirs && w.mayHaveLostRows(d.num) {
 			// Such a drive cannot tell a torn append from a damaged entry, so it keeps the pack. The
 			// check above rejects a pack that has a valid entry.
 			names = slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, ".pack") })
@@ -450,12 +450,15 @@ func (w *world) wipe(wait time.Duration) {
 	}
 }
 
-// hasRollbackRow reports whether an open drive has the row with which package node records a
-// detected or assumed rollback.
-func (w *world) hasRollbackRow(num uint16) bool {
+// mayHaveLostRows reports whether an open drive has got a new database, or has the row with which
+// package node records a detected or assumed rollback.
+func (w *world) mayHaveLostRows(num uint16) bool {
 	d, ok := w.localDrive(num)
 	if !ok {
 		return false
+	}
+	if len(d.Identity().Rebuilds) > 0 {
+		return true
 	}
 	value, err := d.Job(context.Background(), "rolled-back")
 	return err == nil && value != nil
