@@ -781,6 +781,11 @@ func (o *session) httpGet() {
 		o.end(input{op: "get"}, "unknown", 0)
 		return
 	}
+	if o.w.reportsBadSector(code, answer) {
+		o.w.count("bad sector reported")
+		o.end(input{op: "get"}, "unknown", 0)
+		return
+	}
 	res, id := o.status(code, http.StatusOK), uint32(0)
 	if res == "404" {
 		res = "ok"

@@ -44,6 +44,7 @@ type simDrive struct {
 	// unwritten holds the files whose sync has failed, by name.
 	unwritten map[string]failedSync
 	readEIO   float64 // probability that a read of a shard file fails
+	onReadEIO func()  // called for each such failure
 }
 
 // newDrive returns a slot with an empty disk. It draws one number from rng.
@@ -138,6 +139,7 @@ func (d *simDrive) failsRead(name string) bool {
 	fails := d.readEIO > 0 && isShard(name) && d.rng.Float64() < d.readEIO
 	if fails {
 		d.armed.fire("read-eio")
+		d.onReadEIO()
 	}
 	return fails
 }

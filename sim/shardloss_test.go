@@ -206,6 +206,17 @@ func reportsLoss(code int, answer *httptest.ResponseRecorder) bool {
 	return code == http.StatusInternalServerError && strings.Contains(answer.Body.String(), "too many of its shards are lost")
 }
 
+// reportsBadSector reports whether the fault read-eio explains a reported loss. A read that fails
+// twice on a working disk looks like a bad sector, which a store without parity cannot reconstruct.
+func (w *world) reportsBadSector(code int, answer *httptest.ResponseRecorder) bool {
+	if w.profile.Parity > 0 || !reportsLoss(code, answer) {
+		return false
+	}
+	const maxReadDelay = 5 * time.Minute // before a drive reads a bad sector again
+	last := w.lastReadEIO.Load()
+	return last != nil && time.Since(*last) < maxReadDelay
+}
+
 // recordLostRead records that the store has reported the session's key as lost.
 func (o *session) recordLostRead() {
 	read := lostRead{bucket: o.bucket, key: o.key, needed: int(o.s.control.Layout().Profile().Data)}
@@ -483,6 +494,48 @@ func TestAGetMayReportALossOnlyIfAFaultCausedIt(t *testing.T) {
 		}
 		if len(w.problems) != 1 || !strings.Contains(w.problems[0], "a GET reported plain/redundant as lost") {
 			t.Errorf("got the problems %q, want only the loss of the redundant object", w.problems)
+		}
+	})
+	if left != "" {
+		t.Error(left)
+	}
+}
+
+func TestAGetWithoutParityMayReportALossOnlySoonAfterAReadError(t *testing.T) {
+	left := bubble(t, func() {
+		const seed = 1
+		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1}, 1, false)
+		w.cache = -1
+		w.raft = false
+		defer w.bury()
+		defer w.shutDown()
+		if !w.boot() {
+			t.Fatal(w.problems)
+		}
+		s := w.cur
+		must(s.store.CreateBucket(s.ctx, plainBucket, object.CreateBucketOptions{Owner: rootAccount}))
+		v := w.values.single(chunkSize/2, 0)
+		put := object.PutOptions{Size: int64(len(v.body)), Owner: rootAccount}
+		must(s.store.Put(s.ctx, plainBucket, "k", bytes.NewReader(v.body), put))
+		o := w.session(&client{w: w, rng: w.rng}, plainBucket, "k")
+
+		undo := w.fault(options{faults: []string{"read-eio"}})
+		for range 200 {
+			o.httpGet()
+		}
+		undo()
+		if len(w.problems) > 0 || w.faults["bad sector reported"] == 0 {
+			t.Errorf("got the problems %q and %d reported losses, want none and some", w.problems, w.faults["bad sector reported"])
+		}
+
+		sleep(5 * time.Minute)
+		if code, _ := o.http(http.MethodGet, name(plainBucket, "k"), nil, nil); code != http.StatusOK {
+			t.Errorf("got the status %d after the read errors have ended, want 200", code)
+		}
+		wreck(t, w.drives[0])
+		o.httpGet()
+		if len(w.problems) != 1 || !strings.Contains(w.problems[0], "unexpected status 500") {
+			t.Errorf("got the problems %q, want only the loss without a read error", w.problems)
 		}
 	})
 	if left != "" {
