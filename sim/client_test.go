@@ -782,7 +782,6 @@ func (o *session) httpGet() {
 		return
 	}
 	if o.w.reportsBadSector(code, answer) {
-		o.w.count("bad sector reported")
 		o.end(input{op: "get"}, "unknown", 0)
 		return
 	}

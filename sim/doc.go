@@ -47,6 +47,7 @@
 //	16  write error, short write  write-eio, short-write            → histories, shards
 //	    … on many drives, briefly passing-eio, without a replug     → histories, versions
 //	17  read error                read-eio on shard files           → every byte of every GET
+//	    … without parity          a GET may report a loss           → every object at the end
 //	18  one drive full            low (watermark), full (ENOSPC)    → histories, shards
 //	    all drives nearly full    every 8th seed, or -nearly-full   → histories, shards, no pack left
 //	21  a drive hangs for 60 s    hang, slow                        → histories, statuses

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -442,12 +443,22 @@ func (w *world) wipe(wait time.Duration) {
 		if len(names) > disk.ShardDirs && w.mayHaveLostRows(d.num) {
 			// Such a drive cannot tell a torn append from a damaged entry, so it keeps the pack. The
 			// check above rejects a pack that has a valid entry.
-			names = slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, ".pack") })
+			names = slices.DeleteFunc(names, d.isPackWithBytes)
 		}
 		if len(names) > disk.ShardDirs {
 			w.failf("%d packs are left on drive %d of an empty store", len(names)-disk.ShardDirs, d.num)
 		}
 	}
+}
+
+// isPackWithBytes reports whether a file in the directory of shards is a pack with a nonzero byte.
+func (d *simDrive) isPackWithBytes(name string) bool {
+	if !strings.HasSuffix(name, ".pack") {
+		return false
+	}
+	const maxSize = 1 << 30
+	content := must(vfsx.ReadFile(d.cur.fs, d.dir+"/shards/"+name, maxSize))
+	return slices.ContainsFunc(content, func(b byte) bool { return b != 0 })
 }
 
 // mayHaveLostRows reports whether an open drive has got a new database, or has the row with which

@@ -206,15 +206,18 @@ func reportsLoss(code int, answer *httptest.ResponseRecorder) bool {
 	return code == http.StatusInternalServerError && strings.Contains(answer.Body.String(), "too many of its shards are lost")
 }
 
-// reportsBadSector reports whether the fault read-eio explains a reported loss. A read that fails
-// twice on a working disk looks like a bad sector, which a store without parity cannot reconstruct.
+// reportsBadSector reports whether the fault read-eio explains a reported loss. On a working disk,
+// a failed open or a read that fails twice looks like a bad sector, which a store without parity
+// cannot reconstruct. It accepts any key; the final checks still require every object.
 func (w *world) reportsBadSector(code int, answer *httptest.ResponseRecorder) bool {
 	if w.profile.Parity > 0 || !reportsLoss(code, answer) {
 		return false
 	}
 	const maxReadDelay = 5 * time.Minute // before a drive reads a bad sector again
 	last := w.lastReadEIO.Load()
-	return last != nil && time.Since(*last) < maxReadDelay
+	explained := last != nil && time.Since(*last) < maxReadDelay
+	w.countIf(explained, "bad sector reported")
+	return explained
 }
 
 // recordLostRead records that the store has reported the session's key as lost.
