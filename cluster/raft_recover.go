@@ -60,7 +60,7 @@ func (r *Recovery) String() string {
 }
 
 // currentVoters returns the voters according to the most up-to-date local voter, and the size of a
-// majority. If no voter is running, it returns the last known list.
+// majority. If no local Raft server has a configuration, it returns the last known list.
 func (c *Control) currentVoters() (list []Voter, majority int) {
 	c.mu.Lock()
 	running := slices.Collect(maps.Values(c.voters))
@@ -73,7 +73,9 @@ func (c *Control) currentVoters() (list []Voter, majority int) {
 			termB, indexB := b.store.lastEntry()
 			return cmp.Or(cmp.Compare(termA, termB), cmp.Compare(indexA, indexB))
 		})
-		if future := best.raft.GetConfiguration(); future.Error() == nil {
+		// A new server has no configuration until a leader sends it one.
+		future := best.raft.GetConfiguration()
+		if future.Error() == nil && len(future.Configuration().Servers) > 0 {
 			ids = nil
 			for _, server := range future.Configuration().Servers {
 				if server.Suffrage == raft.Voter {

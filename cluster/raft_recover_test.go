@@ -658,3 +658,33 @@ func TestGenerationsRoundTrip(t *testing.T) {
 		}
 	}
 }
+
+// A node whose only voter has failed starts a Raft server in memory. That server has no
+// configuration until there is a leader, so the node must remember the voters.
+func TestRecoveryNeedsALostMajorityOnANodeWhoseVoterHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, list := testCluster(t, "", "", "")
+		defer stopAll(list)
+		first, second, third := list[0], list[1], list[2]
+
+		// The other two voters cannot reach each other, so they cannot elect a leader.
+		f.cutOneWay(second.node.ID, third.node.ID)
+		f.cutOneWay(third.node.ID, second.node.ID)
+		voterDrive := first.Voters()[0].Drive
+		first.DriveLost(voterDrive)
+		settled(t)
+		if first.HasLeader() || !first.hasServer() {
+			t.Fatalf("has a leader: %v, has a server: %v; want only a server", first.HasLeader(), first.hasServer())
+		}
+		if plan, err := first.Recover(t.Context()); !errs.Is(err, errs.Precondition) {
+			t.Fatalf("with two of three voters online, got %q and %v, want Precondition", &plan, err)
+		}
+
+		second.kill()
+		plan, err := first.Recover(t.Context())
+		if err != nil || len(plan.Former) != 3 {
+			t.Fatalf("with one of three voters online, got %q and %v, want a recovery from three voters", &plan, err)
+		}
+		createOn(t, first, "recovered")
+	})
+}

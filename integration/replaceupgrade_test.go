@@ -91,6 +91,17 @@ func (c *upgradingCluster) upgradeOthers() {
 	}
 }
 
+// moveLeaderToOthers makes one of the other nodes the leader. Their restarts usually leave the
+// leadership with the node of the replacement, and the previous release can report a lost quorum if
+// the leader's drive fails.
+func (c *upgradingCluster) moveLeaderToOthers() {
+	c.node.kill()
+	leaderOf(c.others)
+	c.node.onlyDrives()
+	c.node.start()
+	c.node.complete(3)
+}
+
 func (c *upgradingCluster) awaitListing(m *member) {
 	poll(c.t, 3*time.Minute, 500*time.Millisecond, "a complete listing", func() error {
 		listed := 0
@@ -139,6 +150,7 @@ func TestReplacementOfThePreviousReleaseFinishes(t *testing.T) {
 	t.Run("with an upgraded leader and an old node", func(t *testing.T) {
 		c := newUpgradingCluster(t)
 		c.upgradeOthers()
+		c.moveLeaderToOthers()
 		c.startReplacementAndKill()
 		c.awaitListing(c.others[0]) // The leader finishes a batch that the node has left blocked.
 		c.startNode(c.old)
