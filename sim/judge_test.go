@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"reflect"
@@ -422,7 +423,7 @@ func (w *world) wipe(wait time.Duration) {
 		}
 		for i := range p.Versions {
 			v := &p.Versions[i]
-			if _, err := w.cur.store.Delete(ctx, b, v.Key, object.DeleteOptions{VersionID: &v.VersionID}); err != nil {
+			if err := w.deleteAfterRetention(b, v.Key, v.VersionID); err != nil {
 				w.failf("deleting version %s of %s/%s: %v", v.VersionID, b, v.Key, err)
 			}
 		}
@@ -449,6 +450,22 @@ func (w *world) wipe(wait time.Duration) {
 			w.failf("%d packs are left on drive %d of an empty store", len(names)-disk.ShardDirs, d.num)
 		}
 	}
+}
+
+// deleteAfterRetention deletes a version. The Object Lock clock falls behind if all nodes stop
+// without saving it, so the function waits once for the retention time that the store reports.
+func (w *world) deleteAfterRetention(bucketName, key, id string) error {
+	ctx := context.Background()
+	options := object.DeleteOptions{VersionID: &id}
+	_, err := w.cur.store.Delete(ctx, bucketName, key, options)
+	var failure *object.Failure
+	if !errors.As(err, &failure) || failure.RetainUntil.IsZero() {
+		return err
+	}
+	w.count("waited for the Object Lock clock")
+	sleep(failure.RetainUntil.Sub(failure.LockTime) + time.Second)
+	_, err = w.cur.store.Delete(ctx, bucketName, key, options)
+	return err
 }
 
 // isPackWithBytes reports whether a file in the directory of shards is a pack with a nonzero byte.
