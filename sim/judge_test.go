@@ -462,6 +462,11 @@ func (w *world) deleteAfterRetention(bucketName, key, id string) error {
 	if !errors.As(err, &failure) || failure.RetainUntil.IsZero() {
 		return err
 	}
+	// A restart can lose an hour. The restarts before the last one happen within much less than that.
+	const maxClockLag = 2 * time.Hour
+	if failure.RetainUntil.After(time.Now()) || time.Since(failure.LockTime) > maxClockLag {
+		return err
+	}
 	w.count("waited for the Object Lock clock")
 	sleep(failure.RetainUntil.Sub(failure.LockTime) + time.Second)
 	_, err = w.cur.store.Delete(ctx, bucketName, key, options)
