@@ -195,8 +195,7 @@ func TestNodesWithDifferentFilesDoNotFight(t *testing.T) {
 
 func TestBlankFieldsAndDryRunsChangeNothing(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	s := newServer(t, 1, "--apply", stateFile(t, dir, "users:\n  ann:\n    policies:\nbuckets: {photos: {}, spare: {}}\n"))
+	s := newServer(t, 1, "--apply", stateFile(t, t.TempDir(), "users:\n  ann:\n    policies:\nbuckets: {photos: {}, spare: {}}\n"))
 	s.start()
 	if log := s.log.Tail(); !strings.Contains(log, "line 3: user ann: policies has no value") {
 		t.Errorf("the field without a value is not logged:\n%s", log)
@@ -205,7 +204,8 @@ func TestBlankFieldsAndDryRunsChangeNothing(t *testing.T) {
 	if err != nil || !strings.Contains(before, "photos:") {
 		t.Fatalf("the rest of the file was not applied (%v):\n%s", err, before)
 	}
-	file := stateFile(t, dir, declaredState+`  vault:
+	// The server applies changes to its own file, so the commands need a different one.
+	file := stateFile(t, t.TempDir(), declaredState+`  vault:
     quota: 1GiB
     compression: true
     versioning: enabled
