@@ -12,6 +12,10 @@ import (
 
 func TestClusterCatchesUpOverLongRoundTrips(t *testing.T) {
 	skipIfShort(t)
+	// The two other nodes repair some objects twice where their tasks meet. Depending on the schedule, that
+	// affects up to 128 objects, one per worker, and each adds four times its shard to the traffic. The
+	// number of objects is large enough that this fixed cost stays within the limit.
+	const objects = 1800
 	for _, tc := range []struct {
 		name      string
 		callDelay time.Duration // A busy CPU delays each call to a drive by up to this.
@@ -21,7 +25,7 @@ func TestClusterCatchesUpOverLongRoundTrips(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var rate, traffic float64
-			playLinkTrial(t, func(t *trial) { rate, traffic = t.catchUp(600, tc.callDelay) })
+			playLinkTrial(t, func(t *trial) { rate, traffic = t.catchUp(objects, tc.callDelay) })
 			t.Logf("caught up at %.0f objects per second; the links carried %.2f times the missing bytes", rate, traffic)
 			if rate < 50 || traffic > 3 {
 				t.Error("the catch-up is too slow or moves too much: want at least 50 objects per second, and at most 3 times the bytes")
