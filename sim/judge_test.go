@@ -462,7 +462,8 @@ func (w *world) deleteAfterRetention(bucketName, key, id string) error {
 	if !errors.As(err, &failure) || failure.RetainUntil.IsZero() {
 		return err
 	}
-	// A restart can lose an hour. The restarts before the last one happen within much less than that.
+	// The last restart can lose an hour. The earlier restarts happen during the workload, which is much
+	// shorter than an hour, so a second hour covers them.
 	const maxClockLag = 2 * time.Hour
 	if failure.RetainUntil.After(time.Now()) || time.Since(failure.LockTime) > maxClockLag {
 		return err
