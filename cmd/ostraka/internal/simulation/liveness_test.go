@@ -389,8 +389,13 @@ func (l *liveness) hasQuorum(m *simMachine, unreachable ...*simDisk) bool {
 // A zone can gain a member, for example, and then fail. A membership change of that partition cannot
 // finish, and blocks it until the operator acts.
 func (l *liveness) planLacksQuorum() bool {
+	return l.planned != nil && l.lacksQuorum(l.planned)
+}
+
+// lacksQuorum reports whether a partition of the layout has too few online members for a write quorum.
+func (l *liveness) lacksQuorum(layout *placement.Layout) bool {
 	enough := func(g placement.Group, offline int) bool { return len(g.Drives)-offline >= g.Quorum.W }
-	return l.planned != nil && !everyPartition(l.planned, l.offline, nil, enough)
+	return !everyPartition(layout, l.offline, nil, enough)
 }
 
 // reportsBlockedPartitions reports whether the doctor finds blocked partitions on a machine.
@@ -418,6 +423,11 @@ func (l *liveness) awaitRequests() {
 		}
 		if err != nil && l.planLacksQuorum() && l.reportsBlockedPartitions(m) {
 			l.count("plan without a quorum")
+			continue
+		}
+		if err != nil && l.planLacksQuorum() && l.lacksQuorum(l.readLayout()) {
+			// The new members had installed the epoch before they failed, so nothing is blocked.
+			l.count("quorum lost after a switch")
 			continue
 		}
 		if err != nil {
