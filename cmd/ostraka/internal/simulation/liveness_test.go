@@ -426,7 +426,7 @@ func (l *liveness) awaitRequests() {
 			continue
 		}
 		if err != nil && l.planLacksQuorum() && l.lacksQuorum(l.readLayout()) {
-			// The new members had installed the epoch before they failed, so nothing is blocked.
+			// A write quorum had installed the epoch before the drives failed, so it was published.
 			l.count("quorum lost after a switch")
 			continue
 		}
