@@ -12,9 +12,9 @@ import (
 
 func TestClusterCatchesUpOverLongRoundTrips(t *testing.T) {
 	skipIfShort(t)
-	// The two other nodes repair some objects twice where their tasks meet. Depending on the schedule,
-	// that affects up to 128 objects, one per worker, and each adds four times its shard to the traffic.
-	// The number of objects is large enough that this fixed cost stays within the limit.
+	// The two other nodes repair some objects twice where their tasks meet. Depending on the
+	// schedule, that affects up to 128 objects, one per worker, and each adds four times its shard
+	// to the traffic. With this many objects, that fixed cost stays within the limit.
 	const objects = 1800
 	for _, tc := range []struct {
 		name      string
@@ -39,9 +39,9 @@ func TestClusterCatchesUpOverLongRoundTrips(t *testing.T) {
 	}
 }
 
-// catchUp lets a node miss objects, and return over a round trip of 30 ms. It returns the time until the
-// node has its first shard, the objects that it has received per second, and the traffic until the work
-// lists are empty as a multiple of the missing bytes. That traffic includes records.
+// catchUp lets a node miss objects, and return over a round trip of 30 ms. It returns the time
+// until the node has its first shard, the objects that it has received per second, and the traffic
+// until the work lists are empty as a multiple of the missing bytes. That traffic includes records.
 func (t *trial) catchUp(count int, callDelay time.Duration) (firstShard time.Duration, rate, traffic float64) {
 	wires := t.g.wires
 	wires.edit(func() { wires.late = 0 })
