@@ -386,8 +386,8 @@ func (l *liveness) hasQuorum(m *simMachine, unreachable ...*simDisk) bool {
 }
 
 // planLacksQuorum reports whether the plan gives a partition too few online members for a write quorum.
-// A zone can gain a member, for example, and then fail. A membership change of that partition cannot
-// finish, and blocks it until the operator acts.
+// A zone can gain a member, for example, and then fail. That partition is unavailable until the
+// operator acts: its membership change is blocked, or has finished just before the failure.
 func (l *liveness) planLacksQuorum() bool {
 	return l.planned != nil && l.lacksQuorum(l.planned)
 }
