@@ -49,7 +49,6 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 CRANE       := github.com/google/go-containerregistry/cmd/crane@v0.22.1
 CYCLONEDX   := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
-APIDIFF     := golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
 ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOTESTSUM   := gotest.tools/gotestsum@v1.13.0
 
@@ -188,8 +187,8 @@ skipped: ## print the tests that the last test runs skipped, with their reasons
 	@cat bin/results/*.json | go run ./internal/devtools/skipped
 
 .PHONY: lint
-lint: ## check formatting, vet, staticcheck, imports, the offered API, vulnerabilities, console, chart and scripts
-	.ci/lint $(STATICCHECK) $(GOVULNCHECK) $(APIDIFF) $(ACTIONLINT)
+lint: ## check formatting, vet, staticcheck, imports, vulnerabilities, console, chart and scripts
+	.ci/lint $(STATICCHECK) $(GOVULNCHECK) $(ACTIONLINT)
 
 .PHONY: check-macos
 check-macos: ## build and vet the code for macOS

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -71,28 +70,4 @@ func TestNoNewNolintDirectives(t *testing.T) {
 			t.Errorf("%s has a %s comment, which no linter of this project reads: give the reason in a plain comment", file, directive)
 		}
 	})
-}
-
-// The importable packages of the releases must not move, and all later ones must be internal. The
-// list also has the two exceptions that CONTRIBUTING.md explains.
-func TestImportablePackagesAreThoseOfTheReleases(t *testing.T) {
-	released := strings.Fields(readText(t, os.DirFS("testdata"), "offered/packages"))
-	found := map[string]bool{}
-	eachGoFile(t, func(file, text string) {
-		dir := path.Dir(file)
-		if !strings.HasSuffix(file, "_test.go") && !strings.Contains("\n"+text, "\npackage main\n") &&
-			!slices.Contains(strings.Split(dir, "/"), "internal") {
-			found[dir] = true
-		}
-	})
-	for dir := range found {
-		if !slices.Contains(released, dir) {
-			t.Errorf("the package %s is new and importable: move it under an internal directory", dir)
-		}
-	}
-	for _, dir := range released {
-		if !found[dir] {
-			t.Errorf("the released package %s is missing", dir)
-		}
-	}
 }

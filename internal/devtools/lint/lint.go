@@ -3,7 +3,7 @@
 // tree, and `make lint` runs that test.
 //
 // The rules apply to the import graph that `go list` prints. Further tests of this package check the
-// manual, and limit the growth of the public API and of the types in package server.
+// manual, and limit the growth of the types in package server.
 package lint
 
 import (

@@ -1,6 +1,0 @@
-package trust
-
-// Doubt is the previous name of ReportHandshakeFailure.
-//
-// Deprecated: Use ReportHandshakeFailure.
-func (m *Manager) Doubt() { m.ReportHandshakeFailure() }
