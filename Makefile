@@ -65,7 +65,7 @@ SIM_TESTS := ^TestSim($$|[A-Z])
 COMMAND_SIM := ./cmd/ostraka/internal/simulation
 
 # These packages start no goroutines and share no mutable state, so they skip the race detector.
-SEQUENTIAL := auth/awsquery|auth/policy|bucket|internal/(bytesize|devtools/lint|fields)|metadata/record|placement
+SEQUENTIAL := auth/awsquery|policy|bucket|internal/(bytesize|devtools/lint|fields)|metadata/record|placement
 CONCURRENT  = $(shell printf '%s\n' $(UNIT) | grep -vE '/($(SEQUENTIAL))$$')
 
 # The programs that the integration tests run.

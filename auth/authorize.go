@@ -3,8 +3,8 @@ package auth
 import (
 	"context"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Action is an operation as policies name it, such as "s3:GetObject".

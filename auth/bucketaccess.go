@@ -1,8 +1,8 @@
 package auth
 
 import (
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // AnonymousID is the canonical ID that S3 uses for anonymous clients. No account has this ID.

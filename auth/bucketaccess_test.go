@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Two accounts and their users: amy owns the bucket, and bob is in another account.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Identity identifies the signer of a request. The zero value has no access. Anonymous is set for

@@ -3,9 +3,9 @@ package auth
 import (
 	"fmt"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // CheckNewActions returns an error of kind Precondition if a policy names an action that some nodes of

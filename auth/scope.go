@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // AllowReplication returns an error of kind Denied unless an identity may read every object that a

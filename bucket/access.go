@@ -1,9 +1,9 @@
 package bucket
 
 import (
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Names of the documents that control access to a bucket. A bucket without them is private to its

@@ -3,8 +3,8 @@ package bucket
 import (
 	"maps"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Config is the configuration of a bucket, parsed from its documents. It is immutable and shared by

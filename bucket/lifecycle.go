@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // LifecycleDocument is the name of the document that stores the bucket's Lifecycle as JSON.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // This file evaluates lifecycle rules. Its functions are pure: they read no clock and do no I/O.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // ReplicationDocument is the name of the document that holds a bucket's replication rules, as JSON.

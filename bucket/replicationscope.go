@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // HasPrefixOf reports whether a rule for the destination, even a disabled one, has a prefix that the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 func TestTagConditionKeysDependOnABAC(t *testing.T) {

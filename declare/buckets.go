@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // This file applies the declared buckets.

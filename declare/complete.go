@@ -9,9 +9,9 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/bytesize"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // A complete export also declares the settings and sections that are absent, so that applying it

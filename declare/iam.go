@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // This file applies the declared policies, groups, users, roles and identity providers.

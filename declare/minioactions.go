@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // This file maps MinIO's actions and resources to those of AWS. The behavior that it describes was

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 func TestAnAllowKeepsWhatItImpliesOnMinIO(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // stmt returns a policy statement as JSON. The elements are pairs of a name and its space-separated

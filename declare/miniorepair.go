@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Repair describes the managed policies that an earlier import from MinIO made too permissive.

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/bytesize"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // State is the content of a state file. A nil pointer or slice means that the field is not

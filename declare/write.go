@@ -12,9 +12,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/bytesize"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Encode returns the state as a file that Parse reads back unchanged, with comment as its header.

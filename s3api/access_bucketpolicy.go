@@ -6,11 +6,11 @@ import (
 	"strconv"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // requirePolicyOwner rejects callers outside the bucket owner's account. Access to the bucket

@@ -4,9 +4,9 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/s3api/s3access"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // absentS3Keys lists the condition keys of features that are not implemented, so these keys are

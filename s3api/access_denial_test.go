@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // asUser evaluates signed requests as those of a user named ann, once user is set.

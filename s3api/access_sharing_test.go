@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // people provides two accounts with the root keys of testKeys, and authorizes by bucket policies

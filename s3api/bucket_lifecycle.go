@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // This file handles lifecycle configurations and the related response headers. Package

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/decodeerr"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // This file parses and validates lifecycle rules, using AWS's error messages.

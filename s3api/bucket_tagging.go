@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // maxBucketTags is how many tags a bucket can have.

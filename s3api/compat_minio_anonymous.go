@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // MinIO mode stores a bucket policy as the client sent it, so the policy has AWS's meaning. An anonymous

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/checksum"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // With OpenBuckets, some requests that AWS rejects are handled as in other object stores, such as

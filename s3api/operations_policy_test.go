@@ -3,7 +3,7 @@ package s3api
 import (
 	"testing"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 func TestPoliciesCanNameTheActionsOfEachOperation(t *testing.T) {

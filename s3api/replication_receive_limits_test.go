@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 )
 
 func allowActions(resource string, actions ...string) string {

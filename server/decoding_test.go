@@ -18,8 +18,8 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam/api"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // shape is a document that is expensive to decode. In its text, the part between the bars is repeated.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // TestAdminRoutes checks the core routes and the routes of all modules.

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/upkeep/lifecycle"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/server/backup"
 	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/masterkeys"

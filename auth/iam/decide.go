@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Decide implements auth.Decider. It authorizes the requests of every API. Cluster-wide resources

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Entity contains the fields common to all named IAM entities. Like the other types in this file,

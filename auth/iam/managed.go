@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // MaxVersions is how many versions a managed policy can have.

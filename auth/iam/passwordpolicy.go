@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // PasswordPolicy contains an account's requirements for user passwords. A nil policy means AWS's

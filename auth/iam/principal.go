@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // principals caches resolved principals until any document changes, so that requests do not

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Provided is a built-in managed policy. It is available in every account, under the same ARN as on

@@ -7,9 +7,9 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/policy"
 )
 
 func TestSecretsAreReencryptedAfterRotation(t *testing.T) {

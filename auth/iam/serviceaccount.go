@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // ServiceAccount contains the attributes of an access key that behaves like a service account on

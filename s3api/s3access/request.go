@@ -9,7 +9,7 @@
 // several permissions, only the keys of Sender are common to all of them. In particular, an action
 // on an object never has the keys of a listing.
 //
-// Package auth/policy lists all key names. Keys that are not handled are absent, as on AWS when the
+// Package policy lists all key names. Keys that are not handled are absent, as on AWS when the
 // related service is not used.
 // https://docs.aws.amazon.com/service-authorization/latest/reference/list_amazons3.html#amazons3-policy-keys
 package s3access

@@ -8,7 +8,7 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery"
 	"github.com/ostraka/ostraka/auth/awsquery/stsapi"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // assumption is a request for a role session, made through any STS operation.

@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/ostraka/ostraka/auth/awsquery"
 	"github.com/ostraka/ostraka/auth/awsquery/stsapi"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // getCallerIdentity needs no permission, and cannot be denied.

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // unchargedPrefixes lists the name prefixes of the operations that are exempt from account limits.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/ostraka/ostraka/auth/awsquery"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // holders describes a kind of entity that can have policies: users, groups or roles.

@@ -11,9 +11,9 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery"
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Managed policies, both customer managed and built-in.

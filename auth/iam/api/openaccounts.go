@@ -3,7 +3,7 @@ package api
 import (
 	"strings"
 
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // With OpenAccounts, the API accepts the abbreviated ARNs that other object stores use. This grants

@@ -5,7 +5,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // defaultSession is a role's default maximum session duration.

@@ -10,8 +10,8 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery"
 	"github.com/ostraka/ostraka/auth/awsquery/stsapi"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // In MinIO compatibility mode, AssumeRole without a role issues temporary credentials with the

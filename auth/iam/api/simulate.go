@@ -8,8 +8,8 @@ import (
 
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // The policy simulator. It uses the same evaluator as real requests.

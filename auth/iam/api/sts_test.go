@@ -15,8 +15,8 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/cluster/clustertest"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // shop is a test fixture with an IAM store, an API handler that verifies signatures, and a fake

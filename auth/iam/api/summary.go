@@ -3,7 +3,7 @@ package api
 import (
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // getAccountSummary returns the account's entity counts and quotas, omitting entity types that do

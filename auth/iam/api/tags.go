@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
-	"github.com/ostraka/ostraka/auth/policy"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // maxTags is the maximum number of tags per entity.

@@ -12,8 +12,8 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery/stsapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/issuer"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Tokens verifies OpenID Connect tokens. *issuer.Verifier implements it.

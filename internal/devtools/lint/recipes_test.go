@@ -126,7 +126,7 @@ func TestEveryAdminActionHasARoute(t *testing.T) {
 	for _, actions := range adminRoutes(t) {
 		used = append(used, actions...)
 	}
-	declarations := readText(t, os.DirFS(root(t)), "auth/policy/action.go")
+	declarations := readText(t, os.DirFS(root(t)), "policy/action.go")
 	declared := regexp.MustCompile(`adminAction\("(\w+)"`).FindAllStringSubmatch(declarations, -1)
 	if len(declared) == 0 {
 		t.Fatal("found no admin actions")

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 

@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/s3api/s3access/accesstest"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/policy"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // Earlier releases accepted rules that are now rejected, and such rules keep running. A rule does not
