@@ -7,10 +7,10 @@ import (
 	"os"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/server/internal/feature/alerts"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // newAlerts creates the service that sends alerts. Run it once s.admin is set.

@@ -20,13 +20,13 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/feature/quota"
 )
 

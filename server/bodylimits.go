@@ -1,11 +1,11 @@
 package server
 
 import (
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/httpfront"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 const (

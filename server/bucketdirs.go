@@ -8,11 +8,11 @@ import (
 	"syscall"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // directoryBuckets is an s3api.Store that creates a bucket for each empty directory in the drive, as

@@ -7,15 +7,15 @@ import (
 	"net"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
-	"github.com/ostraka/ostraka/server/engine"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature/compat"
 	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // openStandalone opens the control plane of a standalone server.

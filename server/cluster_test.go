@@ -14,8 +14,8 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // A client with only the gateway secret must not be able to get a certificate for a storage node's

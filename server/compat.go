@@ -3,9 +3,9 @@ package server
 import (
 	"context"
 
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/server/internal/feature"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // InspectDrives returns what drive directories reveal about the compatibility mode of their store.

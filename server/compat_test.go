@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // A drive that was offline when the mode ended must not bring back MinIO's root credentials.

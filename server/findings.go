@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/ops"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/metadata"
-	"github.com/ostraka/ostraka/server/internal/ops"
-	"github.com/ostraka/ostraka/server/internal/peer"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 

@@ -15,12 +15,12 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
-	"github.com/ostraka/ostraka/server/internal/ops"
 )
 
 // offlinePlanner returns a planner of s with its own control plane of the given cluster version.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
-	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 

@@ -13,6 +13,8 @@ import (
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/placement"
@@ -22,8 +24,6 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/feature/growth"
 	"github.com/ostraka/ostraka/server/internal/feature/mcadmin"
-	"github.com/ostraka/ostraka/server/internal/machine"
-	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/server/engine"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
 )
 
 // iamDocuments adapts the control plane to iam.Documents.

@@ -13,9 +13,9 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/internal/ops"
 )
 
 // improvingPlanner counts its plans, each of which would tolerate one more node failure.

@@ -8,9 +8,9 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/cluster/lockclock"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // A gateway may not write the document of the lock clock, because it could then move lock time forward

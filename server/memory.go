@@ -5,8 +5,8 @@ import (
 	"os"
 	"runtime/debug"
 
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // minMemory is the lowest heap limit, unless the operator asks for less.

@@ -8,12 +8,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // metadataDirs checks that the metadata directories of a server are safe to use. Without metadata

@@ -8,6 +8,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/server/internal/feature"
@@ -32,7 +33,6 @@ import (
 	"github.com/ostraka/ostraka/server/internal/feature/rewind"
 	"github.com/ostraka/ostraka/server/internal/feature/storageclass"
 	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
-	"github.com/ostraka/ostraka/server/internal/ops"
 )
 
 // listModules returns the server's features. To add a feature, add one line here.

@@ -16,13 +16,13 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
-	"github.com/ostraka/ostraka/server/internal/machine"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // MetadataMove describes a move of the metadata of a stopped server's drives.

@@ -11,12 +11,12 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/ops"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/engine"
-	"github.com/ostraka/ostraka/server/internal/ops"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // peers abstracts the differences between a standalone server and a cluster member.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // maxLag is how long a process stays ready while it fails to catch up with another node.

@@ -11,11 +11,11 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/server/backup"
 	"github.com/ostraka/ostraka/server/internal/keys"
-	"github.com/ostraka/ostraka/server/internal/ops"
 	"github.com/ostraka/ostraka/server/masterkeys"
 )
 

@@ -16,6 +16,9 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -25,9 +28,6 @@ import (
 	"github.com/ostraka/ostraka/internal/tracing"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/engine"
-	"github.com/ostraka/ostraka/server/internal/machine"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // ErrForgotten is returned by Server.Wait if the cluster has evicted this gateway. The gateway must

@@ -5,8 +5,8 @@ import (
 	"log/slog"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/server/internal/ops"
 )
 
 // newSpares creates the job that uses the hot spares, and adds its warnings to c. Start the job once

@@ -15,12 +15,12 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/upkeep"
 )
 

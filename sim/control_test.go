@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/engine"
 )
 
 // control is the control plane of a run: either the real one (engine.Control) or an in-memory

@@ -5,7 +5,7 @@
 // file systems whose crash clones keep synced data and lose the rest at random.
 //
 // The package provides the faults, the clients and the checks. The store is the production one
-// (package server/engine). Only the file system and the clock are replaced, and in most runs the
+// (package engine). Only the file system and the clock are replaced, and in most runs the
 // control plane, whose heartbeats are too expensive over many simulated hours.
 //
 // A seed determines a run: the erasure profile, drives, clients, rounds of operations with faults

@@ -10,10 +10,10 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/masterkeys"
 	"github.com/ostraka/ostraka/server/namedkeys"
 )

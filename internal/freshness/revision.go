@@ -1,7 +1,7 @@
 // Package freshness lets a request establish that it acts on every setting that was acknowledged
 // before it started. It defines the control plane revision that nodes exchange, and the check that
 // travels in a request's context. It does no I/O: package cluster catches up, and package
-// server/engine queries the drives.
+// engine queries the drives.
 //
 // See docs/internals/decisions/0032-current-settings.md.
 package freshness

@@ -11,12 +11,12 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // findDenied looks for files that this user may not read, because they must not look like damage. It

@@ -18,12 +18,12 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/server/engine"
 )
 
 // Module lists everything that a feature adds to the server.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/server/internal/peer"
 )
 
 // Gateways store no secrets. For each access key that signs a request, a gateway asks a node for

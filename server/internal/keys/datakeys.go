@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object/sse"
-	"github.com/ostraka/ostraka/server/internal/peer"
 	"github.com/ostraka/ostraka/server/namedkeys"
 	"github.com/ostraka/ostraka/upkeep/verify"
 )

@@ -12,6 +12,8 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/crypt/kms"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -19,8 +21,6 @@ import (
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
-	"github.com/ostraka/ostraka/server/internal/peer"
 	"github.com/ostraka/ostraka/server/masterkeys"
 	"github.com/ostraka/ostraka/server/namedkeys"
 )

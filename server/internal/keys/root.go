@@ -13,11 +13,11 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
 )
 
 // maxPreviousPairs bounds how many previous root key pairs can be in their grace period.

@@ -24,7 +24,7 @@ func TestSimDisasterMutations(t *testing.T) {
 			"case results.Has(probe.Intact):", "case results.Has(probe.Intact) || results.Has(probe.Damaged):", "is reported as safe"},
 		{"shards without a record are collected", "upkeep/heal/orphan.go",
 			"if o.Losses().HoldsShards(", "if false && o.Losses().HoldsShards(", "has deleted a shard"},
-		{"a rolled-back drive votes", "server/engine/returning.go",
+		{"a rolled-back drive votes", "engine/returning.go",
 			"w.Advance(ctx, idle)", "_, _ = w, ctx", "in service after a rollback"},
 	})
 }

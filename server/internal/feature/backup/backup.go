@@ -17,12 +17,12 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/server/internal/keys"
 )

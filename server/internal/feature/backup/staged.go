@@ -12,10 +12,10 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/masterkeys"
 )
 

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/server/internal/feature"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (

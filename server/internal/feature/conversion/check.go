@@ -12,12 +12,12 @@ import (
 	"syscall"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (

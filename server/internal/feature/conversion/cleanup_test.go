@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 func TestDeletionIsReportedOnlyIfItHasHappened(t *testing.T) {

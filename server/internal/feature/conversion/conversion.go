@@ -39,6 +39,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -46,7 +47,6 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/server/internal/feature/importer"
 	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 // diskContents describes a drive directory that has responded at the start.

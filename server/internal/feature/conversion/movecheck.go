@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/server/internal/feature/miniovolume"
-	"github.com/ostraka/ostraka/server/internal/machine"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/upkeep/lost"
 )

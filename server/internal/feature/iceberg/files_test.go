@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/internal/budget"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )

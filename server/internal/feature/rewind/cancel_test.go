@@ -15,9 +15,9 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
-	"github.com/ostraka/ostraka/server/engine"
 	"github.com/ostraka/ostraka/server/internal/feature"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )

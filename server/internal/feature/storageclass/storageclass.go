@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/internal/controlplane"
 	"github.com/ostraka/ostraka/server/internal/feature"
 )
 

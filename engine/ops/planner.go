@@ -1,0 +1,547 @@
+package ops
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/cluster/gossip"
+	"github.com/ostraka/ostraka/cluster/trust"
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/safety"
+)
+
+// Planner implements admin.Planner.
+type Planner struct {
+	Member  *peer.Member // nil in a standalone server
+	Drives  *engine.Drives
+	Control *controlplane.Control
+	Engine  *engine.Engine
+	Logger  *slog.Logger
+
+	Online        func(num uint16) bool // reports whether a drive of any node is online
+	MetadataDisks func(context.Context) peer.MetadataDisks
+}
+
+var _ admin.Planner = Planner{}
+
+// usageTimeout limits how long planning waits for the sizes and usage of drives.
+const usageTimeout = 5 * time.Second
+
+// checkFinalized returns an error if a standalone server may still return to a release that executes
+// no plans.
+func (p Planner) checkFinalized(op string) error {
+	if p.Member == nil && !p.Control.Supports(upgrade.StandaloneLayouts) {
+		return upgrade.StandaloneLayouts.NotFinalized(op, errs.Precondition)
+	}
+	return nil
+}
+
+// remoteDrives returns the drives of the other nodes that respond, if their numbers are known.
+func (p Planner) remoteDrives(ctx context.Context) map[uint16]admin.DriveStatus {
+	if p.Member == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+	defer cancel()
+	drives := map[uint16]admin.DriveStatus{}
+	for _, n := range p.Member.NodeStatuses(ctx) {
+		for _, d := range n.Drives {
+			if d.Number != nil {
+				drives[uint16(*d.Number)] = d
+			}
+		}
+	}
+	return drives
+}
+
+// plan computes the layout that q asks for, and its report.
+func (p Planner) plan(ctx context.Context, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
+	st := p.Control.State()
+	return p.planFrom(ctx, st, st.Layout(), q)
+}
+
+func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.Layout, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
+	const op = "server.Plan"
+	if err := p.checkFinalized(op); err != nil {
+		return nil, nil, err
+	}
+	if n := st.Expects().Nodes; n > 0 {
+		return nil, nil, errs.E(op, errs.Precondition, fmt.Sprintf("the new cluster has no layout until %d nodes have joined", n))
+	}
+	leaving := map[uint16]bool{}
+	for _, num := range q.DrainDrives {
+		if _, ok := l.Drive(num); !ok {
+			return nil, nil, errs.E(op, errs.NotFound, fmt.Sprintf("drive %d is not in the layout", num))
+		}
+		leaving[num] = true
+	}
+	for _, num := range st.ForceRemoved() {
+		leaving[num] = true
+	}
+	for _, name := range q.DrainNodes {
+		n, err := findNode(st, name)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, d := range st.DrivesOf(n.ID) {
+			leaving[d.Num] = true
+		}
+	}
+	drainsNewDrive := slices.ContainsFunc(st.Replacements(), func(r cluster.Replacement) bool { return leaving[r.New] })
+	if drainsNewDrive && !st.Supports(upgrade.DrainedReplacements) {
+		return nil, nil, upgrade.DrainedReplacements.NotFinalized(op, errs.Precondition)
+	}
+	recovers := drainsNewDrive || len(st.ForceRemoved()) > 0
+	if err := checkReplacements(st.Replacements(), recovers && q.Profile == ""); err != nil {
+		return nil, nil, err
+	}
+	queried := make(chan peer.MetadataDisks, 1)
+	go func() { queried <- p.MetadataDisks(ctx) }()
+	goal := placement.Goal{Average: Sizes{Engine: p.Engine, State: p.Control.State}.averageMemberSize(ctx, l)}
+	disks := <-queried
+	goal.Disks = disks.Shared
+	if q.Profile != "" {
+		var err error
+		if goal.Profile, err = controlplane.ParseProfile(q.Profile); err != nil {
+			return nil, nil, err
+		}
+		if err := p.requireSupport("widening the erasure profile", nil); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, d := range p.withCapacities(ctx, l.Drives()) {
+		goal.Drives = append(goal.Drives, placement.GoalDrive{Drive: d, Leaving: leaving[d.Num]})
+	}
+	plan, err := placement.NewPlan(l, goal)
+	if err != nil { // The planner's errors describe the request, so they are safe to show.
+		err = &errs.Error{Op: op, Kind: errs.KindOf(err), Msg: "no layout satisfies the request: " + errors.Unwrap(err).Error(), Err: err}
+		return nil, nil, err
+	}
+	r := p.report(plan, l)
+	r.Warning, err = disks.Check(l, plan)
+	return plan, &r, err
+}
+
+// checkReplacements returns an error if a plan must wait for drive replacements. A plan that
+// reassigns the partitions of force-removed drives, or drains a new drive (recovers), waits only
+// until the new drives have joined. Their rebuilds may need partitions that only the plan can
+// unblock, or space that only other drives have.
+func checkReplacements(list []cluster.Replacement, recovers bool) error {
+	const op = "server.Plan"
+	for _, r := range list {
+		switch {
+		case !recovers:
+			return errs.E(op, errs.Precondition, fmt.Sprintf("a drive replacement is in progress: wait for it to finish, "+
+				"or run `ostraka admin drive drain %d` if its new drive is full", r.New))
+		case r.Phase == cluster.Membership:
+			return errs.E(op, errs.Precondition, fmt.Sprintf("a drive replacement is in progress: wait until drive %d has joined its partitions, "+
+				"which requires `ostraka admin lost accept` if they have lost their quorum", r.New))
+		}
+	}
+	return nil
+}
+
+// withCapacities fills in the capacities that are missing from the layout, by asking the drives for
+// their sizes. The layout has no capacity for the first drives of a standalone server, or for
+// replacement drives that an older version added. A drive that does not respond keeps a capacity of
+// zero.
+func (p Planner) withCapacities(ctx context.Context, drives []placement.Drive) []placement.Drive {
+	if !slices.ContainsFunc(drives, func(d placement.Drive) bool { return d.Capacity == 0 }) {
+		return drives
+	}
+	remote := p.remoteDrives(ctx)
+	drives = slices.Clone(drives)
+	for i, d := range drives {
+		if d.Capacity == 0 {
+			drives[i].Capacity = remote[d.Num].Total
+		}
+		if local, ok := p.Drives.Local(d.Num); ok && drives[i].Capacity == 0 {
+			drives[i].Capacity = local.Info().Total
+		}
+	}
+	return drives
+}
+
+// layoutChangesProtocol is the first node protocol version that supports widened layouts,
+// force-removed drives and operator-set zones. An older node would skip such a change, and diverge
+// from the others permanently.
+const layoutChangesProtocol = 2
+
+// requireSupport returns an error of kind Precondition if a node runs, or may run, a version older
+// than layoutChangesProtocol. The parameter what names the operation for the error message. A
+// stopped node is ignored if each of its drives is either retired or listed in the parameter dead.
+func (p Planner) requireSupport(what string, dead []uint16) error {
+	if p.Member == nil {
+		return nil
+	}
+	st := p.Control.State()
+	return checkSupport(st.Version, st.Nodes(), p.Member.Mesh().View(), what, peer.LostNodes(st, p.Member.Nodes.Alive, dead))
+}
+
+// checkSupport implements requireSupport. It ignores the nodes listed in the parameter never. An
+// offline storage node is judged by the last version that it announced, because it may be a voter
+// and find the change in its Raft log when it returns. An offline gateway is ignored, because it
+// gets the current state from the other members when it starts.
+func checkSupport(clusterVersion uint64, nodes []cluster.Node, view *gossip.View, what string, never []disk.ID) error {
+	const op = "server.Plan"
+	if clusterVersion > 0 { // It locks out all builds that precede layoutChangesProtocol.
+		return nil
+	}
+	for _, is := range view.Members {
+		n := slices.IndexFunc(nodes, func(n cluster.Node) bool { return n.ID == is.Tags.Node })
+		counts := is.State == gossip.Alive || n >= 0 && nodes[n].Roles&cluster.RoleStorage != 0
+		if counts && is.Tags.Protocol.Newest < layoutChangesProtocol && !slices.Contains(never, disk.ID(is.Tags.Node)) {
+			return errs.E(op, errs.Precondition, fmt.Sprintf("node %s runs a version that does not support %s: upgrade all nodes first", is.Tags.Name, what))
+		}
+	}
+	for _, n := range nodes {
+		if _, ok := view.Member(n.ID); !ok && n.Roles&cluster.RoleStorage != 0 && !slices.Contains(never, n.ID) {
+			return errs.E(op, errs.Precondition, fmt.Sprintf("node %s is offline, so it is unknown whether its version supports %s: start it, or force-remove it", controlplane.NodeName(n), what))
+		}
+	}
+	return nil
+}
+
+// findNode finds a node by ID or by name. The name must be unique.
+func findNode(st *cluster.State, name string) (cluster.Node, error) {
+	var of []cluster.Node
+	for _, n := range st.Nodes() {
+		if n.Name == name || n.ID.String() == name {
+			of = append(of, n)
+		}
+	}
+	if len(of) != 1 {
+		return cluster.Node{}, errs.E("server.Node", errs.NotFound, fmt.Sprintf("%d nodes have the name or ID %q; list the nodes with `ostraka admin node list`", len(of), name))
+	}
+	return of[0], nil
+}
+
+// RemoveNode implements admin.Planner.
+func (p Planner) RemoveNode(ctx context.Context, name string) (warning string, err error) {
+	n, err := findNode(p.Control.State(), name)
+	if err != nil {
+		return "", err
+	}
+	if n.ID == p.Member.Nodes.Self {
+		return "", errs.E("server.RemoveNode", errs.Precondition, "a node cannot remove itself: send the request to another node")
+	}
+	if list := p.Control.State().DrivesOf(n.ID); len(list) > 0 {
+		return "", errs.E("server.RemoveNode", errs.Precondition, fmt.Sprintf("the node has %d drives in the layout: drain it first, with --dead if they are permanently lost", len(list)))
+	}
+	// Revoke the certificates before removing the node. If the revocation failed after the removal,
+	// the operator could no longer name the node to retry.
+	if warning, err = p.revoke(ctx, n.ID, p.Member.Trust()); err != nil {
+		return "", err
+	}
+	return warning, p.Control.RemoveNode(ctx, n.ID)
+}
+
+// revoke revokes a node's certificates, which makes all processes close their connections to it.
+// The node also knows the gossip key, which is then rotated in steps (see package peer). If the
+// revocation list is full, revoke returns a warning.
+func (p Planner) revoke(ctx context.Context, id disk.ID, keeper peer.TrustStore) (warning string, err error) {
+	err = peer.ChangeTrust(ctx, keeper, func(t *trust.State) (*trust.State, error) {
+		if t.Revoked(id) {
+			return nil, nil
+		}
+		next, err := t.Revoke(id, time.Now())
+		if errs.Is(err, errs.Full) {
+			p.Logger.Warn("cannot revoke the certificate of a removed node; it stays valid until it expires", "node", id, "err", err)
+			warning = "the revocation list is full, so the node's certificate stays valid until it expires: until then, anyone with the node's drives can take part in the cluster (" + errs.Public(err) + ")"
+			return nil, nil
+		}
+		return next, err
+	})
+	return warning, err
+}
+
+// SetZone implements admin.Planner.
+func (p Planner) SetZone(ctx context.Context, name, zone string) error {
+	n, err := findNode(p.Control.State(), name)
+	if err != nil {
+		return err
+	}
+	if err := p.requireSupport("setting zones", nil); err != nil {
+		return err
+	}
+	return controlplane.Persist(ctx, func() error { return p.Control.SetZone(ctx, n.ID, zone) })
+}
+
+// planNumber identifies a plan by a hash of its effects: the moves in order, the new profiles, and
+// the drives that leave.
+func planNumber(plan *placement.Plan) string {
+	h := sha256.New()
+	fmt.Fprintln(h, plan.Layout, plan.Profiles.Standard, plan.Profiles.Reduced, plan.Leaving)
+	for _, m := range plan.Moves {
+		fmt.Fprintln(h, m.Partition, m.Position, m.From, m.To)
+	}
+	return admin.PlanNumber(plan.Layout, h.Sum(nil))
+}
+
+// checkPlanUnchanged returns an error if plan is not the one that q refers to, because the layout
+// or the request has changed.
+func checkPlanUnchanged(plan *placement.Plan, q admin.ApplyRequest) error {
+	const op = "server.Apply"
+	if plan.Layout != q.Layout {
+		return errs.E(op, errs.Precondition, fmt.Sprintf("the plan is based on layout %d, but the current layout is %d: create a new plan", q.Layout, plan.Layout))
+	}
+	if number := planNumber(plan); q.Number != "" && q.Number != number {
+		return errs.E(op, errs.Precondition, fmt.Sprintf("these flags produce plan %s, but you asked to apply plan %s: pass the same flags that you used to create the plan, or create a new plan", number, q.Number))
+	}
+	return nil
+}
+
+// report converts a plan to its admin API form.
+func (p Planner) report(plan *placement.Plan, l *placement.Layout) admin.PlanReport {
+	r := admin.PlanReport{Layout: plan.Layout, Number: planNumber(plan), Moves: len(plan.Moves), Least: plan.Least, Widened: plan.Widened, Bytes: plan.Bytes, Reasons: plan.Reasons,
+		UsableBefore: plan.UsableBefore, UsableAfter: plan.UsableAfter, Limit: plan.Limit,
+		Before: exposure(plan.Before), After: exposure(plan.After), Leaving: plan.Leaving}
+	before, after := l.Profile(), l.Profile()
+	if plan.Profiles != (placement.Profiles{}) {
+		r.Profile, after = plan.Profiles.Standard.String(), plan.Profiles.Standard
+	}
+	r.ObjectBytesBefore = r.UsableBefore / uint64(before.N()) * uint64(before.Data)
+	r.ObjectBytesAfter = r.UsableAfter / uint64(after.N()) * uint64(after.Data)
+	st := p.Control.State()
+	for _, c := range plan.Changes {
+		d, _ := l.Drive(c.Drive)
+		if i := slices.IndexFunc(plan.Drives, func(x placement.Drive) bool { return x.Num == c.Drive }); i >= 0 {
+			d = plan.Drives[i] // includes the capacity
+		}
+		n, _ := st.Node(d.Node)
+		r.Drives = append(r.Drives, admin.DriveChange{Drive: c.Drive, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Before: c.Before, After: c.After,
+			BytesIn: c.BytesIn, BytesOut: c.BytesOut, Leaving: slices.Contains(plan.Leaving, c.Drive)})
+	}
+	for i := range plan.After.Domains {
+		a := plan.After.Domains[i]
+		if p.Member == nil && a.IsZone {
+			continue
+		}
+		name := "zone " + a.Zone
+		if p.Member == nil {
+			name = "this server"
+		} else if !a.IsZone {
+			n, _ := st.Node(a.Node)
+			n.ID = a.Node
+			name = "node " + controlplane.NodeName(n)
+		}
+		r.Domains = append(r.Domains, admin.DomainLoss{Name: name, Most: a.Most, NoWrites: a.NoWrites, Unreadable: a.Unreadable})
+	}
+	return r
+}
+
+func exposure(e placement.Exposure) admin.Exposure {
+	t := e.Tolerance()
+	return admin.Exposure{Drives: t.Drives, Nodes: t.Nodes, Zones: t.Zones,
+		WritesWithoutNode: t.WritesWithoutNode, WritesWithoutZone: t.WritesWithoutZone}
+}
+
+// Plan implements admin.Planner.
+func (p Planner) Plan(ctx context.Context, q admin.PlanRequest) (admin.PlanReport, error) {
+	_, r, err := p.plan(ctx, q)
+	if err != nil {
+		return admin.PlanReport{}, err
+	}
+	return *r, nil
+}
+
+// Apply implements admin.Planner. Planning is deterministic, so Apply computes the plan again, and
+// the client only needs to send the plan's number and the request that produced it.
+func (p Planner) Apply(ctx context.Context, q admin.ApplyRequest) (admin.PlanReport, error) {
+	const op = "server.Apply"
+	plan, r, err := p.plan(ctx, q.PlanRequest)
+	if err != nil {
+		return admin.PlanReport{}, err
+	}
+	if err := checkPlanUnchanged(plan, q); err != nil {
+		return admin.PlanReport{}, err
+	}
+	if r.ID, err = p.Control.ApplyPlan(ctx, plan.Layout, plan.Moves, plan.Leaving, plan.Profiles); err != nil {
+		if errs.Is(err, errs.Stale) {
+			err = errs.As(op, errs.Precondition, err)
+		}
+		return admin.PlanReport{}, err
+	}
+	p.Logger.Warn("applied a layout plan", "plan", r.ID, "number", r.Number, "moves", len(plan.Moves), "leaving", plan.Leaving, "profile", r.Profile)
+	if r.Warning != "" {
+		p.Logger.Warn(r.Warning, "plan", r.ID)
+	}
+	p.Engine.Healer.Trigger()
+	return *r, nil
+}
+
+// Revert implements admin.Planner.
+func (p Planner) Revert(ctx context.Context, id uint64) error {
+	var blocked []placement.Move
+	if _, open := p.Control.State().Plan(); open {
+		defer p.Engine.Healer.Trigger()
+		blocked = p.Control.State().BlockedMoves(p.Online, p.fullDrives(ctx))
+	}
+	err := p.Control.RevertPlanAndMoves(ctx, id, blocked) // It also succeeds if the plan has already ended.
+	completed := func(r cluster.PlanRecord) bool { return r.ID == id && !r.Reverted }
+	if err == nil && slices.ContainsFunc(p.Control.State().EndedPlans(), completed) {
+		return nil // The layout in the response shows that nothing was reverted.
+	}
+	if err == nil {
+		p.Logger.Warn("reverted a layout plan; moves that had not started are canceled", "plan", id)
+		// Moves are not ordered by metadata disk, so an intermediate layout can be unsafe.
+		started := &placement.Plan{Moves: p.Changes().Moves}
+		if _, risk := p.MetadataDisks(ctx).Check(p.Control.State().Layout(), started); risk != nil {
+			p.Logger.Warn("reverting the plan might leave too many drives dependent on one metadata disk. The node with that disk would then refuse to restart; "+
+				"apply a new plan", "plan", id, "err", risk)
+		}
+	}
+	return err
+}
+
+// fullDrives returns a predicate for the drives that their nodes report as full.
+func (p Planner) fullDrives(ctx context.Context) func(num uint16) bool {
+	full := map[uint16]bool{}
+	for num, d := range p.remoteDrives(ctx) {
+		full[num] = d.State == string(node.PathFull)
+	}
+	for _, is := range p.Drives.Status() {
+		if is.Known && is.State == node.PathFull {
+			full[is.Num] = true
+		}
+	}
+	return func(num uint16) bool { return full[num] }
+}
+
+// Layout implements admin.Planner.
+func (p Planner) Layout() admin.LayoutReport {
+	st := p.Control.State()
+	l := st.Layout()
+	r := admin.LayoutReport{Number: l.Number(), Profile: l.Profile().String(), Partitions: l.Partitions(), Narrow: l.Narrow(), Expects: int(st.Expects().Nodes), History: []admin.PlanRecord{}}
+	places := map[uint16]int{}
+	for i := range l.Partitions() {
+		for _, num := range l.Group(i).Drives {
+			places[num]++
+		}
+	}
+	for _, d := range p.withCapacities(context.Background(), l.Drives()) {
+		n, _ := st.Node(d.Node)
+		r.Drives = append(r.Drives, admin.LayoutDrive{Drive: d.Num, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Places: places[d.Num],
+			GivenUp: slices.Contains(st.ForceRemoved(), d.Num)})
+	}
+	if open, ok := st.Plan(); ok {
+		x := &admin.OpenPlan{ID: open.ID, Layout: open.Layout, Begun: time.Unix(0, open.Begun).UTC(), Total: open.Total, Done: open.Done, Reverted: open.Reverted, Leaving: open.Leaving}
+		for _, m := range open.Moves {
+			switch m.State {
+			case placement.MovePlanned:
+				x.Planned++
+			default:
+				x.Moving++
+			}
+		}
+		r.Plan = x
+	}
+	for _, e := range st.EndedPlans() {
+		r.History = append(r.History, admin.PlanRecord{ID: e.ID, Layout: e.Layout, Begun: time.Unix(0, e.Begun).UTC(), Done: e.Done, Reverted: e.Reverted})
+	}
+	return r
+}
+
+// AddDrive implements admin.Planner. The new drive has no partitions until a plan is applied.
+func (p Planner) AddDrive(ctx context.Context, path string, force bool) (uint16, error) {
+	const op = "server.AddDrive"
+	if err := p.checkFinalized(op); err != nil {
+		return 0, err
+	}
+	st := p.Control.State()
+	places := func(num uint16) int { return len(st.Layout().PartitionsOf(num)) }
+	if away := offlineDrivesAt(path, st.DrivesOf(p.Drives.Node()), p.Drives.Status(), places, st.Retired); len(away) > 0 && !force {
+		return 0, errs.E(op, errs.Precondition, describeClaimedPath(path, away))
+	}
+	if doubt := p.mountDoubt(path); doubt != "" && !force {
+		return 0, errs.E(op, errs.Precondition, fmt.Sprintf("%s Mount it and try again. "+
+			"To add the directory as it is, run `ostraka admin drive add %s --force`", doubt, machine.DiskOf(path)))
+	}
+	if slices.ContainsFunc(p.Drives.Status(), func(is node.PathStatus) bool { return is.Path == path }) {
+		if err := machine.CreateConvertedDrive(path); err != nil {
+			return 0, err
+		}
+	}
+	if err := p.Drives.Add(ctx, p.Control.Cluster(), []string{path}); err != nil {
+		return 0, err
+	}
+	for _, is := range p.Drives.Status() {
+		if is.Path == path && is.Open {
+			return is.Num, nil
+		}
+	}
+	return 0, errs.E(op, errs.Drive, "the drive was registered but could not be opened: see `ostraka admin drive list`")
+}
+
+// mountDoubt returns a warning if path looks like a mount point whose disk is not mounted. A drain
+// could move the only copy of the data there, and the disk would later hide it. Nodes of a cluster
+// skip the check, because released programs add such paths without --force.
+func (p Planner) mountDoubt(path string) string {
+	if p.Member != nil {
+		return ""
+	}
+	var disks []string
+	isUnused := false
+	for _, status := range p.Drives.Status() {
+		if status.Open {
+			disks = append(disks, machine.DiskOf(status.Path))
+		} else if status.Path == path {
+			isUnused = status.State == node.PathEmpty || status.State == node.PathAbsent
+		}
+	}
+	if !isUnused {
+		return ""
+	}
+	return machine.AddedDriveWarning(machine.DiskOf(path), disks)
+}
+
+// describeClaimedPath explains why a path that offline drives might have used is not added. The
+// harmless remedy comes first.
+func describeClaimedPath(path string, offline []uint16) string {
+	return fmt.Sprintf("%s offline and might have used the directory %s. If a disk is only unmounted, mount it, and its drive returns. "+
+		"To replace a lost drive, run `ostraka admin drive replace %s --old %d`. "+
+		"To add the directory as an additional drive, use --force", admin.AreGiven(offline), path, path, offline[0])
+}
+
+// offlineDrivesAt returns the node's offline drives that may have been at path: they are not open,
+// and are not known to be at another path. It omits retired drives. It also omits drives without
+// partitions, which have no data to lose and may be left over from an interrupted attempt to add a
+// drive at this same path.
+func offlineDrivesAt(path string, own []placement.Drive, paths []node.PathStatus, places func(uint16) int, retired func(uint16) bool) (away []uint16) {
+	for _, d := range own {
+		known := slices.ContainsFunc(paths, func(is node.PathStatus) bool {
+			return is.Known && is.Num == d.Num && (is.Open || is.Path != path)
+		})
+		if !known && places(d.Num) > 0 && !retired(d.Num) {
+			away = append(away, d.Num)
+		}
+	}
+	return away
+}
+
+// Readmit implements admin.Planner.
+func (p Planner) Readmit(ctx context.Context, name string) error {
+	n, err := findNode(p.Control.State(), name)
+	if err != nil {
+		return err
+	}
+	return p.Control.Readmit(ctx, n.ID)
+}
+
+// Changes returns the moves of the current plan that have started but are not published yet.
+func (p Planner) Changes() safety.Changes { return engine.ChangesOf(p.Control.State()) }

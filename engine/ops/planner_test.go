@@ -1,0 +1,216 @@
+package ops
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/cluster/gossip"
+	"github.com/ostraka/ostraka/cluster/trust"
+	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
+)
+
+// A layout change that older versions do not support must wait until every node that could see it
+// has been upgraded. This includes offline nodes, which would later find the change in the Raft
+// log.
+func TestLayoutChangeRequiresSupportOnAllNodes(t *testing.T) {
+	one, two := disk.ID{1}, disk.ID{2}
+	is := func(id disk.ID, state gossip.State, newest uint32) gossip.Member {
+		return gossip.Member{State: state, Tags: gossip.Tags{Node: id, Protocol: gossip.Versions{Oldest: 1, Newest: newest}}}
+	}
+	for _, c := range []struct {
+		name   string
+		second cluster.Roles
+		view   []gossip.Member
+		never  []disk.ID
+		waits  bool
+	}{
+		{"all know it", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 2)}, nil, false},
+		{"an older online node", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
+		{"an older offline node", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, true},
+		{"one that left does not", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Left, 1)}, nil, true},
+		{"an offline node has support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 2)}, nil, false},
+		{"one that never comes back", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, []disk.ID{two}, false},
+		{"a node that was never seen", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, nil, true},
+		{"a node that was never seen, and never returns", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, []disk.ID{two}, false},
+		{"an offline gateway lacks support", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, false},
+		{"an online gateway lacks support", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
+	} {
+		nodes := []cluster.Node{{ID: one, Roles: cluster.RoleStorage}, {ID: two, Roles: c.second}}
+		err := checkSupport(0, nodes, &gossip.View{Members: c.view}, "it", c.never)
+		if (err != nil) != c.waits || c.waits && !errs.Is(err, errs.Precondition) {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+// After a power cut, gossip has no version for the nodes that did not start again.
+func TestDeadNodesDoNotBlockEachOtherInAFinalizedCluster(t *testing.T) {
+	nodes := []cluster.Node{{ID: disk.ID{1}, Roles: cluster.RoleStorage}, {ID: disk.ID{2}, Roles: cluster.RoleStorage}}
+	if err := checkSupport(1, nodes, &gossip.View{}, "force-removing drives", []disk.ID{{1}}); err != nil {
+		t.Error(err)
+	}
+}
+
+// keeper is an in-memory peer.TrustStore.
+type keeper struct {
+	b        []byte
+	revision uint64
+}
+
+func (k *keeper) Trust() (*trust.State, uint64, error) {
+	t, err := trust.Decode(k.b)
+	return t, k.revision, err
+}
+func (k *keeper) Refresh(context.Context) error { return nil }
+func (k *keeper) PutTrust(_ context.Context, t *trust.State, revision uint64) error {
+	if revision != k.revision {
+		return errs.E("test", errs.Stale, "changed")
+	}
+	k.b, k.revision = t.AppendTo(nil), revision+1
+	return nil
+}
+
+// If the certificate revocation list is full, removing a node must still succeed, and must return a
+// warning for the operator.
+func TestFullRevocationListCausesAWarning(t *testing.T) {
+	now := time.Now()
+	st, err := trust.New([16]byte{1}, trust.NewSecret(), now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	k := &keeper{b: st.AppendTo(nil)}
+	p := Planner{Logger: slog.New(slog.DiscardHandler)}
+	if warning, err := p.revoke(t.Context(), disk.ID{9}, k); warning != "" || err != nil || k.revision != 1 {
+		t.Fatalf("the first revocation returned %q, %v, revision %d; want no warning and revision 1", warning, err, k.revision)
+	}
+	if st, err = trust.Decode(k.b); err != nil {
+		t.Fatal(err)
+	}
+	for i := 1; err == nil; i++ {
+		if i > 1000 {
+			t.Fatal("1,000 revocations did not reach the limit")
+		}
+		var next *trust.State
+		if next, err = st.Revoke([16]byte{1, byte(i), byte(i >> 8)}, now); err == nil {
+			st = next
+		}
+	}
+	k.b = st.AppendTo(nil)
+	warning, err := p.revoke(t.Context(), disk.ID{8}, k)
+	if err != nil || !strings.Contains(warning, "stays valid") || k.revision != 1 {
+		t.Errorf("a revocation beyond the limit returned %q, %v, revision %d; want a warning and revision 1", warning, err, k.revision)
+	}
+}
+
+// A plan's number is derived from its effects. Applying a plan by number must therefore fail if the
+// plan differs from the one that the operator reviewed.
+func TestOnlyTheReviewedPlanIsApplied(t *testing.T) {
+	shown := func() *placement.Plan {
+		return &placement.Plan{Layout: 377, Moves: []placement.Move{{Partition: 1, From: 1, To: 2}, {Partition: 2, Position: 1, From: 1, To: 3}}, Leaving: []uint16{1}, Bytes: 9}
+	}
+	number := planNumber(shown())
+	if layout, err := admin.LayoutOf(number); err != nil || layout != 377 {
+		t.Fatalf("%q: got the layout %d, %v; want 377", number, layout, err)
+	}
+	for _, c := range []struct {
+		name   string
+		change func(*placement.Plan)
+		number string
+		begins bool
+	}{
+		{"the same", func(*placement.Plan) {}, number, true},
+		{"the same, while more is written", func(p *placement.Plan) { p.Bytes++ }, number, true},
+		{"another move", func(p *placement.Plan) { p.Moves[1].To = 4 }, number, false},
+		{"another position", func(p *placement.Plan) { p.Moves[1].Position = 0 }, number, false},
+		{"a move less", func(p *placement.Plan) { p.Moves = p.Moves[:1] }, number, false},
+		{"another order", func(p *placement.Plan) { slices.Reverse(p.Moves) }, number, false},
+		{"a profile", func(p *placement.Plan) { p.Profiles.Standard = erasure.Profile{Data: 4, Parity: 4} }, number, false},
+		{"nobody leaves", func(p *placement.Plan) { p.Leaving = nil }, number, false},
+		{"another layout", func(p *placement.Plan) { p.Layout++ }, number, false},
+		{"another plan, identified only by its layout", func(p *placement.Plan) { p.Moves[1].To = 4 }, "", true},
+		{"another layout, identified only by its number", func(p *placement.Plan) { p.Layout++ }, "", false},
+	} {
+		p := shown()
+		c.change(p)
+		err := checkPlanUnchanged(p, admin.ApplyRequest{Layout: 377, Number: c.number})
+		if (err == nil) != c.begins || err != nil && !errs.Is(err, errs.Precondition) {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+// A drive directory that was emptied looks like a new disk. When an operator adds that path, the
+// planner must find the offline drive that may have been there, so that it can warn about it.
+func TestAddDriveFindsOfflineDrivesAtItsPath(t *testing.T) {
+	own := []placement.Drive{{Num: 8}, {Num: 9}}
+	eight := node.PathStatus{Path: "/d2", Num: 8, Known: true, Open: true}
+	for _, c := range []struct {
+		name    string
+		paths   []node.PathStatus
+		places  int // number of partitions of drive 9
+		retired bool
+		away    []uint16
+	}{
+		{"all serve, and one more comes", []node.PathStatus{eight, {Path: "/d1", Num: 9, Known: true, Open: true}, {Path: "/new"}}, 5, false, nil},
+		{"it was emptied before the start", []node.PathStatus{eight, {Path: "/new"}}, 5, false, []uint16{9}},
+		{"it was emptied while the node ran", []node.PathStatus{eight, {Path: "/new", Num: 9, Known: true}}, 5, false, []uint16{9}},
+		{"it was at another path", []node.PathStatus{eight, {Path: "/d1", Num: 9, Known: true}, {Path: "/new"}}, 5, false, nil},
+		{"it serves at this path", []node.PathStatus{eight, {Path: "/new", Num: 9, Known: true, Open: true}}, 5, false, nil},
+		{"it has no places", []node.PathStatus{eight, {Path: "/new"}}, 0, false, nil},
+		{"it was force-removed", []node.PathStatus{eight, {Path: "/new"}}, 5, true, nil},
+	} {
+		places := func(num uint16) int { return map[uint16]int{8: 7, 9: c.places}[num] }
+		if away := offlineDrivesAt("/new", own, c.paths, places, func(num uint16) bool { return c.retired && num == 9 }); !slices.Equal(away, c.away) {
+			t.Errorf("%s: the offline drives are %d, want %d", c.name, away, c.away)
+		}
+	}
+}
+
+func TestRevertOfAFinishedPlanIsNotLogged(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, c := t.Context(), testControl(t)
+	var drives []placement.Drive
+	for i := range 5 {
+		drives = append(drives, placement.Drive{Num: uint16(i + 1), ID: [16]byte{byte(i + 1)}})
+	}
+	l, err := placement.NewLayout(drives[:4], erasure.Profile{Data: 2, Parity: 2}, 4)
+	must(err)
+	l, err = l.WithDrive(drives[4])
+	must(err)
+	must(c.Init(ctx, [16]byte{9}, l, cluster.Account{ID: "a"}, cluster.AccessKey{ID: "root", Secret: "secret", Account: "a", Root: true}))
+	id, err := c.ApplyPlan(ctx, c.State().Layout().Number(), nil, []uint16{5}, placement.Profiles{})
+	must(err)
+	term, err := c.TakeOverPlan(ctx, id)
+	must(err)
+	must(c.ReleaseDrive(ctx, id, term, 5))
+
+	var log strings.Builder
+	p := Planner{Control: controlplane.New(c), Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	if err := p.Revert(ctx, id); err != nil || log.Len() > 0 {
+		t.Errorf("Revert returned %v and logged %q, want no error and no log line", err, &log)
+	}
+}
+
+func TestAddDriveAdvisesMountingBeforeReplacing(t *testing.T) {
+	text := describeClaimedPath("/d1", []uint16{1})
+	harmless, _, found := strings.Cut(text, "drive replace /d1 --old 1")
+	if !found || !strings.Contains(harmless, "mount it") {
+		t.Errorf("got %q, want the advice to mount the disk before the command that replaces it", text)
+	}
+}
