@@ -8,9 +8,9 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/feature/alerts"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
-	"github.com/ostraka/ostraka/server/internal/feature/alerts"
 )
 
 // newAlerts creates the service that sends alerts. Run it once s.admin is set.

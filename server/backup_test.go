@@ -21,13 +21,13 @@ import (
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/feature/quota"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/internal/feature/quota"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // backedUp returns a store that has a user with an access key and two buckets, and a backup of that

@@ -10,10 +10,10 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/feature/clock"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/server/internal/feature/clock"
 )
 
 // openWithEarliest opens a standalone server with the bucket data.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
 // InspectDrives returns what drive directories reveal about the compatibility mode of their store.

@@ -13,13 +13,13 @@ import (
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/feature/backup"
+	"github.com/ostraka/ostraka/feature/compat"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/keys"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/internal/feature/backup"
-	"github.com/ostraka/ostraka/server/internal/feature/compat"
-	"github.com/ostraka/ostraka/server/internal/keys"
 )
 
 // openControl opens the control plane of a standalone server on the available drives. At the first

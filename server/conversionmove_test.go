@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/feature/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/internal/feature/miniovolume/volumetest"
 )
 
 const (

@@ -15,6 +15,11 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/feature/accountlimits"
+	"github.com/ostraka/ostraka/feature/compression"
+	"github.com/ostraka/ostraka/feature/quota"
+	"github.com/ostraka/ostraka/feature/ratelimit"
+	"github.com/ostraka/ostraka/feature/replication"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -23,11 +28,6 @@ import (
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
-	"github.com/ostraka/ostraka/server/internal/feature/accountlimits"
-	"github.com/ostraka/ostraka/server/internal/feature/compression"
-	"github.com/ostraka/ostraka/server/internal/feature/quota"
-	"github.com/ostraka/ostraka/server/internal/feature/ratelimit"
-	"github.com/ostraka/ostraka/server/internal/feature/replication"
 )
 
 // openDeclared creates the component that applies declared state. It makes its changes through the

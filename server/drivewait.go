@@ -11,12 +11,12 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/feature/alerts"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/vfsx"
-	"github.com/ostraka/ostraka/server/internal/feature/alerts"
 )
 
 // ErrStartAgain is returned by Settings.Start if Process.DriveWait has kept the server up, and the

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/feature/iceberg"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/s3api"
-	"github.com/ostraka/ostraka/server/internal/feature/iceberg"
 )
 
 // frontend handles requests to the client address from the moment that the listener opens, even

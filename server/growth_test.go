@@ -6,7 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/engine/ops"
-	"github.com/ostraka/ostraka/server/internal/feature/growth"
+	"github.com/ostraka/ostraka/feature/growth"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 

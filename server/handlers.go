@@ -15,15 +15,15 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/ops"
+	"github.com/ostraka/ostraka/feature"
+	"github.com/ostraka/ostraka/feature/growth"
+	"github.com/ostraka/ostraka/feature/mcadmin"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/s3api/accesslog"
 	"github.com/ostraka/ostraka/s3api/archive"
-	"github.com/ostraka/ostraka/server/internal/feature"
-	"github.com/ostraka/ostraka/server/internal/feature/growth"
-	"github.com/ostraka/ostraka/server/internal/feature/mcadmin"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/ostraka/ostraka/server/internal/feature"
-	"github.com/ostraka/ostraka/server/internal/feature/compare"
-	"github.com/ostraka/ostraka/server/internal/feature/conversion"
-	"github.com/ostraka/ostraka/server/internal/feature/importer"
-	"github.com/ostraka/ostraka/server/internal/feature/remote"
-	"github.com/ostraka/ostraka/server/internal/feature/replication"
-	"github.com/ostraka/ostraka/server/internal/feature/replication/transport"
+	"github.com/ostraka/ostraka/feature"
+	"github.com/ostraka/ostraka/feature/compare"
+	"github.com/ostraka/ostraka/feature/conversion"
+	"github.com/ostraka/ostraka/feature/importer"
+	"github.com/ostraka/ostraka/feature/remote"
+	"github.com/ostraka/ostraka/feature/replication"
+	"github.com/ostraka/ostraka/feature/replication/transport"
 )
 
 // remoteModules returns the features that use other S3 stores.

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/server/internal/feature"
 )
 
 // withMounts returns a handler that serves the paths of the modules' Mounts, and passes all other

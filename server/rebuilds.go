@@ -13,10 +13,10 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/keys"
+	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/node"
-	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/internal/keys"
-	"github.com/ostraka/ostraka/server/masterkeys"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // newRebuilds creates the job that rebuilds damaged databases in place. Start it once s.admin is set.

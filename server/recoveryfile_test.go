@@ -18,7 +18,7 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // restoreFixture is a store with one drive.

@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/internal/repair"
+	"github.com/ostraka/ostraka/recovery/backup"
+	"github.com/ostraka/ostraka/recovery/repair"
 )
 
 // DatabaseRepair describes the repair of the metadata databases of a stopped server or cluster.

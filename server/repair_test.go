@@ -23,7 +23,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/salvage"
+	"github.com/ostraka/ostraka/recovery/salvage"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 

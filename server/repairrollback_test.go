@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/server/salvage"
+	"github.com/ostraka/ostraka/recovery/salvage"
 )
 
 // contents returns the files of a drive by path.

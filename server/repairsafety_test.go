@@ -19,7 +19,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/recovery/backup"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 

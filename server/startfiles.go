@@ -8,12 +8,12 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth/iam/directory"
-	"github.com/ostraka/ostraka/crypt/kms"
+	"github.com/ostraka/ostraka/feature/alerts"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
-	"github.com/ostraka/ostraka/server/internal/feature/alerts"
+	"github.com/ostraka/ostraka/keys/kms"
 )
 
 // startObstacles returns the reasons why this process could not start again, each with its remedy.

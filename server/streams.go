@@ -6,9 +6,9 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/feature/streams"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/live"
-	"github.com/ostraka/ostraka/server/internal/feature/streams"
 )
 
 // startStreams makes the live streams of this process available to clients and other processes.

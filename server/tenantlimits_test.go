@@ -15,7 +15,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
-	"github.com/ostraka/ostraka/server/internal/feature/accountlimits"
+	"github.com/ostraka/ostraka/feature/accountlimits"
 )
 
 // tenantClient sends the requests of a tenant's root user.

@@ -18,7 +18,7 @@ import (
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/serverproof"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // undoSite is a store for tests of the undo window of its bucket "vault".

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/ostraka/ostraka/server/internal/feature/undowindow"
+	"github.com/ostraka/ostraka/feature/undowindow"
 )
 
 // guardUndoWindows stores a new server token on the drives, and makes all changes of undo windows and

@@ -11,11 +11,11 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/keys/masterkeys"
+	"github.com/ostraka/ostraka/keys/namedkeys"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/policy"
-	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/masterkeys"
-	"github.com/ostraka/ostraka/server/namedkeys"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // Keys and backups need the real control plane, so they are simulated only in single-node runs with

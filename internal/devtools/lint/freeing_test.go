@@ -21,7 +21,7 @@ var (
 	freeingSelector = regexp.MustCompile(`(^|\.)((os|unix|syscall)\.(Remove|Rename|Truncate)|(f|fd|\w*[fF]ile)\.Truncate|` +
 		`disk\.Format|Meta\.Leave|(volume|Objects)\.Delete(Many)?)$`)
 	// storagePackage matches the files in which Delete is taken for the deletion of a row.
-	storagePackage = regexp.MustCompile(`^(disk|metadata|node|server/internal/repair)/`)
+	storagePackage = regexp.MustCompile(`^(disk|metadata|node|recovery/repair)/`)
 	// testSupport matches the files that never run on a user's data.
 	testSupport = regexp.MustCompile(`_test\.go$|test/|/testdata/|^(integration|sim|internal/(bench|devtools/replay|faultfs))/`)
 	listedPath  = regexp.MustCompile("`([a-z0-9]+/[a-z0-9_/]+(?:\\.go)?)`")

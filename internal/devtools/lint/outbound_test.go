@@ -13,15 +13,15 @@ import (
 
 // ownDialers lists the files and directories that may connect without package outbound.
 var ownDialers = map[string]string{
-	"internal/outbound":                        "implements the rule",
-	"integration":                              "tests the binary from outside",
-	"auth/iam/directory/directorytest":         "supports tests",
-	"internal/rpc/rpctest":                     "supports tests",
-	"internal/bench":                           "generates load, with settings that its results depend on",
-	"internal/config/network.go":               "connects the nodes of a cluster",
-	"cluster/trust":                            "connects the nodes of a cluster",
-	"server/internal/feature/backup/staged.go": "checks that the nodes of a cluster are stopped",
-	"server/repair.go":                         "checks that the nodes of a cluster are stopped",
+	"internal/outbound":                "implements the rule",
+	"integration":                      "tests the binary from outside",
+	"auth/iam/directory/directorytest": "supports tests",
+	"internal/rpc/rpctest":             "supports tests",
+	"internal/bench":                   "generates load, with settings that its results depend on",
+	"internal/config/network.go":       "connects the nodes of a cluster",
+	"cluster/trust":                    "connects the nodes of a cluster",
+	"feature/backup/staged.go":         "checks that the nodes of a cluster are stopped",
+	"server/repair.go":                 "checks that the nodes of a cluster are stopped",
 }
 
 // withoutSuite lists the packages that use package outbound, but do not call an outside

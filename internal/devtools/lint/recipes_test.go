@@ -104,7 +104,7 @@ func TestEveryFeatureModuleIsListed(t *testing.T) {
 
 func TestChecklistListsTheFieldsOfAModule(t *testing.T) {
 	tree := os.DirFS(root(t))
-	const source = "server/internal/feature/feature.go"
+	const source = "feature/feature.go"
 	fields := structFields(parseSource(t, source, readText(t, tree, source)), "Module")
 
 	_, section, _ := strings.Cut(readText(t, tree, "docs/internals/extending.md"), "\n## Adding a feature\n")
@@ -241,7 +241,7 @@ func TestEveryBucketDocumentIsUsed(t *testing.T) {
 // An import reads only the subresources that it lists. It would drop any other setting of the
 // source without a note.
 func TestImportsCoverEveryS3Setting(t *testing.T) {
-	const importer = "server/internal/feature/importer/settings.go"
+	const importer = "feature/importer/settings.go"
 	tree := os.DirFS(root(t))
 	imported := readText(t, tree, importer)
 	declared := regexp.MustCompile(`subresource: +("[^"]+")`).FindAllStringSubmatch(readText(t, tree, "declare/settings.go"), -1)

@@ -16,7 +16,7 @@ import (
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/recovery"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // printMasterKeys prints the IDs of the master keys and where the keys are stored.

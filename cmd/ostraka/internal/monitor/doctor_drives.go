@@ -7,7 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
-	"github.com/ostraka/ostraka/server/salvage"
+	"github.com/ostraka/ostraka/recovery/salvage"
 )
 
 // diagnoseDrives returns the findings of stopped drives. Both lists can contain ranges.

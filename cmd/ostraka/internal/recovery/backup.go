@@ -13,7 +13,7 @@ import (
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server/backup"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 func backupCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {

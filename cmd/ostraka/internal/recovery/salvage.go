@@ -23,13 +23,13 @@ import (
 
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/crypt"
-	"github.com/ostraka/ostraka/crypt/kms"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/internal/secretfile"
-	"github.com/ostraka/ostraka/server/backup"
-	"github.com/ostraka/ostraka/server/salvage"
+	"github.com/ostraka/ostraka/keys/kms"
+	"github.com/ostraka/ostraka/recovery/backup"
+	"github.com/ostraka/ostraka/recovery/salvage"
 )
 
 // salvageProgressEvery is the interval between progress lines.

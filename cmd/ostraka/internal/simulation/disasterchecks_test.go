@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/server/salvage"
+	"github.com/ostraka/ostraka/recovery/salvage"
 )
 
 // readResult is the outcome of reading a version. The ETag is empty if the version does not exist.
