@@ -35,7 +35,7 @@ MODULE  := github.com/ostraka/ostraka
 PACKAGES = $(or $(shell GOTOOLCHAIN=$(GOTOOLCHAIN) go list ./... 2>/dev/null),$(error `go list ./...` failed; run it to see the cause))
 # `go test` starts packages in the given order, so the longest ones come first. See `make slowest`.
 LONGEST := $(addprefix $(MODULE)/,server cmd/ostraka/internal/simulation cmd/ostraka/internal/commands \
-	object upkeep/rebalance disk sim s3api upkeep/replicate upkeep/heal cluster metadata node)
+	object upkeep/rebalance disk sim s3api replication/replicate upkeep/heal cluster metadata node)
 UNIT     = $(LONGEST) $(filter-out $(LONGEST) $(MODULE)/integration $(MODULE)/integration/%,$(PACKAGES))
 TIME    ?= 10s
 SEEDS   ?= 1000000

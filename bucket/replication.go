@@ -12,7 +12,7 @@ import (
 // ReplicationDocument is the name of the document that holds a bucket's replication rules, as JSON.
 const ReplicationDocument = "replication"
 
-// BackfillDocument is the name of the document in which package upkeep/replicate records, for each
+// BackfillDocument is the name of the document in which package replication/replicate records, for each
 // destination, how far it has marked the bucket's existing objects, and the DestinationState.
 const BackfillDocument = "replication-backfill"
 

@@ -1,6 +1,6 @@
 package engine
 
-import "github.com/ostraka/ostraka/upkeep/replicate"
+import "github.com/ostraka/ostraka/replication/replicate"
 
 // NewSender returns the replication sender for the drives of this process. The caller must run it,
 // and must stop it before closing the engine. A gateway has no drives and needs no sender.

@@ -45,7 +45,7 @@ func onRecordedVolume(t *testing.T, name string) *server {
 
 func (s *server) extractVolume(name string) {
 	s.t.Helper()
-	f, err := os.Open("../feature/miniovolume/volumetest/testdata/" + name + ".tar.zst")
+	f, err := os.Open("../migration/miniovolume/volumetest/testdata/" + name + ".tar.zst")
 	if err != nil {
 		s.t.Fatal(err)
 	}

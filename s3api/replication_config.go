@@ -23,7 +23,7 @@ import (
 	"github.com/ostraka/ostraka/policy"
 )
 
-// This file handles replication configurations. Package upkeep/replicate sends the objects.
+// This file handles replication configurations. Package replication/replicate sends the objects.
 //
 // A destination is written arn:aws:s3:::REMOTE/BUCKET. A rule can have elements that AWS lacks.
 // AWS's clients drop them, so a rule without them keeps its stored values.

@@ -11,10 +11,10 @@ import (
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/feature/compat"
 	"github.com/ostraka/ostraka/feature/undowindow"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/migration/compat"
 	"github.com/ostraka/ostraka/node"
 )
 

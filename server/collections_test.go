@@ -19,8 +19,8 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
-	"github.com/ostraka/ostraka/feature/importer"
 	"github.com/ostraka/ostraka/feature/remote"
+	"github.com/ostraka/ostraka/migration/importer"
 )
 
 // eachSourceFile calls f for every non-test Go file in the module, with its path relative to the

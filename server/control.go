@@ -14,11 +14,11 @@ import (
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/feature/backup"
-	"github.com/ostraka/ostraka/feature/compat"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys"
+	"github.com/ostraka/ostraka/migration/compat"
 	"github.com/ostraka/ostraka/placement"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/ostraka/ostraka/feature/conversion"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/migration/conversion"
 )
 
 // prepareConversion returns the settings with which the stack is opened. They differ from cfg if the

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/feature/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 )
 
 const volumeRoot = "MINIO_ROOT_USER=" + volumetest.RootUser + " MINIO_ROOT_PASSWORD=" + volumetest.RootPassword + " "

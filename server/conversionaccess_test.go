@@ -8,7 +8,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/feature/miniovolume/volumetest"
+	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 )
 
 func TestConvertedBucketsIgnoreTheACLsOfUploads(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/feature/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/shardtest"
+	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 )
 
 func TestMoveCopiesADamagedCopyAgain(t *testing.T) {

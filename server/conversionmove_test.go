@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/feature/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/object"
 )
 

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/feature/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 )
 
 // conversionLog collects the log of a server.

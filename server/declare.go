@@ -19,7 +19,6 @@ import (
 	"github.com/ostraka/ostraka/feature/compression"
 	"github.com/ostraka/ostraka/feature/quota"
 	"github.com/ostraka/ostraka/feature/ratelimit"
-	"github.com/ostraka/ostraka/feature/replication"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -27,6 +26,7 @@ import (
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/replication"
 	"github.com/ostraka/ostraka/s3api"
 )
 

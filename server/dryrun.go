@@ -13,13 +13,13 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/accountlimits"
 	"github.com/ostraka/ostraka/feature/compression"
-	"github.com/ostraka/ostraka/feature/iceberg"
 	"github.com/ostraka/ostraka/feature/notify"
 	"github.com/ostraka/ostraka/feature/quota"
 	"github.com/ostraka/ostraka/feature/ratelimit"
 	"github.com/ostraka/ostraka/feature/remote"
-	"github.com/ostraka/ostraka/feature/replication"
+	"github.com/ostraka/ostraka/iceberg"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/replication"
 	"github.com/ostraka/ostraka/s3api"
 )
 

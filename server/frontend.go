@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/feature/iceberg"
+	"github.com/ostraka/ostraka/iceberg"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/s3api"
 )

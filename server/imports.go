@@ -6,11 +6,11 @@ import (
 
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/compare"
-	"github.com/ostraka/ostraka/feature/conversion"
-	"github.com/ostraka/ostraka/feature/importer"
 	"github.com/ostraka/ostraka/feature/remote"
-	"github.com/ostraka/ostraka/feature/replication"
-	"github.com/ostraka/ostraka/feature/replication/transport"
+	"github.com/ostraka/ostraka/migration/conversion"
+	"github.com/ostraka/ostraka/migration/importer"
+	"github.com/ostraka/ostraka/replication"
+	"github.com/ostraka/ostraka/replication/transport"
 )
 
 // remoteModules returns the features that use other S3 stores.

@@ -15,12 +15,9 @@ import (
 	"github.com/ostraka/ostraka/feature/backup"
 	"github.com/ostraka/ostraka/feature/bodies"
 	"github.com/ostraka/ostraka/feature/clock"
-	"github.com/ostraka/ostraka/feature/compat"
 	"github.com/ostraka/ostraka/feature/compression"
-	"github.com/ostraka/ostraka/feature/conversion"
 	"github.com/ostraka/ostraka/feature/dataloss"
 	"github.com/ostraka/ostraka/feature/growth"
-	"github.com/ostraka/ostraka/feature/iceberg"
 	"github.com/ostraka/ostraka/feature/lifecycle"
 	"github.com/ostraka/ostraka/feature/notify"
 	"github.com/ostraka/ostraka/feature/packs"
@@ -31,8 +28,11 @@ import (
 	"github.com/ostraka/ostraka/feature/rewind"
 	"github.com/ostraka/ostraka/feature/storageclass"
 	"github.com/ostraka/ostraka/feature/undowindow"
+	"github.com/ostraka/ostraka/iceberg"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
+	"github.com/ostraka/ostraka/migration/compat"
+	"github.com/ostraka/ostraka/migration/conversion"
 )
 
 // listModules returns the server's features. To add a feature, add one line here.

@@ -23,10 +23,10 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/objecttest"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/replication/replicate"
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/rebalance"
-	"github.com/ostraka/ostraka/upkeep/replicate"
 )
 
 // These are the sizes and intervals of a simulated store. They match production, except where the

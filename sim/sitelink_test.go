@@ -12,7 +12,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/upkeep/replicate"
+	"github.com/ostraka/ostraka/replication/replicate"
 )
 
 // A mutation is a deliberate bug in the delivery of changes.

@@ -15,9 +15,9 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/feature/remote"
-	"github.com/ostraka/ostraka/feature/replication/transport"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/replication/transport"
 )
 
 // S3 is a Target that stores each version as an object, with its headers, user metadata and tags. It

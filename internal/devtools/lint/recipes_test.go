@@ -241,7 +241,7 @@ func TestEveryBucketDocumentIsUsed(t *testing.T) {
 // An import reads only the subresources that it lists. It would drop any other setting of the
 // source without a note.
 func TestImportsCoverEveryS3Setting(t *testing.T) {
-	const importer = "feature/importer/settings.go"
+	const importer = "migration/importer/settings.go"
 	tree := os.DirFS(root(t))
 	imported := readText(t, tree, importer)
 	declared := regexp.MustCompile(`subresource: +("[^"]+")`).FindAllStringSubmatch(readText(t, tree, "declare/settings.go"), -1)

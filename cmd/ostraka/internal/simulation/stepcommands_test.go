@@ -39,7 +39,7 @@ type steppedCommand struct {
 type preparation []func(*stepTrial)
 
 const (
-	minioVolumes = "../../../../feature/miniovolume/volumetest/testdata/"
+	minioVolumes = "../../../../migration/miniovolume/volumetest/testdata/"
 	// minioFiles selects a few keys of a volume, and the settings of their buckets.
 	minioFiles = `sys/format.json|/(plain|versions)/(.metadata.bin|inline|multipart-single|history)/`
 )

@@ -1,0 +1,238 @@
+package conversion
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/migration/miniovolume"
+)
+
+// MinIO holds no lock on its volume, and can be started on it again. This file finds MinIO's
+// changes since the conversion. Those that it finds while the store is served cause a warning, and
+// others prevent a start.
+
+const (
+	// watchPeriod is how long after its completion a conversion looks for a MinIO that is still
+	// running.
+	watchPeriod = time.Hour
+	watchPause  = 30 * time.Second // between two comparisons
+)
+
+// stamps holds miniovolume.Stamp for each directory that has one.
+type stamps map[string]string
+
+func (c *Conversion) readStamps() stamps {
+	all := stamps{}
+	for _, dir := range c.dirs {
+		if stamp := miniovolume.Stamp(dir); stamp != "" {
+			all[dir] = stamp
+		}
+	}
+	if len(all) == 0 {
+		return nil // as after decoding a record
+	}
+	return all
+}
+
+// changedSince reports whether MinIO may have used a directory since earlier was read.
+func (s stamps) changedSince(earlier stamps) bool {
+	for dir, stamp := range s {
+		if earlier[dir] != stamp {
+			return true
+		}
+	}
+	return false
+}
+
+// comparison is the result of comparing the volume with the manifest.
+type comparison struct {
+	Stamps stamps `json:"stamps,omitempty"` // read before the comparison
+	// Changes counts all differences, and First describes one of them.
+	Changes int64  `json:"changes,omitempty"`
+	First   string `json:"first,omitempty"`
+	// ByMinIO holds the differences that unreadable files cannot explain.
+	ByMinIO changeSet `json:"by_minio,omitzero"`
+	// Unreadable reports whether some items have become unreadable, which may hide changes.
+	Unreadable bool `json:"unreadable,omitempty"`
+}
+
+// changeSet identifies a set of changes, in any order.
+type changeSet struct {
+	Count int64  `json:"count"`
+	Sum   uint64 `json:"sum"`
+}
+
+func (s *changeSet) add(now *entry) {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %t %x", now.Bucket, now.Key, now.Exists, now.Digest))
+	s.merge(changeSet{1, binary.BigEndian.Uint64(sum[:])})
+}
+
+func (s *changeSet) merge(other changeSet) {
+	s.Count += other.Count
+	s.Sum += other.Sum
+}
+
+// id returns the value of --convert-ignore-changes that accepts exactly these changes.
+func (s changeSet) id() string { return fmt.Sprintf("c%011x", s.Sum>>20) }
+
+// isCurrent reports whether the volume is known to be as it was at the comparison. seen may be nil.
+func (seen *comparison) isCurrent(now stamps) bool {
+	return seen != nil && len(now) > 0 && !now.changedSince(seen.Stamps)
+}
+
+// compare reads the metadata of all items of the volume, and compares them with the manifest.
+func (c *Conversion) compare(ctx context.Context) (*comparison, error) {
+	result := &comparison{Stamps: c.readStamps()}
+	v, err := c.openVolume()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	deletions := map[string]changeSet{} // by bucket
+	incomplete := map[string]bool{}     // the buckets with an unreadable directory, whose keys only seem deleted
+	err = c.eachItem(ctx, v, func(was, now *entry) error {
+		change := describeChange(was, now)
+		if change == "" || !now.Exists && c.record.hasDeleted() {
+			return nil
+		}
+		result.Changes++
+		if result.First == "" {
+			result.First = change
+		}
+		switch {
+		case now.Unreadable:
+			result.Unreadable = true
+			incomplete[now.Bucket] = incomplete[now.Bucket] || strings.HasSuffix(now.Key, "/")
+		case was != nil && was.Unreadable, c.record.wasSkipped(now.Bucket, now.Key): // A drive may have recovered.
+		case !now.Exists:
+			set := deletions[now.Bucket]
+			set.add(now)
+			deletions[now.Bucket] = set
+		default:
+			result.ByMinIO.add(now)
+		}
+		return nil
+	})
+	for bucket, set := range deletions {
+		if !incomplete[bucket] {
+			result.ByMinIO.merge(set)
+		}
+	}
+	return result, err
+}
+
+// hasVolume reports whether the conversion is complete, and MinIO could still serve its volume.
+func (c *Conversion) hasVolume() bool {
+	return (c.record.State == complete || c.record.State == deletingObjects) && slices.ContainsFunc(c.dirs, miniovolume.Detect)
+}
+
+// CheckCurrent returns an error if MinIO has changed the volume since the store was last served,
+// unless the operator has chosen the store. Call it before Run if the conversion is not pending. It
+// changes no file, and calls onWalk before it reads the metadata of all objects.
+func (c *Conversion) CheckCurrent(ctx context.Context, onWalk func()) error {
+	seen := c.record.Seen // It is nil if a release up to 0.5.0 wrote the record.
+	if seen == nil || !c.hasVolume() || c.record.hasDeleted() || seen.isCurrent(c.readStamps()) {
+		return nil
+	}
+	onWalk()
+	c.log.Info("checking whether MinIO has changed its volume since the last start")
+	now, err := c.compare(ctx)
+	if ctx.Err() != nil {
+		return errs.Wrap(op, ctx.Err())
+	} else if err != nil {
+		c.log.Warn("starting although MinIO's files cannot be compared with the converted store", "err", admin.Explain(err))
+		return nil
+	}
+	known := now.ByMinIO == seen.ByMinIO || now.ByMinIO.Count == 0 || now.Unreadable && now.ByMinIO.Count < seen.ByMinIO.Count
+	if !known && c.Settings.ConvertIgnoreChanges != now.ByMinIO.id() {
+		return c.chooseCopy(now)
+	}
+	c.record.Seen = now
+	c.record.Step++ // Run stores the record.
+	return nil
+}
+
+// chooseCopy returns the error that asks the operator to choose between the store and the volume.
+func (c *Conversion) chooseCopy(now *comparison) error {
+	backup := config.NotesDirectory + "-" + c.record.Completed.Format("20060102-150405")
+	var renames []string
+	for _, dir := range c.mountedDisks() {
+		renames = append(renames, fmt.Sprintf("mv %s %s", shellQuote(dir+"/"+config.NotesDirectory), shellQuote(dir+"/"+backup)))
+	}
+	return refusal("MinIO has changed its volume since Ostraka last served the converted copy, so that copy may have outdated objects, "+
+		"users and policies (changes: %d, such as %s); nothing was changed. Choose one copy. "+
+		"To convert MinIO's current data, without Ostraka's own writes, run `%s`, and start with --new-store (OSTRAKA_NEW_STORE=on). "+
+		"To serve Ostraka's copy, without MinIO's changes, start with --convert-ignore-changes %s (OSTRAKA_CONVERT_IGNORE_CHANGES)",
+		now.Changes, now.First, strings.Join(renames, " && "), now.ByMinIO.id())
+}
+
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
+// WatchChanges warns if MinIO's objects or identities differ from those that were converted. It
+// keeps comparing them until an hour after the conversion. Call it in the background, after Run.
+func (c *Conversion) WatchChanges(ctx context.Context) {
+	c.mu.Lock()
+	end := time.Now().Add(min(time.Until(c.record.Completed.Add(watchPeriod)), watchPeriod))
+	c.mu.Unlock()
+	c.updateWarning(ctx, false)
+	for time.Now().Before(end) && retry.Sleep(ctx, watchPause) {
+		c.updateWarning(ctx, true)
+	}
+}
+
+// updateWarning sets the warning about MinIO's changes, and records them. Unless repeated is set,
+// it trusts the last comparison if MinIO has not run since.
+func (c *Conversion) updateWarning(ctx context.Context, repeated bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.hasVolume() {
+		c.warning.Store(nil)
+		return
+	}
+	now := c.record.Seen
+	if repeated || !now.isCurrent(c.readStamps()) {
+		var err error
+		now, err = c.compare(ctx)
+		if err != nil {
+			if ctx.Err() == nil {
+				c.log.Warn("cannot check whether MinIO's data has changed since the conversion", "err", admin.Explain(err))
+			}
+			return
+		}
+	}
+	changed := !reflect.DeepEqual(now, c.record.Seen)
+	if changed {
+		c.record.Seen = now
+		if err := c.advance(c.record.State, c.mountedDisks()); err != nil {
+			c.log.Warn("failed to record the comparison with MinIO's files", "err", err)
+		}
+	}
+	if now.Changes == 0 {
+		c.warning.Store(nil)
+		if !repeated && c.record.hasDeleted() {
+			c.log.Info("some of MinIO's files remain; to delete them, run `" + deleteCommand + "`")
+		} else if !repeated {
+			c.log.Info("MinIO's files are unchanged since the conversion; to free their space, run `" + deleteCommand + "`")
+		}
+		return
+	}
+	text := fmt.Sprintf("MinIO's objects or identities have changed since the conversion (changes: %d), and Ostraka does not have "+
+		"these changes. Make sure that MinIO is stopped, and list them with `%s --dry-run`", now.Changes, deleteCommand)
+	if !c.record.hasDeleted() {
+		text += ". To abandon Ostraka's own writes and convert again, " + startOver
+	}
+	c.warning.Store(&text)
+	if changed || !repeated {
+		c.log.Warn(text, "changes", now.Changes, "first", now.First)
+	}
+}
