@@ -206,17 +206,6 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 
 const maxReplicationAttempts = 16
 
-// ReplicationReadActions returns the permissions that a user needs on the objects of b, in order to
-// make a rule send them.
-//
-// Deprecated: Use auth.AllowReplication, which checks them for every object of a rule.
-func ReplicationReadActions(b *bucket.Bucket) []string {
-	if b.Versioning == bucket.Unversioned {
-		return []string{"s3:GetObject"}
-	}
-	return []string{"s3:GetObject", "s3:GetObjectVersion"}
-}
-
 // authorizeRules checks that the caller may read the rules' objects, and sets their field Checked. A rule
 // that sends no more than a stored one is always accepted. It returns the destinations to check.
 func (c *call) authorizeRules(r *bucket.Replication) ([]destinationCheck, error) {

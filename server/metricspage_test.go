@@ -151,7 +151,7 @@ func registeredMetrics(t *testing.T, metrics *admin.Metrics) map[string]metricIn
 func metricNamesInSource(t *testing.T) map[string]string {
 	t.Helper()
 	names, tree := map[string]string{}, os.DirFS("..")
-	for _, dir := range []string{"admin", "server"} {
+	for _, dir := range []string{"admin", "engine", "feature", "iceberg", "keys", "migration", "recovery", "replication", "server"} {
 		err := fs.WalkDir(tree, dir, func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go") {
 				return err

@@ -45,7 +45,8 @@ func TestAdminReferenceIsCurrent(t *testing.T) {
 		t.Fatalf("%s does not contain the line %q (read error: %v)", file, marker, err)
 	}
 	s, _ := oneNode(t)
-	generated, err := openapi.Reference(append(s.admin.Routes(), admin.SelfServiceRoutes()...), os.DirFS(".."), "admin", "declare", "internal/doctor", "server")
+	generated, err := openapi.Reference(append(s.admin.Routes(), admin.SelfServiceRoutes()...), os.DirFS(".."),
+		"admin", "declare", "internal/doctor", "engine", "feature", "iceberg", "keys", "migration", "recovery", "replication", "server")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
-	"github.com/ostraka/ostraka/placement"
 )
 
 // fixedVersions is a drive that has one row, whose only noncurrent version has the sequence number 1.
@@ -22,7 +21,7 @@ func (d fixedVersions) Versions(context.Context, *metadata.VersionsRequest) (*me
 	return &metadata.VersionsReply{Row: d.row, Versions: []metadata.Version{{Seq: 1}}}, nil
 }
 
-func TestVersionsOfContinuesInALaterState(t *testing.T) {
+func TestVersionWalkContinuesInALaterState(t *testing.T) {
 	state := func(index, current uint64) metadata.State {
 		return metadata.State{ID: metadata.Ballot{Counter: index}, Index: index, Current: &metadata.Version{Seq: current}}
 	}
@@ -37,11 +36,11 @@ func TestVersionsOfContinuesInALaterState(t *testing.T) {
 		"later state is undecided": {metadata.Row{State: state(6, 4)}, nil},
 		"drive is behind":          {metadata.Row{State: state(4, 2), Decided: true}, nil},
 	} {
-		members := []node.Drive{fixedVersions{row: &c.row}}
-		page, _, err := VersionsOf(t.Context(), members, placement.Group{}, metadata.Address{}, &listed, listed.Current.Seq)
+		walk := VersionWalk{Members: []node.Drive{fixedVersions{row: &c.row}}, mode: ExistingThroughout, state: &listed}
+		page, err := walk.readPageFromMember(t.Context(), listed.Current.Seq)
 		var got []uint64
-		for i := range page {
-			got = append(got, page[i].Seq)
+		for _, version := range page.versions {
+			got = append(got, version.Seq)
 		}
 		if !slices.Equal(got, c.want) || (err != nil) != (c.want == nil) {
 			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.want)

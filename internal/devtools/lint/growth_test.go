@@ -8,11 +8,15 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// maxMethods is the highest number of methods that a type in server or its subpackages may declare.
+// upperLayers matches the files of the engine, the features and the server.
+var upperLayers = regexp.MustCompile(`^(engine|feature|iceberg|keys|migration|recovery|replication|server)/`)
+
+// maxMethods is the highest number of methods that a type in the upper layers may declare.
 // A type that needs more has several jobs: move one of them into a feature module or a package.
 const maxMethods = 40
 
@@ -39,7 +43,9 @@ func eachGoFile(t *testing.T, visit func(file, text string)) {
 func TestServerTypesDoNotExceedTheMethodLimit(t *testing.T) {
 	counts := map[string]int{}
 	eachGoFile(t, func(name, text string) {
-		if !strings.HasPrefix(name, "server/") || strings.HasSuffix(name, "_test.go") {
+		// The sender of replication is a background job, like those in upkeep.
+		limited := upperLayers.MatchString(name) && path.Dir(name) != "replication/replicate"
+		if !limited || strings.HasSuffix(name, "_test.go") {
 			return
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)

@@ -61,6 +61,8 @@ var Table = []Rule{
 	{Dir: "upkeep", May: []string{"internal", "erasure", "placement", "bucket", "metadata", "disk", "node",
 		"cluster", "object", "object/sse", "node/probe", "internal/shardtest"},
 		Reason: "background jobs, which are never part of the request path"},
+	{Dir: "replication/replicate", May: []string{"internal", "placement", "bucket", "metadata", "node", "object", "upkeep"},
+		Reason: "the background job that decides which changes to replicate; the HTTP transport belongs to a higher layer"},
 	{Dir: "auth", May: []string{"internal", "policy", "bucket"}, Reason: "authentication and authorization, independent of storage"},
 	{Dir: "s3api/s3access", May: []string{"bucket", "metadata", "object", "auth"},
 		Reason: "describes S3 actions for authorization, so that all interfaces give policies the same condition keys"},
@@ -79,7 +81,8 @@ var Table = []Rule{
 		Reason: "the admin API, which reports on all layers and is not imported by any of them"},
 	{Dir: "admin/client", May: []string{"internal", "auth", "admin"}, Reason: "the Go client of the admin API; it also builds for macOS and Windows, so it imports no server"},
 	{Dir: "console", May: []string{"internal"}, Reason: "serves the web console, whose pages fetch their data through the APIs"},
-	{Dir: "engine", May: []string{"internal", "erasure", "placement", "bucket", "metadata", "disk", "node", "cluster", "object", "upkeep"},
+	{Dir: "engine", May: []string{"internal", "erasure", "placement", "bucket", "metadata", "disk", "node", "cluster", "object", "upkeep",
+		"replication/replicate"},
 		Reason: "the storage engine without HTTP, shared by the server and the simulation"},
 	{Dir: "engine/machine", May: []string{"internal", "disk", "node"},
 		Reason: "inspects the local machine before any cluster is known"},
@@ -93,22 +96,35 @@ var Table = []Rule{
 		May: []string{"internal", "placement", "disk", "node", "metadata", "cluster", "cluster/docstore", "upkeep", "admin", "engine",
 			"engine/machine", "engine/controlplane", "engine/peer"},
 		Reason: "operator actions on drives, nodes and layouts, independent of features"},
-	{Dir: "server", May: []string{"engine", "engine/machine", "engine/controlplane",
-		"engine/peer", "engine/ops", "console", "internal", "internal/doctor", "crypt", "keys/kms", "policy",
-		"erasure", "placement", "bucket", "metadata", "disk", "node", "cluster", "cluster/docstore", "object",
-		"object/compress", "object/sse", "object/transforms", "upkeep", "auth", "auth/iam", "s3api", "declare", "admin",
-		"s3api/s3access"},
-		Reason: "the only place where components are wired into a running server"},
-	{Dir: "sim", May: []string{"engine", "internal", "internal/doctor", "crypt", "keys/kms", "policy", "erasure",
-		"placement", "bucket", "metadata", "disk", "node", "cluster", "cluster/docstore", "object", "object/compress",
-		"object/sse", "upkeep", "auth", "auth/iam", "s3api", "declare", "admin", "server"},
-		Reason: "assembles a complete cluster for simulation tests; no package imports it"},
-	{Dir: "cmd", May: []string{"internal", "internal/doctor", "crypt", "keys/kms", "policy", "erasure", "placement", "bucket",
-		"metadata", "disk", "node", "cluster", "cluster/docstore", "object", "object/compress", "object/sse", "upkeep",
-		"auth", "auth/iam", "s3api", "declare", "admin", "admin/client", "server"},
-		Reason: "the command line: flags, commands and printing"},
+	{Dir: "feature", May: featureImports(), Reason: "the contract of feature modules, and the small features"},
+	{Dir: "keys", May: featureImports("feature", "keys/kms", "engine/peer"), Reason: "stores and rotates root keys and encryption keys"},
+	{Dir: "recovery/backup", May: featureImports("keys"), Reason: "the format of configuration backups and recovery files"},
+	{Dir: "feature/backup", May: featureImports("feature", "keys", "recovery/backup"), Reason: "writes and restores configuration backups"},
+	{Dir: "replication", May: featureImports("feature", "replication/replicate"), Reason: "bucket replication: its rules, status and transport"},
+	{Dir: "migration", May: featureImports("feature"), Reason: "imports, the conversion of MinIO volumes, and MinIO mode"},
+	{Dir: "iceberg", May: featureImports("feature"), Reason: "the Iceberg REST catalog"},
+	{Dir: "recovery", May: featureImports("feature", "feature/backup", "keys", "keys/kms", "recovery/backup", "replication"),
+		Reason: "repairs and salvages the drives of a stopped server"},
+	{Dir: "server", May: serverImports("console"), Reason: "the only place where components are wired into a running server"},
+	{Dir: "sim", May: serverImports("server"), Reason: "assembles a complete cluster for simulation tests; no package imports it"},
+	{Dir: "cmd", May: serverImports("server", "admin/client"), Reason: "the command line: flags, commands and printing"},
 	{Dir: "integration", May: []string{"internal/shardtest", "auth/iam/directory/directorytest"},
 		Reason: "tests the real binary as a black box, so it must see only what a user sees"},
+}
+
+// featureImports returns the rows that every feature may import, and the further ones.
+func featureImports(further ...string) []string {
+	return append([]string{"internal", "internal/doctor", "crypt", "policy", "erasure", "placement", "bucket", "metadata",
+		"disk", "node", "cluster", "cluster/docstore", "object", "object/compress", "object/sse", "object/transforms",
+		"upkeep", "auth", "auth/iam", "s3api", "s3api/s3access", "declare", "admin", "engine", "engine/machine",
+		"engine/controlplane"}, further...)
+}
+
+// serverImports returns the rows that make up a server, and the further ones.
+func serverImports(further ...string) []string {
+	rows := featureImports("engine/peer", "engine/ops", "feature", "feature/backup", "keys", "keys/kms", "recovery",
+		"recovery/backup", "replication", "replication/replicate", "migration", "iceberg")
+	return append(rows, further...)
 }
 
 // Forbidden lists the modules that must not be linked, even in tests, by path prefix and with the

@@ -83,10 +83,10 @@ func adminRoutes(t *testing.T) map[string][]string {
 }
 
 func TestEveryFeatureModuleIsListed(t *testing.T) {
-	server := productSource(t, "server/")
+	server := productSource(t, "")
 	modules := 0
 	for name, text := range server {
-		if !strings.HasPrefix(name, "server/internal/") || !strings.Contains(text, "feature.Module") {
+		if strings.HasPrefix(name, "server/") || !strings.Contains(text, "feature.Module") {
 			continue
 		}
 		file := parseSource(t, name, text)
