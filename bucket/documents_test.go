@@ -60,7 +60,7 @@ func TestEveryDocumentIsDeclaredOnce(t *testing.T) {
 // Nodes of a release store a document that they do not recognize, but do not enforce it. They also
 // compute epochs and the digests of recovery files from these properties, in this order.
 func TestReleasedDocumentsKeepTheirDeclaration(t *testing.T) {
-	const lastReleased = 7
+	const lastReleased = 8
 	type properties struct {
 		name    string
 		version uint64

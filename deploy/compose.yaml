@@ -4,7 +4,7 @@
 # /mnt/d1:/data/d1, owned by user 10001.
 services:
   ostraka:
-    image: ostraka:${VERSION:-0.8.0}
+    image: ostraka:${VERSION:-0.9.0}
     ports: ["127.0.0.1:9000:9000", "127.0.0.1:9001:9001"] # S3 and the web console
     volumes: ["d1:/data/d1", "d2:/data/d2", "d3:/data/d3", "d4:/data/d4"]
     healthcheck: {test: [CMD, /ostraka, health], interval: 10s, start_period: 60s}

@@ -33,11 +33,12 @@ var releases = []*release{
 	{version: "0.5.0", commit: "1dae634da5376c3eaf405a9f73be3b56f9c6cef7", clusterVersion: 5},
 	{version: "0.6.0", commit: "c57a984ca9a6b7ee8882c53dff1de0deb347346d", clusterVersion: 6},
 	{version: "0.7.0", commit: "9b4faa449785a15a3a42e9a09604cc7e375e93d8", clusterVersion: 7},
+	{version: "0.8.0", commit: "f9d435e50a0c41b5660954cf57064e9df4fcee3c", clusterVersion: 8},
 }
 
 // currentClusterVersion is the cluster version of this build. If it is out of date,
 // TestServerCanBeDowngradedUntilItIsFinalized fails.
-const currentClusterVersion = 8
+const currentClusterVersion = 9
 
 // previousRelease is the newest release before this build.
 var previousRelease = releases[len(releases)-1]

@@ -9,7 +9,7 @@ import (
 // A node rejects a policy with an action that its release lacks, so the actions of a released cluster
 // version must never change.
 func TestReleasedActionsKeepTheirVersion(t *testing.T) {
-	const lastReleased = 7
+	const lastReleased = 8
 	const actionsBeforeVersion3 = 445
 	released := map[uint64]string{
 		3: `admin:GetReplication admin:SetReplication admin:GrantRemote admin:ListRemotes admin:SetRemote admin:RemoveRemote

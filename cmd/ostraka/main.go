@@ -28,7 +28,7 @@ import (
 )
 
 // nextRelease is the number of the coming release. A build without a Git tag reports it.
-const nextRelease = "v0.8.0"
+const nextRelease = "v0.9.0"
 
 // version is a Git tag or a commit that the linker sets. main replaces it with the result of
 // versionOf.
@@ -51,7 +51,7 @@ func main() {
 }
 
 // versionOf returns the tag of a build, or else nextRelease and the commit, such as
-// v0.8.0-dev+0123abcd. It prefers the linker's value to the one that the Go toolchain recorded in
+// v0.9.0-dev+0123abcd. It prefers the linker's value to the one that the Go toolchain recorded in
 // info, which may be nil.
 func versionOf(linked string, info *debug.BuildInfo) string {
 	if linked == unknown && info != nil && strings.HasPrefix(info.Main.Version, "v") {

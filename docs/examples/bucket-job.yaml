@@ -38,7 +38,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: apply
-          image: REGISTRY/ostraka:0.8.0
+          image: REGISTRY/ostraka:0.9.0
           args: [admin, apply, /state/state.yaml]
           env:
             - name: OSTRAKA_ENDPOINT

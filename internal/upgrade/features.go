@@ -2,7 +2,11 @@ package upgrade
 
 // Version is the cluster version at which this build creates and finalizes a store. Version 0 is a
 // cluster that may contain nodes from before cluster versions existed.
-const Version = 8
+const Version = 9
+
+// Oldest is the lowest cluster version at which this build serves requests. It is the version of the
+// previous release. A store below it is raised to it at the start.
+const Oldest = 8
 
 // The feature table. To add a feature, add one line with the current Version. If that version has
 // been released, increase Version first. Never change the version of a released feature.

@@ -19,6 +19,7 @@ func TestReleasedFeaturesKeepTheirVersion(t *testing.T) {
 			MaintenanceWindow, KeyReactivation},
 		6: {ReturningMoves, StorageClassActions, ClockSafety, UndoWindow},
 		7: {KMSProbes, RebuildsInPlace, EncryptedPaths, RedirectedRebuilds, ConditionalSettings, StrictUndoWindow, UndoWindowLag},
+		8: {MirrorVersioning, RetirementEvents, DrainedReplacements, ExchangedRebuilds, CheckedRetirements, StandaloneLayouts},
 	}
 	for version, features := range released {
 		for _, f := range features {
