@@ -86,6 +86,7 @@ const steps = {
     await Promise.all([acknowledged('1'), acknowledged('3'), page.waitForRequest((r) => r.method() === 'PUT' && partOf(r) === '2'), choose(large)])
     await page.waitForFunction(() => +document.querySelector('section[aria-label=Uploads] [role=progressbar]')?.getAttribute('aria-valuenow') > 50)
     await button('Sign out').click() // Unlike Cancel, this keeps the parts.
+    await button('Leave').click()
     await signIn(page)
     await page.unroute(/partNumber=2&/)
     const away = (route) => route.fulfill({ status: 502, headers: { 'Access-Control-Allow-Origin': 'null' } }) // as a proxy: the page may not read it

@@ -1,5 +1,6 @@
 // One error type for the failures of all APIs.
 
+import t from '#text/common'
 import { maxSkew, skewOf } from './clock'
 
 export type Kind =
@@ -29,13 +30,22 @@ export class Failure extends Error {
 const unsigned = ['InvalidAccessKeyId', 'SignatureDoesNotMatch', 'InvalidClientTokenId', 'IncompleteSignature', 'InvalidToken']
 const expired = ['ExpiredToken', 'ExpiredTokenException', 'RequestExpired']
 
+/** Matches the SDK's messages for a response that has no error document. */
+const sdkPlaceholder = /^Unknown(Error)?$|Deserialization error/
+
 /** Converts an error from the SDK, the admin client or the browser to a Failure. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error
   const e = error as { name?: string; message?: string; Code?: string; code?: string; $metadata?: { httpStatusCode?: number; requestId?: string } }
   const status = e?.$metadata?.httpStatusCode
-  const code = e?.Code ?? e?.code ?? e?.name ?? ''
-  const withKind = (kind: Kind) => new Failure(kind, e?.message || code, code, e?.$metadata?.requestId)
+  let code = e?.Code ?? e?.code ?? e?.name ?? ''
+  let message = e?.message || code
+  if (status !== undefined && sdkPlaceholder.test(message)) {
+    code = ''
+    message = t.failed.withoutMessage[status] ?? t.failed.status(status)
+  }
+
+  const withKind = (kind: Kind) => new Failure(kind, message, code, e?.$metadata?.requestId)
   if (status === undefined) {
     // The browser gives no details about a request that got no response.
     return e?.name === 'TypeError' || e?.name === 'TimeoutError' ? new Failure('unreachable', e.message ?? '') : withKind('refused')

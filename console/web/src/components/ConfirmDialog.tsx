@@ -4,16 +4,19 @@ import { type ReactNode, useState } from 'react'
 import t from '#text/common'
 import { Failed } from './State'
 import { TypeToConfirm } from './TypeToConfirm'
+import { useBackgroundTask } from './unsaved'
 
 /**
- * Asks for confirmation of an irreversible action, and performs it. If it fails, the dialog stays
- * open and shows the error. If `type` is set, the user must type that text first.
+ * Asks for confirmation of an action, and performs it. The dialog stays open while the action runs,
+ * and shows the error if it fails. If `type` is set, the user must type that text first.
  */
-export function ConfirmDialog({ open, close, title, text, confirmLabel, type, act, children }: {
+export function ConfirmDialog({ open, close, title, text, permanent, confirmLabel, type, act, children }: {
   open: boolean
   close: () => void
   title: string
   text?: string
+  /** If true, the dialog states that the action cannot be undone. */
+  permanent?: boolean
   confirmLabel: string
   type?: string
   act: () => Promise<unknown>
@@ -26,24 +29,38 @@ export function ConfirmDialog({ open, close, title, text, confirmLabel, type, ac
     mutation.reset()
     close()
   }
+  const busy = mutation.isPending
+  const ready = !type || typed === type
+  useBackgroundTask(busy)
   return (
-    <Modal opened={open} onClose={dismiss} title={title} centered closeButtonProps={{ 'aria-label': t.close }}>
+    <Modal
+      opened={open}
+      onClose={dismiss}
+      title={title}
+      centered
+      closeOnClickOutside={!busy}
+      closeOnEscape={!busy}
+      closeButtonProps={{ 'aria-label': t.close, disabled: busy }}
+    >
       <form
         onSubmit={(e) => {
           e.preventDefault()
-          mutation.mutate()
+          e.stopPropagation() // React passes the event to a form that has opened this dialog.
+          // A closing dialog still accepts input during its transition.
+          if (open && ready && !busy) mutation.mutate()
         }}
       >
         <Stack>
           {text && <Text size="sm">{text}</Text>}
           {children}
+          {permanent && <Text size="sm" fw={600}>{t.permanent}</Text>}
           {type && <TypeToConfirm name={type} typed={typed} set={setTyped} />}
           {mutation.isError && <Failed error={mutation.error} />}
           <Group justify="flex-end" gap="xs">
-            <Button variant="default" onClick={dismiss}>
+            <Button variant="default" onClick={dismiss} disabled={busy}>
               {t.cancel}
             </Button>
-            <Button type="submit" color="red" loading={mutation.isPending} disabled={!!type && typed !== type}>
+            <Button type="submit" color="red" loading={busy} disabled={!ready}>
               {confirmLabel}
             </Button>
           </Group>

@@ -4,8 +4,9 @@ import { type ReactNode, useEffect, useRef, useState } from 'react'
 import t from '#text/common'
 import { type Tally, Task } from '../api/task'
 import { count } from './format'
-import { done } from './notices'
+import { done, failedWith, warn } from './notices'
 import { failureText, Failed } from './State'
+import { usePageTask } from './unsaved'
 import { useReturnFocus } from './useReturnFocus'
 
 type State = { phase: 'form' | 'running' | 'report'; tally?: Tally; error?: unknown; canceled?: boolean }
@@ -40,6 +41,7 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
   const cancelButton = useRef<HTMLButtonElement>(null)
   const open = useRef(true)
   useReturnFocus()
+  usePageTask(phase === 'running')
   useEffect(() => {
     open.current = true
     return () => {
@@ -63,7 +65,7 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
     for (const key of affected) void queries.invalidateQueries({ queryKey: [key] })
 
     const tally = task.snapshot()
-    if (!open.current) done(summary(tally), t.task.canceled)
+    if (!open.current) reportClosed(summary(tally), tally, error)
     else if (error && tally.done === 0) setState({ phase: 'form', error })
     else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted })
     else {
@@ -81,6 +83,7 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
       <form
         onSubmit={(e) => {
           e.preventDefault()
+          e.stopPropagation() // React passes the event to a form that has opened this dialog.
           if (ready && phase === 'form') void start()
         }}
       >
@@ -112,6 +115,13 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
       </form>
     </Modal>
   )
+}
+
+/** Shows the result of a task whose dialog was closed before the task had stopped. */
+function reportClosed(summary: string, tally: Tally, error: unknown) {
+  if (error) failedWith(error, `${summary}.`)
+  else if (tally.failed > 0) warn(summary, `${t.task.failed(count(tally.failed))} ${t.task.canceled}`)
+  else done(summary, t.task.canceled)
 }
 
 function TaskProgress({ tally, total }: { tally: Tally; total?: number }) {

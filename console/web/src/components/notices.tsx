@@ -1,5 +1,5 @@
 import { Notification, Portal, Stack } from '@mantine/core'
-import { useSyncExternalStore } from 'react'
+import { useEffect, useSyncExternalStore } from 'react'
 import t from '#text/common'
 import { failureOf } from '../api/failure'
 import { Message } from './Code'
@@ -21,7 +21,9 @@ const drop = (id: number) => set(notices.filter((n) => n.id !== id))
 
 function add(title: string, text: string | undefined, isError: boolean) {
   const id = ++last
-  set([...notices.slice(-3), { id, title, text, isError }])
+  // To keep the stack small, a notice replaces earlier successes, and earlier copies of itself.
+  const errors = notices.filter((n) => n.isError && (n.title !== title || n.text !== text))
+  set([...errors.slice(-3), { id, title, text, isError }])
   if (!isError) setTimeout(() => drop(id), 5000) // Errors stay until they are dismissed.
 }
 
@@ -43,6 +45,7 @@ export function Notices() {
     (f) => (watchers.add(f), () => watchers.delete(f)),
     () => notices,
   )
+  useEffect(() => set([]), []) // A user must not see the notices of the previous session.
   return (
     <Portal>
       <Stack gap="xs" className="o-notices" role="status" aria-live="polite">

@@ -2,18 +2,40 @@ import { Button, Group, Modal, Text } from '@mantine/core'
 import { useEffect, useSyncExternalStore } from 'react'
 import t from '#text/common'
 
-// Protects unsaved changes by asking for confirmation before the user leaves the page.
+// Asks for confirmation before a navigation, a reload or a sign-out discards unsaved changes or
+// stops a running task.
 
-const forms = new Set<object>()
-let pendingNavigation: (() => void) | undefined
+/** Work that the user can lose. A `background` task continues on other pages of the console. */
+type Work = { kind: 'unsaved' | 'task' | 'background' }
+
+type Question = { about: Work[]; proceed: () => void }
+
+const works = new Set<Work>()
+const worksOfPage = () => [...works].filter((work) => work.kind !== 'background')
+
+let question: Question | undefined
 const watchers = new Set<() => void>()
-const setPendingNavigation = (next: (() => void) | undefined) => {
-  pendingNavigation = next
-  for (const f of watchers) f()
+
+function setQuestion(next: Question | undefined) {
+  question = next
+  for (const notify of watchers) notify()
 }
 
-/** Navigates immediately, or after the user has agreed to discard unsaved changes. */
-export const confirmNavigation = (proceed: () => void) => (forms.size ? setPendingNavigation(proceed) : proceed())
+function watchQuestion(notify: () => void) {
+  watchers.add(notify)
+  return () => void watchers.delete(notify)
+}
+
+function confirm(about: Work[], proceed: () => void) {
+  if (about.length > 0) setQuestion({ about, proceed })
+  else proceed()
+}
+
+/** Navigates immediately, or after the user has agreed to lose the page's work. */
+export const confirmNavigation = (proceed: () => void) => confirm(worksOfPage(), proceed)
+
+/** Signs out immediately, or after the user has agreed to lose all work. */
+export const confirmSignOut = (proceed: () => void) => confirm([...works], proceed)
 
 let at = location.href
 
@@ -23,49 +45,70 @@ export const recordLocation = () => void (at = location.href)
 const page = (address: string) => new URL(address).pathname
 
 window.addEventListener('popstate', (e) => {
-  if (forms.size === 0 || page(at) === page(location.href)) return recordLocation()
+  // A task belongs to one folder, which is a query parameter. A form belongs to the whole page.
+  const samePage = page(at) === page(location.href)
+  const lost = worksOfPage().filter((work) => work.kind === 'task' || !samePage)
+  if (lost.length === 0) return recordLocation()
+
   e.stopImmediatePropagation()
   const to = location.pathname + location.search
   history.pushState(null, '', at)
-  setPendingNavigation(() => {
+  confirm(lost, () => {
     history.pushState(null, '', to)
     window.dispatchEvent(new PopStateEvent('popstate'))
   })
 })
 
-window.addEventListener('beforeunload', (e) => forms.size && e.preventDefault())
+window.addEventListener('beforeunload', (e) => works.size && e.preventDefault())
 
-/** Marks the page as having unsaved changes. */
-export function useUnsaved(changed: boolean) {
+function useWork(kind: Work['kind'], active: boolean) {
   useEffect(() => {
-    if (!changed) return
-    const form = {}
-    forms.add(form)
-    return () => void forms.delete(form)
-  }, [changed])
+    if (!active) return
+    const work = { kind }
+    works.add(work)
+    return () => void works.delete(work)
+  }, [kind, active])
 }
 
-/** Asks whether to discard unsaved changes. */
-export function UnsavedChangesDialog() {
-  const proceed = useSyncExternalStore(
-    (f) => (watchers.add(f), () => watchers.delete(f)),
-    () => pendingNavigation,
-  )
+/** Marks the page as having unsaved changes. */
+export const useUnsaved = (changed: boolean) => useWork('unsaved', changed)
+
+/** Marks a task that stops if the user leaves the page. */
+export const usePageTask = (running: boolean) => useWork('task', running)
+
+/** Marks a task that only a reload or a sign-out stops. */
+export const useBackgroundTask = (running: boolean) => useWork('background', running)
+
+/** Asks whether to discard unsaved changes or to stop a running task. */
+export function LeaveDialog() {
+  const asked = useSyncExternalStore(watchQuestion, () => question)
+  const about = asked?.about ?? []
+
+  const stay = () => setQuestion(undefined)
+  const leave = () => {
+    for (const work of about) works.delete(work)
+    setQuestion(undefined)
+    asked?.proceed()
+  }
+
+  const unsaved = about.some((work) => work.kind === 'unsaved')
+  const running = about.some((work) => work.kind !== 'unsaved')
   return (
-    <Modal opened={!!proceed} onClose={() => setPendingNavigation(undefined)} title={t.unsaved} centered closeButtonProps={{ 'aria-label': t.close }}>
-      <Text size="sm">{t.unsavedWhy}</Text>
+    <Modal
+      opened={!!asked}
+      onClose={stay}
+      title={running ? t.running : t.unsaved}
+      centered
+      zIndex={300} // above the dialog of a task
+      closeButtonProps={{ 'aria-label': t.close }}
+    >
+      {running && <Text size="sm">{t.runningWhy}</Text>}
+      {unsaved && <Text size="sm">{t.unsavedWhy}</Text>}
       <Group justify="flex-end" gap="xs" mt="md">
-        <Button variant="default" onClick={() => setPendingNavigation(undefined)} data-autofocus>
+        <Button variant="default" onClick={stay} data-autofocus>
           {t.stay}
         </Button>
-        <Button
-          color="red"
-          onClick={() => {
-            forms.clear()
-            setPendingNavigation(undefined)
-            proceed!()
-          }}
-        >
+        <Button color="red" onClick={leave}>
           {t.leave}
         </Button>
       </Group>

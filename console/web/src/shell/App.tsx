@@ -6,7 +6,7 @@ import { isTransient } from '../api/failure'
 import { Session } from '../api/session'
 import { Uploader } from '../api/upload'
 import { failedWith, Notices } from '../components/notices'
-import { UnsavedChangesDialog, confirmNavigation } from '../components/unsaved'
+import { confirmSignOut, LeaveDialog } from '../components/unsaved'
 import { nonce } from '../start'
 import { theme } from '../theme'
 import { SessionContext, UploadsContext } from './session'
@@ -51,8 +51,8 @@ export function App() {
         <QueryClientProvider client={signedIn.answers}>
           <SessionContext value={signedIn.session}>
             <UploadsContext value={signedIn.uploads}>
-              <Shell signOut={() => confirmNavigation(() => signOut(false))} />
-              <UnsavedChangesDialog />
+              <Shell signOut={() => confirmSignOut(() => signOut(false))} />
+              <LeaveDialog />
               <Notices />
             </UploadsContext>
           </SessionContext>

@@ -8,6 +8,7 @@ import { Message } from '../components/Code'
 import { bytes, duration } from '../components/format'
 import { IconCheck, IconChevron, IconRefresh, IconWarning } from '../components/icons'
 import { failureText } from '../components/State'
+import { useBackgroundTask } from '../components/unsaved'
 import { useUploads } from './session'
 
 const shown = 200 // Uploads that need attention come first.
@@ -20,13 +21,7 @@ export function Uploads() {
   const [open, setOpen] = useState(true)
   const busy = all.some((u) => u.state === 'running' || u.state === 'waiting')
   const speed = useSpeed(all, busy)
-
-  useEffect(() => {
-    if (!busy) return
-    const warn = (e: BeforeUnloadEvent) => e.preventDefault()
-    window.addEventListener('beforeunload', warn)
-    return () => window.removeEventListener('beforeunload', warn)
-  }, [busy])
+  useBackgroundTask(busy)
 
   if (all.length === 0) return null
   const [sent, size] = all.reduce(([a, b], u) => [a + u.sent, b + u.file.size], [0, 0])

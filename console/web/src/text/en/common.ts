@@ -34,6 +34,9 @@ export default {
   },
   unsaved: 'Leave without saving?',
   unsavedWhy: 'If you leave this page, your unsaved changes will be lost.',
+  running: 'Stop the running task?',
+  runningWhy: 'An upload or another task is still running. If you leave, it stops and stays incomplete.',
+  permanent: 'This action cannot be undone.',
   stay: 'Stay on page',
   leave: 'Leave',
   typeToConfirm: (what: string) => `To confirm, type ${what}`,
@@ -53,6 +56,14 @@ export default {
     provider: 'The identity provider is unreachable or does not allow requests from this console',
     refused: 'Request rejected',
     stale: 'The data on this page may be out of date.',
+    // A response to HEAD has no error message, and a proxy's response has none that the SDK can read.
+    withoutMessage: {
+      400: 'The server rejected the request. If the object is encrypted with your own key (SSE-C), use another client.',
+      403: 'You do not have permission to do this.',
+      404: 'The object or bucket does not exist.',
+      412: 'The object has changed. Refresh the page, and try again.',
+    } as Partial<Record<number, string>>,
+    status: (status: number) => `The server responded with HTTP status ${status}.`,
     request: (id: string) => `Request ID: ${id}`,
   },
 }
