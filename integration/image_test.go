@@ -46,6 +46,11 @@ type image struct {
 	Features *imageFeatures `json:"features,omitempty"`
 	// RetiredDrive means that the last drive is retired, and that a restart takes it back.
 	RetiredDrive bool `json:"retiredDrive,omitempty"`
+	// DeadNode means that the last node was killed before the others stopped writing.
+	DeadNode bool `json:"deadNode,omitempty"`
+	// OpenPlan and OpenReplacement mean that healing is paused with that work in progress.
+	OpenPlan        bool `json:"openPlan,omitempty"`
+	OpenReplacement bool `json:"openReplacement,omitempty"`
 }
 
 type imageNode struct {
@@ -306,18 +311,7 @@ func TestEveryImageOpensAndReadsBack(t *testing.T) {
 	for _, name := range names {
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			t.Parallel()
-			raw, err := os.ReadFile(strings.TrimSuffix(name, ".tar.gz") + ".json")
-			if err != nil {
-				t.Fatal(err)
-			}
-			var im image
-			if err := json.Unmarshal(raw, &im); err != nil {
-				t.Fatal(err)
-			}
-			dir := t.TempDir()
-			if err := unpack(name, dir); err != nil {
-				t.Fatal(err)
-			}
+			im, dir := openImage(t, name)
 			all := im.processes(t, dir)
 			ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 			defer cancel()
@@ -329,18 +323,90 @@ func TestEveryImageOpensAndReadsBack(t *testing.T) {
 			im.Features.compare(t, all[0].server)
 			im.People.compare(t, all[0].server, "as it was")
 			im.goesOn(t, ctx, c)
+			im.finalizeAndWrite(t, ctx, all[0].server, c)
 
 			// This build can also read the store after it has modified it.
 			for _, m := range all {
 				m.stop(time.Minute)
 			}
-			im.compare(t, ctx, startAll(t, all), "started again")
+			c = startAll(t, all)
+			checkLaterBucket(t, ctx, c)
+			im.compare(t, ctx, c, "started again")
 			im.People.compare(t, all[0].server, "started again")
 			im.People.compareConfiguration(t, all[0].server, name)
 			im.Features.compare(t, all[0].server)
 			im.Features.exercise(t, all[0].server)
 			im.checkRecoveryFiles(t, name)
 		})
+	}
+}
+
+// openImage unpacks an archive into a new directory, and reads its description.
+func openImage(t *testing.T, archive string) (im *image, dir string) {
+	t.Helper()
+	raw, err := os.ReadFile(strings.TrimSuffix(archive, ".tar.gz") + ".json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(raw, &im); err != nil {
+		t.Fatal(err)
+	}
+
+	dir = t.TempDir()
+	if err := unpack(archive, dir); err != nil {
+		t.Fatal(err)
+	}
+	return im, dir
+}
+
+// laterBucket is created after an image has been finalized, and has one object with the key laterKey.
+const (
+	laterBucket = "made-after-finalizing"
+	laterKey    = "kept"
+)
+
+// finalizeAndWrite finalizes the upgrade, and creates laterBucket. The next start then replays
+// commands of several cluster versions.
+func (im *image) finalizeAndWrite(t *testing.T, ctx context.Context, s *server, c *s3.Client) {
+	t.Helper()
+	poll(t, time.Minute, 200*time.Millisecond, "the upgrade to be finalized", func() error {
+		if _, stderr, err := s.ostraka("admin", "cluster", "finalize"); err != nil {
+			return fmt.Errorf("%w: %s", err, stderr)
+		}
+		return nil
+	})
+
+	im.goesOn(t, ctx, c)
+	if _, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String(laterBucket)}); err != nil {
+		t.Fatal(err)
+	}
+	if err := (&awsStore{c, laterBucket}).put(ctx, laterKey, imageBody(98, 100_000)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// checkLaterBucket checks that laterBucket has its own object and no other, and then deletes the
+// bucket. A wrong replay could give it the ID, and so the objects, of another bucket.
+func checkLaterBucket(t *testing.T, ctx context.Context, c *s3.Client) {
+	t.Helper()
+	var list *s3.ListObjectsV2Output
+	poll(t, time.Minute, 200*time.Millisecond, "a listing of "+laterBucket, func() (err error) {
+		list, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: aws.String(laterBucket)})
+		return err
+	})
+	if len(list.Contents) != 1 {
+		t.Fatalf("%s has %d objects, want 1", laterBucket, len(list.Contents))
+	}
+
+	store := &awsStore{c, laterBucket}
+	if got, err := store.get(ctx, laterKey); err != nil || !bytes.Equal(got, imageBody(98, 100_000)) {
+		t.Fatalf("the object that was written after finalizing differs: %d bytes, %v", len(got), err)
+	}
+	if err := store.del(ctx, laterKey); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String(laterBucket)}); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -482,6 +548,12 @@ func (im *image) make(t *testing.T, name string) {
 	if im.RetiredDrive {
 		retireLastDrive(t, all[0].server)
 	}
+	im.save(t, name, dir)
+}
+
+// save writes the drives in dir to name.tar.gz, and their description to name.json.
+func (im *image) save(t *testing.T, name, dir string) {
+	t.Helper()
 	if err := pack(name+".tar.gz", dir); err != nil {
 		t.Fatal(err)
 	}
