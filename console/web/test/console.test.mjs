@@ -938,7 +938,7 @@ const steps = {
         const name = page.locator('.o-truncate', { hasText: `mer ${number}` })
         assert.ok(await name.evaluate((e) => e.scrollHeight <= e.clientHeight + 1 && e.scrollWidth <= e.clientWidth), `the name of statement ${number} is clipped`)
       }
-      const [download] = await Promise.all([page.waitForEvent('download'), button(phone ? 'Download 2 selected' : 'Download as ZIP').click()])
+      const [download] = await Promise.all([page.waitForEvent('download'), button('Download 2 selected').click()])
       const zip = readFileSync(await download.path(), 'utf8')
       assert.deepEqual(['invoices/2026/05/invoice-19223-Wayne ä+.txt', 'invoices/c.txt', 'b-wayne'].map((name) => zip.includes(name)), [true, true, false])
       await openDialog(button('Tag 2 selected'))
@@ -1011,7 +1011,7 @@ const steps = {
   async 'a CSV file is previewed as a table, and so is its previous version'() {
     const [Bucket, Key] = ['sheets', 'prices.csv']
     await createVersionedBucket(Bucket)
-    await s3.send(new PutObjectCommand({ Bucket, Key, Body: Buffer.from('item,price\ncafé,1\n', 'latin1') }))
+    await s3.send(new PutObjectCommand({ Bucket, Key, Body: 'item,price\ncafé,1\n' }))
     await s3.send(new PutObjectCommand({ Bucket, Key, Body: '\ufeffitem;price;note\r\n"tea; ""green""";1,50;"two\nlines"\r\n<b>é;2,00\r\n' }))
     const cells = async () => {
       await page.locator('.o-csv').waitFor()

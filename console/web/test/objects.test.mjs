@@ -379,7 +379,8 @@ await run({
 
   async 'a move deletes only the sources that were copied and are unchanged'() {
     await atBothWidths(async () => {
-      const Bucket = await createBucket(['from/after', 'from/before', 'from/exists', `from/${hostile}`, 'to/from/exists'])
+      const Bucket = await createBucket(['from/after', 'from/before', 'from/exists', `from/${hostile}`])
+      await put(Bucket, 'to/from/exists', 'other')
       await openBucket(Bucket)
       const isCopyOf = (r, key) => r.method() === 'PUT' && r.url().includes(key)
       const held = await hold((r) => isCopyOf(r, '/before') || (r.method() === 'DELETE' && r.url().includes('/after')), 2)
@@ -561,7 +562,7 @@ await run({
       atBothWidths(async () => {
         await visit(`/objects/${Bucket}?deleted=1`)
         await page.getByRole('link', { name: 'deleted Deleted' }).waitFor()
-        assert.equal(await button('Restore deleted').count(), 0)
+        await button('Restore deleted').waitFor()
         await page.getByRole('link', { name: '<img' }).click()
         await dialog.getByRole('tab', { name: 'Versions' }).click()
         await dialog.getByText('Current', { exact: true }).waitFor()

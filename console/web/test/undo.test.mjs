@@ -65,7 +65,7 @@ await run({
     await assert.rejects(read('one more'), { name: 'NoSuchKey' })
 
     await openDialog(button('Restore deleted objects'))
-    await dialog.getByText('keeps the delete markers').waitFor()
+    await dialog.getByText('The delete markers stay').waitFor()
     await inDialog('Restore').click()
     await announced('Restored 3 objects')
     for (const key of ['one more', 'folder/a b', 'folder/twice']) assert.equal(await read(key), key)

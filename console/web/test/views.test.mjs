@@ -60,7 +60,7 @@ await run({
 
   async 'a file and a folder are restored from a view'() {
     await button(`Restore ${changed}`).click()
-    await announced(`Restored ${changed} as a new version`)
+    await announced(`Restored ${changed}`)
     assert.equal(await read(changed), 'old content')
 
     await button('Restore docs').click()

@@ -1,7 +1,8 @@
 import { ListObjectVersionsCommand, type ListObjectVersionsCommandInput, type ObjectVersion, type S3Client } from '@aws-sdk/client-s3'
 import { byKey, type Entry, type Page, decodeKey } from './objects'
 
-type Listed = ObjectVersion & { marker?: boolean }
+/** A version or a delete marker. */
+export type Listed = ObjectVersion & { marker?: boolean }
 
 /** Identifies the data of a version. It is empty for a delete marker. */
 const contentOf = (v: Listed) => (v.marker ? '' : `${v.Size} ${v.ETag}`)
@@ -25,6 +26,21 @@ export async function listVersions(s3: S3Client, input: ListObjectVersionsComman
   const { Versions = [], DeleteMarkers = [], ...page } = await s3.send(command)
   const listed = elements.map((e): Listed => (e === '<Version>' ? { ...Versions.shift() } : { ...DeleteMarkers.shift(), marker: true }))
   return { ...page, listed }
+}
+
+/** Lists the versions and delete markers of one key, newest first. It stops when it has `limit` of them. */
+export async function listVersionsOf(s3: S3Client, Bucket: string, key: string, limit = Infinity): Promise<Listed[]> {
+  const versions: Listed[] = []
+  let markers = {}
+  for (;;) {
+    // A key is listed before all other keys that have it as their prefix.
+    const page = await listVersions(s3, { Bucket, Prefix: key, EncodingType: 'url', ...markers })
+    versions.push(...page.listed.filter((v) => decodeKey(v.Key) === key))
+
+    const continues = page.IsTruncated && decodeKey(page.NextKeyMarker) === key && page.NextVersionIdMarker
+    if (!continues || versions.length >= limit) return versions
+    markers = { KeyMarker: key, VersionIdMarker: page.NextVersionIdMarker }
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 import {
   type _Object,
-  DeleteObjectCommand,
+  GetBucketVersioningCommand,
   GetObjectCommand,
   ListObjectsV2Command,
   ListObjectVersionsCommand,
@@ -18,8 +18,6 @@ export type Entry = {
   storageClass?: string
   /** True for an object whose current version is a delete marker, and for a folder that contains only such objects. */
   deleted?: boolean
-  /** The version ID of a deleted object's delete marker. */
-  deletedBy?: string
   /** In a listing as of an earlier time: the version from that time, and how the current version compares with it. */
   version?: string
   since?: 'unchanged' | 'same' | 'overwritten' | 'deleted'
@@ -57,7 +55,7 @@ export async function listWithDeleted(s3: S3Client, bucket: string, prefix: stri
     ...(page.Versions ?? []).filter((v) => v.IsLatest).map((v): Entry => ({ key: decodeKey(v.Key), size: v.Size, modified: v.LastModified, storageClass: v.StorageClass })),
     ...(page.DeleteMarkers ?? [])
       .filter((v) => v.IsLatest)
-      .map((v): Entry => ({ key: decodeKey(v.Key), modified: v.LastModified, deleted: true, deletedBy: v.VersionId })),
+      .map((v): Entry => ({ key: decodeKey(v.Key), modified: v.LastModified, deleted: true })),
   ].filter((e) => e.key !== prefix || !prefix.endsWith('/')) // A folder's own marker is not one of its entries.
   return { entries: entries.sort(byKey), next: page.IsTruncated ? JSON.stringify([decodeKey(page.NextKeyMarker), page.NextVersionIdMarker].filter(Boolean)) : undefined }
 }
@@ -91,15 +89,28 @@ async function withCurrentObjects(s3: S3Client, Bucket: string, Prefix: string, 
   }
 }
 
-/** Restores a deleted object by removing its delete marker. */
-export const removeDeleteMarker = (s3: S3Client, bucket: string, key: string, marker: string) => s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: key, VersionId: marker }))
+/** A bucket's versioning status. It is unknown if the user may not read it, or if the request has failed. */
+export type Versioning = 'Enabled' | 'Suspended' | 'Unversioned' | 'Unknown'
+
+export const readVersioning = (s3: S3Client, bucket: string): Promise<Versioning> =>
+  s3.send(new GetBucketVersioningCommand({ Bucket: bucket })).then(
+    ({ Status }) => Status ?? 'Unversioned',
+    () => 'Unknown',
+  )
 
 /** Returns a presigned URL that allows reading an object until it expires. */
 export function presignedURL(s3: S3Client, bucket: string, key: string, seconds: number, o: { version?: string; save?: boolean; as?: string } = {}): Promise<string> {
   const name = encodeURIComponent(key.split('/').pop() || 'object').replace(/['()*]/g, (c) => '%' + c.charCodeAt(0).toString(16).toUpperCase())
-  return getSignedUrl(
-    s3,
-    new GetObjectCommand({ Bucket: bucket, Key: key, VersionId: o.version, ResponseContentType: o.as, ResponseContentDisposition: o.save ? `attachment; filename*=UTF-8''${name}` : undefined }),
-    { expiresIn: seconds },
-  )
+  const command = new GetObjectCommand({
+    Bucket: bucket,
+    Key: key,
+    VersionId: o.version,
+    ResponseContentType: o.as,
+    // A preview must not come from the cache, because the object may have been replaced.
+    ResponseCacheControl: o.as ? 'no-store' : undefined,
+    ResponseContentDisposition: o.save ? `attachment; filename*=UTF-8''${name}` : undefined,
+    // A download has the stored bytes, which a browser would otherwise decompress.
+    ResponseContentEncoding: o.save ? 'identity' : undefined,
+  })
+  return getSignedUrl(s3, command, { expiresIn: seconds })
 }

@@ -1,6 +1,4 @@
-import t from '#text/objects'
 import { signedFetch } from './admin'
-import { Failure } from './failure'
 import { type Entry, decodeKey } from './objects'
 import type { Session } from './session'
 
@@ -14,8 +12,6 @@ export async function searchFolder(session: Session, bucket: string, prefix: str
   const query = { 'ostraka-search': '', 'encoding-type': 'url', prefix, ...conditions, ...(token && { 'continuation-token': token }) }
   const response = await signedFetch(session.client.credentials, 'GET', `/${encodeURIComponent(bucket)}/`, query, undefined, undefined, signal)
   const result = new DOMParser().parseFromString(await response.text(), 'application/xml').documentElement
-  // An older server ignores the conditions, and responds with a listing.
-  if (result.localName !== 'SearchObjectsResult') throw new Failure('refused', t.search.unsupported)
   const field = (of: Element, name: string) => of.getElementsByTagName(name)[0]?.textContent ?? undefined
   const entries = [...result.getElementsByTagName('Contents')].map((o): Entry => ({ key: decodeKey(field(o, 'Key')), size: Number(field(o, 'Size')), modified: new Date(field(o, 'LastModified') ?? 0) }))
   // Folder markers are omitted. As folders, they would extend a selection to objects that do not match.

@@ -2,6 +2,7 @@ import { Button, Group, Modal, Progress, Stack, Text } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useEffect, useRef, useState } from 'react'
 import t from '#text/common'
+import { refreshObjects } from '../api/objectQueries'
 import { type Tally, Task } from '../api/task'
 import { count } from './format'
 import { done, failedWith, warn } from './notices'
@@ -12,9 +13,6 @@ import { useReturnFocus } from './useReturnFocus'
 type State = { phase: 'form' | 'running' | 'report'; tally?: Tally; error?: unknown; canceled?: boolean }
 
 const progressInterval = 250 // milliseconds
-
-/** The queries that a task can make stale. */
-const affected = ['folder', 'object', 'versions', 'tags', 'uploads', 'usage']
 
 /**
  * A dialog that shows a form, runs a task on many objects and shows its progress. Cancel stops the task. If any item was not processed,
@@ -61,8 +59,7 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
     const error = await run(task).catch((e: Error) => (signal.aborted && e.name === 'AbortError' ? undefined : e))
     clearInterval(timer)
 
-    void queries.resetQueries({ queryKey: ['search'] })
-    for (const key of affected) void queries.invalidateQueries({ queryKey: [key] })
+    void refreshObjects(queries)
 
     const tally = task.snapshot()
     if (!open.current) reportClosed(summary(tally), tally, error)

@@ -1,11 +1,10 @@
-import { ActionIcon, Badge, Button, Group, Menu, Modal, Paper, Progress, Stack, Switch, Text, TextInput, Tooltip } from '@mantine/core'
-import { useMutation, useQueries, useQuery, useQueryClient } from '@tanstack/react-query'
-import { type Bucket, CreateBucketCommand, DeleteBucketCommand, GetBucketPolicyStatusCommand, ListBucketsCommand, PutBucketVersioningCommand, type S3Client } from '@aws-sdk/client-s3'
+import { ActionIcon, Badge, Button, Group, Menu, Paper, Progress, Stack, Text, TextInput, Tooltip } from '@mantine/core'
+import { useQueries, useQuery, useQueryClient } from '@tanstack/react-query'
+import { type Bucket, DeleteBucketCommand, GetBucketPolicyStatusCommand, ListBucketsCommand, type S3Client } from '@aws-sdk/client-s3'
 import { useMemo, useState } from 'react'
 import t from '#text/buckets'
 import common from '#text/common'
 import type { Mine, MyBucket, UsableBucket } from '../api/schema'
-import { isBucketName } from '../api/bucketNames'
 import { failureOf } from '../api/failure'
 import { usePermissions } from '../api/permissions'
 import type { Session } from '../api/session'
@@ -22,6 +21,7 @@ import { useSession } from '../shell/session'
 import { BucketBadges } from './object/BucketBadges'
 import { BucketSetupItems, type Setup, SetupDialog, useBucketSetup } from './object/BucketSetup'
 import { describeHidden, totalBytes, UsageDialog } from './object/BucketUsage'
+import { CreateBucket } from './object/CreateBucket'
 import { BucketTaskItems, EmptyBucket } from './object/EmptyBucket'
 import { ProtectionBadges, useBackups } from './object/ProtectionBadges'
 import type { Destination } from './settings/ReplicationState'
@@ -182,7 +182,7 @@ export default function Buckets() {
           }
         </Loaded>
       )}
-      <Create open={creating} close={() => setCreating(false)} />
+      {creating && <CreateBucket close={() => setCreating(false)} />}
       {dialog?.kind === 'empty' && <EmptyBucket bucket={dialog.bucket} close={closeDialog} />}
       {dialog?.kind === 'usage' && <UsageDialog bucket={dialog.bucket} close={closeDialog} />}
       {dialog && dialog.kind !== 'empty' && dialog.kind !== 'usage' && <SetupDialog kind={dialog.kind} bucket={dialog.bucket} close={closeDialog} />}
@@ -191,6 +191,7 @@ export default function Buckets() {
         close={() => setDeleting('')}
         title={t.deleteTitle(deleting)}
         text={t.deleteText}
+        permanent
         confirmLabel={t.delete}
         type={deleting}
         act={async () => {
@@ -294,53 +295,5 @@ function More({ name, open, remove }: { name: string; open: (dialog: Dialog) => 
         <BucketTaskItems bucket={name} empty={() => open('empty')} />
       </Menu.Dropdown>
     </Menu>
-  )
-}
-
-function Create({ open, close }: { open: boolean; close: () => void }) {
-  const { s3 } = useSession()
-  const queryClient = useQueryClient()
-  const [name, setName] = useState('')
-  const [versions, setVersions] = useState(false)
-  const create = useMutation({
-    mutationFn: async () => {
-      await s3.send(new CreateBucketCommand({ Bucket: name }))
-      if (versions) await s3.send(new PutBucketVersioningCommand({ Bucket: name, VersioningConfiguration: { Status: 'Enabled' } }))
-    },
-    onSuccess: () => {
-      done(t.created_(name))
-      dismiss()
-    },
-    onSettled: () => queryClient.invalidateQueries({ queryKey: ['buckets'] }),
-  })
-  const dismiss = () => {
-    setName('')
-    create.reset()
-    close()
-  }
-  const nameError = name && !isBucketName(name) ? t.nameRule : undefined
-  return (
-    <Modal opened={open} onClose={dismiss} title={t.create} centered closeButtonProps={{ 'aria-label': common.close }}>
-      <form
-        onSubmit={(e) => {
-          e.preventDefault()
-          create.mutate()
-        }}
-      >
-        <Stack>
-          <TextInput label={t.name} description={t.nameRule} value={name} onChange={(e) => setName(e.currentTarget.value)} error={nameError && name.length > 2} data-autofocus autoComplete="off" spellCheck={false} autoCapitalize="none" />
-          <Switch label={t.versioning} description={t.versioningWhy} checked={versions} onChange={(e) => setVersions(e.currentTarget.checked)} />
-          {create.isError && <Failed error={create.error} />}
-          <Group justify="flex-end" gap="xs">
-            <Button variant="default" onClick={dismiss}>
-              {common.cancel}
-            </Button>
-            <Button type="submit" loading={create.isPending} disabled={!name || !!nameError}>
-              {t.create}
-            </Button>
-          </Group>
-        </Stack>
-      </form>
-    </Modal>
   )
 }

@@ -1,4 +1,4 @@
-import { ActionIcon, Badge, Button, Group, Menu, Modal, Paper, Stack, Switch, Text, TextInput } from '@mantine/core'
+import { ActionIcon, Badge, Button, Group, Menu, Paper, Switch, Text, TextInput } from '@mantine/core'
 import { useDebouncedValue, useMediaQuery } from '@mantine/hooks'
 import { useInfiniteQuery, useMutation, useQueryClient } from '@tanstack/react-query'
 import { type DragEvent, useCallback, useEffect, useMemo, useRef, useState } from 'react'
@@ -6,14 +6,14 @@ import common from '#text/common'
 import t from '#text/objects'
 import { arn, usePermissions } from '../api/permissions'
 import { failureOf } from '../api/failure'
-import { removeDeleteMarker, type Entry, listFolder, listWithDeleted } from '../api/objects'
-import { undeleteByCopy } from '../api/undelete'
+import { type Entry, hasDotSegment, listFolder, listWithDeleted } from '../api/objects'
 import type { Conditions } from '../api/search'
 import { FileIcon } from '../components/FileIcon'
+import { Form } from '../components/Form'
 import { ago, bytes, count, dateTime } from '../components/format'
 import { IconBucket, IconDownload, IconFile, IconFolder, IconPlus, IconRestore, IconSearch, IconSettings, IconUpload } from '../components/icons'
 import { type Cell, VirtualList } from '../components/VirtualList'
-import { done, failed } from '../components/notices'
+import { failed } from '../components/notices'
 import { Page } from '../components/Page'
 import { Refresh } from '../components/Refresh'
 import { navigate, Link, to, useLocation } from '../components/router'
@@ -31,6 +31,7 @@ import { ObjectPanel } from './object/Panel'
 import { last, Path } from './object/Path'
 import { conditionsOf, type Fields, noFields, SearchDialog, SearchStatus, useSearch } from './object/Search'
 import { Selection } from './object/Selection'
+import { useRestore } from './object/useRestore'
 import { useShowsVersions } from './object/useVersioning'
 import { TablesButton } from './tables/TablesButton'
 
@@ -57,9 +58,9 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   const queryClient = useQueryClient()
   const phone = useMediaQuery('(max-width: 48em)', false, { getInitialValueInEffect: false })
   const state = useBucketState(bucket)
-  const may = usePermissions(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:DeleteObjectVersion', 's3:GetObjectTagging', 's3:PutObjectTagging'], arn(bucket, at))
-  if (state?.read_only) for (const action of ['s3:PutObject', 's3:DeleteObject', 's3:DeleteObjectVersion', 's3:PutObjectTagging'] as const) may[action] = false
-  const mayUndelete = may[state?.strict_undo_window ? 's3:PutObject' : 's3:DeleteObjectVersion']
+  const may = usePermissions(['s3:PutObject', 's3:DeleteObject', 's3:GetObject', 's3:GetObjectVersion', 's3:GetObjectTagging', 's3:PutObjectTagging'], arn(bucket, at))
+  if (state?.read_only) for (const action of ['s3:PutObject', 's3:DeleteObject', 's3:PutObjectTagging'] as const) may[action] = false
+  const mayUndelete = may['s3:PutObject'] && may['s3:GetObjectVersion']
   const maySeeSettings = usePermissions(['s3:GetBucketVersioning'], arn(bucket))['s3:GetBucketVersioning']
   const versioned = useShowsVersions(bucket)
   const deleted = showDeleted && versioned
@@ -131,9 +132,12 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   const zipping = zip.isPending ? zip.variables.folder : undefined
   const downloadEntry = (r: Entry) => (r.folder ? zip.mutate({ folder: r.key }) : void download(s3, bucket, r.key).catch(failed))
   const wholeFolder = !conditions && !nameFilter
-  const everything = wholeFolder && !incomplete && !list.isPlaceholderData && selected.length === selectable.length
-  const selectedKeys = everything ? [] : selected.map((r) => r.key) // A ZIP file without keys has the whole folder.
-  const downloadSelected = () => (selected.length === 1 ? downloadEntry(selected[0]) : zip.mutate({ folder: at, keys: selectedKeys }))
+  const downloadSelected = () => {
+    const everything = selection.whole || (wholeFolder && !incomplete && !list.isPlaceholderData && selected.length === selectable.length)
+    if (selected.length === 1 && !selection.whole) downloadEntry(selected[0])
+    else zip.mutate({ folder: at, keys: everything ? undefined : selected.map((r) => r.key) })
+  }
+  const restore = useRestore(bucket)
 
   const columns = useMemo(() => {
     const nameOf = (r: Entry) => r.key.slice(at.length).replace(/\/$/, '') || '/'
@@ -177,19 +181,15 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
         hideTitle: true,
         width: phone ? '32px' : '72px',
         cell: (r) =>
-          r.deletedBy
+          r.deleted && !r.folder
             ? mayUndelete && (
                 <ActionIcon
                   variant="subtle"
                   color="gray"
                   title={t.undelete}
                   aria-label={t.undeleteOne(last(r.key))}
-                  onClick={() =>
-                    void (state?.strict_undo_window ? undeleteByCopy(s3, bucket, r.key) : removeDeleteMarker(s3, bucket, r.key, r.deletedBy!)).then(() => {
-                      done(t.undeleted(last(r.key)))
-                      return refresh()
-                    }, failed)
-                  }
+                  disabled={restore.busy}
+                  onClick={() => restore.deleted(r.key)}
                 >
                   <IconRestore size={16} />
                 </ActionIcon>
@@ -220,7 +220,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
       },
     ]
     return all.filter((c) => c !== false)
-  }, [...Object.values(allowed), may['s3:DeleteObjectVersion'], zipping, selection, rows, order, phone, bucket, at, showDeleted])
+  }, [...Object.values(allowed), mayUndelete, restore.busy, zipping, selection, rows, order, phone, bucket, at, showDeleted])
 
   const startSearch = (fields: Fields) => {
     const next = conditionsOf(fields)
@@ -231,12 +231,21 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
     if (conditions) void queryClient.resetQueries({ queryKey: ['search', bucket, at, next], exact: true })
   }
 
-  /** Opens a path that was typed, and searches for any other text. */
-  const submit = () => {
-    if (!typed.includes('/') || /[*?]/.test(typed)) return startSearch({ ...filters, name: typed })
+  /** Opens a folder or an object whose path was typed, and searches for any other text. */
+  const submit = async () => {
+    const searchForText = () => startSearch({ ...filters, name: typed })
+    if (!typed.includes('/') || /[*?]/.test(typed)) return searchForText()
+
     const path = typed.startsWith('/') ? typed.slice(1) : at + typed
     const folder = path.slice(0, path.lastIndexOf('/') + 1)
-    navigate(address(folder, path.endsWith('/') ? undefined : path))
+    if (path === folder) return navigate(address(folder))
+
+    // If the listing fails, the user may still be allowed to read the object.
+    const matches = await (deleted ? listWithDeleted : listFolder)(s3, bucket, path).catch(() => undefined)
+    const isListed = (key: string) => matches?.entries.some((e) => e.key === key)
+    if (!matches || isListed(path)) navigate(address(folder, path))
+    else if (isListed(path + '/')) navigate(address(path + '/'))
+    else searchForText()
   }
 
   const sortedInPart = incomplete && !isListingOrder(order)
@@ -258,7 +267,9 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
       )}
       <Selection
         status={status}
-        selected={selected}
+        selection={selection}
+        folder={wholeFolder ? at : undefined}
+        incomplete={incomplete}
         allowed={allowed}
         open={setAction}
         download={downloadSelected}
@@ -295,7 +306,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
               </Button>
             )}
             {allowed.download && !deleted && wholeFolder && rows.length > 0 && (
-              <Button variant="default" leftSection={<IconDownload />} loading={zipping === at} onClick={() => zip.mutate({ folder: at, keys: selectedKeys })}>
+              <Button variant="default" leftSection={<IconDownload />} loading={zipping === at} onClick={() => zip.mutate({ folder: at })}>
                 {t.downloadFolder}
               </Button>
             )}
@@ -324,7 +335,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
                 setTyped(e.currentTarget.value)
                 if (!e.currentTarget.value) startSearch({ ...filters, name: '' })
               }}
-              onKeyDown={(e) => e.key === 'Enter' && submit()}
+              onKeyDown={(e) => e.key === 'Enter' && void submit()}
               enterKeyHint="search"
               spellCheck={false}
               autoCapitalize="none"
@@ -377,8 +388,9 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
       {action && (
         <ActionDialog action={action} bucket={bucket} at={at} close={() => setAction(undefined)} deselect={() => selection.setAll(false)} />
       )}
+      {restore.dialog}
       {open !== undefined && (
-        <ObjectPanel key={open} bucket={bucket} name={open} versioned={versioned} close={() => navigate(address(at))} changed={refresh} />
+        <ObjectPanel key={open} bucket={bucket} name={open} versioned={versioned} close={() => navigate(address(at))} />
       )}
     </Drop>
   )
@@ -418,39 +430,32 @@ function Add({ bucket, at, openFolder }: { bucket: string; at: string; openFolde
           </Menu.Item>
         </Menu.Dropdown>
       </Menu>
-      <NewFolder open={creating} close={() => setCreating(false)} create={(name) => openFolder(at + name + '/')} />
+      {creating && <NewFolder close={() => setCreating(false)} create={(name) => openFolder(at + name + '/')} />}
     </>
   )
 }
 
 /** A folder is only a key prefix: it exists once it contains an object. */
-function NewFolder({ open, close, create }: { open: boolean; close: () => void; create: (name: string) => void }) {
-  const [name, setName] = useState('')
-  const make = useMutation({
-    mutationFn: async () => create(name.replace(/^\/+|\/+$/g, '')),
-    onSuccess: close,
-  })
+function NewFolder({ close, create }: { close: () => void; create: (name: string) => void }) {
+  const [typed, setTyped] = useState('')
+  const name = typed.replace(/^[\s/]+|[\s/]+$/g, '')
+  const dotted = hasDotSegment(name)
+  const save = () => {
+    close()
+    create(name)
+  }
   return (
-    <Modal opened={open} onClose={close} title={t.newFolder} centered closeButtonProps={{ 'aria-label': common.close }}>
-      <form
-        onSubmit={(e) => {
-          e.preventDefault()
-          make.mutate()
-        }}
-      >
-        <Stack>
-          <TextInput label={t.name} description={t.newFolderWhy} value={name} onChange={(e) => setName(e.currentTarget.value)} data-autofocus autoComplete="off" />
-          <Group justify="flex-end" gap="xs">
-            <Button variant="default" onClick={close}>
-              {common.cancel}
-            </Button>
-            <Button type="submit" disabled={!name.replaceAll('/', '')}>
-              {t.openIt}
-            </Button>
-          </Group>
-        </Stack>
-      </form>
-    </Modal>
+    <Form title={t.newFolder} close={close} confirmLabel={t.openIt} ready={!!name && !dotted} busy={false} error={undefined} save={save}>
+      <TextInput
+        label={t.name}
+        description={t.newFolderWhy}
+        error={dotted && t.dotSegment}
+        value={typed}
+        onChange={(e) => setTyped(e.currentTarget.value)}
+        data-autofocus
+        autoComplete="off"
+      />
+    </Form>
   )
 }
 

@@ -116,6 +116,7 @@ export default function IncompleteUploads() {
               <SelectionBar
                 status={hasNextPage ? t.moreFollow(count(rows.length)) : t.uploads(rows.length, count(rows.length))}
                 selected={selection.selected.length}
+                incomplete={hasNextPage}
                 actions={[{ label: t.abort, Icon: IconTrash, run: () => setAborting(selection.selected), danger: true }]}
               />
               <Paper withBorder>

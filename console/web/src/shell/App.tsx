@@ -26,7 +26,7 @@ const newQueryClient = () =>
 function createSessionState(session: Session) {
   const cache = newQueryClient()
   const uploads = new Uploader(session.s3, {
-    changed: (bucket) => ['folder', 'uploads'].forEach((key) => void cache.invalidateQueries({ queryKey: [key, bucket] })),
+    changed: (bucket) => ['folder', 'object', 'versions', 'uploads'].forEach((key) => void cache.invalidateQueries({ queryKey: [key, bucket] })),
     abortFailed: (key, error) => failedWith(error, t.abortFailed(key)),
   })
   return { session, answers: cache, uploads }

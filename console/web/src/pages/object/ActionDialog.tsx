@@ -1,20 +1,18 @@
-import { Select, Text, TextInput } from '@mantine/core'
+import { Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import object from '#text/object'
 import t from '#text/objects'
 import type { Entry } from '../../api/objects'
-import { restoreFolder } from '../../api/remove'
-import { restoreFolderByCopy } from '../../api/undelete'
-import { setTag } from '../../api/transfer'
+import { setTag } from '../../api/tags'
 import { count } from '../../components/format'
 import { TaskDialog } from '../../components/TaskDialog'
 import { useSession } from '../../shell/session'
-import { useBucketState } from './BucketBadges'
 import { type Setup, SetupDialog } from './BucketSetup'
 import { FolderSize } from './Count'
 import { DeleteDialog } from './Delete'
 import { EmptyBucket } from './EmptyBucket'
-import { last } from './Path'
+import { titleOf } from './Path'
+import { RestoreDeleted } from './RestoreDeleted'
 import { ShareDialog } from './Share'
 import { TransferDialog } from './Transfer'
 
@@ -45,7 +43,7 @@ export function ActionDialog({ action, bucket, at, close, deselect }: {
     case 'moveInto':
       return <TransferDialog {...props} verb="move" parent={at} succeeded={deselect} />
     case 'restore':
-      return <RestoreDialog {...props} />
+      return <RestoreDeleted bucket={bucket} folder={action.entries[0].key} close={close} />
     case 'size':
       return <FolderSize bucket={bucket} folder={action.entries[0].key} close={close} />
     case 'tag':
@@ -69,7 +67,7 @@ function TagDialog({ bucket, entries, close }: Props) {
   const [value, setValue] = useState('')
   return (
     <TaskDialog
-      title={t.tagTitle(entries.length, last(entries[0].key))}
+      title={t.tagTitle(entries.length, titleOf(bucket, entries[0].key))}
       confirmLabel={object.addTag}
       ready={!!key.trim()}
       run={(task) => setTag(s3, bucket, entries, { Key: key.trim(), Value: value.trim() }, task)}
@@ -94,28 +92,6 @@ function TagDialog({ bucket, entries, close }: Props) {
       <Text size="sm" c="dimmed">
         {t.tagHelp} {entries.some((e) => e.folder) && t.tagFolders}
       </Text>
-    </TaskDialog>
-  )
-}
-
-const periods = Object.entries(t.transfer.periods).map(([value, label]) => ({ value, label }))
-
-function RestoreDialog({ bucket, entries: [folder], close }: Props) {
-  const { s3 } = useSession()
-  const strict = useBucketState(bucket)?.strict_undo_window
-  const restore = strict ? restoreFolderByCopy : restoreFolder
-  const [period, setPeriod] = useState('day')
-  const hours = { hour: 1, day: 24, week: 168 }[period]
-  return (
-    <TaskDialog
-      title={t.transfer.restoreTitle(folder.key || bucket)}
-      confirmLabel={t.transfer.restore}
-      run={(task) => restore(s3, bucket, folder.key, new Date(hours ? Date.now() - hours * 3600_000 : 0), task)}
-      summary={({ done }) => t.transfer.restored(done, count(done))}
-      close={close}
-    >
-      <Text size="sm">{strict ? t.transfer.restoreByCopyHelp : t.transfer.restoreHelp}</Text>
-      <Select label={t.transfer.period} data={periods} value={period} onChange={(v) => v && setPeriod(v)} allowDeselect={false} />
     </TaskDialog>
   )
 }

@@ -97,7 +97,7 @@ export function Annotations({ bucket, name }: ObjectRef) {
         open={!!removing}
         close={() => setRemoving('')}
         title={x.delete(removing) + '?'}
-        text={t.deleteVersionText}
+        permanent
         confirmLabel={t.delete}
         act={async () => {
           await s3.send(new DeleteObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: removing }))

@@ -15,25 +15,32 @@ const t = text.count
 /** The number of items after which a task can start although they are still being counted. */
 const maxCounted = 100_000
 
+const maxListed = 100
+
 type Progress = {
   items: number
   bytes: number
-  /** The keys of the counted items. They are dropped when the count reaches `enough`, which limits memory use. */
+  /** The keys of the counted items. They are dropped when the count reaches `maxCounted`, which limits memory use. */
   keys?: Set<string>
+  /** The keys of the first items, for a preview. */
+  firstKeys: string[]
   state: 'counting' | 'complete' | 'stopped'
   error?: unknown
 }
 
-/** Counts the items of a listing while the component is mounted. `list` is called only once, and again for each retry. */
-export function useCount(list: (stop: AbortSignal) => Pages) {
-  const [progress, setProgress] = useState<Progress>({ items: 0, bytes: 0, state: 'counting' })
+/**
+ * Counts the items of a listing while the component is mounted. `list` is called only once, and
+ * again for each retry and each change of `scope`.
+ */
+export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
+  const [progress, setProgress] = useState<Progress>({ items: 0, bytes: 0, firstKeys: [], state: 'counting' })
   const [attempt, setAttempt] = useState(0)
   const running = useRef<AbortController>(undefined)
 
   useEffect(() => {
     const controller = new AbortController()
     running.current = controller
-    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, keys: new Set() }
+    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, firstKeys: [], keys: new Set() }
     const show = (state: Progress['state'], error?: unknown) => running.current === controller && setProgress({ ...sum, state, error })
     const countAll = async () => {
       show('counting')
@@ -43,6 +50,7 @@ export function useCount(list: (stop: AbortSignal) => Pages) {
         for (const item of items) {
           sum.bytes += item.size ?? 0
           sum.keys?.add(item.key)
+          if (sum.firstKeys.length < maxListed) sum.firstKeys.push(item.key)
         }
         show('counting')
       }
@@ -50,7 +58,7 @@ export function useCount(list: (stop: AbortSignal) => Pages) {
     }
     countAll().catch((error: unknown) => show('stopped', controller.signal.aborted ? undefined : error))
     return () => controller.abort()
-  }, [attempt])
+  }, [attempt, scope])
 
   const complete = progress.state === 'complete'
   return {

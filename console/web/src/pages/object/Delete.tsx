@@ -1,7 +1,9 @@
 import { Text } from '@mantine/core'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/objects'
-import type { Entry } from '../../api/objects'
+import { Failure } from '../../api/failure'
+import { type Entry, readVersioning } from '../../api/objects'
 import { remove } from '../../api/remove'
 import type { Task } from '../../api/task'
 import { objectsIn } from '../../api/walk'
@@ -10,7 +12,7 @@ import { TaskDialog } from '../../components/TaskDialog'
 import { TypeToConfirm } from '../../components/TypeToConfirm'
 import { useSession } from '../../shell/session'
 import { CountStatus, useObjectCount } from './Count'
-import { last } from './Path'
+import { last, titleOf } from './Path'
 import { useVersioning } from './useVersioning'
 
 /** From either of these amounts on, a permanent deletion requires typing a name. */
@@ -28,19 +30,26 @@ type Props = { bucket: string; entries: Entry[]; close: () => void; succeeded: (
 /** Counts the objects that a deletion affects, and deletes them after the user has confirmed. */
 export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
   const { s3 } = useSession()
+  const queries = useQueryClient()
   const versioning = useVersioning(bucket, true)
   const counted = useObjectCount(bucket, entries)
   const [typed, setTyped] = useState('')
   const name = confirmationName(bucket, entries)
   const isLarge = counted.items >= large.items || counted.bytes >= large.bytes
   const mustType = isLarge && versioning !== undefined && versioning !== 'Enabled'
-  const run = (task: Task) => {
+  const run = async (task: Task) => {
+    // The dialog has promised that the objects can be restored, so that must still be true.
+    if (versioning === 'Enabled' && (await readVersioning(s3, bucket)) !== 'Enabled') {
+      await queries.invalidateQueries({ queryKey: ['versioning', bucket] })
+      throw new Failure('refused', t.versioningChanged)
+    }
+
     counted.stop()
-    return remove(s3, bucket, objectsIn(s3, bucket, entries, task.stop), task, counted.keys)
+    await remove(s3, bucket, objectsIn(s3, bucket, entries, task.stop), task, counted.keys)
   }
   return (
     <TaskDialog
-      title={t.deleteTitle(entries.length, count(entries.length), last(entries[0].key))}
+      title={t.deleteTitle(entries.length, count(entries.length), titleOf(bucket, entries[0].key))}
       confirmLabel={t.delete}
       danger
       ready={versioning !== undefined && counted.ready && (!mustType || typed === name)}

@@ -1,4 +1,4 @@
-import { ActionIcon, Button, Group, Paper, Text, TextInput } from '@mantine/core'
+import { Button, Group, Paper, Text, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import { useInfiniteQuery, useQuery } from '@tanstack/react-query'
 import { useEffect, useMemo, useState } from 'react'
@@ -11,17 +11,16 @@ import { type Entry, listFolder } from '../../api/objects'
 import { Form } from '../../components/Form'
 import { FileIcon } from '../../components/FileIcon'
 import { bytes, count, exactTime, dateTime } from '../../components/format'
-import { IconClock, IconDownload, IconFolder, IconRestore, IconSearch, IconWarning } from '../../components/icons'
+import { IconClock, IconFolder, IconRestore, IconSearch, IconWarning } from '../../components/icons'
 import { type Cell, VirtualList } from '../../components/VirtualList'
-import { failed } from '../../components/notices'
 import { Page } from '../../components/Page'
 import { navigate, Link, to } from '../../components/router'
 import { Failed, Loaded, EmptyState } from '../../components/State'
 import { useSession } from '../../shell/session'
-import { download } from './download'
 import { PastActions } from './PastActions'
 import { last, Path } from './Path'
 import { RewindDialog, RewindJob } from './Rewind'
+import { useRestore } from './useRestore'
 
 /** Formats a time for a datetime-local field. */
 const localTime = (time: Date) => new Date(+time - time.getTimezoneOffset() * 60_000).toISOString().slice(0, 19)
@@ -142,6 +141,13 @@ function Listing({ bucket, at, asof, view, mayRead, mayRestore, restoreFolder }:
     if (rows.length === 0) more?.()
   }, [rows.length, more])
 
+  const source = view ?? bucket
+  const restoreFile = useRestore(bucket)
+  const restoreOf = ({ key, folder, version, since }: Entry) => {
+    if (!mayRestore || since === 'unchanged') return undefined
+    return folder ? () => restoreFolder(key) : () => restoreFile.version({ bucket: source, key, version })
+  }
+
   const name = (r: Entry) => (
     <>
       {r.folder ? <IconFolder /> : <FileIcon name={r.key} />}
@@ -171,18 +177,9 @@ function Listing({ bucket, at, asof, view, mayRead, mayRestore, restoreFolder }:
       id: 'do',
       title: common.actions,
       hideTitle: true,
-      width: view ? '80px' : '44px',
-      cell: (r) =>
-        mayRead &&
-        (view ? (
-          <PastActions bucket={bucket} view={view} entry={r} mayRestore={mayRestore} restoreFolder={restoreFolder} />
-        ) : (
-          !r.folder && (
-            <ActionIcon variant="subtle" color="gray" title={objects.download} aria-label={objects.downloadOne(last(r.key))} onClick={() => void download(s3, bucket, r.key, r.version).catch(failed)}>
-              <IconDownload size={16} />
-            </ActionIcon>
-          )
-        )),
+      width: '80px',
+      // Only a view can provide a folder as a ZIP file.
+      cell: (r) => mayRead && (view || !r.folder) && <PastActions source={source} entry={r} restore={restoreOf(r)} restoring={restoreFile.busy} />,
     },
   ]
   return (
@@ -210,6 +207,7 @@ function Listing({ bucket, at, asof, view, mayRead, mayRestore, restoreFolder }:
           )
         }
       </Loaded>
+      {restoreFile.dialog}
     </>
   )
 }

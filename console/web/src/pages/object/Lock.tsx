@@ -6,6 +6,7 @@ import common from '#text/common'
 import t from '#text/object'
 import { failureOf } from '../../api/failure'
 import { arn, usePermissions } from '../../api/permissions'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { dateTime } from '../../components/format'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
@@ -40,14 +41,15 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
     mutationFn: (on: boolean) => s3.send(new PutObjectLegalHoldCommand({ ...at, LegalHold: { Status: on ? 'ON' : 'OFF' } })),
     onSuccess: refresh,
   })
-  const lock = useMutation({
-    mutationFn: () => s3.send(new PutObjectRetentionCommand({ ...at, Retention: { Mode: mode, RetainUntilDate: new Date(day + 'T23:59:59') } })),
-    onSuccess: () => {
-      done(x.locked)
-      setDay(undefined)
-      return refresh()
-    },
-  })
+  const retainUntil = new Date(day + 'T23:59:59')
+  const retain = async () => {
+    await s3.send(new PutObjectRetentionCommand({ ...at, Retention: { Mode: mode, RetainUntilDate: retainUntil } }))
+    done(x.locked)
+    setDay(undefined)
+    await refresh()
+  }
+  const lock = useMutation({ mutationFn: retain })
+  const [confirming, setConfirming] = useState<string>() // the end of the retention period
   if (!allowed.data) return null
   const until = o.ObjectLockRetainUntilDate
   const open = !until || until < new Date()
@@ -69,7 +71,8 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
           <form
             onSubmit={(e) => {
               e.preventDefault()
-              lock.mutate()
+              if (mode === 'COMPLIANCE') setConfirming(dateTime(retainUntil))
+              else lock.mutate()
             }}
           >
             <Group gap="xs" align="flex-end">
@@ -103,6 +106,9 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
         <Switch size="sm" label={t.legalHold} description={x.holdWhy} checked={hold.isPending ? hold.variables : o.ObjectLockLegalHoldStatus === 'ON'} disabled={!may['s3:PutObjectLegalHold'] || hold.isPending} onChange={(e) => hold.mutate(e.currentTarget.checked)} />
         {hold.isError && <Failed error={hold.error} />}
       </Stack>
+      {confirming && (
+        <ConfirmDialog open close={() => setConfirming(undefined)} title={x.confirmTitle(confirming)} text={x.complianceWhy} permanent confirmLabel={x.lock} act={retain} />
+      )}
     </section>
   )
 }

@@ -1,12 +1,14 @@
 import { Badge, Button, Drawer, Group, Stack, Tabs, Text, Title } from '@mantine/core'
-import { DeleteObjectCommand, HeadObjectCommand } from '@aws-sdk/client-s3'
+import { HeadObjectCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import { flushSync } from 'react-dom'
 import common from '#text/common'
 import t from '#text/object'
-import { failureOf } from '../../api/failure'
+import objects from '#text/objects'
+import { Failure, failureOf } from '../../api/failure'
+import { hasDotSegment } from '../../api/objects'
 import { arn, usePermissions } from '../../api/permissions'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Copy } from '../../components/Copy'
 import { Facts } from '../../components/Facts'
 import { bytes, count, dateTime } from '../../components/format'
@@ -16,6 +18,7 @@ import { Failed, Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { Annotations } from './Annotations'
 import { useBucketState } from './BucketBadges'
+import { DeleteDialog } from './Delete'
 import { download } from './download'
 import { Lock } from './Lock'
 import { Preview } from './Preview'
@@ -24,21 +27,25 @@ import { Tags } from './Tags'
 import { Versions } from './Versions'
 
 /** Shows the details of an object next to its folder. */
-export function ObjectPanel({ bucket, name, versioned, close, changed }: { bucket: string; name: string; versioned: boolean; close: () => void; changed: () => Promise<unknown> }) {
+export function ObjectPanel({ bucket, name, versioned, close }: { bucket: string; name: string; versioned: boolean; close: () => void }) {
   const { s3 } = useSession()
   const may = usePermissions(['s3:GetObject', 's3:DeleteObject', 's3:GetObjectTagging', 's3:ListObjectAnnotations'], arn(bucket, name))
   if (useBucketState(bucket)?.read_only) may['s3:DeleteObject'] = false
   const [removing, setRemoving] = useState(false)
   const head = useQuery({
     queryKey: ['object', bucket, name],
-    queryFn: () => s3.send(new HeadObjectCommand({ Bucket: bucket, Key: name, ChecksumMode: 'ENABLED' })),
+    gcTime: 0, // The object may be replaced before the panel is opened again.
+    queryFn: () => {
+      if (hasDotSegment(name)) throw new Failure('refused', objects.dotSegment)
+      return s3.send(new HeadObjectCommand({ Bucket: bucket, Key: name, ChecksumMode: 'ENABLED' }))
+    },
   })
   const isDeleted = head.isError && failureOf(head.error).kind === 'missing' && versioned
   const short = name.split('/').pop() || name
   return (
-    <Drawer opened onClose={close} position="right" size="lg" title={<Text fw={600} className="o-title" title={short}>{short}</Text>} closeButtonProps={{ 'aria-label': common.close }} overlayProps={{ backgroundOpacity: 0.25 }}>
+    <Drawer opened onClose={close} closeOnEscape={!removing} position="right" size="lg" title={<Text fw={600} className="o-title" title={short}>{short}</Text>} closeButtonProps={{ 'aria-label': common.close }} overlayProps={{ backgroundOpacity: 0.25 }}>
       <Stack>
-        {head.data && (
+        {head.data && !isDeleted && (
           <Group gap="xs">
             {may['s3:GetObject'] && (
               <Button size="xs" leftSection={<IconDownload size={16} />} onClick={() => void download(s3, bucket, name).catch(failed)}>
@@ -62,7 +69,7 @@ export function ObjectPanel({ bucket, name, versioned, close, changed }: { bucke
           <Tabs.List>
             <Tabs.Tab value="details">{t.details}</Tabs.Tab>
             {versioned && <Tabs.Tab value="versions">{t.versions}</Tabs.Tab>}
-            {head.data && may['s3:GetObject'] && <Tabs.Tab value="share">{t.share}</Tabs.Tab>}
+            {head.data && !isDeleted && may['s3:GetObject'] && <Tabs.Tab value="share">{t.share}</Tabs.Tab>}
           </Tabs.List>
           <Tabs.Panel value="details" pt="md">
             {isDeleted ? (
@@ -76,7 +83,7 @@ export function ObjectPanel({ bucket, name, versioned, close, changed }: { bucke
                   const kind = o.ChecksumCRC64NVME ? 'CRC64NVME' : o.ChecksumCRC32 ? 'CRC32' : o.ChecksumCRC32C ? 'CRC32C' : o.ChecksumSHA256 ? 'SHA256' : 'SHA1'
                   return (
                     <Stack gap="lg">
-                      {may['s3:GetObject'] && <Preview bucket={bucket} name={name} size={o.ContentLength ?? 0} type={o.ContentType ?? ''} />}
+                      {may['s3:GetObject'] && <Preview bucket={bucket} name={name} head={o} />}
                       <Facts
                         of={[
                           [t.size, bytes(o.ContentLength ?? 0) + (o.ContentLength! >= 1024 ? ` (${count(o.ContentLength!)} B)` : '')],
@@ -110,24 +117,24 @@ export function ObjectPanel({ bucket, name, versioned, close, changed }: { bucke
             )}
           </Tabs.Panel>
           <Tabs.Panel value="versions" pt="md">
-            <Versions bucket={bucket} name={name} changed={changed} />
+            <Versions bucket={bucket} name={name} />
           </Tabs.Panel>
           <Tabs.Panel value="share" pt="md">
             <Share bucket={bucket} name={name} />
           </Tabs.Panel>
         </Tabs>
       </Stack>
-      <ConfirmDialog
-        open={removing}
-        close={() => setRemoving(false)}
-        title={`${t.delete} ${short}?`}
-        confirmLabel={t.delete}
-        act={async () => {
-          await s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: name }))
-          await changed()
-          close()
-        }}
-      />
+      {removing && (
+        <DeleteDialog
+          bucket={bucket}
+          entries={[{ key: name, size: head.data?.ContentLength }]}
+          close={() => setRemoving(false)}
+          succeeded={() => {
+            flushSync(() => setRemoving(false)) // While the dialog exists, its task would block the navigation.
+            close()
+          }}
+        />
+      )}
     </Drawer>
   )
 }

@@ -6,6 +6,9 @@ import { Link, to } from '../../components/router'
 /** Returns the last element of a key or folder. */
 export const last = (key: string) => key.replace(/\/$/, '').split('/').pop() || key
 
+/** Returns the name of an entry for a dialog's title. The empty key is the top level of the bucket. */
+export const titleOf = (bucket: string, key: string) => (key ? last(key) : t.allObjectsIn(bucket))
+
 /** Links to the list of buckets and to a bucket, above a page about that bucket. */
 export const BucketPath = ({ bucket }: { bucket: string }) => <Path bucket={bucket} at="/" />
 

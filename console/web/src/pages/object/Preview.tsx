@@ -1,5 +1,5 @@
 import { Group, SegmentedControl, Table, Text } from '@mantine/core'
-import { GetObjectCommand, HeadObjectCommand } from '@aws-sdk/client-s3'
+import { HeadObjectCommand, type HeadObjectCommandOutput } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
 import { useMemo, useState } from 'react'
 import t from '#text/object'
@@ -7,10 +7,10 @@ import { presignedURL } from '../../api/objects'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { parseCSV } from './csv'
+import { readText } from './textPreview'
 
 type Kind = 'image' | 'video' | 'audio' | 'pdf' | 'text'
 
-const text = 100 << 10 // the number of bytes of text to show
 const maxPreviewSize = 64 << 20 // the largest image or document to load automatically
 const maxRows = 200 // of a table, apart from its header
 const maxColumns = 50
@@ -33,47 +33,38 @@ function kindOf(name: string, type: string): [Kind, string] | undefined {
   if (textTypes.test(type) || textExtensions.test(name)) return ['text', 'text/plain']
 }
 
-/** Decodes the start of a text file. Spreadsheet programs also save UTF-16 and Windows-1252. */
-function decode(data: Uint8Array): string {
-  const encoding = data[0] === 0xff && data[1] === 0xfe ? 'utf-16le' : data[0] === 0xfe && data[1] === 0xff ? 'utf-16be' : 'utf-8'
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(data, { stream: true }) // The last character may be incomplete.
-  } catch {
-    return new TextDecoder('windows-1252').decode(data)
-  }
-}
-
 /** Previews one version of an object. */
 export function VersionPreview({ bucket, name, version }: { bucket: string; name: string; version: string }) {
   const { s3 } = useSession()
   const head = useQuery({ queryKey: ['object', bucket, name, 'version', version], queryFn: () => s3.send(new HeadObjectCommand({ Bucket: bucket, Key: name, VersionId: version })) })
-  return <Loaded of={head}>{(o) => <Preview bucket={bucket} name={name} version={version} size={o.ContentLength ?? 0} type={o.ContentType ?? ''} />}</Loaded>
+  return <Loaded of={head}>{(o) => <Preview bucket={bucket} name={name} version={version} head={o} />}</Loaded>
 }
 
 /**
  * Shows what an object looks like. The browser fetches it from the origin of S3 or in a sandbox, so it cannot reach the console's session.
  * An HTML page is shown as text.
  */
-export function Preview({ bucket, name, version, size, type }: { bucket: string; name: string; version?: string; size: number; type: string }) {
+export function Preview({ bucket, name, version, head }: { bucket: string; name: string; version?: string; head: HeadObjectCommandOutput }) {
   const { s3 } = useSession()
+  const { ContentLength: size = 0, ContentType: type = '' } = head
+  const identity = [bucket, name, version, head.ETag, head.LastModified] // A replaced object gets a new preview.
   const [kind, as] = kindOf(name, type) ?? []
   const fits = size > 0 && (kind === 'text' || kind === 'video' || kind === 'audio' || size <= maxPreviewSize)
   const address = useQuery({
-    queryKey: ['preview', bucket, name, version],
+    queryKey: ['preview', ...identity],
     enabled: !!kind && kind !== 'text' && fits,
     staleTime: 30 * 60_000,
     queryFn: () => presignedURL(s3, bucket, name, 3600, { as, version }),
   })
   const content = useQuery({
-    queryKey: ['text', bucket, name, version],
+    queryKey: ['text', ...identity],
     enabled: kind === 'text' && fits,
-    // To revalidate a cached range, a browser changes the signed Range header.
-    queryFn: async () => decode(await (await s3.send(new GetObjectCommand({ Bucket: bucket, Key: name, VersionId: version, ResponseCacheControl: 'no-store', Range: `bytes=0-${text - 1}` }))).Body!.transformToByteArray()),
+    queryFn: () => readText(s3, { bucket, key: name, version }, head.ContentEncoding),
   })
   if (!kind || !fits) return version ? <Text size="sm" c="dimmed">{t.noPreview}</Text> : null
   if (kind === 'text') {
     const tabular = /\.[ct]sv$/i.test(name) || /^text\/(csv|tab-separated-values)\b/.test(type)
-    return <Loaded of={content}>{(shown) => <TextPreview content={shown} truncated={size > text} tabular={tabular} />}</Loaded>
+    return <Loaded of={content}>{(shown) => <TextPreview {...shown} tabular={tabular} />}</Loaded>
   }
   return (
     <Loaded of={address}>

@@ -4,6 +4,7 @@ import { useEffect, useState } from 'react'
 import t from '#text/rewind'
 import type { Rewind, RewindCounts, RewindKey, RewindPreview } from '../../api/schema'
 import { failureOf } from '../../api/failure'
+import { refreshObjects } from '../../api/objectQueries'
 import { Message } from '../../components/Code'
 import { Facts } from '../../components/Facts'
 import { Form } from '../../components/Form'
@@ -107,7 +108,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
   const ended = job && !isActive(job) && job.started
   useEffect(() => {
     // A restore changes the bucket, so listings from before its end are outdated.
-    if (ended) for (const key of ['folder', 'object', 'versions', 'text']) void queries.invalidateQueries({ queryKey: [key, bucket] })
+    if (ended) void refreshObjects(queries)
   }, [ended, bucket, queries])
   if (!job) return status.isError && failureOf(status.error).kind !== 'denied' && <Failed error={status.error} heading={t.job} retry={() => void status.refetch()} />
   const { counts } = job

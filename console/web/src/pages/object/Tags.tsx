@@ -1,9 +1,11 @@
 import { ActionIcon, Badge, Button, Group, Stack, Text, TextInput, Title } from '@mantine/core'
-import { GetObjectTaggingCommand, PutObjectTaggingCommand, type Tag } from '@aws-sdk/client-s3'
+import type { Tag } from '@aws-sdk/client-s3'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/object'
+import { Failure } from '../../api/failure'
 import { arn, usePermissions } from '../../api/permissions'
+import { readTags, updateTags, withoutTag, withTag } from '../../api/tags'
 import { IconClose, IconPlus } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Failed, Loaded } from '../../components/State'
@@ -14,16 +16,30 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
   const queryClient = useQueryClient()
   const may = usePermissions(['s3:PutObjectTagging'], arn(bucket, name))
   const queryKey = ['tags', bucket, name]
-  const tags = useQuery({ queryKey, queryFn: async () => (await s3.send(new GetObjectTaggingCommand({ Bucket: bucket, Key: name }))).TagSet ?? [] })
-  const [adding, setAdding] = useState(false)
+  const at = { bucket, key: name }
+  const tags = useQuery({ queryKey, gcTime: 0, queryFn: () => readTags(s3, at) })
+  const [newTag, setNewTag] = useState<Tag>() // undefined if the form is closed
+  const adding = newTag !== undefined
   const save = useMutation({
-    mutationFn: (TagSet: Tag[]) => s3.send(new PutObjectTaggingCommand({ Bucket: bucket, Key: name, Tagging: { TagSet } })),
+    mutationFn: (change: (current: Tag[]) => Tag[]) => updateTags(s3, at, change),
     onSuccess: () => {
-      setAdding(false)
+      setNewTag(undefined)
       done(t.saved)
-      return queryClient.invalidateQueries({ queryKey })
     },
+    onSettled: () => queryClient.invalidateQueries({ queryKey }),
   })
+
+  const shownValue = (key: Tag['Key']) => tags.data?.find((tag) => tag.Key === key)?.Value
+
+  /** Applies a change to one tag, unless another client has given it a value that the user has not seen. */
+  const changeTag = (key: Tag['Key'], change: (current: Tag[]) => Tag[]) => {
+    const seen = shownValue(key)
+    save.mutate((current) => {
+      if (current.some((tag) => tag.Key === key && tag.Value !== seen)) throw new Failure('refused', t.tagChanged)
+      return change(current)
+    })
+  }
+
   return (
     <section>
       <Title order={3} size="h4" mb={6}>
@@ -42,7 +58,7 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
                   fw={500}
                   rightSection={
                     may['s3:PutObjectTagging'] && (
-                      <ActionIcon size="xs" variant="transparent" color="gray" aria-label={t.removeTag(x.Key!)} onClick={() => save.mutate(all.filter((y) => y !== x))}>
+                      <ActionIcon size="xs" variant="transparent" color="gray" aria-label={t.removeTag(x.Key!)} disabled={save.isPending} onClick={() => changeTag(x.Key, (current) => withoutTag(current, x.Key))}>
                         <IconClose size={12} />
                       </ActionIcon>
                     )
@@ -58,7 +74,7 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
                 </Text>
               )}
               {may['s3:PutObjectTagging'] && !adding && all.length < 10 && (
-                <Button size="compact-xs" variant="default" leftSection={<IconPlus size={12} />} onClick={() => setAdding(true)}>
+                <Button size="compact-xs" variant="default" leftSection={<IconPlus size={12} />} onClick={() => setNewTag({ Key: '', Value: '' })}>
                   {t.addTag}
                 </Button>
               )}
@@ -67,16 +83,14 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
               <form
                 onSubmit={(e) => {
                   e.preventDefault()
-                  const form = new FormData(e.currentTarget)
-                  const Key = String(form.get('key'))
-                  save.mutate([...all.filter((x) => x.Key !== Key), { Key, Value: String(form.get('value')) }])
+                  changeTag(newTag.Key, (current) => withTag(current, newTag))
                 }}
               >
                 <Group gap="xs">
-                  <TextInput size="xs" name="key" aria-label={t.tagKey} placeholder={t.tagKey} maxLength={128} required autoFocus />
-                  <TextInput size="xs" name="value" aria-label={t.tagValue} placeholder={t.tagValue} maxLength={256} />
+                  <TextInput size="xs" value={newTag.Key} onChange={(e) => setNewTag({ ...newTag, Key: e.currentTarget.value })} aria-label={t.tagKey} placeholder={t.tagKey} maxLength={128} required autoFocus />
+                  <TextInput size="xs" value={newTag.Value} onChange={(e) => setNewTag({ ...newTag, Value: e.currentTarget.value })} aria-label={t.tagValue} placeholder={t.tagValue} maxLength={256} />
                   <Button size="xs" type="submit" loading={save.isPending}>
-                    {t.save}
+                    {shownValue(newTag.Key) === undefined ? t.save : t.replaceTag}
                   </Button>
                 </Group>
               </form>

@@ -9,11 +9,18 @@ import { count } from '../../components/format'
 import { TaskDialog } from '../../components/TaskDialog'
 import { useSession } from '../../shell/session'
 import { CountStatus, useObjectCount } from './Count'
-import { last } from './Path'
+import { titleOf } from './Path'
 
 const t = text.transfer
 
 const isFolder = (path: string) => path === '' || path.endsWith('/')
+
+/** Returns the path that a rename gives an entry. A name without a folder stays in the entry's folder. */
+function renamedPath(entry: Entry, typed: string): string {
+  const name = entry.folder ? typed.replace(/\s*\/$/, '') : typed
+  if (!name || name.includes('/')) return name
+  return entry.key.replace(/[^/]*\/?$/, '') + name
+}
 
 /** Returns the prefix that a transfer removes from each key, and the prefix that replaces it. */
 function prefixes(entry: Entry, parent: string | undefined, typed: string): [string, string] {
@@ -38,17 +45,23 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
 }) {
   const { s3, admin } = useSession()
   const [target, setTarget] = useState(bucket)
-  const [path, setPath] = useState(parent ?? entries[0].key)
+  const initialPath = parent ?? entries[0].key
+  const [path, setPath] = useState(initialPath)
   const [replace, setReplace] = useState(false)
   const counted = useObjectCount(bucket, entries)
   const buckets = useQuery({ queryKey: ['buckets', 'mine'], queryFn: () => admin.get('buckets/mine'), enabled: verb !== 'rename' })
 
   const job = useMemo(() => {
-    const [from, to] = prefixes(entries[0], parent, path)
+    // An existing name can end with a space, so only an edited path is cleaned up.
+    let destination = path
+    if (path !== initialPath) destination = verb === 'rename' ? renamedPath(entries[0], path.trim()) : path.trim()
+
+    const [from, to] = prefixes(entries[0], parent, destination)
     return { entries, from: { bucket, key: from }, to: { bucket: target.trim(), key: to }, move: verb !== 'copy', replace }
-  }, [bucket, entries, parent, path, target, verb, replace])
+  }, [bucket, entries, parent, initialPath, path, target, verb, replace])
   const overlapping = useMemo(() => overlaps(job), [job])
   const unchanged = job.to.bucket === bucket && job.to.key === job.from.key
+  const unnamed = verb === 'rename' && !path.trim()
   const dotted = hasDotSegment(job.to.key)
 
   const run = async (task: Task) => {
@@ -59,12 +72,12 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
     if (problem && entries.length === 1 && !entries[0].folder) throw problem.failure
   }
 
-  const name = parent === undefined ? entries[0].key : last(entries[0].key)
+  const name = parent === undefined ? entries[0].key : titleOf(bucket, entries[0].key)
   return (
     <TaskDialog
       title={`${t[verb]} ${entries.length === 1 ? name : text.entries(entries.length, count(entries.length))}`}
       confirmLabel={t[verb]}
-      ready={counted.ready && !!job.to.bucket && !overlapping && !dotted}
+      ready={counted.ready && !!job.to.bucket && !unnamed && !overlapping && !dotted}
       total={counted.total}
       run={run}
       summary={({ done }) => t.summary(verb, done, count(done))}
@@ -85,7 +98,7 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
       )}
       <TextInput
         label={parent !== undefined ? t.folder : verb === 'rename' ? t.newPath : t.path}
-        description={parent !== undefined ? t.folderHelp : t.pathHelp}
+        description={parent !== undefined ? t.folderHelp : verb === 'rename' ? t.newPathHelp : t.pathHelp}
         error={dotted ? text.dotSegment : !unchanged && overlapping && t.overlap}
         value={path}
         onChange={(e) => setPath(e.currentTarget.value)}
@@ -94,7 +107,8 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
         autoCapitalize="none"
         spellCheck={false}
       />
-      <Checkbox label={t.replace} checked={replace} onChange={(e) => setReplace(e.currentTarget.checked)} />
+      {!unchanged && !unnamed && <Text size="sm">{t.result(`${job.to.bucket}/${job.to.key}`)}</Text>}
+      <Checkbox label={t.replace} description={t.replaceHelp} checked={replace} onChange={(e) => setReplace(e.currentTarget.checked)} />
       <Text size="sm" c="dimmed">
         {job.move && t.moveHelp} {t.copyHelp}
       </Text>

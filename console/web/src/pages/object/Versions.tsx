@@ -1,100 +1,101 @@
 import { ActionIcon, Badge, Group, Paper, Text, Tooltip } from '@mantine/core'
-import { CopyObjectCommand, DeleteObjectCommand, ListObjectVersionsCommand } from '@aws-sdk/client-s3'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
-import { useState } from 'react'
+import { DeleteObjectCommand } from '@aws-sdk/client-s3'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
+import { type ReactNode, useState } from 'react'
 import t from '#text/object'
+import { Failure } from '../../api/failure'
+import { type Listed, listVersionsOf } from '../../api/history'
+import { refreshObjects } from '../../api/objectQueries'
 import { arn, usePermissions } from '../../api/permissions'
-import { removeDeleteMarker, decodeKey } from '../../api/objects'
-import { undeleteByCopy } from '../../api/undelete'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
-import { bytes, dateTime } from '../../components/format'
+import { bytes, exactTime } from '../../components/format'
 import { IconDownload, IconEye, IconRestore, IconTrash } from '../../components/icons'
-import { done, failed } from '../../components/notices'
+import { failed } from '../../components/notices'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { useBucketState } from './BucketBadges'
 import { download } from './download'
 import { VersionPreview } from './Preview'
+import { useRestore } from './useRestore'
 
-type Version = { id: string; modified: Date; size?: number; latest: boolean; isDeleteMarker: boolean }
+const maxVersions = 1000
 
-/** Lists the latest 1,000 versions of an object, and restores them. */
-export function Versions({ bucket, name, changed }: { bucket: string; name: string; changed: () => Promise<unknown> }) {
+const timeOf = (v: Listed) => (v.LastModified ? exactTime(v.LastModified) : '')
+
+const isSame = (a: Listed, b: Listed) =>
+  a.VersionId === b.VersionId && a.ETag === b.ETag && a.LastModified?.getTime() === b.LastModified?.getTime()
+
+/** Lists the latest 1,000 versions of an object, and restores and deletes them. */
+export function Versions({ bucket, name }: { bucket: string; name: string }) {
   const { s3 } = useSession()
-  const queryClient = useQueryClient()
   const may = usePermissions(['s3:GetObjectVersion', 's3:PutObject', 's3:DeleteObjectVersion'], arn(bucket, name))
   const state = useBucketState(bucket)
-  const strict = state?.strict_undo_window
-  if (state?.read_only) may['s3:PutObject'] = may['s3:DeleteObjectVersion'] = false
+  const mayRestore = !state?.read_only && may['s3:PutObject'] && may['s3:GetObjectVersion']
+  const mayDelete = !state?.read_only && may['s3:DeleteObjectVersion']
   const versions = useQuery({
     queryKey: ['versions', bucket, name],
-    queryFn: async () => {
-      const command = new ListObjectVersionsCommand({ Bucket: bucket, Prefix: name, EncodingType: 'url' })
-      const { Versions = [], DeleteMarkers = [] } = await s3.send(command)
-      const all = [...Versions.map((v) => ({ ...v, isDeleteMarker: false })), ...DeleteMarkers.map((v) => ({ ...v, isDeleteMarker: true, Size: undefined }))]
-      return all
-        .filter((v) => decodeKey(v.Key) === name)
-        .map((v): Version => ({ id: v.VersionId!, modified: v.LastModified!, size: v.Size, latest: !!v.IsLatest, isDeleteMarker: v.isDeleteMarker }))
-        .sort((a, b) => Number(b.latest) - Number(a.latest) || +b.modified - +a.modified)
-    },
+    gcTime: 0,
+    queryFn: () => listVersionsOf(s3, bucket, name, maxVersions),
   })
-  const refresh = async () => {
-    await Promise.all([changed(), ...['versions', 'object', 'text', 'preview', 'tags', 'annotations'].map((k) => queryClient.invalidateQueries({ queryKey: [k, bucket, name] }))])
-  }
-  const restore = useMutation({
-    mutationFn: async (v: Version) => {
-      if (v.isDeleteMarker) await (strict ? undeleteByCopy(s3, bucket, name) : removeDeleteMarker(s3, bucket, name, v.id))
-      else await s3.send(new CopyObjectCommand({ Bucket: bucket, Key: name, CopySource: `${bucket}/${name.split('/').map(encodeURIComponent).join('/')}?versionId=${v.id}` }))
-    },
-    onSuccess: () => {
-      done(t.restored)
-      return refresh()
-    },
-    onError: failed,
-  })
+  const restore = useRestore(bucket)
   const [previewed, setPreviewed] = useState<string>()
-  const [removing, setRemoving] = useState<Version>()
+  const [removing, setRemoving] = useState<Listed>()
+
+  const versionButtons = (v: Listed) => (
+    <>
+      {may['s3:GetObjectVersion'] && (
+        <>
+          <ActionButton label={t.previewVersion(timeOf(v))} icon={<IconEye size={16} />} act={() => setPreviewed(previewed === v.VersionId ? undefined : v.VersionId)} />
+          <ActionButton label={t.download} icon={<IconDownload size={16} />} act={() => void download(s3, bucket, name, v.VersionId).catch(failed)} />
+        </>
+      )}
+      {mayRestore && !v.IsLatest && (
+        <ActionButton label={t.restoreOne(timeOf(v))} icon={<IconRestore size={16} />} busy={restore.busy} act={() => restore.version({ bucket, key: name, version: v.VersionId })} />
+      )}
+      {mayDelete && <ActionButton label={t.deleteVersion(timeOf(v))} icon={<IconTrash size={16} />} act={() => setRemoving(v)} />}
+    </>
+  )
+
+  const markerButtons = (v: Listed) =>
+    v.IsLatest && (
+      <>
+        {mayRestore && <ActionButton label={t.restoreLast} icon={<IconRestore size={16} />} busy={restore.busy} act={() => restore.deleted(name)} />}
+        {mayDelete && !state?.strict_undo_window && <ActionButton label={t.removeMarker} icon={<IconTrash size={16} />} act={() => setRemoving(v)} />}
+      </>
+    )
+
   return (
     <>
       <Loaded of={versions}>
         {(all) => (
           <Paper withBorder component="ul" className="o-unstyled-list o-divided">
             {all.map((v) => (
-              <Group component="li" key={v.id} px="sm" py={8} gap="xs">
+              <Group component="li" key={v.VersionId} px="sm" py={8} gap="xs">
                 <div className="o-grow">
                   <Group gap="xs">
-                    <Text size="sm">{dateTime(v.modified)}</Text>
-                    {v.latest && (
+                    <Text size="sm">{timeOf(v)}</Text>
+                    {v.IsLatest && (
                       <Badge size="sm" variant="light" tt="none">
                         {t.current}
                       </Badge>
                     )}
-                    {v.isDeleteMarker && (
+                    {v.marker && (
                       <Badge size="sm" variant="light" color="gray" tt="none">
                         {t.deletion}
                       </Badge>
                     )}
                   </Group>
                   <Text size="xs" c="dimmed" className="o-mono">
-                    {v.size !== undefined && bytes(v.size) + ' · '}
-                    {v.id}
+                    {v.Size !== undefined && bytes(v.Size) + ' · '}
+                    {v.VersionId}
                   </Text>
                 </div>
                 <Group gap={2} wrap="nowrap">
-                  {!v.isDeleteMarker && may['s3:GetObjectVersion'] && (
-                    <>
-                      <ActionButton label={t.previewVersion(dateTime(v.modified))} icon={<IconEye size={16} />} act={() => setPreviewed(previewed === v.id ? undefined : v.id)} />
-                      <ActionButton label={t.download} icon={<IconDownload size={16} />} act={() => void download(s3, bucket, name, v.id).catch(failed)} />
-                    </>
-                  )}
-                  {(v.isDeleteMarker ? v.latest && may[strict ? 's3:PutObject' : 's3:DeleteObjectVersion'] : !v.latest && may['s3:PutObject']) && (
-                    <ActionButton label={v.isDeleteMarker ? (strict ? t.restoreLast : t.restore) : t.restoreOne(dateTime(v.modified))} icon={<IconRestore size={16} />} act={() => restore.mutate(v)} />
-                  )}
-                  {may['s3:DeleteObjectVersion'] && !v.isDeleteMarker && <ActionButton label={t.deleteVersion(dateTime(v.modified))} icon={<IconTrash size={16} />} act={() => setRemoving(v)} />}
+                  {v.marker ? markerButtons(v) : versionButtons(v)}
                 </Group>
-                {previewed === v.id && (
+                {previewed && previewed === v.VersionId && (
                   <div className="o-full">
-                    <VersionPreview bucket={bucket} name={name} version={v.id} />
+                    <VersionPreview bucket={bucket} name={name} version={previewed} />
                   </div>
                 )}
               </Group>
@@ -102,25 +103,41 @@ export function Versions({ bucket, name, changed }: { bucket: string; name: stri
           </Paper>
         )}
       </Loaded>
-      <ConfirmDialog
-        open={!!removing}
-        close={() => setRemoving(undefined)}
-        title={t.deleteVersionTitle}
-        text={`${dateTime(removing?.modified)}. ${t.deleteVersionText}`}
-        confirmLabel={t.delete}
-        act={async () => {
-          await s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: name, VersionId: removing!.id }))
-          await refresh()
-        }}
-      />
+      {restore.dialog}
+      {removing && <DeleteVersion bucket={bucket} name={name} version={removing} close={() => setRemoving(undefined)} />}
     </>
   )
 }
 
-function ActionButton({ label, icon, act }: { label: string; icon: React.ReactNode; act: () => void }) {
+function DeleteVersion({ bucket, name, version, close }: { bucket: string; name: string; version: Listed; close: () => void }) {
+  const { s3 } = useSession()
+  const queries = useQueryClient()
+
+  const remove = async () => {
+    // If versioning is suspended, each write reuses the ID "null", so an ID does not identify the content.
+    const now = await listVersionsOf(s3, bucket, name)
+    if (!now.some((v) => isSame(v, version))) throw new Failure('refused', t.versionChanged)
+
+    await s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: name, VersionId: version.VersionId }))
+  }
+
+  return (
+    <ConfirmDialog
+      open
+      close={close}
+      title={version.marker ? t.removeMarkerTitle : t.deleteVersionTitle}
+      text={`${timeOf(version)}. ${version.IsLatest ? t.previousBecomesCurrent : ''}`}
+      permanent
+      confirmLabel={t.delete}
+      act={() => remove().finally(() => refreshObjects(queries))}
+    />
+  )
+}
+
+function ActionButton({ label, icon, busy, act }: { label: string; icon: ReactNode; busy?: boolean; act: () => void }) {
   return (
     <Tooltip label={label} multiline maw={240}>
-      <ActionIcon variant="subtle" color="gray" aria-label={label} onClick={act}>
+      <ActionIcon variant="subtle" color="gray" aria-label={label} disabled={busy} onClick={act}>
         {icon}
       </ActionIcon>
     </Tooltip>

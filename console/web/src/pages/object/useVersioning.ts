@@ -1,10 +1,7 @@
-import { GetBucketVersioningCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
+import { readVersioning, type Versioning } from '../../api/objects'
 import { arn, usePermissions } from '../../api/permissions'
 import { useSession } from '../../shell/session'
-
-/** A bucket's versioning status. It is unknown if the user may not read it, or if the request has failed. */
-export type Versioning = 'Enabled' | 'Suspended' | 'Unversioned' | 'Unknown'
 
 /** Returns a bucket's versioning status, or undefined while it loads. With `fresh`, a cached status is not used. */
 export function useVersioning(bucket: string, fresh = false): Versioning | undefined {
@@ -14,11 +11,7 @@ export function useVersioning(bucket: string, fresh = false): Versioning | undef
     enabled: !!bucket,
     staleTime: 60_000,
     refetchOnMount: fresh ? 'always' : true,
-    queryFn: (): Promise<Versioning> =>
-      s3.send(new GetBucketVersioningCommand({ Bucket: bucket })).then(
-        ({ Status }) => Status ?? 'Unversioned',
-        () => 'Unknown',
-      ),
+    queryFn: () => readVersioning(s3, bucket),
   })
   return fresh && !isFetchedAfterMount ? undefined : data
 }

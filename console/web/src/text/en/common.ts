@@ -12,6 +12,10 @@ export default {
   select: (name: string) => `Select ${name}`,
   selectAll: 'Select all listed items',
   selected: (n: string) => `${n} selected`,
+  loadedSelected: (n: string) => `${n} selected. More items are not loaded.`,
+  wholeSelected: 'The whole folder is selected.',
+  selectWhole: 'Select the whole folder',
+  actOnWhole: (action: string) => `${action} the whole folder`,
   selection: 'Selected items',
   actOnSelected: (action: string, n: string) => `${action} ${n} selected`,
   task: {

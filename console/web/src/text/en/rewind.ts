@@ -13,7 +13,6 @@ export default {
   limits: 'Versions that have expired or were permanently deleted are not shown. The list may include subfolders that were empty at that time.',
   viewName: (name: string) => `S3 clients can read this view as the bucket ${name}.`,
   noView: (reason: string) => `The undo window does not guarantee this list. ${reason}.`,
-  fileRestored: (name: string) => `Restored ${name} as a new version`,
   invalid: 'The date in this page’s URL is not valid',
   find: 'Filter by prefix',
   since: 'Current status',

@@ -10,7 +10,7 @@ export default {
   fold: 'Hide details',
   unfold: 'Show details',
   offline: 'Connection lost. The upload will resume automatically.',
-  exists: 'An object with this name already exists',
+  exists: 'An object with this name already exists. Without versioning, replacing it is permanent.',
   manyExist: (n: number) => `${n} objects already exist`,
   replace: 'Replace',
   replaceAll: 'Replace all',

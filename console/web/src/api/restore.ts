@@ -1,0 +1,96 @@
+import type { S3Client } from '@aws-sdk/client-s3'
+import t from '#text/objects'
+import { type Condition, type Copy, copyObject, headSource, ifAbsent, type Location } from './copy'
+import { Failure } from './failure'
+import { type Listed, listVersions, listVersionsOf } from './history'
+import { decodeKey, readVersioning, type Versioning } from './objects'
+import type { Task } from './task'
+import type { Item, Pages } from './walk'
+
+// A restore copies an old version. It removes no delete marker, so the bucket's history stays true.
+
+/** A restore of one object, which has not changed anything yet. */
+export type Restore = Copy & {
+  versioning: Versioning
+  /** The version that the restore would permanently replace. */
+  destroys?: Listed
+}
+
+/**
+ * Unless versioning is enabled, a write replaces the version with the ID "null". This returns that
+ * version if it has data that a copy of `from` would destroy.
+ */
+function destroyedBy(from: Location, versions: Listed[]): Listed | undefined {
+  return from.version === 'null' ? undefined : versions.find((v) => v.VersionId === 'null' && !v.marker)
+}
+
+/** Prepares to make a version, or an object of a view, the current object of its key in a bucket. */
+export async function planRestore(s3: S3Client, bucket: string, from: Location): Promise<Restore> {
+  const to = { bucket, key: from.key }
+  const versioning = await readVersioning(s3, bucket)
+  if (versioning === 'Enabled') return { from, to, versioning, condition: {} }
+
+  // The condition protects an object that another client writes after this listing.
+  const versions = await listVersionsOf(s3, bucket, from.key)
+  const current = versions.find((v) => v.IsLatest && !v.marker)
+  const condition: Condition = current ? { IfMatch: current.ETag } : ifAbsent
+  return { from, to, versioning, condition, destroys: destroyedBy(from, versions) }
+}
+
+/** Prepares to restore the last version of a deleted object. */
+export async function planUndelete(s3: S3Client, bucket: string, key: string): Promise<Restore> {
+  const versions = await listVersionsOf(s3, bucket, key)
+  const last = versions.find((v) => !v.marker)
+  if (!last || last.IsLatest) throw new Failure('refused', t.nothingToUndelete)
+
+  const restore = await planRestore(s3, bucket, { bucket, key, version: last.VersionId })
+  return { ...restore, condition: ifAbsent }
+}
+
+export async function applyRestore(s3: S3Client, restore: Restore) {
+  const outcome = await copyObject(s3, restore, await headSource(s3, restore.from))
+  if (outcome !== 'copied') throw new Failure('refused', t.restore.changed)
+}
+
+/** Yields the last version of each object in a folder that was deleted at or after a time. */
+export async function* deletedSince(s3: S3Client, Bucket: string, Prefix: string, since: Date, stop: AbortSignal): Pages {
+  let markers = {}
+  let searching = false // The newer versions of the current key are all markers from `since` on.
+  for (;;) {
+    const page = await listVersions(s3, { Bucket, Prefix, EncodingType: 'url', ...markers })
+    stop.throwIfAborted()
+
+    const found: Item[] = []
+    for (const v of page.listed) {
+      if (v.IsLatest) searching = !!v.marker
+      if (searching && !v.marker) found.push({ key: decodeKey(v.Key), version: v.VersionId, size: v.Size })
+      searching &&= !!v.marker && !!v.LastModified && v.LastModified >= since
+    }
+    yield found
+
+    if (!page.IsTruncated) return
+    markers = { KeyMarker: decodeKey(page.NextKeyMarker), VersionIdMarker: page.NextVersionIdMarker || undefined }
+  }
+}
+
+/**
+ * Restores deleted objects from their listed versions. It never replaces an object or a version. If
+ * `shown` is given, it skips all other keys.
+ */
+export async function restoreDeleted(s3: S3Client, bucket: string, pages: Pages, task: Task, shown?: ReadonlySet<string>) {
+  for await (const items of pages) {
+    const keepsAllVersions = (await readVersioning(s3, bucket)) === 'Enabled'
+    await task.each(items, async ({ key, version }) => {
+      if (shown && !shown.has(key)) return task.skip(key, t.restore.notShown)
+
+      const from = { bucket, key, version }
+      const destroys = !keepsAllVersions && destroyedBy(from, await listVersionsOf(s3, bucket, key))
+      if (destroys) return task.skip(key, t.restore.wouldDestroy)
+
+      const copy = { from, to: { bucket, key }, condition: ifAbsent }
+      const outcome = await copyObject(s3, copy, await headSource(s3, from), task.stop)
+      if (outcome === 'copied') task.succeed()
+      if (outcome === 'conflict') task.skip(key, t.restore.exists)
+    })
+  }
+}

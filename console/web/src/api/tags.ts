@@ -1,0 +1,37 @@
+import { GetObjectTaggingCommand, PutObjectTaggingCommand, type S3Client, type Tag } from '@aws-sdk/client-s3'
+import t from '#text/objects'
+import type { Location } from './copy'
+import { type Entry, hasDotSegment } from './objects'
+import type { Task } from './task'
+import { objectsIn } from './walk'
+
+/** Returns the tags of an object or a version. */
+export async function readTags(s3: S3Client, { bucket, key, version }: Location): Promise<Tag[]> {
+  const { TagSet = [] } = await s3.send(new GetObjectTaggingCommand({ Bucket: bucket, Key: key, VersionId: version }))
+  return TagSet
+}
+
+/**
+ * Applies a change to the tags that an object has now. S3 can only replace all tags, so writing a
+ * set that was read earlier would erase the changes of other clients.
+ */
+export async function updateTags(s3: S3Client, at: Location, change: (current: Tag[]) => Tag[]) {
+  const TagSet = change(await readTags(s3, at))
+  await s3.send(new PutObjectTaggingCommand({ Bucket: at.bucket, Key: at.key, Tagging: { TagSet } }))
+}
+
+export const withoutTag = (tags: Tag[], key: Tag['Key']) => tags.filter((tag) => tag.Key !== key)
+
+export const withTag = (tags: Tag[], tag: Tag) => [...withoutTag(tags, tag.Key), tag]
+
+/** Sets a tag on objects, and on all objects in folders, and keeps their other tags. */
+export async function setTag(s3: S3Client, bucket: string, entries: Entry[], tag: Tag, task: Task) {
+  for await (const objects of objectsIn(s3, bucket, entries, task.stop)) {
+    await task.each(objects, async ({ key }) => {
+      if (hasDotSegment(key)) return task.skip(key, t.dotSegment)
+
+      await updateTags(s3, { bucket, key }, (current) => withTag(current, tag))
+      task.succeed()
+    })
+  }
+}

@@ -1,0 +1,447 @@
+// The console destroys no object by accident, and reports what happened:
+// node safety.test.mjs path/to/ostraka [PATTERN]
+// Each step checks its result through the S3 API. The steps after the first are independent.
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { gzipSync } from 'node:zlib'
+import { CreateAccessKeyCommand, CreateUserCommand, PutUserPolicyCommand } from '@aws-sdk/client-iam'
+import * as S3 from '@aws-sdk/client-s3'
+import { openConsole } from './harness.mjs'
+import { afar, signIn, startStore } from './store.mjs'
+
+const store = await startStore(process.argv[2], { drives: 1, standalone: true })
+const { page, iam, s3, signed, createVersionedBucket, run, ...helpers } = await openConsole(store)
+const { usable, atBothWidths, button, heading, announced, openDialog } = helpers
+
+const dialog = page.getByRole('dialog').last()
+const inDialog = (name) => dialog.getByRole('button', { name, exact: true })
+const link = (name) => page.getByRole('link', { name, exact: true })
+const problems = page.getByRole('region', { name: 'Skipped and failed items' })
+const s3Requests = afar(store.s3) + '/**'
+
+const put = (Bucket, Key, Body, more) => s3.send(new S3.PutObjectCommand({ Bucket, Key, Body, ...more }))
+const remove = (Bucket, Key) => s3.send(new S3.DeleteObjectCommand({ Bucket, Key }))
+const head = (Bucket, Key) => s3.send(new S3.HeadObjectCommand({ Bucket, Key }))
+const read = async (Bucket, Key) => (await s3.send(new S3.GetObjectCommand({ Bucket, Key }))).Body.transformToString()
+const list = async (Bucket) => (await s3.send(new S3.ListObjectsV2Command({ Bucket }))).Contents?.map((o) => o.Key) ?? []
+const history = (Bucket) => s3.send(new S3.ListObjectVersionsCommand({ Bucket }))
+const suspend = (Bucket) => s3.send(new S3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Suspended' } }))
+
+let buckets = 0
+
+async function createBucket({ versioned, locked } = {}) {
+  const Bucket = `bucket-${++buckets}`
+  if (versioned) await createVersionedBucket(Bucket)
+  else await s3.send(new S3.CreateBucketCommand({ Bucket, ObjectLockEnabledForBucket: locked }))
+  return Bucket
+}
+
+/** Opens a page without reloading the console, and forgets the earlier notices. */
+async function visit(path) {
+  await page.evaluate((path) => {
+    for (const close of document.querySelectorAll('.o-notices button')) close.click()
+    history.pushState(null, '', path)
+    dispatchEvent(new Event('ostraka-moved'))
+  }, path)
+  await page.locator('.o-notices > *').first().waitFor({ state: 'detached' })
+  await page.evaluate(() => announcements.clear())
+}
+
+async function openVersions(Bucket, key) {
+  await visit(`/objects/${Bucket}?key=${key}`)
+  await page.getByRole('tab', { name: 'Versions' }).click()
+}
+
+async function rename(name, path) {
+  await button(`Actions for ${name}`).click()
+  await openDialog(page.getByRole('menuitem', { name: 'Rename' }))
+  await dialog.getByLabel('New path').fill(path)
+  await inDialog('Rename').click()
+}
+
+/** Never answers the requests with a method. It returns a promise for the first of them. */
+async function stall(method) {
+  const { promise, resolve } = withResolvers()
+  await page.route(s3Requests, (route) => (route.request().method() === method ? resolve() : route.fallback()))
+  return { reached: promise }
+}
+
+function withResolvers() {
+  let resolve
+  const promise = new Promise((r) => (resolve = r))
+  return { promise, resolve }
+}
+
+async function saved(control) {
+  const [download] = await Promise.all([page.waitForEvent('download'), control.click()])
+  return readFileSync(await download.path())
+}
+
+async function createInConsole(name) {
+  await openDialog(button('Create bucket'))
+  await dialog.getByLabel('Name').fill(name)
+  await dialog.getByRole('switch').check()
+  await inDialog('Create bucket').click()
+}
+
+/** Stores an object as a multipart upload of one part, whose checksum is not of the full object. */
+async function putComposite(Bucket, Key, Body) {
+  const at = { Bucket, Key, ChecksumAlgorithm: 'SHA256' }
+  const { UploadId } = await s3.send(new S3.CreateMultipartUploadCommand(at))
+  const { ETag, ChecksumSHA256 } = await s3.send(new S3.UploadPartCommand({ ...at, UploadId, PartNumber: 1, Body }))
+  const MultipartUpload = { Parts: [{ PartNumber: 1, ETag, ChecksumSHA256 }] }
+  await s3.send(new S3.CompleteMultipartUploadCommand({ Bucket, Key, UploadId, MultipartUpload }))
+}
+
+await run({
+  async 'creating a bucket never changes an existing one'() {
+    const Bucket = await createBucket()
+    await page.goto(afar(store.console) + '/buckets')
+    await signIn(page)
+    await createInConsole(Bucket)
+    await dialog.getByText(`Bucket ${Bucket} already exists.`).waitFor()
+    assert.equal((await s3.send(new S3.GetBucketVersioningCommand({ Bucket }))).Status, undefined)
+
+    await dialog.getByLabel('Name').fill('new-name')
+    await inDialog('Create bucket').click()
+    await announced('Created bucket new-name')
+    assert.equal((await s3.send(new S3.GetBucketVersioningCommand({ Bucket: 'new-name' }))).Status, 'Enabled')
+  },
+
+  async 'a restored version keeps its attributes, and a double click restores once'() {
+    const Bucket = await createBucket({ versioned: true })
+    await put(Bucket, 'file', 'old', { ServerSideEncryption: 'AES256', StorageClass: 'STANDARD_IA' })
+    await put(Bucket, 'file', 'new')
+    await openVersions(Bucket, 'file')
+
+    // The second click comes after the first restore has finished, so no busy state can prevent it.
+    const restore = page.getByRole('button', { name: /^Restore the version from .*\d:\d\d:\d\d/ })
+    await restore.hover()
+    await page.mouse.down()
+    await page.mouse.up()
+    await announced('Restored file')
+    await restore.nth(1).and(page.locator(':enabled')).waitFor()
+    await restore.first().hover()
+    await page.mouse.down({ clickCount: 2 })
+    await page.mouse.up({ clickCount: 2 })
+    await usable('the versions of an object', '[role=dialog]')
+    await restore.first().and(page.locator(':enabled')).waitFor()
+
+    assert.equal((await history(Bucket)).Versions.length, 3)
+    const { ServerSideEncryption, StorageClass } = await head(Bucket, 'file')
+    assert.deepEqual([await read(Bucket, 'file'), ServerSideEncryption, StorageClass], ['old', 'AES256', 'STANDARD_IA'])
+  },
+
+  async 'with versioning suspended, a restore asks, and destroys only the content that it named'() {
+    const Bucket = await createBucket({ versioned: true })
+    await put(Bucket, 'file', 'old')
+    await suspend(Bucket)
+    await put(Bucket, 'file', 'current')
+    await openVersions(Bucket, 'file')
+    const restore = page.getByRole('button', { name: /^Restore the version/ })
+    await restore.click()
+    await dialog.getByText('permanently destroys the current content').waitFor()
+    await usable('a restore that destroys', '[role=dialog] form')
+    assert.equal(await read(Bucket, 'file'), 'current')
+
+    await put(Bucket, 'file', 'by another client')
+    await inDialog('Restore and destroy').click()
+    await dialog.getByText('Another client has changed the object').waitFor()
+    assert.equal(await read(Bucket, 'file'), 'by another client')
+    await inDialog('Cancel').click()
+
+    await restore.click()
+    await inDialog('Restore and destroy').click()
+    await announced('Restored file')
+    assert.equal(await read(Bucket, 'file'), 'old')
+  },
+
+  async 'a version that another client has replaced is not deleted'() {
+    const Bucket = await createBucket()
+    await suspend(Bucket)
+    await put(Bucket, 'file', 'seen')
+    await openVersions(Bucket, 'file')
+    await page.getByRole('button', { name: /^Permanently delete the version/ }).click()
+    await put(Bucket, 'file', 'unseen')
+    await inDialog('Delete').click()
+    await dialog.getByText('nothing was deleted').waitFor()
+    assert.equal(await read(Bucket, 'file'), 'unseen')
+    await inDialog('Cancel').click()
+  },
+
+  async 'deleted objects are shown before they are restored, and their history stays'() {
+    const Bucket = await createBucket({ versioned: true })
+    for (const key of ['twice', 'dir/a', 'dir/b', 'dir/later']) await put(Bucket, key, key)
+    for (const key of ['twice', 'twice', 'dir/a', 'dir/b', 'dir/b', 'dir/never written']) await remove(Bucket, key)
+    await visit(`/objects/${Bucket}?deleted=1`)
+    await button('Restore twice').click()
+    await announced('Restored twice')
+    assert.equal(await read(Bucket, 'twice'), 'twice')
+
+    await openDialog(button('Restore deleted objects'))
+    await dialog.getByText('2 objects, 10 B', { exact: true }).waitFor()
+    assert.deepEqual(await dialog.getByRole('listitem').allInnerTexts(), ['dir/a', 'dir/b'])
+    await usable('the preview of a restore', '[role=dialog]')
+    await remove(Bucket, 'dir/later')
+    await inDialog('Restore').click()
+    await problems.getByText('deleted after the preview').waitFor()
+    await inDialog('Done').click()
+    assert.deepEqual(await list(Bucket), ['dir/a', 'dir/b', 'twice'])
+    assert.equal((await history(Bucket)).DeleteMarkers.length, 7)
+  },
+
+  async 'restoring a folder destroys no version that was written without versioning'() {
+    const Bucket = await createBucket()
+    await put(Bucket, 'file', 'unversioned')
+    await s3.send(new S3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
+    await put(Bucket, 'file', 'versioned')
+    await remove(Bucket, 'file')
+    await suspend(Bucket)
+    await visit(`/objects/${Bucket}?deleted=1`)
+    await openDialog(button('Restore deleted objects'))
+    await inDialog('Restore').click()
+    await problems.getByText('destroys one of its older versions').waitFor()
+    await inDialog('Done').click()
+    assert.deepEqual((await history(Bucket)).Versions.map((v) => v.Size), [9, 11])
+  },
+
+  async 'one file is restored as of a date'() {
+    const Bucket = await createBucket({ versioned: true })
+    for (const key of ['one', 'other']) await put(Bucket, key, 'old', { StorageClass: 'STANDARD_IA' })
+    const time = Math.max(...(await history(Bucket)).Versions.map((v) => +v.LastModified)) + 1
+    await page.waitForFunction((t) => Date.now() > t + 1000, time)
+    for (const key of ['one', 'other']) await put(Bucket, key, 'new')
+    await visit(`/objects/${Bucket}?asof=${new Date(time + 999).toISOString()}`)
+    await button('Restore one').click()
+    await announced('Restored one')
+    await usable('a file that was restored as of a date')
+    assert.deepEqual([await read(Bucket, 'one'), await read(Bucket, 'other')], ['old', 'new'])
+    assert.equal((await head(Bucket, 'one')).StorageClass, 'STANDARD_IA')
+  },
+
+  async 'removing a tag keeps the tags of other clients'() {
+    const [Bucket, Key] = [await createBucket(), 'file']
+    await put(Bucket, Key, 'abc', { Tagging: 'mine=1' })
+    await visit(`/objects/${Bucket}?key=${Key}`)
+    await button('Remove tag mine').waitFor()
+    const theirs = { Key: 'theirs', Value: '2' }
+    await s3.send(new S3.PutObjectTaggingCommand({ Bucket, Key, Tagging: { TagSet: [{ Key: 'mine', Value: '1' }, theirs] } }))
+    await button('Remove tag mine').click()
+    await announced('Tags saved')
+    assert.deepEqual((await s3.send(new S3.GetObjectTaggingCommand({ Bucket, Key }))).TagSet, [theirs])
+  },
+
+  async 'a deletion says whether it is permanent, also if versioning changes'() {
+    const Bucket = await createBucket({ versioned: true })
+    await put(Bucket, 'file', 'abc')
+    await visit(`/objects/${Bucket}?key=file`)
+    await button('Delete').click()
+    await dialog.getByText('you can restore deleted objects').waitFor()
+    await suspend(Bucket)
+    await inDialog('Delete').click()
+    await dialog.getByText('so nothing was deleted').waitFor()
+    await dialog.getByText('will be permanently deleted').waitFor()
+    assert.deepEqual(await list(Bucket), ['file'])
+
+    await inDialog('Delete').click()
+    await dialog.waitFor({ state: 'detached' })
+    assert.deepEqual(await list(Bucket), [])
+  },
+
+  async 'a retention in compliance mode asks first'() {
+    const Bucket = await createBucket({ locked: true })
+    await put(Bucket, 'file', 'abc')
+    await visit(`/objects/${Bucket}?key=file`)
+    await button('Set retention').click()
+    await page.getByLabel('Retain through').fill(new Date(Date.now() + 2 * 86_400_000).toISOString().slice(0, 10))
+    await page.getByRole('combobox', { name: 'Retention mode' }).click()
+    await page.getByRole('option', { name: 'Compliance' }).click()
+    await button('Set retention').click()
+    await dialog.getByText('This action cannot be undone.').waitFor()
+    assert.equal((await head(Bucket, 'file')).ObjectLockMode, undefined)
+
+    await inDialog('Set retention').click()
+    await announced('Retention saved')
+    assert.equal((await head(Bucket, 'file')).ObjectLockMode, 'COMPLIANCE')
+  },
+
+  async 'a reload asks before it interrupts a move, and the next move finishes'() {
+    const Bucket = await createBucket()
+    await put(Bucket, 'from/file', 'abc', { Tagging: 'a=b', Metadata: { by: 'ann' } })
+    await visit(`/objects/${Bucket}`)
+    const { reached } = await stall('DELETE')
+    await rename('from', 'to')
+    await reached
+    const asked = []
+    page.once('dialog', (question) => (asked.push(question.type()), question.accept()))
+    await page.reload()
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+    assert.deepEqual(asked, ['beforeunload'])
+    assert.deepEqual(await list(Bucket), ['from/file', 'to/file'])
+
+    await rename('from', 'to')
+    await announced('Renamed 1 object')
+    assert.deepEqual(await list(Bucket), ['to/file'])
+  },
+
+  async 'a move keeps both objects unless the destination is proven to be a copy'() {
+    const Bucket = await createBucket()
+    const pair = async (name, source, copy) => {
+      await put(Bucket, `from/${name}`, 'abc', source)
+      await put(Bucket, `to/${name}`, 'abc', copy)
+    }
+    await pair('content', {}, { Body: 'abd' })
+    await pair('metadata', { Metadata: { by: 'ann' } }, { Metadata: { by: 'bob' } })
+    await pair('tags', { Tagging: 'a=b' }, {})
+    await pair('encryption', { ServerSideEncryption: 'AES256' }, {})
+    await pair('annotation')
+    await s3.send(new S3.PutObjectAnnotationCommand({ Bucket, Key: 'from/annotation', AnnotationName: 'note', AnnotationPayload: 'text' }))
+    for (const [key, body] of [['from/bytes', 'abc'], ['to/bytes', 'abd'], ['from/equal', 'abc'], ['to/equal', 'abc']]) {
+      await putComposite(Bucket, key, body)
+    }
+
+    await visit(`/objects/${Bucket}`)
+    await rename('from', 'to')
+    await inDialog('Done').waitFor()
+    await dialog.getByText('Renamed 1 object. 6 skipped.').waitFor()
+    await problems.getByText('or annotations, so both objects were kept').waitFor()
+    await inDialog('Done').click()
+    const kept = ['annotation', 'bytes', 'content', 'encryption', 'metadata', 'tags'].map((name) => `from/${name}`)
+    assert.deepEqual((await list(Bucket)).filter((key) => key.startsWith('from/')), kept)
+    assert.deepEqual([await read(Bucket, 'to/bytes'), await read(Bucket, 'to/equal')], ['abd', 'abc'])
+  },
+
+  async 'signing out asks before it stops an upload'() {
+    const Bucket = await createBucket()
+    await visit(`/objects/${Bucket}`)
+    await page.getByText('No objects').waitFor()
+    const held = withResolvers()
+    await page.route(s3Requests, async (route) => {
+      if (route.request().method() === 'PUT') await held.promise
+      await route.fallback()
+    })
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer: Buffer.from('abc') })
+    await page.getByText('Uploading: 0 of 1').waitFor()
+    await button('Sign out').click()
+    await dialog.getByText('Stop the running task?').waitFor()
+    await inDialog('Stay on page').click()
+    held.resolve()
+    await page.getByText('Upload complete').waitFor()
+    await page.unrouteAll({ behavior: 'wait' })
+    assert.equal(await read(Bucket, 'file'), 'abc')
+    await page.getByRole('region', { name: 'Uploads' }).getByRole('button', { name: 'Close' }).click()
+  },
+
+  async 'the whole folder can be selected, including the rows that are not loaded'() {
+    const Bucket = await createBucket()
+    const names = ['dir/a', 'dir/b', 'dir/c', 'dir/sub/d']
+    for (const key of [...names, 'dir2/kept']) await put(Bucket, key, key)
+
+    // The folder's first page has two rows, and the next one never arrives.
+    await page.route(/delimiter=.*list-type=2/, async (route) => {
+      const url = new URL(route.request().url())
+      if (url.searchParams.has('continuation-token')) return
+      const response = await signed('GET', url.pathname, { ...Object.fromEntries(url.searchParams), 'max-keys': '2' })
+      await route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body: await response.text() })
+    })
+    const zipped = async (name) => {
+      const zip = await saved(button(name))
+      return [...names, 'kept'].filter((key) => zip.includes(key))
+    }
+
+    await visit(`/objects/${Bucket}?at=dir/`)
+    await page.getByLabel('Select all listed items').check()
+    await page.getByText('2 selected. More items are not loaded.').waitFor()
+    await atBothWidths(() => usable('a selection of the loaded rows'))
+    assert.deepEqual(await zipped('Download 2 selected'), ['dir/a', 'dir/b'])
+    assert.deepEqual(await zipped('Download as ZIP'), names)
+
+    await button('Select the whole folder').click()
+    await page.getByText('The whole folder is selected.').waitFor()
+    assert.deepEqual(await zipped('Download the whole folder'), names)
+    await openDialog(button('Delete the whole folder'))
+    await inDialog('Delete').click()
+    await announced('Deleted 4 objects')
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+    assert.deepEqual(await list(Bucket), ['dir2/kept'])
+  },
+
+  async 'a preview shows the current content'() {
+    const Bucket = await createBucket()
+    const picture = (width) => `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="10"/>`
+    for (const width of [10, 20]) {
+      await put(Bucket, 'picture.svg', picture(width), { CacheControl: 'max-age=3600' })
+      await visit(`/objects/${Bucket}?key=picture.svg`)
+      await page.waitForFunction(() => document.querySelector('.o-preview img')?.naturalWidth > 0)
+      assert.equal(await page.locator('.o-preview img').evaluate((image) => image.naturalWidth), width)
+      await inDialog('Close').click()
+      await dialog.waitFor({ state: 'detached' })
+    }
+  },
+
+  async 'text is decoded by its Content-Encoding and byte order mark, and downloaded as stored'() {
+    const Bucket = await createBucket()
+    const compressed = gzipSync('line\n'.repeat(100_000))
+    await put(Bucket, 'log.gz', compressed, { ContentType: 'text/plain', ContentEncoding: 'gzip' })
+    await put(Bucket, 'utf16.txt', Buffer.from('\ufeffcafé', 'utf16le'))
+    await put(Bucket, 'latin1.txt', Buffer.from('café!', 'latin1'))
+    for (const [key, text] of [['utf16.txt', 'café'], ['latin1.txt', 'caf\ufffd!'], ['log.gz', 'line line']]) {
+      await visit(`/objects/${Bucket}?key=${key}`)
+      await page.locator('pre', { hasText: text }).waitFor()
+    }
+    await page.getByText('only the start of this file').waitFor()
+    assert.deepEqual(await saved(inDialog('Download')), compressed)
+
+    await visit(`/objects/${Bucket}?key=missing`)
+    await dialog.getByText('The object or bucket does not exist.', { exact: true }).waitFor()
+  },
+
+  async 'typed names and paths mean what they seem to'() {
+    const Bucket = await createBucket()
+    await put(Bucket, 'dir/2026/report', 'abc')
+    await visit(`/objects/${Bucket}?at=dir/2026/`)
+    await rename('report', 'summary ')
+    await announced('Renamed 1 object')
+    assert.deepEqual(await list(Bucket), ['dir/2026/summary'])
+
+    await button('Upload').click()
+    await openDialog(page.getByRole('menuitem', { name: 'New folder' }))
+    await dialog.getByLabel('Name').fill('..')
+    assert.ok(await inDialog('Open folder').isDisabled())
+    await inDialog('Cancel').click()
+
+    await link(Bucket).click()
+    await heading(Bucket)
+    const field = page.getByLabel(/Filter objects by prefix/)
+    await field.fill('2026/sum')
+    await field.press('Enter')
+    await page.getByText('1 match among').waitFor()
+    await field.fill('dir/2026/summary')
+    await field.press('Enter')
+    await dialog.getByText(`s3://${Bucket}/dir/2026/summary`).waitFor()
+  },
+
+  async 'a user who may only create buckets gets no half-configured bucket'() {
+    const UserName = 'creator'
+    const Statement = [{ Effect: 'Allow', Action: 's3:CreateBucket', Resource: '*' }]
+    await iam.send(new CreateUserCommand({ UserName }))
+    await iam.send(new PutUserPolicyCommand({ UserName, PolicyName: 'test', PolicyDocument: JSON.stringify({ Version: '2012-10-17', Statement }) }))
+    const { AccessKey } = await iam.send(new CreateAccessKeyCommand({ UserName }))
+    const existing = await createBucket()
+    await visit('/buckets')
+    await button('Sign out').click()
+    await signIn(page, { accessKeyId: AccessKey.AccessKeyId, secretAccessKey: AccessKey.SecretAccessKey })
+
+    await createInConsole(existing)
+    await dialog.getByText('already exists').waitFor()
+    await dialog.getByLabel('Name').fill('limited')
+    await inDialog('Create bucket').click()
+    await dialog.getByText('permission to enable versioning').waitFor()
+    await assert.rejects(s3.send(new S3.HeadBucketCommand({ Bucket: 'limited' })), { name: 'NotFound' })
+
+    await dialog.getByRole('switch').uncheck()
+    await inDialog('Create bucket').click()
+    await announced('Created bucket limited')
+    await s3.send(new S3.HeadBucketCommand({ Bucket: 'limited' }))
+  },
+})
