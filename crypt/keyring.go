@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/secretfile"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 // KeyID identifies a master key. It is derived from the key and reveals nothing about it.
@@ -198,11 +198,10 @@ func (r *Keyring) Encode() []byte {
 	return b
 }
 
-// tidy normalizes the spaces, line endings and byte-order mark that an editor or secret store may
-// have changed.
+// tidy normalizes the spaces and line endings that an editor or secret store may have changed.
 func tidy(b []byte) []byte {
 	var out []byte
-	for line := range bytes.Lines(secretfile.Decode(b)) {
+	for line := range bytes.Lines(b) {
 		if words := bytes.Fields(line); len(words) > 0 {
 			out = append(append(out, bytes.Join(words, []byte(" "))...), '\n')
 		}
@@ -214,10 +213,14 @@ func tidy(b []byte) []byte {
 // never contain key material.
 func ParseKeyring(b []byte) (*Keyring, error) {
 	const op = "crypt.ParseKeyring"
-	if len(b) <= 2*maxRing {
-		b = tidy(b)
-	}
 	bad := func(text string) (*Keyring, error) { return nil, errs.E(op, errs.Invalid, text) }
+	if len(b) <= 2*maxRing {
+		text, err := textenc.Decode(b)
+		if err != nil {
+			return bad("the master key file is damaged or has the wrong encoding: " + errs.Public(err))
+		}
+		b = tidy(text)
+	}
 	if !bytes.HasPrefix(b, []byte(ringTitle+"\n")) || len(b) > maxRing {
 		return bad("the file is not a master key file, or was written by a newer version")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tink-crypto/tink-go/v2/streamingaead/subtle"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 const (
@@ -221,7 +222,8 @@ func FuzzKeyring(f *testing.F) {
 	f.Add(NewKeyring(keyFrom(1)).Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := ParseKeyring(b)
-		if err == nil && !bytes.Equal(r.Encode(), tidy(b)) {
+		text, _ := textenc.Decode(b) // If that fails, so does ParseKeyring.
+		if err == nil && !bytes.Equal(r.Encode(), tidy(text)) {
 			t.Errorf("%q is parsed, but encoded as %q", b, r.Encode())
 		}
 		if err == nil {

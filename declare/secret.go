@@ -112,7 +112,7 @@ func (s *State) all() []*Account {
 	return list
 }
 
-// ReadFile reads a state file.
+// ReadFile returns the bytes of a state file or of an export of MinIO.
 func ReadFile(name string) ([]byte, error) {
 	const op = "declare.ReadFile"
 	f, err := os.Open(name)
@@ -124,5 +124,5 @@ func ReadFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, &errs.Error{Op: op, Kind: errs.Invalid, Msg: name + " cannot be read", Err: err}
 	}
-	return secretfile.Decode(raw), nil
+	return raw, nil
 }

@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/secretfile"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 const (
@@ -65,9 +65,13 @@ func (r *reader) document(file []byte) (*yaml.Node, error) {
 	if len(file) > MaxFile {
 		return nil, errs.E("declare.Parse", errs.Invalid, fmt.Sprintf("the file is larger than %d MiB", MaxFile>>20))
 	}
-	d := yaml.NewDecoder(bytes.NewReader(secretfile.Decode(file)))
+	text, err := textenc.Decode(file)
+	if err != nil {
+		return nil, err
+	}
+	d := yaml.NewDecoder(bytes.NewReader(text))
 	var doc, second yaml.Node
-	err := d.Decode(&doc)
+	err = d.Decode(&doc)
 	if errors.Is(err, io.EOF) {
 		return nil, nil
 	}

@@ -40,7 +40,7 @@ func (c tableCall) commit() (any, error) {
 
 // commitBody decodes and runs a commit. first is the table's record.
 func (c tableCall) commitBody(first *record) (*loadResult, error) {
-	q, err := tablemeta.ParseCommit(c.json())
+	q, err := tablemeta.ParseCommit(c.body)
 	if err != nil {
 		return nil, err
 	}

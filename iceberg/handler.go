@@ -1,7 +1,6 @@
 package iceberg
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -20,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/iceberg/tablemeta"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
+	"github.com/ostraka/ostraka/internal/textenc"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
@@ -183,6 +183,9 @@ func (c *call) run(w http.ResponseWriter) (response []byte, err error) {
 	if err := c.authenticate(); err != nil {
 		return nil, err
 	}
+	if c.body, err = textenc.Decode(c.body); err != nil { // The signature covers the original bytes.
+		return nil, badRequest("%s", errs.Public(err))
+	}
 	return c.runAuthenticated()
 }
 
@@ -328,15 +331,12 @@ func (c *call) config() (any, error) {
 	return map[string]any{"defaults": c.storageConfig(), "overrides": map[string]string{"prefix": c.bucket.Name}, "endpoints": endpoints}, nil
 }
 
-// json returns the request body without a byte order mark.
-func (c *call) json() []byte { return bytes.TrimPrefix(c.body, []byte("\uFEFF")) }
-
 // decode parses the request body. Authorize the request first, as far as its path allows that.
 func (c *call) decode(v any) error {
-	if err := jsonscan.Check(c.json(), tablemeta.MaxElements); err != nil {
+	if err := jsonscan.Check(c.body, tablemeta.MaxElements); err != nil {
 		return err
 	}
-	return tablemeta.Decode("request", c.json(), v)
+	return tablemeta.Decode("request", c.body, v)
 }
 
 func (c *call) encode(result any, err error) ([]byte, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/internal/decodeerr"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
+	"github.com/ostraka/ostraka/internal/textenc"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -32,7 +33,11 @@ const (
 // `get-bucket-lifecycle-configuration`.
 func ReadLifecycle(file string) (*bucket.Lifecycle, error) {
 	const op = "s3api.ReadLifecycle"
-	file = strings.TrimSpace(strings.TrimPrefix(file, "\uFEFF"))
+	file, err := textenc.DecodeString(file)
+	if err != nil {
+		return nil, err
+	}
+	file = strings.TrimSpace(file)
 	if strings.HasPrefix(file, "<") {
 		if strings.Count(file, "<") > 2*maxLifecycleElements {
 			return nil, errs.E(op, errs.Invalid, "the rules have more than "+strconv.Itoa(maxLifecycleElements)+" elements")

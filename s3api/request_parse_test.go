@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/textenc"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -151,7 +152,8 @@ func FuzzParseXML(f *testing.F) {
 		}
 		var want element
 		var stack []*element
-		d := xml.NewDecoder(strings.NewReader(strings.TrimPrefix(doc, "\uFEFF")))
+		text, _ := textenc.DecodeString(doc) // parseXML has accepted it.
+		d := xml.NewDecoder(strings.NewReader(text))
 		for {
 			tok, err := d.Token()
 			if errors.Is(err, io.EOF) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 // This file contains the parser for request bodies. It accepts XML 1.0 without document types, is
@@ -36,7 +38,11 @@ func overLimit(subject string, limit int, unit string) *failure {
 
 // parseXML parses a whole document and returns its root element.
 func parseXML(doc string) (*element, error) {
-	p := xmlParser{s: strings.TrimPrefix(doc, "\uFEFF")}
+	text, err := textenc.DecodeString(doc)
+	if err != nil {
+		return nil, errXML
+	}
+	p := xmlParser{s: text}
 	if strings.HasPrefix(p.s, "<?xml") && !p.skipInstruction() {
 		return nil, errXML
 	}

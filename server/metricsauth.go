@@ -45,11 +45,14 @@ func newMetricsAuth(cfg *config.Server, read func(string) ([]byte, error)) (*met
 }
 
 func readToken(file string, read func(string) ([]byte, error)) (string, error) {
+	var token string
 	raw, err := read(file)
+	if err == nil {
+		token, err = secretfile.Parse(raw)
+	}
 	if err != nil {
 		return "", &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "failed to read the --metrics-token-file", Err: err}
 	}
-	token := secretfile.Parse(raw)
 	if len(token) < minToken || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
 		return "", errs.E("server", errs.Invalid, "the --metrics-token-file must contain a token of at least 16 printable characters without spaces")
 	}

@@ -44,7 +44,10 @@ func NewSecret() Secret {
 // of kind Invalid if the secret is too short, too long, or clearly not random.
 func ParseSecret(file []byte) (Secret, error) {
 	const op = "trust.ParseSecret"
-	text := secretfile.Parse(file)
+	text, err := secretfile.Parse(file)
+	if err != nil {
+		return Secret{}, errs.E(op, errs.Invalid, "cannot read the cluster secret: "+errs.Public(err))
+	}
 	if len(text) < minSecret || len(text) > maxSecret {
 		return Secret{}, errs.E(op, errs.Invalid, fmt.Sprintf("the cluster secret must have %d to %d random characters", minSecret, maxSecret))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 // Bucket is a bucket of a remote. It is safe for concurrent use.
@@ -86,7 +87,10 @@ func (b s3Reader) Document(ctx context.Context, subresource, root string) ([]byt
 	case err != nil:
 		return nil, err
 	}
-	body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\uFEFF")))
+	if body, err = textenc.Decode(body); err != nil {
+		return nil, errNotS3(subresource)
+	}
+	body = bytes.TrimSpace(body)
 	switch found := rootElement(body); {
 	case root == "" && bytes.HasPrefix(body, []byte("{")), root != "" && found == root:
 		return body, nil

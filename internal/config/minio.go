@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/secretfile"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 // This file decides whether a process starts in MinIO compatibility mode, and maps MinIO's
@@ -137,8 +137,8 @@ func readMinIOSources(src Sources, s *Server, set origins) *minioSources {
 	}
 	add(src.Environ)
 	if _, file := m.get(minioEnvFile); file != "" {
-		raw, err := m.Read(file)
-		environ, badLines := parseEnvFile(raw)
+		text, err := readDecoded(file, m.Read)
+		environ, badLines := parseEnvFile(text)
 		add(environ)
 		m.badLines = badLines
 		if err != nil {
@@ -151,8 +151,8 @@ func readMinIOSources(src Sources, s *Server, set origins) *minioSources {
 // parseEnvFile returns the NAME=value pairs of an environment file. A line can start with "export",
 // and a value can be quoted. badLines has the numbers of the other lines, except blank ones and
 // comments.
-func parseEnvFile(raw []byte) (environ []string, badLines []int) {
-	for i, line := range strings.Split(string(secretfile.Decode(raw)), "\n") {
+func parseEnvFile(text []byte) (environ []string, badLines []int) {
+	for i, line := range strings.Split(string(text), "\n") {
 		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
@@ -174,12 +174,21 @@ func parseEnvFile(raw []byte) (environ []string, badLines []int) {
 
 // ReadEnvFile returns the NAME=value pairs of an environment file, and skips its other lines.
 func ReadEnvFile(name string, read func(name string) ([]byte, error)) ([]string, error) {
+	text, err := readDecoded(name, read)
+	if err != nil {
+		return nil, err
+	}
+	environ, _ := parseEnvFile(text)
+	return environ, nil
+}
+
+// readDecoded returns the text of a file as UTF-8.
+func readDecoded(name string, read func(name string) ([]byte, error)) ([]byte, error) {
 	raw, err := read(name)
 	if err != nil {
 		return nil, err
 	}
-	environ, _ := parseEnvFile(raw)
-	return environ, nil
+	return textenc.Decode(raw)
 }
 
 // checkEnvFile returns an error if MINIO_CONFIG_ENV_FILE is unreadable, or if a new store would be
@@ -336,14 +345,14 @@ func (m *minioSources) credential(names ...string) (value string, err error) {
 			value = cmp.Or(value, direct)
 			continue
 		}
-		raw, err := m.Read(file)
+		text, err := readDecoded(file, m.Read)
 		if errors.Is(err, fs.ErrNotExist) && !filepath.IsAbs(file) {
-			raw, err = m.Read(filepath.Join(secretsDirectory, file))
+			text, err = readDecoded(filepath.Join(secretsDirectory, file), m.Read)
 		}
 		if err != nil && (direct == "" || !errors.Is(err, fs.ErrNotExist)) {
 			return "", &errs.Error{Op: "config.Load", Kind: errs.Invalid, Msg: "cannot read the file specified by " + name + "_FILE", Err: err}
 		}
-		if value = cmp.Or(secretfile.Parse(raw), direct); value == "" {
+		if value = cmp.Or(strings.TrimSpace(string(text)), direct); value == "" {
 			return "", errs.E("config.Load", errs.Invalid, "the file specified by "+name+"_FILE is empty")
 		}
 	}

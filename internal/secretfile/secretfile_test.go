@@ -1,35 +1,37 @@
 package secretfile
 
 import (
-	"encoding/binary"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
-	"unicode/utf16"
 )
 
-func asUTF16(order binary.AppendByteOrder, text string) string {
-	var raw []byte
-	for _, u := range utf16.Encode([]rune(text)) {
-		raw = order.AppendUint16(raw, u)
+func writeFile(t *testing.T, contents string) string {
+	t.Helper()
+	name := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(name, []byte(contents), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	return string(raw)
+	return name
 }
 
 func TestEveryFormOfAFileYieldsTheSameSecret(t *testing.T) {
-	for _, c := range []struct{ name, file, want string }{
-		{"plain", "s3 cret", "s3 cret"},
-		{"white space", " s3 cret \t\r\n\r\n", "s3 cret"},
-		{"UTF-8 with a byte order mark", "\ufeffs3 crét\r\n", "s3 crét"},
-		{"UTF-16LE", asUTF16(binary.LittleEndian, "\ufeffs3 crét🔑\r\n"), "s3 crét🔑"},
-		{"UTF-16BE", asUTF16(binary.BigEndian, "\ufeffs3 crét🔑\r\n"), "s3 crét🔑"},
-		{"UTF-16LE without a mark", asUTF16(binary.LittleEndian, "s3 cret\r\n"), "s3 cret"},
-		{"UTF-16BE without a mark", asUTF16(binary.BigEndian, "s3 cret\n"), "s3 cret"},
-		{"UTF-16 with an appended newline", asUTF16(binary.LittleEndian, "\ufeffs3 cret") + "\n", "s3 cret"},
-		{"Latin-1 is not altered", "s3 cr\xe9t\n", "s3 cr\xe9t"},
-		{"one character", "s", "s"},
-		{"only a byte order mark", "\xff\xfe", ""},
-	} {
-		if got := Parse([]byte(c.file)); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+	const want = "s é"
+	for _, file := range []string{want, " s é \t\r\n\r\n", "\ufeffs é\r\n", "\xff\xfes\x00 \x00\xe9\x00\r\x00\n\x00"} {
+		if got, err := Parse([]byte(file)); got != want || err != nil {
+			t.Errorf("Parse(%q) = %q, %v; want %q", file, got, err, want)
 		}
+		if got, err := Read(writeFile(t, file)); got != want || err != nil {
+			t.Errorf("Read(%q) = %q, %v; want %q", file, got, err, want)
+		}
+	}
+}
+
+func TestErrorNamesTheFileAndTheConversion(t *testing.T) {
+	name := writeFile(t, "s\x003\x00")
+	got, err := Read(name)
+	if got != "" || err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "iconv") {
+		t.Errorf("got %q, %v; want an error with the file's name and the command", got, err)
 	}
 }

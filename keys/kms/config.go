@@ -73,7 +73,7 @@ func parse(raw []byte) (*Service, error) {
 		return nil, errs.E("kms.Read", errs.Invalid, fmt.Sprintf(format, args...))
 	}
 	c := &Config{}
-	d := yaml.NewDecoder(bytes.NewReader(secretfile.Decode(raw)))
+	d := yaml.NewDecoder(bytes.NewReader(raw))
 	d.KnownFields(true)
 	if err := d.Decode(c); err != nil {
 		return bad("%s", decodeerr.Text(err))

@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 // A MinIO policy is a managed policy that contains the translation, and remembers the original for
@@ -93,14 +94,17 @@ type translation struct {
 const maxPolicyElements = 3000
 
 func translate(what string, document []byte) (translation, error) {
-	t := translation{source: strings.TrimSpace(strings.TrimPrefix(string(document), "\ufeff"))}
+	document, err := textenc.Decode(document)
+	if err != nil {
+		return translation{}, malformedPolicy.Errorf("%s: %s", what, errs.Public(err))
+	}
+	t := translation{source: strings.TrimSpace(string(document))}
 	if elements, _ := jsonscan.Count(document); elements > maxPolicyElements {
 		return t, malformedPolicy.Errorf("%s has more than %d JSON elements: split it, or use wildcards", what, maxPolicyElements)
 	}
 	if !json.Valid([]byte(t.source)) {
 		return t, malformedPolicy.Errorf("%s is not valid JSON", what)
 	}
-	var err error
 	if t.text, t.notes, err = declare.TranslateMinIOPolicy(what, t.source); err != nil {
 		return t, malformedPolicy.Errorf("%s", errs.Public(err))
 	}

@@ -42,14 +42,13 @@ func ReadFile(path, identityFile string) ([]byte, error) {
 	if err != nil {
 		return bad("cannot read the backup", err)
 	}
-	var encrypted io.Reader
-	switch text := secretfile.Decode(raw); {
-	case bytes.HasPrefix(raw, []byte("age-encryption.org/")):
-		encrypted = bytes.NewReader(raw)
-	case bytes.HasPrefix(bytes.TrimSpace(text), []byte(armor.Header)):
+	var encrypted io.Reader = bytes.NewReader(raw)
+	if !bytes.HasPrefix(raw, []byte("age-encryption.org/")) {
+		text, err := decodeText(raw)
+		if err != nil || !bytes.HasPrefix(bytes.TrimSpace(text), []byte(armor.Header)) {
+			return text, err
+		}
 		encrypted = armor.NewReader(bytes.NewReader(text))
-	default:
-		return text, nil
 	}
 	if identityFile == "" {
 		return bad("the backup is encrypted: pass the file with your age private key as --identity", nil)
@@ -69,7 +68,7 @@ func ReadFile(path, identityFile string) ([]byte, error) {
 	if err != nil {
 		return bad("cannot decrypt the backup", err)
 	}
-	return secretfile.Decode(raw), nil
+	return decodeText(raw)
 }
 
 // trimLines removes the white space around each line, which age does not accept around a key.

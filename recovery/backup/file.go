@@ -37,7 +37,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/secretfile"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 const (
@@ -97,13 +97,27 @@ data
 
 var format = fields.Format{Op: "backup.Parse", Malformed: errs.Invalid}
 
+// decodeText returns the text of a backup file as UTF-8.
+func decodeText(file []byte) ([]byte, error) {
+	text, err := textenc.Decode(file)
+	if err != nil {
+		return nil, errs.E("backup.Parse", errs.Invalid, "the backup is damaged or has the wrong encoding: "+errs.Public(err))
+	}
+	return text, nil
+}
+
 // Parse parses a backup file. It tolerates line endings that an editor or a mail program has
 // changed. The error is of kind Invalid, or Unsupported if a newer version wrote the contents.
 func Parse(file []byte) (*Backup, error) {
 	bad := func(text string) (*Backup, error) { return nil, errs.E("backup.Parse", errs.Invalid, text) }
+	text, err := decodeText(file)
+	if err != nil {
+		return nil, err
+	}
+
 	var packed []byte
 	began, data, broken, sum := false, false, false, ""
-	for line := range bytes.Lines(secretfile.Decode(file)) {
+	for line := range bytes.Lines(text) {
 		line = bytes.TrimSpace(line)
 		switch {
 		case !began && len(line) == 0:

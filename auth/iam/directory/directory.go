@@ -236,7 +236,8 @@ func (d *Directory) bind(c *ldap.Conn) error {
 		return err
 	}
 	// A password can begin or end with spaces, so try the line as written before trimming them.
-	line, trimmed := strings.TrimRight(string(raw), "\r\n"), secretfile.Parse(raw)
+	line := strings.TrimRight(string(raw), "\r\n")
+	trimmed := strings.TrimSpace(line)
 	err = c.Bind(d.BindDN, line)
 	if trimmed != line && ldap.IsErrorWithCode(err, ldap.LDAPResultInvalidCredentials) {
 		err = c.Bind(d.BindDN, trimmed)

@@ -148,7 +148,10 @@ func readTargetFile(p cli.Process, file, content string) (string, error) {
 		from = f
 	}
 	raw, err := io.ReadAll(io.LimitReader(from, 64<<10))
-	token := secretfile.Parse(raw)
+	var token string
+	if err == nil {
+		token, err = secretfile.Parse(raw)
+	}
 	if err != nil || token == "" {
 		return "", &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "no " + content + " found in " + file, Err: err}
 	}

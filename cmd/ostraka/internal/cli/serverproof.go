@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -59,11 +58,11 @@ func (e *Endpoint) localTLS() *tls.Config {
 	if e.localCert == "" || e.CA != "" {
 		return nil
 	}
-	raw, err := os.ReadFile(e.localCert)
+	text, err := secretfile.ReadText(e.localCert)
 	if err != nil {
 		return nil
 	}
-	block, rest := pem.Decode(secretfile.Decode(raw))
+	block, rest := pem.Decode(text)
 	for block != nil && block.Type != "CERTIFICATE" {
 		block, rest = pem.Decode(rest)
 	}

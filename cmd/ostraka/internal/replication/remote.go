@@ -15,7 +15,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/secretfile"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 func remoteCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -145,7 +145,11 @@ func readTextFile(p cli.Process, name string, limit int64) (string, error) {
 	if int64(len(raw)) > limit {
 		return "", errs.E("admin", errs.Invalid, fmt.Sprintf("%s is larger than %s", name, cli.BytesOf(limit)))
 	}
-	return string(secretfile.Decode(raw)), nil
+	text, err := textenc.Decode(raw)
+	if err != nil {
+		return "", errs.E("admin", errs.Invalid, name+": "+errs.Public(err))
+	}
+	return string(text), nil
 }
 
 // parseCredentials returns the settings of one profile of an AWS credentials file. An empty profile selects
