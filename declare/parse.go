@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/bytesize"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/policy"
 )
@@ -196,7 +197,7 @@ func (r *reader) role(name, value *yaml.Node) Role {
 		"description": r.string(what+": description", &o.Description),
 		"trust":       func(n *yaml.Node) { o.Trust = new(r.checked(n, what+": trust", policy.Trust)) },
 		"max-session": func(n *yaml.Node) {
-			d, err := time.ParseDuration(r.text(n, what+": max-session"))
+			d, err := duration.Parse(r.text(n, what+": max-session"))
 			if err != nil || d%time.Second != 0 {
 				r.reject(n, "%s: max-session must be a duration such as 1h", what)
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/live"
 	"github.com/ostraka/ostraka/s3api"
@@ -91,8 +92,8 @@ func parseTraceFilter(q url.Values) (*traceFilter, error) {
 			f.Statuses = append(f.Statuses, r)
 		}
 	}
-	if text := strings.ReplaceAll(q.Get("min_duration"), " ", ""); text != "" {
-		d, err := time.ParseDuration(text)
+	if text := strings.TrimSpace(q.Get("min_duration")); text != "" {
+		d, err := duration.Parse(text)
 		if err != nil || d < 0 {
 			return nil, errs.E(op, errs.Invalid, fmt.Sprintf("invalid minimum duration %q: use a value such as 250ms or 2s", text))
 		}

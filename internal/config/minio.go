@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/textenc"
 )
@@ -97,7 +98,7 @@ func addMinIOFlags(flags *pflag.FlagSet) {
 	flags.Bool("no-compat", false, usage)
 	flags.StringP("certs-dir", "S", "", usage)
 	flags.StringP("config-dir", "C", "", usage)
-	flags.Duration("idle-timeout", 0, usage)
+	flags.Var(new(duration.Flag), "idle-timeout", usage)
 	flags.StringArray("ftp", nil, usage)
 	flags.StringArray("sftp", nil, usage)
 	for _, name := range minioFlags {
@@ -505,7 +506,7 @@ func (m *minioSources) uploadExpiry() error {
 	const prefix = "MINIO_API_STALE_UPLOADS_"
 	for name, to := range map[string]*time.Duration{prefix + "EXPIRY": &m.s.UploadExpiry, prefix + "CLEANUP_INTERVAL": &m.s.UploadCheckInterval} {
 		_, value := m.get(name)
-		d, err := time.ParseDuration(strings.TrimSpace(value))
+		d, err := duration.Parse(value)
 		switch {
 		case value == "":
 		case value == "off" && to == &m.s.UploadExpiry:

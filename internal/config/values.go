@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -142,13 +143,9 @@ func readText(key, text string, to reflect.Type) (any, error) {
 	}
 	switch to {
 	case reflect.TypeFor[time.Duration]():
-		short := strings.ReplaceAll(strings.TrimSpace(text), " ", "")
-		d, err := time.ParseDuration(short)
-		if _, number := strconv.ParseFloat(short, 64); err != nil && number == nil {
-			return d, bad("has no unit: write " + short + "s for seconds")
-		}
+		d, err := duration.Parse(text)
 		if err != nil {
-			return d, bad("is not a duration such as 30s or 5m")
+			return d, bad(err.Error())
 		}
 		return d, nil
 	case reflect.TypeFor[[]string]():

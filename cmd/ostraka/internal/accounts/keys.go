@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 )
@@ -122,7 +123,7 @@ them. Back up the new key with "ostraka admin keys export".`,
 			})
 		},
 	}
-	c.Flags().DurationVar(&keep, "keep", 0, "`TIME` for which the old credentials remain valid, such as 24h (at most 720h)")
+	c.Flags().Var(duration.NewFlag(&keep), "keep", "`TIME` for which the old credentials remain valid, such as 24h (at most 720h)")
 	c.Flags().BoolVar(&master, "master", false, "rotate the master key instead of the root credentials")
 	return cli.JSONFlag(c, &asJSON)
 }

@@ -143,7 +143,7 @@ func writeFlags(w io.Writer, fs *pflag.FlagSet) {
 			name = "-" + f.Shorthand + ", " + name
 		}
 		switch f.DefValue {
-		case "", "false", "0", "0s", "[]":
+		case "", "false", "0", "[]":
 		default:
 			usage += " (default `" + strings.Trim(f.DefValue, "[]") + "`)"
 		}

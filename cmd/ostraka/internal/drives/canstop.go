@@ -16,6 +16,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -57,9 +58,10 @@ person or program can restart nodes.`,
 		},
 	}
 	c.Flags().BoolVar(&o.wait, "wait", false, "repeat the check until the node can be stopped")
-	c.Flags().DurationVar(&o.timeout, "timeout", 0, "with --wait, give up with exit code 3 after this `DURATION` (default: no limit)")
+	c.Flags().Var(duration.NewFlag(&o.timeout), "timeout", "with --wait, give up with exit code 3 after this `DURATION` (default: no limit)")
 	c.Flags().BoolVar(&o.reserve, "reserve", false, "reserve NODE for a restart: can-stop then fails for every other node until NODE has restarted and caught up")
-	c.Flags().DurationVar(&o.reserveFor, "reserve-for", admin.DefaultReservation, "`DURATION` after which the reservation expires")
+	o.reserveFor = admin.DefaultReservation
+	c.Flags().Var(duration.NewFlag(&o.reserveFor), "reserve-for", "`DURATION` after which the reservation expires")
 	return cli.JSONFlag(c, &o.asJSON)
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -145,13 +146,7 @@ func parsePeriod(text string) (time.Duration, error) {
 	if text == "default" {
 		return 0, nil
 	}
-	d, err := time.ParseDuration(text)
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		var n float64
-		if n, err = strconv.ParseFloat(days, 64); err == nil && n > 0 && n < 1000 {
-			d = time.Duration(n * float64(24*time.Hour))
-		}
-	}
+	d, err := duration.Parse(text)
 	if err != nil || d < admin.MinScrubPeriod || d > admin.MaxScrubPeriod {
 		return 0, errs.E("admin", errs.Invalid, fmt.Sprintf("invalid period %q: expected a duration from 1h to 366d, such as 14d or 36h, or \"default\"", text))
 	}

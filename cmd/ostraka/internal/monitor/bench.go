@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bench"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -121,8 +122,9 @@ Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 	fs.StringVar(&o.Bucket, "bucket", "ostraka-bench", "`BUCKET` to use, created if missing; only objects with the prefix bench- are touched")
 	fs.StringSliceVar(&o.Ops, "ops", bench.DefaultOps, "`OPERATIONS` to run")
 	fs.StringSliceVar(&sizes, "sizes", []string{"4KiB", "1MiB", "64MiB"}, "object `SIZES`")
-	fs.DurationVar(&o.Duration, "duration", 10*time.Second, "`TIME` to measure each operation at each object size")
-	fs.DurationVar(&o.WarmUp, "warm-up", 0, "`TIME` to run each operation before its measurement starts")
+	o.Duration = 10 * time.Second
+	fs.Var(duration.NewFlag(&o.Duration), "duration", "`TIME` to measure each operation at each object size")
+	fs.Var(duration.NewFlag(&o.WarmUp), "warm-up", "`TIME` to run each operation before its measurement starts")
 	fs.IntVar(&o.MaxOps, "max-ops", 100000, "maximum number of times to run each operation at each object size")
 	fs.IntVar(&o.Clients, "clients", 0, "number of concurrent clients; if 0, the number depends on the object size")
 	fs.IntVar(&o.Dataset, "dataset", 0, "benchmark reads on a reusable dataset with this `NUMBER` of objects of each size; the objects are not deleted afterwards")

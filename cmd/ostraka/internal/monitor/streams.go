@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/admin/client"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -48,7 +49,7 @@ unreachable, or drops requests from the trace, a warning is printed on standard 
 	fs.StringVar(&prefix, "prefix", "", "show only requests for keys that start with `PREFIX`")
 	fs.StringVar(&user, "user", "", "show only requests of `USER`: a user, role or session name, an ARN, an access key ID, an account ID, \"root\" or \"anonymous\"")
 	fs.StringVar(&status, "status", "", "show only requests with these `STATUSES`, separated by commas: codes such as 404, classes such as 5xx, or \"error\" for all failures")
-	fs.DurationVar(&minDuration, "min-duration", 0, "show only requests that took at least `DURATION`, such as 500ms")
+	fs.Var(duration.NewFlag(&minDuration), "min-duration", "show only requests that took at least `DURATION`, such as 500ms")
 	fs.BoolVar(&asJSON, "json", false, "print one JSON object per line")
 	return c
 }

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/wallclock"
 )
@@ -125,12 +125,11 @@ func parseAdmission(bucket, upTo, period string) (admin.AdmitReplicasRequest, er
 		}
 		return q, nil
 	}
-	length, ok := cli.ParseAge(period)
-	if !ok || length < time.Second || strings.HasPrefix(period, "-") {
+	length, err := duration.Parse(period)
+	if err != nil || length < time.Second {
 		return q, errs.E("admin", errs.Invalid, fmt.Sprintf("invalid --for %q: expected a duration such as 2h or 3d", period))
 	}
 	q.Seconds = int64(length / time.Second)
-	var err error
 	if q.UpTo, err = time.Parse(time.DateOnly, upTo); err != nil {
 		return q, errs.E("admin", errs.Invalid, "--up-to must be a date such as 2031-05-01")
 	}

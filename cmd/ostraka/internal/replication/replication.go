@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -162,7 +163,7 @@ versions that were lost before their replication. They do not affect the exit co
 			return err
 		},
 	}
-	c.Flags().DurationVar(&timeout, "timeout", 0, "stop waiting after `DURATION` (default: no limit)")
+	c.Flags().Var(duration.NewFlag(&timeout), "timeout", "stop waiting after `DURATION` (default: no limit)")
 	return cli.JSONFlag(c, &asJSON)
 }
 

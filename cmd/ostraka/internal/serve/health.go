@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
 	"github.com/ostraka/ostraka/server"
@@ -64,7 +65,7 @@ The command reads the same environment variables and --config file as the server
 	f.String("config", "", "the server's YAML configuration `FILE`")
 	f.String("tls-cert", "", "the server's certificate `FILE`; if set, the check uses HTTPS")
 	f.BoolVar(&live, "live", false, "check only that the process responds (liveness)")
-	f.DurationVar(&within, "timeout", within, "`TIME` to wait for a response")
+	f.Var(duration.NewFlag(&within), "timeout", "`TIME` to wait for a response")
 	return c
 }
 
