@@ -18,17 +18,13 @@ func Environ() []string {
 	return all
 }
 
-// Terminal reports whether stdin and stdout are a console, and its width. The console must support
-// escape sequences, which are needed to rewrite a line.
-func Terminal() (width int, ok bool) {
-	var mode uint32
-	if windows.GetConsoleMode(windows.Handle(os.Stdin.Fd()), &mode) != nil {
-		return 0, false
-	}
+// enableEscapeSequences turns on escape sequences in the console on stdout, and reports whether it
+// supports them.
+func enableEscapeSequences() bool {
 	out := windows.Handle(os.Stdout.Fd())
-	var is windows.ConsoleScreenBufferInfo
-	if windows.GetConsoleMode(out, &mode) != nil || windows.SetConsoleMode(out, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) != nil || windows.GetConsoleScreenBufferInfo(out, &is) != nil {
-		return 0, false
+	var mode uint32
+	if err := windows.GetConsoleMode(out, &mode); err != nil {
+		return false
 	}
-	return int(is.Window.Right-is.Window.Left) + 1, true
+	return windows.SetConsoleMode(out, mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) == nil
 }

@@ -9,7 +9,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
 // follow calls reload for each signal until ctx is done. Closing a terminal also sends SIGHUP, so
@@ -40,10 +40,6 @@ func hangups() <-chan os.Signal {
 // terminalClosed returns a function that reports whether the terminal on stdin has since been
 // closed.
 func terminalClosed() func() bool {
-	reads := func() bool {
-		_, err := unix.IoctlGetWinsize(int(os.Stdin.Fd()), unix.TIOCGWINSZ)
-		return err == nil
-	}
-	had := reads()
-	return func() bool { return had && !reads() }
+	wasOpen := cli.InputIsTerminal()
+	return func() bool { return wasOpen && !cli.InputIsTerminal() }
 }
