@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -89,7 +91,7 @@ func (c CatchUp) String() string {
 	if c.Remaining == 0 {
 		return who + ": checking for missed writes"
 	}
-	return fmt.Sprintf("%s: %s left", who, pluralize(c.Remaining, "record"))
+	return fmt.Sprintf("%s: %s left", who, english.Plural(c.Remaining, "record", ""))
 }
 
 // CatchUpOf returns the progress of a node with the given online drives. It returns false if the

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -33,7 +35,7 @@ func (h *Handler) hidingKeys(route Route) Route {
 func reasonsWithoutKeys(reasons []string) []string {
 	others := slices.DeleteFunc(slices.Clone(reasons), health.NamesKey)
 	if n := len(reasons) - len(others); n > 0 {
-		others = append(others, "the data of "+pluralize(n, "key")+" is lost or cannot be decrypted; listing the keys needs admin:ListLost")
+		others = append(others, "the data of "+english.Plural(n, "key", "")+" is lost or cannot be decrypted; listing the keys needs admin:ListLost")
 	}
 	return others
 }

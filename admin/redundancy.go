@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
@@ -102,7 +104,7 @@ func (r Redundancy) String() string {
 	switch {
 	case !r.Writable && r.Here >= r.WritesNeed && r.Crowded > 0:
 		return fmt.Sprintf("%d of %d drives per partition are online; %s, but uploads fail with 507 in %s because too few online drives have free space and inodes; %s",
-			r.Here, r.Members, reads, pluralize(r.Crowded, "partition"), r.spare())
+			r.Here, r.Members, reads, english.Plural(r.Crowded, "partition", ""), r.spare())
 	case !r.Writable:
 		return fmt.Sprintf("%d of %d drives per partition are online; %s, but writes need %d drives and fail with 503; %s", r.Here, r.Members, reads, r.WritesNeed, r.spare())
 	}
@@ -117,7 +119,7 @@ func (r Redundancy) unwritable() string {
 	case r.Still > 0:
 		return describeStalled(r.Still, r.Of, r.Until)
 	case r.Here >= r.WritesNeed && r.Crowded > 0:
-		return fmt.Sprintf("uploads fail with 507 in %s because too few online drives have free space and inodes", pluralize(r.Crowded, "partition"))
+		return fmt.Sprintf("uploads fail with 507 in %s because too few online drives have free space and inodes", english.Plural(r.Crowded, "partition", ""))
 	case r.Here >= max(r.WritesNeed, r.ReadsNeed) && r.Readable:
 		return "writes fail with 503 because too few drives complete them"
 	}
@@ -128,22 +130,22 @@ func (r Redundancy) unwritable() string {
 // returns "" if there is no such data.
 func (r Redundancy) doubt(end string) (text string) {
 	if r.Lost > 0 && r.Lost == r.Doubtful {
-		text = "the data of at least " + pluralize(r.Lost, "record") + " is LOST" + end
+		text = "the data of at least " + english.Plural(r.Lost, "record", "") + " is LOST" + end
 	} else if r.Doubtful > 0 {
-		text = pluralize(r.Doubtful, "record") + " might be unreadable now" + end
+		text = english.Plural(r.Doubtful, "record", "") + " might be unreadable now" + end
 	}
 	if r.MissingKeys > 0 {
-		text += pluralize(int(r.MissingKeys), "version") + " cannot be decrypted" + end
+		text += english.Plural(int(r.MissingKeys), "version", "") + " cannot be decrypted" + end
 	}
 	return text
 }
 
 func (r Redundancy) spare() string {
-	text := fmt.Sprintf("%s can fail", pluralize(r.MayLose, "more drive"))
+	text := fmt.Sprintf("%s can fail", english.Plural(r.MayLose, "more drive", ""))
 	switch {
 	case r.MoreWanting:
 		return "NO more drives are known to be safe to lose, because the repair backlog is too large to check completely " +
-			"(at least " + pluralize(r.Wanting, "record") + ")"
+			"(at least " + english.Plural(r.Wanting, "record", "") + ")"
 	case r.MayLose == 0:
 		text = "NO more drives can fail safely"
 	case r.Disks == 1:
@@ -151,14 +153,14 @@ func (r Redundancy) spare() string {
 	case r.Disks > 0 && r.MayLoseDisks == 0:
 		text += ", but drives share physical disks, so NO disk can fail safely"
 	case r.Disks > 0 && r.MayLoseDisks < r.MayLose:
-		text += fmt.Sprintf(", but only %s, because several drives share a disk", pluralize(r.MayLoseDisks, "disk"))
+		text += fmt.Sprintf(", but only %s, because several drives share a disk", english.Plural(r.MayLoseDisks, "disk", ""))
 	}
 	var why []string
 	if r.Wanting > 0 {
-		why = append(why, pluralize(r.Wanting, "record")+" awaiting repair")
+		why = append(why, english.Plural(r.Wanting, "record", "")+" awaiting repair")
 	}
 	if r.Behind > 0 {
-		why = append(why, pluralize(r.Behind, "drive")+" still catching up")
+		why = append(why, english.Plural(r.Behind, "drive", "")+" still catching up")
 	}
 	if len(why) > 0 {
 		text += ", with " + strings.Join(why, " and ")
@@ -177,12 +179,4 @@ func describeStalled(n int, of uint32, until string) string {
 		text += " until " + until
 	}
 	return text
-}
-
-// pluralize formats a count with its noun, as in "1 drive" or "2 drives".
-func pluralize(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
 }

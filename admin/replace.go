@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -260,10 +262,10 @@ func (h *Handler) replacementWarnings(after Redundancy) (list []string) {
 		list = append(list, "healing is paused: the drive will not be rebuilt until you resume healing")
 	}
 	if after.Wanting > 0 {
-		list = append(list, pluralize(after.Wanting, "record")+" awaiting repair")
+		list = append(list, english.Plural(after.Wanting, "record", "")+" awaiting repair")
 	}
 	if after.Behind > 0 {
-		list = append(list, pluralize(after.Behind, "drive")+" might have missed recent writes")
+		list = append(list, english.Plural(after.Behind, "drive", "")+" might have missed recent writes")
 	}
 	return list
 }

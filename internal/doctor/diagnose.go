@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Diagnose returns the findings that follow from f. It does not modify f.
@@ -76,7 +78,7 @@ func (d *diagnosis) checkRebuilds() {
 	}
 	if n := d.BlockedPartitions; n > 0 {
 		d.add(Finding{Code: PartitionsBlocked, Severity: Error,
-			Summary: "Listings and some keys fail with 503 until the switch of " + count(n, "partition") + " to new drives finishes."},
+			Summary: "Listings and some keys fail with 503 until the switch of " + english.Plural(n, "partition", "") + " to new drives finishes."},
 			wait("Resolve the findings about the leader, drives and nodes, and check the links between the nodes."))
 	}
 	if d.NotReady != "" && (len(d.Offline) == 0 || d.impact() == "") && d.PendingLoss == nil {
@@ -184,11 +186,11 @@ func (d *diagnosis) checkAftermath() {
 func (d *diagnosis) checkServices() {
 	if d.Failing > 0 && !d.Lost.any() {
 		d.add(Finding{Code: RepairsFailing, Severity: Warning,
-			Summary: fmt.Sprintf("The repair of %s fails although all drives involved are online.", count(d.Failing, "record"))},
+			Summary: fmt.Sprintf("The repair of %s fails although all drives involved are online.", english.Plural(d.Failing, "record", ""))},
 			branch(admin("heal", "status").saying("Read the latest failure, and fix its cause."), admin("heal", "start")))
 	}
 	if n := d.FailingDestinations; n > 0 {
-		destinations := count(n, "destination")
+		destinations := english.Plural(n, "destination", "")
 		if len(d.FailingRemotes) > 0 {
 			destinations = named("remote", d.FailingRemotes)
 		}
@@ -198,12 +200,12 @@ func (d *diagnosis) checkServices() {
 	}
 	if n := d.FailingTargets; n > 0 {
 		d.add(Finding{Code: DeliveryFailing, Severity: Warning, Details: d.TargetErrors, Tenant: n == d.TenantTargets,
-			Summary: fmt.Sprintf("Event delivery to %s fails.", count(n, "target"))},
+			Summary: fmt.Sprintf("Event delivery to %s fails.", english.Plural(n, "target", ""))},
 			branch(admin("notify", "status")))
 	}
 	if list := d.allWarnings(); len(list) > 0 {
 		d.add(Finding{Code: ServerWarning, Severity: Warning, Details: list,
-			Summary: fmt.Sprintf("The server reports %s.", count(len(list), "warning"))},
+			Summary: fmt.Sprintf("The server reports %s.", english.Plural(len(list), "warning", ""))},
 			branch(manual(Review, "Follow the instructions in each warning.")))
 	}
 }
@@ -340,17 +342,9 @@ func (x Items) any() bool { return x.Count > 0 || x.More }
 
 func (x Items) counted(noun string) string {
 	if x.More {
-		return "more than " + count(x.Count, noun)
+		return "more than " + english.Plural(x.Count, noun, "")
 	}
-	return count(x.Count, noun)
-}
-
-// count formats a number with its noun, as in "1 key" or "2 keys".
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return fmt.Sprintf("%d %s", n, noun)
+	return english.Plural(x.Count, noun, "")
 }
 
 // numbered formats drive numbers as in "drive 1" or "drives 1, 2".

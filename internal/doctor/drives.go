@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // outage is one thing that has failed: a node with all its drives, or a drive of a running server.
@@ -174,9 +176,9 @@ func (d *diagnosis) addNodes() []Step {
 	if d.Shortage <= 0 {
 		return nil
 	}
-	text := fmt.Sprintf("Add nodes with at least %s in total, and do not rebalance.", count(d.Shortage, "drive"))
+	text := fmt.Sprintf("Add nodes with at least %s in total, and do not rebalance.", english.Plural(d.Shortage, "drive", ""))
 	if !d.isCluster() {
-		text = fmt.Sprintf("Add %s at new paths with `ostraka admin drive add`, and do not rebalance.", count(d.Shortage, "drive"))
+		text = fmt.Sprintf("Add %s at new paths with `ostraka admin drive add`, and do not rebalance.", english.Plural(d.Shortage, "drive", ""))
 	}
 	return []Step{{Action: AddNodes, Text: text, Count: d.Shortage}}
 }
@@ -226,7 +228,7 @@ func (d *diagnosis) checkQuorums() {
 			d.returnOr("any of them can return with its data", outages, salvageFirst(), d.retire(outages...))...)
 	} else if x := d.PendingLoss; x != nil {
 		d.add(Finding{Code: LossNotAccepted, Severity: Error,
-			Summary: fmt.Sprintf("The keys of %s are unavailable, because too many of their drives are retired.", count(x.Partitions, "partition"))},
+			Summary: fmt.Sprintf("The keys of %s are unavailable, because too many of their drives are retired.", english.Plural(x.Partitions, "partition", ""))},
 			salvageFirst(), irreversible(append(finalizeIf(x.MustFinalize), admin("lost", "list"),
 				admin("lost", "accept", x.Number).saying("Keys, retention periods and legal holds might revert, and deleted keys might reappear."))...))
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // These are the codes of the findings about the layout and its plans.
@@ -163,7 +165,7 @@ func (d *diagnosis) checkTolerance() {
 	switch {
 	case d.Narrow > 0:
 		x.Code = LayoutNarrow
-		x.Summary = fmt.Sprintf("No plan widens the last %s to the erasure profile %s.", count(d.Narrow, "partition"), d.Profile)
+		x.Summary = fmt.Sprintf("No plan widens the last %s to the erasure profile %s.", english.Plural(d.Narrow, "partition", ""), d.Profile)
 	case len(d.Shortfalls) == 0:
 		return
 	}

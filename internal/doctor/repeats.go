@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // WarningRepeats is the code of the finding that a process keeps logging a warning or an error.
@@ -96,7 +98,7 @@ func (r *Repeats) Findings(now time.Time) []Finding {
 // RepeatedWarnings returns the finding for log messages. It has none of their fields, which can name keys.
 func RepeatedWarnings(messages []string) Finding {
 	return Finding{Code: WarningRepeats, Severity: Warning, Details: messages,
-		Summary: "The server keeps logging " + count(len(messages), "warning") + ".",
+		Summary: "The server keeps logging " + english.Plural(len(messages), "warning", "") + ".",
 		Branches: []Branch{branch(manual(Review, "Search the server's log for each of these messages. The log line names the cause, which you need to fix. "+
 			"The finding clears when the messages have stopped."))}}
 }

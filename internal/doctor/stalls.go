@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // WorkStalled is the code of the finding that long-running work makes no progress.
@@ -196,7 +198,7 @@ func (d *diagnosis) checkStalls() {
 				continue
 			}
 			x := Finding{Code: WorkStalled, Severity: Warning, Tenant: s.Tenant, Remotes: s.remotes(),
-				Summary: fmt.Sprintf("%s has made no progress for %s.", s.subject(), count(s.Minutes, "minute"))}
+				Summary: fmt.Sprintf("%s has made no progress for %s.", s.subject(), english.Plural(s.Minutes, "minute", ""))}
 			if s.Name != "" {
 				x.Details = append(x.Details, s.Name)
 			}
@@ -226,14 +228,14 @@ func (d *diagnosis) checkStalls() {
 // laggingReplication returns the finding for a lag. A backlog that does not grow needs only time.
 func laggingReplication(s Stall) Finding {
 	x := Finding{Code: ReplicationBehind, Severity: Info, Tenant: s.Tenant, Remotes: s.remotes(),
-		Summary:  fmt.Sprintf("%s is %s behind.", s.subject(), count(s.Minutes, "minute")),
+		Summary:  fmt.Sprintf("%s is %s behind.", s.subject(), english.Plural(s.Minutes, "minute", "")),
 		Branches: []Branch{wait("The backlog is not growing. Follow it with `ostraka admin replication status`.")}}
 	if s.Name != "" {
 		x.Details = []string{s.Name}
 	}
 	if s.Growing {
 		x.Severity = Warning
-		x.Summary = fmt.Sprintf("%s is %s behind, and its backlog is growing.", s.subject(), count(s.Minutes, "minute"))
+		x.Summary = fmt.Sprintf("%s is %s behind, and its backlog is growing.", s.subject(), english.Plural(s.Minutes, "minute", ""))
 		x.Branches = []Branch{branch(admin("replication", "status"),
 			manual(Review, "Raise the rule's bandwidth limit, if it has one. Otherwise, check the link and the destination's load."))}
 	}

@@ -1,6 +1,10 @@
 package doctor
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+)
 
 // DriveTrouble is the reason why a standalone server can use none of its drives at its start.
 type DriveTrouble uint8
@@ -32,7 +36,7 @@ func BlockedStart(trouble DriveTrouble, paths []string) Finding {
 
 	cause := "The drive at " + paths[0] + " " + one
 	if len(paths) > maxNamed {
-		cause = "The drives at " + paths[0] + " and " + count(len(paths)-1, "other path") + " " + several
+		cause = "The drives at " + paths[0] + " and " + english.Plural(len(paths)-1, "other path", "") + " " + several
 	} else if len(paths) > 1 {
 		cause = "The drives at " + strings.Join(paths, ", ") + " " + several
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // These are the codes of the findings that record events which concern undo windows.
@@ -43,7 +45,7 @@ func (e UndoWindowEvent) Finding() Finding {
 	switch {
 	case e.Omitted > 0:
 		x.Summary = "Undo windows were changed, or nodes have joined, too often to record the details."
-		x.Details = []string{fmt.Sprintf("%s in one hour, the last at %s", count(e.Omitted, "further event"), at)}
+		x.Details = []string{fmt.Sprintf("%s in one hour, the last at %s", english.Plural(e.Omitted, "further event", ""), at)}
 	case e.Node != "":
 		x.Code = NodeJoined
 		x.Summary = "A storage node has joined the cluster while a bucket has an undo window."
@@ -81,14 +83,14 @@ func (e UndoWindowEvent) effect() string {
 	case e.NextDays < e.Days:
 		effects = append(effects, fmt.Sprintf("is shortened from %d days to %d", e.Days, e.NextDays))
 	case e.NextDays > e.Days:
-		effects = append(effects, fmt.Sprintf("is lengthened from %s to %d", count(e.Days, "day"), e.NextDays))
+		effects = append(effects, fmt.Sprintf("is lengthened from %s to %d", english.Plural(e.Days, "day", ""), e.NextDays))
 	}
 	if e.EndsStrict && e.NextDays != 0 {
 		effects = append(effects, "leaves strict mode")
 	}
 	effect := "it " + strings.Join(effects, " and ")
 	if e.Pending {
-		effect += " after a wait of " + count(e.Days, "day")
+		effect += " after a wait of " + english.Plural(e.Days, "day", "")
 	}
 	return effect
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // Settings controls all background work. The zero value has no rate limit and pauses nothing.
@@ -116,7 +118,7 @@ func (s *Status) DescribeBacklog() string {
 	if s.MoreBacklog {
 		return fmt.Sprintf("%d or more records are waiting for repair", s.Backlog)
 	}
-	return countPhrase(int64(s.Backlog), "record is", "records are") + " waiting for repair"
+	return english.Plural(s.Backlog, "record is", "records are") + " waiting for repair"
 }
 
 // DescribeFailing returns the entry of Why that reports n records in Failing.
@@ -129,12 +131,12 @@ func DescribeFailing(n int) string {
 
 // DescribeBlocked returns the entry of Why that reports n records or shards in Blocked.
 func DescribeBlocked(n int) string {
-	return countPhrase(int64(n), "record or shard is", "records or shards are") + " waiting for offline drives or for a retry"
+	return english.Plural(n, "record or shard is", "records or shards are") + " waiting for offline drives or for a retry"
 }
 
 // DescribeBlockedPartitions returns the entry of Why that reports n blocked partitions.
 func DescribeBlockedPartitions(n int) string {
-	return countPhrase(int64(n), "partition is", "partitions are") + " blocked while switching to new drives"
+	return english.Plural(n, "partition is", "partitions are") + " blocked while switching to new drives"
 }
 
 // DescribeMissingKeys returns the entry of Why that reports n versions or parts in MissingKeys.
@@ -147,15 +149,7 @@ func DescribeUncheckedKeys(n int64, cause string) string {
 }
 
 func encryptionKeyOf(n int64) string {
-	return "the encryption key of " + countPhrase(n, "object version or part", "object versions or parts")
-}
-
-// countPhrase returns n, followed by the phrase that agrees with it.
-func countPhrase(n int64, singular, plural string) string {
-	if n == 1 {
-		return "1 " + singular
-	}
-	return fmt.Sprintf("%d %s", n, plural)
+	return "the encryption key of " + english.Plural(int(n), "object version or part", "object versions or parts")
 }
 
 // ScrubStatus is the scrub progress of one local drive.

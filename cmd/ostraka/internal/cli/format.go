@@ -13,14 +13,6 @@ import (
 // ShellQuoted escapes s for use between single quotes in a shell.
 func ShellQuoted(s string) string { return strings.ReplaceAll(s, "'", `'\''`) }
 
-// CountOf returns a number with a noun, such as "1 key" or "2,000 keys".
-func CountOf(n int64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return humanize.Comma(n) + " " + noun
-}
-
 // OneLine keeps text from a remote on one line.
 func OneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -134,7 +135,7 @@ func printHeal(w io.Writer, h *admin.HealStatus) error {
 		fmt.Fprintf(t, "%s\tbucket %s, key %q\n", map[bool]string{true: "LOST"}[i == 0], bucket, x.Key)
 	}
 	if h.LostCount > len(h.Lost) {
-		fmt.Fprintf(t, "LOST\t%s; listing them needs admin:ListLost\n", cli.CountOf(int64(h.LostCount), "key"))
+		fmt.Fprintf(t, "LOST\t%s; listing them needs admin:ListLost\n", english.Plural(h.LostCount, "key", ""))
 	}
 	if h.MoreLost {
 		fmt.Fprint(t, "\tand more\n")

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -196,7 +197,7 @@ func printPlan(w io.Writer, r *admin.PlanReport) error {
 			cli.BytesOf(int64(r.UsableAfter)), cli.BytesOf(int64(r.UsableBefore)), cli.BytesOf(int64(r.Limit)))
 	}
 	if standalone {
-		fmt.Fprintf(t, "failure tolerance\t%s (currently %s)\n", cli.CountOf(int64(r.After.Drives), "drive"), cli.CountOf(int64(r.Before.Drives), "drive"))
+		fmt.Fprintf(t, "failure tolerance\t%s (currently %s)\n", english.Plural(r.After.Drives, "drive", ""), english.Plural(r.Before.Drives, "drive", ""))
 	} else {
 		printDomainTolerance(t, r)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -226,7 +227,7 @@ func followScrub(ctx context.Context, f *cli.Follower, drives []admin.Scrub) err
 		return finished == len(drives), nil
 	})
 	if err == nil && findings > 0 {
-		err = errs.E("admin", errs.Corrupt, "the scrub found "+cli.CountOf(findings, "damaged shard")+"; follow the repairs with: ostraka admin heal status --wait")
+		err = errs.E("admin", errs.Corrupt, "the scrub found "+english.Plural(int(findings), "damaged shard", "")+"; follow the repairs with: ostraka admin heal status --wait")
 	}
-	return f.Finish(err, "the scrub of "+cli.CountOf(int64(len(drives)), "drive")+" found no damage")
+	return f.Finish(err, "the scrub of "+english.Plural(len(drives), "drive", "")+" found no damage")
 }

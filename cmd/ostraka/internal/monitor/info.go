@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -115,7 +116,7 @@ func printDelivery(w io.Writer, d *admin.Delivery) {
 			printed++
 		}
 		if total > printed {
-			fmt.Fprintf(w, "FAILING\t%s in total\n", cli.CountOf(int64(total), noun))
+			fmt.Fprintf(w, "FAILING\t%s in total\n", english.Plural(total, noun, ""))
 		}
 	}
 	printKind(admin.TargetReplication, "replication destination", d.FailingDestinations)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -148,7 +149,7 @@ func (r rewinder) dryRun(ctx context.Context) error {
 		fmt.Fprintf(r.Process.Stdout, "dry run, nothing was changed: %s\n", describeRewindCounts(&counts))
 	}
 	if counts.Failed > 0 {
-		return errs.E("admin", errs.Precondition, cli.CountOf(counts.Failed, "key")+" cannot be restored")
+		return errs.E("admin", errs.Precondition, english.Plural(int(counts.Failed), "key", "")+" cannot be restored")
 	}
 	return nil
 }
@@ -210,7 +211,7 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 		if x.Active() && x.Error != "" {
 			r.Line("waiting: "+cli.OneLine(x.Error), x.Error)
 		} else if x.Active() && x.Checked > 0 && x.Counts.Keys() == 0 {
-			r.Line("checking: "+cli.CountOf(x.Checked, "key"), "checking")
+			r.Line("checking: "+english.Plural(int(x.Checked), "key", ""), "checking")
 		} else if x.Active() {
 			r.Line(x.State+": "+describeRewindCounts(&x.Counts), x.State)
 		}
@@ -231,7 +232,7 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 	case x.State == admin.RewindCanceled:
 		return errs.E("admin", errs.Canceled, "the rewind was canceled before all keys were processed")
 	case missed > 0:
-		return errs.E("admin", errs.Precondition, cli.CountOf(missed, "key")+" could not be restored")
+		return errs.E("admin", errs.Precondition, english.Plural(int(missed), "key", "")+" could not be restored")
 	}
 	return nil
 }
@@ -280,7 +281,7 @@ func printRewindKeys(w io.Writer, keys []admin.RewindKey, dryRun bool) {
 }
 
 func describeRewindCounts(c *admin.RewindCounts) string {
-	text := fmt.Sprintf("%s, %s restored (%s, %s copied), %s deleted, %s unchanged", cli.CountOf(c.Keys(), "key"),
+	text := fmt.Sprintf("%s, %s restored (%s, %s copied), %s deleted, %s unchanged", english.Plural(int(c.Keys()), "key", ""),
 		humanize.Comma(c.Restored), cli.BytesOf(c.RestoredBytes), cli.BytesOf(c.CopiedBytes), humanize.Comma(c.Deleted), humanize.Comma(c.Unchanged))
 	add := func(n int64, label string) {
 		if n > 0 {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -68,14 +69,14 @@ the command prints one JSON line for each page of results.`,
 			})
 			if err == nil && !asJSON && sum.excluded > 0 {
 				fmt.Fprintf(p.Stdout, "excluded %s from the comparison, because version deletions and lifecycle actions are not replicated. Examples:\n",
-					cli.CountOf(sum.excluded, "key"))
+					english.Plural(int(sum.excluded), "key", ""))
 				printKeyProblems(p.Stdout, q.Bucket, sum.examples)
 			}
 			switch {
 			case err != nil:
 				return err
 			case sum.problems > 0:
-				return errs.E("admin", errs.Precondition, fmt.Sprintf("the buckets differ in %s", cli.CountOf(sum.problems, "key")))
+				return errs.E("admin", errs.Precondition, fmt.Sprintf("the buckets differ in %s", english.Plural(int(sum.problems), "key", "")))
 			case !asJSON:
 				_, err = fmt.Fprintf(p.Stdout, "no differences in %s\n", sum)
 			}
@@ -127,7 +128,7 @@ type pageSum struct {
 const maxExamples = 20
 
 func (s pageSum) String() string {
-	return cli.CountOf(s.versions, "version") + ", " + cli.BytesOf(s.bytes)
+	return english.Plural(int(s.versions), "version", "") + ", " + cli.BytesOf(s.bytes)
 }
 
 // followPages requests the pages of a bucket, and prints their problems and notes as they arrive.

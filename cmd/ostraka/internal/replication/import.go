@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -152,7 +153,7 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *admin.I
 		}
 	}
 	fmt.Fprintf(out, "dry run: %s in %s; %s; nothing was changed\n",
-		total, cli.CountOf(int64(len(first.Buckets)), "bucket"), cli.CountOf(total.problems, "problem"))
+		total, english.Plural(len(first.Buckets), "bucket", ""), english.Plural(int(total.problems), "problem", ""))
 	return refusal
 }
 
@@ -293,7 +294,7 @@ func importProgress(x *admin.Import) string {
 		parts = append(parts, fmt.Sprintf("%.1f%%", 100**x.Progress))
 	}
 	if parts = append(parts, sum.String()); sum.problems > 0 {
-		parts = append(parts, cli.CountOf(sum.problems, "problem"))
+		parts = append(parts, english.Plural(int(sum.problems), "problem", ""))
 	}
 	if outage := importOutage(x); outage != "" {
 		parts = append(parts, outage)
@@ -321,7 +322,7 @@ func importOutcome(x *admin.Import, buckets []string, failure string) error {
 	case cause != "":
 		return errs.E("admin", errs.Unavailable, failure+": "+cli.OneLine(cause))
 	case problems > 0:
-		return errs.E("admin", errs.Precondition, failure+": "+cli.CountOf(problems, "problem")+" with keys or settings")
+		return errs.E("admin", errs.Precondition, failure+": "+english.Plural(int(problems), "problem", "")+" with keys or settings")
 	}
 	return nil
 }

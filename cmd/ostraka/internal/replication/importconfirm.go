@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -34,7 +35,7 @@ copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 				if err := p.MayGoOn(sure, asJSON); err != nil {
 					return err
 				}
-				fmt.Fprintf(p.Stdout, "this permanently deletes %s from the bucket %s\n", cli.CountOf(q.Copies, "version"), q.Bucket)
+				fmt.Fprintf(p.Stdout, "this permanently deletes %s from the bucket %s\n", english.Plural(int(q.Copies), "version", ""), q.Bucket)
 				if err := p.Ask(sure); err != nil {
 					return err
 				}

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -74,7 +75,7 @@ func printMinIOFiles(w io.Writer, f *admin.MinIOFiles) error {
 		verb = "would delete"
 		printMinIOWarnings(w, f)
 	}
-	_, err := fmt.Fprintf(w, "%s %s of MinIO; %s kept\n", verb, cli.CountOf(f.Objects, "object"), cli.CountOf(f.Kept, "skipped or changed item"))
+	_, err := fmt.Fprintf(w, "%s %s of MinIO; %s kept\n", verb, english.Plural(int(f.Objects), "object", ""), english.Plural(int(f.Kept), "skipped or changed item", ""))
 	return err
 }
 
@@ -84,7 +85,7 @@ func printMinIOWarnings(w io.Writer, f *admin.MinIOFiles) {
 		fmt.Fprintln(w, cli.OneLine(change))
 	}
 	if f.ChangeCount > 0 {
-		fmt.Fprintf(w, "%s in MinIO since the conversion (%d listed)\n", cli.CountOf(f.ChangeCount, "change"), len(f.Changes))
+		fmt.Fprintf(w, "%s in MinIO since the conversion (%d listed)\n", english.Plural(int(f.ChangeCount), "change", ""), len(f.Changes))
 	}
 	if f.AcceptedLoss {
 		fmt.Fprintln(w, "warning: this store has lost data, which MinIO's files may still have")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -251,7 +252,7 @@ func howToIncludeExisting(b *admin.BucketReplication, r *admin.ReplicationRule) 
 // printLostVersions lists the versions that were lost before they reached a destination, if any.
 func printLostVersions(w io.Writer, bucket string, d *admin.ReplicationStatus) {
 	if d.LostVersions > 0 {
-		fmt.Fprintf(w, "\n%s to %s: %s lost before replication\n", bucket, d.Destination, cli.CountOf(d.LostVersions, "version"))
+		fmt.Fprintf(w, "\n%s to %s: %s lost before replication\n", bucket, d.Destination, english.Plural(int(d.LostVersions), "version", ""))
 		printKeyProblems(w, bucket, d.Lost)
 	}
 }
@@ -261,7 +262,7 @@ func printWithheldDeletions(w io.Writer, bucket string, d *admin.ReplicationStat
 	if d.WithheldDeletions > 0 {
 		fmt.Fprintf(w, "\n%s to %s: %s withheld; the destination may have the only good copy, so copy it back; "+
 			"if you do not need it, run: ostraka admin replication resync %s %s --forget-withheld\n",
-			bucket, d.Destination, cli.CountOf(d.WithheldDeletions, "deletion"), bucket, d.Destination)
+			bucket, d.Destination, english.Plural(int(d.WithheldDeletions), "deletion", ""), bucket, d.Destination)
 		printKeyProblems(w, bucket, d.Withheld)
 	}
 }
@@ -270,7 +271,7 @@ func printWithheldDeletions(w io.Writer, bucket string, d *admin.ReplicationStat
 func describeBacklog(b *admin.BucketReplication) string {
 	var parts []string
 	for _, d := range b.Destinations {
-		text := fmt.Sprintf("%s: %s, %s left (%s)", d.Destination, d.State, cli.CountOf(d.Pending, "change"), cli.BytesOf(d.PendingBytes))
+		text := fmt.Sprintf("%s: %s, %s left (%s)", d.Destination, d.State, english.Plural(int(d.Pending), "change", ""), cli.BytesOf(d.PendingBytes))
 		if d.Error != "" {
 			text += ": " + cli.OneLine(d.Error)
 		}
@@ -436,11 +437,11 @@ func printRulesAndBacklog(w io.Writer, l *admin.ReplicationList) error {
 			printWithheldDeletions(w, b.Bucket, &d)
 			if d.Rechecks > 0 {
 				fmt.Fprintf(w, "\n%s to %s: rechecking %s for delayed requests\n",
-					b.Bucket, d.Destination, cli.CountOf(d.Rechecks, "key"))
+					b.Bucket, d.Destination, english.Plural(int(d.Rechecks), "key", ""))
 			}
 			if d.Failed > 0 {
 				fmt.Fprintf(w, "\n%s to %s: %s failed; fix the cause, and run: ostraka admin replication retry %s\n",
-					b.Bucket, d.Destination, cli.CountOf(d.Failed, "change"), b.Bucket)
+					b.Bucket, d.Destination, english.Plural(int(d.Failed), "change", ""), b.Bucket)
 				printKeyProblems(w, b.Bucket, d.Failures)
 			}
 		}

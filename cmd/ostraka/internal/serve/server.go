@@ -21,6 +21,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
@@ -301,7 +302,7 @@ func banner(w io.Writer, version string, cfg *config.Server, at, console net.Add
 		fmt.Fprintf(t, "  drives\t%s\n", strings.Join(lines, "\n  \t"))
 	}
 	if s.Nodes > 0 {
-		fmt.Fprintf(t, "  cluster\t%s, %s with %s", s.Cluster, cli.CountOf(int64(s.Nodes), "node"), drives(len(s.Layout.Drives())))
+		fmt.Fprintf(t, "  cluster\t%s, %s with %s", s.Cluster, english.Plural(s.Nodes, "node", ""), drives(len(s.Layout.Drives())))
 		if cfg.Role != config.GatewayRole { // A gateway cannot issue certificates to joining nodes.
 			fmt.Fprintf(t, "; add nodes with --join %s", cfg.Advertise)
 		}
@@ -309,7 +310,7 @@ func banner(w io.Writer, version string, cfg *config.Server, at, console net.Add
 	}
 	if s.Expected.Nodes > 0 {
 		fmt.Fprintf(t, "  profile\t%s; the new cluster is waiting until it has %s\n",
-			cmp.Or(profileName(s), "not chosen yet"), cli.CountOf(int64(s.Expected.Nodes), "storage node"))
+			cmp.Or(profileName(s), "not chosen yet"), english.Plural(int(s.Expected.Nodes), "storage node", ""))
 	} else if s.Offline > 0 {
 		fmt.Fprintf(t, "  profile\t%s, but the failure tolerance is reduced: %d of %d drives are not online\n",
 			s.Layout.Profile(), s.Offline, len(s.Layout.Drives()))
@@ -362,7 +363,7 @@ func banner(w io.Writer, version string, cfg *config.Server, at, console net.Add
 
 // describeAlerts returns the banner's line about alerts.
 func describeAlerts(s server.About) string {
-	targets := cli.CountOf(int64(s.AlertTargets), "target")
+	targets := english.Plural(s.AlertTargets, "target", "")
 	switch {
 	case s.AlertTargets == 0 && s.Heartbeat:
 		return "no targets, only a heartbeat"
