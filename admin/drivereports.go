@@ -86,7 +86,8 @@ const drivePollInterval = 30 * time.Second
 // WatchDrives polls the drives until ctx is done, so that the free space of a drive is known after
 // it has gone offline.
 func (h *Handler) WatchDrives(ctx context.Context) {
-	for wait := sampleWait; retry.Sleep(ctx, tick.Within(wait)); wait = min(2*wait, drivePollInterval) {
+	backoff := retry.Backoff{First: sampleWait, Max: drivePollInterval}
+	for wait := backoff.First; retry.Sleep(ctx, tick.Within(wait)); wait = backoff.Next(wait) {
 		h.pollDrives(ctx)
 	}
 }

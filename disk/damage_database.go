@@ -11,6 +11,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk/internal/pebblefile"
 	"github.com/ostraka/ostraka/internal/blocking"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -84,7 +85,7 @@ func (w *damageWatcher) run() {
 			}
 			due = nil
 			if err != nil || !blocks.isEmpty() {
-				delay = min(2*delay, maxReadDelay)
+				delay = retry.Backoff{Max: maxReadDelay}.Next(delay)
 				due = time.After(delay)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
@@ -113,7 +114,7 @@ func (s *startupSweep) run() {
 			if !d.pause(wait) {
 				return
 			}
-			wait = min(2*wait, 24*time.Hour)
+			wait = retry.Backoff{Max: 24 * time.Hour}.Next(wait)
 		case !postponed || !s.awaitFeature(upgrade.DamagedFiles):
 			return // After an error, either the drive is quarantined or the file is left for the next start.
 		}

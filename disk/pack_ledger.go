@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // packLedger tracks which packs need background work. It is only in memory, and is rebuilt from the
@@ -131,7 +133,7 @@ type packRetry struct {
 }
 
 func (b *packRetry) schedule() {
-	b.delay = min(max(2*b.delay, firstPackRetry), maxPackRetry)
+	b.delay = retry.Backoff{First: firstPackRetry, Max: maxPackRetry}.Next(b.delay)
 	b.at = time.Now().Add(b.delay)
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -45,7 +46,7 @@ func (p *failurePause) extend(shortest, longest time.Duration) {
 	if time.Since(p.until) > longest {
 		p.delay = 0
 	}
-	p.delay = min(max(2*p.delay, shortest), longest)
+	p.delay = retry.Backoff{First: shortest, Max: longest}.Next(p.delay)
 	p.until = time.Now().Add(p.delay)
 }
 

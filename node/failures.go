@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // BriefReturn is how long a drive must stay online before its next failure counts as a new one.
@@ -48,7 +50,7 @@ func (h *failureHistory) failed(now time.Time, cause string) {
 
 // postpone schedules the next attempt to open the drive.
 func (h *failureHistory) postpone(now time.Time) {
-	h.delay = min(max(2*h.delay, firstReopenDelay), maxReopenDelay)
+	h.delay = retry.Backoff{First: firstReopenDelay, Max: maxReopenDelay}.Next(h.delay)
 	h.reopenAt = now.Add(h.delay)
 }
 

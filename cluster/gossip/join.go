@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // joiner retries join addresses until each has responded.
@@ -140,7 +142,7 @@ func (j *joiner) try(ctx context.Context, address string) {
 	}
 	p := j.pending[address]
 	t := j.g.cfg.Timing
-	p.delay = min(max(2*p.delay, t.JoinFirst), t.JoinLast)
+	p.delay = retry.Backoff{First: t.JoinFirst, Max: t.JoinLast}.Next(p.delay)
 	p.next = time.Now().Add(p.delay)
 	text := "no node responds to gossip at this address; will retry"
 	if wrongKey(err.Error()) {

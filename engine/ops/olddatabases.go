@@ -182,7 +182,7 @@ func (o *OldDatabases) runPassIfDue(ctx context.Context, d *disk.Drive, lost int
 
 	kept.lost = lost
 	kept.failed = err != nil
-	kept.delay = min(max(2*kept.delay, rebuildPoll, time.Since(started)), maxRestoreDelay)
+	kept.delay = retry.Backoff{First: max(rebuildPoll, time.Since(started)), Max: maxRestoreDelay}.Next(kept.delay)
 	kept.due = time.Now().Add(kept.delay)
 }
 

@@ -66,7 +66,7 @@ func (r *Rebuilds) Run(ctx context.Context) {
 		})
 		r.mu.Unlock()
 
-		delay = min(2*delay, spareRetry)
+		delay = retry.Backoff{Max: spareRetry}.Next(delay)
 		if len(damaged) == 0 {
 			delay = rebuildPoll
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -71,8 +72,9 @@ type Client struct {
 
 	endpoint      *url.URL
 	learnedRegion atomic.Value // a string; the region that the remote has asked for
-	pacer         pacer
-	renewed       func() auth.Credentials // if nil, the credentials never change
+	pacer         retry.Pacer
+	lastAccepted  atomic.Pointer[time.Time] // the time of the last response that was not throttled
+	renewed       func() auth.Credentials   // if nil, the credentials never change
 }
 
 // NewClient returns a client. It sends no request.
@@ -99,7 +101,7 @@ func NewClient(c Config) (*Client, error) {
 	transport.DisableCompression = true
 	transport.ReadBufferSize = 32 << 10
 	client := &http.Client{Transport: &watchedTransport{Transport: transport}, CheckRedirect: outbound.NoRedirects}
-	return &Client{Config: c, HTTP: client, endpoint: u, pacer: pacer{turn: make(chan struct{}, 1)}}, nil
+	return &Client{Config: c, HTTP: client, endpoint: u, pacer: retry.Pacer{MinRate: minRate}}, nil
 }
 
 // CurrentCredentials returns the credentials for the next request. They differ from Config.Credentials
@@ -217,13 +219,21 @@ func (c *Client) sendOnce(ctx context.Context, r request) (*http.Response, error
 	}
 	maps.Copy(req.Header, r.header)
 	req.Header.Set("X-Amz-Content-Sha256", emptySHA256)
+	var permit retry.Permit
 	if c.OutageTimeout > 0 {
-		c.pacer.wait(ctx)
+		if permit, err = c.pacer.Wait(ctx); err != nil {
+			return nil, errs.Wrap(op, err)
+		}
 	}
-	keys, sent := c.CurrentCredentials(), time.Now()
+
+	keys := c.CurrentCredentials()
 	resp, err := c.roundTrip(signer.SignV4(*req, keys.AccessKeyID, keys.Secret, keys.SessionToken, r.region))
 	if e := responseOf(err); err == nil || e.Status != 0 {
-		c.pacer.observe(sent, e.asksToSlowDown())
+		throttled := e.asksToSlowDown()
+		c.pacer.Observe(permit, throttled)
+		if !throttled {
+			c.lastAccepted.Store(new(time.Now()))
+		}
 	}
 	return resp, err
 }

@@ -3,12 +3,10 @@ package remote
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
@@ -22,8 +20,9 @@ const (
 	reportThrottling   = 10 * time.Second // how long a request is throttled before OnOutage is called
 	maxRetryAfter      = 30 * time.Second
 
-	minInterval = time.Millisecond // between paced requests
-	maxInterval = 200 * time.Millisecond
+	// minRate is the lowest rate of paced requests, per second. It keeps a few throttled keys from
+	// stopping the requests for all others.
+	minRate = 5
 )
 
 // ErrOffline means that the remote has not accepted any request for Client.OutageTimeout.
@@ -91,7 +90,7 @@ func (c *Client) Retry(ctx context.Context, f func() error) error {
 		case !errs.Is(err, errs.Unavailable) && !e.page: // A page counts only if the remote itself is online.
 			return err
 		default:
-			retry.Sleep(ctx, jitter(retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Delay(attempt-1)))
+			retry.Sleep(ctx, retry.Jitter(retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}.Delay(attempt-1)))
 			if err := c.awaitOnline(ctx); err != nil {
 				return err
 			}
@@ -99,9 +98,6 @@ func (c *Client) Retry(ctx context.Context, f func() error) error {
 		attempt++
 	}
 }
-
-// jitter returns a random duration between d/2 and 3d/2.
-func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
 
 func (c *Client) reportOutage(cause error) {
 	if c.OnOutage != nil {
@@ -116,13 +112,13 @@ func (c *Client) backOff(ctx context.Context, cause error, n int, since time.Tim
 	case waited <= reportThrottling:
 	case waited <= max(c.OutageTimeout, minThrottleTimeout):
 		c.reportOutage(cause)
-	case c.pacer.acceptedSince(since):
+	case c.acceptedSince(since):
 		c.reportOutage(nil)
 		return cause
 	default:
 		return offline(cause)
 	}
-	delay := jitter(retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}.Delay(n - 1))
+	delay := retry.Jitter(retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}.Delay(n - 1))
 	if seconds, err := strconv.ParseUint(responseOf(cause).Header.Get("Retry-After"), 10, 16); err == nil && c.OutageTimeout > 0 {
 		delay += min(time.Duration(seconds)*time.Second, maxRetryAfter)
 	}
@@ -154,55 +150,12 @@ func (c *Client) awaitOnline(ctx context.Context) error {
 			return offline(err)
 		}
 		c.reportOutage(err)
-		retry.Sleep(ctx, jitter(retry.Backoff{First: 250 * time.Millisecond, Max: 3 * time.Second}.Delay(n)))
+		retry.Sleep(ctx, retry.Jitter(retry.Backoff{First: 250 * time.Millisecond, Max: 3 * time.Second}.Delay(n)))
 	}
 }
 
-// pacer spaces the requests of a client while the remote is throttling. The interval grows by half after
-// a throttled request, and shrinks by 1/16 after an accepted one. The rate thus stays near the limit.
-type pacer struct {
-	turn chan struct{} // holds an element while a request waits to be the next one
-
-	mu       sync.Mutex    // guards the fields below
-	interval time.Duration // 0 if requests are not paced
-	sent     time.Time     // of the last paced request
-	slowed   time.Time     // when the interval last grew
-	accepted time.Time     // of the last request that was not throttled
-}
-
-// wait blocks until a request may be sent, or ctx is done.
-func (p *pacer) wait(ctx context.Context) {
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-	case <-ctx.Done():
-		return
-	}
-	p.mu.Lock()
-	delay := max(p.interval-time.Since(p.sent), 0)
-	p.sent = time.Now().Add(delay)
-	p.mu.Unlock()
-	if delay > 0 {
-		retry.Sleep(ctx, delay)
-	}
-}
-
-// observe records the outcome of a request that was sent at the given time.
-func (p *pacer) observe(sent time.Time, throttled bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case !throttled:
-		if p.accepted, p.interval = time.Now(), p.interval-p.interval/16; p.interval < minInterval/8 {
-			p.interval = 0
-		}
-	case !sent.Before(p.slowed): // Earlier requests were sent at the previous rate.
-		p.interval, p.slowed = min(max(p.interval*3/2, minInterval), maxInterval), time.Now()
-	}
-}
-
-func (p *pacer) acceptedSince(t time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.accepted.After(t)
+// acceptedSince reports whether the remote has answered a request without throttling it after t.
+func (c *Client) acceptedSince(t time.Time) bool {
+	last := c.lastAccepted.Load()
+	return last != nil && last.After(t)
 }

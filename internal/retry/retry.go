@@ -1,9 +1,11 @@
-// Package retry computes exponential backoff delays and waits for them. It does not decide whether
-// to retry, and it adds no jitter: callers do both, so that simulations can supply the randomness.
+// Package retry computes exponential backoff delays, waits for them, and paces the requests to a
+// service that throttles them. A Backoff adds no jitter, so that simulations can supply the
+// randomness.
 package retry
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 )
 
@@ -22,10 +24,13 @@ func (b Backoff) Delay(n int) time.Duration {
 	return b.First << n
 }
 
-// Next returns the delay that follows d: twice d, but at most Max.
+// Next returns the delay that follows d: twice d, but at least First and at most Max.
 func (b Backoff) Next(d time.Duration) time.Duration {
-	return Backoff{First: d, Max: b.Max}.Delay(1)
+	return min(max(2*d, b.First), b.Max)
 }
+
+// Jitter returns a random duration between half of d and one and a half times d.
+func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(d+1) }
 
 // Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {

@@ -14,6 +14,9 @@ func TestDelayDoublesUpToTheMaximum(t *testing.T) {
 		if got := b.Delay(-1); got != want {
 			t.Errorf("%+v.Delay(-1) = %d, want %d", b, got, want)
 		}
+		if got := b.Next(0); got != want {
+			t.Errorf("%+v.Next(0) = %d, want %d", b, got, want)
+		}
 		for n := range 200 {
 			next := min(2*want, b.Max)
 			if b.Delay(n) != want || b.Next(want) != next {

@@ -15,6 +15,7 @@ import (
 	"errors"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -99,7 +100,7 @@ type Transfer struct {
 	// AttributesOnly means that the version must not be created if the destination is missing it.
 	AttributesOnly bool
 	// Pacer spaces the requests to the destination. It may be nil.
-	Pacer *Pacer
+	Pacer *retry.Pacer
 	// Delayed holds the states that a delayed request can produce. It is set for Verify.
 	Delayed []object.Content
 	// Requests replaces Delayed at an ordered destination. It includes those for other versions of the key.

@@ -58,7 +58,7 @@ type lane struct {
 	acks     chan ackRequest
 	changing chan struct{} // holds an element while the destination's state is being changed
 	rules    atomic.Pointer[laneRules]
-	pacer    Pacer
+	pacer    retry.Pacer
 	lookups  *rate.Limiter // for replicas that are known to be missing
 	answered *rate.Limiter // for rechecks of answered requests
 	// unfinished is set if the lane has seen work that it did not finish, so the next walk is urgent.

@@ -117,7 +117,7 @@ const (
 
 // verifyCopy compares the copy of a key with the change that was delivered last, and makes that change
 // pending again if a delayed request may have undone it.
-func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *Pacer) (verdict, error) {
+func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *retry.Pacer) (verdict, error) {
 	if b.Config.Replication() == nil {
 		return intact, nil
 	}
@@ -196,7 +196,7 @@ func (s *Sender) verifyTransfer(ctx context.Context, a metadata.Address, t *Tran
 func (s *Sender) verifyCopies(ctx context.Context, b object.Bucket, status *Status) (pending bool, err error) {
 	keys := slices.Concat(status.doubtful, status.answered)
 	results := make([]verdict, len(keys))
-	var pacer Pacer
+	var pacer retry.Pacer
 	err = parallel.Try(len(results), maxConcurrentReads, func(i int) error {
 		a := addressOf(b.ID, keys[i])
 		k, err := s.marks.Backlog(ctx, a, 0, nil)

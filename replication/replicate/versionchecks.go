@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -40,7 +41,7 @@ func (l *lane) announcer(a metadata.Address, v *object.MarkedVersion, ack *objec
 }
 
 // verifyVersions is like verifyCopy for the versions in c.Requests.
-func (s *Sender) verifyVersions(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *Pacer) (verdict, error) {
+func (s *Sender) verifyVersions(ctx context.Context, a metadata.Address, b object.Bucket, c object.Check, pacer *retry.Pacer) (verdict, error) {
 	versions, err := s.marks.Requested(ctx, a, c)
 	if err != nil {
 		return intact, Unreadable(err)

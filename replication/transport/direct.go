@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/remote"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/replication/replicate"
 )
@@ -16,7 +17,7 @@ import (
 type Direct struct {
 	client *remote.Client
 	to     *destination
-	pacer  replicate.Pacer
+	pacer  retry.Pacer
 }
 
 // Rejection means that the store works, but does not accept one object.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/replication/replicate"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -99,7 +99,7 @@ func probe(ctx context.Context, client *remote.Client, name string) (*site, erro
 
 // read sends a request that changes nothing, and repeats it if the remote asks to slow down.
 func (s *site) read(ctx context.Context, r remote.Request) (resp *remote.Response, err error) {
-	interrupted := new(replicate.Pacer).Do(ctx, func() bool {
+	interrupted := new(retry.Pacer).Do(ctx, func() bool {
 		resp, err = s.Do(ctx, r)
 		return remote.IsThrottled(err)
 	})

@@ -69,7 +69,7 @@ func (b *backoffState) expired(now time.Time) bool {
 
 // extend starts the next backoff. Its delay doubles each time, from minBackoff to maxBackoff.
 func (b *backoffState) extend(now time.Time) {
-	b.delay = max(minBackoff, retry.Backoff{Max: maxBackoff}.Next(b.delay))
+	b.delay = retry.Backoff{First: minBackoff, Max: maxBackoff}.Next(b.delay)
 	b.until = now.Add(b.delay)
 }
 
