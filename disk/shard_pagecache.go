@@ -1,10 +1,10 @@
 package disk
 
 import (
-	"container/list"
 	"sync"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/lru"
 )
 
 const (
@@ -25,14 +25,15 @@ type rereads struct {
 
 	mu sync.Mutex // guards the fields below
 	// The lists are separate, so that shards that are read once cannot displace hot ones.
-	cold, hot recentShards
+	// Their values are the total sizes of all reads.
+	cold, hot lru.Cache[erasure.ShardID, int64]
 }
 
 // shouldCache reports whether the shard is hot.
 func (r *rereads) shouldCache(id erasure.ShardID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.hot.byID[id] != nil
+	return r.hot.Contains(id)
 }
 
 // recordRead adds a client's read of the given number of bytes to the history of a shard.
@@ -42,53 +43,13 @@ func (r *rereads) recordRead(id erasure.ShardID, read, size int64) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	history := readHistory{id: id, charge: max(size, minTrackedSize)}
-	history.bytes = read + r.cold.remove(id) + r.hot.remove(id)
-	if history.bytes >= hotAfter*(size-size/8) { // Readers skip the header and padding.
-		r.hot.add(history, r.budget)
-	} else {
-		r.cold.add(history, r.budget)
-	}
-}
+	readWhileCold, _ := r.cold.Remove(id)
+	readWhileHot, _ := r.hot.Remove(id)
+	read += readWhileCold + readWhileHot
 
-// readHistory records how much of a shard has been read.
-type readHistory struct {
-	id     erasure.ShardID
-	bytes  int64 // total size of all reads
-	charge int64 // bytes that the shard counts against the budget
-}
-
-// recentShards is a list of histories that drops the least recently added ones. The zero value is
-// empty.
-type recentShards struct {
-	order   list.List // of readHistory, newest first
-	byID    map[erasure.ShardID]*list.Element
-	charged int64
-}
-
-// add inserts the history of a shard that is not in the list.
-func (s *recentShards) add(history readHistory, budget int64) {
-	if history.charge > budget {
-		return
+	list := &r.cold
+	if read >= hotAfter*(size-size/8) { // Readers skip the header and padding.
+		list = &r.hot
 	}
-	for s.charged+history.charge > budget {
-		s.remove(s.order.Back().Value.(readHistory).id)
-	}
-	if s.byID == nil {
-		s.byID = make(map[erasure.ShardID]*list.Element)
-	}
-	s.byID[history.id] = s.order.PushFront(history)
-	s.charged += history.charge
-}
-
-// remove drops the history of a shard, if there is one, and returns the number of bytes read.
-func (s *recentShards) remove(id erasure.ShardID) int64 {
-	element := s.byID[id]
-	if element == nil {
-		return 0
-	}
-	history := s.order.Remove(element).(readHistory)
-	delete(s.byID, id)
-	s.charged -= history.charge
-	return history.bytes
+	list.Add(id, read, max(size, minTrackedSize), r.budget)
 }

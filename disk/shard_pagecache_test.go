@@ -84,7 +84,7 @@ func TestReadHistoryIsBounded(t *testing.T) {
 	for n := range 10 * limit {
 		r.recordRead(trackedShard(n), int64(1+n%2)<<10, 1<<10)
 	}
-	if cold, hot := len(r.cold.byID), len(r.hot.byID); cold != limit || hot != limit {
+	if cold, hot := r.cold.Len(), r.hot.Len(); cold != limit || hot != limit {
 		t.Errorf("%d cold and %d hot shards are tracked, want %d of each", cold, hot, limit)
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/lru"
 	"github.com/ostraka/ostraka/internal/outbound"
 )
 
@@ -66,12 +67,12 @@ type Verifier struct {
 	dial    outbound.DialFunc // If set, it replaces the network and the address guard. Only tests set it.
 
 	mu      sync.Mutex // guards issuers
-	issuers map[string]*keyCache
+	issuers lru.Cache[string, *keyCache]
 }
 
 // New returns a Verifier. If private is true, issuers may use private addresses and plain HTTP.
 func New(private bool, now func() time.Time) *Verifier {
-	return &Verifier{private: private, now: now, issuers: map[string]*keyCache{}}
+	return &Verifier{private: private, now: now}
 }
 
 // Of returns a token's issuer without verifying the token, or "" if the token is malformed.
@@ -177,10 +178,7 @@ func (by Issuer) cacheKey() string {
 func (v *Verifier) cached(by Issuer) *keyCache {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	cache := v.issuers[by.cacheKey()]
-	if cache != nil {
-		cache.used = v.now()
-	}
+	cache, _ := v.issuers.Get(by.cacheKey())
 	return cache
 }
 
@@ -191,25 +189,10 @@ func (v *Verifier) cacheOf(by Issuer) (*keyCache, error) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	cache := v.issuers[by.cacheKey()]
-	if cache == nil {
-		if len(v.issuers) >= maxIssuers {
-			v.evictLeastRecentlyUsed()
-		}
+	cache, ok := v.issuers.Get(by.cacheKey())
+	if !ok {
 		cache = &keyCache{url: by.URL, client: v.newHTTPClient(by), now: v.now}
-		v.issuers[by.cacheKey()] = cache
+		v.issuers.Add(by.cacheKey(), cache, 1, maxIssuers)
 	}
-	cache.used = v.now()
 	return cache, nil
-}
-
-// evictLeastRecentlyUsed removes one issuer from the cache. The caller holds mu.
-func (v *Verifier) evictLeastRecentlyUsed() {
-	oldest := ""
-	for key, cache := range v.issuers {
-		if oldest == "" || cache.used.Before(v.issuers[oldest].used) {
-			oldest = key
-		}
-	}
-	delete(v.issuers, oldest)
 }

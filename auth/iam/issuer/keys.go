@@ -33,7 +33,6 @@ type keyCache struct {
 	url    string
 	client *http.Client
 	now    func() time.Time
-	used   time.Time // the time of the last lookup; Verifier.mu guards it
 
 	mu       sync.Mutex // guards the fields below
 	state    keyState
