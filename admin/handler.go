@@ -22,6 +22,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/blocking"
+	"github.com/ostraka/ostraka/internal/coalesce"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
 	"github.com/ostraka/ostraka/node"
@@ -166,7 +167,7 @@ type Handler struct {
 	replacing        blocking.Mutex // serializes changes to the set of drives; guards no field
 	tuning           blocking.Mutex // serializes changes to the settings; guards no field
 	profiling        sync.Mutex     // held while a profile is recorded; guards no field
-	outstandingCache outstandingCache
+	outstandingCache coalesce.Cache[health.Outstanding]
 	driveReports     atomic.Pointer[driveReport]
 	trialPlan        trialPlan
 }

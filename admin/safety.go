@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/internal/blocking"
+	"github.com/ostraka/ostraka/internal/coalesce"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -142,13 +142,6 @@ func (h *Handler) inService(num uint16) bool {
 	return slices.ContainsFunc(h.Drives.Status(), func(p node.PathStatus) bool { return p.Known && p.Open && p.Num == num })
 }
 
-// outstandingCache caches the pending repairs, because counting them reads lists from every drive.
-type outstandingCache struct {
-	mu    blocking.Mutex // guards the fields below; held while counting
-	last  health.Outstanding
-	until time.Time // expiry of last, for status displays
-}
-
 // The pending repairs are cached for recentFor, or for recentFactor times as long as it took to
 // count them if that is longer. Counting therefore takes at most a fifth of the time.
 const (
@@ -163,24 +156,21 @@ func (h *Handler) outstanding(ctx context.Context, fresh bool) health.Outstandin
 	if fresh {
 		wait = decisionTimeout
 	}
-	h.outstandingCache.mu.Lock()
-	defer h.outstandingCache.mu.Unlock()
-	begun := h.Now()
-	if !fresh && begun.Before(h.outstandingCache.until) {
-		return h.outstandingCache.last
-	}
-	ctx, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	var polling sync.WaitGroup
-	polling.Go(func() { h.pollDrives(ctx) })
-	h.outstandingCache.last = h.Healer.Outstanding(ctx)
-	polling.Wait()
-	now := h.Now()
-	h.outstandingCache.until = now.Add(recentFor)
+	reuse := coalesce.Reuse{For: recentFor, Fresh: fresh, Now: h.Now}
 	if h.Nodes == nil { // In a cluster, each node limits the time that it spends counting.
-		h.outstandingCache.until = now.Add(max(recentFor, recentFactor*now.Sub(begun)))
+		reuse.Factor = recentFactor
 	}
-	return h.outstandingCache.last
+
+	// The wait is never canceled, because an empty result would mean that nothing is missing.
+	result, _ := h.outstandingCache.Get(context.WithoutCancel(ctx), reuse, func() (health.Outstanding, error) {
+		ctx, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		var polling sync.WaitGroup
+		defer polling.Wait()
+		polling.Go(func() { h.pollDrives(ctx) })
+		return h.Healer.Outstanding(ctx), nil
+	})
+	return result
 }
 
 // decisionTimeout limits the time spent counting pending repairs for the response to a command.

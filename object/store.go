@@ -215,7 +215,7 @@ func New(c Config) *Store {
 	c.RecodeAfter = cmp.Or(c.RecodeAfter, time.Hour)
 	s := &Store{c: c, meta: c.Meta, control: c.Control, drives: c.Drives, coders: c.Coders, encoder: c.Encoder,
 		pool: c.Buffers, log: c.Logger, now: c.Now, cache: newBlockCache(c.CacheBytes, c.Buffers),
-		cleanSlots: make(chan struct{}, maxCleanups), usage: usageCache{turn: make(chan struct{}, 1), page: usagePage}}
+		cleanSlots: make(chan struct{}, maxCleanups), usage: usageCache{page: usagePage}}
 	s.hashing = newHashScheduler(s.pool)
 	s.driveUsage.init(s)
 	s.deletions.init()

@@ -2,9 +2,9 @@ package object
 
 import (
 	"context"
-	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/coalesce"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
@@ -18,21 +18,8 @@ const (
 
 // usageCache caches the last result of ListUsage.
 type usageCache struct {
-	turn chan struct{} // holds one element while a count is running
-	page int           // versions listed between pauses
-
-	mu   sync.Mutex // guards last
-	last *Usage
-}
-
-func (c *usageCache) get(now time.Time) (Usage, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.last == nil {
-		return Usage{}, false
-	}
-	age := now.Sub(c.last.At)
-	return *c.last, age >= 0 && age < max(usageCacheTime, 10*c.last.Took)
+	coalesce.Cache[Usage]
+	page int // versions listed between pauses
 }
 
 // ListUsage computes the usage of every bucket by listing all versions from a quorum, with pauses
@@ -42,24 +29,13 @@ func (c *usageCache) get(now time.Time) (Usage, bool) {
 // fresh is set, a cached result is used only if it was started after the call. The count stops when
 // ctx is done.
 func (s *Store) ListUsage(ctx context.Context, fresh bool) (Usage, error) {
+	reuse := coalesce.Reuse{For: usageCacheTime, Factor: 10, Fresh: fresh, Now: s.now}
+	u, err := s.usage.Get(ctx, reuse, func() (Usage, error) { return s.listUsage(ctx) })
+	return u, errs.Wrap("object.Usage", err)
+}
+
+func (s *Store) listUsage(ctx context.Context) (Usage, error) {
 	const op = "Usage"
-	calledAt := s.now()
-	known := func() (Usage, bool) {
-		u, ok := s.usage.get(s.now())
-		return u, ok && (!fresh || !u.At.Before(calledAt))
-	}
-	if u, ok := known(); ok {
-		return u, nil
-	}
-	select {
-	case s.usage.turn <- struct{}{}:
-		defer func() { <-s.usage.turn }()
-	case <-ctx.Done():
-		return Usage{}, errs.Wrap("object."+op, ctx.Err())
-	}
-	if u, ok := known(); ok {
-		return u, nil // computed by the previous holder of the turn
-	}
 	u := Usage{At: s.now(), Listed: true}
 	started := time.Now()
 	for _, b := range s.control.Buckets() {
@@ -73,9 +49,6 @@ func (s *Store) ListUsage(ctx context.Context, fresh bool) (Usage, error) {
 		u.Buckets = append(u.Buckets, usageOf(&b, n))
 	}
 	u.Took, u.Exact = time.Since(started), u.At
-	s.usage.mu.Lock()
-	s.usage.last = &u
-	s.usage.mu.Unlock()
 	return u, nil
 }
 

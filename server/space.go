@@ -2,10 +2,10 @@ package server
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/coalesce"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 )
@@ -13,7 +13,7 @@ import (
 // spaceReporter computes the storage space that S3 clients see.
 type spaceReporter struct {
 	*stack
-	last atomic.Pointer[spaceSample]
+	samples coalesce.Cache[spaceSample]
 }
 
 // visibleSpace implements s3api.Config.Space. It reports the quota that leaves the least space, or
@@ -44,7 +44,6 @@ func (s *spaceReporter) visibleSpace(ctx context.Context, b bucket.Bucket, accou
 // spaceSample is a result of admin.Handler.UsableSpace.
 type spaceSample struct {
 	total, free uint64
-	at          time.Time
 }
 
 // spaceSampleLifetime is how long a spaceSample is reused. Many clients send HEAD, and then a GET
@@ -53,11 +52,13 @@ const spaceSampleLifetime = time.Minute
 
 // clusterSpace returns the usable capacity of the cluster and its free part, in bytes.
 func (s *spaceReporter) clusterSpace(ctx context.Context) (total, free uint64) {
-	if last := s.last.Load(); last != nil && time.Since(last.at) < spaceSampleLifetime {
-		return last.total, last.free
-	}
-	if total, free = s.admin.UsableSpace(ctx); total > 0 && ctx.Err() == nil {
-		s.last.Store(&spaceSample{total, free, time.Now()})
-	}
-	return total, free
+	// The caller detects a failure by the missing capacity.
+	sample, _ := s.samples.Get(ctx, coalesce.Reuse{For: spaceSampleLifetime}, func() (spaceSample, error) {
+		total, free := s.admin.UsableSpace(ctx)
+		if total == 0 {
+			return spaceSample{}, errs.E("server", errs.Unavailable, "the drives have not reported their capacity")
+		}
+		return spaceSample{total: total, free: free}, ctx.Err()
+	})
+	return sample.total, sample.free
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/internal/coalesce"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep"
@@ -93,8 +94,8 @@ type Health struct {
 	c       HealthConfig
 	started time.Time
 
-	own       cached[*report] // this process's report
-	collected cached[reports]
+	own       coalesce.Cache[*report] // this process's report
+	collected coalesce.Cache[reports]
 }
 
 // NewHealth returns a Health, and starts serving this process's report to the others.
@@ -104,27 +105,13 @@ func NewHealth(c HealthConfig) *Health {
 	return h
 }
 
-// cached is a value that concurrent callers share until it expires.
-type cached[T any] struct {
-	once sync.Once // creates lock
-	// lock guards the fields below, and is held while the value is computed. It is a channel, because
-	// computing waits for other nodes, and a simulation's time stops while a goroutine waits for a mutex.
-	lock  chan struct{}
-	value T
-	until time.Time
-}
-
-// get returns the value, and calls compute if it has expired. The new value is valid for reportTTL,
-// or for rest times as long as it took to compute, if that is longer.
-func (c *cached[T]) get(rest time.Duration, compute func() T) T {
-	c.once.Do(func() { c.lock = make(chan struct{}, 1) })
-	c.lock <- struct{}{}
-	defer func() { <-c.lock }()
-	if begun := time.Now(); !begun.Before(c.until) {
-		c.value = compute()
-		c.until = time.Now().Add(max(reportTTL, rest*time.Since(begun)))
-	}
-	return c.value
+// reuseReport returns the value in cache, and calls compute if it has expired. A value is valid for
+// reportTTL, or for factor times as long as it took to compute, if that is longer.
+func reuseReport[T any](cache *coalesce.Cache[T], factor int, compute func() T) T {
+	reuse := coalesce.Reuse{For: reportTTL, Factor: factor}
+	// Get cannot fail, because compute does not, and nothing cancels the wait.
+	value, _ := cache.Get(context.Background(), reuse, func() (T, error) { return compute(), nil })
+	return value
 }
 
 // serve implements peer.MethodDrives.
@@ -181,7 +168,7 @@ func (h *Health) report(ctx context.Context, q reportRequest) *report {
 		r = *read(ctx)
 		r.StartObstacles = h.c.StartObstacles()
 	} else {
-		r = *h.own.get(2, func() *report { return read(context.WithoutCancel(ctx)) })
+		r = *reuseReport(&h.own, 2, func() *report { return read(context.WithoutCancel(ctx)) })
 	}
 	r.Status = h.Runner.Status()
 	r.Lost, r.MoreLost = h.Runner.Lost()
@@ -314,7 +301,7 @@ func driveNumbers(st *cluster.State, id disk.ID) (list []uint16) {
 
 // recent returns reports for display. It waits for at most reportTimeout.
 func (h *Health) recent() reports {
-	return h.collected.get(0, func() reports { return h.collect(context.Background(), false) })
+	return reuseReport(&h.collected, 0, func() reports { return h.collect(context.Background(), false) })
 }
 
 // Outstanding implements admin.Healer. The drives of a node that did not report are Silent.

@@ -1,7 +1,8 @@
-// Package coalesce lets concurrent requests share one call, without returning stale results.
+// Package coalesce lets concurrent requests share one call.
 //
-// Unlike with singleflight, a request never receives the result of a call that started before the
-// request. It waits for the next call, which it shares with all other waiting requests.
+// Unlike with singleflight, a request to a Queue never receives the result of a call that started before
+// the request. It waits for the next call, which it shares with all other waiting requests. A Cache
+// also reuses earlier results, for as long as each request allows.
 package coalesce
 
 import (
