@@ -148,6 +148,13 @@ func TestBucketPoliciesAreReadAsOnMinIO(t *testing.T) {
 			t.Errorf("%s was stored as %s", text, stored)
 		}
 	}
+	fields := strings.Trim(allowReading, "{}")
+	for _, statement := range []string{`{"Sid": null, ` + fields + `}`, `{` + fields + `, "NotResource":null, "Sid":null}`} {
+		text := `{"Id":null,"Version":"2012-10-17","Statement":[` + statement + "]}"
+		if stored, _ := StoredBucketPolicy("bkt", text, ""); !anonymousMay(t, stored, "s3:GetObject bkt/k") {
+			t.Errorf("%s was stored as %s", text, stored)
+		}
+	}
 	for text, want := range map[string]bool{
 		policyText(): true,
 		` {"ID":"","Version":"2012-10-17","Statement":null}`: true,

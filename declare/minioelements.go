@@ -17,8 +17,17 @@ import (
 var emptyElement = regexp.MustCompile(`"Action"\s*:\s*(?:null|\[\s*\])\s*,\s*("NotAction")|` +
 	`"Resource"\s*:\s*(?:null|\[\s*\])\s*,\s*("NotResource")`)
 
-// withoutEmptyElements converts a policy as MinIO stores and returns it to the form that it was sent in.
-func withoutEmptyElements(text string) string { return emptyElement.ReplaceAllString(text, "$1$2") }
+// nullElement matches an optional element whose value is null, with the comma after or before it.
+// Applications that serialize an object send these, and MinIO ignores them.
+var nullElement = regexp.MustCompile(nullMember + `\s*,|,\s*` + nullMember)
+
+const nullMember = `"(?:Sid|Id|ID|NotResource|NotPrincipal)"\s*:\s*null`
+
+// withoutEmptyElements removes the empty elements that MinIO writes or accepts from a policy.
+func withoutEmptyElements(text string) string {
+	text = nullElement.ReplaceAllString(text, "")
+	return emptyElement.ReplaceAllString(text, "$1$2")
+}
 
 // trimAllow removes values from an invalid Allow of a bucket policy: the names of users, the action
 // s3:ListAllMyBuckets and the resource BUCKET/. It returns the removed values, and nil for a statement

@@ -4,6 +4,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/upgrade"
+	"github.com/ostraka/ostraka/object"
 )
 
 // The location of the document that holds the compatibility mode. Its value is that of --compat.
@@ -53,7 +54,11 @@ func (e Env) DefaultCORSOrigins() []string {
 	return nil
 }
 
-// AcceptsReservedSuffixes reports whether new buckets can have the name suffixes that AWS reserves.
-func (e Env) AcceptsReservedSuffixes() bool {
-	return e.MinIOMode() && e.Control.State().Supports(upgrade.ReservedSuffixes)
+// AcceptsReservedName reports whether a new bucket can have a name with a prefix or a suffix that AWS
+// reserves.
+func (e Env) AcceptsReservedName(name string) bool {
+	if object.HasReservedPrefix(name) && !e.Control.State().Supports(upgrade.ReservedPrefixes) {
+		return false
+	}
+	return e.MinIOMode()
 }

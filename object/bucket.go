@@ -28,13 +28,15 @@ var neverReduced = bucket.Parse(map[string][]byte{placement.NoReduced: []byte("1
 func (s *Store) CreateBucket(ctx context.Context, name string, o CreateBucketOptions) (Bucket, error) {
 	const op = "CreateBucket"
 	if !ValidBucketName(name) {
-		if !o.AllowReservedSuffix || !WellFormedBucketName(name) {
+		if !o.AllowReservedName || !WellFormedBucketName(name) {
 			return Bucket{}, fail(op, &Failure{Reason: ErrInvalidBucketName, Bucket: name})
 		}
 		if _, exists := s.control.Bucket(name); !exists && IsViewName(name) {
 			return Bucket{}, fail(op, &Failure{Reason: ErrInvalidBucketName, Bucket: name, Message: "The name is reserved for a view of a bucket"})
 		}
-		if err := s.requireFeature(op, upgrade.ReservedSuffixes); err != nil {
+	}
+	if HasReservedPrefix(name) {
+		if err := s.requireFeature(op, upgrade.ReservedPrefixes); err != nil {
 			return Bucket{}, err
 		}
 	}

@@ -1,7 +1,6 @@
 package object
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 )
@@ -16,11 +15,18 @@ var (
 // must not contain adjacent dots, look like an IP address, or use a prefix or suffix that AWS
 // reserves. https://docs.aws.amazon.com/AmazonS3/latest/userguide/bucketnamingrules.html
 func ValidBucketName(name string) bool {
-	return WellFormedBucketName(name) && !slices.ContainsFunc(reservedSuffixes, func(s string) bool { return strings.HasSuffix(name, s) })
+	hasReservedSuffix := slices.ContainsFunc(reservedSuffixes, func(s string) bool { return strings.HasSuffix(name, s) })
+	return WellFormedBucketName(name) && !HasReservedPrefix(name) && !hasReservedSuffix
 }
 
-// WellFormedBucketName is like ValidBucketName, but accepts the reserved suffixes. Use it to check
-// the name of a bucket that may already exist; see CreateBucketOptions.AllowReservedSuffix.
+// HasReservedPrefix reports whether a bucket name starts with a prefix that AWS reserves. Creating
+// such a bucket requires upgrade.ReservedPrefixes.
+func HasReservedPrefix(name string) bool {
+	return slices.ContainsFunc(reservedPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
+}
+
+// WellFormedBucketName is like ValidBucketName, but accepts the reserved prefixes and suffixes. Use it
+// to check the name of a bucket that may already exist; see CreateBucketOptions.AllowReservedName.
 func WellFormedBucketName(name string) bool {
 	if len(name) < 3 || len(name) > 63 {
 		return false
@@ -39,10 +45,7 @@ func WellFormedBucketName(name string) bool {
 			return false
 		}
 	}
-	if a, err := netip.ParseAddr(name); err == nil && a.Is4() || ipLike(name) {
-		return false
-	}
-	return !slices.ContainsFunc(reservedPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
+	return !ipLike(name)
 }
 
 // ipLike reports whether name is four groups of digits. AWS rejects that form regardless of the

@@ -117,3 +117,16 @@ func TestBucketsAreConfiguredOnceTheUpgradeIsFinalized(t *testing.T) {
 		t.Errorf("the bucket has %v, %v", b.Config, err)
 	}
 }
+
+func TestReservedPrefixNeedsAFinalizedUpgrade(t *testing.T) {
+	s := newStack(t, stackOptions{})
+	o := CreateBucketOptions{Owner: "owner", AllowReservedName: true}
+	s.c.Features = upgrade.At(upgrade.ReservedPrefixes.Version() - 1)
+	if _, err := s.Store.CreateBucket(t.Context(), "xn--abc", o); !errs.Is(err, errs.Unsupported) {
+		t.Errorf("before the upgrade is finalized: got %v, want an error of kind Unsupported", err)
+	}
+
+	s.c.Features = upgrade.At(upgrade.ReservedPrefixes.Version())
+	_, err := s.Store.CreateBucket(t.Context(), "xn--abc", o)
+	noError(t, err)
+}

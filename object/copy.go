@@ -170,7 +170,7 @@ func (s *Store) source(ctx context.Context, op string, bucket Bucket, key string
 	case err != nil:
 	case r != nil && src.Offset+src.Length <= r.Last:
 		err = fail(op, &Failure{Reason: ErrInvalidRange, Bucket: bucket.Name, Key: key, Size: src.Info.Size})
-	case src.Length > MaxPutSize:
+	case src.Length > MaxPutSize && !o.Put.Oversized:
 		err = fail(op, &Failure{Reason: ErrCopySource, Bucket: bucket.Name, Key: key, Size: src.Length})
 	}
 	if err != nil {

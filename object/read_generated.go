@@ -11,7 +11,7 @@ func (o *GetOptions) Select(info *Info) (offset, length int64, partial bool, err
 	case f.Reason != nil:
 	case o.PartNumber > 1:
 		f.Reason, f.PartNumber = ErrInvalidPartNumber, 1
-	case o.Range != nil && o.ifRangeMatches(v):
+	case o.rangeApplies(v):
 		if offset, length, partial = o.Range.resolve(info.Size); partial {
 			return offset, length, true, nil
 		}

@@ -216,7 +216,7 @@ func (s *Store) prepareResponse(
 	switch {
 	case o.PartNumber != 0:
 		err = obj.selectPart(op, v, o.PartNumber)
-	case o.Range != nil && o.ifRangeMatches(v):
+	case o.rangeApplies(v):
 		err = obj.selectRange(op, v, o)
 	}
 	if err != nil {

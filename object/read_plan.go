@@ -46,6 +46,15 @@ func (o *Object) matchPart(op string, v *metadata.Version) error {
 	return nil
 }
 
+// rangeApplies reports whether a read of v is restricted to o.Range. A suffix of an empty object is
+// the whole object (RFC 9110, section 14.1.1), which no Content-Range can express.
+func (o *GetOptions) rangeApplies(v *metadata.Version) bool {
+	if o.Range == nil || o.Range.Suffix > 0 && v.Size == 0 {
+		return false
+	}
+	return o.ifRangeMatches(v)
+}
+
 // ifRangeMatches evaluates If-Range, which keeps a client from combining ranges of different
 // versions.
 func (o *GetOptions) ifRangeMatches(v *metadata.Version) bool {

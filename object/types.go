@@ -47,9 +47,8 @@ type CreateBucketOptions struct {
 	// Documents holds the initial configuration documents by name. As in SetBucketConfig, the
 	// cluster must support their features.
 	Documents map[string][]byte
-	// AllowReservedSuffix accepts a name with a suffix that AWS reserves, as MinIO does. The cluster
-	// must support upgrade.ReservedSuffixes.
-	AllowReservedSuffix bool
+	// AllowReservedName accepts a name with a prefix or a suffix that AWS reserves, as MinIO does.
+	AllowReservedName bool
 }
 
 // Info describes one version of an object.

@@ -48,7 +48,7 @@ func TestViewIsNamedByIDIfItsNameIsTooLongOrTaken(t *testing.T) {
 	ctx := t.Context()
 	at := time.Date(2027, 1, 1, 13, 0, 0, 999, time.FixedZone("", 3600))
 	taken := "old-20270101t120000z-s3alias"
-	_, err := s.CreateBucket(ctx, taken, CreateBucketOptions{Owner: "o", AllowReservedSuffix: true})
+	_, err := s.CreateBucket(ctx, taken, CreateBucketOptions{Owner: "o", AllowReservedName: true})
 	if !errors.Is(err, ErrInvalidBucketName) {
 		t.Errorf("creating %s returned %v, want %v", taken, err, ErrInvalidBucketName)
 	}

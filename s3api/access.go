@@ -33,6 +33,8 @@ type Accounts interface {
 	NameNow(arn, id string) string
 	// AccountNamed returns the ID of the account with the given name, or "" if there is none.
 	AccountNamed(name string) string
+	// HasAccount reports whether an account, open or closed, has the given ID or canonical ID.
+	HasAccount(id string) bool
 }
 
 // target is the resource of an action.

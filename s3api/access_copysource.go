@@ -61,8 +61,8 @@ func (c *call) allowFoundSource(s *source) (*source, error) {
 		return nil, err
 	}
 
-	if want := c.r.Header.Get("X-Amz-Source-Expected-Bucket-Owner"); want != "" && !c.isOwner(want, &s.bucket) {
-		return nil, fail("AccessDenied", "")
+	if err := c.checkExpectedOwner("X-Amz-Source-Expected-Bucket-Owner", &s.bucket); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
@@ -86,9 +86,13 @@ func (s *source) check(c *call, record *object.Info, tags bool) error {
 		return nil
 	}
 
-	// MinIO copies tags without permission to read them. Allow that only within the caller's
-	// account, and not from a view, which MinIO does not have.
-	if s.bucket.Owner != c.auth.Identity.AccountID || !c.h.minioMode() || s.view != nil {
+	// MinIO copies tags without permission to read them. Allow that only within one account, and
+	// not from a view, which MinIO does not have.
+	account := c.auth.Identity.AccountID
+	if c.auth.Identity.Anonymous {
+		account = c.info.Owner // An anonymous upload belongs to the bucket's owner.
+	}
+	if s.bucket.Owner != account || !c.h.minioMode() || s.view != nil {
 		if err := c.allow(readTagsAction(s.versionID != nil), s.target(record)); err != nil {
 			return err
 		}

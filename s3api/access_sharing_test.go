@@ -48,6 +48,10 @@ func (people) AccountNamed(name string) string {
 	return ""
 }
 
+func (people) HasAccount(id string) bool {
+	return id == testAccount || id == testAccount[:12] || id == otherAccount || id == otherAccount[:12]
+}
+
 func (p people) Decide(_ context.Context, r *auth.AccessRequest) error {
 	who := &policy.Principal{}
 	if id := r.Identity; !id.Anonymous {

@@ -140,7 +140,7 @@ func (h *Handler) createBucket(c *call) (*response, error) {
 	}
 	ctx := cluster.WithCharge(c.ctx, cluster.Charge{Owner: c.auth.Identity.AccountID})
 	b, err := h.Store.CreateBucket(ctx, c.bucket, object.CreateBucketOptions{Owner: c.auth.Identity.AccountID, Region: region,
-		ObjectLock: lock, Documents: configured, AllowReservedSuffix: h.minioMode()})
+		ObjectLock: lock, Documents: configured, AllowReservedName: h.minioMode()})
 	if errors.Is(err, object.ErrBucketOwned) && !h.minioMode() &&
 		region == legacyRegion && h.regionOf(&b) == legacyRegion && !b.ObjectLock && !lock && len(c.bucketTags) == 0 {
 		// In us-east-1, AWS lets the owner create an existing bucket again, which resets its ACL.
@@ -179,10 +179,8 @@ func (c *call) checkNewBucketName() error {
 			return c.alreadyOwned()
 		}
 		why = "The name is reserved for a read-only view of a bucket at an earlier time."
-	case c.h.minioMode() && c.h.Features.Supports(upgrade.ReservedSuffixes):
-		return nil
 	case c.h.minioMode():
-		why = "The bucket name has a suffix that AWS reserves. Such names are accepted after you run `ostraka admin cluster finalize`."
+		return nil
 	default:
 		// Clients such as rclone create their bucket before each upload, also after the mode has ended.
 		if _, ok := c.ownBucket(); ok {

@@ -31,7 +31,7 @@ func (h *Handler) CreateStartupBucket(ctx context.Context, owner, name string, p
 		documents[bucket.PublicAccessBlockDocument], documents[bucket.OwnershipDocument] = bucket.Unblocked(), bucket.NoOwnership.Encode()
 	}
 	e := &audit.Entry{Time: h.Now().UTC(), Action: "s3:CreateBucket"}
-	o := object.CreateBucketOptions{Owner: owner, Region: h.Region, Documents: documents, AllowReservedSuffix: h.minioMode()}
+	o := object.CreateBucketOptions{Owner: owner, Region: h.Region, Documents: documents, AllowReservedName: h.minioMode()}
 	if _, err := h.Store.CreateBucket(cluster.WithCharge(ctx, cluster.Charge{Owner: owner}), name, o); err != nil {
 		return false, err
 	}

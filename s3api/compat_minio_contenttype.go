@@ -8,7 +8,8 @@ import (
 
 const octetStream = "application/octet-stream"
 
-// typeOfKey returns the type that MinIO gives to an upload from a form without a Content-Type field.
+// typeOfKey returns the type that MinIO gives to an upload with an empty Content-Type, or from a form
+// without that field.
 func typeOfKey(key string) string {
 	return cmp.Or(typesByExtension[strings.ToLower(path.Ext(key))], octetStream)
 }

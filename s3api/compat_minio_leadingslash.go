@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -35,7 +36,8 @@ func (c *call) hiddenKey(key string) string {
 	return strings.TrimLeft(key, "/")
 }
 
-// trimLeadingSlashes rewrites the request's key and copy source.
+// trimLeadingSlashes rewrites the request's key, its copy source, and the prefix of a listing of
+// uploads.
 func (c *call) trimLeadingSlashes() error {
 	if c.h.IgnoreLeadingSlash == nil {
 		return nil
@@ -44,6 +46,9 @@ func (c *call) trimLeadingSlashes() error {
 		if err := c.trimCopySource(); err != nil {
 			return err
 		}
+	}
+	if c.op.name == "ListMultipartUploads" {
+		return c.trimUploadsPrefix()
 	}
 	if !strings.HasPrefix(c.key, "/") {
 		return nil
@@ -85,13 +90,43 @@ func (c *call) trimCopySource() error {
 	if err != nil || key == from.key {
 		return err
 	}
-	source := url.QueryEscape(from.bucket + "/" + key)
+	source := string(appendURLEncoded(nil, from.bucket+"/"+key))
 	if from.versionID != nil {
 		source += "?versionId=" + url.QueryEscape(*from.versionID)
 	}
 	c.r.Header = c.r.Header.Clone() // The conditions of policies also read this header.
 	c.r.Header.Set("X-Amz-Copy-Source", source)
 	return nil
+}
+
+// trimUploadsPrefix rewrites the prefix and the key marker of ListMultipartUploads. MinIO's SDKs find
+// the upload of /a.png by listing that prefix, and expect the response to spell the key as they do.
+func (c *call) trimUploadsPrefix() error {
+	sent := c.query.get("prefix")
+	if len(sent) > object.MaxKeyLen {
+		return nil
+	}
+	prefix, err := c.resolveKey(&c.info, sent)
+	if err != nil || prefix == sent {
+		return err
+	}
+
+	c.trimmedSlashes = strings.TrimSuffix(sent, prefix)
+	c.query = slices.Clone(c.query) // A request that starts over needs the original.
+	for i, p := range c.query {
+		if p.name == "prefix" || p.name == "key-marker" {
+			c.query[i].value = strings.TrimPrefix(p.value, c.trimmedSlashes)
+		}
+	}
+	return nil
+}
+
+// withTrimmedSlashes returns a listed key, prefix or marker as the client spells it.
+func (c *call) withTrimmedSlashes(key string) string {
+	if key == "" {
+		return ""
+	}
+	return c.trimmedSlashes + key
 }
 
 // resolveKey returns the key that a client's key refers to. If a key with the leading slash has a

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -25,6 +26,13 @@ func (c *call) normalizeMinIORequest() {
 		}
 	}
 
+	if c.op.name == "GetObject" || c.op.name == "HeadObject" {
+		// Pages add parameters such as cors=1 to the address of a file, to bypass a cache.
+		c.query = slices.DeleteFunc(c.query, func(p param) bool {
+			return c.op.resources[p.name] && !c.h.table.readsObjectWith(p.name)
+		})
+	}
+
 	const sourceHeader = "X-Amz-Copy-Source"
 	source, version, _ := strings.Cut(c.r.Header.Get(sourceHeader), "?")
 	if version == "versionId=" {
@@ -40,4 +48,13 @@ func (q query) withoutEmpty(name string) query {
 		return q
 	}
 	return slices.DeleteFunc(q, func(p param) bool { return p.name == name })
+}
+
+// unescapeAsMinIO decodes the bucket and the key of a copy source, which many applications do not
+// encode. A plus sign stays a plus sign, and text with an invalid escape is used as it is.
+func unescapeAsMinIO(path string) (string, error) {
+	if decoded, err := url.PathUnescape(path); err == nil {
+		return decoded, nil
+	}
+	return path, nil
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // minioWorld is a world in MinIO compatibility mode, whose mode and permissions can change.
@@ -51,19 +50,16 @@ func TestMinIOModeReportsAnExistingBucket(t *testing.T) {
 	w.wantCode(403, "AccessDenied", "PUT", "/bucket", "")
 }
 
-func TestMinIOModeAcceptsReservedSuffixes(t *testing.T) {
-	var finalized atomic.Bool
-	w := newMinIOWorld(t, func(c *Config) {
-		c.Features = func(f *upgrade.Feature) bool { return f != upgrade.ReservedSuffixes || finalized.Load() }
-	})
-	if a := w.do("PUT", "/team-an", ""); a.code() != "InvalidBucketName" || !strings.Contains(a.body, "finalize") {
-		t.Errorf("before finalizing: %d %s", a.StatusCode, a.body)
-	}
-	finalized.Store(true)
+func TestMinIOModeAcceptsReservedNames(t *testing.T) {
+	w := newMinIOWorld(t)
+	w.want(200, "PUT", "/xn--bcher-kva", "")
+	w.want(200, "PUT", "/sthree-a", "")
 	w.want(200, "PUT", "/team-an", "")
 	w.wantCode(400, "InvalidBucketName", "PUT", "/Team-an", "")
 	w.off.Store(true)
 	w.wantCode(400, "InvalidBucketName", "PUT", "/lake--table-s3", "")
+	w.wantCode(400, "InvalidBucketName", "PUT", "/xn--other", "")
+	w.want(200, "PUT", "/xn--bcher-kva/k", "x")
 	w.wantCode(409, "BucketAlreadyOwnedByYou", "PUT", "/team-an", "")
 	w.want(200, "PUT", "/team-an/k", "x")
 	w.want(200, "PUT", "/bucket/k", "", "X-Amz-Copy-Source", "team-an/k")

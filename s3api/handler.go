@@ -112,6 +112,8 @@ type call struct {
 	view      *view         // set if the URL names a view of info
 	// viewSource is the authorized source of a copy, if it is in a view.
 	viewSource *source
+	// trimmedSlashes holds the slashes that trimUploadsPrefix has removed from the prefix.
+	trimmedSlashes string
 
 	// Authentication and authorization.
 	auth       *auth.Request
@@ -374,13 +376,15 @@ func (c *call) admitUnsigned(slots *limiter) (release func(), err error) {
 
 // checkCommonHeaders handles the headers that apply to every operation.
 func (c *call) checkCommonHeaders() error {
-	want := c.r.Header.Get("X-Amz-Expected-Bucket-Owner")
-	if want != "" && !isAccountID(want) {
+	const ownerHeader = "X-Amz-Expected-Bucket-Owner"
+	if want := c.r.Header.Get(ownerHeader); want != "" && !isAccountID(want) && !c.h.minioMode() {
 		return fail("InvalidBucketOwnerAWSAccountID",
 			"The value of the expected bucket owner parameter must be an AWS Account ID... ["+want+"]")
 	}
-	if want != "" && c.level != levelService && c.op.name != "CreateBucket" && !c.isOwner(want, &c.info) {
-		return fail("AccessDenied", "")
+	if c.level != levelService && c.op.name != "CreateBucket" {
+		if err := c.checkExpectedOwner(ownerHeader, &c.info); err != nil {
+			return err
+		}
 	}
 
 	// Requester Pays is not supported, so a valid header has no effect. AWS does the same for

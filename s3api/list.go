@@ -97,7 +97,7 @@ func (h *Handler) listObjectsV2(c *call) (*response, error) {
 	}
 	q := c.query
 	start := q.get("start-after")
-	after := start
+	after, _ := skipCommonPrefix(start, params.prefix, params.delimiter)
 	tok, continued := q.lookup("continuation-token")
 	if continued {
 		after, err = parseToken(tok)

@@ -91,7 +91,7 @@ func (h *Handler) putObjectAnnotation(c *call) (*response, error) {
 		return nil, c.readError(err)
 	}
 	x := newXML("PutObjectAnnotationOutput", 256+len(c.key)+len(name))
-	x.elem("Key", c.key)
+	x.echo("Key", c.key)
 	x.elem("AnnotationName", name)
 	x.close("PutObjectAnnotationOutput")
 	return c.setEncryptionHeaders(respond(x).set("Etag", quote(a.ETag)).setChecksums(a.Checksums, true).setAnnotated(&info), info.Encryption), nil
@@ -196,7 +196,7 @@ func (h *Handler) listObjectAnnotations(c *call) (*response, error) {
 	}
 	x.close("Annotations")
 	x.elem("Bucket", c.bucket)
-	x.elem("Key", c.key)
+	x.echo("Key", c.key)
 	if q.has("annotation-prefix") {
 		x.elem("AnnotationPrefix", prefix)
 	}

@@ -1,6 +1,7 @@
 package s3api
 
 import (
+	"net/url"
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/checksum"
@@ -63,6 +64,7 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	if err := c.openSource(src, &o, !o.ReplaceTags); err != nil {
 		return nil, err
 	}
+	o.Put.Oversized = h.minioMode()
 	o.Begun = c.startKeepalive
 	res, err := h.Store.Copy(c.ctx, src.bucket, src.key, c.info, c.key, o)
 	c.touched("GetObject", &src.bucket, src.key, src.versionID, err)
@@ -75,7 +77,8 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	x.etag(res.Info.ETag)
 	x.checksums(res.Info.Checksums, true)
 	x.close("CopyObjectResult")
-	p := respond(x).setIfNotEmpty("X-Amz-Copy-Source-Version-Id", res.SourceVersionID)
+	p := respond(x).set("Etag", quote(res.Info.ETag))
+	p.setIfNotEmpty("X-Amz-Copy-Source-Version-Id", res.SourceVersionID)
 	return c.setEncryptionHeaders(p.setVersion(&res.Info).setExpiration(c, &res.Info), res.Info.Encryption), nil
 }
 
@@ -94,19 +97,24 @@ func (c *call) copyOptions() (copySource, object.CopyOptions, error) {
 
 // copySource parses x-amz-copy-source, which may also be the URL of an object on this endpoint.
 func (c *call) copySource() (copySource, error) {
+	unescape := url.QueryUnescape
+	if c.h.minioMode() {
+		unescape = unescapeAsMinIO
+	}
+
 	v := c.r.Header.Get("X-Amz-Copy-Source")
 	scheme, rest, ok := strings.Cut(v, "://")
 	if !ok || scheme != "http" && scheme != "https" {
-		return parseCopySource(v)
+		return parseCopySource(v, unescape)
 	}
 	host, path, _ := strings.Cut(rest, "/")
 	if bucket := c.h.hostBucket(host); bucket != "" {
-		return parseCopySource(bucket + "/" + path)
+		return parseCopySource(bucket+"/"+path, unescape)
 	}
 	if own := c.host(); !strings.EqualFold(host, own) && !strings.HasSuffix(strings.ToLower(own), "."+strings.ToLower(host)) {
 		return copySource{}, invalid("x-amz-copy-source", v, "The copy source URL does not refer to this endpoint")
 	}
-	return parseCopySource(path)
+	return parseCopySource(path, unescape)
 }
 
 // directive parses the named header, which must be COPY (the default) or REPLACE, and reports

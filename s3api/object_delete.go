@@ -168,12 +168,12 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 				h.Logger.Error("delete failed", "request", c.rec.RequestID, "bucket", c.bucket, "key", k.key, "error", f)
 			}
 			x.open("Error")
-			x.elem("Key", k.key)
+			x.echo("Key", k.key)
 			if k.versionID != nil {
-				x.elem("VersionId", *k.versionID)
+				x.echo("VersionId", *k.versionID)
 			}
 			x.elem("Code", f.code)
-			x.elem("Message", f.text())
+			x.echo("Message", f.text())
 			x.close("Error")
 			continue
 		}
@@ -183,9 +183,9 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 		}
 		told[k.key] = k.versionID == nil
 		x.open("Deleted")
-		x.elem("Key", k.key)
+		x.echo("Key", k.key)
 		if k.versionID != nil {
-			x.elem("VersionId", *k.versionID)
+			x.echo("VersionId", *k.versionID)
 		}
 		if r.res.DeleteMarker {
 			x.bool("DeleteMarker", true)

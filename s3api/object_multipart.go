@@ -40,7 +40,7 @@ func (h *Handler) createMultipartUpload(c *call) (*response, error) {
 	}
 	x := newXML("InitiateMultipartUploadResult", 256+len(c.key))
 	x.elem("Bucket", c.bucket)
-	x.elem("Key", c.key)
+	x.echo("Key", c.key)
 	x.elem("UploadId", up.UploadID)
 	x.close("InitiateMultipartUploadResult")
 	p := respond(x)
@@ -214,7 +214,9 @@ func (h *Handler) uploadPartCopy(c *call) (*response, error) {
 	x.etag(res.Info.ETag)
 	x.checksums(uploadChecksums(res.Info.Checksums, &up), false)
 	x.close("CopyPartResult")
-	return c.setEncryptionHeaders(respond(x).setIfNotEmpty("X-Amz-Copy-Source-Version-Id", res.SourceVersionID), up.Encryption), nil
+	p := respond(x).set("Etag", quote(res.Info.ETag))
+	p.setIfNotEmpty("X-Amz-Copy-Source-Version-Id", res.SourceVersionID)
+	return c.setEncryptionHeaders(p, up.Encryption), nil
 }
 
 func (h *Handler) completeMultipartUpload(c *call) (*response, error) {
@@ -278,18 +280,20 @@ func (h *Handler) completeMultipartUpload(c *call) (*response, error) {
 	x := newXML("CompleteMultipartUploadResult", 512)
 	x.elem("Location", c.location())
 	x.elem("Bucket", c.bucket)
-	x.elem("Key", c.key)
+	x.echo("Key", c.key)
 	x.etag(info.ETag)
 	x.checksums(info.Checksums, true)
 	x.close("CompleteMultipartUploadResult")
-	return c.setEncryptionHeaders(respond(x).setNewVersion(&info).setExpiration(c, &info), info.Encryption), nil
+	p := respond(x).set("Etag", quote(info.ETag))
+	return c.setEncryptionHeaders(p.setNewVersion(&info).setExpiration(c, &info), info.Encryption), nil
 }
 
 // location returns the object's URL, using the scheme, host and path of the client's request.
 func (c *call) location() string { return c.scheme() + c.host() + c.r.URL.EscapedPath() }
 
 // scheme returns the URL scheme for the request's host: the one in Config.Schemes if a proxy
-// publishes the host, and otherwise the scheme of the client's connection.
+// publishes the host, and otherwise the scheme of the client's connection. It is only for URLs in
+// responses, because it follows headers that any client can send.
 func (c *call) scheme() string {
 	host := strings.ToLower(c.host())
 	scheme := c.h.Schemes[host]
@@ -299,10 +303,27 @@ func (c *call) scheme() string {
 	switch {
 	case scheme != "":
 		return scheme + "://"
-	case c.rec.HTTPS:
+	case c.rec.HTTPS, claimsHTTPS(c.r.Header):
 		return "https://"
 	}
 	return "http://"
+}
+
+// claimsHTTPS reports whether the first proxy, trusted or not, reports that the client used HTTPS.
+func claimsHTTPS(h http.Header) bool {
+	first := func(name string) string {
+		entry, _, _ := strings.Cut(h.Get(name), ",")
+		return strings.ToLower(strings.TrimSpace(entry))
+	}
+	if scheme := cmp.Or(first("X-Forwarded-Proto"), first("X-Forwarded-Scheme")); scheme != "" {
+		return scheme == "https"
+	}
+	for pair := range strings.SplitSeq(first("Forwarded"), ";") { // RFC 7239
+		if scheme, ok := strings.CutPrefix(strings.TrimSpace(pair), "proto="); ok {
+			return unquote(scheme) == "https"
+		}
+	}
+	return false
 }
 
 // host returns the host and port that the client used, as signed.
@@ -347,9 +368,14 @@ func (h *Handler) abortMultipartUpload(c *call) (*response, error) {
 			return nil, fail("PreconditionFailed", "").with("Condition", "x-amz-if-match-initiated-time")
 		}
 	}
+
+	// AWS returns 204 for a completed upload, and MinIO for any upload that does not exist.
+	err = h.Store.AbortUpload(c.ctx, c.info, c.key, id)
 	var f *object.Failure
-	if err := h.Store.AbortUpload(c.ctx, c.info, c.key, id); err != nil && !(errors.As(err, &f) && f.Completed) {
-		return nil, err // Aborting an already completed upload is not an error: AWS returns 204.
+	isCompleted := errors.As(err, &f) && f.Completed
+	isIgnored := isCompleted || errors.Is(err, object.ErrNoSuchUpload) && h.minioMode()
+	if err != nil && !isIgnored {
+		return nil, err
 	}
 	return &response{status: http.StatusNoContent}, nil
 }
@@ -384,7 +410,7 @@ func (h *Handler) listParts(c *call) (*response, error) {
 	}
 	x := newXML("ListPartsResult", 512+len(page.Parts)*256)
 	x.elem("Bucket", c.bucket)
-	x.elem("Key", c.key)
+	x.echo("Key", c.key)
 	x.elem("UploadId", up.UploadID)
 	x.owner("Initiator", c.effectiveOwner(up.Owner), h)
 	x.owner("Owner", c.effectiveOwner(up.Owner), h)
@@ -448,15 +474,15 @@ func (h *Handler) listMultipartUploads(c *call) (*response, error) {
 	}
 	x := newXML("ListMultipartUploadsResult", 512+len(page.Uploads)*320)
 	x.elem("Bucket", c.bucket)
-	x.key("KeyMarker", keyMarker, encode)
+	x.key("KeyMarker", c.withTrimmedSlashes(keyMarker), encode)
 	x.elem("UploadIdMarker", uploadMarker)
 	if n := len(page.Uploads); !page.Truncated && n > 0 {
 		page.NextKeyMarker, page.NextUploadMarker = page.Uploads[n-1].Key, page.Uploads[n-1].UploadID
 	}
-	x.key("NextKeyMarker", page.NextKeyMarker, encode)
+	x.key("NextKeyMarker", c.withTrimmedSlashes(page.NextKeyMarker), encode)
 	x.elem("NextUploadIdMarker", page.NextUploadMarker)
 	if o.Prefix != "" {
-		x.key("Prefix", o.Prefix, encode)
+		x.key("Prefix", c.withTrimmedSlashes(o.Prefix), encode)
 	}
 	if o.Delimiter != "" {
 		x.key("Delimiter", o.Delimiter, encode)
@@ -469,7 +495,7 @@ func (h *Handler) listMultipartUploads(c *call) (*response, error) {
 	for i := range page.Uploads {
 		up := &page.Uploads[i]
 		x.open("Upload")
-		x.key("Key", up.Key, encode)
+		x.key("Key", c.withTrimmedSlashes(up.Key), encode)
 		x.elem("UploadId", up.UploadID)
 		x.owner("Initiator", c.effectiveOwner(up.Owner), h)
 		x.owner("Owner", c.effectiveOwner(up.Owner), h)
@@ -477,6 +503,9 @@ func (h *Handler) listMultipartUploads(c *call) (*response, error) {
 		x.time("Initiated", up.Initiated)
 		x.uploadChecksum(up)
 		x.close("Upload")
+	}
+	for i, prefix := range page.Prefixes {
+		page.Prefixes[i] = c.withTrimmedSlashes(prefix)
 	}
 	x.prefixes(page.Prefixes, encode)
 	x.close("ListMultipartUploadsResult")

@@ -294,7 +294,7 @@ func (c *call) postResponse(i *object.Info) *response {
 		x.open("PostResponse")
 		x.elem("Location", location)
 		x.elem("Bucket", i.Bucket)
-		x.elem("Key", i.Key)
+		x.echo("Key", i.Key)
 		x.etag(i.ETag)
 		x.close("PostResponse")
 		p.status, p.body, p.xml = http.StatusCreated, x.b, x

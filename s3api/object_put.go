@@ -30,6 +30,9 @@ func (c *call) attributes() (headers, meta []metadata.Field, class string, err e
 		if name == "Content-Encoding" {
 			v = auth.StripChunked(v)
 		}
+		if name == "Content-Type" && v == "" && c.r.Header[name] != nil && c.h.minioMode() {
+			v = typeOfKey(c.key)
+		}
 		if v != "" {
 			headers = append(headers, metadata.Field{Name: strings.ToLower(name), Value: v})
 		}

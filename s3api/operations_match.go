@@ -86,6 +86,11 @@ func (t *table) allowed(l level) string {
 	return strings.Join(names, ", ")
 }
 
+// readsObjectWith reports whether any operation that reads an object supports the parameter.
+func (t *table) readsObjectWith(param string) bool {
+	return slices.ContainsFunc(t.rows[http.MethodGet][levelObject], func(r *row) bool { return r.params[param] })
+}
+
 // matches reports whether a request has the parameters and the header that select the operation.
 func (r *row) matches(q query, h http.Header) bool {
 	for _, want := range r.query {

@@ -26,6 +26,17 @@ func (m headerRules) ignores(op *row, name, value string) bool {
 	return harmless != nil && !op.headers[strings.ToLower(name)] && harmless(op.operation, value)
 }
 
+// responseHeaders lists the x-amz-* headers that S3 defines only for responses. Clients such as s3cmd
+// repeat the headers of a HEAD response in a copy.
+var responseHeaders = []string{
+	"x-amz-abort-date", "x-amz-abort-rule-id", "x-amz-access-point-alias", "x-amz-archive-status",
+	"x-amz-bucket-arn", "x-amz-bucket-location-name", "x-amz-bucket-location-type", "x-amz-bucket-region",
+	"x-amz-copy-source-version-id", "x-amz-delete-marker", "x-amz-error-code", "x-amz-error-message",
+	"x-amz-expiration", "x-amz-id-2", "x-amz-missing-meta", "x-amz-mp-parts-count", "x-amz-object-size",
+	"x-amz-object-version-id", "x-amz-replication-status", "x-amz-request-charged", "x-amz-request-id",
+	"x-amz-restore", "x-amz-restore-output-path", "x-amz-tagging-count", "x-amz-version-id",
+}
+
 // ignoredHeaders contains the rules that apply in every mode.
 var ignoredHeaders = func() headerRules {
 	m := headerRules{}
@@ -39,7 +50,7 @@ var ignoredHeaders = func() headerRules {
 	})
 	// No object has an event hold.
 	m.add(func(op *operation, value string) bool { return value == "OFF" || op.storesNothing() }, []string{"x-amz-object-lock-event-hold"})
-	m.add(func(*operation, string) bool { return true }, listHeaders, []string{
+	m.add(func(*operation, string) bool { return true }, responseHeaders, listHeaders, []string{
 		// These select optional parts of a response.
 		"x-amz-checksum-mode", "x-amz-object-attributes", "x-amz-max-parts", "x-amz-part-number-marker",
 		// These lift a protection that the operation does not have. No bucket has MFA delete.

@@ -189,9 +189,9 @@ type copySource struct {
 	versionID   *string
 }
 
-// parseCopySource parses a copy source of the form [/]bucket/key[?versionId=id]. It is decoded like
-// a query string, so "+" means a space and %2B means a plus sign.
-func parseCopySource(h string) (copySource, error) {
+// parseCopySource parses a copy source of the form [/]bucket/key[?versionId=id]. unescape decodes
+// the bucket and the key. AWS decodes them like a query string, in which "+" means a space.
+func parseCopySource(h string, unescape func(string) (string, error)) (copySource, error) {
 	bad := func() (copySource, error) {
 		return copySource{}, invalid("x-amz-copy-source", "x-amz-copy-source", "Invalid copy source object key")
 	}
@@ -210,7 +210,7 @@ func parseCopySource(h string) (copySource, error) {
 			return bad()
 		}
 	}
-	path, err := url.QueryUnescape(path)
+	path, err := unescape(path)
 	if err != nil || !utf8.ValidString(path) {
 		return bad()
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"math/rand/v2"
+	"net/url"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -57,7 +58,7 @@ func TestParseCopySource(t *testing.T) {
 		{"b/k%3FversionId=1?versionId=2", "b", "k?versionId=1", "2"},
 		{"b/what?ever", "b", "what?ever", ""},
 	} {
-		got, err := parseCopySource(c.in)
+		got, err := parseCopySource(c.in, url.QueryUnescape)
 		v := ""
 		if got.versionID != nil {
 			v = *got.versionID
@@ -68,7 +69,7 @@ func TestParseCopySource(t *testing.T) {
 	}
 	for _, in := range []string{"", "/", "b", "b/", "/b/", "//k", "b/%zz", "b/k?versionId=", "b/k?versionId",
 		"b/%ff", "arn:aws:s3:us-east-1:1:accesspoint/x/object/y", "b/" + strings.Repeat("k", 1025)} {
-		if got, err := parseCopySource(in); err == nil {
+		if got, err := parseCopySource(in, url.QueryUnescape); err == nil {
 			t.Errorf("parseCopySource(%q) = %+v, want an error", in, got)
 		}
 	}
@@ -250,7 +251,7 @@ func FuzzHeaders(f *testing.F) {
 		if r, err := parseCopyRange(v); err == nil && (r.First < 0 || r.Last < r.First) {
 			t.Fatalf("parseCopyRange(%q) = %+v", v, r)
 		}
-		if s, err := parseCopySource(v); err == nil && (s.bucket == "" || s.key == "" || len(s.key) > object.MaxKeyLen || !utf8.ValidString(s.key)) {
+		if s, err := parseCopySource(v, url.QueryUnescape); err == nil && (s.bucket == "" || s.key == "" || len(s.key) > object.MaxKeyLen || !utf8.ValidString(s.key)) {
 			t.Fatalf("parseCopySource(%q) = %+v", v, s)
 		}
 		parseETags([]string{v})

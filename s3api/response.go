@@ -234,10 +234,11 @@ func errorDocument(f *failure, resource, requestID, hostID string) []byte {
 	x.open("Error")
 	x.elem("Code", f.code)
 	x.open("Message") // AWS does not escape quotes here, and clients match on them.
-	x.b = append(x.b, strings.ReplaceAll(string(appendEscaped(nil, f.text())), "&quot;", `"`)...)
+	message := string(appendEscaped(nil, replaceControls(f.text())))
+	x.b = append(x.b, strings.ReplaceAll(message, "&quot;", `"`)...)
 	x.close("Message")
 	for _, e := range f.extras {
-		x.elem(e.name, e.value)
+		x.echo(e.name, e.value)
 	}
 	x.elem("Resource", resource)
 	x.elem("RequestId", requestID)

@@ -2,6 +2,7 @@ package s3api
 
 import (
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -64,6 +65,20 @@ func (x *xmlBuf) elem(name, value string) {
 	x.open(name)
 	x.b = appendEscaped(x.b, value)
 	x.close(name)
+}
+
+// echo is like elem for text that repeats a part of the request, such as the key. The client already
+// has the exact text and cannot request encoding-type=url, so a valid document matters more.
+func (x *xmlBuf) echo(name, value string) { x.elem(name, replaceControls(value)) }
+
+// replaceControls replaces the control characters that XML 1.0 forbids with U+FFFD.
+func replaceControls(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' && r != '\t' && r != '\n' && r != '\r' {
+			return utf8.RuneError
+		}
+		return r
+	}, s)
 }
 
 // elemIfSet appends <name>value</name>, unless value is empty.

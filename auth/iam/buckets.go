@@ -1,6 +1,9 @@
 package iam
 
-import "github.com/ostraka/ostraka/bucket"
+import (
+	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/errs"
+)
 
 // This file provides auth.EvaluateBucket with information about bucket and object owners.
 
@@ -20,6 +23,16 @@ func (s *Store) AccountNamed(name string) string {
 		return a.ID
 	}
 	return ""
+}
+
+// HasAccount reports whether an account, open or closed, has the given ID or canonical ID. An account
+// that cannot be read counts as existing.
+func (s *Store) HasAccount(id string) bool {
+	if _, err := s.Canonical(id); err == nil {
+		return true
+	}
+	_, err := s.Account(id)
+	return !errs.Is(err, errs.NotFound)
 }
 
 // PublicAccessBlock implements auth.Accounts.

@@ -115,4 +115,6 @@ var (
 	CheckedRetirements  = define(8, "repeating the safety check if another drive is retired during it")
 
 	StandaloneLayouts = define(8, "adding, draining and rebalancing the drives of a standalone server")
+
+	ReservedPrefixes = define(9, "bucket names with prefixes that AWS reserves, in MinIO mode")
 )

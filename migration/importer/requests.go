@@ -191,8 +191,8 @@ func (s *service) checkBucket(ctx context.Context, client Source, remoteName, na
 	if _, exists := s.Control.State().Bucket(name); !exists && object.IsViewName(name) {
 		return refuse("its name is reserved for a view of a bucket; to skip it, specify only the buckets that you want to import")
 	}
-	if _, exists := s.Control.State().Bucket(name); !exists && !object.ValidBucketName(name) && !s.AcceptsReservedSuffixes() {
-		return refuse("its name has a suffix that the naming rules of S3 reserve, which requires --compat minio and a finalized upgrade; " +
+	if _, exists := s.Control.State().Bucket(name); !exists && !object.ValidBucketName(name) && !s.AcceptsReservedName(name) {
+		return refuse("its name has a prefix or a suffix that the naming rules of S3 reserve, which requires --compat minio and a finalized upgrade; " +
 			"to skip it, specify only the buckets that you want to import")
 	}
 	state := s.Control.State()
