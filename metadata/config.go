@@ -218,6 +218,9 @@ type ScanOptions struct {
 	// then have fewer than Limit items. It may also be reported as truncated although only deleted
 	// keys follow. In a Scan of uploads, finished uploads count as deleted, and are not returned.
 	SkipDeleted bool
+	// MayEndShort, if set, decides whether a scan with SkipDeleted may return a page that is not
+	// full. It is called on Scan's goroutine, and only if the page has an item.
+	MayEndShort func() bool
 	// WithMarkers makes Scan also return the objects whose current version is a delete marker.
 	WithMarkers bool
 	// Each, if set, receives the items of Scan one by one, and the returned page has no items. Scan

@@ -162,12 +162,18 @@ func (b *pageBuilder) startOmitting() {
 	b.merger.omitting = true
 }
 
-// mayEndEarly reports whether the page has skipped so many deleted keys that it may be returned
-// before it is full. The client must have received an item to continue from. The search under a
-// common prefix has no items of its own, and inherits l.full from the page that started it.
+// mayEndEarly reports whether the page has skipped so many deleted keys that it may be returned as
+// truncated. The client must have received an item to continue from. The search under a common
+// prefix has no items of its own, and inherits l.full from the page that started it.
 func (b *pageBuilder) mayEndEarly() bool {
-	hasItems := b.found > 0 || b.l.full
-	return hasItems && b.sparseRequested > max(minSkipBudget, skipBudgetPerItem*b.limit)
+	if b.sparseRequested <= max(minSkipBudget, skipBudgetPerItem*b.limit) {
+		return false
+	}
+	if b.l.full || b.found == b.limit {
+		return true
+	}
+	mayEndShort := b.l.o.MayEndShort
+	return b.found > 0 && (mayEndShort == nil || mayEndShort())
 }
 
 // estimateNames estimates how many more names (keys or common prefixes) must be merged to fill the

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -21,8 +22,23 @@ func isCommonPrefix(after, prefix, delimiter string) bool {
 // fewObjects is the number of results at which List preallocates space for a full page.
 const fewObjects = 32
 
-// List lists the keys that have a current version, and common prefixes, in byte order. Among many
-// deleted keys, a truncated page may have fewer than Limit entries, but it is never empty.
+// shortPageDelay is how long a listing searches among deleted keys before it may return a page that
+// is not full. It is well below the timeouts of clients.
+const shortPageDelay = 5 * time.Second
+
+// mayEndShort reports whether a page that was started at the given time may end before it is full.
+//
+// s3fs and Hadoop's S3A list two keys of a folder, ignore IsTruncated, and take the folder for empty
+// if only its own marker is listed. The marker sorts first, so a page has another entry unless the
+// marker is its last.
+func (o *ListOptions) mayEndShort(page *ListResult, start time.Time) bool {
+	hasOtherEntry := page.Next != "" && page.Next != o.Prefix
+	return hasOtherEntry && (o.AllowShort || time.Since(start) >= shortPageDelay)
+}
+
+// List lists the keys that have a current version, and common prefixes, in byte order. Among very
+// many deleted keys, a truncated page may have fewer than Limit entries; see mayEndShort. Only the
+// context limits the search for the entry that such a page needs.
 func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListResult, error) {
 	const op = "List"
 	b, err := s.bucket(ctx, op, bucket, false)
@@ -56,12 +72,14 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 		}
 	}
 
+	start := time.Now()
 	scan := metadata.ScanOptions{
 		Kind:        metadata.KindObject,
 		Brief:       !o.Attributes,
 		Prefix:      bytesOrNil(o.Prefix),
 		Delimiter:   bytesOrNil(o.Delimiter),
 		SkipDeleted: true,
+		MayEndShort: func() bool { return o.mayEndShort(&res, start) },
 		After:       bytesOrNil(o.After),
 		AfterPrefix: isCommonPrefix(o.After, o.Prefix, o.Delimiter),
 		Limit:       limit,

@@ -42,7 +42,7 @@ func (s *Store) ListUploads(ctx context.Context, bucket Bucket, o ListUploadsOpt
 // and each of those would need a scan of its own to find out whether it must be listed.
 func collectUploads(b *Bucket, o ListUploadsOptions, afterUpload []byte,
 	scan func(metadata.ScanOptions) (metadata.ScanPage, error)) (ListUploadsResult, error) {
-	limit := min(o.Limit, MaxListKeys)
+	limit := min(o.Limit, MaxListUploads)
 	so := metadata.ScanOptions{
 		Kind:        metadata.KindUpload,
 		SkipDeleted: true,

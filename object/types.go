@@ -17,10 +17,12 @@ const (
 	MaxObjectSize = MaxParts * MaxPutSize // 48.8 TiB, which AWS calls 50 TB
 	MinPartSize   = 5 << 20               // every part but the last
 	MaxListKeys   = 1000
-	MaxDeleteKeys = 1000
-	NullVersion   = "null" // the ID of the null version in the S3 API
-	ClassStandard = placement.ClassStandard
-	ClassReduced  = placement.ClassReduced
+	// MaxListUploads is the size limit of a page of ListUploads.
+	MaxListUploads = 10_000
+	MaxDeleteKeys  = 1000
+	NullVersion    = "null" // the ID of the null version in the S3 API
+	ClassStandard  = placement.ClassStandard
+	ClassReduced   = placement.ClassReduced
 	// maxDeadOfUpload is the maximum number of superseded uploads of one part that are kept while
 	// the multipart upload is open.
 	maxDeadOfUpload = 256
@@ -241,6 +243,8 @@ type ListOptions struct {
 	// excludes all keys under it.
 	After string
 	Limit int // keys and common prefixes together, 0..1000
+	// AllowShort lets a page among deleted keys end before it is full, without the usual delay.
+	AllowShort bool
 	// Attributes includes the Headers, Meta, Tags, ACL and Encryption of each object.
 	Attributes bool
 	// At, if set, lists the view at this time.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/parallel"
@@ -19,9 +20,6 @@ import (
 
 const (
 	viewConcurrency = 8 // keys or folders that one listing resolves concurrently
-	// viewNamesPerEntry is the number of keys and folders that a page examines for each requested entry,
-	// before it may end early.
-	viewNamesPerEntry = 10
 	// firstFolderScan is the number of keys in the first scan of a folder. Later scans are larger.
 	firstFolderScan = 16
 )
@@ -33,7 +31,6 @@ type viewListing struct {
 	bucket   Bucket
 	o        ListOptions
 	describe func(b Bucket, key string, v *metadata.Version, latest bool) Info
-	budget   int // the number of keys and folders to examine before the page may end early
 }
 
 // viewEntry is a key or a folder that may have existed at the view's time.
@@ -79,8 +76,8 @@ func (l *viewListing) page(ctx context.Context, limit int) (ListResult, error) {
 		AfterPrefix: isCommonPrefix(l.o.After, l.o.Prefix, l.o.Delimiter),
 	}
 	found := 0
-	l.budget = viewNamesPerEntry * limit
-	mayEndEarly := func() bool { return found > 0 && l.budget <= 0 }
+	start := time.Now()
+	mayEndEarly := func() bool { return l.o.mayEndShort(&res, start) }
 	for examined := 0; found < limit && !mayEndEarly(); examined += scan.Limit {
 		missing := limit - found
 		skipped := examined - found // Probably as many will be skipped again.
@@ -92,7 +89,6 @@ func (l *viewListing) page(ctx context.Context, limit int) (ListResult, error) {
 		if err != nil {
 			return ListResult{}, err
 		}
-		l.budget -= scan.Limit
 
 		res.Objects = slices.Grow(res.Objects, min(len(entries), missing))
 		for i := range entries {
@@ -212,7 +208,6 @@ func (l *viewListing) finishFolder(ctx context.Context, e *viewEntry) error {
 		if err := l.searchFolder(ctx, e, limit, viewConcurrency); err != nil {
 			return err
 		}
-		l.budget -= limit
 	}
 	return nil
 }

@@ -35,6 +35,15 @@ func (c *call) maxPutSize() int64 {
 	return object.MaxPutSize
 }
 
+// multipartPageSize returns the default and the limit for a page of parts or uploads. MinIO's page
+// has room for all parts of an upload, so applications complete an upload from a single page.
+func (c *call) multipartPageSize() int {
+	if c.h.minioMode() {
+		return object.MaxParts
+	}
+	return object.MaxListKeys
+}
+
 // dropForeignAuthorization removes an Authorization header without an AWS signature in the mode, where
 // MinIO ignores it: in a presigned request, and if a download has an application's own bearer token.
 // Reverse proxies and HTTP clients add such headers.

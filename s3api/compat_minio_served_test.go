@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -309,4 +310,41 @@ func TestControlCharactersInKeysLeaveResponsesValid(t *testing.T) {
 	// A listing must keep the exact key.
 	w.want(200, "PUT", path, "")
 	w.wantText(w.want(200, "GET", "/bucket", ""), "<Key>a&#x1;b<")
+}
+
+func TestMinIOModeListsMoreThan1000PartsAndUploads(t *testing.T) {
+	const count = 1003
+	w := newMinIOWorld(t)
+	store := w.handler.Store
+	b, err := store.HeadBucket(t.Context(), "bucket")
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := w.startUpload("/bucket/k")
+	err = parallel.Try(count, 16, func(i int) error {
+		_, err := store.PutPart(t.Context(), b, "k", id, i+1, strings.NewReader("x"), object.PartOptions{Size: 1})
+		if err == nil && i > 0 {
+			_, err = store.CreateUpload(t.Context(), b, fmt.Sprint(i), object.UploadOptions{})
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for target, element := range map[string]string{
+		"/bucket/k?uploadId=" + id:                 "<Part>",
+		"/bucket/k?max-parts=20000&uploadId=" + id: "<Part>",
+		"/bucket?uploads":                          "<Upload>",
+		"/bucket?uploads&max-uploads=10000":        "<Upload>",
+	} {
+		for off, want := range map[bool]int{false: count, true: 1000} {
+			w.off.Store(off)
+			body := w.want(200, "GET", target, "").body
+			truncated := strings.Contains(body, "<IsTruncated>true<")
+			if got := strings.Count(body, element); got != want || truncated != off {
+				t.Errorf("%s with the mode off = %t: got %d entries and truncated = %t, want %d", target, off, got, truncated, want)
+			}
+		}
+	}
 }

@@ -44,6 +44,7 @@ func (h *Handler) searchObjects(c *call) (*response, error) {
 	o := object.ListOptions{
 		Prefix:     c.query.get("prefix"),
 		Limit:      object.MaxListKeys,
+		AllowShort: true,
 		Attributes: len(filter.tags)+len(filter.meta) > 0,
 	}
 	if cursor, ok := c.query.lookup("continuation-token"); ok {

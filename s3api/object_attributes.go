@@ -25,7 +25,7 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	if len(configured) == 0 {
 		return nil, fail("InvalidRequest", "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty")
 	}
-	limit, err := c.headerCount("x-amz-max-parts", 1000)
+	limit, err := c.headerCount("x-amz-max-parts", c.multipartPageSize())
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +44,7 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	if err := c.allowBefore(read, c.urlTarget()); err != nil {
 		return nil, err
 	}
-	pageSize := min(limit, 1000)
+	pageSize := min(limit, c.multipartPageSize())
 	info, parts, truncated, err := c.readParts(version, after, max(pageSize, 1))
 	if err != nil {
 		return nil, c.readError(err)

@@ -381,7 +381,7 @@ func (h *Handler) abortMultipartUpload(c *call) (*response, error) {
 }
 
 func (h *Handler) listParts(c *call) (*response, error) {
-	limit, err := c.query.count("max-parts", 1000)
+	limit, err := c.query.count("max-parts", c.multipartPageSize())
 	var key *customerKey
 	if err == nil {
 		key, err = c.readCustomerKey(forObject, false)
@@ -449,7 +449,7 @@ func (x *xmlBuf) uploadChecksum(up *object.Upload) {
 
 func (h *Handler) listMultipartUploads(c *call) (*response, error) {
 	q := c.query
-	limit, err := q.count("max-uploads", 1000)
+	limit, err := q.count("max-uploads", c.multipartPageSize())
 	if err != nil {
 		return nil, err
 	}

@@ -42,3 +42,20 @@ func TestConcurrentAccountNamesAreUnique(t *testing.T) {
 		t.Errorf("the accounts with that name are %v, want only %s", named, first.ID)
 	}
 }
+
+func TestHasAccountFindsOpenAndClosedAccounts(t *testing.T) {
+	s := iamtest.New(new(clustertest.Documents), iam.Config{})
+	closed, err := s.CreateAccount(t.Context(), "closed")
+	if err == nil {
+		_, err = s.CloseAccount(t.Context(), closed.ID)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for id, want := range map[string]bool{s.Operator().ID: true, closed.ID: true, closed.Canonical: true, "123456789012": false} {
+		if got := s.HasAccount(id); got != want {
+			t.Errorf("HasAccount(%q) = %t, want %t", id, got, want)
+		}
+	}
+}
