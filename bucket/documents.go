@@ -308,7 +308,7 @@ func (b *Bucket) DocumentStartsEpoch(name string, value []byte, features upgrade
 	case FenceSetting:
 		old := b.Config.Document(name)
 		changed := !bytes.Equal(old, value) || (old == nil) != (value == nil)
-		return changed && b.SettingStartsEpoch(features)
+		return changed && b.SettingStartsEpoch()
 	case FenceReplication, FenceByFeature:
 		return features.Supports(declaration.Requires)
 	default:
@@ -318,6 +318,4 @@ func (b *Bucket) DocumentStartsEpoch(name string, value []byte, features upgrade
 
 // SettingStartsEpoch reports whether b starts a new epoch if a setting changes that decides what a
 // write stores. A deletion in progress keeps its epoch, and starts a new one if it is canceled.
-func (b *Bucket) SettingStartsEpoch(features upgrade.Gate) bool {
-	return !b.Deleting && features.Supports(upgrade.CurrentSettings)
-}
+func (b *Bucket) SettingStartsEpoch() bool { return !b.Deleting }

@@ -6,10 +6,7 @@
 // # Documents
 //
 // Features store their configuration as documents. A document has a collection, a key, a revision
-// and an opaque value, and is updated by compare-and-swap on its revision (PutDocument). Builds
-// before cluster version 1 support neither documents nor any later command, message or row. These
-// are therefore used only after the cluster is finalized (State.Supports). A new cluster starts
-// finalized.
+// and an opaque value, and is updated by compare-and-swap on its revision (PutDocument).
 //
 // # Voters
 //
@@ -40,6 +37,7 @@
 //	clone_*   detecting nodes that were cloned or rolled back
 //
 // config.go has the options, rows.go the rows on a drive, and encoding.go the shared decoders.
+// replay.go has the rules by which earlier releases applied the commands that a store still has.
 //
 // A change passes through change_submit.go to the leader. Every Raft server then applies it
 // (raft_fsm.go calls State.apply), and copy_quorum.go writes it to the drives before it is

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata/reconfig"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -97,8 +96,7 @@ func (c *Control) ForceRemove(ctx context.Context, drives []uint16, successors [
 //   - If shards were already moving to one of these drives, its successor first takes over its
 //     slot.
 //
-// With upgrade.ReturningMoves, a successor can be the move's own source drive; see
-// layout_takeback.go.
+// A successor can be the move's own source drive; see layout_takeback.go.
 func (s *State) forceRemove(next *State, cmd *command) (any, error) {
 	drives, err := s.drivesToRetire(cmd.move.leaving)
 	if err != nil {
@@ -116,9 +114,12 @@ func (s *State) forceRemove(next *State, cmd *command) (any, error) {
 
 	isRemoved := s.removedBy(drives)
 	interrupted := s.interruptedReplacements(drives)
-	abandonsReplacements := s.Abandons(drives) && s.Supports(upgrade.LostPartitions)
+	abandonsReplacements := s.Abandons(drives)
+	if abandonsReplacements && s.follows(noLostPartitions) {
+		return nil, errForceRemove(errs.Precondition, "the drives are new drives in replacements that cannot become a plan")
+	}
 	if len(interrupted) > 0 && !abandonsReplacements {
-		plan, err := s.planFromReplacement(interrupted, isRemoved, cmd)
+		plan, err := s.planFromReplacement(interrupted[0], isRemoved, cmd)
 		if err != nil {
 			return nil, errs.Wrap(forceRemoveOp, err)
 		}
@@ -182,40 +183,24 @@ func (s *State) checkForceRemoval(drives []uint16) error {
 		return errForceRemove(errs.Precondition, "erasure profile %s requires %d drives, but only %d would remain",
 			s.layout.Profile(), s.layout.N(), remaining)
 	}
-	if s.Supports(upgrade.LostPartitions) {
-		return nil // A partition with too few members waits until the loss is accepted.
+	if s.follows(noLostPartitions) {
+		return s.checkNoPartitionIsLost(drives)
 	}
-	losses := s.LossesOf(drives)
-	switch {
-	case len(losses.Stuck) > 0:
-		return errForceRemove(errs.Precondition,
-			"%d partitions would have too few drives left to rebuild their metadata", len(losses.Stuck))
-	case len(losses.Begun) > 0:
-		return errForceRemove(errs.Precondition, "%d partitions are switching to new drives, "+
-			"and the switch needs the drives that you want to remove", len(losses.Begun))
-	}
-	return nil
+	return nil // A partition with too few members waits until the loss is accepted.
 }
 
 // adjustPlanToRemoval changes the open plan in next, so that it no longer needs the given drives.
 func (s *State) adjustPlanToRemoval(next *State, drives []uint16, successors []placement.Move) (err error) {
 	plan := *s.moves.plan
-	if s.Supports(upgrade.ReturningMoves) {
+	if s.follows(noReturningMoves) {
+		err = s.rerouteWithoutReturns(next, &plan, drives, successors)
+	} else {
 		// If the plan widens partitions, the layout keeps the new erasure profile, because enough
 		// drives remain for it.
-		if err := s.reroute(&plan, drives, successors); err != nil {
-			return err
-		}
-	} else {
-		isRemoved := s.removedBy(drives)
-		if plan.Moves, err = s.redirectMoves(&plan, isRemoved, successors); err != nil {
-			return err
-		}
-		if plan.Moves, err = s.withSuccessions(&plan, isRemoved, successors); err != nil {
-			return err
-		}
-		s.dropIncompleteJoins(&plan)
-		next.layout = s.layoutWithoutUnusedProfile(&plan)
+		err = s.reroute(&plan, drives, successors)
+	}
+	if err != nil {
+		return err
 	}
 	s.cancelIncompleteDrains(&plan)
 

@@ -10,8 +10,7 @@ import (
 )
 
 // This file redirects the rebuilds of a plan whose destination has no space. A rebuild is a move
-// off a retired drive, so it has no source to return to. It applies only with
-// upgrade.RedirectedRebuilds.
+// off a retired drive, so it has no source to return to.
 //
 //   - An unpublished move gets another destination, as it does if its destination is force-removed.
 //   - A published move gets a handover: an ordinary move of the same slot, from the full drive to
@@ -29,7 +28,7 @@ func (s *State) IsHandover(move placement.Move) bool {
 		return false
 	}
 	group := s.layout.Group(move.Partition)
-	if group.Position(move.From) != move.Position || !s.Supports(upgrade.RedirectedRebuilds) {
+	if group.Position(move.From) != move.Position || s.follows(noRedirectedRebuilds) {
 		return false
 	}
 	source, moving := group.SourceAt(move.Position)
@@ -126,10 +125,7 @@ func (s *State) mayReceive(plan *MovePlan, num uint16) bool {
 
 // redirectRebuilds applies opRedirectRebuilds. The plan keeps running while the destinations are
 // chosen, so it skips the moves that no longer fit. That also makes a retry harmless.
-func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) error {
-	if !s.Supports(upgrade.RedirectedRebuilds) {
-		return errNotFinalized("cluster.RedirectRebuilds")
-	}
+func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) {
 	for _, move := range list {
 		rival := slices.IndexFunc(plan.Moves, func(other placement.PlannedMove) bool {
 			return other.Partition == move.Partition && other.To == move.To
@@ -146,7 +142,6 @@ func (s *State) redirectRebuilds(plan *MovePlan, list []placement.Move) error {
 	}
 	s.cancelIncompleteDrains(plan)
 	plan.Term++ // The mover must reload the plan.
-	return nil
 }
 
 // redirectRebuild makes move part of plan if it continues a rebuild, and reports whether it did.

@@ -228,9 +228,6 @@ func (s *State) HoldsAnyShards() bool {
 // acceptLoss applies opAcceptLoss.
 func (s *State) acceptLoss(next *State, cmd *command) error {
 	const op = "cluster.AcceptLoss"
-	if !s.Supports(upgrade.LostPartitions) {
-		return errNotFinalized(op)
-	}
 	if _, ok := s.LossByNumber(cmd.document); ok {
 		return nil // A retry after a lost response.
 	}

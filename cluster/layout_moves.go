@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -125,14 +124,14 @@ func (s *State) applyMoves(next *State, cmd *command) (any, error) {
 		err = s.movesDone(next, &plan, cmd.move.moves)
 	case opRevertPlan:
 		s.revertPlan(&plan)
-		if s.Supports(upgrade.ReturningMoves) {
+		if !s.follows(noReturningMoves) {
 			s.takeBack(&plan, cmd.move.moves)
 		}
 		next.layout = s.layoutWithoutUnusedProfile(&plan)
 	case opReplan:
 		err = s.replan(&plan, cmd)
 	case opRedirectRebuilds:
-		err = s.redirectRebuilds(&plan, cmd.move.moves)
+		s.redirectRebuilds(&plan, cmd.move.moves)
 	case opReleaseDrive:
 		err = s.releaseDrive(next, &plan, cmd.oldDrive)
 	}
@@ -414,7 +413,7 @@ func (s *State) releaseDrive(next *State, plan *MovePlan, num uint16) error {
 	if i < 0 {
 		return nil // The drive was already released, or the plan was reverted.
 	}
-	if _, rebuilding := CreatorOf(s.replacements, num); rebuilding && s.Supports(upgrade.ReturningMoves) {
+	if _, rebuilding := CreatorOf(s.replacements, num); rebuilding && !s.follows(noReturningMoves) {
 		return errs.E("cluster.ReleaseDrive", errs.Busy,
 			fmt.Sprintf("cannot remove drive %d yet: it is still replacing another drive", num))
 	}
@@ -438,39 +437,22 @@ func (s *State) retire(num uint16) {
 }
 
 // adjustPlanToReplacement adjusts the open plan when a lost drive is replaced; see inheritMoves.
-// Without upgrade.ReturningMoves, unstarted moves that involve the old drive are dropped, and
-// started moves to it are redirected to the replacement drive.
 func (s *State) adjustPlanToReplacement(old, replacement uint16) {
 	if s.moves.plan == nil {
 		return
 	}
-	if s.Supports(upgrade.ReturningMoves) {
-		s.inheritMoves(old, replacement)
+	if s.follows(noReturningMoves) {
+		s.dropMovesOfReplacedDrive(old, replacement)
 		return
 	}
-
-	plan := *s.moves.plan
-	plan.Moves = slices.Clone(plan.Moves)
-	plan.dropMoves(func(move placement.PlannedMove) bool {
-		return (move.From == old || move.To == old) && s.isDroppable(move)
-	})
-	s.dropIncompleteJoins(&plan)
-	s.layout = s.layoutWithoutUnusedProfile(&plan)
-	for i := range plan.Moves {
-		if move := &plan.Moves[i]; move.To == old && move.State != placement.MovePublished {
-			move.To = replacement
-		}
-	}
-	plan.Leaving = slices.DeleteFunc(slices.Clone(plan.Leaving), func(num uint16) bool { return num == old })
-	plan.Term++ // A new term forces the worker that carries out the plan to reload it.
-	s.moves = s.moves.withPlan(&plan)
+	s.inheritMoves(old, replacement)
 }
 
 // adjustPlanToSwap adjusts the open plan after a replacement drive has taken the old drive's slot
 // in the given partitions. The plan may have its own move for the same slot. If that move is
 // published, the replacement drive becomes its destination. Otherwise the replacement drive becomes
-// its source, and the move starts over, because the swap has ended its epoch. Without
-// upgrade.ReturningMoves, such a move is dropped. before is the layout before the swap.
+// its source, and the move starts over, because the swap has ended its epoch. before is the layout
+// before the swap.
 func (s *State) adjustPlanToSwap(before *placement.Layout, old, replacement uint16, partitions []uint32) {
 	if s.moves.plan == nil {
 		return
@@ -486,7 +468,7 @@ func (s *State) adjustPlanToSwap(before *placement.Layout, old, replacement uint
 			switch {
 			case move.State == placement.MovePublished:
 				move.To = replacement
-			case s.Supports(upgrade.ReturningMoves) && move.To != replacement:
+			case !s.follows(noReturningMoves) && move.To != replacement:
 				move.From = replacement
 				move.State = placement.MovePlanned
 			default:
@@ -571,8 +553,7 @@ func (c *Control) RevertPlan(ctx context.Context, id uint64) error {
 }
 
 // RevertPlanAndMoves is like RevertPlan, but also takes the listed started moves back to their
-// source drives. It ignores moves that have finished or have no source to return to. Without
-// upgrade.ReturningMoves, it ignores all of them.
+// source drives. It ignores moves that have finished or have no source to return to.
 func (c *Control) RevertPlanAndMoves(ctx context.Context, id uint64, started []placement.Move) error {
 	_, err := c.submit(ctx, &command{op: opRevertPlan, id: id, move: moveCommand{moves: started}})
 	return err

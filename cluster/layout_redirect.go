@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata/reconfig"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -174,17 +173,10 @@ func (s *State) checkReplacesLostMember(op string, move placement.Move, isLost f
 	if !inLayout || isLost(move.To) || s.isJoining(move.To) || s.layout.MayMove(move) != nil {
 		return errNeedsOtherDestination(op, move)
 	}
-	if s.Supports(upgrade.LostPartitions) {
-		return nil // A partition with too few members waits until the loss is accepted.
+	if s.follows(noLostPartitions) {
+		return s.checkMoveCanFinish(op, move, isLost)
 	}
-	group := s.layout.Group(move.Partition)
-	nextQuorum := s.layout.Next([]placement.Move{move}).Quorum
-	const replacesLostMember = true
-	if !reconfig.Ends(group.Quorum, nextQuorum, Survivors(group, isLost), replacesLostMember) {
-		return errs.E(op, errs.Precondition, fmt.Sprintf("partition %d is switching to new drives, "+
-			"and the switch needs the drives that you want to remove", move.Partition))
-	}
-	return nil
+	return nil // A partition with too few members waits until the loss is accepted.
 }
 
 func errNeedsOtherDestination(op string, move placement.Move) error {
@@ -232,8 +224,7 @@ func (s *State) interruptedReplacements(drives []uint16) (list []Replacement) {
 func (s *State) TakesOver(drives []uint16) bool { return len(s.interruptedReplacements(drives)) > 0 }
 
 // Abandons reports whether force-removing the given drives interrupts replacements that cannot
-// become a plan, because there are several or a plan is open. Such a removal requires
-// upgrade.LostPartitions.
+// become a plan, because there are several or a plan is open.
 func (s *State) Abandons(drives []uint16) bool {
 	n := len(s.interruptedReplacements(drives))
 	return n > 1 || (n == 1 && s.moves.plan != nil)
@@ -247,21 +238,8 @@ func (s *State) Abandoned() []uint64 { return s.moves.abandoned }
 // is force-removed. Partition members may already be wedged (blocked) for the replacement's
 // membership change, and they identify that change only by its number. The plan therefore reuses
 // the replacement's ID, with a higher term. All of its moves count as started.
-func (s *State) planFromReplacement(interrupted []Replacement, isRemoved func(uint16) bool,
-	cmd *command) (*MovePlan, error) {
+func (s *State) planFromReplacement(r Replacement, isRemoved func(uint16) bool, cmd *command) (*MovePlan, error) {
 	const op = "cluster.takenOver"
-	r := interrupted[0]
-	switch {
-	case len(interrupted) > 1:
-		return nil, errs.E(op, errs.Precondition,
-			fmt.Sprintf("drives %d and %d are both new drives in unfinished replacements; "+
-				"force-remove them one at a time, so that no partition stays blocked", r.New, interrupted[1].New))
-	case s.moves.plan != nil:
-		return nil, errs.E(op, errs.Precondition, fmt.Sprintf("drive %d was replacing drive %d, "+
-			"and some partitions might be blocked until that replacement finishes; "+
-			"revert plan %d first, and wait for its running moves to finish", r.New, r.Old, s.moves.plan.ID))
-	}
-
 	destinations := destinationsBySlot(cmd.move.moves)
 	isLost := func(num uint16) bool { return isRemoved(num) || s.Retired(num) }
 	plan := &MovePlan{ID: r.ID, Term: r.Term + 1, Layout: s.layout.Number(), Begun: cmd.time}
@@ -286,69 +264,6 @@ func destinationsBySlot(list []placement.Move) map[slot]uint16 {
 	return destinations
 }
 
-// withSuccessions returns an updated list of the open plan's moves. Each move to a force-removed
-// drive is either dropped or given a new destination from successors. It
-// applies only without upgrade.ReturningMoves, and must not change, because older builds apply it
-// too.
-func (s *State) withSuccessions(plan *MovePlan, isRemoved func(uint16) bool,
-	successors []placement.Move) ([]placement.PlannedMove, error) {
-	destinations := destinationsBySlot(successors)
-	taken := make(map[partitionDrive]bool) // destinations already assigned to each partition
-	for _, move := range plan.Moves {
-		if !isRemoved(move.To) {
-			taken[partitionDrive{move.Partition, move.To}] = true
-		}
-	}
-
-	var list, successions []placement.PlannedMove
-	for _, move := range plan.Moves {
-		if !isRemoved(move.To) {
-			list = append(list, move)
-			continue
-		}
-		if s.isDroppable(move) {
-			plan.Total--
-			continue
-		}
-		if move.State == placement.MovePublished && move.Joins() {
-			// The drive joined the partition as an additional member, so no shards were moving to
-			// it. Count the move as done, and treat the drive like any other lost member of the
-			// partition.
-			plan.Done++
-			continue
-		}
-
-		destination := destinations[slotOf(move.Move)]
-		_, inLayout := s.layout.Drive(destination)
-		isLost := isRemoved(destination) || s.Retired(destination)
-		isOccupied := s.isJoining(destination) || taken[partitionDrive{move.Partition, destination}]
-		switch {
-		case !inLayout || isLost || isOccupied || slices.Contains(plan.Leaving, destination):
-			return nil, errs.E("cluster.succeed", errs.Stale,
-				fmt.Sprintf("cannot change the destination of shard %d of partition %d from drive %d to drive %d",
-					move.Position, move.Partition, move.To, destination))
-		case move.State != placement.MovePublished:
-			move.To = destination
-			if err := s.checkMove(move.Move); err != nil {
-				return nil, errs.As("cluster.succeed", errs.Stale, err)
-			}
-			list = append(list, move)
-		default:
-			succession := onwardMove(move.Move, destination)
-			if _, err := s.layout.Swap(succession.From, succession.To, []uint32{succession.Partition}); err != nil {
-				return nil, errs.As("cluster.succeed", errs.Stale, err)
-			}
-			// Put the move to the successor first. The partition's other moves wait until the
-			// shards of this slot have arrived.
-			successions = append(successions, placement.PlannedMove{Move: succession})
-			list = append(list, move)
-			plan.Total++
-		}
-		taken[partitionDrive{move.Partition, destination}] = true
-	}
-	return append(successions, list...), nil
-}
-
 // isSuccession reports whether move is a succession. A succession gives the slot of a force-removed
 // drive to another drive while shards are still moving to that slot. The shards then go to the new
 // drive.
@@ -364,7 +279,7 @@ func (s *State) isSuccession(move placement.Move) bool {
 // slot while shards are still moving to it (see isSuccession), a handover, a return, and a canceled
 // move.
 func (s *State) checkMove(move placement.Move) error {
-	if s.layout.TakesBack(move) && s.Supports(upgrade.ReturningMoves) {
+	if s.layout.TakesBack(move) && !s.follows(noReturningMoves) {
 		return nil
 	}
 	if !s.isSuccession(move) && !s.IsHandover(move) {
@@ -372,16 +287,6 @@ func (s *State) checkMove(move placement.Move) error {
 	}
 	_, err := s.layout.Swap(move.From, move.To, []uint32{move.Partition})
 	return err
-}
-
-// successionSpread returns the spread that a succession stores. A spread is the maximum number of a
-// partition's members on one node. The argument is the spread of the new members. Older builds keep
-// the previous value.
-func (s *State) successionSpread(move placement.Move, spread int) int {
-	if s.Supports(upgrade.ReturningMoves) {
-		return spread
-	}
-	return s.layout.Group(move.Partition).Spread
 }
 
 // publishSuccessions publishes the given moves and returns the new layout. Each move gives the slot

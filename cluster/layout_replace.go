@@ -139,7 +139,7 @@ func (s *State) applyReplace(next *State, cmd *command) (any, error) {
 			return nil, errs.E("cluster.apply", errs.Invalid,
 				fmt.Sprintf("cannot finish the replacement: the old drive %d is still a member of some partitions", r.Old))
 		}
-		if s.Supports(upgrade.DrainedReplacements) && len(s.layout.MovesFrom(r.New)) > 0 {
+		if !s.follows(noDrainedReplacements) && len(s.layout.MovesFrom(r.New)) > 0 {
 			return nil, errs.E("cluster.apply", errs.Busy,
 				fmt.Sprintf("cannot finish the replacement yet: other drives are rebuilding partitions that have left drive %d", r.New))
 		}
@@ -242,7 +242,7 @@ func (s *State) markUnfinishedRebuilds(layout *placement.Layout, moves []placeme
 		_, rebuilding := CreatorOf(s.replacements, move.From)
 		return !rebuilding
 	})
-	if len(unfinished) == 0 || !s.Supports(upgrade.DrainedReplacements) {
+	if len(unfinished) == 0 || s.follows(noDrainedReplacements) {
 		return layout
 	}
 	return layout.WithPartialSources(unfinished)

@@ -64,11 +64,8 @@ func (s *State) Projected() (layout *placement.Layout, err error) {
 // replan applies opReplan. The plan keeps running while the new moves are computed, so some may no
 // longer fit. Their partitions keep the moves that they have.
 func (s *State) replan(plan *MovePlan, cmd *command) error {
-	if !s.Supports(upgrade.LostPartitions) {
-		return errNotFinalized("cluster.Replan")
-	}
 	// A command with a term repeats the plan's moves, so it must not undo a concurrent change.
-	isConditional := cmd.term != 0 && s.Supports(upgrade.ExchangedRebuilds)
+	isConditional := cmd.term != 0 && !s.follows(unconditionalReplans)
 	if isConditional && (cmd.term != plan.Term || plan.Reverted) {
 		return errs.E("cluster.Replan", errs.Stale, "the layout plan changed while its moves were replanned")
 	}

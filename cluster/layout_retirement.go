@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file ties the retirement of a drive to the safety check that has allowed it. The check counts on
@@ -15,7 +14,7 @@ type retirementRevisionKey struct{}
 
 // WithSafetyCheck returns a context in which BeginReplace and ForceRemove fail with an error of kind
 // Conflict if any drive has been retired since the state before. The caller must read that state before
-// it starts the safety check. Without upgrade.CheckedRetirements, the context has no effect.
+// it starts the safety check.
 func WithSafetyCheck(ctx context.Context, before *State) context.Context {
 	return context.WithValue(ctx, retirementRevisionKey{}, before.retirementRevision())
 }
@@ -29,10 +28,9 @@ func expectedRetirementRevision(ctx context.Context) uint64 {
 // retirementRevision identifies the set of retired drives, which only grows. It is never 0.
 func (s *State) retirementRevision() uint64 { return uint64(len(s.retired)) + 1 }
 
-// checkRetirementRevision rejects a command whose safety check is outdated. Releases up to 0.7.0 decode
-// the expected revision but ignore it, so all nodes must ignore it until the cluster is finalized.
+// checkRetirementRevision rejects a command whose safety check is outdated.
 func (s *State) checkRetirementRevision(cmd *command) error {
-	if cmd.epoch == 0 || cmd.epoch == s.retirementRevision() || !s.Supports(upgrade.CheckedRetirements) {
+	if cmd.epoch == 0 || cmd.epoch == s.retirementRevision() || s.follows(uncheckedRetirements) {
 		return nil
 	}
 	return errRejected(errs.Conflict, "another drive was retired during the safety check; repeat the request")

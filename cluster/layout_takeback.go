@@ -9,8 +9,7 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// This file lets a plan outlast the failure of one of its drives. It applies only with
-// upgrade.ReturningMoves.
+// This file lets a plan outlast the failure of one of its drives.
 //
 // A started move goes back to its source drive in one of two ways:
 //

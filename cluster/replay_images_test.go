@@ -68,7 +68,8 @@ func TestImagesReplayToRecordedStates(t *testing.T) {
 // log.
 func digestImage(t *testing.T, archive string) string {
 	dir := t.TempDir()
-	if out, err := exec.Command("tar", "-xzf", archive, "-C", dir).CombinedOutput(); err != nil {
+	unpack := exec.Command("tar", "-xzf", archive, "-C", dir, "--exclude=shards")
+	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("unpacking the image: %v: %s", err, out)
 	}
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -168,6 +167,10 @@ func (s *State) applyCommand(next *State, cmd *command) (any, error) {
 	if !s.Initialized() && cmd.op != opInit {
 		return nil, errRejected(errs.Unavailable, "the cluster has not been initialized yet")
 	}
+	if err := s.checkCommandExisted(cmd.op); err != nil {
+		return nil, err
+	}
+
 	switch cmd.op {
 	case opInit:
 		if !s.Initialized() {
@@ -287,13 +290,13 @@ func (s *State) finishBucketDeletion(next *State, b *bucket.Bucket, epoch uint64
 // setVersioning changes the versioning state of b, which is the caller's copy of a bucket.
 func (s *State) setVersioning(b *bucket.Bucket, versioning bucket.Versioning) error {
 	changed := versioning != b.Versioning
-	if b.ObjectLock && versioning != bucket.Enabled && s.Supports(upgrade.ObjectLock) {
+	if b.ObjectLock && versioning != bucket.Enabled && !s.follows(unguardedObjectLock) {
 		return errRejected(errs.Precondition, "versioning cannot be suspended on a bucket with Object Lock")
 	}
-	if b.Config.Replication() != nil && changed && s.Supports(upgrade.Replication) {
+	if b.Config.Replication() != nil && changed && !s.follows(unguardedReplication) {
 		return errRejected(errs.Precondition, "the versioning state of a bucket with replication rules cannot be changed")
 	}
-	if changed && b.SettingStartsEpoch(s.Supports) {
+	if changed && b.SettingStartsEpoch() && !s.follows(noSettingEpochs) {
 		b.Epoch++
 	}
 	b.Versioning = versioning

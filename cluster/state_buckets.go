@@ -70,7 +70,7 @@ func (s *State) withConfigDocument(key string, value []byte) (*bucket.Bucket, er
 		}
 		b.ObjectLock = true // Object Lock can never be disabled.
 	}
-	if b.DocumentStartsEpoch(name, value, s.Supports) {
+	if s.documentStartsEpoch(&b, name, value) {
 		b.Epoch++
 	}
 
@@ -81,11 +81,17 @@ func (s *State) withConfigDocument(key string, value []byte) (*bucket.Bucket, er
 	return &b, s.checkWarehouse(&b)
 }
 
+// documentStartsEpoch reports whether setting the named document to value starts a new epoch of b.
+func (s *State) documentStartsEpoch(b *bucket.Bucket, name string, value []byte) bool {
+	return b.DocumentStartsEpoch(name, value, s.Supports) && !s.startedNoEpoch(name)
+}
+
 // setInlineConfig applies opSetConfig to b, which is the caller's copy of a bucket. It sets a
 // configuration that is stored in the bucket record. If expected is not zero, it must be the
 // inlineRevision of the current value.
 func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte, expected uint64) error {
-	if expected != 0 && s.Supports(upgrade.ConditionalSettings) && expected != inlineRevision(b.Config.Document(name)) {
+	isConditional := expected != 0 && !s.follows(unconditionalSettings)
+	if isConditional && expected != inlineRevision(b.Config.Document(name)) {
 		return errRejected(errs.Stale, "another request changed this bucket setting at the same time; try again")
 	}
 	if _, isDocument := s.Document(bucketCollection, configurationKey(b.ID, name)); isDocument {
@@ -94,7 +100,7 @@ func (s *State) setInlineConfig(b *bucket.Bucket, name string, value []byte, exp
 	}
 	// An inline import document starts no epoch in any release. That must not change, because old
 	// log entries must replay to the same state.
-	if name != bucket.ImportDocument && b.DocumentStartsEpoch(name, value, s.Supports) {
+	if name != bucket.ImportDocument && s.documentStartsEpoch(b, name, value) {
 		b.Epoch++
 	}
 	b.Config = b.Config.With(name, value)
@@ -116,7 +122,7 @@ func inlineRevision(value []byte) uint64 {
 
 // checkWarehouse rejects a configuration of b that would corrupt Iceberg tables.
 func (s *State) checkWarehouse(b *bucket.Bucket) error {
-	if !s.Supports(upgrade.Iceberg) {
+	if s.follows(noWarehouses) {
 		return nil
 	}
 	if conflict := b.Config.WarehouseConflict(); conflict != "" {
@@ -129,7 +135,7 @@ const suspendedReplication = "a bucket whose versioning is suspended cannot be r
 
 // replicatesSuspended reports whether b has replication rules although its versioning is suspended.
 func (s *State) replicatesSuspended(b *bucket.Bucket) bool {
-	return b.Versioning == bucket.Suspended && b.Config.Replication() != nil && s.Supports(upgrade.Replication)
+	return b.Versioning == bucket.Suspended && b.Config.Replication() != nil && !s.follows(unguardedReplication)
 }
 
 // inlineConfigs returns the configurations that are stored inline in the bucket record, by name.

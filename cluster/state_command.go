@@ -53,13 +53,11 @@ const (
 	opForceRemove opCode = 50
 	opSetZone     opCode = 51
 
-	// The following commands require upgrade.LostPartitions.
 	opAcceptLoss opCode = 52
 	opReplan     opCode = 53
 
-	opRedirectRebuilds opCode = 54 // requires upgrade.RedirectedRebuilds
+	opRedirectRebuilds opCode = 54
 
-	// The following commands require cluster version 1.
 	opPutDocument opCode = 60 // deletes the document if the value is nil
 	opFinalize    opCode = 61
 )

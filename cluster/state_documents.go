@@ -18,8 +18,8 @@ import (
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// Size and count limits for documents. If the cluster supports upgrade.AccountLimits, hardCapacity
-// replaces the two limits on the total, MaxDocuments and MaxDocumentsBytes.
+// Size and count limits for documents. The limits on the total are the basis of the
+// capacities in state_limits.go.
 const (
 	MaxDocument       = 1 << 20 // bytes of a value
 	MaxDocuments      = 1 << 20 // across all collections
@@ -244,9 +244,6 @@ func (s *State) applyDocuments(next *State, cmd *command) (any, error) {
 		next.Version = max(s.Version, cmd.version)
 		return nil, nil
 	}
-	if !s.Supports(upgrade.Documents) {
-		return nil, errNotFinalized(op)
-	}
 	d := &Document{Collection: cmd.collection, Key: cmd.document, Revision: next.Applied, Value: cmd.value}
 	if err := d.validate(op); err != nil {
 		return nil, err
@@ -278,9 +275,9 @@ func (s *State) applyDocuments(next *State, cmd *command) (any, error) {
 	}
 
 	updated := s.documents.with(d)
-	capacity := MaxDocumentsBytes
-	if s.Supports(upgrade.AccountLimits) {
-		capacity = hardCapacity
+	capacity := hardCapacity
+	if s.follows(lowerCapacity) {
+		capacity = MaxDocumentsBytes
 	}
 	maxCount := capacity / documentSlot
 	isNew := current.Revision == 0

@@ -9,7 +9,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -64,7 +63,7 @@ func (s *State) encodeBase() []byte {
 		b = fields.AppendBytes(b, 18, appendRetainedResult(nil, id, index, result))
 	})
 	b = fields.AppendBytes(b, 19, s.expectation.append(nil))
-	if s.Supports(upgrade.Documents) {
+	if !s.follows(withoutDocuments) {
 		b = s.documents.appendCount(b)
 	}
 	return s.moves.append(b)
@@ -202,7 +201,7 @@ func (s *State) isConsistent(documentCount uint64) bool {
 	if uint64(s.documents.tree.Len()) != documentCount {
 		return false
 	}
-	if documentCount > 0 && !s.Supports(upgrade.Documents) {
+	if documentCount > 0 && s.follows(withoutDocuments) {
 		return false
 	}
 

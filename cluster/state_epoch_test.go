@@ -5,9 +5,10 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// releasedEpochRule reports whether releases up to 0.6.0 start a new bucket epoch for a change of a
+// releasedEpochRule reports whether releases up to 0.8.0 start a new bucket epoch for a change of a
 // document. It deliberately does not use the declarations in package bucket.
 func releasedEpochRule(name string, version uint64, inline, changed, deleting bool) bool {
 	switch name {
@@ -26,10 +27,10 @@ func releasedEpochRule(name string, version uint64, inline, changed, deleting bo
 
 // Nodes of different releases apply the same log, and must compute the same epochs.
 func TestDocumentChangesReplayWithTheEpochsOfTheReleases(t *testing.T) {
-	const lastReleased = 6
+	const lastReleased = 8
 	names := []string{"undeclared"}
 	for _, d := range bucket.Declarations() {
-		if d.Requires.Version() <= lastReleased {
+		if upgrade.At(lastReleased).Supports(d.Requires) {
 			names = append(names, d.Name)
 		}
 	}

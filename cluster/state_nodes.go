@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -157,7 +156,7 @@ func (s *State) applyNodes(next *State, cmd *command) (any, error) {
 		}
 		return nil, nil
 	case opAddDrives:
-		isStandalone := len(s.nodes) == 0 && cmd.node.ID.IsZero() && s.Supports(upgrade.StandaloneLayouts)
+		isStandalone := len(s.nodes) == 0 && cmd.node.ID.IsZero() && !s.follows(noStandaloneLayouts)
 		if !known && !isStandalone {
 			return reject(errs.NotFound, "no such node")
 		}
@@ -317,8 +316,7 @@ func (c *Control) RemoveNode(ctx context.Context, id disk.ID) error {
 
 // AddDrives adds a node's drives to the layout without assigning them partitions, and returns their
 // numbers in the same order. A drive that is already in the layout keeps its number. If it belongs
-// to another node, the error is of kind Exists. In a standalone store, node is zero, and AddDrives
-// requires upgrade.StandaloneLayouts.
+// to another node, the error is of kind Exists. In a standalone store, node is zero.
 func (c *Control) AddDrives(ctx context.Context, node disk.ID, drives []NewDrive) ([]uint16, error) {
 	const op = "cluster.AddDrives"
 	if len(drives) == 0 {

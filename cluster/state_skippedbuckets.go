@@ -1,10 +1,6 @@
 package cluster
 
-import (
-	"strconv"
-
-	"github.com/ostraka/ostraka/internal/upgrade"
-)
+import "strconv"
 
 // SkippedBucketsCollection has one document for each recovery, with the bucket IDs that the recovery
 // has skipped. The key is the first of these IDs, and the value is the ID after the last, both in
@@ -14,7 +10,7 @@ const SkippedBucketsCollection = "skipped-buckets"
 // recordSkippedBuckets records that lost changes may have issued the IDs from first up to the next
 // bucket's. s must be a state that is not published yet.
 func (s *State) recordSkippedBuckets(first uint64) {
-	if !s.Supports(upgrade.Documents) {
+	if s.follows(withoutDocuments) {
 		return
 	}
 	s.documents = s.documents.with(&Document{

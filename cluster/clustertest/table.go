@@ -162,7 +162,7 @@ func (c *Table) ReopenBucket(_ context.Context, id, epoch uint64) error {
 // SetVersioning implements object.Control.
 func (c *Table) SetVersioning(_ context.Context, id uint64, v bucket.Versioning) error {
 	return c.edit(id, func(b *bucket.Bucket) error {
-		if b.Versioning != v && b.SettingStartsEpoch(upgrade.At(upgrade.Version)) {
+		if b.Versioning != v && b.SettingStartsEpoch() {
 			b.Epoch++
 		}
 		b.Versioning = v
