@@ -20,10 +20,32 @@ func (c *Control) Supports(f *upgrade.Feature) bool { return c.State().Supports(
 
 // Finalize raises the cluster version to Version, which locks out older builds permanently. The
 // caller must have checked that all members, including offline ones, support that version.
-func (c *Control) Finalize(ctx context.Context) error {
-	if c.State().Version >= Version {
+func (c *Control) Finalize(ctx context.Context) error { return c.FinalizeAt(ctx, Version) }
+
+// FinalizeAt is like Finalize for a version up to Version.
+func (c *Control) FinalizeAt(ctx context.Context, version uint64) error {
+	if c.State().Version >= version {
 		return nil
 	}
-	_, _, err := c.submitIdempotent(ctx, &command{op: opFinalize, version: Version})
+	_, _, err := c.submitIdempotent(ctx, &command{op: opFinalize, version: version})
 	return errs.Wrap("cluster.Finalize", err)
+}
+
+// BelowOldest reports whether the store exists, and must be raised to upgrade.Oldest before this build
+// can serve it; see package barrier.
+func (s *State) BelowOldest() bool { return s.Initialized() && s.Version < upgrade.Oldest }
+
+// AwaitOldest blocks while State.BelowOldest is true. It returns false if ctx is done first.
+func (c *Control) AwaitOldest(ctx context.Context) bool {
+	for {
+		changed := c.Changed()
+		if !c.State().BelowOldest() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return false
+		}
+	}
 }

@@ -80,6 +80,8 @@ type Options struct {
 	// HoldSweep postpones a startup sweep that would remove shards until StartSweep is called. Set it
 	// if the drive may have been rolled back.
 	HoldSweep bool
+	// Hold, if set, postpones every sweep and garbage collection until it is closed.
+	Hold <-chan struct{}
 	// Features reports what the cluster supports. It is called from the time that the drive opens. If
 	// nil, the cluster supports everything.
 	Features upgrade.Gate
@@ -372,8 +374,8 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	}
 	d.recheck.Store(nil)
 	d.spawn(d.packs.closeWithDrive)
-	d.spawn(d.sweep.run)
-	d.spawn(d.sweepGarbage)
+	d.spawnAfterHold(d.sweep.run)
+	d.spawnAfterHold(d.sweepGarbage)
 	d.spawn(d.damage.run)
 	if d.location != "" {
 		d.spawn(d.generation.advancePeriodically)
@@ -430,6 +432,20 @@ func (d *Drive) spawn(f func()) bool {
 		f()
 	}()
 	return true
+}
+
+// spawnAfterHold is like spawn, but runs f only once Options.Hold is closed.
+func (d *Drive) spawnAfterHold(f func()) {
+	d.spawn(func() {
+		if d.o.Hold != nil {
+			select {
+			case <-d.o.Hold:
+			case <-d.ctx.Done():
+				return
+			}
+		}
+		f()
+	})
 }
 
 // storeFailed classifies an error from opening the database. Corruption retires the drive.

@@ -73,6 +73,10 @@ func (h memberHost) RestoreStagedBackup(ctx context.Context) error {
 	return h.s.restoreStaged(ctx, h.cfg, h.log)
 }
 
+func (h memberHost) PassBarrier(ctx context.Context) error {
+	return passBarrier(ctx, h.s, h.cfg, h.log)
+}
+
 func (h memberHost) FormStore(ctx context.Context) error {
 	if err := h.s.formStore(ctx, h.cfg, h.profile); err != nil {
 		return err

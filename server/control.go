@@ -103,7 +103,11 @@ func (s *stack) serveDrives(ctx context.Context, cfg *config.Server, want erasur
 	s.drives.Serve(members, s.control.DriveLost, starts, log)
 	s.drives.Tell(s.control.Cluster())
 	if !s.gateway {
-		s.background(func(ctx context.Context) { s.recorder.Run(ctx, s.control) })
+		s.background(func(ctx context.Context) {
+			if s.control.AwaitOldest(ctx) {
+				s.recorder.Run(ctx, s.control)
+			}
+		})
 	}
 	return nil
 }

@@ -28,6 +28,7 @@ type frontend struct {
 	hold        time.Duration // maximum time that an S3 request is held
 	held        chan struct{} // semaphore for held requests
 	reason      atomic.Pointer[string]
+	early       atomic.Pointer[earlyAPI]
 	handler     http.Handler // valid once opened is closed
 	opened      chan struct{}
 
@@ -40,6 +41,9 @@ type frontend struct {
 	shutdownOnce sync.Once
 	shuttingDown atomic.Bool // Once set, readiness probes fail.
 }
+
+// earlyAPI serves some requests before the server is open. It reports whether it has served one.
+type earlyAPI func(http.ResponseWriter, *http.Request) bool
 
 // During startup, at most maxHeld S3 requests are held, each for at most holdRequests.
 const (
@@ -64,6 +68,9 @@ func newFrontend(ctx context.Context, s3 bool) *frontend {
 
 // setWaitReason sets the reason that readiness probes report.
 func (f *frontend) setWaitReason(reason string) { f.reason.Store(&reason) }
+
+// serveEarly offers requests to api, until it is called with nil.
+func (f *frontend) serveEarly(api earlyAPI) { f.early.Store(&api) }
 
 // open passes all requests to h from now on. It must be called only once.
 func (f *frontend) open(h http.Handler) {
@@ -117,6 +124,9 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if s.status == http.StatusOK {
 			f.probes.record(time.Now())
 		}
+		return
+	}
+	if api := f.early.Load(); api != nil && *api != nil && (*api)(w, r) {
 		return
 	}
 	if !strings.HasPrefix(r.URL.Path, iceberg.MountPath+"/") { // This header makes Java clients repeat a commit.

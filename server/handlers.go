@@ -92,8 +92,14 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 
 // newAuthConfig returns the configuration that the signature verifiers of all APIs share.
 func newAuthConfig(s *stack, cfg *config.Server) auth.Config {
-	authConfig := auth.Config{Region: cfg.Region, AnyRegion: true}
+	authConfig := baseAuthConfig(cfg)
 	s.keys.ConfigureVerifier(&authConfig, s.engine.Freshness)
+	return authConfig
+}
+
+// baseAuthConfig is like newAuthConfig, but sets no source of access keys.
+func baseAuthConfig(cfg *config.Server) auth.Config {
+	authConfig := auth.Config{Region: cfg.Region, AnyRegion: true}
 	for _, h := range cfg.Public {
 		authConfig.PublicHosts = append(authConfig.PublicHosts, h.Host)
 	}

@@ -172,6 +172,7 @@ type processInfo struct {
 	problems          *lastingProblems // may be nil
 	earliestTime      time.Time        // see Process.EarliestTime
 	driveWait         *DriveWait       // may be nil
+	serveEarly        func(earlyAPI)   // see frontend.serveEarly; may be nil
 }
 
 // certificateLeft returns a function that reports the certificate's remaining validity, or nil

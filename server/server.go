@@ -274,6 +274,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		nodes,
 		processInfo{version: p.Version, metricsAllowed: access.allow, metricsRestricted: access.restricted(cfg), pair: pair, logs: logs, draining: draining,
 			traces:      traces,
+			serveEarly:  entry.serveEarly,
 			stopHolding: entry.stopHolding, repeats: repeats, problems: &set.problems, earliestTime: p.EarliestTime, driveWait: p.DriveWait},
 		shares,
 		entry.setWaitReason,

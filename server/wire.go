@@ -108,6 +108,7 @@ type storageComponents struct {
 	drives     *engine.Drives         // the local drives
 	markers    *machine.Markers       // nil on a gateway
 	drivesGate lateGate               // The drives open before the control plane.
+	upgraded   chan struct{}          // closed after passBarrier, which releases the drives' sweeps
 	conversion *conversion.Conversion // nil unless the drives hold or held a MinIO volume
 
 	control *controlplane.Control
@@ -206,6 +207,7 @@ func open(
 		process:       process,
 		gateway:       cfg.Role == config.GatewayRole,
 	}
+	s.upgraded = make(chan struct{})
 	s.stopping = func() bool { return ctx.Err() != nil }
 	defer func() {
 		if err != nil {
@@ -248,6 +250,10 @@ func open(
 	if err := openStorage(ctx, s, cfg, nodes, log); err != nil {
 		return nil, err
 	}
+	if err := passBarrier(ctx, s, cfg, log); err != nil {
+		return nil, err
+	}
+	close(s.upgraded)
 	if err := openSharedState(ctx, s, cfg, log); err != nil {
 		return nil, err
 	}
@@ -461,6 +467,7 @@ func driveOptions(s *stack, cfg *config.Server, log *slog.Logger) node.Options {
 			Cache:        disk.NewCache(s.limits.records),
 			Grace:        cfg.TestGrace,
 			SweepEvery:   cfg.TestGrace,
+			Hold:         s.upgraded,
 			MetadataDirs: cfg.MetadataDirs,
 			Features:     s.drivesGate.supports,
 		},

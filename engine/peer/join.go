@@ -256,6 +256,9 @@ func (m *Member) bootstrap(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := m.host.PassBarrier(ctx); err != nil { // The steps below write in the current formats.
+		return err
+	}
 	if err := machine.MarkCluster(m.cfg, m.drives.Cluster(), m.log); err != nil {
 		return err
 	}

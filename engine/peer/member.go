@@ -39,6 +39,8 @@ type Host interface {
 	// RecallCluster returns the state in the newest recovery file, and its decrypted trust state, if the
 	// control plane is unreadable because of a damaged database or its rebuild. Otherwise it returns nil.
 	RecallCluster() (recorded *cluster.State, trust []byte, err error)
+	// PassBarrier returns once an existing store has reached upgrade.Oldest.
+	PassBarrier(ctx context.Context) error
 	// FormStore creates the first layout and the first account of a new store.
 	FormStore(ctx context.Context) error
 	// ServeDrives puts the local drives into service. The control plane has a layout by then.
@@ -160,7 +162,12 @@ func (m *Member) run(ctx context.Context) error {
 		m.starts.End(ctx)
 		return nil
 	})
-	mesh.running.Go(func() { m.maintain(mesh.ctx) })
+	mesh.running.Go(func() {
+		m.waitAtBarrier(mesh.ctx)
+		if !mesh.isAtBarrier() {
+			m.maintain(mesh.ctx)
+		}
+	})
 	return nil
 }
 

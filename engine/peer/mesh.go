@@ -179,6 +179,9 @@ func (m *Mesh) DialRaft(ctx context.Context, id disk.ID, voter string) (net.Conn
 	if len(voter) > 255 {
 		return nil, errs.E("server.DialRaft", errs.Invalid, "the name of a voter is too long")
 	}
+	if err := m.checkRaftPeer(ctx, id); err != nil {
+		return nil, err
+	}
 	conn, err := m.Dial(ctx, id, RaftProtocol)
 	if err == nil {
 		conn, err = m.guardRaftConn(conn)
@@ -307,7 +310,7 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 		return err
 	}
 	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Oldest: m.cfg.TestProtocol.Oldest, Newest: m.cfg.TestProtocol.Newest, Floor: m.minProtocol, Start: m.startToken}
-	node.Serve(m.mux, drives, node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget, Pool: m.capacity.Buffers})
+	node.Serve(m.mux, m.afterBarrier(drives), node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget, Pool: m.capacity.Buffers})
 	revs := revisions{&m.control, m.cfg.Role == config.GatewayRole}
 	m.peers.Store(rpc.NewPeers(func(ctx context.Context, to [16]byte) (net.Conn, error) { return m.Dial(ctx, to, RPCProtocol) },
 		rpc.ClientConfig{Self: id, Allow: m.rejectSuperseded, Observe: revs.observe, Logger: m.log}))
@@ -364,7 +367,7 @@ func (m *Mesh) serveRaft(ctx context.Context, conn *tls.Conn, peer [16]byte) {
 		return
 	}
 	c := m.control.Load()
-	if c == nil {
+	if c == nil || m.checkRaftPeer(ctx, peer) != nil {
 		return
 	}
 	held := &closeNotifyConn{Conn: conn, closed: make(chan struct{})}

@@ -54,7 +54,7 @@ const maxExpect = 256 // nodes
 // foreign maps each role to the settings that are not available in that role.
 var foreign = map[Role][]string{
 	GatewayRole: {"profile", "rrs-profile", "class-profile", "expect", "state-directory", "new-store", "master-key-file", "apply",
-		"metadata-dir", "metadata-cache-size", "accept-metadata-risk", "spare", "spare-after", "accept-expired-authority", "buckets", "backup-dir", "backup-recipient",
+		"metadata-dir", "metadata-cache-size", "accept-metadata-risk", "accept-upgrade-risks", "spare", "spare-after", "accept-expired-authority", "buckets", "backup-dir", "backup-recipient",
 		"alert-url", "alert-url-file", "heartbeat-url", "heartbeat-url-file", "alert-name"},
 	// A storage node needs no operator-address, because its main address serves only operators.
 	NodeRole: {"domain", "sigv2", "sigv2-presigned", "iceberg-insecure-oauth",

@@ -100,6 +100,8 @@ type Server struct {
 	MetadataDirs []string `koanf:"metadata-dir"`
 	// AcceptMetadataRisk allows a setup in which the loss of one metadata disk loses data.
 	AcceptMetadataRisk bool `koanf:"accept-metadata-risk"`
+	// AcceptUpgradeRisks lets the start raise an old cluster version even if that does harm.
+	AcceptUpgradeRisks bool `koanf:"accept-upgrade-risks"`
 	// Spares lists the hot spares: empty directories that replace a drive once it has failed for SpareAfter.
 	Spares     []string      `koanf:"spare"`
 	SpareAfter time.Duration `koanf:"spare-after"`
@@ -312,6 +314,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		fs.StringSlice("metadata-dir", nil, "`DIRECTORY` on an SSD for the drives' metadata; repeatable, and accepts ranges such as /mnt/ssd{1...3}. "+
 			"New drives are assigned to the directories round-robin. To move the metadata of existing drives, see ostraka move-metadata "+
 			"(default: each drive stores its own metadata)")
+		addSwitch(fs, "accept-upgrade-risks", false, "raise the cluster version of an old store even if that extends retentions, or lets policies allow replicas. "+
+			"A start without this flag lists what is affected")
 		addSwitch(fs, "accept-metadata-risk", false, "proceed even if the failure of one --metadata-dir disk would cause data loss. "+
 			"Use this if the disk is mirrored, for example")
 		fs.StringSlice("spare", nil, "empty `DIRECTORY` onto which this node automatically rebuilds a failed drive (a hot spare); "+

@@ -15,7 +15,7 @@ var topics = []struct {
 	{"Network", []string{"address", "region", "domain", "website-domain", "public-host", "trusted-proxy"}},
 	{"HTTPS", []string{"tls-cert", "tls-key", "tls-self-signed", "acme-name", "acme-directory", "acme-email"}},
 	{"Drives and erasure coding", []string{"drives", "profile", "rrs-profile", "class-profile", "metadata-dir", "accept-metadata-risk", "spare", "spare-after",
-		"state-directory", "new-store"}},
+		"state-directory", "new-store", "accept-upgrade-risks"}},
 	{"Cluster", []string{"node-address", "advertise", "gossip-address", "join", "cluster-secret-file", "name", "zone", "expect",
 		"accept-expired-authority"}},
 	{"Authentication", []string{"root-access-key", "root-secret-key", "sigv2", "sigv2-presigned", "iceberg-insecure-oauth",

@@ -47,3 +47,14 @@ func BlockedStart(trouble DriveTrouble, paths []string) Finding {
 		Branches: []Branch{wait("The server starts when a drive is usable again. Its log has the details.")},
 	}
 }
+
+// BlockedUpgrade returns the finding of a process that cannot raise its store to the oldest supported
+// cluster version. Both arguments are full sentences.
+func BlockedUpgrade(cause, remedy string) Finding {
+	return Finding{
+		Code:     NotReady,
+		Severity: Error,
+		Summary:  cause,
+		Branches: []Branch{branch(manual(Review, remedy))},
+	}
+}

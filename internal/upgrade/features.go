@@ -8,6 +8,9 @@ const Version = 9
 // previous release. A store below it is raised to it at the start.
 const Oldest = 8
 
+// OldestRelease is the first release that supports the cluster version Oldest.
+const OldestRelease = "0.8.0"
+
 // The feature table. To add a feature, add one line with the current Version. If that version has
 // been released, increase Version first. Never change the version of a released feature.
 //

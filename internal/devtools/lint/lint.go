@@ -96,6 +96,8 @@ var Table = []Rule{
 		May: []string{"internal", "placement", "disk", "node", "metadata", "cluster", "cluster/docstore", "upkeep", "admin", "engine",
 			"engine/machine", "engine/controlplane", "engine/peer"},
 		Reason: "operator actions on drives, nodes and layouts, independent of features"},
+	{Dir: "engine/barrier", May: []string{"internal", "internal/doctor", "policy", "bucket", "cluster", "auth", "auth/iam", "declare", "admin"},
+		Reason: "raises an old store to the oldest supported cluster version, before the engine and the features exist"},
 	{Dir: "feature", May: featureImports(), Reason: "the contract of feature modules, and the small features"},
 	{Dir: "keys", May: featureImports("feature", "keys/kms", "engine/peer"), Reason: "stores and rotates root keys and encryption keys"},
 	{Dir: "recovery/backup", May: featureImports("keys"), Reason: "the format of configuration backups and recovery files"},
@@ -117,7 +119,7 @@ func featureImports(further ...string) []string {
 	return append([]string{"internal", "internal/doctor", "crypt", "policy", "erasure", "placement", "bucket", "metadata",
 		"disk", "node", "cluster", "cluster/docstore", "object", "object/compress", "object/sse", "object/transforms",
 		"upkeep", "auth", "auth/iam", "s3api", "s3api/s3access", "declare", "admin", "engine", "engine/machine",
-		"engine/controlplane"}, further...)
+		"engine/controlplane", "engine/barrier"}, further...)
 }
 
 // serverImports returns the rows that make up a server, and the further ones.
