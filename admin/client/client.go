@@ -112,7 +112,7 @@ func (c *Client) send(req *http.Request, timeout time.Duration) (*http.Response,
 func origin(req *http.Request) string { return req.URL.Scheme + "://" + req.URL.Host }
 
 // wrongEndpoint returns an error if a response shows that the endpoint has the wrong port or scheme.
-// The console's port serves the API too, except behind a proxy and in older releases.
+// The console's port serves the API too, except behind a proxy.
 func wrongEndpoint(req *http.Request, resp *http.Response, body []byte) error {
 	switch has := func(text string) bool { return bytes.Contains(body, []byte(text)) }; {
 	case isPage(resp) && has(`<meta name="ostraka"`), resp.StatusCode == http.StatusMethodNotAllowed && has("only the web console"):
@@ -177,9 +177,6 @@ func (c *Client) failure(resp *http.Response, body []byte) error {
 		if resp.Request != nil {
 			f.Error.Message += " at " + origin(resp.Request)
 		}
-	}
-	if f.Error.Message == "there is nothing at this path" { // Releases with cluster version 2 report an unknown route in this way.
-		f.Error.Message = "the server or the cluster's leader runs an older version that does not support this request: upgrade all nodes"
 	}
 	if f.RemoteDenied {
 		return errs.E(op, errs.Denied, f.Error.Message+" (check the permissions of the remote's credentials)")

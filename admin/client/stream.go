@@ -53,9 +53,6 @@ func (c *Client) readLines(req *http.Request, line func([]byte) error) error {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxLine)) // The status is enough for an error.
 		return cmp.Or(wrongEndpoint(req, resp, body), c.failure(resp, body))
 	}
-	if resp.Header.Get("Content-Type") == "application/xml" { // An older server lists the bucket.
-		return errs.E(op, errs.Unsupported, "the server does not support this command: upgrade it")
-	}
 	if resp.Header.Get("Content-Type") == "text/event-stream" {
 		if err := line(nil); err != nil {
 			return err

@@ -86,8 +86,5 @@ func printLimits(w io.Writer, l *admin.Limits) error {
 	}
 	fmt.Fprintf(t, "\nDefault limits: %s and %d buckets\n", cli.BytesOf(l.DefaultBytes), l.DefaultBuckets)
 	fmt.Fprintf(t, "Control plane: %s of %s used\n", cli.BytesOf(l.UsedBytes), cli.BytesOf(l.CapacityBytes))
-	if !l.Enforced {
-		fmt.Fprintln(t, "Limits are not enforced until you run `ostraka admin cluster finalize`.")
-	}
 	return t.Flush()
 }

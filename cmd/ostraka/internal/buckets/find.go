@@ -119,8 +119,8 @@ func find(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, bucket string, que
 			return err
 		}
 		var page searchPage
-		if err := xml.Unmarshal(raw, &page); err != nil { // An older server lists the bucket.
-			return errs.E("admin", errs.Unsupported, "the server does not support searches: upgrade it")
+		if err := xml.Unmarshal(raw, &page); err != nil {
+			return &errs.Error{Op: "admin", Kind: errs.Unsupported, Msg: "the response is not a search result: check the endpoint", Err: err}
 		}
 		for _, o := range page.Contents {
 			if err := o.print(p, asJSON); err != nil {

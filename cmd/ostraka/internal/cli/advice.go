@@ -16,8 +16,7 @@ import (
 const AdviceTimeout = 10 * time.Second
 
 // ShowWithAdvice is like Show. After formatted output, it prints the doctor's findings: all of them after
-// `info`, and otherwise those that need attention. It prints none if the server is older, or if the
-// caller lacks the permission.
+// `info`, and otherwise those that need attention. It prints none if the caller lacks the permission.
 func ShowWithAdvice[T any](cmd *cobra.Command, p Process, e *Endpoint, r Request, asJSON bool, format func(io.Writer, *T) error) error {
 	if err := Show(cmd, p, e, r, asJSON, format); err != nil || asJSON {
 		return err

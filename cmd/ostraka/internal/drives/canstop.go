@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -104,7 +103,7 @@ func (o *canStopOptions) finish(p cli.Process, node string, c admin.StopCheck, r
 	return errs.E("admin", errs.Precondition, fmt.Sprintf("node %s cannot be stopped: %s", node, why))
 }
 
-// check makes one check. If the server is unavailable or too old, the result is unknown.
+// check makes one check. If the server is unavailable, the result is unknown.
 func (o *canStopOptions) check(ctx context.Context, e *cli.Endpoint, node string) (c admin.StopCheck, raw []byte, err error) {
 	r := cli.Request{Method: http.MethodGet, Path: "nodes/can-stop", Query: url.Values{"node": {node}}, Timeout: canStopTimeout}
 	if o.reserve {
@@ -112,25 +111,13 @@ func (o *canStopOptions) check(ctx context.Context, e *cli.Endpoint, node string
 		r.Body = admin.ReserveRequest{Node: node, Seconds: o.reserveFor.Seconds()}
 	}
 	raw, err = e.Send(ctx, r, &c)
-	why := ""
-	switch {
-	case errs.Is(err, errs.Unavailable):
-		why = admin.Explain(err)
-	case errs.Is(err, errs.NotFound) && listsNode(ctx, e, node):
-		why = "the server that received the request runs an older version without this check; send the request to an upgraded storage node"
-	default:
+	if !errs.Is(err, errs.Unavailable) {
 		return c, raw, err
 	}
-	c = admin.StopCheck{Node: node, Unknown: true, Reasons: []string{why}}
+
+	c = admin.StopCheck{Node: node, Unknown: true, Reasons: []string{admin.Explain(err)}}
 	raw, err = json.MarshalIndent(c, "", "  ")
 	return c, append(raw, '\n'), err
-}
-
-// listsNode reports whether exactly one node of the cluster has the given name or ID.
-func listsNode(ctx context.Context, e *cli.Endpoint, name string) bool {
-	var l admin.NodeList
-	_, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "nodes", Timeout: canStopTimeout}, &l)
-	return err == nil && len(slices.DeleteFunc(l.Nodes, func(n admin.NodeStatus) bool { return n.Name != name && n.ID != name })) == 1
 }
 
 func unreserveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {

@@ -24,9 +24,6 @@ server first, and run the command as the server's user. Drives are assigned to t
 round-robin, so list both in the same order as in the server's configuration. Afterwards, start
 the server with the same --metadata-dir.
 
-If you upgraded this deployment from an older release, run "ostraka admin cluster finalize" before
-you stop the server. Older releases cannot open drives whose metadata has been moved.
-
 If a metadata disk fails, all drives that store their metadata on it fail too. The command is
 rejected if the failure of one metadata disk would cause data loss. To proceed anyway, pass
 --accept-metadata-risk.

@@ -88,7 +88,7 @@ func diagnoseServer(cmd *cobra.Command, e *cli.Endpoint) (*doctor.Diagnosis, err
 	d, err := fetchDiagnosis(cmd.Context(), e)
 	switch {
 	case errs.Is(err, errs.NotFound):
-		return nil, errs.E("doctor", errs.Precondition, "the server is older than 0.5.0, or a proxy blocks /-/admin/; use `ostraka admin info`")
+		return nil, errs.E("doctor", errs.Precondition, "the admin API was not found: check the endpoint, and that no proxy blocks /-/admin/")
 	case err != nil:
 		return nil, err
 	}

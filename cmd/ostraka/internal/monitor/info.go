@@ -80,7 +80,7 @@ func printInfo(w io.Writer, i *admin.Info) error {
 		fmt.Fprintf(t, "catching up\t%s\n", c)
 	}
 	fmt.Fprintf(t, "health\t%s\n", cli.Health(i.Heal, i.HealWhy))
-	if i.Delivery != nil { // An older server does not report it.
+	if i.Delivery != nil {
 		printDelivery(t, i.Delivery)
 	}
 	fmt.Fprintf(t, "last verified\t%s\n", cli.Moment(i.Verified))

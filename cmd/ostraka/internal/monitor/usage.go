@@ -22,10 +22,9 @@ func usageCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Long: `Shows the number of objects, versions and bytes in each bucket. The drives update these counters
 with every write.
 
-Older versions of Ostraka had no counters. After you upgrade from such a version, the server
-computes usage by listing all objects until the counters are initialized. Listing takes at least
-one second per 100,000 object versions, and its result is cached for a few minutes. --fresh
-bypasses that cache.`,
+While the counters are being initialized, the server computes usage by listing all objects. Listing
+takes at least one second per 100,000 object versions, and its result is cached for a few minutes.
+--fresh bypasses that cache.`,
 		Example: "  ostraka admin usage --json",
 		Args:    cli.Exactly(0, "usage takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -104,7 +104,7 @@ func ImportRequest(m *declare.Imported, err error) (*admin.StateRequest, []strin
 
 // PreferWorkingImport returns q and its notes, or the form of the same export in which service
 // accounts are separate users, if fewer of that form's changes fail in a dry run. This is the case
-// before an upgrade is finalized, and if an earlier release imported the same keys.
+// if an earlier release imported the same keys.
 func PreferWorkingImport(zip, root string, q *admin.StateRequest, notes []string,
 	send func(*admin.StateRequest, *declare.Report) error) (*admin.StateRequest, []string) {
 	failures := func(trial admin.StateRequest) int {
