@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -149,7 +148,6 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 	if r.Unknown != "" {
 		x.Unknown = append(x.Unknown, r.Unknown)
 	}
-	x.WriteOffsUnsupported = !x.state.Supports(upgrade.WriteOffs)
 	x.addHealing(status)
 	x.addDrives(ctx)
 	x.addUnusedPaths()
@@ -352,8 +350,7 @@ func (x *examination) addRemoval(ctx context.Context, pending health.Outstanding
 func (x *examination) addLosses(checked time.Time) {
 	loss, _ := x.state.PendingLoss()
 	if x.HasRetired = len(loss.Drives) > 0; loss.Partitions != nil {
-		x.PendingLoss = &doctor.PendingLoss{Number: loss.Number, Partitions: len(loss.Partitions.List()),
-			MustFinalize: !x.state.Supports(upgrade.LostPartitions)}
+		x.PendingLoss = &doctor.PendingLoss{Number: loss.Number, Partitions: len(loss.Partitions.List())}
 	}
 	for _, accepted := range x.state.Losses() {
 		if x.state.Restarting(accepted) > 0 {

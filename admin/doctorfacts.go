@@ -7,7 +7,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/doctor"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -21,7 +20,7 @@ func (x *examination) addReports(reports []ProcessReport) {
 	}
 	for _, r := range reports {
 		if r.Silent {
-			x.Unknown = append(x.Unknown, "node "+r.Node+" did not report its own findings: it is slow, or runs version 0.5.0 or older")
+			x.Unknown = append(x.Unknown, "node "+r.Node+" did not report its own findings in time")
 		}
 		x.Reports = append(x.Reports, r.WithoutStallDetails(hidden))
 	}
@@ -87,7 +86,6 @@ func (x *examination) addUnusedPaths() {
 			x.UnusedPaths = append(x.UnusedPaths, doctor.Drive{Node: doctor.Node{Name: p.Node}, Path: givenPath(p.Path)})
 		}
 	}
-	x.AddingDrivesUnsupported = len(x.state.Nodes()) == 0 && !x.state.Supports(upgrade.StandaloneLayouts)
 }
 
 // givenPath returns a drive's path as the operator wrote it. A server that has converted a MinIO volume

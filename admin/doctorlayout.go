@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -98,27 +97,22 @@ func (x *examination) addFullReplacements() {
 		if _, rebuilding := cluster.CreatorOf(replacements, num); !rebuilding {
 			continue
 		}
-		supported := x.state.Supports(upgrade.DrainedReplacements)
 		x.FullReplacements = append(x.FullReplacements, doctor.FullReplacement{
-			Drive:            doctor.Drive{Number: num, Node: doctor.Node{Name: at.Node}, Path: at.Path},
-			MayDrain:         mayDrain,
-			DrainUnsupported: !supported,
-			Draining:         supported && planOpen && slices.Contains(plan.Leaving, num),
-			OutOfService:     !x.h.inService(num),
+			Drive:        doctor.Drive{Number: num, Node: doctor.Node{Name: at.Node}, Path: at.Path},
+			MayDrain:     mayDrain,
+			Draining:     planOpen && slices.Contains(plan.Leaving, num),
+			OutOfService: !x.h.inService(num),
 		})
 	}
 }
 
 // addDrainFacts decides whether the offline drives can be drained, or even must be.
 func (x *examination) addDrainFacts() {
-	mayPlan := x.h.Nodes != nil || x.state.Supports(upgrade.StandaloneLayouts)
-	if len(x.Offline) == 0 || !mayPlan {
+	if len(x.Offline) == 0 {
 		return
 	}
-	var offline []uint16
 	onRunningNodes := 0
 	for _, d := range x.Offline {
-		offline = append(offline, d.Number)
 		if d.Node.Offline == "" {
 			onRunningNodes++
 			x.MustDrain = x.MustDrain || x.state.ChangesThatNeed(d.Number) > 0
@@ -128,7 +122,6 @@ func (x *examination) addDrainFacts() {
 	if x.MustDrain {
 		x.Shortage += onRunningNodes // They get no replacements.
 	}
-	x.DrainFinalizes = !x.state.Supports(upgrade.ReturningMoves) && x.state.NeedsReturningMoves(offline, x.h.inService)
 }
 
 func (x *examination) addOpenPlan() {
@@ -144,11 +137,9 @@ func (x *examination) addOpenPlan() {
 	if !slices.ContainsFunc(plan.Moves, func(m placement.PlannedMove) bool { return m.State == placement.MovePlanned }) {
 		x.MoveShortages = nil // The mover's report is outdated.
 	}
-	x.RedirectsUnsupported = !x.state.Supports(upgrade.RedirectedRebuilds)
 	if len(x.Full) == 0 {
 		return
 	}
-	x.ReturnsUnsupported = !x.state.Supports(upgrade.ReturningMoves)
 	full := func(num uint16) bool { return slices.Contains(x.Full, num) }
 	for _, m := range x.state.BlockedMoves(x.h.inService, full) {
 		if full(m.To) && !slices.Contains(x.FullDestinations, m.To) {

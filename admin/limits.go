@@ -4,7 +4,7 @@ import "github.com/ostraka/ostraka/internal/bytesize"
 
 // Limits is the response of GET accounts/limits and POST accounts/limits/set.
 type Limits struct {
-	Enforced       bool            `json:"enforced"`       // false until the cluster is finalized
+	Enforced       bool            `json:"enforced"`       // always true
 	UsedBytes      int64           `json:"used_bytes"`     // size of the control plane
 	CapacityBytes  int64           `json:"capacity_bytes"` // size at which tenant accounts cannot grow
 	DefaultBytes   int64           `json:"default_max_bytes"`

@@ -155,15 +155,15 @@ func (m *Monitor) Warnings() []string {
 		if n.ID == m.c.Node {
 			continue
 		}
-		for _, problem := range m.SharedBy(n.ID.String()) {
+		for _, problem := range m.sharedBy(n.ID.String()) {
 			warnings = append(warnings, "node "+cmp.Or(n.Name, n.ID.String())+": "+problem)
 		}
 	}
 	return warnings
 }
 
-// SharedBy returns the problems that the node with the given ID has stored in the control plane.
-func (m *Monitor) SharedBy(node string) []string {
+// sharedBy returns the problems that the node with the given ID has stored in the control plane.
+func (m *Monitor) sharedBy(node string) []string {
 	shared, _, _ := ProblemCollection.Get(m.c.Store.Snapshot(), node)
 	if shared == nil {
 		return nil

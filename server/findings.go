@@ -50,16 +50,7 @@ func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Sp
 		c.Reports = func(context.Context) []doctor.Report { return []doctor.Report{x.report()} }
 		return
 	}
-	collect := peer.NewReports(s.member, x.report).Collect
-	c.Reports = func(ctx context.Context) []doctor.Report {
-		reports := collect(ctx)
-		for i, r := range reports {
-			if r.Uptime == 0 { // Nodes up to 0.6.0 share their key problems only through the control plane.
-				reports[i].Warnings = append(r.Warnings, s.monitor.SharedBy(r.ID)...)
-			}
-		}
-		return reports
-	}
+	c.Reports = peer.NewReports(s.member, x.report).Collect
 }
 
 // report returns this process's report. It does not wait for drives or other nodes.
@@ -69,7 +60,7 @@ func (x *selfCheck) report() doctor.Report {
 		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), x.databaseFindings(), x.unreadableShardFindings(),
 			doctor.Memory(x.memory), s.process.problems.list()),
 		Stalls: x.stalls.List(),
-		Uptime: time.Since(x.started) + 1, // Zero identifies an older release.
+		Uptime: time.Since(x.started) + 1, // The alerts take zero for a process that has not reported.
 	}
 	r.Findings = slices.Concat(r.Findings, moduleList(s.modules).findings(), s.monitor.Findings(), copyFindings(s.control.State()),
 		doctor.Warn(doctor.TraceExportFailing, s.process.traces.Problems()...),

@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 )
 
@@ -31,7 +30,7 @@ type Cluster interface {
 func Module(env feature.Env, cluster Cluster, locks *lockclock.Clock) feature.Module {
 	s := service{Env: env, cluster: cluster, locks: locks}
 	return feature.Module{
-		Name: "clock", Requires: upgrade.ClockSafety,
+		Name: "clock",
 		Routes: []admin.Route{
 			// Returns the system time, the time of the Object Lock clock, and the buckets that admit
 			// replicas from the future.
@@ -114,7 +113,7 @@ func (s service) findings() []admin.Finding {
 	case !s.cluster.ClocksAgree():
 		return []admin.Finding{doctor.ClocksDisagree()}
 	case lead > wallclock.Tolerance:
-		return []admin.Finding{doctor.FastLockTime(wallclock.Format(lead), s.Control.State().Supports(upgrade.ClockSafety))}
+		return []admin.Finding{doctor.FastLockTime(wallclock.Format(lead))}
 	}
 	return nil
 }

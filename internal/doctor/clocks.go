@@ -45,27 +45,15 @@ func isRejectedClock(x Finding) bool { return x.Code == ClockWrong && x.Severity
 func isClockDisagreement(x Finding) bool { return x.Code == ClockWrong && x.Severity == Warning }
 
 // FastLockTime returns the finding for a lock time that is ahead of the wall clock by the formatted
-// duration lead. finalized is true if the cluster can set it back.
-func FastLockTime(lead string, finalized bool) Finding {
+// duration lead.
+func FastLockTime(lead string) Finding {
 	x := Finding{Code: LockTimeAhead, Severity: Warning,
-		Summary: "The Object Lock clock is " + lead + " ahead of the system clock."}
+		Summary: "The Object Lock clock is " + lead + " ahead of the system clock.",
+		Details: []string{"While it is over a day ahead, writes that would get a default retention fail."}}
 	setBack := admin("clock", "set-back").saying("This shows the effect first. It can only make retentions last longer.")
-	steps := []Step{setBack}
-	if finalized {
-		x.Details = []string{"While it is over a day ahead, writes that would get a default retention fail."}
-	} else {
-		x.Details = []string{
-			"Until the upgrade is finalized, retentions can end early, and default retentions are dated ahead by that time.",
-			"After that, each version is retained until its stored date, and a COMPLIANCE retention cannot be shortened.",
-		}
-		review := manual(Review, "Remove the default retention of your buckets, and find the versions whose retain-until date is "+
-			"too late. Delete those that you must not keep, once the Object Lock clock has passed their date.")
-		steps = append([]Step{review}, finalizeIf(true)...)
-		steps = append(steps, setBack, manual(Review, "Set the default retentions again."))
-	}
 	x.Branches = []Branch{
 		branch(correctClocks()).when(IfClockWrong, "the system clock of a server is wrong"),
-		irreversible(steps...),
+		irreversible(setBack),
 	}
 	return x
 }

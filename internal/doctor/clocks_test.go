@@ -12,12 +12,12 @@ func TestOneWrongClockCausesOneFinding(t *testing.T) {
 		reports []Report
 		want    string
 	}{
-		"a slow node":             {[]Report{{}, {}, {Ahead: -off, Findings: slow}}, "CLOCK_WRONG error"},
-		"a fast node":             {[]Report{{}, {}, {Ahead: off, Findings: fast}}, "CLOCK_WRONG error"},
-		"an older release":        {[]Report{{}, {}, {Ahead: off}}, "CLOCK_SKEWED error"},
-		"two nodes":               {[]Report{{Findings: disagree}, {Ahead: off, Findings: disagree}}, "CLOCK_SKEWED error"},
-		"one of two in 1970":      {[]Report{{Findings: disagree}, {Ahead: -off, Findings: slow}}, "CLOCK_WRONG error"},
-		"without a peer's report": {[]Report{{Findings: disagree}}, "CLOCK_WRONG warning"},
+		"a slow node":              {[]Report{{}, {}, {Ahead: -off, Findings: slow}}, "CLOCK_WRONG error"},
+		"a fast node":              {[]Report{{}, {}, {Ahead: off, Findings: fast}}, "CLOCK_WRONG error"},
+		"a node without a finding": {[]Report{{}, {}, {Ahead: off}}, "CLOCK_SKEWED error"},
+		"two nodes":                {[]Report{{Findings: disagree}, {Ahead: off, Findings: disagree}}, "CLOCK_SKEWED error"},
+		"one of two in 1970":       {[]Report{{Findings: disagree}, {Ahead: -off, Findings: slow}}, "CLOCK_WRONG error"},
+		"without a peer's report":  {[]Report{{Findings: disagree}}, "CLOCK_WRONG warning"},
 	} {
 		if got := severities(Facts{Reports: test.reports}); got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)

@@ -24,7 +24,6 @@ const (
 	NodeNotRemoved    = "NODE_NOT_REMOVED"
 	RepairsFailing    = "REPAIRS_FAILING"
 	DeliveryFailing   = "DELIVERY_FAILING"
-	ServerWarning     = "SERVER_WARNING"
 	Repairing         = "REPAIRING"
 	NotVerified       = "NOT_VERIFIED"
 	NoRedundancy      = "NO_REDUNDANCY"
@@ -112,7 +111,6 @@ func Codes() []string {
 		CrashLoop,
 		AlertsFailing,
 		HeartbeatFailing,
-		ServerWarning,
 		WarningRepeats,
 		StatusUnknown,
 		Repairing,

@@ -97,8 +97,8 @@ func (d *diagnosis) checkObjects() {
 				admin("drive", "attach", OldDisk), admin("heal", "start"),
 			).when(IfOldDisk, "a retired drive is readable, and you have not attached it yet"), salvageFirst())
 		}
-		last := irreversible(append(finalizeIf(d.WriteOffsUnsupported), admin("lost", "write-off"),
-			admin("lost", "write-off", PlanNumber).saying("Confirm the list with its plan number. This deletes nothing."))...)
+		last := irreversible(admin("lost", "write-off"),
+			admin("lost", "write-off", PlanNumber).saying("Confirm the list with its plan number. This deletes nothing."))
 		if len(d.Offline) > 0 || d.PendingLoss != nil {
 			last = wait("Resolve the findings about drives first.")
 		} else if d.Restarting { // A write-off needs a write quorum, and the restart does not need a write-off.
@@ -203,11 +203,6 @@ func (d *diagnosis) checkServices() {
 			Summary: fmt.Sprintf("Event delivery to %s fails.", english.Plural(n, "target", ""))},
 			branch(admin("notify", "status")))
 	}
-	if list := d.allWarnings(); len(list) > 0 {
-		d.add(Finding{Code: ServerWarning, Severity: Warning, Details: list,
-			Summary: fmt.Sprintf("The server reports %s.", english.Plural(len(list), "warning", ""))},
-			branch(manual(Review, "Follow the instructions in each warning.")))
-	}
 }
 
 // checkRedundancy covers the states that need no action.
@@ -238,15 +233,8 @@ func (d *diagnosis) checkRedundancy() {
 	}
 	if d.NotFinalized {
 		d.add(Finding{Code: NotFinalized, Severity: Info, Summary: "The upgrade is not finalized, so some features are unavailable."},
-			irreversible(finalizeIf(true)...))
+			irreversible(admin("cluster", "finalize").saying("Upgrade all nodes first, because you cannot downgrade afterward.")))
 	}
-}
-
-func finalizeIf(needed bool) []Step {
-	if !needed {
-		return nil
-	}
-	return []Step{admin("cluster", "finalize").saying("Upgrade all nodes first, because you cannot downgrade afterward.")}
 }
 
 // checkStoppedDrives covers the drives of a server that is not running.

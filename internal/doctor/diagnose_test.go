@@ -64,10 +64,6 @@ OBJECTS_LOST: admin lost write-off; admin lost write-off PLAN`},
 OBJECTS_LOST have_copy: admin lost list --verify; copy_back
 OBJECTS_LOST: admin lost write-off; admin lost write-off PLAN
 NOT_FINALIZED: admin cluster finalize`},
-		"bit rot at a cluster version without write-offs": {Facts{Lost: Items{Count: 1}, NotFinalized: true, WriteOffsUnsupported: true}, `
-OBJECTS_LOST have_copy: admin lost list --verify; copy_back
-OBJECTS_LOST: admin cluster finalize; admin lost write-off; admin lost write-off PLAN
-NOT_FINALIZED: admin cluster finalize`},
 		"a silent node without drives": {Facts{IdleNodes: []Node{n1}}, `
 NODE_NOT_REMOVED can_return: bring_back
 NODE_NOT_REMOVED: admin node remove n1`},

@@ -145,7 +145,7 @@ func (d *diagnosis) retire(outages ...outage) Branch {
 		drive, node, num := o[0], o[0].Node, fmt.Sprint(o[0].Number)
 		drain := func(kind, name string) {
 			step := admin(slices.Concat([]string{kind, "drain", name, "--dead"}, acceptLoss, []string{"--yes"})...)
-			steps = append(append(steps, addNodes...), step.on(node, o...).saying(d.drainEffect()))
+			steps = append(append(steps, addNodes...), step.on(node, o...))
 			addNodes = nil
 		}
 		switch {
@@ -229,8 +229,8 @@ func (d *diagnosis) checkQuorums() {
 	} else if x := d.PendingLoss; x != nil {
 		d.add(Finding{Code: LossNotAccepted, Severity: Error,
 			Summary: fmt.Sprintf("The keys of %s are unavailable, because too many of their drives are retired.", english.Plural(x.Partitions, "partition", ""))},
-			salvageFirst(), irreversible(append(finalizeIf(x.MustFinalize), admin("lost", "list"),
-				admin("lost", "accept", x.Number).saying("Keys, retention periods and legal holds might revert, and deleted keys might reappear."))...))
+			salvageFirst(), irreversible(admin("lost", "list"),
+				admin("lost", "accept", x.Number).saying("Keys, retention periods and legal holds might revert, and deleted keys might reappear.")))
 	}
 }
 

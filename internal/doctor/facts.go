@@ -45,9 +45,7 @@ type Facts struct {
 	// FailedGateways have stopped responding without a shutdown, and have no running successor.
 	FailedGateways []Node
 	// UnusedPaths lists the empty drive paths that are neither drives nor hot spares.
-	// AddingDrivesUnsupported is true if the upgrade must be finalized before they can be added.
-	UnusedPaths             []Drive
-	AddingDrivesUnsupported bool
+	UnusedPaths []Drive
 
 	LayoutFacts
 	Layout uint64 // the number of the layout
@@ -86,7 +84,6 @@ type Facts struct {
 	TenantDestinations, TenantTargets   int      // how many of the failing ones belong to tenants
 	FailingRemotes                      []string // the remotes of the operator's failing destinations
 	NotFinalized                        bool
-	WriteOffsUnsupported                bool // The cluster version is too old for write-offs.
 
 	Reports []Report // of the responding process, and of the others that responded
 }
@@ -157,9 +154,8 @@ type Plan struct {
 
 // PendingLoss describes the partitions that have too few drives left.
 type PendingLoss struct {
-	Number       string // the plan number that `lost accept` needs
-	Partitions   int
-	MustFinalize bool // The cluster version is too old to accept a loss.
+	Number     string // the plan number that `lost accept` needs
+	Partitions int
 }
 
 // Stopped describes the drives of a stopped server that were given to the doctor.

@@ -9,10 +9,8 @@ import (
 type FullReplacement struct {
 	Drive
 	// MayDrain is true if a plan can drain the drive, and enough other drives accept shards.
-	// DrainUnsupported is true if the upgrade must be finalized first.
-	MayDrain         bool
-	DrainUnsupported bool
-	Draining         bool // The open plan drains the drive.
+	MayDrain bool
+	Draining bool // The open plan drains the drive.
 	// OutOfService is true if the drive is too full to stay open. A drain then moves nothing.
 	OutOfService bool
 }
@@ -41,16 +39,15 @@ func (d *diagnosis) fullReplacementAdvice(r FullReplacement) []Branch {
 	branches := []Branch{freeing.when(IfCanFreeSpace, "you can free space")}
 
 	if r.MayDrain && !r.OutOfService {
-		steps := finalizeIf(r.DrainUnsupported)
+		var step Step
 		if d.Plan == nil {
 			drain := admin("drive", "drain", fmt.Sprint(r.Number), "--yes").on(r.Node, r.Drive)
-			steps = append(steps, drain.saying("This keeps the rebuilt shards, and finishes the rebuild on the other drives."))
+			step = drain.saying("This keeps the rebuilt shards, and finishes the rebuild on the other drives.")
 		} else {
-			steps = append(steps, manual(Review, fmt.Sprintf("Run `ostraka admin layout revert %d --wait`, and then `ostraka admin drive drain %d`.",
-				d.Plan.ID, r.Number)))
+			step = manual(Review, fmt.Sprintf("Run `ostraka admin layout revert %d --wait`, and then `ostraka admin drive drain %d`.",
+				d.Plan.ID, r.Number))
 		}
-		drain := Branch{Steps: steps, Irreversible: r.DrainUnsupported}
-		branches = append(branches, drain.when(IfNoEmptyDisk, "you have no larger disk, and the other drives have space for its data"))
+		branches = append(branches, branch(step).when(IfNoEmptyDisk, "you have no larger disk, and the other drives have space for its data"))
 	}
 
 	larger := fmt.Sprintf("Use a larger disk. Run `ostraka admin drive quarantine %d`, mount the larger disk in its place, and run "+

@@ -43,23 +43,18 @@ type LayoutFacts struct {
 	AwaitedVotes   []uint16
 	VoteCandidates []uint16
 	// MoveShortages holds the space that unstarted moves wait for. FullDestinations lists the full
-	// drives with started moves that can return to their sources, which ReturnsUnsupported may
-	// prevent.
-	MoveShortages      []Shortage
-	FullDestinations   []uint16
-	ReturnsUnsupported bool
-	RecodingShortages  []Shortage
+	// drives with started moves that can return to their sources.
+	MoveShortages     []Shortage
+	FullDestinations  []uint16
+	RecodingShortages []Shortage
 	// DestinationsWithoutReturn lists the full drives with started moves that no revert can take back.
 	DestinationsWithoutReturn []uint16
 	// RebuildShortages holds the space that moves off force-removed drives wait for. No other drive
-	// can take these moves, or RedirectsUnsupported is true.
-	RebuildShortages     []Shortage
-	RedirectsUnsupported bool
+	// can take these moves.
+	RebuildShortages []Shortage
 
-	// MayDrain is true if enough drives remain without the offline ones. DrainFinalizes is true if
-	// force-removing them finalizes the upgrade.
-	MayDrain       bool
-	DrainFinalizes bool
+	// MayDrain is true if enough drives remain without the offline ones.
+	MayDrain bool
 	// FullReplacements lists the drives in Facts.Full whose rebuild has not finished.
 	FullReplacements []FullReplacement
 	// FullMetadataDisks maps the description of each full metadata disk to its drives, which are
@@ -123,7 +118,7 @@ func (d *diagnosis) checkOpenPlan() {
 	if len(d.FullDestinations) > 0 {
 		drives = slices.Compact(slices.Sorted(slices.Values(slices.Concat(drives, d.FullDestinations))))
 		details = append(details, "started moves cannot finish on "+numbered(d.FullDestinations))
-		steps = append(finalizeIf(d.ReturnsUnsupported), revert.saying("This returns those moves to their source drives."))
+		steps = []Step{revert.saying("This returns those moves to their source drives.")}
 	}
 	if len(d.FullDestinations) == 0 && len(d.DestinationsWithoutReturn) > 0 {
 		// The plan would stay open after a revert, so no new plan could start.
@@ -138,7 +133,7 @@ func (d *diagnosis) checkOpenPlan() {
 	}
 	x := Finding{Code: PlanNeedsSpace, Severity: Warning, Drives: drives, Details: details,
 		Summary: fmt.Sprintf("Plan %d is waiting for free space on %s.", d.Plan.ID, numbered(drives))}
-	d.add(x, freeSpaceForPlan(), Branch{Steps: steps, Irreversible: len(d.FullDestinations) > 0 && d.ReturnsUnsupported})
+	d.add(x, freeSpaceForPlan(), branch(steps...))
 }
 
 func freeSpaceForPlan() Branch {
@@ -153,9 +148,6 @@ func (d *diagnosis) addRebuildShortages() {
 		Summary: fmt.Sprintf("Plan %d cannot rebuild the data of force-removed drives without free space on %s.", d.Plan.ID, numbered(drives))}
 	otherwise := branch(Step{Action: AddNodes, Count: 1,
 		Text: "Add a drive or a node with that much space, and do not rebalance. The rebuild continues there automatically."})
-	if d.RedirectsUnsupported {
-		otherwise = irreversible(admin("cluster", "finalize").saying("The rebuild can then continue on other drives."))
-	}
 	d.add(x, freeSpaceForPlan(), otherwise)
 }
 
@@ -188,16 +180,8 @@ func (d *diagnosis) drainInstead(o outage) []Branch {
 	if !d.MayDrain || d.MustDrain || d.NoRecoveryDrive || o.isNode() || o[0].Spare != "" || d.Removal != RemovalSafe {
 		return nil
 	}
-	drain := admin("drive", "drain", fmt.Sprint(o[0].Number), "--dead", "--yes").on(o[0].Node, o...).saying(d.drainEffect())
+	drain := admin("drive", "drain", fmt.Sprint(o[0].Number), "--dead", "--yes").on(o[0].Node, o...)
 	return []Branch{irreversible(drain).when(IfNoEmptyDisk, "you have no empty disk for it, and the other drives have space for its data")}
-}
-
-// drainEffect returns the side effect of a forced removal, if there is one.
-func (d *diagnosis) drainEffect() string {
-	if d.DrainFinalizes {
-		return "This also finalizes the upgrade, so upgrade all remaining nodes first."
-	}
-	return ""
 }
 
 // fullDisks names the disks without free space.

@@ -35,10 +35,6 @@ DRAIN_INCOMPLETE: wait`},
 		"waiting moves": {Facts{Plan: plan, LayoutFacts: LayoutFacts{MoveShortages: []Shortage{{1, 5}}}}, `
 PLAN_NEEDS_SPACE can_free_space: review
 PLAN_NEEDS_SPACE: review; admin layout revert 4`},
-		"started moves before an upgrade is finalized": {
-			Facts{Plan: plan, LayoutFacts: LayoutFacts{FullDestinations: []uint16{1}, ReturnsUnsupported: true}}, `
-PLAN_NEEDS_SPACE can_free_space: review
-PLAN_NEEDS_SPACE: admin cluster finalize; admin layout revert 4`},
 		"started moves that cannot return": {
 			Facts{Plan: plan, LayoutFacts: LayoutFacts{MoveShortages: []Shortage{{1, 5}}, DestinationsWithoutReturn: []uint16{1}}}, `
 PLAN_NEEDS_SPACE can_free_space: review
@@ -47,18 +43,9 @@ PLAN_NEEDS_SPACE: review`},
 			Facts{Plan: plan, LayoutFacts: LayoutFacts{MoveShortages: []Shortage{{1, 5}}, RebuildShortages: []Shortage{{1, 5}}}}, `
 PLAN_NEEDS_SPACE can_free_space: review
 PLAN_NEEDS_SPACE: add_nodes`},
-		"a rebuild before an upgrade is finalized": {
-			Facts{Plan: plan, LayoutFacts: LayoutFacts{RebuildShortages: []Shortage{{1, 5}}, RedirectsUnsupported: true}}, `
-PLAN_NEEDS_SPACE can_free_space: review
-PLAN_NEEDS_SPACE: admin cluster finalize`},
 		"a full new drive": {Facts{Full: []uint16{6}, LayoutFacts: fullNewDrive(FullReplacement{MayDrain: true})}, `
 DRIVES_FULL can_free_space: review
 DRIVES_FULL no_empty_disk: admin drive drain 6 --yes
-DRIVES_FULL: review`},
-		"a full new drive before an upgrade is finalized": {
-			Facts{Full: []uint16{6}, LayoutFacts: fullNewDrive(FullReplacement{MayDrain: true, DrainUnsupported: true})}, `
-DRIVES_FULL can_free_space: review
-DRIVES_FULL no_empty_disk: admin cluster finalize; admin drive drain 6 --yes
 DRIVES_FULL: review`},
 		"a full new drive that is needed": {Facts{Full: []uint16{6}, LayoutFacts: fullNewDrive(FullReplacement{})}, `
 DRIVES_FULL can_free_space: review
@@ -73,8 +60,6 @@ DRIVES_FULL: review`},
 		"unused paths": {Facts{UnusedPaths: []Drive{{Path: "/d2"}, {Path: "/d3", Node: Node{Name: "n1"}}}}, `
 PATH_UNUSED: admin drive add /d2
 PATH_UNUSED: admin drive add /d3 --node=n1`},
-		"an unused path before an upgrade is finalized": {Facts{UnusedPaths: []Drive{{Path: "/d2"}}, AddingDrivesUnsupported: true}, `
-PATH_UNUSED: admin cluster finalize; admin drive add /d2`},
 		"an unused path during a replacement": {Facts{UnusedPaths: []Drive{{Path: "/d2"}}, LayoutFacts: LayoutFacts{Replacing: true}}, "\n"},
 		"an empty path that may be an offline drive's": {Facts{UnusedPaths: []Drive{{Path: "/d2"}}, Offline: offline}, `
 DRIVE_OFFLINE can_return: bring_back

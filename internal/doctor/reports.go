@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -31,11 +30,8 @@ type Report struct {
 	// Findings are the problems that the process has detected. Every caller with admin:GetStatus
 	// sees them, so they name no keys of objects.
 	Findings []Finding `json:",omitempty"`
-	// Uptime is the age of the process. Releases up to 0.6.0 omit it.
+	// Uptime is the age of the process.
 	Uptime time.Duration `json:",omitempty"`
-	// Warnings are the problems for which releases up to 0.6.0 have no finding. They become details
-	// of SERVER_WARNING.
-	Warnings []string `json:",omitempty"`
 }
 
 // WithoutDetails returns the part of the report that a gateway may read. Details and advice can
@@ -47,11 +43,7 @@ func (r Report) WithoutDetails() Report {
 		r.Findings[i].Details = nil
 		r.Findings[i].Branches = []Branch{branch(manual(Review, elsewhere))}
 	}
-	r = r.WithoutStallDetails(func(string) bool { return true })
-	if len(r.Warnings) > 0 {
-		r.Warnings = []string{elsewhere}
-	}
-	return r
+	return r.WithoutStallDetails(func(string) bool { return true })
 }
 
 // sharedCodes lists the findings that every process derives from shared state, or that the leader
@@ -92,28 +84,15 @@ func (x Finding) sameAs(y Finding) bool {
 	return x.Code == y.Code && x.Severity == y.Severity && x.Summary == y.Summary && x.Event == y.Event && slices.Equal(x.Details, y.Details)
 }
 
-// uptimes returns the value of Diagnosis.Uptimes. A process that omits its age counts as old.
+// uptimes returns the value of Diagnosis.Uptimes.
 func (d *diagnosis) uptimes() map[string]time.Duration {
 	ages := map[string]time.Duration{}
 	for _, r := range d.Reports {
 		if !r.Silent {
-			ages[r.Node] = cmp.Or(r.Uptime, math.MaxInt64)
+			ages[r.Node] = r.Uptime
 		}
 	}
 	return ages
-}
-
-// allWarnings returns the warnings of the reports.
-func (d *diagnosis) allWarnings() (list []string) {
-	for _, r := range d.Reports {
-		for _, text := range r.Warnings {
-			if r.Node != "" {
-				text = "node " + r.Node + ": " + text
-			}
-			list = append(list, text)
-		}
-	}
-	return list
 }
 
 // sortFindings puts the findings into the order of Codes. The unknown codes of a newer node come first.

@@ -11,20 +11,20 @@ func TestReportedFindingsAreMergedAndOrdered(t *testing.T) {
 	full := Finding{Code: DrivesFull, Severity: Warning, Summary: "Full.", Details: []string{"/d1"}}
 	d := Diagnose(&Facts{HealingPaused: true, Reports: []Report{
 		{Node: "n1", Findings: []Finding{full}},
-		{Node: "n2", Findings: []Finding{full}, Warnings: []string{"own"}},
+		{Node: "n2", Findings: []Finding{full}},
 	}})
 	var got []string
 	for _, x := range d.Findings {
 		got = append(got, x.Code+" "+strings.Join(x.Details, "; "))
 	}
-	want := []string{"HEALING_PAUSED ", "DRIVES_FULL /d1; reported by nodes n1, n2", "SERVER_WARNING node n2: own"}
+	want := []string{"HEALING_PAUSED ", "DRIVES_FULL /d1; reported by nodes n1, n2"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
 func TestGatewaysReceiveNoDetails(t *testing.T) {
-	r := Report{Warnings: []string{"secret"}, Findings: []Finding{
+	r := Report{Findings: []Finding{
 		{Code: DrivesFull, Details: []string{"secret"}, Branches: []Branch{wait("secret")}},
 	}}
 	if got := fmt.Sprint(r.WithoutDetails()); strings.Contains(got, "secret") || !strings.Contains(got, DrivesFull) {

@@ -61,7 +61,7 @@ type Work struct {
 type Stall struct {
 	Kind            string
 	Name, LastError string `json:",omitempty"`
-	Remote          string `json:",omitempty"` // Releases up to 0.7.0 omit it.
+	Remote          string `json:",omitempty"`
 	Tenant          bool   `json:",omitempty"`
 	Minutes         int
 	// If Behind is true, the work is not stalled, and Minutes is its lag. Growing then refers to its backlog.

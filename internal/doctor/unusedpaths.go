@@ -24,11 +24,6 @@ func (d *diagnosis) checkUnusedPaths() {
 			add.Command = append(add.Command, "--node="+name)
 		}
 		x.Summary = fmt.Sprintf("The path %s is unused until you add it as a drive.", where)
-
-		if d.AddingDrivesUnsupported {
-			d.add(x, irreversible(append(finalizeIf(true), add)...))
-		} else {
-			d.add(x, branch(add))
-		}
+		d.add(x, branch(add))
 	}
 }

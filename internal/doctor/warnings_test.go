@@ -22,14 +22,14 @@ func TestFindingsNameTheNodesThatTheyConcern(t *testing.T) {
 	shared := ControlPlaneUsage(1, 1)
 	d := Diagnose(&Facts{Reports: []Report{
 		{Node: "n1", Findings: shared, Uptime: time.Minute},
-		{Node: "n2", Findings: append(Warn(KMSFailing, "refused"), shared...)},
+		{Node: "n2", Findings: append(Warn(KMSFailing, "refused"), shared...), Uptime: day},
 		{Node: "n3", Silent: true},
 	}})
 	if len(d.Findings) != 2 || d.Findings[0].Nodes != nil || !slices.Equal(d.Findings[1].Nodes, []string{"n2"}) {
 		t.Errorf("got %+v, want no node for the control plane, and n2 for the KMS", d.Findings)
 	}
-	if len(d.Uptimes) != 2 || d.Uptimes["n1"] != time.Minute || d.Uptimes["n2"] < day {
-		t.Errorf("the uptimes are %v, want a minute for n1, a long time for n2, and none for n3", d.Uptimes)
+	if len(d.Uptimes) != 2 || d.Uptimes["n1"] != time.Minute || d.Uptimes["n2"] != day {
+		t.Errorf("the uptimes are %v, want a minute for n1, a day for n2, and none for n3", d.Uptimes)
 	}
 }
 

@@ -53,7 +53,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.RepeatedWarnings([]string{"failed"})},
 		[]doctor.Finding{doctor.UnfreedSpace(1, 1<<20, nil)},
 		[]doctor.Finding{doctor.SlowClock("a reason"), doctor.FastClock("a reason"), doctor.ClocksDisagree()},
-		[]doctor.Finding{doctor.FastLockTime("2 days", false), doctor.FastLockTime("2 days", true), doctor.SlowLockTime("2 days")},
+		[]doctor.Finding{doctor.FastLockTime("2 days"), doctor.SlowLockTime("2 days")},
 		doctor.ExposedServerTokens([]string{"/d1/server-token"}),
 		doctor.ChangingUndoWindows([]doctor.UndoWindowChange{{Bucket: "photos", Days: 7}}),
 		[]doctor.Finding{doctor.UndoWindowEvent{Bucket: "photos", Days: 7}.Finding(), doctor.UndoWindowEvent{Node: "n2"}.Finding()},
@@ -81,11 +81,11 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 		Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
 		Paused: doctor.Items{Count: number()}, Private: doctor.Items{Count: number()}, HealingPaused: is(), Failing: number(), Working: is(),
 		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), NotFinalized: is(),
-		WriteOffsUnsupported: is(), NoRecoveryDrive: is()}
+		NoRecoveryDrive: is()}
 	shortages := func() []doctor.Shortage { return []doctor.Shortage{{Drive: 7, Bytes: 1}}[:number()/2] }
 	f.LayoutFacts = doctor.LayoutFacts{Narrow: number(), Shortfalls: list(), Obstacles: list(), Replacing: is(), Undrained: drives(),
-		MoveShortages: shortages(), FullDestinations: drives(), ReturnsUnsupported: is(), RecodingShortages: shortages(), MayDrain: is(),
-		RebuildShortages: shortages(), RedirectsUnsupported: is()}
+		MoveShortages: shortages(), FullDestinations: drives(), RecodingShortages: shortages(), MayDrain: is(),
+		RebuildShortages: shortages()}
 	node := doctor.Node{Name: "it's n1", Ref: "it's n1", Offline: text()}
 	for _, num := range drives() {
 		f.Offline = append(f.Offline, doctor.Drive{Number: num, Node: node, Path: "/mnt/$(d)", Release: is(), Reopen: is(),
@@ -94,7 +94,6 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 	}
 	if is() {
 		f.UnusedPaths = []doctor.Drive{{Path: "/mnt/new disk"}, {Node: node, Path: "/mnt/$(d)"}}
-		f.AddingDrivesUnsupported = is()
 	}
 	for _, num := range drives() {
 		f.FailingDrives = append(f.FailingDrives, doctor.Drive{Number: num, Node: node, Path: "/mnt/$(d)", Cause: doctor.Cause(r.IntN(5))})
@@ -108,7 +107,7 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 	}
 	if is() {
 		f.Reports = []doctor.Report{
-			{Node: "n2", Findings: exampleFindings(), Isolated: true, Warnings: list(),
+			{Node: "n2", Findings: exampleFindings(), Isolated: true,
 				Stalls: []doctor.Stall{{Kind: doctor.PlanWork}, {Behind: true, Growing: is()}}},
 			{Node: "n3", Ahead: time.Hour, Settled: true, Unreachable: map[string]string{"": "refused"}},
 		}[:number()]
@@ -117,7 +116,7 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 		f.Unknown = list()
 	}
 	if is() {
-		f.PendingLoss = &doctor.PendingLoss{Number: "1-5f0c2a9e41d7", Partitions: 9, MustFinalize: is()}
+		f.PendingLoss = &doctor.PendingLoss{Number: "1-5f0c2a9e41d7", Partitions: 9}
 	}
 	return f
 }
