@@ -2,19 +2,14 @@ package server
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"log/slog"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
-	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/erasure"
@@ -23,15 +18,15 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// offlinePlanner returns a planner of s with its own control plane of the given cluster version.
-// That layout has seven drives with the profile 2+2, of which only drive 1 is online.
-func offlinePlanner(t *testing.T, s *stack, version uint64) ops.Planner {
+// offlinePlanner returns a planner of s with its own control plane. That layout has seven drives with
+// the profile 2+2, of which only drive 1 is online.
+func offlinePlanner(t *testing.T, s *stack) ops.Planner {
 	t.Helper()
 	set, err := node.OpenSet(t.Context(), []string{t.TempDir()}, node.Options{WatchEvery: -1})
 	mustSucceed(t, err)
 	t.Cleanup(func() { mustSucceed(t, set.Close(context.Background())) })
 	c, err := cluster.Open(t.Context(), cluster.Config{Drives: []cluster.DriveStore{{Num: 1, KV: set.Open()[0].Control()}},
-		Behind: cluster.Version - version, ChangeTimeout: time.Minute})
+		ChangeTimeout: time.Minute})
 	mustSucceed(t, err)
 	control := controlplane.New(c)
 	t.Cleanup(control.Close)
@@ -47,51 +42,11 @@ func offlinePlanner(t *testing.T, s *stack, version uint64) ops.Planner {
 	return planner
 }
 
-func TestForcedRemovalFinalizesOnlyIfPermittedAndNecessary(t *testing.T) {
-	t.Parallel()
-	s, _ := oneNode(t)
-	p := offlinePlanner(t, s, 3)
-	s.admin.Planner = p
-	const secret = "the-secret-of-both-users"
-	state := "users:\n"
-	for user, actions := range map[string]string{"drainer": `"admin:GiveUpDrives"`, "upgrader": `["admin:GiveUpDrives", "admin:Finalize"]`} {
-		state += fmt.Sprintf("  %s: {keys: {%s: 'env:S'}, inline: {p: {Version: 2012-10-17, Statement: [{Effect: Allow, Action: %s, Resource: '*'}]}}}\n",
-			user, accessKeyOf(user), actions)
-	}
-	applyState(t, s, state, declare.Options{Secrets: func(declare.Reference) (string, error) { return secret, nil }})
-	dead := slices.DeleteFunc(slices.Clone(p.Control.Layout().Group(0).Drives), func(num uint16) bool { return num == 1 })[:3]
-	for _, step := range []struct {
-		user    string
-		drives  []uint16
-		status  int
-		text    string
-		retired int
-		version uint64
-	}{
-		{"upgrader", []uint16{2, 3, 4, 5, 6}, 412, "add drives first", 0, 3},
-		{"drainer", dead, 403, "admin:Finalize", 0, 3},
-		{"drainer", dead[:1], 200, `"plan"`, 1, 3},
-		{"upgrader", dead, 200, "would be finalized", 3, cluster.Version},
-	} {
-		body, err := json.Marshal(admin.GiveUpRequest{Drives: step.drives, AcceptLoss: true})
-		mustSucceed(t, err)
-		r, w := httptest.NewRequest("POST", admin.BasePath+"drives/give-up", strings.NewReader(string(body))), httptest.NewRecorder()
-		r.Host = "localhost"
-		keys := auth.Credentials{AccessKeyID: accessKeyOf(step.user), Secret: secret}
-		mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload(body), time.Now()))
-		s.handler.ServeHTTP(w, r)
-		st := p.Control.State()
-		if w.Code != step.status || !strings.Contains(w.Body.String(), step.text) || len(st.ForceRemoved()) != step.retired || st.Version != step.version {
-			t.Fatalf("got %d %s, retired drives %v and version %d; want %+v", w.Code, w.Body, st.ForceRemoved(), st.Version, step)
-		}
-	}
-}
-
 // The rebuild of drive 8 may need partitions that the abandoned replacements have blocked.
 func TestPlanAfterAForcedRemovalDoesNotWaitForRebuilds(t *testing.T) {
 	t.Parallel()
 	s, _ := oneNode(t)
-	ctx, p := t.Context(), offlinePlanner(t, s, cluster.Version)
+	ctx, p := t.Context(), offlinePlanner(t, s)
 	replace := func(old uint16) (id, term uint64) {
 		r, err := p.Control.BeginReplace(ctx, old, placement.Drive{ID: [16]byte{1, byte(old)}, Capacity: 1 << 40}, "/new")
 		mustSucceed(t, err)

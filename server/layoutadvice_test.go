@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/doctor"
-	"github.com/ostraka/ostraka/placement"
 )
 
 // improvingPlanner counts its plans, each of which would tolerate one more node failure.
@@ -66,37 +64,11 @@ func TestDoctorPlansOncePerLayout(t *testing.T) {
 func TestRecoveryDoesNotListWorkingDrivesOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	s, _ := oneNode(t)
-	p := offlinePlanner(t, s, cluster.Version)
+	p := offlinePlanner(t, s)
 	drives := ops.NewDrives(s.drives, p.Control, s.peers.id(), func() {}, p.Logger)
 	drives.Online = func(num uint16) bool { return num != 7 }
 	recovery, _ := drives.PlanRecovery(t.Context()) // It fails because there is a quorum, but lists the drives.
 	if !slices.Equal(recovery.Away, []uint16{7}) {
 		t.Errorf("the offline drives are %v, want only drive 7", recovery.Away)
-	}
-}
-
-// The destination of a started move dies in a cluster of version 5, and only the source can take
-// the slot. The operator cannot finalize first, because the dead node prevents that.
-func TestRemovalThatNeedsASourceFinalizesWithoutAcceptingALoss(t *testing.T) {
-	t.Parallel()
-	s, _ := oneNode(t)
-	ctx := t.Context()
-	p := offlinePlanner(t, s, 5)
-	l := p.Control.Layout()
-	group := l.Group(0)
-	dest := slices.IndexFunc(l.Drives(), func(d placement.Drive) bool { return d.Num != 1 && group.Position(d.Num) < 0 })
-	moves := []placement.Move{{From: group.Drives[0], To: l.Drives()[dest].Num}}
-	id, err := p.Control.ApplyPlan(ctx, l.Number(), moves, nil, placement.Profiles{})
-	mustSucceed(t, err)
-	mustSucceed(t, p.Control.BeginMoves(ctx, id, 0, moves))
-	// Only drive 1 is online, so no other drive can take the slot.
-	if group.Position(1) < 0 {
-		t.Fatalf("test setup: drive 1 is not in %v", group.Drives)
-	}
-
-	answer, err := p.JudgeGiveUp(ctx, admin.GiveUpRequest{Drives: []uint16{moves[0].To}})
-	mustSucceed(t, err)
-	if len(answer.Losses) > 0 || !strings.Contains(strings.Join(answer.Warnings, "\n"), "would be finalized") {
-		t.Errorf("got the losses %q and the warnings %q, want only a warning about the finalization", answer.Losses, answer.Warnings)
 	}
 }

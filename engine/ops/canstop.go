@@ -205,7 +205,7 @@ func (s *survey) addNode(n *surveyedNode, all reports, settled bool) {
 	for _, num := range n.drives {
 		s.facts.Down[num] = true
 		for _, other := range all {
-			s.facts.Down[num] = s.facts.Down[num] && (other.older || slices.Contains(other.Offline, num))
+			s.facts.Down[num] = s.facts.Down[num] && slices.Contains(other.Offline, num)
 		}
 	}
 	switch {
@@ -218,7 +218,7 @@ func (s *survey) addNode(n *surveyedNode, all reports, settled bool) {
 	case r.Stopping:
 		n.doubt = "is shutting down"
 		return
-	case !settled || !r.older && !r.Settled:
+	case !settled || !r.Settled:
 		n.doubt = "has only just come online"
 		return
 	}
@@ -261,7 +261,7 @@ func (s *survey) addVoters(all reports, leader disk.ID) {
 		d, _ := s.facts.Layout.Drive(v.Drive)
 		r := all[d.Node]
 		v.Here = true
-		s.voters[v.Drive] = s.facts.Online[v.Drive] && r != nil && (r.older || slices.Contains(r.Voters, v))
+		s.voters[v.Drive] = s.facts.Online[v.Drive] && r != nil && slices.Contains(r.Voters, v)
 	}
 }
 

@@ -55,7 +55,6 @@ func TestCanStopReliesOnlyOnVerifiedNodes(t *testing.T) {
 		unknown bool
 	}{
 		{"nothing is wrong", func(reports) {}, "", false},
-		{"c runs an older release", func(all reports) { all[c] = &report{older: true, Drives: all[c].Drives} }, "", false},
 		{"c was just killed", func(all reports) { delete(all, c) }, "node c does not respond", true},
 		{"c is draining requests", func(all reports) { all[c].Stopping = true }, "node c is shutting down", false},
 		{"c restarted before gossip noticed", func(all reports) { all[c].Settled = false }, "only just come online", false},
@@ -119,7 +118,11 @@ func TestRecordsThatSeveralNodesReportCountOnce(t *testing.T) {
 		{2}: {Outstanding: health.Outstanding{Wants: []health.Want{want(7, health.Unchecked), want(3, health.Unreadable)}}},
 	}
 	got := all.outstanding()
-	if countRecords(got) != 10 || !slices.ContainsFunc(got.Wants, func(w health.Want) bool { return w.Checked == health.Unreadable && w.Registers == 3 }) {
+	records := 0
+	for _, w := range got.Wants {
+		records += w.Registers
+	}
+	if records != 10 || !slices.ContainsFunc(got.Wants, func(w health.Want) bool { return w.Checked == health.Unreadable && w.Registers == 3 }) {
 		t.Errorf("got %+v, want 10 records of which 3 are unreadable", got.Wants)
 	}
 }

@@ -4,17 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
-	"github.com/ostraka/ostraka/placement"
 )
 
 // Drives that are permanently lost along with their node cannot be replaced on that node, so they
@@ -30,9 +26,6 @@ const (
 // JudgeGiveUp implements admin.Planner.
 func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin.GiveUpAnswer, error) {
 	const op = "server.GiveUp"
-	if err := p.checkFinalized(op); err != nil {
-		return nil, err
-	}
 	st := p.Control.State()
 	a := &admin.GiveUpAnswer{Drives: slices.Clone(q.Drives)}
 	for _, name := range q.Nodes {
@@ -88,35 +81,12 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 			)
 		}
 	}
-	if err := p.requireSupport("force-removing drives", a.Drives); err != nil {
-		return nil, err
-	}
 	x := st.LossesOf(a.Drives)
 	if n := len(x.Stuck) + len(x.Begun); n > 0 {
 		a.Losses = append(a.Losses, fmt.Sprintf("%d of %d partitions would have too few drives left to rebuild their metadata, "+
 			"and stay unavailable until you run `ostraka admin lost accept`", n, st.Layout().Partitions()))
 	}
-	if p.mustFinalize(st, a.Drives) {
-		// Finalizing cannot be undone, so do not finalize for a removal that would then be rejected.
-		l := st.Layout()
-		remaining := slices.DeleteFunc(slices.Clone(l.Drives()), func(d placement.Drive) bool { return st.Retired(d.Num) || slices.Contains(a.Drives, d.Num) })
-		if len(remaining) < l.N() {
-			return nil, errs.E(op, errs.Precondition,
-				fmt.Sprintf("erasure profile %s requires %d drives, but only %d would remain: add drives first", l.Profile(), l.N(), len(remaining)))
-		}
-		if older := p.Member.OlderMembersExcept(a.Drives); len(older) > 0 {
-			return nil, errs.E(op, errs.Precondition, "this removal requires the current version on all remaining nodes: "+strings.Join(older, "; "))
-		}
-		const warning = "the upgrade would be finalized (permission admin:Finalize), " +
-			"because older versions cannot unblock the affected partitions"
-		if st.Supports(upgrade.LostPartitions) {
-			// No data is at risk, and accept_loss would also override the safety check.
-			a.Warnings = append(a.Warnings, warning)
-		} else {
-			a.Losses = append(a.Losses, warning)
-		}
-	}
-	if _, err := st.Successors(a.Drives, p.Online); err != nil && !st.NeedsReturningMoves(a.Drives, p.Online) {
+	if _, err := st.Successors(a.Drives, p.Online); err != nil {
 		return nil, err
 	}
 	if open, is := st.Plan(); is {
@@ -137,27 +107,9 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 	return a, nil
 }
 
-// mustFinalize reports whether the removal needs a newer cluster version. The operator may be
-// unable to finalize first, because dead nodes block that until their drives are retired.
-func (p Planner) mustFinalize(st *cluster.State, drives []uint16) bool {
-	x := st.LossesOf(drives)
-	return !st.Supports(upgrade.LostPartitions) && (len(x.Stuck)+len(x.Begun) > 0 || st.Abandons(drives)) ||
-		st.NeedsReturningMoves(drives, p.Online)
-}
-
 // GiveUp implements admin.Planner.
 func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnswer, error) {
 	leaving := p.Control.State().LeavingAfter(drives)
-	if p.mustFinalize(p.Control.State(), drives) {
-		if !admin.OperatorMay(ctx, "admin:Finalize") {
-			return nil, errs.E("server.GiveUp", errs.Denied,
-				"this removal would finalize the upgrade: repeat it as a user who also has the permission admin:Finalize")
-		}
-		f := Finalizer{Control: p.Control, Logger: p.Logger, OlderMembers: func() []string { return p.Member.OlderMembersExcept(drives) }}
-		if err := f.Finalize(ctx); err != nil {
-			return nil, err
-		}
-	}
 	for try := 1; ; try++ {
 		successors, err := p.Control.State().Successors(drives, p.Online)
 		if err == nil {

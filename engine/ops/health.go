@@ -26,18 +26,14 @@ import (
 // A drive's work lists name the writes that other drives missed, so no single node knows which data
 // is at risk. Each process therefore collects a report from every node and combines the reports.
 //
-// Reports travel in peer.MethodDrives. An older release ignores the request's payload and responds
-// with the list of its drives. An upgraded storage node then reads that node's work lists through
-// the node protocol.
+// Reports travel in peer.MethodDrives. The response to an empty request is the list of drives.
 
 // reportRequest is the payload of a request for a report.
 type reportRequest struct {
 	// Strict requests a fresh report for a safety decision. See health.Survey.
 	Strict bool `json:",omitempty"`
-	// Brief requests only Outstanding.Behind and Damaged. An older release responds with a full report.
+	// Brief requests only Outstanding.Behind and Damaged.
 	Brief bool `json:",omitempty"`
-	// For, if set, requests only Outstanding, for these drives of an older node.
-	For []uint16 `json:",omitempty"`
 }
 
 // report is one process's view of its own drives and of the cluster.
@@ -54,8 +50,6 @@ type report struct {
 	Settled     bool            // The process has been running for at least settleTime.
 	// StartObstacles lists the reasons why the process could not start again. Only a strict report has them.
 	StartObstacles []string `json:",omitempty"`
-
-	older bool // The process runs an older release, so only Drives and Outstanding are set.
 }
 
 // reports holds the reports of the processes that responded.
@@ -69,7 +63,7 @@ const (
 	// reportTTL is how long collected reports are reused for display.
 	reportTTL = time.Second
 	// settleTime is how long a node must have been running before a decision relies on it. In that
-	// time, load balancers and older processes, which cannot be asked, start to use the node again.
+	// time, load balancers start to use the node again.
 	settleTime = 5 * time.Second
 )
 
@@ -125,9 +119,6 @@ func (h *Health) serve(ctx context.Context, payload []byte) ([]byte, error) {
 		if err := json.Unmarshal(payload, &q); err != nil {
 			return nil, errs.As(op, errs.Invalid, err)
 		}
-		if len(q.For) > len(h.Layout().Drives()) {
-			return nil, errs.E(op, errs.Invalid, "the request lists more drives than the cluster has")
-		}
 		result = h.report(ctx, q)
 	}
 	b, err := json.Marshal(result)
@@ -151,17 +142,12 @@ func (h *Health) report(ctx context.Context, q reportRequest) *report {
 		defer cancel()
 		r := new(report)
 		var local sync.WaitGroup
-		if len(q.For) == 0 {
-			local.Go(func() { r.Drives = h.c.Drives(ctx) })
-			// If a drive fails to list its repair rows, Outstanding reports it as silent.
-			local.Go(func() { r.Rows, _ = h.c.Rows.Backlog(ctx) })
-		}
-		r.Outstanding = h.Survey(ctx, health.Survey{Drives: q.For, Strict: q.Strict})
+		local.Go(func() { r.Drives = h.c.Drives(ctx) })
+		// If a drive fails to list its repair rows, Outstanding reports it as silent.
+		local.Go(func() { r.Rows, _ = h.c.Rows.Backlog(ctx) })
+		r.Outstanding = h.Survey(ctx, health.Survey{Strict: q.Strict})
 		local.Wait()
 		return r
-	}
-	if len(q.For) > 0 {
-		return read(ctx)
 	}
 	var r report
 	if q.Strict {
@@ -207,9 +193,6 @@ func (h *Health) collect(ctx context.Context, strict bool) reports {
 			if r == nil {
 				return
 			}
-			if r.older {
-				r.Outstanding = h.surveyOlder(ctx, st, n.ID, strict)
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			all[n.ID] = r
@@ -232,13 +215,8 @@ func (h *Health) ask(ctx context.Context, id disk.ID, q reportRequest) *report {
 	if err != nil {
 		return nil
 	}
-	r := &report{older: !bytes.HasPrefix(raw, []byte("{"))}
-	if r.older {
-		err = json.Unmarshal(raw, &r.Drives)
-	} else {
-		err = json.Unmarshal(raw, r)
-	}
-	if err != nil {
+	r := new(report)
+	if err := json.Unmarshal(raw, r); err != nil {
 		return nil
 	}
 	return r
@@ -267,28 +245,6 @@ func (h *Health) Uncompared(ctx context.Context) (all health.Outstanding) {
 		all.Damaged = append(all.Damaged, o.Damaged...)
 	})
 	return all
-}
-
-// surveyOlder reads the work lists of a node that runs an older release. A gateway may not read
-// work lists, so it asks an upgraded storage node to do so.
-func (h *Health) surveyOlder(ctx context.Context, st *cluster.State, id disk.ID, strict bool) health.Outstanding {
-	nodes := h.c.Member.Nodes
-	q := reportRequest{Strict: strict, For: slices.DeleteFunc(driveNumbers(st, id), func(num uint16) bool { return !nodes.Here(num) })}
-	switch {
-	case len(q.For) == 0:
-		return health.Outstanding{}
-	case !h.c.Gateway:
-		return h.report(ctx, q).Outstanding
-	}
-	for _, n := range st.Nodes() {
-		if n.ID == id || n.Roles&cluster.RoleStorage == 0 || !nodes.Alive(n.ID) {
-			continue
-		}
-		if r := h.ask(ctx, n.ID, q); r != nil && !r.older {
-			return r.Outstanding
-		}
-	}
-	return health.Outstanding{Silent: q.For}
 }
 
 // driveNumbers returns the numbers of a node's drives in the layout.
@@ -366,25 +322,15 @@ func (all reports) outstanding() (o health.Outstanding) {
 	return o
 }
 
-// Backlog implements admin.Backlog for the drives of all online nodes. For a node that runs an
-// older release, it counts records instead of rows.
+// Backlog implements admin.Backlog for the drives of all online nodes.
 func (h *Health) Backlog(ctx context.Context) (rows int, err error) {
 	if len(h.Outstanding(ctx).Silent) > 0 {
 		return 0, errs.E("server.Backlog", errs.Unavailable, "some drives did not report their pending repairs")
 	}
 	for _, r := range h.recent() {
-		if rows += r.Rows; r.older {
-			rows += countRecords(r.Outstanding)
-		}
+		rows += r.Rows
 	}
 	return rows, nil
-}
-
-func countRecords(o health.Outstanding) (n int) {
-	for _, w := range o.Wants {
-		n += w.Registers
-	}
-	return n
 }
 
 // Lost implements admin.Healer.
@@ -431,13 +377,13 @@ func (h *Health) Status() health.Status {
 	return s
 }
 
-// gatewayStatus returns the status of the leader, or else of another upgraded node, and that node's
+// gatewayStatus returns the status of the leader, or else of another node, and that node's
 // ID. It adds the drives that only this gateway cannot reach.
 func (h *Health) gatewayStatus(all reports, st *cluster.State, set health.Settings) (s health.Status, from disk.ID) {
 	s = health.Status{State: health.StateUnknown, Why: []string{"no storage node reported the state of the cluster"}, Settings: set}
 	var known []uint16
 	for _, n := range st.Nodes() {
-		if r := all[n.ID]; r != nil && !r.older && (from.IsZero() || n.ID == h.c.Control.Leader()) {
+		if r := all[n.ID]; r != nil && (from.IsZero() || n.ID == h.c.Control.Leader()) {
 			s, from, known = r.Status, n.ID, r.Offline
 		}
 	}
@@ -457,9 +403,6 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 		worsen(s, state, "node "+name+": "+fmt.Sprintf(format, args...))
 	}
 	other := r.Status
-	if r.older {
-		other.Backlog, other.MoreBacklog = countRecords(r.Outstanding), r.Outstanding.More
-	}
 	for _, key := range other.WrittenOff {
 		s.AddWrittenOff(key, heal.MaxLost)
 	}

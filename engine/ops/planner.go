@@ -11,7 +11,6 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
-	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
@@ -19,7 +18,6 @@ import (
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -41,15 +39,6 @@ var _ admin.Planner = Planner{}
 
 // usageTimeout limits how long planning waits for the sizes and usage of drives.
 const usageTimeout = 5 * time.Second
-
-// checkFinalized returns an error if a standalone server may still return to a release that executes
-// no plans.
-func (p Planner) checkFinalized(op string) error {
-	if p.Member == nil && !p.Control.Supports(upgrade.StandaloneLayouts) {
-		return upgrade.StandaloneLayouts.NotFinalized(op, errs.Precondition)
-	}
-	return nil
-}
 
 // remoteDrives returns the drives of the other nodes that respond, if their numbers are known.
 func (p Planner) remoteDrives(ctx context.Context) map[uint16]admin.DriveStatus {
@@ -77,9 +66,6 @@ func (p Planner) plan(ctx context.Context, q admin.PlanRequest) (*placement.Plan
 
 func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.Layout, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
 	const op = "server.Plan"
-	if err := p.checkFinalized(op); err != nil {
-		return nil, nil, err
-	}
 	if n := st.Expects().Nodes; n > 0 {
 		return nil, nil, errs.E(op, errs.Precondition, fmt.Sprintf("the new cluster has no layout until %d nodes have joined", n))
 	}
@@ -103,9 +89,6 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 		}
 	}
 	drainsNewDrive := slices.ContainsFunc(st.Replacements(), func(r cluster.Replacement) bool { return leaving[r.New] })
-	if drainsNewDrive && !st.Supports(upgrade.DrainedReplacements) {
-		return nil, nil, upgrade.DrainedReplacements.NotFinalized(op, errs.Precondition)
-	}
 	recovers := drainsNewDrive || len(st.ForceRemoved()) > 0
 	if err := checkReplacements(st.Replacements(), recovers && q.Profile == ""); err != nil {
 		return nil, nil, err
@@ -118,9 +101,6 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 	if q.Profile != "" {
 		var err error
 		if goal.Profile, err = controlplane.ParseProfile(q.Profile); err != nil {
-			return nil, nil, err
-		}
-		if err := p.requireSupport("widening the erasure profile", nil); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -175,46 +155,6 @@ func (p Planner) withCapacities(ctx context.Context, drives []placement.Drive) [
 		}
 	}
 	return drives
-}
-
-// layoutChangesProtocol is the first node protocol version that supports widened layouts,
-// force-removed drives and operator-set zones. An older node would skip such a change, and diverge
-// from the others permanently.
-const layoutChangesProtocol = 2
-
-// requireSupport returns an error of kind Precondition if a node runs, or may run, a version older
-// than layoutChangesProtocol. The parameter what names the operation for the error message. A
-// stopped node is ignored if each of its drives is either retired or listed in the parameter dead.
-func (p Planner) requireSupport(what string, dead []uint16) error {
-	if p.Member == nil {
-		return nil
-	}
-	st := p.Control.State()
-	return checkSupport(st.Version, st.Nodes(), p.Member.Mesh().View(), what, peer.LostNodes(st, p.Member.Nodes.Alive, dead))
-}
-
-// checkSupport implements requireSupport. It ignores the nodes listed in the parameter never. An
-// offline storage node is judged by the last version that it announced, because it may be a voter
-// and find the change in its Raft log when it returns. An offline gateway is ignored, because it
-// gets the current state from the other members when it starts.
-func checkSupport(clusterVersion uint64, nodes []cluster.Node, view *gossip.View, what string, never []disk.ID) error {
-	const op = "server.Plan"
-	if clusterVersion > 0 { // It locks out all builds that precede layoutChangesProtocol.
-		return nil
-	}
-	for _, is := range view.Members {
-		n := slices.IndexFunc(nodes, func(n cluster.Node) bool { return n.ID == is.Tags.Node })
-		counts := is.State == gossip.Alive || n >= 0 && nodes[n].Roles&cluster.RoleStorage != 0
-		if counts && is.Tags.Protocol.Newest < layoutChangesProtocol && !slices.Contains(never, disk.ID(is.Tags.Node)) {
-			return errs.E(op, errs.Precondition, fmt.Sprintf("node %s runs a version that does not support %s: upgrade all nodes first", is.Tags.Name, what))
-		}
-	}
-	for _, n := range nodes {
-		if _, ok := view.Member(n.ID); !ok && n.Roles&cluster.RoleStorage != 0 && !slices.Contains(never, n.ID) {
-			return errs.E(op, errs.Precondition, fmt.Sprintf("node %s is offline, so it is unknown whether its version supports %s: start it, or force-remove it", controlplane.NodeName(n), what))
-		}
-	}
-	return nil
 }
 
 // findNode finds a node by ID or by name. The name must be unique.
@@ -274,9 +214,6 @@ func (p Planner) revoke(ctx context.Context, id disk.ID, keeper peer.TrustStore)
 func (p Planner) SetZone(ctx context.Context, name, zone string) error {
 	n, err := findNode(p.Control.State(), name)
 	if err != nil {
-		return err
-	}
-	if err := p.requireSupport("setting zones", nil); err != nil {
 		return err
 	}
 	return controlplane.Persist(ctx, func() error { return p.Control.SetZone(ctx, n.ID, zone) })
@@ -460,9 +397,6 @@ func (p Planner) Layout() admin.LayoutReport {
 // AddDrive implements admin.Planner. The new drive has no partitions until a plan is applied.
 func (p Planner) AddDrive(ctx context.Context, path string, force bool) (uint16, error) {
 	const op = "server.AddDrive"
-	if err := p.checkFinalized(op); err != nil {
-		return 0, err
-	}
 	st := p.Control.State()
 	places := func(num uint16) int { return len(st.Layout().PartitionsOf(num)) }
 	if away := offlineDrivesAt(path, st.DrivesOf(p.Drives.Node()), p.Drives.Status(), places, st.Retired); len(away) > 0 && !force {

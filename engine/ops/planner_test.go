@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
-	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
@@ -19,48 +18,6 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
-
-// A layout change that older versions do not support must wait until every node that could see it
-// has been upgraded. This includes offline nodes, which would later find the change in the Raft
-// log.
-func TestLayoutChangeRequiresSupportOnAllNodes(t *testing.T) {
-	one, two := disk.ID{1}, disk.ID{2}
-	is := func(id disk.ID, state gossip.State, newest uint32) gossip.Member {
-		return gossip.Member{State: state, Tags: gossip.Tags{Node: id, Protocol: gossip.Versions{Oldest: 1, Newest: newest}}}
-	}
-	for _, c := range []struct {
-		name   string
-		second cluster.Roles
-		view   []gossip.Member
-		never  []disk.ID
-		waits  bool
-	}{
-		{"all know it", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 2)}, nil, false},
-		{"an older online node", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
-		{"an older offline node", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, true},
-		{"one that left does not", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Left, 1)}, nil, true},
-		{"an offline node has support", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 2)}, nil, false},
-		{"one that never comes back", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, []disk.ID{two}, false},
-		{"a node that was never seen", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, nil, true},
-		{"a node that was never seen, and never returns", cluster.RoleStorage, []gossip.Member{is(one, gossip.Alive, 2)}, []disk.ID{two}, false},
-		{"an offline gateway lacks support", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Failed, 1)}, nil, false},
-		{"an online gateway lacks support", cluster.RoleGateway, []gossip.Member{is(one, gossip.Alive, 2), is(two, gossip.Alive, 1)}, nil, true},
-	} {
-		nodes := []cluster.Node{{ID: one, Roles: cluster.RoleStorage}, {ID: two, Roles: c.second}}
-		err := checkSupport(0, nodes, &gossip.View{Members: c.view}, "it", c.never)
-		if (err != nil) != c.waits || c.waits && !errs.Is(err, errs.Precondition) {
-			t.Errorf("%s: %v", c.name, err)
-		}
-	}
-}
-
-// After a power cut, gossip has no version for the nodes that did not start again.
-func TestDeadNodesDoNotBlockEachOtherInAFinalizedCluster(t *testing.T) {
-	nodes := []cluster.Node{{ID: disk.ID{1}, Roles: cluster.RoleStorage}, {ID: disk.ID{2}, Roles: cluster.RoleStorage}}
-	if err := checkSupport(1, nodes, &gossip.View{}, "force-removing drives", []disk.ID{{1}}); err != nil {
-		t.Error(err)
-	}
-}
 
 // keeper is an in-memory peer.TrustStore.
 type keeper struct {

@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -98,9 +97,6 @@ func (r *Rebuilds) rebuild(ctx context.Context, x node.DamagedDrive) (unsafe boo
 	}
 	if err := r.IfReplaceable(ctx, num, nil); err != nil {
 		return true, err
-	}
-	if !s.Control.State().Supports(upgrade.RebuildsInPlace) {
-		return false, upgrade.RebuildsInPlace.NotFinalized("server.Rebuilds", errs.Precondition)
 	}
 	if err := r.Set.CheckRebuild(ctx, x); err != nil {
 		return false, err

@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -87,9 +86,6 @@ func (s *survey) holds() bool {
 // Reserve implements admin.Restarts. Reserving the same node again renews its reservation.
 func (r *Restarts) Reserve(ctx context.Context, name string, d time.Duration) (admin.StopCheck, error) {
 	control := r.health.c.Control
-	if !control.Supports(upgrade.Documents) {
-		return admin.StopCheck{}, upgrade.Documents.NotFinalized("reserving a node", errs.Precondition)
-	}
 	for attempt := 1; ; attempt++ {
 		s, n, err := r.surveyFor(ctx, name)
 		if err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -39,12 +38,8 @@ type RetirementLock struct {
 	Logger  *slog.Logger
 }
 
-// Lock implements admin.Config.LockRetirements. It must not be called concurrently. It locks nothing
-// at a cluster version that cannot store claims.
+// Lock implements admin.Config.LockRetirements. It must not be called concurrently.
 func (l RetirementLock) Lock(ctx context.Context, drives []uint16) (context.Context, func(), error) {
-	if !l.Control.State().Supports(upgrade.HotSpares) {
-		return ctx, func() {}, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, spareClaimTTL/2)
 	displaced, err := l.claim(ctx, drives)
 	if err != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -216,8 +215,6 @@ func (s *Spares) checkTurn(ctx context.Context, num uint16) (revision uint64, er
 	st := s.Control.State()
 	claim, revision, _ := spareClaims.Get(st, spareClaimKey) // A damaged claim claims nothing.
 	switch {
-	case !st.Supports(upgrade.HotSpares):
-		return 0, upgrade.HotSpares.NotFinalized("server.Spares", errs.Precondition)
 	case st.Settings().HealPaused:
 		return 0, notYet("healing is paused")
 	case claim != nil && claim.Node != s.Self.String() && claim.isValid(time.Now()):
