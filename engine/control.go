@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/cluster"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
@@ -82,8 +81,7 @@ func (c Control) Plan() (rebalance.MovePlan, bool) {
 	}
 	elsewhere := len(s.Nodes()) > 0 && !c.Leads()
 	return rebalance.MovePlan{MovePlan: *p, Elsewhere: elsewhere, Lost: c.Retired,
-		Abandoned: s.Abandoned(), Replacements: s.Replacements(), HandsOver: s.IsHandover, Displaceable: s.IsDisplaceable,
-		DrainsReplacements: s.Supports(upgrade.DrainedReplacements)}, true
+		Abandoned: s.Abandoned(), Replacements: s.Replacements(), HandsOver: s.IsHandover, Displaceable: s.IsDisplaceable}, true
 }
 
 // fences returns the current epoch of each bucket that is being deleted or is past its first epoch.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/freshness"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -59,8 +58,7 @@ func New(c Config) *Engine {
 	e := &Engine{control: c.Control}
 	all := c.Cluster.All()
 	c.Drives.SetOnline(c.Cluster.Here)
-	nodeScans := func() bool { return c.Objects.Features == nil || c.Objects.Features.Supports(upgrade.NodeScans) }
-	meta := metadata.ClientConfig{Replicas: all, Far: all.Far, NodeScans: nodeScans, Logger: c.Logger, Now: c.Now}
+	meta := metadata.ClientConfig{Replicas: all, Far: all.Far, Logger: c.Logger, Now: c.Now}
 	if fleet, ok := all.(*node.Fleet); ok {
 		meta.InOtherZone = fleet.InOtherZone
 	}
@@ -93,7 +91,7 @@ func New(c Config) *Engine {
 	o.Held = func(ctx context.Context) (*object.UsageReport, error) { return c.Cluster.Held(ctx, e.collectUsage) }
 	e.Objects = object.New(o)
 
-	u.Meta, u.Buckets, u.Logger, u.Now, u.Features = e.Meta, e.Objects, c.Logger, c.Now, o.Features
+	u.Meta, u.Buckets, u.Logger, u.Now = e.Meta, e.Objects, c.Logger, c.Now
 	u.Control, u.Fences, u.Deletions = c.Control, func() []metadata.Fence { return fences(c.Control) }, func() []metadata.Fence { return deletions(c.Control) }
 	u.NameOfBucket = func(id uint64) string {
 		b, _ := c.Control.BucketByID(id)

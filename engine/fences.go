@@ -7,7 +7,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -43,7 +42,7 @@ func (f *fencer) note(s *cluster.State) {
 		return
 	}
 	was.Index = now.Index
-	continues := was == now && f.epochs != nil && s.Supports(upgrade.CurrentSettings)
+	continues := was == now && f.epochs != nil
 	epochs, raised := map[uint64]uint64{}, map[uint64]map[uint16]bool{}
 	for _, b := range s.Buckets() {
 		epochs[b.ID] = b.Epoch

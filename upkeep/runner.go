@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -99,8 +98,6 @@ type Config struct {
 	Checks verify.Checks
 	// Keys, if set, lets the check verify that the encryption keys of each version exist.
 	Keys verify.KeyCheck
-	// Features reports which features the cluster supports. If nil, it supports all of them.
-	Features upgrade.Gate
 	// Load, if set, returns the number of requests in flight. Background work yields to them.
 	Load func() int
 	// Settings holds the initial settings. Configure changes them.
@@ -215,7 +212,7 @@ func New(c Config) *Runner {
 	e.AcceptedLosses, e.NameOfBucket = c.Losses, c.NameOfBucket
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewInvalidations(e)}
-	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists, c.Features), heal.NewTombstoneCollector(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
+	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists), heal.NewTombstoneCollector(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
 	repairs := heal.NewRepairs(p.Lists, p.Shards, p.Tombs, p.Garbage)
 	repairs.WriteOffs = c.WriteOffs
 	p.Passes = heal.NewPasses(repairs, c.SettleAfter)
@@ -230,9 +227,8 @@ func New(c Config) *Runner {
 	p.RemoteEpochs = heal.NewRemoteEpochs(p.Returned)
 	p.Check = verify.NewCheck(p.Returned, c.Checks, c.CheckEvery)
 	p.Check.Keys = c.Keys
-	p.Check.UseScrubs(p.Scrubs, c.Features)
+	p.Check.UseScrubs(p.Scrubs)
 	filler := rebalance.NewFiller(repairs, p.Check.SaveLostList)
-	filler.Features = c.Features
 	deletions := rebalance.NewDeletions(c.Deletions)
 	p.Rebuilds = rebalance.NewRebuilds(filler, p.Doubts, deletions, c.Replacements, c.Control, c.Mover, c.Fences)
 	p.Rebuilds.LastCheck = func() (begun time.Time, restorable bool) {
@@ -262,7 +258,7 @@ func New(c Config) *Runner {
 		}
 		return p.Moves.Plans.Plan()
 	}
-	p.Usage = usage.NewCounts(e, c.Features)
+	p.Usage = usage.NewCounts(e)
 	p.Aging = lifecycle.NewWorker(e, c.Lifecycle, c.Day, c.ClockAhead)
 	p.Merging = merge.NewMerging(e, c.Merger, c.Day)
 	p.Notifier = notify.New(e, c.Notify, c.Targets, func() bool { return c.Checks == nil || c.Checks.Mine() })
@@ -366,13 +362,7 @@ func (r *Runner) Outstanding(ctx context.Context) health.Outstanding {
 
 // Survey is like Outstanding, with the options of heal.Passes.Survey.
 func (r *Runner) Survey(ctx context.Context, s health.Survey) health.Outstanding {
-	if s.Drives == nil {
-		return r.withLocalState(func() health.Outstanding { return r.Parts.Passes.Survey(ctx, s) })
-	}
-	behind := r.Parts.Returned.MissingEpochs(ctx, s.Drives)
-	o := r.Parts.Passes.Survey(ctx, s)
-	o.Behind = behind
-	return o
+	return r.withLocalState(func() health.Outstanding { return r.Parts.Passes.Survey(ctx, s) })
 }
 
 // Behind returns, in order, the local drives that have not been compared with the others since they

@@ -6,11 +6,9 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/loss"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/objecttest"
-	"github.com/ostraka/ostraka/upkeep/heal"
 )
 
 // Each of two stripes has exactly k intact blocks, and every shard is damaged. No shard can be
@@ -57,12 +55,6 @@ func TestDamagedShardIsRepairedFromItsOwnIntactBlocks(t *testing.T) {
 	expectAvailability(loss.Lost)
 	corruptBlock(0, 1)
 
-	// Before finalization, a drive might remove the file that the repair needs.
-	version3Repairer := heal.NewShards(w.Healer.Env, w.Healer.Parts.Lists, upgrade.At(3))
-	if _, err := version3Repairer.Chunk(ctx, layout, group, addr, data, 0); err == nil || version3Repairer.Bytes.Load() != 0 {
-		t.Errorf("at cluster version 3, the repair wrote %d bytes and returned %v, want 0 bytes and an error",
-			version3Repairer.Bytes.Load(), err)
-	}
 	w.Ask(1, "k")
 	w.Heal()
 	w.Whole("k")

@@ -29,15 +29,14 @@ const settleTimeout = minBackoff
 // Outstanding changes nothing, and returns no later than when ctx is done. Its memory does not
 // depend on the number of repair rows. If they cannot all be read in time, it sets the field More.
 func (p *Passes) Outstanding(ctx context.Context) health.Outstanding {
-	return p.collectOutstanding(ctx, p.localDriveNumbers(), p.Local(), nil)
+	return p.collectOutstanding(ctx, nil)
 }
 
-// collectOutstanding implements Outstanding and Survey. It reads the work lists of the given
-// drives. The argument driveNums holds the numbers of all drives of interest; those whose lists
-// were not read are reported in the Silent field. The argument survey is nil for Outstanding.
-func (p *Passes) collectOutstanding(
-	ctx context.Context, driveNums []uint16, drives []node.Drive, survey *health.Survey,
-) health.Outstanding {
+// collectOutstanding implements Outstanding and Survey. It reads the work lists of the local drives,
+// and reports those that it could not read in the Silent field. survey is nil for Outstanding.
+func (p *Passes) collectOutstanding(ctx context.Context, survey *health.Survey) health.Outstanding {
+	driveNums := p.localDriveNumbers()
+	drives := p.Local()
 	strict := survey != nil && survey.Strict
 	var result health.Outstanding
 	layout := p.Layout()

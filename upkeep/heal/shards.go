@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
 	"github.com/ostraka/ostraka/internal/stall"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/node/probe"
@@ -27,14 +26,13 @@ import (
 type Shards struct {
 	*work.Env
 	workLists      *Lists
-	features       upgrade.Gate
 	copyBuffers    *bufpool.Pool
 	Written, Bytes atomic.Int64 // shards written and read back, and total bytes written
 }
 
 // NewShards returns a Shards.
-func NewShards(env *work.Env, workLists *Lists, features upgrade.Gate) *Shards {
-	return &Shards{Env: env, workLists: workLists, features: features, copyBuffers: bufpool.New(bufpool.Options{})}
+func NewShards(env *work.Env, workLists *Lists) *Shards {
+	return &Shards{Env: env, workLists: workLists, copyBuffers: bufpool.New(bufpool.Options{})}
 }
 
 // ShardState is the result of checking one shard.
@@ -111,7 +109,7 @@ func (s *Shards) Chunk(
 			shard.Drive = nil
 			problems.offline = append(problems.offline, shard.Num)
 		case evidence == probe.Unreadable && !data.Inline() && isResponsive(ctx, shard.Drive, chunk):
-			// The drive runs an older release, or has no other shard with which to show that it works.
+			// The drive has no other shard with which to show that it works.
 			// A new file may help, although the error is no evidence of loss.
 			s.Logger.Warn("found an unreadable shard", "drive", shard.Num, "shard", chunk.Shard(shardIndex).String(), "err", result.Err)
 			shard.damaged = true
@@ -506,7 +504,7 @@ func (s *Shards) rebuildWithTimeout(
 	ctx, stop := throttledTime.StartTimeout(ctx, limit, func() { cancel(context.DeadlineExceeded) })
 	defer stop()
 	timedSinks := make(map[int]erasure.Sink, len(sinks))
-	reuseIntactBlocks := s.features.Supports(upgrade.BlockRepair) && countIntactShards(shards) < int(chunk.Profile.Data)
+	reuseIntactBlocks := countIntactShards(shards) < int(chunk.Profile.Data)
 	for shardIndex, sink := range sinks {
 		reuseIntactBlocks = reuseIntactBlocks && shards[shardIndex].damaged
 		// Charge the reads to the rate limit together with the writes that they produce.

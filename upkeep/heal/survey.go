@@ -30,20 +30,10 @@ const (
 	maxIncompleteRegisters = 4
 )
 
-// Survey is like Outstanding, but can read the work lists of remote drives, and checks whether the
-// listed registers are still readable while drives are offline. It uses only calls that older
-// releases also serve.
+// Survey is like Outstanding, but checks whether the listed registers are still readable while drives
+// are offline.
 func (p *Passes) Survey(ctx context.Context, survey health.Survey) health.Outstanding {
-	driveNums, drives := survey.Drives, []node.Drive(nil)
-	if driveNums == nil {
-		driveNums, drives = p.localDriveNumbers(), p.Local()
-	}
-	for _, driveNum := range survey.Drives {
-		if drive, ok := p.Drive(driveNum); ok {
-			drives = append(drives, drive)
-		}
-	}
-	return p.collectOutstanding(ctx, driveNums, drives, &survey)
+	return p.collectOutstanding(ctx, &survey)
 }
 
 // localDriveNumbers returns the numbers of the open local drives.

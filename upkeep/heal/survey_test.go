@@ -34,7 +34,7 @@ func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	w.putWithDriveOffline(1, "a")
-	strictSurvey := health.Survey{Drives: []uint16{2, 3}, Strict: true}
+	strictSurvey := health.Survey{Strict: true}
 	got := w.Healer.Survey(t.Context(), strictSurvey)
 	if total, _ := countOutstanding(&got, 1); total != 1 || len(got.Silent) != 0 {
 		t.Errorf("before the repair, the survey of the drives' repair queues returned %+v, want one record that needs repair", got)
@@ -42,10 +42,6 @@ func TestSurveyFindsMissedWritesInTheListsOfOtherDrives(t *testing.T) {
 	w.Heal()
 	if got := w.Healer.Survey(t.Context(), strictSurvey); len(got.Wants) != 0 {
 		t.Errorf("after the repair, the survey of the drives' repair queues returned %+v, want no records that need repair", got)
-	}
-	w.Down[3].Store(true)
-	if got := w.Healer.Survey(t.Context(), strictSurvey); !slices.Equal(got.Silent, []uint16{3}) {
-		t.Errorf("the survey reports drives %v as unresponsive, want only offline drive 3", got.Silent)
 	}
 }
 

@@ -211,9 +211,6 @@ const (
 
 // Survey selects how the pending repairs are determined.
 type Survey struct {
-	// Drives lists the drives whose work lists are read, which may be remote. If it is nil, the
-	// local drives are read.
-	Drives []uint16
 	// Strict makes the result suitable for a safety decision: it covers every write that was
 	// acknowledged before the survey began. A strict survey takes longer.
 	Strict bool

@@ -59,7 +59,7 @@ func (m *Moves) currentAttempt(plan *MovePlan, term, maxLayout uint64) (copyAtte
 // progress.
 func (m *Moves) shouldDelegateCopy(ctx context.Context, run *planRun, destinations []node.Drive) bool {
 	local := m.BoundedDrives.Open()
-	return m.shardCopier.readsOnlyTargetPartitions() && slices.ContainsFunc(destinations, func(dest node.Drive) bool {
+	return slices.ContainsFunc(destinations, func(dest node.Drive) bool {
 		var request copyRequest
 		return !slices.ContainsFunc(local, func(drive node.Drive) bool { return drive.Num() == dest.Num() }) ||
 			m.Load(ctx, dest, work.JobFillOrder, &request) == nil && request.ID.Plan == run.Plan.ID

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -33,7 +32,7 @@ const (
 // order. For each register, it first copies the shards from the source drive of the move. If that is
 // not possible, it reconstructs them from the other shards. It reads the new shards back to verify
 // them, and then installs the row. A second pass finds the later chunks of other partitions'
-// registers (laterchunks.go). Without upgrade.LocalFills, one pass walks all registers instead.
+// registers (laterchunks.go).
 type copyJob struct {
 	state        *copyProgress
 	destinations map[uint16]node.Drive // the destination drives
@@ -52,12 +51,7 @@ type Filler struct {
 	repairer      *heal.Repairs
 	// saveLostList persists the list of lost data.
 	saveLostList func(context.Context) error
-	// Features reports which features the cluster supports. If nil, it supports all of them.
-	Features upgrade.Gate
 }
-
-// readsOnlyTargetPartitions reports whether walks read only from the partitions that they fill.
-func (f *Filler) readsOnlyTargetPartitions() bool { return f.Features.Supports(upgrade.LocalFills) }
 
 // NewFiller returns a Filler. saveLostList persists the list of lost data.
 func NewFiller(repairer *heal.Repairs, saveLostList func(context.Context) error) *Filler {
@@ -193,14 +187,12 @@ func (f *Filler) copyNextPage(ctx context.Context, job *copyJob) error {
 func (f *Filler) copyRegisterPage(
 	ctx context.Context, job *copyJob, layout *placement.Layout,
 ) (failed []*metadata.Address, advanceCursor func(), err error) {
-	state, onlyTargetPartitions, scope := job.state, f.readsOnlyTargetPartitions(), f.scopeOf(job, layout)
-	drives, keySlices := scope.onlineDrives, scope.keySlices(layout)
-	if !onlyTargetPartitions {
-		drives, _ = f.Members(layout)
-		keySlices = nil
-	}
+	state := job.state
+	scope := f.scopeOf(job, layout)
+	keySlices := scope.keySlices(layout)
+
 	var page *sweep.Page
-	err = f.readAroundDamage(job, layout, drives, func(drives []node.Drive) (err error) {
+	err = f.readAroundDamage(job, layout, scope.onlineDrives, func(drives []node.Drive) (err error) {
 		page, err = sweep.Read(ctx, f.Env, layout, drives, state.After.Address(), keySlices)
 		return err
 	})
@@ -208,14 +200,15 @@ func (f *Filler) copyRegisterPage(
 		return nil, nil, err
 	}
 	// A slice can span several partitions.
-	page.List = slices.DeleteFunc(page.List, func(r sweep.Register) bool { return onlyTargetPartitions && !scope.partitions[r.Group.Partition] })
+	page.List = slices.DeleteFunc(page.List, func(r sweep.Register) bool { return !scope.partitions[r.Group.Partition] })
 	if err := f.Pace.Take(ctx, len(page.List)*work.NominalBytes); err != nil {
 		return nil, nil, err
 	}
 	return f.copyRegisters(ctx, job, layout, page.List), func() {
 		state.Done += int64(len(page.List))
-		state.After, state.Walked = sweep.CursorOf(page.Next), !page.More && !onlyTargetPartitions
-		if !page.More && onlyTargetPartitions {
+		state.After = sweep.CursorOf(page.Next)
+		state.Walked = false
+		if !page.More {
 			state.AfterChunk = new(erasure.ShardID)
 		}
 	}, nil
@@ -356,7 +349,7 @@ func (f *Filler) verifyDestinations(ctx context.Context, job *copyJob, shouldYie
 	if err := f.retryFailed(ctx, job); err != nil {
 		return err
 	}
-	if err := f.compareRecords(ctx, job); err != nil || !f.readsOnlyTargetPartitions() {
+	if err := f.compareRecords(ctx, job); err != nil {
 		return err
 	}
 	return f.compareShardRows(ctx, job, shouldYield)

@@ -19,7 +19,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -63,7 +62,7 @@ func (c followerControl) Plan() (rebalance.MovePlan, bool) {
 
 // startNodes makes each drive of the world a node. The leader is the node of drive 1. Only the nodes'
 // own copy jobs run in the background, and only if the callback returns true.
-func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgrade.Gate, shouldCopy func() bool) map[uint16]*testNode {
+func (w *world) startNodes(t *testing.T, control *fakeMoveControl, shouldCopy func() bool) map[uint16]*testNode {
 	nodes, servers := map[uint16]*testNode{}, map[uint16]*rpc.Server{}
 	locations := map[uint16]node.NodeOfDrive{}
 	for _, drive := range w.Control.Layout().Drives() {
@@ -87,7 +86,9 @@ func (w *world) startNodes(t *testing.T, control *fakeMoveControl, features upgr
 		n.SetNodes(locations)
 		config := w.Healer.Config
 		config.Meta = metadata.NewClient(metadata.ClientConfig{Replicas: n.Fleet, Now: w.Clock.Now})
-		config.Drives, config.Mover, config.Features, config.Page = n.Fleet, config.Meta, features, 512
+		config.Drives = n.Fleet
+		config.Mover = config.Meta
+		config.Page = 512
 		config.Local = func() []node.Drive {
 			drive, _ := local.Shards(num)
 			return []node.Drive{drive}
@@ -200,7 +201,7 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 			moves = append(moves, move)
 		}
 		control.startPlan(moves, 7)
-		nodes := w.startNodes(t, control, nil, alwaysCopy)
+		nodes := w.startNodes(t, control, alwaysCopy)
 		nodes[1].runJobsFor(time.Hour)
 		if _, open := control.Plan(); open {
 			t.Fatalf("the plan did not finish: %+v", nodes[1].Status())
@@ -220,56 +221,13 @@ func TestDrainSpreadsTrafficOverTheNodes(t *testing.T) {
 	})
 }
 
-// The cluster is finalized after the leader has copied some shards. The nodes copy the others.
-func TestPlanSurvivesFinalizing(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w, want := newSevenDriveWorld(t, 12, 3)
-		shardCount := len(w.shardRows(7))
-		control := w.installFakeMoveControl()
-		control.startPlan(w.drainMoves(7), 7)
-		var leader atomic.Pointer[testNode]
-		nodes := w.startNodes(t, control, func(feature *upgrade.Feature) bool {
-			return feature.SupportedAt(4) || leader.Load().Progress().Shards > 0
-		}, alwaysCopy)
-		leader.Store(nodes[1])
-		nodes[1].Page = 2
-		nodes[1].runJobsFor(time.Hour)
-		var copiedByFollowers int64
-		for num := uint16(2); num < 7; num++ {
-			copiedByFollowers += nodes[num].Progress().Shards
-		}
-		if _, open := control.Plan(); open || copiedByFollowers == 0 || copiedByFollowers+nodes[1].Progress().Shards != int64(shardCount) {
-			t.Errorf("the non-leader nodes copied %d of %d shards, want a finished plan in which they copied some and the leader the rest; status: %+v", copiedByFollowers, shardCount, nodes[1].Status())
-		}
-		for key := range want {
-			w.Whole(key)
-		}
-	})
-}
-
-func TestLeaderCopiesUntilFinalized(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w, _ := newSevenDriveWorld(t, 4, 3)
-		shardCount := len(w.shardRows(7))
-		control := w.installFakeMoveControl()
-		control.startPlan(w.drainMoves(7), 7)
-		leader := w.startNodes(t, control, upgrade.At(4), alwaysCopy)[1]
-		leader.runJobsFor(time.Hour)
-		if _, open := control.Plan(); open || leader.Progress().Shards != int64(shardCount) {
-			t.Errorf("the leader copied %d of %d shards, want a finished plan in which it copied all; status: %+v", leader.Progress().Shards, shardCount, leader.Status())
-		}
-	})
-}
-
 func TestMoverRejectsReportsOfOtherAttempts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := newSevenDriveWorld(t, 2, 3)
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
-		leader := w.startNodes(t, control, nil, func() bool { return false })[1]
+		leader := w.startNodes(t, control, func() bool { return false })[1]
 		leader.runJobsFor(time.Minute)
 		// forgeReports stores complete reports, and changes one field in that of drive 2.
 		forgeReports := func(field string) {
@@ -529,7 +487,7 @@ func TestEveryNodeReportsAPlanInProgress(t *testing.T) {
 		w, _ := newSevenDriveWorld(t, 1, 3)
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
-		nodes := w.startNodes(t, control, nil, alwaysCopy)
+		nodes := w.startNodes(t, control, alwaysCopy)
 		for _, want := range []bool{true, false} { // At first, not even the leader has started the job.
 			for num, n := range nodes {
 				s := n.Status()
@@ -549,7 +507,7 @@ func TestNodeIgnoresOrdersOfOtherAttempts(t *testing.T) {
 		w, _ := newSevenDriveWorld(t, 2, 3)
 		control := w.installFakeMoveControl()
 		control.startPlan(w.drainMoves(7), 7)
-		nodes := w.startNodes(t, control, nil, func() bool { return false })
+		nodes := w.startNodes(t, control, func() bool { return false })
 		nodes[1].runJobsFor(time.Minute)
 		drive, _ := w.Shards(2)
 		encodedRequest, err := drive.Job(t.Context(), work.JobFillOrder)

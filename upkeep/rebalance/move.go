@@ -633,9 +633,7 @@ func (m *Moves) startCopyPhase(ctx context.Context, run *planRun) error {
 	online, _ := m.Members(layout)
 	for _, drive := range online {
 		if shards, _, err := drive.ShardUsage(ctx); err == nil {
-			if m.shardCopier.readsOnlyTargetPartitions() {
-				shards = shards * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
-			}
+			shards = shards * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
 			state.Total = max(state.Total, shards) // the best estimate of the number of registers
 		}
 	}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -39,7 +38,6 @@ func TestMoverStateFitsSizeLimit(t *testing.T) {
 // runnerWithDrive returns a Runner that simulates a process whose only local drive is driveNum.
 func (w *world) runnerWithDrive(driveNum uint16) *upkeep.Runner {
 	config := w.Healer.Config
-	config.Features = upgrade.At(4) // The mover fills the drives of other processes itself.
 	config.Local = func() []node.Drive {
 		drive, ok := w.Shards(driveNum)
 		if !ok {
@@ -82,7 +80,7 @@ func (control *fakeMoveControl) publishedMoves() []placement.Move {
 	return rebalance.PublishedMoves(plan.Moves, rebalance.AllLayouts)
 }
 
-// The process that owns drive 2 has walked all registers when the process that owns drive 6 takes
+// The process that owns all drives has walked all registers when one that owns only drive 6 takes
 // over as the mover. The new mover must not repeat the walk.
 func TestAnotherProcessResumesMoves(t *testing.T) {
 	t.Parallel()
@@ -92,7 +90,8 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	control := w.installFakeMoveControl()
 	control.startPlan(w.drainMoves(1), 1)
 	control.failHook = failCallsNamed("done")
-	originalRunner, firstRunner, secondRunner := w.Healer, w.runnerWithDrive(2), w.runnerWithDrive(6)
+	firstRunner := w.Healer
+	secondRunner := w.runnerWithDrive(6)
 	ctx := context.Background()
 	if err := firstRunner.Work(ctx); err != nil {
 		t.Fatal(err)
@@ -116,7 +115,7 @@ func TestAnotherProcessResumesMoves(t *testing.T) {
 	control.failHook = nil
 	w.Healer = secondRunner
 	w.runPlanToCompletion(control)
-	w.Healer = originalRunner
+	w.Healer = firstRunner
 	w.Same(want)
 }
 

@@ -18,8 +18,6 @@ type MovePlan struct {
 	Abandoned []uint64          // see cluster.State.Abandoned
 	// Replacements are the drive replacements in progress, on all nodes.
 	Replacements []cluster.Replacement
-	// DrainsReplacements is true if the cluster supports upgrade.DrainedReplacements.
-	DrainsReplacements bool
 	// HandsOver is cluster.State.IsHandover. If nil, no move is a handover.
 	HandsOver func(placement.Move) bool
 	// Displaceable is cluster.State.IsDisplaceable. If nil, a rebuild displaces no move.
@@ -81,7 +79,7 @@ func (p *MovePlan) isReplacing(driveNum uint16) bool {
 func (p *MovePlan) mayInterruptRebuild(driveNum uint16) bool {
 	isJoining := func(r cluster.Replacement) bool { return r.New == driveNum && r.Phase == cluster.Membership }
 	_, isNew := cluster.CreatorOf(p.Replacements, driveNum)
-	return p.DrainsReplacements && isNew && !slices.ContainsFunc(p.Replacements, isJoining)
+	return isNew && !slices.ContainsFunc(p.Replacements, isJoining)
 }
 
 // awaitsReplacement reports whether an unstarted move must wait until one of its drives is rebuilt.

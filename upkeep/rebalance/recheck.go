@@ -25,7 +25,7 @@ type postRebuildCheck struct {
 func (r *Rebuilds) isOnlyIncompleteDrive(ctx context.Context, job *copyJob) bool {
 	layout := r.Layout()
 	_, offline := r.Members(layout)
-	if !r.shardCopier.readsOnlyTargetPartitions() || len(offline) > 0 {
+	if len(offline) > 0 {
 		return false
 	}
 

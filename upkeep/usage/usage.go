@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/work"
@@ -49,7 +48,6 @@ type Totals struct {
 // Counts collects bucket usage from the drives.
 type Counts struct {
 	*work.Env
-	features upgrade.Gate
 
 	turn chan struct{} // held while querying the drives; guards the fields below
 	assignment
@@ -59,21 +57,16 @@ type Counts struct {
 	lastChecked time.Time // when Work last queried all drives; used only by Work
 }
 
-// NewCounts returns a Counts. Drives keep counters only if the cluster supports
-// upgrade.UsageCounters.
-func NewCounts(e *work.Env, features upgrade.Gate) *Counts {
-	return &Counts{Env: e, features: features, turn: make(chan struct{}, 1), uncounted: map[uint16]bool{}, counted: map[uint16]int64{}}
+// NewCounts returns a Counts.
+func NewCounts(e *work.Env) *Counts {
+	return &Counts{Env: e, turn: make(chan struct{}, 1), uncounted: map[uint16]bool{}, counted: map[uint16]int64{}}
 }
 
 // Collect queries the drives for bucket usage. The result includes all writes acknowledged before
-// the call, except those that a member has missed since it was chosen. It returns a Precondition
-// error if the cluster does not support counters, and Unavailable if no member of some slice
-// responds.
+// the call, except those that a member has missed since it was chosen. It returns an Unavailable
+// error if no member of some slice responds.
 func (c *Counts) Collect(ctx context.Context) (*Totals, error) {
 	const op = "usage.Collect"
-	if !c.features.Supports(upgrade.UsageCounters) {
-		return nil, errs.E(op, errs.Precondition, "usage counters are unavailable until the cluster upgrade is finalized")
-	}
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
@@ -165,7 +158,7 @@ func (c *Counts) queryDrives(ctx context.Context, request func(node.Drive) *meta
 // Work makes the drives without a complete usage count continue counting until they are done. It
 // also repeats old counts, one drive at a time.
 func (c *Counts) Work(ctx context.Context) error {
-	if c.Layout() == nil || !c.features.Supports(upgrade.UsageCounters) || c.Paused() {
+	if c.Layout() == nil || c.Paused() {
 		return nil
 	}
 	if now := c.Now(); c.lastChecked.IsZero() || work.Passed(now, c.lastChecked, CheckInterval) && c.InWindow() {

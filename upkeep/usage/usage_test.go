@@ -11,9 +11,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
-	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
 )
@@ -226,32 +224,6 @@ func TestReplacementDriveIsQueriedOnlyAfterRebuild(t *testing.T) {
 		}
 		if _, err := o.Healer.Parts.Usage.Collect(ctx); !errs.Is(err, errs.Unavailable) {
 			t.Errorf("no drive is online, but usage is reported: %v", err)
-		}
-	})
-}
-
-// Until the upgrade is finalized, the drives have no usage counters, so usage is computed by
-// listing.
-func TestWithoutCountsEverythingIsListed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := upkeeptest.New(t, object.Enabled)
-		c := w.Healer.Config
-		finalized := false
-		c.Features = func(*upgrade.Feature) bool { return finalized }
-		w.Healer = upkeep.New(c)
-		w.Put("k", 100)
-		u, err := w.Store.Usage(t.Context(), true)
-		if err != nil || !u.Listed || u.Buckets[0].Bytes != 100 {
-			t.Fatalf("not finalized: %+v, %v", u, err)
-		}
-		finalized = true
-		w.Put("l", 11)
-		time.Sleep(time.Second)
-		if err := w.Healer.Count(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if u, err = w.Store.Usage(t.Context(), false); err != nil || u.Listed || u.Buckets[0].Bytes != 111 {
-			t.Fatalf("finalized: %+v, %v", u, err)
 		}
 	})
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -40,7 +39,6 @@ type Check struct {
 	driveCatchUp       *heal.Returned
 	checkInvalidations *heal.Invalidations
 	scrubber           *Scrubs
-	features           upgrade.Gate
 	// Checks coordinates the check between processes. If nil, this process runs it.
 	Checks Checks
 	// CheckEvery is the minimum interval between automatic checks. A negative value disables them.
@@ -80,22 +78,22 @@ func NewCheck(driveCatchUp *heal.Returned, coordinatorLink Checks, interval time
 	repairScheduler := driveCatchUp.Passes
 	return &Check{Env: repairScheduler.Env, shardRepairer: repairScheduler.Repairs.Shards, tombstoneCollector: repairScheduler.Tombs, lostRecords: repairScheduler.Lost,
 		repairer: repairScheduler.Repairs, repairScheduler: repairScheduler, driveCatchUp: driveCatchUp, checkInvalidations: driveCatchUp.Doubts,
-		scrubber: NewScrubs(repairScheduler.Env, repairScheduler.Repairs.Lists), features: upgrade.At(0),
-		Checks: coordinatorLink, CheckEvery: interval}
+		scrubber: NewScrubs(repairScheduler.Env, repairScheduler.Repairs.Lists),
+		Checks:   coordinatorLink, CheckEvery: interval}
 }
 
 // checkState is the state of the check, stored on every local drive.
 type checkState struct {
 	Serial uint64 // incremented on each save; the copy with the highest value wins
-	// Queued is true if a requested check has yet to start. Older releases ignore it.
+	// Queued is true if a requested check has yet to start.
 	Queued bool `json:",omitempty"`
 	// The running check, if Begun is not zero.
 	Begun  time.Time
 	Light  bool // shards are checked for presence only
 	After  sweep.Cursor
 	Walked bool
-	// Round is the ID of the scrub rounds that read the shards. If it is 0, the walk of a full check
-	// reads them. A nonzero ID requires upgrade.ScrubChecks.
+	// Round is the ID of the scrub rounds that read the shards. It is 0 in a full check that was
+	// started before cluster version 5, whose walk reads them itself.
 	Round         uint64 `json:",omitempty"`
 	Periodic      bool   `json:",omitempty"` // The check started only because the last one was old.
 	Done, Total   int64
@@ -370,7 +368,7 @@ func (c *Check) startCheck(ctx context.Context, reason checkReason) {
 		VerifiedBytes: state.VerifiedBytes, Tainted: state.Tainted, Away: state.Away, Auto: state.Auto,
 		VerifiedKeys: state.VerifiedKeys, Damage: state.Damage}
 	state.Periodic = reason == dueForFullRead || reason == duePresenceOnly
-	if !state.Light && c.features.Supports(upgrade.ScrubChecks) {
+	if !state.Light {
 		state.Round = rand.Uint64() | 1
 	}
 	if reason == dueNoValidResult {

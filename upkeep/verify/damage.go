@@ -2,7 +2,7 @@ package verify
 
 import "slices"
 
-// damageHistory tracks whether the scrub rounds of a drive keep finding damage. Older releases discard it.
+// damageHistory tracks whether the scrub rounds of a drive keep finding damage.
 type damageHistory struct {
 	// Rounds counts the finished rounds that found damage since the last one that found none.
 	Rounds int `json:",omitempty"`
@@ -26,8 +26,8 @@ func (h damageHistory) afterRound(damaged int64) damageHistory {
 }
 
 // checkDamage tracks the drives on which consecutive integrity checks find damage. The scrubs cannot count
-// missing and truncated files, because a check repairs those before its scrub rounds start. Older releases
-// discard it. Its methods return copies, so it can be shared.
+// missing and truncated files, because a check repairs those before its scrub rounds start.
+// Its methods return copies, so it can be shared.
 type checkDamage struct {
 	Found  []uint16       `json:",omitempty"` // the drives on which the running check has repaired damage
 	Checks map[uint16]int `json:",omitempty"` // by drive: the finished checks that did so, since one did not

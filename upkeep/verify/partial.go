@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -29,7 +28,7 @@ import (
 // bytes are left to the scrubs, as usual.
 //
 // The drive also has later chunks of registers in other partitions. A second pass finds those in the
-// shard rows of the members. Without upgrade.LocalFills, the first pass examines all registers instead.
+// shard rows of the members.
 //
 // The coordinator runs the partial check between full checks. The partial check starts over if
 // another drive goes offline or the process restarts.
@@ -88,7 +87,7 @@ func (c *Check) runPartialCheck(ctx context.Context) error {
 	includesDrive := func(driveNum uint16) bool { return slices.Contains(returnedDrives, driveNum) }
 	keySlices := sweep.SlicesWith(layout, includesDrive)
 	more := len(keySlices) > 0
-	if !c.features.Supports(upgrade.LocalFills) || len(keySlices) == placement.Slices {
+	if len(keySlices) == placement.Slices {
 		keySlices = nil
 	}
 	for more {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/shardtest"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -140,44 +139,39 @@ func TestRunIsHealthySoonAfterOutage(t *testing.T) {
 
 func TestPartialCheckFindsLaterChunksOfRecordsOnOtherDrives(t *testing.T) {
 	t.Parallel()
-	for name, features := range map[string]upgrade.Gate{"finalized": nil, "not finalized": upgrade.At(4)} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			const returnedDrive = 2
-			w := newWorldOf(t, object.Unversioned, 7)
-			config := w.Healer.Config
-			config.CheckEvery, config.Features = 7*24*time.Hour, features
-			w.Healer = upkeep.New(config)
-			layout := w.Control.Layout()
-			var keys []string
-			for i := 0; len(keys) < 4; i++ {
-				if key := fmt.Sprint("backup-", i); layout.Group(layout.PartitionOf(1, []byte(key))).Position(returnedDrive) < 0 {
-					keys = append(keys, key)
-					w.Put(key, 12*64<<10)
-				}
-			}
-			w.Heal()
-			lastCheckTime := w.Check().Verified
-			w.Down[returnedDrive].Store(true)
-			w.Heal()
-			w.Check()
-			w.Down[returnedDrive].Store(false)
-			// The drive has lost the rows of some shards, and the pack of all others.
-			for _, key := range keys[:2] {
-				w.Vanish(returnedDrive, key)
-			}
-			shards := shardtest.Shards(w.FS, w.Paths[returnedDrive-1])
-			if len(shards) == 0 || w.FS.Remove(shards[0].Path) != nil {
-				t.Fatalf("test setup: cannot remove the pack file that stores the first of the shards %v", shards)
-			}
-			w.Heal()
-			if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
-				t.Errorf("after the returned drive's lost shards were repaired, the status is %+v, want healthy without a new full check", status)
-			}
-			for _, key := range keys {
-				w.Whole(key)
-			}
-		})
+	const returnedDrive = 2
+	w := newWorldOf(t, object.Unversioned, 7)
+	config := w.Healer.Config
+	config.CheckEvery = 7 * 24 * time.Hour
+	w.Healer = upkeep.New(config)
+	layout := w.Control.Layout()
+	var keys []string
+	for i := 0; len(keys) < 4; i++ {
+		if key := fmt.Sprint("backup-", i); layout.Group(layout.PartitionOf(1, []byte(key))).Position(returnedDrive) < 0 {
+			keys = append(keys, key)
+			w.Put(key, 12*64<<10)
+		}
+	}
+	w.Heal()
+	lastCheckTime := w.Check().Verified
+	w.Down[returnedDrive].Store(true)
+	w.Heal()
+	w.Check()
+	w.Down[returnedDrive].Store(false)
+	// The drive has lost the rows of some shards, and the pack of all others.
+	for _, key := range keys[:2] {
+		w.Vanish(returnedDrive, key)
+	}
+	shards := shardtest.Shards(w.FS, w.Paths[returnedDrive-1])
+	if len(shards) == 0 || w.FS.Remove(shards[0].Path) != nil {
+		t.Fatalf("test setup: cannot remove the pack file that stores the first of the shards %v", shards)
+	}
+	w.Heal()
+	if status := w.Check(); status.State != health.StateHealthy || !status.Verified.Equal(lastCheckTime) {
+		t.Errorf("after the returned drive's lost shards were repaired, the status is %+v, want healthy without a new full check", status)
+	}
+	for _, key := range keys {
+		w.Whole(key)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
@@ -43,8 +42,9 @@ type Waker interface {
 }
 
 // UseScrubs connects the check to the scrubs of the local drives. Call it once, before Work.
-func (c *Check) UseScrubs(scrubber *Scrubs, features upgrade.Gate) {
-	c.scrubber, c.features, scrubber.repairer = scrubber, features, c.repairer
+func (c *Check) UseScrubs(scrubber *Scrubs) {
+	c.scrubber = scrubber
+	scrubber.repairer = c.repairer
 }
 
 // requestScrubRounds makes the local drives run the rounds of the check with the given ID. If the

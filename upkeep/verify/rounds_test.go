@@ -9,12 +9,12 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/health"
+	"github.com/ostraka/ostraka/upkeep/verify"
 )
 
 // readCounter counts the shards that one process has verified.
@@ -103,19 +103,31 @@ func TestEachProcessReadsItsOwnShardsOnce(t *testing.T) {
 
 func TestCheckFindsDamageThatIsNewerThanTheLastRound(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]uint64{"finalized": upgrade.Version, "not finalized": 4} {
+	// A check from before cluster version 5 has no scrub rounds, and reads the shards during its walk.
+	for name, hasRounds := range map[string]bool{"with rounds": true, "resumed without rounds": false} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorldOf(t, object.Unversioned, 6)
 			w.putSevenKeys()
-			w.Healer.Config.Features = upgrade.At(version)
-			w.Reborn()
 			w.Healer.Configure(health.Settings{ScrubPaused: true})
 			w.Heal()
 			counter := w.countReads(w.Healer)
-			w.Healer.StartCheck()
-			w.Check()
-			if scrubbedShards := counter.scrubbedShards.Load(); (scrubbedShards == 0) != (version == 4) {
-				t.Errorf("the check scrubbed %d shards at cluster version %d, want none at version 4 and some at later versions", scrubbedShards, version)
+			runCheck := func() health.Status {
+				if hasRounds {
+					w.Healer.StartCheck()
+					return w.Check()
+				}
+
+				check := w.Healer.Parts.Check
+				if err := check.LoadState(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				check.StartCheckFor(t.Context(), verify.DueRequested)
+				check.State().Round = 0
+				return w.Check()
+			}
+			runCheck()
+			if scrubbedShards := counter.scrubbedShards.Load(); (scrubbedShards > 0) != hasRounds {
+				t.Errorf("the check scrubbed %d shards, want some only if it has rounds", scrubbedShards)
 			}
 			// The last chunk can be in another partition than the record.
 			for key, count := range map[string]int{"key-006": 1, "key-005": 3} {
@@ -127,8 +139,7 @@ func TestCheckFindsDamageThatIsNewerThanTheLastRound(t *testing.T) {
 					w.Flip(shard.Drive, erasure.ShardID{Data: w.DataOf(key), Chunk: uint32(shard.Chunk), Index: uint8(shard.Index)}, 4096+17)
 				}
 			}
-			w.Healer.StartCheck()
-			status := w.Check()
+			status := runCheck()
 			if job := status.Jobs[0]; status.State != health.StateDegraded || job.State != health.JobDone || job.Bad != 2 || job.Repaired != 1 || job.Lost != 1 {
 				t.Errorf("after checking damaged data, the status is %+v, want degraded with one repaired and one lost object", status)
 			}

@@ -21,7 +21,7 @@ func CompareChunks(a, b erasure.ShardID) int {
 }
 
 // ReadLaterChunks returns each drive's shard rows for chunks other than chunk 0, from the given ID
-// (exclusive) to end. In the last page, end is node.EndOfShards. It requires upgrade.LocalFills.
+// (exclusive) to end. In the last page, end is node.EndOfShards.
 func ReadLaterChunks(
 	ctx context.Context, e *Env, drives []node.Drive, after erasure.ShardID,
 ) (rows [][]disk.ShardRow, end erasure.ShardID, err error) {
