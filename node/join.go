@@ -240,11 +240,6 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 	if cluster.IsZero() {
 		return errs.E(op, errs.Invalid, "drives cannot be added before the node has joined a cluster")
 	}
-	if len(s.o.Disk.MetadataDirs) > 0 && s.o.AllowMetadataDirs != nil {
-		if err := s.o.AllowMetadataDirs(); err != nil {
-			return err
-		}
-	}
 	if err := s.checkMetadataDirs(paths); err != nil {
 		return err
 	}

@@ -52,9 +52,6 @@ type Options struct {
 	// If Join is true and all directories are empty, OpenSet leaves them untouched and succeeds
 	// without any open drive. The caller can then join an existing cluster with Enter and Recruit.
 	Join bool
-	// AllowMetadataDirs, if set, is called before directories are added to a cluster as drives with
-	// metadata directories (Disk.MetadataDirs). If it returns an error, Recruit fails with it.
-	AllowMetadataDirs func() error
 	// CheckMetadataDir, if set, can reject the metadata directory of a drive before it is formatted.
 	CheckMetadataDir func(dir string) error
 	// AcceptMetadataRisk is reported in PathStatus.

@@ -3,15 +3,12 @@ package server
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -21,16 +18,6 @@ import (
 type metadataDirs struct {
 	s   *stack
 	cfg *config.Server
-}
-
-// checkFinalized returns an error if the cluster may still be rolled back to a release that cannot
-// open drives with metadata directories.
-func (m metadataDirs) checkFinalized() error {
-	if m.s.supports(upgrade.MetadataDirs) {
-		return nil
-	}
-	return &errs.Error{Op: "server", Kind: errs.Precondition, Msg: "start without --metadata-dir for now",
-		Err: upgrade.MetadataDirs.NotFinalized("server", errs.Precondition)}
 }
 
 // checkRisk returns an error if the loss of one of this machine's metadata disks would lose data,
@@ -70,15 +57,7 @@ func (m metadataDirs) checkStart(log *slog.Logger) error {
 	if len(m.cfg.MetadataDirs) == 0 {
 		return nil
 	}
-	open := m.s.drives.Open()
-	// A drive with a metadata directory proves that the cluster was finalized, even if this node's
-	// copy of the control plane is outdated.
-	if !slices.ContainsFunc(open, func(d *disk.Drive) bool { return d.MetadataPath() != "" }) {
-		if err := m.checkFinalized(); err != nil {
-			return err
-		}
-	}
-	for _, d := range open {
+	for _, d := range m.s.drives.Open() {
 		if d.MetadataPath() == "" {
 			log.Warn("the drive still stores its own metadata; to use --metadata-dir for it, "+
 				"stop the server and run `ostraka move-metadata`", "path", d.Path())

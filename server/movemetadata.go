@@ -147,8 +147,9 @@ func (m *MetadataMove) check(open map[int]*disk.Drive) error {
 	if err != nil {
 		return err
 	}
-	if !st.Supports(upgrade.MetadataDirs) {
-		return upgrade.MetadataDirs.NotFinalized("server.MoveMetadata", errs.Precondition)
+	if st.Version < upgrade.Oldest { // Until the first start has raised the version, an old release may return.
+		return errs.E("server.MoveMetadata", errs.Precondition,
+			"the drives are still in the format of an old release: start the server once without --metadata-dir, stop it, and repeat the command")
 	}
 	sites := node.FindSites(vfs.Default, m.MetadataDirs, st.Layout().Drives())
 	var targets []string

@@ -457,7 +457,6 @@ func driveOptions(s *stack, cfg *config.Server, log *slog.Logger) node.Options {
 		NoForm:             s.process.driveWait.forbidsFormat(),
 		Waiting:            s.attempt.reportHung,
 		Begin:              func() error { return checkBeforeFormat(s, cfg) },
-		AllowMetadataDirs:  metadataDirs{s, cfg}.checkFinalized,
 		CheckMetadataDir:   s.markers.CheckMetadataDir,
 		AcceptMetadataRisk: cfg.AcceptMetadataRisk,
 		Disk: disk.Options{
@@ -527,8 +526,6 @@ func objectConfig(s *stack, cfg *config.Server) object.Config {
 		AccountQuota:     quota.NewAccounts(s.control).Get,
 		ClassProfile:     s.classes.Get,
 		Features:         s.supports,
-		ReadEndings:      s.peers.readEndings,
-		OrderedIDs:       s.peers.orderedIDs,
 		Locks:            objectLockClock(s),
 		Changes:          &s.streams.Changes,
 		MayHaveForgotten: s.backups().MayHaveForgotten,
