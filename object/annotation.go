@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -86,9 +85,6 @@ func (o *AnnotationOptions) checkRequest(op string, loc *keyLocation, v *metadat
 // PutAnnotation adds an annotation to an object version, replacing any with the same name.
 func (s *Store) PutAnnotation(ctx context.Context, bucket Bucket, key, name string, body io.Reader, o AnnotationOptions) (Info, Annotation, error) {
 	const op = "PutAnnotation"
-	if err := s.requireFeature(op, upgrade.Annotations); err != nil {
-		return Info{}, Annotation{}, err
-	}
 	if o.Size < 1 || o.Size > MaxAnnotationSize || name == "" || len(name) > MaxAnnotationName {
 		return Info{}, Annotation{}, errs.E("object."+op, errs.Invalid, "an annotation must have a name of up to 512 bytes, and 1 byte to 1 MiB of text")
 	}
@@ -147,7 +143,7 @@ func (s *Store) writeAnnotation(
 			return nil, nil, err
 		}
 	}
-	f, err := s.newTransformChain(op, steps, false)
+	f, err := newTransformChain(op, steps, false)
 	if err != nil {
 		return nil, nil, err
 	}

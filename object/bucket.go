@@ -43,11 +43,6 @@ func (s *Store) CreateBucket(ctx context.Context, name string, o CreateBucketOpt
 	if o.Owner == "" {
 		return Bucket{}, errs.E("object."+op, errs.Invalid, "a bucket requires an owner")
 	}
-	if o.ObjectLock {
-		if err := s.requireFeature(op, upgrade.ObjectLock); err != nil {
-			return Bucket{}, err
-		}
-	}
 	want := Bucket{Name: name, Owner: o.Owner, Region: o.Region, ObjectLock: o.ObjectLock, Config: neverReduced, Created: s.now()}
 	if o.ObjectLock {
 		want.Versioning = Enabled

@@ -7,7 +7,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -103,7 +102,7 @@ func (s *Store) advancedLocally(ctx context.Context, loc *keyLocation) bool {
 // or default encryption. It runs even if the request has changed nothing, because an earlier attempt may
 // have stopped before its fence.
 func (s *Store) fenceSettings(ctx context.Context, op string, b Bucket) error {
-	if s.drives == nil || !s.c.Features.Supports(upgrade.CurrentSettings) { // A draft has no drives.
+	if s.drives == nil { // A draft has no drives.
 		return nil
 	}
 	b, err := s.bucket(ctx, op, b, true)

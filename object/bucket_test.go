@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
@@ -86,35 +84,6 @@ func TestRecreatedBucketRejectsOldHandle(t *testing.T) {
 	}
 	if page, err := s.ListUploads(ctx, "bkt", ListUploadsOptions{Limit: 10}); err != nil || len(page.Uploads) != 1 {
 		t.Errorf("the new bucket has the uploads %+v, %v", page.Uploads, err)
-	}
-}
-
-// Bucket configuration is rejected until the upgrade is finalized, because members that run the
-// older release would serve the bucket without enforcing the configuration.
-func TestBucketsAreConfiguredOnceTheUpgradeIsFinalized(t *testing.T) {
-	ctx := context.Background()
-	s := newStack(t, stackOptions{})
-	s.bucketFor("bkt", Unversioned)
-	s.c.Features = upgrade.At(0)
-	if err := s.SetBucketConfig(ctx, "bkt", "cors", []byte("x")); !errs.Is(err, errs.Unsupported) || !strings.Contains(errs.Public(err), "finalize") {
-		t.Errorf("before finalization: got %v, want the kind Unsupported", err)
-	}
-	if err := s.SetBucketConfig(ctx, "bkt", "cors", nil); err != nil {
-		t.Errorf("removing a document before finalization: got %v, want nil", err)
-	}
-	if _, err := s.put("bkt", "k", []byte("x"), PutOptions{Class: ClassReduced}); err != nil {
-		t.Errorf("reduced redundancy before finalization: got %v", err)
-	}
-	s.c.Features = upgrade.At(1)
-	if err := s.SetBucketConfig(ctx, "bkt", "cors", []byte("x")); err != nil {
-		t.Errorf("after finalization: got %v, want nil", err)
-	}
-	lock := bucket.Retention{Mode: bucket.Governance, Days: 1}.Encode()
-	if err := s.SetBucketConfig(ctx, "bkt", bucket.LockDocument, lock); !errs.Is(err, errs.Unsupported) || !strings.Contains(errs.Public(err), "finalize") {
-		t.Errorf("a document of a later cluster version: got %v, want the kind Unsupported", err)
-	}
-	if b, err := s.HeadBucket(ctx, "bkt"); err != nil || string(b.Config.Document("cors")) != "x" {
-		t.Errorf("the bucket has %v, %v", b.Config, err)
 	}
 }
 

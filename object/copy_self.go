@@ -7,7 +7,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -86,9 +85,7 @@ func (f *selfSource) resolve(base *metadata.State, r versionRows, round *roundSt
 
 // canShareData reports whether v, a copy of src onto itself, can share the data of src.
 func (s *Store) canShareData(src *Object, v *metadata.Version, o *CopyOptions) bool {
-	if len(src.pieces) == 0 || !s.c.Features.Supports(upgrade.SharedData) {
-		// The object is empty, or the cluster may have older nodes, which do not support shared
-		// data.
+	if len(src.pieces) == 0 { // The object is empty.
 		return false
 	}
 	for i := range src.pieces {

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -37,8 +36,7 @@ func ptr[T any](v T) *T { return &v }
 
 func TestACopyOntoItselfMovesNoBytes(t *testing.T) {
 	ctx := context.Background()
-	rests := true
-	s := newStack(t, stackOptions{tune: func(c *Config) { c.Features = func(f *upgrade.Feature) bool { return rests || f.SupportedAt(1) } }})
+	s := newStack(t, stackOptions{})
 	text := []metadata.Field{{Name: "a", Value: "b"}}
 	for _, state := range []Versioning{Unversioned, Enabled, Suspended} {
 		bucket := fmt.Sprint("bucket-", state)
@@ -87,13 +85,6 @@ func TestACopyOntoItselfMovesNoBytes(t *testing.T) {
 		if _, got, err := s.get(bucket, "k", GetOptions{}); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("the restored version has %d bytes, %v", len(got), err)
 		}
-	}
-	rests = false
-	if n := s.shardsOf(func() {
-		_, err := s.Copy(ctx, "bucket-1", "k", "bucket-1", "k", CopyOptions{ReplaceMeta: true})
-		errOf(t, err)
-	}); n == 0 {
-		t.Error("data was shared before finalization, want it copied")
 	}
 }
 

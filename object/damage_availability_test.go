@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -76,19 +75,15 @@ func TestRemovalOfADamagedVersionIsNotReplicated(t *testing.T) {
 }
 
 func TestDeleteMarkersOverALostVersionAreNeverMarked(t *testing.T) {
-	for name, c := range map[string]struct{ intact, lateRule, removed, unfinalized bool }{
+	for name, c := range map[string]struct{ intact, lateRule, removed bool }{
 		"lost":                     {},
 		"intact":                   {intact: true, lateRule: true},
 		"marker precedes the rule": {lateRule: true},
 		"version is removed":       {removed: true},
-		"before finalization":      {unfinalized: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, s := t.Context(), newStack(t, stackOptions{tune: func(cfg *Config) {
 				cfg.MayHaveLostData, cfg.Retired = func() bool { return true }, func(uint16) bool { return !c.intact }
-				if c.unfinalized {
-					cfg.Features = upgrade.At(3)
-				}
 			}})
 			remove := func(id *string) {
 				_, err := s.Delete(ctx, "bkt", "k", DeleteOptions{VersionID: id})
@@ -127,9 +122,6 @@ func TestDeleteMarkersOverALostVersionAreNeverMarked(t *testing.T) {
 			_, err = NewReplicator(s.Store).Resync(ctx, s.addressOf("bkt"), "site/to", 7)
 			errOf(t, err)
 			wantMarkers("a resync", 2)
-			if stored := s.stateOfKey(t, "bkt").Current.Replication; c.unfinalized && len(stored) > 0 {
-				t.Errorf("the marker has the state %x, which older nodes cannot read", stored)
-			}
 		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // The drives of a key's partition store its known damage as repair rows. A read, scrub or check
 // that finds damage adds a row that lists all members, and the row stays until the data is repaired,
-// deleted or written off. All releases write these rows, so they work before finalization too.
+// deleted or written off.
 
 // EachRepair calls f for a drive's repair rows of one kind, from the given key on, until f returns
 // false. It reads pageSize rows at a time.

@@ -8,7 +8,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -43,9 +42,6 @@ type LostItem struct {
 // with Unavailable if some drives did not respond.
 func (l *Losses) WriteOff(ctx context.Context, b Bucket, item LostItem) error {
 	const op = "WriteOff"
-	if !l.s.c.Features.Supports(upgrade.WriteOffs) {
-		return upgrade.WriteOffs.NotFinalized("object."+op, errs.Precondition)
-	}
 	loc, err := l.s.locate(ctx, op, b, item.Key, false)
 	if err != nil {
 		return err

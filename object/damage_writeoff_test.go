@@ -11,14 +11,13 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 )
 
 // rottenStack returns a stack in which every shard file appears damaged when it is read.
-func rottenStack(t *testing.T, version uint64, versioning Versioning) *stack {
-	s := newStack(t, stackOptions{tune: func(c *Config) { c.Drives, c.Features = damagedDrives{c.Drives}, upgrade.At(version) }})
+func rottenStack(t *testing.T, versioning Versioning) *stack {
+	s := newStack(t, stackOptions{tune: func(c *Config) { c.Drives = damagedDrives{c.Drives} }})
 	s.bucketFor("bkt", versioning)
 	s.replicate("bkt", "to", bucket.ReplicationRule{Deletes: versioning == Unversioned, DeleteMarkers: versioning == Enabled})
 	return s
@@ -41,19 +40,17 @@ func TestDeletionReadsShardsOnlyIfDamageIsKnown(t *testing.T) {
 		part       bool
 		positions  []uint8
 		versioning Versioning
-		version    uint64
 		withheld   bool
 	}{
-		"damage":              {key: "k", positions: all, version: 5, withheld: true},
-		"delete marker":       {key: "k", positions: all, version: 5, withheld: true, versioning: Enabled},
-		"damaged part":        {key: "k", positions: all, version: 5, withheld: true, part: true},
-		"before finalization": {key: "k", positions: all, version: 4, withheld: true},
-		"a missed write":      {key: "k", positions: all[:1], version: 5},
-		"the previous key":    {key: "j\U0010ffff", positions: all, version: 5},
-		"the next key":        {key: "k\x00", positions: all, version: 5},
+		"damage":           {key: "k", positions: all, withheld: true},
+		"delete marker":    {key: "k", positions: all, withheld: true, versioning: Enabled},
+		"damaged part":     {key: "k", positions: all, withheld: true, part: true},
+		"a missed write":   {key: "k", positions: all[:1]},
+		"the previous key": {key: "j\U0010ffff", positions: all},
+		"the next key":     {key: "k\x00", positions: all},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := rottenStack(t, c.version, c.versioning)
+			s := rottenStack(t, c.versioning)
 			_, err := s.put("bkt", "k", body(1, 300<<10), PutOptions{})
 			errOf(t, err)
 			s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
@@ -68,8 +65,7 @@ func TestDeletionReadsShardsOnlyIfDamageIsKnown(t *testing.T) {
 			if pending := len(k.Totals) > 0; pending == c.withheld {
 				t.Errorf("the deletion is pending: %v, want %v", pending, !c.withheld)
 			}
-			// Nodes of cluster version 4 cannot read the list of withheld deletions.
-			if got, want := slices.Contains(k.Withheld, "site/to"), c.withheld && c.version == 5; got != want {
+			if got, want := slices.Contains(k.Withheld, "site/to"), c.withheld; got != want {
 				t.Errorf("the deletion is reported as withheld: %v, want %v", got, want)
 			}
 			_, err = s.put("bkt", "k", []byte("restored"), PutOptions{})
@@ -117,7 +113,7 @@ func TestDeletingALostVersionByIDWithholdsLaterDeletions(t *testing.T) {
 	}
 }
 
-// noRepairLists rejects Repairs, as a node of an earlier release does for a gateway.
+// noRepairLists rejects Repairs.
 type noRepairLists struct {
 	Drives
 	calls *atomic.Int32
@@ -158,43 +154,35 @@ func TestDeletionReadsShardsIfDamageCannotBeRuledOut(t *testing.T) {
 }
 
 func TestWriteOffChangesOnlyItsMark(t *testing.T) {
-	for _, version := range []uint64{4, 5} {
-		ctx, s := t.Context(), rottenStack(t, version, Enabled)
-		info, err := s.put("bkt", "k", body(1, 300<<10), PutOptions{})
-		errOf(t, err)
-		_, err = s.Modify(ctx, "bkt", "k", nil, func(v *metadata.Version) error {
-			v.RetainMode, v.RetainUntil = 2, time.Now().Add(24*time.Hour).Unix()
-			return nil
-		})
-		errOf(t, err)
-		s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
-		before := s.stateOfKey(t, "bkt").Current
-		b, _ := s.control.Bucket("bkt")
-		err = NewLosses(s.Store).WriteOff(ctx, b, LostItem{Key: "k", VersionID: info.VersionID, Data: before.Data.ID})
-		after := *s.stateOfKey(t, "bkt").Current
-		if version == 4 {
-			if !errs.Is(err, errs.Precondition) || after.WriteOff != nil {
-				t.Errorf("before finalization: got %v and the mark %+v, want a rejection", err, after.WriteOff)
-			}
-			continue
-		}
-		if errOf(t, err); !after.IsWrittenOff() {
-			t.Fatal("the version is not written off")
-		}
-		other := after
-		if other.Data = (&metadata.Data{ID: erasure.DataID{1}}); other.IsWrittenOff() {
-			t.Error("the write-off also applies to other data")
-		}
-		if after.WriteOff = nil; string(after.AppendTo(nil)) != string(before.AppendTo(nil)) {
-			t.Errorf("the version is %+v, want %+v", after, before)
-		}
-		if _, err = s.Delete(ctx, "bkt", "k", DeleteOptions{VersionID: &info.VersionID}); !errs.Is(err, errs.Denied) {
-			t.Errorf("deleting the locked version: got %v, want a denial", err)
-		}
-		_, err = s.Delete(ctx, "bkt", "k", DeleteOptions{})
-		if errOf(t, err); len(s.backlog("bkt").Totals) > 0 {
-			t.Errorf("%+v is pending, want neither the write-off nor the delete marker", s.backlog("bkt"))
-		}
+	ctx, s := t.Context(), rottenStack(t, Enabled)
+	info, err := s.put("bkt", "k", body(1, 300<<10), PutOptions{})
+	errOf(t, err)
+	_, err = s.Modify(ctx, "bkt", "k", nil, func(v *metadata.Version) error {
+		v.RetainMode, v.RetainUntil = 2, time.Now().Add(24*time.Hour).Unix()
+		return nil
+	})
+	errOf(t, err)
+	s.acknowledge("bkt", ackOf(s.backlog("bkt").Versions[0], Delivered))
+	before := s.stateOfKey(t, "bkt").Current
+	b, _ := s.control.Bucket("bkt")
+	err = NewLosses(s.Store).WriteOff(ctx, b, LostItem{Key: "k", VersionID: info.VersionID, Data: before.Data.ID})
+	after := *s.stateOfKey(t, "bkt").Current
+	if errOf(t, err); !after.IsWrittenOff() {
+		t.Fatal("the version is not written off")
+	}
+	other := after
+	if other.Data = (&metadata.Data{ID: erasure.DataID{1}}); other.IsWrittenOff() {
+		t.Error("the write-off also applies to other data")
+	}
+	if after.WriteOff = nil; string(after.AppendTo(nil)) != string(before.AppendTo(nil)) {
+		t.Errorf("the version is %+v, want %+v", after, before)
+	}
+	if _, err = s.Delete(ctx, "bkt", "k", DeleteOptions{VersionID: &info.VersionID}); !errs.Is(err, errs.Denied) {
+		t.Errorf("deleting the locked version: got %v, want a denial", err)
+	}
+	_, err = s.Delete(ctx, "bkt", "k", DeleteOptions{})
+	if errOf(t, err); len(s.backlog("bkt").Totals) > 0 {
+		t.Errorf("%+v is pending, want neither the write-off nor the delete marker", s.backlog("bkt"))
 	}
 }
 

@@ -109,7 +109,7 @@ type Failure struct {
 	ChecksumType checksum.Type // ErrChecksumMode: the upload's checksum type
 	RetainUntil  time.Time     // ErrLocked caused by retention: the retain-until date
 	// LockTime is the current time on the Object Lock clock. It is set for ErrLocked caused by
-	// retention, and for ErrPastRetention before cluster version 6.
+	// retention.
 	LockTime time.Time
 	Message  string // If set, it replaces the reason's text.
 }

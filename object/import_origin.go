@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -82,7 +81,7 @@ func (g *Origin) check(ctx context.Context, s *Store, op string, loc *keyLocatio
 	case g.Lock.IsSet() && loc.bucket.Versioning != Enabled:
 		return errs.E("object."+op, errs.Invalid, "a locked version can only be imported into a bucket with versioning enabled")
 	}
-	if err := cmp.Or(s.requireFeature(op, upgrade.ForeignVersions), s.checkNotBehind(ctx, op)); err != nil {
+	if err := s.checkNotBehind(ctx, op); err != nil {
 		return err
 	}
 	return g.checkTimes(ctx, s, op, loc)
@@ -120,10 +119,9 @@ type insertion struct {
 	query metadata.Query    // selects both neighbors
 	salt  [8]byte
 
-	replica  *Replica  // if set, replaces older and newer
-	id       string    // the replica's version ID
-	arrived  time.Time // when the replica was received
-	features upgrade.Gate
+	replica *Replica  // if set, replaces older and newer
+	id      string    // the replica's version ID
+	arrived time.Time // when the replica was received
 }
 
 // locate finds the version above the imported one.

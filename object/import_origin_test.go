@@ -12,7 +12,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -305,16 +304,6 @@ func TestInvalidOriginIsRejected(t *testing.T) {
 	} {
 		if _, err := s.put(c.bucket, "k", nil, PutOptions{Origin: &c.o}); !errs.Is(err, errs.Invalid) {
 			t.Errorf("%+v in %s: %v", c.o, c.bucket, err)
-		}
-	}
-}
-
-func TestImportNeedsAFinalizedCluster(t *testing.T) {
-	s := newStack(t, stackOptions{tune: func(c *Config) { c.Features = upgrade.At(2) }})
-	s.bucketFor("bkt", Enabled)
-	for _, v := range sourceHistory() {
-		if err := s.importVersion("bkt", v, "", ""); !errs.Is(err, errs.Unsupported) {
-			t.Errorf("version %s: %v", v.id, err)
 		}
 	}
 }

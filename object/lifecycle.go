@@ -285,7 +285,7 @@ func (e *expiring) current(ctx context.Context) error {
 // then be zero, which allows other changes to the record.
 func (s *Store) Transition(ctx context.Context, a metadata.Address, known metadata.Ballot, seq uint64, class string, pace func(context.Context, int) error) (done bool, size int64, err error) {
 	const op = "Transition"
-	class, ok := s.normalClass(class)
+	class, ok := normalClass(class)
 	if !ok {
 		return false, 0, errs.E("object."+op, errs.Invalid, "unknown storage class")
 	}

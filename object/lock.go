@@ -6,7 +6,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -81,9 +80,7 @@ type roundState struct {
 	query           metadata.Query // of the current round
 	// hasSearched is true once query has been changed for checkMarker.
 	hasSearched bool
-	// timedSeqs makes the sequence numbers of new versions comparable across sites. See nextSeq.
-	timedSeqs bool
-	bucket    *Bucket // the request's current revision
+	bucket      *Bucket // the request's current revision
 	// slowClock, if set, is the error for a change that would store the time.
 	slowClock error
 	// changes describes each proposed change for the bucket's listeners; see withListeners.
@@ -152,16 +149,7 @@ func (s *Store) lockVersion(op string, v *metadata.Version, l *Lock) error {
 		return nil
 	}
 	v.RetainMode, v.RetainUntil, v.LegalHold, v.HoldOff = l.RetainMode, lockSeconds(l.RetainUntil), l.LegalHold, l.HoldOff
-	return s.checkLockAllowed(op, l.RetainUntil)
-}
-
-// checkLockAllowed returns an error if the retain-until date has already passed, or if the cluster
-// may have older members that would not enforce a lock.
-func (s *Store) checkLockAllowed(op string, until time.Time) error {
-	if err := s.checkNotPast(op, until); err != nil {
-		return err
-	}
-	return s.requireFeature(op, upgrade.ObjectLock)
+	return s.checkNotPast(op, l.RetainUntil)
 }
 
 // lockSeconds returns t in Unix seconds, rounded up, or 0 if t is zero.
@@ -202,7 +190,7 @@ func (s *Store) Retain(ctx context.Context, bucket Bucket, key string, versionID
 	if err := s.checkNotBehind(ctx, op); err != nil {
 		return Info{}, err
 	}
-	if err := s.checkLockAllowed(op, until); err != nil {
+	if err := s.checkNotPast(op, until); err != nil {
 		return Info{}, err
 	}
 	if !until.IsZero() {
@@ -219,9 +207,6 @@ func (s *Store) Retain(ctx context.Context, bucket Bucket, key string, versionID
 // Hold sets or removes the legal hold of a version.
 func (s *Store) Hold(ctx context.Context, bucket Bucket, key string, versionID *string, on bool) (Info, error) {
 	const op = "Hold"
-	if err := s.checkLockAllowed(op, time.Time{}); err != nil {
-		return Info{}, err
-	}
 	return s.modify(ctx, op, bucket, key, versionID, false, func(v *metadata.Version) error {
 		v.LegalHold, v.HoldOff = on, !on
 		return nil

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -160,19 +159,5 @@ func TestLocksChangeInPlace(t *testing.T) {
 	info, err := s.Modify(ctx, "bkt", "k", nil, func(v *metadata.Version) error { v.Tags = []metadata.Field{{Name: "a", Value: "b"}}; return nil })
 	if err != nil || len(info.Tags) != 1 || info.RetainMode != bucket.Compliance || !info.RetainUntil.Equal(soon.Add(time.Second)) {
 		t.Errorf("new tags of a locked version: %+v, %v", info, err)
-	}
-	rests := false
-	s.c.Features = func(f *upgrade.Feature) bool { return rests || f.SupportedAt(1) }
-	if err := retain(soon.Add(time.Hour), bucket.Compliance, false); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a retention before finalization: got %v, want the kind Unsupported", err)
-	}
-	if _, err := s.Hold(ctx, "bkt", "k", nil, true); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a legal hold before finalization: got %v, want the kind Unsupported", err)
-	}
-	if _, err := s.put("bkt", "k", body(1, 100), PutOptions{Lock: Lock{LegalHold: true}}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a locked version before finalization: got %v, want the kind Unsupported", err)
-	}
-	if _, err := s.CreateBucket(ctx, "locks", CreateBucketOptions{Owner: "o", ObjectLock: true}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("an Object Lock bucket before finalization: got %v, want the kind Unsupported", err)
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -95,7 +94,6 @@ func TestPartsAreDroppedTogether(t *testing.T) {
 	const round, parts, drives = metadata.MaxManyOfKey, 5*metadata.MaxManyOfKey + 3, 4
 	refused := errs.E("test", errs.Drive, "refused")
 	for name, c := range map[string]struct {
-		older bool
 		// fault is called before each accept message.
 		fault       func(cancel func()) error
 		fails       bool
@@ -103,7 +101,6 @@ func TestPartsAreDroppedTogether(t *testing.T) {
 		least, most int // expected number of accept messages
 	}{
 		"each drive gets one message for a round": {least: 6 * 3, most: parts / 2},
-		"older members get one for each part":     {older: true, least: parts * 3, most: parts * drives * 2},
 		"no round follows a cancellation": {fails: true, left: parts - round, most: round, fault: func(cancel func()) error {
 			cancel()
 			return nil
@@ -111,9 +108,7 @@ func TestPartsAreDroppedTogether(t *testing.T) {
 		"no round follows one that dropped nothing": {fails: true, left: parts, most: round * drives * 2, fault: func(func()) error { return refused }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStack(t, stackOptions{tune: func(cfg *Config) {
-				cfg.Features = func(f *upgrade.Feature) bool { return !c.older || f.SupportedAt(1) }
-			}})
+			s := newStack(t, stackOptions{})
 			s.bucketFor("bkt", Unversioned)
 			text, list := s.manyParts("bkt", slices.Repeat([][]byte{[]byte("part")}, parts))
 			b, err := s.HeadBucket(t.Context(), "bkt")

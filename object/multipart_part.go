@@ -48,7 +48,7 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 			return PartInfo{}, errs.E("object."+op, errs.Invalid, "unknown checksum algorithm")
 		}
 	}
-	f, err := s.newTransformChain(op, o.Transforms, false)
+	f, err := newTransformChain(op, o.Transforms, false)
 	if err != nil {
 		return PartInfo{}, err
 	}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -37,14 +36,9 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 	if err != nil {
 		return Upload{}, err
 	}
-	class, ok := s.normalClass(o.Class)
+	class, ok := normalClass(o.Class)
 	if !ok {
 		return Upload{}, fail(op, &Failure{Reason: ErrStorageClass, Bucket: bucket.Name, Key: key})
-	}
-	if o.Encryption != nil {
-		if err := s.requireFeature(op, upgrade.Encryption); err != nil {
-			return Upload{}, err
-		}
 	}
 	switch {
 	case o.ChecksumAlgorithm == checksum.None && o.ChecksumType != checksum.Unset:

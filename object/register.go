@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/parallel"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -55,11 +54,10 @@ func (s *Store) update(
 }
 
 // updateBatch calls f concurrently for n register updates. Each call gets a metadata.Turn, through
-// which the updates share their messages and syncs. The Turn is nil if n is 1 or the cluster does
-// not support batched updates.
+// which the updates share their messages and syncs. The Turn is nil if n is 1.
 func (s *Store) updateBatch(n int, f func(i int, turn *metadata.Turn)) {
-	if n == 1 || !s.c.Features.Supports(upgrade.BatchedUpdates) {
-		parallel.For(n, driveConcurrency, func(i int) { f(i, nil) })
+	if n == 1 {
+		f(0, nil)
 		return
 	}
 	for from := 0; from < n; from += metadata.MaxMany {
@@ -116,7 +114,7 @@ func (m *proposals) chosen(st *metadata.State, id metadata.OpID) *metadata.Chang
 func (s *Store) updateBody(
 	ctx context.Context, op string, loc *keyLocation, a metadata.Address, o metadata.Operation, d decideFunc, body *stagedData,
 ) (outcome, error) {
-	round := &roundState{locks: retentionClock{s}, bucket: &loc.bucket, timedSeqs: s.c.Features.Supports(upgrade.Replication)}
+	round := &roundState{locks: retentionClock{s}, bucket: &loc.bucket}
 	round.peers, _ = s.control.(PeerClocks)
 	round.windows = NewUndoWindows(s)
 	round.slowClock = s.checkNotBehind(ctx, op)
@@ -143,8 +141,7 @@ func (s *Store) updateBody(
 			round.stampNoncurrent(base, versionRows(requested), c)
 		}
 		if err == nil && a.Kind == metadata.KindObject && involvesReplication(loc, base, c) {
-			m := marking{loc: loc, ballot: round.ballot, now: s.now(), rules: loc.bucket.Config.Replication(),
-				checks: s.c.Features.Supports(upgrade.ReplicationChecks), withholds: s.c.Features.Supports(upgrade.WriteOffs)}
+			m := marking{loc: loc, ballot: round.ballot, now: s.now(), rules: loc.bucket.Config.Replication()}
 			if m.removesLost, err = loss.removesLost(s, loc, base, c); err == nil {
 				err = m.apply(base, versionRows(requested), c)
 			}

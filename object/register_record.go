@@ -127,7 +127,7 @@ func pushVersion(
 	replacesPrevious := state != Enabled && previous != nil && c.NullSeq == previous.Seq
 
 	v.Seq = c.NextSeq
-	if state == Enabled && round.timedSeqs {
+	if state == Enabled {
 		v.Seq = nextSeq(c.NextSeq, metadata.SeqTime(round.ballot, now), salt)
 	}
 	c.NextSeq = v.Seq + 1

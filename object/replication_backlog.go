@@ -6,7 +6,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -36,9 +35,6 @@ func (r Replicator) Paused(id uint64) string {
 func (r Replicator) Refresh(ctx context.Context) error {
 	return errs.Wrap("object.Refresh", r.s.control.Refresh(ctx))
 }
-
-// SupportsChecks reports whether the cluster can store checks, relayed marks and the problems of marks.
-func (r Replicator) SupportsChecks() bool { return r.s.c.Features.Supports(upgrade.ReplicationChecks) }
 
 // Fence makes the drives reject writes from processes that have an older epoch of b, and therefore
 // possibly older replication rules.

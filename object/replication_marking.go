@@ -18,10 +18,8 @@ type marking struct {
 	ballot metadata.Ballot
 	now    time.Time
 	rules  *bucket.Replication
-	checks bool // the cluster supports upgrade.ReplicationChecks
 	// removesLost means that the change removes a version whose data is lost. See lossCheck.
 	removesLost bool
-	withholds   bool // the cluster supports upgrade.WriteOffs, which includes withheld deletions
 }
 
 // involvesReplication reports whether c may need marks, stamps or a new count of pending versions.
@@ -61,11 +59,9 @@ func (m *marking) apply(base *metadata.State, r versionRows, c *metadata.Change)
 		deletion.withheld = nil
 	}
 	if m.removesLost {
-		if m.withholds {
-			m.withhold(base, c, &deletion)
-		}
+		m.withhold(base, c, &deletion)
 		deletion.Checks = nil // A check would make the destination match the removal.
-		if m.checks && addsMarker(base, c) {
+		if addsMarker(base, c) {
 			stamped, _ := parseReplication(c.Current.Replication) // A new version has at most an arrival time.
 			c.Current.Replication = (&ReplicationState{Arrived: stamped.Arrived, hidesLost: true}).encode()
 		}
@@ -90,7 +86,7 @@ func (m *marking) apply(base *metadata.State, r versionRows, c *metadata.Change)
 
 // markChange marks the versions of c or, if c deletes an unversioned object, the deletion.
 func (m *marking) markChange(base *metadata.State, r versionRows, c *metadata.Change, deletion *ReplicationState) error {
-	if was := currentOf(base); m.checks && was != nil && c.Current != nil && c.Current.Seq < was.Seq {
+	if was := currentOf(base); was != nil && c.Current != nil && c.Current.Seq < was.Seq {
 		if err := m.promoted(c.Current, deletion); err != nil {
 			return err
 		}

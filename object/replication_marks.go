@@ -78,10 +78,10 @@ type ReplicationState struct {
 	Checks []Check
 
 	// hidesLost is set in a delete marker that was written over a lost version. The marker is never
-	// replicated, even after that version is removed. It requires upgrade.ReplicationChecks.
+	// replicated, even after that version is removed.
 	hidesLost bool
 	// withheld is set only in metadata.Backlog.Deletion. It lists the destinations to which the key's
-	// deletion was not sent, because its data was lost. It requires upgrade.WriteOffs.
+	// deletion was not sent, because its data was lost.
 	withheld []string
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -48,7 +47,7 @@ func (s *Store) evadesDefaultRetention(b *Bucket, l *Lock) bool {
 // version.
 func (in *insertion) locateReplica(ctx context.Context, s *Store, g *Origin) error {
 	seq := g.Replica.Seq
-	in.replica, in.id, in.arrived, in.features = g.Replica, g.VersionID, s.now(), s.c.Features
+	in.replica, in.id, in.arrived = g.Replica, g.VersionID, s.now()
 	in.query.Seqs = []uint64{seq, seq + 1}
 	if seq > 1 {
 		in.query.Seqs = append(in.query.Seqs, seq-1)
@@ -100,11 +99,8 @@ func (in *insertion) applyReplica(base *metadata.State, r versionRows, v *metada
 	if id, native := parseVersionID(in.id); native && seqOf(id) == v.Seq {
 		v.ID, v.ForeignID = id, ""
 	}
-	s := ReplicationState{Replica: true, Arrived: round.arrivalTime(in.arrived), Stamps: in.replica.Stamps}
-	if in.features.Supports(upgrade.ReplicationChecks) {
-		s.Via = in.replica.Via
-		(&marking{loc: in.loc, ballot: round.ballot, now: in.arrived, rules: in.loc.bucket.Config.Replication()}).arrived(&s, v)
-	}
+	s := ReplicationState{Replica: true, Arrived: round.arrivalTime(in.arrived), Via: in.replica.Via, Stamps: in.replica.Stamps}
+	(&marking{loc: in.loc, ballot: round.ballot, now: in.arrived, rules: in.loc.bucket.Config.Replication()}).arrived(&s, v)
 	v.Replication = s.encode()
 	return in.insert(c, v, round)
 }

@@ -52,7 +52,7 @@ func (r Replicator) Mark(ctx context.Context, a metadata.Address, destination st
 				return mark != nil && mark.Failure != ""
 			}
 			rule := selectingRule(loc, destination, v)
-			return mark == nil && rule != nil && (!s.Replica || r.SupportsChecks() && relays(&loc.bucket, rule, s.Via))
+			return mark == nil && rule != nil && (!s.Replica || relays(&loc.bucket, rule, s.Via))
 		},
 		change: func(s *ReplicationState, b metadata.Ballot, now time.Time) {
 			if scope == MarkExisting && s.Replica {

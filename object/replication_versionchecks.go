@@ -6,7 +6,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/metadata/record"
 )
@@ -16,7 +15,7 @@ import (
 // twice. A delayed or repeated request can therefore damage any version, not only the current one.
 
 // VersionRequest describes the requests of an attempt to create a delete marker, or to set the tags
-// and the lock of a version. Storing it requires upgrade.VersionChecks.
+// and the lock of a version.
 type VersionRequest struct {
 	Seq         uint64 // of the version
 	Tags        uint64 // as returned by HashTags
@@ -120,11 +119,6 @@ func (e *markEdit) trackRequest(a *Ack, m *marking) error {
 			c.Doubted = metadata.Ballot{}
 		}
 	})
-}
-
-// SupportsVersionChecks reports whether the cluster can store a VersionRequest.
-func (r Replicator) SupportsVersionChecks() bool {
-	return r.s.c.Features.Supports(upgrade.VersionChecks)
 }
 
 // Requested returns the versions that c.Requests refer to, as far as they still exist.

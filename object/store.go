@@ -107,12 +107,6 @@ type Config struct {
 	AfterLosses func(time.Time) bool
 	// Features reports which features the cluster supports. If nil, it supports all of them.
 	Features upgrade.Gate
-	// ReadEndings reports whether all online gateways can read data that has a TransformEnding. A
-	// nil function means that they can.
-	ReadEndings func() bool
-	// OrderedIDs reports whether all online members support the IDs from erasure.NewInlineID. A nil
-	// function means that they do.
-	OrderedIDs func() bool
 	// Locks decides when retention periods expire. If nil, the wall clock is used, with no
 	// protection against setting it forward.
 	Locks LockClock

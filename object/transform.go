@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -96,22 +95,17 @@ type transformChain struct {
 }
 
 // newTransformChain returns the chain for new data. estimated means that its size is an estimate.
-func (s *Store) newTransformChain(op string, steps []Transform, estimated bool) (*transformChain, error) {
+func newTransformChain(op string, steps []Transform, estimated bool) (*transformChain, error) {
 	if len(steps) == 0 && !estimated {
 		return nil, nil
 	}
 	if len(steps) > maxTransforms {
 		return nil, errs.E("object."+op, errs.Invalid, "internal error: the object has too many compression and encryption steps")
 	}
-	if len(steps) > 0 {
-		if err := s.requireFeature(op, upgrade.Encryption); err != nil {
-			return nil, err
-		}
-	}
 
 	c := &transformChain{steps: steps, sum: checksum.CRC64NVME.New()}
 	if estimated {
-		c.correction = &sizeCorrection{checkSupported: s.checkEndingSupported}
+		c.correction = &sizeCorrection{}
 	}
 	return c, nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object/transformtest"
 )
@@ -161,14 +160,6 @@ func TestReadWithoutInverseFails(t *testing.T) {
 	}
 	if _, err := s.put("bkt", "wrong", body(1, 5000), PutOptions{Transforms: []Transform{miscounting{transformtest.Boxed(1000)}}}); !errs.Is(err, errs.Internal) {
 		t.Errorf("a transform that exceeds its stored size: got %v, want the kind Internal", err)
-	}
-	finalized := false
-	s.c.Features = func(f *upgrade.Feature) bool { return finalized || f.SupportedAt(1) }
-	if _, err := s.put("bkt", "k", nil, PutOptions{Transforms: boxed(1000)}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("a write before the cluster is finalized: %v", err)
-	}
-	if _, err := s.put("bkt", "k", nil, PutOptions{}); err != nil {
-		t.Errorf("a write without transforms before the cluster is finalized: %v", err)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -248,32 +247,6 @@ func TestEarlierDowntimeDoesNotPostponeAChange(t *testing.T) {
 	s.wantProtected("after six days of operation", id)
 	s.clocksAt(8*fullDay, 302*fullDay)
 	errOf(t, s.remove(id))
-}
-
-func TestUndoWindowStoresNothingNewBeforeClusterVersion7(t *testing.T) {
-	s := newUndoStack(t)
-	s.version.Store(6)
-	s.write(PutOptions{})
-	s.setClock(200*fullDay, wallclock.Status{})
-	s.setWindow(7)
-	s.setWindow(1)
-	s.write(PutOptions{})
-	err := s.windows.Set(t.Context(), "bkt", bucket.UndoRequest{Days: 7, Strict: new(true)})
-	if !errs.Is(err, errs.Unsupported) {
-		t.Errorf("strict mode returned %v, want the kind Unsupported", err)
-	}
-
-	b, err := s.HeadBucket(t.Context(), "bkt")
-	errOf(t, err)
-	w := b.Config.UndoWindow()
-	if want := (bucket.UndoWindow{Days: 7, Since: w.Since, ChangeAt: w.ChangeAt, NextDays: 1}); w != want {
-		t.Errorf("the window is %+v, want %+v", w, want)
-	}
-	for _, v := range s.versionsAt(t, "bkt", "k") {
-		if v.NoncurrentLag != 0 {
-			t.Errorf("version %d has the lag %d", v.Seq, v.NoncurrentLag)
-		}
-	}
 }
 
 func TestVersionThatInheritsAFutureTimeIsRewound(t *testing.T) {

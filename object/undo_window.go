@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -59,9 +58,6 @@ func (u UndoWindows) periodStart() bucket.UndoTime {
 		latest = lockTime
 	} else {
 		lag = wall.Sub(lockTime)
-	}
-	if !u.s.c.Features.Supports(upgrade.UndoWindowLag) {
-		lag = 0
 	}
 	return bucket.NewUndoTime(lockSeconds(latest.Add(undoMargin)), int64(lag/time.Second))
 }
@@ -144,15 +140,8 @@ func (u UndoWindows) Check(ctx context.Context, q bucket.UndoRequest) error {
 	if q.Days > bucket.MaxUndoDays {
 		return errs.E("object."+op, errs.Invalid, fmt.Sprintf("an undo window must be between 1 and %d days", bucket.MaxUndoDays))
 	}
-	required := upgrade.UndoWindow
-	if q.Strict != nil && *q.Strict {
-		if q.Days == 0 {
-			return errs.E("object."+op, errs.Invalid, "a disabled undo window cannot be strict; specify at least 1 day")
-		}
-		required = upgrade.StrictUndoWindow
-	}
-	if err := u.s.requireFeature(op, required); err != nil {
-		return err
+	if q.Strict != nil && *q.Strict && q.Days == 0 {
+		return errs.E("object."+op, errs.Invalid, "a disabled undo window cannot be strict; specify at least 1 day")
 	}
 	return u.s.checkNotBehind(ctx, op)
 }

@@ -274,18 +274,15 @@ func TestUndoWindowRejectsBadRequests(t *testing.T) {
 	s := newUndoStack(t)
 	s.bucketFor("unlocked", Enabled)
 	for _, test := range []struct {
-		bucket  string
-		days    int
-		version uint64
-		want    errs.Kind
+		bucket string
+		days   int
+		want   errs.Kind
 	}{
-		{"bkt", -1, 6, errs.Invalid},
-		{"bkt", bucket.MaxUndoDays + 1, 6, errs.Invalid},
-		{"missing", 1, 6, errs.NotFound},
-		{"unlocked", 1, 6, errs.Precondition},
-		{"bkt", 1, 5, errs.Unsupported},
+		{"bkt", -1, errs.Invalid},
+		{"bkt", bucket.MaxUndoDays + 1, errs.Invalid},
+		{"missing", 1, errs.NotFound},
+		{"unlocked", 1, errs.Precondition},
 	} {
-		s.version.Store(test.version)
 		if err := s.windows.Set(t.Context(), test.bucket, bucket.UndoRequest{Days: uint32(test.days)}); !errs.Is(err, test.want) {
 			t.Errorf("%+v: got %v", test, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 )
 
@@ -47,7 +46,7 @@ func (s *Store) checkDefaultRetention(op string, b *Bucket) error {
 	if clock := s.CheckClock(); clock.IsWrong() {
 		return errWrongClock(op, effect+clock.Problem()+". Correct the clock")
 	}
-	if lead := s.c.Locks.Now().Sub(s.now()); lead > maxLockTimeLead && s.c.Features.Supports(upgrade.ClockSafety) {
+	if lead := s.c.Locks.Now().Sub(s.now()); lead > maxLockTimeLead {
 		return errWrongClock(op, effect+"the Object Lock clock is "+wallclock.Format(lead)+" ahead of the server's clock. "+
 			"Check the server's clock. If it is right, run `ostraka admin clock set-back`")
 	}
@@ -60,17 +59,11 @@ func errWrongClock(op, message string) error {
 
 // retentionClock is the LockClock by which a Store judges retentions. Its time is the earlier of
 // lock time and the wall clock's, so that neither can end a retention alone.
-//
-// Before cluster version 6 it is lock time. Older nodes date default retentions by a lock time that
-// may be years ahead, and those must not start to last that long until the operator can correct it.
 type retentionClock struct{ s *Store }
 
 // Now implements LockClock.
 func (c retentionClock) Now() time.Time {
 	lockTime := c.s.c.Locks.Now()
-	if !c.s.c.Features.Supports(upgrade.ClockSafety) {
-		return lockTime
-	}
 	if wall := c.s.correctedNow(); wall.Before(lockTime) {
 		return wall
 	}
@@ -87,17 +80,8 @@ func (c retentionClock) Uncovered(until time.Time) { c.s.c.Locks.Uncovered(until
 
 // checkNotPast returns an error if a new retention would already have expired.
 func (s *Store) checkNotPast(op string, until time.Time) error {
-	if until.IsZero() {
+	if until.IsZero() || lockSeconds(until) > s.now().Unix() {
 		return nil
 	}
-	f := &Failure{Reason: ErrPastRetention, RetainUntil: until}
-	now := s.now()
-	if !s.c.Features.Supports(upgrade.ClockSafety) {
-		now = s.c.Locks.Now()
-		f.LockTime = now
-	}
-	if lockSeconds(until) > now.Unix() {
-		return nil
-	}
-	return fail(op, f)
+	return fail(op, &Failure{Reason: ErrPastRetention, RetainUntil: until})
 }

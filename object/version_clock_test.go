@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -24,7 +23,6 @@ type judgedStack struct {
 	start    time.Time
 	offset   atomic.Int64 // of the wall clock from start
 	verdict  atomic.Pointer[wallclock.Status]
-	version  atomic.Uint64
 	admitted atomic.Pointer[time.Time]
 	locks    *lockTime
 }
@@ -33,13 +31,11 @@ func newJudgedStack(t *testing.T) *judgedStack {
 	s := &judgedStack{start: time.Now().Truncate(time.Second)}
 	s.locks = &lockTime{now: s.start}
 	s.setClock(0, wallclock.Status{})
-	s.version.Store(upgrade.Version)
 	s.admitted.Store(new(time.Time))
 	s.stack = newStack(t, stackOptions{tune: func(c *Config) {
 		c.Locks = s.locks
 		c.Now = func() time.Time { return s.start.Add(time.Duration(s.offset.Load())) }
 		c.CheckClock = func() wallclock.Status { return *s.verdict.Load() }
-		c.Features = func(f *upgrade.Feature) bool { return f.SupportedAt(s.version.Load()) }
 		c.AdmitsReplicas = func(uint64, time.Time) time.Time { return *s.admitted.Load() }
 	}})
 	s.bucketFor("bkt", Enabled)
@@ -98,20 +94,17 @@ func TestRetentionEndsOnlyByBothClocks(t *testing.T) {
 	s := newJudgedStack(t)
 	for _, c := range []struct {
 		name             string
-		version          uint64
 		lock, wall, lead time.Duration
 		ended            bool
 	}{
-		{"only lock time has passed", 6, clockError, 0, 0, false},
-		{"only the wall clock has passed", 6, 0, clockError, 0, false},
-		{"both, on a node that is ahead of the others", 6, clockError, clockError, clockError, false},
-		{"lock time and the other nodes' clocks", 6, clockError, 0, -clockError, false},
-		{"both", 6, fullDay, fullDay, 0, true},
-		{"only lock time, before the upgrade is finalized", 5, clockError, 0, 0, true},
+		{"only lock time has passed", clockError, 0, 0, false},
+		{"only the wall clock has passed", 0, clockError, 0, false},
+		{"both, on a node that is ahead of the others", clockError, clockError, clockError, false},
+		{"lock time and the other nodes' clocks", clockError, 0, -clockError, false},
+		{"both", fullDay, fullDay, 0, true},
 	} {
 		s.locks.now = s.start
 		s.setClock(0, wallclock.Status{})
-		s.version.Store(c.version)
 		removed := s.mustPut(t, "bkt", "k", PutOptions{Lock: s.compliance(fullDay)})
 		released := s.mustPut(t, "bkt", "k", PutOptions{Lock: s.compliance(fullDay)})
 
@@ -163,12 +156,6 @@ func TestLockTimeThatIsAheadBlocksOnlyDefaultRetentions(t *testing.T) {
 	s.mustPut(t, "vault", "k", PutOptions{Lock: s.compliance(30 * fullDay)})
 	if err := s.putError("vault", "k", PutOptions{Lock: s.compliance(0)}); !errors.Is(err, ErrPastRetention) {
 		t.Errorf("a date that the wall clock has passed: got %v, want %v", err, ErrPastRetention)
-	}
-
-	s.version.Store(5)
-	s.mustPut(t, "vault", "k", PutOptions{})
-	if err := s.putError("vault", "k", PutOptions{Lock: s.compliance(30 * fullDay)}); !errors.Is(err, ErrPastRetention) {
-		t.Errorf("before the upgrade is finalized: got %v, want %v", err, ErrPastRetention)
 	}
 }
 

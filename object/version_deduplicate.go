@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -20,13 +19,8 @@ import (
 //
 // Package upkeep/merge finds such keys, and schedules and throttles the work.
 
-// Versioned returns the buckets whose versions can be deduplicated. It returns none while the
-// cluster may have older nodes, which would delete shared data as soon as one of its versions is
-// deleted.
+// Versioned returns the buckets whose versions can be deduplicated.
 func (s *Store) Versioned() (list []Bucket) {
-	if !s.c.Features.Supports(upgrade.SharedData) {
-		return nil
-	}
 	for _, b := range s.control.Buckets() {
 		if !b.Deleting && b.Versioning != Unversioned {
 			list = append(list, b)
@@ -128,9 +122,6 @@ type Merged struct {
 // an error.
 func (s *Store) Merge(ctx context.Context, a metadata.Address, seqs []uint64, pace func(context.Context, int) error) (done Merged, err error) {
 	const op = "Merge"
-	if err := s.requireFeature(op, upgrade.SharedData); err != nil {
-		return done, err
-	}
 	loc, err := s.locateByBucketID(ctx, op, a.Bucket, a.Key)
 	if loc == nil || err != nil {
 		return done, err

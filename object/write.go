@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tracing"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -166,13 +165,9 @@ func (s *Store) hasReducedRedundancy(loc *keyLocation, class string) bool {
 }
 
 // newDataID generates the ID for data of size bytes. Inline data gets an ID that is ordered by
-// time. Until the cluster upgrade is finalized, all IDs are fully random, because a rollback is
-// still possible and older builds perform best with random IDs.
+// time.
 func (s *Store) newDataID(size int64) erasure.DataID {
-	if size > int64(s.c.InlineLimit) || !s.c.Features.Supports(upgrade.SmallObjects) {
-		return erasure.NewDataID()
-	}
-	if s.c.OrderedIDs != nil && !s.c.OrderedIDs() {
+	if size > int64(s.c.InlineLimit) {
 		return erasure.NewDataID()
 	}
 	return erasure.NewInlineID(s.c.Now())

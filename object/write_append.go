@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/parallel"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -31,9 +30,6 @@ const maxAppends = 1000
 func (s *Store) appendTo(
 	ctx context.Context, op string, loc *keyLocation, body io.Reader, v *metadata.Version, o *PutOptions,
 ) (Info, error) {
-	if err := s.requireFeature(op, upgrade.Append); err != nil {
-		return Info{}, err
-	}
 	// Fail early, before the body is read. The authoritative check runs in the commit below.
 	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
 	if err != nil {
@@ -53,7 +49,7 @@ func (s *Store) appendTo(
 			}
 		}
 	}
-	f, err := s.newTransformChain(op, o.Transforms, false)
+	f, err := newTransformChain(op, o.Transforms, false)
 	if err != nil {
 		return Info{}, err
 	}

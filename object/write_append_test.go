@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -182,8 +181,7 @@ func TestTransitionSetsClassAfterLastAppendedPiece(t *testing.T) {
 }
 
 func TestAppendingChangesNothingElse(t *testing.T) {
-	rests := true
-	s := newStack(t, stackOptions{tune: func(c *Config) { c.Features = func(f *upgrade.Feature) bool { return rests || f.SupportedAt(1) } }})
+	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
 	s.bucketFor("versions", Enabled)
 	is := PutOptions{Meta: []metadata.Field{{Name: "a", Value: "b"}}, Tags: []metadata.Field{{Name: "t", Value: "1"}}, Class: "STANDARD_IA"}
@@ -216,10 +214,6 @@ func TestAppendingChangesNothingElse(t *testing.T) {
 	errOf(t, err)
 	if after.ETag == before.ETag || !after.ModTime.After(before.ModTime) || after.Class != before.Class || len(after.Meta) != 1 || len(after.Tags) != 1 {
 		t.Errorf("after the append, the object is %+v; want a new ETag and time, and the other fields of %+v", after, before)
-	}
-	rests = false
-	if _, err := s.put("bkt", "k", []byte("three"), PutOptions{Append: ptr(int64(6))}); !errs.Is(err, errs.Unsupported) {
-		t.Errorf("an append before finalization: got %v, want the kind Unsupported", err)
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"io"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -35,8 +34,6 @@ type sizeCorrection struct {
 	size  int64
 	read  int64 // bytes returned so far
 	zeros int64 // bytes of padding
-
-	checkSupported func() error // returns an error if a correction cannot be recorded
 }
 
 // Read returns the input, followed by zeros up to the estimated size.
@@ -70,24 +67,7 @@ func (e *sizeCorrection) record() ([]metadata.Transform, error) {
 	case e.zeros == 0 && len(tail) == 0:
 		return nil, nil
 	}
-	if err := e.checkSupported(); err != nil {
-		return nil, err
-	}
 	return []metadata.Transform{{Kind: TransformEnding, Params: append(binary.AppendUvarint(nil, uint64(e.zeros)), tail...)}}, nil
-}
-
-// checkEndingSupported returns an error if some member or gateway cannot read TransformEnding yet.
-func (s *Store) checkEndingSupported() error {
-	const op = "object.ending"
-	switch {
-	case !s.c.Features.Supports(upgrade.FormTrailers):
-		return errs.E(op, errs.Unsupported, "Make the file the last field of the form. "+
-			"Other fields cannot follow a file of this size until an operator runs `ostraka admin cluster finalize`.")
-	case s.c.ReadEndings != nil && !s.c.ReadEndings():
-		return errs.E(op, errs.Unsupported, "Make the file the last field of the form. "+
-			"Other fields cannot follow a file of this size until all gateways are upgraded.")
-	}
-	return nil
 }
 
 // readShort reads a body of at most limit bytes.

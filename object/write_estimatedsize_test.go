@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/internal/checksum"
-	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object/transformtest"
 )
 
@@ -83,15 +81,6 @@ func TestSizeEstimateOutsideToleranceIsRejected(t *testing.T) {
 	for _, size := range []int{10, len(b) - MaxLonger - 1, len(b) + MaxShorter + 1} {
 		if err := put(size); !errors.Is(err, ErrIncompleteBody) {
 			t.Errorf("%d bytes with the estimate %d: got %v, want ErrIncompleteBody", len(b), size, err)
-		}
-	}
-	no := func() bool { return false }
-	for _, c := range []Config{{Features: upgrade.At(0)}, {ReadEndings: no}} {
-		s.c.Features, s.c.ReadEndings = c.Features, c.ReadEndings
-		for _, wrong := range []int{-1, 1} {
-			if err := put(len(b) + wrong); !errs.Is(err, errs.Unsupported) {
-				t.Errorf("a wrong estimate before finalization: got %v, want the kind Unsupported", err)
-			}
 		}
 	}
 	if _, err := s.Head(ctx, "bkt", "k", GetOptions{}); !errors.Is(err, ErrNoSuchKey) {

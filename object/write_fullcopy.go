@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // useFullCopies switches small data to a profile with one data shard, so that every member of the
@@ -15,7 +14,7 @@ func (w *stagedData) useFullCopies(loc *keyLocation) {
 	members := len(loc.group.Drives)
 	copyLimit := int64(cmp.Or(w.s.c.CopyLimit, defaultCopy))
 	small := w.data.Inline() && w.data.Size <= min(copyLimit, maxCopies/int64(members))
-	if !small || !w.s.c.Features.Supports(upgrade.SmallObjects) {
+	if !small {
 		return
 	}
 

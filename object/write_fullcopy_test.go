@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -35,18 +34,15 @@ func TestSmallObjectsAreCopiedToEveryMember(t *testing.T) {
 	s.bucketFor("bkt", Enabled)
 	copied, coded := erasure.Profile{Data: 1, Parity: 3}, erasure.Profile{Data: 2, Parity: 2}
 	for _, c := range []struct {
-		size      int
-		finalized bool
-		want      erasure.Profile
-	}{{0, true, copied}, {1, true, copied}, {2000, true, copied}, {2001, true, coded}, {2000, false, coded}} {
-		s.c.Features = func(f *upgrade.Feature) bool { return c.finalized || f.SupportedAt(1) }
+		size int
+		want erasure.Profile
+	}{{0, copied}, {1, copied}, {2000, copied}, {2001, coded}} {
 		want := body(uint64(c.size), c.size)
 		if _, err := s.put("bkt", "k", want, PutOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		if drives, p := s.copiesOf("k"); p != c.want || len(drives) < 3 {
-			t.Errorf("%d bytes, finalized %v: drives %v have copies with the profile %v, want at least 3 with %v",
-				c.size, c.finalized, drives, p, c.want)
+			t.Errorf("%d bytes: drives %v have copies with the profile %v, want at least 3 with %v", c.size, drives, p, c.want)
 		}
 		for num := range s.down {
 			s.down[num].Store(true)
@@ -134,7 +130,7 @@ func TestCachedRecordDoesNotRetainObjectData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := s.newTransformChain("Put", nil, false)
+	f, err := newTransformChain("Put", nil, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,18 +153,15 @@ func TestCachedRecordDoesNotRetainObjectData(t *testing.T) {
 	runtime.KeepAlive(data)
 }
 
-func TestTimeOrderedIDsRequireInlineDataAndFinalization(t *testing.T) {
+func TestTimeOrderedIDsRequireInlineData(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Unversioned)
-	for _, c := range []struct{ finalized, known bool }{{false, true}, {true, false}, {true, true}} {
-		s.c.Features, s.c.OrderedIDs = func(f *upgrade.Feature) bool { return c.finalized || f.SupportedAt(1) }, func() bool { return c.known }
-		for _, size := range []int{0, s.c.InlineLimit, s.c.InlineLimit + 1} {
-			if _, err := s.put("bkt", "k", body(1, size), PutOptions{}); err != nil {
-				t.Fatal(err)
-			}
-			if d := bodies(t, s.Named, "bkt", "k")[0].data; (d.ID.Prefix() >= erasure.SampledFrom) != (c.finalized && c.known && d.Inline()) {
-				t.Errorf("%d bytes, %+v: the id is %v", size, c, d.ID)
-			}
+	for _, size := range []int{0, s.c.InlineLimit, s.c.InlineLimit + 1} {
+		if _, err := s.put("bkt", "k", body(1, size), PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if d := bodies(t, s.Named, "bkt", "k")[0].data; (d.ID.Prefix() >= erasure.SampledFrom) != d.Inline() {
+			t.Errorf("%d bytes: the ID is %v", size, d.ID)
 		}
 	}
 }

@@ -113,7 +113,7 @@ func (s *Store) preparePut(ctx context.Context, op string, loc *keyLocation, o *
 
 // newVersion returns a version with the attributes from o that are known before the body is read.
 func (s *Store) newVersion(op string, o *PutOptions) (*metadata.Version, error) {
-	class, ok := s.normalClass(o.Class)
+	class, ok := normalClass(o.Class)
 	if !ok {
 		return nil, fail(op, &Failure{Reason: ErrStorageClass})
 	}
@@ -163,7 +163,7 @@ func checkWrite(op string, loc *keyLocation, c *Conditions, base *metadata.State
 func (s *Store) put(
 	ctx context.Context, op string, loc *keyLocation, body io.Reader, v *metadata.Version, o *PutOptions, early *earlyID,
 ) (Info, error) {
-	transforms, err := s.newTransformChain(op, o.Transforms, o.Guessed)
+	transforms, err := newTransformChain(op, o.Transforms, o.Guessed)
 	if err != nil {
 		return Info{}, err
 	}

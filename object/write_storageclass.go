@@ -5,12 +5,11 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
 // normalClass returns the stored form of a storage class ("" for STANDARD) and whether it is valid.
-func (s *Store) normalClass(class string) (string, bool) {
+func normalClass(class string) (string, bool) {
 	switch {
 	case class == "" || class == ClassStandard:
 		return "", true
@@ -18,10 +17,6 @@ func (s *Store) normalClass(class string) (string, bool) {
 		return ClassReduced, true
 	case !ValidClass(class):
 		return "", false
-	case ShownClass(class) != class && !s.c.Features.Supports(upgrade.StorageClasses):
-		// Store the class that clients are meant to see. Older nodes would report the archive class
-		// unchanged, and clients do not try to read objects that appear to be archived.
-		return ShownClass(class), true
 	}
 	return class, true
 }

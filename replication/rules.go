@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -59,9 +58,7 @@ func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.R
 	if rule.Remote, rule.Bucket, _ = strings.Cut(q.Destination, "/"); rule.Remote == "" || !object.WellFormedBucketName(rule.Bucket) {
 		return nil, errs.E(op, errs.Invalid, "the destination must have the form REMOTE/BUCKET, such as dr/photos")
 	}
-	if err := s.setOptions(&rule, b.Config.Replication(), q); err != nil {
-		return nil, err
-	}
+	setOptions(&rule, b.Config.Replication(), q)
 	if rule.Bandwidth < 0 {
 		return nil, errs.E(op, errs.Invalid, "the bandwidth must not be negative")
 	}
@@ -221,19 +218,15 @@ func replacedBy(r *bucket.Replication, rule *bucket.ReplicationRule) int {
 	})
 }
 
-// setOptions sets the options that older clients cannot send. An omitted one keeps the value of the rule
-// that is being replaced.
-func (s *Service) setOptions(rule *bucket.ReplicationRule, stored *bucket.Replication, q *admin.ReplicationAddRequest) error {
+// setOptions sets the optional settings of a request. An omitted one keeps the value of the rule that
+// is being replaced.
+func setOptions(rule *bucket.ReplicationRule, stored *bucket.Replication, q *admin.ReplicationAddRequest) {
 	var was bucket.ReplicationRule
 	if at := replacedBy(stored, rule); at >= 0 {
 		was = stored.Rules[at]
 	}
 	rule.SetReplicas(cmp.Or(q.Replicas, was.Replicas))
 	rule.DropTags, rule.UnversionedDestination = *cmp.Or(q.DropTags, &was.DropTags), *cmp.Or(q.UnversionedDestination, &was.UnversionedDestination)
-	if (&bucket.Replication{Rules: []bucket.ReplicationRule{*rule}}).NeedsVersion4() && !s.env.Control.State().Supports(upgrade.ReplicationChecks) {
-		return upgrade.ReplicationChecks.NotFinalized(op, errs.Precondition)
-	}
-	return nil
 }
 
 func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*admin.ReplicationList, error) {

@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/replication/replicate"
 )
@@ -39,10 +38,6 @@ func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioni
 	ctx := r.Context()
 	if !admin.OperatorMay(ctx, "admin:GrantRemote") { // The new rules may send more than the old ones.
 		return nil, errs.E(op, errs.Denied, "to replace a mirror's rules, you need the permissions admin:SetReplication and admin:GrantRemote")
-	}
-	// Older nodes ignore staged rules. A dry run must fail too, because the console relies on it.
-	if !s.env.Control.State().Supports(upgrade.MirrorVersioning) {
-		return nil, upgrade.MirrorVersioning.NotFinalized(op, errs.Precondition)
 	}
 	b, err := s.bucket(ctx, q.Bucket)
 	if err != nil {

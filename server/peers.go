@@ -30,11 +30,6 @@ type peers interface {
 	// olderMembers describes the members that run, or may run, a version that is too old for
 	// finalization.
 	olderMembers() []string
-	// readEndings reports whether all live gateways can read objects that use
-	// object.TransformEnding.
-	readEndings() bool
-	// orderedIDs reports whether all live members support time-ordered data IDs.
-	orderedIDs() bool
 	// describeUnreadable returns a message that explains that no partition has a read quorum. The
 	// parameter most is the highest number of online drives in any partition.
 	describeUnreadable(l *placement.Layout, most int) string
@@ -64,8 +59,6 @@ type standalone struct {
 func (standalone) id() disk.ID                                                 { return disk.ID{} }
 func (a standalone) load() int                                                 { return int(a.s.inFlight.Load()) }
 func (standalone) olderMembers() []string                                      { return nil }
-func (standalone) readEndings() bool                                           { return true }
-func (standalone) orderedIDs() bool                                            { return true }
 func (standalone) attachEngine()                                               {}
 func (standalone) wrapAdmin(own *admin.Handler, _ admin.Verifier) http.Handler { return own }
 func (standalone) wrapQuery(own http.Handler) http.Handler                     { return own }
@@ -138,8 +131,6 @@ type clustered struct {
 func (x clustered) id() disk.ID            { return x.Self }
 func (x clustered) load() int              { return x.mesh.Load() }
 func (x clustered) olderMembers() []string { return x.s.member.OlderMembers() }
-func (x clustered) readEndings() bool      { return x.s.member.GatewaysReadEndings() }
-func (x clustered) orderedIDs() bool       { return x.s.member.SupportsOrderedIDs() }
 func (x clustered) attachEngine()          { x.s.member.Attach(x.s.engine) }
 
 func (x clustered) metadataDisks(ctx context.Context) peer.MetadataDisks {

@@ -15,8 +15,11 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -29,6 +32,22 @@ const (
 	theFence         = "fence"
 	theRevisionCheck = "revision check"
 )
+
+// unfencedCluster is a cluster whose drives ignore the fences that requests send.
+type unfencedCluster struct{ engine.Cluster }
+
+func (c unfencedCluster) All() engine.Found { return unfencedDrives{c.Cluster.All()} }
+
+type unfencedDrives struct{ engine.Found }
+
+func (all unfencedDrives) Shards(num uint16) (node.Drive, bool) {
+	d, ok := all.Found.Shards(num)
+	return unfencedDrive{d}, ok
+}
+
+type unfencedDrive struct{ node.Drive }
+
+func (unfencedDrive) Fence(context.Context, *metadata.FenceRequest) error { return nil }
 
 // settingsShapes lists clusters that can confirm a change while any one node is missing.
 var settingsShapes = []shape{

@@ -17,7 +17,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -152,7 +151,7 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 		u.ClassProfiles = func() string { return strconv.FormatBool(c.recast.Load()) }
 	}
 	if s.w.lacks(theFence) {
-		objects.Features = func(f *upgrade.Feature) bool { return f != upgrade.CurrentSettings }
+		c = unfencedCluster{c}
 	} else if s.raft != nil {
 		s.healing.Go(func() { engine.FinishFences(s.ctx, s.raft, s.set) })
 	}

@@ -35,7 +35,7 @@ type backfillRecord struct {
 	Done   bool   `json:"done,omitempty"`
 	// Readded is the bucket.ReplicationRule.Readded for which all versions have been or are being sent.
 	Readded string `json:"readded,omitempty"`
-	// Replicas means that the backfill includes replicas, which needs cluster version 4.
+	// Replicas means that the backfill includes replicas. Those from before cluster version 4 do not.
 	Replicas bool                    `json:"replicas,omitempty"`
 	State    bucket.DestinationState `json:"state,omitzero"`
 }
@@ -48,9 +48,9 @@ func recordsOf(c *bucket.Config) map[string]backfillRecord {
 	return records
 }
 
-// backfillsOf returns the unfinished backfills of b by destination. If replicas is true, a backfill that
-// has ignored replicas starts over.
-func backfillsOf(b object.Bucket, replicas bool) map[string]backfillRecord {
+// backfillsOf returns the unfinished backfills of b by destination. A backfill that has ignored
+// replicas starts over.
+func backfillsOf(b object.Bucket) map[string]backfillRecord {
 	rules := b.Config.Replication()
 	if rules == nil {
 		return nil
@@ -65,7 +65,7 @@ func backfillsOf(b object.Bucket, replicas bool) map[string]backfillRecord {
 		if rule.Existing && rule.Readded != r.Readded { // The destination's old marks are unreliable.
 			r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: r.Resync, All: true, Readded: rule.Readded}
 		}
-		if replicas && !r.Replicas && b.Versioning != object.Unversioned {
+		if !r.Replicas && b.Versioning != object.Unversioned {
 			if r.Replicas = true; !r.All {
 				r.Done, r.After = false, ""
 			}

@@ -328,7 +328,7 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 // startAttempt stores that requests are about to be sent to an unordered destination, and sets
 // ack.Attempt. If this process crashes, the next sender then knows that they may still take effect.
 func (l *lane) startAttempt(ctx context.Context, a metadata.Address, ack *object.Ack) error {
-	if !ack.Unordered || !l.s.marks.SupportsChecks() {
+	if !ack.Unordered {
 		return nil
 	}
 	ack.Attempt = newAttempt()

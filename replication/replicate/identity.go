@@ -95,7 +95,7 @@ func (s *Sender) identifyAll(ctx context.Context) {
 	defer probing.Wait()
 	for retry.Sleep(ctx, identifyEvery) {
 		for _, p := range s.currentPlans() {
-			for i := 0; i < len(p.statuses) && p.checks && s.leads(); i++ {
+			for i := 0; i < len(p.statuses) && s.leads(); i++ {
 				destination := p.statuses[i].Destination
 				b, err := s.store.HeadBucket(ctx, p.bucket.Name)
 				state, rule := b.Config.DestinationState(destination), b.Config.Replication().EnabledRule(destination)
@@ -124,8 +124,8 @@ func (l *lane) open(ctx context.Context, b object.Bucket, rule *bucket.Replicati
 		return nil, ErrReplaced
 	}
 	d, err := l.s.openUnlessPaused(ctx, b, rule)
-	if err != nil || !l.s.marks.SupportsChecks() {
-		return d, err
+	if err != nil {
+		return nil, err
 	}
 	matches := func() bool { return !state.Replaced && !state.Deleted && state.Identity == d.Identity().ID }
 	if matches() {
@@ -150,7 +150,7 @@ func (l *lane) open(ctx context.Context, b object.Bucket, rule *bucket.Replicati
 
 // recordDroppedTags stores that the destination has not kept the tags of a transfer.
 func (l *lane) recordDroppedTags(ctx context.Context, t *Transfer) error {
-	if t.Source.Config.DestinationState(l.id.destination).TagsDropped != "" || !l.s.marks.SupportsChecks() {
+	if t.Source.Config.DestinationState(l.id.destination).TagsDropped != "" {
 		return nil
 	}
 	return l.withLatestState(ctx, func(b object.Bucket) error {

@@ -320,7 +320,7 @@ func (l *lane) start(ctx context.Context, key string, running *sync.WaitGroup) {
 			more, err = l.deliver(ctx, key)
 		}
 		if _, unsaved := errors.AsType[*unsavedError](err); err != nil && fails%8 == stalledAfter-1 && !unsaved &&
-			!errors.Is(err, ErrChanged) && l.s.marks.SupportsChecks() {
+			!errors.Is(err, ErrChanged) {
 			l.reportStall(ctx, a, err)
 		}
 		<-l.slots

@@ -418,20 +418,6 @@ func TestMarkerThatKeepsExpiringIsNotRestoredForever(t *testing.T) {
 	})
 }
 
-func TestNoRequestIsStoredBeforeTheUpgradeIsFinalized(t *testing.T) {
-	inWorld(t, object.Enabled, withMarkers, func(w *world) {
-		w.unfinalized.Store(true)
-		r := w.ordered(true)
-		r.inject(loseFirst(deleted, false))
-		w.start()
-		w.delete("k")
-		w.wait()
-		if r.want(deleted); w.survey().Rechecks != 0 {
-			w.t.Errorf("got %+v, want no rechecks", w.survey())
-		}
-	})
-}
-
 func TestStatusCountsKeysWithUnansweredRequests(t *testing.T) {
 	for name, minio := range map[string]bool{"MinIO": true, "plain S3": false} {
 		t.Run(name, func(t *testing.T) {

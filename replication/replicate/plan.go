@@ -12,15 +12,14 @@ import (
 // no parsing. Only anonymous changes.
 type plan struct {
 	bucket    object.Bucket
-	checks    bool     // the cluster supports checks
 	statuses  []Status // one for each destination, with only the fields that follow from the configuration
 	backfills map[string]backfillRecord
 	limited   bool          // a rule has a bandwidth limit
 	anonymous []atomic.Bool // for each status: a probe has shown that the destination has no ID
 }
 
-func newPlan(b object.Bucket, checks bool) *plan {
-	p := &plan{bucket: b, checks: checks, backfills: backfillsOf(b, checks), limited: limitsBandwidth(b)}
+func newPlan(b object.Bucket) *plan {
+	p := &plan{bucket: b, backfills: backfillsOf(b), limited: limitsBandwidth(b)}
 	records := recordsOf(b.Config)
 	for _, destination := range destinationsOf(b) {
 		_, backfilling := p.backfills[destination]
@@ -34,14 +33,13 @@ func newPlan(b object.Bucket, checks bool) *plan {
 
 // planOf returns the plan of a bucket that has rules.
 func (s *Sender) planOf(b object.Bucket) *plan {
-	checks := s.marks.SupportsChecks()
 	s.mu.Lock()
 	p := s.plans[b.ID]
 	s.mu.Unlock()
-	if p != nil && p.bucket.Config == b.Config && p.bucket.Epoch == b.Epoch && p.checks == checks {
+	if p != nil && p.bucket.Config == b.Config && p.bucket.Epoch == b.Epoch {
 		return p
 	}
-	return newPlan(b, checks)
+	return newPlan(b)
 }
 
 // currentPlans returns the plans that Run has loaded last, in no particular order.

@@ -276,29 +276,6 @@ func TestChecksOfARemovedRuleAreDropped(t *testing.T) {
 	})
 }
 
-func TestNothingNewIsStoredBeforeTheUpgradeIsFinalized(t *testing.T) {
-	inWorld(t, object.Enabled, withMarkers, func(w *world) {
-		w.unfinalized.Store(true)
-		w.remote.latestOnly, w.remote.identity.ID = true, "far"
-		w.remote.inject(outage)
-		w.start()
-		w.put("k", "one")
-		w.deleteVersion("k", w.put("k", "two").VersionID)
-		w.receive("replica", "data", "origin")
-		pass(time.Minute)
-		for _, key := range []string{"k", "replica"} {
-			a, _ := w.address(key)
-			k, err := object.NewReplicator(w.store.Store).Backlog(w.t.Context(), a, 10, nil)
-			if w.check(err); len(k.Checks) > 0 || k.Totals[destination].Relayed > 0 || k.Totals[destination].Oldest.Problem != "" {
-				w.t.Errorf("%s: got %+v, want only fields of cluster version 3", key, k)
-			}
-		}
-		if document := w.bucket().Config.Document(bucket.BackfillDocument); document != nil {
-			w.t.Errorf("got the document %s, want none", document)
-		}
-	})
-}
-
 // After a failover, a client deletes a key at the mirror. The old source has sent a deletion of that
 // key without a response, so it cannot tell who has deleted the copy.
 func TestRestartedSourceLeavesAMatchingChangeToTheOperator(t *testing.T) {

@@ -121,13 +121,20 @@ func TestMissingReplicasDelayNeitherOwnVersionsNorExpiry(t *testing.T) {
 	})
 }
 
-func TestReplicasFromBeforeTheUpgradeAreVerified(t *testing.T) {
+// Before cluster version 4, replicas got no marks, and backfills ignored them.
+func TestReplicasThatAnOldBackfillIgnoredAreVerified(t *testing.T) {
 	inWorld(t, object.Enabled, bucket.ReplicationRule{Existing: true}, func(w *world) {
-		w.unfinalized.Store(true)
-		w.start()
+		ctx := w.t.Context()
+		rules := w.bucket().Config.Document(bucket.ReplicationDocument)
+		w.check(w.store.SetBucketConfig(ctx, source, bucket.ReplicationDocument, nil))
 		w.receive("k", "one", "first")
-		w.wait()
-		w.unfinalized.Store(false)
+		w.check(w.store.SetBucketConfig(ctx, source, bucket.ReplicationDocument, rules))
+
+		b := w.bucket()
+		finished := fmt.Appendf(nil, `{%q: {"bucket": %d, "epoch": %d, "done": true}}`, destination, b.ID, b.Epoch)
+		w.check(w.store.SetBucketConfig(ctx, source, bucket.BackfillDocument, finished))
+
+		w.start()
 		w.wantMissing(1)
 	})
 }

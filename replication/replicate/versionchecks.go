@@ -27,7 +27,7 @@ const (
 // announcer returns the Transfer.Announce function for v. Its first successful call sets ack.Attempt.
 func (l *lane) announcer(a metadata.Address, v *object.MarkedVersion, ack *object.Ack) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if ack.Attempt != 0 || !l.s.marks.SupportsVersionChecks() {
+		if ack.Attempt != 0 {
 			return nil
 		}
 		started := object.Ack{Seq: ack.Seq, Destination: ack.Destination, Last: ack.Last, Outcome: object.Started,

@@ -24,7 +24,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -45,16 +44,15 @@ const (
 
 // world is a store with one bucket on four in-memory drives, and its destination. Time is virtual.
 type world struct {
-	t           *testing.T
-	fs          *vfs.MemFS
-	table       *clustertest.Table
-	set         *node.Set
-	meta        *metadata.Client
-	store       objecttest.Named
-	remote      *remote
-	unfinalized atomic.Bool  // the cluster has version 3
-	down        atomic.Int32 // the number of a drive that is offline, or 0
-	rotten      atomic.Bool  // all shard files appear damaged
+	t      *testing.T
+	fs     *vfs.MemFS
+	table  *clustertest.Table
+	set    *node.Set
+	meta   *metadata.Client
+	store  objecttest.Named
+	remote *remote
+	down   atomic.Int32 // the number of a drive that is offline, or 0
+	rotten atomic.Bool  // all shard files appear damaged
 	// noLeader turns off the continuous surveys, which are slow if many keys are pending for long.
 	noLeader bool
 
@@ -117,8 +115,7 @@ func (w *world) open() {
 	})
 	w.check(w.set.MarkFormed(w.t.Context()))
 	w.meta = metadata.NewClient(metadata.ClientConfig{Replicas: w})
-	w.store = objecttest.Named{Store: object.New(object.Config{Control: w.table, Drives: w, Meta: w.meta, CacheBytes: -1,
-		Features: func(f *upgrade.Feature) bool { return !w.unfinalized.Load() || f.SupportedAt(3) }})}
+	w.store = objecttest.Named{Store: object.New(object.Config{Control: w.table, Drives: w, Meta: w.meta, CacheBytes: -1})}
 	w.ctx, w.cancel = context.WithCancel(w.t.Context())
 	w.sender = nil
 }
