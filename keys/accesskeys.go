@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/rpc"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // Gateways store no secrets. For each access key that signs a request, a gateway asks a node for
@@ -67,13 +66,7 @@ func (m *Manager) ConfigureVerifier(c *auth.Config, source freshness.Source) {
 // remoteKeys returns the access key source of a gateway. It tries the keys in local first, and
 // otherwise asks a node.
 func (m *Manager) remoteKeys(local auth.SessionKeySource) *remoteKeys {
-	keys := newRemoteKeys(local, func(ctx context.Context, method rpc.Method, q []byte) ([]byte, error) {
-		// Before finalization the gateway has all keys itself, and nodes may not support the request.
-		if !m.c.Mesh.Supports(upgrade.GatewayRole) {
-			return nil, errs.E("keys.SigningKey", errs.NotFound, "access key not found")
-		}
-		return m.c.Mesh.CallAnyNode(ctx, method, q)
-	})
+	keys := newRemoteKeys(local, m.c.Mesh.CallAnyNode)
 	if m.Root.FromSettings() { // No other root keys work in this process.
 		keys.refuses = func(id auth.Identity) bool { return id.Root && id.AccountID == m.Root.operator.Canonical }
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // A new root secret must have a minimum length, but a shorter secret that is already in use keeps
@@ -83,9 +82,6 @@ func (r *Root) followSettings(ctx context.Context) error {
 // recordGiven records which keys this process was started with. It returns false if it must be
 // called again later.
 func (r *Root) recordGiven(ctx context.Context) bool {
-	if !r.control.Supports(upgrade.Documents) {
-		return false
-	}
 	var err error
 	record := func(key, value string) {
 		st := r.state()

@@ -9,7 +9,6 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // probeCollection holds the ciphertext with which each Vault key is tested, by the key's name. The
@@ -19,10 +18,9 @@ var probeCollection = &docstore.Collection[[]byte]{Name: "kms-probes", Noun: "KM
 // swapTimeout keeps a control plane without a leader from delaying the renewal of the Vault token.
 const swapTimeout = 5 * time.Second
 
-// probeStore implements kms.ProbeStore. It stores nothing until the cluster is finalized.
+// probeStore implements kms.ProbeStore.
 type probeStore struct {
-	store    docstore.Store
-	features upgrade.Gate
+	store docstore.Store
 }
 
 func (p probeStore) Load(key string) []byte {
@@ -31,9 +29,6 @@ func (p probeStore) Load(key string) []byte {
 }
 
 func (p probeStore) Swap(ctx context.Context, key string, previous, probe []byte) error {
-	if !p.features.Supports(upgrade.KMSProbes) {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, swapTimeout)
 	defer cancel()
 	return probeCollection.Update(ctx, p.store, key, func(stored *[]byte) (*[]byte, error) {

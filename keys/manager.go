@@ -19,7 +19,6 @@ import (
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys/kms"
 	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/keys/namedkeys"
@@ -78,14 +77,13 @@ func New(c Config) *Manager {
 		}
 	}
 	m.Master = masterkeys.New(master)
-	m.resolver = &Resolver{Master: m.MasterKeys, KMS: c.KMS, Features: c.Control.Supports}
+	m.resolver = &Resolver{Master: m.MasterKeys, KMS: c.KMS}
 	m.Named = namedkeys.New(namedkeys.Config{
 		Store: docstore.On(c.Control), Master: m.MasterKeys, External: m.resolver.IsExternal, Now: time.Now,
-		CanEncrypt: func() bool { return c.Control.Supports(upgrade.Encryption) },
 	})
 	m.resolver.Named = m.Named
 	if c.KMS != nil {
-		c.KMS.UseProbeStore(probeStore{docstore.On(c.Control), c.Control.Supports})
+		c.KMS.UseProbeStore(probeStore{docstore.On(c.Control)})
 	}
 	return m
 }
@@ -120,7 +118,7 @@ func (m *Manager) Open(ctx context.Context, accounts *iam.Store, operator iam.Ac
 }
 
 // MasterKeys returns the current master keys. Call it for each use, because a rotation replaces the
-// ring. It fails on a gateway, before the cluster is finalized, and if a key is missing.
+// ring. It fails on a gateway, and if a key is missing.
 func (m *Manager) MasterKeys() (*crypt.Keyring, error) {
 	if m.Master == nil {
 		return nil, errs.E("keys.MasterKeys", errs.Denied, "a gateway has no master keys: send the request to a storage node")

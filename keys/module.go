@@ -81,7 +81,7 @@ func (m *Manager) NewMonitor(certificate *tlsfiles.Pair) *Monitor {
 		return nil
 	})}
 	if m.c.KMS != nil {
-		c.Probes[admin.KMSProblem] = []Probe{m.c.KMS.Check, Poll(m.resolver.HiddenKeys)}
+		c.Probes[admin.KMSProblem] = []Probe{m.c.KMS.Check}
 	}
 	return NewMonitor(c)
 }

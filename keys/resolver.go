@@ -4,7 +4,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys/kms"
 	"github.com/ostraka/ostraka/keys/namedkeys"
 )
@@ -12,10 +11,9 @@ import (
 // Resolver finds the key that wraps or unwraps the data key of an object. A key ID is what a client
 // sends for SSE-KMS; "" selects the master keys.
 type Resolver struct {
-	Master   docstore.Keys
-	Named    *namedkeys.Keys
-	KMS      *kms.Service // Nil if no external KMS is configured.
-	Features upgrade.Gate
+	Master docstore.Keys
+	Named  *namedkeys.Keys
+	KMS    *kms.Service // Nil if no external KMS is configured.
 }
 
 // ForWrapping returns the key that wraps new data keys. The error is of kind NotFound if no key has
@@ -23,20 +21,18 @@ type Resolver struct {
 //
 // A named key cannot be created with the name of a KMS key, but such a collision can come from an
 // earlier version, a restore, or a change of --kms-file. In a collision, the KMS key takes
-// precedence, but only once all nodes are upgraded. Earlier versions always resolve the name to the
-// named key, and could not decrypt the data.
+// precedence.
 func (r *Resolver) ForWrapping(id string) (crypt.KMS, error) {
 	name := namedkeys.Name(id)
 	if name == "" {
 		return r.Master()
 	}
-	upgraded := r.Features.Supports(upgrade.KMSPrecedence)
-	ring, err := r.Named.Ring(name)
-	notNamed := errs.Is(err, errs.NotFound)
-	if key := r.listed(id); key != nil && (upgraded || notNamed) {
+	if key := r.listed(id); key != nil {
 		return key, nil
 	}
-	if notNamed && upgraded {
+
+	ring, err := r.Named.Ring(name)
+	if errs.Is(err, errs.NotFound) {
 		if key := externalKey(r.KMS, name); key != nil {
 			return key, nil
 		}
@@ -110,19 +106,3 @@ func externalKey(service *kms.Service, name string) *kms.Key {
 
 // IsExternal reports whether the KMS provides a key with the given name.
 func (r *Resolver) IsExternal(name string) bool { return externalKey(r.KMS, name) != nil }
-
-// HiddenKeys returns a problem message for each KMS key that is not used for new objects because a
-// named key has the same name.
-func (r *Resolver) HiddenKeys() (problems []string) {
-	if r.KMS == nil {
-		return nil
-	}
-	for _, id := range r.KMS.Names() {
-		key, _ := r.ForWrapping(id)
-		if ring, builtIn := key.(*crypt.Keyring); builtIn && ring != nil && namedkeys.Name(id) != "" {
-			problems = append(problems, "new objects are not encrypted with KMS key "+id+", because a built-in named key has the same name. "+
-				"Run `ostraka admin cluster finalize` to use the KMS key instead. Existing objects stay readable")
-		}
-	}
-	return problems
-}

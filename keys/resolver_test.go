@@ -18,7 +18,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys/kms"
 	"github.com/ostraka/ostraka/keys/namedkeys"
 	"github.com/ostraka/ostraka/metadata"
@@ -78,7 +77,7 @@ func newResolver(t *testing.T) (*Resolver, *transit) {
 	master := crypt.NewKeyring(crypt.NewKey())
 	r := &Resolver{Master: func() (*crypt.Keyring, error) { return master, nil }, KMS: service}
 	r.Named = namedkeys.New(namedkeys.Config{
-		Store: memoryStore(), Master: r.Master, CanEncrypt: func() bool { return true }, External: r.IsExternal, Now: time.Now,
+		Store: memoryStore(), Master: r.Master, External: r.IsExternal, Now: time.Now,
 	})
 	return r, vault
 }
@@ -113,15 +112,15 @@ func TestObjectsOfBothKeysStayReadableAfterANameCollision(t *testing.T) {
 	// allowed.
 	r.KMS = nil
 	must(t, r.Named.Create(t.Context(), "ledger"))
+	versions = append(versions, encrypted(t, r, "ledger"))
+
 	r.KMS = service
-	for version, usesKMS := range map[uint64]bool{2: false, 3: true} {
-		r.Features = upgrade.At(version)
-		before := vault.calls.Load()
-		versions = append(versions, encrypted(t, r, "ledger"))
-		if used, hidden := vault.calls.Load() > before, r.HiddenKeys(); used != usesKMS || (len(hidden) == 0) != usesKMS {
-			t.Errorf("cluster version %d: the KMS was used: %v, want %v; problems %q", version, used, usesKMS, hidden)
-		}
+	before := vault.calls.Load()
+	versions = append(versions, encrypted(t, r, "ledger"))
+	if vault.calls.Load() == before {
+		t.Error("a new object was encrypted with the named key, want the KMS key")
 	}
+
 	keeper := sse.New(sse.Config{Master: r.ForWrapping, Unwrapper: r.ForUnwrapping})
 	for i, v := range versions {
 		settings, err := sse.Parse(v.Encryption)

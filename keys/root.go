@@ -17,7 +17,6 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // maxPreviousPairs bounds how many previous root key pairs can be in their grace period.
@@ -80,7 +79,7 @@ func (r *Root) open(ctx context.Context) error {
 	case !given.IsZero():
 		return r.openGiven(ctx, given)
 	case r.m.isGateway():
-		return r.openOnGateway()
+		return nil // Only storage nodes know the stored keys.
 	}
 	return r.openStored(ctx)
 }
@@ -94,9 +93,8 @@ func (r *Root) openGiven(ctx context.Context, given rootkeys.Keys) error {
 	}
 	r.AccessKey, r.given = given.Access, given
 	// In a cluster, the keys are stored in the control plane for the members whose settings have
-	// none. Skip this in a standalone server, and on a gateway of a finalized cluster, which cannot
-	// read the stored keys.
-	if r.m.c.Node.IsZero() || r.m.isGateway() && r.control.Supports(upgrade.GatewayRole) {
+	// none. Skip this in a standalone server, and on a gateway, which cannot read the stored keys.
+	if r.m.c.Node.IsZero() || r.m.isGateway() {
 		return nil
 	}
 	switch stored, err := StoredRootKeys(r.state(), r.master); {
@@ -107,20 +105,6 @@ func (r *Root) openGiven(ctx context.Context, given rootkeys.Keys) error {
 		return nil
 	}
 	return r.storeInitial(ctx, given)
-}
-
-// openOnGateway checks that the cluster has root keys. It skips the check in a finalized cluster,
-// where only storage nodes know the keys.
-func (r *Root) openOnGateway() error {
-	if r.control.Supports(upgrade.GatewayRole) {
-		return nil
-	}
-	keys, err := initialKeys(r.state(), r.master)
-	if err == nil && keys.IsZero() {
-		err = errs.E("server", errs.Unavailable, "the cluster has no root keys yet: first start a node that has drives and serves S3")
-	}
-	r.AccessKey = keys.Access
-	return err
 }
 
 // openStored loads the root keys from the first source that has them: rootDocument, the key files
@@ -148,15 +132,6 @@ func (r *Root) openStored(ctx context.Context) error {
 	}
 	if keys.IsZero() {
 		if keys, err = initialKeys(r.state(), r.master); err != nil {
-			return err
-		}
-	}
-	if !staged.IsZero() && !r.control.Supports(upgrade.Documents) {
-		// The cluster does not support documents yet, so the staged keys take effect with this
-		// start, as in older versions.
-		keys, missing = staged, nil
-		r.deleteInitial(ctx)
-		if err := errors.Join(rootkeys.Follow(dirs, keys), rootkeys.Taken(dirs)); err != nil {
 			return err
 		}
 	}
@@ -404,8 +379,6 @@ func (r *Root) adoptStaged(ctx context.Context, dirs []string) error {
 		return err
 	case r.FromSettings():
 		return errs.E(op, errs.Precondition, "the root keys are set in this server's configuration, which overrides stored keys: change them in the configuration")
-	case !r.control.Supports(upgrade.Documents):
-		return errs.E(op, errs.Precondition, "the cluster upgrade is not finalized, so the new root keys take effect only at the next start")
 	}
 
 	// The command withdraws its keys if it has to wait too long for a leader.

@@ -105,7 +105,7 @@ func (r *rootSource) Secret(_ context.Context, access string) (string, auth.Iden
 	if pairs == nil {
 		k := r.started
 		if k.IsZero() {
-			k, _ = initialKeys(r.state(), r.master) // A gateway of a finalized cluster has no secret.
+			k, _ = initialKeys(r.state(), r.master) // A gateway has no secret.
 		}
 		return k.Secret, id, access == k.Access && k.Secret != ""
 	}

@@ -10,14 +10,12 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // The secrets of the cluster itself are the root access keys, digests of the root keys that
-// processes were given, and the trust state by which nodes authenticate each other. They predate
-// the master keys, so they are stored as plaintext until all members support
-// upgrade.EncryptedSecrets. The leader then encrypts them, so that a drive reveals nothing if the
-// master keys are kept elsewhere.
+// processes were given, and the trust state by which nodes authenticate each other. They are stored
+// as plaintext until the master keys exist, and were before cluster version 2. The leader then
+// encrypts them, so that a drive reveals nothing if the master keys are kept elsewhere.
 
 // encryptedPrefix starts an encrypted value. No plaintext value starts with it.
 const encryptedPrefix = "sealed:"
@@ -58,7 +56,7 @@ var (
 // encrypt returns the plaintext, and reencryptClusterSecrets encrypts it later.
 func (m *Manager) encrypt(s *docstore.Secret[[]byte], key string, plaintext []byte) (stored []byte) {
 	ring, err := m.MasterKeys()
-	if err != nil || !m.c.Control.Supports(upgrade.EncryptedSecrets) {
+	if err != nil {
 		return plaintext
 	}
 	s.Seal(ring, key, &stored, plaintext)
@@ -102,9 +100,6 @@ func (m *Manager) Reencrypt(ctx context.Context, collections docstore.Catalog) (
 func (m *Manager) reencryptClusterSecrets(ctx context.Context, ring *crypt.Keyring) (done int, failed error) {
 	control := m.c.Control
 	st := control.State()
-	if !st.Supports(upgrade.EncryptedSecrets) {
-		return 0, nil
-	}
 	rewrite := func(s *docstore.Secret[[]byte], key string, value []byte, put func([]byte) error) {
 		changed, err := s.Reseal(ring, key, &value)
 		if changed {

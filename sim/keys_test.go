@@ -47,7 +47,7 @@ func (s *server) openKeys(ctx context.Context) error {
 	master := masterkeys.New(masterkeys.Config{State: func() masterkeys.State { return s.raft.State() }, Control: s.raft,
 		Dirs: func() []string { return nil }, Logger: s.w.log})
 	s.keys = &serverKeys{master, namedkeys.New(namedkeys.Config{Store: docstore.On(s.raft), Master: master.Ring, Now: s.now,
-		CanEncrypt: func() bool { return true }, External: func(string) bool { return false }})}
+		External: func(string) bool { return false }})}
 	return master.Open(ctx)
 }
 

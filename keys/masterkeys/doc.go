@@ -18,5 +18,4 @@
 //   - A key is used for encryption only after every node has it.
 //   - Gateways never have a key, because the document is in a collection whose values they do not
 //     receive.
-//   - Nothing is written before the cluster is finalized.
 package masterkeys

@@ -14,13 +14,11 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // State is a snapshot of the control plane. *cluster.State implements it.
 type State interface {
 	Document(collection, key string) (cluster.Document, bool)
-	Supports(*upgrade.Feature) bool
 	Nodes() []cluster.Node
 }
 
@@ -69,9 +67,8 @@ type ring struct {
 // New returns the master keys of a process. Call Open before using them.
 func New(c Config) *Keys { return &Keys{c: c} }
 
-// Ring returns the current master keys. It does no I/O. Until the cluster is finalized, the error
-// is of kind Precondition. After that, it is of kind Unavailable if the keys have not been
-// generated yet or one is missing.
+// Ring returns the current master keys. It does no I/O. The error is of kind Unavailable if the keys
+// have not been generated yet or one is missing.
 func (k *Keys) Ring() (*crypt.Keyring, error) {
 	r, err := k.current()
 	if err != nil {
@@ -94,9 +91,6 @@ func (k *Keys) current() (*ring, error) {
 	st, own := k.c.State(), k.own.Load()
 	d, ok := st.Document(Collection.Name, name)
 	if !ok {
-		if !st.Supports(upgrade.MasterKeys) {
-			return nil, upgrade.MasterKeys.NotFinalized("masterkeys", errs.Precondition)
-		}
 		return nil, errs.E("masterkeys", errs.Unavailable, "the master keys are being generated: try again in a moment")
 	}
 	if r := k.read.Load(); r != nil && r.revision == d.Revision && r.own == own {
@@ -211,7 +205,7 @@ func (k *Keys) follow(ctx context.Context) error {
 // createDocument creates the document, and generates the keys if none exist. It returns nil if the
 // document cannot be created yet. The caller must hold mu.
 func (k *Keys) createDocument(ctx context.Context) (*document, error) {
-	if !k.c.State().Supports(upgrade.MasterKeys) || !k.c.Control.HasLeader() {
+	if !k.c.Control.HasLeader() {
 		return nil, nil
 	}
 	if err := k.c.Control.Refresh(ctx); err != nil {

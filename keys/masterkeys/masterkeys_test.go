@@ -16,14 +16,12 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // plane is a fake control plane with one collection. All processes see its current state.
 type plane struct {
 	documents map[string]cluster.Document
 	last      uint64
-	old       bool // true if the cluster is not finalized
 	nodes     []cluster.Node
 	alone     bool   // true if there is no leader
 	before    func() // if set, simulates a concurrent change by another process
@@ -41,10 +39,9 @@ func (p *plane) Document(collection, key string) (cluster.Document, bool) {
 	d, ok := p.documents[collection+"/"+key]
 	return d, ok
 }
-func (p *plane) Supports(*upgrade.Feature) bool { return !p.old }
-func (p *plane) Nodes() []cluster.Node          { return p.nodes }
-func (p *plane) HasLeader() bool                { return !p.alone }
-func (p *plane) Refresh(context.Context) error  { return nil }
+func (p *plane) Nodes() []cluster.Node         { return p.nodes }
+func (p *plane) HasLeader() bool               { return !p.alone }
+func (p *plane) Refresh(context.Context) error { return nil }
 
 func (p *plane) PutDocument(_ context.Context, d cluster.Document) (cluster.Document, error) {
 	if f := p.before; f != nil {
@@ -168,26 +165,6 @@ func TestKeysThatOnlyADriveHasAreKept(t *testing.T) {
 		if raw, err := os.ReadFile(filepath.Join(dir, FileName)); err != nil || !bytes.Equal(raw, got.Encode()) {
 			t.Errorf("a drive's key file has %d bytes, %v; want the current ring", len(raw), err)
 		}
-	}
-}
-
-func TestNoKeysAreGeneratedBeforeFinalization(t *testing.T) {
-	p := newPlane(1)
-	p.old = true
-	x := p.process(t, 1, "")
-	if err := x.Open(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := x.Ring(); !errs.Is(err, errs.Precondition) || !strings.Contains(errs.Public(err), "finalize") {
-		t.Errorf("before finalizing, Ring returned %v, want Precondition", err)
-	}
-	if left, _ := filepath.Glob(filepath.Join(x.dirs[0], "*")); len(p.documents)+len(left) > 0 {
-		t.Errorf("found %d documents and the files %q, want none", len(p.documents), left)
-	}
-	p.old = false
-	x.Follow(t.Context())
-	if _, err := x.Ring(); err != nil {
-		t.Error(err)
 	}
 }
 

@@ -98,8 +98,6 @@ func MergeValues(name string, live, saved []byte, master *crypt.Keyring) ([]byte
 type Config struct {
 	Store  docstore.Store
 	Master docstore.Keys
-	// CanEncrypt reports whether the cluster version allows encrypted objects.
-	CanEncrypt func() bool
 	// External reports whether the external KMS provides a key with the given name.
 	External func(name string) bool
 	Now      func() time.Time
@@ -196,8 +194,6 @@ func (k *Keys) Create(ctx context.Context, name string) error {
 		return errs.E(op, errs.Invalid, "a key name must consist of at most 128 letters, digits and - _ . /; names that start with aws/ are reserved")
 	case k.c.External(name):
 		return errs.E(op, errs.Exists, "the KMS configured in --kms-file already has a key named "+name+": choose another name")
-	case !k.c.CanEncrypt():
-		return errs.E(op, errs.Precondition, "cannot create encryption keys until the cluster upgrade is finalized: run `ostraka admin cluster finalize`")
 	}
 	return Collection.Update(ctx, k.c.Store, name, func(current *document) (*document, error) {
 		if current != nil {

@@ -12,19 +12,15 @@ import (
 )
 
 func TestRotatedKeyUnwrapsEarlierDataKeys(t *testing.T) {
-	p, finalized := &clustertest.Documents{}, false
+	p := &clustertest.Documents{}
 	master := crypt.NewKeyring(crypt.NewKey())
 	fresh := func() *Keys {
 		return New(Config{
 			Store: docstore.Store{Writer: p, Snapshot: func() docstore.Reader { return p.Now() }}, Master: func() (*crypt.Keyring, error) { return master, nil },
-			CanEncrypt: func() bool { return finalized }, External: func(name string) bool { return name == "ledger" }, Now: time.Now,
+			External: func(name string) bool { return name == "ledger" }, Now: time.Now,
 		})
 	}
 	k, ctx := fresh(), t.Context()
-	if err := k.Create(ctx, "payroll"); !errs.Is(err, errs.Precondition) {
-		t.Errorf("before the cluster is finalized: %v", err)
-	}
-	finalized = true
 	for name, want := range map[string]errs.Kind{"": errs.Invalid, "a b": errs.Invalid, "aws/s3": errs.Invalid, "alias/x": errs.Invalid, "ledger": errs.Exists, "payroll/2026": 0} {
 		if err := k.Create(ctx, name); want == 0 && err != nil || want != 0 && !errs.Is(err, want) {
 			t.Errorf("%q: %v", name, err)
