@@ -22,16 +22,16 @@ func (rootVerifier) Verify(r *http.Request) (*auth.Request, error) {
 
 func TestModuleWaitsForItsClusterVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var version atomic.Uint64
+		var finalized atomic.Bool
 		var started atomic.Bool
 		m := Module{
-			Name: "example", Requires: upgrade.Documents,
+			Name: "example", Requires: new(upgrade.Feature),
 			Routes: []admin.Route{
 				admin.Get("example", "admin:GetExample", func(*http.Request) (int, error) { return 1, nil }),
 				admin.Post("example/set", "admin:SetExample", func(*http.Request, *struct{}) (int, error) { return 1, nil }),
 			},
 			Jobs: []Job{func(context.Context) { started.Store(true) }},
-		}.Gated(func(f *upgrade.Feature) bool { return upgrade.At(version.Load()).Supports(f) })
+		}.Gated(func(*upgrade.Feature) bool { return finalized.Load() })
 		h := admin.New(admin.Config{Features: m.Routes, Verifier: rootVerifier{}, Decider: auth.RootOnly{}, Owner: "a"})
 		status := func(method, path string) int {
 			w := httptest.NewRecorder()
@@ -40,14 +40,14 @@ func TestModuleWaitsForItsClusterVersion(t *testing.T) {
 		}
 		go m.Jobs[0](t.Context())
 		for _, c := range []struct {
-			version uint64
-			post    int
-		}{{0, http.StatusPreconditionFailed}, {1, http.StatusOK}} {
-			version.Store(c.version)
+			finalized bool
+			post      int
+		}{{false, http.StatusPreconditionFailed}, {true, http.StatusOK}} {
+			finalized.Store(c.finalized)
 			time.Sleep(2 * versionPollInterval) // This sleep uses synctest's virtual clock.
 			get, post := status("GET", "example"), status("POST", "example/set")
-			if get != http.StatusOK || post != c.post || started.Load() != (c.version == 1) {
-				t.Errorf("version %d: GET %d, POST %d (want %d), job started: %v", c.version, get, post, c.post, started.Load())
+			if get != http.StatusOK || post != c.post || started.Load() != c.finalized {
+				t.Errorf("finalized %v: GET %d, POST %d (want %d), job started: %v", c.finalized, get, post, c.post, started.Load())
 			}
 		}
 	})

@@ -20,7 +20,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/internal/textenc"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/s3api"
 )
@@ -156,8 +155,6 @@ func (c *call) run(w http.ResponseWriter) (response []byte, err error) {
 	}
 	limit := int64(maxRequestSize)
 	switch {
-	case !c.s.Control.State().Supports(upgrade.Iceberg):
-		return nil, upgrade.Iceberg.NotFinalized(op, errs.Invalid)
 	case !c.isToken() && c.r.Header.Get("Authorization") == "":
 		return nil, unauthorized("the catalog requires an OAuth2 token or a SigV4 signature")
 	case c.isCommit():

@@ -33,7 +33,6 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object/compress"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/s3api"
@@ -96,7 +95,7 @@ func New(c Config) *Service {
 // Module returns the Iceberg catalog feature.
 func (s *Service) Module() feature.Module {
 	m := feature.Module{
-		Name: "iceberg", Requires: upgrade.Iceberg,
+		Name: "iceberg",
 		Routes: []admin.Route{
 			// Reports the state of a bucket's Iceberg catalog.
 			admin.Get("iceberg", "admin:GetIceberg", s.status, "bucket").OrOnBucket("s3:ListBucket"),

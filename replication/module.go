@@ -20,7 +20,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/replication/replicate"
 	"github.com/ostraka/ostraka/replication/transport"
@@ -55,7 +54,7 @@ func New(env feature.Env, destinations *transport.Destinations) *Service {
 func (s *Service) Module(named bool) feature.Module {
 	const get, put = "s3:GetReplicationConfiguration", "s3:PutReplicationConfiguration"
 	m := feature.Module{
-		Name: "replication", Requires: upgrade.Replication,
+		Name: "replication",
 		Routes: []admin.Route{
 			// Reports rules and backlogs. With `bucket`, it waits up to five seconds for a new scan.
 			// Otherwise, it returns the previous scan's results.

@@ -63,7 +63,6 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		storageclass.Module(env, s.classes),
 		s.streams.Module(env, s.drives.Open),
 		undowindow.Module(env, s.windows),
-		s.windows.Module(env),
 	}
 }
 

@@ -8,8 +8,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/feature"
-	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // Declared implements declare.AccountLimits.
@@ -33,8 +31,5 @@ func (d Declared) Of(a *iam.Account) declare.Limits {
 
 // Set replaces the limits of an account.
 func (d Declared) Set(ctx context.Context, a *iam.Account, l declare.Limits) error {
-	if !d.Env.Control.State().Supports(upgrade.AccountLimits) {
-		return upgrade.AccountLimits.NotFinalized("accountlimits.Set", errs.Precondition)
-	}
 	return Collection.Set(ctx, docstore.On(d.Env.Control), d.keyOf(a), new(cluster.Limits(l)))
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // Collection stores the limits that the operator has set.
@@ -27,8 +26,7 @@ func Module(env feature.Env, perAccount bool) feature.Module {
 	s := service{env}
 	Enforce(env)
 	return feature.Module{
-		Name:     "accountlimits",
-		Requires: upgrade.AccountLimits,
+		Name: "accountlimits",
 		Routes: []admin.Route{
 			// Returns the account limits and their usage.
 			admin.Get("accounts/limits", "admin:GetQuotas", s.list),
@@ -67,17 +65,9 @@ func (s service) tenantOf(a *iam.Account) cluster.Tenant {
 
 func (s service) list(*http.Request) (*admin.Limits, error) { return s.report(), nil }
 
-// capacity returns the size at which the control plane accepts no more configuration from tenants.
-func capacity(state *cluster.State) int64 {
-	if state.Supports(upgrade.AccountLimits) {
-		return cluster.TenantCapacity
-	}
-	return cluster.MaxDocumentsBytes
-}
-
 func (s service) findings() []doctor.Finding {
 	state := s.Control.State()
-	return doctor.ControlPlaneUsage(state.UsedBytes(), capacity(state))
+	return doctor.ControlPlaneUsage(state.UsedBytes(), cluster.TenantCapacity)
 }
 
 // report returns the usage and limits of all accounts. It omits accounts whose documents are
@@ -86,7 +76,7 @@ func (s service) report() *admin.Limits {
 	state := s.Control.State()
 	defaults := state.Limits(cluster.DefaultLimitsKey)
 	report := &admin.Limits{
-		Enforced: state.Supports(upgrade.AccountLimits), UsedBytes: state.UsedBytes(), CapacityBytes: capacity(state),
+		Enforced: true, UsedBytes: state.UsedBytes(), CapacityBytes: cluster.TenantCapacity,
 		DefaultBytes: defaults.Bytes, DefaultBuckets: defaults.Buckets,
 	}
 	for a, err := range s.IAM.Accounts() {

@@ -66,7 +66,6 @@ type reply struct {
 	History  uint64          `json:",omitempty"` // its historySum, after it has merged the call's state
 	Error    string          `json:",omitempty"` // why the delivery failed
 	// Rejection is set if the service has rejected the message, also for only some recipients.
-	// Releases up to 0.7.0 omit it.
 	Rejection *rejection `json:",omitempty"`
 }
 
@@ -99,7 +98,7 @@ func (s *Service) callNode(ctx context.Context, node string, c *call, timeout ti
 	}
 	targets := s.targets.Load()
 	request := targets.sign([]byte(node), payload)
-	response, err := s.Cluster.Call(ctx, node, request) // A node of an older release rejects the call.
+	response, err := s.Cluster.Call(ctx, node, request)
 	if err != nil {
 		return r, err
 	}

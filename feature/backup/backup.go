@@ -22,7 +22,6 @@ import (
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys"
 	"github.com/ostraka/ostraka/recovery/backup"
 )
@@ -96,13 +95,13 @@ func (s Service) BackUp(ctx context.Context) (string, error) {
 }
 
 // encode returns the backup file of a state.
-func (s Service) encode(state *cluster.State) (_ []byte, err error) {
-	b := backup.Backup{Made: time.Now(), State: state, Operator: s.operator()}
-	if state.Supports(upgrade.MasterKeys) {
-		if b.Keys, err = s.Keys.MasterKeys(); err != nil {
-			return nil, err // Without the master keys, the secrets could not be restored.
-		}
+func (s Service) encode(state *cluster.State) ([]byte, error) {
+	keys, err := s.Keys.MasterKeys()
+	if err != nil {
+		return nil, err // Without the master keys, the secrets could not be restored.
 	}
+
+	b := backup.Backup{Made: time.Now(), State: state, Operator: s.operator(), Keys: keys}
 	return b.Encode(), nil
 }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/keys/namedkeys"
@@ -97,7 +96,7 @@ func (r *Recorder) Run(ctx context.Context, control States) {
 		var file *recoveryFile
 		timer.Reset(tick.Within(retryEvery))
 		switch debt := max(paidAt.Sub(began), 0); {
-		case s == recorded || !s.Supports(upgrade.RecoveryFiles):
+		case s == recorded:
 		case debt > maxDebt && !last && !isUrgent(s, recorded):
 			timer.Reset(debt - maxDebt)
 		default:

@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -67,7 +66,7 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 		return b.compare(ctx, q, keepsVersions)
 	}
 	return feature.Module{
-		Name: "compare", Requires: upgrade.Import,
+		Name: "compare",
 		Routes: []admin.Route{
 			// Returns one page of a comparison with a remote bucket. The body may exceed 64 KiB.
 			admin.PostUpTo("compare", "admin:CompareBuckets", MaxRequest, compare),

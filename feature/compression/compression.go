@@ -20,7 +20,7 @@ func Module(env feature.Env) feature.Module {
 		Routes: []admin.Route{
 			// Lists the buckets that compress new objects.
 			admin.Get("compression", "admin:GetCompression", s.list),
-			// Turns compression on or off for a bucket. Fails with 501 until the cluster is finalized.
+			// Turns compression on or off for a bucket.
 			admin.Post("compression/set", "admin:SetCompression", s.set),
 		},
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/upkeep/lost"
 )
 
@@ -29,12 +28,11 @@ type service struct {
 // Module returns the feature.
 func Module(env feature.Env, control *cluster.Control) feature.Module {
 	s := service{engine.Losses{Engine: env.Engine, Control: control}, env.Logger}
-	return feature.Module{Name: "data loss", Requires: upgrade.LostPartitions, Routes: []admin.Route{
+	return feature.Module{Name: "data loss", Routes: []admin.Route{
 		// Lists one page of the object versions and upload parts that missing drives or damaged
 		// shards affect. It needs no quorum. It queues a repair for each loss that it finds.
 		admin.Get("lost", "admin:ListLost", s.list, "cursor", "verify"),
-		// Verifies the given entries again, and writes off those that are lost. It deletes nothing,
-		// and requires cluster version 5.
+		// Verifies the given entries again, and writes off those that are lost. It deletes nothing.
 		admin.Post("lost/write-off", "admin:WriteOffLoss", s.writeOff),
 		// Shows what accepting the loss would do. It changes nothing.
 		admin.Get("lost/plan", "admin:ListLost", s.plan),
@@ -84,9 +82,6 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 
 func (s service) writeOff(r *http.Request, q *admin.WriteOffRequest) (*admin.WriteOffResult, error) {
 	const op = "dataloss.writeOff"
-	if !s.Control.State().Supports(upgrade.WriteOffs) {
-		return nil, upgrade.WriteOffs.NotFinalized(op, errs.Precondition)
-	}
 	if len(q.Entries) == 0 || len(q.Entries) > admin.MaxWriteOffEntries {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("specify between 1 and %d entries", admin.MaxWriteOffEntries))
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // collection holds the series under one key, so that it survives restarts.
@@ -24,8 +23,7 @@ const pollInterval = time.Minute
 // Module returns the usage history feature.
 func Module(env feature.Env) feature.Module {
 	m := feature.Module{
-		Name:     "growth",
-		Requires: upgrade.Documents,
+		Name: "growth",
 		Routes: []admin.Route{
 			// Returns the total usage at four-hour intervals.
 			admin.Get("usage/history", "admin:GetUsage", func(*http.Request) (admin.Growth, error) { return Load(env.Control), nil }),

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
 
@@ -88,22 +87,8 @@ func newTestTargets(p *plane) *Targets {
 	})
 }
 
-func TestNewTargetTypesRequireFinalize(t *testing.T) {
-	for _, s := range []Settings{{URL: "nats://a/s3"}, {URL: "http://a/", Format: formatMinIO}, {URL: "https://a/", SkipVerify: true}} {
-		p := &plane{documents: map[string]cluster.Document{}, version: upgrade.BrokerTargets.Version() - 1}
-		x := newTestTargets(p)
-		if err := x.Put(t.Context(), own, "name", s); !errs.Is(err, errs.Precondition) || len(p.documents) > 0 {
-			t.Errorf("%+v before finalize: %v", s, err)
-		}
-		p.version++
-		if err := x.Put(t.Context(), own, "name", s); err != nil {
-			t.Errorf("%+v after finalize: %v", s, err)
-		}
-	}
-}
-
 func TestMinIOARNsReferToTheOwnersTargets(t *testing.T) {
-	p := &plane{documents: map[string]cluster.Document{}, version: upgrade.Version}
+	p := &plane{documents: map[string]cluster.Document{}}
 	x := newTestTargets(p)
 	for name, url := range map[string]string{"a": "http://a/", "a-kafka": "kafka://me@a/t"} {
 		if err := x.Put(t.Context(), own, name, Settings{URL: url, Token: open}); err != nil {

@@ -25,7 +25,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
 
@@ -39,10 +38,7 @@ var Collection = &docstore.Collection[storedTarget]{
 }
 
 // State is a snapshot of the control plane. *cluster.State implements it.
-type State interface {
-	docstore.Reader
-	Supports(*upgrade.Feature) bool
-}
+type State = docstore.Reader
 
 // Control changes the control plane. *cluster.Control implements it.
 type Control = docstore.Writer
@@ -84,16 +80,15 @@ type storedTarget struct {
 	Token   []byte    `json:"token,omitempty"` // encrypted: the token, client key, query and path, joined by keySeparator
 	Created time.Time `json:"created"`
 
-	// The fields below require upgrade.BrokerTargets.
 	Format     string `json:"format,omitempty"` // empty for the format of AWS
 	CA         string `json:"ca,omitempty"`
 	Cert       string `json:"cert,omitempty"`
 	KeyOnly    bool   `json:"key_only,omitempty"` // The field Token contains other secrets, but no token.
 	SkipVerify bool   `json:"skip_verify,omitempty"`
 
-	// HasQuery means that the URL's query is in Token. It requires upgrade.EncryptedQueries.
+	// HasQuery means that the URL's query is in Token.
 	HasQuery bool `json:"has_query,omitempty"`
-	// HasPath means that the URL's path is in Token. It requires upgrade.EncryptedPaths.
+	// HasPath means that the URL's path is in Token.
 	HasPath bool `json:"has_path,omitempty"`
 }
 
@@ -268,13 +263,7 @@ func (t *Targets) decrypt(d cluster.Document) (Settings, error) {
 // seal stores the URL and the secrets of s in the document to.
 func (t *Targets) seal(key string, to *storedTarget, s Settings) error {
 	shown, query := splitQuery(s.URL)
-	if !t.c.State().Supports(upgrade.EncryptedQueries) {
-		shown, query = s.URL, ""
-	}
-	path := ""
-	if t.c.State().Supports(upgrade.EncryptedPaths) {
-		shown, path = splitPath(shown)
-	}
+	shown, path := splitPath(shown)
 	to.URL = shown
 	to.HasQuery = query != ""
 	to.HasPath = path != ""
@@ -346,13 +335,8 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 	}
 	s.URL = url
 	s = t.withFormat(account, name, s)
-	switch err := validate(name, s); {
-	case err != nil:
+	if err := validate(name, s); err != nil {
 		return err
-	case !t.c.State().Supports(upgrade.Notifications):
-		return errs.E(op, errs.Precondition, "cannot create notification targets until the cluster upgrade is finalized: run `ostraka admin cluster finalize`")
-	case (schemeOf(s.URL).kind != typeWebhook || s.Format != formatAWS || hasTLSSettings(s)) && !t.c.State().Supports(upgrade.BrokerTargets):
-		return upgrade.BrokerTargets.NotFinalized(op, errs.Precondition)
 	}
 	key := account + "/" + name
 	next := &storedTarget{Created: t.c.Now().UTC(), CA: s.CA, Cert: s.Cert, SkipVerify: s.SkipVerify}

@@ -17,7 +17,6 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
 
@@ -25,7 +24,6 @@ import (
 type plane struct {
 	documents map[string]cluster.Document
 	revision  uint64
-	version   uint64
 }
 
 func (p *plane) Document(_, key string) (cluster.Document, bool) {
@@ -43,8 +41,7 @@ func (p *plane) Documents(string) iter.Seq[cluster.Document] {
 	}
 }
 
-func (p *plane) Supports(f *upgrade.Feature) bool { return f.SupportedAt(p.version) }
-func (p *plane) Refresh(context.Context) error    { return nil }
+func (p *plane) Refresh(context.Context) error { return nil }
 
 func (p *plane) PutDocument(_ context.Context, d cluster.Document) (cluster.Document, error) {
 	if p.documents[d.Key].Revision != d.Revision {
@@ -68,7 +65,7 @@ const (
 )
 
 func TestTargetBelongsToItsAccount(t *testing.T) {
-	p := &plane{documents: map[string]cluster.Document{}, version: upgrade.Notifications.Version() - 1}
+	p := &plane{documents: map[string]cluster.Document{}}
 	master := crypt.NewKeyring(crypt.NewKey())
 	x := New(Config{State: func() State { return p }, Control: p, Master: func() (*crypt.Keyring, error) { return master, nil }, Now: time.Now,
 		Account: func(canonical string) string { return map[string]string{"me": own, "other": "210987654321"}[canonical] }})
@@ -84,10 +81,6 @@ func TestTargetBelongsToItsAccount(t *testing.T) {
 	}))
 	defer s.Close()
 	ctx := t.Context()
-	if err := x.Put(ctx, own, "hook", Settings{URL: s.URL + "/in", Token: open}); !errs.Is(err, errs.Precondition) {
-		t.Errorf("before the cluster is finalized: got %v, want Precondition", err)
-	}
-	p.version = upgrade.Notifications.Version()
 	for _, c := range [][4]string{{own, "a b", s.URL, ""}, {"root", "hook", s.URL, ""},
 		{own, "hook", "ftp://example.test/", ""}, {own, "hook", "http://me:secret@example.test/", ""},
 		{own, "hook", s.URL, "two words"}} {

@@ -9,7 +9,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // The path or the query of a webhook's URL often contains a credential, so both are encrypted like a token.
@@ -78,11 +77,7 @@ func (t *Targets) withStoredSecrets(account, name, url string) (string, error) {
 // encryptURLs encrypts the paths and queries that were stored before the cluster supported that, or that
 // were restored from an older backup.
 func (t *Targets) encryptURLs(ctx context.Context) (failed error) {
-	state := t.c.State()
-	if !state.Supports(upgrade.EncryptedQueries) {
-		return nil
-	}
-	for d := range state.Documents(Collection.Name) {
+	for d := range t.c.State().Documents(Collection.Name) {
 		is, err := Collection.Decode(d.Key, d.Value)
 		if err != nil {
 			continue
@@ -90,7 +85,7 @@ func (t *Targets) encryptURLs(ctx context.Context) (failed error) {
 		_, query := splitQuery(is.URL)
 		_, path := splitPath(is.URL)
 		plainQuery := query != "" && !is.HasQuery
-		plainPath := path != "" && !is.HasPath && state.Supports(upgrade.EncryptedPaths)
+		plainPath := path != "" && !is.HasPath
 		if !plainQuery && !plainPath {
 			continue
 		}

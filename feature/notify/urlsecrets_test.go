@@ -1,20 +1,34 @@
 package notify
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
+
+// storePlainURL stores a target as cluster versions before 4 did: only its token is encrypted.
+func storePlainURL(ctx context.Context, x *Targets, s Settings) error {
+	if err := x.Put(ctx, own, "hook", Settings{URL: "https://hooks.example", Token: s.Token}); err != nil {
+		return err
+	}
+
+	store := docstore.Store{Writer: x.c.Control, Snapshot: x.c.State}
+	return Collection.Update(ctx, store, own+"/hook", func(stored *storedTarget) (*storedTarget, error) {
+		stored.URL = s.URL
+		return stored, nil
+	})
+}
 
 func TestWebhookQueryIsHiddenAndEncrypted(t *testing.T) {
 	const url, shown = "https://hooks.example/in?code=s3cret&x=1", "https://hooks.example/in?REDACTED"
 	for _, want := range []Settings{{URL: url, Format: formatAWS}, {URL: url, Format: formatAWS, Token: "token"}} {
-		p := &plane{documents: map[string]cluster.Document{}, version: upgrade.EncryptedQueries.Version() - 1}
+		p := &plane{documents: map[string]cluster.Document{}}
 		x := newTestTargets(p)
 		check := func(when string, err error, encrypted bool) {
 			t.Helper()
@@ -29,9 +43,7 @@ func TestWebhookQueryIsHiddenAndEncrypted(t *testing.T) {
 				t.Errorf("%s: stored %s", when, stored)
 			}
 		}
-		check("before finalize", x.Put(t.Context(), own, "hook", want), false)
-		check("in the background before finalize", x.encryptURLs(t.Context()), false)
-		p.version++
+		check("in the old form", storePlainURL(t.Context(), x, want), false)
 		check("in the background", x.encryptURLs(t.Context()), true)
 		check("after setting it again", x.Put(t.Context(), own, "hook", want), true)
 		edited := want
@@ -50,7 +62,7 @@ func TestWebhookPathIsEncrypted(t *testing.T) {
 		{"https://hooks.example/services/s3cret", "https://hooks.example/services/s3cret", "https://hooks.example/REDACTED"},
 		{"HTTP://[::1]:80/bot1:s3cret/send?chat=a/b", "HTTP://[::1]:80/bot1:s3cret/send?REDACTED", "HTTP://[::1]:80/REDACTED?REDACTED"},
 	} {
-		p := &plane{documents: map[string]cluster.Document{}, version: upgrade.EncryptedPaths.Version() - 1}
+		p := &plane{documents: map[string]cluster.Document{}}
 		x := newTestTargets(p)
 		put := func(url string) error { return x.Put(t.Context(), own, "hook", Settings{URL: url}) }
 		check := func(when string, err error, encrypted bool) {
@@ -66,9 +78,7 @@ func TestWebhookPathIsEncrypted(t *testing.T) {
 				t.Errorf("%s: stored %s", when, stored)
 			}
 		}
-		check("before finalize", put(c.url), false)
-		check("in the background before finalize", x.encryptURLs(t.Context()), false)
-		p.version++
+		check("in the old form", storePlainURL(t.Context(), x, Settings{URL: c.url}), false)
 		check("in the background", x.encryptURLs(t.Context()), true)
 		for _, url := range []string{c.url, c.listed, c.printed} {
 			check("after setting "+url, put(url), true)

@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 const op = "paused.resume"
@@ -19,7 +18,7 @@ const op = "paused.resume"
 func Module(env feature.Env) feature.Module {
 	s := service{env}
 	return feature.Module{
-		Name: "paused", Requires: upgrade.PausedBuckets,
+		Name: "paused",
 		Routes: []admin.Route{
 			// Lists the buckets whose replication and lifecycle rules a recovery has paused.
 			admin.Get("paused", "admin:ListPausedBuckets", s.list),

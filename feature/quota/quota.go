@@ -49,8 +49,7 @@ func (s *Service) OfAccount(id string) int64 {
 }
 
 // SetBucket sets the quota of a bucket; zero bytes removes it. It fails with errs.NotFound if the
-// bucket does not exist, and with errs.Precondition or errs.Unsupported until the cluster is
-// finalized.
+// bucket does not exist.
 func (s *Service) SetBucket(ctx context.Context, name string, bytes int64) error {
 	b, err := s.env.Engine.Objects.HeadBucket(ctx, name)
 	if err != nil {

@@ -25,7 +25,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // cleanupInterval is the time between searches for the limits of deleted accounts and users.
@@ -41,8 +40,7 @@ var collection = &docstore.Collection[limit]{Name: "rate-limit", Noun: "rate lim
 func Module(env feature.Env, e *Enforcer) feature.Module {
 	s := New(env)
 	return feature.Module{
-		Name:     "ratelimit",
-		Requires: upgrade.RateLimits,
+		Name: "ratelimit",
 		Routes: []admin.Route{
 			// Lists the rate limits.
 			admin.Get("rate-limits", "admin:GetQuotas", s.list),
@@ -114,11 +112,9 @@ func bucketLimit(b *bucket.Bucket) (l limit) {
 	return l
 }
 
-func (s *Service) validate(l limit) error {
+func validate(l limit) error {
 	const op = "ratelimit.validate"
 	switch {
-	case !s.env.Control.State().Supports(upgrade.RateLimits):
-		return upgrade.RateLimits.NotFinalized(op, errs.Precondition)
 	case l.Requests < 0 || l.Requests > declare.MaxRequestRate:
 		return errs.E(op, errs.Invalid, fmt.Sprintf("requests per second must be from 1 to %d, or 0 for no limit", declare.MaxRequestRate))
 	case l.Bytes != 0 && l.Bytes < declare.MinByteRate:
@@ -129,7 +125,7 @@ func (s *Service) validate(l limit) error {
 
 // SetPrincipal sets the limit of a user, or of the account if user is "". The zero limit removes it.
 func (s *Service) SetPrincipal(ctx context.Context, account, user string, l limit) error {
-	if err := cmp.Or(s.validate(l), s.env.Control.Refresh(ctx)); err != nil {
+	if err := cmp.Or(validate(l), s.env.Control.Refresh(ctx)); err != nil {
 		return err
 	}
 	key, err := s.key(account, user)
@@ -145,7 +141,7 @@ func (s *Service) SetPrincipal(ctx context.Context, account, user string, l limi
 
 // SetBucket sets the limit of a bucket. The zero limit removes it.
 func (s *Service) SetBucket(ctx context.Context, name string, l limit) error {
-	if err := s.validate(l); err != nil {
+	if err := validate(l); err != nil {
 		return err
 	}
 	b, err := s.env.Engine.Objects.HeadBucket(ctx, name)

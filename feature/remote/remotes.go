@@ -24,7 +24,6 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // collection holds the remotes by name.
@@ -52,7 +51,7 @@ type storedRemote struct {
 	Secrets   []byte    `json:"secrets"` // the encrypted JSON of secrets
 	CA        string    `json:"ca,omitempty"`
 	Created   time.Time `json:"created"`
-	// The fields below require upgrade.RemoteSettings.
+
 	Proxy      string `json:"proxy,omitempty"` // without the user name and password
 	Addressing string `json:"addressing,omitempty"`
 }
@@ -107,7 +106,7 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 		}
 	}
 	return feature.Module{
-		Name: "remote", Requires: upgrade.Import, Collections: docstore.Catalog{collection, grants},
+		Name: "remote", Collections: docstore.Catalog{collection, grants},
 		Routes: []admin.Route{
 			// Lists the registered S3 stores and their grants.
 			admin.Get("remotes", "admin:ListRemotes", r.list),
@@ -177,9 +176,6 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 	}
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return err
-	}
-	if (next.Proxy != "" || next.Addressing != "") && !r.env.Control.State().Supports(upgrade.RemoteSettings) {
-		return upgrade.RemoteSettings.NotFinalized(op, errs.Precondition)
 	}
 	current, _, _ := collection.Get(r.env.Control.State(), q.Name)
 	if current != nil { // A damaged document is replaced.

@@ -25,7 +25,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/compress"
 	"github.com/ostraka/ostraka/object/sse"
@@ -58,7 +57,7 @@ func Module(c Config) feature.Module {
 	s := &service{Config: c, ended: map[string]uint64{}, slots: make(chan struct{}, concurrentRewinds)}
 	s.runner = feature.NewRunner(func() bool { return c.Control.Leads() }, func() <-chan struct{} { return c.Control.Changed() }, s.plan)
 	m := feature.Module{
-		Name: "rewind", Requires: upgrade.Rewind, Collections: docstore.Catalog{jobs},
+		Name: "rewind", Collections: docstore.Catalog{jobs},
 		Routes: []admin.Route{
 			// Returns a bucket's latest point-in-time restore.
 			admin.GetPerBucket("rewinds", s.status, "bucket"),
@@ -119,7 +118,7 @@ func (s *service) prepare(r *http.Request, signed *auth.Request, q *admin.Rewind
 		err = a.allowList(r.Context(), q.Prefix)
 	}
 	if err == nil {
-		err = s.validateTimes(q.Times)
+		err = validateTimes(q.Times)
 	}
 	if err == nil {
 		err = object.CheckRewindable(r.Context(), *a.bucket)

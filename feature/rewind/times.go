@@ -6,7 +6,6 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -18,12 +17,9 @@ var timesByName = map[string]object.RewindTimes{
 }
 
 // validateTimes checks the choice of times in a request.
-func (s *service) validateTimes(name string) error {
-	switch times, ok := timesByName[name]; {
-	case !ok:
+func validateTimes(name string) error {
+	if _, ok := timesByName[name]; !ok {
 		return errs.E(op, errs.Invalid, `the times must be "original" or "arrival"`)
-	case times == object.RewindByOriginal && !s.Control.State().Supports(upgrade.RewindTimes): // An older leader would use arrival times.
-		return upgrade.RewindTimes.NotFinalized(op, errs.Precondition)
 	}
 	return nil
 }

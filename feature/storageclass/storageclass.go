@@ -18,7 +18,6 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -40,7 +39,6 @@ func New(control *controlplane.Control) *Profiles { return &Profiles{control: co
 func Module(env feature.Env, profiles *Profiles) feature.Module {
 	m := feature.Module{
 		Name:        "storageclass",
-		Requires:    upgrade.Documents,
 		Collections: docstore.Catalog{collection},
 	}
 	if len(profiles.pending) > 0 {
@@ -80,8 +78,8 @@ func Parse(cfg *config.Server) (map[string]*erasure.Profile, error) {
 const applyTimeout = 5 * time.Second
 
 // Apply stores the configured profiles in the control plane. Classes that are not listed keep their
-// profile. If the cluster is not finalized or has no leader, Apply lets startup continue, and the
-// module's job stores the profiles later.
+// profile. If the cluster has no leader, Apply lets startup continue, and the module's job stores
+// the profiles later.
 func (s *Profiles) Apply(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
 	want, err := Parse(cfg)
 	if err != nil {

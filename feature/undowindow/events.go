@@ -17,7 +17,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // An event is stored before the change that it describes, so no change is unrecorded. Only expireEvents
@@ -46,7 +45,7 @@ type event struct {
 
 	Omitted int `json:"omitted,omitempty"` // the number of events that this one stands for
 
-	// If Retirement is set, all other fields are zero. Storing it requires upgrade.RetirementEvents.
+	// If Retirement is set, all other fields are zero.
 	Retirement retirement `json:"retirement,omitzero"`
 }
 
@@ -96,7 +95,7 @@ func recordChange(ctx context.Context, store docstore.Store, name string, was, n
 // RecordJoin records that a storage node is about to be admitted, if a bucket has an undo window.
 func RecordJoin(ctx context.Context, control *cluster.Control, node disk.ID, address string) error {
 	hasWindow := func(b bucket.Bucket) bool { return b.Config.UndoWindow().IsEnabled() }
-	if state := control.State(); !state.Supports(upgrade.StrictUndoWindow) || !slices.ContainsFunc(state.Buckets(), hasWindow) {
+	if !slices.ContainsFunc(control.State().Buckets(), hasWindow) {
 		return nil
 	}
 	return record(ctx, docstore.On(control), "node-"+node.String(), event{Node: node.String(), Address: address})
@@ -104,9 +103,8 @@ func RecordJoin(ctx context.Context, control *cluster.Control, node disk.ID, add
 
 // BeforeRetirement records that a drive is about to be retired, if a window is strict. It implements
 // controlplane.RetirementHook. The number of drives bounds these events, so maxEvents does not hide them.
-// Until the upgrade is finalized, a retirement proceeds without an event.
 func (g Guard) BeforeRetirement(ctx context.Context, drive uint16, method string) error {
-	if !g.isStrict() || !g.Control.State().Supports(upgrade.RetirementEvents) {
+	if !g.isStrict() {
 		return nil
 	}
 	key := fmt.Sprintf("drive-%d-%s", drive, strings.ReplaceAll(method, " ", "-"))

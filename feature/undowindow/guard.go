@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // A node that is cut off from the leader cannot tell whether a window has become strict since. It must
@@ -43,16 +42,6 @@ type Guard struct {
 
 var _ admin.ServerProof = Guard{}
 
-// Module returns the part of the feature that also runs before the cluster is finalized.
-func (g Guard) Module(env feature.Env) feature.Module {
-	m := feature.Module{Name: "undo-window-guard", Collections: docstore.Catalog{notices, events}}
-	if !env.IsGateway() {
-		m.Jobs = []feature.Job{g.Run, g.expireEvents}
-		m.Findings = g.findings
-	}
-	return m
-}
-
 func (g Guard) findings() []admin.Finding {
 	findings := eventFindings(g.Control.State(), time.Now())
 	if g.isStrict() {
@@ -83,9 +72,6 @@ func (g Guard) WhyRequired(ctx context.Context) string {
 // BeforeChange prepares the change of a bucket's window from was to next. It implements
 // controlplane.UndoWindowHook.
 func (g Guard) BeforeChange(ctx context.Context, name string, was, next bucket.UndoWindow) error {
-	if !g.Control.State().Supports(upgrade.StrictUndoWindow) {
-		return nil
-	}
 	if next.Strict && !was.Strict {
 		if err := g.announce(ctx); err != nil {
 			return err

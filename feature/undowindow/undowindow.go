@@ -13,11 +13,11 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/object"
 )
@@ -32,8 +32,9 @@ const (
 // Module returns the feature.
 func Module(env feature.Env, guard Guard) feature.Module {
 	s := service{Env: env, guard: guard, windows: object.NewUndoWindows(env.Engine.Objects)}
-	return feature.Module{
-		Name: "undo-window", Requires: upgrade.UndoWindow,
+	m := feature.Module{
+		Name:        "undo-window",
+		Collections: docstore.Catalog{notices, events},
 		Routes: []admin.Route{
 			// Lists the buckets that have an undo window, with their pending changes.
 			admin.Get("undo-windows", "admin:GetUndoWindows", s.list),
@@ -49,6 +50,11 @@ func Module(env feature.Env, guard Guard) feature.Module {
 		Jobs:     []feature.Job{s.maintain, s.confirmClock},
 		Findings: s.findings,
 	}
+	if !env.IsGateway() {
+		m.Jobs = append(m.Jobs, guard.Run, guard.expireEvents)
+		m.Findings = func() []admin.Finding { return append(s.findings(), guard.findings()...) }
+	}
+	return m
 }
 
 type service struct {

@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 const (
@@ -70,12 +69,6 @@ func Open(ctx context.Context, settings *config.Server, control feature.Control,
 				"so the MINIO_ variables no longer apply. Start the server again to run without them, or add --compat minio to turn the mode back on")
 		}
 	}
-	if m.pendingDefaults == "on" && !control.State().Supports(upgrade.MinIODefaults) {
-		log.Warn("--minio-defaults takes effect when the cluster upgrade is finalized")
-	}
-	if m.pending == config.CompatMinIO && !control.State().Supports(upgrade.CompatMode) {
-		log.Warn("--compat minio does not affect requests yet, because the cluster upgrade is not finalized; upgrade all nodes, then run `ostraka admin cluster finalize`")
-	}
 	m.sync(ctx)
 	if _, on := control.State().Document(defaults.Name, feature.CompatKey); !on && settings.UploadExpiry > 0 && m.pendingDefaults == "" {
 		log.Warn("MINIO_API_STALE_UPLOADS_EXPIRY has no effect, because this store does not expire uploads; start it with --minio-defaults on")
@@ -87,13 +80,11 @@ func Open(ctx context.Context, settings *config.Server, control feature.Control,
 // gets. Call it while the store is being created. Upgrading a store or changing its mode must not
 // open it to all origins.
 func StoreDefaults(ctx context.Context, settings *config.Server, control feature.Control) error {
-	if !settings.StartsInMinIOMode() || !control.State().Supports(upgrade.DefaultCORS) {
+	if !settings.StartsInMinIOMode() {
 		return nil
 	}
-	if control.State().Supports(upgrade.MinIODefaults) {
-		if err := storeMinIODefaults(ctx, control, settings.MinIODefaults != "off"); err != nil {
-			return err
-		}
+	if err := storeMinIODefaults(ctx, control, settings.MinIODefaults != "off"); err != nil {
+		return err
 	}
 	return collection.Set(ctx, docstore.On(control), feature.CompatCORSKey, new([]byte("*")))
 }
@@ -108,7 +99,7 @@ func storeMinIODefaults(ctx context.Context, control feature.Control, on bool) (
 
 // Module returns the compatibility mode feature.
 func (m *Mode) Module(env feature.Env) feature.Module {
-	module := feature.Module{Name: "compat", Requires: upgrade.CompatMode, Collections: docstore.Catalog{collection, defaults}}
+	module := feature.Module{Name: "compat", Collections: docstore.Catalog{collection, defaults}}
 	if m != nil && m.settings.Role != config.GatewayRole {
 		module.Jobs = []feature.Job{m.run, func(ctx context.Context) { expireUploads(ctx, env) }}
 	}
@@ -137,7 +128,7 @@ func (m *Mode) stored() string {
 // sync stores the pending mode, and updates the drives.
 func (m *Mode) sync(ctx context.Context) {
 	err := m.store(ctx)
-	if err == nil && m.pendingDefaults != "" && m.control.State().Supports(upgrade.MinIODefaults) {
+	if err == nil && m.pendingDefaults != "" {
 		ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 		defer cancel()
 		if err = storeMinIODefaults(ctx, m.control, m.pendingDefaults == "on"); err == nil {
@@ -156,7 +147,7 @@ func (m *Mode) sync(ctx context.Context) {
 }
 
 func (m *Mode) store(ctx context.Context) error {
-	if m.pending == "" || !m.control.State().Supports(upgrade.CompatMode) {
+	if m.pending == "" {
 		return nil
 	}
 	if was := m.stored(); was != m.pending {

@@ -30,7 +30,6 @@ import (
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/wallclock"
 )
 
@@ -60,7 +59,7 @@ func Module(c Config) feature.Module {
 	leads := func() bool { return c.Control.Leads() && c.Declared() != nil }
 	s.runner = feature.NewRunner(leads, func() <-chan struct{} { return c.Control.Changed() }, s.plan)
 	m := feature.Module{
-		Name: "import", Requires: upgrade.Import, Collections: docstore.Catalog{jobs, records, extraKeys},
+		Name: "import", Collections: docstore.Catalog{jobs, records, extraKeys},
 		Routes: []admin.Route{
 			// Reports the progress of all imports. Poll it, because the other routes do not wait.
 			admin.Get("imports", "admin:ListImports", s.status),

@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -149,9 +148,6 @@ func (r *settingsRun) updateClosed(complete bool) error {
 		return nil
 	case value == "":
 		return r.Objects.SetBucketConfig(r.ctx, *b, bucket.ClosedDocument, nil)
-	case !r.Control.State().Supports(upgrade.ClosedBuckets):
-		return errs.E(op, errs.Precondition, "no objects are copied while a protective setting is missing, because "+
-			errs.Public(upgrade.ClosedBuckets.NotFinalized(op, errs.Precondition)))
 	}
 	return r.Objects.SetBucketConfig(r.ctx, *b, bucket.ClosedDocument, []byte(value))
 }

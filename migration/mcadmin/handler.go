@@ -183,9 +183,6 @@ func (h *Handler) route(r *http.Request) (route, error) {
 		}
 		return x, kind.Errorf("Ostraka does not support this call of MinIO's admin API. With --compat minio, it supports " +
 			"mc admin user, group, policy, accesskey and info, and mc quota. For other tasks, use `ostraka admin` or `aws iam`.")
-	case !h.Features.Supports(upgrade.MinIOIdentities): // The mode cannot be stored yet, even if the flag is set.
-		return x, notImplemented.Errorf("Ostraka supports this call of MinIO's admin API only with --compat minio, and only after " +
-			"the cluster upgrade is finalized. Upgrade all nodes, then run `ostraka admin cluster finalize`.")
 	case !h.MinIOMode():
 		return x, notImplemented.Errorf("Ostraka supports this call of MinIO's admin API only with --compat minio. " +
 			"Start the server with that flag, or use `ostraka admin` or `aws iam`.")

@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -66,7 +65,7 @@ func (r *Result) add(step docstore.Step) {
 // backup. An older version could, for example, delete objects that a restored bucket protects with
 // Object Lock.
 func (b *Backup) Fits(to *cluster.State) error {
-	if to.Supports(upgrade.Documents) && to.Version >= b.State.Version {
+	if to.Version >= b.State.Version {
 		return nil
 	}
 	return errs.E("backup.Restore", errs.Precondition, "the cluster is not finalized: once all nodes are upgraded, run `ostraka admin cluster finalize`")
