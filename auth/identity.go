@@ -59,7 +59,7 @@ type Session struct {
 	// the session. Unlike By, it can belong to another user than the session does.
 	Origin *Origin `json:",omitempty"`
 	// Generation, if not 0, is one more than the revocation counter of the user or role when the
-	// session was issued. It requires cluster version 6.
+	// session was issued.
 	Generation uint64 `json:",omitempty"`
 }
 

@@ -143,13 +143,6 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 	if r.gone = s.Refresh(ctx); r.gone != nil {
 		return r.report, r.gone
 	}
-	if !s.Features.Supports(upgrade.Documents) {
-		return r.report, errs.E(
-			"declare.Apply",
-			errs.Precondition,
-			"the cluster is not finalized, and nodes on an older version cannot read users and policies; upgrade all nodes, then run `ostraka admin cluster finalize`",
-		)
-	}
 	if o.DryRun {
 		r.Store = s.Draft()
 	}

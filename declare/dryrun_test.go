@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // try applies a file and allows changes to fail.
@@ -56,11 +55,6 @@ func TestDryRunFailsWhereTheRealRunFails(t *testing.T) {
 		if done := w.try(file, Options{Remove: remove}); done.Failed == 0 || lines(dry) != lines(done) {
 			t.Errorf("%s: the dry run reported\n%sand the real run, which must fail, reported\n%s", name, lines(dry), lines(done))
 		}
-	}
-	w := newWorld(t)
-	w.Features = upgrade.At(0)
-	if _, err := w.Apply(t.Context(), &State{}, Options{DryRun: true}); err == nil {
-		t.Error("a dry run succeeded on a cluster that is not finalized")
 	}
 }
 

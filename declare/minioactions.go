@@ -70,10 +70,16 @@ func s3Names(names string) (actions []string) {
 	return actions
 }
 
+// recentActions are the actions that translations have never spelled out, because MinIO lacks them.
+const recentActions = "GetBucketDefaultStorageClass PutBucketDefaultStorageClass GetIncompleteUpload"
+
 // spelledActions returns the S3 actions that a translation may put in place of a wildcard. It omits
-// those from cluster version 6 on, which MinIO lacks. A cluster rejects them until it is finalized.
+// recentActions, and the actions that a cluster rejects until it is finalized.
 func spelledActions() []string {
-	return slices.DeleteFunc(policy.S3Actions(), func(name string) bool { return policy.ActionVersion(name) >= 6 })
+	recent := s3Names(recentActions)
+	return slices.DeleteFunc(policy.S3Actions(), func(name string) bool {
+		return slices.Contains(recent, name) || policy.ActionVersion(name) > 0
+	})
 }
 
 // expand returns the S3 actions that l covers, except for the excluded ones. It keeps each pattern

@@ -126,7 +126,7 @@ func (s *Store) syncMinIO(ctx context.Context, src MinIOSource, dryRun bool, res
 	case err != nil:
 		return nil, err
 	}
-	if err := cmp.Or(s.Refresh(ctx), s.checkMinIOIdentities()); err != nil {
+	if err := s.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	in := &liveImport{Store: s, account: s.People.Operator().ID, path: "/minio/" + cleanName(strings.ToLower(cmp.Or(src.Host, endpoint.Host)), 256) + "/"}

@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // fakeMinIO is a server that gives the same response to every request.
@@ -165,38 +164,6 @@ func TestALongPolicyIsImported(t *testing.T) {
 	w.importFrom(newFakeMinIO(t, map[string]string{"policies.json": `{"p":` + policyText(statements...) + "}",
 		"users.json": `{"ann":{"secretKey":"secret-of-ann"}}`, "user_mappings.json": `{"ann":{"policy":"p"}}`}), false)
 	w.checkKeys("after the import", map[string]bool{"ann s3:GetObjectVersion bucket-149/k": true, "ann s3:GetObject bucket-150/k": false})
-}
-
-func TestServiceAccountsWaitForFinalization(t *testing.T) {
-	w := newWorld(t)
-	w.Features = upgrade.At(2).Supports
-	state := parsed(t, []byte("users: {ann: {keys: {KEY: {secret: 'env:BUILD_SECRET', service-account: {}}}}, bob: {disabled: true}}"))
-	r, err := w.Apply(t.Context(), state, Options{Secrets: SecretsIn(w.env)})
-	if err != nil || r.Failed != 2 || strings.Count(lines(r), "finalize") < 2 || w.People.KeyAccount("KEY") != "" {
-		t.Errorf("got %v and\n%s", err, lines(r))
-	}
-}
-
-// Release 0.5.0 accepted this policy, because it ignores an unknown action in an Allow.
-func TestAServiceAccountWithANewActionCanBeDeactivatedBeforeFinalization(t *testing.T) {
-	state := func(key, attributes string) string {
-		const policy = `{Version: "2012-10-17", Statement: [{Effect: Allow, Action: "s3:GetIncompleteUpload", Resource: "*"}]}`
-		return "users: {ann: {keys: {" + key + ": {secret: 'env:BUILD_SECRET', " + attributes +
-			"service-account: {policy: " + policy + "}}}}}"
-	}
-	w := newWorld(t)
-	w.apply(state("KEY", ""), Options{})
-	w.Features = upgrade.At(5).Supports
-
-	w.apply(state("KEY", "inactive: true, "), Options{})
-	if _, _, active := w.People.Secret(t.Context(), auth.KeyClaim{AccessKeyID: "KEY"}); active {
-		t.Error("the key is still active")
-	}
-
-	r, err := w.Apply(t.Context(), parsed(t, []byte(state("NEW", ""))), Options{Secrets: SecretsIn(w.env)})
-	if err != nil || r.Failed != 1 || !strings.Contains(lines(r), "finalize") || w.People.KeyAccount("NEW") != "" {
-		t.Errorf("a new key: got %v and\n%s", err, lines(r))
-	}
 }
 
 func TestADeletedServiceAccountIsDeniedEvenIfItsIdentityIsCached(t *testing.T) {

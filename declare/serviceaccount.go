@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -62,14 +61,6 @@ func (w writer) disabled(disabled *bool) {
 	}
 }
 
-// checkMinIOIdentities returns an error until all nodes enforce the attributes of this file.
-func (s *Store) checkMinIOIdentities() error {
-	if s.Features.Supports(upgrade.MinIOIdentities) {
-		return nil
-	}
-	return upgrade.MinIOIdentities.NotFinalized("declare", errs.Precondition)
-}
-
 // setDisabled changes the status of a user or group to disabled, if the file declares that status.
 // Callers disable before they change permissions and enable afterwards.
 func (r *run) setDisabled(h holder, want *bool, is, disabled bool) {
@@ -82,12 +73,10 @@ func (r *run) setDisabled(h holder, want *bool, is, disabled bool) {
 	}
 	change := map[bool]string{true: "disable", false: "enable"}[disabled]
 	r.do(h.line, h.thing, change, func() error {
-		err := r.checkMinIOIdentities()
-		switch {
-		case err != nil:
-		case h.kind == "Group":
+		var err error
+		if h.kind == "Group" {
 			_, err = r.People.Groups.Change(r.ctx, h.is.ID, h.name, func(g *iam.Group) error { g.Disabled = disabled; return nil })
-		default:
+		} else {
 			_, err = r.People.Users.Change(r.ctx, h.is.ID, h.name, func(u *iam.User) error { u.Disabled = disabled; return nil })
 		}
 		return err
@@ -102,11 +91,10 @@ func (r *run) serviceAccount(p place, thing, user string, k Key, have []iam.Acce
 	if i >= 0 {
 		stored = have[i].Service
 	}
-	err := r.checkMinIOIdentities()
+	var err error
 	switch {
 	case user == "":
 		err = errs.E("declare", errs.Invalid, "a service account must belong to a user")
-	case err != nil:
 	case stored != nil && meaning(stored.Policy) == meaning(k.Service.Policy):
 		// An earlier release may have accepted the policy, and the key must remain revocable.
 		err = k.Service.Check()

@@ -18,8 +18,8 @@ type action struct {
 	// has no resource policies for other resource types.
 	bucket, object bool
 	// requires is the feature that the cluster must support before a policy can name the action,
-	// because an older node cannot parse such a policy. It is nil only for the actions from before
-	// cluster version 3.
+	// because an older node cannot parse such a policy. It is nil if all supported cluster versions
+	// have the action.
 	requires *upgrade.Feature
 }
 
@@ -27,7 +27,7 @@ func adminAction(name string, requires *upgrade.Feature) action {
 	return action{name: "admin:" + name, requires: requires}
 }
 
-// version returns the cluster version that added a, or 0 if a is from before cluster version 3.
+// version returns the cluster version that a requires, or 0 if all supported versions have it.
 func (a *action) version() uint64 {
 	if a.requires == nil {
 		return 0
@@ -45,13 +45,13 @@ func (a *action) appliesTo(itself, objects bool) bool {
 // unreleased cluster version.
 var ownActions = []action{
 	// These two actions are MinIO's extensions for listening to changes.
-	{name: "s3:ListenBucketNotification", bucket: true, requires: upgrade.NewActions},
-	{name: "s3:ListenNotification", requires: upgrade.NewActions},
+	{name: "s3:ListenBucketNotification", bucket: true},
+	{name: "s3:ListenNotification"},
 
 	// The AWS SDK documents these actions, but the source of data.go does not list them yet.
-	{name: "s3:GetBucketDefaultStorageClass", bucket: true, requires: upgrade.StorageClassActions},
-	{name: "s3:PutBucketDefaultStorageClass", bucket: true, requires: upgrade.StorageClassActions},
-	{name: "s3:GetIncompleteUpload", object: true, requires: upgrade.StorageClassActions},
+	{name: "s3:GetBucketDefaultStorageClass", bucket: true},
+	{name: "s3:PutBucketDefaultStorageClass", bucket: true},
+	{name: "s3:GetIncompleteUpload", object: true},
 
 	adminAction("GetInfo", nil),
 	adminAction("GetStatus", nil),
@@ -72,36 +72,36 @@ var ownActions = []action{
 	adminAction("ReopenDrive", nil),
 	adminAction("GiveUpDrives", nil),
 
-	adminAction("TraceRequests", upgrade.NewActions),
-	adminAction("GetTop", upgrade.NewActions),
+	adminAction("TraceRequests", nil),
+	adminAction("GetTop", nil),
 
-	adminAction("GetIceberg", upgrade.Iceberg),
-	adminAction("SetIceberg", upgrade.Iceberg),
+	adminAction("GetIceberg", nil),
+	adminAction("SetIceberg", nil),
 
-	adminAction("ListPausedBuckets", upgrade.PausedBuckets),
-	adminAction("ResumeBuckets", upgrade.PausedBuckets),
+	adminAction("ListPausedBuckets", nil),
+	adminAction("ResumeBuckets", nil),
 
-	adminAction("GetClock", upgrade.ClockSafety),
-	adminAction("SetBackLockTime", upgrade.ClockSafety),
-	adminAction("AdmitFutureReplicas", upgrade.ClockSafety),
+	adminAction("GetClock", nil),
+	adminAction("SetBackLockTime", nil),
+	adminAction("AdmitFutureReplicas", nil),
 
-	adminAction("GetUndoWindows", upgrade.UndoWindow),
-	adminAction("SetUndoWindow", upgrade.UndoWindow),
+	adminAction("GetUndoWindows", nil),
+	adminAction("SetUndoWindow", nil),
 
-	adminAction("GetReplication", upgrade.NewActions),
-	adminAction("SetReplication", upgrade.NewActions),
-	adminAction("GrantRemote", upgrade.NewActions),
+	adminAction("GetReplication", nil),
+	adminAction("SetReplication", nil),
+	adminAction("GrantRemote", nil),
 
 	adminAction("ListNodes", nil),
 	adminAction("SetNodeZone", nil),
 	adminAction("ReadmitNode", nil),
 	adminAction("RemoveNode", nil),
-	adminAction("ReserveNode", upgrade.NewActions),
+	adminAction("ReserveNode", nil),
 
-	adminAction("ListLost", upgrade.LostPartitions),
-	adminAction("AcceptLoss", upgrade.LostPartitions),
-	adminAction("ReleaseLoss", upgrade.LostPartitions),
-	adminAction("WriteOffLoss", upgrade.WriteOffs),
+	adminAction("ListLost", nil),
+	adminAction("AcceptLoss", nil),
+	adminAction("ReleaseLoss", nil),
+	adminAction("WriteOffLoss", nil),
 
 	adminAction("GetLayout", nil),
 	adminAction("PlanLayout", nil),
@@ -113,15 +113,15 @@ var ownActions = []action{
 	adminAction("RemoveNotificationTarget", nil),
 	adminAction("TestNotificationTarget", nil),
 
-	adminAction("ListRemotes", upgrade.NewActions),
-	adminAction("SetRemote", upgrade.NewActions),
-	adminAction("RemoveRemote", upgrade.NewActions),
-	adminAction("ListImports", upgrade.NewActions),
-	adminAction("CheckImport", upgrade.NewActions),
-	adminAction("StartImport", upgrade.NewActions),
-	adminAction("FinishImport", upgrade.NewActions),
-	adminAction("CancelImport", upgrade.NewActions),
-	adminAction("CompareBuckets", upgrade.NewActions),
+	adminAction("ListRemotes", nil),
+	adminAction("SetRemote", nil),
+	adminAction("RemoveRemote", nil),
+	adminAction("ListImports", nil),
+	adminAction("CheckImport", nil),
+	adminAction("StartImport", nil),
+	adminAction("FinishImport", nil),
+	adminAction("CancelImport", nil),
+	adminAction("CompareBuckets", nil),
 
 	adminAction("GetHealing", nil),
 	adminAction("StartCheck", nil),
@@ -275,8 +275,8 @@ func NeedsExplicitAllow(action string) bool {
 	return known && replicaActionSet.has(i)
 }
 
-// ActionVersion returns the cluster version that added the named action. It returns 0 if the action
-// is from before cluster version 3, or does not exist.
+// ActionVersion returns the cluster version that the named action requires. It returns 0 if all
+// supported versions have the action, or if it does not exist.
 func ActionVersion(name string) uint64 {
 	i, known := actionByName[name]
 	if !known {

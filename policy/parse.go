@@ -79,9 +79,8 @@ type Requirement struct {
 	Feature *upgrade.Feature // the feature from which all nodes accept the element
 }
 
-// Requirements returns the elements that match only actions of a cluster version from 3 on. In a
-// bucket policy, only the actions that apply to the statement's resources count. Do not modify the
-// result.
+// Requirements returns the elements that match only actions that require a feature. In a bucket
+// policy, only the actions that apply to the statement's resources count. Do not modify the result.
 func (p *Policy) Requirements() []Requirement { return p.requirements }
 
 // String returns the policy's original text.

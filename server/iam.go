@@ -33,7 +33,7 @@ func (d iamDocuments) PutDocument(ctx context.Context, x cluster.Document) (clus
 
 // openIAM opens the IAM store.
 func (s *stack) openIAM(cfg *config.Server, log *slog.Logger) {
-	c := iam.Config{Documents: iamDocuments{s.control}, Operator: s.operatorAccount(), Features: s.supports, Logger: log}
+	c := iam.Config{Documents: iamDocuments{s.control}, Operator: s.operatorAccount(), Logger: log}
 	if cfg.Role != config.GatewayRole {
 		c.Keyring, c.KeySince, c.RootSecrets = s.keys.MasterKeys, s.keys.Master.Since, s.keys.RootSecrets
 	}

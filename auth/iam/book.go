@@ -227,7 +227,7 @@ func (b *Book[T]) changed(ctx context.Context, from Snapshot, account, id string
 	if err != nil {
 		return nil, err
 	}
-	if err := applyChange(b.s, next, f); err != nil {
+	if err := applyChange(next, f); err != nil {
 		return nil, err
 	}
 	return put(ctx, b.s, b.entities(account), id, revision, next)

@@ -49,7 +49,7 @@ type AccessKey struct {
 	Created  time.Time `json:"created"`
 	// Service is set if the key is a service account.
 	Service *ServiceAccount `json:"service,omitempty"`
-	// Reactivations is counted by Store.SetKeyStatus, from cluster version 5.
+	// Reactivations is counted by Store.SetKeyStatus.
 	Reactivations uint32 `json:"reactivations,omitempty"`
 }
 
@@ -65,7 +65,7 @@ type User struct {
 	Disabled bool `json:"disabled,omitempty"`
 	// ValidAfter revokes temporary credentials that were issued before this time.
 	ValidAfter time.Time `json:"valid_after,omitzero"`
-	// Revocations rises whenever they are revoked, from cluster version 6. See revocation.go.
+	// Revocations rises whenever they are revoked. See revocation.go.
 	Revocations uint64 `json:"revocations,omitempty"`
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file handles access keys with externally chosen IDs and secrets: those imported from another
@@ -133,7 +132,7 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 // SetKeyStatus changes the status in a key's entry, which the caller must then store. A reactivation
 // is counted, so that the sessions and jobs that the deactivation ended stay revoked.
 func (s *Store) SetKeyStatus(k *AccessKey, inactive bool) {
-	if k.Inactive && !inactive && s.config.Features.Supports(upgrade.KeyReactivation) {
+	if k.Inactive && !inactive {
 		k.Reactivations++
 	}
 	k.Inactive = inactive

@@ -9,15 +9,14 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file revokes sessions and bearer tokens without relying on clocks.
 //
 //   - An account's tokens carry its epoch, which is compared for equality.
-//   - From cluster version 6, the tokens of a user or role carry its generation, which is one more
-//     than its revocation counter. A token without a generation is judged by its time, and ends when
-//     the counter first rises.
+//   - The tokens of a user or role carry its generation, which is one more than its revocation
+//     counter. A token from before cluster version 6 has none. It is judged by its time, and ends
+//     when the counter first rises.
 
 // maxIssueLead is how far in the future a token may have been issued. It equals the clock
 // difference that signatures allow.
@@ -45,7 +44,7 @@ func (r *Role) revocationFields() (*time.Time, *uint64) { return &r.ValidAfter, 
 
 // applyChange calls change on an entity. Whatever that does, it undoes no revocation, and a later
 // ValidAfter also revokes the tokens that have a generation.
-func applyChange[T any](s *Store, entity *T, change func(*T) error) error {
+func applyChange[T any](entity *T, change func(*T) error) error {
 	holder, ok := any(entity).(revocable)
 	if !ok {
 		return change(entity)
@@ -58,7 +57,7 @@ func applyChange[T any](s *Store, entity *T, change func(*T) error) error {
 	validAfter, count := holder.revocationFields()
 	*validAfter = later(*validAfter, was.validAfter)
 	*count = max(*count, was.count)
-	if *count == was.count && validAfter.After(was.validAfter) && s.config.Features.Supports(upgrade.ClockSafety) {
+	if *count == was.count && validAfter.After(was.validAfter) {
 		*count = nextCount(was.count)
 	}
 	return nil
@@ -99,10 +98,7 @@ func (s *Store) revocationsOf(account, id string) revocations {
 
 // Generation returns auth.Session.Generation for a new session of a user or role that has the given
 // revocation counter. Take that counter from the document that has authorized the request.
-func (s *Store) Generation(revocations uint64) uint64 {
-	if !s.config.Features.Supports(upgrade.ClockSafety) {
-		return 0
-	}
+func Generation(revocations uint64) uint64 {
 	return revocations + 1
 }
 
@@ -112,7 +108,7 @@ func (s *Store) currentGeneration(account, id string) uint64 {
 	if id == "" {
 		return 0
 	}
-	return s.Generation(s.revocationsOf(account, id).count)
+	return Generation(s.revocationsOf(account, id).count)
 }
 
 // isFromFuture reports whether a fast clock has issued a token. It would otherwise outlive its
@@ -136,35 +132,25 @@ func (a *Account) startEpoch(now time.Time) {
 // EndSessionsOf revokes all existing temporary credentials of a user or role. Exactly one of user
 // and role must be set.
 func (s *Store) EndSessionsOf(ctx context.Context, account, user, role string) error {
-	counted := false
 	revoke := func(entity revocable) error {
 		validAfter, count := entity.revocationFields()
 		*validAfter = later(*validAfter, s.now().UTC())
-		counted = s.config.Features.Supports(upgrade.ClockSafety)
-		if counted {
-			*count = nextCount(*count)
-		}
+		*count = nextCount(*count)
 		return nil
 	}
-	write := func() (err error) {
-		if user != "" {
-			_, err = s.Users.Change(ctx, account, user, func(u *User) error { return revoke(u) })
-		} else {
-			_, err = s.Roles.Change(ctx, account, role, func(r *Role) error { return revoke(r) })
-		}
-		return err
-	}
 
-	if err := write(); err != nil || counted || !s.config.Features.Supports(upgrade.ClockSafety) {
+	if user != "" {
+		_, err := s.Users.Change(ctx, account, user, func(u *User) error { return revoke(u) })
 		return err
 	}
-	return write() // The cluster was finalized concurrently, so tokens with a generation may exist.
+	_, err := s.Roles.Change(ctx, account, role, func(r *Role) error { return revoke(r) })
+	return err
 }
 
 // BindToEpoch records the current epoch of the account in id, for RevokedSince. Call it on the copy
-// of an identity that is stored with a job. It does nothing before cluster version 6.
+// of an identity that is stored with a job.
 func (s *Store) BindToEpoch(id *auth.Identity) {
-	if a, err := s.Canonical(id.AccountID); err == nil && s.config.Features.Supports(upgrade.ClockSafety) {
+	if a, err := s.Canonical(id.AccountID); err == nil {
 		id.AccountEpoch = new(a.epoch())
 	}
 }

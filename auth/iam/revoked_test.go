@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/crypt"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -41,28 +40,25 @@ func TestRevokedSince(t *testing.T) {
 }
 
 func TestDeactivatingAKeyEndsItsSessionsPermanently(t *testing.T) {
-	for _, version := range []uint64{4, upgrade.Version} {
-		ctx, s := t.Context(), iamtest.New(new(clustertest.Documents), iam.Config{Features: upgrade.At(version)})
-		u := must(s.Users.Create(ctx, iamtest.Operator, newUser("ann")))
-		give := func(inactive bool) error {
-			return s.GiveKey(ctx, iamtest.Operator, u.ID, "annskey", "a long secret", inactive)
+	ctx, s := t.Context(), iamtest.New(new(clustertest.Documents), iam.Config{})
+	u := must(s.Users.Create(ctx, iamtest.Operator, newUser("ann")))
+	give := func(inactive bool) error {
+		return s.GiveKey(ctx, iamtest.Operator, u.ID, "annskey", "a long secret", inactive)
+	}
+	flip := func(inactive bool) error { return s.SwitchKey(ctx, iamtest.Operator, u.ID, "annskey", inactive) }
+	works := func(c iam.Credentials) bool {
+		_, _, ok := s.Secret(ctx, auth.KeyClaim{AccessKeyID: c.AccessKeyID, SessionToken: c.SessionToken})
+		return ok
+	}
+	for _, setStatus := range []func(bool) error{give, flip} {
+		err := setStatus(false)
+		_, id, _ := s.Secret(ctx, auth.KeyClaim{AccessKeyID: "annskey"})
+		session := must(s.NewSession(iamtest.Operator, u.ID, auth.Session{Type: policy.User, By: "annskey", Origin: id.Origin}, time.Hour))
+		if err := errors.Join(err, setStatus(false)); err != nil || !works(session) {
+			t.Fatalf("a session of the active key does not work (%v)", err)
 		}
-		flip := func(inactive bool) error { return s.SwitchKey(ctx, iamtest.Operator, u.ID, "annskey", inactive) }
-		works := func(c iam.Credentials) bool {
-			_, _, ok := s.Secret(ctx, auth.KeyClaim{AccessKeyID: c.AccessKeyID, SessionToken: c.SessionToken})
-			return ok
-		}
-		for _, setStatus := range []func(bool) error{give, flip} {
-			err := setStatus(false)
-			_, id, _ := s.Secret(ctx, auth.KeyClaim{AccessKeyID: "annskey"})
-			session := must(s.NewSession(iamtest.Operator, u.ID, auth.Session{Type: policy.User, By: "annskey", Origin: id.Origin}, time.Hour))
-			if err := errors.Join(err, setStatus(false)); err != nil || !works(session) {
-				t.Fatalf("version %d: a session of the active key does not work (%v)", version, err)
-			}
-			// Nodes of version 4 would issue sessions without the count, so it stays zero until finalization.
-			if err := errors.Join(setStatus(true), setStatus(false)); err != nil || works(session) != (version == 4) {
-				t.Errorf("version %d: after a reactivation (%v), the old session works: %v", version, err, works(session))
-			}
+		if err := errors.Join(setStatus(true), setStatus(false)); err != nil || works(session) {
+			t.Errorf("after a reactivation (%v), the old session works: %v", err, works(session))
 		}
 	}
 }

@@ -25,7 +25,7 @@ type keySecret struct {
 	User    string `json:"user,omitempty"` // unique ID, or "" for the root user
 	Sealed  []byte `json:"secret"`
 	// Set is the time at which a chosen secret was set, in Unix milliseconds. It is 0 for a generated key,
-	// whose secret never changes. Cluster version 3 and earlier ignore and omit it.
+	// whose secret never changes. Cluster version 3 and earlier omitted it.
 	Set int64 `json:"set,omitempty"`
 }
 

@@ -14,9 +14,6 @@ import (
 // ServiceAccount contains the attributes of an access key that behaves like a service account on
 // MinIO. The key acts as its user, so it follows every change to the user's permissions and status.
 // It cannot create sessions with STS, which would escape its policy and its expiry time.
-//
-// Nodes of cluster version 2 would ignore these attributes. Check upgrade.MinIOIdentities before
-// storing a service account.
 type ServiceAccount struct {
 	Name        string `json:"name,omitempty"`
 	Description string `json:"description,omitempty"`

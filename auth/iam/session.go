@@ -92,11 +92,6 @@ const maxSessions = 4096
 // claimsOf returns the claims in a request's session token.
 func (s *Store) claimsOf(k auth.KeyClaim) (*claims, error) {
 	ring, err := s.keyring()
-	if errs.Is(err, errs.Precondition) {
-		// The token may be valid: this node may not have learned yet that the cluster upgrade was
-		// finalized.
-		return nil, errs.As("iam", errs.Unavailable, err)
-	}
 	if err != nil {
 		return nil, err
 	}

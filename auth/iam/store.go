@@ -7,7 +7,6 @@ import (
 
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -28,10 +27,8 @@ type Config struct {
 	// was passed to KeyOrigin, and the time at which the secret was last set. If it is nil, sessions are
 	// not bound to the operator's root keys.
 	RootSecrets func(accessKeyID string) (secrets []string, set int64)
-	// Features reports what the cluster supports. If nil, it supports everything.
-	Features upgrade.Gate
-	Now      func() time.Time // defaults to time.Now
-	Logger   *slog.Logger     // if nil, logs are discarded
+	Now         func() time.Time // defaults to time.Now
+	Logger      *slog.Logger     // if nil, logs are discarded
 }
 
 // Store contains all accounts and their entities. It is safe for concurrent use and starts no

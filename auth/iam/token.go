@@ -61,7 +61,7 @@ type sealedSession struct {
 	Audience   string               `json:"d,omitempty"`
 	Login      string               `json:"l,omitempty"`
 	By         string               `json:"w,omitempty"`
-	Origin     *auth.Origin         `json:"r,omitempty"` // ignored by cluster version 3 and earlier
+	Origin     *auth.Origin         `json:"r,omitempty"`
 	Generation uint64               `json:"c,omitempty"`
 }
 

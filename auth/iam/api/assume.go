@@ -92,7 +92,7 @@ func (a *assumption) session(x *auth.Session, asked *int, inline *string, manage
 	if err := a.limits(a.account, inline, managed, x); err != nil {
 		return nil, nil, nil, err
 	}
-	x.Generation = a.store().Generation(a.role.Revocations) // A revocation since the trust policy was read counts.
+	x.Generation = iam.Generation(a.role.Revocations) // A revocation since the trust policy was read counts.
 	made, packed, err := a.credentials(a.account, a.role.ID, *x, life)
 	if err != nil {
 		return nil, nil, nil, err

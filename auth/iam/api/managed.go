@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -153,7 +152,7 @@ func formatVersion(p owned, v *iam.Version) *iamapi.PolicyVersion {
 func (c *call) addVersion(m *iam.Managed, text string, setDefault bool) (*iam.Version, error) {
 	text = c.accountsByID(c.account(), text)
 	kind := policy.Managed
-	if c.h.longPolicies && c.h.Features.Supports(upgrade.MinIOIdentities) {
+	if c.h.longPolicies {
 		kind = policy.Long
 	}
 	if _, err := c.parsePolicy(kind, text); err != nil {

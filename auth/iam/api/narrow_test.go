@@ -5,9 +5,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 func (s *shop) identityOf(k auth.Credentials) *auth.Identity {
@@ -72,13 +70,5 @@ func TestBearerTokensHaveOneAudienceAndExpire(t *testing.T) {
 	s.now = s.now.Add(time.Second)
 	if s.must(s.store.EndSessionsOf(t.Context(), id.Account, "ann", "")); valid("one", token) {
 		t.Error("the token has survived the revocation of its user's sessions")
-	}
-}
-
-func TestIcebergActionsWaitForFinalization(t *testing.T) {
-	for version, code := range map[uint64]string{3: "MalformedPolicyDocument", 4: ""} {
-		s := newShop(t, func(c *api.Config) { c.Features = upgrade.At(version).Supports })
-		got := s.ask(s.user("ann", allow(`"*"`, "*")), "iam", "CreatePolicy", "PolicyName", "p", "PolicyDocument", allow(`"admin:SetIceberg"`, "*"))
-		s.want("naming admin:SetIceberg", got.code, code)
 	}
 }

@@ -87,7 +87,7 @@ func getSessionTokenByPassword(c *call, q *getSessionTokenByPasswordRequest) (*g
 		changed.service, changed.name = iamService.Name, "ChangePassword"
 		c.h.audit(c.ctx, &changed, http.StatusOK, nil, nil)
 	}
-	x := auth.Session{Type: policy.User, By: u.Login.SignedIn(), Generation: c.store().Generation(u.Revocations)}
+	x := auth.Session{Type: policy.User, By: u.Login.SignedIn(), Generation: iam.Generation(u.Revocations)}
 	made, _, err := c.credentials(account, u.ID, x, c.life(q.DurationSeconds, hour))
 	if err != nil {
 		return nil, err

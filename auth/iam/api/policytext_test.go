@@ -4,16 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/auth/iam"
-	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
-func TestUnknownActionsAreAcceptedInAnAllowAfterFinalize(t *testing.T) {
-	version := uint64(2)
-	s := newShop(t, func(c *api.Config) { c.Features = func(f *upgrade.Feature) bool { return f.SupportedAt(version) } })
+func TestUnknownActionsAreAcceptedInAnAllow(t *testing.T) {
+	s := newShop(t)
 	root, ann := s.root(iamtest.Operator), s.user("ann", "")
 	role := s.role("r", here, `"sts:AssumeRole"`, `{}`, allow(`"s3:*"`, "*"))
 	bob := s.user("bob", allow(`"*"`, "*"))
@@ -35,18 +31,8 @@ func TestUnknownActionsAreAcceptedInAnAllowAfterFinalize(t *testing.T) {
 		return all
 	}
 	text := allow(`["s3:GetObject","s3:HeadBucket","s3:CopyObject","s3:Head*","s4:PutObject"]`, "*")
-	for _, a := range send(text) {
-		if message := a.values["Message"]; a.code != "MalformedPolicyDocument" || !strings.Contains(message, "cluster finalize") {
-			t.Errorf("before finalize: got %q %q", a.code, message)
-		}
-	}
-	validate := func() string {
-		return s.ask(root, "iam", "GetContextKeysForCustomPolicy", "PolicyInputList.member.1", text).code
-	}
-	s.want("validating it before finalize", validate(), "InvalidInput")
-
-	version = 3
-	s.want("validating it after finalize", validate(), "")
+	validated := s.ask(root, "iam", "GetContextKeysForCustomPolicy", "PolicyInputList.member.1", text)
+	s.want("validating it", validated.code, "")
 	for _, bad := range []string{
 		strings.Replace(text, "Allow", "Deny", 1), strings.Replace(text, "Action", "NotAction", 1), allow(`"HeadBucket"`, "*"), allow(`"s3:Get Object"`, "*"),
 	} {
@@ -56,7 +42,7 @@ func TestUnknownActionsAreAcceptedInAnAllowAfterFinalize(t *testing.T) {
 	}
 	all := send(text)
 	for _, a := range all {
-		s.want("after finalize: "+a.values["Message"], a.code, "")
+		s.want("storing it: "+a.values["Message"], a.code, "")
 	}
 	s.want("attaching it", s.ask(root, "iam", "AttachUserPolicy", "UserName", "ann", "PolicyArn", managed).code, "")
 	s.want("a user's real action", s.may(ann, "s3:GetObject", "b/k"), "")
@@ -74,19 +60,6 @@ func TestUnknownActionsAreAcceptedInAnAllowAfterFinalize(t *testing.T) {
 	} {
 		if _, err := policy.ParseLenient(kind, `{"Statement":{"Effect":"Allow","Principal":"*",`+statement+`}}`); err == nil {
 			t.Errorf("a %s policy accepts an unknown action", kind)
-		}
-	}
-}
-
-func TestVersion6ActionsAreAcceptedAfterFinalize(t *testing.T) {
-	text := allow(`"s3:GetBucketDefaultStorageClass"`, "*")
-	for version, code := range map[uint64]string{5: "MalformedPolicyDocument", 6: ""} {
-		features := upgrade.At(version).Supports
-		s := newShop(t, func(c *api.Config) { c.Features = features })
-		a := s.ask(s.root(iamtest.Operator), "iam", "CreatePolicy", "PolicyName", "p", "PolicyDocument", text)
-		s.want("a managed policy", a.code, code)
-		if err := (&iam.ServiceAccount{Policy: text}).CheckForCluster(features); (err == nil) != (code == "") {
-			t.Errorf("a service account at version %d: got %v", version, err)
 		}
 	}
 }

@@ -11,24 +11,22 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/cluster/docstore"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// revokingShop is a shop with the user ann and the role r, whose cluster version the test sets.
+// revokingShop is a shop with the user ann and the role r.
 type revokingShop struct {
 	*shop
 	docs    *clustertest.Documents
-	version uint64
 	start   time.Time
 	ann     auth.Credentials
 	roleARN string
 }
 
-func newRevokingShop(t *testing.T, version uint64) *revokingShop {
-	s := &revokingShop{shop: newShop(t), docs: new(clustertest.Documents), version: version}
+func newRevokingShop(t *testing.T) *revokingShop {
+	s := &revokingShop{shop: newShop(t), docs: new(clustertest.Documents)}
 	s.start = s.now
 	clock := func() time.Time { return s.now }
-	s.store = iamtest.New(s.docs, iam.Config{Now: clock, Features: func(f *upgrade.Feature) bool { return f.SupportedAt(s.version) }})
+	s.store = iamtest.New(s.docs, iam.Config{Now: clock})
 	s.verifier = auth.NewVerifier(auth.Config{SessionKeys: s.store, AnyRegion: true, Now: clock})
 	s.api = api.New(api.Config{Store: s.store, Verifier: s.verifier, Decider: s.store, Refresh: s.docs.Refresh, Now: clock})
 	s.ann = s.user("ann", allow(`"*"`, "*"))
@@ -123,7 +121,7 @@ func (s *revokingShop) rollBack(backup []cluster.Document) {
 }
 
 func TestRevocationAfterALostControlPlaneRevivesNoSession(t *testing.T) {
-	s := newRevokingShop(t, upgrade.Version)
+	s := newRevokingShop(t)
 	older := s.backUp()
 	s.revoke(0)
 	revoked := s.issue(0)
@@ -140,7 +138,7 @@ func TestRevocationAfterALostControlPlaneRevivesNoSession(t *testing.T) {
 }
 
 func TestRevocationDependsOnNoClock(t *testing.T) {
-	s := newRevokingShop(t, upgrade.Version)
+	s := newRevokingShop(t)
 	ahead := s.issue(10 * time.Minute)
 	s.expect("issued ten minutes ahead", ahead, true)
 	s.expect("issued sixteen minutes ahead", s.issue(16*time.Minute), false)
@@ -152,24 +150,8 @@ func TestRevocationDependsOnNoClock(t *testing.T) {
 	s.expect("issued after a revocation with a fast clock", s.issue(0), true)
 }
 
-func TestTokensWithoutACounterAreRevokedByTime(t *testing.T) {
-	s := newRevokingShop(t, 5)
-	earlier, ahead := s.issue(-time.Minute), s.issue(10*time.Minute)
-	s.revoke(0)
-	s.revoke(-time.Hour)
-	s.expect("after a second revocation with a slow clock", earlier, false)
-	if u, err := s.store.Users.Get(iamtest.Operator, "ann"); err != nil || u.Revocations != 0 {
-		t.Errorf("before the upgrade is finalized, the user is %+v, want no counter: %v", u, err)
-	}
-
-	s.version = 6
-	s.expect("after the upgrade is finalized", ahead, true)
-	s.revoke(0)
-	s.expect("after the first counted revocation", ahead, false)
-}
-
 func TestRevocationsSurviveChangesAndRestores(t *testing.T) {
-	s := newRevokingShop(t, upgrade.Version)
+	s := newRevokingShop(t)
 	backup := s.backUp()
 	revoked := s.issue(time.Minute)
 	s.revoke(0)
@@ -194,7 +176,7 @@ func TestRevocationsSurviveChangesAndRestores(t *testing.T) {
 }
 
 func TestSessionHasTheGenerationThatAuthorizedIt(t *testing.T) {
-	s := newRevokingShop(t, upgrade.Version)
+	s := newRevokingShop(t)
 	id := s.identityOf(s.session(s.ann, "AssumeRole", "RoleArn", s.roleARN, "RoleSessionName", "job"))
 	s.revoke(0)
 	made, err := s.store.NewSession(iamtest.Operator, id.UniqueID, *id.Session, time.Hour)
@@ -205,7 +187,7 @@ func TestSessionHasTheGenerationThatAuthorizedIt(t *testing.T) {
 }
 
 func TestRevocationOfAJobDependsOnNoClock(t *testing.T) {
-	s := newRevokingShop(t, upgrade.Version)
+	s := newRevokingShop(t)
 	endAll := func(ahead time.Duration) {
 		s.now = s.start.Add(ahead)
 		s.must(s.store.EndSessions(t.Context(), iamtest.Operator))

@@ -5,7 +5,6 @@ import (
 	"github.com/ostraka/ostraka/auth/awsquery/iamapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // noSuch converts a NotFound error to AWS's NoSuchEntity error.
@@ -145,8 +144,6 @@ func setUserDisabled(c *call, q *iamapi.UpdateUserRequest) error {
 			return iamapi.InvalidInput.Errorf("Disabled cannot be combined with NewUserName or NewPath.")
 		case *q.Disabled && u.ID == c.id.UniqueID:
 			return iamapi.InvalidInput.Errorf("You cannot disable your own user.")
-		case !c.h.Features.Supports(upgrade.MinIOIdentities):
-			return iamapi.InvalidInput.Errorf("Users can be disabled only after `ostraka admin cluster finalize`.")
 		}
 		u.Disabled = *q.Disabled
 		return nil
