@@ -31,7 +31,7 @@ type Replication struct {
 	// empty. See Config.WithStagedReplication.
 	Staged *Replication `json:"staged,omitempty"`
 	// WriteHold identifies a request that has stopped the bucket's writes, so that a mirror can send
-	// its last changes before Staged is set. Both fields require upgrade.MirrorVersioning.
+	// its last changes before Staged is set.
 	WriteHold string `json:"write_hold,omitempty"`
 }
 

@@ -62,11 +62,6 @@ func (c *Config) WithReplication(next *Replication) []byte {
 	return is.Encode()
 }
 
-// NeedsVersion4 reports whether a rule has an option that a node of cluster version 3 would ignore.
-func (r *Replication) NeedsVersion4() bool {
-	return slices.ContainsFunc(r.Rules, func(o ReplicationRule) bool { return o.Replicas != "" || o.DropTags || o.UnversionedDestination })
-}
-
 // Validate checks that the rules suit a bucket with the versioning state v. Its errors have the kind
 // errs.Invalid.
 func (r *Replication) Validate(v Versioning) error {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -285,9 +284,7 @@ func (h *Handler) putBucketVersioning(c *call) (*response, error) {
 	if err := h.Store.SetVersioning(c.ctx, c.info, v); err != nil {
 		return nil, err
 	}
-	// Until the cluster's version supports configuration documents, the request succeeds but the
-	// MfaDelete setting is not stored, so GetBucketVersioning omits it.
-	if mfaDisabled && h.Features.Supports(upgrade.Documents) {
+	if mfaDisabled {
 		return &response{}, c.configure(bucket.MFADeleteDocument, []byte("Disabled"))
 	}
 	return &response{}, nil

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file handles inventory configurations. Package inventory generates the reports.
@@ -41,7 +40,7 @@ func (h *Handler) putBucketInventory(c *call) (*response, error) {
 		case len(all) >= bucket.MaxInventories:
 			return nil, fail("TooManyConfigurations", "")
 		default:
-			next.AWSLayout = h.Features.Supports(upgrade.InventoryLayout)
+			next.AWSLayout = true
 		}
 		return is.WithInventory(next), nil
 	})

@@ -3,11 +3,9 @@ package s3api
 import (
 	"context"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 func inventoryDoc(id, inner string) string {
@@ -107,11 +105,9 @@ func TestConcurrentChangesToOneConfigurationAreAllStored(t *testing.T) {
 	}
 }
 
-func TestOnlyNewInventoriesOfAFinalizedClusterGetTheAWSLayout(t *testing.T) {
-	var finalized atomic.Bool
-	w := newWorld(t, func(c *Config) {
-		c.Features = func(f *upgrade.Feature) bool { return finalized.Load() || f.SupportedAt(2) }
-	})
+// Configurations from before cluster version 3 have another layout.
+func TestOnlyNewInventoriesGetTheAWSLayout(t *testing.T) {
+	w := newWorld(t)
 	w.want(200, "PUT", "/bucket", "")
 	put := func(id string) {
 		w.want(204, "PUT", "/bucket?inventory&id="+id, inventoryDoc(id, "<Destination><S3BucketDestination>"+
@@ -119,11 +115,23 @@ func TestOnlyNewInventoriesOfAFinalizedClusterGetTheAWSLayout(t *testing.T) {
 			"<Schedule><Frequency>Daily</Frequency></Schedule><IncludedObjectVersions>All</IncludedObjectVersions>"))
 	}
 	put("old")
-	finalized.Store(true)
+	b, err := w.store.HeadBucket(t.Context(), "bucket")
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = w.store.ChangeBucketConfig(t.Context(), b, bucket.InventoryDocument, func(is *bucket.Config) ([]byte, error) {
+		old := is.Inventories()[0]
+		old.AWSLayout = false
+		return is.WithInventory(old), nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	put("old")
 	put("new")
 	put("new")
-	b, err := w.store.HeadBucket(t.Context(), "bucket")
+	b, err = w.store.HeadBucket(t.Context(), "bucket")
 	if all := b.Config.Inventories(); err != nil || len(all) != 2 || !all[0].AWSLayout || all[1].AWSLayout {
 		t.Errorf("got %+v, %v; want the AWS layout for the new configuration only", all, err)
 	}

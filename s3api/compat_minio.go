@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/checksum"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -29,7 +28,7 @@ const maxMinIOPutSize = 5 << 40
 
 // maxPutSize returns the size limit of the request's body.
 func (c *call) maxPutSize() int64 {
-	if c.op.name == "PutObject" && c.h.minioMode() && (c.h.Features == nil || c.h.Features(upgrade.MinIODefaults)) {
+	if c.op.name == "PutObject" && c.h.minioMode() {
 		return maxMinIOPutSize
 	}
 	return object.MaxPutSize

@@ -395,9 +395,6 @@ func (c *call) explainObject(of *object.Failure) *failure {
 		}
 	case object.ErrPastRetention:
 		f.message = errPastLock
-		if !of.LockTime.IsZero() {
-			f.message += " The cluster's Object Lock clock reads " + of.LockTime.UTC().Format(time.RFC3339) + "."
-		}
 	case object.ErrLocked:
 		f.message = c.lockMessage(of)
 	case object.ErrNotModified:

@@ -8,7 +8,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 func TestErrorsNameTheExceededLimit(t *testing.T) {
@@ -55,20 +54,6 @@ func TestReplacingAPartTooOftenIsNotRetryable(t *testing.T) {
 	}
 	if a := w.want(400, "PUT", part, "x"); !strings.Contains(a.body, "at most 256 times") {
 		t.Error(a.body)
-	}
-}
-
-func TestEncryptionBeforeFinalizeIsNotRetryable(t *testing.T) {
-	w := encrypting(t)
-	w.handler.Features = upgrade.At(0)
-	w.want(200, "PUT", "/bkt", "")
-	for _, algorithm := range []string{"AES256", "aws:kms"} {
-		for target, method := range map[string]string{"/bkt/k": "PUT", "/bkt/k?uploads": "POST"} {
-			a := w.want(501, method, target, "", "X-Amz-Server-Side-Encryption", algorithm)
-			if !strings.Contains(a.body, "cluster finalize") {
-				t.Errorf("%s with %s: %s", target, algorithm, a.body)
-			}
-		}
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/live"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -145,16 +144,6 @@ func TestListenParametersAreValidated(t *testing.T) {
 	w.wantCode(404, "NoSuchBucket", "GET", "/missing?"+events, "")
 	if a := w.doAs(otherKey, "GET", "/bucket?"+events, ""); a.StatusCode != 403 {
 		t.Errorf("another account gets %d, want 403", a.StatusCode)
-	}
-}
-
-func TestBucketPolicyMayNameListeningOnlyAfterFinalize(t *testing.T) {
-	w := newWorld(t, func(c *Config) { c.Features = func(f *upgrade.Feature) bool { return f != upgrade.NewActions } })
-	w.want(200, "PUT", "/bucket", "")
-	const policy = `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":"*","Action":"s3:ListenBucketNotification",` +
-		`"Resource":"arn:aws:s3:::bucket"}}`
-	if a := w.do("PUT", "/bucket?policy", policy); a.code() != "MalformedPolicy" || !strings.Contains(a.body, "finalize") {
-		t.Errorf("got %d %s, want an error that mentions finalizing", a.StatusCode, a.body)
 	}
 }
 

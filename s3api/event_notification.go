@@ -9,8 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -248,12 +246,8 @@ func (c *call) validateTargets(n *bucket.Notification) error {
 	}
 	region := c.h.regionOf(&c.info)
 	for i := range n.Rules {
-		switch t, _ := bucket.ParseTarget(n.Rules[i].Target); {
-		case n.Rules[i].IsMinIO(): // MinIO ignores the region.
-			if !c.h.Features.Supports(upgrade.BrokerTargets) {
-				return upgrade.BrokerTargets.NotFinalized("s3api.putBucketNotification", errs.Unsupported)
-			}
-		case t.Region != region:
+		target, _ := bucket.ParseTarget(n.Rules[i].Target)
+		if !n.Rules[i].IsMinIO() && target.Region != region { // MinIO ignores the region.
 			return fail("InvalidArgument", "The notification destination service region is not valid for the bucket location constraint")
 		}
 	}

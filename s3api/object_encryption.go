@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/checksum"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
@@ -209,9 +208,6 @@ func (c *call) compression() []object.Transform {
 func (c *call) encryption(s *sse.Settings, key *customerKey) ([]object.Transform, error) {
 	if c.h.Encryption == nil {
 		return nil, fail("NotImplemented", "This endpoint does not support server-side encryption.")
-	}
-	if !c.h.Features.Supports(upgrade.Encryption) { // Check before the keys, which may not exist yet.
-		return nil, upgrade.Encryption.NotFinalized("s3api.encrypt", errs.Unsupported)
 	}
 	steps, err := c.codec().ForWrite(c.ctx, &c.info, c.key, s, key.key())
 	if err != nil {
@@ -432,11 +428,6 @@ func explainKMS(err error, keyID string) error {
 // requests accept it with any account.
 func (c *call) keyARN(id string) string {
 	if strings.HasPrefix(id, "arn:") {
-		return id
-	}
-	// Until the cluster supports KMSPrecedence, a KMS key that is listed as an alias can be found
-	// only by that alias, so an ARN would not resolve.
-	if strings.HasPrefix(id, "alias/") && !c.h.Features.Supports(upgrade.KMSPrecedence) {
 		return id
 	}
 	account := ""

@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/origin"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object/sse"
 )
 
@@ -349,15 +348,13 @@ func TestABucketsDefaultEncryption(t *testing.T) {
 }
 
 // Some clients copy an object with the key ID that the server returned for the source.
-func TestReturnedKeyAliasIsAcceptedBeforeFinalize(t *testing.T) {
+func TestReturnedKeyAliasIsAccepted(t *testing.T) {
 	w := encrypting(t)
-	w.handler.Features = upgrade.At(2)
 	w.want(200, "PUT", "/bkt", "")
 	id := w.want(200, "PUT", "/bkt/a", "x", sseHeader, "aws:kms", sseKey, "alias/named").Header.Get(sseKey)
 	w.want(200, "PUT", "/bkt/b", "", "x-amz-copy-source", "/bkt/a", sseHeader, "aws:kms", sseKey, id)
 
-	w.handler.Features = nil
 	if got := w.want(200, "HEAD", "/bkt/b", "").Header.Get(sseKey); got != testKeyARN+"named" {
-		t.Errorf("after finalizing, the key ID is %q, want its ARN", got)
+		t.Errorf("the key ID is %q, want its ARN", got)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
 
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -204,18 +203,6 @@ func TestNewerOperationsThroughTheSDK(t *testing.T) {
 	w.want(200, "GET", "/bucket/k?part=1", "") // Without an upload ID, this is the client's own parameter.
 	w.wantCode(400, "InvalidArgument", "PUT", "/bucket?notification", "<NotificationConfiguration><QueueConfiguration>"+
 		"<Queue>arn:aws:sqs:us-east-1:111111111111:q</Queue><Event>s3:MultipartUpload:*</Event></QueueConfiguration></NotificationConfiguration>")
-}
-
-func TestBucketPolicyMayNameVersion6ActionsOnlyAfterFinalize(t *testing.T) {
-	for version, status := range map[uint64]int{5: 400, 6: 204} {
-		w := newWorld(t, func(c *Config) { c.Features = upgrade.At(version).Supports })
-		w.want(200, "PUT", "/bucket", "")
-		a := w.want(status, "PUT", "/bucket?policy",
-			policyDoc(`"Effect":"Deny","Principal":"*","Action":"s3:PutBucketDefaultStorageClass","Resource":"arn:aws:s3:::bucket"`))
-		if status == 400 && !strings.Contains(a.body, "finalize") {
-			t.Errorf("got %s, want an error that mentions finalizing", a.body)
-		}
-	}
 }
 
 func TestOperationsWithoutHandlerReturnNotImplemented(t *testing.T) {

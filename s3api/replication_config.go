@@ -18,7 +18,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/policy"
 )
@@ -137,9 +136,6 @@ func (x *xmlBuf) copyElement(e *element) {
 
 func (h *Handler) deleteBucketReplication(c *call) (*response, error) {
 	done := &response{status: http.StatusNoContent}
-	if !h.Features.Supports(upgrade.Replication) {
-		return done, nil // No bucket has rules yet.
-	}
 	// The context has no charge, so that an account that is over its limits can remove its rules.
 	return done, h.Store.ChangeBucketConfig(c.ctx, c.info, bucket.ReplicationDocument, func(is *bucket.Config) ([]byte, error) {
 		return is.WithReplication(nil), nil
@@ -149,9 +145,6 @@ func (h *Handler) deleteBucketReplication(c *call) (*response, error) {
 func (h *Handler) putBucketReplication(c *call) (*response, error) {
 	if h.Replication == nil {
 		return nil, fail("NotImplemented", "This endpoint does not support replication.")
-	}
-	if !h.Features.Supports(upgrade.Replication) {
-		return nil, upgrade.Replication.NotFinalized("s3api.putBucketReplication", errs.Unsupported)
 	}
 	doc, err := c.readRules()
 	if err != nil {
@@ -170,9 +163,6 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 		}
 		if err := r.Validate(c.info.Versioning); err != nil {
 			return nil, fail("InvalidRequest", errs.Public(err))
-		}
-		if r.NeedsVersion4() && !h.Features.Supports(upgrade.ReplicationChecks) {
-			return nil, upgrade.ReplicationChecks.NotFinalized("s3api.putBucketReplication", errs.Unsupported)
 		}
 		destinations, err := c.authorizeRules(r)
 		if err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // grantedRemote accepts the remote dr, where the bucket "missing" does not exist.
@@ -177,21 +176,6 @@ func TestReplicationRequiresPermissionToReadTheObjects(t *testing.T) {
 	w.want(200, "PUT", "/bucket", "")
 	w.wantCode(403, "AccessDenied", "PUT", "/bucket?replication", replicationDoc(simpleRule))
 	w.want(200, "PUT", "/bucket?replication", replicationDoc(changedRule("<Filter>", "<Filter><Prefix>public/</Prefix>")))
-}
-
-func TestReplicationWaitsForFinalize(t *testing.T) {
-	w := newWorld(t, withGrantedRemote, func(c *Config) { c.Features = upgrade.At(2) })
-	w.want(200, "PUT", "/bucket", "")
-	w.wantCode(501, "NotImplemented", "PUT", "/bucket?replication", replicationDoc(simpleRule))
-	w.want(204, "DELETE", "/bucket?replication", "")
-}
-
-// FuzzReplicationConfiguration checks that the response of a GET parses to the rules that were stored.
-func TestNewReplicationOptionsWaitForFinalize(t *testing.T) {
-	w := newWorld(t, withGrantedRemote, func(c *Config) { c.Features = upgrade.At(3) })
-	w.want(200, "PUT", "/bucket", "")
-	w.want(200, "PUT", "/bucket?replication", replicationDoc(simpleRule+"<Replicas/><DropTags>false</DropTags>"))
-	w.want(501, "PUT", "/bucket?replication", replicationDoc(simpleRule+"<DropTags>true</DropTags>"))
 }
 
 func FuzzReplicationConfiguration(f *testing.F) {

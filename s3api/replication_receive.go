@@ -11,8 +11,6 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/checksum"
-	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -91,8 +89,6 @@ func (c *call) checkReplicaRequest() error {
 		return fail("AccessDenied", "Replication requests must have an Authorization header with Signature Version 4.")
 	case version != ReplicaProtocol:
 		return fail("NotImplemented", "This version of the replication protocol is not implemented.").with("Header", replicaSelector)
-	case !c.h.Features.Supports(upgrade.Replication):
-		return upgrade.Replication.NotFinalized("s3api.replica", errs.Unsupported)
 	case c.info.Config.ReservesIcebergPrefix():
 		return fail(object.ErrWarehouse.Name(), object.ErrWarehouse.Error()+".")
 	case c.r.Header.Get("If-Match") != "" || c.r.Header.Get("If-None-Match") != "":

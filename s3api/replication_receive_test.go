@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/policy"
 )
@@ -182,9 +181,6 @@ func TestReplicaRequestsMustBeSignedAndSupported(t *testing.T) {
 		}
 	}
 	w.want(501, "PUT", "/bucket/k", "1", append(slices.Clone(headers), ReplicaProtocolHeader, "2")...)
-	w.handler.Features = upgrade.At(2)
-	w.want(501, "PUT", "/bucket/k", "1", headers...)
-	w.want(501, "GET", "/bucket?versioning", "", headers[:2]...)
 	w.want(404, "HEAD", "/bucket/k", "")
 }
 
