@@ -41,9 +41,6 @@ type ServeOptions struct {
 	// Budget, if set, limits the shards that other nodes have open, the buffers of their reads, the
 	// pages of their scans, and the widened windows of their writes.
 	Budget *budget.Budget
-	// IgnoreHints makes the server ignore the optional fields Early and Distant of shard requests, as
-	// 0.6.0 does. Simulations of mixed clusters set it.
-	IgnoreHints bool
 }
 
 // foreground lists the methods that serve client requests.
@@ -227,7 +224,7 @@ func (s *server) createShard(ctx context.Context, from rpc.Peer, open []byte, st
 		return err
 	}
 
-	mayWiden := m.Distant && !s.o.IgnoreHints
+	mayWiden := m.Distant
 	window := receiveWindow{stream: st, budget: s.o.Budget, owner: budgetOwner(ctx, from), since: time.Now()}
 	defer window.release()
 	for left := m.Spec.FileSize; left > 0; {
@@ -433,7 +430,7 @@ func (s *server) readShard(ctx context.Context, from rpc.Peer, b []byte) ([]byte
 	defer s.o.Load.begin(ctx, mReadShard, s.o.Now)()
 	h := handle{from.Node, m.Handle}
 	t := s.table(h)
-	os := t.acquireSource(ctx, h, m.Early && !s.o.IgnoreHints)
+	os := t.acquireSource(ctx, h, m.Early)
 	if os == nil {
 		return nil, nil, errs.E(op, errs.Unavailable, "the shard is no longer open")
 	}

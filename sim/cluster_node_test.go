@@ -66,10 +66,6 @@ type machine struct {
 
 func (m *machine) now() time.Time { return time.Now().Add(time.Duration(m.skew.Load())) }
 
-// servesLikePreviousRelease reports whether the machine serves shards as 0.6.0 does. That holds for
-// every second machine in every third seed.
-func (m *machine) servesLikePreviousRelease() bool { return m.w.seed%3 == 1 && m.num%2 == 1 }
-
 // member holds the cluster-specific state of a process.
 type member struct {
 	s       *server
@@ -211,7 +207,7 @@ func (s *server) enlist(m *machine) {
 		return s.engine.AnswerUsage(ctx)
 	})
 	served := gateway{m.links, s.set.Set}
-	node.Serve(mux, served.Shards, node.ServeOptions{IgnoreHints: m.servesLikePreviousRelease()})
+	node.Serve(mux, served.Shards, node.ServeOptions{})
 	x.peers = rpc.NewPeers(x.dialRPC, rpc.ClientConfig{Self: self, Logger: m.w.log, Observe: x.observe})
 	x.rpc = rpc.NewServer(rpc.ServerConfig{Mux: mux, Self: self, Logger: m.w.log, Allow: m.w.grid.countCall, Revision: x.revision, Peers: x.peers})
 	x.nodes = &engine.Nodes{Self: id, Drives: s.set, Fleet: node.NewFleet(node.FleetConfig{Self: id, Local: served, Client: x.peers.Client}), View: x.view,
