@@ -211,8 +211,7 @@ var undoFormat = fields.Format{Op: "bucket.decodeUndoWindow", Malformed: errs.Co
 
 // Document returns the stored form of the window, or nil if it is not enabled. Its numbered fields
 // are Days (1), Since (2), ChangeAt (3), NextDays (4), Strict (5), EndsStrict (6), CompleteFrom (7),
-// PreviousDays (8), SinceLag (9) and ChangeLag (10). Zero values are omitted. The fields from 5 on need
-// cluster version 7.
+// PreviousDays (8), SinceLag (9) and ChangeLag (10). Zero values are omitted.
 func (w UndoWindow) Document() []byte {
 	if !w.IsEnabled() {
 		return nil

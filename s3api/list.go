@@ -77,8 +77,7 @@ func (h *Handler) listObjects(c *call) (*response, error) {
 	x.elem("Name", c.listedName())
 	x.key("Prefix", params.prefix, params.encode)
 	x.key("Marker", marker, params.encode)
-	// AWS sends NextMarker only with a delimiter. MinIO always does, and release 0.7.0 has promised it
-	// for views.
+	// AWS sends NextMarker only with a delimiter. MinIO always does, and so do views.
 	if page.Truncated && (params.delimiter != "" || c.view != nil || h.minioMode()) {
 		x.key("NextMarker", page.Next, params.encode)
 	}

@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// trafficJob names the row that holds the traffic history while the server is stopped. Releases
-	// up to 0.5.0 ignore the row.
+	// trafficJob names the row that holds the traffic history while the server is stopped.
 	trafficJob = "traffic"
 	// trafficCopies is the number of drives that store the row. A drive is often replaced during a restart.
 	trafficCopies = 2

@@ -20,8 +20,7 @@ var unrestrictedPolicy = sync.OnceValues(func() (*policy.Policy, error) { return
 // those that the given policies deny. The policies must consist of Deny statements, and must deny IAM
 // and STS. The credentials expire after life, and end when the caller's do.
 //
-// This is the only kind of session that a service account can have. It requires cluster version 4,
-// because earlier versions would not apply the service account's policy.
+// This is the only kind of session that a service account can have.
 func (s *Store) NewNarrowedSession(id *auth.Identity, denials []string, life time.Duration) (Credentials, error) {
 	a, err := s.Canonical(id.AccountID)
 	if err != nil {

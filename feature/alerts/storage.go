@@ -16,7 +16,7 @@ import (
 	"github.com/ostraka/ostraka/internal/retry"
 )
 
-// These job rows are stored on each node's drives. Releases up to 0.6.0 ignore them.
+// These job rows are stored on each node's drives.
 const (
 	stateRow = "findings" // the byte stateFormat, followed by a state as gzipped JSON
 	runsRow  = "runs"     // the number of consecutive runs without a shutdown, in decimal

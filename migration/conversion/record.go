@@ -40,7 +40,7 @@ type record struct {
 	// known to belong to this volume.
 	Emptied []string `json:"emptied,omitempty"`
 
-	// Releases up to 0.5.0 ignore and drop the following fields.
+	// Records of 0.5.0 and earlier lack the following fields.
 
 	// Step increases with each change of the record.
 	Step uint64 `json:"step,omitempty"`

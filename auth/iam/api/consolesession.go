@@ -26,8 +26,7 @@ type (
 
 const (
 	consoleSessionLife = 4 * time.Hour
-	// consoleAudience marks a console session in Session.Audience. Earlier releases ignore the
-	// audience of a session without a provider, and treat it like one from GetSessionToken.
+	// consoleAudience marks a console session in Session.Audience.
 	consoleAudience = "console"
 )
 
