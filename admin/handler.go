@@ -80,6 +80,7 @@ type Config struct {
 	Verifier  Verifier
 	// Decider authorizes the admin: actions that the routes require.
 	Decider  auth.Decider
+	Policies Policies // provides the policies and account settings that buckets/mine describes
 	Declarer Declarer // If nil, as on a gateway, the declared state routes are disabled.
 	// Owner is the canonical ID of the operator's account.
 	Owner    string

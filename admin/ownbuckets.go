@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // UsableBuckets is the response of GET /-/admin/v1/buckets/mine.
@@ -30,6 +32,20 @@ type UsableBucket struct {
 	// StrictUndoWindow is true if the bucket keeps its delete markers, so that undeleting needs a copy.
 	StrictUndoWindow bool `json:"strict_undo_window,omitempty"`
 	UndoWindowDays   int  `json:"undo_window_days,omitempty"` // the length of the undo window, strict or not
+	// Access is "public" if the bucket's policy or ACL lets the public make some request, "object_acls"
+	// if only an object's own ACL can do that, and otherwise "private". It is omitted for a shared bucket.
+	Access string `json:"access,omitempty"`
+	// AccountBlocksPublicPolicy is true if the account's Block Public Access settings reject or
+	// restrict a public policy. It is omitted for a shared bucket.
+	AccountBlocksPublicPolicy bool `json:"account_blocks_public_policy,omitempty"`
+	// Folders lists the folders that the caller may list, if it may not list the top of the bucket.
+	Folders []string `json:"folders,omitempty"`
+}
+
+// Policies provides the policies of identities, and the access settings of accounts.
+type Policies interface {
+	auth.Accounts
+	Principal(id *auth.Identity) (*policy.Principal, error)
 }
 
 // serveUsableBuckets lists the buckets that the caller can use. It accepts any valid signature. It
@@ -47,6 +63,12 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 		writeError(w, err)
 		return
 	}
+	principal, err := h.Policies.Principal(&signed.Identity)
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+
 	from := h.Proxies.Client(r)
 	keys := auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}
 	usable := []UsableBucket{}
@@ -56,12 +78,34 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if auth.CanUseBucket(r.Context(), h.Decider, &signed.Identity, keys, &b) {
-			usable = append(usable, UsableBucket{Bucket: b.Name, Created: b.Created, Shared: shared,
-				ReadOnly: b.Config.ImportedFrom() != "", Closed: b.Config.Closed(),
-				Paused: !shared && b.Config.Paused() != "", Warehouse: b.Config.IsWarehouse(),
-				StrictUndoWindow: b.Config.UndoWindow().Strict, UndoWindowDays: int(b.Config.UndoWindow().Days)})
+			described := h.describeUsableBucket(&b, shared)
+			described.Folders = auth.ListableFolders(r.Context(), h.Decider, &signed.Identity, principal, keys, &b)
+			usable = append(usable, described)
 		}
 	}
 	slices.SortFunc(usable, func(a, b UsableBucket) int { return strings.Compare(a.Bucket, b.Bucket) })
 	writeJSON(w, http.StatusOK, UsableBuckets{usable})
+}
+
+// describeUsableBucket returns the facts about a bucket that do not depend on the caller's policies.
+func (h *Handler) describeUsableBucket(b *bucket.Bucket, shared bool) UsableBucket {
+	described := UsableBucket{
+		Bucket:           b.Name,
+		Created:          b.Created,
+		Shared:           shared,
+		ReadOnly:         b.Config.ImportedFrom() != "",
+		Closed:           b.Config.Closed(),
+		Warehouse:        b.Config.IsWarehouse(),
+		StrictUndoWindow: b.Config.UndoWindow().Strict,
+		UndoWindowDays:   int(b.Config.UndoWindow().Days),
+	}
+	if shared {
+		return described
+	}
+
+	block := h.Policies.PublicAccessBlock(b.Owner)
+	described.Paused = b.Config.Paused() != ""
+	described.Access = string(auth.ExposureOf(b, h.Policies))
+	described.AccountBlocksPublicPolicy = block.BlockPublicPolicy || block.RestrictPublicBuckets
+	return described
 }

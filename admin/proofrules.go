@@ -95,7 +95,7 @@ func harmlessRoutes() []string {
 		// `ostraka admin keys replace`.
 		`keys/rotate accounts/create accounts/key accounts/close accounts/open accounts/remove
 		accounts/end-sessions accounts/limits/set quotas/set rate-limits/set compression/set notify/put
-		notify/remove remotes/set remotes/remove remotes/grant remotes/revoke`,
+		notify/remove remotes/set remotes/set-keys remotes/remove remotes/grant remotes/revoke`,
 
 		// This route deletes only MinIO's own files, after their objects have been converted.
 		`imports/delete-minio-files`,

@@ -57,6 +57,14 @@ type RemoteRequest struct {
 	Addressing string `json:"addressing,omitempty"` // "auto" (the default), "path" or "virtual"
 }
 
+// RemoteKeysRequest is the body of POST remotes/set-keys.
+type RemoteKeysRequest struct {
+	Name         string `json:"name"`
+	AccessKey    string `json:"access_key"`
+	SecretKey    string `json:"secret_key"`
+	SessionToken string `json:"session_token,omitempty"`
+}
+
 // RemoteName is the body of POST remotes/remove and POST remotes/test.
 type RemoteName struct {
 	Name string `json:"name"`

@@ -35,7 +35,7 @@ func TestGatewayHandlesEveryAdminRoute(t *testing.T) {
 	}
 	// These routes must stay secret, so the list is independent of their declarations.
 	unseen := strings.Fields(`keys/rotate cluster/rotate master-keys/export master-keys/import accounts/create accounts/key
-		state/apply backup restore notify/put remotes/set`)
+		state/apply backup restore notify/put remotes/set remotes/set-keys`)
 	for _, x := range node.admin.Routes() {
 		wantStatus, want := send(node, x)
 		switch {

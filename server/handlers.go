@@ -199,6 +199,7 @@ func prepareAdmin(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, sa
 		Backlog:        backlog,
 		Verifier:       adminVerifier,
 		Decider:        s.iam,
+		Policies:       s.iam,
 		Owner:          s.account(),
 		Ready:          status.ready,
 		NoLeader:       status.noLeader,

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"encoding/json"
+	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -36,6 +38,33 @@ func TestStoredRemoteIsTested(t *testing.T) {
 	if got := s.admin(412, "root", "remotes/test", admin.RemoteName{Name: "dr"}); !strings.Contains(got, "InvalidAccessKeyId") {
 		t.Errorf("the response %s does not contain the remote's error", got)
 	}
+}
+
+func TestNewKeysKeepTheOtherSettingsOfARemote(t *testing.T) {
+	remote := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = w.Write([]byte("<Error><Code>AccessDenied</Code></Error>"))
+	}))
+	defer remote.Close()
+	s := replicationSite{opened(t, func(c *config.Server) {
+		c.RootAccessKey = accessKeyOf("root")
+		c.RootSecretKey = siteSecret
+	}, t.TempDir()), t}
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: remote.Certificate().Raw})
+	s.admin(200, "root", "remotes/set", admin.RemoteRequest{
+		Name: "dr", URL: remote.URL, Region: "moon", CA: string(ca), AccessKey: "old", SecretKey: "secret",
+	})
+
+	got := s.admin(200, "root", "remotes/set-keys", admin.RemoteKeysRequest{Name: "dr", AccessKey: "new", SecretKey: "other"})
+	var list admin.RemoteList
+	if err := json.Unmarshal([]byte(got), &list); err != nil {
+		t.Fatal(err)
+	}
+	if r := list.Remotes[0]; r.AccessKey != "new" || r.Region != "moon" || !r.HasCA {
+		t.Errorf("got %+v, want the new key with the previous region and CA", r)
+	}
+
+	s.admin(404, "root", "remotes/set-keys", admin.RemoteKeysRequest{Name: "other", AccessKey: "new", SecretKey: "other"})
 }
 
 func TestDenialByARemoteDoesNotBlameTheCaller(t *testing.T) {

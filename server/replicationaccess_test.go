@@ -60,7 +60,7 @@ func (s replicationSite) want(status int, user, method, target, body string) str
 	r.RequestURI = target
 	keys := auth.Credentials{AccessKeyID: accessKeyOf(user), Secret: siteSecret}
 	region := "us-east-1"
-	if strings.HasSuffix(target, "remotes/set") {
+	if strings.Contains(target, "remotes/set") {
 		region = "ostraka-secrets"
 	}
 	mustSucceed(s.t, auth.SignRequest(r, keys, region, "s3", auth.HashPayload([]byte(body)), time.Now()))

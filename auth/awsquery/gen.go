@@ -59,12 +59,14 @@ var expressions = map[string]string{
 // "app" or "ann@example.net".
 const accessKeyIDLimit = "Min: 3, Max: 128, Pattern: `[\\u0021-\\u007E]+`"
 
-// extensions adds fields that AWS does not have, by structure name. They describe service accounts
-// and disabled identities. AWS's SDKs ignore unknown elements of a response.
+// extensions adds fields that AWS does not have, by structure name. They describe service accounts,
+// disabled identities, suspended keys and the age of passwords.
+// AWS's SDKs ignore unknown elements of a response.
 var extensions = map[string]string{
-	"AccessKeyMetadata": "ServiceAccount *ServiceAccount",
+	"AccessKeyMetadata": "ServiceAccount *ServiceAccount\nSuspended *bool",
 	"Group":             "Disabled *bool",
 	"GroupDetail":       "Disabled *bool",
+	"LoginProfile":      "PasswordChangeDate *time.Time",
 	"UpdateUserRequest": "Disabled *bool",
 	"User":              "Disabled *bool",
 	"UserDetail":        "Disabled *bool",

@@ -85,6 +85,12 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 		}
 		return r.list(req)
 	}
+	setKeys := func(req *http.Request, q *admin.RemoteKeysRequest) (*admin.RemoteList, error) {
+		if err := r.setKeys(req.Context(), q, guard); err != nil {
+			return nil, err
+		}
+		return r.list(req)
+	}
 	remove := func(req *http.Request, q *admin.RemoteName) (*admin.RemoteList, error) {
 		if err := r.remove(req.Context(), q.Name, guard); err != nil {
 			return nil, err
@@ -113,6 +119,9 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 			// Creates or replaces a remote. Fails with 412 if it is unreachable or rejects the credentials,
 			// or if its URL changes while an import or a replication rule uses it.
 			admin.Post("remotes/set", "admin:SetRemote", set).WithSecrets(),
+			// Replaces the credentials of a remote, and keeps its other settings. Fails with 412 if the
+			// remote is unreachable or rejects the new credentials.
+			admin.Post("remotes/set-keys", "admin:SetRemote", setKeys).WithSecrets(),
 			// Connects to a remote with its stored settings, and changes nothing. Fails with 412 if the
 			// remote is unreachable or rejects the credentials.
 			admin.Post("remotes/test", "admin:SetRemote", test),
@@ -206,6 +215,30 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 		return err
 	}
 	return Grants{Env: r.env}.move(ctx, q.Name, current.URL, next.URL)
+}
+
+// setKeys replaces only the credentials of a remote. A client cannot do that with Set, because it
+// cannot read the remote's CA certificates and proxy password.
+func (r *Remotes) setKeys(ctx context.Context, q *admin.RemoteKeysRequest, guard Guard) error {
+	if err := r.env.Control.Refresh(ctx); err != nil {
+		return err
+	}
+	current, err := r.config(q.Name)
+	if err != nil {
+		return err
+	}
+
+	return r.Set(ctx, &admin.RemoteRequest{
+		Name:         q.Name,
+		URL:          current.URL,
+		Region:       current.Region,
+		AccessKey:    q.AccessKey,
+		SecretKey:    q.SecretKey,
+		SessionToken: q.SessionToken,
+		CA:           current.CA,
+		Proxy:        current.Proxy,
+		Addressing:   current.Addressing,
+	}, guard)
 }
 
 // test repeats the check of Set for a stored remote.

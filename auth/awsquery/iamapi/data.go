@@ -220,6 +220,7 @@ type (
 		Status         *string `aws:"statusType"`
 		CreateDate     *time.Time
 		ServiceAccount *ServiceAccount
+		Suspended      *bool
 	}
 	AddClientIDToOpenIDConnectProviderRequest struct {
 		OpenIDConnectProviderArn string `aws:"arnType,required"`
@@ -809,6 +810,7 @@ type (
 		UserName              string    `aws:"userNameType,required"`
 		CreateDate            time.Time `aws:",required"`
 		PasswordResetRequired bool
+		PasswordChangeDate    *time.Time
 	}
 	MFADevice struct {
 		UserName     string    `aws:"userNameType,required"`

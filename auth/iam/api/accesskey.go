@@ -196,8 +196,9 @@ func listAccessKeys(c *call, q *iamapi.ListAccessKeysRequest) (*iamapi.ListAcces
 	r := &iamapi.ListAccessKeysResponse{IsTruncated: truncated, Marker: next}
 	for _, k := range part {
 		is := c.keyStatus(o, k)
+		suspended := !k.Inactive && c.suspension(o, &k) != "" // The key works again when the suspension ends.
 		r.AccessKeyMetadata = append(r.AccessKeyMetadata, iamapi.AccessKeyMetadata{UserName: &o.name, AccessKeyId: &k.ID, Status: &is, CreateDate: &k.Created,
-			ServiceAccount: formatServiceAccount(k.Service)})
+			ServiceAccount: formatServiceAccount(k.Service), Suspended: unlessZero(suspended)})
 	}
 	return r, nil
 }

@@ -96,7 +96,10 @@ func getLoginProfile(c *call, q *iamapi.GetLoginProfileRequest) (*iamapi.GetLogi
 	if u.Login == nil {
 		return nil, noLogin(u.Name)
 	}
-	return &iamapi.GetLoginProfileResponse{LoginProfile: formatLogin(u)}, nil
+
+	profile := formatLogin(u)
+	profile.PasswordChangeDate = unlessZero(u.Login.Changed)
+	return &iamapi.GetLoginProfileResponse{LoginProfile: profile}, nil
 }
 
 func updateLoginProfile(c *call, q *iamapi.UpdateLoginProfileRequest) error {

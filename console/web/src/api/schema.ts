@@ -118,6 +118,7 @@ export type PostRequests = {
   'remotes/remove': RemoteName
   'remotes/revoke': RemoteGrantRequest
   'remotes/set': RemoteRequest
+  'remotes/set-keys': RemoteKeysRequest
   'remotes/test': RemoteName
   'replication/add': ReplicationAddRequest
   'replication/enable-versioning': ReplicationVersioningRequest
@@ -205,6 +206,7 @@ export type PostResponses = {
   'remotes/remove': RemoteList
   'remotes/revoke': RemoteList
   'remotes/set': RemoteList
+  'remotes/set-keys': RemoteList
   'remotes/test': RemoteList
   'replication/add': ReplicationList
   'replication/enable-versioning': ReplicationList
@@ -1364,6 +1366,13 @@ export type RemoteGrantRequest = {
   remote?: string
 }
 
+export type RemoteKeysRequest = {
+  access_key?: string
+  name?: string
+  secret_key?: string
+  session_token?: string
+}
+
 export type RemoteList = {
   remotes: Remote[] | null
 }
@@ -1848,9 +1857,12 @@ export type Unreserved = {
 }
 
 export type UsableBucket = {
+  access?: string
+  account_blocks_public_policy?: boolean
   bucket: string
   closed?: boolean
   created: string
+  folders?: string[]
   paused?: boolean
   read_only?: boolean
   shared?: boolean
