@@ -248,6 +248,7 @@ const steps = {
     await part('Lifecycle').getByRole('button', { name: 'Preview next run' }).click()
     await part('Lifecycle').getByText('These rules would not affect any objects').waitFor()
     await save('Lifecycle')
+    await button('Save rules').click()
     await part('Lifecycle').locator('[role=status]:focus', { hasText: 'Saved' }).waitFor() // who works by keyboard goes on from there
     await part('Bucket policy').getByRole('button', { name: 'Add statement' }).click()
     await page.getByRole('menuitem', { name: 'Allow public read access', exact: true }).click()
@@ -354,9 +355,8 @@ const steps = {
     await rewrite('doctor', (diagnosis) => Object.assign(diagnosis, { needs_attention: true, findings: [finding] }))
     await rewrite('paused', (paused) => (paused.buckets = [{ bucket: 'restored', private: true, reason: 'restore' }]))
     await rewrite('buckets/mine', ({ buckets }) => Object.assign(buckets.find((b) => b.bucket === 'restored'), { closed: true, paused: true }))
-    await page.route(/restored\/\?policyStatus/, (route) => route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body: '<PolicyStatus><IsPublic>true</IsPublic></PolicyStatus>' }))
     await atBothWidths(async (phone) => {
-      await Promise.all([page.waitForResponse(/restored\/\?policyStatus/), page.goto(`${afar(store.console)}/buckets`)])
+      await page.goto(`${afar(store.console)}/buckets`)
       await banner.getByText('Action required. A restore made 1 bucket private.').waitFor()
       await page.getByRole('row', { name: phone ? /^restored Closed Paused/ : /^restored Closed Paused .* Private/ }).waitFor()
       await usable('a closed bucket', 'main')
@@ -624,7 +624,7 @@ const steps = {
       await admin('remote', 'set', 'old', source.s3, '--credentials-file', credentials)
       await admin('import', 'start', 'old', '--wait')
       const card = page.getByRole('region', { name: 'Import from old' })
-      await card.getByText('ostraka admin import finish old').waitFor()
+      await card.getByRole('button', { name: 'Finish import' }).waitFor()
       await card.getByRole('row', { name: /photos.*Read-only.*8 B/ }).waitFor()
       await accessible('an import')
       await page.goto(`${afar(store.console)}/buckets`)
@@ -759,6 +759,7 @@ const steps = {
     await rule('tier').getByLabel('Transition current versions after').fill('39')
     await accessible('lifecycle rules', '#lifecycle')
     await part.getByRole('button', { name: 'Save' }).click()
+    await button('Save rules').click()
     await part.locator('[role=status]:focus', { hasText: 'Saved' }).waitFor()
     assert.deepEqual((await s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket }))).Rules, rules(9, 5, { Tag: Tags[0] }))
   },

@@ -4,15 +4,8 @@ import {
   AttachRolePolicyCommand,
   AttachUserPolicyCommand,
   type AttachedPolicy,
-  DeleteAccessKeyCommand,
-  DeleteGroupCommand,
   DeleteGroupPolicyCommand,
-  DeleteLoginProfileCommand,
-  DeletePolicyCommand,
-  DeletePolicyVersionCommand,
-  DeleteRoleCommand,
   DeleteRolePolicyCommand,
-  DeleteUserCommand,
   DeleteUserPolicyCommand,
   DetachGroupPolicyCommand,
   DetachRolePolicyCommand,
@@ -40,14 +33,14 @@ import {
   ListRolesCommand,
   ListUserPoliciesCommand,
   ListUsersCommand,
+  type PolicyUsageType,
   PutGroupPolicyCommand,
   PutRolePolicyCommand,
   PutUserPolicyCommand,
   RemoveUserFromGroupCommand,
 } from '@aws-sdk/client-iam'
 import { useSession } from '../shell/session'
-import { failureOf } from './failure'
-import { isDisabled, serviceAccountOf, withExtensions } from './iamExtensions'
+import { isDisabled, isSuspended, serviceAccountOf, withExtensions } from './iamExtensions'
 import type { Identity, Kind } from './identity'
 import { required } from './required'
 import type { Session } from './session'
@@ -80,7 +73,7 @@ export const listUsers = (iam: IAMClient) => listAll((Marker) => iam.send(new Li
 export const listGroups = (iam: IAMClient) => listAll((Marker) => iam.send(new ListGroupsCommand({ Marker, MaxItems })), (p) => p.Groups)
 export const listRoles = (iam: IAMClient) => listAll((Marker) => iam.send(new ListRolesCommand({ Marker, MaxItems })), (p) => p.Roles)
 export const listPolicies = (iam: IAMClient) => listAll((Marker) => iam.send(new ListPoliciesCommand({ Marker, MaxItems })), (p) => p.Policies)
-export const listKeys = (iam: IAMClient, UserName: string) => listAll((Marker) => iam.send(new ListAccessKeysCommand({ Marker, UserName })), (p) => p.AccessKeyMetadata?.map((k) => ({ ...k, service: serviceAccountOf(k) })))
+export const listKeys = (iam: IAMClient, UserName: string) => listAll((Marker) => iam.send(new ListAccessKeysCommand({ Marker, UserName })), (p) => p.AccessKeyMetadata?.map((k) => ({ ...k, service: serviceAccountOf(k), suspended: isSuspended(k) })))
 export const groupsOf = (iam: IAMClient, UserName: string) => listAll((Marker) => iam.send(new ListGroupsForUserCommand({ Marker, UserName })), (p) => p.Groups)
 export const membersOf = (iam: IAMClient, GroupName: string) => listAll((Marker) => iam.send(new GetGroupCommand({ Marker, GroupName, MaxItems })), (p) => p.Users)
 export const versionsOf = (iam: IAMClient, PolicyArn: string) => listAll((Marker) => iam.send(new ListPolicyVersionsCommand({ Marker, PolicyArn })), (p) => p.Versions)
@@ -165,50 +158,16 @@ export async function descriptions(iam: IAMClient): Promise<Map<string, string |
   return new Map(list.map((p) => [required(p.Arn), p.Description]))
 }
 
-/** Returns the identities to which a managed policy is attached. */
-export async function identitiesWithPolicy(iam: IAMClient, PolicyArn: string): Promise<Identity[]> {
+/** Returns the identities that use a managed policy in the given way. */
+export async function identitiesWithPolicy(iam: IAMClient, PolicyArn: string, PolicyUsageFilter: PolicyUsageType = 'PermissionsPolicy'): Promise<Identity[]> {
   return listAll(
-    (Marker) => iam.send(new ListEntitiesForPolicyCommand({ Marker, PolicyArn, PolicyUsageFilter: 'PermissionsPolicy' })),
+    (Marker) => iam.send(new ListEntitiesForPolicyCommand({ Marker, PolicyArn, PolicyUsageFilter })),
     (p) => [
       ...(p.PolicyGroups ?? []).map((g): Identity => ({ kind: 'group', name: required(g.GroupName) })),
       ...(p.PolicyUsers ?? []).map((u): Identity => ({ kind: 'user', name: required(u.UserName) })),
       ...(p.PolicyRoles ?? []).map((r): Identity => ({ kind: 'role', name: required(r.RoleName) })),
     ],
   )
-}
-
-/** Waits for a deletion, and ignores the error if the resource does not exist. */
-async function ignoreMissing(call: Promise<unknown>) {
-  try {
-    await call
-  } catch (e) {
-    if (failureOf(e).kind !== 'missing') throw e
-  }
-}
-
-/**
- * Deletes a user, group or role. IAM requires its keys, memberships and policies to be removed
- * first.
- */
-export async function deleteIdentity(iam: IAMClient, { kind, name }: Identity) {
-  if (kind === 'user') {
-    for (const k of await listKeys(iam, name)) await ignoreMissing(iam.send(new DeleteAccessKeyCommand({ UserName: name, AccessKeyId: k.AccessKeyId })))
-    for (const g of await groupsOf(iam, name)) await ignoreMissing(iam.send(new RemoveUserFromGroupCommand({ UserName: name, GroupName: g.GroupName })))
-    await ignoreMissing(iam.send(new DeleteLoginProfileCommand({ UserName: name })))
-  }
-  if (kind === 'group') for (const u of await membersOf(iam, name)) await ignoreMissing(iam.send(new RemoveUserFromGroupCommand({ UserName: u.UserName, GroupName: name })))
-  for (const p of await operations[kind].attached(iam, name)) await ignoreMissing(operations[kind].detach(iam, name, required(p.PolicyArn)))
-  for (const p of await operations[kind].inline(iam, name)) await ignoreMissing(operations[kind].remove(iam, name, p))
-  if (kind === 'user') await iam.send(new DeleteUserCommand({ UserName: name }))
-  if (kind === 'group') await iam.send(new DeleteGroupCommand({ GroupName: name }))
-  if (kind === 'role') await iam.send(new DeleteRoleCommand({ RoleName: name }))
-}
-
-/** Detaches a managed policy from all identities, and deletes it. */
-export async function deletePolicy(iam: IAMClient, PolicyArn: string) {
-  for (const h of await identitiesWithPolicy(iam, PolicyArn)) await ignoreMissing(operations[h.kind].detach(iam, h.name, PolicyArn))
-  for (const v of await versionsOf(iam, PolicyArn)) if (!v.IsDefaultVersion) await ignoreMissing(iam.send(new DeletePolicyVersionCommand({ PolicyArn, VersionId: v.VersionId })))
-  await iam.send(new DeletePolicyCommand({ PolicyArn }))
 }
 
 export const addToGroup = (iam: IAMClient, UserName: string, GroupName: string) => iam.send(new AddUserToGroupCommand({ UserName, GroupName }))

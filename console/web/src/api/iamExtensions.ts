@@ -1,15 +1,22 @@
-// The server adds elements to IAM's responses for disabled identities and service accounts. The SDK drops them, so they are read from the XML.
-import { GetUserCommand, type IAMClient, UpdateUserCommand } from '@aws-sdk/client-iam'
-import t from '#text/iam'
-import { Failure } from './failure'
+// The server adds elements to IAM's responses for disabled identities, suspended keys, service accounts and passwords.
+// The SDK drops them, so they are read from the XML.
+import { type IAMClient, UpdateUserCommand } from '@aws-sdk/client-iam'
 
 export type ServiceAccount = { name?: string; description?: string; restricted: boolean; expires?: Date }
 
 const disabled = new WeakSet<object>()
+const suspended = new WeakSet<object>()
+const passwordDates = new WeakMap<object, Date>()
 const serviceAccounts = new WeakMap<object, ServiceAccount>()
 
 /** Reports whether a user or group from a response is disabled. */
 export const isDisabled = (identity: object) => disabled.has(identity)
+
+/** Reports whether a key from a response is listed as inactive only because its user is disabled, or because it has expired. */
+export const isSuspended = (key: object) => suspended.has(key)
+
+/** Returns the time at which the password of a login profile from a response was last set. */
+export const passwordDateOf = (profile: object) => passwordDates.get(profile)
 
 /** Returns the details of an access key from a response, if the key is a service account. */
 export const serviceAccountOf = (key: object) => serviceAccounts.get(key)
@@ -26,29 +33,35 @@ export async function setUserDisabled(iam: IAMClient, UserName: string, disable:
     { step: 'build', priority: 'high' }, // before the SDK computes the body's length
   )
   await iam.send(command)
-  // A server of an older release ignores the parameter.
-  const { User } = await iam.send(new GetUserCommand({ UserName }))
-  if (!User || isDisabled(User) !== disable) throw new Failure('refused', t.status.unchanged)
 }
 
 type Item = { Arn?: string; AccessKeyId?: string }
-type Output = { User?: Item; Group?: Item; Users?: Item[]; Groups?: Item[]; AccessKeyMetadata?: Item[] }
+type Output = { User?: Item; Group?: Item; Users?: Item[]; Groups?: Item[]; AccessKeyMetadata?: Item[]; LoginProfile?: object }
 
 const child = (of: Element | null, name: string) => of?.querySelector(`:scope > ${name}`)?.textContent ?? undefined
 
-function record(xml: string, { User, Group, Users = [], Groups = [], AccessKeyMetadata = [] }: Output) {
+function record(xml: string, { User, Group, Users = [], Groups = [], AccessKeyMetadata = [], LoginProfile }: Output) {
   const root = new DOMParser().parseFromString(xml, 'application/xml')
   const arns = new Set([...root.querySelectorAll('Disabled')].filter((e) => e.textContent === 'true').map((e) => child(e.parentElement, 'Arn')))
   for (const identity of [User, Group, ...Users, ...Groups]) if (identity && arns.has(identity.Arn)) disabled.add(identity)
+
+  const passwordDate = root.querySelector('PasswordChangeDate')?.textContent
+  if (LoginProfile && passwordDate) passwordDates.set(LoginProfile, new Date(passwordDate))
+
+  const keyOf = (e: Element) => AccessKeyMetadata.find((k) => k.AccessKeyId === child(e.parentElement, 'AccessKeyId'))
+  for (const e of root.querySelectorAll('Suspended')) {
+    const key = keyOf(e)
+    if (key) suspended.add(key)
+  }
   for (const e of root.querySelectorAll('ServiceAccount')) {
-    const key = AccessKeyMetadata.find((k) => k.AccessKeyId === child(e.parentElement, 'AccessKeyId'))
+    const key = keyOf(e)
     const expires = child(e, 'Expiration')
     const details = { name: child(e, 'Name'), description: child(e, 'Description'), restricted: child(e, 'Restricted') === 'true' }
     if (key) serviceAccounts.set(key, { ...details, expires: expires ? new Date(expires) : undefined })
   }
 }
 
-/** Makes a client record the added elements for isDisabled and serviceAccountOf. */
+/** Makes a client record the added elements for the functions above. */
 export function withExtensions(iam: IAMClient): IAMClient {
   const bodies = new WeakMap<object, string>()
   iam.middlewareStack.add(

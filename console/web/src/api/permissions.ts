@@ -1,5 +1,8 @@
 import { useQuery } from '@tanstack/react-query'
+import t from '#text/common'
 import { useSession } from '../shell/session'
+import type { AdminClient } from './admin'
+import { Failure } from './failure'
 
 /**
  * Reports which actions the user may perform, so that buttons for denied actions can be hidden.
@@ -16,6 +19,13 @@ export function usePermissions<A extends string>(actions: readonly A[], resource
     staleTime: 60_000,
   })
   return Object.fromEntries(actions.map((a) => [a, isError || (data?.may?.[a] ?? false)])) as Record<A, boolean>
+}
+
+/** Throws unless the user may perform all actions on a resource. A task calls it before its first step. */
+export async function requirePermissions(admin: AdminClient, actions: string[], resource: string) {
+  const { may } = await admin.get('may', { actions: actions.join(','), resource })
+  const missing = actions.filter((action) => !may?.[action])
+  if (missing.length > 0) throw new Failure('denied', t.needsPermissions(missing, resource))
 }
 
 /** Returns the ARN of a bucket, or of the keys with a prefix. */

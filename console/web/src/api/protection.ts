@@ -1,18 +1,17 @@
 // The checks and the steps that protect a bucket against ransomware.
 
 import {
-  GetBucketLifecycleConfigurationCommand,
   GetBucketVersioningCommand,
   GetObjectLockConfigurationCommand,
   type LifecycleRule,
   ListObjectVersionsCommand,
-  PutBucketLifecycleConfigurationCommand,
   PutBucketVersioningCommand,
   PutObjectLockConfigurationCommand,
 } from '@aws-sdk/client-s3'
 import t from '#text/protect'
 import { Failure, orNone } from './failure'
-import { arn } from './permissions'
+import { readLifecycle, writeLifecycle } from './lifecycle'
+import { arn, requirePermissions } from './permissions'
 import type { UndoWindow } from './schema'
 import type { Session } from './session'
 
@@ -34,17 +33,14 @@ export type Choices = { days: number; cleanUp: boolean }
 
 export type Step = 'versioning' | 'mirror' | 'lock' | 'window' | 'cleanUp'
 
-const readLifecycle = ({ s3 }: Session, Bucket: string) =>
-  orNone(s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket })), 'NoSuchLifecycleConfiguration', undefined)
-
 /** Reads the state of a bucket, and throws if the server would reject a step. It changes nothing. */
 export async function checkProtection(session: Session, bucket: string): Promise<Protection> {
   const { s3, admin } = session
-  await checkPermissions(session, bucket)
+  await requirePermissions(admin, ['s3:PutBucketVersioning', 's3:PutBucketObjectLockConfiguration', 's3:PutLifecycleConfiguration'], arn(bucket))
   const [versioning, lock, lifecycle, usable, { windows }] = await Promise.all([
     s3.send(new GetBucketVersioningCommand({ Bucket: bucket })),
     orNone(s3.send(new GetObjectLockConfigurationCommand({ Bucket: bucket })), 'ObjectLockConfigurationNotFoundError', undefined),
-    readLifecycle(session, bucket),
+    readLifecycle(s3, bucket),
     admin.get('buckets/mine'),
     admin.post('undo-windows/set', { bucket, days: defaultUndoDays, strict: true, dry_run: true }),
   ])
@@ -56,16 +52,9 @@ export async function checkProtection(session: Session, bucket: string): Promise
     window: windows?.find((w) => w.bucket === bucket),
     mirrors: versioning.Status ? [] : await checkMirrors(session, bucket),
   }
-  if (lifecycle?.Rules?.some((r) => r.NoncurrentVersionExpiration || r.NoncurrentVersionTransitions?.length)) state.history = 'hasRule'
+  if (lifecycle.rules.some((r) => r.NoncurrentVersionExpiration || r.NoncurrentVersionTransitions?.length)) state.history = 'hasRule'
   else if (versioning.Status) state.history = await findHistory(session, bucket)
   return state
-}
-
-async function checkPermissions({ admin }: Session, bucket: string) {
-  const actions = ['s3:PutBucketVersioning', 's3:PutBucketObjectLockConfiguration', 's3:PutLifecycleConfiguration']
-  const { may } = await admin.get('may', { actions: actions.join(','), resource: arn(bucket) })
-  const missing = actions.filter((action) => !may?.[action])
-  if (missing.length > 0) throw new Failure('denied', t.needs(missing))
 }
 
 /** Returns the destinations of an unversioned bucket, and throws if one cannot receive versions. */
@@ -114,10 +103,8 @@ export async function protect(session: Session, bucket: string, choices: Choices
 }
 
 /** Adds a rule that deletes each noncurrent version as soon as the window releases it. The other rules stay. */
-async function addCleanUpRule(session: Session, Bucket: string) {
-  const stored = await readLifecycle(session, Bucket)
-  // A configuration cannot mix rules that have a Filter with those that have the older Prefix.
-  const rules = (stored?.Rules ?? []).map(({ Prefix, ...rule }): LifecycleRule => ({ ...rule, Filter: rule.Filter ?? { Prefix: Prefix ?? '' } }))
+async function addCleanUpRule({ s3 }: Session, bucket: string) {
+  const { rules, smallest } = await readLifecycle(s3, bucket)
   let ID = 'cleanup'
   for (let n = 2; rules.some((r) => r.ID === ID); n++) ID = `cleanup-${n}`
   const rule: LifecycleRule = {
@@ -127,11 +114,5 @@ async function addCleanUpRule(session: Session, Bucket: string) {
     NoncurrentVersionExpiration: { NoncurrentDays: 1 },
     Expiration: { ExpiredObjectDeleteMarker: true },
   }
-  await session.s3.send(
-    new PutBucketLifecycleConfigurationCommand({
-      Bucket,
-      LifecycleConfiguration: { Rules: [...rules, rule] },
-      TransitionDefaultMinimumObjectSize: stored?.TransitionDefaultMinimumObjectSize,
-    }),
-  )
+  await writeLifecycle(s3, bucket, { rules: [...rules, rule], smallest })
 }

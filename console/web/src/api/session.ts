@@ -5,7 +5,7 @@ import { endpoint, start } from '../start'
 import { AdminClient } from './admin'
 import { failureOf, isTransient } from './failure'
 import type { Keys } from './keys'
-import { credentialsForAccessKey } from './signin'
+import { credentialsForAccessKey, credentialsForPassword } from './signin'
 import { clearSession, loadSession, storeSession } from './sessionStorage'
 import { tolerateControls } from './xml'
 
@@ -14,6 +14,9 @@ import { tolerateControls } from './xml'
  * JavaScript if crypto.subtle is unavailable, as over plain HTTP.
  */
 const common = { endpoint, region: start.region, sha256: Sha256, maxAttempts: 3 }
+
+/** The kinds of failure with which the server rejects credentials. */
+const rejections = ['expired', 'unsigned', 'password']
 
 /** The signed-in identity and its clients. */
 export class Session {
@@ -75,22 +78,69 @@ export class Session {
     }
   }
 
+  private onRejected?: () => void
+  private verifying?: Promise<void>
+  private changingPassword = false
+
   /** Keeps the stored session current, and calls expired if the credentials have expired or were revoked. It returns a function that stops this. */
   watch(expired: () => void): () => void {
-    const isRejected = () =>
-      this.sts.send(new GetCallerIdentityCommand({})).then(
-        () => false,
-        (e) => ['expired', 'unsigned', 'password'].includes(failureOf(e).kind),
-      )
+    this.onRejected = expired
     const check = async () => {
       await this.save()
-      if (!this.temporary) return
-      // The first request after a wrong clock was corrected is signed with the SDK's old offset, so only a second rejection counts.
-      if ((await isRejected()) && (await isRejected()) && !this.ended) expired()
+      await this.verify()
     }
     void check()
     const timer = setInterval(check, 60_000)
     return () => clearInterval(timer)
+  }
+
+  /** Checks whether a request has failed because the credentials were revoked, and if so, ends the session. */
+  reportFailure(error: unknown) {
+    // The admin API and responses without a body do not distinguish that from a missing permission.
+    if (['denied', ...rejections].includes(failureOf(error).kind)) void this.verify()
+  }
+
+  private verify(): Promise<void> {
+    const check = async () => {
+      // The first request after a wrong clock was corrected is signed with the SDK's old offset, so only a second rejection counts.
+      const keys = this.keys
+      const rejected = (await this.isRejected()) && (await this.isRejected())
+      if (rejected && keys === this.keys && !this.ended && !this.changingPassword) this.onRejected?.()
+    }
+    this.verifying ??= check().finally(() => (this.verifying = undefined))
+    return this.verifying
+  }
+
+  private isRejected(): Promise<boolean> {
+    return this.sts.send(new GetCallerIdentityCommand({})).then(
+      () => false,
+      (e) => rejections.includes(failureOf(e).kind),
+    )
+  }
+
+  /**
+   * Runs `change`, which sets the user's password. That revokes a session that was started with the
+   * old password, so such a session continues with the new one.
+   */
+  async changePassword(password: string, change: () => Promise<unknown>) {
+    this.changingPassword = true
+    try {
+      await change()
+      if (await this.isRejected()) await this.continueWith(password)
+    } finally {
+      this.changingPassword = false
+    }
+  }
+
+  private async continueWith(password: string) {
+    const renew = () => credentialsForPassword(this.account, this.name, password)
+    try {
+      this.keys = await renew()
+    } catch {
+      return this.onRejected?.() // The password has changed, so the user can sign in with it.
+    }
+    this.renew = renew
+    await this.save()
   }
 
   /** Signs out, and removes the stored session. */

@@ -10,19 +10,21 @@ const clientEndpoint = s3PortUnknown ? (start.publicS3 ?? `${location.protocol}/
 const isIncomplete = s3PortUnknown && !start.publicS3
 
 /** Returns the settings and a test command for each client. A key for one bucket cannot list or create buckets, so its commands do neither. */
-function settingsFor(url: string, id: string, secret: string, bucket?: string): Record<string, string> {
+function settingsFor(url: string, id: string, secret: string, bucket?: string, prefix?: string): Record<string, string> {
   const [sh, py] = [shellQuote, JSON.stringify]
+  const pathWith = (scheme: string) => (prefix ? sh(`${scheme}${bucket}/${prefix}`) : scheme + bucket)
+  const listing = `Bucket=${py(bucket)}${prefix ? `, Prefix=${py(prefix)}` : ''}`
   return {
     // Older versions of the AWS CLI ignore AWS_ENDPOINT_URL, and would send the request to AWS.
     'AWS CLI': `export AWS_ACCESS_KEY_ID=${sh(id)}
 export AWS_SECRET_ACCESS_KEY=${sh(secret)}
 export AWS_DEFAULT_REGION=${sh(start.region)}
-aws --endpoint-url ${sh(url)} s3 ls${bucket ? ` s3://${bucket}` : ''}`,
+aws --endpoint-url ${sh(url)} s3 ls${bucket ? ` ${pathWith('s3://')}` : ''}`,
     rclone: `rclone config create ostraka s3 provider=Other${bucket ? ' no_check_bucket=true' : ''} \\
   endpoint=${sh(url)} region=${sh(start.region)} \\
   access_key_id=${sh(id)} \\
   secret_access_key=${sh(secret)}
-rclone ${bucket ? `lsf ostraka:${bucket}` : 'lsd ostraka:'}`,
+rclone ${bucket ? `lsf ${pathWith('ostraka:')}` : 'lsd ostraka:'}`,
     boto3: `import boto3
 
 s3 = boto3.client(
@@ -32,14 +34,14 @@ s3 = boto3.client(
     aws_access_key_id=${py(id)},
     aws_secret_access_key=${py(secret)},
 )
-print(${bucket ? `s3.list_objects_v2(Bucket=${py(bucket)}).get("Contents", [])` : 's3.list_buckets()["Buckets"]'})`,
+print(${bucket ? `s3.list_objects_v2(${listing}).get("Contents", [])` : 's3.list_buckets()["Buckets"]'})`,
   }
 }
 
 /** Shows the S3 endpoint and settings for common clients. Without a key, the settings contain placeholders. */
-export function ClientSettings({ id = 'ACCESS_KEY', secret = 'SECRET_KEY', bucket }: { id?: string; secret?: string; bucket?: string }) {
+export function ClientSettings({ id = 'ACCESS_KEY', secret = 'SECRET_KEY', bucket, prefix }: { id?: string; secret?: string; bucket?: string; prefix?: string }) {
   const [url, setURL] = useState(clientEndpoint)
-  const clients = Object.entries(settingsFor(url.trim(), id, secret, bucket))
+  const clients = Object.entries(settingsFor(url.trim(), id, secret, bucket, prefix))
   return (
     <Stack gap="sm">
       <div className="o-endpoint">

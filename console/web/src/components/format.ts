@@ -11,14 +11,16 @@ export function bytes(n: number): string {
   return (unit === 0 || n >= 100 ? Math.round(n).toString() : n.toFixed(n >= 10 ? 1 : 2)) + ' ' + units[unit]
 }
 
-/** Formats a size without rounding, so that parseSize returns the same value. */
+const decimalUnits = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB']
+
+/** Formats a size without rounding, so that parseSize returns the same value. It uses the largest binary or decimal unit that fits. */
 export function exactSize(n: number): string {
-  let unit = 0
-  while (n && n % 1024 === 0 && unit < units.length - 1) {
-    n /= 1024
-    unit++
+  if (!n) return ''
+  for (let power = units.length - 1; power > 0; power--) {
+    if (n % 1024 ** power === 0) return `${n / 1024 ** power} ${units[power]}`
+    if (n % 1000 ** power === 0) return `${n / 1000 ** power} ${decimalUnits[power]}`
   }
-  return n ? `${n} ${units[unit]}` : ''
+  return `${n} B`
 }
 
 /** Parses a size such as 500, 10 kB or 1.5 GiB. A unit without B, such as 10M, is binary. It returns undefined if the text is not a size. */

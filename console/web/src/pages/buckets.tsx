@@ -1,6 +1,6 @@
-import { ActionIcon, Badge, Button, Group, Menu, Paper, Progress, Stack, Text, TextInput, Tooltip } from '@mantine/core'
-import { useQueries, useQuery, useQueryClient } from '@tanstack/react-query'
-import { type Bucket, DeleteBucketCommand, GetBucketPolicyStatusCommand, ListBucketsCommand, type S3Client } from '@aws-sdk/client-s3'
+import { ActionIcon, Anchor, Badge, Button, Group, Menu, Paper, Progress, Stack, Text, TextInput, Tooltip } from '@mantine/core'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
+import { type Bucket, DeleteBucketCommand, ListBucketsCommand, type S3Client } from '@aws-sdk/client-s3'
 import { useMemo, useState } from 'react'
 import t from '#text/buckets'
 import common from '#text/common'
@@ -26,9 +26,7 @@ import { BucketTaskItems, EmptyBucket } from './object/EmptyBucket'
 import { ProtectionBadges, useBackups } from './object/ProtectionBadges'
 import type { Destination } from './settings/ReplicationState'
 
-type Access = 'public' | 'private' | undefined
-
-type Row = { bucket: Bucket; name: string; usage?: MyBucket; access: Access; state?: UsableBucket; backups?: Destination[] }
+type Row = { bucket: Bucket; name: string; usage?: MyBucket; state?: UsableBucket; backups?: Destination[] }
 
 type Dialog = Setup | 'usage' | 'empty'
 
@@ -61,7 +59,6 @@ export default function Buckets() {
   const may = usePermissions(['s3:CreateBucket', 's3:DeleteBucket'], 'arn:aws:s3:::*')
   const buckets = useQuery({ queryKey: ['buckets', 'visible'], queryFn: () => visibleBuckets(session) })
   const usage = useQuery({ queryKey: ['usage'], queryFn: () => admin.get('usage/mine'), refetchInterval: 30_000 })
-  const access = useAccess(buckets.data?.all)
   const destinations = useBackups()
   const [nameFilter, setNameFilter] = useState('')
   const [creating, setCreating] = useState(false)
@@ -69,7 +66,7 @@ export default function Buckets() {
   const [dialog, setDialog] = useState<{ kind: Dialog; bucket: string }>()
   const closeDialog = () => setDialog(undefined)
   const queryClient = useQueryClient()
-  const reload = () => Promise.all(['buckets', 'usage', 'access', 'replication'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
+  const reload = () => Promise.all(['buckets', 'usage', 'replication'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
 
   const rows = useMemo(() => {
     const usageByBucket = new Map(usage.data?.buckets?.map((b) => [b.bucket, b]))
@@ -79,10 +76,9 @@ export default function Buckets() {
         const name = bucket.Name!
         const state = buckets.data?.states.get(name)
         const backups = destinations?.filter((d) => d.bucket === name)
-        // The policy status is cached, and may be older than the restore that closed the bucket.
-        return { bucket, name, usage: usageByBucket.get(name), access: state?.closed ? 'private' : access.get(name), state, backups }
+        return { bucket, name, usage: usageByBucket.get(name), state, backups }
       })
-  }, [buckets.data, usage.data, access, destinations, nameFilter])
+  }, [buckets.data, usage.data, destinations, nameFilter])
 
   const columns = useMemo(() => {
     return [
@@ -92,9 +88,10 @@ export default function Buckets() {
         by: (r) => r.name,
         cell: (r) => (
           <Group gap="2px 6px">
-            <Link className="o-name" href={to('objects', r.name)}>
+            <Link className="o-name" href={to('objects', r.name, { at: r.state?.folders?.[0] })}>
               {r.name}
             </Link>
+            <FolderLinks bucket={r.name} folders={r.state?.folders} />
             <BucketBadges of={r.state} />
             <ProtectionBadges of={r.state} backups={r.backups} />
           </Group>
@@ -108,7 +105,7 @@ export default function Buckets() {
         by: (r) => (r.usage ? totalBytes(r.usage) : -1),
         cell: (r) => (r.usage ? <Size of={r.usage} open={() => setDialog({ kind: 'usage', bucket: r.name })} /> : '–'),
       },
-      { id: 'access', title: t.access, wide: true, by: (r) => r.access ?? '', cell: (r) => <AccessBadge access={r.access} /> },
+      { id: 'access', title: t.access, wide: true, by: (r) => r.state?.access ?? '', cell: (r) => <AccessBadge access={r.state?.access} /> },
       {
         id: 'created',
         title: t.created,
@@ -216,37 +213,26 @@ function OpenByPath() {
   )
 }
 
-/** Checks the first 100 buckets for public access. */
-function useAccess(buckets: Bucket[] | undefined): Map<string, Access> {
-  const { s3 } = useSession()
-  return useQueries({
-    queries: (buckets ?? []).slice(0, 100).map((b) => ({
-      queryKey: ['access', b.Name],
-      staleTime: 60_000,
-      queryFn: async (): Promise<Access | null> => {
-        try {
-          const { PolicyStatus } = await s3.send(new GetBucketPolicyStatusCommand({ Bucket: b.Name }))
-          return PolicyStatus?.IsPublic ? 'public' : 'private'
-        } catch (e) {
-          if (failureOf(e).code === 'NoSuchBucketPolicy') return 'private'
-          return null // The status is unknown, so no badge is shown.
-        }
-      },
-    })),
-    combine: (results) => new Map(results.map((r, i) => [buckets![i].Name!, r.data ?? undefined])),
-  })
-}
-
-function AccessBadge({ access }: { access: Access }) {
-  if (!access) return <Text c="dimmed">–</Text>
-  const open = access === 'public'
+function AccessBadge({ access }: { access?: string }) {
+  const text = access && t.accessKinds[access]
+  if (!text) return <Text c="dimmed">–</Text>
+  const isPrivate = access === 'private'
   return (
-    <Tooltip label={open ? t.publicWhy : t.privateWhy}>
-      <Badge variant="light" color={open ? 'yellow' : 'gray'} leftSection={open ? <IconGlobe size={12} /> : <IconLock size={12} />} tt="none">
-        {open ? t.public : t.private}
+    <Tooltip label={text.why}>
+      <Badge variant="light" color={isPrivate ? 'gray' : 'yellow'} leftSection={isPrivate ? <IconLock size={12} /> : <IconGlobe size={12} />} tt="none" miw="max-content">
+        {text.label}
       </Badge>
     </Tooltip>
   )
+}
+
+/** Links to the folders of a user who may not list the whole bucket. */
+function FolderLinks({ bucket, folders = [] }: { bucket: string; folders?: string[] }) {
+  return folders.map((at) => (
+    <Anchor key={at} component={Link} href={to('objects', bucket, { at })} size="sm">
+      {at}
+    </Anchor>
+  ))
 }
 
 function Size({ of, open }: { of: MyBucket; open: () => void }) {

@@ -17,7 +17,8 @@ import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { Section } from './iam/Section'
 import { BackUp, useMayBackUp } from './remotes/BackUp'
-import { type Destination, DestinationState, describeRule, destinationsOf, excludesExisting, ExclusionHint } from './settings/ReplicationState'
+import { type Destination, DestinationState, describeRule, destinationsOf, excludesExisting, ExclusionHint, stateOf, useTransferErrors } from './settings/ReplicationState'
+import { TargetURL } from './settings/TargetURL'
 
 const refetchInterval = 10_000
 const rowsPerPage = 100
@@ -25,28 +26,19 @@ const rowsPerPage = 100
 /** Shows all replication rules and notification targets, with the failing ones first. */
 export default function Delivery() {
   const { admin } = useSession()
-  const may = usePermissions(['admin:GetReplication', 'admin:ListNotificationTargets', 'admin:GetInfo'])
+  const may = usePermissions(['admin:GetReplication', 'admin:ListNotificationTargets'])
   const rules = useQuery({ queryKey: ['replication'], queryFn: () => admin.get('replication'), enabled: may['admin:GetReplication'], refetchInterval })
   const targets = useQuery({ queryKey: ['targets', 'all'], queryFn: () => admin.get('notify/targets'), enabled: may['admin:ListNotificationTargets'], refetchInterval })
-  // Both lists have the transfer errors of only one node. The overview has those of all nodes.
-  const delivery = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled: may['admin:GetInfo'], refetchInterval }).data?.delivery
-  const errorOf = (name: string, bucket?: string) => {
-    const found = delivery?.failing?.find((x) => x.name === name && x.bucket === bucket)
-    return found && (found.error ?? t.failsElsewhere)
-  }
-  const withError = (d: Destination): Destination => {
-    const error = (d.state === 'pending' || d.state === 'backfilling') && errorOf(d.destination, d.bucket)
-    return error ? { ...d, state: 'failing', error } : d
-  }
+  const { errorOf, withError, unknownNodes } = useTransferErrors()
   const mayBackUp = useMayBackUp()
   const [backingUp, setBackingUp] = useState(false)
   return (
     <Page title={t.title} actions={mayBackUp && <Button onClick={() => setBackingUp(true)}>{backup.title}</Button>}>
       {backingUp && <BackUp close={() => setBackingUp(false)} />}
       <SectionTabs />
-      {!!delivery?.unknown_nodes?.length && (
+      {unknownNodes.length > 0 && (
         <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
-          {t.unknown(delivery.unknown_nodes.join(', '))}
+          {t.unknown(unknownNodes.join(', '))}
         </Alert>
       )}
       {may['admin:GetReplication'] && (
@@ -59,7 +51,7 @@ export default function Delivery() {
                 columns={destinationColumns}
                 rows={destinationsOf(list).map(withError)}
                 rowKey={(d) => `${d.bucket} ${d.destination}`}
-                fails={(d) => d.state === 'failing' || !!d.error}
+                fails={(d) => stateOf(d) === 'failing'}
               />
             )}
           </Loaded>
@@ -162,7 +154,7 @@ const targetColumns: Column<NotifyTarget>[] = [
     cell: (x) => (
       <>
         <span className="o-strong">{x.name}</span>
-        <Detail text={x.url} />
+        <TargetURL url={x.url} size="xs" />
       </>
     ),
   },

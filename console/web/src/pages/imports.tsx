@@ -1,4 +1,4 @@
-import { Alert, Badge, Code, Group, List, Paper, Progress, Stack, Text, Title } from '@mantine/core'
+import { Alert, Badge, Group, List, Paper, Progress, Stack, Text, Title } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import t from '#text/imports'
 import type { Import, ImportBucket } from '../api/schema'
@@ -10,6 +10,7 @@ import { Page } from '../components/Page'
 import { Loaded, EmptyState } from '../components/State'
 import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
+import { ImportActions } from './remotes/ImportActions'
 import { StartImport } from './remotes/StartImport'
 
 const isRunning = (x: Import) => ['copying', 'finishing', 'releasing'].includes(x.state)
@@ -92,6 +93,9 @@ function ImportCard({ of: x }: { of: Import }) {
             <Message text={x.error} />
           </Alert>
         )}
+        {buckets.map((b) => (b.error || b.problem_count > 0) && <Problems key={b.name} of={b} />)}
+        <ImportActions of={x} />
+        <DataTable label={t.buckets(x.remote)} columns={columns} rows={buckets} rowKey={(b) => b.name} />
         {warnings.length > 0 && (
           <Alert color="yellow" variant="light" icon={<IconWarning />} role="note">
             <List size="sm" style={wrapped}>
@@ -101,8 +105,6 @@ function ImportCard({ of: x }: { of: Import }) {
             </List>
           </Alert>
         )}
-        <DataTable label={t.buckets(x.remote)} columns={columns} rows={buckets} rowKey={(b) => b.name} />
-        {buckets.map((b) => (b.error || b.problem_count > 0) && <Problems key={b.name} of={b} />)}
         {notes.length > 0 && (
           <details>
             <summary>{t.notes(count(notes.length))}</summary>
@@ -113,7 +115,6 @@ function ImportCard({ of: x }: { of: Import }) {
             </List>
           </details>
         )}
-        <NextStep of={x} />
       </Stack>
     </Paper>
   )
@@ -122,7 +123,7 @@ function ImportCard({ of: x }: { of: Import }) {
 function Problems({ of: b }: { of: ImportBucket }) {
   const problems = b.problems ?? []
   return (
-    <Alert color={b.state === 'incomplete' ? 'red' : 'yellow'} variant="light" icon={<IconWarning />} title={t.problemsIn(b.name)} role="status">
+    <Alert color={b.error || b.state === 'incomplete' ? 'red' : 'yellow'} variant="light" icon={<IconWarning />} title={t.problemsIn(b.name)} role="status">
       <List size="sm" style={wrapped}>
         {b.error && <List.Item><Message text={b.error} /></List.Item>}
         {problems.map((p, i) => (
@@ -141,26 +142,5 @@ function Problems({ of: b }: { of: ImportBucket }) {
         {b.problem_count > problems.length && <List.Item><Message text={t.moreProblems(count(b.problem_count - problems.length))} /></List.Item>}
       </List>
     </Alert>
-  )
-}
-
-/** Shows the command that the operator runs next. */
-function NextStep({ of: x }: { of: Import }) {
-  let text = t.toFinish + (x.finish_seconds == null ? '' : ' ' + t.finishTakes(duration(Math.max(x.finish_seconds, 1))))
-  let command = ['finish', x.remote]
-  if (x.state === 'canceled') {
-    const named = x.all_buckets ? [] : (x.buckets ?? []).filter((b) => b.read_only).map((b) => b.name)
-    text = t.toResume
-    command = ['start', x.remote, ...named]
-  } else if (x.state !== 'waiting' && x.state !== 'failed') {
-    return null
-  }
-  return (
-    <Stack gap={4}>
-      <Text size="sm">{text}</Text>
-      <Code block style={wrapped}>
-        {['ostraka admin import', ...command].join(' ')}
-      </Code>
-    </Stack>
   )
 }

@@ -31,6 +31,7 @@ import { ObjectPanel } from './object/Panel'
 import { last, Path } from './object/Path'
 import { conditionsOf, type Fields, noFields, SearchDialog, SearchStatus, useSearch } from './object/Search'
 import { Selection } from './object/Selection'
+import { useLandInFolder } from './object/useLandInFolder'
 import { useRestore } from './object/useRestore'
 import { useShowsVersions } from './object/useVersioning'
 import { TablesButton } from './tables/TablesButton'
@@ -49,6 +50,7 @@ export default function Objects() {
   const at = query.get('at') ?? ''
   const key = query.get('key') ?? undefined
   const asof = query.get('asof')
+  useLandInFolder(bucket, at, !key && !asof)
   if (asof) return <PastFolder key={bucket + '/' + at} bucket={bucket} at={at} asof={asof} />
   return <Folder key={bucket + '/' + at} bucket={bucket} at={at} open={key} showDeleted={query.get('deleted') === '1'} />
 }

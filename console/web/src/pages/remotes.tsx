@@ -14,6 +14,7 @@ import { Failed, Loaded, EmptyState } from '../components/State'
 import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { AddRemote } from './remotes/AddRemote'
+import { ChangeKeys } from './remotes/ChangeKeys'
 import { ImportForm } from './remotes/ImportForm'
 import { useRemotes, useSetRemotes } from './remotes/remotes'
 import { ReplicateForm } from './remotes/ReplicateForm'
@@ -47,9 +48,13 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
   const { admin } = useSession()
   const may = usePermissions(actions)
   const setRemotes = useSetRemotes()
-  const [dialog, setDialog] = useState<'import' | 'replicate' | 'remove'>()
+  const [dialog, setDialog] = useState<'keys' | 'import' | 'replicate' | 'remove'>()
   const close = () => setDialog(undefined)
   const test = useMutation({ mutationFn: () => admin.post('remotes/test', { name: r.name }).then(() => new Date()) })
+  const changeKeys = () => {
+    test.reset() // The result does not apply to the new keys.
+    setDialog('keys')
+  }
   const remove = async () => {
     setRemotes(await admin.post('remotes/remove', { name: r.name }))
     done(t.removed(r.name))
@@ -83,6 +88,11 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
               {t.test}
             </Button>
           )}
+          {may['admin:SetRemote'] && (
+            <Button size="xs" variant="default" onClick={changeKeys}>
+              {t.changeKeys}
+            </Button>
+          )}
           {may['admin:StartImport'] && (
             <Button size="xs" variant="default" onClick={() => setDialog('import')}>
               {t.startImport}
@@ -101,9 +111,10 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
           </Text>
         )}
       </Stack>
+      {dialog === 'keys' && <ChangeKeys remote={r} close={close} />}
       {dialog === 'import' && <ImportForm remotes={[r.name]} close={close} />}
       {dialog === 'replicate' && <ReplicateForm remote={r.name} close={close} />}
-      {dialog === 'remove' && <ConfirmDialog open close={close} title={t.removeTitle(r.name)} text={t.removeWhy} confirmLabel={t.remove} act={remove} />}
+      {dialog === 'remove' && <ConfirmDialog open close={close} title={t.removeTitle(r.name)} text={t.removeWhy} permanent confirmLabel={t.remove} act={remove} />}
     </Paper>
   )
 }

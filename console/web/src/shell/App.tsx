@@ -1,5 +1,5 @@
 import { MantineProvider } from '@mantine/core'
-import { QueryClient, QueryClientProvider } from '@tanstack/react-query'
+import { MutationCache, QueryCache, QueryClient, QueryClientProvider } from '@tanstack/react-query'
 import { useEffect, useState } from 'react'
 import t from '#text/uploads'
 import { isTransient } from '../api/failure'
@@ -14,8 +14,10 @@ import { Shell } from './Shell'
 import { SignIn } from './SignIn'
 
 /** Each session has its own cache, so a user never sees the previous user's data. */
-const newQueryClient = () =>
+const newQueryClient = (session: Session) =>
   new QueryClient({
+    queryCache: new QueryCache({ onError: (error) => session.reportFailure(error) }),
+    mutationCache: new MutationCache({ onError: (error) => session.reportFailure(error) }),
     defaultOptions: {
       // The browser's online status says nothing about a server on the local network.
       queries: { networkMode: 'always', staleTime: 5_000, retry: (n, error) => n < 2 && isTransient(error), retryDelay: (n) => 500 * 2 ** n },
@@ -24,7 +26,7 @@ const newQueryClient = () =>
   })
 
 function createSessionState(session: Session) {
-  const cache = newQueryClient()
+  const cache = newQueryClient(session)
   const uploads = new Uploader(session.s3, {
     changed: (bucket) => ['folder', 'object', 'versions', 'uploads'].forEach((key) => void cache.invalidateQueries({ queryKey: [key, bucket] })),
     abortFailed: (key, error) => failedWith(error, t.abortFailed(key)),

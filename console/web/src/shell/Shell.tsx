@@ -1,6 +1,6 @@
-import { ActionIcon, AppShell, Burger, Button, Center, Group, NavLink, Text, Tooltip, useComputedColorScheme, useMantineColorScheme } from '@mantine/core'
+import { ActionIcon, Anchor, AppShell, Burger, Button, Center, Group, NavLink, Text, Tooltip, useComputedColorScheme, useMantineColorScheme } from '@mantine/core'
 import { useDisclosure } from '@mantine/hooks'
-import { Component, type ReactNode, Suspense } from 'react'
+import { Component, lazy, type ReactNode, Suspense, useState } from 'react'
 import common from '#text/common'
 import t from '#text/shell'
 import { usePermissions } from '../api/permissions'
@@ -14,6 +14,9 @@ import { HealthBanner, TabMark } from './HealthBanner'
 import { SectionContext } from './SectionTabs'
 import { useSession } from './session'
 import { Uploads } from './Uploads'
+
+// The IAM client is large, so it is loaded only when the dialog opens.
+const ChangePassword = lazy(async () => ({ default: (await import('../pages/iam/ChangePassword')).ChangePassword }))
 
 /** The frame around every page. */
 export function Shell({ signOut }: { signOut: () => void }) {
@@ -101,7 +104,9 @@ function Brand() {
 function UserMenu({ signOut }: { signOut: () => void }) {
   const session = useSession()
   const user = session.arn.includes(':user/')
-  const own = usePermissions(user ? ['iam:GetUser'] : [], session.arn)['iam:GetUser'] // the user's own page, with the access keys
+  const may = usePermissions(user ? ['iam:GetUser', 'iam:ChangePassword'] : [], session.arn)
+  const own = may['iam:GetUser'] // the user's own page, with the access keys
+  const [changingPassword, setChangingPassword] = useState(false)
   const { setColorScheme } = useMantineColorScheme()
   const dark = useComputedColorScheme('light') === 'dark'
   const scheme = dark ? t.light : t.dark
@@ -114,6 +119,12 @@ function UserMenu({ signOut }: { signOut: () => void }) {
         <Text size="xs" c="dimmed">
           {session.account}
         </Text>
+        {may['iam:ChangePassword'] && (
+          <Anchor component="button" type="button" size="xs" onClick={() => setChangingPassword(true)}>
+            {t.changePassword}
+          </Anchor>
+        )}
+        <Suspense>{changingPassword && <ChangePassword close={() => setChangingPassword(false)} />}</Suspense>
       </div>
       <Group gap={2} wrap="nowrap">
         <Tooltip label={scheme}>

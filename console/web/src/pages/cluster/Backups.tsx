@@ -9,7 +9,7 @@ import { Link, to } from '../../components/router'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
-import { type Destination, DestinationState, destinationsOf, excludesExisting, ExclusionHint } from '../settings/ReplicationState'
+import { type Destination, DestinationState, destinationsOf, excludesExisting, ExclusionHint, useTransferErrors } from '../settings/ReplicationState'
 
 const maxShown = 5
 
@@ -43,7 +43,8 @@ export function Backups() {
 
 function Copies({ of }: { of: ReplicationList }) {
   const timeOf = (watermark?: string) => (watermark ? Date.parse(watermark) : 0)
-  const copies = destinationsOf(of).sort((a, b) => timeOf(a.watermark) - timeOf(b.watermark))
+  const { withError } = useTransferErrors()
+  const copies = destinationsOf(of).map(withError).sort((a, b) => timeOf(a.watermark) - timeOf(b.watermark))
   return (
     <>
       <ul className="o-unstyled-list o-divided o-copies">

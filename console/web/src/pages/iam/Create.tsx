@@ -13,7 +13,7 @@ import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { useSession } from '../../shell/session'
 import { trustTemplates } from './documents'
-import { type BucketAccess, BucketAccessFields, policyFor, TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
+import { type BucketAccess, BucketAccessFields, policyFor, scopeOf, TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
 import { NewKey } from './NewKey'
 
 const namePattern = /^[\w+=,.@-]{1,128}$/
@@ -44,8 +44,8 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
   const groups = useQuery({ queryKey: ['groups'], queryFn: () => listGroups(iam), enabled: withGroups })
 
   const [name, setName] = useState(forBucket ? `${forBucket.slice(0, 60)}-app` : '')
-  const [access, setAccess] = useState<BucketAccess>({ template: 'write', bucket: forBucket ?? '' })
-  const bucket = access.bucket.trim()
+  const [access, setAccess] = useState<BucketAccess>({ template: 'write', bucket: forBucket ?? '', folder: '' })
+  const { bucket, prefix } = scopeOf(access)
   const bucketExists = useBucketNames().includes(bucket)
   const validBucket = !bucket || bucketExists || isBucketName(bucket) // A wildcard would cover other buckets.
   const [granted, setGranted] = useState('') // the bucket whose policy an earlier attempt has stored
@@ -86,6 +86,7 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
       <NewKey
         of={key}
         bucket={bucket || undefined}
+        prefix={prefix}
         close={() => {
           close()
           if (!forBucket) navigate(to(kind, name))
@@ -111,13 +112,13 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
         <div>
           <BucketAccessFields value={access} set={setAccess} placeholder={x.noBucket} error={!validBucket && x.oneBucket} fixed={!!forBucket} />
           <Text size="xs" c="dimmed" mt={6}>
-            {bucket ? x.effects[access.template] : x.hint} {bucket && validBucket && !bucketExists && x.missing}
+            {!bucket ? x.hint : prefix ? x.folderEffects[access.template](`${bucket}/${prefix}`) : x.effects[access.template]} {bucket && validBucket && !bucketExists && x.missing}
           </Text>
         </div>
       )}
       {kind === 'role' && (
         <>
-          <TrustTemplatePicker set={setTrust} />
+          <TrustTemplatePicker text={trust} set={setTrust} />
           <Editor text={trust} set={setTrust} trust />
         </>
       )}
@@ -161,7 +162,7 @@ export function CreatePolicy({ close }: { close: () => void }) {
     <Form title={t.create.policy} close={close} confirmLabel={t.create.policy} ready={isName(name) && !!text.trim()} busy={create.isPending} error={create.error} save={() => create.mutate()} size="lg">
       <NameInput name={name} set={setName} />
       <TextInput label={t.editor.description} value={description} onChange={(e) => setDescription(e.currentTarget.value)} maxLength={1000} />
-      <TemplatePicker set={setText} />
+      <TemplatePicker text={text} set={setText} />
       <Editor text={text} set={setText} />
     </Form>
   )

@@ -1,13 +1,14 @@
 import { Text } from '@mantine/core'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/iam'
-import { deleteIdentity, groupsOf, listKeys, membersOf, operations, useIAM } from '../../api/iam'
+import { groupsOf, listKeys, membersOf, operations, useIAM } from '../../api/iam'
+import { deleteIdentity } from '../../api/iamDeletion'
 import type { Identity } from '../../api/identity'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { Loaded } from '../../components/State'
-import { CurrentUserBadge } from './Section'
+import { useSession } from '../../shell/session'
 
 /** Lists what a deletion also removes. The list is reloaded each time the dialog opens. */
 export function DeletionEffects({ with: subject, load }: { with: string; load: () => Promise<(string | false)[]> }) {
@@ -38,6 +39,7 @@ export const shortList = (names: string[]) => (names.length > 5 ? [...names.slic
 /** Asks before a user, group or role is deleted. */
 export function DeleteIdentity({ of: h, arn, open, close }: { of: Identity; arn: string; open: boolean; close: () => void }) {
   const iam = useIAM()
+  const session = useSession()
   const queryClient = useQueryClient()
   const effects = async () => {
     const [inline, attached, keys, groups, members] = await Promise.all([
@@ -62,10 +64,11 @@ export function DeleteIdentity({ of: h, arn, open, close }: { of: Identity; arn:
       close={close}
       title={t.deleteTitle(h.name)}
       confirmLabel={t.delete[h.kind]}
+      permanent
       type={h.name}
       act={async () => {
         try {
-          await deleteIdentity(iam, h)
+          await deleteIdentity(session, iam, h)
         } catch (e) {
           void queryClient.invalidateQueries({ queryKey: ['of'] }) // Some resources may have been deleted.
           throw e
@@ -78,7 +81,6 @@ export function DeleteIdentity({ of: h, arn, open, close }: { of: Identity; arn:
     >
       <DeletionEffects with={arn} load={effects} />
       <Text size="sm">{t.dataIsKept}</Text>
-      <CurrentUserBadge arn={arn} />
     </ConfirmDialog>
   )
 }

@@ -1,16 +1,17 @@
-import { Autocomplete, Group, NativeSelect, SimpleGrid, Text, Textarea } from '@mantine/core'
+import { Alert, Autocomplete, Button, Group, NativeSelect, SimpleGrid, Text, Textarea, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
 import { type IAMClient, SimulateCustomPolicyCommand } from '@aws-sdk/client-iam'
 import { useQuery } from '@tanstack/react-query'
-import { useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import t from '#text/iam'
 import { useBucketNames } from '../../api/bucketNames'
 import { failureOf } from '../../api/failure'
+import { folderPrefix } from '../../api/folders'
 import { useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
 import { IconCheck, IconWarning } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { templates, trustTemplates } from './documents'
+import { accessPolicy, type Template, trustTemplates } from './documents'
 
 const denyAll = '{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"*","Resource":"*"}}'
 
@@ -18,7 +19,7 @@ const denyAll = '{"Version":"2012-10-17","Statement":{"Effect":"Deny","Action":"
  * Validates a policy by running a simulation on the server, and returns the error. If an account is
  * given, the policy is the trust policy of a role in it.
  */
-export async function problemOf(iam: IAMClient, text: string, account?: string): Promise<string> {
+async function problemOf(iam: IAMClient, text: string, account?: string): Promise<string> {
   const question = account
     ? { PolicyInputList: [denyAll], ResourcePolicy: text, ActionNames: ['sts:AssumeRole'], CallerArn: `arn:aws:iam::${account}:user/somebody` }
     : { PolicyInputList: [text], ActionNames: ['s3:GetObject'] }
@@ -98,13 +99,22 @@ export function Editor({ text, set, trust = false, label = t.editor.text, fixed 
   )
 }
 
-/** A policy template, and the bucket to which it applies. */
-export type BucketAccess = { template: keyof typeof templates; bucket: string }
+/** A policy template, and the bucket and optional folder to which it applies, as the user has typed them. */
+export type BucketAccess = { template: Template; bucket: string; folder: string }
 
-/** Returns the policy for a bucket, or '' if no bucket is given. */
-export const policyFor = ({ template, bucket }: BucketAccess) => (bucket.trim() ? templates[template](bucket.trim()) : '')
+/** Returns the bucket and key prefix of an access. The bucket field may contain a path, such as docs/reports. */
+export function scopeOf(access: BucketAccess): { bucket: string; prefix: string } {
+  const [bucket, ...path] = access.bucket.trim().replace(/^s3:\/\//, '').split('/')
+  return { bucket, prefix: folderPrefix(path.join('/')) + folderPrefix(access.folder) }
+}
 
-/** The fields that select a bucket and a policy template. */
+/** Returns the policy for an access, or '' if no bucket is given. */
+export function policyFor(access: BucketAccess): string {
+  const { bucket, prefix } = scopeOf(access)
+  return bucket && accessPolicy(access.template, bucket, prefix)
+}
+
+/** The fields that select a bucket, a folder and a policy template. */
 export function BucketAccessFields({ value, set, placeholder, error, fixed }: {
   value: BucketAccess
   set: (value: BucketAccess) => void
@@ -115,7 +125,7 @@ export function BucketAccessFields({ value, set, placeholder, error, fixed }: {
 }) {
   const names = useBucketNames()
   return (
-    <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
+    <SimpleGrid cols={{ base: 1, xs: 3 }} spacing="sm">
       <Autocomplete
         label={t.editor.bucket}
         placeholder={placeholder}
@@ -125,6 +135,14 @@ export function BucketAccessFields({ value, set, placeholder, error, fixed }: {
         limit={50}
         error={error}
         readOnly={fixed}
+        spellCheck={false}
+        autoCapitalize="none"
+      />
+      <TextInput
+        label={t.editor.folder}
+        placeholder={t.editor.wholeBucket}
+        value={value.folder}
+        onChange={(e) => set({ ...value, folder: e.currentTarget.value })}
         spellCheck={false}
         autoCapitalize="none"
       />
@@ -138,24 +156,66 @@ export function BucketAccessFields({ value, set, placeholder, error, fixed }: {
   )
 }
 
-/** Fills the editor with a policy template for a bucket. */
-export function TemplatePicker({ set }: { set: (text: string) => void }) {
-  const [access, setAccess] = useState<BucketAccess>({ template: 'read', bucket: '' })
-  const write = (next: BucketAccess) => {
-    setAccess(next)
-    set(policyFor(next))
+type PickerProps = { text: string; set: (text: string) => void }
+
+/**
+ * Returns a function that puts a template into the editor, and the question that it shows instead
+ * if that would erase text that the user has written.
+ */
+function useTemplate({ text, set }: PickerProps): [(template: string) => void, ReactNode] {
+  const [written, setWritten] = useState(text)
+  const [offered, setOffered] = useState('')
+  const write = (template: string) => {
+    set(template)
+    setWritten(template)
+    setOffered('')
   }
-  return <BucketAccessFields value={access} set={write} placeholder={t.editor.bucketOrAll} />
+  const offer = (template: string) => (text === written || !text.trim() ? write(template) : setOffered(template))
+
+  const question = offered && (
+    <Alert color="yellow" variant="light" icon={<IconWarning />} p="xs">
+      <Text size="sm">{t.editor.replaceQuestion}</Text>
+      <Group gap="xs" mt="xs">
+        <Button size="xs" variant="default" onClick={() => setOffered('')}>
+          {t.editor.keep}
+        </Button>
+        <Button size="xs" variant="default" onClick={() => write(offered)}>
+          {t.editor.replace}
+        </Button>
+      </Group>
+    </Alert>
+  )
+  return [offer, question]
+}
+
+/** Fills the editor with a policy template for a bucket or a folder. */
+export function TemplatePicker(props: PickerProps) {
+  const [access, setAccess] = useState<BucketAccess>({ template: 'read', bucket: '', folder: '' })
+  const [offer, question] = useTemplate(props)
+  const change = (next: BucketAccess) => {
+    setAccess(next)
+    offer(policyFor(next))
+  }
+  return (
+    <>
+      <BucketAccessFields value={access} set={change} placeholder={t.editor.bucketOrAll} />
+      {question}
+    </>
+  )
 }
 
 /** Fills the editor with a trust policy template. */
-export function TrustTemplatePicker({ set }: { set: (text: string) => void }) {
+export function TrustTemplatePicker(props: PickerProps) {
   const { account } = useSession()
+  const [offer, question] = useTemplate(props)
   return (
-    <NativeSelect
-      label={t.trust}
-      onChange={(e) => set(trustTemplates[e.currentTarget.value as keyof typeof trustTemplates](account))}
-      data={(Object.keys(trustTemplates) as (keyof typeof trustTemplates)[]).map((value) => ({ value, label: t.editor.trusts[value] }))}
-    />
+    <>
+      <NativeSelect
+        label={t.trust}
+        onChange={(e) => offer(trustTemplates[e.currentTarget.value as keyof typeof trustTemplates](account))}
+        data={(Object.keys(trustTemplates) as (keyof typeof trustTemplates)[]).map((value) => ({ value, label: t.editor.trusts[value] }))}
+      />
+      {question}
+    </>
   )
 }

@@ -1,5 +1,5 @@
 import { ActionIcon, Button, Menu, Text } from '@mantine/core'
-import { type AccessKey, type AccessKeyMetadata, CreateAccessKeyCommand, DeleteAccessKeyCommand, GetAccessKeyLastUsedCommand, UpdateAccessKeyCommand } from '@aws-sdk/client-iam'
+import { type AccessKey, CreateAccessKeyCommand, DeleteAccessKeyCommand, GetAccessKeyLastUsedCommand, UpdateAccessKeyCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
@@ -13,6 +13,16 @@ import { done, failed } from '../../components/notices'
 import { Loaded } from '../../components/State'
 import { NewKey } from './NewKey'
 import { Section, State, CurrentUserBadge } from './Section'
+
+type Key = Awaited<ReturnType<typeof listKeys>>[number]
+
+/** Reports whether a key is active by its own status. A suspended key works again when its user is enabled. */
+const isOn = (k: Key) => k.Status === 'Active' || k.suspended
+
+function statusOf(k: Key) {
+  if (!k.suspended) return isOn(k) ? t.active : t.inactive
+  return k.service?.expires && +k.service.expires <= Date.now() ? t.keyExpired : t.suspended
+}
 
 /** The access keys of a user. */
 export function Keys({ user, arn }: { user: string; arn: string }) {
@@ -31,7 +41,7 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
     onSettled: refresh,
   })
   const toggle = useMutation({
-    mutationFn: (k: AccessKeyMetadata) => iam.send(new UpdateAccessKeyCommand({ UserName: user, AccessKeyId: k.AccessKeyId, Status: k.Status === 'Active' ? 'Inactive' : 'Active' })),
+    mutationFn: (k: Key) => iam.send(new UpdateAccessKeyCommand({ UserName: user, AccessKeyId: k.AccessKeyId, Status: isOn(k) ? 'Inactive' : 'Active' })),
     onError: failed,
     onSettled: refresh,
   })
@@ -63,7 +73,7 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                 <li key={k.AccessKeyId}>
                   <div>
                     <span className="o-mono">{k.AccessKeyId}</span>{' '}
-                    <State good={k.Status === 'Active'}>{k.Status === 'Active' ? t.active : t.inactive}</State>
+                    <State good={k.Status === 'Active'}>{statusOf(k)}</State>
                     {k.service && <ServiceAccountDetails of={k.service} />}
                     <Text size="xs" c="dimmed">
                       {k.CreateDate && t.createdAt(ago(k.CreateDate))}
@@ -78,7 +88,7 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                         </ActionIcon>
                       </Menu.Target>
                       <Menu.Dropdown>
-                        {may['iam:UpdateAccessKey'] && <Menu.Item onClick={() => toggle.mutate(k)}>{k.Status === 'Active' ? t.turnOff : t.turnOn}</Menu.Item>}
+                        {may['iam:UpdateAccessKey'] && <Menu.Item onClick={() => toggle.mutate(k)}>{isOn(k) ? t.turnOff : t.turnOn}</Menu.Item>}
                         {may['iam:DeleteAccessKey'] && (
                           <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(k.AccessKeyId!)}>
                             {t.deleteKey}

@@ -9,16 +9,16 @@ import { IconKey } from '../../components/icons'
  * Shows the secret of a new key. It cannot be retrieved later, so only the button closes the
  * dialog.
  */
-export function NewKey({ of: k, bucket, close }: { of: AccessKey; bucket?: string; close: () => void }) {
+export function NewKey({ of: k, bucket, prefix = '', close }: { of: AccessKey; bucket?: string; prefix?: string; close: () => void }) {
   return (
     <Modal opened onClose={close} title={t.newKey(k.UserName!)} centered size="lg" withCloseButton={false} closeOnClickOutside={false} closeOnEscape={false}>
       <Stack>
         <Alert color="yellow" variant="light" icon={<IconKey />}>
-          {t.newKeyWhy} {bucket && t.bucketAccess.scope(bucket)}
+          {t.newKeyWhy} {bucket && t.bucketAccess.scope(bucket, prefix)}
         </Alert>
         <Secret name={t.accessKey} value={k.AccessKeyId!} copy={t.copyAccess} />
         <Secret name={t.secretKey} value={k.SecretAccessKey!} copy={t.copySecret} />
-        <ClientSettings id={k.AccessKeyId} secret={k.SecretAccessKey} bucket={bucket} />
+        <ClientSettings id={k.AccessKeyId} secret={k.SecretAccessKey} bucket={bucket} prefix={prefix} />
         <Group justify="flex-end">
           <Button onClick={close}>{t.done}</Button>
         </Group>

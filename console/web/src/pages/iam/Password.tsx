@@ -1,11 +1,13 @@
-import { Button, Checkbox, Group, PasswordInput, Text, TextInput } from '@mantine/core'
-import { ChangePasswordCommand, CreateLoginProfileCommand, DeleteLoginProfileCommand, GetLoginProfileCommand, UpdateLoginProfileCommand } from '@aws-sdk/client-iam'
+import { Button, Checkbox, Group, Text, TextInput } from '@mantine/core'
+import { CreateLoginProfileCommand, DeleteLoginProfileCommand, GetLoginProfileCommand, UpdateLoginProfileCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { failureOf } from '../../api/failure'
 import { useIAM } from '../../api/iam'
+import { passwordDateOf } from '../../api/iamExtensions'
 import { usePermissions } from '../../api/permissions'
+import { required } from '../../api/required'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Copy } from '../../components/Copy'
 import { Form } from '../../components/Form'
@@ -13,6 +15,7 @@ import { ago } from '../../components/format'
 import { done } from '../../components/notices'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
+import { ChangePassword } from './ChangePassword'
 import { Section, CurrentUserBadge } from './Section'
 
 const x = t.password
@@ -41,7 +44,8 @@ export function Password({ user, arn }: { user: string; arn: string }) {
     enabled: may['iam:GetLoginProfile'],
     queryFn: async () => {
       try {
-        return (await iam.send(new GetLoginProfileCommand({ UserName: user }))).LoginProfile!
+        const login = required((await iam.send(new GetLoginProfileCommand({ UserName: user }))).LoginProfile)
+        return { ...login, changed: passwordDateOf(login) ?? required(login.CreateDate) }
       } catch (e) {
         if (failureOf(e).kind === 'missing') return null
         throw e
@@ -84,7 +88,7 @@ export function Password({ user, arn }: { user: string; arn: string }) {
       <Loaded of={profile}>
         {(p) => (
           <Text size="sm" c={p ? undefined : 'dimmed'}>
-            {p ? x.has(ago(p.CreateDate!)) + (p.PasswordResetRequired ? ' ' + x.mustChange : '') : x.none}
+            {p ? x.has(ago(p.changed)) + (p.PasswordResetRequired ? ' ' + x.mustChange : '') : x.none}
           </Text>
         )}
       </Loaded>
@@ -95,6 +99,7 @@ export function Password({ user, arn }: { user: string; arn: string }) {
         close={() => setDialog(undefined)}
         title={x.removeTitle(user)}
         text={x.removeText}
+        permanent
         confirmLabel={x.remove}
         act={async () => {
           await iam.send(new DeleteLoginProfileCommand({ UserName: user }))
@@ -129,25 +134,6 @@ function SetPassword({ user, has, close }: { user: string; has: boolean; close: 
         <Copy text={password} />
       </Group>
       <Checkbox label={x.once} checked={mustChange} onChange={(e) => setMustChange(e.currentTarget.checked)} />
-    </Form>
-  )
-}
-
-function ChangePassword({ close }: { close: () => Promise<unknown> }) {
-  const iam = useIAM()
-  const [old, setOld] = useState('')
-  const [next, setNext] = useState('')
-  const save = useMutation({
-    mutationFn: () => iam.send(new ChangePasswordCommand({ OldPassword: old, NewPassword: next })),
-    onSuccess: () => {
-      done(x.isSet)
-      return close()
-    },
-  })
-  return (
-    <Form title={x.change} close={() => void close()} confirmLabel={x.change} ready={!!old && !!next} busy={save.isPending} error={save.error} save={() => save.mutate()}>
-      <PasswordInput label={x.old} value={old} onChange={(e) => setOld(e.currentTarget.value)} autoComplete="current-password" data-autofocus />
-      <PasswordInput label={x.next} value={next} onChange={(e) => setNext(e.currentTarget.value)} autoComplete="new-password" />
     </Form>
   )
 }

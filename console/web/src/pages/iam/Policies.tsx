@@ -2,6 +2,7 @@ import { ActionIcon, Button, Select, Text, Tooltip } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
+import { requireUnchanged, requireUnused } from '../../api/edits'
 import { groupsOf, listPolicies, operations, useIAM } from '../../api/iam'
 import type { Identity } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
@@ -204,10 +205,20 @@ function Inline({ of: h, name: old, fixed, close, saved }: { of: Identity; name:
   const iam = useIAM()
   const [name, setName] = useState(old)
   const [typed, setTyped] = useState<string | undefined>(old ? undefined : '')
-  const stored = useQuery({ queryKey: ['of', h.kind, h.name, 'text', old], queryFn: async () => formatDocument(await operations[h.kind].text(iam, h.name, old)), enabled: !!old })
+  const read = async () => formatDocument(await operations[h.kind].text(iam, h.name, old))
+  // The policy is read once for each dialog, because the edit is based on that text.
+  const stored = useQuery({ queryKey: ['inline', h.kind, h.name, old], queryFn: read, enabled: !!old, staleTime: Infinity, gcTime: 0 })
   const text = typed ?? stored.data
   const save = useMutation({
-    mutationFn: () => operations[h.kind].put(iam, h.name, name, text!),
+    mutationFn: async () => {
+      if (old) {
+        requireUnchanged(stored.data, await read())
+      } else {
+        const existing = await operations[h.kind].inline(iam, h.name)
+        requireUnused(name.toLowerCase(), existing.map((other) => other.toLowerCase())) // IAM ignores the case of names.
+      }
+      await operations[h.kind].put(iam, h.name, name, text!)
+    },
     onSuccess: () => {
       done(t.editor.saved(name))
       close()
@@ -219,7 +230,7 @@ function Inline({ of: h, name: old, fixed, close, saved }: { of: Identity; name:
       {!old && (
         <>
           <NameInput name={name} set={setName} />
-          <TemplatePicker set={setTyped} />
+          <TemplatePicker text={text ?? ''} set={setTyped} />
         </>
       )}
       {text === undefined ? <Loaded of={stored}>{() => null}</Loaded> : <Editor text={text} set={setTyped} fixed={fixed} />}

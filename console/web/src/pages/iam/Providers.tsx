@@ -93,6 +93,7 @@ export function Providers({ adding, added }: { adding: boolean; added: () => voi
         close={() => setDeleting(undefined)}
         title={t.deleteTitle(deleting?.name ?? '')}
         text={x.deleteText}
+        permanent
         confirmLabel={x.delete}
         act={async () => {
           await iam.send(new DeleteOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: deleting!.arn }))

@@ -1,5 +1,7 @@
 // Policy templates.
 
+import { keysUnder } from '../../api/folders'
+
 type Statement = Record<string, unknown>
 
 /** Formats a document with short lists on one line. */
@@ -11,20 +13,33 @@ const formatJSON = (value: unknown) =>
 
 const policyOf = (...Statement: Statement[]) => formatJSON({ Version: '2012-10-17', Statement })
 
-const listActions = ['s3:ListBucket', 's3:GetBucketLocation']
 const readActions = ['s3:GetObject', 's3:GetObjectVersion']
 const uploadActions = ['s3:PutObject', 's3:AbortMultipartUpload', 's3:ListMultipartUploadParts']
 
-const bucketPolicy = (bucket: string, onBucket: string[], onObjects: string[]) =>
-  policyOf({ Effect: 'Allow', Action: onBucket, Resource: `arn:aws:s3:::${bucket}` }, { Effect: 'Allow', Action: onObjects, Resource: `arn:aws:s3:::${bucket}/*` })
+/** The actions of each template: the listings, which a prefix can limit, and the actions on objects. */
+const templates = {
+  read: { listings: ['s3:ListBucket'], objects: readActions },
+  write: { listings: ['s3:ListBucket', 's3:ListBucketVersions'], objects: [...readActions, ...uploadActions, 's3:DeleteObject'] },
+  add: { listings: ['s3:ListBucket'], objects: uploadActions },
+  all: { listings: ['s3:ListBucket', 's3:ListBucketVersions'], objects: ['s3:*'] },
+}
 
-/** Templates that grant access to a bucket. */
-export const templates = {
-  read: (bucket: string) => bucketPolicy(bucket, listActions, readActions),
-  write: (bucket: string) =>
-    bucketPolicy(bucket, [...listActions, 's3:ListBucketVersions', 's3:ListBucketMultipartUploads'], [...readActions, ...uploadActions, 's3:DeleteObject']),
-  add: (bucket: string) => bucketPolicy(bucket, listActions, uploadActions),
-  all: (bucket: string) => policyOf({ Effect: 'Allow', Action: 's3:*', Resource: [`arn:aws:s3:::${bucket}`, `arn:aws:s3:::${bucket}/*`] }),
+export type Template = keyof typeof templates
+
+/** Returns a policy that grants access to a bucket, or only to its keys with a prefix. */
+export function accessPolicy(template: Template, bucket: string, prefix: string): string {
+  const { listings, objects } = templates[template]
+  const bucketARN = `arn:aws:s3:::${bucket}`
+  const onObjects = { Effect: 'Allow', Action: objects, Resource: `${bucketARN}/${keysUnder(prefix)}` }
+  const onBucket = (...Action: string[]) => ({ Effect: 'Allow', Action, Resource: bucketARN })
+
+  if (prefix) {
+    const listFolder = { ...onBucket(...listings), Condition: { StringLike: { 's3:prefix': keysUnder(prefix) } } }
+    return policyOf(onBucket('s3:GetBucketLocation'), listFolder, onObjects)
+  }
+  if (template === 'all') return policyOf({ Effect: 'Allow', Action: 's3:*', Resource: [bucketARN, onObjects.Resource] })
+  const uploads = template === 'write' ? ['s3:ListBucketMultipartUploads'] : []
+  return policyOf(onBucket(...listings, 's3:GetBucketLocation', ...uploads), onObjects)
 }
 
 /** Templates that specify which principals may assume a role. */

@@ -3,7 +3,9 @@ import { UpdateAssumeRolePolicyCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
+import { requireUnchanged } from '../../api/edits'
 import { operations, useIAM } from '../../api/iam'
+import { deleteActions } from '../../api/iamDeletion'
 import type { Kind } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
@@ -44,13 +46,6 @@ export default function IdentityPage() {
   const route = useLocation()
   const kind = route.page as Kind
   return <IdentityView key={kind + '/' + route.name} kind={kind} name={route.name} />
-}
-
-/** The permissions needed to delete an identity, whose dependent resources are deleted first. */
-const deleteActions: Record<Kind, string[]> = {
-  user: ['iam:DeleteUser', 'iam:DeleteAccessKey', 'iam:DeleteLoginProfile', 'iam:DetachUserPolicy', 'iam:DeleteUserPolicy', 'iam:ListAccessKeys', 'iam:ListGroupsForUser', 'iam:ListUserPolicies', 'iam:ListAttachedUserPolicies'],
-  group: ['iam:DeleteGroup', 'iam:RemoveUserFromGroup', 'iam:DetachGroupPolicy', 'iam:DeleteGroupPolicy', 'iam:GetGroup', 'iam:ListGroupPolicies', 'iam:ListAttachedGroupPolicies'],
-  role: ['iam:DeleteRole', 'iam:DetachRolePolicy', 'iam:DeleteRolePolicy', 'iam:ListRolePolicies', 'iam:ListAttachedRolePolicies'],
 }
 
 function IdentityView({ kind, name }: { kind: Kind; name: string }) {
@@ -117,14 +112,22 @@ function Trust({ role, arn, text }: { role: string; arn: string; text: string })
   const queryClient = useQueryClient()
   const may = usePermissions(['iam:UpdateAssumeRolePolicy'], arn)['iam:UpdateAssumeRolePolicy']
   const [typed, setTyped] = useState<string>()
+  const [before, setBefore] = useState(text) // the policy on which the edit is based
   const save = useMutation({
-    mutationFn: () => iam.send(new UpdateAssumeRolePolicyCommand({ RoleName: role, PolicyDocument: typed })),
+    mutationFn: async () => {
+      requireUnchanged(before, (await operations.role.get(iam, role)).trust)
+      await iam.send(new UpdateAssumeRolePolicyCommand({ RoleName: role, PolicyDocument: typed }))
+    },
     onSuccess: () => {
       done(t.editor.saved(role))
       setTyped(undefined)
-      return queryClient.invalidateQueries({ queryKey: ['of', 'role', role] })
     },
+    onSettled: () => queryClient.invalidateQueries({ queryKey: ['of', 'role', role] }),
   })
+  const edit = () => {
+    setBefore(text)
+    setTyped(formatDocument(text))
+  }
   const close = () => {
     setTyped(undefined)
     save.reset()
@@ -134,7 +137,7 @@ function Trust({ role, arn, text }: { role: string; arn: string; text: string })
       title={t.trust}
       actions={
         may && (
-          <Button size="xs" variant="default" onClick={() => setTyped(formatDocument(text))}>
+          <Button size="xs" variant="default" onClick={edit}>
             {t.edit}
           </Button>
         )

@@ -1,10 +1,12 @@
-import { Button, Stack, Text } from '@mantine/core'
-import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyCommand, GetPolicyVersionCommand, type PolicyVersion, SetDefaultPolicyVersionCommand } from '@aws-sdk/client-iam'
+import { Button, Group, Stack, Text } from '@mantine/core'
+import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyCommand, GetPolicyVersionCommand, type IAMClient, type PolicyVersion, SetDefaultPolicyVersionCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
-import { Failure } from '../../api/failure'
-import { deletePolicy, decodeDocument, identitiesWithPolicy, useIAM, versionsOf } from '../../api/iam'
+import { requireUnchanged } from '../../api/edits'
+import { failureOf } from '../../api/failure'
+import { decodeDocument, identitiesWithPolicy, useIAM, versionsOf } from '../../api/iam'
+import { deletePolicy, deletePolicyActions } from '../../api/iamDeletion'
 import { usePermissions } from '../../api/permissions'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Facts } from '../../components/Facts'
@@ -14,9 +16,10 @@ import { done, failed } from '../../components/notices'
 import { Page } from '../../components/Page'
 import { navigate, Link, to, useLocation } from '../../components/router'
 import { Failed, Loaded } from '../../components/State'
+import { useSession } from '../../shell/session'
 import { DeletionEffects, shortList } from './Delete'
 import { formatDocument } from './documents'
-import { Editor, problemOf } from './Editor'
+import { Editor } from './Editor'
 import { Arn } from './Arn'
 import { BackLink } from './identity'
 import { Section, State } from './Section'
@@ -28,22 +31,21 @@ export default function PolicyPage() {
   return <PolicyView key={arn} name={name} arn={arn} />
 }
 
-const deleteActions = ['iam:DeletePolicy', 'iam:DeletePolicyVersion', 'iam:ListPolicyVersions', 'iam:ListEntitiesForPolicy']
+/** Returns a managed policy with the text of its default version. */
+async function readPolicy(iam: IAMClient, PolicyArn: string) {
+  const policy = (await iam.send(new GetPolicyCommand({ PolicyArn }))).Policy!
+  const version = (await iam.send(new GetPolicyVersionCommand({ PolicyArn, VersionId: policy.DefaultVersionId }))).PolicyVersion!
+  return { ...policy, text: formatDocument(decodeDocument(version.Document)) }
+}
 
 function PolicyView({ name, arn }: { name: string; arn: string }) {
   const iam = useIAM()
+  const session = useSession()
   const queryClient = useQueryClient()
   const provided = arn.startsWith('arn:aws:iam::aws:')
-  const may = usePermissions(['iam:CreatePolicyVersion', 'iam:SetDefaultPolicyVersion', ...deleteActions], arn)
+  const may = usePermissions(['iam:CreatePolicyVersion', 'iam:SetDefaultPolicyVersion', ...deletePolicyActions], arn)
   const key = ['policy', arn]
-  const policy = useQuery({
-    queryKey: [...key, 'text'],
-    queryFn: async () => {
-      const p = (await iam.send(new GetPolicyCommand({ PolicyArn: arn }))).Policy!
-      const v = (await iam.send(new GetPolicyVersionCommand({ PolicyArn: arn, VersionId: p.DefaultVersionId }))).PolicyVersion!
-      return { ...p, text: formatDocument(decodeDocument(v.Document)) }
-    },
-  })
+  const policy = useQuery({ queryKey: [...key, 'text'], queryFn: () => readPolicy(iam, arn) })
   const holders = useQuery({ queryKey: [...key, 'holders'], queryFn: () => identitiesWithPolicy(iam, arn), enabled: may['iam:ListEntitiesForPolicy'] })
   const versions = useQuery({ queryKey: [...key, 'versions'], queryFn: () => versionsOf(iam, arn), enabled: may['iam:ListPolicyVersions'] && !provided })
   const refresh = () => Promise.all([queryClient.invalidateQueries({ queryKey: key }), queryClient.invalidateQueries({ queryKey: ['iam', 'policies'] })])
@@ -61,7 +63,7 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
       actions={
         !provided &&
         policy.data &&
-        deleteActions.every((a) => may[a]) && (
+        deletePolicyActions.every((a) => may[a]) && (
           <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
             {t.delete.policy}
           </Button>
@@ -72,7 +74,7 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
         {(p) => (
           <div className="o-columns">
             <Section title={t.policy.text}>
-              <EditPolicy key={p.DefaultVersionId} arn={arn} text={p.text} fixed={provided || !may['iam:CreatePolicyVersion']} provided={provided} holders={holders.data?.length} versions={versions.data} saved={refresh} />
+              <EditPolicy arn={arn} text={p.text} fixed={provided || !may['iam:CreatePolicyVersion']} provided={provided} holders={holders.data?.length} versions={versions.data} saved={refresh} />
             </Section>
             <Stack gap="md">
               {may['iam:ListEntitiesForPolicy'] && (
@@ -143,9 +145,10 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
         close={() => setDeleting(false)}
         title={t.deleteTitle(name)}
         confirmLabel={t.delete.policy}
+        permanent
         type={name}
         act={async () => {
-          await deletePolicy(iam, arn)
+          await deletePolicy(session, iam, arn)
           done(t.isDeleted(name))
           navigate(to('people', '', { show: 'policies' }), true)
           queryClient.removeQueries({ queryKey: key })
@@ -178,20 +181,37 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
   saved: () => Promise<unknown>
 }) {
   const iam = useIAM()
-  const [text, setText] = useState(now)
-  const oldest = versions && versions.length >= 5 ? versions.filter((v) => !v.IsDefaultVersion).sort((a, b) => a.CreateDate!.getTime() - b.CreateDate!.getTime())[0] : undefined
+  const [edit, setEdit] = useState<{ before: string; text: string }>()
+  const text = edit?.text ?? now
+  const setText = (next: string) => setEdit({ before: edit?.before ?? now, text: next })
+  const oldest = versions && versions.length >= 5 ? versions.findLast((v) => !v.IsDefaultVersion) : undefined // The newest is listed first.
   const save = useMutation({
     mutationFn: async () => {
-      if (oldest) {
-        const policyError = await problemOf(iam, text).catch(() => '') // If the check is denied, saving reports the error.
-        if (policyError) throw new Failure('refused', policyError)
+      requireUnchanged(edit?.before, (await readPolicy(iam, arn)).text)
+
+      const create = () => iam.send(new CreatePolicyVersionCommand({ PolicyArn: arn, PolicyDocument: text, SetAsDefault: true }))
+      try {
+        await create()
+      } catch (e) {
+        // The server counts the versions last, so the oldest one is deleted only for a policy that it accepts.
+        const { code, message } = failureOf(e)
+        const isFull = code.startsWith('LimitExceeded') && message.includes('versions')
+        if (!isFull || !oldest) throw e
         await iam.send(new DeletePolicyVersionCommand({ PolicyArn: arn, VersionId: oldest.VersionId }))
+        await create()
       }
-      await iam.send(new CreatePolicyVersionCommand({ PolicyArn: arn, PolicyDocument: text, SetAsDefault: true }))
     },
-    onSuccess: () => done(t.editor.saved(arn.split('/').pop()!)),
-    onSettled: saved,
+    onSuccess: async () => {
+      await saved()
+      setEdit(undefined)
+      done(t.editor.saved(arn.split('/').pop()!))
+    },
+    onError: saved,
   })
+  const discard = () => {
+    setEdit(undefined)
+    save.reset()
+  }
   return (
     <form
       onSubmit={(e) => {
@@ -212,9 +232,14 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
               {holders !== undefined && t.policy.changes(holders)} {oldest && t.policy.full(oldest.VersionId!)}
             </Text>
             {save.isError && <Failed error={save.error} />}
-            <Button type="submit" loading={save.isPending} disabled={!text.trim()} style={{ alignSelf: 'flex-end' }}>
-              {t.editor.save}
-            </Button>
+            <Group justify="flex-end" gap="xs">
+              <Button variant="default" disabled={save.isPending} onClick={discard}>
+                {t.editor.discard}
+              </Button>
+              <Button type="submit" loading={save.isPending} disabled={!text.trim()}>
+                {t.editor.save}
+              </Button>
+            </Group>
           </>
         )}
       </Stack>

@@ -3,8 +3,9 @@ import { lazy, Suspense } from 'react'
 import backup from '#text/backup'
 import t from '#text/buckets'
 import protect from '#text/protect'
-import { usePermissions } from '../../api/permissions'
-import { IconKey, IconLock, IconSend } from '../../components/icons'
+import publicFolder from '#text/publicFolder'
+import { arn, usePermissions } from '../../api/permissions'
+import { IconGlobe, IconKey, IconLock, IconSend } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
 import { useBucketState } from './BucketBadges'
@@ -12,9 +13,10 @@ import { useBucketState } from './BucketBadges'
 // The IAM client is large, so it is loaded only when the dialog opens.
 const CreateIdentity = lazy(async () => ({ default: (await import('../iam/Create')).CreateIdentity }))
 const Protect = lazy(async () => ({ default: (await import('./Protect')).Protect }))
+const PublicFolder = lazy(async () => ({ default: (await import('../settings/PublicFolder')).PublicFolder }))
 
 /** A dialog that sets up the use of a bucket. */
-export type Setup = 'appKey' | 'backUp' | 'protect'
+export type Setup = 'appKey' | 'publicFolder' | 'backUp' | 'protect'
 
 /** Returns the setup dialogs that the user may use. */
 export function useBucketSetup(bucket: string): Record<Setup, boolean> {
@@ -22,7 +24,13 @@ export function useBucketSetup(bucket: string): Record<Setup, boolean> {
   const iam = usePermissions(['iam:CreateUser', 'iam:PutUserPolicy', 'iam:CreateAccessKey'], `arn:aws:iam::${account}:user/*`)
   const shared = useBucketState(bucket)?.shared // A user's own policy cannot open another account's bucket.
   const maySetWindow = usePermissions(['admin:SetUndoWindow'])['admin:SetUndoWindow']
-  return { appKey: !shared && Object.values(iam).every(Boolean), backUp: useMayBackUp(), protect: maySetWindow }
+  const mayPutPolicy = usePermissions(['s3:PutBucketPolicy'], arn(bucket))['s3:PutBucketPolicy']
+  return {
+    appKey: !shared && Object.values(iam).every(Boolean),
+    publicFolder: !shared && mayPutPolicy,
+    backUp: useMayBackUp(),
+    protect: maySetWindow,
+  }
 }
 
 /** The menu items that open the setup dialogs. */
@@ -33,6 +41,11 @@ export function BucketSetupItems({ bucket, open }: { bucket: string; open: (dial
       {may.appKey && (
         <Menu.Item leftSection={<IconKey size={16} />} onClick={() => open('appKey')}>
           {t.createKey}
+        </Menu.Item>
+      )}
+      {may.publicFolder && (
+        <Menu.Item leftSection={<IconGlobe size={16} />} onClick={() => open('publicFolder')}>
+          {publicFolder.action}
         </Menu.Item>
       )}
       {may.backUp && (
@@ -53,7 +66,9 @@ export function SetupDialog({ kind, bucket, close }: { kind: Setup; bucket: stri
   if (kind === 'backUp') return <BackUp bucket={bucket} close={close} />
   return (
     <Suspense>
-      {kind === 'protect' ? <Protect bucket={bucket} close={close} /> : <CreateIdentity kind="user" forBucket={bucket} close={close} />}
+      {kind === 'protect' && <Protect bucket={bucket} close={close} />}
+      {kind === 'publicFolder' && <PublicFolder bucket={bucket} close={close} />}
+      {kind === 'appKey' && <CreateIdentity kind="user" forBucket={bucket} close={close} />}
     </Suspense>
   )
 }

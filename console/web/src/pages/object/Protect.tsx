@@ -1,4 +1,4 @@
-import { Alert, Button, Checkbox, Group, List, Loader, Modal, NumberInput, Stack, Text } from '@mantine/core'
+import { Alert, Button, Checkbox, Group, List, Loader, Modal, Stack, Text } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
@@ -9,6 +9,7 @@ import { Message } from '../../components/Code'
 import { Form } from '../../components/Form'
 import { IconWarning } from '../../components/icons'
 import { Failed } from '../../components/State'
+import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { NextSteps } from '../settings/UndoWindow'
 
@@ -28,11 +29,12 @@ export function Protect({ bucket, close }: Props) {
     retry: false,
   })
   const state = check.isError || check.isFetching ? undefined : check.data
-  const [typedDays, setDays] = useState<number | string>()
+  const [typed, setTyped] = useState<{ days?: number }>()
   const [chosenCleanUp, setCleanUp] = useState<boolean>()
-  const minDays = check.data?.window?.days ?? 1
-  const days = Number(typedDays ?? check.data?.window?.days ?? defaultUndoDays)
-  const validDays = days >= minDays && days <= maxUndoDays
+  const minDays = check.data?.window?.days || 1
+  const shownDays = typed ? typed.days : (check.data?.window?.days ?? defaultUndoDays)
+  const validDays = shownDays !== undefined && shownDays >= minDays && shownDays <= maxUndoDays
+  const days = validDays ? shownDays : minDays
   const cleanUp = chosenCleanUp ?? (!!state && !state.history && !state.window)
   const steps = state ? stepsFor(state, { days, cleanUp }) : []
 
@@ -61,29 +63,27 @@ export function Protect({ bucket, close }: Props) {
       {check.isError && !check.isFetching && <Failed error={check.error} heading={t.blocked} retry={() => void check.refetch()} />}
       {state && (
         <>
-          <NumberInput
+          <WholeNumberInput
             label={t.days}
             description={t.daysWhy}
             error={!validDays && t.daysRange(minDays)}
             styles={{ wrapper: { width: 160 } }}
-            allowDecimal={false}
-            allowNegative={false}
             disabled={run.isPending}
-            value={typedDays ?? days}
-            onChange={setDays}
+            value={shownDays}
+            onChange={(next) => setTyped({ days: next })}
           />
           <Checkbox
             label={t.cleanUp}
             description={
               <>
-                {t.cleanUpWhy(lengthOf(days))} {state.history && <b className="o-warning-text">{t[state.history]}</b>}
+                {validDays && t.cleanUpWhy(lengthOf(days))} {state.history && <b className="o-warning-text">{t[state.history]}</b>}
               </>
             }
             disabled={run.isPending}
             checked={cleanUp}
             onChange={(e) => setCleanUp(e.currentTarget.checked)}
           />
-          {steps.length > 0 && <Steps steps={steps} of={state} days={days} />}
+          {validDays && steps.length > 0 && <Steps steps={steps} of={state} days={days} />}
           {!state.window?.strict && (
             <Alert color="yellow" variant="light" icon={<IconWarning />} title={t.serverOnlyTitle} role="note">
               <Message text={t.serverOnly} />

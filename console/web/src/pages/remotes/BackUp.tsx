@@ -6,6 +6,7 @@ import { useState } from 'react'
 import t from '#text/backup'
 import replication from '#text/replication'
 import { isBucketName, useBucketNames } from '../../api/bucketNames'
+import { requireUnchanged } from '../../api/edits'
 import { arn, usePermissions } from '../../api/permissions'
 import type { BucketReplication, Remote, RemoteBucket } from '../../api/schema'
 import { Form } from '../../components/Form'
@@ -16,7 +17,7 @@ import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 import type { Versioning } from '../../api/objects'
 import { useVersioning } from '../object/useVersioning'
-import { useChanged } from '../settings/ReplicationRule'
+import { requireReplaces, useChanged } from '../settings/ReplicationRule'
 import { RemoteFields, useNewRemote } from './AddRemote'
 import { plainText, useRemotes } from './remotes'
 
@@ -60,6 +61,11 @@ export function BackUp({ bucket: given, close }: Props) {
 
   const start = useMutation({
     mutationFn: async () => {
+      // Versioning cannot be turned off again, so the checks come first.
+      await requireReplaces(admin, bucket, path)
+      const now = await admin.get('remotes/bucket', { remote, bucket: target })
+      if (accepted !== path) requireUnchanged(destination.data?.has_objects, now.has_objects)
+
       if (enableVersioning) {
         await s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: 'Enabled' } }))
         void queries.invalidateQueries({ queryKey: ['settings', bucket, 'versioning'] })
@@ -72,6 +78,7 @@ export function BackUp({ bucket: given, close }: Props) {
       close()
       navigate(to('delivery'))
     },
+    onError: destination.retry,
     onSettled: () => void queries.invalidateQueries({ queryKey: ['versioning', bucket] }),
   })
 

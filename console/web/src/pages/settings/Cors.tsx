@@ -1,22 +1,25 @@
-import { ActionIcon, Alert, Button, Checkbox, Group, NumberInput, Paper, SimpleGrid, Stack, Text, TextInput } from '@mantine/core'
+import { ActionIcon, Alert, Button, Checkbox, Group, Paper, SimpleGrid, Stack, Text, TextInput } from '@mantine/core'
 import { DeleteBucketCorsCommand, GetBucketCorsCommand, PutBucketCorsCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
 import { orNone } from '../../api/failure'
 import { IconClose, IconPlus, IconWarning } from '../../components/icons'
+import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { type SettingProps, Setting } from './Setting'
 
 // Lists are typed as text, separated by spaces or commas.
-type Rule = { id?: string; origins: string; methods: string[]; headers: string; expose: string; age: number | '' }
+type Rule = { id?: string; origins: string; methods: string[]; headers: string; expose: string; age?: number }
 
 const methods = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE']
 const split = (text: string) => text.split(/[\s,]+/).filter(Boolean)
 const optionalList = (text: string) => (split(text).length ? split(text) : undefined)
 
-/** Warns about origins that end with a slash or have a path. The API accepts them, but no browser sends such an origin. */
+/** Warns about origins that have a path, a trailing slash or no scheme. The API accepts them, but no browser sends such an origin. */
 function OriginWarning({ origins }: { origins: string }) {
   const warnings = [...new Set(split(origins))].flatMap((origin) => {
     const [, withoutPath] = origin.match(/^([^/]*:\/\/[^/]+|[^/:]+(?::\d+)?)\//) ?? []
+    const hasScheme = origin.includes('://') || origin.startsWith('*') || origin === 'null'
+    if (!hasScheme) return [t.cors.needsScheme(origin, `https://${withoutPath ?? origin}`)]
     return withoutPath ? [t.cors.neverMatches(origin, withoutPath)] : []
   })
   if (warnings.length === 0) return null
@@ -49,7 +52,7 @@ export function Cors({ bucket, may }: SettingProps) {
             methods: r.AllowedMethods ?? [],
             headers: r.AllowedHeaders?.join(' ') ?? '',
             expose: r.ExposeHeaders?.join(' ') ?? '',
-            age: r.MaxAgeSeconds ?? '',
+            age: r.MaxAgeSeconds,
           })),
         }
       }}
@@ -65,7 +68,7 @@ export function Cors({ bucket, may }: SettingProps) {
                     AllowedMethods: r.methods,
                     AllowedHeaders: optionalList(r.headers),
                     ExposeHeaders: optionalList(r.expose),
-                    MaxAgeSeconds: r.age === '' ? undefined : r.age,
+                    MaxAgeSeconds: r.age,
                   })),
                 },
               }),
@@ -107,7 +110,7 @@ export function Cors({ bucket, may }: SettingProps) {
                   <SimpleGrid cols={{ base: 1, xs: 3 }} spacing="sm">
                     {text(x.headers, 'headers')}
                     {text(x.expose, 'expose')}
-                    <NumberInput label={x.age} min={0} allowDecimal={false} value={r.age} onChange={(n) => set({ age: n === '' ? '' : Number(n) })} />
+                    <WholeNumberInput label={x.age} min={0} value={r.age} onChange={(age) => set({ age })} />
                   </SimpleGrid>
                 </Stack>
               </Paper>

@@ -1,23 +1,30 @@
 import { ActionIcon, Alert, Button, Group, Paper, Stack, Switch, Table, Text } from '@mantine/core'
-import { DeleteBucketLifecycleCommand, GetBucketLifecycleConfigurationCommand, type LifecycleRule, PutBucketLifecycleConfigurationCommand, type TransitionDefaultMinimumObjectSize } from '@aws-sdk/client-s3'
+import type { LifecycleRule } from '@aws-sdk/client-s3'
 import { useMutation } from '@tanstack/react-query'
 import t from '#text/settings'
-import { orNone } from '../../api/failure'
+import { same } from '../../api/edits'
+import { type Lifecycle as Rules, readLifecycle, writeLifecycle } from '../../api/lifecycle'
 import { usePermissions } from '../../api/permissions'
 import { bytes, count, dateTime } from '../../components/format'
 import { IconClose, IconPlus } from '../../components/icons'
 import { Failed } from '../../components/State'
+import { hasInvalidNumber } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { hasNoAction, RuleFields, withoutFields } from './LifecycleRule'
 import { type SettingProps, Setting } from './Setting'
-
-type Rules = { rules: LifecycleRule[]; smallest?: TransitionDefaultMinimumObjectSize }
 
 /** Returns a rule for all objects, with an unused ID. */
 function newRule(rules: LifecycleRule[]): LifecycleRule {
   let n = rules.length + 1
   while (rules.some((r) => r.ID === `rule-${n}`)) n++
   return { ID: `rule-${n}`, Status: 'Enabled', Filter: { Prefix: '' } }
+}
+
+/** Returns the text that the user must confirm if a new or changed rule deletes data. */
+function confirmation(next: Rules, before: Rules) {
+  const deletes = (r: LifecycleRule) => r.Status === 'Enabled' && (r.Expiration?.Days || r.Expiration?.Date || r.NoncurrentVersionExpiration)
+  const ids = next.rules.filter((r) => deletes(r) && !before.rules.some((old) => same(old, r))).map((r) => r.ID ?? '')
+  return ids.length > 0 && t.lifecycle.confirmDeletion(ids)
 }
 
 export function Lifecycle({ bucket, may }: SettingProps) {
@@ -29,15 +36,10 @@ export function Lifecycle({ bucket, may }: SettingProps) {
       id="lifecycle"
       bucket={bucket}
       may={may['s3:PutLifecycleConfiguration']}
-      get={async () => {
-        const answer = await orNone(s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket: bucket })), 'NoSuchLifecycleConfiguration', undefined)
-        return { rules: answer?.Rules ?? [], smallest: answer?.TransitionDefaultMinimumObjectSize }
-      }}
-      put={({ rules, smallest }) =>
-        rules.length
-          ? s3.send(new PutBucketLifecycleConfigurationCommand({ Bucket: bucket, LifecycleConfiguration: { Rules: rules }, TransitionDefaultMinimumObjectSize: smallest }))
-          : s3.send(new DeleteBucketLifecycleCommand({ Bucket: bucket }))
-      }
+      get={() => readLifecycle(s3, bucket)}
+      put={(next) => writeLifecycle(s3, bucket, next)}
+      confirmation={confirmation}
+      confirmLabel={x.confirm}
       validate={(v) => v.rules.some(hasNoAction) && x.incomplete}
       badge={(v) => v.rules.length > 0 && x.count(v.rules.length)}
     >
@@ -56,7 +58,7 @@ export function Lifecycle({ bucket, may }: SettingProps) {
               <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} onClick={() => change({ rules: [...rules, newRule(rules)] })}>
                 {x.add}
               </Button>
-              {mayTry && rules.length > 0 && !rules.some(hasNoAction) && <DryRun key={JSON.stringify(rules)} bucket={bucket} rules={rules} />}
+              {mayTry && rules.length > 0 && !rules.some(hasNoAction) && !hasInvalidNumber(rules) && <DryRun key={JSON.stringify(rules)} bucket={bucket} rules={rules} />}
             </Group>
           )}
         </Stack>

@@ -1,8 +1,9 @@
-import { ActionIcon, Button, Checkbox, Group, NumberInput, SimpleGrid, Stack, TextInput } from '@mantine/core'
+import { ActionIcon, Button, Checkbox, Group, SimpleGrid, Stack, TextInput } from '@mantine/core'
 import type { LifecycleRule, LifecycleRuleAndOperator, TransitionStorageClass } from '@aws-sdk/client-s3'
 import { Fragment, useState } from 'react'
 import t from '#text/settings'
 import { IconClose, IconPlus } from '../../components/icons'
+import { WholeNumberInput } from '../../components/WholeNumberInput'
 
 type Props = { of: LifecycleRule; change: (part: Partial<LifecycleRule>) => void }
 
@@ -10,9 +11,9 @@ const isSet = (value: unknown) => value !== undefined && value !== '' && !(Array
 const orNone = <T extends object>(fields: T) => (Object.values(fields).some(isSet) ? fields : undefined)
 
 /** Returns a rule's conditions, whichever of the three forms of a filter it uses. */
-function conditionsOf({ Prefix, Filter = {} }: LifecycleRule): LifecycleRuleAndOperator {
+function conditionsOf({ Filter = {} }: LifecycleRule): LifecycleRuleAndOperator {
   const { And, Tag, ...single } = Filter
-  return And ?? { Prefix, ...single, Tags: Tag && [Tag] }
+  return And ?? { ...single, Tags: Tag && [Tag] }
 }
 
 /** Returns the filter for some conditions. S3 requires And for more than one condition. */
@@ -31,12 +32,8 @@ export const hasNoAction = (r: LifecycleRule) =>
 export const withoutFields = (r: LifecycleRule) =>
   orNone({ Expiration: orNone({ Date: r.Expiration?.Date }), Transitions: r.Transitions?.some((step) => step.Date) ? r.Transitions.filter((step) => step.Date) : undefined })
 
-function Count({ label, value, set, unit, min = 1 }: { label: string; value?: number; set: (n?: number) => void; unit?: (n: number) => string; min?: number }) {
-  const change = (typed: number | string) => {
-    const n = typed === '' ? undefined : Number(typed)
-    if (n !== value) set(n)
-  }
-  return <NumberInput label={label} suffix={unit && ' ' + unit(value ?? 0)} min={min} allowDecimal={false} allowNegative={false} value={value ?? ''} onChange={change} />
+function Count({ label, value, set, unit, min }: { label: string; value?: number; set: (n?: number) => void; unit?: (n: number) => string; min?: number }) {
+  return <WholeNumberInput label={label} unit={unit?.(value ?? 0)} min={min} value={value} onChange={set} />
 }
 
 /** The fields of one lifecycle rule. A change to one field leaves the rest of the rule as it is. */
@@ -47,7 +44,7 @@ export function RuleFields({ of: r, change }: Props) {
   const noncurrent = r.NoncurrentVersionExpiration
   const marker = r.Expiration?.ExpiredObjectDeleteMarker ?? false
   const [more] = useState(marker || [Tags, ObjectSizeGreaterThan, ObjectSizeLessThan, noncurrent?.NewerNoncurrentVersions].some(isSet))
-  const filter = (part: LifecycleRuleAndOperator) => change({ Prefix: undefined, Filter: filterOf({ ...conditions, ...part }) })
+  const filter = (part: LifecycleRuleAndOperator) => change({ Filter: filterOf({ ...conditions, ...part }) })
   const expireNoncurrent = (part: typeof noncurrent) => change({ NoncurrentVersionExpiration: orNone({ ...noncurrent, ...part }) })
   return (
     <Stack gap="sm">
@@ -56,7 +53,7 @@ export function RuleFields({ of: r, change }: Props) {
           label={x.prefix}
           placeholder={x.all}
           value={Prefix}
-          onChange={(e) => (r.Prefix === undefined ? filter : change)({ Prefix: e.currentTarget.value })}
+          onChange={(e) => filter({ Prefix: e.currentTarget.value })}
           spellCheck={false}
           autoCapitalize="none"
         />

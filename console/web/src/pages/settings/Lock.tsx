@@ -1,13 +1,14 @@
-import { Group, NumberInput, Radio, Select, Stack, Switch, Text } from '@mantine/core'
+import { Group, Radio, Select, Stack, Switch, Text } from '@mantine/core'
 import { GetObjectLockConfigurationCommand, type ObjectLockRetentionMode, PutObjectLockConfigurationCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
 import { orNone } from '../../api/failure'
+import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { type SettingProps, Setting } from './Setting'
 
-type Lock = { on: boolean; mode: ObjectLockRetentionMode | ''; length: number | ''; unit: 'Days' | 'Years' }
+type Lock = { on: boolean; mode: ObjectLockRetentionMode | ''; length?: number; unit: 'Days' | 'Years' }
 
-const formatPeriod = (v: Lock) => `${v.length} ${v.unit === 'Days' ? t.lock.days : t.lock.years}`
+const formatPeriod = (v: Lock) => t.lock.period(v.length ?? 0, v.unit)
 
 export function ObjectLock({ bucket, may }: SettingProps) {
   const { s3 } = useSession()
@@ -27,7 +28,7 @@ export function ObjectLock({ bucket, may }: SettingProps) {
         s3.send(
           new PutObjectLockConfigurationCommand({
             Bucket: bucket,
-            ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled', Rule: v.mode ? { DefaultRetention: { Mode: v.mode, [v.unit]: Number(v.length) } } : undefined },
+            ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled', Rule: v.mode ? { DefaultRetention: { Mode: v.mode, [v.unit]: v.length } } : undefined },
           }),
         )
       }
@@ -50,7 +51,7 @@ export function ObjectLock({ bucket, may }: SettingProps) {
           )}
           {v.on && v.mode && (
             <Group gap="xs" align="flex-end">
-              <NumberInput label={x.for} w={120} min={1} allowDecimal={false} value={v.length} onChange={(n) => change({ length: n === '' ? '' : Number(n) })} />
+              <WholeNumberInput label={x.for} w={120} value={v.length} onChange={(length) => change({ length })} />
               <Select
                 aria-label={x.unit}
                 w={110}

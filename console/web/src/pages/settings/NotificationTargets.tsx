@@ -3,12 +3,14 @@ import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/settings'
 import type { NotifyTarget } from '../../api/schema'
+import { requireUnchanged, requireUnused } from '../../api/edits'
 import { usePermissions } from '../../api/permissions'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
+import { TargetURL } from './TargetURL'
 
 const x = t.notifications
 const y = x.targets
@@ -39,9 +41,7 @@ export function TargetList({ targets, edit, remove }: { targets: NotifyTarget[];
         <Text size="sm" fw={600}>
           {y.title(target.name)}
         </Text>
-        <Text size="sm" style={{ overflowWrap: 'anywhere' }}>
-          {withoutPath(target.url)}
-        </Text>
+        <TargetURL url={target.url} size="sm" />
         <Text size="sm" c="dimmed">
           {target.error ? x.failing(target.error) : y.counts(target.sent, target.pending)}
         </Text>
@@ -77,8 +77,12 @@ export function RemoveTarget({ name, close }: { name: string; close: () => void 
     await queries.invalidateQueries({ queryKey: ['targets'] })
     done(y.removed(name))
   }
-  return <ConfirmDialog open close={close} title={y.removeTitle(name)} text={y.removeWhy} confirmLabel={y.remove} act={remove} />
+  return <ConfirmDialog open close={close} title={y.removeTitle(name)} text={y.removeWhy} permanent confirmLabel={y.remove} act={remove} />
 }
+
+/** Returns the parts of a target that its form replaces. */
+const settingsOf = (target?: NotifyTarget) =>
+  target && [target.url, target.format, target.has_token, target.tls_ca, target.tls_cert, target.tls_skip_verify]
 
 /** Edits the given target, or creates one. A new target cannot have a name in `taken`, because it would replace a target that is in use. */
 export function TargetForm({ target, taken, close }: { target?: NotifyTarget; taken: string[]; close: () => void }) {
@@ -94,7 +98,11 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
   const [showTLS, setShowTLS] = useState(!!(tls.tls_ca || tls.tls_cert || tls.tls_skip_verify))
   const usesTLS = /^(https|amqps|\w+\+tls):/i.test(url.trim())
   const save = useMutation({
-    mutationFn: () => {
+    mutationFn: async () => {
+      const current = ((await admin.get('notify/targets')).targets ?? []).filter((other) => other.account === account)
+      if (target) requireUnchanged(settingsOf(target), settingsOf(current.find((other) => other.name === name)))
+      else requireUnused(name, current.map((other) => other.name))
+
       const secret = (type === 'nats' && credentials.trim()) || token.trim()
       return admin.secret('notify/put', { account, name, url: url.trim(), token: secret, format: format ?? undefined, ...(usesTLS && showTLS ? tls : {}) })
     },
@@ -103,6 +111,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
       done(target ? y.saved(name) : x.created(name))
       close()
     },
+    onError: () => queries.invalidateQueries({ queryKey: ['targets'] }),
   })
   const isTaken = !target && taken.includes(name)
   const changeType = (value: string | null) => {
@@ -136,9 +145,4 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
       )}
     </Form>
   )
-}
-
-/** Hides the path of a webhook's URL, which is the credential of many chat services. */
-export function withoutPath(url: string): string {
-  return url.replace(/^(https?:\/\/[^/?]*)\/[^?]+/i, '$1/REDACTED')
 }

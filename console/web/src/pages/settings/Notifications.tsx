@@ -11,8 +11,9 @@ import { Message } from '../../components/Code'
 import { IconClose, IconPlus, IconWarning } from '../../components/icons'
 import { Spinner } from '../../components/Spinner'
 import { useSession } from '../../shell/session'
-import { RemoveTarget, TargetForm, TargetList, withoutPath } from './NotificationTargets'
+import { RemoveTarget, TargetForm, TargetList } from './NotificationTargets'
 import { type SettingProps, Setting } from './Setting'
+import { withoutPath } from './TargetURL'
 
 type Rule = { id?: string; target: string; events: string[]; prefix: string; suffix: string }
 

@@ -1,31 +1,21 @@
 import { Button, Menu, Stack, Text, Textarea } from '@mantine/core'
-import { DeleteBucketPolicyCommand, GetBucketPolicyCommand, PutBucketPolicyCommand } from '@aws-sdk/client-s3'
+import { DeleteBucketPolicyCommand, PutBucketPolicyCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
+import { useState } from 'react'
+import publicFolder from '#text/publicFolder'
 import t from '#text/settings'
-import { orNone } from '../../api/failure'
+import { list, type PolicyDocument, readPolicy, type Statement } from '../../api/bucketPolicy'
 import { IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
 import type { Block } from './PublicAccess'
+import { PublicFolder } from './PublicFolder'
 import { type SettingProps, Setting } from './Setting'
-
-type OneOrMany = string | string[]
-type Statement = {
-  Effect?: string
-  Principal?: '*' | Record<string, OneOrMany>
-  NotPrincipal?: '*' | Record<string, OneOrMany>
-  Action?: OneOrMany
-  NotAction?: OneOrMany
-  Resource?: OneOrMany
-  NotResource?: OneOrMany
-  Condition?: Record<string, Record<string, OneOrMany>>
-}
-type Document = { Version?: string; Statement?: Statement | Statement[] }
+import { isPublic, StatementList } from './StatementList'
 
 const pretty = (of: unknown) => JSON.stringify(of, null, 2)
-const list = <T,>(of: T | T[] | undefined): T[] => (of === undefined ? [] : Array.isArray(of) ? of : [of])
 
 /** Parses a policy. If the policy is invalid, it returns the reason as a string. */
-function read(text: string): Document | string {
+function read(text: string): PolicyDocument | string {
   try {
     const of: unknown = text.trim() ? JSON.parse(text) : {}
     return of && typeof of === 'object' && !Array.isArray(of) ? of : '{ … }'
@@ -40,7 +30,6 @@ function templates(bucket: string, account: string): Record<keyof typeof t.polic
   const everything = [`arn:aws:s3:::${bucket}`, all]
   return {
     read: { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: all },
-    folder: { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: `arn:aws:s3:::${bucket}/public/*` },
     https: { Effect: 'Deny', Principal: '*', Action: 's3:*', Resource: everything, Condition: { Bool: { 'aws:SecureTransport': 'false' } } },
     account: { Effect: 'Allow', Principal: { AWS: '123456789012' }, Action: ['s3:GetObject', 's3:ListBucket'], Resource: everything },
     logs: {
@@ -58,19 +47,20 @@ export function Policy({ bucket, may }: SettingProps) {
   const x = t.policy
   const mayPut = may['s3:PutBucketPolicy']
   const block = useQuery<Block>({ queryKey: ['settings', bucket, 'block'], enabled: false }).data // That section asks for confirmation.
+  const [sharingFolder, setSharingFolder] = useState(false)
   return (
     <Setting<{ text: string }>
       id="policy"
       bucket={bucket}
       may={mayPut}
       get={async () => {
-        const answer = await orNone(s3.send(new GetBucketPolicyCommand({ Bucket: bucket })), 'NoSuchBucketPolicy', undefined)
-        return { text: answer?.Policy ? pretty(JSON.parse(answer.Policy)) : '' }
+        const policy = await readPolicy(s3, bucket)
+        return { text: policy ? pretty(policy) : '' }
       }}
       put={({ text }) => (text.trim() ? s3.send(new PutBucketPolicyCommand({ Bucket: bucket, Policy: text })) : s3.send(new DeleteBucketPolicyCommand({ Bucket: bucket })))}
       badge={(v) => !!v.text && t.on}
     >
-      {({ text }, change) => {
+      {({ text }, change, saved) => {
         const policy = read(text)
         const isInvalid = typeof policy === 'string'
         const statements = isInvalid ? [] : list(policy.Statement)
@@ -102,21 +92,19 @@ export function Policy({ bucket, may }: SettingProps) {
                       {x.templates[name as keyof typeof x.templates]}
                     </Menu.Item>
                   ))}
+                  <Menu.Item disabled={text !== saved.text} onClick={() => setSharingFolder(true)}>
+                    {publicFolder.action}
+                  </Menu.Item>
                 </Menu.Dropdown>
               </Menu>
             )}
+            {sharingFolder && <PublicFolder bucket={bucket} close={() => setSharingFolder(false)} />}
             {statements.length > 0 && (
               <div>
                 <Text size="sm" fw={600} mb={4}>
                   {x.summary}
                 </Text>
-                <ul className="o-unstyled-list o-statements">
-                  {statements.map((s, i) => (
-                    <li key={i}>
-                      <StatementSummary of={s} bucket={bucket} />
-                    </li>
-                  ))}
-                </ul>
+                <StatementList statements={statements} bucket={bucket} />
               </div>
             )}
             {(block?.BlockPublicPolicy || block?.RestrictPublicBuckets) && statements.some((s) => s?.Effect === 'Allow' && isPublic(s.Principal)) && (
@@ -131,26 +119,5 @@ export function Policy({ bucket, may }: SettingProps) {
         )
       }}
     </Setting>
-  )
-}
-
-const isPublic = (principal: Statement['Principal']) => principal === '*' || (!!principal && typeof principal === 'object' && list(principal.AWS).includes('*'))
-
-/** Describes a well-formed statement in words. The server validates the rest. */
-function StatementSummary({ of: s, bucket }: { of: Statement; bucket: string }) {
-  const x = t.policy
-  if (!s || typeof s !== 'object') return null
-  const names = (principal: Statement['Principal']) => (isPublic(principal) ? x.everyone : Object.values(principal ?? {}).flat().join(', '))
-  const short = (of: OneOrMany | undefined) => list(of).map((r) => String(r).replace('arn:aws:s3:::', '')).map((r) => (r === bucket ? x.bucketItself : r)).join(', ')
-  const conditions = Object.entries(s.Condition ?? {}).flatMap(([operator, keys]) => Object.entries(keys ?? {}).map(([key, value]) => `${key} ${x.operators[operator] ?? operator} ${list(value).join(', ')}`))
-  return (
-    <Text size="sm" className="o-title">
-      <span className="o-effect" data-effect={s.Effect}>
-        {s.Effect === 'Deny' ? x.deny : x.allow}
-      </span>{' '}
-      <strong>{s.NotPrincipal ? x.everyoneExcept(names(s.NotPrincipal)) : names(s.Principal)}</strong> {s.NotAction ? x.allBut(list(s.NotAction).join(', ')) : short(s.Action)} {x.on}{' '}
-      {s.NotResource ? x.onAllBut(short(s.NotResource)) : short(s.Resource)}
-      {conditions.length > 0 && ` ${x.if} ${conditions.join(` ${x.and} `)}`}
-    </Text>
   )
 }

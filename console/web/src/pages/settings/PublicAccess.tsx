@@ -1,7 +1,7 @@
 import { Stack, Switch } from '@mantine/core'
-import { DeletePublicAccessBlockCommand, GetPublicAccessBlockCommand, PutPublicAccessBlockCommand } from '@aws-sdk/client-s3'
+import { DeletePublicAccessBlockCommand, PutPublicAccessBlockCommand } from '@aws-sdk/client-s3'
 import t from '#text/settings'
-import { orNone } from '../../api/failure'
+import { readBlock } from '../../api/bucketPolicy'
 import { useSession } from '../../shell/session'
 import { type SettingProps, Setting } from './Setting'
 
@@ -17,8 +17,8 @@ export function PublicAccess({ bucket, may }: SettingProps) {
       bucket={bucket}
       may={may['s3:PutBucketPublicAccessBlock']}
       get={async () => {
-        const answer = await orNone(s3.send(new GetPublicAccessBlockCommand({ Bucket: bucket })), 'NoSuchPublicAccessBlockConfiguration', undefined)
-        return Object.fromEntries(locks.map((l) => [l, answer?.PublicAccessBlockConfiguration?.[l] ?? false])) as Block
+        const block = await readBlock(s3, bucket)
+        return Object.fromEntries(locks.map((l) => [l, block[l] ?? false])) as Block
       }}
       put={(v) =>
         locks.some((l) => v[l])

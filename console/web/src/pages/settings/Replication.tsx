@@ -14,8 +14,8 @@ import { useSession } from '../../shell/session'
 import { AddRemote } from '../remotes/AddRemote'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
 import { useRemotes } from '../remotes/remotes'
-import { isEditable, RemoveRule, RuleForm, useChanged } from './ReplicationRule'
-import { DestinationState, describeRule, excludesExisting } from './ReplicationState'
+import { isEditable, RemoveRule, requireReplaces, RuleForm, useChanged } from './ReplicationRule'
+import { DestinationState, describeRule, excludesExisting, useTransferErrors } from './ReplicationState'
 import { type SettingProps, SettingFrame } from './Setting'
 
 type Dialog = { kind: 'add' | 'backUp' } | { kind: 'edit' | 'remove'; rule: ReplicationRule } | { kind: 'resync'; destination: string }
@@ -38,6 +38,7 @@ export function Replication({ bucket, may }: SettingProps) {
   const mayUseAll = mayChange && operator['admin:ListRemotes'] && operator['admin:SetReplication']
   const mayBackUp = useMayBackUp()
   const remotes = useRemotes(mayUseAll)
+  const { withError } = useTransferErrors()
   const names = [...new Set([...(remotes.data?.remotes ?? []).map((r) => r.name), ...(status.data?.granted ?? []).map((g) => g.split('/')[0])])]
   const [dialog, setDialog] = useState<Dialog>()
   const close = () => setDialog(undefined)
@@ -48,7 +49,7 @@ export function Replication({ bucket, may }: SettingProps) {
         {(of) =>
           of && (
             <Stack gap="sm">
-              {of.destinations?.map((d) => <Destination key={d.destination} of={of} status={d} open={mayChange ? setDialog : undefined} />)}
+              {of.destinations?.map((d) => <Destination key={d.destination} of={of} status={withError({ ...d, bucket })} open={mayChange ? setDialog : undefined} />)}
               {remotes.isError && <Failed error={remotes.error} retry={() => void remotes.refetch()} />}
               <Group gap="xs">
                 {mayBackUp && (
@@ -170,6 +171,7 @@ function Exclusion({ rule, of, mayChange }: { rule: ReplicationRule; of: BucketR
   const { destination, prefix, delete_markers, deletes, bandwidth } = rule
   const include = useMutation({
     mutationFn: async () => {
+      await requireReplaces(admin, of.bucket, destination, prefix, rule)
       await admin.post('replication/add', { bucket: of.bucket, destination, prefix, delete_markers, deletes, bandwidth, existing: true })
       await changed(t.copyingExisting)
     },

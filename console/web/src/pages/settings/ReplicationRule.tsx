@@ -3,6 +3,8 @@ import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/replication'
 import type { BucketReplication, ReplicationRule } from '../../api/schema'
+import type { AdminClient } from '../../api/admin'
+import { requireUnchanged } from '../../api/edits'
 import { Failure, failureOf } from '../../api/failure'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Form } from '../../components/Form'
@@ -18,6 +20,17 @@ const replaced = (of: BucketReplication, destination: string, prefix = '') =>
 /** Reports whether saving the form would replace exactly this rule, and lose none of its settings. */
 export const isEditable = (r: ReplicationRule, of: BucketReplication) =>
   !r.disabled && r.replica_modifications === of.versioned && replaced(of, r.destination, r.prefix) === r
+
+/**
+ * Throws unless the route replication/add would replace exactly the given rule, as the user has
+ * seen it. Without a rule, it throws if the route would replace any rule.
+ */
+export async function requireReplaces(admin: AdminClient, bucket: string, destination: string, prefix?: string, rule?: ReplicationRule) {
+  const status = (await admin.get('replication', { bucket })).buckets?.[0]
+  const current = status && replaced(status, destination, prefix)
+  if (rule) requireUnchanged({ ...rule, warnings: undefined }, { ...current, warnings: undefined })
+  else if (current) throw new Failure('refused', t.taken)
+}
 
 /** Returns a function that reloads the bucket's replication status after a change, and shows a notice. */
 export function useChanged(bucket: string) {
@@ -47,6 +60,7 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
     mutationFn: async () => {
       const deletions = of.versioned ? { delete_markers: deletes } : { deletes }
       const limit = bandwidthOf(bandwidth) || 0
+      await requireReplaces(admin, of.bucket, destination, prefix, rule)
       await admin.post('replication/add', { bucket: of.bucket, destination, prefix, existing, bandwidth: limit, ...deletions })
       await changed(t.saved)
     },

@@ -1,8 +1,12 @@
 import { Anchor, Badge, Text } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import deliveryText from '#text/delivery'
 import t from '#text/replication'
+import { usePermissions } from '../../api/permissions'
 import type { ReplicationList, ReplicationRule, ReplicationStatus } from '../../api/schema'
 import { bytes } from '../../components/format'
 import { Link, to } from '../../components/router'
+import { useSession } from '../../shell/session'
 
 const colors: Record<string, string> = { failing: 'red', disabled: 'gray', unknown: 'gray' }
 
@@ -15,14 +19,38 @@ export const destinationsOf = (list: ReplicationList): Destination[] =>
     (destinations ?? []).map((d) => ({ ...d, bucket, versioned, rules: rules?.filter((r) => r.destination === d.destination) ?? [] })),
   )
 
+/** Returns the state that every screen shows for a destination. An error outranks a state that only reports progress. */
+export const stateOf = (d: ReplicationStatus) => (d.error && d.state !== 'paused' && d.state !== 'disabled' ? 'failing' : d.state)
+
+/**
+ * Returns the transfer errors of all nodes, which only the overview has. The lists of rules and
+ * targets have the errors of one node.
+ */
+export function useTransferErrors() {
+  const { admin } = useSession()
+  const enabled = usePermissions(['admin:GetInfo'])['admin:GetInfo']
+  const delivery = useQuery({ queryKey: ['info'], queryFn: () => admin.get('info'), enabled, refetchInterval: 10_000 }).data?.delivery
+
+  const errorOf = (name: string, bucket?: string) => {
+    const found = delivery?.failing?.find((x) => x.name === name && x.bucket === bucket)
+    return found && (found.error ?? deliveryText.failsElsewhere)
+  }
+  const withError = <D extends ReplicationStatus & { bucket: string }>(d: D): D => {
+    const error = (d.state === 'pending' || d.state === 'backfilling') && errorOf(d.destination, d.bucket)
+    return error ? { ...d, error } : d
+  }
+  return { errorOf, withError, unknownNodes: delivery?.unknown_nodes ?? [] }
+}
+
 /** Reports whether a rule leaves out the objects that are older than the rule. An empty backlog then does not mean a complete copy. */
 export const excludesExisting = (r: ReplicationRule) => !r.disabled && !r.existing
 
 export function DestinationState({ of: d, rules }: { of: ReplicationStatus; rules: ReplicationRule[] }) {
-  const partial = d.state === 'current' && rules.some(excludesExisting)
+  const state = stateOf(d)
+  const partial = state === 'current' && rules.some(excludesExisting)
   return (
-    <Badge variant="light" color={d.error ? 'red' : partial ? 'yellow' : colors[d.state]} tt="none" miw="max-content">
-      {partial ? t.newOnly : (t.states[d.state] ?? d.state)}
+    <Badge variant="light" color={partial ? 'yellow' : colors[state]} tt="none" miw="max-content">
+      {partial ? t.newOnly : (t.states[state] ?? state)}
     </Badge>
   )
 }

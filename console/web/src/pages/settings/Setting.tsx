@@ -2,24 +2,21 @@ import { Alert, Badge, Button, Group, Paper, Text, Title } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useRef, useState } from 'react'
 import t from '#text/settings'
+import { applyEdit, ConcurrentChange, same } from '../../api/edits'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { IconCheck, IconWarning } from '../../components/icons'
 import { Failed, Loaded } from '../../components/State'
 import { useUnsaved } from '../../components/unsaved'
+import { hasInvalidNumber } from '../../components/WholeNumberInput'
 
 /** The props of every setting: the bucket, and the user's permissions by action. */
 export type SettingProps = { bucket: string; may: Record<string, boolean> }
 
 export type Id = 'versioning' | 'lifecycle' | 'replication' | 'lock' | 'undoWindow' | 'encryption' | 'compression' | 'quota' | 'block' | 'policy' | 'ownership' | 'acl' | 'cors' | 'website' | 'logging' | 'notifications' | 'inventory' | 'tags'
 
-/** Reports that another client changed the setting during editing. */
-class ConcurrentChange extends Error {}
-
-const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
-
 /**
- * Shows one setting with its description, its current value and its own form. It never overwrites a
- * concurrent change.
+ * Shows one setting with its description, its current value and its own form. An edit applies to
+ * the current value, and never overwrites a concurrent change.
  */
 export function Setting<T extends object>({ id, bucket, may, get, put, badge, validate, confirmation, confirmLabel, children }: {
   id: Id
@@ -27,7 +24,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
   /** Whether the user may change the setting. */
   may: boolean
   get: () => Promise<T>
-  put: (next: T, before: T) => Promise<unknown>
+  put: (next: T, current: T) => Promise<unknown>
   /** Returns a short label for the current value, or false if it is not set. */
   badge: (saved: T) => string | false
   /** Returns the reason why the form cannot be saved yet. */
@@ -43,9 +40,9 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
   const [confirming, setConfirming] = useState('')
   const save = useMutation({
     mutationFn: async ({ before, next }: { before: T; next: T }) => {
-      if (!same(await get(), before)) throw new ConcurrentChange()
-      await put(next, before)
-      for (const other of ['versioning', 'access', 'usage']) void queryClient.invalidateQueries({ queryKey: [other] })
+      const current = await get()
+      await put(applyEdit(before, next, current), current)
+      for (const other of ['versioning', 'buckets', 'usage']) void queryClient.invalidateQueries({ queryKey: [other] })
       await queryClient.invalidateQueries({ queryKey: ['settings', bucket] }) // One setting may change another.
     },
     onSuccess: () => leave(),
@@ -58,7 +55,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
   }
   const changed = !!edit && !same(edit.next, edit.before)
   useUnsaved(changed)
-  const validationError = changed && validate?.(edit.next)
+  const validationError = changed && (hasInvalidNumber(edit.next) ? t.invalidNumber : validate?.(edit.next))
   return (
     <SettingFrame id={id} may={may} word={saved.data && badge(saved.data)}>
       <Loaded of={saved}>
@@ -67,7 +64,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
             noValidate
             onSubmit={(e) => {
               e.preventDefault()
-              if (!edit || !changed || validationError) return
+              if (!edit || !changed || validationError || save.isPending) return
               const question = confirmation?.(edit.next, edit.before)
               if (question) setConfirming(question)
               else save.mutate(edit)

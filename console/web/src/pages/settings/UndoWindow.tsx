@@ -1,4 +1,4 @@
-import { Alert, Button, List, NumberInput, Radio, Stack, Switch, Text } from '@mantine/core'
+import { Alert, Button, List, Radio, Stack, Switch, Text } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import protect from '#text/protect'
@@ -9,16 +9,17 @@ import { Message } from '../../components/Code'
 import { dateTime, exactTime } from '../../components/format'
 import { IconWarning } from '../../components/icons'
 import { Failed } from '../../components/State'
+import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { useBucketState } from '../object/BucketBadges'
 import { type SettingProps, Setting } from './Setting'
 
-type Window = { on: boolean; days: number | ''; strict: boolean; pending?: UndoWindowChange }
+type Window = { on: boolean; days?: number; strict: boolean; pending?: UndoWindowChange }
 
 const x = t.undoWindow
 
 /** Returns the length of a window in days, or 0 if it is off. */
-const daysOf = (v: Window) => (v.on ? Number(v.days) : 0)
+const daysOf = (v: Window) => (v.on ? (v.days ?? 0) : 0)
 
 /** Returns the text that the user must confirm. A change that weakens the window waits for the current one. */
 function confirmation(next: Window, before: Window) {
@@ -76,16 +77,7 @@ export function UndoWindow({ bucket, may }: SettingProps) {
               </Stack>
             </Radio.Group>
           )}
-          {v.on && (
-            <NumberInput
-              label={x.days}
-              w={160}
-              min={1}
-              allowDecimal={false}
-              value={v.days}
-              onChange={(n) => change({ days: n === '' ? '' : Number(n) })}
-            />
-          )}
+          {v.on && <WholeNumberInput label={x.days} w={160} value={v.days} onChange={(days) => change({ days })} />}
         </Stack>
       )}
     </Setting>

@@ -9,10 +9,11 @@ export default {
   size: 'Size',
   access: 'Access',
   created: 'Created',
-  public: 'Public',
-  publicWhy: 'The bucket policy allows anonymous access',
-  private: 'Private',
-  privateWhy: 'Only authorized users can access this bucket',
+  accessKinds: {
+    public: { label: 'Public', why: 'The bucket’s policy or ACL allows access for everyone, or for every account' },
+    object_acls: { label: 'Objects can be public', why: 'The bucket is private, but an object’s own ACL can make that object public' },
+    private: { label: 'Private', why: 'Only authorized users and networks can access this bucket' },
+  } as Record<string, { label: string; why: string } | undefined>,
   marks: {
     closed: { label: 'Closed', why: 'After a restore or an import, only the owner’s root user has access until an operator opens the bucket.' },
     read_only: { label: 'Read-only', why: 'The bucket rejects changes until its import is finished.' },

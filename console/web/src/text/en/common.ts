@@ -1,6 +1,10 @@
 // Text that several pages share. Each page's own text is in the file with the page's name. To add a
 // language, add a directory next to this one.
 export default {
+  alreadyExists: (name: string) => `${name} already exists. Choose another name.`,
+  concurrentChange: 'Another client has changed this while you were editing it, so nothing was saved. Load the latest value, then edit it again.',
+  needsPermissions: (actions: string[], resource: string) => `You need permission for ${actions.join(', ')} on ${resource}.`,
+  wholeNumber: (min: number) => `Enter a whole number of at least ${min}.`,
   actions: 'Actions',
   again: 'Retry',
   cancel: 'Cancel',

@@ -42,7 +42,20 @@ export default {
   version: (id: string) => `version ${id}`,
   moreProblems: (n: string) => `${n} more. To list them all, run \`ostraka admin compare\`.`,
   notes: (n: string) => `Notes on settings and permissions (${n})`,
-  toFinish: 'To finish, stop all writes to the remote and run this command.',
-  finishTakes: (time: string) => `The command takes at least ${time}.`,
-  toResume: 'The copied data is kept. To resume the import, run this command.',
+  finish: 'Finish import',
+  finishTitle: (remote: string) => `Finish the import from ${remote}?`,
+  finishWhy:
+    'Stop all writes to the remote first. The server copies the last changes and compares every key. ' +
+    'If nothing differs, the buckets become writable, and later changes at the remote are not copied.',
+  finishTakes: (time: string) => `This takes at least ${time}.`,
+  droppedRules: 'These rules will stop working',
+  identityChanges: 'These users, groups, policies and keys will change',
+  keepIdentities: 'Keep the users, groups, policies and keys as they are in this store',
+  cancel: 'Cancel import',
+  cancelTitle: (remote: string) => `Cancel the import from ${remote}?`,
+  cancelWhy: 'The copied data is kept, and the buckets stay read-only. You can then resume the import, or make the buckets writable.',
+  resume: 'Resume import',
+  release: 'Make buckets writable',
+  releaseTitle: 'Make the buckets writable without verification?',
+  releaseWhy: (buckets: string[]) => `These buckets may be incomplete, and you cannot resume their import: ${buckets.join(', ')}.`,
 }

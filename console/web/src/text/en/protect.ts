@@ -5,7 +5,6 @@ export default {
   checking: 'Checking the bucket and its backups.',
   blocked: 'The bucket cannot be protected yet',
   importing: 'The bucket is being imported, and an undo window can keep the import from finishing. Finish the import first.',
-  needs: (actions: string[]) => `You need these permissions on the bucket: ${actions.join(', ')}.`,
   days: 'Days of history',
   daysWhy: 'Choose more than you need to notice an attack.',
   daysRange: (min: number) => `Enter ${min} to 3,650 days.`,

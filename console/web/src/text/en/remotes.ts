@@ -29,6 +29,13 @@ export default {
   caWhy: 'PEM certificates that replace the system’s trusted CAs for this remote.',
   ownCA: 'Custom',
 
+  changeKeys: 'Change keys',
+  changeKeysTitle: (name: string) => `Change the keys of ${name}`,
+  changeKeysWhy: 'The new keys are saved only if the remote accepts them. Backups and imports then continue with them.',
+  sessionTokenWhy: 'Required only for temporary credentials',
+  saveKeys: 'Test and save',
+  keysChanged: (name: string) => `Changed the keys of ${name}`,
+
   test: 'Test connection',
   reachable: (time: string) => `The remote was reachable and accepted the credentials on ${time}.`,
   fails: 'Connection test failed',

@@ -8,6 +8,7 @@ export default {
   discard: 'Discard',
   saved: 'Saved.',
   concurrentChange: 'This setting changed while you were editing it. Discard your changes to load the latest value, then edit it again.',
+  invalidNumber: 'Correct the invalid number.',
   readOnly: 'You do not have permission to change this setting',
   readOnlyShort: 'Read-only',
   on: 'Enabled',
@@ -41,6 +42,10 @@ export default {
     all: 'All objects',
     days: (n: number) => (n === 1 ? 'day' : 'days'),
     incomplete: 'Enter a number of days for at least one action in each rule.',
+    confirm: 'Save rules',
+    confirmDeletion: (ids: string[]) =>
+      `From the next run, ${ids.length === 1 ? 'the rule' : 'the rules'} ${ids.join(', ')} will delete matching data, including existing objects. ` +
+      'Noncurrent versions, and objects in a bucket without versioning, are deleted permanently.',
     after: 'Expire current versions after',
     old: 'Delete noncurrent versions after',
     uploads: 'Abort incomplete uploads after',
@@ -81,6 +86,7 @@ export default {
     unit: 'Unit',
     days: 'days',
     years: 'years',
+    period: (n: number, unit: 'Days' | 'Years') => `${n} ${unit === 'Days' ? 'day' : 'year'}${n === 1 ? '' : 's'}`,
     confirmEnable: 'After you enable Object Lock, you cannot disable it or suspend versioning.',
     confirmCompliance: (time: string) => `New objects will be retained for ${time}. No user or operator can delete them earlier, even if the drives are full.`,
     yes: 'Confirm',
@@ -186,7 +192,6 @@ export default {
     operators: { Bool: 'is', StringEquals: 'is', StringNotEquals: 'is not', StringLike: 'matches', StringNotLike: 'does not match', IpAddress: 'is in', NotIpAddress: 'is not in' } as Record<string, string>,
     templates: {
       read: 'Allow public read access',
-      folder: 'Allow public read access to one folder',
       https: 'Require HTTPS',
       account: 'Allow read access for another account',
       logs: 'Allow delivery of access logs and inventory reports',
@@ -239,6 +244,7 @@ export default {
     originsWhy: 'For example, https://app.example.net. Use * to allow all origins.',
     neverMatches: (origin: string, corrected: string) =>
       `${origin} never matches, because browsers send an origin without a trailing slash or a path. Use ${corrected} instead.`,
+    needsScheme: (origin: string, corrected: string) => `${origin} never matches, because browsers send an origin with its scheme. Use ${corrected} instead.`,
     methods: 'Allowed methods',
     headers: 'Allowed headers',
     expose: 'Exposed headers',
@@ -304,6 +310,8 @@ export default {
     targets: {
       title: (name: string) => `Target ${name}`,
       counts: (sent: number, pending: number) => `Events on this server: ${sent.toLocaleString()} sent, ${pending.toLocaleString()} pending`,
+      showPath: 'Show path',
+      hidePath: 'Hide path',
       test: 'Send test event',
       tested: (name: string) => `Target ${name} accepted the test event`,
       testFailed: 'The test event was not delivered',

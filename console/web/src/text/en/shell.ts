@@ -4,6 +4,7 @@ export default {
   section: 'Related pages',
   attention: (title: string) => `(!) ${title}`,
   header: 'Header',
+  changePassword: 'Change password',
   signOut: 'Sign out',
   dark: 'Switch to dark mode',
   light: 'Switch to light mode',

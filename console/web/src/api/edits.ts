@@ -1,0 +1,62 @@
+// The rules for every form that saves something: creating never replaces, and an edit applies to
+// the current state. S3 and IAM have no conditional writes for settings, so each form reads the
+// current state immediately before it writes.
+
+import t from '#text/common'
+import { Failure } from './failure'
+
+export const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
+
+/** Reports that another client has changed the value that the user is editing. */
+export class ConcurrentChange extends Failure {
+  constructor() {
+    super('refused', t.concurrentChange)
+  }
+}
+
+/** Throws if a new item would replace one of the existing items. */
+export function requireUnused(name: string, existing: string[]) {
+  if (existing.includes(name)) throw new Failure('refused', t.alreadyExists(name))
+}
+
+/** Throws if a value is no longer the one on which an edit is based. */
+export function requireUnchanged<T>(before: T, current: T) {
+  if (!same(before, current)) throw new ConcurrentChange()
+}
+
+/**
+ * Applies the user's edit, from `before` to `next`, to the current value of a setting. Lists keep
+ * the items that another client has added, changed or removed. It throws if both have changed the
+ * same item, or if the edit concerns anything but lists and the setting has changed at all.
+ */
+export function applyEdit<T extends object>(before: T, next: T, current: T): T {
+  if (same(before, current)) return next
+
+  const merged = { ...current }
+  for (const field of Object.keys(next) as (keyof T)[]) {
+    const [from, to, now] = [before[field], next[field], current[field]]
+    if (same(from, to)) continue
+    if (!Array.isArray(from) || !Array.isArray(to) || !Array.isArray(now)) throw new ConcurrentChange()
+    merged[field] = applyListEdit<Item>(from, to, now) as T[keyof T]
+  }
+  return merged
+}
+
+/** A tag or a rule. S3 has several spellings for the field that identifies it. */
+type Item = { Key?: string; ID?: string; Id?: string; id?: string }
+
+const idOf = (item: Item) => item.Key ?? item.ID ?? item.Id ?? item.id
+
+function applyListEdit<I extends Item>(before: I[], next: I[], current: I[]): I[] {
+  const contains = (list: I[], item: I) => list.some((other) => same(other, item))
+  const removed = before.filter((item) => !contains(next, item))
+  const added = next.filter((item) => !contains(before, item) && !contains(current, item))
+  if (!removed.every((item) => contains(current, item))) throw new ConcurrentChange()
+
+  const keptIDs = current.filter((item) => !contains(removed, item)).map(idOf)
+  if (added.some((item) => idOf(item) && keptIDs.includes(idOf(item)))) throw new ConcurrentChange()
+
+  // An edited item takes the position of its old value, because the order of CORS rules matters.
+  const edited = current.flatMap((item) => (contains(removed, item) ? added.splice(0, 1) : [item]))
+  return [...edited, ...added]
+}

@@ -1,0 +1,118 @@
+import { Alert, Button, Checkbox, Group, List, Text } from '@mantine/core'
+import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useState } from 'react'
+import common from '#text/common'
+import t from '#text/imports'
+import { usePermissions } from '../../api/permissions'
+import type { Import } from '../../api/schema'
+import { Message } from '../../components/Code'
+import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { Form } from '../../components/Form'
+import { duration } from '../../components/format'
+import { IconWarning } from '../../components/icons'
+import { Spinner } from '../../components/Spinner'
+import { Failed } from '../../components/State'
+import { useSession } from '../../shell/session'
+
+/** Returns a function that reloads everything that a change of an import affects. */
+function useReload() {
+  const queries = useQueryClient()
+  return () => Promise.all(['imports', 'buckets'].map((key) => queries.invalidateQueries({ queryKey: [key] })))
+}
+
+/** The buttons that finish, cancel, resume or release an import. */
+export function ImportActions({ of }: { of: Import }) {
+  const { admin } = useSession()
+  const may = usePermissions(['admin:FinishImport', 'admin:CancelImport', 'admin:StartImport'])
+  const reload = useReload()
+  const [dialog, setDialog] = useState<'finish' | 'cancel' | 'release'>()
+  const close = () => setDialog(undefined)
+
+  const { remote, state } = of
+  const readOnly = (of.buckets ?? []).filter((b) => b.read_only).map((b) => b.name)
+  const resume = useMutation({
+    mutationFn: () => admin.post('imports/start', { remote, buckets: of.all_buckets ? undefined : readOnly }),
+    onSettled: reload,
+  })
+  const cancel = (release: boolean) => admin.post('imports/cancel', { remote, release, buckets: release ? readOnly : undefined }).finally(reload)
+
+  const isCanceled = state === 'canceled'
+  const mayFinish = may['admin:FinishImport'] && ['waiting', 'failed'].includes(state)
+  const mayCancel = may['admin:CancelImport'] && ['copying', 'waiting', 'finishing', 'failed'].includes(state)
+  const mayResume = may['admin:StartImport'] && isCanceled
+  const mayRelease = may['admin:CancelImport'] && isCanceled && readOnly.length > 0
+  return (
+    <>
+      {(mayFinish || mayCancel || mayResume || mayRelease) && (
+        <Group gap="xs">
+          {mayFinish && <Button size="xs" onClick={() => setDialog('finish')}>{t.finish}</Button>}
+          {mayCancel && <Button size="xs" variant="default" onClick={() => setDialog('cancel')}>{t.cancel}</Button>}
+          {mayResume && <Button size="xs" loading={resume.isPending} onClick={() => resume.mutate()}>{t.resume}</Button>}
+          {mayRelease && <Button size="xs" variant="default" onClick={() => setDialog('release')}>{t.release}</Button>}
+        </Group>
+      )}
+      {isCanceled && resume.isError && <Failed error={resume.error} />}
+      {dialog === 'finish' && <FinishImport of={of} close={close} />}
+      {dialog === 'cancel' && (
+        <ConfirmDialog open close={close} title={t.cancelTitle(remote)} text={t.cancelWhy} confirmLabel={t.cancel} act={() => cancel(false)} />
+      )}
+      {dialog === 'release' && (
+        <ConfirmDialog open permanent close={close} title={t.releaseTitle} text={t.releaseWhy(readOnly)} confirmLabel={t.release} act={() => cancel(true)} />
+      )}
+    </>
+  )
+}
+
+/** Shows the result of a dry run, and then starts the finish. The import's card shows its outcome. */
+function FinishImport({ of: { remote, finish_seconds }, close }: { of: Import; close: () => void }) {
+  const { admin } = useSession()
+  const reload = useReload()
+  const [keepIdentities, setKeepIdentities] = useState(false)
+  const request = { remote, skip_identities: keepIdentities || undefined } // If omitted, the import keeps its setting.
+  const dryRun = useQuery({
+    queryKey: ['finishPreview', remote, keepIdentities],
+    queryFn: async () => (await admin.post('imports/finish', { ...request, dry_run: true })).imports?.[0] ?? null,
+    gcTime: 0,
+    staleTime: Infinity,
+    retry: false,
+  })
+  const finish = useMutation({
+    mutationFn: () => admin.post('imports/finish', request).finally(reload),
+    onSuccess: close,
+  })
+
+  const buckets = dryRun.data?.buckets ?? []
+  const droppedRules = buckets.flatMap((b) => (b.dropped_rules ?? []).map((rule) => `${b.name}: ${rule}`))
+  const identityChanges = dryRun.data?.identity_changes ?? []
+  return (
+    <Form title={t.finishTitle(remote)} size="lg" close={close} confirmLabel={t.finish} ready={dryRun.isSuccess} busy={finish.isPending} error={finish.error} save={finish.mutate}>
+      <Text size="sm">{t.finishWhy}</Text>
+      {finish_seconds != null && <Text size="sm">{t.finishTakes(duration(Math.max(finish_seconds, 1)))}</Text>}
+      {dryRun.isFetching && <Spinner label={common.loading} />}
+      {dryRun.isError && !dryRun.isFetching && <Failed error={dryRun.error} retry={() => void dryRun.refetch()} />}
+      <Effects title={t.droppedRules} items={droppedRules} />
+      <Effects title={t.identityChanges} items={identityChanges} />
+      {(identityChanges.length > 0 || keepIdentities || dryRun.isError) && (
+        <Checkbox label={t.keepIdentities} checked={keepIdentities} onChange={(e) => setKeepIdentities(e.currentTarget.checked)} />
+      )}
+      <Text size="sm" fw={600}>
+        {common.permanent}
+      </Text>
+    </Form>
+  )
+}
+
+function Effects({ title, items }: { title: string; items: string[] }) {
+  if (items.length === 0) return null
+  return (
+    <Alert color="yellow" variant="light" icon={<IconWarning />} title={title} role="note">
+      <List size="sm" className="o-keys" tabIndex={0} aria-label={title}>
+        {items.map((item, i) => (
+          <List.Item key={i}>
+            <Message text={item} />
+          </List.Item>
+        ))}
+      </List>
+    </Alert>
+  )
+}
