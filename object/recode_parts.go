@@ -29,7 +29,9 @@ func (r *recoding) multipart(ctx context.Context) error {
 		return nil
 	}
 	if s.isTooRecent(r.v) {
-		return errs.E("object."+r.op, errs.Busy, "re-encoding is postponed because the multipart upload was completed too recently")
+		until := time.Unix(0, r.v.ModTime).Add(s.c.RecodeAfter).UTC().Format(time.DateTime)
+		return errs.E("object."+r.op, errs.Busy,
+			"re-encoding is postponed until "+until+" UTC, because a client may still retry the completion of a multipart upload")
 	}
 	id := recodedUpload(r.v, want, list)
 	if err := r.beginUpload(ctx, id); err != nil {

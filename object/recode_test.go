@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -358,8 +359,12 @@ func TestRecentMultipartObjectIsNotReencoded(t *testing.T) {
 	s.bucketFor("bkt", Unversioned)
 	s.upload(s.Named, "bkt", "k", UploadOptions{Class: ClassReduced}, 100, 200)
 	s.reduce(2, 2)
-	if n, err := recodeKey(s.Named, 1, "k", seqsOf(bodies(t, s.Named, "bkt", "k")), atOnce); n != 0 || !errs.Is(errors.Unwrap(err), errs.Busy) && !errs.Is(err, errs.Busy) {
+	n, err := recodeKey(s.Named, 1, "k", seqsOf(bodies(t, s.Named, "bkt", "k")), atOnce)
+	if n != 0 || !errs.Is(errors.Unwrap(err), errs.Busy) && !errs.Is(err, errs.Busy) {
 		t.Fatalf("re-encoded %d data IDs with error %v, want the re-encoding to be postponed", n, err)
+	}
+	if !strings.Contains(err.Error(), "postponed until 20") {
+		t.Errorf("the error %q does not say when the wait ends", err)
 	}
 }
 
