@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -33,10 +34,11 @@ type UsableBucket struct {
 	StrictUndoWindow bool `json:"strict_undo_window,omitempty"`
 	UndoWindowDays   int  `json:"undo_window_days,omitempty"` // the length of the undo window, strict or not
 	// Access is "public" if the bucket's policy or ACL lets the public make some request, "object_acls"
-	// if only an object's own ACL can do that, and otherwise "private". It is omitted for a shared bucket.
+	// if only an object's own ACL can do that, and otherwise "private". It is omitted for a shared
+	// bucket, and if the caller lacks s3:GetBucketPolicyStatus.
 	Access string `json:"access,omitempty"`
 	// AccountBlocksPublicPolicy is true if the account's Block Public Access settings reject or
-	// restrict a public policy. It is omitted for a shared bucket.
+	// restrict a public policy. It is omitted whenever `access` is.
 	AccountBlocksPublicPolicy bool `json:"account_blocks_public_policy,omitempty"`
 	// Folders lists the folders that the caller may list, if it may not list the top of the bucket.
 	Folders []string `json:"folders,omitempty"`
@@ -78,8 +80,11 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 			continue
 		}
 		if auth.CanUseBucket(r.Context(), h.Decider, &signed.Identity, keys, &b) {
-			described := h.describeUsableBucket(&b, shared)
+			described := describeUsableBucket(&b, shared)
 			described.Folders = auth.ListableFolders(r.Context(), h.Decider, &signed.Identity, principal, keys, &b)
+			if !shared {
+				h.describeAccess(r.Context(), &described, &signed.Identity, keys, &b)
+			}
 			usable = append(usable, described)
 		}
 	}
@@ -87,25 +92,35 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, UsableBuckets{usable})
 }
 
-// describeUsableBucket returns the facts about a bucket that do not depend on the caller's policies.
-func (h *Handler) describeUsableBucket(b *bucket.Bucket, shared bool) UsableBucket {
-	described := UsableBucket{
+// describeUsableBucket returns the facts about a bucket that every user of it may see.
+func describeUsableBucket(b *bucket.Bucket, shared bool) UsableBucket {
+	return UsableBucket{
 		Bucket:           b.Name,
 		Created:          b.Created,
 		Shared:           shared,
 		ReadOnly:         b.Config.ImportedFrom() != "",
 		Closed:           b.Config.Closed(),
+		Paused:           !shared && b.Config.Paused() != "",
 		Warehouse:        b.Config.IsWarehouse(),
 		StrictUndoWindow: b.Config.UndoWindow().Strict,
 		UndoWindowDays:   int(b.Config.UndoWindow().Days),
 	}
-	if shared {
-		return described
+}
+
+// describeAccess adds the facts about public access to described, if the caller may see them.
+func (h *Handler) describeAccess(ctx context.Context, described *UsableBucket, id *auth.Identity, keys auth.ConditionKeys, b *bucket.Bucket) {
+	request := auth.AccessRequest{
+		Identity: id,
+		Action:   "s3:GetBucketPolicyStatus",
+		Resource: auth.Resource{ARN: s3Prefix + b.Name, Owner: b.Owner},
+		Bucket:   b,
+		Keys:     keys,
+	}
+	if err := auth.Decide(ctx, h.Decider, &request); err != nil {
+		return
 	}
 
 	block := h.Policies.PublicAccessBlock(b.Owner)
-	described.Paused = b.Config.Paused() != ""
 	described.Access = string(auth.ExposureOf(b, h.Policies))
 	described.AccountBlocksPublicPolicy = block.BlockPublicPolicy || block.RestrictPublicBuckets
-	return described
 }

@@ -62,7 +62,8 @@ export async function planPublicFolder(session: Session, bucket: string): Promis
   const state = usable.buckets?.find((b) => b.bucket === bucket)
   if (state?.account_blocks_public_policy) throw new Failure('refused', t.accountBlocks)
   if (state?.closed) throw new Failure('refused', t.closed)
-  const actions = blocksPolicies(block) ? ['s3:PutBucketPolicy', 's3:PutBucketPublicAccessBlock'] : ['s3:PutBucketPolicy']
+  const actions = ['s3:GetBucketPolicyStatus', 's3:PutBucketPolicy']
+  if (blocksPolicies(block)) actions.push('s3:PutBucketPublicAccessBlock')
   await requirePermissions(admin, actions, arn(bucket))
 
   // RestrictPublicBuckets has an effect only while the policy is public. It then suspends every

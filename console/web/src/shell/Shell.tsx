@@ -120,7 +120,7 @@ function UserMenu({ signOut }: { signOut: () => void }) {
           {session.account}
         </Text>
         {may['iam:ChangePassword'] && (
-          <Anchor component="button" type="button" size="xs" onClick={() => setChangingPassword(true)}>
+          <Anchor component="button" type="button" size="xs" style={{ whiteSpace: 'nowrap' }} onClick={() => setChangingPassword(true)}>
             {t.changePassword}
           </Anchor>
         )}

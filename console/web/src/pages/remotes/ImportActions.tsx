@@ -1,4 +1,4 @@
-import { Alert, Button, Checkbox, Group, List, Text } from '@mantine/core'
+import { Alert, Button, Checkbox, Group, List, MultiSelect, Text } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
@@ -34,7 +34,7 @@ export function ImportActions({ of }: { of: Import }) {
     mutationFn: () => admin.post('imports/start', { remote, buckets: of.all_buckets ? undefined : readOnly }),
     onSettled: reload,
   })
-  const cancel = (release: boolean) => admin.post('imports/cancel', { remote, release, buckets: release ? readOnly : undefined }).finally(reload)
+  const cancel = () => admin.post('imports/cancel', { remote }).finally(reload)
 
   const isCanceled = state === 'canceled'
   const mayFinish = may['admin:FinishImport'] && ['waiting', 'failed'].includes(state)
@@ -54,12 +54,32 @@ export function ImportActions({ of }: { of: Import }) {
       {isCanceled && resume.isError && <Failed error={resume.error} />}
       {dialog === 'finish' && <FinishImport of={of} close={close} />}
       {dialog === 'cancel' && (
-        <ConfirmDialog open close={close} title={t.cancelTitle(remote)} text={t.cancelWhy} confirmLabel={t.cancel} act={() => cancel(false)} />
+        <ConfirmDialog open close={close} title={t.cancelTitle(remote)} text={t.cancelWhy} confirmLabel={t.cancel} act={cancel} />
       )}
-      {dialog === 'release' && (
-        <ConfirmDialog open permanent close={close} title={t.releaseTitle} text={t.releaseWhy(readOnly)} confirmLabel={t.release} act={() => cancel(true)} />
-      )}
+      {dialog === 'release' && <ReleaseBuckets remote={remote} buckets={readOnly} close={close} />}
     </>
+  )
+}
+
+/** Makes the selected buckets of a canceled import writable. */
+function ReleaseBuckets({ remote, buckets, close }: { remote: string; buckets: string[]; close: () => void }) {
+  const { admin } = useSession()
+  const reload = useReload()
+  const [selected, setSelected] = useState(buckets)
+  const release = useMutation({
+    mutationFn: () => admin.post('imports/cancel', { remote, release: true, buckets: selected }).finally(reload),
+    onSuccess: close,
+  })
+
+  const ready = selected.length > 0 // An empty list would release all buckets.
+  return (
+    <Form title={t.releaseTitle} close={close} confirmLabel={t.release} ready={ready} busy={release.isPending} error={release.error} save={release.mutate}>
+      <Text size="sm">{t.releaseWhy}</Text>
+      <MultiSelect label={t.releasedBuckets} data={buckets} value={selected} onChange={setSelected} hidePickedOptions />
+      <Text size="sm" fw={600}>
+        {common.permanent}
+      </Text>
+    </Form>
   )
 }
 

@@ -57,5 +57,6 @@ export default {
   resume: 'Resume import',
   release: 'Make buckets writable',
   releaseTitle: 'Make the buckets writable without verification?',
-  releaseWhy: (buckets: string[]) => `These buckets may be incomplete, and you cannot resume their import: ${buckets.join(', ')}.`,
+  releaseWhy: 'The selected buckets may be incomplete, and you cannot resume their import.',
+  releasedBuckets: 'Buckets',
 }

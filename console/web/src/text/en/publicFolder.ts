@@ -1,7 +1,7 @@
 export default {
   action: 'Make a folder public',
   title: (bucket: string) => `Make a folder of ${bucket} public`,
-  why: 'Anyone who knows an object’s URL can then download it, including objects that you add to the folder later. The public cannot list the folder. To undo this, remove the statement from the bucket policy.',
+  why: 'Anyone who knows an object’s URL can then download it, including objects that you add to the folder later. This does not let the public list the folder. To end all public access, turn on Block Public Access in the bucket’s settings.',
   folder: 'Folder',
   example: 'For example, downloads or site/images',
   liftsBlocks: 'This turns off the two Block Public Access settings for bucket policies. The settings for ACLs do not change.',
