@@ -169,7 +169,7 @@ func (x *examination) addTrialPlan(ctx context.Context, fresh bool) {
 		t.shortfalls = nil
 		// If the caller's deadline ended the planning, every call would start it again.
 		t.report, t.err = x.h.Planner.Plan(context.WithoutCancel(ctx), PlanRequest{})
-		if before, after := t.report.Before.tolerance(), t.report.After.tolerance(); t.err == nil && after.Exceeds(before) {
+		if before, after := toleranceOf(t.report.Before), toleranceOf(t.report.After); t.err == nil && after.Exceeds(before) {
 			t.shortfalls = before.Shortfalls(after)
 		}
 	}

@@ -39,5 +39,5 @@ func (d *DriveStatus) Device() string {
 	return devices.Device{Place: devices.Place{FileSystem: d.FileSystem, Disk: d.Disk}, Model: d.Model, Serial: d.Serial}.String()
 }
 
-// isLow reports whether the free inodes are below the reserve. n may be nil.
-func (n *InodeStatus) isLow() bool { return n != nil && n.Free < n.Reserve }
+// lowOnInodes reports whether the free inodes are below the reserve. n may be nil.
+func lowOnInodes(n *InodeStatus) bool { return n != nil && n.Free < n.Reserve }

@@ -248,7 +248,7 @@ func (h *Handler) unwritableReason(ctx context.Context) string {
 		defer cancel()
 		h.pollDrives(ctx)
 	}
-	return h.withBlockedPartitions(h.knownRedundancy(health.Outstanding{}, 0)).unwritable()
+	return h.withBlockedPartitions(h.knownRedundancy(health.Outstanding{}, 0)).Unwritable()
 }
 
 // Redundancy returns the current redundancy. It may use cached repair counts.

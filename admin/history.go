@@ -200,12 +200,12 @@ func PastOf(all []*Counts, now time.Time, length time.Duration) *Past {
 				grew[k] += b[k] - a[k]
 			}
 		}
-		p.add(now.Add(-time.Duration(to*float64(time.Second))), &grew)
+		addPoint(p, now.Add(-time.Duration(to*float64(time.Second))), &grew)
 	}
 	return p
 }
 
-func (p *Past) add(at time.Time, grew *[countAll]float64) {
+func addPoint(p *Past, at time.Time, grew *[countAll]float64) {
 	p.At = append(p.At, at.Round(time.Second).Unix())
 	p.Requests = append(p.Requests, grew[countRequests]/p.Step)
 	p.Refused = append(p.Refused, grew[countRejected]/p.Step)

@@ -119,20 +119,20 @@ type ApplyRequest struct {
 	PlanRequest
 }
 
-// planHash is the number of hexadecimal hash digits in a plan number.
-const planHash = 8
+// PlanHashDigits is the number of hexadecimal hash digits in a plan number.
+const PlanHashDigits = 8
 
 // PlanNumber returns the number of a plan: the layout number and the first 4 bytes of the plan's
 // hash.
 func PlanNumber(layout uint64, hash []byte) string {
-	return fmt.Sprintf("%d-%x", layout, hash[:planHash/2])
+	return fmt.Sprintf("%d-%x", layout, hash[:PlanHashDigits/2])
 }
 
 // LayoutOf extracts the layout number from a plan number. The error is of kind Invalid.
 func LayoutOf(plan string) (uint64, error) {
 	text, hash, _ := strings.Cut(plan, "-")
 	layout, err := strconv.ParseUint(text, 10, 64)
-	if err != nil || layout == 0 || len(hash) != planHash || strings.Trim(hash, "0123456789abcdef") != "" {
+	if err != nil || layout == 0 || len(hash) != PlanHashDigits || strings.Trim(hash, "0123456789abcdef") != "" {
 		return 0, errs.E("admin.apply", errs.Invalid, fmt.Sprintf("%q is not a valid plan number; expected a value such as 377-9f2c41d0", plan))
 	}
 	return layout, nil

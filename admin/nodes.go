@@ -106,7 +106,7 @@ func (h *Handler) missing() (list []string) {
 		list = append(list, text)
 	}
 	if n, until := h.stalledPartitions(); n > 0 {
-		list = append(list, describeStalled(n, h.Layout().Partitions(), until))
+		list = append(list, DescribeStalled(n, h.Layout().Partitions(), until))
 	}
 	return list
 }

@@ -20,7 +20,7 @@ func (h *Handler) addPlanWarnings(ctx context.Context, plan *PlanReport) {
 	if plan.Widened > 0 {
 		h.describeWidening(ctx, plan)
 	}
-	if lower := plan.After.tolerance().Shortfalls(plan.Before.tolerance()); len(lower) > 0 {
+	if lower := toleranceOf(plan.After).Shortfalls(toleranceOf(plan.Before)); len(lower) > 0 {
 		plan.Warnings = append(plan.Warnings, "this plan lowers the failure tolerance: "+strings.Join(lower, "; "))
 	}
 	statuses := h.driveStatuses(ctx)
@@ -145,7 +145,7 @@ func planOverflows(changes []DriveChange, statuses []DriveStatus) []string {
 	return tooFull(changes, free)
 }
 
-func (e Exposure) tolerance() placement.Tolerance {
+func toleranceOf(e Exposure) placement.Tolerance {
 	return placement.Tolerance{Drives: e.Drives, Nodes: e.Nodes, Zones: e.Zones,
 		WritesWithoutNode: e.WritesWithoutNode, WritesWithoutZone: e.WritesWithoutZone}
 }

@@ -91,7 +91,7 @@ func (r Redundancy) String() string {
 	switch {
 	case r.Still > 0:
 		return fmt.Sprintf("%s; every other partition has at least %d of %d drives online (reads need %d, writes need %d); %s%s",
-			describeStalled(r.Still, r.Of, r.Until), r.Here, r.Members, r.ReadsNeed, r.WritesNeed, r.doubt("; "), r.spare())
+			DescribeStalled(r.Still, r.Of, r.Until), r.Here, r.Members, r.ReadsNeed, r.WritesNeed, r.doubt("; "), r.spare())
 	case !r.Readable && (r.Unreadable == 0 || min(r.Here, r.Sound) < r.ReadsNeed):
 		return fmt.Sprintf("%d of %d drives per partition are online, %d of them with all their data; reads need %d: "+
 			"DATA IS UNAVAILABLE",
@@ -111,13 +111,13 @@ func (r Redundancy) String() string {
 	return fmt.Sprintf("%d of %d drives per partition are online; %s and written; %s", r.Here, r.Members, reads, r.spare())
 }
 
-// unwritable returns the reason why some writes would fail, or "" if all partitions are writable.
-func (r Redundancy) unwritable() string {
+// Unwritable returns the reason why some writes would fail, or "" if all partitions are writable.
+func (r Redundancy) Unwritable() string {
 	switch {
 	case r.Writable:
 		return ""
 	case r.Still > 0:
-		return describeStalled(r.Still, r.Of, r.Until)
+		return DescribeStalled(r.Still, r.Of, r.Until)
 	case r.Here >= r.WritesNeed && r.Crowded > 0:
 		return fmt.Sprintf("uploads fail with 507 in %s because too few online drives have free space and inodes", english.Plural(r.Crowded, "partition", ""))
 	case r.Here >= max(r.WritesNeed, r.ReadsNeed) && r.Readable:
@@ -168,8 +168,8 @@ func (r Redundancy) spare() string {
 	return text
 }
 
-// describeStalled formats the message for n blocked partitions.
-func describeStalled(n int, of uint32, until string) string {
+// DescribeStalled formats the message for n blocked partitions.
+func DescribeStalled(n int, of uint32, until string) string {
 	verb, fails := "are", "fail"
 	if n == 1 {
 		verb, fails = "is", "fails"

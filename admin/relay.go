@@ -124,7 +124,7 @@ func (h *Handler) nodeOf(r *http.Request, t driveTarget, replacing bool) (NodeSt
 		return self, nil
 	}
 	found := h.nodesWithPath(r.Context(), t.Path)
-	if failed := slices.DeleteFunc(slices.Clone(found), func(n NodeStatus) bool { return !n.awaitsReplacementAt(t.Path) }); replacing && len(failed) > 0 {
+	if failed := slices.DeleteFunc(slices.Clone(found), func(n NodeStatus) bool { return !awaitsReplacementAt(n, t.Path) }); replacing && len(failed) > 0 {
 		found = failed
 	}
 	switch {
@@ -154,7 +154,7 @@ func (h *Handler) nodesWithPath(ctx context.Context, path string) (found []NodeS
 }
 
 // awaitsReplacementAt reports whether the node has an offline drive, and no drive in service at path.
-func (n NodeStatus) awaitsReplacementAt(path string) bool {
+func awaitsReplacementAt(n NodeStatus, path string) bool {
 	return len(n.Away) > 0 && !slices.ContainsFunc(n.Drives, func(d DriveStatus) bool {
 		return disk.IsConfiguredAs(d.Path, path) && d.IsOnline()
 	})

@@ -62,7 +62,7 @@ type ReplaceAnswer struct {
 
 // planToken returns a hash of the facts that the decision to replace a drive depends on. It
 // excludes counters that change constantly.
-func (a *ReplaceAnswer) planToken(layout uint64) string {
+func planToken(a *ReplaceAnswer, layout uint64) string {
 	after := a.After
 	facts := fmt.Append(nil,
 		layout, a.Old, a.OldState, a.Path,
@@ -194,7 +194,7 @@ func (h *Handler) assessReplacement(ctx context.Context, q *ReplaceRequest, self
 		}
 	}
 
-	a.Plan = a.planToken(h.Layout().Number())
+	a.Plan = planToken(a, h.Layout().Number())
 	return a
 }
 

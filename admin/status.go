@@ -185,7 +185,7 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []DriveSt
 			d.ServesReads = p.Open
 		case p.Open && sampled && p.Known:
 			d.State = string(s.Info.State)
-			d.OutOfInodes = d.Inodes.isLow() || d.Metadata != nil && d.Metadata.Inodes.isLow()
+			d.OutOfInodes = lowOnInodes(d.Inodes) || d.Metadata != nil && lowOnInodes(d.Metadata.Inodes)
 			if s.Info.Reason != "" || s.Info.State == disk.Online { // The sample can be newer than p.Why.
 				d.Reason = s.Info.Reason
 			}
