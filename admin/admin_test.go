@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -46,21 +47,21 @@ func send(t *testing.T, h *Handler, method, target, body string) (int, string) {
 }
 
 func TestMissingDirectoryIsListedOnceWithItsDrive(t *testing.T) {
-	absent := DriveStatus{State: "absent"}
+	absent := adminapi.DriveStatus{State: "absent"}
 	one := 1
 	for _, c := range []struct {
 		name    string
-		list    []DriveStatus
+		list    []adminapi.DriveStatus
 		was     map[int]uint16
 		nowhere map[uint16]string
 		want    []int // the expected drive number of each entry, or 0 for none
 	}{
-		{"two that were there from the beginning", []DriveStatus{{Number: &one, State: "online"}, absent, absent}, map[int]uint16{0: 1, 1: 3, 2: 2}, map[uint16]string{1: "", 2: "", 3: ""}, []int{1, 3, 2}},
-		{"one that came later, and is the only one", []DriveStatus{{Number: &one, State: "online"}, absent}, map[int]uint16{0: 1, 1: 2}, map[uint16]string{1: "", 7: ""}, []int{1, 7}},
-		{"two that came later", []DriveStatus{absent, absent}, map[int]uint16{0: 1, 1: 2}, map[uint16]string{7: "", 8: ""}, []int{0, 0}},
-		{"one that serves elsewhere by now", []DriveStatus{absent, {Number: &one, State: "online"}}, map[int]uint16{0: 1}, map[uint16]string{1: ""}, []int{0, 1}},
-		{"an empty directory is not an offline drive", []DriveStatus{{State: "empty"}}, map[int]uint16{0: 2}, map[uint16]string{2: ""}, []int{0}},
-		{"a drive of another node", []DriveStatus{{State: "absent", Node: "a"}}, map[int]uint16{0: 2}, map[uint16]string{2: "b"}, []int{0}},
+		{"two that were there from the beginning", []adminapi.DriveStatus{{Number: &one, State: "online"}, absent, absent}, map[int]uint16{0: 1, 1: 3, 2: 2}, map[uint16]string{1: "", 2: "", 3: ""}, []int{1, 3, 2}},
+		{"one that came later, and is the only one", []adminapi.DriveStatus{{Number: &one, State: "online"}, absent}, map[int]uint16{0: 1, 1: 2}, map[uint16]string{1: "", 7: ""}, []int{1, 7}},
+		{"two that came later", []adminapi.DriveStatus{absent, absent}, map[int]uint16{0: 1, 1: 2}, map[uint16]string{7: "", 8: ""}, []int{0, 0}},
+		{"one that serves elsewhere by now", []adminapi.DriveStatus{absent, {Number: &one, State: "online"}}, map[int]uint16{0: 1}, map[uint16]string{1: ""}, []int{0, 1}},
+		{"an empty directory is not an offline drive", []adminapi.DriveStatus{{State: "empty"}}, map[int]uint16{0: 2}, map[uint16]string{2: ""}, []int{0}},
+		{"a drive of another node", []adminapi.DriveStatus{{State: "absent", Node: "a"}}, map[int]uint16{0: 2}, map[uint16]string{2: "b"}, []int{0}},
 	} {
 		attributeDrives(c.list, c.was, c.nowhere)
 		for i, want := range c.want {
@@ -75,7 +76,7 @@ func TestAdminAPI(t *testing.T) {
 	status := health.Status{State: health.StateWorking, Why: []string{"drive 2 is away"}, Backlog: 5, Jobs: []health.Job{{Kind: health.KindRebuild, Drive: 1,
 		State: health.JobRunning, Phase: health.PhaseShards, Begun: time.Unix(100, 0), Done: 3, Total: 10, Remaining: 90 * time.Second, BytesPerSecond: math.NaN()}}}
 	scrubs := []health.ScrubStatus{{Drive: 1, State: health.JobRunning, Done: 0.25, Shards: 9}}
-	under := []Replacement{{ID: 7, Old: 2, New: 9, Path: "/d2", Phase: "shards"}}
+	under := []adminapi.Replacement{{ID: 7, Old: 2, New: 9, Path: "/d2", Phase: "shards"}}
 	twoAway := func(f *fake) { f.paths[2].Open = false }
 	allHere := func(f *fake) { f.paths[1].Open, f.paths[1].State, f.paths[1].Err = true, node.PathOpen, nil }
 	// wants returns a setup function that brings all drives online and reports two records of
@@ -121,7 +122,7 @@ func TestAdminAPI(t *testing.T) {
 			change: func(f *fake) { f.under, f.unfit = under, errs.E("test", errs.Exists, "in service") }, status: 200,
 			has: []string{`"continued": true`, `"new": 9`}, did: []string{"check /d2"}},
 		{name: "replace a new drive whose directory is empty", method: "POST", path: "drives/replace", body: `{"path":"/d2"}`,
-			change: func(f *fake) { f.under = []Replacement{{ID: 7, Old: 9, New: 2, Path: "/d2"}} }, status: 200,
+			change: func(f *fake) { f.under = []adminapi.Replacement{{ID: 7, Old: 9, New: 2, Path: "/d2"}} }, status: 200,
 			has: []string{`"continued": false`}, did: []string{"check /d2", "check /d2", "replace 2 /d2"}},
 		{name: "replace another drive at a missing new drive's path", method: "POST", path: "drives/replace", body: `{"path":"/d2","old":1}`,
 			change: func(f *fake) { f.under = under }, status: 409, has: []string{"--old 9"}, did: []string{"check /d2"}},
@@ -271,7 +272,7 @@ func TestAdminAPI(t *testing.T) {
 		{name: "scrub all now", method: "POST", path: "scrub/start", status: 200, did: []string{"scrub 0"}},
 		{name: "scrub one now", method: "POST", path: "scrub/start", body: `{"path":"/d3"}`, status: 200, did: []string{"scrub 3"}},
 		{name: "scrub an offline drive", method: "POST", path: "scrub/start", body: `{"path":"/d2"}`, status: 503, has: []string{"drive 2 at /d2 is not in service"}},
-		{name: "scrub a drive that was replaced", method: "POST", path: "scrub/start", body: `{"drive":3}`, change: func(f *fake) { f.under = []Replacement{{Old: 3, New: 9}} }, status: 503},
+		{name: "scrub a drive that was replaced", method: "POST", path: "scrub/start", body: `{"drive":3}`, change: func(f *fake) { f.under = []adminapi.Replacement{{Old: 3, New: 9}} }, status: 503},
 		{name: "scrub an unknown drive", method: "POST", path: "scrub/start", body: `{"drive":70}`, status: 404},
 		{name: "a period", method: "POST", path: "scrub/settings", body: `{"period_seconds":86400}`, status: 200, has: []string{`"period_seconds": 86400`}, did: []string{"tune {false 0 false 24h0m0s }"}},
 		{name: "a pause of scrubs", method: "POST", path: "scrub/settings", body: `{"paused":true}`, status: 200, has: []string{`"paused": true`}, did: []string{"tune {false 0 true 0s }"}},
@@ -447,7 +448,7 @@ func TestReplacementIsRejectedIfStateChangedSinceDryRun(t *testing.T) {
 		}
 		h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 2, Parity: 2}, 6))
 		code, body := send(t, h, http.MethodPost, "/-/admin/v1/drives/replace", `{"path":"/spare","old":6,"dry_run":true}`)
-		var a ReplaceAnswer
+		var a adminapi.ReplaceAnswer
 		if err := json.Unmarshal([]byte(body), &a); err != nil || code != http.StatusOK || a.Plan == "" {
 			t.Fatalf("planning returned %d %s, want 200 and a plan", code, body)
 		}
@@ -478,24 +479,24 @@ func TestAllHealingMetricsAreExported(t *testing.T) {
 	}
 }
 
-func (f *fake) Replacements() []Replacement { return f.under }
+func (f *fake) Replacements() []adminapi.Replacement { return f.under }
 func (f *fake) CheckNew(_ context.Context, path string) (string, error) {
 	f.did = append(f.did, "check "+path)
 	return f.doubt, f.unfit
 }
-func (f *fake) Replace(_ context.Context, old uint16, path string) (Replacement, error) {
+func (f *fake) Replace(_ context.Context, old uint16, path string) (adminapi.Replacement, error) {
 	f.note("replace", old, path)
-	return Replacement{ID: 1, Old: old, New: 12, Path: path}, f.fails
+	return adminapi.Replacement{ID: 1, Old: old, New: 12, Path: path}, f.fails
 }
 func (f *fake) Quarantine(_ context.Context, num uint16, why string) error {
 	f.note("quarantine", num, why)
 	return f.fails
 }
 func (f *fake) Release(_ context.Context, num uint16) error { f.note("release", num); return f.fails }
-func (f *fake) PlanRecovery(context.Context) (Recovery, error) {
-	return Recovery{Generation: 1, Former: []Voter{{Drive: 2}}, Drives: []uint16{1}}, f.fails
+func (f *fake) PlanRecovery(context.Context) (adminapi.Recovery, error) {
+	return adminapi.Recovery{Generation: 1, Former: []adminapi.Voter{{Drive: 2}}, Drives: []uint16{1}}, f.fails
 }
-func (f *fake) Recover(ctx context.Context) (Recovery, error) {
+func (f *fake) Recover(ctx context.Context) (adminapi.Recovery, error) {
 	f.note("recover")
 	return f.PlanRecovery(ctx)
 }
@@ -507,11 +508,11 @@ func (f *fake) SetSettings(_ context.Context, s health.Settings) error {
 	f.note("tune", s)
 	return f.fails
 }
-func (f *fake) Usage(_ context.Context, fresh bool) (*Usage, error) {
+func (f *fake) Usage(_ context.Context, fresh bool) (*adminapi.Usage, error) {
 	if fresh {
 		f.note("count")
 	}
-	return &Usage{Buckets: []BucketUsage{{Bucket: "b", Objects: 2}, {Bucket: "c", Objects: 5}}}, f.fails
+	return &adminapi.Usage{Buckets: []adminapi.BucketUsage{{Bucket: "b", Objects: 2}, {Bucket: "c", Objects: 5}}}, f.fails
 }
 
 // fakeHealer adapts a fake to the Healer interface. It is a separate type because the fake's own

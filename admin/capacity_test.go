@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/node"
@@ -66,7 +67,7 @@ func TestUsableCapacityStaysWithinThePlannersLimit(t *testing.T) {
 			c.Samples = NewSampler(func() map[uint16]func() disk.DriveInfo { return infos })
 		})
 		_, body := ask(t, h, http.MethodGet, "/-/admin/v1/info")
-		var i Info
+		var i adminapi.Info
 		if err := json.Unmarshal([]byte(body), &i); err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +147,7 @@ func TestTooFewDrivesWithFreeSpaceIsReported(t *testing.T) {
 
 func TestPlanReportsDrivesWithoutEnoughFreeSpace(t *testing.T) {
 	const mib = 1 << 20
-	list := []DriveChange{{Drive: 1, BytesIn: 40 * mib}, {Drive: 2, BytesIn: 40 * mib}, {Drive: 3, BytesIn: 40 * mib, BytesOut: 30 * mib}, {Drive: 4, BytesOut: mib}, {Drive: 5, BytesIn: mib}}
+	list := []adminapi.DriveChange{{Drive: 1, BytesIn: 40 * mib}, {Drive: 2, BytesIn: 40 * mib}, {Drive: 3, BytesIn: 40 * mib, BytesOut: 30 * mib}, {Drive: 4, BytesOut: mib}, {Drive: 5, BytesIn: mib}}
 	got := tooFull(list, map[uint16]uint64{1: 50 * mib, 2: 30 * mib, 3: 20 * mib, 4: 0})
 	if want := []string{"drive 2 has 30 MiB of free space but would receive about 40 MiB: moves to it will wait until there is enough space"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // capacityDescs describes the metrics for fault tolerance, availability and free space.
@@ -35,7 +37,7 @@ func (r *capacityDescs) describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-func (r *capacityDescs) collect(ctx context.Context, redundancy func(context.Context) Redundancy, list []DriveStatus, gauge func(*prometheus.Desc, float64, ...string)) {
+func (r *capacityDescs) collect(ctx context.Context, redundancy func(context.Context) adminapi.Redundancy, list []adminapi.DriveStatus, gauge func(*prometheus.Desc, float64, ...string)) {
 	room := capacityOf(list)
 	gauge(r.total, float64(room.total))
 	gauge(r.free, float64(room.free))

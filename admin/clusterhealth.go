@@ -2,14 +2,12 @@ package admin
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/dustin/go-humanize/english"
-
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -22,22 +20,16 @@ const (
 	ClusterReadPath  = "/-/cluster/read"
 )
 
-// ClusterHealth is the response of ClusterWritePath and ClusterReadPath.
-type ClusterHealth struct {
-	Status string `json:"status"` // "ok", "no quorum" or "not safe to stop"
-	Reason string `json:"reason,omitempty"`
-}
-
 // clusterHealth responds with 503 unless every partition has a write quorum, or a read quorum on
 // ClusterReadPath. With maintenance=true, it responds with 412 unless this process can be stopped.
 func (h *Handler) clusterHealth(w http.ResponseWriter, r *http.Request) {
-	a, status := ClusterHealth{Status: "ok"}, http.StatusOK
+	a, status := adminapi.ClusterHealth{Status: "ok"}, http.StatusOK
 	if maintenance, _ := strconv.ParseBool(r.URL.Query().Get("maintenance")); maintenance {
 		if why := h.whyNotStoppable(r.Context()); why != "" {
-			a, status = ClusterHealth{Status: "not safe to stop", Reason: why}, http.StatusPreconditionFailed
+			a, status = adminapi.ClusterHealth{Status: "not safe to stop", Reason: why}, http.StatusPreconditionFailed
 		}
 	} else if why := h.noQuorumReason(r.Context(), r.URL.Path == ClusterWritePath); why != "" {
-		a, status = ClusterHealth{Status: "no quorum", Reason: why}, http.StatusServiceUnavailable
+		a, status = adminapi.ClusterHealth{Status: "no quorum", Reason: why}, http.StatusServiceUnavailable
 	}
 	if !h.metricsAllowed(r) {
 		a.Reason = ""
@@ -73,31 +65,10 @@ func (h *Handler) noQuorumReason(ctx context.Context, writes bool) string {
 	return ""
 }
 
-// CatchUp is the progress of a node whose online drives are missing writes.
-type CatchUp struct {
-	Node   string   `json:"node,omitempty"` // omitted in a standalone server
-	Drives []uint16 `json:"drives"`
-	// Remaining is the number of records that the drives are known to be missing. It can be 0 while
-	// the drives are still being compared with the others.
-	Remaining int `json:"remaining_records"`
-}
-
-// String returns a summary for operators.
-func (c CatchUp) String() string {
-	who := Numbered(c.Drives)
-	if c.Node != "" {
-		who = fmt.Sprintf("node %s (%s)", c.Node, who)
-	}
-	if c.Remaining == 0 {
-		return who + ": checking for missed writes"
-	}
-	return fmt.Sprintf("%s: %s left", who, english.Plural(c.Remaining, "record", ""))
-}
-
 // CatchUpOf returns the progress of a node with the given online drives. It returns false if the
 // drives are not known to be missing anything.
-func CatchUpOf(node string, drives []uint16, o health.Outstanding) (CatchUp, bool) {
-	c := CatchUp{Node: node}
+func CatchUpOf(node string, drives []uint16, o health.Outstanding) (adminapi.CatchUp, bool) {
+	c := adminapi.CatchUp{Node: node}
 	for _, w := range o.Wants {
 		missed := false
 		for _, num := range w.Drives {
@@ -122,15 +93,15 @@ func CatchUpOf(node string, drives []uint16, o health.Outstanding) (CatchUp, boo
 }
 
 // catchingUp returns the progress of each node that is missing writes.
-func (h *Handler) catchingUp(o health.Outstanding) (list []CatchUp) {
+func (h *Handler) catchingUp(o health.Outstanding) (list []adminapi.CatchUp) {
 	if len(o.Wants)+len(o.Behind) == 0 {
 		return nil
 	}
-	all := NodeStatus{}
+	all := adminapi.NodeStatus{}
 	for _, d := range h.Layout().Drives() {
 		all.Members = append(all.Members, d.Num)
 	}
-	nodes := []NodeStatus{all}
+	nodes := []adminapi.NodeStatus{all}
 	if h.Nodes != nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel() // With a canceled context, Nodes uses only local knowledge.
@@ -147,7 +118,7 @@ func (h *Handler) catchingUp(o health.Outstanding) (list []CatchUp) {
 
 // reportedRedundancy returns the redundancy for display. Unlike the assessments for decisions about
 // single drives, it is not Readable if any record is unreadable, and it says what is unknown.
-func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
+func (h *Handler) reportedRedundancy(o health.Outstanding) adminapi.Redundancy {
 	r := h.redundancy(o, 0)
 	r.MissingKeys = h.Healer.Status().MissingKeys
 	if r.Unreadable = max(r.Unreadable, r.Lost); r.Unreadable > 0 {
@@ -161,7 +132,7 @@ func (h *Handler) reportedRedundancy(o health.Outstanding) Redundancy {
 	silent := slices.DeleteFunc(slices.Clone(o.Silent), func(num uint16) bool { return !h.inService(num) })
 	switch {
 	case len(silent) > 0:
-		r.Unknown = "the pending repairs of " + Numbered(silent) + " could not be read"
+		r.Unknown = "the pending repairs of " + adminapi.Numbered(silent) + " could not be read"
 	case o.More && r.Sound < r.Members && h.marginOfAllClasses(o).MoreDoubtful:
 		r.Unknown = "the repair backlog is too large to check completely"
 	case r.Readable && r.Doubtful > 0:

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
@@ -51,7 +52,7 @@ func TestHealthIsNotGoodIfAStorageClassHasTooFewShards(t *testing.T) {
 		if r := h.reportedRedundancy(health.Outstanding{}); strings.Contains(r.Unknown, placement.ClassReduced) != c.exposed {
 			t.Errorf("%d offline drives and %d parity shards: %v", c.offline, c.parity, r)
 		}
-		why := h.objection(t.Context(), 1, safety.Permanent, Redundancy{Writable: true})
+		why := h.objection(t.Context(), 1, safety.Permanent, adminapi.Redundancy{Writable: true})
 		if strings.Contains(why, placement.ClassReduced) != c.exposed {
 			t.Errorf("%d offline drives and %d parity shards: objection %q", c.offline, c.parity, why)
 		}

@@ -2,9 +2,9 @@
 // /-/live and /-/ready, the Prometheus metrics at /-/metrics, and the admin API under /-/admin/v1/.
 //
 // It provides the router, authorization and auditing, and the core routes, which routes.go lists.
-// Features add their own routes through Config.Features. This package declares the JSON types of
-// all routes, so that clients can import them. openapi.json describes the API, and
-// docs/reference/admin-api.md is generated from the comments of the routes and JSON types.
+// Features add their own routes through Config.Features. Package adminapi declares the JSON types
+// of all routes. openapi.json describes the API, and docs/reference/admin-api.md is generated from
+// the comments of the routes and JSON types.
 //
 // Health checks and metrics are public, as probes and scrapers expect, unless Config.MetricsAllowed
 // restricts the metrics and the details of readiness. Public responses name no bucket, key or

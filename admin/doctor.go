@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
@@ -63,7 +64,7 @@ func (h *Handler) doctorRoute() Route {
 // diagnose returns all findings, with the names that the caller may see.
 func (h *Handler) diagnose(ctx context.Context, may func(auth.Action) bool, check bool) *Diagnosis {
 	var reports []ProcessReport
-	var delivery *Delivery
+	var delivery *adminapi.Delivery
 	var others sync.WaitGroup // A node that hangs delays all queries only once.
 	others.Go(func() { reports = h.processReports(ctx) })
 	others.Go(func() { delivery = h.delivery(ctx, may) })
@@ -113,7 +114,7 @@ type examination struct {
 	may   func(auth.Action) bool // reports whether the caller has a permission
 	// awaited is true if a drive is out of service but has not failed, because it is full or new.
 	awaited bool
-	paths   []DriveStatus // the drives of all nodes
+	paths   []adminapi.DriveStatus // the drives of all nodes
 }
 
 func noPermission(auth.Action) bool { return false }
@@ -181,7 +182,7 @@ func (x *examination) addDrives(ctx context.Context) {
 	known := x.h.knownNodes()
 	for _, n := range known {
 		is := doctor.Node{Name: cmp.Or(n.Name, n.ID), Ref: n.ID, Offline: n.Unreachable}
-		namesake := func(other NodeStatus) bool { return other.Name == n.Name && other.ID != n.ID }
+		namesake := func(other adminapi.NodeStatus) bool { return other.Name == n.Name && other.ID != n.ID }
 		if n.Name != "" && n.Name[0] != '-' && !slices.ContainsFunc(known, namesake) {
 			is.Ref = n.Name
 		}
@@ -209,8 +210,8 @@ func (x *examination) addDrives(ctx context.Context) {
 		if nodes[d.Num].Offline == "" {
 			x.Shortage--
 		}
-		var at DriveStatus
-		if i := slices.IndexFunc(paths, func(p DriveStatus) bool { return p.Number != nil && uint16(*p.Number) == d.Num }); i >= 0 {
+		var at adminapi.DriveStatus
+		if i := slices.IndexFunc(paths, func(p adminapi.DriveStatus) bool { return p.Number != nil && uint16(*p.Number) == d.Num }); i >= 0 {
 			at = paths[i]
 		}
 		full := at.State == string(node.PathFull)
@@ -250,14 +251,14 @@ func (x *examination) addDrives(ctx context.Context) {
 
 // isAppearing reports whether a drive belongs to a replacement that has only just started.
 func (x *examination) isAppearing(num uint16) bool {
-	return slices.ContainsFunc(x.h.Operator.Replacements(), func(r Replacement) bool {
+	return slices.ContainsFunc(x.h.Operator.Replacements(), func(r adminapi.Replacement) bool {
 		return r.New == num && x.h.Now().Sub(r.Begun).Abs() < newDriveGrace
 	})
 }
 
 // assignPaths gives hot spares to the offline drives, and finds the paths of those that the server has
 // not seen since it started. It leaves a path unknown unless only one is possible.
-func (x *examination) assignPaths(paths []DriveStatus) {
+func (x *examination) assignPaths(paths []adminapi.DriveStatus) {
 	spares, vacant := map[string][]string{}, map[string][]string{} // by node name
 	for _, p := range paths {
 		if p.Reason == hotSpare {
@@ -416,7 +417,7 @@ func (h *Handler) bucketWarnings() (list []string) {
 }
 
 // planProblem returns the first finding that keeps the open plan from finishing, or "" if none does.
-func (h *Handler) planProblem(ctx context.Context, plan *OpenPlan) string {
+func (h *Handler) planProblem(ctx context.Context, plan *adminapi.OpenPlan) string {
 	if h.State == nil {
 		return ""
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
@@ -65,7 +66,7 @@ func (f *fake) doctorHandler(c *cluster.Control, denied deniedActions) *Handler 
 func lastBranches(t *testing.T, h *Handler) string {
 	t.Helper()
 	var d Diagnosis
-	_, body := ask(t, h, http.MethodGet, BasePath+"doctor?check=true")
+	_, body := ask(t, h, http.MethodGet, adminapi.BasePath+"doctor?check=true")
 	must(t, json.Unmarshal([]byte(body), &d))
 	var list []string
 	for _, f := range d.Findings {
@@ -162,7 +163,7 @@ func TestDoctorNamesOnlyWhatTheCallerMayList(t *testing.T) {
 	f := doctorFake(0)
 	f.lost = []metadata.Address{{Bucket: create("damaged-bucket", nil), Key: []byte("secret-key")}}
 	for _, denied := range []deniedActions{nil, {"admin:ListLost", "admin:ListPausedBuckets"}} {
-		_, body := ask(t, f.doctorHandler(c, denied), http.MethodGet, BasePath+"doctor")
+		_, body := ask(t, f.doctorHandler(c, denied), http.MethodGet, adminapi.BasePath+"doctor")
 		for text, want := range map[string]bool{doctor.ObjectsLost: true, doctor.BucketsPrivate: true,
 			"closed-bucket": denied == nil, "damaged-bucket": denied == nil, "secret-key": denied == nil} {
 			if strings.Contains(body, text) != want {
@@ -170,7 +171,7 @@ func TestDoctorNamesOnlyWhatTheCallerMayList(t *testing.T) {
 			}
 		}
 	}
-	if _, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, BasePath+"info"); !strings.Contains(body, "only root users have access") {
+	if _, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, adminapi.BasePath+"info"); !strings.Contains(body, "only root users have access") {
 		t.Errorf("info does not warn of the private bucket: %s", body)
 	}
 }
@@ -178,8 +179,8 @@ func TestDoctorNamesOnlyWhatTheCallerMayList(t *testing.T) {
 func TestStatusReportsFailingWrites(t *testing.T) {
 	c := fourDriveControl(t)
 	for offline, want := range []string{"", "", "2 of 4 drives per partition are online, but writes need 3"} {
-		var s Status
-		_, body := ask(t, doctorFake(offline).doctorHandler(c, nil), http.MethodGet, BasePath+"status")
+		var s adminapi.Status
+		_, body := ask(t, doctorFake(offline).doctorHandler(c, nil), http.MethodGet, adminapi.BasePath+"status")
 		if must(t, json.Unmarshal([]byte(body), &s)); !s.Ready || s.WritesReason != want {
 			t.Errorf("with %d offline drives: ready is %t, and the reason is %q; want true and %q", offline, s.Ready, s.WritesReason, want)
 		}
@@ -220,7 +221,7 @@ func TestFirstAdviceFitsRolledBackAndMisplacedDrives(t *testing.T) {
 func TestDoctorNamesTheMountPointOfAConvertedDrive(t *testing.T) {
 	f := doctorFake(1)
 	f.paths[3].Path = disk.ConvertedPath("/d4")
-	_, body := ask(t, f.doctorHandler(fourDriveControl(t), nil), http.MethodGet, BasePath+"doctor")
+	_, body := ask(t, f.doctorHandler(fourDriveControl(t), nil), http.MethodGet, adminapi.BasePath+"doctor")
 	if want := "mount an empty one at /d4."; !strings.Contains(body, want) {
 		t.Errorf("got %s, want %q", body, want)
 	}
@@ -230,7 +231,7 @@ func TestDoctorNamesThePlanThatAddsParity(t *testing.T) {
 	f := doctorFake(0)
 	h := f.doctorHandler(controlOfLayout(t, layoutOf(t, erasure.Profile{Data: 1}, 3)), nil)
 	h.Planner = threeDrivePlanner{&fakePlanner{f: f}}
-	_, body := ask(t, h, http.MethodGet, BasePath+"doctor")
+	_, body := ask(t, h, http.MethodGet, adminapi.BasePath+"doctor")
 	if want := "`ostraka admin layout plan --profile 2+1`"; !strings.Contains(body, want) {
 		t.Errorf("got %s, want %q", body, want)
 	}

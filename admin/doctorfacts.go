@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -27,18 +28,18 @@ func (x *examination) addReports(reports []ProcessReport) {
 }
 
 // addDelivery adds the failing replication destinations and notification targets. d may be nil.
-func (x *examination) addDelivery(d *Delivery) {
+func (x *examination) addDelivery(d *adminapi.Delivery) {
 	if d == nil {
 		return
 	}
 	x.FailingDestinations = d.FailingDestinations
 	x.FailingTargets = d.FailingTargets
-	x.FailingRemotes = d.remotes
-	x.TenantDestinations = d.ofTenants[TargetReplication]
-	x.TenantTargets = d.ofTenants[TargetNotification]
+	x.FailingRemotes = d.Remotes
+	x.TenantDestinations = d.OfTenants[adminapi.TargetReplication]
+	x.TenantTargets = d.OfTenants[adminapi.TargetNotification]
 	for _, t := range d.Failing {
 		list, text := &x.TargetErrors, "target "+t.Name
-		if t.Kind == TargetReplication {
+		if t.Kind == adminapi.TargetReplication {
 			list, text = &x.DestinationErrors, "bucket "+t.Bucket+" to "+t.Name
 		}
 		if t.Error != "" {
@@ -51,11 +52,11 @@ func (x *examination) addDelivery(d *Delivery) {
 }
 
 // addSpace adds the free bytes and inodes of a drive that is in service, unless it is full.
-func (x *examination) addSpace(d doctor.Drive, s *DriveStatus) {
+func (x *examination) addSpace(d doctor.Drive, s *adminapi.DriveStatus) {
 	if s.State != string(disk.Online) {
 		return
 	}
-	add := func(bytes doctor.Space, n *InodeStatus) {
+	add := func(bytes doctor.Space, n *adminapi.InodeStatus) {
 		x.Space = append(x.Space, bytes)
 		if n != nil {
 			x.Space = append(x.Space, doctor.Space{Drive: d, Metadata: bytes.Metadata, Inodes: true,
@@ -69,7 +70,7 @@ func (x *examination) addSpace(d doctor.Drive, s *DriveStatus) {
 }
 
 // addIfFailing adds a drive that is in service, if it is hung or has a problem.
-func (x *examination) addIfFailing(d doctor.Drive, s *DriveStatus) {
+func (x *examination) addIfFailing(d doctor.Drive, s *adminapi.DriveStatus) {
 	if s.State == string(node.PathHung) {
 		d.Cause = doctor.CauseHung
 		d.Reason = s.Reason
@@ -98,7 +99,7 @@ func givenPath(path string) string {
 }
 
 // addLastDevice sets the device of a drive that has been offline since the start, if its path is known.
-func addLastDevice(d *doctor.Drive, paths []DriveStatus) {
+func addLastDevice(d *doctor.Drive, paths []adminapi.DriveStatus) {
 	for i := range paths {
 		if p := &paths[i]; d.Device == "" && d.Path != "" && p.Path == d.Path && p.Node == d.Node.Name {
 			d.Device = p.Device()
@@ -108,18 +109,18 @@ func addLastDevice(d *doctor.Drive, paths []DriveStatus) {
 
 // offlineCause determines from the paths of a drive's node why the drive is offline. If
 // a path that the server may not read can be the drive's, it sets the drive's reason to that path's.
-func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
-	paths = slices.DeleteFunc(slices.Clone(paths), func(p DriveStatus) bool { return p.Path == "" || p.Node != d.Node.Name })
+func offlineCause(d *doctor.Drive, paths []adminapi.DriveStatus) doctor.Cause {
+	paths = slices.DeleteFunc(slices.Clone(paths), func(p adminapi.DriveStatus) bool { return p.Path == "" || p.Node != d.Node.Name })
 	if len(paths) == 0 { // The node did not report its paths.
 		return doctor.CauseUnknown
 	}
-	candidates := slices.DeleteFunc(paths, func(p DriveStatus) bool {
+	candidates := slices.DeleteFunc(paths, func(p adminapi.DriveStatus) bool {
 		if d.Path != "" {
 			return p.Path != d.Path
 		}
 		return p.Number != nil || p.Reason == hotSpare
 	})
-	if i := slices.IndexFunc(candidates, func(p DriveStatus) bool { return p.PermissionDenied }); i >= 0 {
+	if i := slices.IndexFunc(candidates, func(p adminapi.DriveStatus) bool { return p.PermissionDenied }); i >= 0 {
 		d.Reason = candidates[i].Reason
 		return doctor.CauseDenied
 	}
@@ -130,10 +131,10 @@ func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
 		return doctor.CauseRolledBack
 	case d.Path != "" && candidates[0].State == string(node.PathForeign):
 		return doctor.CauseForeign
-	case !slices.ContainsFunc(candidates, func(p DriveStatus) bool { return p.State != string(node.PathHung) }):
+	case !slices.ContainsFunc(candidates, func(p adminapi.DriveStatus) bool { return p.State != string(node.PathHung) }):
 		d.Reason = candidates[0].Reason
 		return doctor.CauseHung
-	case !slices.ContainsFunc(candidates, func(p DriveStatus) bool { return p.State != string(node.PathEmpty) }):
+	case !slices.ContainsFunc(candidates, func(p adminapi.DriveStatus) bool { return p.State != string(node.PathEmpty) }):
 		return doctor.CauseEmpty
 	}
 	return doctor.CauseUnknown
@@ -141,8 +142,8 @@ func offlineCause(d *doctor.Drive, paths []DriveStatus) doctor.Cause {
 
 // isFailedGateway reports whether n is a gateway that has failed and has not been restarted. A gateway gets
 // a new ID at every start, so its successor has only the same name.
-func isFailedGateway(n *NodeStatus, all []NodeStatus) bool {
-	isSuccessor := func(other NodeStatus) bool { return other.Name == n.Name && other.State == "alive" }
+func isFailedGateway(n *adminapi.NodeStatus, all []adminapi.NodeStatus) bool {
+	isSuccessor := func(other adminapi.NodeStatus) bool { return other.Name == n.Name && other.State == "alive" }
 	return n.State == "failed" && !slices.Contains(n.Roles, "storage") && !slices.ContainsFunc(all, isSuccessor)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -27,7 +28,7 @@ func TestDoctorNamesTheHarmlessCausesOfAnOfflineDrive(t *testing.T) {
 	} {
 		f := doctorFake(1)
 		change(f)
-		_, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, BasePath+"doctor")
+		_, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, adminapi.BasePath+"doctor")
 		if !strings.Contains(body, want) || want == "chown -R" && strings.Contains(body, "replace") {
 			t.Errorf("want the advice %q, got %s", want, body)
 		}
@@ -38,16 +39,16 @@ func TestDoctorNamesFailingTargetsAndStallsWithoutSecrets(t *testing.T) {
 	c := fourDriveControl(t)
 	for _, denied := range []deniedActions{nil, {"admin:GetReplication", "admin:ListNotificationTargets"}} {
 		h := doctorFake(0).doctorHandler(c, denied)
-		h.FailingTargets = func(context.Context) ([]FailingTarget, []string) {
-			return []FailingTarget{
-				{Kind: TargetNotification, Name: "hook", Error: `Post "http://ann:hunter2@127.0.0.1/in?token=hunter2": refused`},
-				{Kind: TargetReplication, Bucket: "photos", Name: "far/copy", Error: "AccessDenied"},
+		h.FailingTargets = func(context.Context) ([]adminapi.FailingTarget, []string) {
+			return []adminapi.FailingTarget{
+				{Kind: adminapi.TargetNotification, Name: "hook", Error: `Post "http://ann:hunter2@127.0.0.1/in?token=hunter2": refused`},
+				{Kind: adminapi.TargetReplication, Bucket: "photos", Name: "far/copy", Error: "AccessDenied"},
 			}, nil
 		}
 		h.Reports = func(context.Context) []ProcessReport {
 			return []ProcessReport{{Stalls: []doctor.Stall{{Kind: doctor.ReplicationWork, Name: "bucket ledgers"}}}}
 		}
-		_, body := ask(t, h, http.MethodGet, BasePath+"doctor")
+		_, body := ask(t, h, http.MethodGet, adminapi.BasePath+"doctor")
 		named := denied == nil
 		for text, want := range map[string]bool{doctor.DeliveryFailing: true, doctor.WorkStalled: true, "hunter2": false, "remote far fails": true,
 			"target hook": named, "refused": named, "far/copy: AccessDenied": named, "ledgers": named} {
@@ -65,7 +66,7 @@ func TestLostKeysNeedListLost(t *testing.T) {
 	f.heal.Why = []string{`bucket b, key "secret-key": data is lost`}
 	for _, route := range [][2]string{{http.MethodGet, "info"}, {http.MethodGet, "heal"}, {http.MethodPost, "heal/start"}} {
 		for _, denied := range []deniedActions{{"admin:ListLost"}, nil} {
-			_, body := ask(t, f.doctorHandler(c, denied), route[0], BasePath+route[1])
+			_, body := ask(t, f.doctorHandler(c, denied), route[0], adminapi.BasePath+route[1])
 			if strings.Contains(body, "secret-key") != (denied == nil) || strings.Contains(body, "the data of 1 key") == (denied == nil) {
 				t.Errorf("%s without %v: %s", route[1], denied, body)
 			}
@@ -99,7 +100,7 @@ func TestFindingsAreMetricsWithoutASafetyCheck(t *testing.T) {
 
 func TestOnlyAGatewayWithoutASuccessorCountsAsFailed(t *testing.T) {
 	gateway := []string{"gateway"}
-	nodes := []NodeStatus{
+	nodes := []adminapi.NodeStatus{
 		{Name: "crashed", State: "failed", Roles: gateway},
 		{Name: "restarted", State: "failed", Roles: gateway},
 		{Name: "restarted", State: "alive", Roles: gateway},
@@ -120,7 +121,7 @@ func TestDoctorSaysWhichRequestsFail(t *testing.T) {
 		2: "offline, and uploads fail.",
 		3: "Drives 2, 3, 4 are offline, and all requests fail.",
 	} {
-		_, body := ask(t, doctorFake(offline).doctorHandler(c, nil), http.MethodGet, BasePath+"doctor")
+		_, body := ask(t, doctorFake(offline).doctorHandler(c, nil), http.MethodGet, adminapi.BasePath+"doctor")
 		if !strings.Contains(body, want) {
 			t.Errorf("with %d offline drives: want %q, got %s", offline, want, body)
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/blocking"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -26,7 +27,7 @@ type trialPlan struct {
 	layout    uint64
 	allOnline bool
 	at        time.Time
-	report    PlanReport // the last plan that succeeded
+	report    adminapi.PlanReport // the last plan that succeeded
 	err       error
 	// shortfalls describes the failure tolerance that the layout would gain by report.
 	shortfalls []string
@@ -168,7 +169,7 @@ func (x *examination) addTrialPlan(ctx context.Context, fresh bool) {
 		t.at = x.h.Now()
 		t.shortfalls = nil
 		// If the caller's deadline ended the planning, every call would start it again.
-		t.report, t.err = x.h.Planner.Plan(context.WithoutCancel(ctx), PlanRequest{})
+		t.report, t.err = x.h.Planner.Plan(context.WithoutCancel(ctx), adminapi.PlanRequest{})
 		if before, after := toleranceOf(t.report.Before), toleranceOf(t.report.After); t.err == nil && after.Exceeds(before) {
 			t.shortfalls = before.Shortfalls(after)
 		}
@@ -185,7 +186,7 @@ func (x *examination) addTrialPlan(ctx context.Context, fresh bool) {
 }
 
 // addFullMetadataDisk records a full drive's metadata disk if that is the cause.
-func (x *examination) addFullMetadataDisk(num uint16, at DriveStatus) {
+func (x *examination) addFullMetadataDisk(num uint16, at adminapi.DriveStatus) {
 	m := at.Metadata
 	name := "the metadata disk"
 	switch {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
@@ -35,8 +36,8 @@ const (
 // pollDrives queries the local and remote drives, and stores a new driveReport.
 func (h *Handler) pollDrives(ctx context.Context) {
 	s := &driveReport{at: h.Now(), full: map[uint16]bool{}, disk: map[uint16]string{}, metadataDisk: map[uint16]string{}}
-	var all []DriveStatus
-	add := func(at string, list []DriveStatus) {
+	var all []adminapi.DriveStatus
+	add := func(at string, list []adminapi.DriveStatus) {
 		for _, d := range list {
 			d.Node = at
 			all = append(all, d)
@@ -107,69 +108,7 @@ func (h *Handler) lastDriveReport() *driveReport {
 // The result n is the number of disks that hold the online drives, or 0 if no drives are known to
 // share a disk. mayLose is how many of these disks can fail in the worst case.
 func Disks(l *placement.Layout, here func(num uint16) bool, on map[uint16]string, lose int) (n, mayLose int) {
-	return DisksWithMetadata(l, here, on, nil, lose)
-}
-
-// DisksWithMetadata is like Disks, but a drive also fails with its disk in the map named metadata.
-// A drive that is on two of the failed disks counts twice, so mayLose is never too high.
-func DisksWithMetadata(l *placement.Layout, here func(num uint16) bool, on, metadata map[uint16]string, lose int) (n, mayLose int) {
-	held := map[string]int{}
-	drives := 0 // A drive that is on two disks counts twice.
-	countMetadata := func(num uint16) bool {
-		name, ok := metadata[num]
-		if ok = ok && here(num) && name != on[num]; ok {
-			held[name]++
-		}
-		return ok
-	}
-	for _, d := range l.Drives() {
-		if !here(d.Num) {
-			continue
-		}
-		drives++
-		if countMetadata(d.Num) {
-			drives++
-		}
-		if name, ok := on[d.Num]; ok {
-			held[name]++
-		} else {
-			n++
-		}
-	}
-	if n += len(held); n == drives {
-		return 0, lose
-	}
-	mayLose = lose
-	for p := range l.Partitions() {
-		if mayLose == 0 {
-			break
-		}
-		clear(held)
-		var most []int // number of the partition's drives on each disk, largest first
-		for _, num := range l.Group(p).Drives {
-			countMetadata(num)
-			switch name, ok := on[num]; {
-			case !here(num):
-			case ok:
-				held[name]++
-			default:
-				most = append(most, 1)
-			}
-		}
-		most = slices.AppendSeq(most, maps.Values(held))
-		slices.SortFunc(most, func(a, b int) int { return b - a })
-		gone, may := 0, 0
-		for _, members := range most {
-			if gone += members; gone > lose {
-				break
-			}
-			may++
-		}
-		if may < len(most) {
-			mayLose = min(mayLose, may)
-		}
-	}
-	return n, mayLose
+	return adminapi.DisksWithMetadata(l, here, on, nil, lose)
 }
 
 // tolerableDomainLosses computes how many nodes and how many zones can fail in the worst case,
@@ -197,9 +136,9 @@ type capacity struct {
 	free   uint64
 }
 
-func fileSystemKey(d *DriveStatus) string { return d.Node + " " + d.FileSystem }
+func fileSystemKey(d *adminapi.DriveStatus) string { return d.Node + " " + d.FileSystem }
 
-func capacityOf(list []DriveStatus) capacity {
+func capacityOf(list []adminapi.DriveStatus) capacity {
 	r := capacity{drives: map[string]int{}}
 	for i := range list {
 		d := &list[i]
@@ -215,4 +154,6 @@ func capacityOf(list []DriveStatus) capacity {
 }
 
 // share returns the number of drives that share the file system of d, including d.
-func (r *capacity) share(d *DriveStatus) uint64 { return uint64(max(r.drives[fileSystemKey(d)], 1)) }
+func (r *capacity) share(d *adminapi.DriveStatus) uint64 {
+	return uint64(max(r.drives[fileSystemKey(d)], 1))
+}

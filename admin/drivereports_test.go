@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/devices"
@@ -86,7 +87,7 @@ func TestSharedDiskIsCountedOnce(t *testing.T) {
 				Stats:      func() object.Stats { return object.Stats{} },
 				Backlog:    f,
 				Healer:     fakeHealer{f},
-				Redundancy: func(ctx context.Context) Redundancy { return h.Redundancy(ctx) },
+				Redundancy: func(ctx context.Context) adminapi.Redundancy { return h.Redundancy(ctx) },
 			},
 		).Handler()
 	})
@@ -142,15 +143,15 @@ func TestReadinessReportsWhetherWritesWork(t *testing.T) {
 func TestDiskNamesAreScopedToTheirNode(t *testing.T) {
 	f := newFake()
 	f.paths = f.paths[:1]
-	drive := func(num int, disk string) DriveStatus {
-		return DriveStatus{Number: &num, State: "online", Disk: disk, FileSystem: disk, Total: 100, Free: 50}
+	drive := func(num int, disk string) adminapi.DriveStatus {
+		return adminapi.DriveStatus{Number: &num, State: "online", Disk: disk, FileSystem: disk, Total: 100, Free: 50}
 	}
 	l := layoutOf(t, erasure.Profile{Data: 3, Parity: 3}, 6)
 	h := f.handlerOf(l, func(c *Config) {
 		c.DriveOnline = func(uint16) bool { return true }
-		c.Nodes = func(context.Context) []NodeStatus {
-			return []NodeStatus{{ID: "self", Self: true}, {ID: "a", Name: "a", Drives: []DriveStatus{drive(2, "sda"), drive(3, "sda")}},
-				{ID: "b", Name: "b", Drives: []DriveStatus{drive(4, "sda")}}, {ID: "c", Name: "c", Drives: []DriveStatus{drive(5, ""), drive(6, "")}}}
+		c.Nodes = func(context.Context) []adminapi.NodeStatus {
+			return []adminapi.NodeStatus{{ID: "self", Self: true}, {ID: "a", Name: "a", Drives: []adminapi.DriveStatus{drive(2, "sda"), drive(3, "sda")}},
+				{ID: "b", Name: "b", Drives: []adminapi.DriveStatus{drive(4, "sda")}}, {ID: "c", Name: "c", Drives: []adminapi.DriveStatus{drive(5, ""), drive(6, "")}}}
 		}
 	})
 	h.pollDrives(t.Context())
@@ -174,7 +175,7 @@ func TestTolerableDiskLossesIncludeMetadataDisks(t *testing.T) {
 		metadata string // one letter per drive; the drives themselves are on disks a to f
 		n, want  int
 	}{{"uvwxyz", 0, 2}, {"abcdef", 0, 2}, {"xyzxyz", 9, 1}, {"xyxyxy", 8, 0}, {"xx    ", 7, 1}, {" aa   ", 6, 0}} {
-		n, got := DisksWithMetadata(l, func(uint16) bool { return true }, names("abcdef"), names(c.metadata), 2)
+		n, got := adminapi.DisksWithMetadata(l, func(uint16) bool { return true }, names("abcdef"), names(c.metadata), 2)
 		if n != c.n || got != c.want {
 			t.Errorf("%q: %d disks, %d tolerated failures; want %d, %d", c.metadata, n, got, c.n, c.want)
 		}

@@ -7,30 +7,19 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
-// Replacement describes a drive replacement in progress.
-type Replacement struct {
-	ID      uint64    `json:"id"`
-	Old     uint16    `json:"old"`   // number of the replaced drive, which never returns to service
-	New     uint16    `json:"new"`   // number of the replacement drive
-	Path    string    `json:"path"`  // path of the replacement drive
-	Phase   string    `json:"phase"` // membership, then shards
-	Begun   time.Time `json:"begun"`
-	Problem string    `json:"problem,omitempty"` // why the replacement is blocked
-}
-
 // Operator performs the actions that change the set of drives. It is safe for concurrent use.
 type Operator interface {
 	// Replacements returns the replacements in progress.
-	Replacements() []Replacement
+	Replacements() []adminapi.Replacement
 	// CheckNew returns an error unless a new drive can be created at path, which must be an empty,
 	// unused directory that the server was started with. If the path is acceptable but the new disk
 	// may not be mounted there, the result doubt explains why. CheckNew changes nothing.
@@ -38,36 +27,29 @@ type Operator interface {
 	// Replace starts replacing drive old with a new drive at path, which CheckNew has accepted.
 	// After a successful return, the replacement is durable and continues automatically, even
 	// across restarts.
-	Replace(ctx context.Context, old uint16, path string) (Replacement, error)
+	Replace(ctx context.Context, old uint16, path string) (adminapi.Replacement, error)
 	// Quarantine takes a drive out of service until Release is called, even across restarts.
 	Quarantine(ctx context.Context, num uint16, why string) error
 	Release(ctx context.Context, num uint16) error
 	// PlanRecovery is a dry run of Recover: it returns the same result or error, and changes
 	// nothing.
-	PlanRecovery(ctx context.Context) (Recovery, error)
+	PlanRecovery(ctx context.Context) (adminapi.Recovery, error)
 	// Recover creates a new generation of the control plane on the online drives. It fails with
 	// kind Precondition while a majority of the voters is available.
-	Recover(ctx context.Context) (Recovery, error)
+	Recover(ctx context.Context) (adminapi.Recovery, error)
 }
 
-// DriveList is the response of GET /-/admin/v1/drives.
-type DriveList struct {
-	Drives       []DriveStatus `json:"drives"`
-	Replacements []Replacement `json:"replacements"` // in progress
-	Redundancy   Redundancy    `json:"redundancy"`
-}
-
-func (h *Handler) drives(r *http.Request) (*DriveList, error) {
-	l := &DriveList{Drives: h.driveStatuses(r.Context()), Replacements: h.Operator.Replacements(), Redundancy: h.cachedRedundancy(r.Context())}
+func (h *Handler) drives(r *http.Request) (*adminapi.DriveList, error) {
+	l := &adminapi.DriveList{Drives: h.driveStatuses(r.Context()), Replacements: h.Operator.Replacements(), Redundancy: h.cachedRedundancy(r.Context())}
 	if l.Replacements == nil {
-		l.Replacements = []Replacement{}
+		l.Replacements = []adminapi.Replacement{}
 	}
 	return l, nil
 }
 
 // driveStatuses returns the status of this process's paths, then of the other nodes' paths, and
 // finally of the drives in the layout that were not found at any path.
-func (h *Handler) driveStatuses(ctx context.Context) []DriveStatus {
+func (h *Handler) driveStatuses(ctx context.Context) []adminapi.DriveStatus {
 	out := driveStatuses(h.Drives.Status(), h.Samples.Sample(ctx))
 	was := map[int]uint16{}
 	for i, p := range h.Drives.Status() {
@@ -138,7 +120,7 @@ func (h *Handler) driveStatuses(ctx context.Context) []DriveStatus {
 	for _, d := range l.Drives() {
 		if !seen[d.Num] {
 			n := int(d.Num)
-			s := DriveStatus{Number: &n, State: "absent", Role: role(d.Num), Reason: "the drive was not found at any of this server's paths", Node: at[d.Num]}
+			s := adminapi.DriveStatus{Number: &n, State: "absent", Role: role(d.Num), Reason: "the drive was not found at any of this server's paths", Node: at[d.Num]}
 			if s.Node != "" {
 				s.Reason = "the drive was not found at any path of its node, or the node is unreachable"
 			}
@@ -160,7 +142,7 @@ func (h *Handler) driveStatuses(ctx context.Context) []DriveStatus {
 //   - The drive was at that path when the store was created. The map named was records this, by
 //     index in list.
 //   - The node has exactly one unmatched directory and one unmatched drive.
-func attributeDrives(list []DriveStatus, was map[int]uint16, nowhere map[uint16]string) {
+func attributeDrives(list []adminapi.DriveStatus, was map[int]uint16, nowhere map[uint16]string) {
 	for i := range list {
 		if list[i].Number != nil {
 			delete(nowhere, uint16(*list[i].Number))
@@ -187,29 +169,6 @@ func attributeDrives(list []DriveStatus, was map[int]uint16, nowhere map[uint16]
 			list[paths[0]].Number = &away[on][0]
 		}
 	}
-}
-
-// DriveRequest is the body of POST drives/quarantine and POST drives/release. It specifies the
-// drive by either number or path.
-type DriveRequest struct {
-	Drive  uint16 `json:"drive,omitempty"`
-	Path   string `json:"path,omitempty"`
-	Node   string `json:"node,omitempty"`   // name or ID of the node, if several nodes have Path
-	Reason string `json:"reason,omitempty"` // for quarantine: free text of at most 200 bytes
-	// for quarantine: proceed even if data becomes unavailable
-	Force  bool `json:"force,omitempty"`
-	DryRun bool `json:"dry_run,omitempty"` // Report the effect without changing anything.
-}
-
-// DriveAnswer is the response of the routes that take a drive out of service or return it.
-type DriveAnswer struct {
-	DryRun bool       `json:"dry_run"`
-	Drive  uint16     `json:"drive"`
-	Path   string     `json:"path,omitempty"`
-	Before Redundancy `json:"before"`
-	After  Redundancy `json:"after"`
-	// Refused explains why the action requires Force. It is set only in the response to a dry run.
-	Refused string `json:"refused,omitempty"`
 }
 
 // drivePath returns the path of the local drive that the operator has configured as given. The two differ
@@ -248,7 +207,7 @@ func (h *Handler) findDrive(op string, num uint16, path string) (uint16, string,
 
 const maxReason = 200
 
-func (h *Handler) quarantine(r *http.Request, q *DriveRequest) (*DriveAnswer, error) {
+func (h *Handler) quarantine(r *http.Request, q *adminapi.DriveRequest) (*adminapi.DriveAnswer, error) {
 	const op = "admin.quarantine"
 	if len(q.Reason) > maxReason || strings.ContainsFunc(q.Reason, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("reason must consist of printable characters and be at most %d bytes long", maxReason))
@@ -260,7 +219,7 @@ func (h *Handler) quarantine(r *http.Request, q *DriveRequest) (*DriveAnswer, er
 	h.replacing.Lock() // Keep the safety check and the action atomic.
 	defer h.replacing.Unlock()
 	o := h.outstanding(r.Context(), true)
-	a := &DriveAnswer{DryRun: q.DryRun, Drive: num, Path: path, Before: h.redundancy(o, 0), After: h.redundancy(o, num)}
+	a := &adminapi.DriveAnswer{DryRun: q.DryRun, Drive: num, Path: path, Before: h.redundancy(o, 0), After: h.redundancy(o, num)}
 	if h.inService(num) && (q.DryRun || !q.Force) { // Quarantining an offline drive changes nothing.
 		a.Refused = h.objection(r.Context(), num, safety.Temporary, a.After)
 	}
@@ -283,7 +242,7 @@ func (h *Handler) requireForce(op, refused string, force bool) error {
 	return errs.E(op, errs.Precondition, "refused because "+refused+"; wait, bring offline drives back, or use --force as a last resort")
 }
 
-func (h *Handler) release(r *http.Request, q *DriveRequest) (*DriveAnswer, error) {
+func (h *Handler) release(r *http.Request, q *adminapi.DriveRequest) (*adminapi.DriveAnswer, error) {
 	const op = "admin.release"
 	if q.Reason != "" || q.Force {
 		return nil, errs.E(op, errs.Invalid, "a request to release a drive does not accept the fields 'reason' and 'force'")
@@ -295,7 +254,7 @@ func (h *Handler) release(r *http.Request, q *DriveRequest) (*DriveAnswer, error
 	if h.isRemoved(num) {
 		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("drive %d was replaced and cannot return to service", num))
 	}
-	a := &DriveAnswer{DryRun: q.DryRun, Drive: num, Path: path, Before: h.cachedRedundancy(r.Context())}
+	a := &adminapi.DriveAnswer{DryRun: q.DryRun, Drive: num, Path: path, Before: h.cachedRedundancy(r.Context())}
 	if !q.DryRun {
 		if err := h.Operator.Release(r.Context(), num); err != nil {
 			return nil, err
@@ -309,17 +268,10 @@ func (h *Handler) release(r *http.Request, q *DriveRequest) (*DriveAnswer, error
 // isRemoved reports whether a drive has left the layout or is being replaced.
 func (h *Handler) isRemoved(num uint16) bool {
 	_, member := h.Layout().Drive(num)
-	return !member || slices.ContainsFunc(h.Operator.Replacements(), func(r Replacement) bool { return r.Old == num })
+	return !member || slices.ContainsFunc(h.Operator.Replacements(), func(r adminapi.Replacement) bool { return r.Old == num })
 }
 
-// ReopenRequest is the body of POST drives/reopen.
-type ReopenRequest struct {
-	Drive uint16 `json:"drive,omitempty"`
-	Path  string `json:"path,omitempty"`
-	Node  string `json:"node,omitempty"` // name or ID of the node, if several nodes have Path
-}
-
-func (h *Handler) reopen(r *http.Request, q *ReopenRequest) (*DriveAnswer, error) {
+func (h *Handler) reopen(r *http.Request, q *adminapi.ReopenRequest) (*adminapi.DriveAnswer, error) {
 	const op = "admin.reopen"
 	path := h.drivePath(q.Path)
 	if q.Drive != 0 || path == "" {
@@ -330,7 +282,7 @@ func (h *Handler) reopen(r *http.Request, q *ReopenRequest) (*DriveAnswer, error
 	}
 	for _, p := range h.Drives.Status() {
 		if p.Path == path {
-			a := &DriveAnswer{Drive: p.Num, Path: path, Before: h.cachedRedundancy(r.Context())}
+			a := &adminapi.DriveAnswer{Drive: p.Num, Path: path, Before: h.cachedRedundancy(r.Context())}
 			if err := h.Drives.Reopen(r.Context(), path); err != nil {
 				return nil, err
 			}

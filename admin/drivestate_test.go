@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/node"
 )
@@ -37,7 +38,7 @@ func TestEveryDisplayFollowsTheStateOfADrive(t *testing.T) {
 		if got := driveStatuses(f.paths, nil)[3].DisplayState(); !strings.HasPrefix(got, x.display) {
 			t.Errorf("%+v is displayed as %q, want %q", x.path, got, x.display)
 		}
-		_, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, BasePath+"doctor")
+		_, body := ask(t, f.doctorHandler(c, nil), http.MethodGet, adminapi.BasePath+"doctor")
 		for _, want := range x.doctor {
 			if !strings.Contains(body, want) {
 				t.Errorf("%s: the doctor's response has no %q: %s", x.display, want, body)
@@ -49,7 +50,7 @@ func TestEveryDisplayFollowsTheStateOfADrive(t *testing.T) {
 func TestHungDriveThatAQuorumNeedsMakesTheStoreUnwritable(t *testing.T) {
 	f := doctorFake(0)
 	f.paths[3].State = node.PathHung
-	_, body := ask(t, f.doctorHandler(fourDriveControl(t), nil), http.MethodGet, BasePath+"drives")
+	_, body := ask(t, f.doctorHandler(fourDriveControl(t), nil), http.MethodGet, adminapi.BasePath+"drives")
 	if !strings.Contains(body, `"writable": false`) {
 		t.Errorf("the drive list reports a writable store: %s", body)
 	}

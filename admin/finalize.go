@@ -3,31 +3,23 @@ package admin
 import (
 	"context"
 	"net/http"
+
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // Finalizer completes a rolling upgrade, after which older versions cannot be members of the
 // cluster.
 type Finalizer interface {
 	// Finalization returns the upgrade status of the cluster. It makes no network calls.
-	Finalization() Finalization
+	Finalization() adminapi.Finalization
 	// Finalize irreversibly enables the features that older versions cannot read. If a member runs
 	// or may run an older version, the error is of kind Precondition and names that member.
 	// Finalize is idempotent.
 	Finalize(ctx context.Context) error
 }
 
-// Finalization is the response of POST cluster/finalize. GET info and GET status include it while
-// the cluster is not finalized.
-type Finalization struct {
-	Finalized bool `json:"finalized"`
-	// descriptions of the features that require finalization
-	Waiting []string `json:"waiting,omitempty"`
-	// descriptions of the members that run or may run an older version
-	Older []string `json:"older,omitempty"`
-}
-
 // unfinalized returns the upgrade status, or nil if the cluster is finalized.
-func (h *Handler) unfinalized() *Finalization {
+func (h *Handler) unfinalized() *adminapi.Finalization {
 	if h.Finalizer == nil {
 		return nil
 	}
@@ -37,7 +29,7 @@ func (h *Handler) unfinalized() *Finalization {
 	return nil
 }
 
-func (h *Handler) finalize(r *http.Request, _ *struct{}) (*Finalization, error) {
+func (h *Handler) finalize(r *http.Request, _ *struct{}) (*adminapi.Finalization, error) {
 	if err := h.Finalizer.Finalize(r.Context()); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
@@ -28,26 +29,26 @@ type fakePlanner struct {
 
 func (p *fakePlanner) GivenUp() []uint16 { return p.removed }
 
-func (p *fakePlanner) JudgeGiveUp(_ context.Context, q GiveUpRequest) (*GiveUpAnswer, error) {
-	a := &GiveUpAnswer{Drives: slices.Clone(q.Drives), Losses: slices.Clone(p.losses), Plan: &PlanReport{Layout: 4}}
+func (p *fakePlanner) JudgeGiveUp(_ context.Context, q adminapi.GiveUpRequest) (*adminapi.GiveUpAnswer, error) {
+	a := &adminapi.GiveUpAnswer{Drives: slices.Clone(q.Drives), Losses: slices.Clone(p.losses), Plan: &adminapi.PlanReport{Layout: 4}}
 	if len(q.Nodes) > 0 {
 		a.Drives = append(a.Drives, 2)
 	}
 	return a, p.fails
 }
 
-func (p *fakePlanner) GiveUp(_ context.Context, drives []uint16) (*GiveUpAnswer, error) {
+func (p *fakePlanner) GiveUp(_ context.Context, drives []uint16) (*adminapi.GiveUpAnswer, error) {
 	if p.outdatedChecks > 0 {
 		p.outdatedChecks--
 		return nil, errs.E("test", errs.Conflict, "another drive was retired")
 	}
 	p.f.note("give up", drives)
-	return &GiveUpAnswer{Plan: &PlanReport{ID: 7, Layout: 4}}, nil
+	return &adminapi.GiveUpAnswer{Plan: &adminapi.PlanReport{ID: 7, Layout: 4}}, nil
 }
 
-func (p *fakePlanner) Apply(_ context.Context, q ApplyRequest) (PlanReport, error) {
+func (p *fakePlanner) Apply(_ context.Context, q adminapi.ApplyRequest) (adminapi.PlanReport, error) {
 	p.f.note("apply", q.Layout, q.Number, q.Profile)
-	return PlanReport{ID: 7, Layout: q.Layout}, p.fails
+	return adminapi.PlanReport{ID: 7, Layout: q.Layout}, p.fails
 }
 
 func (p *fakePlanner) AddDrive(_ context.Context, path string, force bool) (uint16, error) {
@@ -133,7 +134,7 @@ func TestForceRemovedDriveIsListedWithItsRole(t *testing.T) {
 	f.paths = []node.PathStatus{{Path: "/d1", Num: 1, Known: true, Open: true}}
 	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(c *Config) { c.Planner = &fakePlanner{f: f, removed: []uint16{2}} })
 	_, body := send(t, h, http.MethodGet, "/-/admin/v1/drives", "")
-	var l DriveList
+	var l adminapi.DriveList
 	if err := json.Unmarshal([]byte(body), &l); err != nil || len(l.Drives) != 2 || l.Drives[0].Role != "member" || l.Drives[1].Role != "given up" {
 		t.Errorf("got %+v, %v", l.Drives, err)
 	}
@@ -204,5 +205,5 @@ func TestAddDriveForcesOnlyOnRequest(t *testing.T) {
 // asCluster configures a handler that has the routes for nodes.
 func (f *fake) asCluster(c *Config) {
 	c.Planner = &fakePlanner{f: f}
-	c.Nodes = func(context.Context) []NodeStatus { return nil }
+	c.Nodes = func(context.Context) []adminapi.NodeStatus { return nil }
 }

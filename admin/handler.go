@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
@@ -92,7 +93,7 @@ type Config struct {
 	// Histories fetches the request statistics of the other processes. It is nil in a standalone
 	// server.
 	Histories OtherHistories
-	Growth    func() Growth // returns the usage history; may be nil
+	Growth    func() adminapi.Growth // returns the usage history; may be nil
 	// MetricsAllowed reports whether the caller may read metrics and readiness details. If nil,
 	// both are public.
 	MetricsAllowed func(r *http.Request) bool
@@ -103,7 +104,7 @@ type Config struct {
 	DriveOnline func(num uint16) bool
 	// Nodes returns the nodes of the cluster, including this one. It stops waiting for them when
 	// ctx is done. It is nil in a standalone server.
-	Nodes func(ctx context.Context) []NodeStatus
+	Nodes func(ctx context.Context) []adminapi.NodeStatus
 	// Changes, if set, returns the moves of the current plan that have started but are not published
 	// yet.
 	Changes func() safety.Changes
@@ -121,9 +122,9 @@ type Config struct {
 	// Restarts decides whether nodes can be stopped. It is nil in a standalone server.
 	Restarts Restarts
 	// AttachDrive, if set, copies needed shards from the retired drive at path. See AttachRequest.
-	AttachDrive func(ctx context.Context, path, cursor string) (*AttachResult, error)
+	AttachDrive func(ctx context.Context, path, cursor string) (*adminapi.AttachResult, error)
 	// ReleaseDatabases, if set, deletes the old metadata databases of a local drive.
-	ReleaseDatabases func(ctx context.Context, drive uint16) (*ReleasedDatabases, error)
+	ReleaseDatabases func(ctx context.Context, drive uint16) (*adminapi.ReleasedDatabases, error)
 	// LocalDrive, if set, returns the drive with the given number if it is online in this process.
 	LocalDrive func(num uint16) (*disk.Drive, bool)
 	// LeastParity, if set, reports the storage classes in use. It waits only briefly for the drives.
@@ -151,10 +152,10 @@ type Config struct {
 	// Warnings, if set, returns the texts of the `warnings` fields. The doctor does not use them.
 	Warnings func() []string
 	// Backup, if set, returns the status of this node's automatic backups, or nil if it has none.
-	Backup func() *BackupStatus
+	Backup func() *adminapi.BackupStatus
 	// FailingTargets, if set, returns the failing targets that the nodes report, and the names of the
 	// nodes that did not respond before ctx was done.
-	FailingTargets func(ctx context.Context) (failing []FailingTarget, unknown []string)
+	FailingTargets func(ctx context.Context) (failing []adminapi.FailingTarget, unknown []string)
 	// Reports, if set, returns the reports of this process and of those that respond before ctx is done.
 	Reports func(ctx context.Context) []ProcessReport
 }
@@ -194,11 +195,11 @@ func New(c Config) *Handler {
 		h.register(x)
 	}
 	for _, x := range append(h.Routes(), SelfServiceRoutes()...) {
-		h.declared[x.Method+" "+BasePath+x.Path] = x
+		h.declared[x.Method+" "+adminapi.BasePath+x.Path] = x
 	}
-	h.mux.HandleFunc("GET "+BasePath+"may", h.serveMay)
-	h.mux.HandleFunc("GET "+BasePath+"usage/mine", h.serveCallerUsage)
-	h.mux.HandleFunc("GET "+BasePath+"buckets/mine", h.serveUsableBuckets)
+	h.mux.HandleFunc("GET "+adminapi.BasePath+"may", h.serveMay)
+	h.mux.HandleFunc("GET "+adminapi.BasePath+"usage/mine", h.serveCallerUsage)
+	h.mux.HandleFunc("GET "+adminapi.BasePath+"buckets/mine", h.serveUsableBuckets)
 	h.mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		writeError(w, errs.E("admin", errs.NotFound, "no admin API route matches this path"))
 	})
@@ -211,7 +212,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h.mux.Serv
 func (h *Handler) ready(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), sampleWait)
 	defer cancel()
-	a, status := Readiness{Status: "ready", Missing: h.missing(), NoLeader: h.noLeaderReason()}, http.StatusOK
+	a, status := adminapi.Readiness{Status: "ready", Missing: h.missing(), NoLeader: h.noLeaderReason()}, http.StatusOK
 	if err := h.Ready(ctx); err != nil {
 		a.Status, a.Reason, status = "not ready", errs.Public(err), http.StatusServiceUnavailable
 	} else {
@@ -222,7 +223,7 @@ func (h *Handler) ready(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if !h.metricsAllowed(r) {
-		a = Readiness{Status: a.Status, Writes: a.Writes}
+		a = adminapi.Readiness{Status: a.Status, Writes: a.Writes}
 	}
 	writeJSON(w, status, a)
 }
@@ -252,7 +253,7 @@ func (h *Handler) unwritableReason(ctx context.Context) string {
 }
 
 // Redundancy returns the current redundancy. It may use cached repair counts.
-func (h *Handler) Redundancy(ctx context.Context) Redundancy { return h.cachedRedundancy(ctx) }
+func (h *Handler) Redundancy(ctx context.Context) adminapi.Redundancy { return h.cachedRedundancy(ctx) }
 
 // authorized serves a route to callers who have signed the request and may perform its action.
 func (h *Handler) authorized(x Route) http.HandlerFunc {
@@ -299,7 +300,7 @@ func (h *Handler) Refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if err == nil {
 		err = errNotSigned
 	}
-	h.audited(strings.TrimPrefix(r.URL.Path, BasePath), func(w http.ResponseWriter, r *http.Request) {
+	h.audited(strings.TrimPrefix(r.URL.Path, adminapi.BasePath), func(w http.ResponseWriter, r *http.Request) {
 		h.auditResult(r, err, statusOf(err))
 		writeError(w, err)
 	})(w, r)
@@ -352,16 +353,6 @@ func writeJSON(w http.ResponseWriter, status int, v any) {
 	_, _ = w.Write(append(raw, '\n'))
 }
 
-// Failure is the body of an error response.
-type Failure struct {
-	Error struct {
-		Kind    string `json:"kind"`
-		Message string `json:"message"`
-	} `json:"error"`
-	// RemoteDenied means that a remote has denied access. The caller's own credentials were accepted.
-	RemoteDenied bool `json:"remote_denied,omitempty"`
-}
-
 // ErrRemoteDenied matches the errors for which a response sets Failure.RemoteDenied.
 var ErrRemoteDenied = errors.New("the remote has denied access")
 
@@ -370,7 +361,7 @@ func Refuse(w http.ResponseWriter, err error) { writeError(w, err) }
 
 // writeError writes err as a Failure, with the HTTP status for its kind.
 func writeError(w http.ResponseWriter, err error) {
-	var f Failure
+	var f adminapi.Failure
 	f.Error.Kind, f.Error.Message = errs.KindOf(err).String(), errs.Public(err)
 	f.RemoteDenied = errs.Is(err, errs.Denied) && errors.Is(err, ErrRemoteDenied)
 	writeJSON(w, statusOf(err), f)

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
@@ -29,11 +30,11 @@ import (
 
 // fake implements all dependencies of a Handler.
 type fake struct {
-	known      *Usage // bucket usage
+	known      *adminapi.Usage // bucket usage
 	leaderless bool
 	paths      []node.PathStatus
 	did        []string // log of the calls that modify state
-	under      []Replacement
+	under      []adminapi.Replacement
 	unfit      error // returned by CheckNew
 	doubt      string
 
@@ -112,7 +113,7 @@ func (f *fake) handler() *Handler {
 func (f *fake) handlerOf(l *placement.Layout, change ...func(*Config)) *Handler {
 	s := infos(map[uint16]func() disk.DriveInfo{1: func() disk.DriveInfo { return disk.DriveInfo{State: disk.Online, Total: 100, Avail: 40} }})
 	m := NewMetrics(Sources{Drives: f, Samples: s, Stats: func() object.Stats { return object.Stats{CacheHits: 3} }, Backlog: f, Healer: fakeHealer{f}, Version: "v",
-		Usage: func(context.Context) *Usage { return f.known }, HasLeader: func() bool { return !f.leaderless }})
+		Usage: func(context.Context) *adminapi.Usage { return f.known }, HasLeader: func() bool { return !f.leaderless }})
 	m.Observe(context.Background(), &s3api.Record{Operation: "PutObject", Status: 503, Code: "SlowDown", Err: errs.E("x", errs.Unavailable, "")})
 	m.Observe(context.Background(), &s3api.Record{Operation: "DeleteObject", Status: 503, Err: errs.As("x", errs.Unknown, metadata.ErrContention)})
 	c := Config{Version: "v", Profile: "2+2", Cluster: [16]byte{1, 2}, Started: time.Now(), Layout: func() *placement.Layout { return l },
@@ -155,7 +156,7 @@ func TestResponses(t *testing.T) {
 		{name: "not ready reports the reason", target: "/-/ready", change: func(f *fake) { f.ready = errs.E("x", errs.Unavailable, "too few drives") }, status: 503, has: []string{"too few drives"}},
 		{name: "metrics of buckets", target: "/-/metrics", change: func(f *fake) {
 			at := time.Unix(50, 0)
-			f.known = &Usage{Exact: &at, Buckets: []BucketUsage{{Bucket: "b", Objects: 2, Versions: 3, Bytes: 30, Noncurrent: 1, NoncurrentBytes: 10, DeleteMarkers: 4, Uploads: 5, UploadBytes: 6}}}
+			f.known = &adminapi.Usage{Exact: &at, Buckets: []adminapi.BucketUsage{{Bucket: "b", Objects: 2, Versions: 3, Bytes: 30, Noncurrent: 1, NoncurrentBytes: 10, DeleteMarkers: 4, Uploads: 5, UploadBytes: 6}}}
 		}, status: 200, has: []string{`ostraka_bucket_bytes{bucket="b",state="current"} 20`, `ostraka_bucket_bytes{bucket="b",state="noncurrent"} 10`,
 			`ostraka_bucket_bytes{bucket="b",state="upload"} 6`, `ostraka_bucket_objects{bucket="b",state="current"} 2`, `ostraka_bucket_objects{bucket="b",state="noncurrent"} 1`,
 			`ostraka_bucket_objects{bucket="b",state="delete_marker"} 4`, `ostraka_bucket_objects{bucket="b",state="upload"} 5`, "ostraka_usage_exact_timestamp_seconds 50"}},

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -156,28 +157,10 @@ func (c *Counts) valid() bool {
 	return c != nil && len(c.Ago) > 0 && len(c.Ago) == len(c.Counts) && slices.IsSortedFunc(c.Ago, func(a, b float64) int { return cmp.Compare(b, a) })
 }
 
-// Past is the response of GET /-/admin/v1/history. Each list has one value per step, oldest first.
-type Past struct {
-	Step     float64   `json:"step_seconds"`
-	At       []int64   `json:"at"` // end of each step, in Unix seconds
-	Requests []float64 `json:"requests_per_second"`
-	Refused  []float64 `json:"refused_per_second"` // status 400 to 499
-	Failed   []float64 `json:"failed_per_second"`  // status 500 and above
-	Received []float64 `json:"received_bytes_per_second"`
-	Sent     []float64 `json:"sent_bytes_per_second"`
-	// time to first byte (p50); null if there were no requests
-	Median []*float64 `json:"median_seconds"`
-	P99    []*float64 `json:"p99_seconds"` // time to first byte (p99)
-	// If the request was for the whole cluster, Processes is the number of processes included, and
-	// Silent names the processes that did not respond.
-	Processes int      `json:"processes,omitempty"`
-	Silent    []string `json:"silent,omitempty"`
-}
-
 // PastOf sums the counters of several processes over the most recent period of the given length, in
 // at most historyPoints steps.
-func PastOf(all []*Counts, now time.Time, length time.Duration) *Past {
-	p := &Past{At: []int64{}, Requests: []float64{}, Refused: []float64{}, Failed: []float64{}, Received: []float64{}, Sent: []float64{}, Median: []*float64{}, P99: []*float64{}}
+func PastOf(all []*Counts, now time.Time, length time.Duration) *adminapi.Past {
+	p := &adminapi.Past{At: []int64{}, Requests: []float64{}, Refused: []float64{}, Failed: []float64{}, Received: []float64{}, Sent: []float64{}, Median: []*float64{}, P99: []*float64{}}
 	all = slices.DeleteFunc(slices.Clone(all), func(c *Counts) bool { return !c.valid() })
 	// first is the age of the oldest sample, and last is the age of the most recent time for which
 	// all processes have samples.
@@ -205,7 +188,7 @@ func PastOf(all []*Counts, now time.Time, length time.Duration) *Past {
 	return p
 }
 
-func addPoint(p *Past, at time.Time, grew *[countAll]float64) {
+func addPoint(p *adminapi.Past, at time.Time, grew *[countAll]float64) {
 	p.At = append(p.At, at.Round(time.Second).Unix())
 	p.Requests = append(p.Requests, grew[countRequests]/p.Step)
 	p.Refused = append(p.Refused, grew[countRejected]/p.Step)
@@ -238,7 +221,7 @@ func quantile(grew *[countAll]float64, part float64) *float64 {
 // the processes that did not respond before ctx was done.
 type OtherHistories func(ctx context.Context, length time.Duration) (all []*Counts, silent []string)
 
-func (h *Handler) history(r *http.Request) (*Past, error) {
+func (h *Handler) history(r *http.Request) (*adminapi.Past, error) {
 	const op = "admin.history"
 	q := r.URL.Query()
 	hours := 24

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -13,7 +14,7 @@ func TestHistoryReportsRatesAndLatencies(t *testing.T) {
 	f := newFake()
 	m := NewMetrics(Sources{Drives: f, Samples: infos(nil), Backlog: f, Healer: fakeHealer{f}})
 	h := NewHistory(m)
-	past := func(now time.Time, length time.Duration) *Past {
+	past := func(now time.Time, length time.Duration) *adminapi.Past {
 		return PastOf([]*Counts{h.Counts(now, length)}, now, length)
 	}
 	if p := past(time.Now(), time.Hour); len(p.At) != 0 {

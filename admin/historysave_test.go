@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/s3api"
 )
@@ -29,7 +30,7 @@ func serveSteps(t *testing.T, h *History, start time.Time, requests ...int) time
 	return start
 }
 
-func pastDay(h *History, now time.Time) *Past {
+func pastDay(h *History, now time.Time) *adminapi.Past {
 	return PastOf([]*Counts{h.Counts(now, 24*time.Hour)}, now, 24*time.Hour)
 }
 

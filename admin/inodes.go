@@ -3,23 +3,16 @@ package admin
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 )
 
-// InodeStatus describes the inodes of a file system. Each shard file needs one.
-type InodeStatus struct {
-	Total uint64 `json:"total"`
-	Free  uint64 `json:"free"`
-	// Reserve is included in Free. The drive is full when fewer inodes are free.
-	Reserve uint64 `json:"reserve"`
-}
-
 // inodeStatusOf returns nil if the file system does not report its inodes.
-func inodeStatusOf(n disk.Inodes) *InodeStatus {
+func inodeStatusOf(n disk.Inodes) *adminapi.InodeStatus {
 	if n.Total == 0 {
 		return nil
 	}
-	return &InodeStatus{Total: n.Total, Free: n.Free, Reserve: n.Reserve}
+	return &adminapi.InodeStatus{Total: n.Total, Free: n.Free, Reserve: n.Reserve}
 }
 
 // inodeDescs describes the metrics for inodes.
@@ -34,8 +27,8 @@ func newInodeDescs(d func(name, help string, labels ...string) *prometheus.Desc)
 	}
 }
 
-func (r *inodeDescs) collect(list []DriveStatus, gauge func(*prometheus.Desc, float64, ...string)) {
-	report := func(n *InodeStatus, labels ...string) {
+func (r *inodeDescs) collect(list []adminapi.DriveStatus, gauge func(*prometheus.Desc, float64, ...string)) {
+	report := func(n *adminapi.InodeStatus, labels ...string) {
 		if n != nil {
 			gauge(r.total, float64(n.Total), labels...)
 			gauge(r.free, float64(n.Free), labels...)

@@ -5,8 +5,8 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
@@ -17,65 +17,18 @@ type Inspector interface {
 	Inspect(ctx context.Context, bucket, key string, verify bool) (*object.Inspection, error)
 }
 
-// ObjectReport is the response of GET /-/admin/v1/object.
-type ObjectReport struct {
-	Bucket    string        `json:"bucket"`
-	Key       string        `json:"key"`
-	VersionID string        `json:"version_id"`
-	Size      int64         `json:"size"`
-	ETag      string        `json:"etag"`
-	Modified  time.Time     `json:"last_modified"`
-	Class     string        `json:"storage_class"`
-	Parts     int           `json:"parts,omitempty"`
-	Profile   string        `json:"profile"`
-	DataID    string        `json:"data_id"`
-	Partition uint32        `json:"partition"`
-	Ballot    string        `json:"ballot"`
-	Verified  bool          `json:"verified"` // every shard was read
-	Whole     bool          `json:"whole"`    // every row and shard is present on its drive
-	Rows      []RowReport   `json:"rows"`
-	Shards    []ShardReport `json:"shards"`
-}
-
-// RowReport is the state of the object's metadata record on one drive.
-type RowReport struct {
-	Drive uint16 `json:"drive"`
-	Path  string `json:"path,omitempty"`
-	State string `json:"state"` // ok, behind, offline
-}
-
-// ShardReport is the state of one shard.
-type ShardReport struct {
-	Part   int    `json:"part,omitempty"`
-	Chunk  int    `json:"chunk"`
-	Index  int    `json:"index"`
-	Drive  uint16 `json:"drive"`
-	Path   string `json:"path,omitempty"`
-	State  string `json:"state"` // present, verified, missing, corrupt, offline
-	Bytes  int64  `json:"bytes"`
-	Detail string `json:"detail,omitempty"`
-	// Annotation is the name of the annotation that the shard belongs to, if any.
-	Annotation string `json:"annotation,omitempty"`
-}
-
-func (h *Handler) object(r *http.Request) (*ObjectReport, error) {
+func (h *Handler) object(r *http.Request) (*adminapi.ObjectReport, error) {
 	q := r.URL.Query()
-	return h.inspect(r, &ObjectRequest{Bucket: q.Get("bucket"), Key: q.Get("key")}, false)
-}
-
-// ObjectRequest is the body of POST object/verify.
-type ObjectRequest struct {
-	Bucket string `json:"bucket"`
-	Key    string `json:"key"`
+	return h.inspect(r, &adminapi.ObjectRequest{Bucket: q.Get("bucket"), Key: q.Get("key")}, false)
 }
 
 // verifyObject reads every shard of an object. It is a POST because it queues repairs for any
 // damage.
-func (h *Handler) verifyObject(r *http.Request, q *ObjectRequest) (*ObjectReport, error) {
+func (h *Handler) verifyObject(r *http.Request, q *adminapi.ObjectRequest) (*adminapi.ObjectReport, error) {
 	return h.inspect(r, q, true)
 }
 
-func (h *Handler) inspect(r *http.Request, q *ObjectRequest, verify bool) (*ObjectReport, error) {
+func (h *Handler) inspect(r *http.Request, q *adminapi.ObjectRequest, verify bool) (*adminapi.ObjectReport, error) {
 	if q.Bucket == "" || q.Key == "" {
 		return nil, errs.E("admin.object", errs.Invalid, "bucket and key are required")
 	}
@@ -86,16 +39,16 @@ func (h *Handler) inspect(r *http.Request, q *ObjectRequest, verify bool) (*Obje
 	return objectReport(q.Bucket, q.Key, verify, in, h.Drives.Status()), nil
 }
 
-func objectReport(bucket, key string, verify bool, in *object.Inspection, paths []node.PathStatus) *ObjectReport {
+func objectReport(bucket, key string, verify bool, in *object.Inspection, paths []node.PathStatus) *adminapi.ObjectReport {
 	at := map[uint16]string{}
 	for _, p := range paths {
 		if p.Known {
 			at[p.Num] = p.Path
 		}
 	}
-	o := &ObjectReport{Bucket: bucket, Key: key, VersionID: in.Info.VersionID, Size: in.Info.Size, ETag: in.Info.ETag,
+	o := &adminapi.ObjectReport{Bucket: bucket, Key: key, VersionID: in.Info.VersionID, Size: in.Info.Size, ETag: in.Info.ETag,
 		Modified: in.Info.ModTime, Class: in.Info.Class, Parts: in.Info.PartCount, Profile: in.Profile, DataID: in.DataID,
-		Partition: in.Partition, Ballot: in.Ballot, Verified: verify, Whole: true, Rows: []RowReport{}, Shards: []ShardReport{}}
+		Partition: in.Partition, Ballot: in.Ballot, Verified: verify, Whole: true, Rows: []adminapi.RowReport{}, Shards: []adminapi.ShardReport{}}
 	for _, row := range in.Rows {
 		state := "ok"
 		switch {
@@ -105,15 +58,15 @@ func objectReport(bucket, key string, verify bool, in *object.Inspection, paths 
 			state = "behind"
 		}
 		o.Whole = o.Whole && state == "ok"
-		o.Rows = append(o.Rows, RowReport{Drive: row.Drive, Path: at[row.Drive], State: state})
+		o.Rows = append(o.Rows, adminapi.RowReport{Drive: row.Drive, Path: at[row.Drive], State: state})
 	}
 	for _, s := range in.Shards {
 		state := shardStates[s.Status]
 		o.Whole = o.Whole && (s.Status == object.ShardPresent || s.Status == object.ShardVerified)
-		o.Shards = append(o.Shards, ShardReport{Part: s.Part, Chunk: s.Chunk, Index: s.Index, Drive: s.Drive, Path: at[s.Drive],
+		o.Shards = append(o.Shards, adminapi.ShardReport{Part: s.Part, Chunk: s.Chunk, Index: s.Index, Drive: s.Drive, Path: at[s.Drive],
 			State: state, Bytes: s.Bytes, Detail: s.Err, Annotation: s.Annotation})
 	}
-	slices.SortStableFunc(o.Shards, func(a, b ShardReport) int {
+	slices.SortStableFunc(o.Shards, func(a, b adminapi.ShardReport) int {
 		return cmp.Or(cmp.Compare(a.Annotation, b.Annotation), cmp.Compare(a.Part, b.Part),
 			cmp.Compare(a.Chunk, b.Chunk), cmp.Compare(a.Index, b.Index))
 	})

@@ -6,6 +6,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -19,11 +20,11 @@ func (h *Handler) hidingKeys(route Route) Route {
 			return result, err
 		}
 		switch s := result.(type) {
-		case *Info:
+		case *adminapi.Info:
 			s.HealWhy = reasonsWithoutKeys(s.HealWhy)
-		case *HealStatus:
+		case *adminapi.HealStatus:
 			s.Why = reasonsWithoutKeys(s.Why)
-			s.Lost = []LostData{}
+			s.Lost = []adminapi.LostData{}
 			s.WrittenOff = nil
 		}
 		return result, nil

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
@@ -51,11 +52,11 @@ type Sources struct {
 	// HasLeader reports whether the control plane has a leader. If nil, it is assumed to have one.
 	HasLeader func() bool
 	// Redundancy returns the redundancy as this process sees it. If nil, these metrics are omitted.
-	Redundancy func(ctx context.Context) Redundancy
+	Redundancy func(ctx context.Context) adminapi.Redundancy
 	// Usage returns bucket usage before ctx is done, without listing any bucket. If it is nil or
 	// returns nil, the usage metrics are omitted. These metrics reveal bucket names to any client
 	// that can read them.
-	Usage func(ctx context.Context) *Usage
+	Usage func(ctx context.Context) *adminapi.Usage
 	// Merged returns this process's deduplication totals. If nil, these metrics are omitted.
 	Merged func() merge.Done
 	// Findings returns the doctor's findings. If nil, that metric is omitted.

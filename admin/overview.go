@@ -3,14 +3,15 @@ package admin
 import (
 	"net/http"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 )
 
 // Overview combines the responses of GET info, GET drives and GET nodes.
 type Overview struct {
-	*Info
-	Drives []DriveStatus
-	Nodes  []NodeStatus // empty in a standalone server
+	*adminapi.Info
+	Drives []adminapi.DriveStatus
+	Nodes  []adminapi.NodeStatus // empty in a standalone server
 }
 
 // Overview describes the store for another API. The caller must have authorized the request.

@@ -3,27 +3,10 @@ package admin
 import (
 	"net/http"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 )
-
-// Mine is the response of GET /-/admin/v1/usage/mine.
-type Mine struct {
-	Buckets []MyBucket `json:"buckets"` // sorted by name
-}
-
-// MyBucket is the usage of a bucket that the caller may list.
-type MyBucket struct {
-	Bucket  string `json:"bucket"`
-	Objects int64  `json:"objects"`               // current versions
-	Bytes   int64  `json:"bytes"`                 // size of all versions
-	Quota   int64  `json:"quota_bytes,omitempty"` // omitted if the bucket has no quota
-
-	Noncurrent      int64 `json:"noncurrent_versions,omitempty"`
-	NoncurrentBytes int64 `json:"noncurrent_bytes,omitempty"` // included in Bytes
-	Uploads         int64 `json:"uploads,omitempty"`          // incomplete multipart uploads
-	UploadBytes     int64 `json:"upload_bytes,omitempty"`     // size of their parts; not in Bytes
-}
 
 // serveCallerUsage returns the usage of the buckets that the caller may list. It accepts any valid
 // signature, because the figures are only totals of those buckets.
@@ -36,7 +19,7 @@ func (h *Handler) serveCallerUsage(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, a)
 }
 
-func (h *Handler) callerUsage(r *http.Request) (*Mine, error) {
+func (h *Handler) callerUsage(r *http.Request) (*adminapi.Mine, error) {
 	const op = "admin.mine"
 	signed, err := h.Verifier.Verify(r)
 	if err != nil {
@@ -54,7 +37,7 @@ func (h *Handler) callerUsage(r *http.Request) (*Mine, error) {
 	}
 	from := h.Proxies.Client(r)
 	ask := auth.AccessRequest{Identity: &signed.Identity, Action: "s3:ListBucket", Keys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}}
-	a := &Mine{Buckets: []MyBucket{}}
+	a := &adminapi.Mine{Buckets: []adminapi.MyBucket{}}
 	for i := range u.Buckets {
 		b, there := h.Bucket(u.Buckets[i].Bucket)
 		if !there {
@@ -63,7 +46,7 @@ func (h *Handler) callerUsage(r *http.Request) (*Mine, error) {
 		ask.Bucket, ask.Resource = &b, auth.Resource{ARN: s3Prefix + b.Name, Owner: b.Owner}
 		if err := auth.Decide(r.Context(), h.Decider, &ask); err == nil {
 			usage := &u.Buckets[i]
-			a.Buckets = append(a.Buckets, MyBucket{
+			a.Buckets = append(a.Buckets, adminapi.MyBucket{
 				Bucket:          b.Name,
 				Objects:         usage.Objects,
 				Bytes:           usage.Bytes,

@@ -5,18 +5,11 @@ import (
 	"errors"
 	"net/http"
 	"strings"
-	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 )
-
-// May is the response of GET /-/admin/v1/may.
-type May struct {
-	May map[string]bool `json:"may"` // by action
-	// Expires is the expiry time of the caller's credentials, if they are temporary.
-	Expires time.Time `json:"expires,omitzero"`
-}
 
 const (
 	maxActions = 64 // maximum number of actions per request
@@ -38,7 +31,7 @@ func (h *Handler) serveMay(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, a)
 }
 
-func (h *Handler) may(r *http.Request) (*May, error) {
+func (h *Handler) may(r *http.Request) (*adminapi.May, error) {
 	const op = "admin.may"
 	signed, err := h.Verifier.Verify(r)
 	if err != nil {
@@ -57,7 +50,7 @@ func (h *Handler) may(r *http.Request) (*May, error) {
 	}
 	from := h.Proxies.Client(r)
 	ask := auth.AccessRequest{Identity: &signed.Identity, Keys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}}
-	a := &May{May: map[string]bool{}}
+	a := &adminapi.May{May: map[string]bool{}}
 	if s := signed.Identity.Session; s != nil {
 		a.Expires = s.Expires
 	}

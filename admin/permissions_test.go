@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -67,8 +68,8 @@ func TestCallerCanQueryOwnPermissions(t *testing.T) {
 		if c.id.Anonymous {
 			f.id = c.id
 		}
-		status, body := ask(t, h, http.MethodGet, BasePath+"may?"+c.query)
-		var a May
+		status, body := ask(t, h, http.MethodGet, adminapi.BasePath+"may?"+c.query)
+		var a adminapi.May
 		if err := json.Unmarshal([]byte(body), &a); status != c.status || status == 200 && (err != nil || !maps.Equal(a.May, c.may)) {
 			t.Errorf("%s: %d %s", c.name, status, body)
 		}
@@ -86,13 +87,13 @@ func TestCallerSeesUsageOfListableBuckets(t *testing.T) {
 	// objects.
 	h.Decider = byTable{"s3:ListBucket arn:aws:s3:::c b c": nil}
 	f.id = auth.Identity{AccountID: "b", UserName: "ann"}
-	status, body := ask(t, h, http.MethodGet, BasePath+"usage/mine")
-	var a Mine
-	if err := json.Unmarshal([]byte(body), &a); status != 200 || err != nil || !slices.Equal(a.Buckets, []MyBucket{{Bucket: "c", Objects: 5, Quota: 100}}) {
+	status, body := ask(t, h, http.MethodGet, adminapi.BasePath+"usage/mine")
+	var a adminapi.Mine
+	if err := json.Unmarshal([]byte(body), &a); status != 200 || err != nil || !slices.Equal(a.Buckets, []adminapi.MyBucket{{Bucket: "c", Objects: 5, Quota: 100}}) {
 		t.Errorf("%d %s", status, body)
 	}
 	f.id = auth.Identity{Anonymous: true}
-	if status, body := ask(t, h, http.MethodGet, BasePath+"usage/mine"); status != 403 {
+	if status, body := ask(t, h, http.MethodGet, adminapi.BasePath+"usage/mine"); status != 403 {
 		t.Errorf("an anonymous request got %d %s, want 403", status, body)
 	}
 }

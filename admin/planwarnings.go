@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -15,7 +16,7 @@ import (
 const planUsageWait = 5 * time.Second
 
 // addPlanWarnings fills in the warnings and notes of a plan. Every route that returns a plan calls it.
-func (h *Handler) addPlanWarnings(ctx context.Context, plan *PlanReport) {
+func (h *Handler) addPlanWarnings(ctx context.Context, plan *adminapi.PlanReport) {
 	h.warnOfSpreading(plan)
 	if plan.Widened > 0 {
 		h.describeWidening(ctx, plan)
@@ -33,7 +34,7 @@ func (h *Handler) addPlanWarnings(ctx context.Context, plan *PlanReport) {
 }
 
 // warnOfSpreading adds a warning if the plan puts data without parity on more drives.
-func (h *Handler) warnOfSpreading(plan *PlanReport) {
+func (h *Handler) warnOfSpreading(plan *adminapi.PlanReport) {
 	var before, after int
 	for _, d := range plan.Drives {
 		if d.Before > 0 {
@@ -53,7 +54,7 @@ func (h *Handler) warnOfSpreading(plan *PlanReport) {
 		text := fmt.Sprintf("this plan spreads data without parity over %d drives instead of %d. "+
 			"The loss of any one of them loses objects, so each drive adds risk", after, before)
 		layout := h.Planner.Layout()
-		layout.Drives = slices.DeleteFunc(layout.Drives, func(d LayoutDrive) bool { return slices.Contains(plan.Leaving, d.Drive) })
+		layout.Drives = slices.DeleteFunc(layout.Drives, func(d adminapi.LayoutDrive) bool { return slices.Contains(plan.Leaving, d.Drive) })
 		if profile := recommendedProfile(&layout); profile != "" {
 			text += ". To add parity, use a plan with `--profile " + profile + "` instead"
 		}
@@ -72,7 +73,7 @@ func (h *Handler) awaitsParity() bool {
 }
 
 // describeWidening adds the consequences of a plan that widens partitions.
-func (h *Handler) describeWidening(ctx context.Context, plan *PlanReport) {
+func (h *Handler) describeWidening(ctx context.Context, plan *adminapi.PlanReport) {
 	plan.Notes = append(plan.Notes, "widening the erasure profile cannot be undone, and you will always need a drive for each of its shards")
 	switch {
 	case plan.Before.Drives > 0:
@@ -104,21 +105,21 @@ func (h *Handler) describeWidening(ctx context.Context, plan *PlanReport) {
 // sharedDiskWarnings describes the disks that would hold several of a plan's drives. The usual cause is a
 // new disk that is not mounted, and the plan's failure tolerance does not show it.
 // Deployments whose drives already share disks, such as trials, get the warnings only when they gain parity.
-func sharedDiskWarnings(plan *PlanReport, statuses []DriveStatus) []string {
+func sharedDiskWarnings(plan *adminapi.PlanReport, statuses []adminapi.DriveStatus) []string {
 	gainsParity := plan.Widened > 0 && plan.Before.Drives == 0
-	before := describeSharedDisks(plan.Drives, statuses, func(d DriveChange) bool { return d.Before > 0 })
+	before := describeSharedDisks(plan.Drives, statuses, func(d adminapi.DriveChange) bool { return d.Before > 0 })
 	if len(before) > 0 && !gainsParity {
 		return nil
 	}
-	return describeSharedDisks(plan.Drives, statuses, func(d DriveChange) bool { return d.After > 0 })
+	return describeSharedDisks(plan.Drives, statuses, func(d adminapi.DriveChange) bool { return d.After > 0 })
 }
 
 // describeSharedDisks returns a warning for each drive in use that is on the disk of an earlier one.
-func describeSharedDisks(changes []DriveChange, statuses []DriveStatus, inUse func(DriveChange) bool) (warnings []string) {
+func describeSharedDisks(changes []adminapi.DriveChange, statuses []adminapi.DriveStatus, inUse func(adminapi.DriveChange) bool) (warnings []string) {
 	type nodeDisk struct{ node, disk string }
 	first := map[nodeDisk]string{} // the path of the first drive on each disk
 	for _, s := range statuses {
-		storesData := func(d DriveChange) bool { return int(d.Drive) == *s.Number && inUse(d) }
+		storesData := func(d adminapi.DriveChange) bool { return int(d.Drive) == *s.Number && inUse(d) }
 		if s.Number == nil || s.Disk == "" || !slices.ContainsFunc(changes, storesData) {
 			continue
 		}
@@ -135,7 +136,7 @@ func describeSharedDisks(changes []DriveChange, statuses []DriveStatus, inUse fu
 
 // planOverflows describes the drives that have no space for a plan's moves and the margin for
 // clients.
-func planOverflows(changes []DriveChange, statuses []DriveStatus) []string {
+func planOverflows(changes []adminapi.DriveChange, statuses []adminapi.DriveStatus) []string {
 	free := freeBytesByDrive(statuses)
 	for _, d := range changes {
 		if bytes, ok := free[d.Drive]; ok {
@@ -145,7 +146,7 @@ func planOverflows(changes []DriveChange, statuses []DriveStatus) []string {
 	return tooFull(changes, free)
 }
 
-func toleranceOf(e Exposure) placement.Tolerance {
+func toleranceOf(e adminapi.Exposure) placement.Tolerance {
 	return placement.Tolerance{Drives: e.Drives, Nodes: e.Nodes, Zones: e.Zones,
 		WritesWithoutNode: e.WritesWithoutNode, WritesWithoutZone: e.WritesWithoutZone}
 }

@@ -10,15 +10,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
-
-// Profile is the response of GET profile: a runtime profile of the responding process, for `go tool
-// pprof`. It contains function names, but no stored data.
-type Profile struct {
-	Kind string `json:"kind"`
-	Data []byte `json:"profile"` // gzipped protobuf
-}
 
 // These are the default and the maximum duration of a CPU, mutex or block profile, in seconds.
 const (
@@ -34,10 +28,10 @@ const (
 
 var errProfiling = errs.E("admin.profile", errs.Exists, "a profile is already being recorded; try again when it has finished")
 
-func (h *Handler) profile(r *http.Request) (*Profile, error) {
+func (h *Handler) profile(r *http.Request) (*adminapi.Profile, error) {
 	const op = "admin.profile"
 	q := r.URL.Query()
-	p := &Profile{Kind: q.Get("kind")}
+	p := &adminapi.Profile{Kind: q.Get("kind")}
 	var b bytes.Buffer
 	switch p.Kind {
 	case "cpu", "mutex", "block":

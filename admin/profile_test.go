@@ -11,13 +11,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestProfilesAreReadByPprof(t *testing.T) {
-	ask := func(query string) (int, *Profile, string) {
+	ask := func(query string) (int, *adminapi.Profile, string) {
 		w := httptest.NewRecorder()
-		newFake().handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, BasePath+"profile?"+query, http.NoBody))
-		p := new(Profile)
+		newFake().handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, adminapi.BasePath+"profile?"+query, http.NoBody))
+		p := new(adminapi.Profile)
 		_ = json.Unmarshal(w.Body.Bytes(), p) // An error response has no profile.
 		return w.Code, p, w.Body.String()
 	}
@@ -44,7 +46,7 @@ func TestContentionIsSampledOnlyDuringAProfile(t *testing.T) {
 	for _, kind := range []string{"mutex", "block"} {
 		synctest.Test(t, func(t *testing.T) {
 			h, before := &Handler{}, runtime.SetMutexProfileFraction(-1)
-			record := func() (*Profile, error) {
+			record := func() (*adminapi.Profile, error) {
 				return h.profile(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/?seconds=2&kind="+kind, http.NoBody))
 			}
 			go func() {

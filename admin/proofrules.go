@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // proofRule classifies the requests of one route by their body. If a request can destroy protected
@@ -36,10 +38,12 @@ func dangerousRoutes() map[string]proofRule {
 		"drives/replace":    ruleFor(replaceCommand),
 		"drives/add":        ruleFor(addDriveCommand),
 		"drives/give-up":    ruleFor(giveUpCommand),
-		"nodes/readmit":     ruleFor(func(q *NodeRequest) []string { return []string{"node", "readmit", q.Node} }),
-		"lost/accept":       ruleFor(func(q *AcceptLossRequest) []string { return []string{"lost", "accept", q.Number} }),
-		"lost/release":      ruleFor(func(q *ReleaseLossRequest) []string { return []string{"lost", "release", strconv.FormatUint(q.ID, 10)} }),
-		"lost/write-off":    always("lost", "write-off"),
+		"nodes/readmit":     ruleFor(func(q *adminapi.NodeRequest) []string { return []string{"node", "readmit", q.Node} }),
+		"lost/accept":       ruleFor(func(q *adminapi.AcceptLossRequest) []string { return []string{"lost", "accept", q.Number} }),
+		"lost/release": ruleFor(func(q *adminapi.ReleaseLossRequest) []string {
+			return []string{"lost", "release", strconv.FormatUint(q.ID, 10)}
+		}),
+		"lost/write-off": always("lost", "write-off"),
 
 		// This request can delete the last copy of a protected version.
 		"drives/discard-unreadable": ruleFor(discardCommand),
@@ -57,7 +61,7 @@ func dangerousRoutes() map[string]proofRule {
 		"cluster/rotate":     ruleFor(rotateTrustCommand),
 		"master-keys/export": always("keys", "export", "--file", "FILE"),
 		"master-keys/import": always("keys", "import", "FILE"),
-		"kms-keys/accept":    ruleFor(func(q *KMSKey) []string { return []string{"keys", "accept", q.Name} }),
+		"kms-keys/accept":    ruleFor(func(q *adminapi.KMSKey) []string { return []string{"keys", "accept", q.Name} }),
 	}
 }
 
@@ -118,7 +122,7 @@ func withOption(command []string, option, value string) []string {
 	return append(command, option, value)
 }
 
-func quarantineCommand(q *DriveRequest) []string {
+func quarantineCommand(q *adminapi.DriveRequest) []string {
 	if !q.Force || q.DryRun {
 		return nil
 	}
@@ -129,7 +133,7 @@ func quarantineCommand(q *DriveRequest) []string {
 	return withOption([]string{"drive", "quarantine", drive, "--force"}, "--node", q.Node)
 }
 
-func replaceCommand(q *ReplaceRequest) []string {
+func replaceCommand(q *adminapi.ReplaceRequest) []string {
 	if !q.Force || q.DryRun {
 		return nil
 	}
@@ -140,14 +144,14 @@ func replaceCommand(q *ReplaceRequest) []string {
 	return withOption(command, "--node", q.Node)
 }
 
-func addDriveCommand(q *AddDriveRequest) []string {
+func addDriveCommand(q *adminapi.AddDriveRequest) []string {
 	if !q.Force {
 		return nil
 	}
 	return withOption([]string{"drive", "add", q.Path, "--force"}, "--node", q.Node)
 }
 
-func giveUpCommand(q *GiveUpRequest) []string {
+func giveUpCommand(q *adminapi.GiveUpRequest) []string {
 	if !q.AcceptLoss || q.DryRun {
 		return nil
 	}
@@ -161,14 +165,14 @@ func giveUpCommand(q *GiveUpRequest) []string {
 	return append(command, "--dead", "--accept-loss")
 }
 
-func recoverCommand(q *RecoverRequest) []string {
+func recoverCommand(q *adminapi.RecoverRequest) []string {
 	if q.DryRun {
 		return nil
 	}
 	return []string{"recover"}
 }
 
-func rotateTrustCommand(q *TrustRequest) []string {
+func rotateTrustCommand(q *adminapi.TrustRequest) []string {
 	command := []string{"cluster", "rotate", q.What}
 	if q.Now {
 		command = append(command, "--now")

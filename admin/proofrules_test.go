@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 )
 
@@ -26,7 +27,7 @@ func TestUnclassifiedRouteRequiresAProof(t *testing.T) {
 	route := Post("new", "admin:New", func(*http.Request, *struct{}) (int, error) { return 1, nil })
 	h := New(Config{Features: []Route{route}, Verifier: rootSigner{}, Decider: auth.RootOnly{}, Owner: "a", Proof: strictServer{}})
 	send := func(proof string) *httptest.ResponseRecorder {
-		r := httptest.NewRequest(http.MethodPost, BasePath+"new", nil)
+		r := httptest.NewRequest(http.MethodPost, adminapi.BasePath+"new", nil)
 		r.Header.Set("Proof", proof)
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)

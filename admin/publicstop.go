@@ -3,17 +3,12 @@ package admin
 import (
 	"net/http"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // CanStopPath is the unsigned form of GET nodes/can-stop, for orchestrators without credentials.
 const CanStopPath = "/-/can-stop"
-
-// StopVerdict is the response of CanStopPath.
-type StopVerdict struct {
-	Safe    bool     `json:"safe"`
-	Reasons []string `json:"reasons,omitempty"` // omitted if the caller may not read metrics
-}
 
 // publicCanStop responds with 200 if the node in the query can be stopped, or, without a node, if any
 // one node can. Otherwise it responds with 412, even for an unknown node: a 404 tells the caller that
@@ -29,22 +24,22 @@ func (h *Handler) publicCanStop(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, status, v)
 }
 
-func (h *Handler) stopVerdict(r *http.Request) StopVerdict {
-	var checks []StopCheck
+func (h *Handler) stopVerdict(r *http.Request) adminapi.StopVerdict {
+	var checks []adminapi.StopCheck
 	var err error
 	if h.Restarts != nil && r.URL.Query().Get("node") == "" {
 		checks, err = h.Restarts.CanStopEach(r.Context())
 	} else {
-		checks = make([]StopCheck, 1)
+		checks = make([]adminapi.StopCheck, 1)
 		checks[0], err = h.canStop(r)
 	}
 	if err != nil {
-		return StopVerdict{Reasons: []string{errs.Public(err)}}
+		return adminapi.StopVerdict{Reasons: []string{errs.Public(err)}}
 	}
 	for _, c := range checks {
 		if !c.Safe {
-			return StopVerdict{Reasons: c.Reasons}
+			return adminapi.StopVerdict{Reasons: c.Reasons}
 		}
 	}
-	return StopVerdict{Safe: len(checks) > 0}
+	return adminapi.StopVerdict{Safe: len(checks) > 0}
 }

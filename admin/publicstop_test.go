@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -13,30 +14,30 @@ import (
 // fixedChecks implements the read-only methods of Restarts.
 type fixedChecks struct {
 	Restarts
-	checks []StopCheck
+	checks []adminapi.StopCheck
 }
 
-func (f fixedChecks) CanStopEach(context.Context) ([]StopCheck, error) { return f.checks, nil }
+func (f fixedChecks) CanStopEach(context.Context) ([]adminapi.StopCheck, error) { return f.checks, nil }
 
-func (f fixedChecks) CanStop(_ context.Context, node string) (StopCheck, error) {
+func (f fixedChecks) CanStop(_ context.Context, node string) (adminapi.StopCheck, error) {
 	for _, c := range f.checks {
 		if c.Node == node {
 			return c, nil
 		}
 	}
-	return StopCheck{}, errs.E("test", errs.NotFound, "no such node")
+	return adminapi.StopCheck{}, errs.E("test", errs.NotFound, "no such node")
 }
 
 func TestUnsignedCanStopCheck(t *testing.T) {
-	safe, unsafe := StopCheck{Node: "a", Safe: true}, StopCheck{Node: "b", Reasons: []string{"node a is catching up"}}
-	both := fixedChecks{checks: []StopCheck{safe, unsafe}}
+	safe, unsafe := adminapi.StopCheck{Node: "a", Safe: true}, adminapi.StopCheck{Node: "b", Reasons: []string{"node a is catching up"}}
+	both := fixedChecks{checks: []adminapi.StopCheck{safe, unsafe}}
 	for _, c := range []struct {
 		restarts Restarts
 		node     string
 		status   int
 	}{
 		{both, "a", 200}, {both, "b", 412}, {both, "unknown", 412}, {both, "", 412},
-		{fixedChecks{checks: []StopCheck{safe}}, "", 200}, {nil, "", 412},
+		{fixedChecks{checks: []adminapi.StopCheck{safe}}, "", 200}, {nil, "", 412},
 	} {
 		for _, details := range []bool{true, false} {
 			h := newFake().handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(cfg *Config) {

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -15,7 +16,7 @@ import (
 // recommended only if the current profile has no parity. The new profile has the parity of a new
 // deployment on the same drives. It has fewer data shards if the sizes of the drives differ so much that
 // this gives more capacity.
-func recommendedProfile(l *LayoutReport) string {
+func recommendedProfile(l *adminapi.LayoutReport) string {
 	current, err := erasure.ParseProfile(l.Profile)
 	if err != nil || current.Parity > 0 || l.Expects > 0 {
 		return ""

@@ -3,6 +3,8 @@ package admin
 import (
 	"slices"
 	"testing"
+
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestRecommendedProfile(t *testing.T) {
@@ -28,9 +30,9 @@ func TestRecommendedProfile(t *testing.T) {
 		{"2+0", []uint64{1, 8, 8}, "2+1"}, // 1+1 is not wider.
 		{"1+0", []uint64{0, 8, 8}, "2+1"},
 	} {
-		layout := LayoutReport{Profile: c.current, Drives: []LayoutDrive{{Capacity: 9, GivenUp: true}}}
+		layout := adminapi.LayoutReport{Profile: c.current, Drives: []adminapi.LayoutDrive{{Capacity: 9, GivenUp: true}}}
 		for _, size := range c.sizes {
-			layout.Drives = append(layout.Drives, LayoutDrive{Capacity: size})
+			layout.Drives = append(layout.Drives, adminapi.LayoutDrive{Capacity: size})
 		}
 		if got := recommendedProfile(&layout); got != c.want {
 			t.Errorf("%s on drives of the sizes %v: got %q, want %q", c.current, c.sizes, got, c.want)

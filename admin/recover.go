@@ -1,30 +1,12 @@
 package admin
 
-import "net/http"
+import (
+	"net/http"
 
-// RecoverRequest is the body of POST recover.
-type RecoverRequest struct {
-	DryRun bool `json:"dry_run,omitempty"` // Report the effect without changing anything.
-}
+	"github.com/ostraka/ostraka/admin/adminapi"
+)
 
-// Recovery is the response of POST recover.
-type Recovery struct {
-	DryRun bool `json:"dry_run"`
-	// generation of the new control plane; the original one is 0
-	Generation uint64 `json:"generation"`
-	// previous voters; empty if none has been online since the server started
-	Former []Voter  `json:"former"`
-	Drives []uint16 `json:"drives"` // drives that become voters
-	Away   []uint16 `json:"away"`   // offline drives, whose control plane state is discarded
-}
-
-// Voter is a voter of the control plane.
-type Voter struct {
-	Drive uint16 `json:"drive"`
-	Here  bool   `json:"here"` // true if the voter is online
-}
-
-func (h *Handler) recover(r *http.Request, q *RecoverRequest) (*Recovery, error) {
+func (h *Handler) recover(r *http.Request, q *adminapi.RecoverRequest) (*adminapi.Recovery, error) {
 	h.replacing.Lock() // Keep planning and recovering atomic.
 	defer h.replacing.Unlock()
 	do := h.Operator.Recover
@@ -36,7 +18,7 @@ func (h *Handler) recover(r *http.Request, q *RecoverRequest) (*Recovery, error)
 		return nil, err
 	}
 	if a.Former == nil {
-		a.Former = []Voter{}
+		a.Former = []adminapi.Voter{}
 	}
 	if a.Away == nil {
 		a.Away = []uint16{}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -20,7 +21,7 @@ import (
 // it, finds that node, and relays the request with the operator's signature.
 
 // RelayFunc sends a request with the given body to a node, and returns the node's response.
-type RelayFunc func(r *http.Request, body []byte, to NodeStatus) (status int, response []byte, err error)
+type RelayFunc func(r *http.Request, body []byte, to adminapi.NodeStatus) (status int, response []byte, err error)
 
 // driveTarget holds the fields of a request body that determine its node.
 type driveTarget struct {
@@ -98,7 +99,7 @@ func (h *Handler) relayPost(x Route) handlerFunc {
 }
 
 // knownNodes returns the nodes without contacting them, and so without their drives' paths.
-func (h *Handler) knownNodes() []NodeStatus {
+func (h *Handler) knownNodes() []adminapi.NodeStatus {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return h.allNodes(ctx)
@@ -106,11 +107,11 @@ func (h *Handler) knownNodes() []NodeStatus {
 
 // nodeOf returns the node that a drive request concerns. If no node matches, it returns this one,
 // whose route then explains what is wrong.
-func (h *Handler) nodeOf(r *http.Request, t driveTarget, replacing bool) (NodeStatus, error) {
+func (h *Handler) nodeOf(r *http.Request, t driveTarget, replacing bool) (adminapi.NodeStatus, error) {
 	const op = "admin.relay"
-	self, nodes := NodeStatus{Self: true}, h.knownNodes()
+	self, nodes := adminapi.NodeStatus{Self: true}, h.knownNodes()
 	num := cmp.Or(t.Drive, t.Old)
-	owner := slices.IndexFunc(nodes, func(n NodeStatus) bool { return slices.Contains(n.Members, num) })
+	owner := slices.IndexFunc(nodes, func(n adminapi.NodeStatus) bool { return slices.Contains(n.Members, num) })
 	switch {
 	case t.Node != "":
 		to, err := findNode(nodes, t.Node)
@@ -124,13 +125,13 @@ func (h *Handler) nodeOf(r *http.Request, t driveTarget, replacing bool) (NodeSt
 		return self, nil
 	}
 	found := h.nodesWithPath(r.Context(), t.Path)
-	if failed := slices.DeleteFunc(slices.Clone(found), func(n NodeStatus) bool { return !awaitsReplacementAt(n, t.Path) }); replacing && len(failed) > 0 {
+	if failed := slices.DeleteFunc(slices.Clone(found), func(n adminapi.NodeStatus) bool { return !awaitsReplacementAt(n, t.Path) }); replacing && len(failed) > 0 {
 		found = failed
 	}
 	switch {
 	case len(found) == 1:
 		return found[0], nil
-	case len(found) == 0, hopOf(r) == Direct && slices.ContainsFunc(found, func(n NodeStatus) bool { return n.Self }):
+	case len(found) == 0, hopOf(r) == Direct && slices.ContainsFunc(found, func(n adminapi.NodeStatus) bool { return n.Self }):
 		return self, nil
 	}
 	var names []string
@@ -141,12 +142,12 @@ func (h *Handler) nodeOf(r *http.Request, t driveTarget, replacing bool) (NodeSt
 }
 
 // nodesWithPath returns the reachable nodes that were started with a drive path.
-func (h *Handler) nodesWithPath(ctx context.Context, path string) (found []NodeStatus) {
+func (h *Handler) nodesWithPath(ctx context.Context, path string) (found []adminapi.NodeStatus) {
 	for _, n := range h.allNodes(ctx) {
 		if n.Self {
 			n.Drives = driveStatuses(h.Drives.Status(), h.Samples.Sample(ctx))
 		}
-		if slices.ContainsFunc(n.Drives, func(d DriveStatus) bool { return disk.IsConfiguredAs(d.Path, path) }) {
+		if slices.ContainsFunc(n.Drives, func(d adminapi.DriveStatus) bool { return disk.IsConfiguredAs(d.Path, path) }) {
 			found = append(found, n)
 		}
 	}
@@ -154,29 +155,29 @@ func (h *Handler) nodesWithPath(ctx context.Context, path string) (found []NodeS
 }
 
 // awaitsReplacementAt reports whether the node has an offline drive, and no drive in service at path.
-func awaitsReplacementAt(n NodeStatus, path string) bool {
-	return len(n.Away) > 0 && !slices.ContainsFunc(n.Drives, func(d DriveStatus) bool {
+func awaitsReplacementAt(n adminapi.NodeStatus, path string) bool {
+	return len(n.Away) > 0 && !slices.ContainsFunc(n.Drives, func(d adminapi.DriveStatus) bool {
 		return disk.IsConfiguredAs(d.Path, path) && d.IsOnline()
 	})
 }
 
 // findNode returns the storage node with the given name or ID.
-func findNode(nodes []NodeStatus, name string) (NodeStatus, error) {
+func findNode(nodes []adminapi.NodeStatus, name string) (adminapi.NodeStatus, error) {
 	const op = "admin.relay"
-	found := slices.DeleteFunc(slices.Clone(nodes), func(n NodeStatus) bool {
+	found := slices.DeleteFunc(slices.Clone(nodes), func(n adminapi.NodeStatus) bool {
 		return n.Name != name && n.ID != name || !slices.Contains(n.Roles, "storage")
 	})
 	switch len(found) {
 	case 0:
-		return NodeStatus{}, errs.E(op, errs.NotFound, fmt.Sprintf("no storage node is named %q; list the nodes with `ostraka admin node list`", name))
+		return adminapi.NodeStatus{}, errs.E(op, errs.NotFound, fmt.Sprintf("no storage node is named %q; list the nodes with `ostraka admin node list`", name))
 	case 1:
 		return found[0], nil
 	}
-	return NodeStatus{}, errs.E(op, errs.Invalid, fmt.Sprintf("several nodes are named %q: specify the node's ID instead", name))
+	return adminapi.NodeStatus{}, errs.E(op, errs.Invalid, fmt.Sprintf("several nodes are named %q: specify the node's ID instead", name))
 }
 
 // relay sends a request to another node, and returns that node's result or error.
-func (h *Handler) relay(r *http.Request, body []byte, to NodeStatus) (any, error) {
+func (h *Handler) relay(r *http.Request, body []byte, to adminapi.NodeStatus) (any, error) {
 	const op = "admin.relay"
 	if to.State != "alive" {
 		return nil, errs.E(op, errs.Unavailable, fmt.Sprintf("this request must be handled by node %s, which is offline; start the node and try again", to.Name))
@@ -188,7 +189,7 @@ func (h *Handler) relay(r *http.Request, body []byte, to NodeStatus) (any, error
 	if status == http.StatusOK {
 		return json.RawMessage(response), nil
 	}
-	var f Failure
+	var f adminapi.Failure
 	if err := json.Unmarshal(response, &f); err != nil {
 		return nil, &errs.Error{Op: op, Kind: errs.Unknown, Msg: "node " + to.Name + " returned a malformed response", Err: err}
 	}
@@ -213,11 +214,11 @@ func (h *Handler) relayToAll(r *http.Request, body []byte) (first error) {
 }
 
 // ownNode returns this process's entry in the node list. It is zero in a standalone server.
-func (h *Handler) ownNode() NodeStatus {
+func (h *Handler) ownNode() adminapi.NodeStatus {
 	for _, n := range h.knownNodes() {
 		if n.Self {
 			return n
 		}
 	}
-	return NodeStatus{}
+	return adminapi.NodeStatus{}
 }

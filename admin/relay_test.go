@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/metadata"
@@ -14,11 +15,11 @@ import (
 
 func TestDriveRequestsRunOnTheDrivesNode(t *testing.T) {
 	storage := []string{"storage"}
-	nodes := []NodeStatus{
+	nodes := []adminapi.NodeStatus{
 		{ID: "01", Name: "a", Roles: storage, State: "alive", Self: true, Members: []uint16{1, 2}},
 		{ID: "02", Name: "b", Roles: storage, State: "alive", Members: []uint16{3, 4}, Away: []uint16{3},
-			Drives: []DriveStatus{{Path: "/d1", State: "empty"}, {Path: "/only-b", State: "online"}}},
-		{ID: "03", Name: "c", Roles: storage, State: "alive", Members: []uint16{5}, Drives: []DriveStatus{{Path: "/d1", State: "online"}}},
+			Drives: []adminapi.DriveStatus{{Path: "/d1", State: "empty"}, {Path: "/only-b", State: "online"}}},
+		{ID: "03", Name: "c", Roles: storage, State: "alive", Members: []uint16{5}, Drives: []adminapi.DriveStatus{{Path: "/d1", State: "online"}}},
 		{ID: "04", Name: "d", Roles: storage, State: "failed", Members: []uint16{6}},
 	}
 	for _, c := range []struct {
@@ -48,8 +49,8 @@ func TestDriveRequestsRunOnTheDrivesNode(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			relayedTo := ""
 			h := newFake().handlerOf(layoutOf(t, erasure.Profile{Data: 4, Parity: 2}, 6), func(cfg *Config) {
-				cfg.Nodes = func(context.Context) []NodeStatus { return nodes }
-				cfg.Relay = func(_ *http.Request, body []byte, to NodeStatus) (int, []byte, error) {
+				cfg.Nodes = func(context.Context) []adminapi.NodeStatus { return nodes }
+				cfg.Relay = func(_ *http.Request, body []byte, to adminapi.NodeStatus) (int, []byte, error) {
 					if relayedTo += to.Name; string(body) != c.body {
 						t.Errorf("relayed the body %q, want %q", body, c.body)
 					}
@@ -64,7 +65,7 @@ func TestDriveRequestsRunOnTheDrivesNode(t *testing.T) {
 				method = http.MethodGet
 			}
 			w := httptest.NewRecorder()
-			h.ServeHTTP(w, httptest.NewRequestWithContext(WithHop(t.Context(), c.hop), method, BasePath+c.target, strings.NewReader(c.body)))
+			h.ServeHTTP(w, httptest.NewRequestWithContext(WithHop(t.Context(), c.hop), method, adminapi.BasePath+c.target, strings.NewReader(c.body)))
 			if relayedTo != c.relayedTo || w.Code != c.status || !strings.Contains(w.Body.String(), c.has) {
 				t.Errorf("relayed to %q, response %d %s; want %q, %d and %q", relayedTo, w.Code, w.Body, c.relayedTo, c.status, c.has)
 			}
@@ -74,13 +75,13 @@ func TestDriveRequestsRunOnTheDrivesNode(t *testing.T) {
 
 func TestReplacementOnAnotherNodeDoesNotClaimThePath(t *testing.T) {
 	f := newFake()
-	f.under = []Replacement{{ID: 1, Old: 3, New: 4, Path: "/d2"}}
+	f.under = []adminapi.Replacement{{ID: 1, Old: 3, New: 4, Path: "/d2"}}
 	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 2, Parity: 2}, 4), func(cfg *Config) {
-		cfg.Nodes = func(context.Context) []NodeStatus {
-			return []NodeStatus{{ID: "01", Name: "a", Self: true, Members: []uint16{1, 2}}, {ID: "02", Name: "b", Members: []uint16{3, 4}}}
+		cfg.Nodes = func(context.Context) []adminapi.NodeStatus {
+			return []adminapi.NodeStatus{{ID: "01", Name: "a", Self: true, Members: []uint16{1, 2}}, {ID: "02", Name: "b", Members: []uint16{3, 4}}}
 		}
 	})
-	status, body := send(t, h, http.MethodPost, BasePath+"drives/replace", `{"path": "/d2", "dry_run": true}`)
+	status, body := send(t, h, http.MethodPost, adminapi.BasePath+"drives/replace", `{"path": "/d2", "dry_run": true}`)
 	if status != http.StatusOK || !strings.Contains(body, `"continued": false`) || !strings.Contains(body, `"old": 2`) {
 		t.Errorf("got %d %s, want a new plan for drive 2", status, body)
 	}
@@ -92,7 +93,7 @@ func TestLostObjectsAreListedWithTheirBucketName(t *testing.T) {
 	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(cfg *Config) {
 		cfg.BucketByID = func(id uint64) (bucket.Bucket, bool) { return bucket.Bucket{Name: "photos"}, id == 3 }
 	})
-	if _, body := ask(t, h, http.MethodGet, BasePath+"heal"); !strings.Contains(body, `"bucket": "photos"`) {
+	if _, body := ask(t, h, http.MethodGet, adminapi.BasePath+"heal"); !strings.Contains(body, `"bucket": "photos"`) {
 		t.Errorf("got %s, want the bucket's name", body)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -20,49 +21,9 @@ import (
 // replaceOp is the operation in the errors of a drive replacement.
 const replaceOp = "admin.replace"
 
-// ReplaceRequest is the body of POST drives/replace.
-type ReplaceRequest struct {
-	// Path is the empty directory for the new drive. It must be one of the server's drive paths.
-	Path string `json:"path"`
-	Node string `json:"node,omitempty"` // name or ID of the node, if several nodes have Path
-	// Old is the number of the drive to replace. If 0, it is the drive that was at Path, or else
-	// the only offline drive.
-	Old    uint16 `json:"old,omitempty"`
-	Force  bool   `json:"force,omitempty"`   // Proceed even if data becomes unavailable.
-	DryRun bool   `json:"dry_run,omitempty"` // Report the effect without changing anything.
-	// Plan is the token from the response to a dry run. If it is set and the state has changed
-	// since, the request is rejected, even with Force.
-	Plan string `json:"plan,omitempty"`
-}
-
-// ReplaceAnswer is the response of POST drives/replace.
-type ReplaceAnswer struct {
-	DryRun    bool   `json:"dry_run"`
-	Old       uint16 `json:"old"`
-	OldState  string `json:"old_state"` // a value of DriveStatus.State
-	OldPath   string `json:"old_path,omitempty"`
-	Path      string `json:"path"`
-	Node      string `json:"node,omitempty"` // name of the drive's node; omitted in a standalone server
-	NodeID    string `json:"node_id,omitempty"`
-	Continued bool   `json:"continued"` // true if the replacement was already in progress
-	// omitted in a dry run, unless Continued is set
-	Replacement *Replacement `json:"replacement,omitempty"`
-	Before      Redundancy   `json:"before"`
-	// After is the redundancy during the rebuild, counting neither the old nor the new drive.
-	After    Redundancy `json:"after"`
-	Warnings []string   `json:"warnings,omitempty"` // human-readable
-	// Refused explains why the action requires Force. It is set only in the response to a dry run.
-	Refused string `json:"refused,omitempty"`
-	// Checked is set if the safety check continues in the background. It counts the records that the
-	// check has reached. Repeat the dry run to wait for the result.
-	Checked int64 `json:"checked,omitempty"`
-	// Plan identifies the current state. Pass it in the request that follows a dry run.
-	Plan string `json:"plan,omitempty"`
-}
-
 // planToken returns a hash of the facts that the decision to replace a drive depends on. It
 // excludes counters that change constantly.
-func planToken(a *ReplaceAnswer, layout uint64) string {
+func planToken(a *adminapi.ReplaceAnswer, layout uint64) string {
 	after := a.After
 	facts := fmt.Append(nil,
 		layout, a.Old, a.OldState, a.Path,
@@ -72,18 +33,18 @@ func planToken(a *ReplaceAnswer, layout uint64) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func (h *Handler) replace(r *http.Request, q *ReplaceRequest) (*ReplaceAnswer, error) {
+func (h *Handler) replace(r *http.Request, q *adminapi.ReplaceRequest) (*adminapi.ReplaceAnswer, error) {
 	return h.Replace(r.Context(), q)
 }
 
 // Replace starts the replacement of a drive of this node, unless the safety check rejects it.
-func (h *Handler) Replace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswer, error) {
-	return repeatIfCheckIsOutdated(func() (*ReplaceAnswer, error) { return h.checkAndReplace(ctx, q) })
+func (h *Handler) Replace(ctx context.Context, q *adminapi.ReplaceRequest) (*adminapi.ReplaceAnswer, error) {
+	return repeatIfCheckIsOutdated(func() (*adminapi.ReplaceAnswer, error) { return h.checkAndReplace(ctx, q) })
 }
 
 // checkAndReplace makes one attempt at a replacement. It chooses the old drive, checks the new path
 // and the effect on redundancy, and then starts the replacement unless the request is a dry run.
-func (h *Handler) checkAndReplace(ctx context.Context, q *ReplaceRequest) (*ReplaceAnswer, error) {
+func (h *Handler) checkAndReplace(ctx context.Context, q *adminapi.ReplaceRequest) (*adminapi.ReplaceAnswer, error) {
 	if q.Path == "" {
 		return nil, errs.E(replaceOp, errs.Invalid, "path is required: specify the empty directory for the new drive")
 	}
@@ -142,9 +103,9 @@ func (h *Handler) checkAndReplace(ctx context.Context, q *ReplaceRequest) (*Repl
 
 // describeRunningReplacement returns the response to a request that repeats a replacement in
 // progress.
-func (h *Handler) describeRunningReplacement(ctx context.Context, q *ReplaceRequest, self NodeStatus, running *Replacement) *ReplaceAnswer {
+func (h *Handler) describeRunningReplacement(ctx context.Context, q *adminapi.ReplaceRequest, self adminapi.NodeStatus, running *adminapi.Replacement) *adminapi.ReplaceAnswer {
 	current := h.cachedRedundancy(ctx)
-	return &ReplaceAnswer{
+	return &adminapi.ReplaceAnswer{
 		DryRun:      q.DryRun,
 		Old:         running.Old,
 		OldState:    "retired",
@@ -161,9 +122,9 @@ func (h *Handler) describeRunningReplacement(ctx context.Context, q *ReplaceRequ
 // assessReplacement runs the safety check for the replacement of drive old, and returns the
 // response to a dry run. mountDoubt is the result of Operator.CheckNew. The caller must hold
 // h.replacing, and must have called lockRetirements.
-func (h *Handler) assessReplacement(ctx context.Context, q *ReplaceRequest, self NodeStatus, old uint16, mountDoubt string) *ReplaceAnswer {
+func (h *Handler) assessReplacement(ctx context.Context, q *adminapi.ReplaceRequest, self adminapi.NodeStatus, old uint16, mountDoubt string) *adminapi.ReplaceAnswer {
 	pendingRepairs := h.outstanding(ctx, true)
-	a := &ReplaceAnswer{
+	a := &adminapi.ReplaceAnswer{
 		DryRun: q.DryRun,
 		Old:    old,
 		Path:   q.Path,
@@ -205,7 +166,7 @@ func (h *Handler) assessReplacement(ctx context.Context, q *ReplaceRequest, self
 //   - If the new drive of a replacement has disappeared from the request's path, old is that drive,
 //     which must be replaced in turn.
 //   - Otherwise both results are zero, and driveToReplace chooses the drive.
-func (h *Handler) matchReplacements(ctx context.Context, q *ReplaceRequest) (old uint16, running *Replacement, err error) {
+func (h *Handler) matchReplacements(ctx context.Context, q *adminapi.ReplaceRequest) (old uint16, running *adminapi.Replacement, err error) {
 	atPath, err := h.replacementAtPath(q)
 	if err != nil {
 		return 0, nil, err
@@ -234,9 +195,9 @@ func (h *Handler) matchReplacements(ctx context.Context, q *ReplaceRequest) (old
 //
 // Chained replacements share their path and their new drive. Among them, it returns the replacement
 // of drive q.Old, or else the first.
-func (h *Handler) replacementAtPath(q *ReplaceRequest) (*Replacement, error) {
+func (h *Handler) replacementAtPath(q *adminapi.ReplaceRequest) (*adminapi.Replacement, error) {
 	self := h.ownNode()
-	var atPath *Replacement
+	var atPath *adminapi.Replacement
 	for _, r := range h.Operator.Replacements() {
 		onThisNode := self.ID == "" || slices.Contains(self.Members, r.New) // Other nodes may use the same path.
 		samePath := onThisNode && r.Path == q.Path
@@ -251,7 +212,7 @@ func (h *Handler) replacementAtPath(q *ReplaceRequest) (*Replacement, error) {
 }
 
 // replacementWarnings returns the facts that an operator should know before replacing a drive.
-func (h *Handler) replacementWarnings(after Redundancy) (list []string) {
+func (h *Handler) replacementWarnings(after adminapi.Redundancy) (list []string) {
 	// A membership change needs enough online drives to recover every earlier decision.
 	need := max(after.Members-after.WritesNeed+1, after.WritesNeed-1)
 	if after.Here < need {
@@ -289,7 +250,7 @@ func (h *Handler) describeShortage(ctx context.Context, old uint16, path string)
 
 // driveToReplace returns the number of the drive that a request specifies or implies: q.Old, or
 // else the drive that was at q.Path, or else the only offline drive of this node.
-func (h *Handler) driveToReplace(q *ReplaceRequest) (uint16, error) {
+func (h *Handler) driveToReplace(q *adminapi.ReplaceRequest) (uint16, error) {
 	layout := h.Layout()
 	if q.Old != 0 {
 		if _, ok := layout.Drive(q.Old); !ok {

@@ -10,13 +10,11 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
 )
-
-// BasePath is the common prefix of all admin API paths.
-const BasePath = "/-/admin/v1/"
 
 // maxBody is the default size limit of a request body, in bytes.
 const maxBody = 64 << 10
@@ -143,7 +141,7 @@ func (h *Handler) register(x Route) {
 	if x.Method != http.MethodGet {
 		do = h.audited(x.Path, do)
 	}
-	h.mux.HandleFunc(x.Method+" "+BasePath+x.Path, do)
+	h.mux.HandleFunc(x.Method+" "+adminapi.BasePath+x.Path, do)
 }
 
 // decodeBody reads and parses a signed JSON body of at most limit bytes. It fails if the request

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"reflect"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -138,12 +139,12 @@ func SelfServiceRoutes() []Route {
 	return []Route{
 		// Reports which of up to 64 comma-separated `actions` the caller may perform on the ARN in
 		// `resource`. It does not consider the tags or owners of objects.
-		selfService[May]("may", "actions", "resource"),
+		selfService[adminapi.May]("may", "actions", "resource"),
 		// Returns the usage of the buckets that the caller may list.
-		selfService[Mine]("usage/mine"),
+		selfService[adminapi.Mine]("usage/mine"),
 		// Lists the buckets in which the caller may list a prefix, get the location, or read or write all
 		// objects. The public buckets of other accounts are omitted.
-		selfService[UsableBuckets]("buckets/mine"),
+		selfService[adminapi.UsableBuckets]("buckets/mine"),
 	}
 }
 

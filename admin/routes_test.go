@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -36,7 +37,7 @@ func TestEachRouteNeedsItsAction(t *testing.T) {
 		}
 		by.asked = nil
 		w := httptest.NewRecorder()
-		h.ServeHTTP(w, httptest.NewRequest(x.Method, BasePath+x.Path, http.NoBody))
+		h.ServeHTTP(w, httptest.NewRequest(x.Method, adminapi.BasePath+x.Path, http.NoBody))
 		if w.Code != http.StatusForbidden || !slices.Equal(by.asked, []auth.Action{x.Action}) || !strings.HasPrefix(string(x.Action), "admin:") {
 			t.Errorf("%s %s: status %d after asking for %q; want 403 after %q", x.Method, x.Path, w.Code, by.asked, x.Action)
 		}
@@ -58,7 +59,7 @@ func TestOnlyTheOperatorsRootUserIsAllowedByDefault(t *testing.T) {
 		f := newFake()
 		f.id = c.id
 		w := httptest.NewRecorder()
-		f.handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, BasePath+"status", http.NoBody))
+		f.handler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, adminapi.BasePath+"status", http.NoBody))
 		if w.Code != c.status {
 			t.Errorf("%s: %d, want %d: %s", c.name, w.Code, c.status, w.Body)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/coalesce"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -38,12 +39,12 @@ func (h *Handler) decide(ctx context.Context, drives []uint16, loss safety.Loss)
 
 // objection returns the reason why taking a drive out of service requires force, or "" if there is none.
 // The argument after is the redundancy without the drive.
-func (h *Handler) objection(ctx context.Context, num uint16, loss safety.Loss, after Redundancy) string {
+func (h *Handler) objection(ctx context.Context, num uint16, loss safety.Loss, after adminapi.Redundancy) string {
 	return objectionOf(h.decide(ctx, []uint16{num}, loss), num, after)
 }
 
 // objectionOf is like objection, for a given verdict.
-func objectionOf(v safety.Verdict, num uint16, after Redundancy) string {
+func objectionOf(v safety.Verdict, num uint16, after adminapi.Redundancy) string {
 	reasons := strings.Join(v.Reasons, "; ")
 	switch {
 	case v.Answer == safety.Unsafe && !after.Writable:
@@ -57,13 +58,13 @@ func objectionOf(v safety.Verdict, num uint16, after Redundancy) string {
 }
 
 // cachedRedundancy returns the current redundancy for display. It may use cached repair counts.
-func (h *Handler) cachedRedundancy(ctx context.Context) Redundancy {
+func (h *Handler) cachedRedundancy(ctx context.Context) adminapi.Redundancy {
 	return h.withBlockedPartitions(h.reportedRedundancy(h.outstanding(ctx, false)))
 }
 
 // redundancy assesses the redundancy of the online drives. If the parameter gone is not 0, the
 // drive with that number is treated as offline.
-func (h *Handler) redundancy(o health.Outstanding, gone uint16) Redundancy {
+func (h *Handler) redundancy(o health.Outstanding, gone uint16) adminapi.Redundancy {
 	r := h.knownRedundancy(o, gone)
 	lost, more := h.Healer.Lost()
 	if r.Lost = len(lost); more { // The list is refilled only after its entries have left it.
@@ -75,7 +76,7 @@ func (h *Handler) redundancy(o health.Outstanding, gone uint16) Redundancy {
 
 // knownRedundancy is like redundancy, but omits lost records, which only the other nodes can report.
 // Health checks use it, because they must not wait for a node that hangs.
-func (h *Handler) knownRedundancy(o health.Outstanding, gone uint16) Redundancy {
+func (h *Handler) knownRedundancy(o health.Outstanding, gone uint16) adminapi.Redundancy {
 	var without []uint16
 	if gone != 0 {
 		without = []uint16{gone}
@@ -84,7 +85,7 @@ func (h *Handler) knownRedundancy(o health.Outstanding, gone uint16) Redundancy 
 	r := newRedundancy(f.Layout, safety.Decide(f, without, safety.Temporary).Margin)
 	r.Writable = r.Writable && !lately.writesHang
 	online := func(num uint16) bool { return f.Online[num] && num != gone }
-	r.Disks, r.MayLoseDisks = DisksWithMetadata(f.Layout, online, lately.disk, lately.metadataDisk, r.MayLose)
+	r.Disks, r.MayLoseDisks = adminapi.DisksWithMetadata(f.Layout, online, lately.disk, lately.metadataDisk, r.MayLose)
 	if h.Nodes != nil && r.Still == 0 {
 		r.MayLoseNodes, r.MayLoseZones = tolerableDomainLosses(f.Layout, online, r.MayLose)
 	}
@@ -93,7 +94,7 @@ func (h *Handler) knownRedundancy(o health.Outstanding, gone uint16) Redundancy 
 
 // stalledPartitions counts the partitions that are blocked by a membership change.
 func (h *Handler) stalledPartitions() (n int, until string) {
-	var r Redundancy
+	var r adminapi.Redundancy
 	if h.Changes != nil && len(h.Changes().Moves) > 0 {
 		r = h.knownRedundancy(health.Outstanding{}, 0)
 	}
@@ -112,7 +113,7 @@ func (h *Handler) blockedPartitions() int {
 // withBlockedPartitions adds the partitions that are blocked for any reason to r, which counts only the
 // moves that wait for offline drives. The safety check does not use them, because removing a drive can
 // be the remedy.
-func (h *Handler) withBlockedPartitions(r Redundancy) Redundancy {
+func (h *Handler) withBlockedPartitions(r adminapi.Redundancy) adminapi.Redundancy {
 	blocked := h.blockedPartitions()
 	if blocked <= r.Still {
 		return r

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/placement"
@@ -25,7 +26,7 @@ func decideWith(l *placement.Layout, online, sound func(uint16) bool, o health.O
 	return safety.Decide(f, nil, safety.Temporary).Margin
 }
 
-func assessRedundancy(l *placement.Layout, online, sound func(uint16) bool, o health.Outstanding) Redundancy {
+func assessRedundancy(l *placement.Layout, online, sound func(uint16) bool, o health.Outstanding) adminapi.Redundancy {
 	return newRedundancy(l, decideWith(l, online, sound, o, safety.Changes{}))
 }
 
@@ -40,8 +41,8 @@ type fixedRestarts struct {
 	reasons []string
 }
 
-func (f fixedRestarts) CanStop(context.Context, string) (StopCheck, error) {
-	return StopCheck{Safe: len(f.reasons) == 0, Reasons: f.reasons}, nil
+func (f fixedRestarts) CanStop(context.Context, string) (adminapi.StopCheck, error) {
+	return adminapi.StopCheck{Safe: len(f.reasons) == 0, Reasons: f.reasons}, nil
 }
 
 func TestClusterHealthChecks(t *testing.T) {
@@ -127,8 +128,8 @@ func TestUsableCapacityDoesNotRiseWhenTheFullestNodeFails(t *testing.T) {
 	f.paths = serving(l)
 	h := f.handlerOf(l, func(c *Config) { c.Samples = NewSampler(func() map[uint16]func() disk.DriveInfo { return sizes }) })
 	usable := func() uint64 {
-		var i Info
-		_, body := ask(t, h, http.MethodGet, BasePath+"info")
+		var i adminapi.Info
+		_, body := ask(t, h, http.MethodGet, adminapi.BasePath+"info")
 		if err := json.Unmarshal([]byte(body), &i); err != nil {
 			t.Fatal(err)
 		}
@@ -181,7 +182,7 @@ func TestReplacementPlanShowsAShortageAndTheProgressOfItsCheck(t *testing.T) {
 			online := map[uint16]bool{1: true, 2: true, 3: true}
 			return &safety.Facts{Layout: l, Online: online, Audit: &health.Audit{Without: drives, Progress: 1234}}
 		}
-		a, err := h.Replace(t.Context(), &ReplaceRequest{Path: "/spare", Old: 4, DryRun: true})
+		a, err := h.Replace(t.Context(), &adminapi.ReplaceRequest{Path: "/spare", Old: 4, DryRun: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -90,7 +91,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 	}
 	h := f.handlerOf(l, func(c *Config) {
 		c.Changes = func() safety.Changes { return safety.Changes{Moves: moves} }
-		c.Nodes = func(context.Context) []NodeStatus { return nil }
+		c.Nodes = func(context.Context) []adminapi.NodeStatus { return nil }
 	})
 	const says = "1 of 16 partitions is blocked while switching to new drives, and fails with 503 until one of drives "
 	for _, path := range []string{"/-/ready", "/-/admin/v1/info", "/-/admin/v1/status", "/-/admin/v1/nodes"} {
@@ -99,7 +100,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 		}
 	}
 	_, body := ask(t, h, http.MethodGet, "/-/admin/v1/drives")
-	var list DriveList
+	var list adminapi.DriveList
 	if err := json.Unmarshal([]byte(body), &list); err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +128,7 @@ func TestBlockedPartitionsAreReported(t *testing.T) {
 // A replacement blocks partitions although the control plane shows no started move.
 func TestPartitionsThatTheDrivesShowBlockedAreReported(t *testing.T) {
 	h := newFake().handlerOf(layoutOf(t, erasure.Profile{Data: 2, Parity: 2}, 4), func(c *Config) { c.Blocked = func() int { return 3 } })
-	for path, want := range map[string]int{"/-/ready": 200, "/-/ready?writes": 503, BasePath + "info": 200, BasePath + "drives": 200} {
+	for path, want := range map[string]int{"/-/ready": 200, "/-/ready?writes": 503, adminapi.BasePath + "info": 200, adminapi.BasePath + "drives": 200} {
 		code, body := ask(t, h, http.MethodGet, path)
 		reported := strings.Contains(body, "partitions are blocked while switching") || strings.Contains(body, `"standing_still": 3`)
 		if code != want || !reported || strings.Contains(body, `"readable": true`) {

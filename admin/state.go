@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/declare"
-	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -18,28 +18,10 @@ type Declarer interface {
 	ExportComplete(ctx context.Context) ([]byte, error)
 }
 
-// StateRequest is the body of POST state/apply.
-type StateRequest struct {
-	File   string `json:"file"`              // YAML, in the format of --apply
-	DryRun bool   `json:"dry_run,omitempty"` // Report the changes without making them.
-	// Also report the resources that the file does not declare.
-	Prune bool `json:"prune,omitempty"`
-	// Remove lists undeclared resources to delete, by the names from an earlier response.
-	Remove []string `json:"remove,omitempty"`
-	// Secrets contains the values of the secrets that the file references. The server never reads
-	// its own environment or files on behalf of a client.
-	Secrets map[declare.Reference]config.Secret `json:"secrets,omitempty"`
-}
-
-// StateFile is the response of GET state.
-type StateFile struct {
-	File string `json:"file"`
-}
-
 // maxState is the maximum body size of POST state/apply. It fits a state file of the maximum size.
 const maxState = 2 * declare.MaxFile
 
-func (h *Handler) applyState(r *http.Request, q *StateRequest) (*declare.Report, error) {
+func (h *Handler) applyState(r *http.Request, q *adminapi.StateRequest) (*declare.Report, error) {
 	s, err := declare.ParseRequest(q.File)
 	if err != nil {
 		return nil, err
@@ -52,15 +34,15 @@ func (h *Handler) applyState(r *http.Request, q *StateRequest) (*declare.Report,
 	return report, err
 }
 
-func (h *Handler) exportState(r *http.Request) (StateFile, error) {
+func (h *Handler) exportState(r *http.Request) (adminapi.StateFile, error) {
 	export := h.Declarer.Export
 	switch r.URL.Query().Get("complete") {
 	case "true":
 		export = h.Declarer.ExportComplete
 	case "", "false":
 	default:
-		return StateFile{}, errs.E("admin.exportState", errs.Invalid, "complete must be true or false")
+		return adminapi.StateFile{}, errs.E("admin.exportState", errs.Invalid, "complete must be true or false")
 	}
 	file, err := export(r.Context())
-	return StateFile{File: string(file)}, err
+	return adminapi.StateFile{File: string(file)}, err
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // usageDescs describes the metrics for bucket usage.
@@ -23,7 +25,7 @@ func (u *usageDescs) describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-func (u *usageDescs) collect(ctx context.Context, known func(context.Context) *Usage, gauge func(*prometheus.Desc, float64, ...string)) {
+func (u *usageDescs) collect(ctx context.Context, known func(context.Context) *adminapi.Usage, gauge func(*prometheus.Desc, float64, ...string)) {
 	if known == nil {
 		return
 	}

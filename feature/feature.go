@@ -2,8 +2,8 @@
 //
 // Each feature lives in a subpackage and exports a function that returns a Module. The server
 // lists these functions in modules.go; there is no registry. A feature package never imports the
-// server. The JSON types of its routes are declared in package admin, so that clients can import
-// them.
+// server. The JSON types of its routes are declared in package adminapi, so that clients can
+// import them.
 package feature
 
 import (
@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -53,7 +54,7 @@ type Module struct {
 	Work func() []doctor.Work
 	// FailingTargets, if set, returns the external targets to which this process knows that delivery
 	// fails. It must not block.
-	FailingTargets func(ctx context.Context) []admin.FailingTarget
+	FailingTargets func(ctx context.Context) []adminapi.FailingTarget
 }
 
 // Job is a background task. It must return promptly once ctx is done.

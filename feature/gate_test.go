@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
@@ -35,7 +36,7 @@ func TestModuleWaitsForItsClusterVersion(t *testing.T) {
 		h := admin.New(admin.Config{Features: m.Routes, Verifier: rootVerifier{}, Decider: auth.RootOnly{}, Owner: "a"})
 		status := func(method, path string) int {
 			w := httptest.NewRecorder()
-			h.ServeHTTP(w, httptest.NewRequest(method, admin.BasePath+path, nil))
+			h.ServeHTTP(w, httptest.NewRequest(method, adminapi.BasePath+path, nil))
 			return w.Code
 		}
 		go m.Jobs[0](t.Context())

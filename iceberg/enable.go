@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"net/http"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -26,25 +26,25 @@ func (s *Service) findBucket(ctx context.Context, name string) (bucket.Bucket, e
 	return s.Engine.Objects.HeadBucket(ctx, name)
 }
 
-func (s *Service) status(r *http.Request) (*admin.IcebergStatus, error) {
+func (s *Service) status(r *http.Request) (*adminapi.IcebergStatus, error) {
 	return s.describe(r.Context(), r.URL.Query().Get("bucket"))
 }
 
-func (s *Service) describe(ctx context.Context, name string) (*admin.IcebergStatus, error) {
+func (s *Service) describe(ctx context.Context, name string) (*adminapi.IcebergStatus, error) {
 	b, err := s.findBucket(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	status := &admin.IcebergStatus{Bucket: name, State: admin.IcebergDisabled, Path: MountPath}
+	status := &adminapi.IcebergStatus{Bucket: name, State: adminapi.IcebergDisabled, Path: MountPath}
 	w := s.open(b)
 	if !b.Config.IsWarehouse() {
 		if b.Config.ReservesIcebergPrefix() {
-			status.State = admin.IcebergEnabling
+			status.State = adminapi.IcebergEnabling
 		}
 		status.PrefixInUse, err = w.hasObjects(ctx, bucket.IcebergPrefix)
 		return status, err
 	}
-	status.State = admin.IcebergEnabled
+	status.State = adminapi.IcebergEnabled
 	for _, prefix := range []string{namespacePrefix, tablePrefix, purgePrefix} {
 		counts := map[kind]*int{kindNamespace: &status.Namespaces, kindTable: &status.Tables, kindView: &status.Views, kindPurge: &status.Purges}
 		err = cmp.Or(err, w.scanNames(ctx, prefix, "", func(r *record) bool {
@@ -57,7 +57,7 @@ func (s *Service) describe(ctx context.Context, name string) (*admin.IcebergStat
 	return status, err
 }
 
-func (s *Service) serveEnable(r *http.Request, q *admin.IcebergEnableRequest) (*admin.IcebergStatus, error) {
+func (s *Service) serveEnable(r *http.Request, q *adminapi.IcebergEnableRequest) (*adminapi.IcebergStatus, error) {
 	warnings, err := s.enable(r.Context(), q.Bucket, q.Adopt)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (s *Service) serveEnable(r *http.Request, q *admin.IcebergEnableRequest) (*
 	return status, err
 }
 
-func (s *Service) serveDisable(r *http.Request, q *admin.IcebergDisableRequest) (*admin.IcebergStatus, error) {
+func (s *Service) serveDisable(r *http.Request, q *adminapi.IcebergDisableRequest) (*adminapi.IcebergStatus, error) {
 	if err := s.Set(r.Context(), q.Bucket, false); err != nil {
 		return nil, err
 	}

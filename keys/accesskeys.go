@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -21,7 +21,7 @@ import (
 // for a minute. A revoked key therefore works on a gateway for up to one more minute.
 //
 // An attacker who compromises a gateway can forge signatures for that day, but cannot use them to
-// obtain secrets (see admin.SecretsRegion) or to create access keys, because nodes verify IAM and
+// obtain secrets (see adminapi.SecretsRegion) or to create access keys, because nodes verify IAM and
 // STS requests. Signature Version 2 needs the secret itself, so a node verifies each such
 // signature.
 
@@ -97,7 +97,7 @@ func serveSigningKey(ctx context.Context, keys auth.SessionKeySource, payload []
 	if err != nil {
 		return nil, err
 	}
-	if q.Scope.Region == admin.SecretsRegion || q.Scope.Service != "s3" {
+	if q.Scope.Region == adminapi.SecretsRegion || q.Scope.Service != "s3" {
 		return nil, errs.E(op, errs.NotFound, "gateways cannot verify signatures for this region and service")
 	}
 	day, err := time.Parse("20060102", q.Scope.Day)

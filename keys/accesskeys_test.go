@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
@@ -98,7 +98,7 @@ func TestSigningKeysAreLimitedToRecentDates(t *testing.T) {
 	}
 }
 
-// Gateways must get signing keys only for ordinary S3 requests. With a key for admin.SecretsRegion,
+// Gateways must get signing keys only for ordinary S3 requests. With a key for adminapi.SecretsRegion,
 // a gateway could rotate the root keys and read the new ones. With a key for IAM, it could create
 // an administrator that remains after the gateway is removed.
 func TestNoGatewayGetsAKeyForSecrets(t *testing.T) {
@@ -106,7 +106,7 @@ func TestNoGatewayGetsAKeyForSecrets(t *testing.T) {
 	node.secret.Store(&secret)
 	now := time.Now().UTC()
 	for scope, ok := range map[[2]string]bool{{"us-east-1", "s3"}: true, {"", "s3"}: true,
-		{admin.SecretsRegion, "s3"}: false, {"us-east-1", "iam"}: false, {"us-east-1", "sts"}: false,
+		{adminapi.SecretsRegion, "s3"}: false, {"us-east-1", "iam"}: false, {"us-east-1", "sts"}: false,
 		{"us-east-1", ""}: false} {
 		q := `{"access_key":"k","scope":{"Day":"` + now.Format("20060102") + `","Region":"` + scope[0] + `","Service":"` + scope[1] + `"}}`
 		if _, err := serveSigningKey(t.Context(), node, []byte(q), now); (err == nil) != ok {

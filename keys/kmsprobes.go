@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -39,7 +39,7 @@ func (p probeStore) Swap(ctx context.Context, key string, previous, probe []byte
 	})
 }
 
-func (a api) acceptKMSKey(r *http.Request, q *admin.KMSKey) (*admin.KMSKey, error) {
+func (a api) acceptKMSKey(r *http.Request, q *adminapi.KMSKey) (*adminapi.KMSKey, error) {
 	key := a.resolver.external(q.Name)
 	if key == nil {
 		return nil, errs.E("keys.acceptKMSKey", errs.NotFound, "KMS key "+q.Name+" is not listed in --kms-file")

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
@@ -89,14 +90,14 @@ func (m *Manager) NewMonitor(certificate *tlsfiles.Pair) *Monitor {
 // api implements the admin routes.
 type api struct{ *Manager }
 
-func (a api) rotateRoot(r *http.Request, q *admin.KeysRequest) (*admin.NewKeys, error) {
+func (a api) rotateRoot(r *http.Request, q *adminapi.KeysRequest) (*adminapi.NewKeys, error) {
 	if q.Keep < 0 || q.Keep > maxGrace.Seconds() {
 		return nil, errs.E("keys.rotateRoot", errs.Invalid, "keep_seconds must be between 0 and 2592000 (30 days)")
 	}
 	return a.Root.Rotate(r.Context(), time.Duration(q.Keep*float64(time.Second)))
 }
 
-func (a api) listMaster(*http.Request) (*admin.MasterKeys, error) {
+func (a api) listMaster(*http.Request) (*adminapi.MasterKeys, error) {
 	if a.Master == nil {
 		return nil, errs.E("keys.listMaster", errs.Precondition, "a gateway has no master keys: send the request to a storage node")
 	}
@@ -104,7 +105,7 @@ func (a api) listMaster(*http.Request) (*admin.MasterKeys, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := &admin.MasterKeys{InUse: status.Use.String(), OnDrives: status.OnDrives, File: status.File}
+	list := &adminapi.MasterKeys{InUse: status.Use.String(), OnDrives: status.OnDrives, File: status.File}
 	for _, id := range status.Keys {
 		list.Keys = append(list.Keys, id.String())
 	}
@@ -114,16 +115,16 @@ func (a api) listMaster(*http.Request) (*admin.MasterKeys, error) {
 	return list, nil
 }
 
-func (a api) exportMaster(*http.Request, *struct{}) (admin.MasterKeyFile, error) {
+func (a api) exportMaster(*http.Request, *struct{}) (adminapi.MasterKeyFile, error) {
 	ring, err := a.Master.Ring()
 	if err != nil {
-		return admin.MasterKeyFile{}, err
+		return adminapi.MasterKeyFile{}, err
 	}
 	a.c.Logger.Warn("an operator exported the master keys")
-	return admin.MasterKeyFile{Keys: string(ring.Encode())}, nil
+	return adminapi.MasterKeyFile{Keys: string(ring.Encode())}, nil
 }
 
-func (a api) importMaster(r *http.Request, q *admin.MasterKeyFile) (*admin.MasterKeys, error) {
+func (a api) importMaster(r *http.Request, q *adminapi.MasterKeyFile) (*adminapi.MasterKeys, error) {
 	if q.Keys == "" && !q.ToDrives {
 		return nil, errs.E("keys.importMaster", errs.Invalid, "secret_keys is empty: it must hold the text of a master key file")
 	}
@@ -141,7 +142,7 @@ func (a api) importMaster(r *http.Request, q *admin.MasterKeyFile) (*admin.Maste
 	return a.listMaster(r)
 }
 
-func (a api) rotateMaster(r *http.Request, _ *struct{}) (*admin.MasterKeys, error) {
+func (a api) rotateMaster(r *http.Request, _ *struct{}) (*adminapi.MasterKeys, error) {
 	id, err := a.Master.Rotate(r.Context())
 	if err != nil {
 		return nil, err
@@ -150,25 +151,25 @@ func (a api) rotateMaster(r *http.Request, _ *struct{}) (*admin.MasterKeys, erro
 	return a.listMaster(r)
 }
 
-func (a api) listNamed(*http.Request) (admin.NamedKeys, error) {
-	list := admin.NamedKeys{Keys: []admin.NamedKey{}}
+func (a api) listNamed(*http.Request) (adminapi.NamedKeys, error) {
+	list := adminapi.NamedKeys{Keys: []adminapi.NamedKey{}}
 	for _, k := range a.Named.List() {
-		list.Keys = append(list.Keys, admin.NamedKey{Name: k.Name, Created: k.Created, Rotated: feature.OptionalTime(k.Rotated), Keys: k.Keys})
+		list.Keys = append(list.Keys, adminapi.NamedKey{Name: k.Name, Created: k.Created, Rotated: feature.OptionalTime(k.Rotated), Keys: k.Keys})
 	}
 	return list, nil
 }
 
-func (a api) createNamed(r *http.Request, q *admin.NamedKeyRequest) (admin.NamedKeys, error) {
+func (a api) createNamed(r *http.Request, q *adminapi.NamedKeyRequest) (adminapi.NamedKeys, error) {
 	if err := a.Named.Create(r.Context(), q.Name); err != nil {
-		return admin.NamedKeys{}, err
+		return adminapi.NamedKeys{}, err
 	}
 	a.c.Logger.Info("created an encryption key", "name", q.Name)
 	return a.listNamed(r)
 }
 
-func (a api) rotateNamed(r *http.Request, q *admin.NamedKeyRequest) (admin.NamedKeys, error) {
+func (a api) rotateNamed(r *http.Request, q *adminapi.NamedKeyRequest) (adminapi.NamedKeys, error) {
 	if err := a.Named.Rotate(r.Context(), namedkeys.Name(q.Name)); err != nil {
-		return admin.NamedKeys{}, err
+		return adminapi.NamedKeys{}, err
 	}
 	a.c.Logger.Info("rotated an encryption key", "name", q.Name)
 	return a.listNamed(r)

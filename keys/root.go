@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/controlplane"
@@ -176,7 +176,7 @@ func (r *Root) deleteInitial(ctx context.Context) {
 
 // Rotate generates new root keys. The previous ones keep working for the grace period. The error is
 // of kind Precondition if the keys of this process come from its settings.
-func (r *Root) Rotate(ctx context.Context, grace time.Duration) (*admin.NewKeys, error) {
+func (r *Root) Rotate(ctx context.Context, grace time.Duration) (*adminapi.NewKeys, error) {
 	if r.FromSettings() {
 		return nil, errs.E("keys.Rotate", errs.Precondition, "the root keys are set in this server's configuration, which overrides stored keys: "+
 			"change OSTRAKA_ROOT_ACCESS_KEY and OSTRAKA_ROOT_SECRET_KEY, or root-access-key and root-secret-key in the --config file, and restart the server")
@@ -186,7 +186,7 @@ func (r *Root) Rotate(ctx context.Context, grace time.Duration) (*admin.NewKeys,
 
 // Replace makes keys the root keys of the cluster. The previous ones keep working for the grace
 // period.
-func (r *Root) Replace(ctx context.Context, keys rootkeys.Keys, grace time.Duration) (*admin.NewKeys, error) {
+func (r *Root) Replace(ctx context.Context, keys rootkeys.Keys, grace time.Duration) (*adminapi.NewKeys, error) {
 	const op = "keys.Replace"
 	now := time.Now()
 	if err := r.control.Refresh(ctx); err != nil {
@@ -226,7 +226,7 @@ func (r *Root) Replace(ctx context.Context, keys rootkeys.Keys, grace time.Durat
 	r.writeFiles()
 	r.control.SyncGateways(ctx)
 	r.log.Warn("the root keys were replaced", "access_key", keys.Access, "old_keys_valid_for", grace)
-	result := &admin.NewKeys{AccessKey: keys.Access, SecretKey: keys.Secret}
+	result := &adminapi.NewKeys{AccessKey: keys.Access, SecretKey: keys.Secret}
 	if len(pairs) > 1 {
 		result.FormerUntil = new(until.UTC().Truncate(time.Second))
 	}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/object"
 )
 
 // failingTargets returns the failing destinations that this node knows of, without contacting them or
 // reading a drive. Each node has the errors of its own transfers, and the leader also has the surveys.
-func (s *Service) failingTargets(ctx context.Context) (list []admin.FailingTarget) {
+func (s *Service) failingTargets(ctx context.Context) (list []adminapi.FailingTarget) {
 	for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
 		rules, surveys := b.Config.Replication(), s.sender.StatusesOf(b)
 		for _, destination := range rules.Destinations() {
@@ -31,7 +31,7 @@ func (s *Service) failingTargets(ctx context.Context) (list []admin.FailingTarge
 				problem = s.sender.LaneError(b, destination)
 			}
 			if problem != "" {
-				list = append(list, admin.FailingTarget{Kind: admin.TargetReplication, Bucket: b.Name, Name: destination, Error: problem,
+				list = append(list, adminapi.FailingTarget{Kind: adminapi.TargetReplication, Bucket: b.Name, Name: destination, Error: problem,
 					Tenant: s.isOfTenant(b)})
 			}
 		}

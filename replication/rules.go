@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -47,7 +48,7 @@ func (s *Service) changeRules(ctx context.Context, b object.Bucket, change func(
 	})
 }
 
-func (s *Service) add(r *http.Request, q *admin.ReplicationAddRequest) (*admin.ReplicationList, error) {
+func (s *Service) add(r *http.Request, q *adminapi.ReplicationAddRequest) (*adminapi.ReplicationList, error) {
 	ctx := r.Context()
 	b, err := s.bucket(ctx, q.Bucket)
 	if err != nil {
@@ -220,7 +221,7 @@ func replacedBy(r *bucket.Replication, rule *bucket.ReplicationRule) int {
 
 // setOptions sets the optional settings of a request. An omitted one keeps the value of the rule that
 // is being replaced.
-func setOptions(rule *bucket.ReplicationRule, stored *bucket.Replication, q *admin.ReplicationAddRequest) {
+func setOptions(rule *bucket.ReplicationRule, stored *bucket.Replication, q *adminapi.ReplicationAddRequest) {
 	var was bucket.ReplicationRule
 	if at := replacedBy(stored, rule); at >= 0 {
 		was = stored.Rules[at]
@@ -229,13 +230,13 @@ func setOptions(rule *bucket.ReplicationRule, stored *bucket.Replication, q *adm
 	rule.DropTags, rule.UnversionedDestination = *cmp.Or(q.DropTags, &was.DropTags), *cmp.Or(q.UnversionedDestination, &was.UnversionedDestination)
 }
 
-func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*admin.ReplicationList, error) {
+func (s *Service) remove(r *http.Request, q *adminapi.ReplicationRemoveRequest) (*adminapi.ReplicationList, error) {
 	ctx := r.Context()
 	b, err := s.bucket(ctx, q.Bucket)
 	if err != nil {
 		return nil, err
 	}
-	var statuses []admin.ReplicationStatus
+	var statuses []adminapi.ReplicationStatus
 	began := time.Now()
 	if !q.Force {
 		statuses = s.describe(ctx, b, removeTimeout).Destinations
@@ -251,7 +252,7 @@ func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*a
 		}
 		kept = rules.Destinations()
 		for _, x := range statuses {
-			unknown := x.Surveyed == nil || x.Surveyed.Before(began) || x.State == admin.ReplicationBackfilling
+			unknown := x.Surveyed == nil || x.Surveyed.Before(began) || x.State == adminapi.ReplicationBackfilling
 			if (x.Pending > x.MissingReplicas || unknown) && !slices.Contains(kept, x.Destination) {
 				return errs.E(op, errs.Precondition, "some changes might not have reached "+x.Destination+
 					": run `ostraka admin replication wait` first, or discard the pending changes with --force")
@@ -270,8 +271,8 @@ func (s *Service) remove(r *http.Request, q *admin.ReplicationRemoveRequest) (*a
 	return s.report(ctx, b.Name)
 }
 
-func (s *Service) resync(r *http.Request, q *admin.ReplicationResyncRequest) (*admin.ReplicationList, error) {
-	selection := &admin.ReplicationRequest{Bucket: q.Bucket, Destination: q.Destination}
+func (s *Service) resync(r *http.Request, q *adminapi.ReplicationResyncRequest) (*adminapi.ReplicationList, error) {
+	selection := &adminapi.ReplicationRequest{Bucket: q.Bucket, Destination: q.Destination}
 	return s.forDestinations(r.Context(), selection, func(b object.Bucket, destination string) (string, error) {
 		note := "all objects that match a rule will be sent to " + destination + " again"
 		skips := func(o bucket.ReplicationRule) bool {
@@ -297,7 +298,7 @@ func (s *Service) resync(r *http.Request, q *admin.ReplicationResyncRequest) (*a
 	})
 }
 
-func (s *Service) retry(r *http.Request, q *admin.ReplicationRequest) (*admin.ReplicationList, error) {
+func (s *Service) retry(r *http.Request, q *adminapi.ReplicationRequest) (*adminapi.ReplicationList, error) {
 	return s.forDestinations(r.Context(), q, func(b object.Bucket, destination string) (string, error) {
 		n, err := s.sender.RetryFailed(r.Context(), b, destination)
 		return fmt.Sprintf("retrying replication to %s; number of changes to retry: %d", destination, n), err
@@ -305,9 +306,9 @@ func (s *Service) retry(r *http.Request, q *admin.ReplicationRequest) (*admin.Re
 }
 
 // forDestinations calls f for each destination that q selects, and reports the notes that f returns.
-func (s *Service) forDestinations(ctx context.Context, q *admin.ReplicationRequest,
+func (s *Service) forDestinations(ctx context.Context, q *adminapi.ReplicationRequest,
 	f func(b object.Bucket, destination string) (note string, err error),
-) (*admin.ReplicationList, error) {
+) (*adminapi.ReplicationList, error) {
 	b, err := s.bucket(ctx, q.Bucket)
 	if err != nil {
 		return nil, err

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/replication/replicate"
 )
@@ -31,16 +31,16 @@ func TestAddRuleConvertsLegacyRulesAndReplacesItsOwn(t *testing.T) {
 func TestDestinationIsCurrentOnlyAfterACompleteSurvey(t *testing.T) {
 	now := time.Now()
 	for want, survey := range map[string]replicate.Status{
-		admin.ReplicationUnknown:     {},
-		admin.ReplicationBackfilling: {Surveyed: now, Backfilling: true},
-		admin.ReplicationPending:     {Surveyed: now, Pending: 1},
-		admin.ReplicationFailing:     {Surveyed: now, Pending: 1, Failed: 1},
-		admin.ReplicationCurrent:     {Surveyed: now, Watermark: now},
+		adminapi.ReplicationUnknown:     {},
+		adminapi.ReplicationBackfilling: {Surveyed: now, Backfilling: true},
+		adminapi.ReplicationPending:     {Surveyed: now, Pending: 1},
+		adminapi.ReplicationFailing:     {Surveyed: now, Pending: 1, Failed: 1},
+		adminapi.ReplicationCurrent:     {Surveyed: now, Watermark: now},
 	} {
 		if got := describeDestination("dr/copy", &survey, true, ""); got.State != want {
 			t.Errorf("%+v: the state is %s, want %s", survey, got.State, want)
 		}
-		if got := describeDestination("dr/copy", &survey, false, ""); got.State != admin.ReplicationDisabled || got.Watermark != nil {
+		if got := describeDestination("dr/copy", &survey, false, ""); got.State != adminapi.ReplicationDisabled || got.Watermark != nil {
 			t.Errorf("%+v: got %+v for disabled rules, want no watermark", survey, got)
 		}
 	}
@@ -48,7 +48,7 @@ func TestDestinationIsCurrentOnlyAfterACompleteSurvey(t *testing.T) {
 
 func TestStatusHidesKeysFromUsersWhoCannotListThem(t *testing.T) {
 	for mayList, want := range map[bool]int{false: 0, true: 1} {
-		status := admin.ReplicationStatus{Failed: 1, Failures: []admin.KeyProblem{{Key: "secret"}}}
+		status := adminapi.ReplicationStatus{Failed: 1, Failures: []adminapi.KeyProblem{{Key: "secret"}}}
 		if redact(&status, mayList); len(status.Failures) != want || status.Failed != 1 {
 			t.Errorf("with the permission to list %t: got %+v, want %d keys", mayList, status, want)
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -29,12 +30,12 @@ const (
 
 const stalledProblem = "some changes keep failing, and are being retried"
 
-func (s *Service) list(r *http.Request) (*admin.ReplicationList, error) {
+func (s *Service) list(r *http.Request) (*adminapi.ReplicationList, error) {
 	ctx := r.Context()
 	if query := r.URL.Query(); query.Has("bucket") || admin.BucketUserOf(ctx) != nil {
 		return s.report(ctx, query.Get("bucket"))
 	}
-	list := &admin.ReplicationList{Buckets: []admin.BucketReplication{}}
+	list := &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{}}
 	for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
 		list.Buckets = append(list.Buckets, s.describe(ctx, b, 0))
 		list.Notes = append(list.Notes, s.duplicateNotes(ctx, &b)...)
@@ -46,7 +47,7 @@ func (s *Service) list(r *http.Request) (*admin.ReplicationList, error) {
 }
 
 // report returns the current status of one bucket.
-func (s *Service) report(ctx context.Context, name string, notes ...string) (*admin.ReplicationList, error) {
+func (s *Service) report(ctx context.Context, name string, notes ...string) (*adminapi.ReplicationList, error) {
 	b, err := s.bucket(ctx, name)
 	if err != nil {
 		return nil, err
@@ -55,14 +56,14 @@ func (s *Service) report(ctx context.Context, name string, notes ...string) (*ad
 	if b.Config.StagedReplication() != nil {
 		notes = append(notes, stagedProblem(b.Name))
 	}
-	return &admin.ReplicationList{Buckets: []admin.BucketReplication{s.describe(ctx, b, surveyTimeout)}, Notes: notes}, nil
+	return &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{s.describe(ctx, b, surveyTimeout)}, Notes: notes}, nil
 }
 
 // describe returns the rules and the status of b. It surveys the backlog for at most the given time,
 // and otherwise uses the last surveys.
-func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Duration) admin.BucketReplication {
-	out := admin.BucketReplication{Bucket: b.Name, Versioned: b.Versioning == bucket.Enabled, Granted: []string{},
-		Rules: []admin.ReplicationRule{}, Destinations: []admin.ReplicationStatus{}}
+func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Duration) adminapi.BucketReplication {
+	out := adminapi.BucketReplication{Bucket: b.Name, Versioned: b.Versioning == bucket.Enabled, Granted: []string{},
+		Rules: []adminapi.ReplicationRule{}, Destinations: []adminapi.ReplicationStatus{}}
 	user := admin.BucketUserOf(ctx)
 	if user == nil || user.InOwnerAccount() {
 		out.Granted = s.grants.Of(&b)
@@ -102,7 +103,7 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 		}
 		status := describeDestination(destination, survey, rule != nil, problem)
 		if rule != nil && b.Config.Paused() != "" {
-			status.State, status.Watermark = admin.ReplicationPaused, nil
+			status.State, status.Watermark = adminapi.ReplicationPaused, nil
 		}
 		if user != nil {
 			redact(&status, user.Allow(ctx, "s3:ListBucketVersions", "") == nil)
@@ -113,12 +114,12 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 }
 
 // redact removes the remote's address from a status and, unless the caller may list them, the keys.
-func redact(status *admin.ReplicationStatus, mayList bool) {
+func redact(status *adminapi.ReplicationStatus, mayList bool) {
 	if status.Error = remote.WithoutAddress(status.Error); !mayList {
 		status.Failures, status.Stalled, status.Withheld, status.TagsDroppedKey = nil, nil, nil, ""
 		status.Lost = nil
 	}
-	for _, list := range [][]admin.KeyProblem{status.Failures, status.Stalled} {
+	for _, list := range [][]adminapi.KeyProblem{status.Failures, status.Stalled} {
 		for i := range list {
 			list[i].Problem = remote.WithoutAddress(list[i].Problem)
 		}
@@ -161,8 +162,8 @@ func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule 
 	return ""
 }
 
-func describeRule(r *bucket.ReplicationRule) admin.ReplicationRule {
-	out := admin.ReplicationRule{ID: r.ID, Priority: r.Priority, Disabled: r.Disabled, Destination: r.Destination(), Prefix: r.Prefix,
+func describeRule(r *bucket.ReplicationRule) adminapi.ReplicationRule {
+	out := adminapi.ReplicationRule{ID: r.ID, Priority: r.Priority, Disabled: r.Disabled, Destination: r.Destination(), Prefix: r.Prefix,
 		Tags: map[string]string{}, StorageClass: r.Class, DeleteMarkers: r.DeleteMarkers, Deletes: r.Deletes,
 		ReplicaModifications: r.ReplicaModifications, Existing: r.Existing, Bandwidth: r.Bandwidth,
 		Replicas: cmp.Or(r.Replicas, bucket.VerifyReplicas), DropTags: r.DropTags, UnversionedDestination: r.UnversionedDestination}
@@ -172,8 +173,8 @@ func describeRule(r *bucket.ReplicationRule) admin.ReplicationRule {
 	return out
 }
 
-func describeDestination(destination string, survey *replicate.Status, enabled bool, problem string) admin.ReplicationStatus {
-	out := admin.ReplicationStatus{Destination: destination, State: admin.ReplicationCurrent, Error: problem,
+func describeDestination(destination string, survey *replicate.Status, enabled bool, problem string) adminapi.ReplicationStatus {
+	out := adminapi.ReplicationStatus{Destination: destination, State: adminapi.ReplicationCurrent, Error: problem,
 		Pending: survey.Pending, PendingBytes: survey.Bytes, Failed: survey.Failed, Oldest: feature.OptionalTime(survey.Oldest),
 		Watermark: feature.OptionalTime(survey.Watermark), Surveyed: feature.OptionalTime(survey.Surveyed),
 		MissingReplicas: survey.Missing, Rechecks: survey.Rechecks, TagsDropped: survey.State.TagsDropped != "", TagsDroppedKey: survey.State.TagsDropped}
@@ -181,7 +182,7 @@ func describeDestination(destination string, survey *replicate.Status, enabled b
 	out.LostVersions = survey.Lost
 	out.WithheldDeletions = survey.Withheld
 	for _, key := range survey.WithheldKeys {
-		out.Withheld = append(out.Withheld, admin.KeyProblem{Key: key, Problem: "its data was lost here, so its deletion was not sent"})
+		out.Withheld = append(out.Withheld, adminapi.KeyProblem{Key: key, Problem: "its data was lost here, so its deletion was not sent"})
 	}
 	out.Failures = describeFailures(survey.Failures)
 	out.Stalled = describeFailures(survey.Stalled)
@@ -191,24 +192,24 @@ func describeDestination(destination string, survey *replicate.Status, enabled b
 	}
 	switch {
 	case !enabled: // Changes are not marked, so an empty backlog proves nothing.
-		out.State, out.Watermark = admin.ReplicationDisabled, nil
+		out.State, out.Watermark = adminapi.ReplicationDisabled, nil
 	case survey.State.Replaced || survey.State.Deleted:
-		out.State, out.Watermark = admin.ReplicationUnknown, nil
+		out.State, out.Watermark = adminapi.ReplicationUnknown, nil
 	case out.Error != "" || survey.Failed > 0:
-		out.State = admin.ReplicationFailing
+		out.State = adminapi.ReplicationFailing
 	case survey.Surveyed.IsZero():
-		out.State = admin.ReplicationUnknown
+		out.State = adminapi.ReplicationUnknown
 	case survey.Backfilling:
-		out.State = admin.ReplicationBackfilling
+		out.State = adminapi.ReplicationBackfilling
 	case survey.Pending > 0:
-		out.State = admin.ReplicationPending
+		out.State = adminapi.ReplicationPending
 	}
 	return out
 }
 
-func describeFailures(failures []replicate.Failure) (list []admin.KeyProblem) {
+func describeFailures(failures []replicate.Failure) (list []adminapi.KeyProblem) {
 	for _, f := range failures {
-		list = append(list, admin.KeyProblem{Key: f.Key, VersionID: f.VersionID, Problem: f.Reason})
+		list = append(list, adminapi.KeyProblem{Key: f.Key, VersionID: f.VersionID, Problem: f.Reason})
 	}
 	return list
 }
@@ -216,7 +217,7 @@ func describeFailures(failures []replicate.Failure) (list []admin.KeyProblem) {
 // wait waits for a limited time, so that it works through proxies and does not delay a shutdown. Its
 // token holds the time of the first request, which later requests compare with the watermark. Another
 // process has another clock, so it starts over.
-func (s *Service) wait(r *http.Request, q *admin.ReplicationWaitRequest) (*admin.ReplicationWait, error) {
+func (s *Service) wait(r *http.Request, q *adminapi.ReplicationWaitRequest) (*adminapi.ReplicationWait, error) {
 	ctx, since := r.Context(), time.Now()
 	if text, ok := strings.CutPrefix(q.Token, s.process+"-"); ok {
 		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
@@ -233,8 +234,8 @@ func (s *Service) wait(r *http.Request, q *admin.ReplicationWaitRequest) (*admin
 	if b, err = s.bucket(ctx, q.Bucket); err != nil {
 		return nil, err
 	}
-	out := &admin.ReplicationWait{Token: fmt.Sprintf("%s-%d", s.process, since.UnixNano()), Status: s.describe(ctx, b, surveyTimeout)}
-	behind := func(x admin.ReplicationStatus) bool { return x.Watermark == nil || !x.Watermark.After(since) }
+	out := &adminapi.ReplicationWait{Token: fmt.Sprintf("%s-%d", s.process, since.UnixNano()), Status: s.describe(ctx, b, surveyTimeout)}
+	behind := func(x adminapi.ReplicationStatus) bool { return x.Watermark == nil || !x.Watermark.After(since) }
 	if out.Done = waitErr == nil; !out.Done && len(out.Status.Destinations) > 0 && !slices.ContainsFunc(out.Status.Destinations, behind) {
 		// The watermarks cover the changes. Missing replicas that arrived later do not matter.
 		for i := range surveys {

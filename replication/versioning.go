@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -34,7 +35,7 @@ const (
 	idlePollEvery = 100 * time.Millisecond // between the surveys of a mirror that is being written
 )
 
-func (s *Service) enableVersioning(r *http.Request, q *admin.ReplicationVersioningRequest) (*admin.ReplicationList, error) {
+func (s *Service) enableVersioning(r *http.Request, q *adminapi.ReplicationVersioningRequest) (*adminapi.ReplicationList, error) {
 	ctx := r.Context()
 	if !admin.OperatorMay(ctx, "admin:GrantRemote") { // The new rules may send more than the old ones.
 		return nil, errs.E(op, errs.Denied, "to replace a mirror's rules, you need the permissions admin:SetReplication and admin:GrantRemote")
@@ -226,11 +227,11 @@ func (s *Service) stagedBuckets() (list []object.Bucket) {
 }
 
 // stagedTargets returns the destinations that receive nothing because their rules are staged.
-func (s *Service) stagedTargets() (list []admin.FailingTarget) {
+func (s *Service) stagedTargets() (list []adminapi.FailingTarget) {
 	for _, b := range s.stagedBuckets() {
 		for _, destination := range b.Config.StagedReplication().Destinations() {
-			list = append(list, admin.FailingTarget{
-				Kind:   admin.TargetReplication,
+			list = append(list, adminapi.FailingTarget{
+				Kind:   adminapi.TargetReplication,
 				Bucket: b.Name,
 				Name:   destination,
 				Error:  stagedProblem(b.Name),

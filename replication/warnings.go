@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/policy"
@@ -31,7 +32,7 @@ type review struct {
 }
 
 // addWarnings sets the warnings of the bucket's rules, which list describes in the same order.
-func (s *Service) addWarnings(ctx context.Context, b *bucket.Bucket, list []admin.ReplicationRule) {
+func (s *Service) addWarnings(ctx context.Context, b *bucket.Bucket, list []adminapi.ReplicationRule) {
 	rules := b.Config.Replication().Rules
 	var r *review
 	for i := range rules {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/bucket"
@@ -80,12 +80,12 @@ func TestBackupIsRestoredIntoANewStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := to.control.State().Applied
-	plan, err := restore(t.Context(), &admin.RestoreRequest{Backup: file, DryRun: true})
+	plan, err := restore(t.Context(), &adminapi.RestoreRequest{Backup: file, DryRun: true})
 	if err != nil || to.control.State().Applied != before {
 		t.Fatalf("a dry run returned %v and made %d changes, want none", err, to.control.State().Applied-before)
 	}
 	for i := range 2 {
-		r, err := restore(t.Context(), &admin.RestoreRequest{Backup: file})
+		r, err := restore(t.Context(), &adminapi.RestoreRequest{Backup: file})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -131,7 +131,7 @@ func TestRestoreKeepsExistingItemsWithoutOverwrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, overwrite := range []bool{false, true} {
-		if _, err := restore(t.Context(), &admin.RestoreRequest{Backup: file, Overwrite: overwrite}); err != nil {
+		if _, err := restore(t.Context(), &adminapi.RestoreRequest{Backup: file, Overwrite: overwrite}); err != nil {
 			t.Fatal(err)
 		}
 		c := change("logs").Config
@@ -150,7 +150,7 @@ func TestABadBackupChangesNothing(t *testing.T) {
 	restore := s.backups().Restore
 	before := s.control.State().Applied
 	for what, text := range map[string]string{"empty": "", "truncated": file[:len(file)/2], "a file of master keys": "ostraka-master-keys 1\n"} {
-		if _, err := restore(t.Context(), &admin.RestoreRequest{Backup: text}); !errs.Is(err, errs.Invalid) {
+		if _, err := restore(t.Context(), &adminapi.RestoreRequest{Backup: text}); !errs.Is(err, errs.Invalid) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -319,7 +319,7 @@ func TestRestoreKeepsObjectLockEnabledAfterTheBackup(t *testing.T) {
 		err = s.control.SetBucketConfig(t.Context(), b.ID, bucket.LockDocument, bucket.Retention{}.Encode())
 	}
 	if err == nil {
-		_, err = x.Restore(t.Context(), &admin.RestoreRequest{Backup: file, Overwrite: true})
+		_, err = x.Restore(t.Context(), &adminapi.RestoreRequest{Backup: file, Overwrite: true})
 	}
 	if is, _ := s.control.State().Bucket("logs"); err != nil || !is.ObjectLock || is.Versioning != bucket.Enabled {
 		t.Errorf("%v: %+v", err, is)
@@ -333,7 +333,7 @@ func TestNotificationTargetsAreRestoredIntoAnotherStore(t *testing.T) {
 	}
 	file, err := from.backups().BackUp(t.Context())
 	if err == nil {
-		_, err = to.backups().Restore(t.Context(), &admin.RestoreRequest{Backup: file})
+		_, err = to.backups().Restore(t.Context(), &adminapi.RestoreRequest{Backup: file})
 	}
 	if err != nil {
 		t.Fatal(err)

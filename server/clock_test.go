@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/feature/clock"
 	"github.com/ostraka/ostraka/internal/config"
@@ -42,7 +43,7 @@ func (s replicationSite) startLockTimeAhead(lead time.Duration) {
 
 func (s replicationSite) clockFindings() (codes []string) {
 	var d admin.Diagnosis
-	mustSucceed(s.t, json.Unmarshal([]byte(s.want(200, "root", "GET", admin.BasePath+"doctor", "")), &d))
+	mustSucceed(s.t, json.Unmarshal([]byte(s.want(200, "root", "GET", adminapi.BasePath+"doctor", "")), &d))
 	for _, x := range d.Findings {
 		if x.Code == doctor.ClockWrong || x.Code == doctor.LockTimeAhead {
 			codes = append(codes, x.Code)
@@ -58,13 +59,13 @@ func TestLockTimeIsSetBackOnlyAsConfirmed(t *testing.T) {
 	if got := s.clockFindings(); !slices.Equal(got, []string{doctor.LockTimeAhead}) {
 		t.Errorf("got the findings %v, want %s", got, doctor.LockTimeAhead)
 	}
-	var status admin.Clock
-	mustSucceed(t, json.Unmarshal([]byte(s.want(200, "root", "GET", admin.BasePath+"clock", "")), &status))
+	var status adminapi.Clock
+	mustSucceed(t, json.Unmarshal([]byte(s.want(200, "root", "GET", adminapi.BasePath+"clock", "")), &status))
 
-	s.admin(400, "root", "clock/set-back", admin.SetBackRequest{})
-	s.admin(412, "root", "clock/set-back", admin.SetBackRequest{Seconds: status.LockTimeAhead - 3600})
-	s.admin(200, "root", "clock/set-back", admin.SetBackRequest{Seconds: status.LockTimeAhead})
-	s.admin(412, "root", "clock/set-back", admin.SetBackRequest{Seconds: status.LockTimeAhead})
+	s.admin(400, "root", "clock/set-back", adminapi.SetBackRequest{})
+	s.admin(412, "root", "clock/set-back", adminapi.SetBackRequest{Seconds: status.LockTimeAhead - 3600})
+	s.admin(200, "root", "clock/set-back", adminapi.SetBackRequest{Seconds: status.LockTimeAhead})
+	s.admin(412, "root", "clock/set-back", adminapi.SetBackRequest{Seconds: status.LockTimeAhead})
 	if got := s.clockFindings(); len(got) > 0 || time.Until(s.locks.Now()) > time.Second {
 		t.Errorf("afterward, the findings are %v and the lock time is %v", got, s.locks.Now())
 	}
@@ -77,7 +78,7 @@ func TestServerWithAClockBeforeTheEarliestTime(t *testing.T) {
 		t.Errorf("got %s, want the cause", body)
 	}
 	s.want(200, "root", "GET", "/data", "")
-	s.admin(412, "root", "clock/set-back", admin.SetBackRequest{Seconds: 1 << 30})
+	s.admin(412, "root", "clock/set-back", adminapi.SetBackRequest{Seconds: 1 << 30})
 	if got := s.clockFindings(); !slices.Equal(got, []string{doctor.ClockWrong}) {
 		t.Errorf("got the findings %v, want only %s", got, doctor.ClockWrong)
 	}
@@ -88,14 +89,14 @@ func TestAdmissionCoversOneBucketForALimitedTime(t *testing.T) {
 	s := openWithEarliest(t, time.Time{})
 	now := time.Now()
 	upTo := now.AddDate(1, 0, 0)
-	s.admin(404, "root", path, admin.AdmitReplicasRequest{Bucket: "missing", UpTo: upTo, Seconds: 3600})
-	for _, bad := range []admin.AdmitReplicasRequest{
+	s.admin(404, "root", path, adminapi.AdmitReplicasRequest{Bucket: "missing", UpTo: upTo, Seconds: 3600})
+	for _, bad := range []adminapi.AdmitReplicasRequest{
 		{UpTo: upTo, Seconds: -1}, {UpTo: upTo, Seconds: 8 * 86400}, {Seconds: 1}, {UpTo: now.AddDate(500, 0, 0), Seconds: 1},
 	} {
 		bad.Bucket = "data"
 		s.admin(400, "root", path, bad)
 	}
-	s.admin(200, "root", path, admin.AdmitReplicasRequest{Bucket: "data", UpTo: upTo, Seconds: 3600})
+	s.admin(200, "root", path, adminapi.AdmitReplicasRequest{Bucket: "data", UpTo: upTo, Seconds: 3600})
 
 	b, _ := s.control.Bucket("data")
 	admits := clock.AdmitsReplicas(s.control.State)
@@ -111,7 +112,7 @@ func TestAdmissionCoversOneBucketForALimitedTime(t *testing.T) {
 			t.Errorf("%s: replicas are admitted up to %v", name, got)
 		}
 	}
-	s.admin(200, "root", path, admin.AdmitReplicasRequest{Bucket: "data"})
+	s.admin(200, "root", path, adminapi.AdmitReplicasRequest{Bucket: "data"})
 	if got := admits(b.ID, now); !got.IsZero() {
 		t.Errorf("after the admission was ended, replicas are admitted up to %v", got)
 	}

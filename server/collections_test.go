@@ -16,7 +16,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -139,7 +139,7 @@ func TestRotationAndRestoreCoverEveryCollection(t *testing.T) {
 	}))
 	defer source.Close()
 	mustSucceed(t, remote.New(s.env, s.keys.MasterKeys).Set(ctx,
-		&admin.RemoteRequest{Name: "old", URL: source.URL, AccessKey: "key", SecretKey: "secret"}, importer.Guard(s.env)))
+		&adminapi.RemoteRequest{Name: "old", URL: source.URL, AccessKey: "key", SecretKey: "secret"}, importer.Guard(s.env)))
 	_, err := s.iam.KeepPassword(ctx, operator.ID, "AIDAANN", "open sesame")
 	mustSucceed(t, err)
 	_, err = s.keys.Root.Rotate(ctx, 0)
@@ -184,7 +184,7 @@ func TestRotationAndRestoreCoverEveryCollection(t *testing.T) {
 	}
 
 	to := opened(t, nil, t.TempDir())
-	if r := restoreInto(t, to, admin.RestoreRequest{Backup: backUp(t, s)}); len(r.Skipped) > 0 {
+	if r := restoreInto(t, to, adminapi.RestoreRequest{Backup: backUp(t, s)}); len(r.Skipped) > 0 {
 		t.Errorf("the restore skipped %+v", r.Skipped)
 	}
 	after := count(to)

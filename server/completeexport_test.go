@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/declare"
 )
 
 func (s replicationSite) exportComplete() string {
 	s.t.Helper()
-	var state admin.StateFile
-	mustSucceed(s.t, json.Unmarshal([]byte(s.want(200, "root", "GET", admin.BasePath+"state?complete=true", "")), &state))
+	var state adminapi.StateFile
+	mustSucceed(s.t, json.Unmarshal([]byte(s.want(200, "root", "GET", adminapi.BasePath+"state?complete=true", "")), &state))
 	return state.File
 }
 
@@ -49,7 +49,7 @@ func (s replicationSite) applyAndPrune(file string) *declare.Report {
 func (s replicationSite) addRemote(name string, store replicationSite) string {
 	server := httptest.NewServer(store.handler)
 	s.t.Cleanup(server.Close)
-	s.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: name, URL: server.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
+	s.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: name, URL: server.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
 	return server.URL
 }
 
@@ -64,12 +64,12 @@ func TestCompleteExportRemovesRemotesGrantsAndLimits(t *testing.T) {
 	own := replicationRule("own", "dr/shared")
 	applyState(t, s.stack, "accounts: {tenant: {account-limits: {buckets: 5}}}\n"+
 		"buckets: {data: {versioning: enabled, replication: {Rules: ["+own+"]}}}", declare.Options{})
-	s.admin(200, "root", "remotes/grant", admin.RemoteGrantRequest{Remote: "dr", Account: "tenant", Buckets: []string{"team-*"}})
+	s.admin(200, "root", "remotes/grant", adminapi.RemoteGrantRequest{Remote: "dr", Account: "tenant", Buckets: []string{"team-*"}})
 	saved := s.exportComplete()
 
 	s.addRemote("added", other)
-	s.admin(200, "root", "remotes/grant", admin.RemoteGrantRequest{Remote: "dr"})
-	s.admin(200, "root", "remotes/grant", admin.RemoteGrantRequest{Remote: "dr", Account: "tenant"})
+	s.admin(200, "root", "remotes/grant", adminapi.RemoteGrantRequest{Remote: "dr"})
+	s.admin(200, "root", "remotes/grant", adminapi.RemoteGrantRequest{Remote: "dr", Account: "tenant"})
 	added := replicationRule("added", "added/shared")
 	applyState(t, s.stack, `
 rate-limit: {requests: 100000}
@@ -82,7 +82,7 @@ buckets:
   full: {versioning: enabled, replication: {Rules: [`+added+`]}}
 `, declare.Options{})
 	s.want(200, "root", "PUT", "/full/key", "data")
-	s.admin(200, "root", "imports/start", admin.ImportRequest{Remote: "added", Buckets: []string{"shared"}, SkipIdentities: new(true)})
+	s.admin(200, "root", "imports/start", adminapi.ImportRequest{Remote: "added", Buckets: []string{"shared"}, SkipIdentities: new(true)})
 
 	if report := s.applyAndPrune(saved); report.Failed > 0 {
 		t.Fatalf("some changes failed: %v", report.Changes)
@@ -112,5 +112,5 @@ func TestCompleteExportNeverReplicatesToAChangedRemote(t *testing.T) {
 	if file := s.exportComplete(); !strings.Contains(file, "replication: none") || !strings.Contains(file, "remotes: {}") {
 		t.Errorf("the rule or the remote exists:\n%s", file)
 	}
-	s.want(400, "root", "GET", admin.BasePath+"state?complete=yes", "")
+	s.want(400, "root", "GET", adminapi.BasePath+"state?complete=yes", "")
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/shardtest"
@@ -56,9 +56,9 @@ func TestReplaceAcceptsTheConfiguredPathOfAConvertedDrive(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var a *admin.ReplaceAnswer
+	var a *adminapi.ReplaceAnswer
 	for a == nil && retry.Sleep(ctx, 20*time.Millisecond) { // The failed drive may have been the leader's.
-		a, err = s.stack.admin.Replace(ctx, &admin.ReplaceRequest{Path: dirs[1], Force: true})
+		a, err = s.stack.admin.Replace(ctx, &adminapi.ReplaceRequest{Path: dirs[1], Force: true})
 	}
 	mustSucceed(t, err)
 	if a.Old != 2 || a.Replacement.Problem != "" || a.Replacement.Path != disk.ConvertedPath(dirs[1]) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
@@ -102,7 +102,7 @@ func (h conversionHost) ReadBackSettings(ctx context.Context) error {
 			return nil
 		}
 		if time.Now().After(deadline) || !retry.Sleep(ctx, conversionPoll) {
-			return errs.E("server", errs.Precondition, "the converted users and settings cannot be read back: "+admin.Explain(err))
+			return errs.E("server", errs.Precondition, "the converted users and settings cannot be read back: "+adminapi.Explain(err))
 		}
 	}
 }

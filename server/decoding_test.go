@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/internal/config"
@@ -121,12 +121,12 @@ func decodingEndpoints(secret string) []endpoint {
 		{"s3", "PUT /minio/admin/v3/add-canned-policy?name=p", 128 * kib, nil, []shape{{numbers, 3000}}}, // just above the limit
 		{"parser", "PUT /minio/admin/v3/add-canned-policy?name=p", 128 * kib, nil, []shape{{numbers, 2990}}},
 		{"s3", "PUT /minio/admin/v3/update-group-members", 128 * kib, nil, []shape{{`{"members":[|"",|0]}`, 6000}}},
-		{"s3", "POST " + admin.BasePath + "iceberg/enable", 64 * kib, nil, []shape{{`{"x":[|{"":0},|0]}`, 2000}, {`{"bucket":"|` + "\xff" + `|"}`, 0}}},
-		{"s3", "POST " + admin.BasePath + "compare", mib, nil, []shape{{`{"extra_keys":[|"",|""]}`, 34_000}}},
-		{"s3", "POST " + admin.BasePath + "lifecycle/try", 2 * mib, inField(`{"bucket":"lake","rules":`), []shape{{`{"Rules":[|{},|{}]}`, 11_900},
+		{"s3", "POST " + adminapi.BasePath + "iceberg/enable", 64 * kib, nil, []shape{{`{"x":[|{"":0},|0]}`, 2000}, {`{"bucket":"|` + "\xff" + `|"}`, 0}}},
+		{"s3", "POST " + adminapi.BasePath + "compare", mib, nil, []shape{{`{"extra_keys":[|"",|""]}`, 34_000}}},
+		{"s3", "POST " + adminapi.BasePath + "lifecycle/try", 2 * mib, inField(`{"bucket":"lake","rules":`), []shape{{`{"Rules":[|{},|{}]}`, 11_900},
 			{`{"Rules":[|0,|0]}`, 23_900}, {"<a>|<a/>|</a>", 47_000}}},
-		{admin.SecretsRegion, "POST " + admin.BasePath + "state/apply", 16 * mib, nil, []shape{{`{"file":"x","remove":[|"",|""]}`, 520_000}}},
-		{admin.SecretsRegion, "POST " + admin.BasePath + "state/apply", 16 * mib, inField(`{"dry_run":true,"file":`), []shape{
+		{adminapi.SecretsRegion, "POST " + adminapi.BasePath + "state/apply", 16 * mib, nil, []shape{{`{"file":"x","remove":[|"",|""]}`, 520_000}}},
+		{adminapi.SecretsRegion, "POST " + adminapi.BasePath + "state/apply", 16 * mib, inField(`{"dry_run":true,"file":`), []shape{
 			{"x: {|a,|a}", 149_000}, {"policies:\n p:\n  document:\n   Statement:\n|   - a\n|", 299_000},
 			{"x: &a [" + strings.Repeat("a,", 1000) + "a]\npolicies: {p: {document: {Statement: [|*a,|a]}}}", 100_000},
 			{"x: &a " + strings.Repeat("a", 64*kib) + "\npolicies: {p: {document: {Statement: [|*a,|a]}}}", 10_000}}},
@@ -162,7 +162,7 @@ func TestDecodingIsBounded(t *testing.T) {
 			r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
 		case "iam":
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		case admin.SecretsRegion:
+		case adminapi.SecretsRegion:
 			service, region = "s3", service
 		}
 		if strings.HasPrefix(target, api.PublicAccessPath) {
@@ -184,7 +184,7 @@ func TestDecodingIsBounded(t *testing.T) {
 		return int(after.TotalAlloc - before.TotalAlloc), w
 	}
 	for _, setup := range [][2]string{
-		{"PUT /lake", ""}, {"POST " + admin.BasePath + "iceberg/enable", `{"bucket":"lake"}`},
+		{"PUT /lake", ""}, {"POST " + adminapi.BasePath + "iceberg/enable", `{"bucket":"lake"}`},
 		{"POST /_iceberg/v1/lake/namespaces", `{"namespace":["n"]}`}, {"POST /_iceberg/v1/lake/namespaces/n/tables", `{"name":"t","schema":{"fields":[]}}`},
 	} {
 		if _, w := send("s3", setup[0], setup[1]); w.Code != http.StatusOK {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/feature/alerts"
 	"github.com/ostraka/ostraka/internal/config"
@@ -177,7 +177,7 @@ func (a *startAttempt) waitAfter(ctx context.Context, cause error, rejectRequest
 	}
 
 	rejectRequests()
-	a.log.Error("the server cannot start without a usable drive; waiting for one, because alerts are configured", "err", admin.Explain(cause))
+	a.log.Error("the server cannot start without a usable drive; waiting for one, because alerts are configured", "err", adminapi.Explain(cause))
 	delay := a.recordFailure(found, cause)
 	for {
 		a.announce(doctor.BlockedStart(troubleOf(found, cause), a.cfg.Drives))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/config"
@@ -193,7 +194,7 @@ func failingScrubs(scrubs []health.ScrubStatus) (list []doctor.Work) {
 		if scrub.LastErr != "" && scrub.State != health.JobPaused {
 			list = append(list, doctor.Work{
 				Kind:      doctor.ScrubWork,
-				Name:      admin.Numbered([]uint16{scrub.Drive}),
+				Name:      adminapi.Numbered([]uint16{scrub.Drive}),
 				Counters:  [4]int64{scrub.Shards, scrub.Bytes},
 				LastError: scrub.LastErr,
 			})
@@ -230,7 +231,7 @@ func sampleJobs(in jobSources) (list []doctor.Work) {
 			continue
 		case j.Kind == health.KindRebuild:
 			w.Kind = doctor.RebuildWork
-			w.Name = "new " + admin.Numbered([]uint16{j.Drive})
+			w.Name = "new " + adminapi.Numbered([]uint16{j.Drive})
 			w.Counters[3] = in.written
 		case j.Kind == health.KindMove && in.leads:
 			w.Kind = doctor.PlanWork

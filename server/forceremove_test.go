@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/ops"
@@ -61,7 +61,7 @@ func TestPlanAfterAForcedRemovalDoesNotWaitForRebuilds(t *testing.T) {
 	if a, err := p.GiveUp(ctx, dead); err != nil || !strings.Contains(a.Problem, "drive 8 has joined") {
 		t.Fatalf("before drive 8 has joined: got %+v, %v; want advice to wait", a, err)
 	}
-	drain := admin.PlanRequest{DrainDrives: []uint16{8}}
+	drain := adminapi.PlanRequest{DrainDrives: []uint16{8}}
 	if _, err := p.Plan(ctx, drain); !errs.Is(err, errs.Precondition) {
 		t.Errorf("draining a drive before it has joined: got %v, want a failed precondition", err)
 	}

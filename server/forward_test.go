@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 )
 
@@ -19,9 +20,9 @@ func TestGatewayHandlesEveryAdminRoute(t *testing.T) {
 	node, cfg := oneNode(t)
 	gateway := gatewayOf(t, cfg)
 	send := func(to *stack, x admin.Route) (int, string) {
-		target, body := admin.BasePath+x.Path+"?no-such-parameter=1", ""
+		target, body := adminapi.BasePath+x.Path+"?no-such-parameter=1", ""
 		if x.Method == http.MethodPost {
-			target, body = admin.BasePath+x.Path, `{"no_such_field": 1}`
+			target, body = adminapi.BasePath+x.Path, `{"no_such_field": 1}`
 		}
 		r := httptest.NewRequest(x.Method, "http://localhost"+target, strings.NewReader(body))
 		r.RequestURI = target

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -60,7 +61,7 @@ func (g settingsGuard) refresh(r *http.Request, id *auth.Identity) error {
 // isEssential reports whether a request may be needed to diagnose or repair a cluster that has no quorum.
 // The operator's root user can use the whole admin API, for example to accept a loss.
 func (g settingsGuard) isEssential(path string, id *auth.Identity) bool {
-	route, isAdmin := strings.CutPrefix(path, admin.BasePath)
+	route, isAdmin := strings.CutPrefix(path, adminapi.BasePath)
 	return isAdmin && !strings.HasPrefix(path, archive.Path) && (id.Root && id.AccountID == g.operator || slices.Contains(essentialRoutes, route))
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
@@ -41,7 +41,7 @@ func verifySigned(t *testing.T, g settingsGuard, keys identityKeys, key, path st
 }
 
 func TestOtherAPIsRejectAKeyThatAnotherNodeHasRevoked(t *testing.T) {
-	for _, path := range []string{"/", admin.BasePath + "usage", admin.BasePath + "status"} {
+	for _, path := range []string{"/", adminapi.BasePath + "usage", adminapi.BasePath + "status"} {
 		keys := identityKeys{"USER": {AccountID: "operator"}}
 		g := settingsGuard{provingSource{prove: func() error { clear(keys); return nil }}, "operator"}
 		if err := verifySigned(t, g, keys, "USER", path); auth.ReasonOf(err) != auth.ReasonInvalidAccessKeyID {
@@ -57,8 +57,8 @@ func TestOnlyEssentialRequestsWorkWithoutAQuorum(t *testing.T) {
 		key, path string
 		works     bool
 	}{
-		{"USER", admin.BasePath + "status", true}, {"USER", admin.BasePath + "recover", true}, {"ROOT", admin.BasePath + "drives/give-up", true},
-		{"USER", admin.BasePath + "state", false}, {"TENANT", admin.BasePath + "usage/mine", false}, {"ROOT", archive.Path, false}, {"ROOT", "/", false},
+		{"USER", adminapi.BasePath + "status", true}, {"USER", adminapi.BasePath + "recover", true}, {"ROOT", adminapi.BasePath + "drives/give-up", true},
+		{"USER", adminapi.BasePath + "state", false}, {"TENANT", adminapi.BasePath + "usage/mine", false}, {"ROOT", archive.Path, false}, {"ROOT", "/", false},
 	} {
 		if err := verifySigned(t, g, keys, c.key, c.path); c.works && err != nil || !c.works && auth.ReasonOf(err) != auth.ReasonUnavailable {
 			t.Errorf("%s on %s: error %v, want it to work: %v", c.key, c.path, err, c.works)

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/iceberg"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/s3api"
@@ -141,7 +141,7 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasPrefix(r.URL.Path, "/-/") || !f.s3:
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		a := admin.Readiness{Status: "not ready"}
+		a := adminapi.Readiness{Status: "not ready"}
 		if f.metricsAuth == nil || f.metricsAuth.allow(r) {
 			a.Reason = *f.reason.Load()
 		}

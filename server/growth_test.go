@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/feature/growth"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -14,12 +14,12 @@ func TestLeaderRecordsUsageHistory(t *testing.T) {
 	t.Parallel()
 	s, _ := oneNode(t)
 	now := time.Now()
-	for _, at := range []time.Time{now, now.Add(time.Minute), now.Add(admin.GrowthStep)} {
+	for _, at := range []time.Time{now, now.Add(time.Minute), now.Add(adminapi.GrowthStep)} {
 		if err := growth.Sample(t.Context(), s.env, at); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if g := growth.Load(s.control); len(g.At) != 2 || g.At[0] != now.Unix() || g.At[1] != now.Add(admin.GrowthStep).Unix() {
+	if g := growth.Load(s.control); len(g.At) != 2 || g.At[0] != now.Unix() || g.At[1] != now.Add(adminapi.GrowthStep).Unix() {
 		t.Errorf("the recorded growth is %+v, want two samples one step apart", g)
 	}
 }
@@ -32,7 +32,7 @@ func TestMaintenanceWindowReachesPeriodicWrites(t *testing.T) {
 	if err := store.SetSettings(t.Context(), health.Settings{Window: closed}); err != nil || store.Settings().Window != closed {
 		t.Fatalf("the stored window is %q (error: %v), want %q", store.Settings().Window, err, closed)
 	}
-	for _, at := range []time.Time{now, now.Add(admin.GrowthStep)} {
+	for _, at := range []time.Time{now, now.Add(adminapi.GrowthStep)} {
 		if err := growth.Sample(t.Context(), s.env, at); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/bucket"
@@ -136,7 +137,7 @@ func newDriveSampler(s *stack) *admin.Sampler {
 
 // openMetrics sets s.metrics. Some sources are closures because s.admin is set later.
 func openMetrics(s *stack, samples *admin.Sampler, backlog repairBacklog) {
-	var usage func(context.Context) *admin.Usage
+	var usage func(context.Context) *adminapi.Usage
 	if s.process.metricsRestricted { // Bucket names must not be public.
 		usage = usageReporter{s.engine.Objects}.cached
 	}
@@ -154,7 +155,7 @@ func openMetrics(s *stack, samples *admin.Sampler, backlog repairBacklog) {
 		HasLeader:       s.control.HasLeader,
 		CertificateLeft: s.process.certificateLeft(),
 		Findings:        func(ctx context.Context) []admin.Finding { return s.admin.Findings(ctx) },
-		Redundancy:      func(ctx context.Context) admin.Redundancy { return s.admin.Redundancy(ctx) },
+		Redundancy:      func(ctx context.Context) adminapi.Redundancy { return s.admin.Redundancy(ctx) },
 	})
 	s.metrics.Gauge("ostraka_requests_in_flight", "S3 requests in flight.", s.inFlight.Load)
 	addSettingsMetrics(s.metrics, s.control.Cluster())
@@ -175,7 +176,7 @@ func prepareAdmin(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, sa
 
 	return &admin.Config{
 		History:        history,
-		Growth:         func() admin.Growth { return growth.Load(s.control) },
+		Growth:         func() adminapi.Growth { return growth.Load(s.control) },
 		Features:       moduleRoutes,
 		Version:        s.process.version,
 		Profile:        s.layout().Profile().String(),
@@ -216,7 +217,7 @@ func prepareAdmin(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, sa
 // completeAdminConfig adds the operator's actions, the warnings and the parts that differ in a
 // cluster to the configuration of the admin API.
 func completeAdminConfig(s *stack, cfg *config.Server, adminConfig *admin.Config, log *slog.Logger) {
-	adminConfig.FailingTargets = func(ctx context.Context) ([]admin.FailingTarget, []string) {
+	adminConfig.FailingTargets = func(ctx context.Context) ([]adminapi.FailingTarget, []string) {
 		return moduleList(s.modules).failingTargets(ctx), nil // A cluster replaces this function.
 	}
 	planner := s.newPlanner(log)

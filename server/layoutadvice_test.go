@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/ops"
@@ -22,9 +23,9 @@ type improvingPlanner struct {
 	plans *atomic.Int32
 }
 
-func (p improvingPlanner) Plan(context.Context, admin.PlanRequest) (admin.PlanReport, error) {
+func (p improvingPlanner) Plan(context.Context, adminapi.PlanRequest) (adminapi.PlanReport, error) {
 	p.plans.Add(1)
-	return admin.PlanReport{After: admin.Exposure{Nodes: 1}}, nil
+	return adminapi.PlanReport{After: adminapi.Exposure{Nodes: 1}}, nil
 }
 
 func TestDoctorPlansOncePerLayout(t *testing.T) {
@@ -33,7 +34,7 @@ func TestDoctorPlansOncePerLayout(t *testing.T) {
 	planner := improvingPlanner{s.admin.Planner, new(atomic.Int32)}
 	s.admin.Planner = planner
 	advisesPlan := func() bool {
-		r := httptest.NewRequest("GET", admin.BasePath+"doctor", nil)
+		r := httptest.NewRequest("GET", adminapi.BasePath+"doctor", nil)
 		r.Host = "localhost"
 		keys := auth.Credentials{AccessKeyID: string(cfg.RootAccessKey), Secret: string(cfg.RootSecretKey)}
 		mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload(nil), time.Now()))

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/engine/ops"
@@ -100,7 +101,7 @@ func (s *stack) startModules(metrics *admin.Metrics) (routes []admin.Route) {
 type moduleList []feature.Module
 
 // failingTargets returns the failing targets that the modules of this process report.
-func (modules moduleList) failingTargets(ctx context.Context) (list []admin.FailingTarget) {
+func (modules moduleList) failingTargets(ctx context.Context) (list []adminapi.FailingTarget) {
 	for _, m := range modules {
 		if m.FailingTargets != nil {
 			list = append(list, m.FailingTargets(ctx)...)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -32,7 +33,7 @@ func TestAdminRoutes(t *testing.T) {
 	t.Run("unsigned requests are denied", func(t *testing.T) {
 		for _, x := range routes {
 			w := httptest.NewRecorder()
-			s.admin.ServeHTTP(w, httptest.NewRequest(x.Method, admin.BasePath+x.Path, http.NoBody))
+			s.admin.ServeHTTP(w, httptest.NewRequest(x.Method, adminapi.BasePath+x.Path, http.NoBody))
 			if w.Code != http.StatusForbidden {
 				t.Errorf("%s %s: status %d, want 403", x.Method, x.Path, w.Code)
 			}

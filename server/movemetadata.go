@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
@@ -71,7 +71,7 @@ func MoveMetadata(ctx context.Context, m MetadataMove) (err error) {
 		if err := d.MoveMetadata(ctx, dir); ctx.Err() != nil {
 			return errs.E(op, errs.Canceled, "the move was interrupted; run the command again to finish it")
 		} else if err != nil {
-			outcome = "FAILED: " + admin.Explain(err)
+			outcome = "FAILED: " + adminapi.Explain(err)
 			failed++
 		}
 		m.Report(path, outcome)
@@ -101,7 +101,7 @@ func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive
 		case status == disk.Empty:
 			m.Report(path, "skipped: the directory is empty")
 		default:
-			m.Report(path, "FAILED: "+admin.Explain(err))
+			m.Report(path, "FAILED: "+adminapi.Explain(err))
 			failed++
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/placement"
@@ -37,7 +38,7 @@ func (x *damagedStore) wantKeptUntilReleased(s replicationSite, drive uint16) {
 		x.Fatalf("the old databases are %v, and reported: %t; want them kept and reported", paths, isReported())
 	}
 
-	s.admin(200, "root", "drives/release-databases", admin.ReleaseDatabasesRequest{Drive: drive})
+	s.admin(200, "root", "drives/release-databases", adminapi.ReleaseDatabasesRequest{Drive: drive})
 	for _, path := range paths {
 		if _, err := os.Stat(path); !os.IsNotExist(err) {
 			x.Errorf("%s after its release: got %v, want it deleted", path, err)
@@ -107,7 +108,7 @@ func newStoreWithWriteOffs(t *testing.T) *damagedStore {
 	s := x.open()
 	x.rebuildInPlace(s)
 	time.Sleep(time.Minute)
-	s.admin(200, "root", "lost/write-off", admin.WriteOffRequest{Entries: x.listLost(s, true)})
+	s.admin(200, "root", "lost/write-off", adminapi.WriteOffRequest{Entries: x.listLost(s, true)})
 	x.await("the store is healthy", func() bool { return s.engine.Healer.Status().State == health.StateHealthy })
 	mustClose(t, s.stack)
 	return x

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
@@ -101,7 +102,7 @@ func unlistedDrives(st *cluster.State, paths []node.PathStatus) string {
 	if len(notFound) <= unidentified {
 		return ""
 	}
-	return admin.Numbered(notFound)
+	return adminapi.Numbered(notFound)
 }
 
 // offlineDrives lists the offline drives of a standalone server, with their paths.
@@ -146,7 +147,7 @@ func (x clustered) configureAdmin(c *admin.Config, log *slog.Logger) {
 	health := ops.NewHealth(ops.HealthConfig{
 		Member: x.s.member, Control: x.s.control, Runner: x.s.engine.Healer, Gateway: x.s.gateway, Rows: c.Backlog, Stopping: x.s.stopping,
 		StartObstacles: func() []string { return startObstacles(x.s, x.s.env.Settings) },
-		Drives:         func(ctx context.Context) []admin.DriveStatus { return admin.LocalStatuses(ctx, x.Drives, samples) },
+		Drives:         func(ctx context.Context) []adminapi.DriveStatus { return admin.LocalStatuses(ctx, x.Drives, samples) },
 	})
 	restarts := ops.NewRestarts(health, x.s.engine, log)
 	x.s.background(restarts.Run)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
@@ -136,7 +137,7 @@ func (x *strictStore) sign(ctx context.Context, method, target, body string, tok
 	r.RemoteAddr = "127.0.0.1:50000"
 	region := "us-east-1"
 	if x.nodes[0].admin.RouteOf(r).Secret {
-		region = admin.SecretsRegion
+		region = adminapi.SecretsRegion
 	}
 	keys := auth.Credentials{AccessKeyID: x.keys.Access, Secret: x.keys.Secret}
 	mustSucceed(x.t, auth.SignRequest(r, keys, region, "s3", auth.HashPayload([]byte(body)), time.Now()))
@@ -153,7 +154,7 @@ func (x *strictStore) send(ctx context.Context, to *stack, method, target, body 
 // post sends an admin request, checks its status, and returns its body.
 func (x *strictStore) post(status int, to *stack, path, body string, tokens ...string) string {
 	x.t.Helper()
-	w := x.send(x.t.Context(), to, http.MethodPost, admin.BasePath+path, body, tokens...)
+	w := x.send(x.t.Context(), to, http.MethodPost, adminapi.BasePath+path, body, tokens...)
 	if w.Code != status {
 		x.t.Fatalf("%s %s: got %d %s, want %d", path, body, w.Code, w.Body, status)
 	}
@@ -185,7 +186,7 @@ func TestStrictWindowRequiresTheTokenOfTheCurrentStart(t *testing.T) {
 		t.Errorf("the refusal does not name the command: %s", refusal)
 	}
 	old := x.token(s)
-	var file admin.BackupFile
+	var file adminapi.BackupFile
 	mustSucceed(t, json.Unmarshal([]byte(x.post(200, s, "backup", "", old)), &file))
 	mustClose(t, s)
 	mustSucceed(t, filepath.WalkDir(dir, func(name string, d os.DirEntry, err error) error {
@@ -227,7 +228,7 @@ func TestChangesOfUndoWindowsAreRecorded(t *testing.T) {
 	x.post(200, s, "undo-windows/cancel", `{"bucket": "vault"}`)
 	x.post(200, s, "undo-windows/set", `{"bucket": "vault", "days": 3650, "strict": false}`)
 	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 1, Immediately: true}))
-	restoreInto(t, s, admin.RestoreRequest{Backup: before, Overwrite: true})
+	restoreInto(t, s, adminapi.RestoreRequest{Backup: before, Overwrite: true})
 	mustSucceed(t, x.setWindow(bucket.UndoRequest{Immediately: true}))
 	if w := x.send(t.Context(), s, http.MethodDelete, "/vault", ""); w.Code != http.StatusNoContent {
 		t.Fatalf("deleting the bucket: %d %s", w.Code, w.Body)
@@ -255,14 +256,14 @@ func TestOnlyAStorageNodeCanRelayAProof(t *testing.T) {
 	}
 	const quarantine = `{"drive": 2, "force": true}`
 	x.await("the gateway to reach a node", func() bool {
-		return x.send(t.Context(), gateway, http.MethodPost, admin.BasePath+"drives/quarantine", quarantine).Code == http.StatusForbidden
+		return x.send(t.Context(), gateway, http.MethodPost, adminapi.BasePath+"drives/quarantine", quarantine).Code == http.StatusForbidden
 	})
 	if refusal := x.post(403, n1, "drives/quarantine", quarantine); !strings.Contains(refusal, "Log in to node n2") {
 		t.Errorf("the refusal does not name the drive's node: %s", refusal)
 	}
 
-	r := x.sign(admin.WithProof(t.Context()), http.MethodPost, admin.BasePath+"drives/quarantine", quarantine)
-	status, response, err := gateway.member.Proxy.Relay(r, []byte(quarantine), admin.NodeStatus{ID: x.nodes[1].mesh.Self().String()})
+	r := x.sign(admin.WithProof(t.Context()), http.MethodPost, adminapi.BasePath+"drives/quarantine", quarantine)
+	status, response, err := gateway.member.Proxy.Relay(r, []byte(quarantine), adminapi.NodeStatus{ID: x.nodes[1].mesh.Self().String()})
 	if err != nil || status != http.StatusForbidden {
 		t.Errorf("a gateway vouched for a proof: %d %s, %v", status, response, err)
 	}

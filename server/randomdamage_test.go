@@ -17,7 +17,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/faultfs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
@@ -236,7 +236,7 @@ func (x *damagedStore) checkWithoutParity() int {
 	listed := x.listLost(s, true)
 	mayHaveLostRecords := result.Loss != 0 && strings.Contains(plan, "it may have lost the records of")
 	for _, path := range bad {
-		isListed := slices.ContainsFunc(listed, func(e admin.LostEntry) bool { return "/data/"+e.Key == path && e.State != "uncertain" })
+		isListed := slices.ContainsFunc(listed, func(e adminapi.LostEntry) bool { return "/data/"+e.Key == path && e.State != "uncertain" })
 		if !isListed && !mayHaveLostRecords {
 			x.Errorf("%s is unreadable, but is not among the lost objects %v; the plan was:\n%s", path, listed, plan)
 		}
@@ -244,10 +244,10 @@ func (x *damagedStore) checkWithoutParity() int {
 	return len(bad)
 }
 
-func (x *damagedStore) listLost(s replicationSite, verify bool) (entries []admin.LostEntry) {
+func (x *damagedStore) listLost(s replicationSite, verify bool) (entries []adminapi.LostEntry) {
 	for cursor, more := "", true; more; more = cursor != "" {
-		var page admin.LostPage
-		body := s.want(200, "root", "GET", fmt.Sprintf("%slost?verify=%v&cursor=%s", admin.BasePath, verify, cursor), "")
+		var page adminapi.LostPage
+		body := s.want(200, "root", "GET", fmt.Sprintf("%slost?verify=%v&cursor=%s", adminapi.BasePath, verify, cursor), "")
 		mustSucceed(x.T, json.Unmarshal([]byte(body), &page))
 		entries = append(entries, page.Entries...)
 		cursor = page.Next

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
@@ -53,7 +53,7 @@ func TestRateLimitsAreDeclaredRestoredAndDeleted(t *testing.T) {
 	}
 
 	restored := opened(t, nil, t.TempDir())
-	restoreInto(t, restored, admin.RestoreRequest{Backup: backUp(t, s)})
+	restoreInto(t, restored, adminapi.RestoreRequest{Backup: backUp(t, s)})
 	if got, _ := exportedRateLimits(t, restored); got != file {
 		t.Errorf("the restored store exports\n%s\nwant\n%s", got, file)
 	}

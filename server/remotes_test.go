@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/admin/client"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/config"
@@ -28,14 +28,14 @@ func TestStoredRemoteIsTested(t *testing.T) {
 		c.RootAccessKey = accessKeyOf("root")
 		c.RootSecretKey = siteSecret
 	}, t.TempDir()), t}
-	s.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "dr", URL: remote.URL, AccessKey: "key", SecretKey: "secret"})
+	s.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: "dr", URL: remote.URL, AccessKey: "key", SecretKey: "secret"})
 
 	// Credentials for replication need not be allowed to list buckets.
-	s.admin(200, "root", "remotes/test", admin.RemoteName{Name: "dr"})
-	s.admin(404, "root", "remotes/test", admin.RemoteName{Name: "other"})
+	s.admin(200, "root", "remotes/test", adminapi.RemoteName{Name: "dr"})
+	s.admin(404, "root", "remotes/test", adminapi.RemoteName{Name: "other"})
 
 	code.Store("InvalidAccessKeyId")
-	if got := s.admin(412, "root", "remotes/test", admin.RemoteName{Name: "dr"}); !strings.Contains(got, "InvalidAccessKeyId") {
+	if got := s.admin(412, "root", "remotes/test", adminapi.RemoteName{Name: "dr"}); !strings.Contains(got, "InvalidAccessKeyId") {
 		t.Errorf("the response %s does not contain the remote's error", got)
 	}
 }
@@ -51,12 +51,12 @@ func TestNewKeysKeepTheOtherSettingsOfARemote(t *testing.T) {
 		c.RootSecretKey = siteSecret
 	}, t.TempDir()), t}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: remote.Certificate().Raw})
-	s.admin(200, "root", "remotes/set", admin.RemoteRequest{
+	s.admin(200, "root", "remotes/set", adminapi.RemoteRequest{
 		Name: "dr", URL: remote.URL, Region: "moon", CA: string(ca), AccessKey: "old", SecretKey: "secret",
 	})
 
-	got := s.admin(200, "root", "remotes/set-keys", admin.RemoteKeysRequest{Name: "dr", AccessKey: "new", SecretKey: "other"})
-	var list admin.RemoteList
+	got := s.admin(200, "root", "remotes/set-keys", adminapi.RemoteKeysRequest{Name: "dr", AccessKey: "new", SecretKey: "other"})
+	var list adminapi.RemoteList
 	if err := json.Unmarshal([]byte(got), &list); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestNewKeysKeepTheOtherSettingsOfARemote(t *testing.T) {
 		t.Errorf("got %+v, want the new key with the previous region and CA", r)
 	}
 
-	s.admin(404, "root", "remotes/set-keys", admin.RemoteKeysRequest{Name: "other", AccessKey: "new", SecretKey: "other"})
+	s.admin(404, "root", "remotes/set-keys", adminapi.RemoteKeysRequest{Name: "other", AccessKey: "new", SecretKey: "other"})
 }
 
 func TestDenialByARemoteDoesNotBlameTheCaller(t *testing.T) {
@@ -77,7 +77,7 @@ func TestDenialByARemoteDoesNotBlameTheCaller(t *testing.T) {
 	}))
 	defer remote.Close()
 	s, _ := newReplicationSites(t)
-	s.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "old", URL: remote.URL, AccessKey: "key", SecretKey: "secret"})
+	s.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: "old", URL: remote.URL, AccessKey: "key", SecretKey: "secret"})
 	local := httptest.NewServer(s.handler)
 	defer local.Close()
 
@@ -87,11 +87,11 @@ func TestDenialByARemoteDoesNotBlameTheCaller(t *testing.T) {
 		body       any
 		want       string
 	}{
-		{"root", "compare", admin.CompareRequest{Remote: "old", RemoteBucket: "closed", Bucket: "data"}, remoteHint},
-		{"root", "compare", admin.CompareRequest{Remote: "old", RemoteBucket: "unlistable", Bucket: "data"}, remoteHint},
-		{"root", "imports/check", admin.ImportCheckRequest{Remote: "old", Bucket: "closed"}, remoteHint},
-		{"root", "imports/start", admin.ImportRequest{Remote: "old", Buckets: []string{"closed"}}, remoteHint},
-		{"ann", "compare", admin.CompareRequest{Remote: "old", RemoteBucket: "closed", Bucket: "data"}, callerHint},
+		{"root", "compare", adminapi.CompareRequest{Remote: "old", RemoteBucket: "closed", Bucket: "data"}, remoteHint},
+		{"root", "compare", adminapi.CompareRequest{Remote: "old", RemoteBucket: "unlistable", Bucket: "data"}, remoteHint},
+		{"root", "imports/check", adminapi.ImportCheckRequest{Remote: "old", Bucket: "closed"}, remoteHint},
+		{"root", "imports/start", adminapi.ImportRequest{Remote: "old", Buckets: []string{"closed"}}, remoteHint},
+		{"ann", "compare", adminapi.CompareRequest{Remote: "old", RemoteBucket: "closed", Bucket: "data"}, callerHint},
 	} {
 		caller := client.Client{
 			Endpoint:    local.URL,

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
@@ -358,7 +359,7 @@ func TestAttachGetsPastADamagedBlobFile(t *testing.T) {
 			t.Fatal("the damage has cost no object")
 		}
 
-		s.admin(200, "root", "drives/attach", admin.AttachRequest{Path: old})
+		s.admin(200, "root", "drives/attach", adminapi.AttachRequest{Path: old})
 		if bad := x.unreadable(s, "reader"); len(bad) > 0 {
 			t.Errorf("the objects %v are still unreadable", bad)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
@@ -37,7 +37,7 @@ func newReplicationSites(t *testing.T) (source, destination replicationSite) {
 	server := httptest.NewServer(destination.handler)
 	t.Cleanup(server.Close)
 	destination.want(200, "root", "PUT", "/shared", "")
-	source.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "dr", URL: server.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
+	source.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: "dr", URL: server.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
 	const all, hr = `{Effect: Allow, Action: "s3:*", Resource: "*"}`, `"arn:aws:s3:::data/hr/*"`
 	state := "buckets: {data: {}}\nusers:\n"
 	for name, statements := range map[string]string{
@@ -75,13 +75,13 @@ func (s replicationSite) admin(status int, user, path string, request any) strin
 	s.t.Helper()
 	body, err := json.Marshal(request)
 	mustSucceed(s.t, err)
-	return s.want(status, user, "POST", admin.BasePath+path, string(body))
+	return s.want(status, user, "POST", adminapi.BasePath+path, string(body))
 }
 
 // add adds a rule through the admin API.
 func (s replicationSite) add(status int, user, prefix string) {
 	s.t.Helper()
-	s.admin(status, user, "replication/add", admin.ReplicationAddRequest{Bucket: "data", Destination: "dr/shared", Prefix: prefix})
+	s.admin(status, user, "replication/add", adminapi.ReplicationAddRequest{Bucket: "data", Destination: "dr/shared", Prefix: prefix})
 }
 
 // put replaces the rules through the S3 API. A rule is a prefix, optionally followed by a space and
@@ -104,7 +104,7 @@ func (s replicationSite) put(status int, user string, rules ...string) {
 
 func TestAutomaticGrantFollowsItsRule(t *testing.T) {
 	s, _ := newReplicationSites(t)
-	grants := func() string { return s.want(200, "root", "GET", admin.BasePath+"remotes", "") }
+	grants := func() string { return s.want(200, "root", "GET", adminapi.BasePath+"remotes", "") }
 	s.add(200, "root", "b/")
 	s.add(403, "ann", "")
 	s.add(403, "ann", "a/")
@@ -129,7 +129,7 @@ func TestAutomaticGrantFollowsItsRule(t *testing.T) {
 	}
 
 	// An automatic grant does not restart a wider rule whose grant was revoked.
-	grant := admin.RemoteGrantRequest{Remote: "dr"}
+	grant := adminapi.RemoteGrantRequest{Remote: "dr"}
 	s.admin(200, "root", "remotes/grant", grant)
 	s.add(200, "ann", "")
 	s.admin(200, "root", "remotes/revoke", grant)
@@ -140,8 +140,8 @@ func TestAutomaticGrantFollowsItsRule(t *testing.T) {
 
 func TestRuleRequiresReadingItsWholeScope(t *testing.T) {
 	s, _ := newReplicationSites(t)
-	s.admin(200, "root", "remotes/grant", admin.RemoteGrantRequest{Remote: "dr"})
-	resync := admin.ReplicationRequest{Bucket: "data"}
+	s.admin(200, "root", "remotes/grant", adminapi.RemoteGrantRequest{Remote: "dr"})
+	resync := adminapi.ReplicationRequest{Bucket: "data"}
 	for _, user := range []string{"denied", "except", "tagged"} {
 		s.want(204, user, "DELETE", "/data?replication", "")
 		for _, prefix := range []string{"", "h", "hr/2026"} {
@@ -176,8 +176,8 @@ func TestStatusWarnsAboutRulesOfEarlierReleases(t *testing.T) {
 	}))
 	wantWarnings := func(user string, want int) {
 		t.Helper()
-		var list admin.ReplicationList
-		mustSucceed(t, json.Unmarshal([]byte(s.want(200, user, "GET", admin.BasePath+"replication?bucket=data", "")), &list))
+		var list adminapi.ReplicationList
+		mustSucceed(t, json.Unmarshal([]byte(s.want(200, user, "GET", adminapi.BasePath+"replication?bucket=data", "")), &list))
 		got := list.Buckets[0]
 		if len(got.Rules[0].Warnings) != 0 || len(got.Rules[1].Warnings) != want || got.Destinations[0].Error != "" {
 			t.Errorf("%s: got %+v, want running rules and %d warnings about the wide one", user, got, want)
@@ -199,7 +199,7 @@ func TestPruningARemoteDoesNotGrantTheRemainingRules(t *testing.T) {
 	second := strings.Replace(replicationRule("added", "added/shared"), "{", "{Priority: 2, ", 1)
 	rules := first + ", " + second
 	applyState(t, s.stack, "buckets: {data: {versioning: enabled, replication: {Rules: ["+rules+"]}}}", declare.Options{})
-	s.admin(200, "root", "remotes/revoke", admin.RemoteGrantRequest{Remote: "dr"})
+	s.admin(200, "root", "remotes/revoke", adminapi.RemoteGrantRequest{Remote: "dr"})
 
 	if report := s.applyAndPrune(onlyDR); report.Failed > 0 {
 		t.Fatalf("some changes failed: %v", report.Changes)
@@ -208,7 +208,7 @@ func TestPruningARemoteDoesNotGrantTheRemainingRules(t *testing.T) {
 	if got := b.Config.Replication().Destinations(); len(got) != 1 || got[0] != "dr/shared" {
 		t.Fatalf("the destinations are %q, want only dr/shared", got)
 	}
-	if got := s.want(200, "root", "GET", admin.BasePath+"remotes", ""); strings.Contains(got, "grants") {
+	if got := s.want(200, "root", "GET", adminapi.BasePath+"remotes", ""); strings.Contains(got, "grants") {
 		t.Errorf("the revoked rule has a grant again: %s", got)
 	}
 }
@@ -217,7 +217,7 @@ func TestRuleThatCannotBeStoredDoesNotRestartARevokedRule(t *testing.T) {
 	t.Parallel()
 	s, _ := newReplicationSites(t)
 	s.add(200, "root", "b/")
-	s.admin(200, "root", "remotes/revoke", admin.RemoteGrantRequest{Remote: "dr"})
+	s.admin(200, "root", "remotes/revoke", adminapi.RemoteGrantRequest{Remote: "dr"})
 	// The bucket has the maximum number of rules.
 	rules := []bucket.ReplicationRule{}
 	for i := range bucket.MaxReplicationRules {
@@ -229,7 +229,7 @@ func TestRuleThatCannotBeStoredDoesNotRestartARevokedRule(t *testing.T) {
 	}))
 
 	s.add(400, "root", "b/")
-	if got := s.want(200, "root", "GET", admin.BasePath+"remotes", ""); strings.Contains(got, "grants") {
+	if got := s.want(200, "root", "GET", adminapi.BasePath+"remotes", ""); strings.Contains(got, "grants") {
 		t.Errorf("the revoked rules have a grant again: %.300s", got)
 	}
 }

@@ -7,20 +7,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestRuleCreatesItsDestination(t *testing.T) {
 	source, destination := newReplicationSites(t)
 	add := func(status int, user, bucket, to string) string {
 		t.Helper()
-		q := admin.ReplicationAddRequest{Bucket: bucket, Destination: to, Existing: true, CreateDestination: true}
+		q := adminapi.ReplicationAddRequest{Bucket: bucket, Destination: to, Existing: true, CreateDestination: true}
 		return source.admin(status, user, "replication/add", q)
 	}
 	inspect := func(remote, bucket string, exists, versioned, hasObjects bool) {
 		t.Helper()
-		var got admin.RemoteBucket
-		body := source.want(200, "root", "GET", admin.BasePath+"remotes/bucket?bucket="+bucket+"&remote="+remote, "")
+		var got adminapi.RemoteBucket
+		body := source.want(200, "root", "GET", adminapi.BasePath+"remotes/bucket?bucket="+bucket+"&remote="+remote, "")
 		mustSucceed(t, json.Unmarshal([]byte(body), &got))
 		if got.Exists != exists || got.Versioned != versioned || got.HasObjects == nil || *got.HasObjects != hasObjects {
 			t.Errorf("%s/%s is %s, want exists: %v, versioned: %v, objects: %v", remote, bucket, body, exists, versioned, hasObjects)
@@ -28,9 +28,9 @@ func TestRuleCreatesItsDestination(t *testing.T) {
 	}
 
 	// A grant allows neither creating nor examining buckets.
-	source.admin(200, "root", "remotes/grant", admin.RemoteGrantRequest{Remote: "dr"})
+	source.admin(200, "root", "remotes/grant", adminapi.RemoteGrantRequest{Remote: "dr"})
 	add(403, "ann", "data", "dr/fresh")
-	source.want(403, "ann", "GET", admin.BasePath+"remotes/bucket?bucket=shared&remote=dr", "")
+	source.want(403, "ann", "GET", adminapi.BasePath+"remotes/bucket?bucket=shared&remote=dr", "")
 	inspect("dr", "fresh", false, false, false)
 
 	add(200, "root", "data", "dr/fresh")
@@ -47,7 +47,7 @@ func TestRuleCreatesItsDestination(t *testing.T) {
 	// The source's versioning never changes, even if it is named as its own destination.
 	self := httptest.NewServer(source.handler)
 	defer self.Close()
-	source.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "self", URL: self.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
+	source.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: "self", URL: self.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
 	source.want(200, "root", "PUT", "/plain", "")
 	add(412, "root", "plain", "self/plain")
 	inspect("self", "plain", true, false, false)
@@ -65,7 +65,7 @@ func TestRuleCreatesItsDestination(t *testing.T) {
 		destination.handler.ServeHTTP(w, r)
 	}))
 	defer noLocks.Close()
-	source.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "basic", URL: noLocks.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
+	source.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: "basic", URL: noLocks.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
 	if got := add(200, "root", "plain", "basic/copy"); !strings.Contains(got, "without Object Lock") {
 		t.Errorf("the response does not mention the missing Object Lock: %s", got)
 	}
@@ -81,9 +81,9 @@ func TestRuleCreatesItsDestination(t *testing.T) {
 func TestDuplicateDestinationCausesANote(t *testing.T) {
 	source, destination := newReplicationSites(t)
 	destination.want(200, "root", "PUT", "/other", "")
-	var remotes admin.RemoteList
-	mustSucceed(t, json.Unmarshal([]byte(source.want(200, "root", "GET", admin.BasePath+"remotes", "")), &remotes))
-	alias := admin.RemoteRequest{Name: "alias", URL: remotes.Remotes[0].URL + "/", AccessKey: accessKeyOf("root"), SecretKey: siteSecret}
+	var remotes adminapi.RemoteList
+	mustSucceed(t, json.Unmarshal([]byte(source.want(200, "root", "GET", adminapi.BasePath+"remotes", "")), &remotes))
+	alias := adminapi.RemoteRequest{Name: "alias", URL: remotes.Remotes[0].URL + "/", AccessKey: accessKeyOf("root"), SecretKey: siteSecret}
 	source.admin(200, "root", "remotes/set", alias)
 
 	const note = "data replicates to both dr/shared and alias/shared"
@@ -98,13 +98,13 @@ func TestDuplicateDestinationCausesANote(t *testing.T) {
 		{"alias/shared", "a/2", 1},
 		{"alias/shared", "", 1},
 	} {
-		q := admin.ReplicationAddRequest{Bucket: "data", Destination: c.destination, Prefix: c.prefix}
+		q := adminapi.ReplicationAddRequest{Bucket: "data", Destination: c.destination, Prefix: c.prefix}
 		if got := source.admin(200, "root", "replication/add", q); strings.Count(got, "same URL") != c.notes {
 			t.Errorf("%s with the prefix %q: got %s, want %d notes about duplicates", c.destination, c.prefix, got, c.notes)
 		}
 	}
 	for _, path := range []string{"replication", "replication?bucket=data"} {
-		if got := source.want(200, "root", "GET", admin.BasePath+path, ""); !strings.Contains(got, note) {
+		if got := source.want(200, "root", "GET", adminapi.BasePath+path, ""); !strings.Contains(got, note) {
 			t.Errorf("%s: got %s, want the note %q", path, got, note)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -27,13 +27,13 @@ func TestWritesDuringTheReplacementOfAMirrorReachTheDestination(t *testing.T) {
 	t.Parallel()
 	source, destination := newReplicationSites(t)
 	destination.want(200, "root", "PUT", "/shared?versioning", enableVersioningXML)
-	source.admin(200, "root", "replication/add", admin.ReplicationAddRequest{Bucket: "data", Destination: "dr/shared", Deletes: true})
+	source.admin(200, "root", "replication/add", adminapi.ReplicationAddRequest{Bucket: "data", Destination: "dr/shared", Deletes: true})
 	const steps = 6
 	for i := range steps {
 		source.want(200, "root", "PUT", fmt.Sprint("/data/overwritten-", i), "old")
 		source.want(200, "root", "PUT", fmt.Sprint("/data/deleted-", i), "old")
 	}
-	source.admin(200, "root", "replication/wait", admin.ReplicationWaitRequest{Bucket: "data"})
+	source.admin(200, "root", "replication/wait", adminapi.ReplicationWaitRequest{Bucket: "data"})
 	b, _ := source.control.State().Bucket("data")
 
 	var overwrites, deletions []error
@@ -52,10 +52,10 @@ func TestWritesDuringTheReplacementOfAMirrorReachTheDestination(t *testing.T) {
 			}
 		}
 	})
-	source.admin(200, "root", "replication/enable-versioning", admin.ReplicationVersioningRequest{Bucket: "data"})
+	source.admin(200, "root", "replication/enable-versioning", adminapi.ReplicationVersioningRequest{Bucket: "data"})
 	close(finished)
 	client.Wait()
-	source.admin(200, "root", "replication/wait", admin.ReplicationWaitRequest{Bucket: "data"})
+	source.admin(200, "root", "replication/wait", adminapi.ReplicationWaitRequest{Bucket: "data"})
 
 	for i := range steps {
 		for _, err := range []error{overwrites[i], deletions[i]} {
@@ -87,13 +87,13 @@ func TestFailedReplacementOfAMirrorLetsWritesContinue(t *testing.T) {
 		destination.handler.ServeHTTP(w, r)
 	}))
 	t.Cleanup(failsDuringHold.Close)
-	remote := admin.RemoteRequest{Name: "flaky", URL: failsDuringHold.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret}
+	remote := adminapi.RemoteRequest{Name: "flaky", URL: failsDuringHold.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret}
 	source.admin(200, "root", "remotes/set", remote)
 	destination.want(200, "root", "PUT", "/shared?versioning", enableVersioningXML)
-	source.admin(200, "root", "replication/add", admin.ReplicationAddRequest{Bucket: "data", Destination: "flaky/shared"})
+	source.admin(200, "root", "replication/add", adminapi.ReplicationAddRequest{Bucket: "data", Destination: "flaky/shared"})
 	source.want(200, "root", "PUT", "/data/earlier", "data")
 
-	source.admin(412, "root", "replication/enable-versioning", admin.ReplicationVersioningRequest{Bucket: "data"})
+	source.admin(412, "root", "replication/enable-versioning", adminapi.ReplicationVersioningRequest{Bucket: "data"})
 	source.want(200, "root", "PUT", "/data/later", "data")
 	if b, _ := source.control.State().Bucket("data"); b.Versioning != bucket.Unversioned || b.Config.Replication() == nil {
 		t.Errorf("the bucket has changed: %+v", b)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/declare"
 )
 
@@ -18,10 +18,10 @@ func TestReplacingAMirrorNeedsThePermissionToEnableVersioning(t *testing.T) {
 	applyState(t, source.stack, state, declare.Options{Secrets: func(declare.Reference) (string, error) { return siteSecret, nil }})
 
 	for _, dryRun := range []bool{true, false} {
-		q := admin.ReplicationVersioningRequest{Bucket: "data", DryRun: dryRun}
+		q := adminapi.ReplicationVersioningRequest{Bucket: "data", DryRun: dryRun}
 		if got := source.admin(403, "ops", "replication/enable-versioning", q); !strings.Contains(got, "s3:PutBucketVersioning") {
 			t.Errorf("the error does not name the permission: %s", got)
 		}
 	}
-	source.admin(200, "root", "replication/enable-versioning", admin.ReplicationVersioningRequest{Bucket: "data"})
+	source.admin(200, "root", "replication/enable-versioning", adminapi.ReplicationVersioningRequest{Bucket: "data"})
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/recovery/backup"
@@ -40,7 +40,7 @@ func TestRestorePausesStagedReplicationRulesIfRemotesAreOutdated(t *testing.T) {
 	saved := source.stagedState()
 	other := httptest.NewServer(destination.handler)
 	t.Cleanup(other.Close)
-	source.admin(200, "root", "remotes/set", admin.RemoteRequest{Name: "other", URL: other.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
+	source.admin(200, "root", "remotes/set", adminapi.RemoteRequest{Name: "other", URL: other.URL, AccessKey: accessKeyOf("root"), SecretKey: siteSecret})
 
 	keys, err := source.keys.MasterKeys()
 	mustSucceed(t, err)

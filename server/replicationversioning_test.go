@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/object"
 )
@@ -16,7 +16,7 @@ const enableVersioningXML = "<VersioningConfiguration><Status>Enabled</Status></
 func TestMirrorIsKeptIfItsDestinationCannotReceiveVersions(t *testing.T) {
 	source, destination := newReplicationSites(t)
 	source.add(200, "root", "")
-	q := admin.ReplicationVersioningRequest{Bucket: "data"}
+	q := adminapi.ReplicationVersioningRequest{Bucket: "data"}
 	refused := func(reason string) {
 		t.Helper()
 		if got := source.admin(412, "root", "replication/enable-versioning", q); !strings.Contains(got, reason) {
@@ -58,7 +58,7 @@ func TestInterruptedReplacementOfAMirrorIsReportedAndCompleted(t *testing.T) {
 			mustSucceed(t, objects.SetVersioning(object.ByImport(t.Context()), b, bucket.Enabled))
 		}
 		for _, path := range []string{"info", "replication", "replication?bucket=data"} {
-			if got := source.want(200, "root", "GET", admin.BasePath+path, ""); !strings.Contains(got, "enable-versioning data") {
+			if got := source.want(200, "root", "GET", adminapi.BasePath+path, ""); !strings.Contains(got, "enable-versioning data") {
 				t.Errorf("%s does not report the interruption: %s", path, got)
 			}
 		}
@@ -66,7 +66,7 @@ func TestInterruptedReplacementOfAMirrorIsReportedAndCompleted(t *testing.T) {
 
 		mustSucceed(t, objects.SetBucketConfig(t.Context(), b, bucket.ImportDocument, nil))
 		source.awaitRules("data")
-		source.admin(200, "root", "replication/wait", admin.ReplicationWaitRequest{Bucket: "data"})
+		source.admin(200, "root", "replication/wait", adminapi.ReplicationWaitRequest{Bucket: "data"})
 		destination.want(200, "root", "GET", "/shared/unmarked?versionId=null", "")
 	}
 }
@@ -90,7 +90,7 @@ func (s replicationSite) awaitRules(name string) {
 
 func TestDryRunOfAnUndoWindowNeedsNoObjectLockAndChangesNothing(t *testing.T) {
 	s, _ := newReplicationSites(t)
-	q := admin.UndoWindowRequest{Bucket: "data", Days: new(30), Strict: new(true), DryRun: true}
+	q := adminapi.UndoWindowRequest{Bucket: "data", Days: new(30), Strict: new(true), DryRun: true}
 	s.admin(200, "root", "undo-windows/set", q)
 	s.want(200, "root", "PUT", "/data?versioning", enableVersioningXML)
 	s.want(200, "root", "PUT", "/data?object-lock", "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>")

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/crypt"
 )
@@ -23,7 +23,7 @@ func backUp(t *testing.T, s *stack) string {
 	return file
 }
 
-func restoreInto(t *testing.T, s *stack, q admin.RestoreRequest) *admin.Restored {
+func restoreInto(t *testing.T, s *stack, q adminapi.RestoreRequest) *adminapi.Restored {
 	t.Helper()
 	r, err := s.backups().Restore(t.Context(), &q)
 	mustSucceed(t, err)
@@ -37,7 +37,7 @@ func namedRing(t *testing.T, s *stack, name string) *crypt.Keyring {
 	return ring
 }
 
-func itemNames(items []admin.RestoreItem) (names []string) {
+func itemNames(items []adminapi.RestoreItem) (names []string) {
 	for _, item := range items {
 		names = append(names, item.Action+" "+item.Kind+" "+item.Name)
 	}
@@ -51,7 +51,7 @@ func TestRestoreKeepsKeyMaterialAddedAfterTheBackup(t *testing.T) {
 	file := backUp(t, s)
 	mustSucceed(t, s.keys.Named.Rotate(t.Context(), "payroll"))
 	before := namedRing(t, s, "payroll")
-	restoreInto(t, s, admin.RestoreRequest{Backup: file, Overwrite: true})
+	restoreInto(t, s, adminapi.RestoreRequest{Backup: file, Overwrite: true})
 	if after := namedRing(t, s, "payroll"); !slices.Equal(after.IDs(), before.IDs()) || after.InUse() != before.InUse() {
 		t.Errorf("the key has versions %v and uses %v; want %v and %v", after.IDs(), after.InUse(), before.IDs(), before.InUse())
 	}
@@ -66,11 +66,11 @@ func TestRestoreMergesUnrelatedKeysWithTheSameName(t *testing.T) {
 		to := opened(t, nil, t.TempDir())
 		mustSucceed(t, to.keys.Named.Create(t.Context(), "payroll"))
 		own := namedRing(t, to, "payroll").InUse()
-		plan := restoreInto(t, to, admin.RestoreRequest{Backup: file, Overwrite: overwrite, DryRun: true})
+		plan := restoreInto(t, to, adminapi.RestoreRequest{Backup: file, Overwrite: overwrite, DryRun: true})
 		if names := itemNames(plan.Changes); !slices.Contains(names, "merge encryption key payroll") || len(namedRing(t, to, "payroll").IDs()) != 1 {
 			t.Errorf("overwrite %v: the dry run lists %q and must change nothing", overwrite, names)
 		}
-		restoreInto(t, to, admin.RestoreRequest{Backup: file, Overwrite: overwrite})
+		restoreInto(t, to, adminapi.RestoreRequest{Backup: file, Overwrite: overwrite})
 		if ring := namedRing(t, to, "payroll"); !slices.Equal(ring.IDs(), []crypt.KeyID{own, saved}) || ring.InUse() != own {
 			t.Errorf("overwrite %v: the key has versions %v and uses %v; want %v (active) and %v", overwrite, ring.IDs(), ring.InUse(), own, saved)
 		}
@@ -87,7 +87,7 @@ func TestRestoreSkipsWhatNowBelongsToAnotherAccount(t *testing.T) {
 	mustSucceed(t, err)
 	mustSucceed(t, to.iam.KeepSecret(t.Context(), other.ID, "", "AKIAANN", "another secret"))
 	for _, overwrite := range []bool{false, true} {
-		r := restoreInto(t, to, admin.RestoreRequest{Backup: file, Overwrite: overwrite})
+		r := restoreInto(t, to, adminapi.RestoreRequest{Backup: file, Overwrite: overwrite})
 		if got, want := itemNames(r.Skipped), []string{"skip access key AKIAANN", "skip bucket logs"}; !slices.Equal(got, want) {
 			t.Errorf("overwrite %v: skipped %q, want %q", overwrite, got, want)
 		}
@@ -109,7 +109,7 @@ func TestRestoreDryRunListsEveryChangeByName(t *testing.T) {
 	logs, err := to.control.CreateBucket(t.Context(), bucket.Bucket{Name: "logs", Owner: to.account()})
 	mustSucceed(t, err)
 	mustSucceed(t, to.control.SetBucketConfig(t.Context(), logs.ID, bucket.PolicyDocument, []byte("newer")))
-	got := itemNames(restoreInto(t, to, admin.RestoreRequest{Backup: file, Overwrite: true, DryRun: true}).Changes)
+	got := itemNames(restoreInto(t, to, adminapi.RestoreRequest{Backup: file, Overwrite: true, DryRun: true}).Changes)
 	want := []string{
 		"create master key " + master.InUse().String(), "create account quota " + to.account(), "create user ann", "create user name ann",
 		"create access key AKIAANN", "create bucket photos",
@@ -125,7 +125,7 @@ func TestRestoreOfAnUnchangedLockedBucketChangesNothing(t *testing.T) {
 	s := opened(t, nil, t.TempDir())
 	_, err := s.control.CreateBucket(t.Context(), bucket.Bucket{Name: "locked", Versioning: bucket.Enabled, ObjectLock: true})
 	mustSucceed(t, err)
-	r := restoreInto(t, s, admin.RestoreRequest{Backup: backUp(t, s), Overwrite: true, DryRun: true})
+	r := restoreInto(t, s, adminapi.RestoreRequest{Backup: backUp(t, s), Overwrite: true, DryRun: true})
 	if len(r.Changes) != 0 {
 		t.Errorf("the dry run lists %q, want no changes", itemNames(r.Changes))
 	}

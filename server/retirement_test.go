@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -37,7 +37,7 @@ func openWithSpares(t *testing.T) *strictStore {
 func (x *strictStore) replaceWithSpare(s *stack, options string) (status int, response string) {
 	old := s.control.State().DrivesOf(s.mesh.Self())[0].Num
 	body := fmt.Sprintf(`{"path": %q, "old": %d%s}`, s.env.Settings.Spares[0], old, options)
-	w := x.send(x.t.Context(), s, http.MethodPost, admin.BasePath+"drives/replace", body)
+	w := x.send(x.t.Context(), s, http.MethodPost, adminapi.BasePath+"drives/replace", body)
 	return w.Code, w.Body.String()
 }
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
@@ -49,7 +49,7 @@ func (s *Settings) Reload(read func() (*config.Server, error)) {
 	given, err := read()
 	s.problems.update(settingsFile, err != nil, doctor.InvalidSettings())
 	if err != nil {
-		s.log.Error("failed to reload the settings; keeping the current ones", "err", admin.Explain(err))
+		s.log.Error("failed to reload the settings; keeping the current ones", "err", adminapi.Explain(err))
 		return
 	}
 	was := s.current.Load()

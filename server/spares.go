@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/config"
 )
@@ -14,7 +15,7 @@ import (
 func newSpares(s *stack, cfg *config.Server, c *admin.Config, log *slog.Logger) *ops.Spares {
 	spares := ops.NewSpares(ops.SparesConfig{
 		After: cfg.SpareAfter, Self: s.peers.id(), Control: s.control, Paths: s.drives.Status, Healing: c.Healer.Status, Logger: log,
-		Replace: func(ctx context.Context, q *admin.ReplaceRequest) (*admin.ReplaceAnswer, error) {
+		Replace: func(ctx context.Context, q *adminapi.ReplaceRequest) (*adminapi.ReplaceAnswer, error) {
 			return s.admin.Replace(ctx, q)
 		},
 	})

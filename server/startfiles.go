@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam/directory"
 	"github.com/ostraka/ostraka/feature/alerts"
 	"github.com/ostraka/ostraka/internal/audit"
@@ -33,7 +33,7 @@ func unusableFiles(cfg *config.Server, pair *tlsfiles.Pair) (list []string) {
 	check := func(flags string, err error) {
 		if err != nil && !errs.Is(err, errs.Busy) { // Busy means that the process is out of file descriptors.
 			list = append(list, fmt.Sprintf("the process could not start again, because it cannot use %s (%s): restore or correct the file",
-				flags, audit.RedactURLs(admin.Explain(err))))
+				flags, audit.RedactURLs(adminapi.Explain(err))))
 		}
 	}
 	willGenerate := cfg.TLSSelfSigned && isMissing(cfg.TLSCert) && isMissing(cfg.TLSKey)

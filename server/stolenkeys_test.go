@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/rootkeys"
@@ -160,7 +161,7 @@ func (x *strictStore) sendEveryRoute(to *stack, secrets []string) {
 				mustSucceed(t, err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
-			w := x.send(ctx, to, route.Method, admin.BasePath+route.Path, string(raw))
+			w := x.send(ctx, to, route.Method, adminapi.BasePath+route.Path, string(raw))
 			cancel()
 
 			response := w.Body.String()
@@ -195,7 +196,7 @@ func (x *strictStore) recoverAsOwner(saved string, to time.Time) {
 	s := x.nodes[0]
 	x.keys = rootkeys.Generate()
 	status := func(path, body string) int {
-		return x.send(t.Context(), s, http.MethodPost, admin.BasePath+path, body).Code
+		return x.send(t.Context(), s, http.MethodPost, adminapi.BasePath+path, body).Code
 	}
 	for _, drive := range s.env.Settings.Drives {
 		mustSucceed(t, rootkeys.Stage(drive, x.keys))
@@ -206,18 +207,18 @@ func (x *strictStore) recoverAsOwner(saved string, to time.Time) {
 	}
 	applyState(t, s, saved, declare.Options{})
 
-	var rewinds admin.RewindStatus
+	var rewinds adminapi.RewindStatus
 	hasEnded := func() bool {
-		_, response := x.s3(http.MethodGet, admin.BasePath+"rewinds?bucket=vault", "")
+		_, response := x.s3(http.MethodGet, adminapi.BasePath+"rewinds?bucket=vault", "")
 		mustSucceed(t, json.Unmarshal([]byte(response), &rewinds))
 		return rewinds.Rewind == nil || !rewinds.Rewind.Active()
 	}
 	x.await("the intruder's rewind", hasEnded)
-	request, err := json.Marshal(admin.RewindRequest{Bucket: "vault", To: to, DeleteNewer: true, Times: admin.RewindArrivalTimes})
+	request, err := json.Marshal(adminapi.RewindRequest{Bucket: "vault", To: to, DeleteNewer: true, Times: adminapi.RewindArrivalTimes})
 	mustSucceed(t, err)
 	x.post(200, s, "rewinds/start", string(request))
 	x.await("the rewind", hasEnded)
-	if rewinds.Rewind.State != admin.RewindDone {
+	if rewinds.Rewind.State != adminapi.RewindDone {
 		t.Errorf("the rewind has failed: %+v", rewinds.Rewind)
 	}
 }
@@ -255,7 +256,7 @@ func (x *strictStore) surviveStolenRootKeys() {
 	x.destroyObjects()
 	for _, to := range append(slices.Clone(x.gateways), x.nodes[len(x.nodes)-1]) {
 		x.await("a response", func() bool {
-			return x.send(t.Context(), to, http.MethodPost, admin.BasePath+"heal/pause", "").Code == http.StatusOK
+			return x.send(t.Context(), to, http.MethodPost, adminapi.BasePath+"heal/pause", "").Code == http.StatusOK
 		})
 		x.sendEveryRoute(to, secrets)
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -72,18 +72,18 @@ func (c *tenantClient) newBucket(name string, n int) {
 
 func (c *tenantClient) startRewind(want int, bucket string) {
 	c.t.Helper()
-	c.send(want, "s3", http.MethodPost, admin.BasePath+"rewinds/start", `{"bucket":"`+bucket+`","to":"2020-01-01T00:00:00Z"}`)
+	c.send(want, "s3", http.MethodPost, adminapi.BasePath+"rewinds/start", `{"bucket":"`+bucket+`","to":"2020-01-01T00:00:00Z"}`)
 }
 
 // rewind runs a rewind to a time before all objects, and returns its result.
-func (c *tenantClient) rewind(bucket string) *admin.Rewind {
+func (c *tenantClient) rewind(bucket string) *adminapi.Rewind {
 	c.t.Helper()
 	c.startRewind(http.StatusOK, bucket)
 	for timeout := time.After(time.Minute); ; {
 		changed := c.s.control.Changed()
-		var status admin.RewindStatus
-		mustSucceed(c.t, json.Unmarshal([]byte(c.send(http.StatusOK, "s3", http.MethodGet, admin.BasePath+"rewinds?bucket="+bucket, "")), &status))
-		if status.Rewind.State == admin.RewindDone {
+		var status adminapi.RewindStatus
+		mustSucceed(c.t, json.Unmarshal([]byte(c.send(http.StatusOK, "s3", http.MethodGet, adminapi.BasePath+"rewinds?bucket="+bucket, "")), &status))
+		if status.Rewind.State == adminapi.RewindDone {
 			return status.Rewind
 		}
 		select {
@@ -203,8 +203,8 @@ func TestRewindRoutesCheckPermissionFirst(t *testing.T) {
 	folder := user("folder", `"Action":"s3:ListBucketVersions","Condition":{"StringLike":{"s3:prefix":"home/*"}}`)
 	expect := func(c *tenantClient, status, cancel int) {
 		t.Helper()
-		c.send(status, "s3", http.MethodGet, admin.BasePath+"rewinds?bucket=data", "")
-		c.send(cancel, "s3", http.MethodPost, admin.BasePath+"rewinds/cancel", `{"bucket":"data"}`)
+		c.send(status, "s3", http.MethodGet, adminapi.BasePath+"rewinds?bucket=data", "")
+		c.send(cancel, "s3", http.MethodPost, adminapi.BasePath+"rewinds/cancel", `{"bucket":"data"}`)
 	}
 	expect(outsider, http.StatusForbidden, http.StatusForbidden)
 	expect(reader, http.StatusOK, http.StatusForbidden)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
@@ -45,8 +46,8 @@ func (s undoSite) apply(window string) (changes int) {
 func (s undoSite) wantWindow(when, want string) {
 	s.t.Helper()
 	mustSucceed(s.t, object.NewUndoWindows(s.engine.Objects).Maintain(s.t.Context()))
-	var list admin.UndoWindowList
-	mustSucceed(s.t, json.Unmarshal([]byte(s.want(200, "root", "GET", admin.BasePath+"undo-windows", "")), &list))
+	var list adminapi.UndoWindowList
+	mustSucceed(s.t, json.Unmarshal([]byte(s.want(200, "root", "GET", adminapi.BasePath+"undo-windows", "")), &list))
 	got := ""
 	for _, w := range list.Windows {
 		got += fmt.Sprint(w.Days)
@@ -69,7 +70,7 @@ func (s undoSite) wantWindow(when, want string) {
 	if got != want {
 		s.t.Errorf("%s: the window is %q, want %q", when, got, want)
 	}
-	findings := s.want(200, "root", "GET", admin.BasePath+"doctor", "")
+	findings := s.want(200, "root", "GET", adminapi.BasePath+"doctor", "")
 	if strings.Contains(findings, doctor.UndoWindowChanging) != strings.Contains(want, "then") {
 		s.t.Errorf("%s: the window is %q, but the doctor reports %s", when, want, findings)
 	}
@@ -82,7 +83,7 @@ func (s undoSite) backUp() string {
 }
 
 func (s undoSite) restore(file string) {
-	_, err := s.backups().Restore(s.t.Context(), &admin.RestoreRequest{Backup: file, Overwrite: true})
+	_, err := s.backups().Restore(s.t.Context(), &adminapi.RestoreRequest{Backup: file, Overwrite: true})
 	mustSucceed(s.t, err)
 }
 
@@ -128,18 +129,18 @@ func TestUndoWindowHasItsOwnPermission(t *testing.T) {
 	s.want(200, "root", "PUT", "/plain", "")
 
 	const set, cancel = "undo-windows/set", "undo-windows/cancel"
-	s.admin(403, "bob", set, admin.UndoWindowRequest{Bucket: "vault", Days: new(30)})
-	s.admin(400, "ann", set, admin.UndoWindowRequest{Bucket: "vault"})
-	s.admin(404, "ann", set, admin.UndoWindowRequest{Bucket: "missing", Days: new(30)})
-	s.admin(412, "ann", set, admin.UndoWindowRequest{Bucket: "plain", Days: new(30)})
-	if body := s.admin(200, "ann", set, admin.UndoWindowRequest{Bucket: "vault", Days: new(30)}); strings.Contains(body, "starting") {
+	s.admin(403, "bob", set, adminapi.UndoWindowRequest{Bucket: "vault", Days: new(30)})
+	s.admin(400, "ann", set, adminapi.UndoWindowRequest{Bucket: "vault"})
+	s.admin(404, "ann", set, adminapi.UndoWindowRequest{Bucket: "missing", Days: new(30)})
+	s.admin(412, "ann", set, adminapi.UndoWindowRequest{Bucket: "plain", Days: new(30)})
+	if body := s.admin(200, "ann", set, adminapi.UndoWindowRequest{Bucket: "vault", Days: new(30)}); strings.Contains(body, "starting") {
 		t.Errorf("the window has not started: %s", body)
 	}
-	s.admin(412, "ann", cancel, admin.CancelUndoWindowChangeRequest{Bucket: "vault"})
-	s.admin(200, "ann", set, admin.UndoWindowRequest{Bucket: "vault", Days: new(0)})
-	s.admin(403, "bob", cancel, admin.CancelUndoWindowChangeRequest{Bucket: "vault"})
+	s.admin(412, "ann", cancel, adminapi.CancelUndoWindowChangeRequest{Bucket: "vault"})
+	s.admin(200, "ann", set, adminapi.UndoWindowRequest{Bucket: "vault", Days: new(0)})
+	s.admin(403, "bob", cancel, adminapi.CancelUndoWindowChangeRequest{Bucket: "vault"})
 	s.wantWindow("before the cancellation", "30, then 0")
-	s.admin(200, "ann", cancel, admin.CancelUndoWindowChangeRequest{Bucket: "vault"})
+	s.admin(200, "ann", cancel, adminapi.CancelUndoWindowChangeRequest{Bucket: "vault"})
 	s.wantWindow("after the cancellation", "30")
 }
 
@@ -211,11 +212,11 @@ func TestImmediateShorteningNeedsProofEvenForAnOrdinaryWindow(t *testing.T) {
 	t.Parallel()
 	s := newUndoSite(t)
 	s.apply("3650")
-	s.admin(403, "root", "undo-windows/set", admin.UndoWindowRequest{Bucket: "vault", Days: new(30), Immediately: true})
-	s.admin(400, "root", "undo-windows/set", admin.UndoWindowRequest{Bucket: "vault", Days: new(0), Strict: new(true)})
+	s.admin(403, "root", "undo-windows/set", adminapi.UndoWindowRequest{Bucket: "vault", Days: new(30), Immediately: true})
+	s.admin(400, "root", "undo-windows/set", adminapi.UndoWindowRequest{Bucket: "vault", Days: new(0), Strict: new(true)})
 	s.wantWindow("after the rejections", "3650")
 
-	const path = admin.BasePath + "undo-windows/set"
+	const path = adminapi.BasePath + "undo-windows/set"
 	const body = `{"bucket": "vault", "days": 30, "immediately": true}`
 	r := httptest.NewRequestWithContext(admin.WithProof(t.Context()), "POST", "http://localhost"+path, strings.NewReader(body))
 	r.RequestURI = path

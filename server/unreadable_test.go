@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
@@ -32,20 +33,20 @@ func TestUnreadableShardOutlastsAWriteOffUntilItIsDiscarded(t *testing.T) {
 		}
 		x.await("the doctor reports the shard", isReported)
 
-		var lost admin.LostPage
-		mustSucceed(t, json.Unmarshal([]byte(s.want(200, "root", "GET", admin.BasePath+"lost", "")), &lost))
-		s.admin(200, "root", "lost/write-off", admin.WriteOffRequest{Entries: lost.Entries})
+		var lost adminapi.LostPage
+		mustSucceed(t, json.Unmarshal([]byte(s.want(200, "root", "GET", adminapi.BasePath+"lost", "")), &lost))
+		s.admin(200, "root", "lost/write-off", adminapi.WriteOffRequest{Entries: lost.Entries})
 		time.Sleep(3 * time.Minute)
-		var plan admin.DiscardResult
-		mustSucceed(t, json.Unmarshal([]byte(s.admin(200, "root", route, admin.DiscardRequest{Drive: 1, DryRun: true})), &plan))
+		var plan adminapi.DiscardResult
+		mustSucceed(t, json.Unmarshal([]byte(s.admin(200, "root", route, adminapi.DiscardRequest{Drive: 1, DryRun: true})), &plan))
 		if plan.Shards != 1 {
 			t.Fatalf("got the plan %+v after the write-off, want one shard", plan)
 		}
 
-		s.admin(400, "root", route, admin.DiscardRequest{Drive: 1})
-		s.admin(412, "root", route, admin.DiscardRequest{Drive: 1, Plan: "another"})
-		s.admin(403, "reader", route, admin.DiscardRequest{Drive: 1, Plan: plan.Plan})
-		s.admin(200, "root", route, admin.DiscardRequest{Drive: 1, Plan: plan.Plan})
+		s.admin(400, "root", route, adminapi.DiscardRequest{Drive: 1})
+		s.admin(412, "root", route, adminapi.DiscardRequest{Drive: 1, Plan: "another"})
+		s.admin(403, "reader", route, adminapi.DiscardRequest{Drive: 1, Plan: plan.Plan})
+		s.admin(200, "root", route, adminapi.DiscardRequest{Drive: 1, Plan: plan.Plan})
 		x.await("the finding clears", func() bool { return !isReported() })
 		if bad := x.unreadable(s, "reader"); !slices.Equal(bad, []string{victim}) {
 			t.Errorf("%v are unreadable, want only %s", bad, victim)

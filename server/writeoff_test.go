@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/internal/upgrade"
@@ -61,9 +61,9 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	}
 	mustSucceed(t, os.Truncate(shards[0].Path, 8192))
 
-	var page admin.LostPage
-	mustSucceed(t, json.Unmarshal([]byte(s.want(200, "reader", "GET", admin.BasePath+"lost", "")), &page))
-	request := admin.WriteOffRequest{Entries: page.Entries}
+	var page adminapi.LostPage
+	mustSucceed(t, json.Unmarshal([]byte(s.want(200, "reader", "GET", adminapi.BasePath+"lost", "")), &page))
+	request := adminapi.WriteOffRequest{Entries: page.Entries}
 	wantMetrics := func(lost, writtenOff string) {
 		t.Helper()
 		metrics := strings.Split(s.want(200, "root", "GET", "/-/metrics", ""), "\n")

@@ -21,7 +21,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
@@ -32,7 +32,7 @@ const (
 	// DefaultTimeout limits a request without a timeout of its own.
 	DefaultTimeout = 5 * time.Minute
 
-	maxResponse = admin.MaxBackup // Maximum response size in bytes.
+	maxResponse = adminapi.MaxBackup // Maximum response size in bytes.
 	op          = "admin"
 )
 
@@ -62,7 +62,7 @@ type Client struct {
 // Request is one call of the admin API.
 type Request struct {
 	Method  string
-	Path    string // relative to admin.BasePath
+	Path    string // relative to adminapi.BasePath
 	Query   url.Values
 	Body    any           // sent as JSON unless it is nil
 	Timeout time.Duration // If zero, DefaultTimeout applies.
@@ -145,7 +145,7 @@ func (c *Client) sign(ctx context.Context, r Request) (*http.Request, error) {
 			return nil, errs.As(op, errs.Internal, err)
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, r.Method, strings.TrimSuffix(c.Endpoint, "/")+admin.BasePath+r.Path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, r.Method, strings.TrimSuffix(c.Endpoint, "/")+adminapi.BasePath+r.Path, bytes.NewReader(body))
 	if err != nil {
 		return nil, errs.As(op, errs.Invalid, err)
 	}
@@ -154,7 +154,7 @@ func (c *Client) sign(ctx context.Context, r Request) (*http.Request, error) {
 	req.URL.RawQuery = strings.ReplaceAll(r.Query.Encode(), "+", "%20")
 	region := c.Region
 	if slices.Contains(strings.Fields(secretRoutes), r.Path) {
-		region = admin.SecretsRegion
+		region = adminapi.SecretsRegion
 	}
 	if err := auth.SignRequest(req, c.Credentials, region, "s3", auth.HashPayload(body), time.Now()); err != nil {
 		return nil, errs.Wrap(op, err)
@@ -168,7 +168,7 @@ func (c *Client) sign(ctx context.Context, r Request) (*http.Request, error) {
 // failure converts an unsuccessful response to an error. The body can be an error document of the
 // admin API or of S3.
 func (c *Client) failure(resp *http.Response, body []byte) error {
-	var f admin.Failure
+	var f adminapi.Failure
 	s3 := parseS3Error(body)
 	if s3.Message != "" {
 		f.Error.Message = s3.Message

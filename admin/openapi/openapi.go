@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // object is a JSON object of the description.
@@ -35,13 +36,13 @@ func Generate(routes []admin.Route) ([]byte, error) {
 		if r.Request != nil {
 			op["requestBody"] = object{"content": jsonContent(requests[r.Path])}
 		}
-		path := admin.BasePath + r.Path
+		path := adminapi.BasePath + r.Path
 		if paths[path] == nil {
 			paths[path] = object{}
 		}
 		paths[path][strings.ToLower(r.Method)] = op
 	}
-	failure := object{"description": "The request failed.", "content": jsonContent(s.of(reflect.TypeFor[admin.Failure](), true))}
+	failure := object{"description": "The request failed.", "content": jsonContent(s.of(reflect.TypeFor[adminapi.Failure](), true))}
 	raw, err := json.MarshalIndent(object{
 		"openapi":  "3.1.0",
 		"info":     object{"title": "Ostraka admin API", "version": "1"},
@@ -78,8 +79,8 @@ func operation(r admin.Route) object {
 		description += " For one bucket, the permission " + string(r.BucketAction) + " on it is enough."
 	}
 	if r.Secret {
-		op["x-ostraka-signing-region"] = admin.SecretsRegion
-		description += " The request or response contains secrets. Sign the request for the region " + admin.SecretsRegion + ", and send it to a node, not to a gateway."
+		op["x-ostraka-signing-region"] = adminapi.SecretsRegion
+		description += " The request or response contains secrets. Sign the request for the region " + adminapi.SecretsRegion + ", and send it to a node, not to a gateway."
 	}
 	op["description"] = description
 	var parameters []object

@@ -97,7 +97,11 @@ func (s *schemas) ofStruct(t reflect.Type, response bool) object {
 	return schema
 }
 
-func schemaName(t reflect.Type) string { return strings.TrimPrefix(t.String(), "admin.") }
+// schemaName omits the package from the names of the admin API's own types.
+func schemaName(t reflect.Type) string {
+	name := strings.TrimPrefix(t.String(), "adminapi.")
+	return strings.TrimPrefix(name, "admin.")
+}
 
 // jsonField is a struct field that encoding/json encodes.
 type jsonField struct {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -24,13 +25,13 @@ func (b *Barrier) AdminAPI(c admin.Config) func(http.ResponseWriter, *http.Reque
 
 	return func(w http.ResponseWriter, r *http.Request) bool {
 		switch r.Method + " " + r.URL.Path {
-		case "POST " + admin.BasePath + "recover":
+		case "POST " + adminapi.BasePath + "recover":
 			if b.c.Gateway {
 				return false
 			}
 			handler.ServeHTTP(w, r)
 			return true
-		case "GET " + admin.BasePath + "doctor":
+		case "GET " + adminapi.BasePath + "doctor":
 			return b.serveDiagnosis(w, r, c.Verifier)
 		}
 		return false
@@ -71,17 +72,17 @@ func (g guardedRecovery) check(ctx context.Context) error {
 }
 
 // PlanRecovery implements admin.Operator.
-func (g guardedRecovery) PlanRecovery(ctx context.Context) (admin.Recovery, error) {
+func (g guardedRecovery) PlanRecovery(ctx context.Context) (adminapi.Recovery, error) {
 	if err := g.check(ctx); err != nil {
-		return admin.Recovery{}, err
+		return adminapi.Recovery{}, err
 	}
 	return g.Operator.PlanRecovery(ctx)
 }
 
 // Recover implements admin.Operator.
-func (g guardedRecovery) Recover(ctx context.Context) (admin.Recovery, error) {
+func (g guardedRecovery) Recover(ctx context.Context) (adminapi.Recovery, error) {
 	if err := g.check(ctx); err != nil {
-		return admin.Recovery{}, err
+		return adminapi.Recovery{}, err
 	}
 	return g.Operator.Recover(ctx)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/machine"
@@ -25,7 +25,7 @@ type Attacher struct {
 }
 
 // Attach implements admin.Config.AttachDrive. The drive is open, read-only, only during the call.
-func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.AttachResult, error) {
+func (a Attacher) Attach(ctx context.Context, path, cursor string) (*adminapi.AttachResult, error) {
 	const op = "server.Attach"
 	path = disk.ResolvePath(path)
 	if in := disk.Inspect(vfs.Default, path); in.Identity == nil || in.Identity.Cluster != a.Drives.Cluster() {
@@ -36,7 +36,7 @@ func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.Attac
 	}
 	old, err := disk.OpenSalvaged(vfs.Default, path, disk.Options{MetadataDirs: a.MetadataDirs})
 	if err != nil {
-		return nil, errs.E(op, errs.Invalid, admin.Explain(err))
+		return nil, errs.E(op, errs.Invalid, adminapi.Explain(err))
 	}
 	defer old.Close()
 	end := time.Now().Add(attachStep)
@@ -44,13 +44,13 @@ func (a Attacher) Attach(ctx context.Context, path, cursor string) (*admin.Attac
 	if err != nil {
 		return nil, errs.Wrap(op, err)
 	}
-	result := &admin.AttachResult{Copied: n.Copied, Present: n.Present, Unused: n.Unused, Damaged: n.Damaged, Failed: n.Failed,
-		Problem: admin.Explain(n.Problem), Next: next}
+	result := &adminapi.AttachResult{Copied: n.Copied, Present: n.Present, Unused: n.Unused, Damaged: n.Damaged, Failed: n.Failed,
+		Problem: adminapi.Explain(n.Problem), Next: next}
 	if old.Identity != nil {
 		result.Drive = old.Identity.Num
 	}
 	if old.Damage != nil {
-		result.Warning = "the drive's metadata is missing or damaged, so shards of small objects may be missed: " + admin.Explain(old.Damage)
+		result.Warning = "the drive's metadata is missing or damaged, so shards of small objects may be missed: " + adminapi.Explain(old.Damage)
 	}
 	return result, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/disk"
@@ -86,24 +87,24 @@ func (n *surveyedNode) name() string { return shortName(n.Node) }
 func shortName(n cluster.Node) string { return cmp.Or(n.Name, n.ID.String()) }
 
 // CanStop implements admin.Restarts.
-func (r *Restarts) CanStop(ctx context.Context, name string) (admin.StopCheck, error) {
+func (r *Restarts) CanStop(ctx context.Context, name string) (adminapi.StopCheck, error) {
 	if name == "" {
 		name = r.health.c.Member.Nodes.Self.String()
 	}
 	s, n, err := r.surveyFor(ctx, name)
 	if err != nil {
-		return admin.StopCheck{}, err
+		return adminapi.StopCheck{}, err
 	}
 	return s.decide(n), nil
 }
 
 // CanStopEach implements admin.Restarts.
-func (r *Restarts) CanStopEach(ctx context.Context) ([]admin.StopCheck, error) {
+func (r *Restarts) CanStopEach(ctx context.Context) ([]adminapi.StopCheck, error) {
 	s, err := r.survey(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]admin.StopCheck, len(s.nodes))
+	list := make([]adminapi.StopCheck, len(s.nodes))
 	for i := range s.nodes {
 		list[i] = s.decide(&s.nodes[i])
 	}
@@ -225,7 +226,7 @@ func (s *survey) addNode(n *surveyedNode, all reports, settled bool) {
 	n.serves = true
 	var offline []uint16
 	for _, num := range n.drives {
-		i := slices.IndexFunc(r.Drives, func(d admin.DriveStatus) bool {
+		i := slices.IndexFunc(r.Drives, func(d adminapi.DriveStatus) bool {
 			return d.Number != nil && *d.Number == int(num) && !d.Stale && (d.State == string(disk.Online) || d.State == string(disk.StateFull))
 		})
 		online := i >= 0
@@ -245,7 +246,7 @@ func (s *survey) addNode(n *surveyedNode, all reports, settled bool) {
 		}
 	}
 	if len(offline) > 0 {
-		n.doubt = "has drives that are offline, or that some processes cannot reach: " + admin.Numbered(offline)
+		n.doubt = "has drives that are offline, or that some processes cannot reach: " + adminapi.Numbered(offline)
 	}
 }
 
@@ -266,15 +267,15 @@ func (s *survey) addVoters(all reports, leader disk.ID) {
 }
 
 // decide returns whether a node can be stopped.
-func (s *survey) decide(n *surveyedNode) admin.StopCheck {
-	c := admin.StopCheck{Node: n.name(), ID: n.ID.String(), Reasons: []string{}}
+func (s *survey) decide(n *surveyedNode) adminapi.StopCheck {
+	c := adminapi.StopCheck{Node: n.name(), ID: n.ID.String(), Reasons: []string{}}
 	if s.noLeader {
 		c.Unknown, c.Reasons = true, append(c.Reasons, "the state of the cluster is unknown, because this process cannot reach a control plane leader")
 		return c
 	}
 	c.Reasons = append(c.Reasons, n.startObstacles...)
 	if held := s.reservation; s.holds() {
-		c.Reservation = &admin.Reservation{Node: held.Name, Expires: held.Expires}
+		c.Reservation = &adminapi.Reservation{Node: held.Name, Expires: held.Expires}
 		if held.ID != c.ID {
 			c.Reasons = append(c.Reasons, fmt.Sprintf("node %s is reserved for a restart, so no other node can stop; the reservation ends when the reserved node has restarted and caught up, or at %s",
 				held.Name, held.Expires.Format("2006-01-02 15:04:05 UTC")))

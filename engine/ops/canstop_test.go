@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
@@ -26,7 +26,7 @@ func surveyOf(t *testing.T, held reservation, change func(all reports)) *survey 
 		id, num := disk.ID{byte(i + 1)}, uint16(i+1)
 		drives = append(drives, placement.Drive{Num: num, ID: id, Node: id})
 		s.nodes = append(s.nodes, surveyedNode{Node: cluster.Node{ID: id, Name: name, Roles: cluster.RoleStorage}, drives: []uint16{num}, start: 2, alive: true})
-		r := &report{Settled: true, Drives: []admin.DriveStatus{{Number: new(i + 1), State: "online"}}}
+		r := &report{Settled: true, Drives: []adminapi.DriveStatus{{Number: new(i + 1), State: "online"}}}
 		for voter := uint16(1); voter <= 3; voter++ {
 			r.Voters = append(r.Voters, cluster.Voter{Drive: voter, Here: voter == num})
 		}

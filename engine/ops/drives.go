@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
@@ -89,7 +90,7 @@ func NewDrives(set driveSet, control replacementControl, self disk.ID, prepared 
 		Self:     self,
 		Lost:     control.DriveLost,
 		Prepared: prepared,
-		Explain:  admin.Explain,
+		Explain:  adminapi.Explain,
 		Logger:   log,
 		Control:  control,
 		Plans:    control,
@@ -98,20 +99,20 @@ func NewDrives(set driveSet, control replacementControl, self disk.ID, prepared 
 }
 
 // Replacements implements admin.Operator.
-func (o *Drives) Replacements() []admin.Replacement {
-	var out []admin.Replacement
+func (o *Drives) Replacements() []adminapi.Replacement {
+	var out []adminapi.Replacement
 	for _, r := range o.control.State().Replacements() {
 		out = append(out, o.describe(r))
 	}
 	return out
 }
 
-func (o *Drives) describe(r cluster.Replacement) admin.Replacement {
+func (o *Drives) describe(r cluster.Replacement) adminapi.Replacement {
 	phase := health.PhaseMembership
 	if r.Phase == cluster.Shards {
 		phase = health.PhaseShards
 	}
-	return admin.Replacement{ID: r.ID, Old: r.Old, New: r.New, Path: r.Path, Phase: phase, Begun: time.Unix(0, r.Begun).UTC(), Problem: o.Replacer.Problem(r.ID)}
+	return adminapi.Replacement{ID: r.ID, Old: r.Old, New: r.New, Path: r.Path, Phase: phase, Begun: time.Unix(0, r.Begun).UTC(), Problem: o.Replacer.Problem(r.ID)}
 }
 
 // CheckNew implements admin.Operator.
@@ -191,23 +192,23 @@ func (o *Drives) driveVanished(path string) bool {
 }
 
 // Replace implements admin.Operator.
-func (o *Drives) Replace(ctx context.Context, old uint16, path string) (admin.Replacement, error) {
+func (o *Drives) Replace(ctx context.Context, old uint16, path string) (adminapi.Replacement, error) {
 	if err := o.explainLostQuorum(nil); err != nil {
-		return admin.Replacement{}, err
+		return adminapi.Replacement{}, err
 	}
 	if o.Metadata != nil {
 		if err := o.Metadata.CheckReplacement(old, path); err != nil {
-			return admin.Replacement{}, err
+			return adminapi.Replacement{}, err
 		}
 	}
 	if err := machine.CreateConvertedDrive(path); err != nil {
-		return admin.Replacement{}, err
+		return adminapi.Replacement{}, err
 	}
 	return o.begin(ctx, old, path, disk.NewID())
 }
 
 // begin replaces a drive with a new one at path. The caller has just generated its ID.
-func (o *Drives) begin(ctx context.Context, old uint16, path string, id disk.ID) (admin.Replacement, error) {
+func (o *Drives) begin(ctx context.Context, old uint16, path string, id disk.ID) (adminapi.Replacement, error) {
 	var r cluster.Replacement
 	// Retries use the same ID, which makes them idempotent.
 	d := placement.Drive{ID: id, Node: o.Replacer.Self}
@@ -220,7 +221,7 @@ func (o *Drives) begin(ctx context.Context, old uint16, path string, id disk.ID)
 		return err
 	})
 	if err != nil {
-		return admin.Replacement{}, o.explainLostQuorum(err)
+		return adminapi.Replacement{}, o.explainLostQuorum(err)
 	}
 	o.log.Warn("started a drive replacement", "replacement", r.ID, "old", r.Old, "new", r.New, "path", r.Path)
 	ended := o.Replacer.Ask()

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -21,12 +21,12 @@ type Finalizer struct {
 }
 
 // Finalization implements admin.Finalizer.
-func (f Finalizer) Finalization() admin.Finalization {
+func (f Finalizer) Finalization() adminapi.Finalization {
 	at := f.Control.State().Version
 	if at >= cluster.Version {
-		return admin.Finalization{Finalized: true}
+		return adminapi.Finalization{Finalized: true}
 	}
-	return admin.Finalization{Waiting: upgrade.Pending(at), Older: f.OlderMembers()}
+	return adminapi.Finalization{Waiting: upgrade.Pending(at), Older: f.OlderMembers()}
 }
 
 // Finalize implements admin.Finalizer.

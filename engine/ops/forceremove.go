@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/peer"
@@ -24,10 +24,10 @@ const (
 )
 
 // JudgeGiveUp implements admin.Planner.
-func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin.GiveUpAnswer, error) {
+func (p Planner) JudgeGiveUp(ctx context.Context, q adminapi.GiveUpRequest) (*adminapi.GiveUpAnswer, error) {
 	const op = "server.GiveUp"
 	st := p.Control.State()
-	a := &admin.GiveUpAnswer{Drives: slices.Clone(q.Drives)}
+	a := &adminapi.GiveUpAnswer{Drives: slices.Clone(q.Drives)}
 	for _, name := range q.Nodes {
 		n, err := findNode(st, name)
 		if err != nil {
@@ -94,12 +94,12 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 		staying := slices.DeleteFunc(slices.Clone(open.Leaving), func(num uint16) bool { return slices.Contains(leaving, num) })
 		if len(staying) > 0 {
 			a.Warnings = append(a.Warnings,
-				fmt.Sprintf("the drain of %s will be canceled, because too few drives would remain", admin.Numbered(staying)))
+				fmt.Sprintf("the drain of %s will be canceled, because too few drives would remain", adminapi.Numbered(staying)))
 		}
 		a.Problem = fmt.Sprintf("plan %d is in progress; its started moves continue, and the others must be replanned", open.ID)
 	} else if st.TakesOver(a.Drives) {
 		a.Problem = "one of these drives is still replacing an older drive. The older drive's partitions move to other drives first"
-	} else if _, report, err := p.plan(ctx, admin.PlanRequest{DrainDrives: a.Drives}); err != nil {
+	} else if _, report, err := p.plan(ctx, adminapi.PlanRequest{DrainDrives: a.Drives}); err != nil {
 		a.Problem = errs.Public(err)
 	} else {
 		a.Plan = report
@@ -108,7 +108,7 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q admin.GiveUpRequest) (*admin
 }
 
 // GiveUp implements admin.Planner.
-func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnswer, error) {
+func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*adminapi.GiveUpAnswer, error) {
 	leaving := p.Control.State().LeavingAfter(drives)
 	for try := 1; ; try++ {
 		successors, err := p.Control.State().Successors(drives, p.Online)
@@ -127,13 +127,13 @@ func (p Planner) GiveUp(ctx context.Context, drives []uint16) (*admin.GiveUpAnsw
 	defer p.Engine.Healer.Trigger()
 	report, err := p.reassign(ctx, leaving)
 	if err == nil {
-		return &admin.GiveUpAnswer{Plan: report}, nil
+		return &adminapi.GiveUpAnswer{Plan: report}, nil
 	}
 	next := "repeat this command, or create a new plan"
 	if open, is := p.Control.State().Plan(); is {
 		next = fmt.Sprintf("repeat this command, or run `ostraka admin layout revert %d` and create a new plan", open.ID)
 	}
-	return &admin.GiveUpAnswer{Problem: "their partitions have not been reassigned yet (" + errs.Public(err) + "); " + next}, nil
+	return &adminapi.GiveUpAnswer{Problem: "their partitions have not been reassigned yet (" + errs.Public(err) + "); " + next}, nil
 }
 
 // GivenUp implements admin.Planner.

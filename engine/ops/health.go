@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
@@ -38,7 +39,7 @@ type reportRequest struct {
 
 // report is one process's view of its own drives and of the cluster.
 type report struct {
-	Drives      []admin.DriveStatus
+	Drives      []adminapi.DriveStatus
 	Outstanding health.Outstanding
 	Status      health.Status
 	Lost        []metadata.Address
@@ -74,7 +75,7 @@ type HealthConfig struct {
 	Runner  *upkeep.Runner
 	Gateway bool
 	// Drives returns the status of the local drives, and Rows counts their repair rows.
-	Drives func(ctx context.Context) []admin.DriveStatus
+	Drives func(ctx context.Context) []adminapi.DriveStatus
 	Rows   admin.Backlog
 	// Stopping reports whether this process has begun to shut down.
 	Stopping func() bool
@@ -433,7 +434,7 @@ func addNodeStatus(s *health.Status, name string, r *report) {
 		add(health.StateWorking, "drives that came back online have not been checked for missed writes yet")
 	}
 	if len(r.Outstanding.Silent) > 0 {
-		add(health.StateUnknown, "the pending repairs of %s could not be read", admin.Numbered(r.Outstanding.Silent))
+		add(health.StateUnknown, "the pending repairs of %s could not be read", adminapi.Numbered(r.Outstanding.Silent))
 	}
 	s.Backlog, s.Blocked, s.Failing = max(s.Backlog, other.Backlog), max(s.Blocked, other.Blocked), max(s.Failing, other.Failing)
 	s.Active += other.Active

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -31,7 +32,7 @@ type OldDatabasesConfig struct {
 	State  func() *cluster.State
 	Healer admin.Healer // reports on the whole cluster
 	// Attach is Attacher.Attach.
-	Attach func(ctx context.Context, path, cursor string) (*admin.AttachResult, error)
+	Attach func(ctx context.Context, path, cursor string) (*adminapi.AttachResult, error)
 	Logger *slog.Logger
 }
 
@@ -80,7 +81,7 @@ func (o *OldDatabases) Held() []HeldDatabases {
 }
 
 // Release implements admin.Config.ReleaseDatabases.
-func (o *OldDatabases) Release(ctx context.Context, drive uint16) (*admin.ReleasedDatabases, error) {
+func (o *OldDatabases) Release(ctx context.Context, drive uint16) (*adminapi.ReleasedDatabases, error) {
 	const op = "server.ReleaseDatabases"
 	d, open := o.Set.Local(drive)
 	if !open {
@@ -100,7 +101,7 @@ func (o *OldDatabases) Release(ctx context.Context, drive uint16) (*admin.Releas
 	if err := o.remove(ctx, d); err != nil {
 		return nil, err
 	}
-	return &admin.ReleasedDatabases{Drive: drive, Bytes: size}, nil
+	return &adminapi.ReleasedDatabases{Drive: drive, Bytes: size}, nil
 }
 
 // Run works until ctx is done.
@@ -233,14 +234,14 @@ func (o *OldDatabases) restoreShards(ctx context.Context, d *disk.Drive) (copied
 	return copied, failed
 }
 
-func (o *OldDatabases) attachStep(ctx context.Context, path, cursor string) (*admin.AttachResult, error) {
+func (o *OldDatabases) attachStep(ctx context.Context, path, cursor string) (*adminapi.AttachResult, error) {
 	if err := o.lock(ctx); err != nil {
 		return nil, err
 	}
 	defer o.unlock()
 	switch disk.Inspect(vfs.Default, path).Status {
 	case disk.Missing, disk.Empty, disk.Occupied: // Its removal has started.
-		return new(admin.AttachResult), nil
+		return new(adminapi.AttachResult), nil
 	default:
 		return o.Attach(ctx, path, cursor)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
@@ -41,13 +42,13 @@ var _ admin.Planner = Planner{}
 const usageTimeout = 5 * time.Second
 
 // remoteDrives returns the drives of the other nodes that respond, if their numbers are known.
-func (p Planner) remoteDrives(ctx context.Context) map[uint16]admin.DriveStatus {
+func (p Planner) remoteDrives(ctx context.Context) map[uint16]adminapi.DriveStatus {
 	if p.Member == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
-	drives := map[uint16]admin.DriveStatus{}
+	drives := map[uint16]adminapi.DriveStatus{}
 	for _, n := range p.Member.NodeStatuses(ctx) {
 		for _, d := range n.Drives {
 			if d.Number != nil {
@@ -59,12 +60,12 @@ func (p Planner) remoteDrives(ctx context.Context) map[uint16]admin.DriveStatus 
 }
 
 // plan computes the layout that q asks for, and its report.
-func (p Planner) plan(ctx context.Context, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
+func (p Planner) plan(ctx context.Context, q adminapi.PlanRequest) (*placement.Plan, *adminapi.PlanReport, error) {
 	st := p.Control.State()
 	return p.planFrom(ctx, st, st.Layout(), q)
 }
 
-func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.Layout, q admin.PlanRequest) (*placement.Plan, *admin.PlanReport, error) {
+func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.Layout, q adminapi.PlanRequest) (*placement.Plan, *adminapi.PlanReport, error) {
 	const op = "server.Plan"
 	if n := st.Expects().Nodes; n > 0 {
 		return nil, nil, errs.E(op, errs.Precondition, fmt.Sprintf("the new cluster has no layout until %d nodes have joined", n))
@@ -232,7 +233,7 @@ func planNumber(plan *placement.Plan) string {
 
 // checkPlanUnchanged returns an error if plan is not the one that q refers to, because the layout
 // or the request has changed.
-func checkPlanUnchanged(plan *placement.Plan, q admin.ApplyRequest) error {
+func checkPlanUnchanged(plan *placement.Plan, q adminapi.ApplyRequest) error {
 	const op = "server.Apply"
 	if plan.Layout != q.Layout {
 		return errs.E(op, errs.Precondition, fmt.Sprintf("the plan is based on layout %d, but the current layout is %d: create a new plan", q.Layout, plan.Layout))
@@ -244,8 +245,8 @@ func checkPlanUnchanged(plan *placement.Plan, q admin.ApplyRequest) error {
 }
 
 // report converts a plan to its admin API form.
-func (p Planner) report(plan *placement.Plan, l *placement.Layout) admin.PlanReport {
-	r := admin.PlanReport{Layout: plan.Layout, Number: planNumber(plan), Moves: len(plan.Moves), Least: plan.Least, Widened: plan.Widened, Bytes: plan.Bytes, Reasons: plan.Reasons,
+func (p Planner) report(plan *placement.Plan, l *placement.Layout) adminapi.PlanReport {
+	r := adminapi.PlanReport{Layout: plan.Layout, Number: planNumber(plan), Moves: len(plan.Moves), Least: plan.Least, Widened: plan.Widened, Bytes: plan.Bytes, Reasons: plan.Reasons,
 		UsableBefore: plan.UsableBefore, UsableAfter: plan.UsableAfter, Limit: plan.Limit,
 		Before: exposure(plan.Before), After: exposure(plan.After), Leaving: plan.Leaving}
 	before, after := l.Profile(), l.Profile()
@@ -261,7 +262,7 @@ func (p Planner) report(plan *placement.Plan, l *placement.Layout) admin.PlanRep
 			d = plan.Drives[i] // includes the capacity
 		}
 		n, _ := st.Node(d.Node)
-		r.Drives = append(r.Drives, admin.DriveChange{Drive: c.Drive, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Before: c.Before, After: c.After,
+		r.Drives = append(r.Drives, adminapi.DriveChange{Drive: c.Drive, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Before: c.Before, After: c.After,
 			BytesIn: c.BytesIn, BytesOut: c.BytesOut, Leaving: slices.Contains(plan.Leaving, c.Drive)})
 	}
 	for i := range plan.After.Domains {
@@ -277,42 +278,42 @@ func (p Planner) report(plan *placement.Plan, l *placement.Layout) admin.PlanRep
 			n.ID = a.Node
 			name = "node " + controlplane.NodeName(n)
 		}
-		r.Domains = append(r.Domains, admin.DomainLoss{Name: name, Most: a.Most, NoWrites: a.NoWrites, Unreadable: a.Unreadable})
+		r.Domains = append(r.Domains, adminapi.DomainLoss{Name: name, Most: a.Most, NoWrites: a.NoWrites, Unreadable: a.Unreadable})
 	}
 	return r
 }
 
-func exposure(e placement.Exposure) admin.Exposure {
+func exposure(e placement.Exposure) adminapi.Exposure {
 	t := e.Tolerance()
-	return admin.Exposure{Drives: t.Drives, Nodes: t.Nodes, Zones: t.Zones,
+	return adminapi.Exposure{Drives: t.Drives, Nodes: t.Nodes, Zones: t.Zones,
 		WritesWithoutNode: t.WritesWithoutNode, WritesWithoutZone: t.WritesWithoutZone}
 }
 
 // Plan implements admin.Planner.
-func (p Planner) Plan(ctx context.Context, q admin.PlanRequest) (admin.PlanReport, error) {
+func (p Planner) Plan(ctx context.Context, q adminapi.PlanRequest) (adminapi.PlanReport, error) {
 	_, r, err := p.plan(ctx, q)
 	if err != nil {
-		return admin.PlanReport{}, err
+		return adminapi.PlanReport{}, err
 	}
 	return *r, nil
 }
 
 // Apply implements admin.Planner. Planning is deterministic, so Apply computes the plan again, and
 // the client only needs to send the plan's number and the request that produced it.
-func (p Planner) Apply(ctx context.Context, q admin.ApplyRequest) (admin.PlanReport, error) {
+func (p Planner) Apply(ctx context.Context, q adminapi.ApplyRequest) (adminapi.PlanReport, error) {
 	const op = "server.Apply"
 	plan, r, err := p.plan(ctx, q.PlanRequest)
 	if err != nil {
-		return admin.PlanReport{}, err
+		return adminapi.PlanReport{}, err
 	}
 	if err := checkPlanUnchanged(plan, q); err != nil {
-		return admin.PlanReport{}, err
+		return adminapi.PlanReport{}, err
 	}
 	if r.ID, err = p.Control.ApplyPlan(ctx, plan.Layout, plan.Moves, plan.Leaving, plan.Profiles); err != nil {
 		if errs.Is(err, errs.Stale) {
 			err = errs.As(op, errs.Precondition, err)
 		}
-		return admin.PlanReport{}, err
+		return adminapi.PlanReport{}, err
 	}
 	p.Logger.Warn("applied a layout plan", "plan", r.ID, "number", r.Number, "moves", len(plan.Moves), "leaving", plan.Leaving, "profile", r.Profile)
 	if r.Warning != "" {
@@ -361,10 +362,10 @@ func (p Planner) fullDrives(ctx context.Context) func(num uint16) bool {
 }
 
 // Layout implements admin.Planner.
-func (p Planner) Layout() admin.LayoutReport {
+func (p Planner) Layout() adminapi.LayoutReport {
 	st := p.Control.State()
 	l := st.Layout()
-	r := admin.LayoutReport{Number: l.Number(), Profile: l.Profile().String(), Partitions: l.Partitions(), Narrow: l.Narrow(), Expects: int(st.Expects().Nodes), History: []admin.PlanRecord{}}
+	r := adminapi.LayoutReport{Number: l.Number(), Profile: l.Profile().String(), Partitions: l.Partitions(), Narrow: l.Narrow(), Expects: int(st.Expects().Nodes), History: []adminapi.PlanRecord{}}
 	places := map[uint16]int{}
 	for i := range l.Partitions() {
 		for _, num := range l.Group(i).Drives {
@@ -373,11 +374,11 @@ func (p Planner) Layout() admin.LayoutReport {
 	}
 	for _, d := range p.withCapacities(context.Background(), l.Drives()) {
 		n, _ := st.Node(d.Node)
-		r.Drives = append(r.Drives, admin.LayoutDrive{Drive: d.Num, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Places: places[d.Num],
+		r.Drives = append(r.Drives, adminapi.LayoutDrive{Drive: d.Num, Node: n.Name, Zone: d.Zone, Capacity: d.Capacity, Places: places[d.Num],
 			GivenUp: slices.Contains(st.ForceRemoved(), d.Num)})
 	}
 	if open, ok := st.Plan(); ok {
-		x := &admin.OpenPlan{ID: open.ID, Layout: open.Layout, Begun: time.Unix(0, open.Begun).UTC(), Total: open.Total, Done: open.Done, Reverted: open.Reverted, Leaving: open.Leaving}
+		x := &adminapi.OpenPlan{ID: open.ID, Layout: open.Layout, Begun: time.Unix(0, open.Begun).UTC(), Total: open.Total, Done: open.Done, Reverted: open.Reverted, Leaving: open.Leaving}
 		for _, m := range open.Moves {
 			switch m.State {
 			case placement.MovePlanned:
@@ -389,7 +390,7 @@ func (p Planner) Layout() admin.LayoutReport {
 		r.Plan = x
 	}
 	for _, e := range st.EndedPlans() {
-		r.History = append(r.History, admin.PlanRecord{ID: e.ID, Layout: e.Layout, Begun: time.Unix(0, e.Begun).UTC(), Done: e.Done, Reverted: e.Reverted})
+		r.History = append(r.History, adminapi.PlanRecord{ID: e.ID, Layout: e.Layout, Begun: time.Unix(0, e.Begun).UTC(), Done: e.Done, Reverted: e.Reverted})
 	}
 	return r
 }
@@ -449,7 +450,7 @@ func (p Planner) mountDoubt(path string) string {
 func describeClaimedPath(path string, offline []uint16) string {
 	return fmt.Sprintf("%s offline and might have used the directory %s. If a disk is only unmounted, mount it, and its drive returns. "+
 		"To replace a lost drive, run `ostraka admin drive replace %s --old %d`. "+
-		"To add the directory as an additional drive, use --force", admin.AreGiven(offline), path, path, offline[0])
+		"To add the directory as an additional drive, use --force", adminapi.AreGiven(offline), path, path, offline[0])
 }
 
 // offlineDrivesAt returns the node's offline drives that may have been at path: they are not open,

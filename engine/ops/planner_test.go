@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
@@ -77,7 +77,7 @@ func TestOnlyTheReviewedPlanIsApplied(t *testing.T) {
 		return &placement.Plan{Layout: 377, Moves: []placement.Move{{Partition: 1, From: 1, To: 2}, {Partition: 2, Position: 1, From: 1, To: 3}}, Leaving: []uint16{1}, Bytes: 9}
 	}
 	number := planNumber(shown())
-	if layout, err := admin.LayoutOf(number); err != nil || layout != 377 {
+	if layout, err := adminapi.LayoutOf(number); err != nil || layout != 377 {
 		t.Fatalf("%q: got the layout %d, %v; want 377", number, layout, err)
 	}
 	for _, c := range []struct {
@@ -100,7 +100,7 @@ func TestOnlyTheReviewedPlanIsApplied(t *testing.T) {
 	} {
 		p := shown()
 		c.change(p)
-		err := checkPlanUnchanged(p, admin.ApplyRequest{Layout: 377, Number: c.number})
+		err := checkPlanUnchanged(p, adminapi.ApplyRequest{Layout: 377, Number: c.number})
 		if (err == nil) != c.begins || err != nil && !errs.Is(err, errs.Precondition) {
 			t.Errorf("%s: %v", c.name, err)
 		}

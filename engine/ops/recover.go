@@ -3,16 +3,16 @@ package ops
 import (
 	"context"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // recovery converts a recovery to its admin API form.
-func (o *Drives) recovery(r cluster.Recovery, err error) (admin.Recovery, error) {
-	out := admin.Recovery{Generation: r.Generation, Drives: r.Drives}
+func (o *Drives) recovery(r cluster.Recovery, err error) (adminapi.Recovery, error) {
+	out := adminapi.Recovery{Generation: r.Generation, Drives: r.Drives}
 	for _, v := range r.Former {
-		out.Former = append(out.Former, admin.Voter{Drive: v.Drive, Here: v.Here})
+		out.Former = append(out.Former, adminapi.Voter{Drive: v.Drive, Here: v.Here})
 	}
 	s := o.control.State()
 	if !s.Initialized() {
@@ -32,12 +32,12 @@ func (o *Drives) recovery(r cluster.Recovery, err error) (admin.Recovery, error)
 }
 
 // PlanRecovery implements admin.Operator.
-func (o *Drives) PlanRecovery(context.Context) (admin.Recovery, error) {
+func (o *Drives) PlanRecovery(context.Context) (adminapi.Recovery, error) {
 	return o.recovery(o.control.PlanRecovery())
 }
 
 // Recover implements admin.Operator.
-func (o *Drives) Recover(ctx context.Context) (admin.Recovery, error) {
+func (o *Drives) Recover(ctx context.Context) (adminapi.Recovery, error) {
 	return o.recovery(o.control.Recover(ctx))
 }
 

@@ -4,14 +4,14 @@ import (
 	"context"
 	"slices"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // reassign plans the moves off all force-removed drives. If a plan is open, its unstarted moves are
 // replaced. draining lists the drives that were leaving the layout before the forced removal.
-func (p Planner) reassign(ctx context.Context, draining []uint16) (report *admin.PlanReport, err error) {
+func (p Planner) reassign(ctx context.Context, draining []uint16) (report *adminapi.PlanReport, err error) {
 	for range forceRemoveAttempts {
 		if report, err = p.reassignOnce(ctx, draining); !errs.Is(err, errs.Stale) && !errs.Is(err, errs.NotFound) {
 			break
@@ -20,15 +20,15 @@ func (p Planner) reassign(ctx context.Context, draining []uint16) (report *admin
 	return report, err
 }
 
-func (p Planner) reassignOnce(ctx context.Context, draining []uint16) (*admin.PlanReport, error) {
+func (p Planner) reassignOnce(ctx context.Context, draining []uint16) (*adminapi.PlanReport, error) {
 	if err := p.Control.Refresh(ctx); err != nil {
 		return nil, err
 	}
 	st := p.Control.State()
-	q := admin.PlanRequest{DrainDrives: slices.DeleteFunc(slices.Clone(draining), st.Retired)}
+	q := adminapi.PlanRequest{DrainDrives: slices.DeleteFunc(slices.Clone(draining), st.Retired)}
 	open, running := st.Plan()
 	if !running {
-		report, err := p.Apply(ctx, admin.ApplyRequest{PlanRequest: q, Layout: st.Layout().Number()})
+		report, err := p.Apply(ctx, adminapi.ApplyRequest{PlanRequest: q, Layout: st.Layout().Number()})
 		return &report, err
 	}
 	l, err := st.Projected()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -50,7 +51,7 @@ func loadReservation(st *cluster.State) (reservation, uint64) {
 
 // isExpired reports whether the reservation has expired, or was dated by a fast clock.
 func (v reservation) isExpired(now time.Time) bool {
-	return !now.Before(v.Expires) || wallclock.IsFuture(v.Expires, now.Add(admin.MaxReservation))
+	return !now.Before(v.Expires) || wallclock.IsFuture(v.Expires, now.Add(adminapi.MaxReservation))
 }
 
 // restartedAs reports whether a process is the reserved one, after a restart.
@@ -84,12 +85,12 @@ func (s *survey) holds() bool {
 }
 
 // Reserve implements admin.Restarts. Reserving the same node again renews its reservation.
-func (r *Restarts) Reserve(ctx context.Context, name string, d time.Duration) (admin.StopCheck, error) {
+func (r *Restarts) Reserve(ctx context.Context, name string, d time.Duration) (adminapi.StopCheck, error) {
 	control := r.health.c.Control
 	for attempt := 1; ; attempt++ {
 		s, n, err := r.surveyFor(ctx, name)
 		if err != nil {
-			return admin.StopCheck{}, err
+			return adminapi.StopCheck{}, err
 		}
 		c := s.decide(n)
 		if !c.Safe {
@@ -101,10 +102,10 @@ func (r *Restarts) Reserve(ctx context.Context, name string, d time.Duration) (a
 		switch {
 		case err == nil:
 			r.log.Info("reserved a node for a restart", "reserved", held.Name, "expires", held.Expires)
-			c.Reservation = &admin.Reservation{Node: held.Name, Expires: held.Expires}
+			c.Reservation = &adminapi.Reservation{Node: held.Name, Expires: held.Expires}
 			return c, nil
 		case !errs.Is(err, errs.Stale):
-			return admin.StopCheck{}, errs.Wrap("server.Reserve", err)
+			return adminapi.StopCheck{}, errs.Wrap("server.Reserve", err)
 		case attempt == reserveAttempts:
 			c.Safe, c.Reasons = false, []string{"other requests are reserving or releasing a node at the same time"}
 			return c, nil

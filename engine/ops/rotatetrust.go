@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -24,12 +24,12 @@ type TrustRotator struct {
 }
 
 // RotateTrust implements admin.TrustRotator.
-func (r TrustRotator) RotateTrust(ctx context.Context, q admin.TrustRequest) (*admin.NewTrust, error) {
+func (r TrustRotator) RotateTrust(ctx context.Context, q adminapi.TrustRequest) (*adminapi.NewTrust, error) {
 	const op = "server.RotateTrust"
 	if r.Member == nil {
 		return nil, errs.E(op, errs.Precondition, "this is a standalone server, not a cluster")
 	}
-	keeper, answer := r.Member.Trust(), &admin.NewTrust{What: q.What}
+	keeper, answer := r.Member.Trust(), &adminapi.NewTrust{What: q.What}
 	var err error
 	switch q.What {
 	case "secret":

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/disk"
@@ -54,7 +54,7 @@ type SparesConfig struct {
 	Control *controlplane.Control
 	Paths   func() []node.PathStatus // returns the local drives and spares
 	Healing func() health.Status     // returns the jobs of the whole cluster
-	Replace func(context.Context, *admin.ReplaceRequest) (*admin.ReplaceAnswer, error)
+	Replace func(context.Context, *adminapi.ReplaceRequest) (*adminapi.ReplaceAnswer, error)
 	Logger  *slog.Logger
 }
 
@@ -198,7 +198,7 @@ func (s *Spares) replace(ctx context.Context, num uint16) error {
 		return err
 	}
 	// The plan's token makes the request fail if any drive has changed its state since the dry run.
-	if _, err = s.Replace(starting, &admin.ReplaceRequest{Path: plan.Path, Old: num, Plan: plan.Plan}); err == nil {
+	if _, err = s.Replace(starting, &adminapi.ReplaceRequest{Path: plan.Path, Old: num, Plan: plan.Plan}); err == nil {
 		s.Logger.Warn("replacing a failed drive with a hot spare; keep the old disk until the rebuild is verified", "drive", num, "spare", plan.Path)
 	}
 	_, released := spareClaims.Put(starting, s.Control, spareClaimKey, revision, new(spareClaim))
@@ -241,7 +241,7 @@ func rebuildsAnother(replacements []cluster.Replacement, jobs []health.Job, num 
 }
 
 // plan returns the dry run for the first spare that can replace drive num.
-func (s *Spares) plan(ctx context.Context, num uint16) (*admin.ReplaceAnswer, error) {
+func (s *Spares) plan(ctx context.Context, num uint16) (*adminapi.ReplaceAnswer, error) {
 	old, _ := s.Control.State().Layout().Drive(num)
 	problem := notYet("this node has no empty spare")
 	for _, p := range s.Paths() {
@@ -253,7 +253,7 @@ func (s *Spares) plan(ctx context.Context, num uint16) (*admin.ReplaceAnswer, er
 			problem = notYet("the spare " + p.Path + " is smaller than the drive")
 			continue
 		}
-		switch a, err := s.Replace(ctx, &admin.ReplaceRequest{Path: p.Path, Old: num, DryRun: true}); {
+		switch a, err := s.Replace(ctx, &adminapi.ReplaceRequest{Path: p.Path, Old: num, DryRun: true}); {
 		case err != nil:
 			problem = err
 		case a.Refused != "":

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
@@ -96,9 +96,9 @@ func TestTwoFailedDrivesContendForOneSpare(t *testing.T) {
 	s := NewSpares(SparesConfig{Control: c, Logger: slog.New(slog.DiscardHandler),
 		Paths:   func() []node.PathStatus { return []node.PathStatus{spare} },
 		Healing: func() health.Status { return health.Status{Jobs: []health.Job{job}} },
-		Replace: func(ctx context.Context, q *admin.ReplaceRequest) (*admin.ReplaceAnswer, error) {
+		Replace: func(ctx context.Context, q *adminapi.ReplaceRequest) (*adminapi.ReplaceAnswer, error) {
 			if q.DryRun {
-				return &admin.ReplaceAnswer{Path: q.Path}, nil
+				return &adminapi.ReplaceAnswer{Path: q.Path}, nil
 			}
 			r, err := c.BeginReplace(ctx, q.Old, placement.Drive{ID: disk.NewID()}, q.Path)
 			spare.Known, spare.Num, job.Drive = true, r.New, r.New

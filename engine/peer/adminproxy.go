@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -72,7 +73,7 @@ const maxForwardedResponse = 32 << 20
 
 // isAdminRequest reports whether r belongs to the admin API, unlike a health check, for example.
 func isAdminRequest(r *http.Request) bool {
-	return strings.HasPrefix(r.URL.Path, admin.BasePath) && (r.Method == http.MethodGet || r.Method == http.MethodPost)
+	return strings.HasPrefix(r.URL.Path, adminapi.BasePath) && (r.Method == http.MethodGet || r.Method == http.MethodPost)
 }
 
 // Admin returns the admin handler of a gateway. It forwards requests to a node, except those that
@@ -138,7 +139,7 @@ func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, own *admin.H
 }
 
 // Relay implements admin.RelayFunc.
-func (p *Proxy) Relay(r *http.Request, body []byte, to admin.NodeStatus) (status int, response []byte, err error) {
+func (p *Proxy) Relay(r *http.Request, body []byte, to adminapi.NodeStatus) (status int, response []byte, err error) {
 	var id [16]byte
 	if _, err := hex.Decode(id[:], []byte(to.ID)); err != nil {
 		return 0, nil, errs.As("server.Relay", errs.Internal, err)
@@ -184,7 +185,7 @@ func (p *Proxy) exampleNode() string {
 // success in this situation, because the cluster already has the highest version that the node
 // knows.
 func confirmFinalized(r *http.Request, answer *proxyMessage, own admin.Finalizer) error {
-	if own == nil || r.URL.Path != admin.BasePath+"cluster/finalize" || answer.Status != http.StatusOK {
+	if own == nil || r.URL.Path != adminapi.BasePath+"cluster/finalize" || answer.Status != http.StatusOK {
 		return nil
 	}
 	// Finalize changes nothing if the cluster is already finalized or has members that run an older

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/rpc"
 )
 
@@ -26,7 +27,7 @@ func TestForwardedRequestsKeepTheirTLSVersion(t *testing.T) {
 		got = r.TLS
 		w.WriteHeader(http.StatusOK)
 	}})
-	r := httptest.NewRequest(http.MethodPost, admin.BasePath+"rewinds/start", http.NoBody)
+	r := httptest.NewRequest(http.MethodPost, adminapi.BasePath+"rewinds/start", http.NoBody)
 	r.TLS = &tls.ConnectionState{Version: tls.VersionTLS13}
 	_, err := exchange(t.Context(), requestMessage(r, nil), func(ctx context.Context, _ rpc.Method, payload []byte) ([]byte, error) {
 		return node.serveForwarded(ctx, payload)

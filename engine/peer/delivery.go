@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -15,8 +15,8 @@ import (
 // function that queries all online storage nodes, and also returns the names of those that did not
 // respond. Gateways do not receive the errors, which can contain the addresses of targets.
 func (m *Member) ShareFailingTargets(
-	local func(context.Context) []admin.FailingTarget, gateway bool,
-) func(context.Context) ([]admin.FailingTarget, []string) {
+	local func(context.Context) []adminapi.FailingTarget, gateway bool,
+) func(context.Context) ([]adminapi.FailingTarget, []string) {
 	serve := func(withErrors bool) Handler {
 		return func(ctx context.Context, _ []byte) ([]byte, error) {
 			list := local(ctx)
@@ -35,13 +35,13 @@ func (m *Member) ShareFailingTargets(
 	if gateway {
 		method = methodFailingNames
 	}
-	return func(ctx context.Context) (all []admin.FailingTarget, unknown []string) {
+	return func(ctx context.Context) (all []adminapi.FailingTarget, unknown []string) {
 		all = local(ctx)
 		var calls sync.WaitGroup
 		var mu sync.Mutex // guards all and unknown
 		for _, id := range m.mesh.storageNodes() {
 			calls.Go(func() {
-				var list []admin.FailingTarget
+				var list []adminapi.FailingTarget
 				raw, err := m.mesh.Client(id).Call(ctx, method, nil) // A node of an older version rejects the call.
 				if err == nil {
 					err = json.Unmarshal(raw, &list)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -32,7 +33,7 @@ func TestGatewayDoesNotRepeatAnOlderNodesFinalizeSuccess(t *testing.T) {
 		{"cluster/finalize", http.StatusForbidden, older, nil},
 		{"heal/start", http.StatusOK, older, nil},
 	} {
-		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, admin.BasePath+c.path, nil)
+		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, adminapi.BasePath+c.path, nil)
 		got := confirmFinalized(r, &proxyMessage{Status: c.status}, stubFinalizer{err: c.own})
 		if !errors.Is(got, c.want) {
 			t.Errorf("%s responded with %d: got %v, want %v", c.path, c.status, got, c.want)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -62,7 +62,7 @@ func LocalMetadataDisks(cfg *config.Server, drives *node.Set, st *cluster.State)
 	if len(cfg.MetadataDirs) == 0 {
 		return all
 	}
-	self := admin.NodeStatus{Self: true}
+	self := adminapi.NodeStatus{Self: true}
 	for _, d := range st.Layout().Drives() {
 		if _, online := drives.Local(d.Num); !online && !st.Retired(d.Num) {
 			self.Away = append(self.Away, d.Num)
@@ -73,11 +73,11 @@ func LocalMetadataDisks(cfg *config.Server, drives *node.Set, st *cluster.State)
 }
 
 // add records the known metadata disks of node n, and the drives whose metadata disk is unknown.
-func (d *MetadataDisks) add(n admin.NodeStatus, disks placement.SharedDisks, accepted bool) {
+func (d *MetadataDisks) add(n adminapi.NodeStatus, disks placement.SharedDisks, accepted bool) {
 	unknown := slices.Clone(n.Away)
 	if !n.Self { // The list of offline drives can be outdated, so rely on the node's own report.
 		unknown = slices.DeleteFunc(slices.Clone(n.Members), func(num uint16) bool {
-			return slices.ContainsFunc(n.Drives, func(s admin.DriveStatus) bool { return s.Number != nil && uint16(*s.Number) == num && s.Total > 0 })
+			return slices.ContainsFunc(n.Drives, func(s adminapi.DriveStatus) bool { return s.Number != nil && uint16(*s.Number) == num && s.Total > 0 })
 		})
 	}
 	for name, nums := range disks {
@@ -99,7 +99,7 @@ func (d *MetadataDisks) add(n admin.NodeStatus, disks placement.SharedDisks, acc
 
 // reportedDisks is node.Sites.SharedDisks for the drives of another node. It also returns whether
 // that node accepts the risk of losing a metadata disk.
-func reportedDisks(drives []admin.DriveStatus) (disks placement.SharedDisks, accepted bool) {
+func reportedDisks(drives []adminapi.DriveStatus) (disks placement.SharedDisks, accepted bool) {
 	disks = placement.SharedDisks{}
 	for _, d := range drives {
 		if d.Number != nil && d.Metadata != nil {

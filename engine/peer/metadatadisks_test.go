@@ -3,7 +3,7 @@ package peer
 import (
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -18,11 +18,11 @@ func TestPlanCheckCoversOfflineDrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	four := 4
-	online := []admin.DriveStatus{{Number: &four, Total: 1}}
+	online := []adminapi.DriveStatus{{Number: &four, Total: 1}}
 	for _, c := range []struct {
 		name              string
 		moves             int // members of one partition that move to drives 4 and 5 of node z2
-		reported          []admin.DriveStatus
+		reported          []adminapi.DriveStatus
 		disks, others     placement.SharedDisks // of z2, and of another node
 		accepted          bool
 		warned, rejection bool
@@ -35,8 +35,8 @@ func TestPlanCheckCoversOfflineDrives(t *testing.T) {
 		{name: "one offline drive and no SSD", moves: 2, reported: online},
 	} {
 		d := MetadataDisks{Shared: placement.SharedDisks{}, accepted: map[string]bool{}}
-		d.add(admin.NodeStatus{Name: "z1", Self: true}, c.others, false)
-		d.add(admin.NodeStatus{Name: "z2", Members: []uint16{4, 5}, Drives: c.reported}, c.disks, c.accepted)
+		d.add(adminapi.NodeStatus{Name: "z1", Self: true}, c.others, false)
+		d.add(adminapi.NodeStatus{Name: "z2", Members: []uint16{4, 5}, Drives: c.reported}, c.disks, c.accepted)
 		plan := &placement.Plan{}
 		for i := range c.moves {
 			plan.Moves = append(plan.Moves, placement.Move{Position: i, From: l.Group(0).Drives[i], To: uint16(4 + i)})

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/gossip"
 	"github.com/ostraka/ostraka/disk"
@@ -49,20 +49,20 @@ func (m *Member) missing() (list []string) {
 				what = fmt.Sprintf("node %s, which is running but unreachable from this node (%s)", controlplane.NodeName(n), why)
 			}
 		}
-		list = append(list, fmt.Sprintf("%s, %s", what, admin.Numbered(away[id])))
+		list = append(list, fmt.Sprintf("%s, %s", what, adminapi.Numbered(away[id])))
 	}
 	return list
 }
 
 // NodeStatuses returns the status of all nodes. It queries the other nodes for their drives, unless
 // ctx is already done.
-func (m *Member) NodeStatuses(ctx context.Context) []admin.NodeStatus {
+func (m *Member) NodeStatuses(ctx context.Context) []adminapi.NodeStatus {
 	st, view, leader := m.control.State(), m.mesh.group.Load().View(), m.control.Leader()
-	list := make([]admin.NodeStatus, len(st.Nodes()))
+	list := make([]adminapi.NodeStatus, len(st.Nodes()))
 	var asking sync.WaitGroup
 	for i, n := range st.Nodes() {
 		x := &list[i]
-		*x = admin.NodeStatus{ID: n.ID.String(), Name: n.Name, Zone: n.Zone, Roles: []string{}, Address: n.Address, S3: n.S3, State: "unknown",
+		*x = adminapi.NodeStatus{ID: n.ID.String(), Name: n.Name, Zone: n.Zone, Roles: []string{}, Address: n.Address, S3: n.S3, State: "unknown",
 			Self: n.ID == m.mesh.self, Leader: n.ID == leader, Start: st.StartNumber(n.ID), Members: []uint16{}, Away: []uint16{}}
 		if n.Name == "" {
 			x.Name = controlplane.NodeName(n)

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -63,7 +64,7 @@ func (s service) tenantOf(a *iam.Account) cluster.Tenant {
 	return cluster.Tenant{ID: a.ID, Canonical: a.Canonical, Operator: a.Canonical == s.Operator.Canonical}
 }
 
-func (s service) list(*http.Request) (*admin.Limits, error) { return s.report(), nil }
+func (s service) list(*http.Request) (*adminapi.Limits, error) { return s.report(), nil }
 
 func (s service) findings() []doctor.Finding {
 	state := s.Control.State()
@@ -72,10 +73,10 @@ func (s service) findings() []doctor.Finding {
 
 // report returns the usage and limits of all accounts. It omits accounts whose documents are
 // damaged, so that the other accounts stay visible.
-func (s service) report() *admin.Limits {
+func (s service) report() *adminapi.Limits {
 	state := s.Control.State()
 	defaults := state.Limits(cluster.DefaultLimitsKey)
-	report := &admin.Limits{
+	report := &adminapi.Limits{
 		Enforced: true, UsedBytes: state.UsedBytes(), CapacityBytes: cluster.TenantCapacity,
 		DefaultBytes: defaults.Bytes, DefaultBuckets: defaults.Buckets,
 	}
@@ -85,7 +86,7 @@ func (s service) report() *admin.Limits {
 		}
 		tenant := s.tenantOf(a)
 		usage := state.AccountUsage(tenant)
-		entry := admin.AccountLimits{Account: a.ID, Name: a.Name, Bytes: usage.Bytes, Buckets: usage.Buckets}
+		entry := adminapi.AccountLimits{Account: a.ID, Name: a.Name, Bytes: usage.Bytes, Buckets: usage.Buckets}
 		if !tenant.Operator {
 			limits := state.Limits(a.Canonical)
 			entry.MaxBytes, entry.MaxBuckets = limits.Bytes, limits.Buckets
@@ -95,7 +96,7 @@ func (s service) report() *admin.Limits {
 	return report
 }
 
-func (s service) set(r *http.Request, q *admin.LimitsRequest) (*admin.Limits, error) {
+func (s service) set(r *http.Request, q *adminapi.LimitsRequest) (*adminapi.Limits, error) {
 	const op = "accountlimits.set"
 	switch {
 	case q.Default == (q.Account != ""):
@@ -128,7 +129,7 @@ func (s service) set(r *http.Request, q *admin.LimitsRequest) (*admin.Limits, er
 }
 
 // key returns the key of the document that a request changes.
-func (s service) key(ctx context.Context, q *admin.LimitsRequest) (string, error) {
+func (s service) key(ctx context.Context, q *adminapi.LimitsRequest) (string, error) {
 	if q.Default {
 		return cluster.DefaultLimitsKey, nil
 	}

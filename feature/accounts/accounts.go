@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/accountlimits"
@@ -41,8 +42,8 @@ func Module(env feature.Env) feature.Module {
 }
 
 // withAccount returns a handler that calls do with the ID of the account that the request names.
-func withAccount[A any](env feature.Env, do func(context.Context, string) (*A, error)) func(*http.Request, *admin.AccountRequest) (*A, error) {
-	return func(r *http.Request, q *admin.AccountRequest) (*A, error) {
+func withAccount[A any](env feature.Env, do func(context.Context, string) (*A, error)) func(*http.Request, *adminapi.AccountRequest) (*A, error) {
+	return func(r *http.Request, q *adminapi.AccountRequest) (*A, error) {
 		id, err := env.ResolveAccount(q.Account)
 		if err != nil {
 			return nil, err
@@ -53,8 +54,8 @@ func withAccount[A any](env feature.Env, do func(context.Context, string) (*A, e
 
 type service struct{ feature.Env }
 
-func (s service) list(*http.Request) (*admin.AccountList, error) {
-	var list admin.AccountList
+func (s service) list(*http.Request) (*adminapi.AccountList, error) {
+	var list adminapi.AccountList
 	for a, err := range s.IAM.Accounts() {
 		if err != nil {
 			return nil, err
@@ -65,7 +66,7 @@ func (s service) list(*http.Request) (*admin.AccountList, error) {
 }
 
 // create creates an account and an access key for its root user.
-func (s service) create(r *http.Request, q *admin.AccountRequest) (*admin.NewAccount, error) {
+func (s service) create(r *http.Request, q *adminapi.AccountRequest) (*adminapi.NewAccount, error) {
 	a, err := s.IAM.CreateAccount(r.Context(), strings.TrimSpace(q.Name))
 	if err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func (s service) create(r *http.Request, q *admin.AccountRequest) (*admin.NewAcc
 }
 
 // replaceRootKey creates an access key for the account's root user, and revokes the previous ones.
-func (s service) replaceRootKey(ctx context.Context, id string) (*admin.NewAccount, error) {
+func (s service) replaceRootKey(ctx context.Context, id string) (*adminapi.NewAccount, error) {
 	access, secret, err := s.IAM.NewRootKey(ctx, id)
 	if err != nil {
 		return nil, err
@@ -83,11 +84,11 @@ func (s service) replaceRootKey(ctx context.Context, id string) (*admin.NewAccou
 	if err != nil {
 		return nil, err
 	}
-	return &admin.NewAccount{AccountInfo: *s.describe(a), AccessKey: access, SecretKey: secret}, nil
+	return &adminapi.NewAccount{AccountInfo: *s.describe(a), AccessKey: access, SecretKey: secret}, nil
 }
 
 // close disables all keys and sessions of an account.
-func (s service) close(ctx context.Context, id string) (*admin.AccountInfo, error) {
+func (s service) close(ctx context.Context, id string) (*adminapi.AccountInfo, error) {
 	a, err := s.IAM.CloseAccount(ctx, id)
 	if err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func (s service) close(ctx context.Context, id string) (*admin.AccountInfo, erro
 }
 
 // reopen undoes close.
-func (s service) reopen(ctx context.Context, id string) (*admin.AccountInfo, error) {
+func (s service) reopen(ctx context.Context, id string) (*adminapi.AccountInfo, error) {
 	a, err := s.IAM.OpenAccount(ctx, id)
 	if err != nil {
 		return nil, err
@@ -106,7 +107,7 @@ func (s service) reopen(ctx context.Context, id string) (*admin.AccountInfo, err
 
 // revokeSessions revokes the temporary credentials of a user or a role. If the request names
 // neither, it revokes those of the whole account.
-func (s service) revokeSessions(r *http.Request, q *admin.SessionsRequest) (*struct{}, error) {
+func (s service) revokeSessions(r *http.Request, q *adminapi.SessionsRequest) (*struct{}, error) {
 	if q.User != "" && q.Role != "" {
 		return nil, errs.E("accounts.revokeSessions", errs.Invalid, "specify either a user or a role, not both")
 	}
@@ -141,8 +142,8 @@ func (s service) remove(ctx context.Context, id string) (*struct{}, error) {
 	return &struct{}{}, quota.NewAccounts(s.Control).Set(ctx, a.Canonical, 0)
 }
 
-func (s service) describe(a *iam.Account) *admin.AccountInfo {
-	info := &admin.AccountInfo{
+func (s service) describe(a *iam.Account) *adminapi.AccountInfo {
+	info := &adminapi.AccountInfo{
 		ID: a.ID, Canonical: a.Canonical, Name: a.Name, Operator: a.Canonical == s.Operator.Canonical,
 		Created: feature.OptionalTime(a.Created), Closed: feature.OptionalTime(a.Closed),
 	}

@@ -25,7 +25,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/tick"
@@ -58,7 +58,7 @@ type Config struct {
 // Service tracks the findings, and notifies the targets.
 type Service struct {
 	Config
-	send    func(ctx context.Context, t target, m *admin.AlertMessage) error
+	send    func(ctx context.Context, t target, m *adminapi.AlertMessage) error
 	started time.Time
 	tests   *rate.Limiter
 

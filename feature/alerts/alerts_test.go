@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -599,7 +599,7 @@ func TestTestReportsEachTargetAndIsLimited(t *testing.T) {
 			}
 		}
 		s.change(func() { s.broken["b.test"] = true })
-		want(admin.AlertDelivered, admin.AlertFailed, admin.AlertDelivered)
+		want(adminapi.AlertDelivered, adminapi.AlertFailed, adminapi.AlertDelivered)
 		s.expect(time.Minute, "test")
 		if status, _ := s.nodes[0].service.status(nil); status.Targets[0].LastTested == nil || status.Targets[1].Error == "" {
 			s.Errorf("another node has the status %+v", status)
@@ -609,12 +609,12 @@ func TestTestReportsEachTargetAndIsLimited(t *testing.T) {
 			n.blocked = true
 		})
 		s.report(offline(7))
-		want(admin.AlertRelayed, admin.AlertRelayed, admin.AlertSkipped)
+		want(adminapi.AlertRelayed, adminapi.AlertRelayed, adminapi.AlertSkipped)
 		s.report()
 		s.expect(10*time.Minute, "test")
 
 		for range testBurst - 2 {
-			want(admin.AlertRelayed, admin.AlertRelayed, admin.AlertRelayed)
+			want(adminapi.AlertRelayed, adminapi.AlertRelayed, adminapi.AlertRelayed)
 		}
 		if _, err := n.service.test(httptest.NewRequest("POST", "/", nil), nil); !errs.Is(err, errs.Unavailable) {
 			s.Errorf("test %d returned %v, want a rejection", testBurst+1, err)

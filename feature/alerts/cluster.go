@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -52,11 +52,11 @@ func (c claim) beats(other claim) bool {
 // The history is large and rarely changes, so a call or reply omits it from State unless the
 // receiver may have a different one.
 type call struct {
-	Claim   claim               `json:",omitzero"`
-	State   json.RawMessage     `json:",omitempty"`
-	History uint64              `json:",omitempty"` // the caller's historySum
-	Target  string              `json:",omitempty"` // the ID of the target to deliver Message to
-	Message *admin.AlertMessage `json:",omitempty"`
+	Claim   claim                  `json:",omitzero"`
+	State   json.RawMessage        `json:",omitempty"`
+	History uint64                 `json:",omitempty"` // the caller's historySum
+	Target  string                 `json:",omitempty"` // the ID of the target to deliver Message to
+	Message *adminapi.AlertMessage `json:",omitempty"`
 }
 
 // reply is the response to a call.
@@ -249,7 +249,7 @@ func (s *Service) resign() {
 
 // deliver sends a message from this node or, if that fails, from others. It returns this node's
 // error in own. If no node has succeeded, err is the service's final rejection, or else own.
-func (s *Service) deliver(ctx context.Context, t target, m *admin.AlertMessage) (own, err error) {
+func (s *Service) deliver(ctx context.Context, t target, m *adminapi.AlertMessage) (own, err error) {
 	own = s.send(ctx, t, m)
 	if own == nil || s.Cluster == nil || rejectionIn(own).isFinal() {
 		return own, own

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -82,7 +82,7 @@ func (s *state) viewFor(t target, all *Targets, isCertain func(failing target, d
 }
 
 // compose is like state.compare, and adds the deployment's name and address.
-func (s *Service) compose(view *state, last delivery) (m admin.AlertMessage, marks []string) {
+func (s *Service) compose(view *state, last delivery) (m adminapi.AlertMessage, marks []string) {
 	m, marks = view.compare(last, now())
 	m.Deployment = s.Name
 	m.HealthURL = s.HealthURL
@@ -90,9 +90,9 @@ func (s *Service) compose(view *state, last delivery) (m admin.AlertMessage, mar
 }
 
 // testMessage returns a test message with the current list. The caller holds mu.
-func (s *Service) testMessage(t target) admin.AlertMessage {
+func (s *Service) testMessage(t target) adminapi.AlertMessage {
 	m, _ := s.compose(s.state.viewFor(t, s.targets.Load(), func(target, delivery) bool { return true }), delivery{})
-	m.Kind = admin.AlertTest
+	m.Kind = adminapi.AlertTest
 	for i := range m.Findings {
 		m.Findings[i].New = false
 	}
@@ -157,7 +157,7 @@ func (s *state) endIncidentalFailure(t target, all *Targets, now time.Time) {
 }
 
 // start delivers a message or a heartbeat in the background. The caller holds mu.
-func (s *Service) start(ctx context.Context, t target, m *admin.AlertMessage, marks []string) {
+func (s *Service) start(ctx context.Context, t target, m *adminapi.AlertMessage, marks []string) {
 	a := s.attempts.of(t)
 	a.inFlight = true
 	postponed := s.state.postponedMarks(t.id, marks) // Their problems may clear during the delivery.
@@ -198,7 +198,7 @@ func (s *state) postponedMarks(id string, marks []string) (postponed []string) {
 
 // recordDelivery records that a target has accepted a list or a heartbeat. The postponed marks remain
 // missed. The caller holds mu.
-func (s *Service) recordDelivery(t target, m *admin.AlertMessage, marks, postponed []string) {
+func (s *Service) recordDelivery(t target, m *adminapi.AlertMessage, marks, postponed []string) {
 	s.state.updateDelivery(t.id, func(d *delivery) {
 		d.Marks = marks
 		d.Missed = postponed
@@ -211,7 +211,7 @@ func (s *Service) recordDelivery(t target, m *admin.AlertMessage, marks, postpon
 
 // recordResult records whether a target works, given the results of deliver for a message with the
 // given marks. The caller holds mu.
-func (s *Service) recordResult(t target, m *admin.AlertMessage, marks []string, own, err error) {
+func (s *Service) recordResult(t target, m *adminapi.AlertMessage, marks []string, own, err error) {
 	var text string
 	if err != nil {
 		text = errs.Public(err)
@@ -234,7 +234,7 @@ func (s *Service) recordResult(t target, m *admin.AlertMessage, marks []string, 
 			return
 		}
 		d.Missed = s.state.addMissed(*d, marks)
-		d.Incidental = wasIncidental && !r.Lasting && m.Kind != admin.AlertTest && len(d.Missed) == 0
+		d.Incidental = wasIncidental && !r.Lasting && m.Kind != adminapi.AlertTest && len(d.Missed) == 0
 		if pause := r.pause(); pause > 0 {
 			d.NotBefore = time.Now().UTC().Add(pause)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
@@ -130,7 +130,7 @@ func TestMissedProblemThatClearsDuringAnotherDeliveryIsSent(t *testing.T) {
 		n := s.nodes[0]
 		accept := make(chan struct{})
 		n.service.mu.Lock()
-		n.service.send = func(ctx context.Context, t target, m *admin.AlertMessage) error {
+		n.service.send = func(ctx context.Context, t target, m *adminapi.AlertMessage) error {
 			<-accept
 			return n.send(ctx, t, m)
 		}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"unicode/utf16"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // These are the size limits of a message's text in bytes, which also satisfy limits in characters.
@@ -33,7 +33,7 @@ type request struct {
 // format describes the HTTP API of a service.
 type format struct {
 	// encode returns the request for a message. It may change the query of u.
-	encode func(m *admin.AlertMessage, u *url.URL) request
+	encode func(m *adminapi.AlertMessage, u *url.URL) request
 	// confirms reports whether the body of a 2xx response is the service's own confirmation. If
 	// nil, the status is enough.
 	confirms func(body []byte) bool
@@ -58,7 +58,7 @@ func jsonRequest(v any) request {
 }
 
 // priority returns the value for a message that is informational, needs attention, or has an error.
-func priority(m *admin.AlertMessage, normal, high, urgent int) int {
+func priority(m *adminapi.AlertMessage, normal, high, urgent int) int {
 	switch {
 	case hasError(m):
 		return urgent
@@ -69,7 +69,7 @@ func priority(m *admin.AlertMessage, normal, high, urgent int) int {
 }
 
 // encodeNtfy follows https://docs.ntfy.sh/publish/. Markdown is off unless a header enables it.
-func encodeNtfy(m *admin.AlertMessage, _ *url.URL) request {
+func encodeNtfy(m *adminapi.AlertMessage, _ *url.URL) request {
 	return request{
 		header: http.Header{
 			"Content-Type": {"text/plain; charset=utf-8"},
@@ -81,7 +81,7 @@ func encodeNtfy(m *admin.AlertMessage, _ *url.URL) request {
 }
 
 // encodeGotify follows https://gotify.net/docs/pushmsg.
-func encodeGotify(m *admin.AlertMessage, _ *url.URL) request {
+func encodeGotify(m *adminapi.AlertMessage, _ *url.URL) request {
 	return jsonRequest(object{
 		"title":    title(m),
 		"message":  body(m, gotifyLimit, nil),
@@ -94,7 +94,7 @@ func encodeGotify(m *admin.AlertMessage, _ *url.URL) request {
 var slackEscapes = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 // encodeSlack follows https://api.slack.com/messaging/webhooks.
-func encodeSlack(m *admin.AlertMessage, _ *url.URL) request {
+func encodeSlack(m *adminapi.AlertMessage, _ *url.URL) request {
 	heading := slackEscapes.Replace(title(m)) + "\n"
 	return jsonRequest(object{
 		"text":         heading + body(m, slackLimit-len(heading), slackEscapes),
@@ -108,7 +108,7 @@ func encodeSlack(m *admin.AlertMessage, _ *url.URL) request {
 var discordEscapes = strings.NewReplacer("`", "'")
 
 // encodeDiscord follows https://discord.com/developers/docs/resources/webhook#execute-webhook.
-func encodeDiscord(m *admin.AlertMessage, u *url.URL) request {
+func encodeDiscord(m *adminapi.AlertMessage, u *url.URL) request {
 	query := u.Query()
 	query.Set("wait", "true") // Otherwise, Discord responds before it has stored the message.
 	u.RawQuery = query.Encode()
@@ -128,7 +128,7 @@ func encodeDiscord(m *admin.AlertMessage, u *url.URL) request {
 // encodeTelegram follows https://core.telegram.org/bots/api#sendmessage. Telegram finds mentions,
 // commands and links even in plain text, but not in preformatted text. The footer is plain
 // text, so that its link works.
-func encodeTelegram(m *admin.AlertMessage, u *url.URL) request {
+func encodeTelegram(m *adminapi.AlertMessage, u *url.URL) request {
 	heading := title(m) + "\n"
 	list, footer := bodyParts(m, telegramLimit-len(heading), nil)
 	preformatted := heading + list
@@ -143,7 +143,7 @@ func encodeTelegram(m *admin.AlertMessage, u *url.URL) request {
 	return jsonRequest(fields)
 }
 
-func encodeWebhook(m *admin.AlertMessage, _ *url.URL) request {
+func encodeWebhook(m *adminapi.AlertMessage, _ *url.URL) request {
 	complete := *m
 	complete.Title = title(m)
 	complete.Text = body(m, mailLimit, nil)
@@ -151,7 +151,7 @@ func encodeWebhook(m *admin.AlertMessage, _ *url.URL) request {
 }
 
 // encodeHeartbeat returns a GET request, the only method that all versions of Uptime Kuma accept.
-func encodeHeartbeat(*admin.AlertMessage, *url.URL) request { return request{header: http.Header{}} }
+func encodeHeartbeat(*adminapi.AlertMessage, *url.URL) request { return request{header: http.Header{}} }
 
 // hasID reports whether a response describes the stored message.
 func hasID(body []byte) bool {

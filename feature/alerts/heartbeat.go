@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
@@ -24,7 +24,7 @@ func (s *Service) startHeartbeat(ctx context.Context, t target) {
 		return
 	}
 	a.notBefore = time.Now().Add(heartbeatEvery - checkMargin)
-	s.start(ctx, t, &admin.AlertMessage{}, nil)
+	s.start(ctx, t, &adminapi.AlertMessage{}, nil)
 }
 
 // isHeartbeatStopped reports whether the monitor must notify the operator: of an error, or of a

@@ -15,7 +15,7 @@ import (
 
 	"github.com/wneessen/go-mail"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -80,7 +80,7 @@ func areAddresses(list ...string) bool {
 	return len(list) > 0
 }
 
-func (s *sender) sendMail(ctx context.Context, t target, m *admin.AlertMessage) error {
+func (s *sender) sendMail(ctx context.Context, t target, m *adminapi.AlertMessage) error {
 	b := t.mail
 	conn, err := s.dial.Connect(ctx, net.JoinHostPort(b.host, b.port))
 	if err != nil {
@@ -110,7 +110,7 @@ func (s *sender) sendMail(ctx context.Context, t target, m *admin.AlertMessage) 
 }
 
 // sendOneMail sends one e-mail. If the server rejects any recipient, the library sends it to none.
-func sendOneMail(client *mail.Client, from string, to []string, m *admin.AlertMessage) error {
+func sendOneMail(client *mail.Client, from string, to []string, m *adminapi.AlertMessage) error {
 	message := mail.NewMsg()
 	if err := errors.Join(message.From(from), message.To(to...)); err != nil {
 		return err
@@ -127,7 +127,7 @@ func sendOneMail(client *mail.Client, from string, to []string, m *admin.AlertMe
 
 // sendSeparateMails sends a separate e-mail to each recipient. Its error names the failed ones by their
 // positions in the URL.
-func sendSeparateMails(ctx context.Context, client *mail.Client, t target, m *admin.AlertMessage) error {
+func sendSeparateMails(ctx context.Context, client *mail.Client, t target, m *adminapi.AlertMessage) error {
 	var positions []string
 	var first error
 	for i, to := range t.mail.to {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -38,13 +39,13 @@ func (s *Service) Module() feature.Module {
 	}
 }
 
-func (s *Service) status(*http.Request) (*admin.AlertStatus, error) {
+func (s *Service) status(*http.Request) (*adminapi.AlertStatus, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	status := &admin.AlertStatus{Deployment: s.Name, Targets: []admin.AlertTarget{}}
+	status := &adminapi.AlertStatus{Deployment: s.Name, Targets: []adminapi.AlertTarget{}}
 	for _, t := range s.targets.Load().list {
 		d := s.state.Deliveries[t.id]
-		status.Targets = append(status.Targets, admin.AlertTarget{
+		status.Targets = append(status.Targets, adminapi.AlertTarget{
 			Name:          t.name,
 			Kind:          t.kind,
 			LastDelivered: feature.OptionalTime(d.At.Truncate(time.Second)),
@@ -55,10 +56,10 @@ func (s *Service) status(*http.Request) (*admin.AlertStatus, error) {
 	return status, nil
 }
 
-func (s *Service) history(*http.Request) (*admin.FindingHistory, error) {
+func (s *Service) history(*http.Request) (*adminapi.FindingHistory, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	history := &admin.FindingHistory{Findings: []admin.FindingRecord{}}
+	history := &adminapi.FindingHistory{Findings: []adminapi.FindingRecord{}}
 	for _, r := range records(s.state.raised()) {
 		history.Findings = append(history.Findings, r.current(now()))
 	}
@@ -68,7 +69,7 @@ func (s *Service) history(*http.Request) (*admin.FindingHistory, error) {
 	return history, nil
 }
 
-func (s *Service) test(r *http.Request, _ *struct{}) (*admin.AlertTestResults, error) {
+func (s *Service) test(r *http.Request, _ *struct{}) (*adminapi.AlertTestResults, error) {
 	const op = "alerts.test"
 	targets := s.targets.Load().list
 	if len(targets) == 0 {
@@ -81,35 +82,35 @@ func (s *Service) test(r *http.Request, _ *struct{}) (*admin.AlertTestResults, e
 
 	s.mu.Lock()
 	isHealthy := complete && !s.state.isHeartbeatStopped(s.targets.Load()) && !s.state.wouldStopHeartbeat(o)
-	messages := make([]admin.AlertMessage, len(targets))
+	messages := make([]adminapi.AlertMessage, len(targets))
 	for i, t := range targets {
 		messages[i] = s.testMessage(t)
 	}
 	s.mu.Unlock()
 
-	results := make([]admin.AlertTestResult, len(targets))
+	results := make([]adminapi.AlertTestResult, len(targets))
 	var sending sync.WaitGroup
 	for i, t := range targets {
-		results[i] = admin.AlertTestResult{Name: t.name, Kind: t.kind}
+		results[i] = adminapi.AlertTestResult{Name: t.name, Kind: t.kind}
 		if t.kind == kindHeartbeat && !isHealthy {
-			results[i].Result = admin.AlertSkipped
+			results[i].Result = adminapi.AlertSkipped
 			continue
 		}
 		sending.Go(func() { s.testTarget(r, t, &messages[i], &results[i]) })
 	}
 	sending.Wait()
-	return &admin.AlertTestResults{Targets: results}, nil
+	return &adminapi.AlertTestResults{Targets: results}, nil
 }
 
-func (s *Service) testTarget(r *http.Request, t target, m *admin.AlertMessage, result *admin.AlertTestResult) {
+func (s *Service) testTarget(r *http.Request, t target, m *adminapi.AlertMessage, result *adminapi.AlertTestResult) {
 	own, err := s.deliver(r.Context(), t, m)
 	switch {
 	case err != nil:
-		result.Result = admin.AlertFailed
+		result.Result = adminapi.AlertFailed
 	case own != nil:
-		result.Result = admin.AlertRelayed
+		result.Result = adminapi.AlertRelayed
 	default:
-		result.Result = admin.AlertDelivered
+		result.Result = adminapi.AlertDelivered
 	}
 	if cause := cmp.Or(err, own); cause != nil {
 		result.Error = errs.Public(cause)

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
 )
@@ -42,7 +42,7 @@ func newSender(dial outbound.DialFunc, trust *tls.Config) *sender {
 
 // send returns nil if the service has confirmed the message. Its error quotes no part of the URL.
 // Use isDelivered to distinguish a message that has reached only some of its recipients.
-func (s *sender) send(ctx context.Context, t target, m *admin.AlertMessage) error {
+func (s *sender) send(ctx context.Context, t target, m *adminapi.AlertMessage) error {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if t.kind == kindMail {
@@ -51,7 +51,7 @@ func (s *sender) send(ctx context.Context, t target, m *admin.AlertMessage) erro
 	return s.sendHTTP(ctx, t, m)
 }
 
-func (s *sender) sendHTTP(ctx context.Context, t target, m *admin.AlertMessage) error {
+func (s *sender) sendHTTP(ctx context.Context, t target, m *adminapi.AlertMessage) error {
 	f := formats[t.kind]
 	u := *t.url
 	encoded := f.encode(m, &u)

@@ -21,7 +21,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/outbound/outboundtest"
 )
@@ -55,7 +55,7 @@ func httpTarget(t *testing.T, kind, base string) target {
 
 // sendTo returns a function that sends a message through a test server, and checks that no error
 // has the secret.
-func sendTo(t *testing.T, s *outboundtest.Server, to target, m *admin.AlertMessage) func(context.Context) error {
+func sendTo(t *testing.T, s *outboundtest.Server, to target, m *adminapi.AlertMessage) func(context.Context) error {
 	client := newSender(s.Dial, s.ClientTLS())
 	t.Cleanup(client.client.CloseIdleConnections)
 	return func(ctx context.Context) error {
@@ -72,7 +72,7 @@ func TestHTTPServicesPassTheOutboundSuite(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			start := func(t *testing.T, s *outboundtest.Server) outboundtest.Instance {
 				s.ServeHTTPS(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, service.confirmation) }))
-				return outboundtest.Instance{Call: sendTo(t, s, httpTarget(t, kind, s.URL()), &admin.AlertMessage{})}
+				return outboundtest.Instance{Call: sendTo(t, s, httpTarget(t, kind, s.URL()), &adminapi.AlertMessage{})}
 			}
 			outboundtest.Run(t, outboundtest.Client{Timeout: sendTimeout, Start: start,
 				StatusAcknowledges: kind == kindWebhook || kind == kindHeartbeat})
@@ -88,7 +88,7 @@ func TestDiscordGetsTheUserAgentThatItRequires(t *testing.T) {
 				io.WriteString(w, services[kindDiscord].confirmation)
 			}
 		}))
-		if err := sendTo(t, s, httpTarget(t, kindDiscord, s.URL()), &admin.AlertMessage{})(t.Context()); err != nil {
+		if err := sendTo(t, s, httpTarget(t, kindDiscord, s.URL()), &adminapi.AlertMessage{})(t.Context()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -105,7 +105,7 @@ func TestUnknownCheckAndRedirectAreFailures(t *testing.T) {
 			http.Redirect(w, r, "/login?next="+r.URL.Path, http.StatusFound)
 		}))
 		for _, kind := range []string{kindHeartbeat, kindWebhook} {
-			if sendTo(t, s, httpTarget(t, kind, s.URL()), &admin.AlertMessage{})(t.Context()) == nil {
+			if sendTo(t, s, httpTarget(t, kind, s.URL()), &adminapi.AlertMessage{})(t.Context()) == nil {
 				t.Errorf("%s: the delivery succeeded", kind)
 			}
 		}
@@ -183,7 +183,7 @@ func TestMailPassesTheOutboundSuite(t *testing.T) {
 				server := startMail(s, scheme)
 				to := mustParse(t, scheme+"://user:right@"+s.Address()+mailQuery)
 				return outboundtest.Instance{
-					Call:      sendTo(t, s, to, &admin.AlertMessage{}),
+					Call:      sendTo(t, s, to, &adminapi.AlertMessage{}),
 					Performed: func() int { return len(server.received()) },
 				}
 			}
@@ -202,7 +202,7 @@ func TestMailErrorsNameTheCause(t *testing.T) {
 			"smtps://user:right@HOST" + mailQuery:                                   "does not use TLS",
 		} {
 			to := mustParse(t, strings.Replace(text, "HOST", s.Address(), 1))
-			if err := sendTo(t, s, to, &admin.AlertMessage{})(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			if err := sendTo(t, s, to, &adminapi.AlertMessage{})(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %q", text, err, want)
 			}
 		}
@@ -213,7 +213,7 @@ func TestMailErrorsNameTheCause(t *testing.T) {
 const oddName = "é😀\r\nBcc: x@example.net\r\n.\r\n``` @everyone <!channel> <b>&amp; *bold* [a](b) \u202e\x1b[2J\xff"
 
 // oddMessage returns a message that exceeds every limit, and whose names are oddName.
-func oddMessage() *admin.AlertMessage {
+func oddMessage() *adminapi.AlertMessage {
 	s := &state{}
 	o := observation{retired: func(uint16) bool { return false }, elapsed: time.Minute}
 	for i := range 300 {
@@ -281,7 +281,7 @@ func TestNamesStayTextWithinTheLimits(t *testing.T) {
 		}
 	}
 
-	var decoded admin.AlertMessage
+	var decoded adminapi.AlertMessage
 	if err := json.Unmarshal(encodeWebhook(m, nil).body, &decoded); err != nil || len(decoded.Findings) != 300 || decoded.Title != title(m) {
 		t.Errorf("the webhook got %d findings and the title %q (%v)", len(decoded.Findings), decoded.Title, err)
 	}
@@ -314,7 +314,7 @@ func TestRejectedRecipientDoesNotStopTheOthers(t *testing.T) {
 		s := outboundtest.NewServer(t)
 		server := startMail(s, "smtp")
 		to := mustParse(t, "smtp://user:right@"+s.Address()+mailQuery+"&to="+marker+"@example.net&to=ann@example.net")
-		err := sendTo(t, s, to, &admin.AlertMessage{})(t.Context())
+		err := sendTo(t, s, to, &adminapi.AlertMessage{})(t.Context())
 		if got := server.received(); len(got) != 2 || !strings.Contains(got[1], "To: <ann@example.net>") {
 			t.Errorf("the server received %q, want one message for each of the other two recipients", got)
 		}
@@ -323,7 +323,7 @@ func TestRejectedRecipientDoesNotStopTheOthers(t *testing.T) {
 		}
 
 		to = mustParse(t, "smtp://user:right@"+s.Address()+"?from=a@example.net&to="+marker+"@example.net,"+marker+"@example.org")
-		if err := sendTo(t, s, to, &admin.AlertMessage{})(t.Context()); isDelivered(err) || rejectionIn(err).pause() != time.Hour {
+		if err := sendTo(t, s, to, &adminapi.AlertMessage{})(t.Context()); isDelivered(err) || rejectionIn(err).pause() != time.Hour {
 			t.Errorf("without a valid recipient: got %v, want a lasting rejection", err)
 		}
 	})
@@ -366,7 +366,7 @@ func TestResponsesDecideTheResultAndThePause(t *testing.T) {
 				w.WriteHeader(c.status)
 				io.WriteString(w, c.body)
 			}))
-			err := sendTo(t, s, httpTarget(t, c.kind, s.URL()), &admin.AlertMessage{})(t.Context())
+			err := sendTo(t, s, httpTarget(t, c.kind, s.URL()), &adminapi.AlertMessage{})(t.Context())
 			pause := rejectionIn(err).pause().Round(time.Second)
 			if (err == nil) != (c.want == "") || !strings.HasSuffix(fmt.Sprint(err), c.want) || pause != c.pause {
 				t.Errorf("%+v: got %v and the pause %v", c, err, pause)

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
@@ -263,7 +263,7 @@ func (n *testNode) isRetired(drive uint16) (retired bool) {
 
 // send records a message as its kind, followed by its codes and drives. New ones have a plus sign,
 // and resolved ones a minus sign.
-func (n *testNode) send(_ context.Context, t target, m *admin.AlertMessage) (err error) {
+func (n *testNode) send(_ context.Context, t target, m *adminapi.AlertMessage) (err error) {
 	s := n.site
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -283,7 +283,7 @@ func (n *testNode) send(_ context.Context, t target, m *admin.AlertMessage) (err
 		return nil
 	}
 	words := []string{m.Kind}
-	add := func(sign string, f admin.FindingRecord) {
+	add := func(sign string, f adminapi.FindingRecord) {
 		word := sign + f.Code
 		for _, drive := range f.Drives {
 			word += fmt.Sprint("/", drive)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
@@ -31,7 +31,7 @@ type state struct {
 
 // record combines the problems that come from one finding.
 type record struct {
-	admin.FindingRecord
+	adminapi.FindingRecord
 	Keys []string // of the problems
 
 	absent time.Duration // the shortest absence of the problems
@@ -104,7 +104,7 @@ func records(problems []problem) (list []record) {
 		})
 		if i < 0 {
 			i = len(list)
-			finding := admin.FindingRecord{Code: p.Code, Severity: p.Severity, Summary: p.Summary, Event: p.Event,
+			finding := adminapi.FindingRecord{Code: p.Code, Severity: p.Severity, Summary: p.Summary, Event: p.Event,
 				Appeared: p.Appeared, FollowsFrom: p.FollowsFrom}
 			list = append(list, record{FindingRecord: finding, absent: p.Absent})
 		}
@@ -129,7 +129,7 @@ func records(problems []problem) (list []record) {
 
 // current returns the record of a finding that has not cleared, with the time of its end if it has
 // one.
-func (r record) current(now time.Time) admin.FindingRecord {
+func (r record) current(now time.Time) adminapi.FindingRecord {
 	if r.absent > checkEvery { // A single check can miss a finding.
 		r.AbsentSince = new(now.Add(-r.absent).Round(time.Second))
 	}
@@ -140,7 +140,7 @@ func (s *state) trimHistory() { s.History = s.History[max(len(s.History)-maxHist
 
 // compare returns the message that takes a target from its last delivered list to the current one,
 // and the marks of that list. The message's Kind is empty if no message is due.
-func (s *state) compare(last delivery, now time.Time) (m admin.AlertMessage, marks []string) {
+func (s *state) compare(last delivery, now time.Time) (m adminapi.AlertMessage, marks []string) {
 	var listed []problem
 	var newKeys []string
 	raisedKeys := map[string]bool{}
@@ -163,13 +163,13 @@ func (s *state) compare(last delivery, now time.Time) (m admin.AlertMessage, mar
 		}
 	}
 	m.Time = now
-	m.Findings = []admin.FindingRecord{}
+	m.Findings = []adminapi.FindingRecord{}
 	for _, r := range records(listed) {
 		r.New = overlap(r.Keys, newKeys)
 		m.Findings = append(m.Findings, r.current(now))
 	}
 	m.Findings = append(m.Findings, s.findExpiredEvents(last.Missed, raisedKeys)...)
-	m.NeedsAttention = slices.ContainsFunc(m.Findings, func(f admin.FindingRecord) bool { return f.Severity != doctor.Info })
+	m.NeedsAttention = slices.ContainsFunc(m.Findings, func(f adminapi.FindingRecord) bool { return f.Severity != doctor.Info })
 
 	cleared := slices.DeleteFunc(slices.Concat(last.Marks, last.Missed), func(mark string) bool {
 		return raisedKeys[mark] || strings.HasPrefix(mark, eventMark) || strings.HasPrefix(mark, errorMark)
@@ -177,26 +177,26 @@ func (s *state) compare(last delivery, now time.Time) (m admin.AlertMessage, mar
 	m.Resolved = s.findCleared(cleared)
 
 	// The start or end of a mere consequence causes no message, unless it turns a warning into an error.
-	isStated := func(f admin.FindingRecord) bool { return !hasCauseIn(m.Findings, f) }
-	warnings := slices.DeleteFunc(slices.Clone(m.Findings), func(f admin.FindingRecord) bool { return f.Severity == doctor.Error })
-	hasNew := slices.ContainsFunc(m.Findings, func(f admin.FindingRecord) bool {
+	isStated := func(f adminapi.FindingRecord) bool { return !hasCauseIn(m.Findings, f) }
+	warnings := slices.DeleteFunc(slices.Clone(m.Findings), func(f adminapi.FindingRecord) bool { return f.Severity == doctor.Error })
+	hasNew := slices.ContainsFunc(m.Findings, func(f adminapi.FindingRecord) bool {
 		return f.New && (isStated(f) || f.Severity == doctor.Error && hasCauseIn(warnings, f))
 	})
 	hasResolved := len(cleared) > 0 && (len(m.Resolved) == 0 || slices.ContainsFunc(m.Resolved, isStated))
 	switch {
 	case len(cleared) > 0 && len(m.Findings) == 0:
-		m.Kind = admin.AlertCleared
+		m.Kind = adminapi.AlertCleared
 	case hasNew || hasResolved:
-		m.Kind = admin.AlertChanged
+		m.Kind = adminapi.AlertChanged
 	case m.NeedsAttention && now.Sub(last.At).Abs() >= remindEvery: // The clock may have been set back.
-		m.Kind = admin.AlertReminder
+		m.Kind = adminapi.AlertReminder
 	}
 	return m, marks
 }
 
 // findExpiredEvents returns the events among the missed marks that have moved to the history. It
 // returns them as new findings, because the expiry of an event does not undo its change.
-func (s *state) findExpiredEvents(missed []string, raisedKeys map[string]bool) (list []admin.FindingRecord) {
+func (s *state) findExpiredEvents(missed []string, raisedKeys map[string]bool) (list []adminapi.FindingRecord) {
 	var keys []string
 	for _, mark := range missed {
 		if key, ok := strings.CutPrefix(mark, eventMark); ok && !raisedKeys[key] {
@@ -216,7 +216,7 @@ func (s *state) findExpiredEvents(missed []string, raisedKeys map[string]bool) (
 }
 
 // findCleared returns the latest record in the history for each of the keys.
-func (s *state) findCleared(keys []string) (list []admin.FindingRecord) {
+func (s *state) findCleared(keys []string) (list []adminapi.FindingRecord) {
 	keys = slices.Clone(keys)
 	for _, r := range slices.Backward(s.History) {
 		if overlap(r.Keys, keys) {

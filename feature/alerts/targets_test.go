@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 )
 
@@ -82,7 +82,7 @@ func TestInvalidURLsAreExplainedWithoutQuoting(t *testing.T) {
 			t.Errorf("%s: got %v, want %q without the secret", text, err, want)
 		}
 	}
-	if _, err := ReadTargets(&config.Alerts{HeartbeatURLFile: "https://" + marker}); err == nil || strings.Contains(admin.Explain(err), marker) {
+	if _, err := ReadTargets(&config.Alerts{HeartbeatURLFile: "https://" + marker}); err == nil || strings.Contains(adminapi.Explain(err), marker) {
 		t.Errorf("with a URL in place of a file: got %v", err)
 	}
 }
@@ -126,7 +126,7 @@ func FuzzParseTarget(f *testing.F) {
 	f.Add("telegram+http://h/sendMessage?chat_id=1")
 	f.Fuzz(func(_ *testing.T, text string) {
 		if t, err := parseTarget(text); err == nil && t.kind != kindMail {
-			formats[t.kind].encode(&admin.AlertMessage{}, t.url)
+			formats[t.kind].encode(&adminapi.AlertMessage{}, t.url)
 		}
 	})
 }

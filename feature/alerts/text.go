@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
@@ -34,12 +34,12 @@ func plainLine(text string, limit int) string {
 }
 
 // title returns the subject line of a message, which states its worst problem.
-func title(m *admin.AlertMessage) string {
+func title(m *adminapi.AlertMessage) string {
 	current, ended := stated(m)
 	var text string
 	others := 0
 	switch {
-	case m.Kind == admin.AlertTest:
+	case m.Kind == adminapi.AlertTest:
 		text = "test message"
 	case len(current) > 0:
 		text = headline(current[0])
@@ -50,7 +50,7 @@ func title(m *admin.AlertMessage) string {
 	default:
 		text = "all problems have cleared"
 	}
-	if m.Kind == admin.AlertReminder {
+	if m.Kind == adminapi.AlertReminder {
 		text = "reminder: " + text
 	}
 	text = plainLine(text, maxTitleBytes)
@@ -62,7 +62,7 @@ func title(m *admin.AlertMessage) string {
 
 // headline returns the first sentence of a summary as a clause, with the nodes that it does not
 // name.
-func headline(f admin.FindingRecord) string {
+func headline(f adminapi.FindingRecord) string {
 	text, _, _ := strings.Cut(strings.TrimSuffix(f.Summary, "."), ". ")
 	if first, _, _ := strings.Cut(text, " "); first != "" && first[1:] == strings.ToLower(first[1:]) {
 		text = strings.ToLower(first) + text[len(first):] // Names such as MinIO keep their capitals.
@@ -74,7 +74,7 @@ func headline(f admin.FindingRecord) string {
 }
 
 // topic names a finding without stating that it exists.
-func topic(f admin.FindingRecord) string {
+func topic(f adminapi.FindingRecord) string {
 	if len(f.Locations) == 0 {
 		return doctor.Topic(f.Code)
 	}
@@ -84,9 +84,9 @@ func topic(f admin.FindingRecord) string {
 // stated returns the findings that the text of a message mentions. It omits those that merely
 // follow from another, but never a current finding whose cause has stopped. Both lists are in the
 // order of urgency.
-func stated(m *admin.AlertMessage) (current, ended []admin.FindingRecord) {
+func stated(m *adminapi.AlertMessage) (current, ended []adminapi.FindingRecord) {
 	all := slices.Concat(m.Findings, m.Resolved)
-	existing := slices.DeleteFunc(slices.Clone(m.Findings), func(f admin.FindingRecord) bool { return !isCurrent(f) })
+	existing := slices.DeleteFunc(slices.Clone(m.Findings), func(f adminapi.FindingRecord) bool { return !isCurrent(f) })
 	for _, f := range existing {
 		if !hasCauseIn(existing, f) {
 			current = append(current, f)
@@ -97,7 +97,7 @@ func stated(m *admin.AlertMessage) (current, ended []admin.FindingRecord) {
 			ended = append(ended, f)
 		}
 	}
-	byUrgency := func(a, b admin.FindingRecord) int { return urgency(m, b) - urgency(m, a) }
+	byUrgency := func(a, b adminapi.FindingRecord) int { return urgency(m, b) - urgency(m, a) }
 	slices.SortStableFunc(current, byUrgency)
 	slices.SortStableFunc(ended, byUrgency)
 	return current, ended
@@ -105,8 +105,8 @@ func stated(m *admin.AlertMessage) (current, ended []admin.FindingRecord) {
 
 // urgency ranks errors above warnings, and within each, new findings above older ones. The cause of
 // an error counts as an error.
-func urgency(m *admin.AlertMessage, f admin.FindingRecord) (rank int) {
-	isResultingError := func(x admin.FindingRecord) bool {
+func urgency(m *adminapi.AlertMessage, f adminapi.FindingRecord) (rank int) {
+	isResultingError := func(x adminapi.FindingRecord) bool {
 		return x.Severity == doctor.Error && x.FollowsFrom != "" && x.FollowsFrom == f.Code && isCurrent(x)
 	}
 	if f.Severity == doctor.Error || slices.ContainsFunc(m.Findings, isResultingError) {
@@ -119,23 +119,23 @@ func urgency(m *admin.AlertMessage, f admin.FindingRecord) (rank int) {
 }
 
 // isCurrent reports whether a finding still exists, or records a change.
-func isCurrent(f admin.FindingRecord) bool { return f.AbsentSince == nil || f.Event != "" }
+func isCurrent(f adminapi.FindingRecord) bool { return f.AbsentSince == nil || f.Event != "" }
 
 // hasCauseIn reports whether f merely follows from a finding in the list.
-func hasCauseIn(list []admin.FindingRecord, f admin.FindingRecord) bool {
-	return f.FollowsFrom != "" && slices.ContainsFunc(list, func(cause admin.FindingRecord) bool { return cause.Code == f.FollowsFrom })
+func hasCauseIn(list []adminapi.FindingRecord, f adminapi.FindingRecord) bool {
+	return f.FollowsFrom != "" && slices.ContainsFunc(list, func(cause adminapi.FindingRecord) bool { return cause.Code == f.FollowsFrom })
 }
 
 // body returns the text of a message in at most limit bytes. If escape is not nil, it is applied to
 // the text.
-func body(m *admin.AlertMessage, limit int, escape *strings.Replacer) string {
+func body(m *adminapi.AlertMessage, limit int, escape *strings.Replacer) string {
 	list, footer := bodyParts(m, limit, escape)
 	return list + footer
 }
 
 // bodyParts is like body, but returns the list of findings separately. If the findings do not fit,
 // it omits the least urgent ones.
-func bodyParts(m *admin.AlertMessage, limit int, escape *strings.Replacer) (list, footer string) {
+func bodyParts(m *adminapi.AlertMessage, limit int, escape *strings.Replacer) (list, footer string) {
 	if escape == nil {
 		escape = strings.NewReplacer()
 	}
@@ -167,14 +167,14 @@ func bodyParts(m *admin.AlertMessage, limit int, escape *strings.Replacer) (list
 }
 
 // footerOf returns the next step, the link to the Health page, and the codes of the stated findings.
-func footerOf(m *admin.AlertMessage, current, ended []admin.FindingRecord) string {
+func footerOf(m *adminapi.AlertMessage, current, ended []adminapi.FindingRecord) string {
 	var lines []string
-	if m.Kind == admin.AlertTest {
+	if m.Kind == adminapi.AlertTest {
 		lines = append(lines, "Alerts from this Ostraka deployment reach you.")
 	}
 	if len(current) > 0 {
 		lines = append(lines, `Run "ostraka doctor" for the details and the next step.`)
-	} else if m.Kind != admin.AlertTest {
+	} else if m.Kind != adminapi.AlertTest {
 		lines = append(lines, "Nothing needs attention.")
 	}
 	if m.HealthURL != "" {
@@ -198,7 +198,7 @@ func footerOf(m *admin.AlertMessage, current, ended []admin.FindingRecord) strin
 }
 
 // describe returns a current finding as one line, with its locations and its start.
-func describe(f admin.FindingRecord) string {
+func describe(f adminapi.FindingRecord) string {
 	text := f.Summary
 	if f.New {
 		text = "New: " + text
@@ -214,13 +214,13 @@ func describe(f admin.FindingRecord) string {
 
 // describeEnded returns a finding that has cleared or stopped as one line. It omits the summary,
 // which is in the present tense.
-func describeEnded(f admin.FindingRecord) string {
+func describeEnded(f adminapi.FindingRecord) string {
 	end := cmp.Or(f.Cleared, f.AbsentSince, &f.Appeared)
 	return fmt.Sprintf("%s: %s lasted from %s to %s.", endLabel(f), topic(f), f.Appeared.UTC().Format(timeLayout), end.UTC().Format(timeLayout))
 }
 
 // endLabel distinguishes a finding that has cleared from one that takes longer to clear.
-func endLabel(f admin.FindingRecord) string {
+func endLabel(f adminapi.FindingRecord) string {
 	if f.Cleared == nil {
 		return "Stopped, but may recur"
 	}
@@ -244,6 +244,6 @@ func listed(names []string) string {
 }
 
 // hasError reports whether a message lists an error that still exists.
-func hasError(m *admin.AlertMessage) bool {
-	return slices.ContainsFunc(m.Findings, func(f admin.FindingRecord) bool { return f.Severity == doctor.Error && isCurrent(f) })
+func hasError(m *adminapi.AlertMessage) bool {
+	return slices.ContainsFunc(m.Findings, func(f adminapi.FindingRecord) bool { return f.Severity == doctor.Error && isCurrent(f) })
 }

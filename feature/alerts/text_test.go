@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
@@ -58,11 +58,11 @@ func (d *deployment) stopNode(name string) {
 var troubleStart = time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
 
 // messagesFor returns the message about a deployment's trouble, and the one after its end.
-func messagesFor(d *deployment) (raised, resolved admin.AlertMessage) {
+func messagesFor(d *deployment) (raised, resolved adminapi.AlertMessage) {
 	s := &state{}
 	at := troubleStart
 	var last delivery
-	next := func(facts *doctor.Facts) (m admin.AlertMessage) {
+	next := func(facts *doctor.Facts) (m adminapi.AlertMessage) {
 		diagnosis := doctor.Diagnose(facts)
 		o := observation{findings: diagnosis.Findings, locations: diagnosis.Locations, elapsed: checkEvery}
 		o.uptimes = map[string]time.Duration{"": day}
@@ -190,7 +190,7 @@ func TestTitlesOfTheLikeliestTroubles(t *testing.T) {
 
 			list, _ := bodyParts(&resolved, mailLimit, nil)
 			text = title(&resolved) + "\n" + list
-			if resolved.Kind != admin.AlertCleared || regexp.MustCompile(`\b(is|are|fails?|cannot|the problem)\b`).MatchString(text) {
+			if resolved.Kind != adminapi.AlertCleared || regexp.MustCompile(`\b(is|are|fails?|cannot|the problem)\b`).MatchString(text) {
 				t.Errorf("%s: after its end, got %q, want the past tense and a topic", c.name, text)
 			}
 			t.Logf("%s\n%s", title(&raised), title(&resolved))
@@ -203,7 +203,7 @@ func TestMessagesAboutADeadOnlyDisk(t *testing.T) {
 	loseQuorum(d)
 	d.report(doctor.Memory(256 << 20)...)
 	raised, resolved := messagesFor(d)
-	for m, want := range map[*admin.AlertMessage]string{
+	for m, want := range map[*adminapi.AlertMessage]string{
 		&raised: `nas: drive 1 at /mnt/d1 is offline, and all requests fail (+1 more)
 New: Drive 1 at /mnt/d1 is offline, and all requests fail. Some data may be unrecoverable without drive 1. It began at 2027-01-02 12:00 UTC.
 New: The process has only 256 MiB of memory, so the kernel may kill it under load. It began at 2027-01-02 12:00 UTC.
@@ -229,7 +229,7 @@ Codes: TOO_MANY_OFFLINE (ended), MEMORY_LOW (ended)`,
 }
 
 func TestTitleStatesTheWorstProblem(t *testing.T) {
-	m := &admin.AlertMessage{Deployment: "nas", Kind: admin.AlertReminder, Findings: []admin.FindingRecord{
+	m := &adminapi.AlertMessage{Deployment: "nas", Kind: adminapi.AlertReminder, Findings: []adminapi.FindingRecord{
 		{Severity: doctor.Warning, Summary: "A warning.", New: true},
 		{Severity: doctor.Error, Summary: "An error that has stopped.", AbsentSince: &troubleStart},
 		{Severity: doctor.Error, Summary: "MinIO's error. More about it.", Nodes: []string{"n1", "n2"}},

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
@@ -75,7 +75,7 @@ func (a *automatic) follow(ctx context.Context) {
 		if hung.Stop(); err == nil {
 			saved = s
 			drive := driveSharingDisk(a.Env.Settings.BackupDir, a.Recorder.drives())
-			a.Outcome.update(func(b *admin.BackupStatus) { b.OnDrive = drive })
+			a.Outcome.update(func(b *adminapi.BackupStatus) { b.OnDrive = drive })
 		}
 		if wasFailing := a.Outcome.record(err); err != nil && !wasFailing {
 			a.Env.Logger.Error("failed to write an automatic backup; will retry", "dir", a.Env.Settings.BackupDir, "err", err)

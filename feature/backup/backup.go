@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
@@ -45,16 +46,16 @@ type Service struct {
 
 // Module returns the backup feature.
 func Module(s Service) feature.Module {
-	create := func(r *http.Request, _ *struct{}) (admin.BackupFile, error) {
+	create := func(r *http.Request, _ *struct{}) (adminapi.BackupFile, error) {
 		file, err := s.BackUp(r.Context())
-		return admin.BackupFile{Backup: file}, err
+		return adminapi.BackupFile{Backup: file}, err
 	}
-	restore := func(r *http.Request, q *admin.RestoreRequest) (*admin.Restored, error) {
+	restore := func(r *http.Request, q *adminapi.RestoreRequest) (*adminapi.Restored, error) {
 		return s.Restore(r.Context(), q)
 	}
 	var jobs []feature.Job
 	if s.Env.Settings.BackupDir != "" {
-		s.Outcome.update(func(b *admin.BackupStatus) { b.Dir = s.Env.Settings.BackupDir })
+		s.Outcome.update(func(b *adminapi.BackupStatus) { b.Dir = s.Env.Settings.BackupDir })
 		jobs = append(jobs, (&automatic{s}).run)
 	}
 	return feature.Module{
@@ -68,7 +69,7 @@ func Module(s Service) feature.Module {
 			admin.Post("backup", "admin:BackUpControlPlane", create).If(!s.Env.IsGateway()).WithSecrets(),
 			// Restores a backup of up to 512 MiB, and never replaces or removes key material. A damaged
 			// backup changes nothing. If the restore fails partway, repeat it.
-			admin.PostUpTo("restore", "admin:RestoreControlPlane", admin.MaxBackup, restore).If(!s.Env.IsGateway()).WithSecrets(),
+			admin.PostUpTo("restore", "admin:RestoreControlPlane", adminapi.MaxBackup, restore).If(!s.Env.IsGateway()).WithSecrets(),
 		},
 	}
 }
@@ -106,7 +107,7 @@ func (s Service) encode(state *cluster.State) ([]byte, error) {
 }
 
 // Restore restores a backup file into the running cluster.
-func (s Service) Restore(ctx context.Context, q *admin.RestoreRequest) (*admin.Restored, error) {
+func (s Service) Restore(ctx context.Context, q *adminapi.RestoreRequest) (*adminapi.Restored, error) {
 	b, err := backup.Parse([]byte(q.Backup))
 	if err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ func (s Service) Restore(ctx context.Context, q *admin.RestoreRequest) (*admin.R
 	if err := b.Fits(s.Control.State()); err != nil {
 		return nil, err
 	}
-	a := &admin.Restored{DryRun: q.DryRun, Store: disk.ID(b.State.ClusterID).String(), Made: b.Made.Format(time.RFC3339)}
+	a := &adminapi.Restored{DryRun: q.DryRun, Store: disk.ID(b.State.ClusterID).String(), Made: b.Made.Format(time.RFC3339)}
 	master, err := s.importMasterKeys(ctx, b.Keys, a)
 	if err != nil {
 		return nil, err
@@ -136,7 +137,7 @@ func (s Service) Restore(ctx context.Context, q *admin.RestoreRequest) (*admin.R
 	a.Changes, a.Skipped = append(a.Changes, items(r.Changes)...), items(r.Skipped)
 	if q.RootKeys {
 		a.AccessKey = root.Access
-		a.Changes = append(a.Changes, admin.RestoreItem{Action: string(docstore.Overwrite), Kind: "root access key", Name: root.Access})
+		a.Changes = append(a.Changes, adminapi.RestoreItem{Action: string(docstore.Overwrite), Kind: "root access key", Name: root.Access})
 	}
 	if q.DryRun {
 		return a, nil
@@ -179,7 +180,7 @@ func (s Service) rootKeysOf(b *backup.Backup, adopt bool) (rootkeys.Keys, error)
 // importMasterKeys adds the backup's master keys to those of the cluster, unless this is a dry run,
 // and lists the new keys in the response a. Even in a dry run, the returned function provides the
 // keys of both the cluster and the backup.
-func (s Service) importMasterKeys(ctx context.Context, saved *crypt.Keyring, a *admin.Restored) (docstore.Keys, error) {
+func (s Service) importMasterKeys(ctx context.Context, saved *crypt.Keyring, a *adminapi.Restored) (docstore.Keys, error) {
 	if saved == nil {
 		return s.Keys.MasterKeys, nil
 	}
@@ -190,7 +191,7 @@ func (s Service) importMasterKeys(ctx context.Context, saved *crypt.Keyring, a *
 	a.MasterKeys = len(saved.IDs())
 	for _, id := range saved.IDs() {
 		if !live.Has(id) {
-			a.Changes = append(a.Changes, admin.RestoreItem{Action: string(docstore.Create), Kind: "master key", Name: id.String()})
+			a.Changes = append(a.Changes, adminapi.RestoreItem{Action: string(docstore.Create), Kind: "master key", Name: id.String()})
 		}
 	}
 	if a.DryRun {
@@ -199,9 +200,9 @@ func (s Service) importMasterKeys(ctx context.Context, saved *crypt.Keyring, a *
 	return s.Keys.MasterKeys, s.Keys.Master.Restore(ctx, saved)
 }
 
-func items(steps []docstore.Step) (list []admin.RestoreItem) {
+func items(steps []docstore.Step) (list []adminapi.RestoreItem) {
 	for _, s := range steps {
-		list = append(list, admin.RestoreItem{Action: string(s.Action), Kind: s.Noun, Name: s.Name, Account: s.Account, Reason: s.Reason})
+		list = append(list, adminapi.RestoreItem{Action: string(s.Action), Kind: s.Noun, Name: s.Name, Account: s.Account, Reason: s.Reason})
 	}
 	return list
 }

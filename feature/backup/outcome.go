@@ -7,7 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -16,11 +16,11 @@ import (
 // Outcome holds the results of this node's automatic backups. It is safe for concurrent use.
 type Outcome struct {
 	mu     sync.Mutex
-	status admin.BackupStatus
+	status adminapi.BackupStatus
 }
 
 // Status returns the results, or nil if automatic backups are not configured.
-func (o *Outcome) Status() *admin.BackupStatus {
+func (o *Outcome) Status() *adminapi.BackupStatus {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.status.Dir == "" {
@@ -29,7 +29,7 @@ func (o *Outcome) Status() *admin.BackupStatus {
 	return new(o.status)
 }
 
-func (o *Outcome) update(change func(*admin.BackupStatus)) {
+func (o *Outcome) update(change func(*adminapi.BackupStatus)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	change(&o.status)
@@ -37,7 +37,7 @@ func (o *Outcome) update(change func(*admin.BackupStatus)) {
 
 // record stores the result of an attempt, and reports whether the previous attempt had failed.
 func (o *Outcome) record(err error) (wasFailing bool) {
-	o.update(func(b *admin.BackupStatus) {
+	o.update(func(b *adminapi.BackupStatus) {
 		if wasFailing = b.Error != ""; err != nil {
 			b.Error = err.Error()
 		} else {

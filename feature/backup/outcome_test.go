@@ -6,11 +6,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestBackupMetricsFollowTheAttempts(t *testing.T) {
-	o, registry := &Outcome{status: admin.BackupStatus{Dir: "/media/safe"}}, prometheus.NewRegistry()
+	o, registry := &Outcome{status: adminapi.BackupStatus{Dir: "/media/safe"}}, prometheus.NewRegistry()
 	registry.MustRegister(o.metrics()...)
 	for i, c := range []struct {
 		err       error

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -51,17 +52,17 @@ func AdmitsReplicas(state func() *cluster.State) func(bucket uint64, now time.Ti
 	}
 }
 
-func listAdmissions(state *cluster.State, now time.Time) []admin.Admission {
-	list := []admin.Admission{}
+func listAdmissions(state *cluster.State, now time.Time) []adminapi.Admission {
+	list := []adminapi.Admission{}
 	for _, b := range state.Buckets() {
 		if a := validAdmission(state, b.ID, now); a != nil {
-			list = append(list, admin.Admission{Bucket: b.Name, UpTo: a.UpTo, Expires: a.Expires})
+			list = append(list, adminapi.Admission{Bucket: b.Name, UpTo: a.UpTo, Expires: a.Expires})
 		}
 	}
 	return list
 }
 
-func (s service) admitReplicas(r *http.Request, q *admin.AdmitReplicasRequest) (*admin.Clock, error) {
+func (s service) admitReplicas(r *http.Request, q *adminapi.AdmitReplicasRequest) (*adminapi.Clock, error) {
 	const op = "clock.admitReplicas"
 	ctx, now := r.Context(), time.Now().UTC()
 	switch {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/cluster/lockclock"
 	"github.com/ostraka/ostraka/feature"
@@ -53,8 +54,8 @@ type service struct {
 	locks   *lockclock.Clock
 }
 
-func (s service) status(r *http.Request) (*admin.Clock, error) {
-	out := &admin.Clock{Problem: s.cluster.CheckClock().Problem()}
+func (s service) status(r *http.Request) (*adminapi.Clock, error) {
+	out := &adminapi.Clock{Problem: s.cluster.CheckClock().Problem()}
 	agreed, err := s.cluster.AgreedTime(r.Context())
 	out.Time = time.Now().UTC()
 	if err != nil {
@@ -78,7 +79,7 @@ func (s service) checkClock(op string) error {
 	return nil
 }
 
-func (s service) setBack(r *http.Request, q *admin.SetBackRequest) (*admin.Clock, error) {
+func (s service) setBack(r *http.Request, q *adminapi.SetBackRequest) (*adminapi.Clock, error) {
 	const op = "clock.setBack"
 	if q.Seconds <= 0 || q.Seconds > int64(math.MaxInt64/time.Second) {
 		return nil, errs.E(op, errs.Invalid, `"seconds" must confirm how far the lock time is ahead`)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
@@ -22,12 +22,12 @@ import (
 
 // Check compares one key, including its data if data is set. It returns the first difference, or nil.
 // A version that cannot be read is a difference. An error means that the comparison cannot continue.
-func (b *Buckets) Check(ctx context.Context, k *Key, data bool) (*admin.KeyProblem, error) {
+func (b *Buckets) Check(ctx context.Context, k *Key, data bool) (*adminapi.KeyProblem, error) {
 	if err := b.Resolve(ctx, k); err != nil {
 		return Problem(ctx, k, "", err)
 	}
 	if id, text := k.ListingDifference(); text != "" {
-		return &admin.KeyProblem{Key: k.Name, VersionID: id, Problem: text}, nil
+		return &adminapi.KeyProblem{Key: k.Name, VersionID: id, Problem: text}, nil
 	}
 	for i := range k.Source {
 		v, local := &k.Source[i], &k.Local[i]
@@ -47,7 +47,7 @@ func (b *Buckets) Check(ctx context.Context, k *Key, data bool) (*admin.KeyProbl
 			return Problem(ctx, k, v.ID, err)
 		}
 		if text != "" {
-			return &admin.KeyProblem{Key: k.Name, VersionID: v.ID, Problem: text}, nil
+			return &adminapi.KeyProblem{Key: k.Name, VersionID: v.ID, Problem: text}, nil
 		}
 	}
 	return nil, nil
@@ -64,12 +64,12 @@ func (b *Buckets) stat(ctx context.Context, v *remote.Version) (*remote.Attribut
 }
 
 // Problem converts an error for one version into a problem, unless the error ends the walk.
-func Problem(ctx context.Context, k *Key, versionID string, err error) (*admin.KeyProblem, error) {
+func Problem(ctx context.Context, k *Key, versionID string, err error) (*adminapi.KeyProblem, error) {
 	if EndsWalk(ctx, err) {
 		return nil, err
 	}
 	unreadable := errors.Is(err, remote.ErrPermanent) && errs.Is(err, errs.Corrupt)
-	return &admin.KeyProblem{Key: k.Name, VersionID: versionID, Problem: admin.Explain(err), Unreadable: unreadable}, nil
+	return &adminapi.KeyProblem{Key: k.Name, VersionID: versionID, Problem: adminapi.Explain(err), Unreadable: unreadable}, nil
 }
 
 // ListingDifference describes the first difference between the two version lists, or returns "".
@@ -235,7 +235,7 @@ func (b *Buckets) SameData(ctx context.Context, source io.Reader, local *object.
 	case EndsWalk(ctx, err):
 		return false, err
 	case err != nil:
-		return false, errs.E(op, errs.KindOf(err), "the local data cannot be read: "+admin.Explain(err))
+		return false, errs.E(op, errs.KindOf(err), "the local data cannot be read: "+adminapi.Explain(err))
 	}
 	return bytes.Equal(want.Sum(nil), got.Sum(nil)), nil
 }

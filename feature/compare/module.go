@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -33,7 +34,7 @@ const CurrentOnlyNote = "the remote lists no version IDs, so older versions are 
 // Module returns the comparison feature. Its route keeps no state between pages, so a comparison can
 // continue on any node.
 func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersions) feature.Module {
-	compare := func(r *http.Request, q *admin.CompareRequest) (*admin.BucketPage, error) {
+	compare := func(r *http.Request, q *adminapi.CompareRequest) (*adminapi.BucketPage, error) {
 		ctx := r.Context()
 		if q.Remote == "" || q.RemoteBucket == "" || q.Bucket == "" {
 			return nil, errs.E(op, errs.Invalid, "a comparison requires a remote, a bucket of the remote, and a local bucket")
@@ -75,15 +76,15 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 }
 
 // compare returns one page of the kind of comparison that suits the request and the buckets.
-func (b *Buckets) compare(ctx context.Context, q *admin.CompareRequest, keepsVersions KeepsVersions) (_ *admin.BucketPage, err error) {
+func (b *Buckets) compare(ctx context.Context, q *adminapi.CompareRequest, keepsVersions KeepsVersions) (_ *adminapi.BucketPage, err error) {
 	r := &replicas{Buckets: b, destination: q.Remote + "/" + q.RemoteBucket, data: q.Data, currentOnly: q.Current}
 	rule := b.Local.Config.Replication().RuleFor(r.destination, "", func(_, _ string) bool { return false })
 	switch {
 	case q.Exact:
-		return b.Page(ctx, q.After, func(ctx context.Context, k *Key) (*admin.KeyProblem, error) { return b.Check(ctx, k, q.Data) })
+		return b.Page(ctx, q.After, func(ctx context.Context, k *Key) (*adminapi.KeyProblem, error) { return b.Check(ctx, k, q.Data) })
 	case rule == nil:
 		r.destination, r.currentOnly = "", true
-		return r.page(ctx, q.After, func(ctx context.Context, k *Key) (*admin.KeyProblem, error) {
+		return r.page(ctx, q.After, func(ctx context.Context, k *Key) (*adminapi.KeyProblem, error) {
 			if q.Current || b.Local.Versioning == object.Unversioned || b.Source.Versioning == object.Unversioned || b.Source.CurrentOnly() {
 				return r.check(ctx, k)
 			}
@@ -108,9 +109,9 @@ func SortedKeys(keys []string) ([]string, error) {
 }
 
 // Page calls check for the keys after the given one, for a few seconds, and collects the problems.
-func (b *Buckets) Page(ctx context.Context, after string, check func(context.Context, *Key) (*admin.KeyProblem, error)) (*admin.BucketPage, error) {
+func (b *Buckets) Page(ctx context.Context, after string, check func(context.Context, *Key) (*adminapi.KeyProblem, error)) (*adminapi.BucketPage, error) {
 	var mu sync.Mutex // guards page
-	page := &admin.BucketPage{Problems: []admin.KeyProblem{}}
+	page := &adminapi.BucketPage{Problems: []adminapi.KeyProblem{}}
 	started := time.Now()
 	var deadline time.Time
 	err := b.Walk(ctx, WalkOptions{
@@ -143,7 +144,7 @@ func (b *Buckets) Page(ctx context.Context, after string, check func(context.Con
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(page.Problems, func(a, b admin.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(page.Problems, func(a, b adminapi.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
 	if page.Problems = slices.Compact(page.Problems); b.Source.CurrentOnly() {
 		page.Notes = append(page.Notes, CurrentOnlyNote)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -76,7 +76,7 @@ func newBuckets(t *testing.T, versioning bucket.Versioning, objects map[string]s
 	return b
 }
 
-func differingKeys(t *testing.T, b *Buckets, q admin.CompareRequest) (keys string, page *admin.BucketPage) {
+func differingKeys(t *testing.T, b *Buckets, q adminapi.CompareRequest) (keys string, page *adminapi.BucketPage) {
 	t.Helper()
 	q.Remote, q.RemoteBucket = "dr", "copy"
 	page, err := b.compare(t.Context(), &q, func(context.Context, object.Bucket, *bucket.ReplicationRule) (bool, error) { return false, nil })
@@ -93,15 +93,15 @@ func TestCurrentObjectsAreComparedIfEitherBucketIsUnversioned(t *testing.T) {
 	const changed, all = "changed here there", "changed here same there"
 	for _, c := range []struct {
 		local, remote bool // versioned
-		request       admin.CompareRequest
+		request       adminapi.CompareRequest
 		want          string
 	}{
-		{false, true, admin.CompareRequest{}, changed},
-		{true, false, admin.CompareRequest{Data: true}, changed},
-		{false, false, admin.CompareRequest{}, changed},
-		{true, true, admin.CompareRequest{Current: true}, changed},
-		{true, true, admin.CompareRequest{}, all},
-		{false, false, admin.CompareRequest{Exact: true}, all},
+		{false, true, adminapi.CompareRequest{}, changed},
+		{true, false, adminapi.CompareRequest{Data: true}, changed},
+		{false, false, adminapi.CompareRequest{}, changed},
+		{true, true, adminapi.CompareRequest{Current: true}, changed},
+		{true, true, adminapi.CompareRequest{}, all},
+		{false, false, adminapi.CompareRequest{Exact: true}, all},
 	} {
 		b := newBuckets(t, map[bool]bucket.Versioning{true: bucket.Enabled}[c.local], map[string]string{"same": "1", "changed": "2", "here": "1"},
 			fakeBucket{versioned: c.remote, objects: map[string]string{"same": "1", "changed": "1", "there": "1"}})
@@ -116,7 +116,7 @@ func TestArchivedReplicasAreComparedByETag(t *testing.T) {
 		fakeBucket{archived: true, objects: map[string]string{"same": "1", "changed": "1"}})
 	rules := bucket.Replication{Rules: []bucket.ReplicationRule{{Remote: "dr", Bucket: "copy", Class: "GLACIER"}}}
 	b.Local.Config = bucket.Parse(map[string][]byte{bucket.ReplicationDocument: rules.Encode()})
-	for _, q := range []admin.CompareRequest{{}, {Data: true}, {Current: true}} {
+	for _, q := range []adminapi.CompareRequest{{}, {Data: true}, {Current: true}} {
 		if got, page := differingKeys(t, b, q); got != "changed" || !strings.Contains(fmt.Sprint(page.Notes), "archived") {
 			t.Errorf("%+v: got %+v, want one difference and a note", q, page)
 		}

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -45,18 +45,18 @@ type replicas struct {
 	currentOnly bool // compare only current versions, and exclude nothing
 
 	mu       sync.Mutex // guards the fields below
-	excluded []admin.KeyProblem
+	excluded []adminapi.KeyProblem
 	count    int64
 	notes    []string
 }
 
 // page compares the keys after the given one.
-func (r *replicas) page(ctx context.Context, after string, check func(context.Context, *Key) (*admin.KeyProblem, error)) (*admin.BucketPage, error) {
+func (r *replicas) page(ctx context.Context, after string, check func(context.Context, *Key) (*adminapi.KeyProblem, error)) (*adminapi.BucketPage, error) {
 	page, err := r.Page(ctx, after, check)
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(r.excluded, func(a, b admin.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(r.excluded, func(a, b adminapi.KeyProblem) int { return strings.Compare(a.Key, b.Key) })
 	page.Replicated, page.Excluded, page.ExcludedCount, page.Notes = r.destination != "", r.excluded, r.count, append(page.Notes, r.notes...)
 	return page, nil
 }
@@ -89,7 +89,7 @@ type pair struct {
 // plan is the result of comparing the listings of one key.
 type plan struct {
 	pairs             []pair // the versions whose contents must be equal
-	problem, excluded *admin.KeyProblem
+	problem, excluded *adminapi.KeyProblem
 }
 
 // covers reports whether a key is compared.
@@ -104,7 +104,7 @@ func (r *replicas) covers(k *Key) bool {
 	return r.ruleFor(k.Name, nil) != nil || slices.ContainsFunc(k.Local, func(l object.Info) bool { return r.ruleFor(k.Name, l.Tags) != nil })
 }
 
-func (r *replicas) check(ctx context.Context, k *Key) (*admin.KeyProblem, error) {
+func (r *replicas) check(ctx context.Context, k *Key) (*adminapi.KeyProblem, error) {
 	if !r.covers(k) {
 		return nil, nil
 	}
@@ -124,7 +124,7 @@ func (r *replicas) check(ctx context.Context, k *Key) (*admin.KeyProblem, error)
 		if text, err := r.difference(ctx, x); err != nil {
 			return Problem(ctx, k, x.local.VersionID, err)
 		} else if text != "" {
-			return &admin.KeyProblem{Key: k.Name, VersionID: x.local.VersionID, Problem: text}, nil
+			return &adminapi.KeyProblem{Key: k.Name, VersionID: x.local.VersionID, Problem: text}, nil
 		}
 	}
 	if p.excluded != nil {
@@ -177,17 +177,17 @@ func (r *replicas) planMirror(k *Key) (p plan) {
 	case inLocal && inRemote:
 		p.pairs = []pair{{&k.Local[0], &k.Source[0]}}
 	case inLocal && len(k.Source) > 0 && r.currentOnly:
-		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "its current version at the remote is a delete marker"}
+		p.problem = &adminapi.KeyProblem{Key: k.Name, Problem: "its current version at the remote is a delete marker"}
 	case inLocal && r.destination == "":
-		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it does not exist at the remote"}
+		p.problem = &adminapi.KeyProblem{Key: k.Name, Problem: "it does not exist at the remote"}
 	case inLocal:
-		p.problem = &admin.KeyProblem{Key: k.Name, Problem: missing(&k.Local[0])}
+		p.problem = &adminapi.KeyProblem{Key: k.Name, Problem: missing(&k.Local[0])}
 	case inRemote && rule != nil && (rule.Deletes || rule.DeleteMarkers && len(k.Local) > 0) && r.Local.Config.Lifecycle() == nil:
-		p.problem = &admin.KeyProblem{Key: k.Name, Problem: "it exists only at the remote, although the replication rule should have deleted it there"}
+		p.problem = &adminapi.KeyProblem{Key: k.Name, Problem: "it exists only at the remote, although the replication rule should have deleted it there"}
 	case inRemote && r.currentOnly:
-		p.problem = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
+		p.problem = &adminapi.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
 	case inRemote:
-		p.excluded = &admin.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
+		p.excluded = &adminapi.KeyProblem{Key: k.Name, Problem: onlyAtRemote}
 	}
 	return p
 }
@@ -241,8 +241,8 @@ func (r *replicas) replicates(l *object.Info) bool {
 
 // planVersions compares the histories of a key.
 func (r *replicas) planVersions(k *Key) (p plan) {
-	report := func(to **admin.KeyProblem, id, text string) {
-		*to = cmp.Or(*to, &admin.KeyProblem{Key: k.Name, VersionID: id, Problem: text})
+	report := func(to **adminapi.KeyProblem, id, text string) {
+		*to = cmp.Or(*to, &adminapi.KeyProblem{Key: k.Name, VersionID: id, Problem: text})
 	}
 	found, used, previous := r.match(k), make([]bool, len(k.Source)), -1
 	for i, j := range found {
@@ -265,7 +265,7 @@ func (r *replicas) planVersions(k *Key) (p plan) {
 		}
 	}
 	if len(found) > 0 && found[0] > 0 && !used[0] && !(k.Local[0].DeleteMarker && k.Source[0].DeleteMarker) {
-		p.excluded = &admin.KeyProblem{Key: k.Name, VersionID: k.Source[0].ID,
+		p.excluded = &adminapi.KeyProblem{Key: k.Name, VersionID: k.Source[0].ID,
 			Problem: "the remote has the current version, but also has a newer version or delete marker that does not exist locally"}
 		r.note("for some keys, the remote does not serve the current version; use --current to count these keys as differences")
 	}

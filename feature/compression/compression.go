@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -29,17 +30,17 @@ func Module(env feature.Env) feature.Module {
 type service struct{ feature.Env }
 
 // list returns the names of the buckets that compress new objects, in ascending order.
-func (s service) list(*http.Request) (*admin.CompressedBuckets, error) {
+func (s service) list(*http.Request) (*adminapi.CompressedBuckets, error) {
 	names := []string{}
 	for _, b := range s.Control.State().Buckets() {
 		if b.Config.Compresses() {
 			names = append(names, b.Name)
 		}
 	}
-	return &admin.CompressedBuckets{Buckets: names}, nil
+	return &adminapi.CompressedBuckets{Buckets: names}, nil
 }
 
-func (s service) set(r *http.Request, q *admin.CompressionRequest) (*admin.CompressedBuckets, error) {
+func (s service) set(r *http.Request, q *adminapi.CompressionRequest) (*adminapi.CompressedBuckets, error) {
 	if q.Bucket == "" || q.On == nil {
 		return nil, errs.E("compression.set", errs.Invalid, "the fields \"bucket\" and \"on\" (true or false) are required")
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/erasure"
@@ -46,7 +47,7 @@ func Module(env feature.Env, control *cluster.Control) feature.Module {
 	}}
 }
 
-func (s service) list(r *http.Request) (*admin.LostPage, error) {
+func (s service) list(r *http.Request) (*adminapi.LostPage, error) {
 	verify, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("verify"), "false"))
 	if err != nil {
 		return nil, errs.E("dataloss.list", errs.Invalid, "verify must be true or false")
@@ -55,9 +56,9 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &admin.LostPage{Entries: []admin.LostEntry{}, Next: page.Next}
+	out := &adminapi.LostPage{Entries: []adminapi.LostEntry{}, Next: page.Next}
 	for _, e := range page.Entries {
-		x := admin.LostEntry{State: string(e.State), Bucket: e.Bucket, Key: e.Key, VersionID: e.VersionID,
+		x := adminapi.LostEntry{State: string(e.State), Bucket: e.Bucket, Key: e.Key, VersionID: e.VersionID,
 			Deleted: e.Deleted, Size: e.Size, Modified: e.Modified, UploadID: e.UploadID, Part: e.Part, WrittenOff: e.WrittenOff}
 		if e.Data != (erasure.DataID{}) {
 			x.DataID = e.Data.String()
@@ -69,10 +70,10 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 			"such keys can be absent from this list, in any bucket", n, s.Control.State().Layout().Partitions()))
 	}
 	if offline := s.Offline(); len(offline) > 0 {
-		out.Unknown = append(out.Unknown, admin.AreGiven(offline)+" offline and could not be examined")
+		out.Unknown = append(out.Unknown, adminapi.AreGiven(offline)+" offline and could not be examined")
 	}
 	if len(page.Damaged) > 0 {
-		out.Unknown = append(out.Unknown, admin.AreGiven(page.Damaged)+" damaged, and some shards could not be examined for missing records")
+		out.Unknown = append(out.Unknown, adminapi.AreGiven(page.Damaged)+" damaged, and some shards could not be examined for missing records")
 	}
 	if !verify {
 		out.Unknown = append(out.Unknown, "shards were counted but not read, except for keys with known damage; use --verify to read them all")
@@ -80,10 +81,10 @@ func (s service) list(r *http.Request) (*admin.LostPage, error) {
 	return out, nil
 }
 
-func (s service) writeOff(r *http.Request, q *admin.WriteOffRequest) (*admin.WriteOffResult, error) {
+func (s service) writeOff(r *http.Request, q *adminapi.WriteOffRequest) (*adminapi.WriteOffResult, error) {
 	const op = "dataloss.writeOff"
-	if len(q.Entries) == 0 || len(q.Entries) > admin.MaxWriteOffEntries {
-		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("specify between 1 and %d entries", admin.MaxWriteOffEntries))
+	if len(q.Entries) == 0 || len(q.Entries) > adminapi.MaxWriteOffEntries {
+		return nil, errs.E(op, errs.Invalid, fmt.Sprintf("specify between 1 and %d entries", adminapi.MaxWriteOffEntries))
 	}
 	var entries []lost.Entry
 	for i, x := range q.Entries {
@@ -94,11 +95,11 @@ func (s service) writeOff(r *http.Request, q *admin.WriteOffRequest) (*admin.Wri
 		}
 		entries = append(entries, lost.Entry{Bucket: x.Bucket, Key: x.Key, VersionID: x.VersionID, UploadID: x.UploadID, Part: x.Part, Data: id})
 	}
-	out := new(admin.WriteOffResult)
+	out := new(adminapi.WriteOffResult)
 	for i, err := range s.WriteOffAll(r.Context(), entries) {
 		x := q.Entries[i]
 		if err != nil {
-			out.Skipped = append(out.Skipped, admin.SkippedWriteOff{Entry: x, Reason: errs.Public(err)})
+			out.Skipped = append(out.Skipped, adminapi.SkippedWriteOff{Entry: x, Reason: errs.Public(err)})
 			continue
 		}
 		out.WrittenOff++
@@ -110,9 +111,9 @@ func (s service) writeOff(r *http.Request, q *admin.WriteOffRequest) (*admin.Wri
 	return out, nil
 }
 
-func (s service) plan(*http.Request) (*admin.LossPlan, error) {
+func (s service) plan(*http.Request) (*adminapi.LossPlan, error) {
 	state := s.Control.State()
-	out := &admin.LossPlan{Total: state.Layout().Partitions()}
+	out := &adminapi.LossPlan{Total: state.Layout().Partitions()}
 	x, err := s.Plan()
 	if errs.Is(err, errs.Precondition) {
 		out.Problem = errs.Public(err)
@@ -137,7 +138,7 @@ func (s service) plan(*http.Request) (*admin.LossPlan, error) {
 	return out, err
 }
 
-func (s service) accept(r *http.Request, q *admin.AcceptLossRequest) (*admin.LossReport, error) {
+func (s service) accept(r *http.Request, q *adminapi.AcceptLossRequest) (*adminapi.LossReport, error) {
 	x, err := s.Accept(r.Context(), q.Number)
 	if err != nil {
 		return nil, err
@@ -146,7 +147,7 @@ func (s service) accept(r *http.Request, q *admin.AcceptLossRequest) (*admin.Los
 	return s.report(x), nil
 }
 
-func (s service) release(r *http.Request, q *admin.ReleaseLossRequest) (*admin.LossReport, error) {
+func (s service) release(r *http.Request, q *adminapi.ReleaseLossRequest) (*adminapi.LossReport, error) {
 	x, err := s.Release(r.Context(), q.ID)
 	if err != nil {
 		return nil, err
@@ -155,16 +156,16 @@ func (s service) release(r *http.Request, q *admin.ReleaseLossRequest) (*admin.L
 	return s.report(x), nil
 }
 
-func (s service) reports(*http.Request) (*admin.LossReports, error) {
-	out := &admin.LossReports{Losses: []admin.LossReport{}}
+func (s service) reports(*http.Request) (*adminapi.LossReports, error) {
+	out := &adminapi.LossReports{Losses: []adminapi.LossReport{}}
 	for _, x := range s.Control.State().Losses() {
 		out.Losses = append(out.Losses, *s.report(x))
 	}
 	return out, nil
 }
 
-func (s service) report(x cluster.Loss) *admin.LossReport {
-	r := &admin.LossReport{ID: x.ID, Number: x.Number, Accepted: time.Unix(0, x.Accepted).UTC(), Drives: x.Drives,
+func (s service) report(x cluster.Loss) *adminapi.LossReport {
+	r := &adminapi.LossReport{ID: x.ID, Number: x.Number, Accepted: time.Unix(0, x.Accepted).UTC(), Drives: x.Drives,
 		Partitions: x.Partitions.List(), Uncertain: x.Uncertain.List(), Buckets: x.Buckets, Restarting: s.Control.State().Restarting(x)}
 	if x.Released != 0 {
 		r.Released = time.Unix(0, x.Released).UTC()

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
 )
 
 // collection holds the series under one key, so that it survives restarts.
-var collection = &docstore.Collection[admin.Growth]{Name: "usage-history", Noun: "usage history", Restore: docstore.Local}
+var collection = &docstore.Collection[adminapi.Growth]{Name: "usage-history", Noun: "usage history", Restore: docstore.Local}
 
 const key = "store"
 
@@ -26,7 +27,7 @@ func Module(env feature.Env) feature.Module {
 		Name: "growth",
 		Routes: []admin.Route{
 			// Returns the total usage at four-hour intervals.
-			admin.Get("usage/history", "admin:GetUsage", func(*http.Request) (admin.Growth, error) { return Load(env.Control), nil }),
+			admin.Get("usage/history", "admin:GetUsage", func(*http.Request) (adminapi.Growth, error) { return Load(env.Control), nil }),
 		},
 		Collections: docstore.Catalog{collection},
 	}
@@ -37,17 +38,17 @@ func Module(env feature.Env) feature.Module {
 }
 
 // Load returns the recorded series. Its slices are empty, but not nil, if there are no samples.
-func Load(control feature.Control) admin.Growth {
+func Load(control feature.Control) adminapi.Growth {
 	g, _ := load(control)
 	return g
 }
 
 // load is like Load, but also returns the revision of the document. A damaged series counts as
 // empty.
-func load(control feature.Control) (admin.Growth, uint64) {
+func load(control feature.Control) (adminapi.Growth, uint64) {
 	g, revision, _ := collection.Get(control.State(), key)
 	if g == nil || g.At == nil || len(g.At) != len(g.Bytes) {
-		return admin.Growth{At: []int64{}, Bytes: []int64{}}, revision
+		return adminapi.Growth{At: []int64{}, Bytes: []int64{}}, revision
 	}
 	return *g, revision
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -19,7 +20,7 @@ import (
 // statusTimeout limits how long a status request waits for the drives.
 const statusTimeout = 2 * time.Second
 
-// actionNames are the values of admin.LifecycleRule.Action.
+// actionNames are the values of adminapi.LifecycleRule.Action.
 var actionNames = map[bucket.LifecycleAction]string{
 	0: "abort_upload", bucket.Expire: "delete", bucket.Remove: "remove_version", bucket.Transition: "transition",
 }
@@ -33,7 +34,7 @@ func Module(env feature.Env) feature.Module {
 			// Reports the last lifecycle run, summed over the drives that respond.
 			admin.Get("lifecycle", "admin:GetLifecycle", s.status),
 			// Simulates a run at the next midnight UTC. The body may exceed 64 KiB.
-			admin.PostUpTo("lifecycle/try", "admin:TryLifecycle", 2*admin.MaxRules, s.dryRun),
+			admin.PostUpTo("lifecycle/try", "admin:TryLifecycle", 2*adminapi.MaxRules, s.dryRun),
 		},
 		Metrics: []prometheus.Collector{newCollector(env.Engine.Healer.Parts.Aging.Total)},
 	}
@@ -41,12 +42,12 @@ func Module(env feature.Env) feature.Module {
 
 type service struct{ feature.Env }
 
-func (s service) status(r *http.Request) (*admin.LifecycleStatus, error) {
+func (s service) status(r *http.Request) (*adminapi.LifecycleStatus, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), statusTimeout)
 	defer cancel()
 	run := s.Engine.Healer.Parts.Aging.Status(ctx)
 	d := &run.Done
-	return &admin.LifecycleStatus{
+	return &adminapi.LifecycleStatus{
 		Buckets: run.Buckets, Looked: run.Rows, Silent: run.Silent,
 		Begun: feature.OptionalTime(run.Begun), Ended: feature.OptionalTime(run.Ended), Next: feature.OptionalTime(run.Next),
 		Removed: d.Versions, RemovedBytes: d.Bytes, RemovedMarkers: d.Markers, Marked: d.Marked,
@@ -56,7 +57,7 @@ func (s service) status(r *http.Request) (*admin.LifecycleStatus, error) {
 
 // dryRun reports the actions that the rules in the request, or else the bucket's own rules, would
 // take at the start of the next day.
-func (s service) dryRun(r *http.Request, q *admin.LifecycleTry) (*admin.LifecycleTrial, error) {
+func (s service) dryRun(r *http.Request, q *adminapi.LifecycleTry) (*adminapi.LifecycleTrial, error) {
 	const op = "lifecycle.dryRun"
 	if q.Bucket == "" {
 		return nil, errs.E(op, errs.Invalid, "bucket is required")
@@ -84,9 +85,9 @@ func (s service) dryRun(r *http.Request, q *admin.LifecycleTry) (*admin.Lifecycl
 	if err != nil {
 		return nil, err
 	}
-	out := &admin.LifecycleTrial{At: at.UTC(), Rules: []admin.LifecycleRule{}}
+	out := &adminapi.LifecycleTrial{At: at.UTC(), Rules: []adminapi.LifecycleRule{}}
 	for _, t := range list {
-		out.Rules = append(out.Rules, admin.LifecycleRule{
+		out.Rules = append(out.Rules, adminapi.LifecycleRule{
 			ID: t.Rule, Action: actionNames[t.Action], Class: t.Class, Objects: t.Objects, Bytes: t.Bytes, Locked: t.Locked,
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
@@ -62,43 +63,43 @@ type service struct {
 }
 
 // list returns all targets, with the delivery statistics of this process.
-func (s service) list(*http.Request) (*admin.NotifyTargets, error) {
+func (s service) list(*http.Request) (*adminapi.NotifyTargets, error) {
 	statuses := map[string]notify.Status{}
 	for _, status := range s.notifier.Status() {
 		statuses[status.Name] = status
 	}
-	list := []admin.NotifyTarget{}
+	list := []adminapi.NotifyTarget{}
 	for _, t := range s.targets.List() {
 		status := statuses[t.Account+"/"+t.Name]
-		list = append(list, admin.NotifyTarget{
+		list = append(list, adminapi.NotifyTarget{
 			Account: t.Account, Name: t.Name, URL: t.URL, HasToken: t.HasToken, Created: t.Created, ARNs: t.ARNs(s.Settings.Region),
 			Type: t.Type, Format: t.Format, MinIOARN: t.MinIOARN(), TLSCA: t.CA, TLSCert: t.Cert, TLSSkipVerify: t.SkipVerify,
 			Pending: status.Pending, Sent: status.Sent, Failed: status.Failed, Abandoned: status.Abandoned,
 			Error: status.Error, Since: feature.OptionalTime(status.Since),
 		})
 	}
-	return &admin.NotifyTargets{Targets: list}, nil
+	return &adminapi.NotifyTargets{Targets: list}, nil
 }
 
 // failingTargets returns the existing targets whose latest delivery from this process has failed.
-func (s service) failingTargets(context.Context) (list []admin.FailingTarget) {
+func (s service) failingTargets(context.Context) (list []adminapi.FailingTarget) {
 	state := s.Control.State()
 	for _, status := range s.notifier.Status() {
 		if _, exists := state.Document(Collection.Name, status.Name); exists && status.Error != "" {
-			list = append(list, admin.FailingTarget{Kind: admin.TargetNotification, Name: status.Name, Error: status.Error,
+			list = append(list, adminapi.FailingTarget{Kind: adminapi.TargetNotification, Name: status.Name, Error: status.Error,
 				Tenant: !strings.HasPrefix(status.Name, s.Operator.ID+"/")})
 		}
 	}
 	return list
 }
 
-type request = admin.NotifyTargetRequest
+type request = adminapi.NotifyTargetRequest
 
 // withTarget returns a handler that resolves the account in the request to an account ID, calls do,
 // and responds with the list of targets. If the request names no account, the operator's account is
 // used.
-func (s service) withTarget(do func(context.Context, *request) error) func(*http.Request, *request) (*admin.NotifyTargets, error) {
-	return func(r *http.Request, q *request) (_ *admin.NotifyTargets, err error) {
+func (s service) withTarget(do func(context.Context, *request) error) func(*http.Request, *request) (*adminapi.NotifyTargets, error) {
+	return func(r *http.Request, q *request) (_ *adminapi.NotifyTargets, err error) {
 		if q.Name == "" {
 			return nil, errs.E("notify", errs.Invalid, "the name of the notification target is required")
 		}

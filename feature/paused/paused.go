@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -35,15 +36,15 @@ func (s service) buckets() []bucket.Bucket {
 	return slices.DeleteFunc(s.Control.State().Buckets(), func(b bucket.Bucket) bool { return b.Config.Paused() == "" })
 }
 
-func (s service) list(*http.Request) (*admin.PausedBuckets, error) {
-	list := []admin.PausedBucket{}
+func (s service) list(*http.Request) (*adminapi.PausedBuckets, error) {
+	list := []adminapi.PausedBucket{}
 	for _, b := range s.buckets() {
-		list = append(list, admin.PausedBucket{Bucket: b.Name, Reason: b.Config.Paused(), Private: b.Config.IsClosedByRestore()})
+		list = append(list, adminapi.PausedBucket{Bucket: b.Name, Reason: b.Config.Paused(), Private: b.Config.IsClosedByRestore()})
 	}
-	return &admin.PausedBuckets{Buckets: list}, nil
+	return &adminapi.PausedBuckets{Buckets: list}, nil
 }
 
-func (s service) resume(r *http.Request, q *admin.ResumeRequest) (*admin.PausedBuckets, error) {
+func (s service) resume(r *http.Request, q *adminapi.ResumeRequest) (*adminapi.PausedBuckets, error) {
 	ctx := r.Context()
 	if q.All == (len(q.Buckets) > 0) {
 		return nil, errs.E(op, errs.Invalid, "specify either bucket names or --all")
@@ -76,7 +77,7 @@ func (s service) resume(r *http.Request, q *admin.ResumeRequest) (*admin.PausedB
 }
 
 // selectBuckets returns the paused buckets of a request, or an error if any of them cannot be resumed.
-func (s service) selectBuckets(q *admin.ResumeRequest) (selected []bucket.Bucket, err error) {
+func (s service) selectBuckets(q *adminapi.ResumeRequest) (selected []bucket.Bucket, err error) {
 	for _, name := range q.Buckets {
 		if _, ok := s.Control.State().Bucket(name); !ok {
 			return nil, errs.E(op, errs.NotFound, "no such bucket: "+name)

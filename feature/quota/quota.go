@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
@@ -68,7 +69,7 @@ func (s *Service) SetAccount(ctx context.Context, id string, bytes int64) error 
 }
 
 // list returns all quotas with their usage. Bucket quotas come before account quotas.
-func (s *Service) list(r *http.Request) (*admin.QuotaList, error) {
+func (s *Service) list(r *http.Request) (*adminapi.QuotaList, error) {
 	byBucket, byOwner := map[string]int64{}, map[string]int64{}
 	usage, known := s.env.Engine.Objects.KnownUsage(r.Context())
 	for _, u := range usage.Buckets {
@@ -84,10 +85,10 @@ func (s *Service) list(r *http.Request) (*admin.QuotaList, error) {
 		}
 		return &n
 	}
-	list := []admin.Quota{}
+	list := []adminapi.Quota{}
 	for _, b := range s.env.Control.State().Buckets() {
 		if quota := b.Config.Quota(); quota.Bytes > 0 {
-			list = append(list, admin.Quota{Bucket: b.Name, Bytes: quota.Bytes, Used: used(byBucket[b.Name])})
+			list = append(list, adminapi.Quota{Bucket: b.Name, Bytes: quota.Bytes, Used: used(byBucket[b.Name])})
 		}
 	}
 	for a, err := range s.env.IAM.Accounts() {
@@ -95,13 +96,13 @@ func (s *Service) list(r *http.Request) (*admin.QuotaList, error) {
 			return nil, err
 		}
 		if quota := s.accounts.Get(a.Canonical); quota.Bytes > 0 {
-			list = append(list, admin.Quota{Account: a.ID, Name: a.Name, Bytes: quota.Bytes, Used: used(byOwner[a.Canonical])})
+			list = append(list, adminapi.Quota{Account: a.ID, Name: a.Name, Bytes: quota.Bytes, Used: used(byOwner[a.Canonical])})
 		}
 	}
-	return &admin.QuotaList{Quotas: list}, nil
+	return &adminapi.QuotaList{Quotas: list}, nil
 }
 
-func (s *Service) set(r *http.Request, q *admin.QuotaRequest) (*admin.QuotaList, error) {
+func (s *Service) set(r *http.Request, q *adminapi.QuotaRequest) (*adminapi.QuotaList, error) {
 	const op = "quota.set"
 	var err error
 	switch {

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -158,11 +159,11 @@ func (s *Service) SetBucket(ctx context.Context, name string, l limit) error {
 }
 
 // list returns the limits of buckets, and then those of accounts and their users.
-func (s *Service) list(*http.Request) (*admin.RateLimitList, error) {
-	state, list := s.env.Control.State(), []admin.RateLimit{}
+func (s *Service) list(*http.Request) (*adminapi.RateLimitList, error) {
+	state, list := s.env.Control.State(), []adminapi.RateLimit{}
 	for _, b := range state.Buckets() {
 		if l := bucketLimit(&b); l != (limit{}) && !b.Deleting {
-			list = append(list, admin.RateLimit{Bucket: b.Name, Requests: l.Requests, Bytes: l.Bytes})
+			list = append(list, adminapi.RateLimit{Bucket: b.Name, Requests: l.Requests, Bytes: l.Bytes})
 		}
 	}
 	for key, l := range collection.All(state) {
@@ -170,16 +171,16 @@ func (s *Service) list(*http.Request) (*admin.RateLimitList, error) {
 		if err != nil {
 			continue // The account or user was deleted.
 		}
-		entry := admin.RateLimit{Account: a.ID, Name: a.Name, Requests: l.Requests, Bytes: l.Bytes}
+		entry := adminapi.RateLimit{Account: a.ID, Name: a.Name, Requests: l.Requests, Bytes: l.Bytes}
 		if u != nil {
 			entry.User = u.Name
 		}
 		list = append(list, entry)
 	}
-	return &admin.RateLimitList{Limits: list}, nil
+	return &adminapi.RateLimitList{Limits: list}, nil
 }
 
-func (s *Service) set(r *http.Request, q *admin.RateLimitRequest) (*admin.RateLimitList, error) {
+func (s *Service) set(r *http.Request, q *adminapi.RateLimitRequest) (*adminapi.RateLimitList, error) {
 	const op = "ratelimit.set"
 	switch {
 	case (q.Bucket == "") == (q.Account == "" && q.User == ""):
@@ -193,7 +194,7 @@ func (s *Service) set(r *http.Request, q *admin.RateLimitRequest) (*admin.RateLi
 	return s.list(r)
 }
 
-func (s *Service) change(ctx context.Context, q *admin.RateLimitRequest) error {
+func (s *Service) change(ctx context.Context, q *adminapi.RateLimitRequest) error {
 	if err := s.env.Control.Refresh(ctx); err != nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
@@ -15,7 +15,7 @@ import (
 // This file examines and creates the buckets that become replication destinations.
 
 // inspectBucket serves GET remotes/bucket.
-func (r *Remotes) inspectBucket(req *http.Request) (*admin.RemoteBucket, error) {
+func (r *Remotes) inspectBucket(req *http.Request) (*adminapi.RemoteBucket, error) {
 	name := req.URL.Query().Get("remote")
 	bucketName := req.URL.Query().Get("bucket")
 	if name == "" || bucketName == "" {
@@ -31,12 +31,12 @@ func (r *Remotes) inspectBucket(req *http.Request) (*admin.RemoteBucket, error) 
 
 	b, err := client.OpenBucket(ctx, bucketName)
 	if responseOf(err).Code == "NoSuchBucket" {
-		return &admin.RemoteBucket{HasObjects: new(false)}, nil
+		return &adminapi.RemoteBucket{HasObjects: new(false)}, nil
 	}
 	if err != nil {
 		return nil, errs.E(op, errs.Precondition, errs.Public(err))
 	}
-	return &admin.RemoteBucket{Exists: true, Versioned: b.Versioning == bucket.Enabled, HasObjects: b.HasObjects(ctx)}, nil
+	return &adminapi.RemoteBucket{Exists: true, Versioned: b.Versioning == bucket.Enabled, HasObjects: b.HasObjects(ctx)}, nil
 }
 
 // HasObjects reports whether the bucket has a current object. It returns nil if the bucket cannot be

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
@@ -277,7 +277,7 @@ func checkPatterns(list []string) error {
 }
 
 // resolve validates a request, and returns the ID of its account.
-func (g Grants) resolve(ctx context.Context, q *admin.RemoteGrantRequest) (account string, err error) {
+func (g Grants) resolve(ctx context.Context, q *adminapi.RemoteGrantRequest) (account string, err error) {
 	if err := checkPatterns(q.Buckets); err != nil {
 		return "", err
 	}
@@ -287,7 +287,7 @@ func (g Grants) resolve(ctx context.Context, q *admin.RemoteGrantRequest) (accou
 	return g.Env.ResolveAccount(q.Account)
 }
 
-func (g Grants) grant(ctx context.Context, q *admin.RemoteGrantRequest) error {
+func (g Grants) grant(ctx context.Context, q *adminapi.RemoteGrantRequest) error {
 	account, err := g.resolve(ctx, q)
 	if err == nil && account != g.Env.Operator.ID {
 		_, err = g.Env.IAM.Account(account)
@@ -303,7 +303,7 @@ func (g Grants) grant(ctx context.Context, q *admin.RemoteGrantRequest) error {
 	})
 }
 
-func (g Grants) revoke(ctx context.Context, q *admin.RemoteGrantRequest) error {
+func (g Grants) revoke(ctx context.Context, q *adminapi.RemoteGrantRequest) error {
 	account, err := g.resolve(ctx, q)
 	if err != nil {
 		return err
@@ -334,14 +334,14 @@ func (g Grants) revoke(ctx context.Context, q *admin.RemoteGrantRequest) error {
 }
 
 // list returns the grants of a remote.
-func (g Grants) list(remote string) (list []admin.RemoteGrant) {
+func (g Grants) list(remote string) (list []adminapi.RemoteGrant) {
 	for key, granted := range grants.All(g.Env.Control.State()) {
 		account, name, _ := strings.Cut(key, "/")
 		if name != remote || !g.isValid(granted, remote) {
 			continue
 		}
 		a, _ := g.Env.IAM.Account(account) // A removed account has no name.
-		x := admin.RemoteGrant{Account: account, Buckets: granted.Buckets}
+		x := adminapi.RemoteGrant{Account: account, Buckets: granted.Buckets}
 		if a != nil {
 			x.AccountName = a.Name
 		}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -75,36 +76,36 @@ func New(env feature.Env, master docstore.Keys) *Remotes { return &Remotes{env, 
 // be removed or, if removing is false, why its URL cannot be changed.
 type Guard func(name string, removing bool) error
 
-type grantRoute = func(*http.Request, *admin.RemoteGrantRequest) (*admin.RemoteList, error)
+type grantRoute = func(*http.Request, *adminapi.RemoteGrantRequest) (*adminapi.RemoteList, error)
 
 // Module returns the feature that manages remotes.
 func (r *Remotes) Module(guard Guard) feature.Module {
-	set := func(req *http.Request, q *admin.RemoteRequest) (*admin.RemoteList, error) {
+	set := func(req *http.Request, q *adminapi.RemoteRequest) (*adminapi.RemoteList, error) {
 		if err := r.Set(req.Context(), q, guard); err != nil {
 			return nil, err
 		}
 		return r.list(req)
 	}
-	setKeys := func(req *http.Request, q *admin.RemoteKeysRequest) (*admin.RemoteList, error) {
+	setKeys := func(req *http.Request, q *adminapi.RemoteKeysRequest) (*adminapi.RemoteList, error) {
 		if err := r.setKeys(req.Context(), q, guard); err != nil {
 			return nil, err
 		}
 		return r.list(req)
 	}
-	remove := func(req *http.Request, q *admin.RemoteName) (*admin.RemoteList, error) {
+	remove := func(req *http.Request, q *adminapi.RemoteName) (*adminapi.RemoteList, error) {
 		if err := r.remove(req.Context(), q.Name, guard); err != nil {
 			return nil, err
 		}
 		return r.list(req)
 	}
-	test := func(req *http.Request, q *admin.RemoteName) (*admin.RemoteList, error) {
+	test := func(req *http.Request, q *adminapi.RemoteName) (*adminapi.RemoteList, error) {
 		if err := r.test(req.Context(), q.Name); err != nil {
 			return nil, err
 		}
 		return r.list(req)
 	}
-	changeGrant := func(change func(context.Context, *admin.RemoteGrantRequest) error) grantRoute {
-		return func(req *http.Request, q *admin.RemoteGrantRequest) (*admin.RemoteList, error) {
+	changeGrant := func(change func(context.Context, *adminapi.RemoteGrantRequest) error) grantRoute {
+		return func(req *http.Request, q *adminapi.RemoteGrantRequest) (*adminapi.RemoteList, error) {
 			if err := change(req.Context(), q); err != nil {
 				return nil, err
 			}
@@ -138,16 +139,16 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 	}
 }
 
-func (r *Remotes) list(*http.Request) (*admin.RemoteList, error) {
+func (r *Remotes) list(*http.Request) (*adminapi.RemoteList, error) {
 	if r.env.IsGateway() {
 		return nil, errs.E(op, errs.Precondition, "gateways do not store remotes: send the request to a storage node")
 	}
-	list := []admin.Remote{}
+	list := []adminapi.Remote{}
 	for name, x := range collection.All(r.env.Control.State()) {
-		list = append(list, admin.Remote{Name: name, URL: x.URL, Region: x.Region, AccessKey: x.AccessKey, HasCA: x.CA != "", Created: x.Created,
+		list = append(list, adminapi.Remote{Name: name, URL: x.URL, Region: x.Region, AccessKey: x.AccessKey, HasCA: x.CA != "", Created: x.Created,
 			Proxy: x.Proxy, Addressing: x.Addressing, Grants: Grants{Env: r.env}.list(name)})
 	}
-	return &admin.RemoteList{Remotes: list}, nil
+	return &adminapi.RemoteList{Remotes: list}, nil
 }
 
 var (
@@ -156,7 +157,7 @@ var (
 )
 
 // Set creates or replaces a remote, after checking that the remote accepts the credentials.
-func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) error {
+func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guard) error {
 	u, err := url.Parse(q.URL)
 	switch {
 	case !validName.MatchString(q.Name):
@@ -219,7 +220,7 @@ func (r *Remotes) Set(ctx context.Context, q *admin.RemoteRequest, guard Guard) 
 
 // setKeys replaces only the credentials of a remote. A client cannot do that with Set, because it
 // cannot read the remote's CA certificates and proxy password.
-func (r *Remotes) setKeys(ctx context.Context, q *admin.RemoteKeysRequest, guard Guard) error {
+func (r *Remotes) setKeys(ctx context.Context, q *adminapi.RemoteKeysRequest, guard Guard) error {
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return err
 	}
@@ -228,7 +229,7 @@ func (r *Remotes) setKeys(ctx context.Context, q *admin.RemoteKeysRequest, guard
 		return err
 	}
 
-	return r.Set(ctx, &admin.RemoteRequest{
+	return r.Set(ctx, &adminapi.RemoteRequest{
 		Name:         q.Name,
 		URL:          current.URL,
 		Region:       current.Region,

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -21,7 +21,7 @@ const (
 
 // activity returns one page of the number of replaced and deleted versions per hour. It keeps no
 // state, so the next page can come from any node.
-func (s *service) activity(r *http.Request, signed *auth.Request) (*admin.RewindActivity, error) {
+func (s *service) activity(r *http.Request, signed *auth.Request) (*adminapi.RewindActivity, error) {
 	ctx := r.Context()
 	query := r.URL.Query()
 	prefix := query.Get("prefix")
@@ -51,10 +51,10 @@ func (s *service) activity(r *http.Request, signed *auth.Request) (*admin.Rewind
 		}
 	}
 
-	page := &admin.RewindActivity{Hours: []admin.ActivityHour{}}
+	page := &adminapi.RewindActivity{Hours: []adminapi.ActivityHour{}}
 	var mu sync.Mutex // guards page
 	count := func(at time.Time, deleted bool) {
-		h := admin.ActivityHour{Hour: at.UTC().Truncate(time.Hour), First: at.UTC()}
+		h := adminapi.ActivityHour{Hour: at.UTC().Truncate(time.Hour), First: at.UTC()}
 		if deleted {
 			h.Deleted = 1
 		} else {

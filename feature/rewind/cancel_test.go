@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
@@ -32,7 +32,7 @@ func TestCanceledRewindCountsItsUnfinishedPage(t *testing.T) {
 		}
 		w.Control.Only.ID, w.Control.Only.Owner = b.ID, b.Owner
 
-		j := &job{BucketID: b.ID, Status: admin.Rewind{Bucket: b.Name, State: admin.RewindRunning}}
+		j := &job{BucketID: b.ID, Status: adminapi.Rewind{Bucket: b.Name, State: adminapi.RewindRunning}}
 		j.Caller.Identity = auth.Identity{AccountID: b.Owner, Root: true}
 		w.Put("good", 3)
 		w.Put("bad", 3)
@@ -67,7 +67,7 @@ func TestCanceledRewindCountsItsUnfinishedPage(t *testing.T) {
 		if j, _, err = jobs.Get(control.State(), b.Name); err != nil {
 			t.Fatal(err)
 		}
-		if got := j.Status; got.State != admin.RewindCanceled || got.Counts.Restored != 1 || got.Counts.Failed != 1 {
+		if got := j.Status; got.State != adminapi.RewindCanceled || got.Counts.Restored != 1 || got.Counts.Failed != 1 {
 			t.Errorf("got %+v, want a canceled rewind with one restored and one failed key", got)
 		}
 	})
@@ -82,10 +82,10 @@ func (c cancelOnError) PutDocument(ctx context.Context, d cluster.Document) (clu
 		return stored, err
 	}
 	return stored, jobs.Update(ctx, docstore.On(c.Control), d.Key, func(j *job) (*job, error) {
-		if j.Status.State != admin.RewindRunning || j.Status.Error == "" {
+		if j.Status.State != adminapi.RewindRunning || j.Status.Error == "" {
 			return nil, nil
 		}
-		j.Status.State = admin.RewindCanceling
+		j.Status.State = adminapi.RewindCanceling
 		return j, nil
 	})
 }

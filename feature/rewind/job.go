@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
@@ -36,9 +36,9 @@ var jobs = &docstore.Collection[job]{Name: "rewind", Noun: "point-in-time restor
 
 // job is a rewind and its progress.
 type job struct {
-	BucketID uint64       `json:"bucket_id"`
-	Caller   caller       `json:"caller"`
-	Status   admin.Rewind `json:"status"`
+	BucketID uint64          `json:"bucket_id"`
+	Caller   caller          `json:"caller"`
+	Status   adminapi.Rewind `json:"status"`
 	// Cursor is the last key that Status includes. It is not a string, because a key need not be UTF-8.
 	Cursor []byte `json:"cursor,omitempty"`
 	// Checking is set until all keys have been examined for the choice of times (times.go). CheckCursor is
@@ -57,14 +57,14 @@ func (j *job) record(page object.RewindPage) {
 	counts, keys := summarize(page.Results)
 	j.Status.Counts.Add(counts)
 	listed, size := map[string]int{}, map[string]int{}
-	j.Status.Keys = slices.DeleteFunc(append(j.Status.Keys, keys...), func(k admin.RewindKey) bool {
+	j.Status.Keys = slices.DeleteFunc(append(j.Status.Keys, keys...), func(k adminapi.RewindKey) bool {
 		listed[k.Outcome]++
 		size[k.Outcome] += encodedSize(k)
-		return k.Outcome == admin.RewindRestored || k.Outcome == admin.RewindDeleted ||
+		return k.Outcome == adminapi.RewindRestored || k.Outcome == adminapi.RewindDeleted ||
 			listed[k.Outcome] > maxListedKeys || size[k.Outcome] > maxListedBytes
 	})
 	if j.Cursor, j.Status.Error = []byte(page.Next), ""; page.Next == "" {
-		j.end(admin.RewindDone)
+		j.end(adminapi.RewindDone)
 	}
 }
 
@@ -107,12 +107,12 @@ func (s *service) run(ctx context.Context, name string) error {
 			return err
 		}
 		from, checked := j.Cursor, j.Status.Checked
-		if j.Status.State == admin.RewindCanceling {
+		if j.Status.State == adminapi.RewindCanceling {
 			if unfinished != nil && !j.Checking { // Most of its keys have been restored.
 				j.record(*unfinished)
 			}
 			j.Status.Error = ""
-			j.end(admin.RewindCanceled)
+			j.end(adminapi.RewindCanceled)
 		} else {
 			unfinished, err = s.advance(ctx, j, failures+1 >= pageAttempts)
 		}
@@ -124,7 +124,7 @@ func (s *service) run(ctx context.Context, name string) error {
 		}
 		if err != nil {
 			if j.Status.Error = errs.Public(err); !isTemporary(err) {
-				j.end(admin.RewindFailed)
+				j.end(adminapi.RewindFailed)
 			}
 		}
 		if err := s.save(ctx, j, from); err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
@@ -17,7 +17,7 @@ import (
 )
 
 func TestJobCountsEveryKeyButListsFew(t *testing.T) {
-	j := &job{Status: admin.Rewind{State: admin.RewindRunning}}
+	j := &job{Status: adminapi.Rewind{State: adminapi.RewindRunning}}
 	const pages = 10
 	for n := range pages {
 		page := object.RewindPage{Next: "\xff"}
@@ -37,8 +37,8 @@ func TestJobCountsEveryKeyButListsFew(t *testing.T) {
 			t.Fatalf("page %d: the document has %d bytes and the cursor %q, %v", n, len(raw), j.Cursor, err)
 		}
 	}
-	want := admin.RewindCounts{Restored: 1000, RestoredBytes: 2000, NoVersion: 1000, Failed: 1}
-	if j.Status.Counts != want || j.Status.State != admin.RewindDone {
+	want := adminapi.RewindCounts{Restored: 1000, RestoredBytes: 2000, NoVersion: 1000, Failed: 1}
+	if j.Status.Counts != want || j.Status.State != adminapi.RewindDone {
 		t.Errorf("got %+v in the state %s, want %+v and done", j.Status.Counts, j.Status.State, want)
 	}
 	if last := j.Status.Keys[len(j.Status.Keys)-1]; last.Key != "last" || last.Error != "why" {
@@ -53,7 +53,7 @@ func TestJobFailsOnceItsKeyIsDeleted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	j := &job{Status: admin.Rewind{State: admin.RewindRunning}}
+	j := &job{Status: adminapi.Rewind{State: adminapi.RewindRunning}}
 	j.Caller.Identity = auth.Identity{AccountID: a.Canonical, Root: true, AccessKeyID: "deleted"}
 	if _, err := s.advance(t.Context(), j, false); !errs.Is(err, errs.Denied) || isTemporary(err) {
 		t.Errorf("got %v, want a permanent denial", err)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -106,7 +106,7 @@ func (s *service) fitKeys(j, stored *job) {
 	excess := encodedSize(j) - encodedSize(stored) - free
 	for _, failures := range []bool{false, true} {
 		for i := len(j.Status.Keys) - 1; i >= 0 && excess > 0; i-- {
-			if k := j.Status.Keys[i]; (k.Outcome == admin.RewindKeyFailed) == failures {
+			if k := j.Status.Keys[i]; (k.Outcome == adminapi.RewindKeyFailed) == failures {
 				excess -= encodedSize(k) + len(",")
 				j.Status.Keys = slices.Delete(j.Status.Keys, i, i+1)
 			}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
@@ -29,7 +29,7 @@ func TestAnAccountWithoutSpaceRunsFewRewinds(t *testing.T) {
 					t.Fatal(err)
 				}
 				err = s.store(t.Context(), &job{BucketID: b.ID, Caller: caller{Identity: auth.Identity{AccountID: owner}},
-					Status: admin.Rewind{Bucket: b.Name, State: admin.RewindRunning}})
+					Status: adminapi.Rewind{Bucket: b.Name, State: adminapi.RewindRunning}})
 				if rejected := owner == "full" && i == guaranteedActive; (err != nil) != rejected || rejected && !errs.Is(err, errs.Precondition) {
 					t.Errorf("rewind %d of the account %s: %v", i, owner, err)
 				}

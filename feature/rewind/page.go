@@ -3,7 +3,7 @@ package rewind
 import (
 	"context"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -51,31 +51,31 @@ func (s *service) page(ctx context.Context, j *job, a *access, after string, dry
 }
 
 // summarize counts results, and describes all keys except the unchanged ones.
-func summarize(results []object.RewindResult) (counts admin.RewindCounts, keys []admin.RewindKey) {
-	keys = []admin.RewindKey{}
+func summarize(results []object.RewindResult) (counts adminapi.RewindCounts, keys []adminapi.RewindKey) {
+	keys = []adminapi.RewindKey{}
 	for _, result := range results {
-		k := admin.RewindKey{Key: result.Key, VersionID: result.VersionID}
+		k := adminapi.RewindKey{Key: result.Key, VersionID: result.VersionID}
 		switch result.Outcome {
 		case object.RewindUnchanged:
 			counts.Unchanged++
 			continue
 		case object.RewindRestored:
-			k.Outcome = admin.RewindRestored
+			k.Outcome = adminapi.RewindRestored
 			counts.Restored++
 			if counts.RestoredBytes += result.Size; result.Copied {
 				counts.CopiedBytes += result.Size
 			}
 		case object.RewindDeleted:
-			k.Outcome = admin.RewindDeleted
+			k.Outcome = adminapi.RewindDeleted
 			counts.Deleted++
 		case object.RewindNoVersion:
-			k.Outcome = admin.RewindNoVersion
+			k.Outcome = adminapi.RewindNoVersion
 			counts.NoVersion++
 		case object.RewindSkipped:
-			k.Outcome = admin.RewindSkipped
+			k.Outcome = adminapi.RewindSkipped
 			counts.Skipped++
 		case object.RewindFailed:
-			k.Outcome, k.Error = admin.RewindKeyFailed, errs.Public(result.Err)
+			k.Outcome, k.Error = adminapi.RewindKeyFailed, errs.Public(result.Err)
 			counts.Failed++
 		}
 		keys = append(keys, k)

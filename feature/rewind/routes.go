@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -102,7 +103,7 @@ func (s *service) open(r *http.Request, signed *auth.Request, name string) (*acc
 }
 
 // prepare validates and authorizes a request, and returns its job without storing it.
-func (s *service) prepare(r *http.Request, signed *auth.Request, q *admin.RewindRequest) (*job, *access, error) {
+func (s *service) prepare(r *http.Request, signed *auth.Request, q *adminapi.RewindRequest) (*job, *access, error) {
 	now := time.Now().UTC()
 	switch {
 	case q.To.IsZero():
@@ -126,9 +127,9 @@ func (s *service) prepare(r *http.Request, signed *auth.Request, q *admin.Rewind
 	if err != nil {
 		return nil, nil, err
 	}
-	return &job{BucketID: a.bucket.ID, Caller: a.caller, Checking: q.Times == "", Status: admin.Rewind{
+	return &job{BucketID: a.bucket.ID, Caller: a.caller, Checking: q.Times == "", Status: adminapi.Rewind{
 		Bucket: q.Bucket, To: q.To.UTC(), Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times,
-		State: admin.RewindRunning, Started: now, Keys: []admin.RewindKey{},
+		State: adminapi.RewindRunning, Started: now, Keys: []adminapi.RewindKey{},
 	}}, a, nil
 }
 
@@ -142,12 +143,12 @@ func decodePosition(text string) (string, error) {
 }
 
 // preview returns one page of a dry run. It keeps no state, so the next page can come from any node.
-func (s *service) preview(r *http.Request, signed *auth.Request, q *admin.RewindPreviewRequest) (*admin.RewindPreview, error) {
+func (s *service) preview(r *http.Request, signed *auth.Request, q *adminapi.RewindPreviewRequest) (*adminapi.RewindPreview, error) {
 	after, err := decodePosition(q.After)
 	if err != nil {
 		return nil, err
 	}
-	j, a, err := s.prepare(r, signed, &admin.RewindRequest{Bucket: q.Bucket, To: q.To, Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times})
+	j, a, err := s.prepare(r, signed, &adminapi.RewindRequest{Bucket: q.Bucket, To: q.To, Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times})
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +156,7 @@ func (s *service) preview(r *http.Request, signed *auth.Request, q *admin.Rewind
 	if err != nil {
 		return nil, err
 	}
-	out := &admin.RewindPreview{Next: base64.RawURLEncoding.EncodeToString([]byte(page.Next))}
+	out := &adminapi.RewindPreview{Next: base64.RawURLEncoding.EncodeToString([]byte(page.Next))}
 	out.Counts, out.Keys = summarize(page.Results)
 	if q.After == "" {
 		out.Warnings = warnings(r.Context(), a, q.Prefix)
@@ -164,7 +165,7 @@ func (s *service) preview(r *http.Request, signed *auth.Request, q *admin.Rewind
 }
 
 // start stores a new rewind. The caller follows its progress with status.
-func (s *service) start(r *http.Request, signed *auth.Request, q *admin.RewindRequest) (*admin.Rewind, error) {
+func (s *service) start(r *http.Request, signed *auth.Request, q *adminapi.RewindRequest) (*adminapi.Rewind, error) {
 	ctx := r.Context()
 	j, a, err := s.prepare(r, signed, q)
 	if err == nil {
@@ -202,7 +203,7 @@ func (s *service) store(ctx context.Context, j *job) error {
 }
 
 // status reports the latest rewind of a bucket to a caller who may list the keys that it covers.
-func (s *service) status(r *http.Request, signed *auth.Request) (*admin.RewindStatus, error) {
+func (s *service) status(r *http.Request, signed *auth.Request) (*adminapi.RewindStatus, error) {
 	a, err := s.open(r, signed, r.URL.Query().Get("bucket"))
 	if err == nil {
 		err = a.allowAnyList(r.Context())
@@ -212,17 +213,17 @@ func (s *service) status(r *http.Request, signed *auth.Request) (*admin.RewindSt
 	}
 	j, _, err := jobs.Get(s.Control.State(), a.bucket.Name)
 	if err != nil || j == nil || j.BucketID != a.bucket.ID {
-		return &admin.RewindStatus{}, err
+		return &adminapi.RewindStatus{}, err
 	}
 	if err := a.allowList(r.Context(), j.Status.Prefix); err != nil {
 		return nil, err
 	}
-	return &admin.RewindStatus{Rewind: &j.Status}, nil
+	return &adminapi.RewindStatus{Rewind: &j.Status}, nil
 }
 
 // cancel tells the job to stop after its current page. Once the state is "canceled", the job makes no more
 // changes, so a rewind that starts then can undo all of them.
-func (s *service) cancel(r *http.Request, signed *auth.Request, q *admin.RewindCancelRequest) (status *admin.Rewind, err error) {
+func (s *service) cancel(r *http.Request, signed *auth.Request, q *adminapi.RewindCancelRequest) (status *adminapi.Rewind, err error) {
 	ctx := r.Context()
 	a, err := s.open(r, signed, q.Bucket)
 	if err == nil {
@@ -240,10 +241,10 @@ func (s *service) cancel(r *http.Request, signed *auth.Request, q *admin.RewindC
 		if err := a.allowControl(ctx, j.Status.Prefix); err != nil {
 			return nil, err
 		}
-		if status = &j.Status; status.State != admin.RewindRunning {
+		if status = &j.Status; status.State != adminapi.RewindRunning {
 			return nil, nil
 		}
-		status.State = admin.RewindCanceling
+		status.State = adminapi.RewindCanceling
 		return j, nil
 	})
 	return status, err

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 )
@@ -13,7 +13,7 @@ import (
 // has not chosen one, the job first examines all keys, and fails without a change if the choice matters.
 
 var timesByName = map[string]object.RewindTimes{
-	"": object.RewindByBoth, admin.RewindOriginalTimes: object.RewindByOriginal, admin.RewindArrivalTimes: object.RewindByArrival,
+	"": object.RewindByBoth, adminapi.RewindOriginalTimes: object.RewindByOriginal, adminapi.RewindArrivalTimes: object.RewindByArrival,
 }
 
 // validateTimes checks the choice of times in a request.

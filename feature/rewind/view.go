@@ -5,14 +5,14 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 )
 
 // view names the view of a bucket at a time. The S3 endpoint serves the view, and authorizes each read.
-func (s *service) view(r *http.Request, signed *auth.Request) (*admin.BucketView, error) {
+func (s *service) view(r *http.Request, signed *auth.Request) (*adminapi.BucketView, error) {
 	query := r.URL.Query()
 	at, err := time.Parse(time.RFC3339, query.Get("at"))
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *service) view(r *http.Request, signed *auth.Request) (*admin.BucketView
 	}
 
 	objects := s.Engine.Objects
-	v := &admin.BucketView{
+	v := &adminapi.BucketView{
 		Bucket: a.bucket.Name,
 		At:     at.UTC().Truncate(time.Second),
 		Strict: a.bucket.Config.UndoWindow().Strict,

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 )
 
@@ -24,10 +24,10 @@ func sampleDrives(drives []*disk.Drive) (samples []driveSample) {
 }
 
 // since describes the drive's operations since the sample was taken.
-func (s driveSample) since() admin.TopDrive {
+func (s driveSample) since() adminapi.TopDrive {
 	now := s.drive.Latencies()
 	read, write, metadata := now.Read.Since(s.latencies.Read), now.Write.Since(s.latencies.Write), now.Metadata.Since(s.latencies.Metadata)
-	d := admin.TopDrive{
+	d := adminapi.TopDrive{
 		Number: s.drive.Num(), Path: s.drive.Path(), InFlight: s.drive.InFlight(), Operations: read.Count() + write.Count() + metadata.Count(),
 		Mean: meanSeconds(read, write, metadata), Read: meanSeconds(read), Write: meanSeconds(write), Metadata: meanSeconds(metadata),
 	}
@@ -45,7 +45,7 @@ func meanSeconds(latencies ...disk.Latency) float64 {
 }
 
 // compareDrives orders drives from slowest to fastest. A stalled drive has no latency, and is first.
-func compareDrives(a, b admin.TopDrive) int {
+func compareDrives(a, b adminapi.TopDrive) int {
 	switch {
 	case a.Stalled == b.Stalled:
 		return cmp.Or(cmp.Compare(b.Mean, a.Mean), cmp.Compare(a.Number, b.Number))

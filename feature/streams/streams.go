@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/disk"
@@ -51,7 +52,7 @@ type Service struct {
 	// Changes receives the changes that the object store commits.
 	Changes live.Topic[object.Change]
 
-	requests live.Topic[admin.TraceRequest]
+	requests live.Topic[adminapi.TraceRequest]
 	env      feature.Env
 	drives   func() []*disk.Drive
 	config   Config
@@ -79,7 +80,7 @@ func (s *Service) Module(env feature.Env, drives func() []*disk.Drive) feature.M
 			// Streams the completed S3 requests of all processes that match every filter. `user` is a name,
 			// ARN, access key ID, account ID, root or anonymous. `status` is a comma-separated list of
 			// codes, classes such as 5xx, or error. `min_duration` has the form 500ms.
-			admin.Stream[admin.TraceLine]("trace", traceAction, s.trace, "bucket", "prefix", "user", "status", "min_duration").ServedLocally(),
+			admin.Stream[adminapi.TraceLine]("trace", traceAction, s.trace, "bucket", "prefix", "user", "status", "min_duration").ServedLocally(),
 			// Measures all processes for `seconds` (1 to 60, by default 5). Each list has `limit` entries (1
 			// to 100, by default 10), and `sort` is requests, bytes, errors or time. A process reports its
 			// 1,000 busiest names, and counts those beyond 10,000 as "(other)".

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/s3api"
 )
 
 func TestTraceFilter(t *testing.T) {
-	requests := []admin.TraceRequest{
+	requests := []adminapi.TraceRequest{
 		{ID: "a", Bucket: "one", Key: "x/1", Status: 200, Seconds: 2, User: "arn:aws:iam::111122223333:user/team/ann", AccessKey: "AKIA1"},
 		{ID: "b", Bucket: "one", Key: "y/1", Status: 404, Code: "NoSuchKey", User: "anonymous"},
 		{ID: "c", Bucket: "two", Status: 503, Code: "SlowDown", User: "arn:aws:sts::111122223333:assumed-role/backup/nightly"},
@@ -49,7 +49,7 @@ func FuzzParameters(f *testing.F) {
 	f.Fuzz(func(t *testing.T, query string) {
 		q, _ := url.ParseQuery(query)
 		if filter, err := parseTraceFilter(q); err == nil {
-			filter.match(&admin.TraceRequest{User: q.Get("arn")})
+			filter.match(&adminapi.TraceRequest{User: q.Get("arn")})
 			if slices.ContainsFunc(filter.Statuses, func(s statusRange) bool { return s[0] < 100 || s[1] > 599 }) {
 				t.Errorf("%q selects the statuses %v", query, filter.Statuses)
 			}
@@ -81,15 +81,15 @@ func TestTraceEntriesHaveNoSecretsAndALimitedSize(t *testing.T) {
 
 func TestTopMergesAndRanksReports(t *testing.T) {
 	first, second, all := newTally(5), newTally(5), newTally(5)
-	first.addRequest(&admin.TraceRequest{User: "ann", Status: 200, Sent: 1000})
+	first.addRequest(&adminapi.TraceRequest{User: "ann", Status: 200, Sent: 1000})
 	for _, process := range []*tally{first, second} {
-		process.addRequest(&admin.TraceRequest{User: "bob", Status: 403})
+		process.addRequest(&adminapi.TraceRequest{User: "bob", Status: 403})
 	}
-	first.Drives = []admin.TopDrive{{Number: 1, Mean: 0.001}, {Number: 2, Mean: 0.5}}
-	second.Drives = []admin.TopDrive{{Number: 3, Stalled: true}}
+	first.Drives = []adminapi.TopDrive{{Number: 1, Mean: 0.001}, {Number: 2, Mean: 0.5}}
+	second.Drives = []adminapi.TopDrive{{Number: 3, Stalled: true}}
 	all.addReport("n1", first.result("requests", reportedNames))
 	all.addReport("n2", second.result("requests", reportedNames))
-	for sort, want := range map[string]admin.TopEntry{"requests": {Name: "bob", Requests: 2, Errors: 2}, "bytes": {Name: "ann", Requests: 1, Sent: 1000}} {
+	for sort, want := range map[string]adminapi.TopEntry{"requests": {Name: "bob", Requests: 2, Errors: 2}, "bytes": {Name: "ann", Requests: 1, Sent: 1000}} {
 		if got := all.result(sort, 1).Users; len(got) != 1 || got[0] != want {
 			t.Errorf("the busiest user by %s is %+v, want %+v", sort, got, want)
 		}
@@ -103,7 +103,7 @@ func TestTopMergesAndRanksReports(t *testing.T) {
 func TestTopCountsALimitedNumberOfNames(t *testing.T) {
 	counts := newTally(5)
 	for i := range maxNames + 7 {
-		counts.addRequest(&admin.TraceRequest{Client: fmt.Sprint(i)})
+		counts.addRequest(&adminapi.TraceRequest{Client: fmt.Sprint(i)})
 	}
 	if len(counts.clients) != maxNames+1 || counts.clients[otherName].Requests != 7 {
 		t.Errorf("%d clients are tracked, and %d requests count as other", len(counts.clients), counts.clients[otherName].Requests)

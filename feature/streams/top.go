@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/live"
@@ -39,11 +39,11 @@ type topOptions struct {
 }
 
 // sortKeys maps each value of the sort parameter to the quantity that it ranks by.
-var sortKeys = map[string]func(admin.TopEntry) float64{
-	"requests": func(e admin.TopEntry) float64 { return float64(e.Requests) },
-	"bytes":    func(e admin.TopEntry) float64 { return float64(e.Received + e.Sent) },
-	"errors":   func(e admin.TopEntry) float64 { return float64(e.Errors) },
-	"time":     func(e admin.TopEntry) float64 { return e.Seconds },
+var sortKeys = map[string]func(adminapi.TopEntry) float64{
+	"requests": func(e adminapi.TopEntry) float64 { return float64(e.Requests) },
+	"bytes":    func(e adminapi.TopEntry) float64 { return float64(e.Received + e.Sent) },
+	"errors":   func(e adminapi.TopEntry) float64 { return float64(e.Errors) },
+	"time":     func(e adminapi.TopEntry) float64 { return e.Seconds },
 }
 
 func parseTopOptions(q url.Values) (o topOptions, err error) {
@@ -66,26 +66,26 @@ func parseTopOptions(q url.Values) (o topOptions, err error) {
 }
 
 // table sums entries by name.
-type table map[string]admin.TopEntry
+type table map[string]adminapi.TopEntry
 
-func (t table) add(name string, e admin.TopEntry) {
+func (t table) add(name string, e adminapi.TopEntry) {
 	if _, ok := t[name]; !ok && len(t) >= maxNames {
 		name = otherName
 	}
 	t[name] = sum(name, t[name], e)
 }
 
-func sum(name string, a, b admin.TopEntry) admin.TopEntry {
-	return admin.TopEntry{
+func sum(name string, a, b adminapi.TopEntry) adminapi.TopEntry {
+	return adminapi.TopEntry{
 		Name: name, Requests: a.Requests + b.Requests, Errors: a.Errors + b.Errors,
 		Received: a.Received + b.Received, Sent: a.Sent + b.Sent, Seconds: a.Seconds + b.Seconds,
 	}
 }
 
 // busiest returns at most limit entries, in descending order of the given sort key.
-func (t table) busiest(sort string, limit int) []admin.TopEntry {
-	key, list := sortKeys[sort], slices.AppendSeq([]admin.TopEntry{}, maps.Values(t))
-	slices.SortFunc(list, func(a, b admin.TopEntry) int {
+func (t table) busiest(sort string, limit int) []adminapi.TopEntry {
+	key, list := sortKeys[sort], slices.AppendSeq([]adminapi.TopEntry{}, maps.Values(t))
+	slices.SortFunc(list, func(a, b adminapi.TopEntry) int {
 		return cmp.Or(cmp.Compare(key(b), key(a)), cmp.Compare(b.Requests, a.Requests), cmp.Compare(a.Name, b.Name))
 	})
 	return list[:min(len(list), limit)]
@@ -93,16 +93,16 @@ func (t table) busiest(sort string, limit int) []admin.TopEntry {
 
 // tally accumulates requests, or the reports of several processes.
 type tally struct {
-	admin.Top
+	adminapi.Top
 	users, clients, buckets table
 }
 
 func newTally(seconds int) *tally {
-	return &tally{Top: admin.Top{Seconds: float64(seconds), Drives: []admin.TopDrive{}}, users: table{}, clients: table{}, buckets: table{}}
+	return &tally{Top: adminapi.Top{Seconds: float64(seconds), Drives: []adminapi.TopDrive{}}, users: table{}, clients: table{}, buckets: table{}}
 }
 
-func (t *tally) addRequest(r *admin.TraceRequest) {
-	e := admin.TopEntry{Requests: 1, Received: r.Received, Sent: r.Sent, Seconds: r.Seconds}
+func (t *tally) addRequest(r *adminapi.TraceRequest) {
+	e := adminapi.TopEntry{Requests: 1, Received: r.Received, Sent: r.Sent, Seconds: r.Seconds}
 	if failed(r) {
 		e.Errors = 1
 	}
@@ -114,7 +114,7 @@ func (t *tally) addRequest(r *admin.TraceRequest) {
 	}
 }
 
-func (t *tally) addReport(process string, report *admin.Top) {
+func (t *tally) addReport(process string, report *adminapi.Top) {
 	t.Total, t.Dropped, t.Processes = sum("", t.Total, report.Total), t.Dropped+report.Dropped, t.Processes+1
 	for _, e := range report.Users {
 		t.users.add(e.Name, e)
@@ -132,7 +132,7 @@ func (t *tally) addReport(process string, report *admin.Top) {
 }
 
 // result returns the totals with at most limit entries in each list.
-func (t *tally) result(sort string, limit int) *admin.Top {
+func (t *tally) result(sort string, limit int) *adminapi.Top {
 	top := t.Top
 	top.Users, top.Clients, top.Buckets = t.users.busiest(sort, limit), t.clients.busiest(sort, limit), t.buckets.busiest(sort, limit)
 	slices.SortFunc(top.Drives, compareDrives)
@@ -181,7 +181,7 @@ func (s *Service) runTop(ctx context.Context, filter json.RawMessage, out *live.
 }
 
 // top handles GET top.
-func (s *Service) top(r *http.Request, id *auth.Identity) (*admin.Top, error) {
+func (s *Service) top(r *http.Request, id *auth.Identity) (*adminapi.Top, error) {
 	o, err := parseTopOptions(r.URL.Query())
 	if err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func (s *Service) top(r *http.Request, id *auth.Identity) (*admin.Top, error) {
 				continue
 			}
 			delete(pending, m.Process)
-			var report admin.Top
+			var report adminapi.Top
 			if json.Unmarshal(m.Entry, &report) != nil {
 				t.Unreachable = append(t.Unreachable, m.Process+": "+cmp.Or(m.Unreachable, "the report is malformed"))
 				continue

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -28,7 +29,7 @@ func (s *Service) Observe(_ context.Context, r *s3api.Record) {
 	if !s.requests.Active("") {
 		return
 	}
-	q := &admin.TraceRequest{
+	q := &adminapi.TraceRequest{
 		Time: r.Start.UTC(), ID: r.RequestID, Operation: r.Operation, Method: clientText(r.Method, 16),
 		Bucket: clientText(r.Bucket, 128), Key: clientText(r.Key, 1024), Status: r.Status, Code: r.Code,
 		Seconds: r.Duration.Seconds(), FirstByte: r.FirstByte.Seconds(), Received: r.BytesIn, Sent: r.BytesOut,
@@ -102,24 +103,24 @@ func parseTraceFilter(q url.Values) (*traceFilter, error) {
 	return f, nil
 }
 
-func (f *traceFilter) match(r *admin.TraceRequest) bool {
+func (f *traceFilter) match(r *adminapi.TraceRequest) bool {
 	return (f.Bucket == "" || r.Bucket == f.Bucket) && strings.HasPrefix(r.Key, f.Prefix) && r.Seconds >= f.MinSeconds &&
 		f.matchStatus(r) && f.matchUser(r)
 }
 
-func (f *traceFilter) matchStatus(r *admin.TraceRequest) bool {
+func (f *traceFilter) matchStatus(r *adminapi.TraceRequest) bool {
 	return !f.Errors && len(f.Statuses) == 0 || f.Errors && failed(r) ||
 		slices.ContainsFunc(f.Statuses, func(s statusRange) bool { return s[0] <= r.Status && r.Status <= s[1] })
 }
 
 // failed reports whether a request failed. A long copy can fail after it has sent the status 200.
-func failed(r *admin.TraceRequest) bool {
+func failed(r *adminapi.TraceRequest) bool {
 	return r.Status >= http.StatusBadRequest || r.Code != "" && r.Status != http.StatusNotModified
 }
 
 // matchUser reports whether f.User is the request's ARN, access key ID or account ID, or the name
 // of its user, role or session.
-func (f *traceFilter) matchUser(r *admin.TraceRequest) bool {
+func (f *traceFilter) matchUser(r *adminapi.TraceRequest) bool {
 	if f.User == "" || f.User == r.User || f.User == r.AccessKey {
 		return true
 	}
@@ -154,19 +155,19 @@ func (s *Service) trace(r *http.Request, id *auth.Identity) (admin.StreamFunc, e
 	return func(w http.ResponseWriter) {
 		live.SetHeaders(w.Header(), "application/x-ndjson")
 		stream.Respond(w, live.Format{
-			Line: traceLine, Keepalive: admin.TraceLine{Type: admin.TraceKeepalive}, Interval: keepaliveInterval,
-			End: func(err error) any { return admin.TraceLine{Type: admin.TraceEnd, Message: errs.Public(err)} },
+			Line: traceLine, Keepalive: adminapi.TraceLine{Type: adminapi.TraceKeepalive}, Interval: keepaliveInterval,
+			End: func(err error) any { return adminapi.TraceLine{Type: adminapi.TraceEnd, Message: errs.Public(err)} },
 		})
 	}, nil
 }
 
 func traceLine(m live.Message) (any, error) {
-	line := admin.TraceLine{Type: admin.TraceConnected, Process: m.Process, Dropped: m.Dropped, Message: m.Unreachable}
+	line := adminapi.TraceLine{Type: adminapi.TraceConnected, Process: m.Process, Dropped: m.Dropped, Message: m.Unreachable}
 	switch {
 	case m.Unreachable != "":
-		line.Type = admin.TraceUnreachable
+		line.Type = adminapi.TraceUnreachable
 	case m.Entry != nil:
-		line.Type = admin.TraceRequestDone
+		line.Type = adminapi.TraceRequestDone
 		if err := json.Unmarshal(m.Entry, &line.Request); err != nil {
 			return nil, errs.As("streams.Trace", errs.Internal, err)
 		}

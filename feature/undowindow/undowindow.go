@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
@@ -63,19 +64,19 @@ type service struct {
 	windows object.UndoWindows
 }
 
-func (s service) describe() []admin.UndoWindow {
-	list := []admin.UndoWindow{}
+func (s service) describe() []adminapi.UndoWindow {
+	list := []adminapi.UndoWindow{}
 	for _, b := range s.Control.State().Buckets() {
 		w := b.Config.UndoWindow()
 		if !w.IsEnabled() {
 			continue
 		}
-		entry := admin.UndoWindow{Bucket: b.Name, Days: int(w.Days), Starting: !w.IsStarted(), Strict: w.Strict}
+		entry := adminapi.UndoWindow{Bucket: b.Name, Days: int(w.Days), Starting: !w.IsStarted(), Strict: w.Strict}
 		if from, err := s.windows.HistoryFrom(b); err == nil {
 			entry.CompleteFrom = &from
 		}
 		if w.IsChanging() {
-			entry.Pending = &admin.UndoWindowChange{
+			entry.Pending = &adminapi.UndoWindowChange{
 				Days:   int(w.NextDays),
 				Strict: w.Strict && !w.EndsStrict,
 				At:     s.windows.Expect(w.ChangeTime()),
@@ -86,11 +87,11 @@ func (s service) describe() []admin.UndoWindow {
 	return list
 }
 
-func (s service) list(*http.Request) (*admin.UndoWindowList, error) {
-	return &admin.UndoWindowList{Windows: s.describe()}, nil
+func (s service) list(*http.Request) (*adminapi.UndoWindowList, error) {
+	return &adminapi.UndoWindowList{Windows: s.describe()}, nil
 }
 
-func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWindowList, error) {
+func (s service) set(r *http.Request, q *adminapi.UndoWindowRequest) (*adminapi.UndoWindowList, error) {
 	if q.Bucket == "" || q.Days == nil {
 		return nil, errs.E("undowindow.set", errs.Invalid, `specify "bucket" and "days"; 0 days disables the window`)
 	}
@@ -113,12 +114,12 @@ func (s service) set(r *http.Request, q *admin.UndoWindowRequest) (*admin.UndoWi
 	if err := s.windows.Set(r.Context(), q.Bucket, request); err != nil {
 		return nil, err
 	}
-	list := &admin.UndoWindowList{Windows: s.describe()}
+	list := &adminapi.UndoWindowList{Windows: s.describe()}
 	if !wasStrict && bucket.HasStrictUndoWindow(s.Control.State().Buckets()) {
 		list.Advice = admin.StrictWindowAdvice(s.Settings.InCluster())
 	}
 	if b, _ := s.Control.State().Bucket(q.Bucket); request.Days != 0 && b.Config.ImportedFrom() != "" {
-		list.Advice = slices.Insert(list.Advice, 0, "Warning: "+admin.ImportWindowWarning(b.Name))
+		list.Advice = slices.Insert(list.Advice, 0, "Warning: "+adminapi.ImportWindowWarning(b.Name))
 	}
 	return list, nil
 }
@@ -139,7 +140,7 @@ func (s service) check(ctx context.Context, name string, q bucket.UndoRequest) e
 }
 
 // immediateCommand returns the arguments of `ostraka admin` that send q.
-func immediateCommand(q *admin.UndoWindowRequest) []string {
+func immediateCommand(q *adminapi.UndoWindowRequest) []string {
 	if *q.Days == 0 {
 		return []string{"undo-window", "disable", q.Bucket, "--immediately"}
 	}
@@ -150,7 +151,7 @@ func immediateCommand(q *admin.UndoWindowRequest) []string {
 	return args
 }
 
-func (s service) cancel(r *http.Request, q *admin.CancelUndoWindowChangeRequest) (*admin.UndoWindowList, error) {
+func (s service) cancel(r *http.Request, q *adminapi.CancelUndoWindowChangeRequest) (*adminapi.UndoWindowList, error) {
 	if q.Bucket == "" {
 		return nil, errs.E("undowindow.cancel", errs.Invalid, `specify "bucket"`)
 	}
@@ -211,4 +212,4 @@ func (s service) findings() []admin.Finding {
 	return findings
 }
 
-func isStarted(w admin.UndoWindow) bool { return !w.Starting }
+func isStarted(w adminapi.UndoWindow) bool { return !w.Starting }

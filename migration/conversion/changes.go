@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -150,7 +150,7 @@ func (c *Conversion) CheckCurrent(ctx context.Context, onWalk func()) error {
 	if ctx.Err() != nil {
 		return errs.Wrap(op, ctx.Err())
 	} else if err != nil {
-		c.log.Warn("starting although MinIO's files cannot be compared with the converted store", "err", admin.Explain(err))
+		c.log.Warn("starting although MinIO's files cannot be compared with the converted store", "err", adminapi.Explain(err))
 		return nil
 	}
 	known := now.ByMinIO == seen.ByMinIO || now.ByMinIO.Count == 0 || now.Unreadable && now.ByMinIO.Count < seen.ByMinIO.Count
@@ -205,7 +205,7 @@ func (c *Conversion) updateWarning(ctx context.Context, repeated bool) {
 		now, err = c.compare(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
-				c.log.Warn("cannot check whether MinIO's data has changed since the conversion", "err", admin.Explain(err))
+				c.log.Warn("cannot check whether MinIO's data has changed since the conversion", "err", adminapi.Explain(err))
 			}
 			return
 		}

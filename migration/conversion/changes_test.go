@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 )
 
@@ -128,7 +128,7 @@ func TestNoAdviceToConvertAgainOnceFilesAreDeleted(t *testing.T) {
 	c := served(t)
 	addKey(t, c.dirs[0], "new")
 	c.updateWarning(t.Context(), true)
-	must(t, c.deleteAll(t.Context(), &admin.MinIOFiles{}))
+	must(t, c.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
 	if warning := warningOf(c); strings.Contains(warning, "again") {
 		t.Errorf("the warning is still %q", warning)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
@@ -56,9 +56,9 @@ func (c *Conversion) check(ctx context.Context) (err error) {
 	c.volume, err = c.openVolume()
 	if err != nil && c.record.hasDeleted() {
 		return refusal("cannot continue the conversion of the MinIO volume: %s. Mount and specify all its drives. %s",
-			admin.Explain(err), onlyCopy)
+			adminapi.Explain(err), onlyCopy)
 	} else if err != nil {
-		return refusal("cannot convert the MinIO volume: %s. If all its drives are mounted and specified, %s", admin.Explain(err), liveImport)
+		return refusal("cannot convert the MinIO volume: %s. If all its drives are mounted and specified, %s", adminapi.Explain(err), liveImport)
 	}
 	if m := c.record.Move; m != nil && !c.record.hasDeleted() && c.stamps.changedSince(m.Stamps) {
 		c.record.Move = nil // The operator has returned to MinIO, so the option and the check are needed again.
@@ -107,11 +107,11 @@ func (c *Conversion) checkDrives() error {
 			total++
 		case confirmed || hasRecord:
 			c.notes.Others = append(c.notes.Others,
-				fmt.Sprintf("%s was not read, because it has no usable MinIO drive: %s", c.dirs[i], admin.Explain(d.Err)))
+				fmt.Sprintf("%s was not read, because it has no usable MinIO drive: %s", c.dirs[i], adminapi.Explain(d.Err)))
 		default:
 			return refusal("%s has no usable MinIO drive (%s); nothing was changed. Is its disk mounted? To convert from the other drives "+
 				"and create a new drive there, start with --convert-format-drive %s (OSTRAKA_CONVERT_FORMAT_DRIVE)",
-				c.dirs[i], admin.Explain(d.Err), value)
+				c.dirs[i], adminapi.Explain(d.Err), value)
 		}
 	}
 	if len(c.dirs) < total {

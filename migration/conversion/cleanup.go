@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -56,7 +57,7 @@ func Module(env feature.Env, c *Conversion) feature.Module {
 	return m
 }
 
-func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) (*admin.MinIOFiles, error) {
+func (s service) deleteFiles(r *http.Request, q *adminapi.DeleteMinIOFilesRequest) (*adminapi.MinIOFiles, error) {
 	if s.Conversion == nil {
 		return nil, errs.E(op, errs.NotFound, "this server was not started on a converted MinIO volume")
 	}
@@ -65,7 +66,7 @@ func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	found := &admin.MinIOFiles{}
+	found := &adminapi.MinIOFiles{}
 	switch obstacle := s.describeUnreachableFiles(); {
 	case obstacle != "" && q.DryRun:
 		found.Obstacle = obstacle
@@ -93,7 +94,7 @@ func (s service) deleteFiles(r *http.Request, q *admin.DeleteMinIOFilesRequest) 
 	}
 	s.log.Warn("deleting MinIO's files, as an operator has requested", "objects", found.Objects, "kept", found.Kept)
 	if err := s.deleteAll(r.Context(), found); err != nil {
-		return nil, errs.E(op, errs.KindOf(err), "MinIO's files are only partly deleted: "+admin.Explain(err)+"; run the command again to continue")
+		return nil, errs.E(op, errs.KindOf(err), "MinIO's files are only partly deleted: "+adminapi.Explain(err)+"; run the command again to continue")
 	}
 	s.warning.Store(nil)
 	if obstacle := s.describeUnreachableFiles(); obstacle != "" {
@@ -120,7 +121,7 @@ func (s service) describeUnreachableFiles() string {
 }
 
 // describeIntegrity sets the fields of found that concern this store. losses counts its accepted losses.
-func (c *Conversion) describeIntegrity(found *admin.MinIOFiles, status health.Status, losses int) {
+func (c *Conversion) describeIntegrity(found *adminapi.MinIOFiles, status health.Status, losses int) {
 	// A store is healthy again after its losses are accepted or written off, but MinIO may still have the objects.
 	found.AcceptedLoss = losses > 0 || len(status.WrittenOff) > 0
 	found.Obstacle = c.integrityObstacle(status)
@@ -155,7 +156,7 @@ func (c *Conversion) integrityObstacle(status health.Status) string {
 // deleteAll deletes the converted objects, and then the rest of the volume unless some items are kept.
 // These need .minio.sys to stay readable for MinIO. The deletion then stays unfinished, so that it can be
 // repeated once they are readable or deleted.
-func (c *Conversion) deleteAll(ctx context.Context, found *admin.MinIOFiles) error {
+func (c *Conversion) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) error {
 	dirs := c.mountedDisks()
 	for _, dir := range c.dirs {
 		// A disk keeps its record and MinIO's files if its drive is drained and removed.
@@ -219,7 +220,7 @@ func removeEmpty(dir string, keepTop bool) {
 
 // sweep compares the volume with the manifest. If remove is set, it deletes the objects that were
 // converted and have not changed since.
-func (c *Conversion) sweep(ctx context.Context, remove bool) (*admin.MinIOFiles, error) {
+func (c *Conversion) sweep(ctx context.Context, remove bool) (*adminapi.MinIOFiles, error) {
 	v, err := c.openVolume()
 	if err != nil {
 		return nil, err
@@ -237,7 +238,7 @@ func (c *Conversion) sweep(ctx context.Context, remove bool) (*admin.MinIOFiles,
 			roots, c.record.Emptied = append(roots, root), append(c.record.Emptied, d.Dir)
 		}
 	}
-	found := &admin.MinIOFiles{}
+	found := &adminapi.MinIOFiles{}
 	return found, c.eachItem(ctx, v, func(was, now *entry) error {
 		change := describeChange(was, now)
 		if change != "" && (now.Exists || c.record.State == complete) { // An earlier attempt deleted some objects.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -151,10 +151,10 @@ func TestEstimateIgnoresAFastStart(t *testing.T) {
 }
 
 func TestOnlyUnreadableObjectsAreSkipped(t *testing.T) {
-	damaged, failed := &admin.KeyProblem{Key: "a", Unreadable: true}, &admin.KeyProblem{Key: "b"}
+	damaged, failed := &adminapi.KeyProblem{Key: "a", Unreadable: true}, &adminapi.KeyProblem{Key: "b"}
 	strict, lenient := &problemLog{}, &problemLog{skipUnreadable: true, skipped: map[string]string{}}
 	if strict.skip("bucket", damaged) || lenient.skip("bucket", failed) || !lenient.skip("bucket", damaged) ||
-		lenient.skip("other", &admin.KeyProblem{Key: "a"}) || !lenient.skip("bucket", &admin.KeyProblem{Key: "a"}) {
+		lenient.skip("other", &adminapi.KeyProblem{Key: "a"}) || !lenient.skip("bucket", &adminapi.KeyProblem{Key: "a"}) {
 		t.Errorf("the skipped keys are %v and %v, want only bucket/a with the option", strict.skipped, lenient.skipped)
 	}
 }
@@ -195,7 +195,7 @@ func TestDeletionNeedsANewCheckAfterAConversionWithAFastClock(t *testing.T) {
 }
 
 func TestWrittenOffDataCountsAsALoss(t *testing.T) {
-	var found admin.MinIOFiles
+	var found adminapi.MinIOFiles
 	status := health.Status{State: health.StateHealthy}
 	if new(Conversion).describeIntegrity(&found, status, 0); found.AcceptedLoss {
 		t.Error("a store without losses reports one")
@@ -366,7 +366,7 @@ func TestDeletionKeepsSkippedChangedAndForeignFiles(t *testing.T) {
 func TestDeletionKeepsTheKeysOfSkippedDirectories(t *testing.T) {
 	t.Parallel()
 	c := converted(t, objectName("plain", "dir/sub/"), objectName("public", "/"))
-	found := &admin.MinIOFiles{}
+	found := &adminapi.MinIOFiles{}
 	must(t, c.deleteAll(t.Context(), found))
 	want := []string{"plain/dir/sub/deep/file/xl.meta", "plain/dir/sub__XLDIR__/xl.meta", "public/index.html/xl.meta"}
 	if got := leftovers(t, c.dirs[0]); !slices.Equal(got, want) || found.Kept != 3 {

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -265,7 +265,7 @@ func (m *mover) awaitSpace(ctx context.Context, r *keyRange, deadline time.Time,
 	for _, item := range r.items {
 		need = need.plus(footprintOf(item, m.profile))
 	}
-	m.log.Warn("a disk is full; waiting for garbage collection", "err", admin.Explain(full))
+	m.log.Warn("a disk is full; waiting for garbage collection", "err", adminapi.Explain(full))
 	if err := m.host.CollectOrphans(ctx); err != nil {
 		m.log.Warn("failed to delete orphaned shards", "err", err)
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/migration/miniovolume"
@@ -37,7 +37,7 @@ func (c moveCheck) run(ctx context.Context) error {
 			}
 		}
 		if err := c.checkMinIOIsStopped(); err != nil {
-			return refusal("%s; nothing was changed. Stop MinIO, and start again", admin.Explain(err))
+			return refusal("%s; nothing was changed. Stop MinIO, and start again", adminapi.Explain(err))
 		}
 		c.record.Move = &move{Stamps: c.stamps}
 	}
@@ -110,7 +110,7 @@ func (c moveCheck) verifyData(ctx context.Context) (damaged map[string]bool, err
 			if errs.Is(err, errs.Corrupt) {
 				mu.Lock()
 				damaged[objectName(bucket, item.Key)] = true
-				found.add(objectName(bucket, item.Key) + ": " + admin.Explain(err))
+				found.add(objectName(bucket, item.Key) + ": " + adminapi.Explain(err))
 				mu.Unlock()
 				return
 			} else if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -48,7 +48,7 @@ func (c *Conversion) copyRecord() error {
 		resumes := recordIn(dir, recordFile).State == converting || recordIn(dir, backupFile).State == converting
 		if err := c.record.write([]string{dir}); err != nil && resumes {
 			return refusal("the MinIO volume is converted, but a disk has not recorded that: %s. "+
-				"Make the disk writable or unmount it, and start again", admin.Explain(err))
+				"Make the disk writable or unmount it, and start again", adminapi.Explain(err))
 		} else if err != nil {
 			c.log.Warn("failed to copy the record of the conversion to a disk", "err", err)
 		}
@@ -146,15 +146,15 @@ func (c *Conversion) interrupted(ctx context.Context, err error) error {
 	switch {
 	case c.record.hasDeleted() && errs.Is(err, errs.Full):
 		return refusal("a disk is full, so the MinIO volume is only partly converted: %s. Delete snapshots or other files, "+
-			"or enlarge or replace the file system, and start again to resume. %s", admin.Explain(err), onlyCopy)
+			"or enlarge or replace the file system, and start again to resume. %s", adminapi.Explain(err), onlyCopy)
 	case c.record.hasDeleted():
 		return refusal("the MinIO volume is only partly converted: %s. Make sure that MinIO is stopped, remove the cause, and start "+
-			"again to resume. To continue without a key that cannot be copied, add --convert-skip-unreadable. %s", admin.Explain(err), onlyCopy)
+			"again to resume. To continue without a key that cannot be copied, add --convert-skip-unreadable. %s", adminapi.Explain(err), onlyCopy)
 	case errs.Is(err, errs.Full):
-		return refusal("a disk is full, so the MinIO volume is not converted yet: %s. Free some space, and start again to resume", admin.Explain(err))
+		return refusal("a disk is full, so the MinIO volume is not converted yet: %s. Free some space, and start again to resume", adminapi.Explain(err))
 	}
 	return refusal("the MinIO volume is not converted yet: %s. MinIO's files are unchanged. Make sure that MinIO is stopped, remove the cause, "+
-		"and start again to resume. To start over, %s. Otherwise, %s", admin.Explain(err), startOver, liveImport)
+		"and start again to resume. To start over, %s. Otherwise, %s", adminapi.Explain(err), startOver, liveImport)
 }
 
 // problemLog decides which of the importer's problems are tolerated.
@@ -170,7 +170,7 @@ type problemLog struct {
 }
 
 // skip reports whether the conversion continues without some versions of a key.
-func (l *problemLog) skip(bucket string, p *admin.KeyProblem) bool {
+func (l *problemLog) skip(bucket string, p *adminapi.KeyProblem) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := objectName(bucket, p.Key)

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -51,7 +51,7 @@ type bucketPass struct {
 
 func newBucketPass(p *pass, b bucket.Bucket, r *record) *bucketPass {
 	if r.Pass != p.job.Pass {
-		r.Pass, r.Cursor, r.Status.State = p.job.Pass, cursor{}, admin.BucketQueued
+		r.Pass, r.Cursor, r.Status.State = p.job.Pass, cursor{}, adminapi.BucketQueued
 		r.Status.Versions, r.Status.Bytes, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = 0, 0, 0, nil, ""
 	}
 	return &bucketPass{pass: p, name: b.Name, local: b, record: r}
@@ -70,7 +70,7 @@ func (b *bucketPass) snapshot() *record {
 	defer b.mu.Unlock()
 	r := *b.record
 	r.Status.Problems, r.Status.Notes, r.Settings = slices.Clone(r.Status.Problems), slices.Clone(r.Status.Notes), maps.Clone(r.Settings)
-	if r.Status.State == admin.BucketCopying && b.pending != nil {
+	if r.Status.State == adminapi.BucketCopying && b.pending != nil {
 		if r.Cursor = b.listed; len(b.pending) > 0 {
 			r.Cursor = b.pending[slices.Min(slices.Collect(maps.Keys(b.pending)))]
 		}
@@ -86,7 +86,7 @@ func (b *bucketPass) save(ctx context.Context) error {
 	b.saving.Lock()
 	defer b.saving.Unlock()
 	next := b.snapshot()
-	if state := next.Status.State; state == admin.BucketQueued || state == admin.BucketCopying || state == admin.BucketComparing {
+	if state := next.Status.State; state == adminapi.BucketQueued || state == adminapi.BucketCopying || state == adminapi.BucketComparing {
 		next.Status.Error = b.currentOutage()
 	}
 	if reflect.DeepEqual(next, b.saved) {
@@ -116,7 +116,7 @@ func addNote(notes []string, text string) []string {
 	return append(notes, text)
 }
 
-func (r *record) addProblem(p admin.KeyProblem) {
+func (r *record) addProblem(p adminapi.KeyProblem) {
 	if r.Status.ProblemCount++; len(r.Status.Problems) < maxProblems {
 		r.Status.Problems = append(r.Status.Problems, p)
 	}
@@ -132,7 +132,7 @@ func (b *bucketPass) end(ctx context.Context, success string, err error) {
 		r.Offline = errors.Is(err, remote.ErrOffline)
 		cause := ""
 		if err != nil {
-			r.Status.Error, b.failure = admin.Explain(err), err
+			r.Status.Error, b.failure = adminapi.Explain(err), err
 			cause = r.Status.Error
 		}
 		if r.Hold != nil && errs.Is(err, errs.Precondition) { // A hold has its own finding.
@@ -140,16 +140,16 @@ func (b *bucketPass) end(ctx context.Context, success string, err error) {
 		}
 		b.failures.set(failureKey{b.remote, b.name}, cause)
 		if err != nil || r.Status.ProblemCount > 0 {
-			r.Status.State = admin.BucketProblems
+			r.Status.State = adminapi.BucketProblems
 		}
-		slices.SortFunc(r.Status.Problems, func(x, y admin.KeyProblem) int { return strings.Compare(x.Key, y.Key) })
+		slices.SortFunc(r.Status.Problems, func(x, y adminapi.KeyProblem) int { return strings.Compare(x.Key, y.Key) })
 	})
 }
 
 // releasable reports whether the outcome of a finish allows handing over the bucket.
 func (b *bucketPass) releasable() bool {
 	status := b.snapshot().Status
-	return status.State == admin.BucketVerified || b.job.Force && status.State == admin.BucketProblems && status.Error == ""
+	return status.State == adminapi.BucketVerified || b.job.Force && status.State == adminapi.BucketProblems && status.Error == ""
 }
 
 // open returns the two buckets in their current state.
@@ -171,15 +171,15 @@ func (b *bucketPass) open(ctx context.Context) (_ *compare.Buckets, err error) {
 
 // copy makes the bucket's settings and keys equal to the source's, unless this pass has already done so.
 func (b *bucketPass) copy(ctx context.Context) {
-	if state := b.snapshot().Status.State; state == admin.BucketQueued || state == admin.BucketCopying {
-		b.end(ctx, admin.BucketCopied, b.copyKeys(ctx))
+	if state := b.snapshot().Status.State; state == adminapi.BucketQueued || state == adminapi.BucketCopying {
+		b.end(ctx, adminapi.BucketCopied, b.copyKeys(ctx))
 	}
 }
 
 func (b *bucketPass) copyKeys(ctx context.Context) error {
 	before := b.snapshot()
 	b.change(func(r *record) {
-		r.Status.State, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = admin.BucketCopying, 0, nil, ""
+		r.Status.State, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = adminapi.BucketCopying, 0, nil, ""
 	})
 	pair, err := b.copySettings(ctx)
 	if err != nil {
@@ -189,7 +189,7 @@ func (b *bucketPass) copyKeys(ctx context.Context) error {
 		b.failures.set(failureKey{b.remote, b.name}, "")
 	}
 	// A finish leaves changed attributes to verify, unless it is forced and may therefore skip that step.
-	finishing := b.job.State == admin.ImportFinishing
+	finishing := b.job.State == adminapi.ImportFinishing
 	pair.Source.OmitAttributes = finishing && !b.job.Force
 	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: finishing && b.job.Force}
 	if pair.Source.IsLive() {
@@ -233,17 +233,17 @@ func (b *bucketPass) copySettings(ctx context.Context) (*compare.Buckets, error)
 // Reading attributes is the most expensive part of a finish, and they rarely change. The first comparison
 // therefore also copies them. Only if it had to, a second one must show that their writer has stopped.
 func (b *bucketPass) verify(ctx context.Context) {
-	if b.snapshot().Status.State == admin.BucketProblems {
+	if b.snapshot().Status.State == adminapi.BucketProblems {
 		return
 	}
 	b.change(func(r *record) {
-		r.Status.State, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = admin.BucketComparing, 0, nil, ""
+		r.Status.State, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = adminapi.BucketComparing, 0, nil, ""
 	})
 	updated, err := b.compareKeys(ctx, !b.job.Force)
 	if updated && err == nil && b.snapshot().Status.ProblemCount == 0 {
 		_, err = b.compareKeys(ctx, false)
 	}
-	b.end(ctx, admin.BucketVerified, err)
+	b.end(ctx, adminapi.BucketVerified, err)
 }
 
 // compareKeys records the keys that differ as problems. If update is set, it instead copies the keys that
@@ -259,7 +259,7 @@ func (b *bucketPass) compareKeys(ctx context.Context, update bool) (bool, error)
 	var updated atomic.Bool
 	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: true}
 	c.mayRemove = func(*compare.Key) bool { return false } // The second comparison reports such a key.
-	err = b.walk(ctx, pair, cursor{}, func(ctx context.Context, k *compare.Key, read *int64) (*admin.KeyProblem, error) {
+	err = b.walk(ctx, pair, cursor{}, func(ctx context.Context, k *compare.Key, read *int64) (*adminapi.KeyProblem, error) {
 		problem, err := pair.Check(ctx, k, false)
 		if problem == nil || !update {
 			return problem, err
@@ -274,7 +274,7 @@ func (b *bucketPass) compareKeys(ctx context.Context, update bool) (bool, error)
 }
 
 // keyFunc processes one key. It adds to read the bytes that it has reported with bucketPass.addRead.
-type keyFunc func(ctx context.Context, k *compare.Key, read *int64) (*admin.KeyProblem, error)
+type keyFunc func(ctx context.Context, k *compare.Key, read *int64) (*adminapi.KeyProblem, error)
 
 // walk calls f for the keys after from, and tracks the progress.
 func (b *bucketPass) walk(ctx context.Context, pair *compare.Buckets, from cursor, f keyFunc) error {
@@ -283,7 +283,7 @@ func (b *bucketPass) walk(ctx context.Context, pair *compare.Buckets, from curso
 		b.listed, b.pending, b.stuck = from, map[uint64]cursor{}, 0
 	})
 	ranges := []remote.Range{{After: from.Key}}
-	if b.job.State == admin.ImportFinishing && from.Key == "" {
+	if b.job.State == adminapi.ImportFinishing && from.Key == "" {
 		ranges = rangesOf(b.snapshot().Splits)
 	}
 	w := &bucketWalk{bucketPass: b, pair: pair, visit: f, seen: from, parallel: len(ranges) > 1}
@@ -314,13 +314,13 @@ func (b *bucketPass) walk(ctx context.Context, pair *compare.Buckets, from curso
 func (b *bucketPass) checkPermissions(ctx context.Context, pair *compare.Buckets, v *remote.Version) error {
 	err := pair.Source.CheckPermissions(ctx, v, pair.Local.ObjectLock)
 	if errs.Is(err, errs.Denied) && !errors.Is(err, remote.ErrOffline) {
-		b.change(func(r *record) { r.addProblem(admin.KeyProblem{Problem: errs.Public(err)}) })
+		b.change(func(r *record) { r.addProblem(adminapi.KeyProblem{Problem: errs.Public(err)}) })
 		return nil
 	}
 	return err
 }
 
-func (b *bucketPass) keyDone(position uint64, versions, bytes int64, problem *admin.KeyProblem) {
+func (b *bucketPass) keyDone(position uint64, versions, bytes int64, problem *adminapi.KeyProblem) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.record.Status.Versions += versions

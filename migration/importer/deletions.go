@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -178,7 +178,7 @@ func (b *bucketPass) syncKeys(ctx context.Context, c *copier, from cursor) error
 	}
 
 	// The gate is closed, so this walk postpones each key that needs its permission.
-	countAndSync := func(ctx context.Context, k *compare.Key, read *int64) (*admin.KeyProblem, error) {
+	countAndSync := func(ctx context.Context, k *compare.Key, read *int64) (*adminapi.KeyProblem, error) {
 		gate.addCopies(k)
 		return c.syncKey(ctx, k, read)
 	}
@@ -292,7 +292,7 @@ func (b *bucketPass) mayRemoveSettings(ctx context.Context, pair *compare.Bucket
 		},
 	})
 	if err != nil {
-		return false, errs.E(op, errs.Unavailable, admin.Explain(err))
+		return false, errs.E(op, errs.Unavailable, adminapi.Explain(err))
 	}
 
 	needsHold := b.newHold(gate, b.snapshot()) != nil
@@ -300,7 +300,7 @@ func (b *bucketPass) mayRemoveSettings(ctx context.Context, pair *compare.Bucket
 }
 
 // confirmDeletions allows the next pass to delete the copies that a hold protects.
-func (s *service) confirmDeletions(r *http.Request, q *admin.ImportConfirmRequest) (*admin.ImportList, error) {
+func (s *service) confirmDeletions(r *http.Request, q *adminapi.ImportConfirmRequest) (*adminapi.ImportList, error) {
 	ctx := r.Context()
 	if err := s.Control.Refresh(ctx); err != nil {
 		return nil, err
@@ -344,9 +344,9 @@ func (j *job) confirmHold(bucketID uint64, h *hold) {
 	j.setOptions(bucketID, options)
 
 	switch j.State {
-	case admin.ImportCopying, admin.ImportWaiting:
-		j.beginPass(admin.ImportCopying)
-	case admin.ImportFailed:
+	case adminapi.ImportCopying, adminapi.ImportWaiting:
+		j.beginPass(adminapi.ImportCopying)
+	case adminapi.ImportFailed:
 		j.NextPass = time.Now().UTC() // See resumeFailed.
 	}
 }

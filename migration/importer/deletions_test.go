@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/object"
@@ -25,8 +25,8 @@ func TestWhichDeletionsAreHeld(t *testing.T) {
 		{name: "half of the copies", missing: 25, copies: 50},
 		{name: "more than half", missing: 26, copies: 50, want: true},
 		{name: "new keys of an interrupted pass", missing: 50, copies: 500, before: record{Copies: 50}, want: true},
-		{name: "the same after an upgrade", missing: 50, copies: 500, before: record{Status: admin.ImportBucket{TotalVersions: 50}}, want: true},
-		{name: "an interrupted deletion", missing: 20, copies: 50, before: record{Copies: 50, Status: admin.ImportBucket{TotalVersions: 30}}},
+		{name: "the same after an upgrade", missing: 50, copies: 500, before: record{Status: adminapi.ImportBucket{TotalVersions: 50}}, want: true},
+		{name: "an interrupted deletion", missing: 20, copies: 50, before: record{Copies: 50, Status: adminapi.ImportBucket{TotalVersions: 30}}},
 		{name: "a source that is almost restored", missing: 1, copies: 50, before: record{Hold: &found}, want: true},
 		{name: "a restored source", copies: 50, before: record{Hold: &found}},
 		{name: "confirmed deletions", missing: 40, copies: 50, before: record{Hold: &found}, confirmed: found},

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -17,14 +17,14 @@ import (
 )
 
 // check performs one step of a dry run. It changes nothing.
-func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.ImportCheck, err error) {
+func (s *service) check(r *http.Request, q *adminapi.ImportCheckRequest) (_ *adminapi.ImportCheck, err error) {
 	ctx := r.Context()
 	client, err := s.connect(ctx, q.Remote)
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	result := &admin.ImportCheck{Page: admin.BucketPage{Problems: []admin.KeyProblem{}}}
+	result := &adminapi.ImportCheck{Page: adminapi.BucketPage{Problems: []adminapi.KeyProblem{}}}
 	if q.Bucket == "" {
 		if q.ListBuckets {
 			if result.Buckets, err = s.unfinishedBuckets(ctx, client, q.Remote); err != nil {
@@ -43,7 +43,7 @@ func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.
 	if pair.Source, err = s.checkBucket(ctx, client, q.Remote, q.Bucket); err != nil {
 		return nil, err
 	}
-	var problems []admin.KeyProblem
+	var problems []adminapi.KeyProblem
 	var notes []string
 	if q.After == "" {
 		b, _ := s.Control.State().Bucket(q.Bucket)
@@ -70,7 +70,7 @@ func (s *service) check(r *http.Request, q *admin.ImportCheckRequest) (_ *admin.
 
 // jobOf returns the job of a remote, or an empty one if no import from it is in progress.
 func (s *service) jobOf(remoteName string) *job {
-	if j, _, _ := jobs.Get(s.Control.State(), remoteName); j != nil && j.State != admin.ImportFinished {
+	if j, _, _ := jobs.Get(s.Control.State(), remoteName); j != nil && j.State != adminapi.ImportFinished {
 		return j
 	}
 	return &job{}
@@ -96,17 +96,17 @@ func (s *service) checkSettings(ctx context.Context, remoteName string, source *
 
 // previewFinish reports the import with the identity changes and the notes about settings that a finish
 // would now have. It reads no objects and changes nothing.
-func (s *service) previewFinish(ctx context.Context, q *admin.ImportFinishRequest) (*admin.ImportList, error) {
+func (s *service) previewFinish(ctx context.Context, q *adminapi.ImportFinishRequest) (*adminapi.ImportList, error) {
 	list, j := s.report(q.Remote), s.jobOf(q.Remote)
 	if len(list.Imports) == 0 {
 		return nil, errNoImport(q.Remote)
 	}
 	x := &list.Imports[0]
 	x.IdentityChanges = nil
-	x.Buckets = slices.DeleteFunc(x.Buckets, func(b admin.ImportBucket) bool {
+	x.Buckets = slices.DeleteFunc(x.Buckets, func(b adminapi.ImportBucket) bool {
 		return !b.ReadOnly || len(q.Buckets) > 0 && !slices.Contains(q.Buckets, b.Name)
 	})
-	if x.State == admin.ImportFinished {
+	if x.State == adminapi.ImportFinished {
 		return list, nil
 	}
 	client, err := s.connect(ctx, q.Remote)
@@ -128,7 +128,7 @@ func (s *service) previewFinish(ctx context.Context, q *admin.ImportFinishReques
 			run, err = s.checkSettings(ctx, q.Remote, source, j.Options[b.ID])
 		}
 		if status.Error, status.Problems, status.ProblemCount = "", nil, 0; err != nil {
-			status.Error = admin.Explain(err)
+			status.Error = adminapi.Explain(err)
 			return
 		}
 		status.Notes, status.Problems, status.ProblemCount = nil, run.problems(), int64(len(run.failures))
@@ -147,10 +147,10 @@ func asWriterOf(ctx context.Context, b *bucket.Bucket) context.Context {
 }
 
 // checkKeys reads the first byte of each version on one page, and reports the versions that cannot be read.
-func (s *service) checkKeys(ctx context.Context, pair *compare.Buckets, after string) (*admin.BucketPage, error) {
+func (s *service) checkKeys(ctx context.Context, pair *compare.Buckets, after string) (*adminapi.BucketPage, error) {
 	var mu sync.Mutex // guards notes
 	var notes []string
-	page, err := pair.Page(ctx, after, func(ctx context.Context, k *compare.Key) (*admin.KeyProblem, error) {
+	page, err := pair.Page(ctx, after, func(ctx context.Context, k *compare.Key) (*adminapi.KeyProblem, error) {
 		if err := pair.Resolve(ctx, k); err != nil {
 			return compare.Problem(ctx, k, "", err)
 		}

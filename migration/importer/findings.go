@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
 
@@ -71,7 +72,7 @@ func (s *service) findings() (list []admin.Finding) {
 	leads := s.Control.Leads()
 	isActive := func(remoteName string) bool {
 		j, _, _ := jobs.Get(state, remoteName) // A damaged job does not run.
-		return leads && j != nil && j.State != admin.ImportCanceled && j.State != admin.ImportFinished
+		return leads && j != nil && j.State != adminapi.ImportCanceled && j.State != adminapi.ImportFinished
 	}
 	for _, x := range s.holds() {
 		if isActive(x.remote) {

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -46,7 +46,7 @@ type copier struct {
 }
 
 // syncKey makes one key equal to the source's. It is a keyFunc.
-func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*admin.KeyProblem, error) {
+func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adminapi.KeyProblem, error) {
 	if err := c.Resolve(ctx, k); err != nil {
 		return compare.Problem(ctx, k, "", err)
 	}
@@ -87,7 +87,7 @@ func (c *copier) syncKey(ctx context.Context, k *compare.Key, read *int64) (*adm
 }
 
 // reloadAndSync is like syncKey, for a key that was listed some time ago.
-func (c *copier) reloadAndSync(ctx context.Context, name string, read *int64) (*admin.KeyProblem, error) {
+func (c *copier) reloadAndSync(ctx context.Context, name string, read *int64) (*adminapi.KeyProblem, error) {
 	k, err := c.Reload(ctx, name)
 	if err != nil {
 		return compare.Problem(ctx, &compare.Key{Name: name}, "", err)
@@ -219,7 +219,7 @@ func (c *copier) remove(ctx context.Context, l *object.Info, replaced bool) erro
 		}
 		problem := "this version was deleted or changed at the remote, but the local copy has a COMPLIANCE lock or an undo window"
 		if c.Local.Config.UndoWindow().IsEnabled() {
-			problem += "; see " + admin.ImportWindowGuide
+			problem += "; see " + adminapi.ImportWindowGuide
 		}
 		return errs.E(op, errs.Denied, problem)
 	}

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/feature"
@@ -92,7 +93,7 @@ func Guard(env feature.Env) remote.Guard {
 	return func(name string, removing bool) error {
 		state := env.Control.State()
 		j, _, _ := jobs.Get(state, name) // A damaged job does not run.
-		if j != nil && (j.running() || j.State == admin.ImportWaiting) {
+		if j != nil && (j.running() || j.State == adminapi.ImportWaiting) {
 			return errs.E(op, errs.Precondition, "an import uses the remote: finish the import, or run `ostraka admin import cancel "+name+"` first")
 		}
 		if removing && len(readOnlyBuckets(state, name)) > 0 {
@@ -118,13 +119,13 @@ func (s *service) plan(ctx context.Context, running func(string) bool) (tasks []
 					s.Logger.Warn("an import pass was interrupted; will retry", "remote", name, "err", err)
 				}
 			}
-		case j.State != admin.ImportWaiting && !s.Remotes.Exists(name):
+		case j.State != adminapi.ImportWaiting && !s.Remotes.Exists(name):
 			_ = s.removeStatus(ctx, name)
-		case j.State == admin.ImportWaiting && j.isPassDue(time.Now()):
-			if err := s.updateJob(ctx, name, j.Pass, func(j *job) { j.beginPass(admin.ImportCopying) }); err == nil {
+		case j.State == adminapi.ImportWaiting && j.isPassDue(time.Now()):
+			if err := s.updateJob(ctx, name, j.Pass, func(j *job) { j.beginPass(adminapi.ImportCopying) }); err == nil {
 				s.runner.Wake()
 			}
-		case j.State == admin.ImportFailed && !j.NextPass.IsZero() && j.isPassDue(time.Now()):
+		case j.State == adminapi.ImportFailed && !j.NextPass.IsZero() && j.isPassDue(time.Now()):
 			_ = s.resumeFailed(ctx, name, j)
 		}
 		tasks = append(tasks, task)
@@ -151,10 +152,10 @@ func (s *service) resumeFailed(ctx context.Context, name string, failed *job) er
 	defer client.Close()
 	return s.updateJob(ctx, name, failed.Pass, func(j *job) {
 		if j.FailedURL == "" || j.FailedURL == client.URL {
-			j.beginPass(admin.ImportCopying)
+			j.beginPass(adminapi.ImportCopying)
 			return
 		}
-		j.beginPass(admin.ImportCanceled)
+		j.beginPass(adminapi.ImportCanceled)
 		j.Error = "the passes were not resumed after the failed finish, because the URL of the remote has changed"
 	})
 }

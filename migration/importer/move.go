@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -69,7 +69,7 @@ func (v *Volume) StartMove(ctx context.Context, hasMoved func(bucket string) boo
 			err = b.save(ctx)
 		}
 		if err != nil {
-			return errs.E(op, errs.KindOf(err), b.name+": "+admin.Explain(err))
+			return errs.E(op, errs.KindOf(err), b.name+": "+adminapi.Explain(err))
 		}
 		kept = append(kept, b)
 	}
@@ -231,12 +231,12 @@ func (c *rangeCopy) verifyKey(ctx context.Context, k *compare.Key) error {
 		err := c.readBack(ctx, v, quickReadBackAttempts)
 		if err != nil {
 			if err := c.recopyIfDamaged(ctx, k, v); err != nil {
-				return c.keyError(k, "its damaged copy cannot be replaced: "+admin.Explain(err))
+				return c.keyError(k, "its damaged copy cannot be replaced: "+adminapi.Explain(err))
 			}
 			err = c.readBack(ctx, v, readBackAttempts)
 		}
 		if err != nil {
-			return c.keyError(k, "its copy cannot be read back with full redundancy: "+admin.Explain(err))
+			return c.keyError(k, "its copy cannot be read back with full redundancy: "+adminapi.Explain(err))
 		}
 	}
 	c.add(c.result.Verified, k.Name)

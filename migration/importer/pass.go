@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/bandwidth"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -42,7 +42,7 @@ type pass struct {
 	// lists the bucket again.
 	maxPostponed int
 	// skip is set only for a Volume. It reports whether a problem with a key is tolerated.
-	skip func(bucket string, p *admin.KeyProblem) bool
+	skip func(bucket string, p *adminapi.KeyProblem) bool
 
 	mu     sync.Mutex // guards outage
 	outage string     // why the pass is waiting for the source
@@ -62,7 +62,7 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 		return err
 	}
 	p := newPass(s, name, j)
-	if j.State == admin.ImportReleasing {
+	if j.State == adminapi.ImportReleasing {
 		return p.releaseBuckets(ctx)
 	}
 	failure := p.run(object.ByImport(ctx))
@@ -81,25 +81,25 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	}
 	text := ""
 	if failure != nil {
-		text = admin.Explain(failure)
+		text = adminapi.Explain(failure)
 	}
 	if errors.Is(failure, errIdentitiesHeld) { // A hold has its own finding.
 		s.failures.set(failureKey{remote: name}, "")
 	} else {
 		s.failures.set(failureKey{remote: name}, text)
 	}
-	state := admin.ImportWaiting
-	if j.State == admin.ImportFinishing {
-		if state = admin.ImportReleasing; failure != nil || incomplete > 0 {
-			state = admin.ImportFailed
+	state := adminapi.ImportWaiting
+	if j.State == adminapi.ImportFinishing {
+		if state = adminapi.ImportReleasing; failure != nil || incomplete > 0 {
+			state = adminapi.ImportFailed
 		}
 	}
 	// Commit point of a finish: once the state is "releasing", its buckets are handed over.
 	err := s.updateJob(ctx, name, j.Pass, func(j *job) {
-		if j.State, j.Error = state, text; state != admin.ImportReleasing {
+		if j.State, j.Error = state, text; state != adminapi.ImportReleasing {
 			j.NextPass = time.Now().Add(pause).UTC()
 		}
-		if state == admin.ImportFailed {
+		if state == adminapi.ImportFailed {
 			j.FinishFailed, j.FailedURL, j.IdentitiesDue = time.Now().UTC(), p.url, false
 		}
 	})
@@ -109,7 +109,7 @@ func runPass(ctx context.Context, s *service, name string, j *job) error {
 	if failure != nil || incomplete > 0 {
 		s.Logger.Warn("an import pass ended with problems; see `ostraka admin import status`", "remote", name, "buckets", incomplete, "err", text)
 	}
-	if state == admin.ImportReleasing {
+	if state == adminapi.ImportReleasing {
 		return p.releaseBuckets(ctx)
 	}
 	return nil
@@ -139,7 +139,7 @@ func (p *pass) run(ctx context.Context) error {
 
 	failure = cmp.Or(p.copyIdentities(ctx), failure)
 	p.eachBucket(func(b *bucketPass) { b.copy(ctx) })
-	if p.job.State != admin.ImportFinishing || failure != nil {
+	if p.job.State != adminapi.ImportFinishing || failure != nil {
 		return failure
 	}
 	p.eachBucket(func(b *bucketPass) { b.verify(ctx) })
@@ -196,12 +196,12 @@ func (p *pass) adoptNewBuckets(ctx context.Context) (failure error) {
 			return err
 		}
 		defer impatient.Close()
-		if client = impatient; p.job.State == admin.ImportFinishing {
+		if client = impatient; p.job.State == adminapi.ImportFinishing {
 			impatient.OutageTimeout = outageTimeout // A finish must not miss a bucket.
 		}
 	}
 	names, err := p.unfinishedBuckets(ctx, client, p.remote)
-	if errs.Is(err, errs.Unavailable) && p.job.State == admin.ImportCopying {
+	if errs.Is(err, errs.Unavailable) && p.job.State == adminapi.ImportCopying {
 		return nil
 	} else if err != nil {
 		return err
@@ -250,10 +250,10 @@ func (p *pass) copyIdentities(ctx context.Context) error {
 	if errors.Is(err, errIdentitiesHeld) {
 		return err
 	} else if err != nil {
-		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+admin.Explain(err))
+		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+adminapi.Explain(err))
 	}
 	return p.updateJob(ctx, p.remote, p.job.Pass, func(j *job) {
-		if j.Notes, j.IdentitiesDue, j.IdentityHost = notes, false, host; j.State == admin.ImportFinishing {
+		if j.Notes, j.IdentitiesDue, j.IdentityHost = notes, false, host; j.State == adminapi.ImportFinishing {
 			j.IdentityChanges = changes
 		}
 	})
@@ -286,9 +286,9 @@ func (p *pass) releaseBuckets(ctx context.Context) error {
 		if r == nil || r.handedOver() || r.Pass != p.job.Pass || !p.job.includes(b.Name) {
 			continue
 		}
-		outcome := admin.BucketReleased
-		if r.Status.State == admin.BucketVerified {
-			outcome = admin.BucketFinished
+		outcome := adminapi.BucketReleased
+		if r.Status.State == adminapi.BucketVerified {
+			outcome = adminapi.BucketFinished
 		}
 		if err := p.release(ctx, p.remote, b, outcome); err != nil {
 			return err
@@ -296,8 +296,8 @@ func (p *pass) releaseBuckets(ctx context.Context) error {
 	}
 	left := len(readOnlyBuckets(p.Control.State(), p.remote))
 	return p.updateJob(ctx, p.remote, p.job.Pass, func(j *job) {
-		if j.State = admin.ImportFinished; left > 0 {
-			j.State, j.NextPass = admin.ImportWaiting, time.Now().Add(minPause).UTC()
+		if j.State = adminapi.ImportFinished; left > 0 {
+			j.State, j.NextPass = adminapi.ImportWaiting, time.Now().Add(minPause).UTC()
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -127,9 +127,9 @@ func (r *settingsRun) fail(kind *settingKind, err error) {
 	r.failures = append(r.failures, settingFailure{id, "the " + kind.title + " cannot be copied: " + errs.Public(err)})
 }
 
-func (r *settingsRun) problems() (list []admin.KeyProblem) {
+func (r *settingsRun) problems() (list []adminapi.KeyProblem) {
 	for _, f := range r.failures {
-		list = append(list, admin.KeyProblem{Problem: f.text})
+		list = append(list, adminapi.KeyProblem{Problem: f.text})
 	}
 	return list
 }
@@ -153,7 +153,7 @@ func (r *settingsRun) updateClosed(complete bool) error {
 }
 
 // openBucket accepts the local settings of a closed bucket in place of those that could not be copied.
-func (s *service) openBucket(r *http.Request, q *admin.ImportOpenRequest) (*admin.ImportList, error) {
+func (s *service) openBucket(r *http.Request, q *adminapi.ImportOpenRequest) (*adminapi.ImportList, error) {
 	ctx := r.Context()
 	b, err := s.Objects.LatestBucket(ctx, q.Bucket)
 	switch {
@@ -183,10 +183,10 @@ func (s *service) acceptFailures(ctx context.Context, remoteName string, b *buck
 		switch {
 		case j == nil:
 			return nil, nil
-		case j.State == admin.ImportFinishing || j.State == admin.ImportReleasing:
+		case j.State == adminapi.ImportFinishing || j.State == adminapi.ImportReleasing:
 			return nil, errs.E(op, errs.Precondition, "the import is being finished; try again afterwards")
-		case j.State == admin.ImportCopying || j.State == admin.ImportWaiting:
-			j.beginPass(admin.ImportCopying) // A running pass has the previous options.
+		case j.State == adminapi.ImportCopying || j.State == adminapi.ImportWaiting:
+			j.beginPass(adminapi.ImportCopying) // A running pass has the previous options.
 		}
 		o := j.Options[b.ID]
 		o.Accepted = slices.Compact(slices.Sorted(slices.Values(append(o.Accepted, strings.Fields(string(b.Config.Document(bucket.ClosedDocument)))...))))

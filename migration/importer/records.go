@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -23,7 +23,7 @@ var (
 
 // job is the operator's last request for one remote, and its outcome.
 type job struct {
-	State       string    `json:"state"` // admin.ImportCopying and so on
+	State       string    `json:"state"` // adminapi.ImportCopying and so on
 	Pass        uint64    `json:"pass"`  // a pass stops once this changes
 	PassStarted time.Time `json:"pass_started"`
 	NextPass    time.Time `json:"next_pass,omitzero"`
@@ -79,7 +79,7 @@ func (j *job) setOptions(bucketID uint64, o bucketOptions) {
 
 // running reports whether the job has a pass to run now.
 func (j *job) running() bool {
-	return j.State == admin.ImportCopying || j.State == admin.ImportFinishing || j.State == admin.ImportReleasing
+	return j.State == adminapi.ImportCopying || j.State == adminapi.ImportFinishing || j.State == adminapi.ImportReleasing
 }
 
 // includes reports whether the current pass covers a bucket.
@@ -109,11 +109,11 @@ func (s *service) updateJob(ctx context.Context, name string, pass uint64, chang
 
 // record is the progress of one bucket.
 type record struct {
-	Remote   string             `json:"remote"`
-	BucketID uint64             `json:"bucket_id"`
-	Pass     uint64             `json:"pass"` // the pass that Status and Cursor describe
-	Status   admin.ImportBucket `json:"status"`
-	Cursor   cursor             `json:"cursor,omitzero"`
+	Remote   string                `json:"remote"`
+	BucketID uint64                `json:"bucket_id"`
+	Pass     uint64                `json:"pass"` // the pass that Status and Cursor describe
+	Status   adminapi.ImportBucket `json:"status"`
+	Cursor   cursor                `json:"cursor,omitzero"`
 	// CompareSeconds estimates the duration of a comparison. It is zero until a pass has ended.
 	CompareSeconds float64            `json:"compare_seconds,omitempty"`
 	Settings       map[string]setting `json:"settings,omitempty"`
@@ -137,7 +137,7 @@ type cursor struct {
 
 // handedOver reports whether the bucket has been handed over to clients.
 func (r *record) handedOver() bool {
-	return r.Status.State == admin.BucketFinished || r.Status.State == admin.BucketReleased
+	return r.Status.State == adminapi.BucketFinished || r.Status.State == adminapi.BucketReleased
 }
 
 // recordOf returns the record of a bucket's import from a remote, or nil.

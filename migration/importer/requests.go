@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -35,7 +35,7 @@ func (s *service) connect(ctx context.Context, name string) (liveSource, error) 
 }
 
 // start starts or resumes an import. When it returns, the buckets exist and are read-only.
-func (s *service) start(r *http.Request, q *admin.ImportRequest) (*admin.ImportList, error) {
+func (s *service) start(r *http.Request, q *adminapi.ImportRequest) (*adminapi.ImportList, error) {
 	ctx := r.Context()
 	if q.Concurrency < 0 || q.Concurrency > remote.MaxConcurrency || q.Bandwidth != nil && *q.Bandwidth < 0 {
 		return nil, errs.E(op, errs.Invalid,
@@ -46,7 +46,7 @@ func (s *service) start(r *http.Request, q *admin.ImportRequest) (*admin.ImportL
 		return nil, err
 	}
 	defer client.Close()
-	if j, _, _ := jobs.Get(s.Control.State(), q.Remote); j != nil && j.State == admin.ImportReleasing {
+	if j, _, _ := jobs.Get(s.Control.State(), q.Remote); j != nil && j.State == adminapi.ImportReleasing {
 		return nil, errReleasing
 	}
 	names := slices.Compact(slices.Sorted(slices.Values(q.Buckets)))
@@ -87,12 +87,12 @@ func (s *service) start(r *http.Request, q *admin.ImportRequest) (*admin.ImportL
 		switch {
 		case j == nil:
 			j = &job{}
-		case j.State == admin.ImportReleasing:
+		case j.State == adminapi.ImportReleasing:
 			return nil, errReleasing
-		case j.State == admin.ImportFinished:
+		case j.State == adminapi.ImportFinished:
 			j = &job{Pass: j.Pass}
 		}
-		j.beginPass(admin.ImportCopying)
+		j.beginPass(adminapi.ImportCopying)
 		j.AllBuckets, j.IdentitiesDue = j.AllBuckets || len(q.Buckets) == 0, true
 		j.Concurrency = cmp.Or(q.Concurrency, j.Concurrency, defaultConcurrency)
 		if q.Bandwidth != nil {
@@ -176,7 +176,7 @@ func (s *service) unfinishedBuckets(ctx context.Context, client Source, remoteNa
 		}
 		// A bucket that was deleted after its handover comes back only with a new import.
 		j, _, _ := jobs.Get(state, remoteName)
-		return j != nil && j.State != admin.ImportFinished
+		return j != nil && j.State != adminapi.ImportFinished
 	}), err
 }
 
@@ -250,12 +250,12 @@ func (s *service) adopt(ctx context.Context, remoteName, name string) error {
 	}
 	// Commit point: from now on, passes write to the bucket.
 	return records.Set(ctx, s.documents(), name, &record{
-		Remote: remoteName, BucketID: b.ID, Status: admin.ImportBucket{State: admin.BucketQueued}, Settings: initialSettings(&b, exists),
+		Remote: remoteName, BucketID: b.ID, Status: adminapi.ImportBucket{State: adminapi.BucketQueued}, Settings: initialSettings(&b, exists),
 	})
 }
 
 // finish requests the last pass. The caller follows its progress with status.
-func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.ImportList, error) {
+func (s *service) finish(r *http.Request, q *adminapi.ImportFinishRequest) (*adminapi.ImportList, error) {
 	ctx := r.Context()
 	if err := s.Control.Refresh(ctx); err != nil {
 		return nil, err
@@ -276,12 +276,12 @@ func (s *service) finish(r *http.Request, q *admin.ImportFinishRequest) (*admin.
 		switch {
 		case j == nil:
 			return nil, errNoImport(q.Remote)
-		case j.State == admin.ImportReleasing:
+		case j.State == adminapi.ImportReleasing:
 			return nil, errReleasing
-		case j.State == admin.ImportFinished:
+		case j.State == adminapi.ImportFinished:
 			return nil, nil
 		}
-		j.beginPass(admin.ImportFinishing)
+		j.beginPass(adminapi.ImportFinishing)
 		j.Finish, j.Force, j.IdentitiesDue = q.Buckets, q.Force, true
 		j.SkipIdentities, j.IdentityChanges, j.FinishFailed = *cmp.Or(q.SkipIdentities, &j.SkipIdentities), nil, time.Time{}
 		return j, nil
@@ -303,7 +303,7 @@ func errNotImporting(name, remoteName string) error {
 }
 
 // cancel stops imports, and releases buckets if the request says so. It deletes no object.
-func (s *service) cancel(r *http.Request, q *admin.ImportCancelRequest) (*admin.ImportList, error) {
+func (s *service) cancel(r *http.Request, q *adminapi.ImportCancelRequest) (*adminapi.ImportList, error) {
 	return s.cancelImports(r.Context(), q, s.runner.Wake)
 }
 
@@ -314,13 +314,13 @@ func Abandon(ctx context.Context, c Config, remote string) error {
 		return nil
 	}
 	s := &service{Config: c}
-	_, err := s.cancelImports(ctx, &admin.ImportCancelRequest{Remote: remote, Release: true}, func() {})
+	_, err := s.cancelImports(ctx, &adminapi.ImportCancelRequest{Remote: remote, Release: true}, func() {})
 	return err
 }
 
 // cancelImports implements cancel. It calls stopPasses once the imports are stored as canceled.
 // Otherwise, the leader stops them within a second.
-func (s *service) cancelImports(ctx context.Context, q *admin.ImportCancelRequest, stopPasses func()) (*admin.ImportList, error) {
+func (s *service) cancelImports(ctx context.Context, q *adminapi.ImportCancelRequest, stopPasses func()) (*adminapi.ImportList, error) {
 	switch {
 	case len(q.Buckets) > 0 && !q.Release:
 		return nil, errs.E(op, errs.Invalid, "to specify buckets, add --release; without --release, the command cancels the whole import")
@@ -353,12 +353,12 @@ func (s *service) cancelImports(ctx context.Context, q *admin.ImportCancelReques
 	for _, name := range names {
 		err := jobs.Update(ctx, s.documents(), name, func(j *job) (*job, error) {
 			switch {
-			case j == nil || j.State == admin.ImportFinished:
+			case j == nil || j.State == adminapi.ImportFinished:
 				return nil, nil
-			case j.State == admin.ImportReleasing:
+			case j.State == adminapi.ImportReleasing:
 				return nil, errReleasing
 			}
-			j.beginPass(admin.ImportCanceled)
+			j.beginPass(adminapi.ImportCanceled)
 			return j, nil
 		})
 		if err != nil {
@@ -368,16 +368,16 @@ func (s *service) cancelImports(ctx context.Context, q *admin.ImportCancelReques
 	}
 	stopPasses()
 	for _, b := range release {
-		if err := s.release(ctx, q.Remote, b, admin.BucketReleased); err != nil {
+		if err := s.release(ctx, q.Remote, b, adminapi.BucketReleased); err != nil {
 			return nil, err
 		}
 	}
 	if len(names) == 1 && q.Release && len(readOnlyBuckets(s.Control.State(), q.Remote)) == 0 {
 		err := jobs.Update(ctx, s.documents(), q.Remote, func(j *job) (*job, error) {
-			if j == nil || j.State != admin.ImportCanceled {
+			if j == nil || j.State != adminapi.ImportCanceled {
 				return nil, nil
 			}
-			j.State = admin.ImportFinished
+			j.State = adminapi.ImportFinished
 			return j, nil
 		})
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature"
 )
 
@@ -18,7 +18,7 @@ const (
 )
 
 // status reports all imports. It reads only the control plane, so every process gives the same result.
-func (s *service) status(r *http.Request) (*admin.ImportList, error) {
+func (s *service) status(r *http.Request) (*adminapi.ImportList, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), refreshTimeout)
 	defer cancel()
 	_ = s.Control.Refresh(ctx) // Without a leader, the last known progress is reported.
@@ -26,7 +26,7 @@ func (s *service) status(r *http.Request) (*admin.ImportList, error) {
 }
 
 // report describes the import from one remote, or all imports if only is empty.
-func (s *service) report(only string) *admin.ImportList {
+func (s *service) report(only string) *adminapi.ImportList {
 	state := s.Control.State()
 	byRemote := map[string][]*record{}
 	for name, r := range records.All(state) {
@@ -38,7 +38,7 @@ func (s *service) report(only string) *admin.ImportList {
 			byRemote[r.Remote] = append(byRemote[r.Remote], r)
 		}
 	}
-	list := &admin.ImportList{Imports: []admin.Import{}}
+	list := &adminapi.ImportList{Imports: []adminapi.Import{}}
 	for name, j := range jobs.All(state) {
 		if only == "" || name == only {
 			list.Imports = append(list.Imports, describe(name, j, byRemote[name], time.Now()))
@@ -48,7 +48,7 @@ func (s *service) report(only string) *admin.ImportList {
 }
 
 // addSettingNotes adds the notes about a bucket's settings to its status, the most important first.
-func addSettingNotes(b *admin.ImportBucket, settings map[string]setting) {
+func addSettingNotes(b *adminapi.ImportBucket, settings map[string]setting) {
 	dropped, warnings, others := sortedNotes(settings)
 	warnings = slices.Concat(b.Warnings, warnings)
 	if b.Closed {
@@ -59,10 +59,10 @@ func addSettingNotes(b *admin.ImportBucket, settings map[string]setting) {
 }
 
 // describe combines a job and the records of its buckets.
-func describe(name string, j *job, buckets []*record, now time.Time) admin.Import {
-	x := admin.Import{
+func describe(name string, j *job, buckets []*record, now time.Time) adminapi.Import {
+	x := adminapi.Import{
 		Remote: name, State: j.State, Pass: j.Pass, PassStarted: j.PassStarted, NextPass: feature.OptionalTime(j.NextPass),
-		Bandwidth: j.Bandwidth, Concurrency: j.Concurrency, AllBuckets: j.AllBuckets, Notes: j.Notes, Error: j.Error, Buckets: []admin.ImportBucket{},
+		Bandwidth: j.Bandwidth, Concurrency: j.Concurrency, AllBuckets: j.AllBuckets, Notes: j.Notes, Error: j.Error, Buckets: []adminapi.ImportBucket{},
 		IdentityChanges: j.IdentityChanges, FinishFailed: feature.OptionalTime(j.FinishFailed),
 	}
 	var done, total, finish float64
@@ -72,9 +72,9 @@ func describe(name string, j *job, buckets []*record, now time.Time) admin.Impor
 		active := j.running() && j.includes(b.Name) && !r.handedOver()
 		switch {
 		case active && r.Pass != j.Pass:
-			b.State, b.Versions, b.Bytes, b.ProblemCount, b.Problems, b.Error = admin.BucketQueued, 0, 0, 0, nil, ""
-		case !active && (b.State == admin.BucketQueued || b.State == admin.BucketCopying || b.State == admin.BucketComparing):
-			b.State, b.Error = admin.BucketStopped, ""
+			b.State, b.Versions, b.Bytes, b.ProblemCount, b.Problems, b.Error = adminapi.BucketQueued, 0, 0, 0, nil, ""
+		case !active && (b.State == adminapi.BucketQueued || b.State == adminapi.BucketCopying || b.State == adminapi.BucketComparing):
+			b.State, b.Error = adminapi.BucketStopped, ""
 		}
 		if h := unconfirmedHold(j, r); h != nil {
 			b.HeldDeletions = h.Missing
@@ -88,8 +88,8 @@ func describe(name string, j *job, buckets []*record, now time.Time) admin.Impor
 		}
 		if active {
 			size, processed := float64(b.TotalBytes+versionCost*b.TotalVersions), float64(b.Bytes+versionCost*b.Versions)
-			if j.State != admin.ImportCopying { // A finish lists the bucket twice.
-				if b.State == admin.BucketComparing || b.State == admin.BucketVerified {
+			if j.State != adminapi.ImportCopying { // A finish lists the bucket twice.
+				if b.State == adminapi.BucketComparing || b.State == adminapi.BucketVerified {
 					processed += size
 				}
 				size *= 2

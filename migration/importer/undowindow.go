@@ -1,7 +1,7 @@
 package importer
 
 import (
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 )
 
@@ -11,5 +11,5 @@ func windowWarnings(b *bucket.Bucket) []string {
 	if !b.Config.UndoWindow().IsEnabled() {
 		return nil
 	}
-	return []string{admin.ImportWindowWarning(b.Name)}
+	return []string{adminapi.ImportWindowWarning(b.Name)}
 }

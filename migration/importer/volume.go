@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
@@ -25,10 +25,10 @@ type Volume struct {
 
 // NewVolume prepares an import of all buckets and identities of source. skip is called concurrently
 // for each problem with a key, and reports whether the import can succeed despite it.
-func NewVolume(c Config, source Source, skip func(bucket string, p *admin.KeyProblem) bool) *Volume {
+func NewVolume(c Config, source Source, skip func(bucket string, p *adminapi.KeyProblem) bool) *Volume {
 	// A new pass number makes the pass start at the first key, in case the source has changed since the
 	// last attempt. It copies only the versions that are missing.
-	j := &job{State: admin.ImportFinishing, Pass: 1, Concurrency: defaultConcurrency, AllBuckets: true}
+	j := &job{State: adminapi.ImportFinishing, Pass: 1, Concurrency: defaultConcurrency, AllBuckets: true}
 	for _, r := range records.All(c.Control.State()) {
 		j.Pass = max(j.Pass, r.Pass+1)
 	}
@@ -82,7 +82,7 @@ func (v *Volume) Import(ctx context.Context) error {
 		case status.ProblemCount > 0:
 			first := status.Problems[0]
 			failures = append(failures, fmt.Sprintf("%q: %s (problems in this bucket: %d)", b.name+"/"+first.Key, first.Problem, status.ProblemCount))
-		case status.State != admin.BucketVerified:
+		case status.State != adminapi.BucketVerified:
 			failures = append(failures, b.name+" was not compared")
 		case !slices.Contains(names, b.name): // MinIO has deleted the bucket since an earlier attempt, so the pass has emptied it.
 			if err := p.Objects.DeleteBucket(ctx, b.local); err != nil {
@@ -106,7 +106,7 @@ func asVolumeImport(ctx context.Context) context.Context {
 func (v *Volume) copyIdentities(ctx context.Context) error {
 	report, err := v.pass.source.SyncIdentities(ctx, v.pass.Declared(), identityHost(""), false)
 	if err != nil {
-		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+admin.Explain(err))
+		return errs.E(op, errs.KindOf(err), "cannot copy the users and policies: "+adminapi.Explain(err))
 	}
 	for _, note := range report.Notes {
 		v.notes.add("", note, report.Losses)
@@ -131,16 +131,16 @@ func (v *Volume) Progress(versions, bytes int64) (phase string, fraction float64
 	done := map[string]int64{}
 	for _, r := range records.All(v.pass.Control.State()) {
 		if s := r.Status; r.Remote == volumeName && r.Pass == v.pass.job.Pass {
-			if s.State == admin.BucketComparing || s.State == admin.BucketVerified {
-				done[admin.BucketComparing] += s.Versions
+			if s.State == adminapi.BucketComparing || s.State == adminapi.BucketVerified {
+				done[adminapi.BucketComparing] += s.Versions
 			}
-			done[admin.BucketCopying] += s.Bytes + versionCost*s.Versions
+			done[adminapi.BucketCopying] += s.Bytes + versionCost*s.Versions
 		}
 	}
-	if n, ok := done[admin.BucketComparing]; ok { // A comparison reads no data.
-		return admin.BucketComparing, min(float64(n)/float64(max(versions, 1)), 1)
+	if n, ok := done[adminapi.BucketComparing]; ok { // A comparison reads no data.
+		return adminapi.BucketComparing, min(float64(n)/float64(max(versions, 1)), 1)
 	}
-	return admin.BucketCopying, min(float64(done[admin.BucketCopying])/float64(max(bytes+versionCost*versions, 1)), 1)
+	return adminapi.BucketCopying, min(float64(done[adminapi.BucketCopying])/float64(max(bytes+versionCost*versions, 1)), 1)
 }
 
 // ReleaseVolume hands the buckets of an imported volume over to clients. It can be repeated, and then
@@ -148,7 +148,7 @@ func (v *Volume) Progress(versions, bytes int64) (phase string, fraction float64
 func ReleaseVolume(ctx context.Context, c Config) error {
 	s, buckets := &service{Config: c}, readOnlyBuckets(c.Control.State(), volumeName)
 	for _, b := range buckets {
-		if err := s.release(ctx, volumeName, b, admin.BucketFinished); err != nil {
+		if err := s.release(ctx, volumeName, b, adminapi.BucketFinished); err != nil {
 			return err
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature/quota"
 )
 
@@ -88,9 +88,9 @@ func serverInfo(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes := slices.DeleteFunc(o.Nodes, func(n admin.NodeStatus) bool { return len(n.Members) == 0 })
+	nodes := slices.DeleteFunc(o.Nodes, func(n adminapi.NodeStatus) bool { return len(n.Members) == 0 })
 	if len(nodes) == 0 {
-		nodes = []admin.NodeStatus{{Address: c.r.Host, State: "alive", Self: true, Version: o.Version}}
+		nodes = []adminapi.NodeStatus{{Address: c.r.Host, State: "alive", Self: true, Version: o.Version}}
 	}
 	servers, network, index := []nodeInfo{}, map[string]string{}, 0
 	for _, n := range nodes {

@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 // The top-level names at the target. A current version that was recovered is named BUCKET/KEY. A
@@ -105,7 +105,7 @@ func digest(s string) string {
 // sourceError is a failure to read an item from the drives, as opposed to a failure of the target.
 type sourceError struct{ cause error }
 
-func (e *sourceError) Error() string { return admin.Explain(e.cause) }
+func (e *sourceError) Error() string { return adminapi.Explain(e.cause) }
 
 // watchedWriter remembers whether the writer failed.
 type watchedWriter struct {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 )
@@ -45,7 +45,7 @@ func accountListCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	return cli.JSONFlag(&cobra.Command{
 		Use: "list", Short: "List accounts", Args: cli.Exactly(0, "list takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			type answer struct{ Accounts []admin.AccountInfo }
+			type answer struct{ Accounts []adminapi.AccountInfo }
 			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "accounts"}, asJSON, func(w io.Writer, a *answer) error {
 				t := cli.Table(w)
 				fmt.Fprintln(t, "ID\tNAME\tBUCKETS\tSTATE")
@@ -67,9 +67,9 @@ func accountListCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 
 func accountKeyCommand(p cli.Process, e *cli.Endpoint, name, short, long, missing, example string) *cobra.Command {
 	var asJSON bool
-	use, q := " ACCOUNT", func(arg string) admin.AccountRequest { return admin.AccountRequest{Account: arg} }
+	use, q := " ACCOUNT", func(arg string) adminapi.AccountRequest { return adminapi.AccountRequest{Account: arg} }
 	if name == "create" {
-		use, q = " NAME", func(arg string) admin.AccountRequest { return admin.AccountRequest{Name: arg} }
+		use, q = " NAME", func(arg string) adminapi.AccountRequest { return adminapi.AccountRequest{Name: arg} }
 	}
 	return cli.JSONFlag(&cobra.Command{
 		Use: name + use, Short: short, Long: long, Example: example, Args: cli.Exactly(1, missing),
@@ -77,7 +77,7 @@ func accountKeyCommand(p cli.Process, e *cli.Endpoint, name, short, long, missin
 			if e.InTheClear() {
 				fmt.Fprintln(p.Stderr, "ostraka: warning: the new secret is sent unencrypted; use HTTPS, or run this command on the server")
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "accounts/" + name, Body: q(args[0])}, asJSON, func(w io.Writer, a *admin.NewAccount) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "accounts/" + name, Body: q(args[0])}, asJSON, func(w io.Writer, a *adminapi.NewAccount) error {
 				fmt.Fprintf(p.Stderr, "account %s, %s\n", a.ID, a.Name)
 				return printKeys(w, rootkeys.Keys{Access: a.AccessKey, Secret: a.SecretKey})
 			})
@@ -86,7 +86,7 @@ func accountKeyCommand(p cli.Process, e *cli.Endpoint, name, short, long, missin
 }
 
 func accountSessionsCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
-	var q admin.SessionsRequest
+	var q adminapi.SessionsRequest
 	c := &cobra.Command{
 		Use: "end-sessions ACCOUNT", Short: "Revoke the temporary credentials of an account, user or role",
 		Long: `Revokes the existing sessions of ACCOUNT (a name or ID). Access keys keep working, and new
@@ -110,7 +110,7 @@ func accountChangeCommand(p cli.Process, e *cli.Endpoint, name, short, long, don
 	return cli.JSONFlag(&cobra.Command{
 		Use: name + " ACCOUNT", Short: short, Long: long, Args: cli.Exactly(1, "missing argument: account name or ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "accounts/" + name, Body: admin.AccountRequest{Account: args[0]}}, asJSON, func(w io.Writer, a *admin.AccountInfo) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "accounts/" + name, Body: adminapi.AccountRequest{Account: args[0]}}, asJSON, func(w io.Writer, a *adminapi.AccountInfo) error {
 				_, err := fmt.Fprintf(w, "account %s is %s", args[0], done)
 				if a.Buckets > 0 {
 					_, err = fmt.Fprintf(w, "; it owns %d buckets", a.Buckets)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/duration"
@@ -115,7 +115,7 @@ them. Back up the new key with "ostraka admin keys export".`,
 			if e.InTheClear() {
 				fmt.Fprintln(p.Stderr, "ostraka: warning: the new secret is sent unencrypted; use HTTPS, or run this command on the server")
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "keys/rotate", Body: admin.KeysRequest{Keep: keep.Seconds()}}, asJSON, func(w io.Writer, k *admin.NewKeys) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "keys/rotate", Body: adminapi.KeysRequest{Keep: keep.Seconds()}}, asJSON, func(w io.Writer, k *adminapi.NewKeys) error {
 				if k.FormerUntil != nil {
 					fmt.Fprintf(p.Stderr, "the old credentials remain valid until %s\n", k.FormerUntil.Format(time.RFC3339))
 				}

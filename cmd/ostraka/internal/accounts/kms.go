@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -30,8 +30,8 @@ Vault instead, if you can. The command changes no object and no key.`,
 			if err := p.Ask(sure); err != nil {
 				return err
 			}
-			q := cli.Request{Method: http.MethodPost, Path: "kms-keys/accept", Body: admin.KMSKey{Name: args[0]}}
-			return cli.Show(cmd, p, e, q, false, func(w io.Writer, _ *admin.KMSKey) error {
+			q := cli.Request{Method: http.MethodPost, Path: "kms-keys/accept", Body: adminapi.KMSKey{Name: args[0]}}
+			return cli.Show(cmd, p, e, q, false, func(w io.Writer, _ *adminapi.KMSKey) error {
 				_, err := fmt.Fprintln(w, "accepted the new key; to find the objects that need the old one, run `ostraka admin heal start --watch`")
 				return err
 			})

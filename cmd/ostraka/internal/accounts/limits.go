@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -33,7 +33,7 @@ func limitsListCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 func limitsSetCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var (
 		asJSON  bool
-		q       admin.LimitsRequest
+		q       adminapi.LimitsRequest
 		size    string
 		buckets int64
 	)
@@ -74,7 +74,7 @@ operator's account has no limits.`,
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printLimits(w io.Writer, l *admin.Limits) error {
+func printLimits(w io.Writer, l *adminapi.Limits) error {
 	t := cli.Table(w)
 	fmt.Fprintln(t, "ID\tNAME\tCONFIGURATION\tLIMIT\tBUCKETS\tLIMIT")
 	for _, a := range l.Accounts {

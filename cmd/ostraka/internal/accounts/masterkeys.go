@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/recovery"
 	"github.com/ostraka/ostraka/crypt"
@@ -20,7 +20,7 @@ import (
 )
 
 // printMasterKeys prints the IDs of the master keys and where the keys are stored.
-func printMasterKeys(w io.Writer, k *admin.MasterKeys) error {
+func printMasterKeys(w io.Writer, k *adminapi.MasterKeys) error {
 	var text strings.Builder
 	for _, id := range k.Keys {
 		what := "decryption only"
@@ -103,7 +103,7 @@ func fetchMasterKeys(ctx context.Context, p cli.Process, e *cli.Endpoint) (*cryp
 	if e.InTheClear() {
 		fmt.Fprintln(p.Stderr, "ostraka: warning: the master keys are sent unencrypted; use HTTPS, or run this command on the server")
 	}
-	var k admin.MasterKeyFile
+	var k adminapi.MasterKeyFile
 	if _, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "master-keys/export"}, &k); err != nil {
 		return nil, err
 	}
@@ -150,7 +150,7 @@ With --to-drives, the master keys are stored on every drive again instead of in 
   ostraka admin keys import --to-drives`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := admin.MasterKeyFile{ToDrives: toDrives}
+			q := adminapi.MasterKeyFile{ToDrives: toDrives}
 			switch {
 			case len(args) == 0 && !toDrives:
 				return errs.E("admin", errs.Invalid, "missing argument: master key file")

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -48,13 +48,13 @@ func changeNamedKeyCommand(p cli.Process, e *cli.Endpoint, verb, short, long str
 		Long:  long,
 		Args:  cli.Exactly(1, "missing argument: key name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "encryption-keys/" + verb, Body: admin.NamedKeyRequest{Name: args[0]}}, asJSON, printNamedKeys)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "encryption-keys/" + verb, Body: adminapi.NamedKeyRequest{Name: args[0]}}, asJSON, printNamedKeys)
 		},
 	}
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printNamedKeys(w io.Writer, k *admin.NamedKeys) error {
+func printNamedKeys(w io.Writer, k *adminapi.NamedKeys) error {
 	var text strings.Builder
 	for _, is := range k.Keys {
 		fmt.Fprintf(&text, "%s  created %s", is.Name, is.Created.Format(time.DateOnly))

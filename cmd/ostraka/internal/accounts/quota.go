@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -78,14 +78,14 @@ func quotaRemoveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 }
 
 func quotaRequest(of string, account bool, size bytesize.Size) cli.Request {
-	q := admin.QuotaRequest{Bucket: of, Bytes: &size}
+	q := adminapi.QuotaRequest{Bucket: of, Bytes: &size}
 	if account {
 		q.Bucket, q.Account = "", of
 	}
 	return cli.Request{Method: http.MethodPost, Path: "quotas/set", Body: q}
 }
 
-func printQuotas(w io.Writer, l *admin.QuotaList) error {
+func printQuotas(w io.Writer, l *adminapi.QuotaList) error {
 	t := cli.Table(w)
 	fmt.Fprintln(t, "SCOPE\tQUOTA\tUSED\t")
 	for _, q := range l.Quotas {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -32,7 +32,7 @@ func rateLimitListCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 func rateLimitSetCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var (
 		asJSON   bool
-		q        admin.RateLimitRequest
+		q        adminapi.RateLimitRequest
 		requests int64
 		bytes    string
 	)
@@ -73,7 +73,7 @@ over three servers, the total can reach three times the limit.`,
 
 func rateLimitRemoveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	q := admin.RateLimitRequest{Requests: new(int64), Bytes: new(bytesize.Size)}
+	q := adminapi.RateLimitRequest{Requests: new(int64), Bytes: new(bytesize.Size)}
 	return cli.JSONFlag(rateLimitScopeFlags(&cobra.Command{
 		Use: "remove", Short: "Remove the rate limit of a bucket, account or user",
 		Args:    cli.Exactly(0, "remove takes no argument: use --bucket, --account or --user"),
@@ -82,21 +82,21 @@ func rateLimitRemoveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	}, &q), &asJSON)
 }
 
-func rateLimitScopeFlags(c *cobra.Command, q *admin.RateLimitRequest) *cobra.Command {
+func rateLimitScopeFlags(c *cobra.Command, q *adminapi.RateLimitRequest) *cobra.Command {
 	c.Flags().StringVar(&q.Bucket, "bucket", "", "`NAME` of the bucket")
 	c.Flags().StringVar(&q.Account, "account", "", "name or ID of the `ACCOUNT`")
 	c.Flags().StringVar(&q.User, "user", "", "`NAME` of the user; add --account if the user is not in the operator's account")
 	return c
 }
 
-func sendRateLimit(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.RateLimitRequest, asJSON bool) error {
+func sendRateLimit(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.RateLimitRequest, asJSON bool) error {
 	if (q.Bucket == "") == (q.Account == "" && q.User == "") {
 		return errs.E("admin", errs.Invalid, "specify --bucket, --account or --user; --bucket cannot be combined with the other two")
 	}
 	return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "rate-limits/set", Body: q}, asJSON, printRateLimits)
 }
 
-func printRateLimits(w io.Writer, list *admin.RateLimitList) error {
+func printRateLimits(w io.Writer, list *adminapi.RateLimitList) error {
 	t := cli.Table(w)
 	fmt.Fprintln(t, "SCOPE\tREQUESTS/S\tBYTES/S")
 	for _, l := range list.Limits {

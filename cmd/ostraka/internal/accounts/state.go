@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/replication"
 	"github.com/ostraka/ostraka/declare"
@@ -59,7 +59,7 @@ the kept buckets private, and removes the passwords and secret keys that were se
 				return err
 			}
 			if zip {
-				q, notes = replication.PreferWorkingImport(args[0], root, q, notes, func(trial *admin.StateRequest, r *declare.Report) error {
+				q, notes = replication.PreferWorkingImport(args[0], root, q, notes, func(trial *adminapi.StateRequest, r *declare.Report) error {
 					_, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "state/apply", Body: trial, Timeout: stateTimeout}, r)
 					return err
 				})
@@ -135,7 +135,7 @@ the kept buckets private, and removes the passwords and secret keys that were se
 
 // stateRequest reads a state file and the secrets that it refers to. If the file is a MinIO export,
 // zip is true and notes describes the import.
-func stateRequest(p cli.Process, name, root string) (q *admin.StateRequest, notes []string, zip bool, err error) {
+func stateRequest(p cli.Process, name, root string) (q *adminapi.StateRequest, notes []string, zip bool, err error) {
 	raw, err := declare.ReadFile(name)
 	if err != nil {
 		return nil, nil, false, err
@@ -148,7 +148,7 @@ func stateRequest(p cli.Process, name, root string) (q *admin.StateRequest, note
 	if err != nil {
 		return nil, nil, false, errs.E("admin", errs.Invalid, name+": "+errs.Public(err))
 	}
-	q = &admin.StateRequest{File: string(raw), Secrets: map[declare.Reference]config.Secret{}}
+	q = &adminapi.StateRequest{File: string(raw), Secrets: map[declare.Reference]config.Secret{}}
 	secrets := declare.SecretsOf(p.Getenv, filepath.Dir(name))
 	for _, r := range s.References() {
 		secret, err := secrets(r)
@@ -235,7 +235,7 @@ server, so that you can review and edit the result before you apply it.`,
 					return err
 				}
 			} else {
-				var a admin.StateFile
+				var a adminapi.StateFile
 				q := cli.Request{Method: http.MethodGet, Path: "state"}
 				if complete {
 					q.Query = url.Values{"complete": {"true"}}

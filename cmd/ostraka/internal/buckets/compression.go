@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -35,12 +35,12 @@ func setCompressionCommand(p cli.Process, e *cli.Endpoint, verb string, on bool,
 	return cli.JSONFlag(&cobra.Command{
 		Use: verb + " BUCKET", Short: short, Long: long, Args: cli.Exactly(1, "missing argument: bucket name"), Example: "  ostraka admin compression " + verb + " logs",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "compression/set", Body: admin.CompressionRequest{Bucket: args[0], On: &on}}, asJSON, printCompressed)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "compression/set", Body: adminapi.CompressionRequest{Bucket: args[0], On: &on}}, asJSON, printCompressed)
 		},
 	}, &asJSON)
 }
 
-func printCompressed(w io.Writer, c *admin.CompressedBuckets) error {
+func printCompressed(w io.Writer, c *adminapi.CompressedBuckets) error {
 	text := "no bucket has compression enabled\n"
 	if len(c.Buckets) > 0 {
 		text = strings.Join(c.Buckets, "\n") + "\n"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -29,14 +29,14 @@ stores its state under the prefix .iceberg/, which S3 clients can then no longer
 
 A warehouse cannot expire current objects, be rewound, or receive replicas or imports.`,
 		func(bucket string) cli.Request {
-			body := admin.IcebergEnableRequest{Bucket: bucket, Adopt: adopt}
+			body := adminapi.IcebergEnableRequest{Bucket: bucket, Adopt: adopt}
 			return cli.Request{Method: http.MethodPost, Path: "iceberg/enable", Body: body, Timeout: trialTimeout} // It may list all versions.
 		})
 	enable.Flags().BoolVar(&adopt, "adopt", false, "verify and take over the catalog state in the bucket, for example after a failover to a replica")
 	return cli.Group("iceberg", "Manage the Iceberg REST catalog", enable,
 		command("disable", "Stop serving the catalog of a bucket", "Stops serving the catalog of BUCKET, and deletes nothing. To resume, run enable --adopt.",
 			func(bucket string) cli.Request {
-				return cli.Request{Method: http.MethodPost, Path: "iceberg/disable", Body: admin.IcebergDisableRequest{Bucket: bucket}}
+				return cli.Request{Method: http.MethodPost, Path: "iceberg/disable", Body: adminapi.IcebergDisableRequest{Bucket: bucket}}
 			}),
 		command("status", "Show the catalog of a bucket",
 			"Shows whether BUCKET is a warehouse, and counts its namespaces, tables, views and unfinished purges.",
@@ -45,13 +45,13 @@ A warehouse cannot expire current objects, be rewound, or receive replicas or im
 			}))
 }
 
-func printIceberg(w io.Writer, s *admin.IcebergStatus) error {
+func printIceberg(w io.Writer, s *adminapi.IcebergStatus) error {
 	text := fmt.Sprintf("the Iceberg catalog of %s is %s\n", s.Bucket, s.State)
 	switch {
-	case s.State == admin.IcebergEnabled:
+	case s.State == adminapi.IcebergEnabled:
 		text += fmt.Sprintf("catalog URI: the S3 address, followed by %s\nwarehouse:   %s\nnamespaces: %d, tables: %d, views: %d, unfinished purges: %d\n",
 			s.Path, s.Bucket, s.Namespaces, s.Tables, s.Views, s.Purges)
-	case s.State == admin.IcebergEnabling:
+	case s.State == adminapi.IcebergEnabling:
 		text += "if that command was interrupted, run enable or disable again\n"
 	case s.PrefixInUse:
 		text += fmt.Sprintf("the bucket has catalog state: to use it, run `ostraka admin iceberg enable --adopt %s`\n", s.Bucket)

@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -45,7 +45,7 @@ the format of "aws s3api put-bucket-lifecycle-configuration".`,
   ostraka admin lifecycle try backups --file rules.json`,
 		Args: cli.Exactly(1, "missing argument: bucket name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := admin.LifecycleTry{Bucket: args[0]}
+			q := adminapi.LifecycleTry{Bucket: args[0]}
 			if file != "" {
 				text, err := readRules(p, file)
 				if err != nil {
@@ -73,11 +73,11 @@ func readRules(p cli.Process, file string) (string, error) {
 		defer f.Close()
 		from = f
 	}
-	text, err := io.ReadAll(io.LimitReader(from, admin.MaxRules+1))
+	text, err := io.ReadAll(io.LimitReader(from, adminapi.MaxRules+1))
 	switch {
 	case err != nil:
 		return "", errs.As("admin", errs.Invalid, err)
-	case len(text) > admin.MaxRules:
+	case len(text) > adminapi.MaxRules:
 		return "", errs.E("admin", errs.Invalid, "the lifecycle rules file is too large")
 	case len(text) == 0:
 		return "", errs.E("admin", errs.Invalid, "the lifecycle rules file is empty")
@@ -85,7 +85,7 @@ func readRules(p cli.Process, file string) (string, error) {
 	return string(text), nil
 }
 
-func printLifecycle(w io.Writer, s *admin.LifecycleStatus) error {
+func printLifecycle(w io.Writer, s *adminapi.LifecycleStatus) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "buckets with rules\t%d\n", s.Buckets)
 	if s.Begun == nil {
@@ -120,7 +120,7 @@ func printLifecycle(w io.Writer, s *admin.LifecycleStatus) error {
 	return t.Flush()
 }
 
-func printTrial(w io.Writer, l *admin.LifecycleTrial) error {
+func printTrial(w io.Writer, l *adminapi.LifecycleTrial) error {
 	when := l.At.Format("2006-01-02 15:04 UTC")
 	if len(l.Rules) == 0 {
 		_, err := fmt.Fprintf(w, "no existing object has an action due at %s\n", when)

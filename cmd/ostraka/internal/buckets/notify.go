@@ -9,7 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -50,7 +50,7 @@ The path of a webhook's URL may be a credential, so only --json shows it.`,
 
 func notifySetCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.NotifyTargetRequest
+	var q adminapi.NotifyTargetRequest
 	files := []struct {
 		flag, content, usage, name string
 		to                         *string
@@ -113,14 +113,14 @@ Any that you omit are removed from the target.`,
 
 func notifyNameCommand(p cli.Process, e *cli.Endpoint, verb, short, long string) *cobra.Command {
 	var asJSON bool
-	var q admin.NotifyTargetRequest
+	var q adminapi.NotifyTargetRequest
 	c := &cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  ostraka admin notify " + verb + " thumbnails", Args: cli.Exactly(1, "missing argument: target name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Name = args[0]
 			format := printTargets
 			if verb == "test" { // The delivery counts do not include tests.
-				format = func(w io.Writer, _ *admin.NotifyTargets) error {
+				format = func(w io.Writer, _ *adminapi.NotifyTargets) error {
 					_, err := fmt.Fprintln(w, "the test event was delivered to", q.Name)
 					return err
 				}
@@ -132,7 +132,7 @@ func notifyNameCommand(p cli.Process, e *cli.Endpoint, verb, short, long string)
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func accountOfTarget(c *cobra.Command, q *admin.NotifyTargetRequest) {
+func accountOfTarget(c *cobra.Command, q *adminapi.NotifyTargetRequest) {
 	c.Flags().StringVar(&q.Account, "account", "", "`ACCOUNT` (name or ID) whose buckets can use the target (default: the operator account)")
 }
 
@@ -158,7 +158,7 @@ func readTargetFile(p cli.Process, file, content string) (string, error) {
 	return token, nil
 }
 
-func printTargets(w io.Writer, l *admin.NotifyTargets) error {
+func printTargets(w io.Writer, l *adminapi.NotifyTargets) error {
 	if len(l.Targets) == 0 {
 		_, err := fmt.Fprintln(w, "no notification targets exist; create one with: ostraka admin notify set")
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -35,9 +35,9 @@ func inspectCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 			}
 			r := cli.Request{Method: http.MethodGet, Path: "object", Query: url.Values{"bucket": {bucket}, "key": {key}}}
 			if verify {
-				r = cli.Request{Method: http.MethodPost, Path: "object/verify", Body: admin.ObjectRequest{Bucket: bucket, Key: key}}
+				r = cli.Request{Method: http.MethodPost, Path: "object/verify", Body: adminapi.ObjectRequest{Bucket: bucket, Key: key}}
 			}
-			return cli.Show(cmd, p, e, r, asJSON, func(w io.Writer, o *admin.ObjectReport) error {
+			return cli.Show(cmd, p, e, r, asJSON, func(w io.Writer, o *adminapi.ObjectReport) error {
 				o.Key = cli.VisibleKey.Replace(key)
 				return printObject(w, o)
 			})
@@ -47,7 +47,7 @@ func inspectCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printObject(w io.Writer, o *admin.ObjectReport) error {
+func printObject(w io.Writer, o *adminapi.ObjectReport) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "object\t%s/%s\n", o.Bucket, o.Key)
 	fmt.Fprintf(t, "version\t%s, %s bytes, etag %s, modified %s\n", o.VersionID, humanize.Comma(o.Size), o.ETag, o.Modified.UTC().Format(time.RFC3339))

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/admin/client"
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/config"
@@ -87,7 +87,7 @@ func (e *Endpoint) Usable() error {
 	if e.Access == "" || e.Secret == "" {
 		cause := ""
 		if e.denied != nil {
-			cause = admin.Explain(WithUser(e.denied)) + "; "
+			cause = adminapi.Explain(WithUser(e.denied)) + "; "
 		}
 		return errs.E("admin", errs.Invalid, `no credentials found: `+cause+`set OSTRAKA_ACCESS_KEY and OSTRAKA_SECRET_KEY, or set AWS_PROFILE; `+
 			`on the server, you can instead run eval "$(ostraka admin keys DRIVE)" or, if Ostraka was installed from a package, repeat this command with sudo`)

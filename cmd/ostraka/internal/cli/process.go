@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -57,7 +57,7 @@ func WithUser(err error) error {
 	if !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	text := admin.Explain(err)
+	text := adminapi.Explain(err)
 	name := fmt.Sprint(os.Getuid()) // Containers often have no user database.
 	if u, err := user.Current(); err == nil {
 		name = u.Username

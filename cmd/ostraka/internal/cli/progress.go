@@ -11,13 +11,13 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // jobName returns the display name of a job.
-func jobName(j *admin.Job) string {
+func jobName(j *adminapi.Job) string {
 	if j.Kind != "rebuild" {
 		return j.Kind
 	}
@@ -26,7 +26,7 @@ func jobName(j *admin.Job) string {
 
 // fraction returns a job's progress from 0 to 1, and whether it is known. An unfinished job never
 // reaches 1, because its total is an estimate.
-func fraction(j *admin.Job) (float64, bool) {
+func fraction(j *adminapi.Job) (float64, bool) {
 	switch {
 	case j.State == "done":
 		return 1, true
@@ -37,7 +37,7 @@ func fraction(j *admin.Job) (float64, bool) {
 }
 
 // DescribeJob returns a one-line summary of a job.
-func DescribeJob(j *admin.Job) string {
+func DescribeJob(j *adminapi.Job) string {
 	parts := []string{jobName(j) + ": " + j.State}
 	if j.Phase != "" && j.State != "done" {
 		parts = append(parts, j.Phase)
@@ -46,7 +46,7 @@ func DescribeJob(j *admin.Job) string {
 }
 
 // counts returns a job's formatted statistics.
-func counts(j *admin.Job) (parts []string) {
+func counts(j *adminapi.Job) (parts []string) {
 	records := humanize.Comma(j.Done) + " records"
 	if part, ok := fraction(j); ok && j.State != "done" {
 		parts = append(parts, fmt.Sprintf("%.1f%%", 100*part))
@@ -87,7 +87,7 @@ const (
 
 // progressLine formats a job as a progress bar with statistics, in at most width columns. The bar
 // shrinks to leave room for the statistics.
-func progressLine(j *admin.Job, width int) string {
+func progressLine(j *adminapi.Job, width int) string {
 	part, known := fraction(j)
 	state := j.State
 	if j.Phase != "" && state == "running" {
@@ -184,7 +184,7 @@ func (f *Follower) Follow(ctx context.Context, interrupted string, poll func(ctx
 			if errs.KindOf(err) != errs.Unavailable || time.Since(failingSince) >= f.RetryTimeout {
 				return err
 			}
-			f.Line("waiting for the server: "+admin.Explain(err), "unavailable")
+			f.Line("waiting for the server: "+adminapi.Explain(err), "unavailable")
 		case done:
 			return nil
 		default:
@@ -195,7 +195,7 @@ func (f *Follower) Follow(ctx context.Context, interrupted string, poll func(ctx
 }
 
 // Job shows one job and the number of other jobs.
-func (f *Follower) Job(j *admin.Job, more int) {
+func (f *Follower) Job(j *adminapi.Job, more int) {
 	text := DescribeJob(j)
 	if f.Width > 0 {
 		text = progressLine(j, f.Width)

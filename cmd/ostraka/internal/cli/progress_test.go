@@ -5,20 +5,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestProgressLinesFitAndReach100PercentOnlyAtTheEnd(t *testing.T) {
 	for done := int64(-5); done <= 120; done++ {
 		for _, total := range []int64{0, 1, 50, 100} {
-			j := admin.Job{Kind: "check", State: "running", Done: done, Total: total}
+			j := adminapi.Job{Kind: "check", State: "running", Done: done, Total: total}
 			line := progressLine(&j, 60)
 			if len(line) > 60 || strings.Contains(line, "100.0%") || !strings.Contains(line, "]") {
 				t.Errorf("%d of %d: the progress line is %q, want a bar of at most 60 columns below 100 percent", done, total, line)
 			}
 		}
 	}
-	move := admin.Job{Kind: "move", State: "running", Moves: 6826, MovesDone: 12, Swaps: 56, LongestPause: 1.234}
+	move := adminapi.Job{Kind: "move", State: "running", Moves: 6826, MovesDone: 12, Swaps: 56, LongestPause: 1.234}
 	const want = "requests were paused for at most 1.23 s at a time"
 	if got := DescribeJob(&move); !strings.Contains(got, want) || !strings.Contains(got, "12 of 6,826 moves") {
 		t.Errorf("%q, want the positions and %q", got, want)

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/admin/client"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -87,7 +87,7 @@ func adminAt(t *testing.T, url string, p cli.Process, args ...string) (code int,
 func (s *store) compared() {
 	s.t.Helper()
 	for range 600 {
-		var l admin.DriveList
+		var l adminapi.DriveList
 		code, out, stderr := s.admin("drive", "list", "--json")
 		if err := json.Unmarshal([]byte(out), &l); err != nil || code != 0 {
 			s.t.Fatalf("the drives: code %d, %v, %s", code, err, stderr)
@@ -121,7 +121,7 @@ func (s *store) must(has []string, args ...string) string {
 // account returns the ID of the first account.
 func (s *store) account() string {
 	s.t.Helper()
-	var list struct{ Accounts []admin.AccountInfo }
+	var list struct{ Accounts []adminapi.AccountInfo }
 	if err := json.Unmarshal([]byte(s.must(nil, "account", "list", "--json")), &list); err != nil || len(list.Accounts) == 0 {
 		s.t.Fatalf("accounts: %+v, %v", list, err)
 	}
@@ -252,20 +252,20 @@ func (s *scripted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // replacing returns the responses for a drive replacement that lasts several polls. One poll fails
 // with 503.
 func replacing() *scripted {
-	r := admin.Replacement{ID: 4, Old: 2, New: 7, Path: "/d2", Phase: "membership"}
-	plan := admin.ReplaceAnswer{DryRun: true, Old: 2, OldState: "absent", Path: "/d2", Before: admin.Redundancy{Members: 4, Here: 3, Readable: true, Writable: true, MayLose: 1},
-		After: admin.Redundancy{Members: 4, Here: 3, Readable: true, Writable: true, MayLose: 1}, Warnings: []string{"healing is paused"}}
+	r := adminapi.Replacement{ID: 4, Old: 2, New: 7, Path: "/d2", Phase: "membership"}
+	plan := adminapi.ReplaceAnswer{DryRun: true, Old: 2, OldState: "absent", Path: "/d2", Before: adminapi.Redundancy{Members: 4, Here: 3, Readable: true, Writable: true, MayLose: 1},
+		After: adminapi.Redundancy{Members: 4, Here: 3, Readable: true, Writable: true, MayLose: 1}, Warnings: []string{"healing is paused"}}
 	done := plan
 	done.DryRun, done.Replacement = false, &r
-	job := func(state string, n int64) admin.HealStatus {
+	job := func(state string, n int64) adminapi.HealStatus {
 		left := 90.0
-		return admin.HealStatus{
+		return adminapi.HealStatus{
 			State: "working",
-			Jobs:  []admin.Job{{Kind: "rebuild", Drive: 7, State: state, Phase: "shards", Done: n, Total: 1000, Bytes: n << 20, BytesPerSecond: 5 << 20, Remaining: &left}},
+			Jobs:  []adminapi.Job{{Kind: "rebuild", Drive: 7, State: state, Phase: "shards", Done: n, Total: 1000, Bytes: n << 20, BytesPerSecond: 5 << 20, Remaining: &left}},
 		}
 	}
-	under := admin.DriveList{Replacements: []admin.Replacement{r}}
-	stuck := admin.DriveList{Replacements: []admin.Replacement{r}}
+	under := adminapi.DriveList{Replacements: []adminapi.Replacement{r}}
+	stuck := adminapi.DriveList{Replacements: []adminapi.Replacement{r}}
 	stuck.Replacements[0].Problem = "the path is not empty"
 	return &scripted{next: map[string][]any{
 		"drives/replace": {plan, done},
@@ -275,9 +275,9 @@ func replacing() *scripted {
 			http.StatusServiceUnavailable,
 			under,
 			under,
-			admin.DriveList{Redundancy: admin.Redundancy{Members: 4, Here: 4, Sound: 4, Readable: true, Writable: true, MayLose: 2}},
+			adminapi.DriveList{Redundancy: adminapi.Redundancy{Members: 4, Here: 4, Sound: 4, Readable: true, Writable: true, MayLose: 2}},
 		},
-		"heal": {admin.HealStatus{}, job("running", 250), job("running", 500), job("running", 1200), job("done", 1000)},
+		"heal": {adminapi.HealStatus{}, job("running", 250), job("running", 500), job("running", 1200), job("done", 1000)},
 	}}
 }
 
@@ -306,7 +306,7 @@ func TestReplacementIsFollowedToCompletion(t *testing.T) {
 func TestIncompleteRebuildExitsWithCode1(t *testing.T) {
 	script := replacing()
 	jobs := script.next["heal"]
-	last := jobs[len(jobs)-1].(admin.HealStatus)
+	last := jobs[len(jobs)-1].(adminapi.HealStatus)
 	last.Jobs[0].Bad, last.Jobs[0].Repaired = 3, 1
 	for _, asJSON := range []string{"--json=false", "--json"} {
 		h := httptest.NewServer(script)
@@ -346,11 +346,11 @@ func TestTerminalGetsAPromptAndAProgressBar(t *testing.T) {
 
 // draining returns the responses for draining and force-removing drives.
 func draining() *scripted {
-	plan := admin.PlanReport{Layout: 377, Number: "377-9f2c41d0", Moves: 12, Leaving: []uint16{9}}
+	plan := adminapi.PlanReport{Layout: 377, Number: "377-9f2c41d0", Moves: 12, Leaving: []uint16{9}}
 	begun := plan
 	begun.ID = 3
 	return &scripted{next: map[string][]any{"layout/plan": {plan}, "layout/apply": {begun},
-		"drives/give-up": {admin.GiveUpAnswer{DryRun: true, Drives: []uint16{9}, Plan: &plan}, admin.GiveUpAnswer{Drives: []uint16{9}, Plan: &begun}}}}
+		"drives/give-up": {adminapi.GiveUpAnswer{DryRun: true, Drives: []uint16{9}, Plan: &plan}, adminapi.GiveUpAnswer{Drives: []uint16{9}, Plan: &begun}}}}
 }
 
 var drainCommands = [][]string{{"node", "drain", "n1"}, {"drive", "drain", "9"}, {"node", "drain", "n1", "--dead"}, {"drive", "drain", "9", "--dead"}}
@@ -417,7 +417,7 @@ func TestPlanIsAppliedByItsDisplayedNumber(t *testing.T) {
 }
 
 func TestDriveIsForceAddedOnlyOnRequest(t *testing.T) {
-	script := &scripted{next: map[string][]any{"drives/add": {http.StatusPreconditionFailed, admin.AddDriveAnswer{Drive: 14, Path: "/d1"}}}}
+	script := &scripted{next: map[string][]any{"drives/add": {http.StatusPreconditionFailed, adminapi.AddDriveAnswer{Drive: 14, Path: "/d1"}}}}
 	h := httptest.NewServer(script)
 	defer h.Close()
 	if code, _, stderr := adminAt(t, h.URL, cli.Process{}, "drive", "add", "/d1"); code != 3 {
@@ -432,13 +432,13 @@ func TestDriveIsForceAddedOnlyOnRequest(t *testing.T) {
 }
 
 func TestDriveAddPrintsTheRecommendedPlan(t *testing.T) {
-	plan := admin.PlanReport{
+	plan := adminapi.PlanReport{
 		Number:           "5-9f2c41d0",
-		Drives:           []admin.DriveChange{{Drive: 1}, {Drive: 2}},
+		Drives:           []adminapi.DriveChange{{Drive: 1}, {Drive: 2}},
 		RecodedBytes:     new(uint64(3 << 30)),
 		ObjectBytesAfter: 8 << 30,
-		After:            admin.Exposure{Drives: 1},
-		Domains:          []admin.DomainLoss{{Name: "node "}},
+		After:            adminapi.Exposure{Drives: 1},
+		Domains:          []adminapi.DomainLoss{{Name: "node "}},
 		Notes:            []string{"it cannot be undone"},
 	}
 	diagnosis := doctor.Diagnose(&doctor.Facts{NoParity: true, UnusedPaths: []doctor.Drive{{Path: "/d3"}}})
@@ -446,13 +446,13 @@ func TestDriveAddPrintsTheRecommendedPlan(t *testing.T) {
 		layout any
 		want   []string
 	}{
-		"no parity": {admin.LayoutReport{Profile: "1+0", RecommendedProfile: "1+1"}, []string{"from 1+0 to 1+1", "3.0 GiB of existing objects",
+		"no parity": {adminapi.LayoutReport{Profile: "1+0", RecommendedProfile: "1+1"}, []string{"from 1+0 to 1+1", "3.0 GiB of existing objects",
 			"8.0 GiB usable", "1 drive (currently 0 drives)", "it cannot be undone", "layout apply 5-9f2c41d0 --profile 1+1\n", "drive add /d3"}},
-		"parity":         {admin.LayoutReport{Profile: "2+1"}, []string{"keep the erasure profile 2+1", "layout apply 5-9f2c41d0\n"}},
-		"a running plan": {admin.LayoutReport{Plan: &admin.OpenPlan{ID: 4}}, []string{"plan 4 is still running", "run: ostraka admin layout plan"}},
+		"parity":         {adminapi.LayoutReport{Profile: "2+1"}, []string{"keep the erasure profile 2+1", "layout apply 5-9f2c41d0\n"}},
+		"a running plan": {adminapi.LayoutReport{Plan: &adminapi.OpenPlan{ID: 4}}, []string{"plan 4 is still running", "run: ostraka admin layout plan"}},
 		"no permission":  {http.StatusForbidden, []string{"is now drive 2", "run: ostraka admin layout plan"}},
 	} {
-		h := httptest.NewServer(&scripted{next: map[string][]any{"drives/add": {admin.AddDriveAnswer{Drive: 2, Path: "/d2"}},
+		h := httptest.NewServer(&scripted{next: map[string][]any{"drives/add": {adminapi.AddDriveAnswer{Drive: 2, Path: "/d2"}},
 			"layout": {c.layout}, "layout/plan": {plan}, "doctor": {diagnosis}}})
 		code, out, stderr := adminAt(t, h.URL, cli.Process{}, "drive", "add", "/d2")
 		h.Close()
@@ -464,7 +464,7 @@ func TestDriveAddPrintsTheRecommendedPlan(t *testing.T) {
 }
 
 func TestUnseenPlanSpreadsDataWithoutParityOnlyAfterAWarning(t *testing.T) {
-	plan := admin.PlanReport{SpreadsWithoutParity: true, Warnings: []string{"each drive adds risk"}}
+	plan := adminapi.PlanReport{SpreadsWithoutParity: true, Warnings: []string{"each drive adds risk"}}
 	terminal := func() (int, bool) { return 80, true }
 	for name, c := range map[string]struct {
 		p       cli.Process
@@ -497,14 +497,14 @@ func TestDrainPrintsJSON(t *testing.T) {
 		if err := json.Unmarshal([]byte(out), &a); err != nil || code != 0 || a.ID+a.Plan.ID != 3 {
 			t.Errorf("%q: code %d, printed %q and %q, %v; want plan 3", args, code, out, stderr, err)
 		}
-		script.next = map[string][]any{"layout/plan": {http.StatusPreconditionFailed}, "drives/give-up": {admin.GiveUpAnswer{DryRun: true, Refused: "much is lost"}}}
+		script.next = map[string][]any{"layout/plan": {http.StatusPreconditionFailed}, "drives/give-up": {adminapi.GiveUpAnswer{DryRun: true, Refused: "much is lost"}}}
 		for _, c := range []struct {
 			more []string
 			code int
 			kind string
 		}{{[]string{"--yes", "--json"}, 3, "precondition failed"}, {[]string{"--json"}, 2, "invalid"}} {
 			code, out, stderr := adminAt(t, h.URL, cli.Process{Terminal: func() (int, bool) { return 80, true }, Stdin: strings.NewReader("y\n")}, slices.Concat(args, c.more)...)
-			var f admin.Failure
+			var f adminapi.Failure
 			if err := json.Unmarshal([]byte(stderr), &f); err != nil || code != c.code || out != "" || f.Error.Kind != c.kind {
 				t.Errorf("%q %q: code %d, printed %q and %q, %v; want %d and %q", args, c.more, code, out, stderr, err, c.code, c.kind)
 			}
@@ -514,10 +514,10 @@ func TestDrainPrintsJSON(t *testing.T) {
 }
 
 func TestRejectionWithoutForceExitsWithCode3(t *testing.T) {
-	bad := admin.Redundancy{Members: 4, Here: 1, ReadsNeed: 2}
+	bad := adminapi.Redundancy{Members: 4, Here: 1, ReadsNeed: 2}
 	script := &scripted{next: map[string][]any{
-		"drives/replace":    {admin.ReplaceAnswer{DryRun: true, Old: 2, Refused: "afterwards data is away", After: bad}},
-		"drives/quarantine": {admin.DriveAnswer{DryRun: true, Drive: 2, Refused: "afterwards data is away", After: bad}},
+		"drives/replace":    {adminapi.ReplaceAnswer{DryRun: true, Old: 2, Refused: "afterwards data is away", After: bad}},
+		"drives/quarantine": {adminapi.DriveAnswer{DryRun: true, Drive: 2, Refused: "afterwards data is away", After: bad}},
 	}}
 	h := httptest.NewServer(script)
 	defer h.Close()
@@ -533,7 +533,7 @@ func TestRejectionWithoutForceExitsWithCode3(t *testing.T) {
 }
 
 func TestInterruptedWaitExitsWithCode4AndReportsOngoingWork(t *testing.T) {
-	script := &scripted{next: map[string][]any{"drives": {admin.DriveList{}}, "heal": {admin.HealStatus{Jobs: []admin.Job{{Kind: "check", State: "running", Total: 10, Done: 1}}}}}}
+	script := &scripted{next: map[string][]any{"drives": {adminapi.DriveList{}}, "heal": {adminapi.HealStatus{Jobs: []adminapi.Job{{Kind: "check", State: "running", Total: 10, Done: 1}}}}}}
 	h := httptest.NewServer(script)
 	defer h.Close()
 	ctx, stop := context.WithCancel(t.Context())
@@ -553,18 +553,18 @@ func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 func TestWatchingExitsWithCode1IfRepairsRemain(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		last admin.HealStatus
+		last adminapi.HealStatus
 		code int
 	}{
-		{"all is done", admin.HealStatus{State: "healthy"}, 0},
-		{"nothing is known to be wrong", admin.HealStatus{State: "unknown"}, 0},
-		{"data is lost, and nothing waits", admin.HealStatus{State: "degraded", Backlog: 2, Lost: []admin.LostData{{Bucket: 1, Key: "a"}, {Bucket: 1, Key: "b"}}}, 1},
-		{"more is lost than is named", admin.HealStatus{State: "degraded", Backlog: 20, Lost: []admin.LostData{{Bucket: 1, Key: "a"}}, MoreLost: true}, 1},
-		{"a drive is offline", admin.HealStatus{State: "degraded", Why: []string{"drive 2 is away"}, Backlog: 3, Blocked: 3}, 1},
+		{"all is done", adminapi.HealStatus{State: "healthy"}, 0},
+		{"nothing is known to be wrong", adminapi.HealStatus{State: "unknown"}, 0},
+		{"data is lost, and nothing waits", adminapi.HealStatus{State: "degraded", Backlog: 2, Lost: []adminapi.LostData{{Bucket: 1, Key: "a"}, {Bucket: 1, Key: "b"}}}, 1},
+		{"more is lost than is named", adminapi.HealStatus{State: "degraded", Backlog: 20, Lost: []adminapi.LostData{{Bucket: 1, Key: "a"}}, MoreLost: true}, 1},
+		{"a drive is offline", adminapi.HealStatus{State: "degraded", Why: []string{"drive 2 is away"}, Backlog: 3, Blocked: 3}, 1},
 	} {
 		h := httptest.NewServer(&scripted{next: map[string][]any{
-			"drives": {admin.DriveList{}, admin.DriveList{Replacements: []admin.Replacement{{ID: 1, Old: 2, New: 7}}}, admin.DriveList{}},
-			"heal":   {admin.HealStatus{State: "working", Backlog: 9, Active: 1}, admin.HealStatus{State: "unknown"}, c.last}}})
+			"drives": {adminapi.DriveList{}, adminapi.DriveList{Replacements: []adminapi.Replacement{{ID: 1, Old: 2, New: 7}}}, adminapi.DriveList{}},
+			"heal":   {adminapi.HealStatus{State: "working", Backlog: 9, Active: 1}, adminapi.HealStatus{State: "unknown"}, c.last}}})
 		code, out, stderr := adminAt(t, h.URL, cli.Process{}, "heal", "status", "--watch")
 		h.Close()
 		if code != c.code || !strings.Contains(out, "repairs: 9 pending") || !strings.Contains(out, "drive 7 is replacing drive 2: waiting") {
@@ -575,15 +575,15 @@ func TestWatchingExitsWithCode1IfRepairsRemain(t *testing.T) {
 
 func TestStartedCheckIsReportedAndFollowed(t *testing.T) {
 	at := func(n int64) *time.Time { x := time.Unix(n, 0); return &x }
-	former := admin.Job{Kind: "check", State: "done", Begun: at(100), Ended: at(110)}
-	is := func(state string, jobs ...admin.Job) admin.HealStatus {
-		return admin.HealStatus{State: state, Jobs: append(jobs, former)}
+	former := adminapi.Job{Kind: "check", State: "done", Begun: at(100), Ended: at(110)}
+	is := func(state string, jobs ...adminapi.Job) adminapi.HealStatus {
+		return adminapi.HealStatus{State: state, Jobs: append(jobs, former)}
 	}
-	next := admin.Job{Kind: "check", State: "running", Begun: at(200), Total: 10, Done: 1}
+	next := adminapi.Job{Kind: "check", State: "running", Begun: at(200), Total: 10, Done: 1}
 	ended := next
 	ended.State, ended.Done, ended.Ended = "done", 10, at(203)
-	script := &scripted{next: map[string][]any{"drives": {admin.DriveList{}}, "heal/start": {is("healthy"), is("working", next)},
-		"heal": {is("healthy"), is("healthy"), is("working", next), is("healthy", ended)}, "scrub/start": {admin.ScrubReport{}, admin.ScrubReport{Paused: true}}}}
+	script := &scripted{next: map[string][]any{"drives": {adminapi.DriveList{}}, "heal/start": {is("healthy"), is("working", next)},
+		"heal": {is("healthy"), is("healthy"), is("working", next), is("healthy", ended)}, "scrub/start": {adminapi.ScrubReport{}, adminapi.ScrubReport{Paused: true}}}}
 	h := httptest.NewServer(script)
 	defer h.Close()
 	for _, c := range []struct {
@@ -607,16 +607,16 @@ func TestStartedCheckIsReportedAndFollowed(t *testing.T) {
 }
 
 func TestHealStartWaitsForItsOwnCheck(t *testing.T) {
-	status := func(state string, started, seconds int64) admin.HealStatus {
-		job := admin.Job{Kind: "check", State: state, Begun: new(time.Unix(started, 0))}
+	status := func(state string, started, seconds int64) adminapi.HealStatus {
+		job := adminapi.Job{Kind: "check", State: state, Begun: new(time.Unix(started, 0))}
 		if state == "done" {
 			job.Ended = new(time.Unix(started+seconds, 0))
 		}
-		return admin.HealStatus{State: "healthy", Jobs: []admin.Job{job}}
+		return adminapi.HealStatus{State: "healthy", Jobs: []adminapi.Job{job}}
 	}
 	// The third response falls between the earlier check and the requested one.
 	earlier := status("running", 100, 0)
-	h := httptest.NewServer(&scripted{next: map[string][]any{"drives": {admin.DriveList{}}, "heal/start": {earlier},
+	h := httptest.NewServer(&scripted{next: map[string][]any{"drives": {adminapi.DriveList{}}, "heal/start": {earlier},
 		"heal": {earlier, earlier, status("done", 100, 9), status("running", 200, 0), status("done", 200, 3)}}})
 	defer h.Close()
 	code, out, stderr := adminAt(t, h.URL, cli.Process{}, "heal", "start", "--watch")
@@ -626,7 +626,7 @@ func TestHealStartWaitsForItsOwnCheck(t *testing.T) {
 }
 
 func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
-	script := &scripted{next: map[string][]any{"drives/quarantine": {admin.DriveAnswer{DryRun: true, Refused: "data <would be> away"}}, "heal": {http.StatusServiceUnavailable}}}
+	script := &scripted{next: map[string][]any{"drives/quarantine": {adminapi.DriveAnswer{DryRun: true, Refused: "data <would be> away"}}, "heal": {http.StatusServiceUnavailable}}}
 	h := httptest.NewServer(script)
 	defer h.Close()
 	for _, c := range []struct {
@@ -644,7 +644,7 @@ func TestWithJSONAFailureIsAnObjectOnStderr(t *testing.T) {
 		{"no drive to drain", []string{"drive", "drain", "--json"}, 2, "invalid", "drive list"},
 	} {
 		code, out, stderr := adminAt(t, h.URL, cli.Process{}, c.args...)
-		var f admin.Failure
+		var f adminapi.Failure
 		if err := json.Unmarshal([]byte(stderr), &f); err != nil || code != c.code || out != "" || f.Error.Kind != c.kind || !strings.Contains(f.Error.Message, c.says) {
 			t.Errorf("%s: code %d, printed %q and %q, %v; want %d, %q and %q", c.name, code, out, stderr, err, c.code, c.kind, c.says)
 		}
@@ -674,7 +674,7 @@ func TestProxySettingsApplyWithCustomCA(t *testing.T) {
 
 func TestReplacementWaitsForALongSafetyCheck(t *testing.T) {
 	script := replacing()
-	checking := admin.ReplaceAnswer{DryRun: true, Refused: "not all records have been verified yet", Checked: 5000}
+	checking := adminapi.ReplaceAnswer{DryRun: true, Refused: "not all records have been verified yet", Checked: 5000}
 	script.next["drives/replace"] = append([]any{checking}, script.next["drives/replace"]...)
 	h := httptest.NewServer(script)
 	defer h.Close()

@@ -6,12 +6,12 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
 func TestCanStopPrintsJSONForEveryResult(t *testing.T) {
-	safe, unsafe := admin.StopCheck{Node: "a", Safe: true}, admin.StopCheck{Node: "a", Reasons: []string{"node b is offline"}}
+	safe, unsafe := adminapi.StopCheck{Node: "a", Safe: true}, adminapi.StopCheck{Node: "a", Reasons: []string{"node b is offline"}}
 	for _, c := range []struct {
 		name      string
 		responses []any
@@ -28,7 +28,7 @@ func TestCanStopPrintsJSONForEveryResult(t *testing.T) {
 			api := httptest.NewServer(&scripted{next: map[string][]any{"nodes/can-stop": c.responses}})
 			defer api.Close()
 			code, stdout, stderr := adminAt(t, api.URL, cli.Process{}, append([]string{"node", "can-stop", "a", "--json"}, c.flags...)...)
-			var got admin.StopCheck
+			var got adminapi.StopCheck
 			if err := json.Unmarshal([]byte(stdout), &got); err != nil || code != c.code || got.Safe != (code == 0) || got.Unknown != c.unknown {
 				t.Errorf("exit code %d, want %d; stdout %q (%v); stderr %q", code, c.code, stdout, err, stderr)
 			}

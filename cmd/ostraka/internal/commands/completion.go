@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bench"
@@ -42,7 +42,7 @@ func flagChoices() map[string][]string {
 		"remote-addressing": {"path", "virtual", "auto"},
 		"replicas":          {"forward", "skip", "verify"},
 		"sort":              {"requests", "bytes", "errors", "time"},
-		"times":             {admin.RewindOriginalTimes, admin.RewindArrivalTimes},
+		"times":             {adminapi.RewindOriginalTimes, adminapi.RewindArrivalTimes},
 	}
 }
 
@@ -275,41 +275,41 @@ func namesOf[T any](items []T, nameOf func(T) string) []string {
 }
 
 func bucketNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.UsableBuckets](ctx, e, "buckets/mine").Buckets, func(b admin.UsableBucket) string { return b.Bucket })
+	return namesOf(fetch[adminapi.UsableBuckets](ctx, e, "buckets/mine").Buckets, func(b adminapi.UsableBucket) string { return b.Bucket })
 }
 
 func nodeNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.NodeList](ctx, e, "nodes").Nodes, func(n admin.NodeStatus) string { return n.Name })
+	return namesOf(fetch[adminapi.NodeList](ctx, e, "nodes").Nodes, func(n adminapi.NodeStatus) string { return n.Name })
 }
 
 func zoneNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.NodeList](ctx, e, "nodes").Nodes, func(n admin.NodeStatus) string { return n.Zone })
+	return namesOf(fetch[adminapi.NodeList](ctx, e, "nodes").Nodes, func(n adminapi.NodeStatus) string { return n.Zone })
 }
 
 func remoteNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.RemoteList](ctx, e, "remotes").Remotes, func(r admin.Remote) string { return r.Name })
+	return namesOf(fetch[adminapi.RemoteList](ctx, e, "remotes").Remotes, func(r adminapi.Remote) string { return r.Name })
 }
 
 func accountNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.AccountList](ctx, e, "accounts").Accounts, func(a admin.AccountInfo) string { return a.Name })
+	return namesOf(fetch[adminapi.AccountList](ctx, e, "accounts").Accounts, func(a adminapi.AccountInfo) string { return a.Name })
 }
 
 func targetNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.NotifyTargets](ctx, e, "notify/targets").Targets, func(t admin.NotifyTarget) string { return t.Name })
+	return namesOf(fetch[adminapi.NotifyTargets](ctx, e, "notify/targets").Targets, func(t adminapi.NotifyTarget) string { return t.Name })
 }
 
 func namedKeyNames(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.NamedKeys](ctx, e, "encryption-keys").Keys, func(k admin.NamedKey) string { return k.Name })
+	return namesOf(fetch[adminapi.NamedKeys](ctx, e, "encryption-keys").Keys, func(k adminapi.NamedKey) string { return k.Name })
 }
 
 func drivePaths(ctx context.Context, e *cli.Endpoint) []string {
-	return namesOf(fetch[admin.DriveList](ctx, e, "drives").Drives, func(d admin.DriveStatus) string { return d.Path })
+	return namesOf(fetch[adminapi.DriveList](ctx, e, "drives").Drives, func(d adminapi.DriveStatus) string { return d.Path })
 }
 
 // driveNumbers returns the numbers of the drives, with the node and path as their description.
 func driveNumbers(ctx context.Context, e *cli.Endpoint) []string {
 	var numbers []string
-	for _, d := range fetch[admin.DriveList](ctx, e, "drives").Drives {
+	for _, d := range fetch[adminapi.DriveList](ctx, e, "drives").Drives {
 		if d.Number != nil {
 			numbers = append(numbers, cobra.CompletionWithDesc(strconv.Itoa(*d.Number), cli.OneLine(d.Node+" "+d.Path)))
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -57,7 +57,7 @@ func TestValuesComplete(t *testing.T) {
 		"encryption-keys": `{"keys":[{"name":"payroll"}]}`,
 	}
 	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		io.WriteString(w, responses[strings.TrimPrefix(r.URL.Path, admin.BasePath)])
+		io.WriteString(w, responses[strings.TrimPrefix(r.URL.Path, adminapi.BasePath)])
 	}))
 	defer h.Close()
 	for line, want := range map[string]string{

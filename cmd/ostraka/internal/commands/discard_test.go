@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -25,7 +25,7 @@ func TestDiscardSendsOnlyAConfirmedPlan(t *testing.T) {
 		{flags: "--yes --dry-run", shards: 2},
 		{flags: "--yes"},
 	} {
-		script := &scripted{next: map[string][]any{route: {admin.DiscardResult{Drive: 3, Shards: c.shards, Plan: "abc"}}}}
+		script := &scripted{next: map[string][]any{route: {adminapi.DiscardResult{Drive: 3, Shards: c.shards, Plan: "abc"}}}}
 		h := httptest.NewServer(script)
 		p := cli.Process{Terminal: func() (int, bool) { return 100, true }, Stdin: strings.NewReader(c.answer)}
 		_, _, stderr := adminAt(t, h.URL, p, strings.Fields("drive discard-unreadable 3 "+c.flags)...)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -21,8 +21,8 @@ func TestDeletionOfMinIOFilesIsPreviewedOnlyWithoutYes(t *testing.T) {
 		"--dry-run --yes":        warning + preview,
 	} {
 		h := httptest.NewServer(&scripted{next: map[string][]any{"imports/delete-minio-files": {
-			admin.MinIOFiles{Objects: 3, AcceptedLoss: true},
-			admin.MinIOFiles{Objects: 3, Deleted: true},
+			adminapi.MinIOFiles{Objects: 3, AcceptedLoss: true},
+			adminapi.MinIOFiles{Objects: 3, Deleted: true},
 		}}})
 		p := cli.Process{Terminal: func() (int, bool) { return 100, true }, Stdin: strings.NewReader("y\n")}
 		code, out, stderr := adminAt(t, h.URL, p, strings.Fields("import delete-minio-files "+flags)...)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -18,7 +18,7 @@ func TestCommandsEscapeControlCharacters(t *testing.T) {
 			json.NewEncoder(w).Encode(map[string]any{"targets": []any{map[string]any{"name": name, "arns": []string{"arn"}}}})
 			return
 		}
-		var f admin.Failure
+		var f adminapi.Failure
 		f.Error.Kind, f.Error.Message = "invalid", name
 		w.WriteHeader(http.StatusBadRequest)
 		json.NewEncoder(w).Encode(f)

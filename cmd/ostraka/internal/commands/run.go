@@ -19,7 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/monitor"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/serve"
@@ -102,7 +102,7 @@ func Run(ctx context.Context, p cli.Process) int {
 		p.Stderr = stderr
 	}
 	if c.Flags().Lookup("log-format") != nil && config.LogFormat(config.Sources{Flags: c.Flags(), Environ: p.Environ, Read: os.ReadFile, Args: p.Args}) == "json" {
-		slog.New(slog.NewJSONHandler(p.Stderr, nil)).Error(admin.Explain(err), "kind", errs.KindOf(err).String())
+		slog.New(slog.NewJSONHandler(p.Stderr, nil)).Error(adminapi.Explain(err), "kind", errs.KindOf(err).String())
 	} else {
 		printError(p.Stderr, err, cli.WantsJSON(c, p.Args))
 	}
@@ -121,11 +121,11 @@ func Run(ctx context.Context, p cli.Process) int {
 // Callers pass stderr, because stdout is reserved for results.
 func printError(w io.Writer, err error, asJSON bool) {
 	if !asJSON {
-		fmt.Fprintln(w, "ostraka:", admin.Explain(err))
+		fmt.Fprintln(w, "ostraka:", adminapi.Explain(err))
 		return
 	}
-	var f admin.Failure
-	f.Error.Kind, f.Error.Message = errs.KindOf(err).String(), admin.Explain(err)
+	var f adminapi.Failure
+	f.Error.Kind, f.Error.Message = errs.KindOf(err).String(), adminapi.Explain(err)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(f); err != nil {

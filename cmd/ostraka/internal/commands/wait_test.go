@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -69,25 +70,25 @@ func TestEveryLongOperationAcceptsWait(t *testing.T) {
 
 func TestWait(t *testing.T) {
 	type script = map[string][]any
-	drive := []admin.LayoutDrive{{Drive: 9}}
-	moving := admin.LayoutReport{Drives: drive, Plan: &admin.OpenPlan{ID: 3, Total: 12, Done: 3, Moving: 2}}
-	blocked := admin.LayoutReport{Drives: drive, Plan: &admin.OpenPlan{ID: 3, Total: 12, Problem: "Healing is paused."}}
-	moved := admin.LayoutReport{History: []admin.PlanRecord{{ID: 2}, {ID: 3}}}
-	reverted := admin.LayoutReport{Drives: drive, History: []admin.PlanRecord{{ID: 3, Reverted: true}}}
-	outdated := admin.LayoutReport{Drives: drive, History: []admin.PlanRecord{{ID: 2}}}
+	drive := []adminapi.LayoutDrive{{Drive: 9}}
+	moving := adminapi.LayoutReport{Drives: drive, Plan: &adminapi.OpenPlan{ID: 3, Total: 12, Done: 3, Moving: 2}}
+	blocked := adminapi.LayoutReport{Drives: drive, Plan: &adminapi.OpenPlan{ID: 3, Total: 12, Problem: "Healing is paused."}}
+	moved := adminapi.LayoutReport{History: []adminapi.PlanRecord{{ID: 2}, {ID: 3}}}
+	reverted := adminapi.LayoutReport{Drives: drive, History: []adminapi.PlanRecord{{ID: 3, Reverted: true}}}
+	outdated := adminapi.LayoutReport{Drives: drive, History: []adminapi.PlanRecord{{ID: 2}}}
 	plan := script{"layout": {outdated, blocked, http.StatusServiceUnavailable, moving, moved}, "layout/revert": {moving}}
 	const planText = "waiting: Healing is paused.|plan 3: 25.0%, 3 of 12 moves done, 2 in progress|rebalancing has finished"
 
 	earlier, later := time.Unix(100, 0), time.Unix(200, 0)
-	scrubs := func(list ...admin.Scrub) any { return admin.ScrubReport{Drives: list} }
-	idle1, idle2 := admin.Scrub{Drive: 1, LastDone: &earlier, Bad: 7}, admin.Scrub{Drive: 2}
-	done1, done2 := admin.Scrub{Drive: 1, LastDone: &later}, admin.Scrub{Drive: 2, LastDone: &later, Bad: 2}
-	cluster := admin.NodeList{Nodes: []admin.NodeStatus{{ID: "a", State: "alive", Members: []uint16{1}}, {ID: "b", State: "alive", Members: []uint16{2}}, {State: "alive"}}}
+	scrubs := func(list ...adminapi.Scrub) any { return adminapi.ScrubReport{Drives: list} }
+	idle1, idle2 := adminapi.Scrub{Drive: 1, LastDone: &earlier, Bad: 7}, adminapi.Scrub{Drive: 2}
+	done1, done2 := adminapi.Scrub{Drive: 1, LastDone: &later}, adminapi.Scrub{Drive: 2, LastDone: &later, Bad: 2}
+	cluster := adminapi.NodeList{Nodes: []adminapi.NodeStatus{{ID: "a", State: "alive", Members: []uint16{1}}, {ID: "b", State: "alive", Members: []uint16{2}}, {State: "alive"}}}
 
 	loss := func(left int) any {
-		return admin.LossReports{Losses: []admin.LossReport{{Number: "0-a"}, {Number: "1-b", Partitions: make([]uint32, 4), Restarting: left}}}
+		return adminapi.LossReports{Losses: []adminapi.LossReport{{Number: "0-a"}, {Number: "1-b", Partitions: make([]uint32, 4), Restarting: left}}}
 	}
-	replicating := []any{admin.ReplicationWait{}, admin.ReplicationWait{Done: true}}
+	replicating := []any{adminapi.ReplicationWait{}, adminapi.ReplicationWait{Done: true}}
 	for _, c := range []struct {
 		line   string
 		script script
@@ -103,20 +104,20 @@ func TestWait(t *testing.T) {
 		{"drive drain 9 --dead --yes", plan, 0, planText},
 		{"layout apply 377", script{"layout": {moving, reverted}}, 3, "plan 3 was reverted"},
 		{"node drain n1 --yes", script{"layout": {moving, reverted}}, 3, "drive 9 is still in the layout"},
-		{"node drain n1 --dead --yes", script{"drives/give-up": {admin.GiveUpAnswer{Drives: []uint16{9}}}, "layout": {outdated}}, 3, "drive 9 is still"},
-		{"scrub start 1", script{"nodes": {admin.NodeList{}}, "scrub/start": {scrubs(idle1, idle2)},
+		{"node drain n1 --dead --yes", script{"drives/give-up": {adminapi.GiveUpAnswer{Drives: []uint16{9}}}, "layout": {outdated}}, 3, "drive 9 is still"},
+		{"scrub start 1", script{"nodes": {adminapi.NodeList{}}, "scrub/start": {scrubs(idle1, idle2)},
 			"scrub": {scrubs(idle1, idle2), scrubs(idle1, idle2), scrubs(done1, idle2)}}, 0, "scrub: 0.0%, 0 of 1 drives done|1 drive found no damage"},
 		{"scrub start", script{"nodes": {cluster}, "scrub/start": {scrubs(done1)},
 			"scrub": {scrubs(idle1), scrubs(idle2), scrubs(done1), scrubs(idle2), scrubs(done1), scrubs(done2)}}, 1, "scrub: 50.0%|found 2 damaged shards"},
-		{"lost accept 1-b", script{"lost/accept": {admin.LossReport{Number: "1-b"}}, "lost/reports": {admin.LossReports{}, loss(3), loss(0)}}, 0, "restart: 25.0%|restart is complete"},
+		{"lost accept 1-b", script{"lost/accept": {adminapi.LossReport{Number: "1-b"}}, "lost/reports": {adminapi.LossReports{}, loss(3), loss(0)}}, 0, "restart: 25.0%|restart is complete"},
 		{"lost accept", nil, 2, "requires a plan number"},
-		{"replication add b r/b --existing", script{"replication/add": {admin.ReplicationList{}}, "replication/wait": replicating}, 0, "b: all earlier"},
-		{"replication resync b", script{"replication/resync": {admin.ReplicationList{}}, "replication/wait": replicating}, 0, "b: all earlier"},
-		{"replication retry b", script{"replication/retry": {admin.ReplicationList{}}, "replication/wait": {http.StatusPreconditionFailed}}, 3, "412"},
-		{"drive release 2", script{"drives/release": {admin.DriveAnswer{}}, "heal": {admin.HealStatus{}},
-			"drives": {admin.DriveList{Redundancy: admin.Redundancy{Behind: 1}}, admin.DriveList{}}}, 0, "waiting for drives to catch up"},
-		{"info", script{"info": {admin.Info{Reason: "starting"}, admin.Info{Ready: true, Missing: []string{"node n5"}},
-			admin.Info{Ready: true, Members: 4, Online: 3}, admin.Info{Ready: true, Members: 4, Online: 4}}}, 0, "waiting: starting|waiting: node n5|3 of 4 drives|4 of 4 online"},
+		{"replication add b r/b --existing", script{"replication/add": {adminapi.ReplicationList{}}, "replication/wait": replicating}, 0, "b: all earlier"},
+		{"replication resync b", script{"replication/resync": {adminapi.ReplicationList{}}, "replication/wait": replicating}, 0, "b: all earlier"},
+		{"replication retry b", script{"replication/retry": {adminapi.ReplicationList{}}, "replication/wait": {http.StatusPreconditionFailed}}, 3, "412"},
+		{"drive release 2", script{"drives/release": {adminapi.DriveAnswer{}}, "heal": {adminapi.HealStatus{}},
+			"drives": {adminapi.DriveList{Redundancy: adminapi.Redundancy{Behind: 1}}, adminapi.DriveList{}}}, 0, "waiting for drives to catch up"},
+		{"info", script{"info": {adminapi.Info{Reason: "starting"}, adminapi.Info{Ready: true, Missing: []string{"node n5"}},
+			adminapi.Info{Ready: true, Members: 4, Online: 3}, adminapi.Info{Ready: true, Members: 4, Online: 4}}}, 0, "waiting: starting|waiting: node n5|3 of 4 drives|4 of 4 online"},
 	} {
 		t.Run(c.line, func(t *testing.T) {
 			run := func(p cli.Process, flags ...string) (int, string, string) {
@@ -171,7 +172,7 @@ func TestWaitAgainstAServer(t *testing.T) {
 func TestRevertWarnsIfThePlanHadFinished(t *testing.T) {
 	for _, reverted := range []bool{false, true} {
 		s := draining()
-		s.next["layout/revert"] = []any{admin.LayoutReport{History: []admin.PlanRecord{{ID: 2}, {ID: 3, Reverted: reverted}}}}
+		s.next["layout/revert"] = []any{adminapi.LayoutReport{History: []adminapi.PlanRecord{{ID: 2}, {ID: 3, Reverted: reverted}}}}
 		api := httptest.NewServer(s)
 		code, _, stderr := adminAt(t, api.URL, cli.Process{}, "layout", "revert", "3")
 		api.Close()

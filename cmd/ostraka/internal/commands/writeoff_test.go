@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/shardtest"
 )
@@ -49,7 +49,7 @@ func TestWriteOffConfirmsTheExactList(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var drives admin.DriveList
+	var drives adminapi.DriveList
 	if decode(&drives, "drive", "list"); drives.Redundancy.Lost != 3 || drives.Redundancy.Readable {
 		t.Errorf("the redundancy is %+v, want 3 lost records, and not readable", drives.Redundancy)
 	}
@@ -71,7 +71,7 @@ func TestWriteOffConfirmsTheExactList(t *testing.T) {
 	s.stop() // A restart ends the repair backoff of the deleted object.
 	s.start(4)
 	s.must(nil, "heal", "start", "--watch")
-	var status admin.HealStatus
+	var status adminapi.HealStatus
 	if decode(&status, "heal", "status"); len(status.Lost) != 0 || len(status.WrittenOff) != 2 {
 		t.Errorf("the status is %+v, want 2 write-offs and no loss", status)
 	}
@@ -79,7 +79,7 @@ func TestWriteOffConfirmsTheExactList(t *testing.T) {
 
 func TestLostFilterWorksWithoutTheS3API(t *testing.T) {
 	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != admin.BasePath+"lost" {
+		if r.URL.Path != adminapi.BasePath+"lost" {
 			http.NotFound(w, r)
 			return
 		}

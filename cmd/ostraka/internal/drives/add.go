@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -18,7 +18,7 @@ import (
 
 func addDriveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.AddDriveRequest
+	var q adminapi.AddDriveRequest
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "Add an empty directory as a new drive",
@@ -49,7 +49,7 @@ unlike its drives, seems to have no disk mounted. To replace a failed drive, use
 
 			// The drive has been added, so the command succeeds even if no plan is available.
 			if err := printRecommendedPlan(cmd.Context(), p.Stdout, e); err != nil {
-				fmt.Fprintf(p.Stdout, "cannot show a plan now: %s\nto move data to the drive later, run: ostraka admin layout plan\n", admin.Explain(err))
+				fmt.Fprintf(p.Stdout, "cannot show a plan now: %s\nto move data to the drive later, run: ostraka admin layout plan\n", adminapi.Explain(err))
 			}
 			return printUnusedPaths(cmd.Context(), p.Stdout, e)
 		},
@@ -58,22 +58,22 @@ unlike its drives, seems to have no disk mounted. To replace a failed drive, use
 	return cli.JSONFlag(nodeFlag(c, &q.Node), &asJSON)
 }
 
-func printAddedDrive(w io.Writer, a *admin.AddDriveAnswer) error {
+func printAddedDrive(w io.Writer, a *adminapi.AddDriveAnswer) error {
 	_, err := fmt.Fprintf(w, "%s is now drive %d; it stores no data until you start a plan\n", a.Path, a.Drive)
 	return err
 }
 
 // printRecommendedPlan previews the plan that the server recommends.
 func printRecommendedPlan(ctx context.Context, w io.Writer, e *cli.Endpoint) error {
-	var layout admin.LayoutReport
+	var layout adminapi.LayoutReport
 	if _, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "layout"}, &layout); err != nil {
 		return err
 	}
 	if layout.Plan != nil {
 		return errs.E("admin", errs.Precondition, fmt.Sprintf("plan %d is still running", layout.Plan.ID))
 	}
-	q := admin.PlanRequest{Profile: layout.RecommendedProfile}
-	var plan admin.PlanReport
+	q := adminapi.PlanRequest{Profile: layout.RecommendedProfile}
+	var plan adminapi.PlanReport
 	if _, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "layout/plan", Body: q}, &plan); err != nil {
 		return err
 	}

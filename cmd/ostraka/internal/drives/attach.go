@@ -9,13 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 func attachCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
-	var q admin.AttachRequest
+	var q adminapi.AttachRequest
 	var asJSON bool
 	c := cli.JSONFlag(&cobra.Command{
 		Use:   "attach PATH",
@@ -32,15 +32,15 @@ written to, and does not return to service. You can interrupt and repeat the com
 			if q.Path, err = filepath.Abs(args[0]); err != nil {
 				return errs.As("admin", errs.Invalid, err)
 			}
-			var total admin.AttachResult
+			var total adminapi.AttachResult
 			f := cli.NewFollower(p, e, asJSON)
 			defer f.End()
 			for {
-				var step admin.AttachResult
+				var step adminapi.AttachResult
 				if _, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "drives/attach", Body: q}, &step); err != nil {
 					return err
 				}
-				total = admin.AttachResult{Drive: step.Drive, Copied: total.Copied + step.Copied, Present: total.Present + step.Present,
+				total = adminapi.AttachResult{Drive: step.Drive, Copied: total.Copied + step.Copied, Present: total.Present + step.Present,
 					Unused: total.Unused + step.Unused, Damaged: total.Damaged + step.Damaged, Failed: total.Failed + step.Failed,
 					Problem: cmp.Or(total.Problem, step.Problem), Warning: step.Warning}
 				f.Line(fmt.Sprintf("shards of drive %d: %d copied, %d already present, %d unused, %d damaged, %d failed",
@@ -56,7 +56,7 @@ written to, and does not return to service. You can interrupt and repeat the com
 	return c
 }
 
-func finishAttach(p cli.Process, total *admin.AttachResult, asJSON bool) error {
+func finishAttach(p cli.Process, total *adminapi.AttachResult, asJSON bool) error {
 	if asJSON {
 		if err := json.NewEncoder(p.Stdout).Encode(total); err != nil {
 			return err

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -59,7 +59,7 @@ person or program can restart nodes.`,
 	c.Flags().BoolVar(&o.wait, "wait", false, "repeat the check until the node can be stopped")
 	c.Flags().Var(duration.NewFlag(&o.timeout), "timeout", "with --wait, give up with exit code 3 after this `DURATION` (default: no limit)")
 	c.Flags().BoolVar(&o.reserve, "reserve", false, "reserve NODE for a restart: can-stop then fails for every other node until NODE has restarted and caught up")
-	o.reserveFor = admin.DefaultReservation
+	o.reserveFor = adminapi.DefaultReservation
 	c.Flags().Var(duration.NewFlag(&o.reserveFor), "reserve-for", "`DURATION` after which the reservation expires")
 	return cli.JSONFlag(c, &o.asJSON)
 }
@@ -85,7 +85,7 @@ func (o *canStopOptions) run(ctx context.Context, p cli.Process, e *cli.Endpoint
 }
 
 // finish prints the final result, and returns an error unless the node can be stopped.
-func (o *canStopOptions) finish(p cli.Process, node string, c admin.StopCheck, raw []byte, why string) (err error) {
+func (o *canStopOptions) finish(p cli.Process, node string, c adminapi.StopCheck, raw []byte, why string) (err error) {
 	switch {
 	case o.asJSON:
 		_, err = p.Stdout.Write(raw)
@@ -104,18 +104,18 @@ func (o *canStopOptions) finish(p cli.Process, node string, c admin.StopCheck, r
 }
 
 // check makes one check. If the server is unavailable, the result is unknown.
-func (o *canStopOptions) check(ctx context.Context, e *cli.Endpoint, node string) (c admin.StopCheck, raw []byte, err error) {
+func (o *canStopOptions) check(ctx context.Context, e *cli.Endpoint, node string) (c adminapi.StopCheck, raw []byte, err error) {
 	r := cli.Request{Method: http.MethodGet, Path: "nodes/can-stop", Query: url.Values{"node": {node}}, Timeout: canStopTimeout}
 	if o.reserve {
 		r.Method, r.Path, r.Query = http.MethodPost, "nodes/reserve", nil
-		r.Body = admin.ReserveRequest{Node: node, Seconds: o.reserveFor.Seconds()}
+		r.Body = adminapi.ReserveRequest{Node: node, Seconds: o.reserveFor.Seconds()}
 	}
 	raw, err = e.Send(ctx, r, &c)
 	if !errs.Is(err, errs.Unavailable) {
 		return c, raw, err
 	}
 
-	c = admin.StopCheck{Node: node, Unknown: true, Reasons: []string{admin.Explain(err)}}
+	c = adminapi.StopCheck{Node: node, Unknown: true, Reasons: []string{adminapi.Explain(err)}}
 	raw, err = json.MarshalIndent(c, "", "  ")
 	return c, append(raw, '\n'), err
 }
@@ -127,8 +127,8 @@ func unreserveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Short: "Cancel the reservation of a node that you no longer plan to stop",
 		Args:  cli.Exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := cli.Request{Method: http.MethodPost, Path: "nodes/unreserve", Body: admin.NodeRequest{Node: args[0]}}
-			return cli.Show(cmd, p, e, r, asJSON, func(w io.Writer, u *admin.Unreserved) error {
+			r := cli.Request{Method: http.MethodPost, Path: "nodes/unreserve", Body: adminapi.NodeRequest{Node: args[0]}}
+			return cli.Show(cmd, p, e, r, asJSON, func(w io.Writer, u *adminapi.Unreserved) error {
 				text := "node %s was not reserved\n"
 				if u.Released {
 					text = "node %s is no longer reserved\n"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -39,14 +39,14 @@ admin keys rotate").`,
   ostraka admin cluster rotate authority --now`,
 		Args: cli.Exactly(1, "missing argument: secret, authority or gossip-key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := admin.TrustRequest{What: args[0], Now: now}
+			q := adminapi.TrustRequest{What: args[0], Now: now}
 			if now && q.What != "authority" || file != "" && q.What != "secret" {
 				return errs.E("admin", errs.Invalid, "--now applies only to `rotate authority`, and --file only to `rotate secret`")
 			}
 			if q.What == "secret" && e.InTheClear() {
 				fmt.Fprintln(p.Stderr, "ostraka: warning: the new secret is sent unencrypted; use HTTPS, or run this command on the server")
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/rotate", Body: q}, asJSON, func(w io.Writer, n *admin.NewTrust) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/rotate", Body: q}, asJSON, func(w io.Writer, n *adminapi.NewTrust) error {
 				fmt.Fprintln(p.Stderr, n.Note)
 				switch {
 				case n.Secret == "":

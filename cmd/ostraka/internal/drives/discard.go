@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -17,7 +17,7 @@ const discardTimeout = 6 * time.Hour
 
 func discardUnreadableCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure bool
-	var q admin.DiscardRequest
+	var q adminapi.DiscardRequest
 	c := &cobra.Command{
 		Use:   "discard-unreadable DRIVE",
 		Short: "Permanently delete a drive's unreadable shards of small objects",
@@ -46,11 +46,11 @@ cable first.`,
 }
 
 // discardUnreadable shows the plan, asks for confirmation, and applies exactly that plan.
-func discardUnreadable(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.DiscardRequest, asJSON, sure bool) error {
+func discardUnreadable(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.DiscardRequest, asJSON, sure bool) error {
 	dryRun := q
 	dryRun.DryRun = true
 	post := cli.Request{Method: http.MethodPost, Path: "drives/discard-unreadable", Body: dryRun}
-	var plan admin.DiscardResult
+	var plan adminapi.DiscardResult
 	raw, err := e.Send(cmd.Context(), post, &plan)
 	if err != nil {
 		return err
@@ -72,12 +72,12 @@ func discardUnreadable(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adm
 	if err := p.Ask(sure); err != nil {
 		return err
 	}
-	post.Body = admin.DiscardRequest{Drive: plan.Drive, Plan: plan.Plan}
+	post.Body = adminapi.DiscardRequest{Drive: plan.Drive, Plan: plan.Plan}
 	post.Timeout = discardTimeout
 	return cli.Show(cmd, p, e, post, asJSON, printDiscarded)
 }
 
-func printDiscardPlan(w io.Writer, plan *admin.DiscardResult) error {
+func printDiscardPlan(w io.Writer, plan *adminapi.DiscardResult) error {
 	if plan.Shards == 0 {
 		_, err := fmt.Fprintf(w, "drive %d has found no unreadable shards of small objects since it was opened\n", plan.Drive)
 		return err
@@ -90,7 +90,7 @@ func printDiscardPlan(w io.Writer, plan *admin.DiscardResult) error {
 	return t.Flush()
 }
 
-func printDiscarded(w io.Writer, result *admin.DiscardResult) error {
+func printDiscarded(w io.Writer, result *adminapi.DiscardResult) error {
 	_, err := fmt.Fprintf(w, "discarded the unreadable shards of drive %d; list the lost objects with: ostraka admin lost list\n", result.Drive)
 	return err
 }

@@ -7,18 +7,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // drain shows a plan that empties some drives, asks for confirmation, and starts the plan. With
 // asJSON, it prints only the started plan. It stores the expected outcome in goal.
-func drain(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.PlanRequest, asJSON, sure bool, goal *layoutGoal) error {
+func drain(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.PlanRequest, asJSON, sure bool, goal *layoutGoal) error {
 	if err := p.MayGoOn(sure, asJSON); err != nil {
 		return err
 	}
-	var r admin.PlanReport
+	var r adminapi.PlanReport
 	if _, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "layout/plan", Body: q}, &r); err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func drain(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.PlanReque
 	if err := p.Ask(sure); err != nil {
 		return err
 	}
-	var begun admin.PlanReport
-	apply := admin.ApplyRequest{Layout: r.Layout, Number: r.Number, PlanRequest: q}
+	var begun adminapi.PlanReport
+	apply := adminapi.ApplyRequest{Layout: r.Layout, Number: r.Number, PlanRequest: q}
 	raw, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "layout/apply", Body: apply}, &begun)
 	if err != nil {
 		return err
@@ -93,9 +93,9 @@ For a failed drive, you usually want "ostraka admin drive replace" instead.` + l
 				return err
 			}
 			if dead {
-				return abandon(cmd, p, e, admin.GiveUpRequest{Drives: nums, AcceptLoss: accept}, asJSON, sure, &goal)
+				return abandon(cmd, p, e, adminapi.GiveUpRequest{Drives: nums, AcceptLoss: accept}, asJSON, sure, &goal)
 			}
-			return drain(cmd, p, e, admin.PlanRequest{DrainDrives: nums}, asJSON, sure, &goal)
+			return drain(cmd, p, e, adminapi.PlanRequest{DrainDrives: nums}, asJSON, sure, &goal)
 		},
 	}
 	deadFlags(c, &dead, &accept)
@@ -119,9 +119,9 @@ When the plan has finished (see --wait), stop the node and run "ostraka admin no
 				return err
 			}
 			if dead {
-				return abandon(cmd, p, e, admin.GiveUpRequest{Nodes: args, AcceptLoss: accept}, asJSON, sure, &goal)
+				return abandon(cmd, p, e, adminapi.GiveUpRequest{Nodes: args, AcceptLoss: accept}, asJSON, sure, &goal)
 			}
-			return drain(cmd, p, e, admin.PlanRequest{DrainNodes: args}, asJSON, sure, &goal)
+			return drain(cmd, p, e, adminapi.PlanRequest{DrainNodes: args}, asJSON, sure, &goal)
 		},
 	}
 	deadFlags(c, &dead, &accept)
@@ -136,7 +136,7 @@ func removeNodeCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Short: "Permanently remove a drained, stopped node from the cluster",
 		Args:  cli.Exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "nodes/remove", Body: admin.NodeRequest{Node: args[0]}}, asJSON, printNodes)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "nodes/remove", Body: adminapi.NodeRequest{Node: args[0]}}, asJSON, printNodes)
 		},
 	}, &asJSON)
 }
@@ -156,8 +156,8 @@ two shards per zone.`,
 		Example: `  ostraka admin node zone node5 rack2`,
 		Args:    cli.Exactly(2, "expected two arguments: node name or ID (see `ostraka admin node list`), and zone"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r := cli.Request{Method: http.MethodPost, Path: "nodes/zone", Body: admin.ZoneRequest{Node: args[0], Zone: args[1]}}
-			return cli.Show(cmd, p, e, r, asJSON, func(w io.Writer, l *admin.NodeList) error {
+			r := cli.Request{Method: http.MethodPost, Path: "nodes/zone", Body: adminapi.ZoneRequest{Node: args[0], Zone: args[1]}}
+			return cli.Show(cmd, p, e, r, asJSON, func(w io.Writer, l *adminapi.NodeList) error {
 				if err := printNodes(w, l); err != nil {
 					return err
 				}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -44,7 +44,7 @@ func nodeFlag(c *cobra.Command, to *string) *cobra.Command {
 
 func quarantineCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure bool
-	var q admin.DriveRequest
+	var q adminapi.DriveRequest
 	c := &cobra.Command{
 		Use:   "quarantine DRIVE",
 		Short: "Take a drive out of service until it is released or replaced",
@@ -64,7 +64,7 @@ or if the drive may have data that other drives are missing.`,
 			}
 			plan := q
 			plan.DryRun = true
-			var a admin.DriveAnswer
+			var a adminapi.DriveAnswer
 			raw, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "drives/quarantine", Body: plan}, &a)
 			if err != nil {
 				return err
@@ -83,7 +83,7 @@ or if the drive may have data that other drives are missing.`,
 				if err := p.Ask(sure || asJSON); err != nil {
 					return err
 				}
-				a = admin.DriveAnswer{}
+				a = adminapi.DriveAnswer{}
 				if raw, err = e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "drives/quarantine", Body: q}, &a); err != nil {
 					return err
 				}
@@ -124,7 +124,7 @@ machine with the drive's path, and then start the server.`,
 			if err != nil {
 				return err
 			}
-			body := admin.DriveRequest{Drive: num, Path: path, Node: node}
+			body := adminapi.DriveRequest{Drive: num, Path: path, Node: node}
 			err = cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "drives/release", Body: body}, asJSON, printReturned)
 			if noServer := e.Usable() != nil || errors.Is(err, syscall.ECONNREFUSED); noServer && path != "" && node == "" {
 				return releaseStoppedDrive(p, path, asJSON, err)
@@ -150,7 +150,7 @@ the drive's recorded failures, so run it after you have fixed their cause.`,
 			if err != nil {
 				return err
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "drives/reopen", Body: admin.ReopenRequest{Drive: num, Path: path, Node: node}}, asJSON, printReturned)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "drives/reopen", Body: adminapi.ReopenRequest{Drive: num, Path: path, Node: node}}, asJSON, printReturned)
 		},
 	}, &node), &asJSON)
 }
@@ -163,7 +163,7 @@ func waitToCatchUp(c *cobra.Command, p cli.Process, e *cli.Endpoint) *cobra.Comm
 	})
 }
 
-func printReturned(w io.Writer, a *admin.DriveAnswer) error {
+func printReturned(w io.Writer, a *adminapi.DriveAnswer) error {
 	_, err := fmt.Fprintf(w, "drive %d at %s is back in service; healing will bring it up to date\n%s\n", a.Drive, a.Path, a.After)
 	return err
 }

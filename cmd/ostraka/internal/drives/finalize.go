@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -28,7 +28,7 @@ command, unless the cluster has already seen that node run this version.`,
 		Example: "  ostraka admin cluster finalize",
 		Args:    cli.Exactly(0, "finalize takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/finalize", Body: struct{}{}}, asJSON, func(w io.Writer, _ *admin.Finalization) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/finalize", Body: struct{}{}}, asJSON, func(w io.Writer, _ *adminapi.Finalization) error {
 				_, err := fmt.Fprintln(w, "the upgrade is finalized: older versions of Ostraka can no longer read this deployment's data")
 				return err
 			})
@@ -37,7 +37,7 @@ command, unless the cluster has already seen that node run this version.`,
 }
 
 // PrintUnfinalized lists the features that require finalization, and the nodes that prevent it.
-func PrintUnfinalized(w io.Writer, f *admin.Finalization) {
+func PrintUnfinalized(w io.Writer, f *adminapi.Finalization) {
 	if f == nil {
 		return
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/safety"
@@ -15,14 +15,14 @@ import (
 
 // abandon shows the consequences of force-removing drives, asks for confirmation, and removes them.
 // With asJSON, it prints only the result. It stores the expected outcome in goal.
-func abandon(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.GiveUpRequest, asJSON, sure bool, goal *layoutGoal) error {
+func abandon(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.GiveUpRequest, asJSON, sure bool, goal *layoutGoal) error {
 	if err := p.MayGoOn(sure, asJSON); err != nil {
 		return err
 	}
 	q.DryRun = true
-	var a admin.GiveUpAnswer
+	var a adminapi.GiveUpAnswer
 	post := func() (raw []byte, err error) {
-		a = admin.GiveUpAnswer{}
+		a = adminapi.GiveUpAnswer{}
 		return e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "drives/give-up", Body: q}, &a)
 	}
 	if _, err := post(); err != nil {
@@ -52,21 +52,21 @@ func abandon(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.GiveUpR
 		return err
 	}
 	if a.Plan == nil {
-		_, err = fmt.Fprintf(p.Stdout, "%s force-removed; %s\n", admin.AreGiven(a.Drives), a.Problem)
+		_, err = fmt.Fprintf(p.Stdout, "%s force-removed; %s\n", adminapi.AreGiven(a.Drives), a.Problem)
 		return err
 	}
-	_, err = fmt.Fprintf(p.Stdout, "%s force-removed; plan %d is running; check its progress with: ostraka admin layout show\n", admin.AreGiven(a.Drives), a.Plan.ID)
+	_, err = fmt.Fprintf(p.Stdout, "%s force-removed; plan %d is running; check its progress with: ostraka admin layout show\n", adminapi.AreGiven(a.Drives), a.Plan.ID)
 	return err
 }
 
-func printForcedRemoval(w io.Writer, a *admin.GiveUpAnswer) error {
+func printForcedRemoval(w io.Writer, a *adminapi.GiveUpAnswer) error {
 	if a.Plan != nil {
 		if err := printPlan(w, a.Plan); err != nil {
 			return err
 		}
 	}
 	t := cli.Table(w)
-	fmt.Fprintf(t, "\nWARNING: %s will be removed permanently and can never rejoin; continue only if the failure is permanent\n", admin.Numbered(a.Drives))
+	fmt.Fprintf(t, "\nWARNING: %s will be removed permanently and can never rejoin; continue only if the failure is permanent\n", adminapi.Numbered(a.Drives))
 	for _, text := range a.Warnings {
 		fmt.Fprintf(t, "WARNING: %s\n", text)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -83,13 +83,13 @@ With --watch, the command waits for the result and uses the exit codes of
 			if !watch {
 				return cli.Show(cmd, p, e, start, asJSON, printStarted)
 			}
-			var h admin.HealStatus
+			var h adminapi.HealStatus
 			var check begun
 			if _, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodGet, Path: "heal"}, &h); err != nil {
 				return err
 			}
 			check.before(&h)
-			if _, err := e.Send(cmd.Context(), start, &admin.HealStatus{}); err != nil {
+			if _, err := e.Send(cmd.Context(), start, &adminapi.HealStatus{}); err != nil {
 				return err
 			}
 			return followHealing(cmd.Context(), cli.NewFollower(p, e, asJSON), &check)
@@ -102,7 +102,7 @@ With --watch, the command waits for the result and uses the exit codes of
 
 // printStarted reports that a check was started. It omits the health state in h, which predates the
 // check.
-func printStarted(w io.Writer, h *admin.HealStatus) error {
+func printStarted(w io.Writer, h *adminapi.HealStatus) error {
 	when := "is starting"
 	for _, j := range h.Jobs {
 		if j.Kind == "check" && j.State != "done" {
@@ -116,7 +116,7 @@ func printStarted(w io.Writer, h *admin.HealStatus) error {
 	return err
 }
 
-func printHeal(w io.Writer, h *admin.HealStatus) error {
+func printHeal(w io.Writer, h *adminapi.HealStatus) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "health\t%s\n", cli.Health(h.State, h.Why))
 	fmt.Fprintf(t, "last verified\t%s", cli.Moment(h.Verified))
@@ -185,7 +185,7 @@ still yields to client requests.`,
 			if err != nil {
 				return err
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "heal/settings", Body: admin.HealSettings{Rate: &n}}, asJSON, printHeal)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "heal/settings", Body: adminapi.HealSettings{Rate: &n}}, asJSON, printHeal)
 		},
 	}, &asJSON)
 }
@@ -195,15 +195,15 @@ func parseRate(text string) (bytesize.Size, error) {
 		return 0, nil
 	}
 	n, err := bytesize.Parse(strings.TrimSuffix(text, "/s"))
-	if err != nil || n < admin.MinRate || n > admin.MaxRate {
+	if err != nil || n < adminapi.MinRate || n > adminapi.MaxRate {
 		return 0, errs.E("admin", errs.Invalid, fmt.Sprintf("invalid rate %q: expected bytes per second from %s to %s, such as 50MiB, or off",
-			text, humanize.IBytes(admin.MinRate), humanize.IBytes(admin.MaxRate)))
+			text, humanize.IBytes(adminapi.MinRate), humanize.IBytes(adminapi.MaxRate)))
 	}
 	return n, nil
 }
 
 // pendingRepairs describes the backlog of healing.
-func pendingRepairs(h *admin.HealStatus) string {
+func pendingRepairs(h *adminapi.HealStatus) string {
 	n := humanize.Comma(int64(h.Backlog))
 	if h.MoreBacklog {
 		n += " or more"

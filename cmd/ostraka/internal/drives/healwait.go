@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -19,7 +19,7 @@ type begun struct {
 }
 
 // before records the checks that started before the new one was requested.
-func (b *begun) before(h *admin.HealStatus) {
+func (b *begun) before(h *adminapi.HealStatus) {
 	for _, j := range h.Jobs {
 		if j.Kind == "check" && j.Begun != nil {
 			b.former = append(b.former, *j.Begun)
@@ -28,7 +28,7 @@ func (b *begun) before(h *admin.HealStatus) {
 }
 
 // observe reports whether the requested check is running or has run.
-func (b *begun) observe(h *admin.HealStatus) bool {
+func (b *begun) observe(h *adminapi.HealStatus) bool {
 	for _, j := range h.Jobs {
 		former := func(at time.Time) bool { return j.Begun != nil && j.Begun.Equal(at) }
 		b.seen = b.seen || j.Kind == "check" && !slices.ContainsFunc(b.former, former)
@@ -39,18 +39,18 @@ func (b *begun) observe(h *admin.HealStatus) bool {
 // followHealing follows all healing jobs until none remains. If check is not nil, it also waits for that
 // check to start.
 func followHealing(ctx context.Context, f *cli.Follower, check *begun) error {
-	var h admin.HealStatus
+	var h adminapi.HealStatus
 	idleSince := time.Now()
 	err := f.Follow(ctx, healContinues, func(ctx context.Context) (bool, error) {
-		h = admin.HealStatus{}
+		h = adminapi.HealStatus{}
 		if err := f.Poll(ctx, "heal", f.Node, &h); err != nil {
 			return false, err
 		}
-		var drives admin.DriveList
+		var drives adminapi.DriveList
 		if _, err := f.Endpoint.Send(ctx, cli.Request{Method: http.MethodGet, Path: "drives", Query: cli.NodeQuery(f.Node)}, &drives); err != nil {
 			return false, err
 		}
-		var todo []admin.Job
+		var todo []adminapi.Job
 		for _, j := range h.Jobs {
 			if j.State != "done" {
 				todo = append(todo, j)

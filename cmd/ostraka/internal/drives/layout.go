@@ -13,7 +13,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -35,9 +35,9 @@ func layoutShowCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	}, &asJSON), p, e, "the running plan has finished", new(layoutGoal).wait)
 }
 
-func printLayout(w io.Writer, l *admin.LayoutReport) error {
+func printLayout(w io.Writer, l *adminapi.LayoutReport) error {
 	t := cli.Table(w)
-	standalone := len(l.Drives) > 0 && !slices.ContainsFunc(l.Drives, func(d admin.LayoutDrive) bool { return d.Node != "" })
+	standalone := len(l.Drives) > 0 && !slices.ContainsFunc(l.Drives, func(d adminapi.LayoutDrive) bool { return d.Node != "" })
 	fmt.Fprintf(t, "layout %d, profile %s, %d partitions\n\n", l.Number, l.Profile, l.Partitions)
 	fmt.Fprint(t, "DRIVE\t"+domainColumns(standalone, "NODE", "ZONE")+"SIZE\tPARTITIONS\n")
 	for _, d := range l.Drives {
@@ -56,7 +56,7 @@ func printLayout(w io.Writer, l *admin.LayoutReport) error {
 	if x := l.Plan; x != nil {
 		fmt.Fprintf(t, "\nplan %d for layout %d, started %s: %d of %d moves done, %d in progress, %d not started\n", x.ID, x.Layout, cli.Moment(&x.Begun), x.Done, x.Total, x.Moving, x.Planned)
 		if len(x.Leaving) > 0 {
-			fmt.Fprintf(t, "%s will leave the layout\n", admin.Numbered(x.Leaving))
+			fmt.Fprintf(t, "%s will leave the layout\n", adminapi.Numbered(x.Leaving))
 		}
 		if x.Problem != "" {
 			fmt.Fprintf(t, "blocked: %s\n", x.Problem)
@@ -79,7 +79,7 @@ func layoutHistoryCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Short: "List completed rebalancing plans",
 		Args:  cli.Exactly(0, "history takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "layout"}, asJSON, func(w io.Writer, l *admin.LayoutReport) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "layout"}, asJSON, func(w io.Writer, l *adminapi.LayoutReport) error {
 				t := cli.Table(w)
 				fmt.Fprint(t, "PLAN\tFOR LAYOUT\tSTARTED\tMOVES\n")
 				for _, r := range l.History {
@@ -96,7 +96,7 @@ func layoutHistoryCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 }
 
 // drains defines the flags that describe the requested plan.
-func drains(c *cobra.Command, q *admin.PlanRequest) (drives *[]string) {
+func drains(c *cobra.Command, q *adminapi.PlanRequest) (drives *[]string) {
 	c.Flags().StringVar(&q.Profile, "profile", "", "change to the erasure profile `K+M`, which must have more shards than the current profile")
 	c.Flags().StringSliceVar(&q.DrainNodes, "drain-node", nil, "move all data off this `NODE` (name or ID); repeatable")
 	return c.Flags().StringSlice("drain-drive", nil, "move all data off the drive with this `NUMBER`; repeatable")
@@ -115,7 +115,7 @@ func driveNumbersOf(list []string) (nums []uint16, err error) {
 
 func layoutPlanCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.PlanRequest
+	var q adminapi.PlanRequest
 	var drives *[]string
 	c := &cobra.Command{
 		Use:   "plan",
@@ -141,7 +141,7 @@ re-encoded in the background (see "ostraka admin heal status").`,
 			if q.DrainDrives, err = driveNumbersOf(*drives); err != nil {
 				return err
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "layout/plan", Body: q}, asJSON, func(w io.Writer, r *admin.PlanReport) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "layout/plan", Body: q}, asJSON, func(w io.Writer, r *adminapi.PlanReport) error {
 				return printPreview(w, r, q)
 			})
 		},
@@ -151,7 +151,7 @@ re-encoded in the background (see "ostraka admin heal status").`,
 }
 
 // printPreview prints the plan that q has produced, and the command that starts it.
-func printPreview(w io.Writer, r *admin.PlanReport, q admin.PlanRequest) error {
+func printPreview(w io.Writer, r *adminapi.PlanReport, q adminapi.PlanRequest) error {
 	if err := printPlan(w, r); err != nil {
 		return err
 	}
@@ -167,9 +167,9 @@ func domainColumns(standalone bool, node, zone string) string {
 	return node + "\t" + zone + "\t"
 }
 
-func printPlan(w io.Writer, r *admin.PlanReport) error {
+func printPlan(w io.Writer, r *adminapi.PlanReport) error {
 	t := cli.Table(w)
-	standalone := len(r.Drives) > 0 && !slices.ContainsFunc(r.Drives, func(d admin.DriveChange) bool { return d.Node != "" })
+	standalone := len(r.Drives) > 0 && !slices.ContainsFunc(r.Drives, func(d adminapi.DriveChange) bool { return d.Node != "" })
 	fmt.Fprint(t, "DRIVE\t"+domainColumns(standalone, "NODE", "ZONE")+"SIZE\tPARTITIONS\tAFTER\tTO RECEIVE\tTO MOVE OFF\n")
 	for _, d := range r.Drives {
 		then := fmt.Sprint(d.After)
@@ -217,7 +217,7 @@ func printPlan(w io.Writer, r *admin.PlanReport) error {
 }
 
 // printDomainTolerance prints the failures of drives, nodes and zones that a cluster survives after a plan.
-func printDomainTolerance(t io.Writer, r *admin.PlanReport) {
+func printDomainTolerance(t io.Writer, r *adminapi.PlanReport) {
 	fmt.Fprintf(t, "failure tolerance\tdrives %d, nodes %d, zones %d (current layout: drives %d, nodes %d, zones %d)\n", r.After.Drives, r.After.Nodes, r.After.Zones,
 		r.Before.Drives, r.Before.Nodes, r.Before.Zones)
 	for _, d := range r.Domains {
@@ -235,7 +235,7 @@ func printDomainTolerance(t io.Writer, r *admin.PlanReport) {
 }
 
 // planFlags returns the flags that request the same plan again.
-func planFlags(q admin.PlanRequest) string {
+func planFlags(q adminapi.PlanRequest) string {
 	var b strings.Builder
 	if q.Profile != "" {
 		fmt.Fprintf(&b, " --profile %s", q.Profile)
@@ -251,7 +251,7 @@ func planFlags(q admin.PlanRequest) string {
 
 func layoutApplyCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ApplyRequest
+	var q adminapi.ApplyRequest
 	var goal layoutGoal
 	var drives *[]string
 	c := &cobra.Command{
@@ -275,7 +275,7 @@ terminal. With --json, the warning is only in the result.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if q.Layout, err = strconv.ParseUint(args[0], 10, 64); err != nil {
 				q.Number = args[0]
-				q.Layout, err = admin.LayoutOf(q.Number)
+				q.Layout, err = adminapi.LayoutOf(q.Number)
 			}
 			if err != nil {
 				return err
@@ -291,7 +291,7 @@ terminal. With --json, the warning is only in the result.`,
 					return err
 				}
 			}
-			var r admin.PlanReport
+			var r adminapi.PlanReport
 			err = cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "layout/apply", Body: q}, asJSON, printPlan, &r)
 			goal.plan = r.ID
 			return err
@@ -303,8 +303,8 @@ terminal. With --json, the warning is only in the result.`,
 
 // confirmSpreading warns before a plan that the user may not have seen spreads data without parity.
 // It asks for confirmation only on a terminal, because existing scripts must keep working.
-func confirmSpreading(ctx context.Context, p cli.Process, e *cli.Endpoint, q admin.PlanRequest) error {
-	var r admin.PlanReport
+func confirmSpreading(ctx context.Context, p cli.Process, e *cli.Endpoint, q adminapi.PlanRequest) error {
+	var r adminapi.PlanReport
 	_, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "layout/plan", Body: q}, &r)
 	if err != nil || !r.SpreadsWithoutParity { // Applying needs another permission, and reports its own errors.
 		return nil
@@ -332,9 +332,9 @@ fills up later.`,
 				return errs.E("admin", errs.Invalid, fmt.Sprintf("invalid plan ID %q", args[0]))
 			}
 			goal.plan = id
-			var layout admin.LayoutReport
-			err = cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "layout/revert", Body: admin.RevertRequest{Plan: id}}, asJSON, printLayout, &layout)
-			if slices.ContainsFunc(layout.History, func(r admin.PlanRecord) bool { return r.ID == id && !r.Reverted }) {
+			var layout adminapi.LayoutReport
+			err = cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "layout/revert", Body: adminapi.RevertRequest{Plan: id}}, asJSON, printLayout, &layout)
+			if slices.ContainsFunc(layout.History, func(r adminapi.PlanRecord) bool { return r.ID == id && !r.Reverted }) {
 				fmt.Fprintf(p.Stderr, "warning: plan %d had already finished, so nothing was reverted\n", id)
 			}
 			return err

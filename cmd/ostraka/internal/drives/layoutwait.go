@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -24,7 +24,7 @@ func (g *layoutGoal) wait(ctx context.Context, f *cli.Follower) error {
 	active := time.Now()
 	const interrupted = "stopped watching; the plan continues on the server; follow it with: ostraka admin layout show --wait"
 	return f.Finish(f.Follow(ctx, interrupted, func(ctx context.Context) (bool, error) {
-		var l admin.LayoutReport
+		var l adminapi.LayoutReport
 		if err := f.Poll(ctx, "layout", "", &l); err != nil {
 			return false, err
 		}
@@ -35,8 +35,8 @@ func (g *layoutGoal) wait(ctx context.Context, f *cli.Follower) error {
 				fmt.Sprintf("%d of %d moves done, %d in progress", x.Done, x.Total, x.Moving), x.Problem)
 			return false, nil
 		}
-		i := slices.IndexFunc(l.History, func(r admin.PlanRecord) bool { return r.ID >= g.plan })
-		remains := slices.IndexFunc(l.Drives, func(d admin.LayoutDrive) bool { return slices.Contains(g.leaving, d.Drive) })
+		i := slices.IndexFunc(l.History, func(r adminapi.PlanRecord) bool { return r.ID >= g.plan })
+		remains := slices.IndexFunc(l.Drives, func(d adminapi.LayoutDrive) bool { return slices.Contains(g.leaving, d.Drive) })
 		switch {
 		case g.plan != 0 && i < 0: // This server has not seen the plan yet.
 			return false, nil

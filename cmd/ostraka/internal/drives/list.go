@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -28,7 +28,7 @@ func driveListCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	}, &asJSON)
 }
 
-func printDrives(w io.Writer, l *admin.DriveList) error {
+func printDrives(w io.Writer, l *adminapi.DriveList) error {
 	t := cli.Table(w)
 	PrintDriveRows(t, l.Drives)
 	for _, r := range l.Replacements {
@@ -42,9 +42,9 @@ func printDrives(w io.Writer, l *admin.DriveList) error {
 }
 
 // PrintDriveRows prints a header and a tab-separated row for each drive.
-func PrintDriveRows(t io.Writer, list []admin.DriveStatus) {
+func PrintDriveRows(t io.Writer, list []adminapi.DriveStatus) {
 	node := func(string) string { return "" } // A standalone server has no such column.
-	if slices.ContainsFunc(list, func(d admin.DriveStatus) bool { return d.Node != "" }) {
+	if slices.ContainsFunc(list, func(d adminapi.DriveStatus) bool { return d.Node != "" }) {
 		node = func(name string) string { return name + "\t" }
 	}
 	fmt.Fprintf(t, "DRIVE\t%sSTATE\tROLE\tFREE\tTOTAL\tFREE INODES\tERRORS\tPATH\n", node("NODE"))
@@ -70,7 +70,7 @@ func PrintDriveRows(t io.Writer, list []admin.DriveStatus) {
 }
 
 // driveRemarks returns the text after a drive's path. It names the device only if the drive needs attention.
-func driveRemarks(d *admin.DriveStatus) string {
+func driveRemarks(d *adminapi.DriveStatus) string {
 	remarks := []string{d.Reason, d.Problem}
 	if d.ReopenAt != nil {
 		remarks = append(remarks, "next attempt to reopen it: "+cli.Moment(d.ReopenAt))
@@ -82,7 +82,7 @@ func driveRemarks(d *admin.DriveStatus) string {
 }
 
 // freeInodes formats the free inodes of a file system, which may be unknown.
-func freeInodes(n *admin.InodeStatus) string {
+func freeInodes(n *adminapi.InodeStatus) string {
 	if n == nil {
 		return "-"
 	}

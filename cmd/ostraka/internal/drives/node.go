@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -36,7 +36,7 @@ after you apply a new layout (see "ostraka admin layout plan").`,
 	}, &asJSON)
 }
 
-func printNodes(w io.Writer, l *admin.NodeList) error {
+func printNodes(w io.Writer, l *adminapi.NodeList) error {
 	t := cli.Table(w)
 	if len(l.Nodes) == 0 {
 		fmt.Fprint(t, "this is a standalone server, not a cluster\n")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -43,7 +43,7 @@ If the server is stopped, use "ostraka repair --release-databases".`,
 			if err := p.Ask(sure); err != nil {
 				return err
 			}
-			body := admin.ReleaseDatabasesRequest{Drive: uint16(num)}
+			body := adminapi.ReleaseDatabasesRequest{Drive: uint16(num)}
 			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "drives/release-databases", Body: body}, asJSON, printReleasedDatabases)
 		},
 	}, &asJSON)
@@ -51,7 +51,7 @@ If the server is stopped, use "ostraka repair --release-databases".`,
 	return c
 }
 
-func printReleasedDatabases(w io.Writer, r *admin.ReleasedDatabases) error {
+func printReleasedDatabases(w io.Writer, r *adminapi.ReleasedDatabases) error {
 	if r.Bytes == 0 {
 		_, err := fmt.Fprintf(w, "drive %d has no old databases\n", r.Drive)
 		return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -32,7 +32,7 @@ drive. Then run "ostraka admin heal start".`,
 		Example: "  ostraka admin node readmit node3",
 		Args:    cli.Exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "nodes/readmit", Body: admin.NodeRequest{Node: args[0]}}, asJSON, func(w io.Writer, _ *admin.NodeList) error {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "nodes/readmit", Body: adminapi.NodeRequest{Node: args[0]}}, asJSON, func(w io.Writer, _ *adminapi.NodeList) error {
 				_, err := fmt.Fprintf(w, "node %s can now start even if its drives contain outdated data\n", args[0])
 				return err
 			})

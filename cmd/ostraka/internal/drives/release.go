@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
 )
@@ -23,7 +23,7 @@ func releaseStoppedDrive(p cli.Process, path string, asJSON bool, noServer error
 		return err
 	}
 	if asJSON {
-		return json.NewEncoder(p.Stdout).Encode(admin.DriveAnswer{Drive: id.Num, Path: path})
+		return json.NewEncoder(p.Stdout).Encode(adminapi.DriveAnswer{Drive: id.Num, Path: path})
 	}
 	_, err := fmt.Fprintf(p.Stdout, "no server responded, so drive %d was released in %s; it returns to service when its server next starts\n",
 		id.Num, path)

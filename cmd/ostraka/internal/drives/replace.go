@@ -13,14 +13,14 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 func replaceCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure, wait, noWait bool
-	var q admin.ReplaceRequest
+	var q adminapi.ReplaceRequest
 	c := &cobra.Command{
 		Use:   "replace PATH",
 		Short: "Replace a failed drive and rebuild its data",
@@ -87,7 +87,7 @@ const replans = 5
 
 // replaceDrive shows the plan, asks for confirmation, starts the replacement and follows its
 // progress.
-func replaceDrive(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.ReplaceRequest, asJSON, sure, wait bool) error {
+func replaceDrive(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.ReplaceRequest, asJSON, sure, wait bool) error {
 	var err error
 	for range replans {
 		var again bool
@@ -136,11 +136,11 @@ func (c *checkProgress) record(checked int64) error {
 
 // replaceOnce runs one attempt of replaceDrive. again is true if the server rejected the plan as
 // outdated.
-func replaceOnce(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.ReplaceRequest, asJSON, sure, wait bool) (again bool, err error) {
+func replaceOnce(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.ReplaceRequest, asJSON, sure, wait bool) (again bool, err error) {
 	ctx := cmd.Context()
 	plan := q
 	plan.DryRun = true
-	var a admin.ReplaceAnswer
+	var a adminapi.ReplaceAnswer
 	raw, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "drives/replace", Body: plan}, &a)
 	if err != nil {
 		return false, err
@@ -155,7 +155,7 @@ func replaceOnce(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.Rep
 			return false, err
 		}
 		fmt.Fprintf(p.Stderr, "verifying the records that await repair: %d so far\n", a.Checked)
-		a = admin.ReplaceAnswer{}
+		a = adminapi.ReplaceAnswer{}
 		if raw, err = e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "drives/replace", Body: plan}, &a); err != nil {
 			return false, err
 		}
@@ -179,7 +179,7 @@ func replaceOnce(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.Rep
 		// Apply exactly the plan that was shown.
 		q.Old = a.Old
 		q.Plan = a.Plan
-		a = admin.ReplaceAnswer{}
+		a = adminapi.ReplaceAnswer{}
 		if raw, err = e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "drives/replace", Body: q}, &a); err != nil {
 			return errs.Is(err, errs.Precondition), err
 		}
@@ -207,7 +207,7 @@ func replaceOnce(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.Rep
 	return false, followReplacement(ctx, f, *a.Replacement)
 }
 
-func printReplace(w io.Writer, a *admin.ReplaceAnswer) error {
+func printReplace(w io.Writer, a *adminapi.ReplaceAnswer) error {
 	t := cli.Table(w)
 	if a.Continued {
 		fmt.Fprintf(t, "the replacement of drive %d by drive %d at %s has been running since %s\n",
@@ -223,7 +223,7 @@ func printReplace(w io.Writer, a *admin.ReplaceAnswer) error {
 		fmt.Fprintf(t, "node\t%s\n", a.Node)
 	}
 	oldState := a.OldState
-	if old := (admin.DriveStatus{State: a.OldState}); !old.IsOnline() {
+	if old := (adminapi.DriveStatus{State: a.OldState}); !old.IsOnline() {
 		oldState = "offline"
 	}
 	fmt.Fprintf(t, "retire\tdrive %d%s (%s), permanently; keep its disk until the rebuild has finished without lost objects\n", a.Old, where, oldState)
@@ -238,20 +238,20 @@ func printReplace(w io.Writer, a *admin.ReplaceAnswer) error {
 }
 
 // followReplacement follows a drive replacement until the new drive is rebuilt and verified.
-func followReplacement(ctx context.Context, f *cli.Follower, r admin.Replacement) error {
-	var drives admin.DriveList
-	var last *admin.Job
+func followReplacement(ctx context.Context, f *cli.Follower, r adminapi.Replacement) error {
+	var drives adminapi.DriveList
+	var last *adminapi.Job
 	var over time.Time
 	err := f.Follow(ctx, healContinues, func(ctx context.Context) (bool, error) {
-		drives = admin.DriveList{}
+		drives = adminapi.DriveList{}
 		if _, err := f.Endpoint.Send(ctx, cli.Request{Method: http.MethodGet, Path: "drives", Query: cli.NodeQuery(f.Node)}, &drives); err != nil {
 			return false, err
 		}
-		var h admin.HealStatus
+		var h adminapi.HealStatus
 		if err := f.Poll(ctx, "heal", f.Node, &h); err != nil {
 			return false, err
 		}
-		i := slices.IndexFunc(drives.Replacements, func(x admin.Replacement) bool { return x.ID == r.ID })
+		i := slices.IndexFunc(drives.Replacements, func(x adminapi.Replacement) bool { return x.ID == r.ID })
 		for _, j := range h.Jobs {
 			if j.Kind == "rebuild" && j.Drive == r.New {
 				last = &j

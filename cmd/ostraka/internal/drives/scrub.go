@@ -15,7 +15,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/duration"
@@ -27,7 +27,7 @@ func scrubCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		var asJSON bool
 		return cli.JSONFlag(&cobra.Command{Use: use, Short: short, Args: cli.Exactly(0, use+" takes no argument"), Example: "  ostraka admin scrub " + use,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/settings", Body: admin.ScrubSettings{Paused: &paused}}, asJSON, printScrub)
+				return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/settings", Body: adminapi.ScrubSettings{Paused: &paused}}, asJSON, printScrub)
 			}}, &asJSON)
 	}
 	var asJSON bool
@@ -44,7 +44,7 @@ func scrubCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 
 func scrubStartCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, wait bool
-	var q admin.ScrubStart
+	var q adminapi.ScrubStart
 	c := &cobra.Command{
 		Use:   "start [DRIVE]",
 		Short: "Start scrubbing one drive, or all drives, now",
@@ -63,13 +63,13 @@ func scrubStartCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 				}
 			}
 			f := cli.NewFollower(p, e, asJSON)
-			var before, started admin.ScrubReport
+			var before, started adminapi.ScrubReport
 			if wait { // A short scrub can finish before the server responds.
 				if before, err = pollScrubs(cmd.Context(), f); err != nil {
 					return err
 				}
 			}
-			err = cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/start", Body: q}, asJSON, func(w io.Writer, s *admin.ScrubReport) error {
+			err = cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/start", Body: q}, asJSON, func(w io.Writer, s *adminapi.ScrubReport) error {
 				return printScrubStarted(w, s, cmp.Or(strings.Join(args, ""), "all drives"))
 			}, &started)
 			if err != nil || !wait {
@@ -84,16 +84,16 @@ func scrubStartCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 
 // scrubbedDrives returns the drives among all that q selects. onNode lists the drives of the node that
 // handled q.
-func scrubbedDrives(q admin.ScrubStart, all, onNode []admin.Scrub) []admin.Scrub {
-	return slices.DeleteFunc(all, func(d admin.Scrub) bool {
-		local := slices.ContainsFunc(onNode, func(x admin.Scrub) bool { return x.Drive == d.Drive })
-		return q != admin.ScrubStart{} && (!local || q.Drive != 0 && d.Drive != q.Drive || q.Path != "" && !disk.IsConfiguredAs(d.Path, q.Path))
+func scrubbedDrives(q adminapi.ScrubStart, all, onNode []adminapi.Scrub) []adminapi.Scrub {
+	return slices.DeleteFunc(all, func(d adminapi.Scrub) bool {
+		local := slices.ContainsFunc(onNode, func(x adminapi.Scrub) bool { return x.Drive == d.Drive })
+		return q != adminapi.ScrubStart{} && (!local || q.Drive != 0 && d.Drive != q.Drive || q.Path != "" && !disk.IsConfiguredAs(d.Path, q.Path))
 	})
 }
 
 // printScrubStarted reports that a scrub was started. It omits the counts in s, which predate that
 // scrub.
-func printScrubStarted(w io.Writer, s *admin.ScrubReport, of string) error {
+func printScrubStarted(w io.Writer, s *adminapi.ScrubReport, of string) error {
 	if _, err := strconv.Atoi(of); err == nil {
 		of = "drive " + of
 	}
@@ -119,7 +119,7 @@ func periodCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 				return err
 			}
 			sec := d.Seconds()
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/settings", Body: admin.ScrubSettings{Period: &sec}}, asJSON, printScrub)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/settings", Body: adminapi.ScrubSettings{Period: &sec}}, asJSON, printScrub)
 		},
 	}, &asJSON)
 }
@@ -138,7 +138,7 @@ defaults to UTC. "off" removes the window. If the window is too short, "scrub st
 			if text == "" {
 				return errs.E("admin", errs.Invalid, `missing argument: a window such as 22:00-04:00, or "off"`)
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/settings", Body: admin.ScrubSettings{Window: &text}}, asJSON, printScrub)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "scrub/settings", Body: adminapi.ScrubSettings{Window: &text}}, asJSON, printScrub)
 		},
 	}, &asJSON)
 }
@@ -148,13 +148,13 @@ func parsePeriod(text string) (time.Duration, error) {
 		return 0, nil
 	}
 	d, err := duration.Parse(text)
-	if err != nil || d < admin.MinScrubPeriod || d > admin.MaxScrubPeriod {
+	if err != nil || d < adminapi.MinScrubPeriod || d > adminapi.MaxScrubPeriod {
 		return 0, errs.E("admin", errs.Invalid, fmt.Sprintf("invalid period %q: expected a duration from 1h to 366d, such as 14d or 36h, or \"default\"", text))
 	}
 	return d, nil
 }
 
-func printScrub(w io.Writer, s *admin.ScrubReport) error {
+func printScrub(w io.Writer, s *adminapi.ScrubReport) error {
 	t := cli.Table(w)
 	for _, warning := range s.Warnings {
 		fmt.Fprintf(t, "warning\t%s\n", warning)
@@ -174,27 +174,29 @@ func printScrub(w io.Writer, s *admin.ScrubReport) error {
 }
 
 // pollScrubs returns the scrub progress of the drives of all reachable nodes.
-func pollScrubs(ctx context.Context, f *cli.Follower) (all admin.ScrubReport, err error) {
-	var l admin.NodeList
+func pollScrubs(ctx context.Context, f *cli.Follower) (all adminapi.ScrubReport, err error) {
+	var l adminapi.NodeList
 	if _, err := f.Endpoint.Send(ctx, cli.Request{Method: http.MethodGet, Path: "nodes"}, &l); err != nil {
 		return all, err
 	}
-	nodes := slices.DeleteFunc(l.Nodes, func(n admin.NodeStatus) bool { return len(n.Members) == 0 || n.State != "alive" || n.Unreachable != "" })
+	nodes := slices.DeleteFunc(l.Nodes, func(n adminapi.NodeStatus) bool {
+		return len(n.Members) == 0 || n.State != "alive" || n.Unreachable != ""
+	})
 	if len(nodes) == 0 {
-		nodes = []admin.NodeStatus{{}} // a standalone server
+		nodes = []adminapi.NodeStatus{{}} // a standalone server
 	}
 	for _, n := range nodes {
-		var s admin.ScrubReport
+		var s adminapi.ScrubReport
 		if err := f.Poll(ctx, "scrub", n.ID, &s); err != nil {
 			return all, err
 		}
-		all = admin.ScrubReport{Paused: s.Paused, Period: s.Period, Drives: append(all.Drives, s.Drives...)}
+		all = adminapi.ScrubReport{Paused: s.Paused, Period: s.Period, Drives: append(all.Drives, s.Drives...)}
 	}
 	return all, nil
 }
 
 // followScrub waits until each of the drives has finished a round since its given status was read.
-func followScrub(ctx context.Context, f *cli.Follower, drives []admin.Scrub) error {
+func followScrub(ctx context.Context, f *cli.Follower, drives []adminapi.Scrub) error {
 	if len(drives) == 0 {
 		return errs.E("admin", errs.Unavailable, "none of the selected drives reports its scrub; see `ostraka admin drive list`")
 	}
@@ -208,7 +210,7 @@ func followScrub(ctx context.Context, f *cli.Follower, drives []admin.Scrub) err
 		finished, part, problem := 0, 0.0, ""
 		findings = 0
 		for _, before := range drives {
-			i := slices.IndexFunc(s.Drives, func(d admin.Scrub) bool { return d.Drive == before.Drive })
+			i := slices.IndexFunc(s.Drives, func(d adminapi.Scrub) bool { return d.Drive == before.Drive })
 			if i < 0 {
 				return false, errs.E("admin", errs.Unavailable, fmt.Sprintf("drive %d is offline", before.Drive))
 			}

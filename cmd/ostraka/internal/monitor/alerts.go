@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -40,12 +40,12 @@ See docs/operations/alerts.md.`,
 		Args:    cli.Exactly(0, "test takes no argument"),
 		Example: "  ostraka admin alerts test",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var results admin.AlertTestResults
+			var results adminapi.AlertTestResults
 			r := cli.Request{Method: http.MethodPost, Path: "alerts/test", Timeout: alertTestTimeout}
 			if err := cli.ShowResult(cmd, p, e, r, asJSON, printAlertTest, &results); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(results.Targets, func(t admin.AlertTestResult) bool { return t.Result == admin.AlertFailed }) {
+			if slices.ContainsFunc(results.Targets, func(t adminapi.AlertTestResult) bool { return t.Result == adminapi.AlertFailed }) {
 				return errs.E("alerts", errs.Unavailable, "the test did not reach every target")
 			}
 			return nil
@@ -54,7 +54,7 @@ See docs/operations/alerts.md.`,
 	return cli.Group("alerts", "Show and test the alerts and the heartbeat", cli.JSONFlag(status, &asJSON), cli.JSONFlag(test, &asJSON))
 }
 
-func printAlertStatus(w io.Writer, status *admin.AlertStatus) error {
+func printAlertStatus(w io.Writer, status *adminapi.AlertStatus) error {
 	if len(status.Targets) == 0 {
 		_, err := fmt.Fprintln(w, "no alerts are configured: start the server with OSTRAKA_ALERT_URL or --alert-url-file")
 		return err
@@ -67,17 +67,17 @@ func printAlertStatus(w io.Writer, status *admin.AlertStatus) error {
 	return t.Flush()
 }
 
-func printAlertTest(w io.Writer, results *admin.AlertTestResults) error {
+func printAlertTest(w io.Writer, results *adminapi.AlertTestResults) error {
 	t := cli.Table(w)
 	fmt.Fprintln(t, "TARGET\tRESULT")
 	for _, target := range results.Targets {
 		text := target.Result
 		switch target.Result {
-		case admin.AlertFailed:
+		case adminapi.AlertFailed:
 			text += ": " + target.Error
-		case admin.AlertRelayed:
+		case adminapi.AlertRelayed:
 			text = "delivered by another node; from this one, " + target.Error
-		case admin.AlertSkipped:
+		case adminapi.AlertSkipped:
 			text += ", because of an error or an undelivered warning, which may have only just ended"
 		}
 		fmt.Fprintf(t, "%s\t%s\n", target.Name, text)

@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -71,7 +71,7 @@ func explainFailure(ctx context.Context, e *cli.Endpoint, err error) *doctor.Fac
 		return &doctor.Facts{Reports: []doctor.Report{{Findings: findings}}}
 	}
 	if network, ok := errors.AsType[*net.OpError](err); ok && network.Op == "dial" {
-		return &doctor.Facts{Unreachable: admin.Explain(err)}
+		return &doctor.Facts{Unreachable: adminapi.Explain(err)}
 	}
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && time.Now().After(invalid.Cert.NotAfter) {
 		return reported(doctor.Expiry(doctor.HTTPSFiles, invalid.Cert.NotAfter, time.Now())...)
@@ -95,7 +95,7 @@ func explainFailure(ctx context.Context, e *cli.Endpoint, err error) *doctor.Fac
 
 // probeResult is the response to an unsigned health check.
 type probeResult struct {
-	admin.Readiness
+	adminapi.Readiness
 	ahead time.Duration // how far the server's clock is ahead; 0 if unknown
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -32,12 +32,12 @@ For advice on the current problems, run "ostraka doctor".`,
 	}, &asJSON)
 }
 
-func printFindingHistory(w io.Writer, history *admin.FindingHistory) error {
+func printFindingHistory(w io.Writer, history *adminapi.FindingHistory) error {
 	if len(history.Findings) == 0 {
 		_, err := fmt.Fprintln(w, "no problems are recorded; a problem is recorded once it has lasted for three minutes")
 		return err
 	}
-	slices.SortStableFunc(history.Findings, func(a, b admin.FindingRecord) int { return b.Appeared.Compare(a.Appeared) })
+	slices.SortStableFunc(history.Findings, func(a, b adminapi.FindingRecord) int { return b.Appeared.Compare(a.Appeared) })
 	t := cli.Table(w)
 	fmt.Fprintln(t, "APPEARED\tENDED\tDURATION\tSEVERITY\tCODE\tSUMMARY")
 	for _, f := range history.Findings {

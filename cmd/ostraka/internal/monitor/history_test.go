@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestFindingHistoryShowsWhenProblemsEnded(t *testing.T) {
 	at := func(hour int) time.Time { return time.Date(2027, 1, 2, hour, 0, 0, 0, time.UTC) }
 	var out strings.Builder
-	err := printFindingHistory(&out, &admin.FindingHistory{Findings: []admin.FindingRecord{
+	err := printFindingHistory(&out, &adminapi.FindingHistory{Findings: []adminapi.FindingRecord{
 		{Code: "CLEARED", Appeared: at(1), Cleared: new(at(4)), Summary: "Drive 3 at /mnt/d3 is offline."},
 		{Code: "RETURNED", Appeared: at(5), AbsentSince: new(at(6))},
 		{Code: "EVENT", Appeared: at(7), Event: "x"},

@@ -14,7 +14,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/drives"
 )
@@ -46,7 +46,7 @@ func infoCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printInfo(w io.Writer, i *admin.Info) error {
+func printInfo(w io.Writer, i *adminapi.Info) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "version\t%s (%s), up %s\n", i.Version, i.Go, cli.Duration(time.Duration(i.Uptime*float64(time.Second))))
 	fmt.Fprintf(t, "cluster\t%s, region %s\n", i.Cluster, i.Region)
@@ -97,7 +97,7 @@ func printWarnings(t io.Writer, warnings []string) {
 }
 
 // printDelivery prints a line for each of the first failing targets of each kind, and counts the others.
-func printDelivery(w io.Writer, d *admin.Delivery) {
+func printDelivery(w io.Writer, d *adminapi.Delivery) {
 	const maxLines = 10
 	printKind := func(kind, noun string, total int) {
 		printed := 0
@@ -119,8 +119,8 @@ func printDelivery(w io.Writer, d *admin.Delivery) {
 			fmt.Fprintf(w, "FAILING\t%s in total\n", english.Plural(total, noun, ""))
 		}
 	}
-	printKind(admin.TargetReplication, "replication destination", d.FailingDestinations)
-	printKind(admin.TargetNotification, "notification target", d.FailingTargets)
+	printKind(adminapi.TargetReplication, "replication destination", d.FailingDestinations)
+	printKind(adminapi.TargetNotification, "notification target", d.FailingTargets)
 	if len(d.Unknown) > 0 {
 		fmt.Fprintf(w, "UNKNOWN\tno replication or notification status from %s\n", strings.Join(d.Unknown, ", "))
 	}
@@ -146,7 +146,7 @@ check, run "ostraka doctor" and "ostraka admin info" instead.`,
 	}, &asJSON)
 }
 
-func printStatus(w io.Writer, s *admin.Status) error {
+func printStatus(w io.Writer, s *adminapi.Status) error {
 	t := cli.Table(w)
 	backlog := "unknown"
 	if s.Repairs != nil {
@@ -171,7 +171,7 @@ func printStatus(w io.Writer, s *admin.Status) error {
 // waitUntilOnline waits until the server is ready, and all nodes and drives are online.
 func waitUntilOnline(ctx context.Context, f *cli.Follower) error {
 	return f.Follow(ctx, "canceled while waiting for nodes and drives", func(ctx context.Context) (bool, error) {
-		var i admin.Info
+		var i adminapi.Info
 		if _, err := f.Endpoint.Send(ctx, cli.Request{Method: http.MethodGet, Path: "info"}, &i); err != nil {
 			return false, err
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -31,7 +31,7 @@ several seconds, which adds little load. Mutex and block profiles include earlie
 			if cmd.Flags().Changed("seconds") {
 				q.Set("seconds", strconv.Itoa(seconds))
 			}
-			var a admin.Profile
+			var a adminapi.Profile
 			if _, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodGet, Path: "profile", Query: q}, &a); err != nil {
 				return err
 			}

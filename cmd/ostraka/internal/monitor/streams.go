@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/admin/client"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/duration"
@@ -63,14 +63,14 @@ type tracePrinter struct {
 }
 
 func (t *tracePrinter) print(raw []byte) error {
-	var line admin.TraceLine
+	var line adminapi.TraceLine
 	if err := cli.DecodeVisible(raw, &line); err != nil {
 		return err
 	}
 	switch {
-	case line.Type == admin.TraceKeepalive:
+	case line.Type == adminapi.TraceKeepalive:
 		return nil
-	case line.Type == admin.TraceEnd:
+	case line.Type == adminapi.TraceEnd:
 		return errs.E("admin", errs.Unavailable, "the trace has ended: "+line.Message)
 	case t.asJSON:
 		_, err := fmt.Fprintf(t.p.Stdout, "%s\n", raw)
@@ -83,10 +83,10 @@ func (t *tracePrinter) print(raw []byte) error {
 		fmt.Fprintf(t.p.Stderr, "%s dropped %d requests from the trace because this command cannot keep up; use a filter\n", line.Process, line.Dropped)
 	}
 	switch {
-	case line.Type == admin.TraceUnreachable:
+	case line.Type == adminapi.TraceUnreachable:
 		t.unreachable[line.Process] = true
 		fmt.Fprintf(t.p.Stderr, "%s is unreachable, so its requests are missing: %s\n", line.Process, line.Message)
-	case line.Type == admin.TraceConnected && t.unreachable[line.Process]:
+	case line.Type == adminapi.TraceConnected && t.unreachable[line.Process]:
 		delete(t.unreachable, line.Process)
 		fmt.Fprintf(t.p.Stderr, "%s is reachable again\n", line.Process)
 	case line.Request != nil:
@@ -96,7 +96,7 @@ func (t *tracePrinter) print(raw []byte) error {
 	return nil
 }
 
-func formatRequest(process string, r *admin.TraceRequest) string {
+func formatRequest(process string, r *adminapi.TraceRequest) string {
 	resource := cmp.Or(r.Bucket, "/")
 	if r.Key != "" {
 		resource += "/" + r.Key
@@ -139,7 +139,7 @@ if it started before the measurement.`,
 				_, terminal = p.Terminal()
 			}
 			for {
-				err := cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "top", Query: query}, asJSON, func(w io.Writer, top *admin.Top) error {
+				err := cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "top", Query: query}, asJSON, func(w io.Writer, top *adminapi.Top) error {
 					if watch && terminal {
 						fmt.Fprint(cli.Unescaped(w), "\x1b[H\x1b[2J") // Clear the screen.
 					}
@@ -162,7 +162,7 @@ if it started before the measurement.`,
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printTop(w io.Writer, top *admin.Top) error {
+func printTop(w io.Writer, top *adminapi.Top) error {
 	rate := func(n int64) string { return cli.BytesOf(int64(float64(n)/top.Seconds)) + "/s" }
 	fmt.Fprintf(w, "Last %gs: %d requests, %d failed, %s received, %s sent. Processes: %d\n",
 		top.Seconds, top.Total.Requests, top.Total.Errors, rate(top.Total.Received), rate(top.Total.Sent), top.Processes)
@@ -175,7 +175,7 @@ func printTop(w io.Writer, top *admin.Top) error {
 	t := cli.Table(w)
 	for _, section := range []struct {
 		title   string
-		entries []admin.TopEntry
+		entries []adminapi.TopEntry
 	}{{"USER", top.Users}, {"CLIENT", top.Clients}, {"BUCKET", top.Buckets}} {
 		if len(section.entries) > 0 {
 			fmt.Fprintf(t, "\n%s\tREQUESTS/S\tERRORS\tRECEIVED\tSENT\tMEAN TIME\n", section.title)

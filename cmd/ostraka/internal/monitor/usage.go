@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -42,10 +42,10 @@ takes at least one second per 100,000 object versions, and its result is cached 
 // usageTimeout is long enough to count a hundred million versions by listing them.
 const usageTimeout = 2 * time.Hour
 
-func printUsage(w io.Writer, u *admin.Usage) error {
+func printUsage(w io.Writer, u *adminapi.Usage) error {
 	t := cli.Table(w)
 	fmt.Fprint(t, "BUCKET\tOBJECTS\tVERSIONS\tBYTES\tNONCURRENT\tUPLOADS\n")
-	row := func(name string, b admin.BucketUsage) {
+	row := func(name string, b adminapi.BucketUsage) {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", name, humanize.Comma(b.Objects), humanize.Comma(b.Versions), cli.BytesOf(b.Bytes), cli.BytesOf(b.NoncurrentBytes), cli.BytesOf(b.UploadBytes))
 	}
 	for _, b := range u.Buckets {

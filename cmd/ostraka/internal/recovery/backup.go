@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -36,7 +36,7 @@ Warning: Anyone who has the backup can read and change all data. Store it secure
 			if e.InTheClear() {
 				fmt.Fprintln(p.Stderr, "ostraka: warning: all secrets of the deployment are sent unencrypted; use HTTPS, or run this command on the server")
 			}
-			var b admin.BackupFile
+			var b adminapi.BackupFile
 			if _, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "backup"}, &b); err != nil {
 				return err
 			}
@@ -60,7 +60,7 @@ func restoreCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
 	var staging stagedRestore
 	var identity string
-	var q admin.RestoreRequest
+	var q adminapi.RestoreRequest
 	c := &cobra.Command{
 		Use:   "restore [FILE]",
 		Short: "Restore accounts, users, policies, keys and bucket settings from a backup",
@@ -173,7 +173,7 @@ func (s *stagedRestore) stage(p cli.Process, args []string, identity string) (er
 	return err
 }
 
-func printRestored(w io.Writer, a *admin.Restored) error {
+func printRestored(w io.Writer, a *adminapi.Restored) error {
 	t := cli.Table(w)
 	if a.DryRun {
 		fmt.Fprintln(t, "dry run: nothing was changed")
@@ -196,7 +196,7 @@ func printRestored(w io.Writer, a *admin.Restored) error {
 	return t.Flush()
 }
 
-func describeRestoreItem(item admin.RestoreItem) string {
+func describeRestoreItem(item adminapi.RestoreItem) string {
 	text := fmt.Sprintf("%s %q", item.Kind, item.Name)
 	if item.Account != "" {
 		text += " in account " + item.Account

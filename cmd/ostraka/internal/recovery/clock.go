@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -40,7 +40,7 @@ error, and no command moves the Object Lock clock forward again.`,
 		Args:    cli.Exactly(0, "set-back takes no argument"),
 		Example: "  ostraka admin clock set-back --dry-run\n  ostraka admin clock set-back",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var clock admin.Clock
+			var clock adminapi.Clock
 			raw, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodGet, Path: "clock"}, &clock)
 			switch {
 			case err != nil:
@@ -63,7 +63,7 @@ error, and no command moves the Object Lock clock forward again.`,
 			if err := p.Ask(sure); err != nil {
 				return err
 			}
-			q := admin.SetBackRequest{Seconds: clock.LockTimeAhead}
+			q := adminapi.SetBackRequest{Seconds: clock.LockTimeAhead}
 			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "clock/set-back", Body: q}, asJSON, printClock)
 		},
 	}
@@ -72,7 +72,7 @@ error, and no command moves the Object Lock clock forward again.`,
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printSetBack(w io.Writer, c *admin.Clock) {
+func printSetBack(w io.Writer, c *adminapi.Clock) {
 	if c.LockTimeAhead == 0 {
 		fmt.Fprintln(w, "the Object Lock clock is not ahead, so there is nothing to set back")
 		return
@@ -82,7 +82,7 @@ func printSetBack(w io.Writer, c *admin.Clock) {
 	fmt.Fprintf(w, "Versions keep their retain-until dates, which are all before %s.\n", cli.Moment(c.RetainedUntil))
 }
 
-func lockTimeLead(c *admin.Clock) string {
+func lockTimeLead(c *adminapi.Clock) string {
 	return wallclock.Format(time.Duration(c.LockTimeAhead) * time.Second)
 }
 
@@ -117,8 +117,8 @@ date, and so place them above later versions from other sites.`,
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func parseAdmission(bucket, upTo, period string) (admin.AdmitReplicasRequest, error) {
-	q := admin.AdmitReplicasRequest{Bucket: bucket}
+func parseAdmission(bucket, upTo, period string) (adminapi.AdmitReplicasRequest, error) {
+	q := adminapi.AdmitReplicasRequest{Bucket: bucket}
 	if period == "0" {
 		if upTo != "" {
 			return q, errs.E("admin", errs.Invalid, "--for 0 ends the admission, and takes no --up-to")
@@ -136,7 +136,7 @@ func parseAdmission(bucket, upTo, period string) (admin.AdmitReplicasRequest, er
 	return q, nil
 }
 
-func printClock(w io.Writer, c *admin.Clock) error {
+func printClock(w io.Writer, c *adminapi.Clock) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "system time\t%s\n", cli.Moment(&c.Time))
 	if c.Problem != "" {

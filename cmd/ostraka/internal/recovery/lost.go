@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -46,7 +46,7 @@ With --json, each entry is one line. The last line has the totals, and what the 
 		Args:    cli.Exactly(0, "list takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			summary := lostSummary{Totals: map[string]int{}}
-			err := filter.eachPage(cmd.Context(), e, verify, func(page *admin.LostPage) error {
+			err := filter.eachPage(cmd.Context(), e, verify, func(page *adminapi.LostPage) error {
 				return summary.printPage(p.Stdout, page, asJSON)
 			})
 			if err != nil {
@@ -64,10 +64,10 @@ With --json, each entry is one line. The last line has the totals, and what the 
 }
 
 // eachLostPage calls visit for each page of the list of affected objects.
-func eachLostPage(ctx context.Context, e *cli.Endpoint, verify bool, visit func(*admin.LostPage) error) error {
+func eachLostPage(ctx context.Context, e *cli.Endpoint, verify bool, visit func(*adminapi.LostPage) error) error {
 	query := url.Values{"verify": {strconv.FormatBool(verify)}}
 	for {
-		var page admin.LostPage
+		var page adminapi.LostPage
 		_, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "lost", Query: query, Timeout: lostPageTimeout}, &page)
 		if err == nil {
 			err = visit(&page)
@@ -79,7 +79,7 @@ func eachLostPage(ctx context.Context, e *cli.Endpoint, verify bool, visit func(
 }
 
 // describeLost formats an entry as one line.
-func describeLost(x *admin.LostEntry) string {
+func describeLost(x *adminapi.LostEntry) string {
 	version := cli.OneLine(cmp.Or(x.VersionID, "-"))
 	if x.UploadID != "" {
 		version = fmt.Sprintf("upload %s, part %d", x.UploadID, x.Part)
@@ -95,7 +95,7 @@ type lostSummary struct {
 	Unknown []string       `json:"unknown,omitempty"`
 }
 
-func (s *lostSummary) printPage(w io.Writer, page *admin.LostPage, asJSON bool) (err error) {
+func (s *lostSummary) printPage(w io.Writer, page *adminapi.LostPage, asJSON bool) (err error) {
 	for _, text := range page.Unknown {
 		if !slices.Contains(s.Unknown, text) {
 			s.Unknown = append(s.Unknown, text)
@@ -121,7 +121,7 @@ func (s *lostSummary) print(w io.Writer, asJSON bool) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "%d lost, %d unavailable, %d uncertain, %d unrecorded",
 		s.Totals["lost"], s.Totals["unavailable"], s.Totals["uncertain"], s.Totals["unrecorded"])
-	if n := s.Totals[admin.LostStateWrittenOff]; n > 0 {
+	if n := s.Totals[adminapi.LostStateWrittenOff]; n > 0 {
 		fmt.Fprintf(t, ", %d written off", n)
 	}
 	fmt.Fprintln(t)
@@ -153,20 +153,20 @@ legal holds might revert too. Replication and lifecycle rules pause in all bucke
 			} else if len(args) == 0 {
 				return cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "lost/plan"}, asJSON, printLossPlan)
 			}
-			var loss admin.LossReport
-			err := cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "lost/accept", Body: admin.AcceptLossRequest{Number: args[0]}}, asJSON, printLoss, &loss)
+			var loss adminapi.LossReport
+			err := cli.ShowResult(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "lost/accept", Body: adminapi.AcceptLossRequest{Number: args[0]}}, asJSON, printLoss, &loss)
 			number = loss.Number
 			return err
 		},
 	}, &asJSON), p, e, "the partitions have restarted", func(ctx context.Context, f *cli.Follower) error { return followRestart(ctx, f, number) })
 }
 
-func printLossPlan(w io.Writer, plan *admin.LossPlan) error {
+func printLossPlan(w io.Writer, plan *adminapi.LossPlan) error {
 	if plan.Problem != "" {
 		return errs.E("admin", errs.Precondition, plan.Problem)
 	}
 	t := cli.Table(w)
-	fmt.Fprintf(t, "retired\t%s\n", admin.Numbered(plan.Drives))
+	fmt.Fprintf(t, "retired\t%s\n", adminapi.Numbered(plan.Drives))
 	fmt.Fprintf(t, "restart\t%d of %d partitions; %d might have outdated records, and %d of those have no surviving drive\n",
 		plan.Partitions, plan.Total, plan.Uncertain, plan.Empty)
 	for _, text := range plan.Warnings {
@@ -176,11 +176,11 @@ func printLossPlan(w io.Writer, plan *admin.LossPlan) error {
 	return t.Flush()
 }
 
-func printLoss(w io.Writer, r *admin.LossReport) error {
+func printLoss(w io.Writer, r *adminapi.LossReport) error {
 	t := cli.Table(w)
 	var retired string // A repair of damaged databases retires no drive.
 	if len(r.Drives) > 0 {
-		retired = admin.Numbered(r.Drives) + ", "
+		retired = adminapi.Numbered(r.Drives) + ", "
 	}
 	fmt.Fprintf(t, "loss %d\t%saccepted %s with plan %s\n", r.ID, retired, cli.Moment(&r.Accepted), r.Number)
 	fmt.Fprintf(t, "partitions\t%d affected; %d might have outdated records\n", len(r.Partitions), len(r.Uncertain))
@@ -206,7 +206,7 @@ func lostReportCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Example: "  ostraka admin lost report",
 		Args:    cli.Exactly(0, "report takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "lost/reports"}, asJSON, func(w io.Writer, all *admin.LossReports) (err error) {
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodGet, Path: "lost/reports"}, asJSON, func(w io.Writer, all *adminapi.LossReports) (err error) {
 				if len(all.Losses) == 0 {
 					_, err = fmt.Fprintln(w, "no loss has been accepted")
 				}
@@ -238,7 +238,7 @@ uncertain and unrecorded keys of this loss.`,
 			if err != nil {
 				return errs.E("admin", errs.Invalid, fmt.Sprintf("%q is not the number of a loss; see `ostraka admin lost report`", args[0]))
 			}
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "lost/release", Body: admin.ReleaseLossRequest{ID: id}}, asJSON, printLoss)
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "lost/release", Body: adminapi.ReleaseLossRequest{ID: id}}, asJSON, printLoss)
 		},
 	}, &asJSON)
 }
@@ -247,9 +247,9 @@ uncertain and unrecorded keys of this loss.`,
 func followRestart(ctx context.Context, f *cli.Follower, number string) error {
 	const interrupted = "stopped watching; the restart continues on the server; check it with: ostraka admin lost report"
 	return f.Finish(f.Follow(ctx, interrupted, func(ctx context.Context) (bool, error) {
-		var all admin.LossReports
+		var all adminapi.LossReports
 		err := f.Poll(ctx, "lost/reports", "", &all)
-		i := slices.IndexFunc(all.Losses, func(r admin.LossReport) bool { return r.Number == number })
+		i := slices.IndexFunc(all.Losses, func(r adminapi.LossReport) bool { return r.Number == number })
 		if i < 0 {
 			return false, err
 		}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -27,8 +27,8 @@ func (f *lostFilter) isSet() bool { return f.bucket != "" || f.prefix != "" }
 
 // eachPage calls visit with the selected entries of each page. It fails if the filter names a bucket
 // that does not exist, so that a typing error does not look like a bucket without losses.
-func (f *lostFilter) eachPage(ctx context.Context, e *cli.Endpoint, verify bool, visit func(*admin.LostPage) error) error {
-	err := eachLostPage(ctx, e, verify, func(page *admin.LostPage) error {
+func (f *lostFilter) eachPage(ctx context.Context, e *cli.Endpoint, verify bool, visit func(*adminapi.LostPage) error) error {
+	err := eachLostPage(ctx, e, verify, func(page *adminapi.LostPage) error {
 		page.Entries = f.selectFrom(page.Entries)
 		return visit(page)
 	})
@@ -49,8 +49,8 @@ func (f *lostFilter) eachPage(ctx context.Context, e *cli.Endpoint, verify bool,
 	return nil
 }
 
-func (f *lostFilter) selectFrom(entries []admin.LostEntry) []admin.LostEntry {
-	var selected []admin.LostEntry
+func (f *lostFilter) selectFrom(entries []adminapi.LostEntry) []adminapi.LostEntry {
+	var selected []adminapi.LostEntry
 	for _, x := range entries {
 		if f.bucket != "" && x.Bucket != f.bucket {
 			continue

@@ -7,13 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
 func pausedCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ResumeRequest
+	var q adminapi.ResumeRequest
 	list := &cobra.Command{
 		Use: "list", Short: "List paused buckets, with the reason", Args: cli.Exactly(0, "list takes no argument"), Example: "  ostraka admin paused list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -44,7 +44,7 @@ made a bucket private, also check its policy and the account's users, and pass -
 	return cli.Group("paused", "List and resume buckets that a recovery has paused", cli.JSONFlag(list, &asJSON), cli.JSONFlag(resume, &asJSON))
 }
 
-func printPaused(w io.Writer, list *admin.PausedBuckets) error {
+func printPaused(w io.Writer, list *adminapi.PausedBuckets) error {
 	if len(list.Buckets) == 0 {
 		_, err := fmt.Fprintln(w, "no bucket is paused")
 		return err

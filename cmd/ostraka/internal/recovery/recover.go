@@ -7,13 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
 func recoverCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure bool
-	var q admin.RecoverRequest
+	var q adminapi.RecoverRequest
 	c := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover the control plane after losing a majority of its voters",
@@ -42,9 +42,9 @@ outdated configuration as current.`,
 }
 
 // recoverControl shows the recovery plan, asks for confirmation, and recovers the control plane.
-func recoverControl(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.RecoverRequest, asJSON, sure bool) error {
-	var a admin.Recovery
-	raw, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "recover", Body: admin.RecoverRequest{DryRun: true}}, &a)
+func recoverControl(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.RecoverRequest, asJSON, sure bool) error {
+	var a adminapi.Recovery
+	raw, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "recover", Body: adminapi.RecoverRequest{DryRun: true}}, &a)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func recoverControl(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.
 		if err := p.Ask(sure || asJSON); err != nil {
 			return err
 		}
-		a = admin.Recovery{}
+		a = adminapi.Recovery{}
 		if raw, err = e.Send(cmd.Context(), cli.Request{Method: http.MethodPost, Path: "recover", Body: q}, &a); err != nil {
 			return err
 		}
@@ -66,12 +66,12 @@ func recoverControl(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q admin.
 	case asJSON:
 		_, err = p.Stdout.Write(raw)
 	case !q.DryRun:
-		_, err = fmt.Fprintf(p.Stdout, "recovered the control plane as a new Raft group (generation %d), with voters on %s\n", a.Generation, admin.Numbered(a.Drives))
+		_, err = fmt.Fprintf(p.Stdout, "recovered the control plane as a new Raft group (generation %d), with voters on %s\n", a.Generation, adminapi.Numbered(a.Drives))
 	}
 	return err
 }
 
-func printRecovery(w io.Writer, a *admin.Recovery) error {
+func printRecovery(w io.Writer, a *adminapi.Recovery) error {
 	var here, gone []uint16
 	for _, v := range a.Former {
 		if v.Here {
@@ -84,9 +84,9 @@ func printRecovery(w io.Writer, a *admin.Recovery) error {
 	if len(a.Former) == 0 {
 		fmt.Fprint(t, "offline voters\tall\n")
 	} else {
-		fmt.Fprintf(t, "offline voters\t%s\nonline voters\t%s\n", admin.Numbered(gone), admin.Numbered(here))
+		fmt.Fprintf(t, "offline voters\t%s\nonline voters\t%s\n", adminapi.Numbered(gone), adminapi.Numbered(here))
 	}
-	fmt.Fprintf(t, "retire\tall current voters, permanently\ncreate\ta new Raft group (generation %d) with voters on %s\n", a.Generation, admin.Numbered(a.Drives))
-	fmt.Fprintf(t, "offline\t%s: never start another server with only these drives, because it would treat their outdated state as current\n", admin.Numbered(a.Away))
+	fmt.Fprintf(t, "retire\tall current voters, permanently\ncreate\ta new Raft group (generation %d) with voters on %s\n", a.Generation, adminapi.Numbered(a.Drives))
+	fmt.Fprintf(t, "offline\t%s: never start another server with only these drives, because it would treat their outdated state as current\n", adminapi.Numbered(a.Away))
 	return t.Flush()
 }

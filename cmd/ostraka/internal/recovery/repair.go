@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/drives"
 	"github.com/ostraka/ostraka/internal/config"
@@ -92,7 +92,7 @@ func printRepair(w io.Writer, r *server.RepairResult) {
 		fmt.Fprintln(w, "no drive that could be read has damaged records, so nothing was changed")
 		return
 	}
-	fmt.Fprintf(w, "repaired %s; start the server, or all nodes\n", admin.Numbered(r.Drives))
+	fmt.Fprintf(w, "repaired %s; start the server, or all nodes\n", adminapi.Numbered(r.Drives))
 	if r.Inconsistent > 0 {
 		fmt.Fprintf(w, "the versions of %d keys were only partly readable\n", r.Inconsistent)
 	}

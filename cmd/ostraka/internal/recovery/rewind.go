@@ -13,7 +13,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -21,12 +21,12 @@ import (
 // rewinder runs the rewind command.
 type rewinder struct {
 	*cli.Follower
-	admin.RewindRequest
+	adminapi.RewindRequest
 }
 
 func rewindCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure, dryRun, status, cancel, activity bool
-	var q admin.RewindRequest
+	var q adminapi.RewindRequest
 	var to, since string
 	c := &cobra.Command{
 		Use: "rewind BUCKET --to TIME", Short: "Restore a versioned bucket to a point in time",
@@ -103,9 +103,9 @@ a dry run, it prints one line for each page of results.`,
 }
 
 // preview returns one page of a dry run. Before the first page, it prints the plan and the warnings.
-func (r rewinder) preview(ctx context.Context, after string) (*admin.RewindPreview, error) {
-	page := new(admin.RewindPreview)
-	q := admin.RewindPreviewRequest{Bucket: r.Bucket, To: r.To, Prefix: r.Prefix, DeleteNewer: r.DeleteNewer, Times: r.Times, After: after}
+func (r rewinder) preview(ctx context.Context, after string) (*adminapi.RewindPreview, error) {
+	page := new(adminapi.RewindPreview)
+	q := adminapi.RewindPreviewRequest{Bucket: r.Bucket, To: r.To, Prefix: r.Prefix, DeleteNewer: r.DeleteNewer, Times: r.Times, After: after}
 	if _, err := r.Endpoint.Send(ctx, cli.Request{Method: http.MethodPost, Path: "rewinds/preview", Body: q}, page); err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func rewindTitle(bucket, prefix string, to time.Time) string {
 }
 
 func (r rewinder) dryRun(ctx context.Context) error {
-	var counts admin.RewindCounts
+	var counts adminapi.RewindCounts
 	for after := ""; ; {
 		page, err := r.preview(ctx, after)
 		if err != nil {
@@ -164,7 +164,7 @@ func (r rewinder) start(ctx context.Context, sure bool) error {
 	if err := r.Process.Ask(sure); err != nil {
 		return err
 	}
-	started := new(admin.Rewind)
+	started := new(adminapi.Rewind)
 	if _, err := r.Endpoint.Send(ctx, cli.Request{Method: http.MethodPost, Path: "rewinds/start", Body: r.RewindRequest}, started); err != nil {
 		return err
 	}
@@ -172,8 +172,8 @@ func (r rewinder) start(ctx context.Context, sure bool) error {
 }
 
 func (r rewinder) cancel(ctx context.Context) error {
-	x := new(admin.Rewind)
-	q := cli.Request{Method: http.MethodPost, Path: "rewinds/cancel", Body: admin.RewindCancelRequest{Bucket: r.Bucket}}
+	x := new(adminapi.Rewind)
+	q := cli.Request{Method: http.MethodPost, Path: "rewinds/cancel", Body: adminapi.RewindCancelRequest{Bucket: r.Bucket}}
 	if _, err := r.Endpoint.Send(ctx, q, x); err != nil {
 		return err
 	}
@@ -182,12 +182,12 @@ func (r rewinder) cancel(ctx context.Context) error {
 
 // watch follows the rewind x until it ends, and prints its result. If x is nil, it follows the bucket's
 // latest rewind. If canceling is set, an incomplete rewind is not an error.
-func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) error {
+func (r rewinder) watch(ctx context.Context, x *adminapi.Rewind, canceling bool) error {
 	introduce := x == nil || canceling
 	interrupted := "stopped watching; the rewind continues on the server; follow it with `ostraka admin rewind " +
 		r.Bucket + " --status`, or stop it with --cancel"
 	err := r.Follow(ctx, interrupted, func(ctx context.Context) (bool, error) {
-		var status admin.RewindStatus
+		var status adminapi.RewindStatus
 		raw, err := r.Endpoint.Send(ctx, cli.Request{Method: http.MethodGet, Path: "rewinds", Query: url.Values{"bucket": {r.Bucket}}}, &status)
 		switch latest := status.Rewind; {
 		case err != nil:
@@ -227,9 +227,9 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 	case canceling:
 	case x.TimesRequired:
 		return errs.E("admin", errs.Precondition, cli.OneLine(x.Error))
-	case x.State == admin.RewindFailed:
+	case x.State == adminapi.RewindFailed:
 		return errs.E("admin", errs.Precondition, "the rewind stopped before all keys were processed: "+cli.OneLine(x.Error))
-	case x.State == admin.RewindCanceled:
+	case x.State == adminapi.RewindCanceled:
 		return errs.E("admin", errs.Canceled, "the rewind was canceled before all keys were processed")
 	case missed > 0:
 		return errs.E("admin", errs.Precondition, english.Plural(int(missed), "key", "")+" could not be restored")
@@ -238,13 +238,13 @@ func (r rewinder) watch(ctx context.Context, x *admin.Rewind, canceling bool) er
 }
 
 // printRewind prints the result of a rewind that has ended.
-func printRewind(w io.Writer, x *admin.Rewind) {
+func printRewind(w io.Writer, x *adminapi.Rewind) {
 	printRewindKeys(w, x.Keys, false)
 	if more := x.Counts.NoVersion + x.Counts.Skipped + x.Counts.Failed - int64(len(x.Keys)); more > 0 {
 		fmt.Fprintf(w, "and %s more; use --dry-run to list all keys that are not restored yet\n", humanize.Comma(more))
 	}
 	fmt.Fprintf(w, "%s after %s: %s\n", x.State, cli.Duration(x.Ended.Sub(x.Started)), describeRewindCounts(&x.Counts))
-	if x.State == admin.RewindDone && x.Counts.Restored+x.Counts.Deleted == 0 || x.TimesRequired {
+	if x.State == adminapi.RewindDone && x.Counts.Restored+x.Counts.Deleted == 0 || x.TimesRequired {
 		return
 	}
 	undo := "ostraka admin rewind " + x.Bucket + " --to " + x.Started.UTC().Format(time.RFC3339Nano)
@@ -252,26 +252,26 @@ func printRewind(w io.Writer, x *admin.Rewind) {
 		undo += " --prefix '" + cli.ShellQuoted(x.Prefix) + "'"
 	}
 	if x.Times != "" { // The bucket has replicas, and the undo returns to the state of this site.
-		undo += " --times " + admin.RewindArrivalTimes
+		undo += " --times " + adminapi.RewindArrivalTimes
 	}
 	fmt.Fprintf(w, "To undo the rewind, together with any later writes:\n  %s\n", undo)
 }
 
-func printRewindKeys(w io.Writer, keys []admin.RewindKey, dryRun bool) {
+func printRewindKeys(w io.Writer, keys []adminapi.RewindKey, dryRun bool) {
 	for _, k := range keys {
 		text := k.Outcome
 		switch k.Outcome {
-		case admin.RewindRestored:
+		case adminapi.RewindRestored:
 			text = "would restore version " + cli.OneLine(k.VersionID)
-		case admin.RewindDeleted:
+		case adminapi.RewindDeleted:
 			if text = "would add a delete marker"; k.VersionID == "" {
 				text += "; no version from the --to time"
 			}
-		case admin.RewindNoVersion:
+		case adminapi.RewindNoVersion:
 			text = "no version from the --to time"
-		case admin.RewindSkipped:
+		case adminapi.RewindSkipped:
 			text = "skipped: written after the rewind started"
-		case admin.RewindKeyFailed:
+		case adminapi.RewindKeyFailed:
 			if text = "failed: " + cli.OneLine(k.Error); dryRun {
 				text = "would fail: " + cli.OneLine(k.Error)
 			}
@@ -280,7 +280,7 @@ func printRewindKeys(w io.Writer, keys []admin.RewindKey, dryRun bool) {
 	}
 }
 
-func describeRewindCounts(c *admin.RewindCounts) string {
+func describeRewindCounts(c *adminapi.RewindCounts) string {
 	text := fmt.Sprintf("%s, %s restored (%s, %s copied), %s deleted, %s unchanged", english.Plural(int(c.Keys()), "key", ""),
 		humanize.Comma(c.Restored), cli.BytesOf(c.RestoredBytes), cli.BytesOf(c.CopiedBytes), humanize.Comma(c.Deleted), humanize.Comma(c.Unchanged))
 	add := func(n int64, label string) {

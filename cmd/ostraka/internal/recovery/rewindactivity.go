@@ -12,7 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -27,9 +27,9 @@ func (r rewinder) activity(ctx context.Context, since string) error {
 		}
 		query.Set("since", start.UTC().Format(time.RFC3339Nano))
 	}
-	total := admin.RewindActivity{Hours: []admin.ActivityHour{}}
+	total := adminapi.RewindActivity{Hours: []adminapi.ActivityHour{}}
 	for more := true; more; {
-		var page admin.RewindActivity
+		var page adminapi.RewindActivity
 		if _, err := r.Endpoint.Send(ctx, cli.Request{Method: http.MethodGet, Path: "rewinds/activity", Query: query}, &page); err != nil {
 			return err
 		}
@@ -50,7 +50,7 @@ const activityBarWidth = 20
 
 // printActivity prints a row for each hour. It prints the time of the first change in a form that
 // --to accepts, rounded down to the millisecond.
-func printActivity(w io.Writer, hours []admin.ActivityHour, zone *time.Location) error {
+func printActivity(w io.Writer, hours []adminapi.ActivityHour, zone *time.Location) error {
 	if len(hours) == 0 {
 		_, err := fmt.Fprintln(w, "No existing version was replaced or deleted in this period. To look further back, use --since.")
 		return err

@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
 func TestActivityAddsUpPagesAndPrintsTimesForTheRewind(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	first := noon.Add(time.Minute + 1500*time.Microsecond)
-	var total admin.RewindActivity
-	total.Add(admin.ActivityHour{Hour: noon, First: noon.Add(time.Hour / 2), Replaced: 1200})
-	total.Add(admin.ActivityHour{Hour: noon.Add(-time.Hour), First: noon.Add(-time.Hour), Deleted: 1})
-	total.Add(admin.ActivityHour{Hour: noon, First: first, Replaced: 1, Deleted: 2})
+	var total adminapi.RewindActivity
+	total.Add(adminapi.ActivityHour{Hour: noon, First: noon.Add(time.Hour / 2), Replaced: 1200})
+	total.Add(adminapi.ActivityHour{Hour: noon.Add(-time.Hour), First: noon.Add(-time.Hour), Deleted: 1})
+	total.Add(adminapi.ActivityHour{Hour: noon, First: first, Replaced: 1, Deleted: 2})
 
 	var out strings.Builder
 	if err := printActivity(&out, total.Hours, time.FixedZone("", 3600)); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -59,7 +59,7 @@ effect after the current window has passed. To skip that wait, run the command o
 				return errs.E("admin", errs.Invalid, fmt.Sprintf(
 					"invalid window %q: expected 1 to %d days; to turn it off, run `ostraka admin undo-window disable`", args[1], bucket.MaxUndoDays))
 			}
-			q := admin.UndoWindowRequest{Bucket: name, Days: &days, Immediately: o.immediately}
+			q := adminapi.UndoWindowRequest{Bucket: name, Days: &days, Immediately: o.immediately}
 			if cmd.Flags().Changed("strict") {
 				q.Strict = &strict
 			}
@@ -90,7 +90,7 @@ That ends no Object Lock retention or legal hold.`,
 			if err != nil {
 				return err
 			}
-			q := admin.UndoWindowRequest{Bucket: name, Days: new(0), Immediately: o.immediately}
+			q := adminapi.UndoWindowRequest{Bucket: name, Days: new(0), Immediately: o.immediately}
 			if o.immediately {
 				if err := confirmUndoWindow(cmd.Context(), p, e, q, o); err != nil {
 					return err
@@ -111,9 +111,9 @@ func (o *undoWindowOptions) addFlags(c *cobra.Command) *cobra.Command {
 }
 
 // confirmUndoWindow explains the effect of q on the bucket's present window, and asks for confirmation.
-func confirmUndoWindow(ctx context.Context, p cli.Process, e *cli.Endpoint, q admin.UndoWindowRequest, o undoWindowOptions) error {
+func confirmUndoWindow(ctx context.Context, p cli.Process, e *cli.Endpoint, q adminapi.UndoWindowRequest, o undoWindowOptions) error {
 	if !o.asJSON {
-		var list admin.UndoWindowList
+		var list adminapi.UndoWindowList
 		_, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "undo-windows"}, &list)
 		switch {
 		case errs.Is(err, errs.Denied): // Changing a window does not require the permission to list it.
@@ -121,8 +121,8 @@ func confirmUndoWindow(ctx context.Context, p cli.Process, e *cli.Endpoint, q ad
 		case err != nil:
 			return err
 		default:
-			var current admin.UndoWindow
-			if i := slices.IndexFunc(list.Windows, func(w admin.UndoWindow) bool { return w.Bucket == q.Bucket }); i >= 0 {
+			var current adminapi.UndoWindow
+			if i := slices.IndexFunc(list.Windows, func(w adminapi.UndoWindow) bool { return w.Bucket == q.Bucket }); i >= 0 {
 				current = list.Windows[i]
 			}
 			fmt.Fprintln(p.Stdout, strings.Join(explainUndoWindow(current, q), "\n"))
@@ -132,16 +132,16 @@ func confirmUndoWindow(ctx context.Context, p cli.Process, e *cli.Endpoint, q ad
 		return err
 	}
 	if !o.sure && *q.Days != 0 && isBeingImported(ctx, e, q.Bucket) {
-		fmt.Fprintln(p.Stdout, "Warning:", admin.ImportWindowWarning(q.Bucket))
+		fmt.Fprintln(p.Stdout, "Warning:", adminapi.ImportWindowWarning(q.Bucket))
 	}
 	return p.Ask(o.sure)
 }
 
 // isBeingImported reports whether a bucket is known to be part of an unfinished import.
 func isBeingImported(ctx context.Context, e *cli.Endpoint, name string) bool {
-	var list admin.UsableBuckets
+	var list adminapi.UsableBuckets
 	_, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "buckets/mine"}, &list)
-	return err == nil && slices.ContainsFunc(list.Buckets, func(b admin.UsableBucket) bool { return b.Bucket == name && b.ReadOnly })
+	return err == nil && slices.ContainsFunc(list.Buckets, func(b adminapi.UsableBucket) bool { return b.Bucket == name && b.ReadOnly })
 }
 
 const (
@@ -151,7 +151,7 @@ const (
 )
 
 // explainUnknownUndoWindow is like explainUndoWindow for a caller who may not list the windows.
-func explainUnknownUndoWindow(q admin.UndoWindowRequest) string {
+func explainUnknownUndoWindow(q adminapi.UndoWindowRequest) string {
 	text := "The current window of " + q.Bucket + " is unknown, because you may not list it. "
 	if q.Immediately {
 		return text + "The change applies immediately, and can release protected versions. " + undoLocksStay
@@ -165,7 +165,7 @@ func explainUnknownUndoWindow(q admin.UndoWindowRequest) string {
 
 // explainUndoWindow returns sentences that describe the effect of q on the current window, which is
 // zero if there is none.
-func explainUndoWindow(current admin.UndoWindow, q admin.UndoWindowRequest) (lines []string) {
+func explainUndoWindow(current adminapi.UndoWindow, q adminapi.UndoWindowRequest) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	days := *q.Days
 	strict := current.Strict
@@ -220,13 +220,13 @@ func cancelUndoWindowCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			q := admin.CancelUndoWindowChangeRequest{Bucket: name}
+			q := adminapi.CancelUndoWindowChangeRequest{Bucket: name}
 			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "undo-windows/cancel", Body: q}, asJSON, printUndoWindows)
 		},
 	}, &asJSON)
 }
 
-func undoWindowRequest(q admin.UndoWindowRequest) cli.Request {
+func undoWindowRequest(q adminapi.UndoWindowRequest) cli.Request {
 	return cli.Request{Method: http.MethodPost, Path: "undo-windows/set", Body: q}
 }
 
@@ -237,7 +237,7 @@ func formatUndoDays(days int) string {
 	return fmt.Sprintf("%d days", days)
 }
 
-func printUndoWindows(w io.Writer, l *admin.UndoWindowList) error {
+func printUndoWindows(w io.Writer, l *adminapi.UndoWindowList) error {
 	if len(l.Windows) == 0 {
 		_, err := fmt.Fprintln(w, "no bucket has an undo window")
 		return err

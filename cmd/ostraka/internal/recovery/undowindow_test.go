@@ -5,30 +5,30 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestUndoWindowPromptStatesTheRealWait(t *testing.T) {
-	ordinary := admin.UndoWindow{Days: 30}
-	strict := admin.UndoWindow{Days: 30, Strict: true}
+	ordinary := adminapi.UndoWindow{Days: 30}
+	strict := adminapi.UndoWindow{Days: 30, Strict: true}
 	pending := strict
-	pending.Pending = &admin.UndoWindowChange{Days: 7, Strict: true, At: time.Date(2031, 5, 15, 12, 0, 0, 0, time.UTC)}
+	pending.Pending = &adminapi.UndoWindowChange{Days: 7, Strict: true, At: time.Date(2031, 5, 15, 12, 0, 0, 0, time.UTC)}
 	for name, test := range map[string]struct {
-		current   admin.UndoWindow
-		request   admin.UndoWindowRequest
+		current   adminapi.UndoWindow
+		request   adminapi.UndoWindowRequest
 		want      string
 		notStrict bool
 	}{
-		"new":           {admin.UndoWindow{}, admin.UndoWindowRequest{Days: new(7)}, "this window takes 7 days", true},
-		"new strict":    {admin.UndoWindow{}, admin.UndoWindowRequest{Days: new(7), Strict: new(true)}, "In strict mode", false},
-		"longer":        {strict, admin.UndoWindowRequest{Days: new(60)}, "this window takes 60 days", false},
-		"shorter":       {ordinary, admin.UndoWindowRequest{Days: new(7)}, "takes effect in 30 days", true},
-		"not strict":    {strict, admin.UndoWindowRequest{Days: new(60), Strict: new(false)}, "takes effect in 60 days", true},
-		"both effects":  {strict, admin.UndoWindowRequest{Days: new(60), Strict: new(false)}, "to 60 days immediately", true},
-		"repeated":      {pending, admin.UndoWindowRequest{Days: new(7)}, "takes effect on 2031-05-1", false},
-		"another":       {pending, admin.UndoWindowRequest{Days: new(6)}, "takes effect in 30 days", false},
-		"immediately":   {pending, admin.UndoWindowRequest{Days: new(7), Immediately: true}, "to 7 days immediately", false},
-		"disabling now": {strict, admin.UndoWindowRequest{Days: new(0), Immediately: true}, undoLocksStay, false},
+		"new":           {adminapi.UndoWindow{}, adminapi.UndoWindowRequest{Days: new(7)}, "this window takes 7 days", true},
+		"new strict":    {adminapi.UndoWindow{}, adminapi.UndoWindowRequest{Days: new(7), Strict: new(true)}, "In strict mode", false},
+		"longer":        {strict, adminapi.UndoWindowRequest{Days: new(60)}, "this window takes 60 days", false},
+		"shorter":       {ordinary, adminapi.UndoWindowRequest{Days: new(7)}, "takes effect in 30 days", true},
+		"not strict":    {strict, adminapi.UndoWindowRequest{Days: new(60), Strict: new(false)}, "takes effect in 60 days", true},
+		"both effects":  {strict, adminapi.UndoWindowRequest{Days: new(60), Strict: new(false)}, "to 60 days immediately", true},
+		"repeated":      {pending, adminapi.UndoWindowRequest{Days: new(7)}, "takes effect on 2031-05-1", false},
+		"another":       {pending, adminapi.UndoWindowRequest{Days: new(6)}, "takes effect in 30 days", false},
+		"immediately":   {pending, adminapi.UndoWindowRequest{Days: new(7), Immediately: true}, "to 7 days immediately", false},
+		"disabling now": {strict, adminapi.UndoWindowRequest{Days: new(0), Immediately: true}, undoLocksStay, false},
 	} {
 		got := strings.Join(explainUndoWindow(test.current, test.request), "\n")
 		if !strings.Contains(got, test.want) || strings.Contains(got, undoNotStrict) != test.notStrict {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -44,8 +44,8 @@ valid range and exits with code 3. Use credentials of the account that owns the 
 			}
 
 			query := url.Values{"bucket": {name}, "at": {at.UTC().Format(time.RFC3339)}}
-			var v admin.BucketView
-			printName := func(w io.Writer, v *admin.BucketView) error {
+			var v adminapi.BucketView
+			printName := func(w io.Writer, v *adminapi.BucketView) error {
 				if v.Name != "" {
 					fmt.Fprintf(p.Stderr, "The view shows %s as of %s.\n", v.Bucket, cli.DescribePastTime(v.At, time.Now()))
 					fmt.Fprintln(w, v.Name)

@@ -10,15 +10,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // writeOffList is the output of `lost write-off` without a plan number.
 type writeOffList struct {
-	Number  string            `json:"plan_number,omitempty"` // omitted if there are no entries
-	Entries []admin.LostEntry `json:"entries"`
+	Number  string               `json:"plan_number,omitempty"` // omitted if there are no entries
+	Entries []adminapi.LostEntry `json:"entries"`
 }
 
 func lostWriteOffCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -40,17 +40,17 @@ The command exits with code 1 if the list has changed, or if an entry was skippe
 			return cli.Exactly(min(len(args), 1), "specify at most one plan number")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			list := writeOffList{Entries: []admin.LostEntry{}}
-			err := filter.eachPage(cmd.Context(), e, verify, func(page *admin.LostPage) error {
+			list := writeOffList{Entries: []adminapi.LostEntry{}}
+			err := filter.eachPage(cmd.Context(), e, verify, func(page *adminapi.LostPage) error {
 				for _, x := range page.Entries {
-					if x.State == admin.LostStateLost {
+					if x.State == adminapi.LostStateLost {
 						list.Entries = append(list.Entries, x)
 					}
 				}
 				return nil
 			})
 			if len(list.Entries) > 0 {
-				list.Number = admin.WriteOffPlan(list.Entries)
+				list.Number = adminapi.WriteOffPlan(list.Entries)
 			}
 			switch {
 			case err != nil:
@@ -92,10 +92,10 @@ func (l *writeOffList) print(w io.Writer, withFlags bool) error {
 
 // writeOff sends the entries in batches. It reports the progress even if a request fails.
 func (l *writeOffList) writeOff(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, asJSON bool) (err error) {
-	var total admin.WriteOffResult
-	for batch := range slices.Chunk(l.Entries, admin.MaxWriteOffEntries) {
-		var result admin.WriteOffResult
-		q := cli.Request{Method: http.MethodPost, Path: "lost/write-off", Body: admin.WriteOffRequest{Entries: batch}, Timeout: lostPageTimeout}
+	var total adminapi.WriteOffResult
+	for batch := range slices.Chunk(l.Entries, adminapi.MaxWriteOffEntries) {
+		var result adminapi.WriteOffResult
+		q := cli.Request{Method: http.MethodPost, Path: "lost/write-off", Body: adminapi.WriteOffRequest{Entries: batch}, Timeout: lostPageTimeout}
 		if _, err = e.Send(cmd.Context(), q, &result); err != nil {
 			break
 		}

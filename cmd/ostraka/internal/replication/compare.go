@@ -12,7 +12,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -27,7 +27,7 @@ const (
 
 func compareCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.CompareRequest
+	var q adminapi.CompareRequest
 	var keysFile string
 	c := &cobra.Command{
 		Use: "compare REMOTE/BUCKET BUCKET", Short: "Compare a local bucket with a remote bucket",
@@ -61,9 +61,9 @@ the command prints one JSON line for each page of results.`,
 				return err
 			}
 			q.ExtraKeys = keysIn(paths, q.RemoteBucket)
-			sum, err := followPages(cmd.Context(), p, e, asJSON, q.Bucket, func(ctx context.Context, after string) (*admin.BucketPage, error) {
+			sum, err := followPages(cmd.Context(), p, e, asJSON, q.Bucket, func(ctx context.Context, after string) (*adminapi.BucketPage, error) {
 				q.After = after
-				page := new(admin.BucketPage)
+				page := new(adminapi.BucketPage)
 				_, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "compare", Body: q, Timeout: pageTimeout}, page)
 				return page, err
 			})
@@ -122,7 +122,7 @@ func keysIn(paths []string, bucket string) (keys []string) {
 // pageSum is the total of several pages.
 type pageSum struct {
 	versions, bytes, problems, excluded int64
-	examples                            []admin.KeyProblem // the first excluded keys
+	examples                            []adminapi.KeyProblem // the first excluded keys
 }
 
 const maxExamples = 20
@@ -133,7 +133,7 @@ func (s pageSum) String() string {
 
 // followPages requests the pages of a bucket, and prints their problems and notes as they arrive.
 func followPages(ctx context.Context, p cli.Process, e *cli.Endpoint, asJSON bool, bucket string,
-	get func(ctx context.Context, after string) (*admin.BucketPage, error),
+	get func(ctx context.Context, after string) (*adminapi.BucketPage, error),
 ) (sum pageSum, err error) {
 	f := cli.NewFollower(p, e, asJSON)
 	defer f.End()
@@ -171,7 +171,7 @@ func followPages(ctx context.Context, p cli.Process, e *cli.Endpoint, asJSON boo
 	}
 }
 
-func printKeyProblems(w io.Writer, bucket string, problems []admin.KeyProblem) {
+func printKeyProblems(w io.Writer, bucket string, problems []adminapi.KeyProblem) {
 	for _, x := range problems {
 		name := bucket
 		if x.Key != "" {

@@ -14,7 +14,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -48,7 +48,7 @@ func needsRemote(_ *cobra.Command, args []string) error {
 func importStartCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, dryRun, wait bool
 	var bandwidth, keysFile string
-	var q admin.ImportRequest
+	var q adminapi.ImportRequest
 	c := &cobra.Command{
 		Use: "start REMOTE [BUCKET...]", Short: "Start or resume an import", Args: needsRemote,
 		Long: `Starts copying each BUCKET from REMOTE, or all buckets if you specify none. If a local bucket with
@@ -110,14 +110,14 @@ func optionalBool(cmd *cobra.Command, name string) *bool {
 }
 
 // checkImport runs a dry run.
-func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *admin.ImportRequest, asJSON bool) error {
-	check := func(ctx context.Context, body admin.ImportCheckRequest) (*admin.ImportCheck, error) {
+func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminapi.ImportRequest, asJSON bool) error {
+	check := func(ctx context.Context, body adminapi.ImportCheckRequest) (*adminapi.ImportCheck, error) {
 		body.Remote = q.Remote
-		result := new(admin.ImportCheck)
+		result := new(adminapi.ImportCheck)
 		_, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "imports/check", Body: body, Timeout: pageTimeout}, result)
 		return result, err
 	}
-	first, err := check(ctx, admin.ImportCheckRequest{ListBuckets: len(q.Buckets) == 0, SkipIdentities: q.SkipIdentities != nil && *q.SkipIdentities})
+	first, err := check(ctx, adminapi.ImportCheckRequest{ListBuckets: len(q.Buckets) == 0, SkipIdentities: q.SkipIdentities != nil && *q.SkipIdentities})
 	if err != nil {
 		return err
 	}
@@ -130,12 +130,12 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *admin.I
 	var total pageSum
 	var refusal error
 	for _, name := range first.Buckets {
-		sum, err := followPages(ctx, p, e, asJSON, name, func(ctx context.Context, after string) (*admin.BucketPage, error) {
-			result, err := check(ctx, admin.ImportCheckRequest{
+		sum, err := followPages(ctx, p, e, asJSON, name, func(ctx context.Context, after string) (*adminapi.BucketPage, error) {
+			result, err := check(ctx, adminapi.ImportCheckRequest{
 				Bucket: name, After: after, ExtraKeys: keysIn(q.ExtraKeys, name), AllowPublic: q.AllowPublic, OverwriteSettings: q.OverwriteSettings,
 			})
 			if !asJSON {
-				b := admin.ImportBucket{Name: name, DroppedRules: result.DroppedRules, Warnings: result.Warnings, Notes: result.Page.Notes}
+				b := adminapi.ImportBucket{Name: name, DroppedRules: result.DroppedRules, Warnings: result.Warnings, Notes: result.Page.Notes}
 				printBreakage(out, b)
 				result.Page.Notes = minorNotes(&b)
 			}
@@ -144,7 +144,7 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *admin.I
 		switch {
 		case errs.Is(err, errs.Precondition):
 			refusal = cmp.Or(refusal, err)
-			fmt.Fprintln(out, cli.OneLine(admin.Explain(err)))
+			fmt.Fprintln(out, cli.OneLine(adminapi.Explain(err)))
 		case err != nil:
 			return err
 		default:
@@ -164,7 +164,7 @@ func printNotes(w io.Writer, prefix string, notes []string) {
 }
 
 // printBreakage lists the rules that will stop working at the cutover, followed by the warnings.
-func printBreakage(w io.Writer, buckets ...admin.ImportBucket) {
+func printBreakage(w io.Writer, buckets ...adminapi.ImportBucket) {
 	for _, b := range buckets {
 		for _, text := range b.DroppedRules {
 			fmt.Fprintf(w, "%s: will break: %s\n", b.Name, cli.OneLine(text))
@@ -178,7 +178,7 @@ func printBreakage(w io.Writer, buckets ...admin.ImportBucket) {
 }
 
 // minorNotes returns the notes that printBreakage does not list.
-func minorNotes(b *admin.ImportBucket) []string {
+func minorNotes(b *adminapi.ImportBucket) []string {
 	return slices.DeleteFunc(slices.Clone(b.Notes), func(note string) bool {
 		return slices.Contains(b.DroppedRules, note) || slices.Contains(b.Warnings, note)
 	})
@@ -191,8 +191,8 @@ func printIdentityChanges(w io.Writer, label string, changes []string) {
 }
 
 // changeImport sends a request that changes the import from one remote, and returns the import.
-func changeImport(ctx context.Context, e *cli.Endpoint, path string, body any) (*admin.ImportList, error) {
-	list := new(admin.ImportList)
+func changeImport(ctx context.Context, e *cli.Endpoint, path string, body any) (*adminapi.ImportList, error) {
+	list := new(adminapi.ImportList)
 	// Starting checks and prepares every bucket.
 	if _, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: path, Body: body, Timeout: time.Hour}, list); err != nil {
 		return nil, err
@@ -203,7 +203,7 @@ func changeImport(ctx context.Context, e *cli.Endpoint, path string, body any) (
 	return list, nil
 }
 
-func startImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *admin.ImportRequest, wait, asJSON bool) error {
+func startImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminapi.ImportRequest, wait, asJSON bool) error {
 	list, err := changeImport(ctx, e, "imports/start", q)
 	if err != nil {
 		return err
@@ -230,16 +230,16 @@ func startImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *admin.I
 }
 
 // followImport shows the progress of the import's current pass until it has ended, and prints the result.
-func followImport(ctx context.Context, p cli.Process, e *cli.Endpoint, x *admin.Import, asJSON bool) (*admin.Import, error) {
+func followImport(ctx context.Context, p cli.Process, e *cli.Endpoint, x *adminapi.Import, asJSON bool) (*adminapi.Import, error) {
 	f := cli.NewFollower(p, e, asJSON)
 	f.Every = min(f.Every, 250*time.Millisecond)
 	remote, pass := x.Remote, x.Pass
 	err := f.Follow(ctx, "stopped watching; the import continues; follow it with: ostraka admin import status", func(ctx context.Context) (bool, error) {
-		var list admin.ImportList
+		var list adminapi.ImportList
 		if _, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "imports"}, &list); err != nil {
 			return false, err
 		}
-		i := slices.IndexFunc(list.Imports, func(x admin.Import) bool { return x.Remote == remote })
+		i := slices.IndexFunc(list.Imports, func(x adminapi.Import) bool { return x.Remote == remote })
 		if i < 0 || list.Imports[i].Pass < pass { // This server has not seen the request yet.
 			return false, nil
 		}
@@ -257,20 +257,20 @@ func followImport(ctx context.Context, p cli.Process, e *cli.Endpoint, x *admin.
 	case err != nil:
 		return nil, err
 	case asJSON:
-		cli.PrintJSONLine(f, admin.ImportList{Imports: []admin.Import{*x}})
+		cli.PrintJSONLine(f, adminapi.ImportList{Imports: []adminapi.Import{*x}})
 		return x, nil
 	}
 	return x, printImport(p.Stdout, x)
 }
 
-func importRuns(x *admin.Import) bool {
-	return x.State == admin.ImportCopying || x.State == admin.ImportFinishing || x.State == admin.ImportReleasing
+func importRuns(x *adminapi.Import) bool {
+	return x.State == adminapi.ImportCopying || x.State == adminapi.ImportFinishing || x.State == adminapi.ImportReleasing
 }
 
 // importOutage returns why a running pass is waiting, or "".
-func importOutage(x *admin.Import) string {
+func importOutage(x *adminapi.Import) string {
 	for _, b := range x.Buckets {
-		if b.Error != "" && b.State != admin.BucketProblems {
+		if b.Error != "" && b.State != adminapi.BucketProblems {
 			return cli.OneLine(b.Error)
 		}
 	}
@@ -282,7 +282,7 @@ func importSeconds(s float64) string {
 }
 
 // importProgress returns a one-line summary of a running pass.
-func importProgress(x *admin.Import) string {
+func importProgress(x *adminapi.Import) string {
 	var sum pageSum
 	for _, b := range x.Buckets {
 		if b.ReadOnly {
@@ -305,8 +305,8 @@ func importProgress(x *admin.Import) string {
 }
 
 // importOutcome returns an error unless a pass has ended without problems in the given buckets, or in all.
-func importOutcome(x *admin.Import, buckets []string, failure string) error {
-	if x.State == admin.ImportCanceled {
+func importOutcome(x *adminapi.Import, buckets []string, failure string) error {
+	if x.State == adminapi.ImportCanceled {
 		return errs.E("admin", errs.Unavailable, "the import was canceled")
 	}
 	cause, problems := x.Error, int64(0)
@@ -329,7 +329,7 @@ func importOutcome(x *admin.Import, buckets []string, failure string) error {
 
 func importFinishCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure bool
-	var q admin.ImportFinishRequest
+	var q adminapi.ImportFinishRequest
 	c := &cobra.Command{
 		Use: "finish REMOTE [BUCKET...]", Short: "Copy the remaining changes, verify the buckets, and make them writable", Args: needsRemote,
 		Long: `Stop all writes to the remote first. The command copies the remaining changes in a last pass, then
@@ -375,7 +375,7 @@ to make the buckets writable anyway.`,
 				case len(q.Buckets) > 0 && !slices.Contains(q.Buckets, b.Name):
 				case b.ReadOnly:
 					return errs.E("admin", errs.Unavailable, failure+": another request changed the import")
-				case b.State != admin.BucketFinished && !q.Force && (x.Pass != list.Imports[0].Pass || list.Imports[0].State == admin.ImportFinished):
+				case b.State != adminapi.BucketFinished && !q.Force && (x.Pass != list.Imports[0].Pass || list.Imports[0].State == adminapi.ImportFinished):
 					return errs.E("admin", errs.Precondition, "the bucket "+b.Name+" was made writable without verification; check it with: ostraka admin compare")
 				}
 			}
@@ -390,7 +390,7 @@ to make the buckets writable anyway.`,
 }
 
 // confirmFinish asks for confirmation if a finish would drop rules or change identities.
-func confirmFinish(ctx context.Context, p cli.Process, e *cli.Endpoint, q admin.ImportFinishRequest) error {
+func confirmFinish(ctx context.Context, p cli.Process, e *cli.Endpoint, q adminapi.ImportFinishRequest) error {
 	q.DryRun = true
 	list, err := changeImport(ctx, e, "imports/finish", q)
 	if errs.Is(err, errs.Invalid) { // The server is too old for a dry run, or the finish will report the same error.
@@ -399,14 +399,14 @@ func confirmFinish(ctx context.Context, p cli.Process, e *cli.Endpoint, q admin.
 		return err
 	}
 	x := &list.Imports[0]
-	if len(x.IdentityChanges) == 0 && !slices.ContainsFunc(x.Buckets, func(b admin.ImportBucket) bool { return len(b.DroppedRules) > 0 }) {
+	if len(x.IdentityChanges) == 0 && !slices.ContainsFunc(x.Buckets, func(b adminapi.ImportBucket) bool { return len(b.DroppedRules) > 0 }) {
 		return nil
 	}
 	printFinishPlan(p.Stdout, x)
 	return p.Ask(false)
 }
 
-func printFinishPlan(w io.Writer, x *admin.Import) {
+func printFinishPlan(w io.Writer, x *adminapi.Import) {
 	printBreakage(w, x.Buckets...)
 	if printIdentityChanges(w, "will change", x.IdentityChanges); len(x.IdentityChanges) > 0 {
 		fmt.Fprintln(w, "to keep the identities as they are in this store, add --skip-identities")
@@ -418,7 +418,7 @@ func printFinishPlan(w io.Writer, x *admin.Import) {
 	}
 }
 
-func printFinishPreview(w io.Writer, l *admin.ImportList) error {
+func printFinishPreview(w io.Writer, l *adminapi.ImportList) error {
 	for i := range l.Imports {
 		printFinishPlan(w, &l.Imports[i])
 	}
@@ -440,8 +440,8 @@ the remote's. If one of these settings changes at the remote and still cannot be
 closes the bucket again.`,
 		Example: "  ostraka admin import open photos",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := cli.Request{Method: http.MethodPost, Path: "imports/open", Body: admin.ImportOpenRequest{Bucket: args[0]}}
-			return cli.Show(cmd, p, e, q, asJSON, func(w io.Writer, _ *admin.ImportList) error {
+			q := cli.Request{Method: http.MethodPost, Path: "imports/open", Body: adminapi.ImportOpenRequest{Bucket: args[0]}}
+			return cli.Show(cmd, p, e, q, asJSON, func(w io.Writer, _ *adminapi.ImportList) error {
 				_, err := fmt.Fprintf(w, "%s is open; its local settings determine who has access\n", args[0])
 				return err
 			})
@@ -466,7 +466,7 @@ copied.`,
 
 func importCancelCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ImportCancelRequest
+	var q adminapi.ImportCancelRequest
 	c := &cobra.Command{
 		Use: "cancel [REMOTE [BUCKET...]]", Short: "Stop an import, and keep the copied data",
 		Long: `Stops the import from REMOTE. If you omit REMOTE, all imports stop. The copied data is kept and
@@ -487,7 +487,7 @@ resumed.`,
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printImports(w io.Writer, l *admin.ImportList) error {
+func printImports(w io.Writer, l *adminapi.ImportList) error {
 	if len(l.Imports) == 0 {
 		_, err := fmt.Fprintln(w, "no imports exist; start one with: ostraka admin import start")
 		return err
@@ -503,7 +503,7 @@ func printImports(w io.Writer, l *admin.ImportList) error {
 	return nil
 }
 
-func printImport(w io.Writer, x *admin.Import) error {
+func printImport(w io.Writer, x *adminapi.Import) error {
 	switch {
 	case importRuns(x):
 		fmt.Fprintln(w, importProgress(x))
@@ -547,7 +547,7 @@ func printImport(w io.Writer, x *admin.Import) error {
 		fmt.Fprintln(w, "error:", cli.OneLine(x.Error))
 	}
 	switch x.State {
-	case admin.ImportCopying, admin.ImportWaiting:
+	case adminapi.ImportCopying, adminapi.ImportWaiting:
 		if x.FinishFailed != nil {
 			fmt.Fprintf(w, "the last finish failed %s ago\n", importSeconds(time.Since(*x.FinishFailed).Seconds()))
 		}
@@ -558,9 +558,9 @@ func printImport(w io.Writer, x *admin.Import) error {
 			}
 			fmt.Fprintf(w, "to finish, stop all writes to the remote and run: ostraka admin import finish %s (%s)\n", x.Remote, estimate)
 		}
-	case admin.ImportFailed:
+	case adminapi.ImportFailed:
 		fmt.Fprintf(w, "stop all writes to the remote, fix the problems, and run again: ostraka admin import finish %s\n", x.Remote)
-	case admin.ImportCanceled:
+	case adminapi.ImportCanceled:
 		fmt.Fprintf(w, "the copied data is kept; resume with: ostraka admin import start %s\n", resumeArguments(x))
 		fmt.Fprintf(w, "or, to make the buckets writable without verifying them, run: ostraka admin import cancel %s --release\n", x.Remote)
 	}
@@ -568,7 +568,7 @@ func printImport(w io.Writer, x *admin.Import) error {
 }
 
 // resumeArguments returns the arguments of the start command that resumes an import without adding buckets.
-func resumeArguments(x *admin.Import) string {
+func resumeArguments(x *adminapi.Import) string {
 	args := []string{x.Remote}
 	for _, b := range x.Buckets {
 		if b.ReadOnly && !x.AllBuckets {

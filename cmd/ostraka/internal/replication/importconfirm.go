@@ -9,7 +9,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 )
 
@@ -27,7 +27,7 @@ deletes their copies, even those under legal hold. If the remote has lost the ob
 copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 		Example: "  ostraka admin import confirm-deletions old photos",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			q := admin.ImportConfirmRequest{Remote: args[0], Bucket: args[1]}
+			q := adminapi.ImportConfirmRequest{Remote: args[0], Bucket: args[1]}
 			if q.Copies, err = heldDeletions(cmd.Context(), e, q.Remote, q.Bucket); err != nil {
 				return err
 			}
@@ -41,7 +41,7 @@ copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 				}
 			}
 			confirm := cli.Request{Method: http.MethodPost, Path: "imports/confirm-deletions", Body: q}
-			return cli.Show(cmd, p, e, confirm, asJSON, func(w io.Writer, _ *admin.ImportList) error {
+			return cli.Show(cmd, p, e, confirm, asJSON, func(w io.Writer, _ *adminapi.ImportList) error {
 				_, err := fmt.Fprintln(w, "the next pass deletes the copies; follow it with: ostraka admin import status")
 				return err
 			})
@@ -53,7 +53,7 @@ copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 
 // heldDeletions returns the number of copies in a bucket whose deletion needs a confirmation.
 func heldDeletions(ctx context.Context, e *cli.Endpoint, remote, bucket string) (int64, error) {
-	var list admin.ImportList
+	var list adminapi.ImportList
 	if _, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "imports"}, &list); err != nil {
 		return 0, err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -51,7 +51,7 @@ you do not want to change, and pass the file to "ostraka admin apply" without --
 			} else if root != "" {
 				return errs.E("admin", errs.Invalid, "--minio-root requires the ZIP argument")
 			}
-			var exported admin.StateFile
+			var exported adminapi.StateFile
 			if _, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodGet, Path: "state"}, &exported); err != nil {
 				return err
 			}
@@ -94,20 +94,20 @@ func reportRepair(w io.Writer, r *declare.Repair, file string) error {
 }
 
 // ImportRequest returns the request that applies a converted MinIO export, and its notes.
-func ImportRequest(m *declare.Imported, err error) (*admin.StateRequest, []string, error) {
+func ImportRequest(m *declare.Imported, err error) (*adminapi.StateRequest, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
 	raw, err := m.State.Encode("")
-	return &admin.StateRequest{File: string(raw), Secrets: m.Secrets}, m.Notes, err
+	return &adminapi.StateRequest{File: string(raw), Secrets: m.Secrets}, m.Notes, err
 }
 
 // PreferWorkingImport returns q and its notes, or the form of the same export in which service
 // accounts are separate users, if fewer of that form's changes fail in a dry run. This is the case
 // if an earlier release imported the same keys.
-func PreferWorkingImport(zip, root string, q *admin.StateRequest, notes []string,
-	send func(*admin.StateRequest, *declare.Report) error) (*admin.StateRequest, []string) {
-	failures := func(trial admin.StateRequest) int {
+func PreferWorkingImport(zip, root string, q *adminapi.StateRequest, notes []string,
+	send func(*adminapi.StateRequest, *declare.Report) error) (*adminapi.StateRequest, []string) {
+	failures := func(trial adminapi.StateRequest) int {
 		var r declare.Report
 		if trial.DryRun = true; send(&trial, &r) != nil {
 			return math.MaxInt // The real run reports the error.

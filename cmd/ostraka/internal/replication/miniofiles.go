@@ -9,14 +9,14 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 func deleteMinIOFilesCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure bool
-	var q admin.DeleteMinIOFilesRequest
+	var q adminapi.DeleteMinIOFilesRequest
 	c := &cobra.Command{
 		Use: "delete-minio-files", Short: "Delete MinIO's files after its volume was converted",
 		Args: cli.Exactly(0, "delete-minio-files takes no argument"),
@@ -29,7 +29,7 @@ written since, are kept together with .minio.sys. If MinIO's objects or identiti
 command lists the changes, and requires --accept-changes or a second confirmation.`,
 		Example: "  ostraka admin heal start --watch\n  ostraka admin import delete-minio-files",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			call := func(q admin.DeleteMinIOFilesRequest) cli.Request { // The server reads the metadata of every object.
+			call := func(q adminapi.DeleteMinIOFilesRequest) cli.Request { // The server reads the metadata of every object.
 				return cli.Request{Method: http.MethodPost, Path: "imports/delete-minio-files", Body: q, Timeout: 7 * 24 * time.Hour}
 			}
 			if q.DryRun || asJSON && sure {
@@ -38,8 +38,8 @@ command lists the changes, and requires --accept-changes or a second confirmatio
 			if err := p.MayGoOn(sure, asJSON); err != nil {
 				return err
 			}
-			var plan admin.MinIOFiles
-			if _, err := e.Send(cmd.Context(), call(admin.DeleteMinIOFilesRequest{DryRun: true}), &plan); err != nil {
+			var plan adminapi.MinIOFiles
+			if _, err := e.Send(cmd.Context(), call(adminapi.DeleteMinIOFilesRequest{DryRun: true}), &plan); err != nil {
 				return err
 			}
 			if sure && !plan.Deleted { // There is no prompt, so only the result reports the counts.
@@ -69,7 +69,7 @@ command lists the changes, and requires --accept-changes or a second confirmatio
 	return cli.JSONFlag(c, &asJSON)
 }
 
-func printMinIOFiles(w io.Writer, f *admin.MinIOFiles) error {
+func printMinIOFiles(w io.Writer, f *adminapi.MinIOFiles) error {
 	verb := "deleted"
 	if !f.Deleted {
 		verb = "would delete"
@@ -80,7 +80,7 @@ func printMinIOFiles(w io.Writer, f *admin.MinIOFiles) error {
 }
 
 // printMinIOWarnings prints the reasons against a deletion that a dry run has found.
-func printMinIOWarnings(w io.Writer, f *admin.MinIOFiles) {
+func printMinIOWarnings(w io.Writer, f *adminapi.MinIOFiles) {
 	for _, change := range f.Changes {
 		fmt.Fprintln(w, cli.OneLine(change))
 	}

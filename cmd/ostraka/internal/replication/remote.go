@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/textenc"
@@ -51,7 +51,7 @@ replication rules are kept, and unsent object changes stay pending.`,
 			Long:    "Removes the remote NAME, its credentials and the status of its import. The command fails while\nan import or a replication rule uses the remote.",
 			Example: "  ostraka admin remote remove old", Args: cli.Exactly(1, "missing argument: remote name"),
 			RunE: func(cmd *cobra.Command, args []string) error {
-				r := cli.Request{Method: http.MethodPost, Path: "remotes/remove", Body: admin.RemoteName{Name: args[0]}}
+				r := cli.Request{Method: http.MethodPost, Path: "remotes/remove", Body: adminapi.RemoteName{Name: args[0]}}
 				return cli.Show(cmd, p, e, r, removeJSON, printRemotes)
 			},
 		}, &removeJSON))
@@ -66,7 +66,7 @@ operators can define remotes.`
 // remoteGrantCommand completes the command grant or revoke.
 func remoteGrantCommand(p cli.Process, e *cli.Endpoint, c *cobra.Command) *cobra.Command {
 	var asJSON bool
-	var q admin.RemoteGrantRequest
+	var q adminapi.RemoteGrantRequest
 	c.Args = func(cmd *cobra.Command, args []string) error {
 		return cli.Exactly(max(len(args), 1), "missing argument: remote name")(cmd, args)
 	}
@@ -80,7 +80,7 @@ func remoteGrantCommand(p cli.Process, e *cli.Endpoint, c *cobra.Command) *cobra
 
 func remoteSetCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.RemoteRequest
+	var q adminapi.RemoteRequest
 	var credentialsFile, profile, caFile string
 	c := &cobra.Command{
 		Use: "set NAME URL", Short: "Create or update a remote",
@@ -189,7 +189,7 @@ func parseCredentials(text, profile string) (map[string]string, error) {
 	}
 }
 
-func printRemotes(w io.Writer, l *admin.RemoteList) error {
+func printRemotes(w io.Writer, l *adminapi.RemoteList) error {
 	if len(l.Remotes) == 0 {
 		_, err := fmt.Fprintln(w, "no remotes exist; create one with: ostraka admin remote set")
 		return err

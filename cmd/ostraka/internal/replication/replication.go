@@ -16,7 +16,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/bytesize"
 	"github.com/ostraka/ostraka/internal/duration"
@@ -53,7 +53,7 @@ func pathArgument(args []string, i int) string {
 
 func replicationAddCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ReplicationAddRequest
+	var q adminapi.ReplicationAddRequest
 	var bandwidth string
 	var dropTags, unversioned bool
 	c := &cobra.Command{
@@ -177,10 +177,10 @@ func waitToReplicate(c *cobra.Command, p cli.Process, e *cli.Endpoint) *cobra.Co
 
 // followReplication waits until all earlier changes of a bucket are replicated.
 func followReplication(ctx context.Context, f *cli.Follower, bucket string) error {
-	q := admin.ReplicationWaitRequest{Bucket: bucket}
-	var last admin.BucketReplication
+	q := adminapi.ReplicationWaitRequest{Bucket: bucket}
+	var last adminapi.BucketReplication
 	err := f.Follow(ctx, "stopped waiting; replication continues on the server", func(ctx context.Context) (bool, error) {
-		var w admin.ReplicationWait
+		var w adminapi.ReplicationWait
 		raw, err := f.Endpoint.Send(ctx, cli.Request{Method: http.MethodPost, Path: "replication/wait", Body: q}, &w)
 		if err != nil {
 			return false, err
@@ -199,7 +199,7 @@ func followReplication(ctx context.Context, f *cli.Follower, bucket string) erro
 }
 
 // describeCompletion returns the result of a successful wait, including the changes that were not sent.
-func describeCompletion(b *admin.BucketReplication) string {
+func describeCompletion(b *adminapi.BucketReplication) string {
 	var unsent strings.Builder
 	printExclusions(&unsent, b)
 	for i := range b.Destinations {
@@ -214,7 +214,7 @@ func describeCompletion(b *admin.BucketReplication) string {
 }
 
 // printExclusions lists the rules that exclude older objects, each with the way to copy those objects.
-func printExclusions(w io.Writer, b *admin.BucketReplication) {
+func printExclusions(w io.Writer, b *adminapi.BucketReplication) {
 	for i := range b.Rules {
 		r := &b.Rules[i]
 		if r.Disabled || r.Existing {
@@ -226,7 +226,7 @@ func printExclusions(w io.Writer, b *admin.BucketReplication) {
 }
 
 // howToIncludeExisting returns the step that adds existing objects to a rule, and keeps its other options.
-func howToIncludeExisting(b *admin.BucketReplication, r *admin.ReplicationRule) string {
+func howToIncludeExisting(b *adminapi.BucketReplication, r *adminapi.ReplicationRule) string {
 	// A prefix with an escape may have been changed for display, so a command would select other keys.
 	escaped := strings.ContainsFunc(r.Prefix, func(c rune) bool { return c == '\\' || !strconv.IsPrint(c) })
 	// The command cannot set tags, and enables ReplicaModifications in every versioned bucket.
@@ -250,7 +250,7 @@ func howToIncludeExisting(b *admin.BucketReplication, r *admin.ReplicationRule) 
 }
 
 // printLostVersions lists the versions that were lost before they reached a destination, if any.
-func printLostVersions(w io.Writer, bucket string, d *admin.ReplicationStatus) {
+func printLostVersions(w io.Writer, bucket string, d *adminapi.ReplicationStatus) {
 	if d.LostVersions > 0 {
 		fmt.Fprintf(w, "\n%s to %s: %s lost before replication\n", bucket, d.Destination, english.Plural(int(d.LostVersions), "version", ""))
 		printKeyProblems(w, bucket, d.Lost)
@@ -258,7 +258,7 @@ func printLostVersions(w io.Writer, bucket string, d *admin.ReplicationStatus) {
 }
 
 // printWithheldDeletions lists the keys whose deletion was not sent to a destination, if any.
-func printWithheldDeletions(w io.Writer, bucket string, d *admin.ReplicationStatus) {
+func printWithheldDeletions(w io.Writer, bucket string, d *adminapi.ReplicationStatus) {
 	if d.WithheldDeletions > 0 {
 		fmt.Fprintf(w, "\n%s to %s: %s withheld; the destination may have the only good copy, so copy it back; "+
 			"if you do not need it, run: ostraka admin replication resync %s %s --forget-withheld\n",
@@ -268,7 +268,7 @@ func printWithheldDeletions(w io.Writer, bucket string, d *admin.ReplicationStat
 }
 
 // describeBacklog returns the state of a bucket's destinations on one line.
-func describeBacklog(b *admin.BucketReplication) string {
+func describeBacklog(b *adminapi.BucketReplication) string {
 	var parts []string
 	for _, d := range b.Destinations {
 		text := fmt.Sprintf("%s: %s, %s left (%s)", d.Destination, d.State, english.Plural(int(d.Pending), "change", ""), cli.BytesOf(d.PendingBytes))
@@ -285,7 +285,7 @@ func describeBacklog(b *admin.BucketReplication) string {
 
 func replicationResyncCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ReplicationResyncRequest
+	var q adminapi.ReplicationResyncRequest
 	c := &cobra.Command{
 		Use: "resync BUCKET [REMOTE/BUCKET]", Short: "Replicate all objects in a bucket again",
 		Long: `Resends every version that matches a replication rule, for example to refill a destination that
@@ -317,7 +317,7 @@ func replicationRetryCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 "ostraka admin replication status" shows.`,
 		Example: "  ostraka admin replication retry photos", Args: bucketAndDestination,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := admin.ReplicationRequest{Bucket: pathArgument(args, 0), Destination: pathArgument(args, 1)}
+			q := adminapi.ReplicationRequest{Bucket: pathArgument(args, 0), Destination: pathArgument(args, 1)}
 			r := cli.Request{Method: http.MethodPost, Path: "replication/retry", Body: q, Timeout: pageTimeout}
 			return cli.Show(cmd, p, e, r, asJSON, printReplication)
 		},
@@ -326,7 +326,7 @@ func replicationRetryCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 
 func replicationVersioningCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ReplicationVersioningRequest
+	var q adminapi.ReplicationVersioningRequest
 	c := &cobra.Command{
 		Use: "enable-versioning BUCKET", Short: "Enable the versioning of a mirrored bucket",
 		Long: `Enables the versioning of BUCKET, and replaces its rules with versioned ones for the same
@@ -349,7 +349,7 @@ and exits with code 3. If it is interrupted, the server completes the replacemen
 
 func replicationRemoveCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var q admin.ReplicationRemoveRequest
+	var q adminapi.ReplicationRemoveRequest
 	c := &cobra.Command{
 		Use: "remove BUCKET [REMOTE/BUCKET]", Short: "Remove replication rules",
 		Long: `Removes all rules of BUCKET, or only the rules for the destination REMOTE/BUCKET. The objects at
@@ -370,7 +370,7 @@ code 3. Use --force to discard those changes and remove the rules.`,
 // outage, all keys stall.
 const maxStalledShown = 10
 
-func printReplication(w io.Writer, l *admin.ReplicationList) error {
+func printReplication(w io.Writer, l *adminapi.ReplicationList) error {
 	err := printRulesAndBacklog(w, l)
 	for i := range l.Buckets {
 		printExclusions(w, &l.Buckets[i])
@@ -378,7 +378,7 @@ func printReplication(w io.Writer, l *admin.ReplicationList) error {
 	return err
 }
 
-func printRulesAndBacklog(w io.Writer, l *admin.ReplicationList) error {
+func printRulesAndBacklog(w io.Writer, l *adminapi.ReplicationList) error {
 	rules, states := [][]any{}, [][]any{}
 	for _, b := range l.Buckets {
 		for i := range b.Rules {
@@ -453,7 +453,7 @@ func printRulesAndBacklog(w io.Writer, l *admin.ReplicationList) error {
 }
 
 // describeReplicationRule lists what a rule replicates.
-func describeReplicationRule(r *admin.ReplicationRule) string {
+func describeReplicationRule(r *adminapi.ReplicationRule) string {
 	if r.Disabled {
 		return "nothing (disabled)"
 	}

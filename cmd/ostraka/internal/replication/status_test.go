@@ -6,26 +6,26 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 )
 
 func TestReplicationOutputQualifiesTheWatermark(t *testing.T) {
 	now := time.Now()
-	b := admin.BucketReplication{
+	b := adminapi.BucketReplication{
 		Bucket: "photos",
-		Rules:  []admin.ReplicationRule{{ID: "dr", Destination: "dr/photos"}},
-		Destinations: []admin.ReplicationStatus{{
+		Rules:  []adminapi.ReplicationRule{{ID: "dr", Destination: "dr/photos"}},
+		Destinations: []adminapi.ReplicationStatus{{
 			Destination:    "dr/photos",
-			State:          admin.ReplicationCurrent,
+			State:          adminapi.ReplicationCurrent,
 			Watermark:      &now,
 			Surveyed:       &now,
 			UnansweredKeys: 7,
 			LostVersions:   1,
-			Lost:           []admin.KeyProblem{{Key: "a\nb", VersionID: "v1", Problem: "written off"}},
+			Lost:           []adminapi.KeyProblem{{Key: "a\nb", VersionID: "v1", Problem: "written off"}},
 		}},
 	}
 	var status strings.Builder
-	if err := printReplication(&status, &admin.ReplicationList{Buckets: []admin.BucketReplication{b}}); err != nil {
+	if err := printReplication(&status, &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{b}}); err != nil {
 		t.Fatal(err)
 	}
 	if !regexp.MustCompile(`COMPLETE UP TO +UNANSWERED\n.* 7\n`).MatchString(status.String()) {
@@ -38,16 +38,16 @@ func TestReplicationOutputQualifiesTheWatermark(t *testing.T) {
 			t.Errorf("%s prints %q, want it to contain %q", command, got, want)
 		}
 	}
-	if got := describeCompletion(&admin.BucketReplication{Bucket: "photos"}); got != "photos: all earlier changes are replicated" {
+	if got := describeCompletion(&adminapi.BucketReplication{Bucket: "photos"}); got != "photos: all earlier changes are replicated" {
 		t.Errorf("without lost versions, wait prints %q", got)
 	}
 }
 
 func TestReplicationWaitListsWithheldDeletions(t *testing.T) {
-	got := describeCompletion(&admin.BucketReplication{Bucket: "photos", Destinations: []admin.ReplicationStatus{{
+	got := describeCompletion(&adminapi.BucketReplication{Bucket: "photos", Destinations: []adminapi.ReplicationStatus{{
 		Destination:       "dr/photos",
 		WithheldDeletions: 1,
-		Withheld:          []admin.KeyProblem{{Key: "k", Problem: "not sent"}},
+		Withheld:          []adminapi.KeyProblem{{Key: "k", Problem: "not sent"}},
 	}}})
 	for _, want := range []string{"are replicated, except for", "photos to dr/photos: 1 deletion withheld", `"photos/k": not sent`} {
 		if !strings.Contains(got, want) {
@@ -59,22 +59,22 @@ func TestReplicationWaitListsWithheldDeletions(t *testing.T) {
 func TestReplicationOutputNamesRulesThatExcludeOlderObjects(t *testing.T) {
 	const add = "to copy them, run: ostraka admin replication add photos dr/photos --existing"
 	for _, c := range []struct {
-		rule admin.ReplicationRule
+		rule adminapi.ReplicationRule
 		want string // empty if nothing is excluded
 	}{
-		{admin.ReplicationRule{}, add},
-		{admin.ReplicationRule{Prefix: "a'b", Deletes: true, Bandwidth: 1500}, add + ` --prefix='a'\''b' --deletes --bandwidth 1500`},
-		{admin.ReplicationRule{DeleteMarkers: true}, add + " --delete-markers"},
-		{admin.ReplicationRule{Prefix: "a\nb"}, "ExistingObjectReplication"},
-		{admin.ReplicationRule{Tags: map[string]string{"a": "b"}}, "ExistingObjectReplication"},
-		{admin.ReplicationRule{ReplicaModifications: true}, "ExistingObjectReplication"},
-		{admin.ReplicationRule{Existing: true}, ""},
-		{admin.ReplicationRule{Disabled: true}, ""},
+		{adminapi.ReplicationRule{}, add},
+		{adminapi.ReplicationRule{Prefix: "a'b", Deletes: true, Bandwidth: 1500}, add + ` --prefix='a'\''b' --deletes --bandwidth 1500`},
+		{adminapi.ReplicationRule{DeleteMarkers: true}, add + " --delete-markers"},
+		{adminapi.ReplicationRule{Prefix: "a\nb"}, "ExistingObjectReplication"},
+		{adminapi.ReplicationRule{Tags: map[string]string{"a": "b"}}, "ExistingObjectReplication"},
+		{adminapi.ReplicationRule{ReplicaModifications: true}, "ExistingObjectReplication"},
+		{adminapi.ReplicationRule{Existing: true}, ""},
+		{adminapi.ReplicationRule{Disabled: true}, ""},
 	} {
 		c.rule.Destination = "dr/photos"
-		b := admin.BucketReplication{Bucket: "photos", Rules: []admin.ReplicationRule{c.rule}}
+		b := adminapi.BucketReplication{Bucket: "photos", Rules: []adminapi.ReplicationRule{c.rule}}
 		var status strings.Builder
-		if err := printReplication(&status, &admin.ReplicationList{Buckets: []admin.BucketReplication{b}}); err != nil {
+		if err := printReplication(&status, &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{b}}); err != nil {
 			t.Fatal(err)
 		}
 		for _, got := range []string{status.String(), describeCompletion(&b)} {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/duration"
@@ -98,7 +98,7 @@ func fetchHealth(ctx context.Context, address string, secure bool, path string) 
 	if err != nil {
 		return "", &errs.Error{Op: op, Kind: errs.Unavailable, Msg: "the response from " + url + " was interrupted", Err: err}
 	}
-	var a admin.Readiness
+	var a adminapi.Readiness
 	if json.Unmarshal(raw, &a) != nil || a.Status == "" {
 		return "", errs.E(op, errs.Unavailable, "the server at "+url+" is not Ostraka: "+resp.Status)
 	}

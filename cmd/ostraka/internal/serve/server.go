@@ -24,7 +24,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -219,7 +219,7 @@ func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.S
 	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable)) {
 		// A requested stop is not a service failure. If it interrupts a wait for other nodes, the
 		// error can report those nodes as unavailable.
-		log.Info("stopped during startup", "interrupted", admin.Explain(err))
+		log.Info("stopped during startup", "interrupted", adminapi.Explain(err))
 		return nil
 	}
 	if err != nil {
@@ -439,7 +439,7 @@ func describe(l *placement.Layout, disks, metadataDisks map[uint16]string) strin
 	}
 	safe := fmt.Sprintf("tolerates the loss of %s", drives(int(p.Parity)))
 	all := func(uint16) bool { return true }
-	switch n, may := admin.DisksWithMetadata(l, all, disks, metadataDisks, int(p.Parity)); {
+	switch n, may := adminapi.DisksWithMetadata(l, all, disks, metadataDisks, int(p.Parity)); {
 	case n == 1:
 		safe = "but ALL DRIVES ARE ON ONE DISK: losing that disk loses all data"
 	case n > 0 && may < int(p.Parity):

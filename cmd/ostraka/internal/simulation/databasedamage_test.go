@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
 )
@@ -116,15 +116,15 @@ func TestSimRepairOfACluster(t *testing.T) {
 func TestDoctorOfAClusterAdvisesTheRepair(t *testing.T) {
 	simulateDamagedCluster(t, func(x *disaster) {
 		strike := func() {
-			x.admin(x.anyMachine(), new(admin.HealStatus), "heal", "pause")
+			x.admin(x.anyMachine(), new(adminapi.HealStatus), "heal", "pause")
 			x.stop(x.machines...)
 			x.damageDatabase(x.disks[0], damagedRecords)
 			x.damageDatabase(x.disks[1], damagedRecords)
 			x.restart()
-			x.admin(x.anyMachine(), new(admin.ScrubReport), "scrub", "start")
+			x.admin(x.anyMachine(), new(adminapi.ScrubReport), "scrub", "start")
 			x.checkReads()
 			time.Sleep(30 * time.Second)
-			x.admin(x.anyMachine(), new(admin.HealStatus), "heal", "resume")
+			x.admin(x.anyMachine(), new(adminapi.HealStatus), "heal", "resume")
 			time.Sleep(90 * time.Second)
 
 			diagnosis, text := x.consultAt(x.machines[2])

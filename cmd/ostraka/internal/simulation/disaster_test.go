@@ -20,7 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/devtools/replay"
 	"github.com/ostraka/ostraka/internal/shardtest"
@@ -246,11 +246,11 @@ func (x *disaster) createShape(s simShape) {
 	}
 	x.put(plainBucket, nil)
 	x.put(lockedBucket, nil, "X-Amz-Bucket-Object-Lock-Enabled", "true")
-	var list admin.DriveList
+	var list adminapi.DriveList
 	x.admin(first, &list, "drive", "list")
 	for _, m := range x.machines {
 		for _, path := range m.paths {
-			i := slices.IndexFunc(list.Drives, func(d admin.DriveStatus) bool { return d.Path == path && d.Number != nil })
+			i := slices.IndexFunc(list.Drives, func(d adminapi.DriveStatus) bool { return d.Path == path && d.Number != nil })
 			if i < 0 {
 				x.failf("%s is not listed as a drive", path)
 				return
@@ -349,7 +349,7 @@ func (x *disaster) strike() {
 	x.restart()
 
 	if x.rng.IntN(3) > 0 {
-		x.admin(survivor.machine, new(admin.HealStatus), "heal", "pause")
+		x.admin(survivor.machine, new(adminapi.HealStatus), "heal", "pause")
 	}
 	if absent.damaged = x.rng.IntN(3) > 0; absent.damaged {
 		x.disconnect(absent)
@@ -529,7 +529,7 @@ func (x *disaster) rot(disks []*simDisk) {
 	}
 	x.count("bit rot")
 	if x.rotKnown = scrub; scrub {
-		x.admin(x.anyMachine(), new(admin.ScrubReport), "scrub", "start")
+		x.admin(x.anyMachine(), new(adminapi.ScrubReport), "scrub", "start")
 		time.Sleep(12 * time.Second)
 	}
 }

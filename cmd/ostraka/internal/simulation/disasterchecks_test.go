@@ -14,7 +14,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/recovery/salvage"
 )
 
@@ -109,7 +109,7 @@ func (x *disaster) checkReads() {
 	}
 }
 
-func (x *disaster) health(m *simMachine) (info admin.Info) {
+func (x *disaster) health(m *simMachine) (info adminapi.Info) {
 	_, stdout, _ := x.command(m, "admin", "info", "--json")
 	_ = json.Unmarshal([]byte(stdout), &info) // A server that is still starting has no status.
 	return info
@@ -137,9 +137,11 @@ func (x *disaster) checkRollback(d *simDisk) {
 	if x.clustered || !d.dead || d.at != d.path {
 		return
 	}
-	var list admin.DriveList
+	var list adminapi.DriveList
 	x.admin(d.machine, &list, "drive", "list")
-	inService := func(s admin.DriveStatus) bool { return s.Path == d.path && (s.State == "online" || s.State == "full") }
+	inService := func(s adminapi.DriveStatus) bool {
+		return s.Path == d.path && (s.State == "online" || s.State == "full")
+	}
 	if slices.ContainsFunc(list.Drives, inService) {
 		x.failf("drive %d is in service after a rollback", d.num)
 	}

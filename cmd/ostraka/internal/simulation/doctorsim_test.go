@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/monitor"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -114,7 +114,7 @@ func (s *doctorSite) wantQuiet(when string) {
 }
 
 func (s *doctorSite) runCheck() {
-	s.admin(s.machines[0], new(admin.HealStatus), "heal", "start")
+	s.admin(s.machines[0], new(adminapi.HealStatus), "heal", "start")
 	time.Sleep(90 * time.Second)
 }
 
@@ -165,7 +165,7 @@ func TestDoctorOnASlowRebuild(t *testing.T) {
 		m := s.machines[0]
 		s.fill(60)
 		time.Sleep(time.Minute) // The last shards are written after the responses.
-		s.admin(m, new(admin.HealStatus), "heal", "limit", "64KiB")
+		s.admin(m, new(adminapi.HealStatus), "heal", "limit", "64KiB")
 		s.stop(m)
 		check(os.RemoveAll(m.paths[2]))
 		check(os.Mkdir(m.paths[2], 0o700))
@@ -178,9 +178,9 @@ func TestDoctorOnASlowRebuild(t *testing.T) {
 			time.Sleep(time.Minute)
 			s.wantQuiet("during the rebuild")
 		}
-		var status admin.HealStatus
+		var status adminapi.HealStatus
 		s.admin(m, &status, "heal", "status")
-		if !slices.ContainsFunc(status.Jobs, func(j admin.Job) bool { return j.Kind == "rebuild" && j.Ended == nil }) {
+		if !slices.ContainsFunc(status.Jobs, func(j adminapi.Job) bool { return j.Kind == "rebuild" && j.Ended == nil }) {
 			s.failf("the rebuild was not slow: %+v", status.Jobs)
 		}
 	})

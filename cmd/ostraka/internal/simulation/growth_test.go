@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/placement"
@@ -58,8 +58,8 @@ func (x *disaster) createWidened(shape simShape) {
 }
 
 // openPlan returns the open plan, or nil.
-func (x *disaster) openPlan() *admin.OpenPlan {
-	var layout admin.LayoutReport
+func (x *disaster) openPlan() *adminapi.OpenPlan {
+	var layout adminapi.LayoutReport
 	x.admin(x.anyMachine(), &layout, "layout", "show")
 	return layout.Plan
 }

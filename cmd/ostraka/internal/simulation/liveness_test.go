@@ -20,7 +20,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -207,7 +207,7 @@ func (l *liveness) chooseFaults() (onsets []*onset) {
 func (l *liveness) throttle() {
 	if !l.throttled {
 		l.throttled = true
-		l.admin(l.anyMachine(), new(admin.HealStatus), "heal", "limit", slowHealRate)
+		l.admin(l.anyMachine(), new(adminapi.HealStatus), "heal", "limit", slowHealRate)
 	}
 }
 
@@ -304,7 +304,7 @@ func (x *disaster) readLayout() *placement.Layout {
 // learnDisks adds the drives that have no disk in x.disks yet. A disk without a number gets that of
 // the drive at its path.
 func (x *disaster) learnDisks() {
-	var list admin.DriveList
+	var list adminapi.DriveList
 	_, stdout, _ := x.command(x.anyMachine(), "admin", "drive", "list", "--json")
 	_ = json.Unmarshal([]byte(stdout), &list) // The next call may reach a node that can respond.
 	learn := func(num uint16, path string) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -185,7 +185,7 @@ func (l *liveness) fillDisk(d *simDisk) *onset {
 				return
 			case <-time.After(time.Minute):
 			}
-			var layout admin.LayoutReport
+			var layout adminapi.LayoutReport
 			_, stdout, _ := l.command(d.machine, "admin", "layout", "show", "--json")
 			if json.Unmarshal([]byte(stdout), &layout) == nil && (layout.Plan == nil || widens) {
 				l.tracef("operator: frees space on drive %d", d.num)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/livenesstest"
@@ -68,7 +68,7 @@ func (l *liveness) prepareReplacement() []string {
 
 // planLayout previews a plan, and returns the command that applies it.
 func (l *liveness) planLayout(flags ...string) []string {
-	var plan admin.PlanReport
+	var plan adminapi.PlanReport
 	l.admin(l.anyMachine(), &plan, append([]string{"layout", "plan"}, flags...)...)
 	return append([]string{"layout", "apply", plan.Number}, flags...)
 }
@@ -84,7 +84,7 @@ func (l *liveness) prepareReencoding() []string {
 	if code, _, stderr := l.command(l.anyMachine(), slices.Concat([]string{"admin"}, command, []string{"--wait"})...); code != 0 {
 		l.failf("widening to %v fails: %s", wider, stderr)
 	}
-	l.admin(l.anyMachine(), new(admin.HealStatus), "heal", "pause")
+	l.admin(l.anyMachine(), new(adminapi.HealStatus), "heal", "pause")
 	time.Sleep(2 * time.Second)
 	l.profile = wider
 	l.layout = l.readLayout()
@@ -94,7 +94,7 @@ func (l *liveness) prepareReencoding() []string {
 func (l *liveness) prepareCheck() []string {
 	prepared := time.Now()
 	l.finished = func() bool {
-		var status admin.HealStatus
+		var status adminapi.HealStatus
 		l.admin(l.anyMachine(), &status, "heal", "status")
 		return status.VerifiedFrom != nil && !status.VerifiedFrom.Before(prepared)
 	}

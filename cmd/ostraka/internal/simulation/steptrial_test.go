@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
@@ -190,7 +190,7 @@ func (x *stepTrial) await(holds func() bool) bool {
 }
 
 func (x *stepTrial) isHealthy() bool {
-	var status admin.HealStatus
+	var status adminapi.HealStatus
 	_, body, err := x.request(x.machine, http.MethodGet, "-/admin/v1/heal", nil)
 	return err == nil && json.Unmarshal(body, &status) == nil && status.State == "healthy"
 }
