@@ -17,7 +17,7 @@ func (h *Handler) authorize(r *http.Request, id *auth.Identity, action auth.Acti
 	}
 	from := h.Proxies.Client(r)
 	err := auth.Decide(r.Context(), h.Decider, &auth.AccessRequest{Identity: id, Action: action, Resource: auth.Resource{ARN: storeARN, Owner: h.Owner},
-		Keys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}})
+		Keys: auth.HTTPKeys{Request: r, Client: from, At: h.Now()}})
 	if errs.Is(err, errs.Denied) {
 		return errNotSigned
 	}

@@ -106,7 +106,7 @@ type bucketKeysKey struct{}
 func (h *Handler) withBucketKeys(r *http.Request, signed *auth.Request) *http.Request {
 	from := h.Proxies.Client(r)
 	sender := s3access.Sender{
-		HTTP:   auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()},
+		HTTP:   auth.HTTPKeys{Request: r, Client: from, At: h.Now()},
 		Signed: signed,
 	}
 	keys := s3access.Request{Sender: sender, Region: h.Region}

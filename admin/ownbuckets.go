@@ -41,7 +41,7 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 	}
 
 	from := h.Proxies.Client(r)
-	keys := auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}
+	keys := auth.HTTPKeys{Request: r, Client: from, At: h.Now()}
 	usable := []adminapi.UsableBucket{}
 	for _, b := range h.AllBuckets() {
 		shared := b.Owner != signed.Identity.AccountID

@@ -36,7 +36,7 @@ func (h *Handler) callerUsage(r *http.Request) (*adminapi.Mine, error) {
 		return nil, err
 	}
 	from := h.Proxies.Client(r)
-	ask := auth.AccessRequest{Identity: &signed.Identity, Action: "s3:ListBucket", Keys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}}
+	ask := auth.AccessRequest{Identity: &signed.Identity, Action: "s3:ListBucket", Keys: auth.HTTPKeys{Request: r, Client: from, At: h.Now()}}
 	a := &adminapi.Mine{Buckets: []adminapi.MyBucket{}}
 	for i := range u.Buckets {
 		b, there := h.Bucket(u.Buckets[i].Bucket)

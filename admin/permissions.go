@@ -49,7 +49,7 @@ func (h *Handler) may(r *http.Request) (*adminapi.May, error) {
 		return nil, errs.E(op, errs.Invalid, "the request is too large: specify at most 64 actions, and limit the resource to 2048 bytes")
 	}
 	from := h.Proxies.Client(r)
-	ask := auth.AccessRequest{Identity: &signed.Identity, Keys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: h.Now()}}
+	ask := auth.AccessRequest{Identity: &signed.Identity, Keys: auth.HTTPKeys{Request: r, Client: from, At: h.Now()}}
 	a := &adminapi.May{May: map[string]bool{}}
 	if s := signed.Identity.Session; s != nil {
 		a.Expires = s.Expires

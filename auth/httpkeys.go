@@ -8,13 +8,15 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/ostraka/ostraka/internal/origin"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // HTTPKeys provides the condition keys common to all HTTP requests.
 type HTTPKeys struct {
 	Request *http.Request
-	Addr    string // client address, taking trusted proxies into account
-	HTTPS   bool
+	Client  origin.Client
 	At      time.Time
 }
 
@@ -23,14 +25,16 @@ func (k HTTPKeys) ConditionKey(name string) (values []string, unread bool) {
 	v := ""
 	switch name {
 	case "aws:SecureTransport":
-		v = strconv.FormatBool(k.HTTPS)
+		v = strconv.FormatBool(k.Client.HTTPS)
 	case "aws:CurrentTime":
 		v = k.At.UTC().Format("2006-01-02T15:04:05Z")
 	case "aws:EpochTime":
 		v = strconv.FormatInt(k.At.Unix(), 10)
 	case "aws:SourceIp":
-		if _, err := netip.ParseAddr(k.Addr); err == nil {
-			v = k.Addr
+		if k.Client.Hidden {
+			v = policy.HiddenBehind(k.Client.Addr)
+		} else if _, err := netip.ParseAddr(k.Client.Addr); err == nil {
+			v = k.Client.Addr
 		}
 	case "aws:UserAgent":
 		v = k.Request.UserAgent()

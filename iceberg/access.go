@@ -24,7 +24,7 @@ const (
 func (c *call) allow(action auth.Action, key string, info *object.Info) error {
 	r := s3access.Request{
 		Sender: s3access.Sender{
-			HTTP:   auth.HTTPKeys{Request: c.r, Addr: c.record.ClientAddr, HTTPS: c.record.HTTPS, At: c.record.Start},
+			HTTP:   auth.HTTPKeys{Request: c.r, Client: c.record.Client(), At: c.record.Start},
 			Signed: c.signed,
 		},
 		Region: c.s.Settings.Region,

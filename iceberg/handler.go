@@ -109,7 +109,7 @@ func (s *Service) handler(front feature.Front) http.Handler {
 		from := s.Settings.Proxies.Client(r)
 		c := &call{s: s, front: &front, ctx: r.Context(), r: r, query: r.URL.Query(), record: s3api.Record{
 			RequestID: rand.Text()[:16], Method: r.Method, Start: time.Now(), RemoteAddr: r.RemoteAddr, Host: r.Host, UserAgent: r.UserAgent(),
-			TLS: r.TLS != nil, ClientAddr: from.Addr, HTTPS: from.HTTPS, ObjectSize: -1, Proto: r.Proto,
+			TLS: r.TLS != nil, ClientAddr: from.Addr, ClientHidden: from.Hidden, HTTPS: from.HTTPS, ObjectSize: -1, Proto: r.Proto,
 			URI: r.URL.EscapedPath(), // A mistaken client might put a secret into the query.
 		}}
 		c.endpoint = c.findEndpoint()

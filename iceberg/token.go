@@ -56,9 +56,8 @@ func (c *call) identify(id *auth.Identity) {
 // checkTransport rejects a token request whose secret may have crossed a network unencrypted.
 func (c *call) checkTransport() error {
 	address, _ := netip.ParseAddr(c.record.ClientAddr)
-	// A local proxy that is not trusted may be relaying a remote client.
-	relayed := !c.s.Settings.Proxies.Sent(c.r) && (c.r.Header.Get("X-Forwarded-For") != "" || c.r.Header.Get("Forwarded") != "")
-	if c.record.HTTPS || address.IsLoopback() && !relayed || c.s.Settings.IcebergInsecureOAuth {
+	// A local proxy that hides its client may be relaying a remote one.
+	if c.record.HTTPS || address.IsLoopback() && !c.record.ClientHidden || c.s.Settings.IcebergInsecureOAuth {
 		return nil
 	}
 	return oauthError(http.StatusBadRequest, "invalid_request",

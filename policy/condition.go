@@ -188,6 +188,10 @@ func (c *condition) holds(q *evaluation, strict bool) truth {
 		return no
 	}
 	switch {
+	case v.hidden && c.negated:
+		return q.ifHidden.not()
+	case v.hidden:
+		return q.ifHidden
 	case n == 0 && c.ifExists:
 		return yes
 	case n == 0 && c.set != noSet:

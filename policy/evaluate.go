@@ -85,6 +85,9 @@ type Decision struct {
 	// Policy and Statement identify the deciding statement. Policy is nil if there is none.
 	Policy    *Policy
 	Statement int
+	// HiddenBy is the address of a proxy, if the request was denied only because that proxy hides
+	// the client's address.
+	HiddenBy string
 }
 
 // truth is a three-valued logic value. maybe means that the result depends on an unread condition
@@ -111,6 +114,10 @@ type evaluation struct {
 	*Request
 	action int // index in actions
 	work   int // steps of matching so far; see maxWork
+
+	metHidden   bool  // A statement has needed the client's address, which is hidden.
+	ifHidden    truth // the result of comparing a hidden address; see assume
+	favorClient bool  // A hidden address takes the results that allow, to explain a denial.
 }
 
 // grant is a partial authorization result. If the request is allowed, by identifies the statement
@@ -162,7 +169,23 @@ func Evaluate(r *Request) Decision {
 	if !known || r.Owner == "" || r.Resource == "" || r.Principal == nil {
 		return Decision{}
 	}
+
 	q := evaluation{Request: r, action: action}
+	d := q.decide()
+	if q.metHidden && d.Outcome.denies() {
+		favorable := evaluation{Request: r, action: action, favorClient: true}
+		if !favorable.decide().Outcome.denies() {
+			values, _ := r.Keys.ConditionKey(sourceIPKey)
+			d.HiddenBy = LastKnownAddress(values[0])
+		}
+	}
+	return d
+}
+
+func (o Outcome) denies() bool { return o == ImplicitDeny || o == ExplicitDeny }
+
+func (q *evaluation) decide() Decision {
+	r := q.Request
 	p := r.Principal
 	own := p.Account == r.Owner
 	if r.Writer != "" {
@@ -332,6 +355,7 @@ func (s *statement) matchPrincipal(q *evaluation, source Source) reach {
 
 // covers reports whether the request matches the statement's resources and conditions.
 func (s *statement) covers(q *evaluation) truth {
+	q.assume(s, s.but)
 	t := is(len(s.resources) == 0)
 	for i := range s.resources {
 		if q.Prefix {
@@ -351,6 +375,7 @@ func (s *statement) covers(q *evaluation) truth {
 		if t == no {
 			break
 		}
+		q.assume(s, s.conditions[i].negated)
 		t = min(t, s.conditions[i].holds(q, strict))
 	}
 	return t

@@ -154,6 +154,7 @@ type value struct {
 	single bool
 	many   []string
 	unread bool
+	hidden bool // The key has one value, which is unknown. See hiddenaddress.go.
 }
 
 func only(s string) value { return value{one: s, single: s != ""} }
@@ -224,7 +225,7 @@ func (q *evaluation) value(k *key) value {
 		return value{}
 	}
 	many, unread := q.Keys.ConditionKey(k.name)
-	return value{many: many, unread: unread}
+	return value{many: many, unread: unread, hidden: q.hidesAddress(k, many)}
 }
 
 func quote(s string) string { return `"` + s + `"` }

@@ -148,12 +148,15 @@ func (p *pattern) match(q *evaluation, s string, colons int, fold bool) truth {
 	var room [inlineVariables]string
 	values := room[:0]
 	known := yes
+	hidden := false
 	for i := range p.variables {
 		v := &p.variables[i]
 		val := q.value(v.key)
 		switch {
 		case val.unread:
 			known = maybe
+		case val.hidden:
+			hidden = true
 		case val.count() == 1:
 			values = append(values, val.at(0))
 		case v.hasFallback:
@@ -161,6 +164,9 @@ func (p *pattern) match(q *evaluation, s string, colons int, fold bool) truth {
 		default:
 			return no
 		}
+	}
+	if hidden {
+		return min(known, q.ifHidden)
 	}
 	if known == maybe {
 		return maybe

@@ -45,6 +45,8 @@ func (p *pattern) mayStartWith(q *evaluation, s string) bool {
 			switch val := q.value(v.key); {
 			case val.unread:
 				return true
+			case val.hidden:
+				return q.ifHidden == yes
 			case val.count() == 1:
 				text = val.at(0)
 			case v.hasFallback:

@@ -72,7 +72,7 @@ type senderKeys call
 
 func (c *senderKeys) ConditionKey(name string) (values []string, unread bool) {
 	sender := s3access.Sender{
-		HTTP:   auth.HTTPKeys{Request: c.r, Addr: c.rec.ClientAddr, HTTPS: c.rec.HTTPS, At: c.rec.Start},
+		HTTP:   auth.HTTPKeys{Request: c.r, Client: c.rec.Client(), At: c.rec.Start},
 		Signed: c.auth,
 		Form:   c.op.name == "PostObject",
 	}

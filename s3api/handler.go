@@ -150,16 +150,17 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request, to route) {
 	c := newCall(h, w, r, to.level)
 	client := h.Proxies.Client(r)
 	c.rec = Record{
-		RequestID:  requestID(),
-		Method:     r.Method,
-		Start:      h.Now(),
-		RemoteAddr: r.RemoteAddr,
-		Host:       r.Host,
-		UserAgent:  r.UserAgent(),
-		TLS:        r.TLS != nil,
-		ClientAddr: client.Addr,
-		HTTPS:      client.HTTPS,
-		ObjectSize: -1,
+		RequestID:    requestID(),
+		Method:       r.Method,
+		Start:        h.Now(),
+		RemoteAddr:   r.RemoteAddr,
+		Host:         r.Host,
+		UserAgent:    r.UserAgent(),
+		TLS:          r.TLS != nil,
+		ClientAddr:   client.Addr,
+		ClientHidden: client.Hidden,
+		HTTPS:        client.HTTPS,
+		ObjectSize:   -1,
 	}
 
 	complete := c.runRecovering(to)

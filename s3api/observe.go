@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/origin"
 )
 
 // Record describes a completed request, for metrics and access logs. It contains no secrets:
@@ -37,18 +38,19 @@ type Record struct {
 	Err        error // the cause of a failure, for the log
 
 	// client address without a port, as reported by trusted proxies if there are any
-	ClientAddr  string
-	HTTPS       bool   // the client's own connection is encrypted
-	URI         string // as sent, with secrets redacted
-	Proto       string // such as HTTP/1.1
-	Referer     string
-	BucketOwner string // canonical ID, or "" if the bucket was not looked up
-	ObjectSize  int64  // full size of the object; -1 if unknown or not applicable
-	HostID      string // x-amz-id-2
-	Signature   int    // signature version, 2 or 4; 0 if missing or invalid
-	Presigned   bool
-	TLSVersion  uint16 // crypto/tls constant; 0 without TLS
-	CipherSuite uint16
+	ClientAddr   string
+	ClientHidden bool   // ClientAddr may be that of a proxy; see origin.Client
+	HTTPS        bool   // the client's own connection is encrypted
+	URI          string // as sent, with secrets redacted
+	Proto        string // such as HTTP/1.1
+	Referer      string
+	BucketOwner  string // canonical ID, or "" if the bucket was not looked up
+	ObjectSize   int64  // full size of the object; -1 if unknown or not applicable
+	HostID       string // x-amz-id-2
+	Signature    int    // signature version, 2 or 4; 0 if missing or invalid
+	Presigned    bool
+	TLSVersion   uint16 // crypto/tls constant; 0 without TLS
+	CipherSuite  uint16
 	// Found is the request's bucket, or nil if it was not found. An observer must not retain the
 	// pointer, but may copy the value.
 	Found *bucket.Bucket
@@ -56,6 +58,11 @@ type Record struct {
 	// the keys of DeleteObjects. It is set only if Config.ObserveTouched is true or their bucket
 	// has logging enabled.
 	Touched []Touched
+}
+
+// Client returns the origin of the request.
+func (r *Record) Client() origin.Client {
+	return origin.Client{Addr: r.ClientAddr, HTTPS: r.HTTPS, Hidden: r.ClientHidden}
 }
 
 // Touched is an object that a request affected in addition to the one in its URL.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/internal/origin"
+	"github.com/ostraka/ostraka/policy"
 )
 
 // asked is an Authorizer that allows every request and records the conditions of the latest one.
@@ -27,10 +28,10 @@ func (a *asked) Authorize(_ context.Context, _ auth.Identity, _ auth.Action, _ a
 
 func TestConditionsAndRecordsFollowTrustedProxies(t *testing.T) {
 	for _, c := range []struct {
-		trusted, ip, secure string
+		trusted, ip, sourceIP, secure string
 	}{
-		{"127.0.0.0/8", "203.0.113.7", "true"},
-		{"10.0.0.0/8", "127.0.0.1", "false"},
+		{"127.0.0.0/8", "203.0.113.7", "203.0.113.7", "true"},
+		{"10.0.0.0/8", "127.0.0.1", policy.HiddenBehind("127.0.0.1"), "false"},
 	} {
 		proxies, err := origin.Parse([]string{c.trusted})
 		if err != nil {
@@ -42,7 +43,7 @@ func TestConditionsAndRecordsFollowTrustedProxies(t *testing.T) {
 			t.Fatalf("%d %s", a.StatusCode, a.body)
 		}
 		r := <-records.records
-		if got := conditions.by; got["aws:SourceIp"][0] != c.ip || got["aws:SecureTransport"][0] != c.secure || r.ClientAddr != c.ip || r.HTTPS != (c.secure == "true") ||
+		if got := conditions.by; got["aws:SourceIp"][0] != c.sourceIP || got["aws:SecureTransport"][0] != c.secure || r.ClientAddr != c.ip || r.HTTPS != (c.secure == "true") ||
 			!strings.HasPrefix(r.RemoteAddr, "127.0.0.1:") {
 			t.Errorf("%s is trusted: conditions %v, record %+v; want %s, %s", c.trusted, got, r, c.ip, c.secure)
 		}

@@ -69,6 +69,7 @@ func (x *selfCheck) report() doctor.Report {
 		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
 	r.Findings = append(r.Findings, x.lostWrites()...)
 	r.Findings = append(r.Findings, x.deletedBuckets()...)
+	r.Findings = append(r.Findings, doctor.HiddenClients(s.iam.DeniedProxy())...)
 	if files := x.badFiles.Load(); files != nil {
 		r.Findings = append(r.Findings, doctor.Warn(doctor.StartFileUnusable, *files...)...)
 	}

@@ -25,6 +25,7 @@ func (s *Store) Decide(_ context.Context, r *auth.AccessRequest) error {
 		with.Keys, r = keysOf(id, r.Keys), &with
 	}
 	d := auth.EvaluateBucket(r, p, s)
+	s.recordProxyDenial(d)
 	switch d.Outcome {
 	case policy.Allowed:
 		return nil
@@ -59,22 +60,24 @@ func (s *Store) MayAssume(id *auth.Identity, a Assumption) error {
 		return auth.ErrDenied
 	}
 	a.Keys = keysOf(id, a.Keys)
-	return a.decide(p)
+	return s.decideAssumption(a, p)
 }
 
 // MayAssumeBy is like MayAssume for a caller authenticated by the identity provider with the given
 // ARN.
 func (s *Store) MayAssumeBy(provider string, a Assumption) error {
-	return a.decide(&policy.Principal{Type: policy.WebIdentity, ARN: provider})
+	return s.decideAssumption(a, &policy.Principal{Type: policy.WebIdentity, ARN: provider})
 }
 
-func (a *Assumption) decide(p *policy.Principal) error {
+func (s *Store) decideAssumption(a Assumption, p *policy.Principal) error {
 	trust := a.Role.TrustPolicy()
 	if trust == nil {
 		return auth.ErrDenied
 	}
 	q := policy.Request{Principal: p, Action: a.Action, Resource: ARN(a.Account, "role", &a.Role.Entity), Owner: a.Account, Policy: trust, Keys: a.Keys}
-	if policy.Evaluate(&q).Outcome != policy.Allowed {
+	d := policy.Evaluate(&q)
+	s.recordProxyDenial(d)
+	if d.Outcome != policy.Allowed {
 		return auth.ErrDenied
 	}
 	return nil

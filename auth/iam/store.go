@@ -55,6 +55,8 @@ type Store struct {
 	secrets    secrets
 	guessing   guessing
 	sessions   sessions
+
+	proxyDenial atomic.Pointer[proxyDenial] // the latest one
 }
 
 // New returns a Store backed by c.Documents.

@@ -14,10 +14,12 @@ func (p *Proxy) ServeMounts(find func(uri string) http.Handler) { p.mounts.Store
 // the client's address and protocol, because nodes need not trust the same proxies.
 func (p *Proxy) ForMounts(proxies origin.Proxies) func(*http.Request, []byte) (func(http.ResponseWriter), error) {
 	return func(r *http.Request, body []byte) (func(http.ResponseWriter), error) {
-		q, from := requestMessage(r, body), proxies.Client(r)
-		q.Remote, q.TLS, q.Header = from.Addr, from.HTTPS, r.Header.Clone()
-		q.Header.Del("X-Forwarded-For")
-		q.Header.Del("X-Forwarded-Proto")
+		from := proxies.Client(r)
+		q := requestMessage(r, body)
+		q.Remote = from.Addr
+		q.TLS = from.HTTPS
+		q.Header = from.RelayHeader(r.Header)
+
 		response, err := exchange(r.Context(), q, p.mesh.CallOneNode)
 		if err != nil {
 			return nil, err

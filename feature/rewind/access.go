@@ -30,7 +30,7 @@ const regionKey = "aws:RequestedRegion"
 func (s *service) callerOf(r *http.Request, signed *auth.Request, b *bucket.Bucket) caller {
 	from := s.Settings.Proxies.Client(r)
 	sender := s3access.Sender{
-		HTTP:   auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: time.Now()},
+		HTTP:   auth.HTTPKeys{Request: r, Client: from, At: time.Now()},
 		Signed: signed,
 	}
 	c := caller{Identity: signed.Identity, Conditions: sender.Save()}

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
 	"github.com/ostraka/ostraka/object/transforms"
+	"github.com/ostraka/ostraka/policy"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -45,7 +46,7 @@ func (s *service) page(ctx context.Context, j *job, a *access, after string, dry
 	c := &a.caller
 	events := object.ByRequest(ctx, &object.Request{
 		Principal: s3api.PrincipalID(&c.Identity), AccessKey: c.Identity.AccessKeyID,
-		Address: c.value("aws:SourceIp"), Region: c.value("aws:RequestedRegion"), UserAgent: c.value("aws:UserAgent"),
+		Address: policy.LastKnownAddress(c.value("aws:SourceIp")), Region: c.value("aws:RequestedRegion"), UserAgent: c.value("aws:UserAgent"),
 	})
 	return r.Page(events, s.Engine.Objects, *b, after, pageKeys)
 }

@@ -160,7 +160,7 @@ func (s *Service) openAdmin(r *http.Request, id *auth.Identity, action auth.Acti
 	from := s.env.Settings.Proxies.Client(r)
 	grant, err := auth.NewGrant(r.Context(), s.env.IAM, auth.AccessRequest{
 		Identity: id, Action: action, Resource: admin.StoreResource(s.env.Operator.Canonical),
-		Keys: auth.HTTPKeys{Request: r, Addr: from.Addr, HTTPS: from.HTTPS, At: time.Now()},
+		Keys: auth.HTTPKeys{Request: r, Client: from, At: time.Now()},
 	})
 	if err != nil {
 		return nil, err

@@ -75,7 +75,7 @@ type conditions struct {
 // conditions returns the request's condition keys, extended by more.
 func (c *call) conditions(more keys) *conditions {
 	from := c.h.Proxies.Client(c.r)
-	return &conditions{auth.HTTPKeys{Request: c.r, Addr: from.Addr, HTTPS: from.HTTPS, At: c.h.Now()}, c, more}
+	return &conditions{auth.HTTPKeys{Request: c.r, Client: from, At: c.h.Now()}, c, more}
 }
 
 // ConditionKey implements auth.ConditionKeys.

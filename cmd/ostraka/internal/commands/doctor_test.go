@@ -48,6 +48,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.HeldImportDeletions("old", "photos", 3, 4), doctor.FailingImport("old", []string{"a reason"})},
 		doctor.RepeatedDamage(1, "/d1", 2),
 		[]doctor.Finding{doctor.RemainingMinIOFiles()},
+		doctor.HiddenClients("10.0.0.1"),
 		doctor.ListableBuckets([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),
 		doctor.PoliciesThatDenyUsers([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),
 		[]doctor.Finding{doctor.RepeatedWarnings([]string{"failed"})},
