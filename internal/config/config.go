@@ -156,6 +156,8 @@ type Server struct {
 	// cluster is in MinIO compatibility mode. It is nil if the variable is not set.
 	CORSOrigins  []string        `koanf:"-"`
 	minioBuckets []StartupBucket `koanf:"-"` // from MINIO_DEFAULT_BUCKETS
+	// minioRestrictions lists the variables for CheckMinIORestrictions, also outside the mode.
+	minioRestrictions []string `koanf:"-"`
 	// Quiet suppresses the startup banner. It is set by MinIO's --quiet flag.
 	Quiet     bool `koanf:"-"`
 	minioRoot bool `koanf:"-"` // The root keys come from MinIO's variables, and have been validated.

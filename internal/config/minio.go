@@ -295,8 +295,12 @@ func (m *minioSources) apply() (err error) {
 			}
 		}
 	}
+	m.s.minioRestrictions = restrictingVariables(m.vars)
 	if !m.enabled(m.s.Drives) {
 		return m.reject()
+	}
+	if err := m.s.CheckMinIORestrictions(); err != nil {
+		return err
 	}
 	m.s.MinIOEnv = m.vars
 	if err := m.checkEnvFile(); err != nil {

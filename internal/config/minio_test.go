@@ -262,3 +262,34 @@ func TestMinIOsIdleTimeoutIsRead(t *testing.T) {
 		t.Errorf("got %+v, the warnings %q and %v", s, warnings, err)
 	}
 }
+
+func TestRestrictingVariablesStopEveryStartInTheMode(t *testing.T) {
+	for _, variable := range []string{
+		"MINIO_API_ROOT_ACCESS=off",
+		"MINIO_API_ROOT_ACCESS=never",
+		"MINIO_POLICY_PLUGIN_URL=http://localhost/allow",
+		"MINIO_POLICY_OPA_URL=http://localhost/allow",
+		"MINIO_IDENTITY_LDAP_SERVER_ADDR=localhost:636",
+		"MINIO_ETCD_ENDPOINTS=http://localhost:2379",
+	} {
+		name, _, _ := strings.Cut(variable, "=")
+		for _, state := range []DriveState{DrivesNew, DrivesInMinIOMode} {
+			_, _, err := loadMinIO(t, state, "/d", minioRootVariables+variable)
+			if err == nil || !strings.Contains(err.Error(), name) {
+				t.Errorf("%s with drive state %d: got %v, want an error that names it", variable, state, err)
+			}
+		}
+
+		s, _, err := loadMinIO(t, DrivesInUse, "/d", variable)
+		if err != nil {
+			t.Fatalf("%s outside the mode: %v", variable, err)
+		}
+		if s.CheckMinIORestrictions() == nil {
+			t.Errorf("%s is accepted by a process that learns the mode from its cluster", variable)
+		}
+	}
+
+	if _, _, err := loadMinIO(t, DrivesNew, "/d", minioRootVariables+"MINIO_API_ROOT_ACCESS=on"); err != nil {
+		t.Errorf("MINIO_API_ROOT_ACCESS=on: %v", err)
+	}
+}

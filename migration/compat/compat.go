@@ -1,7 +1,7 @@
 // Package compat stores the compatibility mode of a cluster, which --compat selects, and copies it
 // to the local drives for the next start. The packages whose behavior depends on the mode read it
-// with feature.MinIOMode. The package also aborts abandoned uploads, and watches the bucket policies
-// that come from MinIO.
+// with feature.MinIOMode. The package also aborts abandoned uploads, watches the bucket policies
+// that come from MinIO, and makes the buckets of earlier releases ignore ACLs.
 package compat
 
 import (
@@ -49,6 +49,12 @@ type Mode struct {
 func Open(ctx context.Context, settings *config.Server, control feature.Control, dirs func() []string, log *slog.Logger) (*Mode, error) {
 	m := &Mode{settings: settings, control: control, dirs: dirs, log: log, pending: settings.Compat, pendingDefaults: settings.MinIODefaults}
 	stored := m.stored()
+	turnsModeOff := settings.Compat == config.CompatAWS && settings.Role != config.GatewayRole
+	if stored == config.CompatMinIO && !turnsModeOff {
+		if err := settings.CheckMinIORestrictions(); err != nil {
+			return nil, err
+		}
+	}
 	if settings.Role == config.GatewayRole {
 		if settings.Compat != "" && (settings.Compat == config.CompatMinIO) != (stored == config.CompatMinIO) {
 			log.Warn("a gateway cannot change the compatibility mode of the cluster; set --compat on a node with drives", "compat", settings.Compat)

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/migration/miniovolume"
 	"github.com/ostraka/ostraka/placement"
@@ -144,8 +143,7 @@ func (c *Conversion) skipsUnreadable() bool {
 // inspect walks the volume, and rejects everything that the conversion would lose.
 func (c *Conversion) inspect(ctx context.Context) (err error) {
 	env := c.Settings.MinIOEnv
-	var unsupported, settings, objects, fields examples
-	restrictions := restrictingVariables(env)
+	var unsupported, settings, objects, fields, restrictions examples
 	defer periodically(ctx, func() { // The total is not known yet.
 		versions := c.volume.Walked.Load()
 		c.log.Info("converting the MinIO volume", "phase", "checking", "versions", versions)
@@ -195,7 +193,7 @@ func (c *Conversion) inspect(ctx context.Context) (err error) {
 			"Bring missing drives back, or repair these items with MinIO", &settings)
 	case restrictions.count > 0:
 		return refusal("MinIO is configured to restrict access in a way that Ostraka would ignore: %s. To convert without a restriction, "+
-			"remove its variable, or run `mc admin config reset` with MinIO. For a stored api setting, you can instead set the variable", &restrictions)
+			"run `mc admin config reset` with MinIO. For an api setting, you can instead set the variable", &restrictions)
 	case fields.count > 0 && !c.Settings.ConvertIgnoreUnknownFields:
 		return refusal("the volume has fields that MinIO does not store, and a fork of MinIO may use them to restrict access: %s. "+
 			"To convert without them, start with --convert-ignore-unknown-fields (OSTRAKA_CONVERT_IGNORE_UNKNOWN_FIELDS=on)", &fields)
@@ -203,24 +201,6 @@ func (c *Conversion) inspect(ctx context.Context) (err error) {
 		return refusal("some of MinIO's objects are unreadable: %s. %s", &objects, skipHint)
 	}
 	return nil
-}
-
-// restrictingVariables returns the variables with which MinIO denies requests that Ostraka would allow.
-func restrictingVariables(env map[string]config.Secret) (found examples) {
-	isOff := func(name string) bool {
-		on, err := config.ParseSwitch(string(env[name]))
-		return env[name] != "" && (err != nil || !on)
-	}
-	if isOff("MINIO_API_ROOT_ACCESS") {
-		found.add("MINIO_API_ROOT_ACCESS")
-	}
-	// With LDAP or etcd, MinIO does not accept the users that are stored on the volume.
-	for _, name := range []string{"MINIO_POLICY_PLUGIN_URL", "MINIO_POLICY_OPA_URL", "MINIO_IDENTITY_LDAP_SERVER_ADDR", "MINIO_ETCD_ENDPOINTS"} {
-		if env[name] != "" {
-			found.add(name)
-		}
-	}
-	return found
 }
 
 // chooseProfile returns the configured erasure profile, or else the default one with at least MinIO's

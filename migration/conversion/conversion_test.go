@@ -263,11 +263,6 @@ func TestPrepareRejectsBeforeItWrites(t *testing.T) {
 			t.Fatalf("the volume was changed before the error %v", err)
 		}
 	}
-	for name, value := range map[string]config.Secret{"MINIO_API_ROOT_ACCESS": "off", "MINIO_POLICY_PLUGIN_URL": "http://localhost/allow"} {
-		cfg := settings(dirs...)
-		cfg.MinIOEnv[name] = value
-		reject(cfg, "restrict access", name)
-	}
 	reject(settings(dirs[:3]...), "has 4 drives, but only 3")
 
 	must(t, os.RemoveAll(dirs[3]))
