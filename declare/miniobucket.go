@@ -1,7 +1,6 @@
 package declare
 
 import (
-	"cmp"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -24,8 +23,6 @@ import (
 
 // impliedSid is the prefix of the IDs of implied statements.
 const impliedSid = "ImpliedByMinIOMode"
-
-const principalTypeKey = "aws:PrincipalType"
 
 // bucketRules selects the rules by which a bucket policy is translated.
 type bucketRules uint8
@@ -63,11 +60,15 @@ func (rules bucketRules) translate(bucket, text string, minioMode bool) (transla
 		return "", nil, errs.E(op, errs.Invalid, t.what+" cannot be parsed")
 	}
 	// A Deny for * would also lock out users. If only the Deny were limited to anonymous requests, an
-	// Allow would give every user the access that the Deny withholds.
-	anonymousOnly := slices.ContainsFunc(from, func(s *yaml.Node) bool { return isDeny(s) && isForEveryone(s) })
+	// Allow would give every user the access that the Deny withholds. So would an Allow that only
+	// signed requests can satisfy.
+	anonymousOnly := slices.ContainsFunc(from, func(s *yaml.Node) bool { return isDeny(s) && isForEveryone(s) || needsLimit(s) })
 	if anonymousOnly {
-		t.note("%s has a Deny, so its statements got the condition aws:PrincipalType = Anonymous, and do not affect users. "+
-			"`mc anonymous set none` cannot revoke statements with conditions: use `aws s3api delete-bucket-policy` instead", t.what)
+		t.note("%s has a Deny or depends on the caller, so its statements got the condition aws:PrincipalType = Anonymous, "+
+			"and do not affect users", t.what)
+	}
+	if anonymousOnly && !minioMode {
+		t.note("without --compat minio, `mc anonymous set none` cannot revoke %s: use `aws s3api delete-bucket-policy` instead", t.what)
 	}
 	var all []*yaml.Node
 	for _, s := range from {
@@ -191,7 +192,7 @@ func IsEmptyBucketPolicy(text string) bool {
 // bucket keeps the translation. Valid statements for named principals are taken from the sent policy.
 func keepTranslation(bucket, sent, current string) (stored string, ok bool) {
 	from, _ := statementsOf(sent)
-	if current == "" || !slices.ContainsFunc(from, deniesUsers) {
+	if current == "" || !slices.ContainsFunc(from, needsLimit) {
 		return "", false
 	}
 	shown := ShownBucketPolicy(bucket, current)
@@ -355,25 +356,6 @@ func endOfStatements(text string) int {
 func isForEveryone(s *yaml.Node) bool {
 	p := member(s, "Principal")
 	return p != nil && (p.Value == "*" || slices.Contains(stringsOf(member(p, "AWS")), "*"))
-}
-
-// stringEquals returns the keys of a statement's StringEquals condition, which may be none.
-func stringEquals(s *yaml.Node) *yaml.Node {
-	conditions := cmp.Or(member(s, "Condition"), mapping().Node)
-	return cmp.Or(member(conditions, "StringEquals"), mapping().Node)
-}
-
-// limitToAnonymous returns s with a further condition that only unsigned requests satisfy. s must
-// not have a condition on the principal's type.
-func limitToAnonymous(s *yaml.Node) *yaml.Node {
-	keys := with(stringEquals(s), principalTypeKey, str(policy.Anonymous.String()))
-	conditions := cmp.Or(member(s, "Condition"), mapping().Node)
-	return with(s, "Condition", with(conditions, "StringEquals", keys))
-}
-
-// isLimitedToAnonymous reports whether s has the condition that limitToAnonymous adds.
-func isLimitedToAnonymous(s *yaml.Node) bool {
-	return slices.Equal(stringsOf(member(stringEquals(s), principalTypeKey)), []string{policy.Anonymous.String()})
 }
 
 // deniesUsers reports whether s is a Deny for * that also applies to signed requests.

@@ -43,7 +43,7 @@ func (h *Handler) getBucketPolicy(c *call) (*response, error) {
 		return nil, c.noPolicy()
 	}
 	if h.Policies != nil {
-		text = h.Policies.ShownPolicy(c.bucket, text)
+		text = h.Policies.ShownPolicy(c.bucket, text, c.r.UserAgent())
 	}
 	return (&response{body: []byte(text)}).set("Content-Type", "application/json"), nil
 }
@@ -87,7 +87,7 @@ func (h *Handler) putBucketPolicy(c *call) (*response, error) {
 	}
 	text = c.accountsByID(text)
 	if h.Policies != nil {
-		text = h.Policies.StoredPolicy(c.bucket, text, c.policyText())
+		text = h.Policies.StoredPolicy(c.bucket, text, c.policyText(), c.r.UserAgent())
 		if h.Policies.RemovesPolicy(text) {
 			return unconfigure(bucket.PolicyDocument)(h, c)
 		}
@@ -120,9 +120,9 @@ type PolicyDialect interface {
 	RemovesPolicy(text string) bool
 	// StoredPolicy returns the policy to validate and store for the one that a client sent.
 	// current is the stored policy, or "".
-	StoredPolicy(bucket, text, current string) string
+	StoredPolicy(bucket, text, current, userAgent string) string
 	// ShownPolicy returns the policy to show to a client for the stored one.
-	ShownPolicy(bucket, stored string) string
+	ShownPolicy(bucket, stored, userAgent string) string
 }
 
 // parsePolicy parses a bucket policy and binds its users and roles to their unique IDs.

@@ -361,9 +361,12 @@ func (h *Handler) RemovesPolicy(text string) bool {
 }
 
 // StoredPolicy implements s3api.PolicyDialect.
-func (h *Handler) StoredPolicy(bucket, text, current string) string {
+func (h *Handler) StoredPolicy(bucket, text, current, userAgent string) string {
 	if !h.MinIOMode() {
 		return text
+	}
+	if isMinIOClient(userAgent) {
+		text = declare.KeepAnonymousLimit(bucket, text, current)
 	}
 	stored, notes := declare.StoredBucketPolicy(bucket, text, current)
 	h.logNotes(notes)
@@ -371,9 +374,17 @@ func (h *Handler) StoredPolicy(bucket, text, current string) string {
 }
 
 // ShownPolicy implements s3api.PolicyDialect.
-func (h *Handler) ShownPolicy(bucket, stored string) string {
+func (h *Handler) ShownPolicy(bucket, stored, userAgent string) string {
 	if !h.MinIOMode() {
 		return stored
 	}
-	return declare.ShownBucketPolicy(bucket, stored)
+	shown := declare.ShownBucketPolicy(bucket, stored)
+	if isMinIOClient(userAgent) {
+		return declare.HideAnonymousLimit(shown)
+	}
+	return shown
 }
+
+// isMinIOClient reports whether a request comes from mc or one of MinIO's SDKs. Other clients, such
+// as Terraform's AWS provider, must get back the conditions that they have stored.
+func isMinIOClient(userAgent string) bool { return strings.HasPrefix(userAgent, "MinIO (") }
