@@ -284,6 +284,15 @@ var declarations = []Declaration{
 		Backup:        InRecoveryFile,
 		WhyNotInState: "it describes the stored objects",
 	},
+	{
+		Name:            ACLUpgradeDocument,
+		Requires:        upgrade.Documents,
+		Fence:           NoFence,
+		Backup:          InRecoveryFile,
+		DecidesRequests: true, // It changes together with the public access block.
+		Charge:          ChargeNever,
+		WhyNotInState:   "the server records the progress of an upgrade",
+	},
 }
 
 // Declarations returns the declarations of all bucket documents, in a fixed order. The caller must

@@ -96,6 +96,8 @@ func TestReleasedDocumentsKeepTheirDeclaration(t *testing.T) {
 		{"closed", 4, NoFence, InRecoveryFile},
 		{"paused", 4, NoFence, InRecoveryFile},
 		{"no-reduced-redundancy", 1, NoFence, InRecoveryFile},
+		// No node has to enforce this one, and releases assume these properties for unknown documents.
+		{"acl-upgrade", 1, NoFence, InRecoveryFile},
 	}
 	var declared []properties
 	for _, d := range declarations {

@@ -188,8 +188,8 @@ func (c *call) effectiveOwner(stored string) string {
 	return c.info.Owner
 }
 
-// ignoresCannedACLs reports whether the canned ACL of an upload has no effect, as on MinIO.
-func (c *call) ignoresCannedACLs() bool {
+// ignoresUploadACLs reports whether the ACL headers of an upload grant nothing, as on MinIO.
+func (c *call) ignoresUploadACLs() bool {
 	if !c.h.minioMode() {
 		return false
 	}
@@ -200,7 +200,17 @@ func (c *call) ignoresCannedACLs() bool {
 // newACL returns the owner and the encoded ACL of a new object.
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/about-object-ownership.html
 func (c *call) newACL() (owner string, stored []byte, err error) {
-	writer, canned := c.newOwner(), c.r.Header.Get("X-Amz-Acl")
+	canned := c.r.Header.Get("X-Amz-Acl")
+	ownership := c.info.Config.Ownership()
+	givesToBucketOwner := ownership == bucket.BucketOwnerPreferred && canned == "bucket-owner-full-control"
+	if c.ignoresUploadACLs() {
+		if givesToBucketOwner {
+			return c.info.Owner, nil, nil
+		}
+		return c.newOwner(), nil, nil
+	}
+
+	writer := c.newOwner()
 	if !c.auth.Identity.Anonymous {
 		// Build the ACL for the writer's account even if the bucket owner will own the object. A
 		// grant of full control to the writer is then not mistaken for the owner's private ACL.
@@ -209,13 +219,6 @@ func (c *call) newACL() (owner string, stored []byte, err error) {
 	list, err := c.aclParser().parseHeaders(writer)
 	if err != nil || list == nil || canned == "private" && c.h.minioMode() { // An object without an ACL is private.
 		return c.newOwner(), nil, err
-	}
-	ownership := c.info.Config.Ownership()
-	if canned != "" && c.ignoresCannedACLs() {
-		if ownership == bucket.BucketOwnerPreferred && canned == "bucket-owner-full-control" {
-			return c.info.Owner, nil, nil
-		}
-		return c.newOwner(), nil, nil
 	}
 	if !ownership.ACLs() {
 		all := bucket.PrivateACL(c.info.Owner).Grants
@@ -239,7 +242,7 @@ func (c *call) newACL() (owner string, stored []byte, err error) {
 		}
 		return "", nil, err
 	}
-	if ownership == bucket.BucketOwnerPreferred && canned == "bucket-owner-full-control" {
+	if givesToBucketOwner {
 		return c.info.Owner, nil, nil
 	}
 	return writer, list.Encode(), c.checkACLAllowed(list)

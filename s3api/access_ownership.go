@@ -129,6 +129,11 @@ func (h *Handler) putPublicAccessBlock(c *call) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.info.Config.ACLUpgrade() != bucket.ACLUpgradeNotStarted {
+		if err := c.finishACLUpgrade(); err != nil {
+			return nil, err
+		}
+	}
 	if is, ok := c.info.Config.PublicAccessBlock(); ok && is == b {
 		return &response{}, nil
 	}
@@ -136,12 +141,38 @@ func (h *Handler) putPublicAccessBlock(c *call) (*response, error) {
 }
 
 func (h *Handler) deletePublicAccessBlock(c *call) (*response, error) {
+	if err := c.finishACLUpgrade(); err != nil {
+		return nil, err
+	}
 	if _, ok := c.info.Config.PublicAccessBlock(); ok {
 		if err := c.configure(bucket.PublicAccessBlockDocument, bucket.Unblocked()); err != nil {
 			return nil, err
 		}
 	}
 	return &response{status: http.StatusNoContent}, nil
+}
+
+// finishACLUpgrade records that the owner has chosen the bucket's public access block, so that the
+// upgrade neither replaces nor reports it. Call it before the block changes.
+func (c *call) finishACLUpgrade() error {
+	if c.info.Config.ACLUpgrade() == bucket.ACLUpgradeFinished {
+		return nil
+	}
+	return c.configure(bucket.ACLUpgradeDocument, []byte(bucket.ACLUpgradeFinished))
+}
+
+// newBucketsIgnoreACLs reports whether new buckets accept ACLs without granting anything, as on
+// MinIO.
+func (h *Handler) newBucketsIgnoreACLs() bool { return h.minioMode() && !h.OpenBuckets }
+
+// addOpenAccess adds the access control documents that a new bucket has if openBuckets applies.
+func (h *Handler) addOpenAccess(documents map[string][]byte) {
+	documents[bucket.OwnershipDocument] = bucket.NoOwnership.Encode()
+	documents[bucket.ACLUpgradeDocument] = []byte(bucket.ACLUpgradeFinished)
+	documents[bucket.PublicAccessBlockDocument] = bucket.Unblocked()
+	if h.newBucketsIgnoreACLs() {
+		documents[bucket.PublicAccessBlockDocument] = bucket.IgnoringACLs.Encode()
+	}
 }
 
 // newBucketAccess returns the access control documents for a new bucket. By default, only its
@@ -151,7 +182,7 @@ func (c *call) newBucketAccess() (map[string][]byte, error) {
 	ownership, block := bucket.BucketOwnerEnforced, bucket.AllBlocked
 	if c.h.openBuckets() {
 		ownership, block = bucket.NoOwnership, bucket.PublicAccessBlock{}
-		documents[bucket.PublicAccessBlockDocument] = bucket.Unblocked()
+		c.h.addOpenAccess(documents)
 	}
 	on := c.urlTarget() // Conditions on the request body are decided once it has been read.
 	if values, given := c.r.Header["X-Amz-Object-Ownership"]; given {
@@ -163,9 +194,14 @@ func (c *call) newBucketAccess() (map[string][]byte, error) {
 			return nil, err
 		}
 	}
-	if ownership != bucket.BucketOwnerEnforced {
-		documents[bucket.OwnershipDocument] = ownership.Encode()
+	documents[bucket.OwnershipDocument] = ownership.Encode()
+	if ownership == bucket.BucketOwnerEnforced { // This is the default, which needs no document.
+		delete(documents, bucket.OwnershipDocument)
 	}
+	if c.h.newBucketsIgnoreACLs() {
+		return documents, nil
+	}
+
 	list, err := c.aclParser().parseHeaders(on.bucket.Owner)
 	if err != nil || list == nil || list.IsPrivate() {
 		return documents, err

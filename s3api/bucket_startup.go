@@ -28,7 +28,7 @@ func (h *Handler) CreateStartupBucket(ctx context.Context, owner, name string, p
 		documents[bucket.PublicAccessBlockDocument] = bucket.PublicAccessBlock{BlockPublicACLs: true, IgnorePublicACLs: true}.Encode()
 	}
 	if h.openBuckets() {
-		documents[bucket.PublicAccessBlockDocument], documents[bucket.OwnershipDocument] = bucket.Unblocked(), bucket.NoOwnership.Encode()
+		h.addOpenAccess(documents)
 	}
 	e := &audit.Entry{Time: h.Now().UTC(), Action: "s3:CreateBucket"}
 	o := object.CreateBucketOptions{Owner: owner, Region: h.Region, Documents: documents, AllowReservedName: h.minioMode()}

@@ -32,6 +32,7 @@ func (w *minioWorld) deny(actions string) { w.denied.Store(" " + actions + " ") 
 
 func TestMinIOModeReportsAnExistingBucket(t *testing.T) {
 	w := newMinIOWorld(t)
+	w.want(204, "DELETE", "/bucket?publicAccessBlock", "")
 	w.want(200, "PUT", "/bucket?acl", "", "X-Amz-Acl", "public-read")
 	w.wantCode(409, "BucketAlreadyOwnedByYou", "PUT", "/bucket", "")
 	if a := w.want(200, "GET", "/bucket?acl", ""); !strings.Contains(a.body, "AllUsers") {

@@ -72,7 +72,7 @@ type Config struct {
 	// 2023. It also enables behaviors of other object stores; see compat_openbuckets.go.
 	OpenBuckets bool
 	// MinIO, if set, reports whether the cluster is in MinIO compatibility mode, which includes
-	// OpenBuckets; see compat_minio.go.
+	// OpenBuckets, except that new buckets ignore ACLs; see compat_minio.go.
 	MinIO func() bool
 	// IgnoreLeadingSlash, if set, reports whether slashes at the start of a key are removed; see
 	// compat_minio_leadingslash.go.

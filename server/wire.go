@@ -154,6 +154,7 @@ type featureComponents struct {
 	targets     *notify.Targets // event notification targets
 	compat      *compat.Mode
 	policies    *compat.Policies
+	acls        *compat.ACLs
 	rates       *ratelimit.Enforcer
 	windows     undowindow.Guard
 	catalog     *iceberg.Service
@@ -266,6 +267,7 @@ func open(
 	s.openModules(cfg, log)
 	s.startUpkeep(ctx, cfg, log)
 	s.policies.RepairAtStartup(ctx)
+	s.acls.ApplyAtStartup(ctx)
 	s.openHandlers(cfg, log)
 
 	// Finish the work that precedes the first request.

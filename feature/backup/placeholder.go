@@ -19,13 +19,14 @@ func (s Service) isPlaceholder(ctx context.Context, b bucket.Bucket) (bool, erro
 	initial := b.Versioning == bucket.Unversioned
 	for name, value := range b.Config.Documents() {
 		switch name {
-		case placement.NoReduced:
+		case placement.NoReduced, bucket.ACLUpgradeDocument:
 		case bucket.EncryptionDocument:
 			initial = initial && bytes.Equal(value, (&bucket.Encryption{Algorithm: bucket.AES256}).Encode())
 		case bucket.PolicyDocument:
 			initial = initial && public
 		case bucket.PublicAccessBlockDocument:
-			initial = initial && (public || bytes.Equal(value, bucket.Unblocked()))
+			isDefault := bytes.Equal(value, bucket.Unblocked()) || bytes.Equal(value, bucket.IgnoringACLs.Encode())
+			initial = initial && (public || isDefault)
 		case bucket.OwnershipDocument:
 			initial = initial && bytes.Equal(value, bucket.NoOwnership.Encode())
 		default:

@@ -278,7 +278,7 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 		{"minio-defaults", "`on` or off, stored for the whole cluster: in MinIO mode, abort abandoned multipart uploads and ignore a key's leading slash " +
 			"(default: on for a store that is created in the mode)"},
 		{"compat", "compatibility `MODE`, stored for the whole cluster. The value minio accepts MinIO's environment variables, flags and mc admin calls, and implies " +
-			"--open-buckets. The value aws turns MinIO mode off. If you omit this flag, an existing deployment keeps its mode, " +
+			"--open-buckets, except that ACLs grant nothing. The value aws turns MinIO mode off. If you omit this flag, an existing deployment keeps its mode, " +
 			"and a new standalone server uses minio if MINIO_ROOT_USER or MINIO_ACCESS_KEY is set, or if the program is named minio"},
 		{"profile", "erasure profile of a new deployment, as `K+M` data and parity shards, such as 2+2 (default: based on the number of drives)"},
 		{"rrs-profile", "erasure profile (`K+M`) of the REDUCED_REDUNDANCY storage class (default: one parity shard fewer than --profile)"},

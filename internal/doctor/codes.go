@@ -69,6 +69,7 @@ func Codes() []string {
 		BucketsPrivate,
 		BucketsPaused,
 		PolicyAllowsListing,
+		PublicACLsIgnored,
 		ClientAddressUnknown,
 		ImportDeletionsHeld,
 		LossNotReleased,

@@ -50,7 +50,8 @@ func (r Report) WithoutDetails() Report {
 // reports for the whole cluster. They do not concern the nodes that report them.
 var sharedCodes = []string{UndoWindowChanging, LockTimeAhead, LockTimeBehind,
 	ControlPlaneAlmostFull, SettingsUnconfirmed, NodeCopyRejected, QuotaFull, ManyBucketsDeleted,
-	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing, ImportDeletionsHeld, ImportFailing, KMSKeyChanged}
+	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing, ImportDeletionsHeld, ImportFailing, KMSKeyChanged,
+	PublicACLsIgnored}
 
 // addReported adds the findings of the processes. A finding that several of them report appears once.
 func (d *diagnosis) addReported() {

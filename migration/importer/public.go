@@ -47,7 +47,7 @@ func (r *settingsRun) planPublicAccess() (plan publicAccess, err error) {
 	}
 	if plan.block == nil && r.source.MinIO && r.MinIOMode() {
 		// MinIO ignores the ACL of an upload. With this block, so does MinIO mode.
-		plan.block = &bucket.PublicAccessBlock{IgnorePublicACLs: true}
+		plan.block = new(bucket.IgnoringACLs)
 	}
 	text, _, invalid := r.translatedPolicy() // The policy's own step reports the error.
 	config := bucket.Parse(map[string][]byte{bucket.PolicyDocument: bucket.EncodePolicy(text, nil)})

@@ -158,7 +158,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	}
 	configured := is.Versioning != bucket.Unversioned
 	for name := range is.Config.Documents() {
-		configured = configured || name != placement.NoReduced
+		configured = configured || name != placement.NoReduced && name != bucket.ACLUpgradeDocument
 	}
 	if configured && !o.Overwrite && o.IsPlaceholder != nil && !is.Created.Equal(x.Created) {
 		placeholder, err := o.IsPlaceholder(ctx, is)

@@ -49,6 +49,7 @@ func exampleFindings() []doctor.Finding {
 		doctor.RepeatedDamage(1, "/d1", 2),
 		[]doctor.Finding{doctor.RemainingMinIOFiles()},
 		doctor.HiddenClients("10.0.0.1"),
+		doctor.RevokedACLs([]string{"photos"}),
 		doctor.ListableBuckets([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),
 		doctor.PoliciesThatDenyUsers([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),
 		[]doctor.Finding{doctor.RepeatedWarnings([]string{"failed"})},
