@@ -25,6 +25,8 @@ type AccessRequest struct {
 	// Prefix extends the request to all ARNs that start with Resource.ARN. If the decision may
 	// differ between them, Decide returns ErrUndecided.
 	Prefix bool
+	// WithoutOpenAllows ignores the bucket policy's grants to everyone. See policy.Request.
+	WithoutOpenAllows bool
 	// Bucket is the resource's bucket, with its configuration. It is nil if the request involves no
 	// existing bucket.
 	Bucket *bucket.Bucket

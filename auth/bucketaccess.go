@@ -39,7 +39,7 @@ type Accounts interface {
 func EvaluateBucket(r *AccessRequest, p *policy.Principal, accounts Accounts) policy.Decision {
 	q := policy.Request{
 		Principal: p, Action: string(r.Action), Resource: r.Resource.ARN, Owner: accounts.AccountID(r.Resource.Owner), Keys: r.Keys,
-		Prefix: r.Prefix,
+		Prefix: r.Prefix, WithoutOpenAllows: r.WithoutOpenAllows,
 	}
 	b := r.Bucket
 	if b == nil {

@@ -29,7 +29,10 @@ type Request struct {
 	// Restricted prevents Policy from allowing access to principals outside the Owner account, as
 	// RestrictPublicBuckets requires.
 	Restricted bool
-	Keys       Keys // if nil, only keys derived from Request and Principal are present
+	// WithoutOpenAllows ignores each Allow for the principal * that MinIO would apply only to
+	// anonymous requests.
+	WithoutOpenAllows bool
+	Keys              Keys // if nil, only keys derived from Request and Principal are present
 }
 
 // Listed identifies the grantee to which an ACL grants an action. The grant acts like an Allow
@@ -349,6 +352,9 @@ func (s *statement) matchPrincipal(q *evaluation, source Source) reach {
 	}
 	if s.principals == nil {
 		return directly
+	}
+	if q.WithoutOpenAllows && s.isOpenAllow() {
+		return noMatch
 	}
 	return s.principals.reach(q.Principal)
 }

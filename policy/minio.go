@@ -79,3 +79,12 @@ var minioUntaggedActions = strings.Fields(`s3:GetObjectAttributes s3:GetObjectVe
 // MinIOUntaggedActions returns the actions that MinIO evaluates as if the object had no tags. It does
 // the same for the source of a copy. The caller must not modify the result.
 func MinIOUntaggedActions() []string { return minioUntaggedActions }
+
+// isOpenAllow reports whether s is an Allow for the principal *, unless it selects callers by a
+// condition key that MinIO does not have. Such a statement was not written for MinIO.
+func (s *statement) isOpenAllow() bool {
+	selectsCallers := func(c condition) bool {
+		return c.key.facts == factPrincipalARN || c.key.facts == factPrincipalAccount || c.key.facts == factPrincipalTag
+	}
+	return s.allowsAnyPrincipal() && !slices.ContainsFunc(s.conditions, selectsCallers)
+}

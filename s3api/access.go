@@ -62,6 +62,8 @@ type target struct {
 	releasesHold bool
 	// asMinIO gives the condition keys the values that they have on MinIO.
 	asMinIO bool
+	// asAnonymous decides the action as if the request were not signed.
+	asAnonymous bool
 	// hidesTags omits the object's tags from the condition keys.
 	hidesTags bool
 	// versionUnread is true if the version is not known until the record has been read.
@@ -187,6 +189,9 @@ func (c *call) allow(action string, on target) error {
 	}
 	q := &accessQuery{c: c, on: on}
 	q.Identity = &c.auth.Identity
+	if on.asAnonymous {
+		q.Identity = &auth.Identity{Anonymous: true}
+	}
 	q.Action = auth.Action(action)
 	q.Keys = q
 	if on.bucket == nil {
@@ -202,8 +207,12 @@ func (c *call) allow(action string, on target) error {
 	}
 
 	err := auth.Decide(c.ctx, c.h.Decider, &q.AccessRequest)
-	if err == nil && q.Identity.Anonymous && !on.asMinIO && q.Bucket != nil && q.Bucket.Config.Policy() != nil && c.h.minioMode() {
-		err = c.allowAsOnMinIO(action, on)
+	if err == nil && !on.asMinIO && q.Bucket != nil && q.Bucket.Config.Policy() != nil && c.h.minioMode() {
+		if q.Identity.Anonymous {
+			err = c.allowAsOnMinIO(action, on)
+		} else {
+			err = c.limitOpenAllows(q)
+		}
 	}
 	c.checked.record(q, err)
 	if c.uncharged && err == nil && !on.asMinIO {

@@ -1,9 +1,11 @@
 package s3api
 
 import (
+	"errors"
 	"slices"
 	"strings"
 
+	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/policy"
 )
 
@@ -23,11 +25,33 @@ func (c *call) allowAsOnMinIO(action string, on target) error {
 	}
 	for _, required := range policy.MinIOPrerequisites(action) {
 		if strings.HasSuffix(required, "BucketPolicy") {
-			on = target{bucket: on.bucket, implied: true, asMinIO: true}
+			on = target{bucket: on.bucket, implied: true, asMinIO: true, asAnonymous: on.asAnonymous}
 		}
 		if err := c.allow(required, on); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// limitOpenAllows checks an action that AWS's rules allow a signed request. MinIO applies an Allow for
+// the principal * only to anonymous requests. If the action depends on such a statement, the caller
+// must therefore be able to perform it without a signature.
+func (c *call) limitOpenAllows(q *accessQuery) error {
+	if !q.Bucket.Config.Policy().Anybody() {
+		return nil
+	}
+
+	q.WithoutOpenAllows = true
+	ownResult := auth.Decide(c.ctx, c.h.Decider, &q.AccessRequest)
+	if ownResult == nil {
+		return nil
+	}
+
+	on := q.on
+	on.asAnonymous = true
+	if err := c.allow(string(q.Action), on); !errors.Is(err, auth.ErrDenied) {
+		return err
+	}
+	return ownResult
 }

@@ -43,6 +43,45 @@ func TestAnonymousRequestsAlsoPassMinIOsRulesInTheMode(t *testing.T) {
 	}
 }
 
+func TestAnAllowForEveryoneGivesUsersOnlyAnonymousAccessInTheMode(t *testing.T) {
+	var on atomic.Bool
+	w := overDrives(t, withPeople(people{}), func(c *Config) {
+		c.MinIO = on.Load
+		c.OpenBuckets = true
+	})
+	w.want(200, "PUT", "/bucket", "")
+	w.want(200, "PUT", "/bucket/k", "x")
+	const (
+		everyone = `{"Effect":"Allow","Principal":"*","Resource":"arn:aws:s3:::bucket/*","Action":"s3:GetObject*"`
+		named    = `{"Effect":"Allow","Principal":{"AWS":"222222222222"},"Resource":"arn:aws:s3:::bucket/*","Action":"s3:GetObject*"}`
+	)
+	for _, c := range []struct {
+		statements, target string
+		inMode             bool
+	}{
+		{everyone + `}`, "/bucket/k", true},
+		{everyone + `}`, "/bucket/k?acl", false},
+		{everyone + `},` + named, "/bucket/k?acl", true},
+		{everyone + `,"Condition":{"Null":{"aws:Referer":"true"}}}`, "/bucket/k", false},
+		{everyone + `,"Condition":{"StringEquals":{"s3:authType":"REST-HEADER"}}}`, "/bucket/k", false},
+		{everyone + `,"Condition":{"StringNotEquals":{"aws:PrincipalType":"Anonymous"}}}`, "/bucket/k", false},
+		{everyone + `,"Condition":{"StringEquals":{"aws:PrincipalAccount":"222222222222"}}}`, "/bucket/k", true},
+	} {
+		w.want(204, "PUT", "/bucket?policy", `{"Version":"2012-10-17","Statement":[`+c.statements+"]}")
+		for _, mode := range []bool{false, true} {
+			on.Store(mode)
+			want := 403
+			if c.inMode || !mode {
+				want = 200
+			}
+			if a := w.doAs(otherKey, "GET", c.target, ""); a.StatusCode != want {
+				t.Errorf("%+v, in the mode %t: status %d, want %d: %s", c, mode, a.StatusCode, want, a.body)
+			}
+			w.want(200, "GET", c.target, "")
+		}
+	}
+}
+
 func TestTheSourceOfACopyIsAlsoDecidedWithoutTagsInTheMode(t *testing.T) {
 	var on atomic.Bool
 	w := overDrives(t, withPeople(people{}), func(c *Config) { c.MinIO = on.Load })
