@@ -70,6 +70,22 @@ func TranslateMinIOPolicy(what, text string) (translated string, notes []string,
 	return policyOf(statements...), notes, checkStatements(statements...)
 }
 
+// TranslateMinIOSessionPolicy is like TranslateMinIOPolicy for the policy of temporary credentials.
+// It returns one policy for each statement, because a translation can exceed the size limit of a
+// single session policy.
+func TranslateMinIOSessionPolicy(text string) (policies []string, err error) {
+	translated, _, err := TranslateMinIOPolicy("the session policy", text)
+	if err != nil {
+		return nil, err
+	}
+
+	statements, _ := statementsOf(translated) // A translation always parses, and has a statement.
+	for _, s := range statements {
+		policies = append(policies, policyOf(s))
+	}
+	return policies, nil
+}
+
 // statementElements lists the elements that a statement of an identity-based policy can have.
 var statementElements = strings.Fields("Sid Effect Principal Action NotAction Resource NotResource Condition")
 

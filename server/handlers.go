@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/ops"
@@ -264,6 +265,8 @@ func newIAMHandler(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, s
 		Audit:        s.process.logs.audit,
 		Secrets:      secrets,
 		Bucket:       s.control.Bucket,
+
+		TranslateSessionPolicy: declare.TranslateMinIOSessionPolicy,
 	})
 }
 

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"encoding/xml"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,17 +19,28 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
+var minioRootKeys = auth.Credentials{AccessKeyID: "admin", Secret: "change-me-please"}
+
 // wantAsRoot sends a request with the credentials of minioRoot, and returns the response's body.
 // headers alternates names and values.
 func wantAsRoot(t *testing.T, s *Server, want int, method, target, body string, headers ...string) string {
+	t.Helper()
+	return wantSigned(t, s, minioRootKeys, want, method, target, body, headers...)
+}
+
+// wantSigned is like wantAsRoot for any credentials. A POST request goes to STS.
+func wantSigned(t *testing.T, s *Server, keys auth.Credentials, want int, method, target, body string, headers ...string) string {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), method, "http://localhost"+target, strings.NewReader(body))
 	r.RequestURI = target
 	for pair := range slices.Chunk(headers, 2) {
 		r.Header.Set(pair[0], pair[1])
 	}
-	keys := auth.Credentials{AccessKeyID: "admin", Secret: "change-me-please"}
-	mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", "s3", auth.HashPayload([]byte(body)), time.Now()))
+	service := "s3"
+	if method == http.MethodPost {
+		service = "sts"
+	}
+	mustSucceed(t, auth.SignRequest(r, keys, "us-east-1", service, auth.HashPayload([]byte(body)), time.Now()))
 
 	w := httptest.NewRecorder()
 	s.stack.handler.ServeHTTP(w, r)
@@ -225,5 +238,32 @@ func TestOnlyMinIOClientsSeeAPolicyWithoutItsLimitToAnonymousRequests(t *testing
 		if got := wantAsRoot(t, s, 200, "GET", "/site?policy", ""); got != limited {
 			t.Errorf("another client gets %s, want %s", got, limited)
 		}
+	})
+}
+
+func TestASessionPolicyHasMinIOsMeaningWithoutARole(t *testing.T) {
+	t.Parallel()
+	withServer(t, t.TempDir(), minioRoot+"OSTRAKA_BUCKETS=files", func(s *Server) {
+		assume := func(want int, policy string) string {
+			form := url.Values{"Action": {"AssumeRole"}, "Version": {"2011-06-15"}, "Policy": {policy}}
+			return wantAsRoot(t, s, want, "POST", "/", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+		}
+		assume(400, "{}")
+		response := assume(200, `{"Version":"2012-10-17","Statement":[`+
+			`{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::files/in/*","arn:aws:s3:::other/*"]},`+
+			`{"Effect":"Deny","Action":"s3:DeleteObject","Resource":"arn:aws:s3:::files/*"}]}`)
+
+		var issued struct {
+			ID     string `xml:"AssumeRoleResult>Credentials>AccessKeyId"`
+			Secret string `xml:"AssumeRoleResult>Credentials>SecretAccessKey"`
+			Token  string `xml:"AssumeRoleResult>Credentials>SessionToken"`
+		}
+		mustSucceed(t, xml.Unmarshal([]byte(response), &issued))
+		keys := auth.Credentials{AccessKeyID: issued.ID, Secret: issued.Secret, SessionToken: issued.Token}
+
+		wantSigned(t, s, keys, 200, "PUT", "/files/in/k", "x")
+		wantSigned(t, s, keys, 403, "PUT", "/files/k", "x")
+		wantSigned(t, s, keys, 403, "DELETE", "/files/in/k?versionId=null", "")
+		wantSigned(t, s, keys, 403, "GET", "/files/in/k?acl", "")
 	})
 }

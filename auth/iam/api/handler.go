@@ -48,6 +48,9 @@ type Config struct {
 	// MinIO, if set, reports whether the cluster is in MinIO compatibility mode, which includes
 	// OpenAccounts. See roleless.go.
 	MinIO func() bool
+	// TranslateSessionPolicy returns the session policies that have the meaning of one on MinIO. It
+	// is required if MinIO is set.
+	TranslateSessionPolicy func(text string) ([]string, error)
 	// Features reports what the cluster supports. If nil, it supports everything.
 	Features upgrade.Gate
 	// Region is the value of aws:RequestedRegion in STS and S3 Control requests.

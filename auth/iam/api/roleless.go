@@ -24,6 +24,9 @@ const (
 	noRole = "arn:minio:iam:::no-role"
 	// maxRolelessSeconds is the longest duration in AWS's model. MinIO allows up to a year.
 	maxRolelessSeconds = 43200
+	// maxRolelessPolicy bounds the work of a translation. It is the size of AWS's longest session
+	// policy in bytes: 2,048 characters of up to two bytes.
+	maxRolelessPolicy = 4096
 )
 
 func (h *Handler) minioMode() bool { return h.MinIO != nil && h.MinIO() }
@@ -109,8 +112,13 @@ func assumeOwnPermissions(c *call, q *stsapi.AssumeRoleRequest) (*stsapi.AssumeR
 	if c.id.Root {
 		x.Type = policy.Root
 	}
-	if err := c.limits(c.account(), q.Policy, q.PolicyArns, &x); err != nil {
+	if err := c.limits(c.account(), nil, q.PolicyArns, &x); err != nil {
 		return nil, err
+	}
+	if q.Policy != nil {
+		if err := c.limitAsOnMinIO(*q.Policy, &x); err != nil {
+			return nil, err
+		}
 	}
 	made, _, err := c.credentials(c.account(), c.id.UniqueID, x, c.life(q.DurationSeconds, hour))
 	if err != nil {
@@ -118,4 +126,24 @@ func assumeOwnPermissions(c *call, q *stsapi.AssumeRoleRequest) (*stsapi.AssumeR
 	}
 	user := &stsapi.AssumedRoleUser{Arn: c.sender(), AssumedRoleId: made.AccessKeyId}
 	return &stsapi.AssumeRoleResponse{Credentials: made, AssumedRoleUser: user}, nil
+}
+
+// limitAsOnMinIO adds the translation of an inline policy to the session to. With AWS's meaning, a
+// Deny of s3:DeleteObject would still allow erasing versions, for example.
+func (c *call) limitAsOnMinIO(text string, to *auth.Session) error {
+	if size := len(text); size > maxRolelessPolicy {
+		return stsapi.PackedPolicyTooLarge.Errorf("The session policy has %d bytes, but the limit is %d.", size, maxRolelessPolicy)
+	}
+	policies, err := c.h.TranslateSessionPolicy(text)
+	if err != nil {
+		return stsapi.MalformedPolicyDocument.Errorf("%s", errs.Public(err))
+	}
+
+	for _, translated := range policies {
+		if _, err := c.parsePolicy(policy.Session, translated); err != nil {
+			return err
+		}
+	}
+	to.Policies = policies
+	return nil
 }

@@ -9,7 +9,10 @@ import (
 
 func TestAssumeRoleWithoutARole(t *testing.T) {
 	minio := false
-	s := newShop(t, func(c *api.Config) { c.MinIO = func() bool { return minio } })
+	s := newShop(t, func(c *api.Config) {
+		c.MinIO = func() bool { return minio }
+		c.TranslateSessionPolicy = func(text string) ([]string, error) { return []string{text}, nil }
+	})
 	ann, root := s.user("ann", allow(`"s3:GetObject"`, "*")), s.root(iamtest.Operator)
 	placeholder := []string{"RoleArn", "arn:xxx:xxx:xxx:xxxx", "RoleSessionName", "upload"}
 	s.want("no role outside the mode", s.ask(ann, "sts", "AssumeRole").code, "ValidationError")
