@@ -39,7 +39,7 @@ type webConsole struct {
 
 // openConsole opens the console's listener. s3 is the address of the S3 listener. If the console's
 // address is unavailable, openConsole logs a warning and returns nil, so that S3 still starts.
-func openConsole(cfg *config.Server, s3 net.Addr, version string, problems *lastingProblems, log *slog.Logger) *webConsole {
+func openConsole(cfg *config.Server, s3 net.Addr, version string, problems *doctor.LastingProblems, log *slog.Logger) *webConsole {
 	if cfg.Role == config.NodeRole || cfg.ConsoleAddress == config.ConsoleOff {
 		return nil
 	}
@@ -50,7 +50,7 @@ func openConsole(cfg *config.Server, s3 net.Addr, version string, problems *last
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		log.Warn("the web console is disabled because its address is unavailable: choose another with --console-address, or use --console-address off", "address", address, "err", err)
-		problems.update(consoleListener, true, doctor.ConsoleDisabled(cfg.ConsoleAddress != ""))
+		problems.Update(doctor.ConsoleListener, true, doctor.ConsoleDisabled(cfg.ConsoleAddress != ""))
 		return nil
 	}
 	c := &webConsole{l: l, log: log, places: &console.Places{

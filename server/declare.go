@@ -160,13 +160,13 @@ func (d *stateApplier) follow(ctx context.Context, watch fileWatch) {
 		cfg := d.set.current.Load()
 		watch = fileWatch{}
 		if cfg.Apply == "" {
-			d.set.problems.update(stateFileSyntax, false, doctor.Finding{})
-			d.set.problems.update(stateFileEffect, false, doctor.Finding{})
+			d.set.problems.Update(doctor.StateFileSyntax, false, doctor.Finding{})
+			d.set.problems.Update(doctor.StateFileEffect, false, doctor.Finding{})
 			continue
 		}
 		watch.add(cfg.Apply) // An invalid file is reported once, and read again when it changes.
 		f, err := readState(cfg, d.proc)
-		d.set.problems.update(stateFileSyntax, err != nil, doctor.InvalidStateFile())
+		d.set.problems.Update(doctor.StateFileSyntax, err != nil, doctor.InvalidStateFile())
 		if err != nil {
 			d.log.Error("failed to reload the declared state; nothing was changed", "err", errs.Public(err))
 			continue
@@ -187,7 +187,7 @@ const (
 func (d *stateApplier) apply(ctx context.Context, f *stateFile) {
 	complete := d.applyWithRetries(ctx, f)
 	if ctx.Err() == nil {
-		d.set.problems.update(stateFileEffect, !complete, doctor.UnappliedState())
+		d.set.problems.Update(doctor.StateFileEffect, !complete, doctor.UnappliedState())
 	}
 }
 

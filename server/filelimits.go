@@ -79,14 +79,14 @@ func divideFiles(files int, memory int64, cpus, drives int, inCluster bool) file
 
 // processLimits divides the process's open files and memory, and warns if the open file limit is too
 // low. heap is the heap limit in bytes.
-func processLimits(cfg *config.Server, heap int64, problems *lastingProblems, log *slog.Logger) limits {
+func processLimits(cfg *config.Server, heap int64, problems *doctor.LastingProblems, log *slog.Logger) limits {
 	files, drives := openFiles(), len(cfg.Drives)
 	s := divideFiles(files, heap, runtime.GOMAXPROCS(0), drives, cfg.InCluster())
 	log.Debug("open files", "limit", files, "record_store", s.store, "shards", s.shards, "requests", s.requests, "connections", s.conns)
 	if s.requests < min(baseRequests/4, int(heap/requestMemory)) {
 		log.Warn(fmt.Sprintf("the open file limit of %d allows only %d concurrent requests and %d connections: raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
 			files, s.requests, s.conns))
-		problems.update(openFileLimit, true, doctor.LowFileLimit(files, s.requests))
+		problems.Update(doctor.OpenFileLimit, true, doctor.LowFileLimit(files, s.requests))
 	}
 	m := divideMemory(heap, drives)
 	m.records = metadataCacheSize(int64(cfg.MetadataCacheSize), m, heap, drives, runtime.GOMAXPROCS(0))

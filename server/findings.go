@@ -59,7 +59,7 @@ func (x *selfCheck) report() doctor.Report {
 	s := x.s
 	r := doctor.Report{
 		Findings: slices.Concat(x.certificateFindings(), x.scrubFindings(), x.databaseFindings(), x.unreadableShardFindings(),
-			doctor.Memory(x.memory), s.process.problems.list()),
+			doctor.Memory(x.memory), s.process.problems.List()),
 		Stalls: x.stalls.List(),
 		Uptime: time.Since(x.started) + 1, // The alerts take zero for a process that has not reported.
 	}

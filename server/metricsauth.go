@@ -165,14 +165,14 @@ type processInfo struct {
 	metricsRestricted bool // true if the metrics are limited to operators
 	pair              *tlsfiles.Pair
 	logs              requestLogs
-	traces            *tracing.Tracer  // nil without --trace-endpoint
-	draining          context.Context  // done when shutdown starts to wait for running requests; may be nil
-	stopHolding       func()           // makes requests fail immediately until startup is complete; may be nil
-	repeats           *doctor.Repeats  // tracks the warnings in the log; may be nil
-	problems          *lastingProblems // may be nil
-	earliestTime      time.Time        // see Process.EarliestTime
-	driveWait         *DriveWait       // may be nil
-	serveEarly        func(earlyAPI)   // see frontend.serveEarly; may be nil
+	traces            *tracing.Tracer         // nil without --trace-endpoint
+	draining          context.Context         // done when shutdown starts to wait for running requests; may be nil
+	stopHolding       func()                  // makes requests fail immediately until startup is complete; may be nil
+	repeats           *doctor.Repeats         // tracks the warnings in the log; may be nil
+	problems          *doctor.LastingProblems // may be nil
+	earliestTime      time.Time               // see Process.EarliestTime
+	driveWait         *DriveWait              // may be nil
+	serveEarly        func(earlyAPI)          // see frontend.serveEarly; may be nil
 }
 
 // certificateLeft returns a function that reports the certificate's remaining validity, or nil

@@ -19,7 +19,7 @@ type Settings struct {
 	current atomic.Pointer[config.Server]
 	// signaled after a reload; nil if no goroutine is waiting for reloads
 	reloaded atomic.Pointer[chan struct{}]
-	problems lastingProblems
+	problems doctor.LastingProblems
 }
 
 // NewSettings returns the settings for cfg. The server logs to log, and sets level to the
@@ -34,7 +34,7 @@ func NewSettings(cfg *config.Server, level *slog.LevelVar, log *slog.Logger) *Se
 func (s *Settings) Replace(cfg *config.Server) {
 	s.current.Store(cfg)
 	s.level.Set(cfg.Level())
-	s.problems.clear()
+	s.problems.Clear()
 }
 
 // Reload reads the settings again and applies those that can change at run time. It logs the
@@ -47,7 +47,7 @@ func (s *Settings) Reload(read func() (*config.Server, error)) {
 		}()
 	}
 	given, err := read()
-	s.problems.update(settingsFile, err != nil, doctor.InvalidSettings())
+	s.problems.Update(doctor.SettingsFile, err != nil, doctor.InvalidSettings())
 	if err != nil {
 		s.log.Error("failed to reload the settings; keeping the current ones", "err", adminapi.Explain(err))
 		return
@@ -68,7 +68,7 @@ func (s *Settings) Reload(read func() (*config.Server, error)) {
 		default: // A signal is already pending.
 		}
 	}
-	s.problems.update(pendingRestart, len(later) > 0, doctor.RestartNeeded(later))
+	s.problems.Update(doctor.PendingRestart, len(later) > 0, doctor.RestartNeeded(later))
 	if len(later) > 0 {
 		s.log.Warn("some changed settings take effect only after a restart", "settings", strings.Join(later, ", "))
 	}

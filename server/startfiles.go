@@ -18,7 +18,7 @@ import (
 
 // startObstacles returns the reasons why this process could not start again, each with its remedy.
 func startObstacles(s *stack, cfg *config.Server) []string {
-	list := append(unusableFiles(cfg, s.process.pair), s.process.problems.startObstacles()...)
+	list := append(unusableFiles(cfg, s.process.pair), s.process.problems.StartObstacles()...)
 	if s.keys.Master != nil {
 		if err := s.keys.Master.CheckFile(); errs.Is(err, errs.Precondition) {
 			list = append(list, errs.Public(err))
