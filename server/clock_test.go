@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/feature/clock"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -25,7 +26,7 @@ func openWithEarliest(t *testing.T, earliest time.Time) replicationSite {
 	cfg.RootAccessKey = accessKeyOf("root")
 	cfg.RootSecretKey = siteSecret
 	log := slog.New(slog.DiscardHandler)
-	opened, err := open(t.Context(), nil, cfg, nil, processInfo{earliestTime: earliest}, limits{}, func(string) {}, log)
+	opened, err := open(t.Context(), nil, cfg, nil, processInfo{earliestTime: earliest}, resources.Limits{}, func(string) {}, log)
 	mustSucceed(t, err)
 	t.Cleanup(func() { mustClose(t, opened) })
 	s := replicationSite{opened, t}

@@ -10,8 +10,11 @@ import (
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/feature/undowindow"
+	"github.com/ostraka/ostraka/internal/budget"
+	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/migration/compat"
@@ -91,3 +94,19 @@ func (h memberHost) DecryptTrust(stored []byte) ([]byte, error) {
 	return h.s.keys.DecryptTrust(stored)
 }
 func (h memberHost) OnClose(f func(context.Context) error) { h.s.onClose(f) }
+
+// minPeerRequests is the lowest limit on the concurrent calls of another process, and on its
+// streams.
+const minPeerRequests = 4096
+
+// peerCapacity returns the limits on the requests of each other process. They grow with this
+// machine, on the assumption that the other machines are similar.
+func peerCapacity(b *budget.Budget, buffers *bufpool.Pool, l resources.Limits) peer.Capacity {
+	peerFiles := int(l.Bodies.Limits[budget.Peers].Files)
+	return peer.Capacity{
+		Budget:  b,
+		Buffers: buffers,
+		Calls:   max(4*l.Requests, minPeerRequests),
+		Streams: max(2*peerFiles, minPeerRequests),
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -42,7 +43,7 @@ type selfCheck struct {
 
 // shareFindings makes the findings of all processes available to the doctor of each.
 func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Spares) {
-	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: machineMemory(), started: time.Now()}
+	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: resources.MachineMemory(), started: time.Now()}
 	s.background(x.watch)
 	if s.directory != nil {
 		s.background(s.directory.Watch)

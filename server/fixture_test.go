@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/config"
 )
 
@@ -25,7 +26,7 @@ func setRootKeys(cfg *config.Server) {
 
 // tryOpen opens a standalone server without listeners. The caller must close it.
 func tryOpen(t *testing.T, cfg *config.Server) (*stack, error) {
-	return open(t.Context(), nil, cfg, nil, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+	return open(t.Context(), nil, cfg, nil, processInfo{}, resources.Limits{}, func(string) {}, slog.New(slog.DiscardHandler))
 }
 
 // mustClose closes s. Closing it again does nothing.
@@ -80,7 +81,7 @@ func openMember(t *testing.T, cfg *config.Server) *stack {
 	cfg.NodeAddress = nodes.Addr().String()
 	cfg.Advertise = cfg.NodeAddress
 	cfg.GossipAddress = freeGossipAddress(t)
-	s, err := open(t.Context(), func(error) {}, cfg, nodes, processInfo{}, limits{}, func(string) {}, slog.New(slog.DiscardHandler))
+	s, err := open(t.Context(), func(error) {}, cfg, nodes, processInfo{}, resources.Limits{}, func(string) {}, slog.New(slog.DiscardHandler))
 	mustSucceed(t, err)
 	t.Cleanup(func() { mustClose(t, s) })
 	return s

@@ -288,7 +288,7 @@ func prepareS3(s *stack, cfg *config.Server, s3Verifier *auth.Verifier, log *slo
 		Proxies:            cfg.Proxies,
 		Schemes:            publicSchemes(cfg),
 		Logger:             log,
-		MaxRequests:        s.limits.requests,
+		MaxRequests:        s.limits.Requests,
 		OwnerName:          s.iam.OwnerName,
 		Features:           s.supports,
 		Targets:            s.targets,

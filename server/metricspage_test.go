@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/s3api"
 )
 
@@ -81,7 +82,7 @@ func openWithAllMetrics(t *testing.T) *admin.Metrics {
 			t.Error(err)
 		}
 	})
-	s, err := open(t.Context(), nil, cfg, nil, processInfo{logs: logs}, limits{}, func(string) {}, log)
+	s, err := open(t.Context(), nil, cfg, nil, processInfo{logs: logs}, resources.Limits{}, func(string) {}, log)
 	if err != nil {
 		t.Fatal(err)
 	}

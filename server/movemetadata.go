@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -87,7 +88,7 @@ func MoveMetadata(ctx context.Context, m MetadataMove) (err error) {
 // reports and counts the drives that fail to open.
 func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive, failed int, err error) {
 	open = map[int]*disk.Drive{}
-	o := disk.Options{MetadataDirs: m.MetadataDirs, MemTableSize: minMemTable, SweepEvery: -1, HoldSweep: true}
+	o := disk.Options{MetadataDirs: m.MetadataDirs, MemTableSize: resources.MinMemTable, SweepEvery: -1, HoldSweep: true}
 	for i, path := range m.Drives {
 		if err := checkDriveOwner(path); err != nil {
 			return open, failed, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 )
@@ -56,7 +57,7 @@ func openedWithLog(t *testing.T, dirs []string) (s *stack, readLog func() string
 	file, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	mustSucceed(t, err)
 	log := slog.New(slog.NewTextHandler(file, nil))
-	s, err = open(t.Context(), nil, testConfig(dirs...), nil, processInfo{}, limits{}, func(string) {}, log)
+	s, err = open(t.Context(), nil, testConfig(dirs...), nil, processInfo{}, resources.Limits{}, func(string) {}, log)
 	mustSucceed(t, err)
 	t.Cleanup(func() {
 		mustClose(t, s)

@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -41,7 +42,7 @@ type Process struct {
 	// Getenv looks up the environment variables that hold the secrets that the file of --apply
 	// references. If it is nil, all variables are treated as unset.
 	Getenv func(string) string
-	Memory int64 // heap limit in bytes, which sizes buffers and caches; if 0, see LimitMemory
+	Memory int64 // heap limit in bytes, which sizes buffers and caches; if 0, see resources.HeapLimit
 	// Opened, if set, is called once all components are open, just before requests are served.
 	Opened func()
 	// EarliestTime, if set, is a time that has certainly passed. While the clock shows an earlier one,
@@ -174,7 +175,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	log := slog.New(repeats.Handler(set.log.Handler()))
 	p.Version = cmp.Or(p.Version, "unknown")
 	if p.Memory == 0 {
-		p.Memory = heapLimit()
+		p.Memory = resources.HeapLimit()
 	}
 	if p.Getenv == nil {
 		p.Getenv = func(string) string { return "" }
@@ -249,12 +250,12 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		go pair.Monitor(serving) // exits when serving is done
 	}
 	served := make(chan error, 1)
-	shares := processLimits(cfg, p.Memory, &set.problems, log)
+	shares := resources.Divide(cfg, p.Memory, &set.problems, log)
 	web := openConsole(cfg, l.Addr(), p.Version, &set.problems, log)
 	draining, drain := context.WithCancel(context.Background())
 	defer drain()
 	accepts := httpfront.Config{
-		MaxConns:    shares.conns,
+		MaxConns:    shares.Connections,
 		IdleTimeout: cfg.MinIOIdleTimeout,
 		Handler:     web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
 		Leaving: func() {
@@ -264,7 +265,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	}
 	defer web.serve(serving, accepts)()
 	front := httpfront.New(accepts)
-	shares.bodies.Relieve = stallEvictor(front)
+	shares.Bodies.Relieve = stallEvictor(front)
 	// Every return path below waits for this goroutine by receiving from the channel.
 	go func() { served <- serveListeners(serving, front, l, accepts, operators) }()
 	st, err := open(
@@ -341,4 +342,16 @@ func physicalDisks(drives *engine.Drives) map[uint16]string {
 		}
 	}
 	return on
+}
+
+// stallEvictor returns a function for budget.Config.Relieve that aborts a stalled response of
+// front. If the new response's account already has more than half of what is in use, the function
+// aborts only a response that has stalled for longer, because the account may resume its downloads.
+func stallEvictor(front *httpfront.Server) func(ownAccount bool) bool {
+	return func(ownAccount bool) bool {
+		if ownAccount {
+			return front.EvictLongStalled()
+		}
+		return front.EvictStalled()
+	}
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/alerts"
@@ -64,12 +65,6 @@ import (
 
 // These are the resource limits and timeouts of a process.
 const (
-	memTables = 128 << 20 // maximum total size of the memtables of all metadata databases
-	// maxMemTable is the maximum size of one memtable. Smaller memtables make PUTs more expensive,
-	// and larger ones do not help.
-	maxMemTable = 4 << 20
-	minMemTable = 2 << 20 // per memtable
-
 	backlogBound = 10000 // maximum repair rows counted per drive
 	backlogPage  = 1000  // repair rows read per call
 
@@ -89,7 +84,7 @@ type stack struct {
 
 	process processInfo
 	gateway bool // this process has the gateway role
-	limits  limits
+	limits  resources.Limits
 	buffers *bufpool.Pool  // shared by all streams
 	budget  *budget.Budget // for all request and response bodies
 
@@ -196,7 +191,7 @@ func open(
 	cfg *config.Server,
 	nodes net.Listener,
 	process processInfo,
-	limits limits,
+	limits resources.Limits,
 	reportWaiting func(reason string),
 	log *slog.Logger,
 ) (_ *stack, err error) {
@@ -204,7 +199,7 @@ func open(
 		stop:          end,
 		reportWaiting: reportWaiting,
 		limits:        limits,
-		budget:        budget.New(limits.bodies),
+		budget:        budget.New(limits.Bodies),
 		process:       process,
 		gateway:       cfg.Role == config.GatewayRole,
 	}
@@ -261,7 +256,7 @@ func open(
 
 	// Create the engine, the features and the handlers, and start their background work.
 	s.openEngine(cfg, log)
-	s.encryption = s.keys.ObjectEncryption(s.buffers, s.limits.requests)
+	s.encryption = s.keys.ObjectEncryption(s.buffers, s.limits.Requests)
 	s.alerts = newAlerts(s, cfg, alertTargets, log)
 	s.windows = guardUndoWindows(ctx, s, log)
 	s.openModules(cfg, log)
@@ -462,10 +457,10 @@ func driveOptions(s *stack, cfg *config.Server, log *slog.Logger) node.Options {
 		CheckMetadataDir:   s.markers.CheckMetadataDir,
 		AcceptMetadataRisk: cfg.AcceptMetadataRisk,
 		Disk: disk.Options{
-			MemTableSize: s.limits.table,
-			PageCache:    s.limits.pages,
-			MaxOpenFiles: s.limits.store,
-			Cache:        disk.NewCache(s.limits.records),
+			MemTableSize: s.limits.MemTable,
+			PageCache:    s.limits.PageCache,
+			MaxOpenFiles: s.limits.DatabaseFiles,
+			Cache:        disk.NewCache(s.limits.MetadataCache),
 			Grace:        cfg.TestGrace,
 			SweepEvery:   cfg.TestGrace,
 			Hold:         s.upgraded,
@@ -524,7 +519,7 @@ func objectConfig(s *stack, cfg *config.Server) object.Config {
 		CacheBytes:       cache,
 		MinPartSize:      int64(cfg.TestMinPartSize),
 		ChunkSize:        int64(cfg.TestChunkSize),
-		Late:             openFiles() / 4,
+		Late:             resources.OpenFiles() / 4,
 		AccountQuota:     quota.NewAccounts(s.control).Get,
 		ClassProfile:     s.classes.Get,
 		Features:         s.supports,
@@ -591,7 +586,7 @@ func (s *stack) startUpkeep(ctx context.Context, cfg *config.Server, log *slog.L
 
 // streamBuffers creates the buffer pool that all streams share.
 func (s *stack) streamBuffers() *bufpool.Pool {
-	pool := bufpool.New(bufpool.Options{MaxIdle: s.limits.buffers})
+	pool := bufpool.New(bufpool.Options{MaxIdle: s.limits.IdleBuffers})
 	s.onClose(func(context.Context) error {
 		pool.Close()
 		return nil

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/declare"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/shardtest"
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
@@ -43,7 +44,7 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	cfg.RootAccessKey, cfg.RootSecretKey, cfg.AuditLog = accessKeyOf("root"), siteSecret, auditLog
 	logs, err := openLogs(cfg, nil, discard)
 	mustSucceed(t, err)
-	opened, err := open(t.Context(), nil, cfg, nil, processInfo{logs: logs}, limits{}, func(string) {}, discard)
+	opened, err := open(t.Context(), nil, cfg, nil, processInfo{logs: logs}, resources.Limits{}, func(string) {}, discard)
 	mustSucceed(t, err)
 	defer mustClose(t, opened)
 	s := replicationSite{opened, t}

@@ -88,6 +88,8 @@ var Table = []Rule{
 		Reason: "the storage engine without HTTP, shared by the server and the simulation"},
 	{Dir: "engine/machine", May: []string{"internal", "disk", "node"},
 		Reason: "inspects the local machine before any cluster is known"},
+	{Dir: "engine/resources", May: []string{"internal", "internal/doctor", "engine/machine"},
+		Reason: "divides the memory and the open files of a process; the components enforce their shares"},
 	{Dir: "engine/controlplane", May: []string{"internal", "erasure", "placement", "bucket", "cluster", "object", "engine"},
 		Reason: "the control plane inside a process, independent of the transport"},
 	{Dir: "engine/peer",
@@ -126,7 +128,8 @@ func featureImports(further ...string) []string {
 
 // serverImports returns the rows that make up a server, and the further ones.
 func serverImports(further ...string) []string {
-	rows := featureImports("engine/peer", "engine/ops", "feature", "feature/backup", "keys", "keys/kms", "recovery",
+	rows := featureImports("engine/resources", "engine/peer", "engine/ops",
+		"feature", "feature/backup", "keys", "keys/kms", "recovery",
 		"recovery/backup", "replication", "replication/replicate", "migration", "iceberg")
 	return append(rows, further...)
 }

@@ -26,6 +26,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -204,7 +205,7 @@ const projectStart = 1767225600
 
 // serve runs a server until ctx is done. It prints the banner once the server has started.
 func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.Settings, wait *server.DriveWait, log *slog.Logger, logProblem func() error) error {
-	limit := server.LimitMemory(cfg.MemoryLimit, p.Getenv("GOMEMLIMIT"))
+	limit := resources.LimitMemory(cfg.MemoryLimit, p.Getenv("GOMEMLIMIT"))
 	log.Debug("memory", "limit", limit)
 	pacing, stopPacing := context.WithCancel(ctx)
 	defer stopPacing()
@@ -212,7 +213,7 @@ func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.S
 	// it all stay resident, so pacing begins afterwards.
 	opened := func() {
 		debug.FreeOSMemory()
-		server.PaceCollector(pacing, p.Getenv("GOGC"))
+		resources.PaceCollector(pacing, p.Getenv("GOGC"))
 	}
 	s, err := set.Start(ctx, server.Process{Version: p.Version, Stdout: cli.Unescaped(p.Stdout), Getenv: p.Getenv, Memory: limit, Opened: opened,
 		EarliestTime: time.Unix(projectStart, 0), LogProblem: logProblem, DriveWait: wait})

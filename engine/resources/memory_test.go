@@ -1,4 +1,4 @@
-package server
+package resources
 
 import (
 	"runtime/debug"
@@ -24,13 +24,13 @@ func TestRecordStoresKeepWithinTheHeap(t *testing.T) {
 	for _, limit := range []int64{minMemory, 1 << 30, 16 << 30} {
 		for _, drives := range []int{0, 1, 4, 12, 64} {
 			m := divideMemory(limit, drives)
-			buffers := 2 * int64(drives) * int64(m.table)
-			if m.records-buffers < 32<<20 {
+			buffers := 2 * int64(drives) * int64(m.MemTable)
+			if m.MetadataCache-buffers < 32<<20 {
 				t.Errorf("with a heap of %d and %d drives, write buffers of %d leave less than 32 MiB of %d for the block cache",
-					limit, drives, buffers, m.records)
+					limit, drives, buffers, m.MetadataCache)
 			}
-			if drives <= 8 && m.records > limit/2 {
-				t.Errorf("with a heap of %d and %d drives, the metadata databases take %d, want at most half", limit, drives, m.records)
+			if drives <= 8 && m.MetadataCache > limit/2 {
+				t.Errorf("with a heap of %d and %d drives, the metadata databases take %d, want at most half", limit, drives, m.MetadataCache)
 			}
 		}
 	}

@@ -1,11 +1,8 @@
-package server
+package resources
 
 import (
-	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/budget"
-	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/internal/httpfront"
 )
 
 const (
@@ -15,9 +12,6 @@ const (
 	servedShardMemory = 16 << 10
 	// minDecoders is the lowest limit on the blocks that are decoded concurrently.
 	minDecoders = 2
-	// minPeerRequests is the lowest limit on the concurrent calls of another process, and on its
-	// streams.
-	minPeerRequests = 4096
 )
 
 // bodyMemory returns the bytes for object data in flight: half of the configured memory limit, or
@@ -48,8 +42,8 @@ func bodyMemory(limit config.Size, machine int64) int64 {
 //
 // Other is for buffered documents. They are on the heap, so their share follows the heap limit.
 func divideBodies(memory, heap int64, descriptors fileLimits, drives int, inCluster bool) budget.Config {
-	files := int64(descriptors.shards)
-	conns := int64(descriptors.conns)
+	files := int64(descriptors.ShardFiles)
+	conns := int64(descriptors.Connections)
 	c := budget.Config{Streams: conns * 7 / 8, LocalDrives: drives}
 
 	if inCluster && drives > 0 {
@@ -82,28 +76,4 @@ func bodyShare(bytes, files int64) budget.Limit {
 func peerShare(memory, heap, files int64) budget.Cost {
 	filesThatFit := heap / 4 / servedShardMemory
 	return bodyShare(memory/8, min(files/3, filesThatFit)).Cost
-}
-
-// peerCapacity returns the limits on the requests of each other process. They grow with this
-// machine, on the assumption that the other machines are similar.
-func peerCapacity(b *budget.Budget, buffers *bufpool.Pool, l limits) peer.Capacity {
-	peerFiles := int(l.bodies.Limits[budget.Peers].Files)
-	return peer.Capacity{
-		Budget:  b,
-		Buffers: buffers,
-		Calls:   max(4*l.requests, minPeerRequests),
-		Streams: max(2*peerFiles, minPeerRequests),
-	}
-}
-
-// stallEvictor returns a function for budget.Config.Relieve that aborts a stalled response of
-// front. If the new response's account already has more than half of what is in use, the function
-// aborts only a response that has stalled for longer, because the account may resume its downloads.
-func stallEvictor(front *httpfront.Server) func(ownAccount bool) bool {
-	return func(ownAccount bool) bool {
-		if ownAccount {
-			return front.EvictLongStalled()
-		}
-		return front.EvictStalled()
-	}
 }
