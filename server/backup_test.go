@@ -328,7 +328,7 @@ func TestRestoreKeepsObjectLockEnabledAfterTheBackup(t *testing.T) {
 
 func TestNotificationTargetsAreRestoredIntoAnotherStore(t *testing.T) {
 	from, to := opened(t, nil, t.TempDir()), opened(t, nil, t.TempDir())
-	if err := from.targets.Put(t.Context(), accountNumber(from.account()), "hook", declare.TargetSettings{URL: "http://127.0.0.1:9/", Token: "token"}); err != nil {
+	if err := from.targets.Put(t.Context(), from.operatorAccount().ID, "hook", declare.TargetSettings{URL: "http://127.0.0.1:9/", Token: "token"}); err != nil {
 		t.Fatal(err)
 	}
 	file, err := from.backups().BackUp(t.Context())
@@ -338,7 +338,7 @@ func TestNotificationTargetsAreRestoredIntoAnotherStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	arn := bucket.Target{Region: "us-east-1", Account: accountNumber(to.account()), Name: "hook"}.ARN("sns")
+	arn := bucket.Target{Region: "us-east-1", Account: to.operatorAccount().ID, Name: "hook"}.ARN("sns")
 	if _, _, err := to.targets.Target(arn, to.account()); err != nil {
 		t.Errorf("the target was not restored: %v; the targets are %+v", err, to.targets.List())
 	}

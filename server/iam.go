@@ -2,10 +2,7 @@ package server
 
 import (
 	"context"
-	"encoding/binary"
-	"encoding/hex"
 	"log/slog"
-	"strconv"
 	"time"
 
 	"github.com/ostraka/ostraka/auth/iam"
@@ -42,7 +39,7 @@ func (s *stack) openIAM(cfg *config.Server, log *slog.Logger) {
 
 // operatorAccount returns the operator's account.
 func (s *stack) operatorAccount() iam.Account {
-	return iam.Account{ID: accountNumber(s.account()), Canonical: s.account(), Name: "root"}
+	return iam.OperatorAccount(s.drives.Cluster())
 }
 
 // creationTime returns when the cluster's first node joined or, in a standalone server, when the
@@ -62,11 +59,4 @@ func creationTime(st *cluster.State, drives *engine.Drives) (first time.Time) {
 		}
 	}
 	return first
-}
-
-// accountNumber derives the 12-digit ID of the operator's account from its canonical ID, so that
-// the account exists before anything can be stored.
-func accountNumber(canonical string) string {
-	raw, _ := hex.DecodeString(canonical)
-	return strconv.FormatUint(binary.BigEndian.Uint64(raw)%9e11+1e11, 10)
 }

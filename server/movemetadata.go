@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -90,7 +88,7 @@ func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive
 	open = map[int]*disk.Drive{}
 	o := disk.Options{MetadataDirs: m.MetadataDirs, MemTableSize: resources.MinMemTable, SweepEvery: -1, HoldSweep: true}
 	for i, path := range m.Drives {
-		if err := checkDriveOwner(path); err != nil {
+		if err := machine.CheckDriveOwner(path); err != nil {
 			return open, failed, err
 		}
 		d, err := disk.Open(ctx, vfs.Default, path, o)
@@ -107,20 +105,6 @@ func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive
 		}
 	}
 	return open, failed, nil
-}
-
-// checkDriveOwner returns an error if another user owns the drive. The server would not be able to
-// open the files that this process creates.
-func checkDriveOwner(path string) error {
-	fi, err := os.Stat(filepath.Join(path, disk.IdentityFile))
-	if err != nil {
-		return nil // Opening the drive reports the problem.
-	}
-	if st, ok := fi.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Geteuid() {
-		return errs.E("server.MoveMetadata", errs.Precondition,
-			fmt.Sprintf("drive %s belongs to the user with ID %d: run the command as that user, for example with sudo -u", path, st.Uid))
-	}
-	return nil
 }
 
 // destination returns the argument of disk.Drive.MoveMetadata for drive d, which has index i in

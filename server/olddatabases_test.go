@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/recovery/repair"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
@@ -142,15 +143,15 @@ func TestReleasedRepairKeepsTheDatabaseOfAnEarlierRebuild(t *testing.T) {
 func TestOldDatabasesOfAStoppedServerCanBeReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDamagedStore(t, 1, "", false)
-		repair := func() {
+		mustRepair := func() {
 			_, _, err := x.repair(x.cfg.Drives, nil)
 			mustSucceed(t, err)
 		}
 		release := func(answer error) (int, error) {
-			return ReleaseOldDatabases(DatabaseRepair{Drives: x.cfg.Drives, Confirm: func([]string) error { return answer }})
+			return repair.ReleaseOldDatabases(repair.Request{Drives: x.cfg.Drives, Confirm: func([]string) error { return answer }})
 		}
 		x.flipTableBits(0)
-		repair()
+		mustRepair()
 		if _, err := release(os.ErrClosed); !errors.Is(err, os.ErrClosed) {
 			t.Fatalf("a declined release returned %v", err)
 		}
@@ -168,9 +169,9 @@ func TestOldDatabasesOfAStoppedServerCanBeReleased(t *testing.T) {
 		if n, err := release(nil); n != 1 || err != nil {
 			t.Fatalf("the release returned %d and %v, want one drive", n, err)
 		}
-		repair()
+		mustRepair()
 		x.flipTableBits(0)
-		repair()
+		mustRepair()
 		want := []string{"meta/retired-1-2", "meta/retired-1-3"}
 		if got := disk.Inspect(vfs.Default, x.cfg.Drives[0]).Identity.OldDatabases; !slices.Equal(got, want) {
 			t.Errorf("the old databases are %v, want %v", got, want)

@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/recovery/repair"
 	"github.com/ostraka/ostraka/recovery/salvage"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
@@ -211,8 +212,8 @@ func (x *damagedStore) awaitRedundancy(s replicationSite) {
 	})
 }
 
-func (x *damagedStore) repair(drives []string, confirm error) (result *RepairResult, plan string, err error) {
-	result, err = RepairDatabases(x.Context(), DatabaseRepair{Drives: drives, MetadataDirs: x.cfg.MetadataDirs, Confirm: func(lines []string) error {
+func (x *damagedStore) repair(drives []string, confirm error) (result *repair.Result, plan string, err error) {
+	result, err = repair.Databases(x.Context(), repair.Request{Drives: drives, MetadataDirs: x.cfg.MetadataDirs, Confirm: func(lines []string) error {
 		plan = strings.Join(lines, "\n")
 		return confirm
 	}})

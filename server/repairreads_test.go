@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/recovery/repair"
 )
 
 // spoilFiles damages the files of a drive whose names contain part. It returns a function that
@@ -61,7 +62,7 @@ func TestRepairFailsIfItReadsLessThanItHasPlanned(t *testing.T) {
 				x.spoilFiles(0, ".log")
 			}
 			var restore func()
-			result, err := RepairDatabases(t.Context(), DatabaseRepair{Drives: x.cfg.Drives, Confirm: func([]string) error {
+			result, err := repair.Databases(t.Context(), repair.Request{Drives: x.cfg.Drives, Confirm: func([]string) error {
 				restore = x.spoilFiles(0, c.part)
 				return nil
 			}})

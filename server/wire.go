@@ -2,8 +2,6 @@ package server
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -636,13 +634,7 @@ func openPaths(drives []*disk.Drive) (paths []string) {
 }
 
 // account returns the canonical ID of the operator's account.
-func (s *stack) account() string { return rootAccountOf(s.drives.Cluster()) }
-
-// rootAccountOf returns the canonical ID of the operator's account in the cluster with the given ID.
-func rootAccountOf(id disk.ID) string {
-	sum := sha256.Sum256(append([]byte("ostraka root account "), id[:]...))
-	return hex.EncodeToString(sum[:])
-}
+func (s *stack) account() string { return s.operatorAccount().Canonical }
 
 // repairBacklog counts the repair rows of the open local drives.
 type repairBacklog struct{ set *node.Set }

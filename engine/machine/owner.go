@@ -2,11 +2,13 @@ package machine
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -45,4 +47,18 @@ func AdviseChown(err error, drives []string) error {
 	}
 	msg := "a file permission is missing; to give the drives to this user, run `" + strings.Join(commands, " && ") + "` as root"
 	return &errs.Error{Op: "server", Kind: errs.KindOf(err), Msg: msg, Err: err}
+}
+
+// CheckDriveOwner returns an error if another user owns the drive. The server would not be able to
+// open the files that this process creates.
+func CheckDriveOwner(path string) error {
+	fi, err := os.Stat(filepath.Join(path, disk.IdentityFile))
+	if err != nil {
+		return nil // Opening the drive reports the problem.
+	}
+	if st, ok := fi.Sys().(*syscall.Stat_t); ok && int(st.Uid) != os.Geteuid() {
+		return errs.E("machine.CheckDriveOwner", errs.Precondition,
+			fmt.Sprintf("drive %s belongs to the user with ID %d: run the command as that user, for example with sudo -u", path, st.Uid))
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ var ownDialers = map[string]string{
 	"internal/config/network.go":       "connects the nodes of a cluster",
 	"cluster/trust":                    "connects the nodes of a cluster",
 	"feature/backup/staged.go":         "checks that the nodes of a cluster are stopped",
-	"server/repair.go":                 "checks that the nodes of a cluster are stopped",
+	"recovery/repair/databases.go":     "checks that the nodes of a cluster are stopped",
 }
 
 // withoutSuite lists the packages that use package outbound, but do not call an outside

@@ -13,12 +13,12 @@ import (
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/drives"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server"
+	"github.com/ostraka/ostraka/recovery/repair"
 )
 
 // RepairCommand returns `ostraka repair`.
 func RepairCommand(p cli.Process) *cobra.Command {
-	r := server.DatabaseRepair{Dial: p.DialNode}
+	r := repair.Request{Dial: p.DialNode}
 	var sure, release bool
 	c := &cobra.Command{
 		Use:   "repair [flags] DRIVE...",
@@ -58,7 +58,7 @@ docs/operations/database-damage.md.`,
 			if release {
 				return releaseStoppedDatabases(p, r)
 			}
-			result, err := server.RepairDatabases(cmd.Context(), r)
+			result, err := repair.Databases(cmd.Context(), r)
 			if err == nil {
 				printRepair(p.Stdout, result)
 			}
@@ -74,17 +74,17 @@ docs/operations/database-damage.md.`,
 	return c
 }
 
-func releaseStoppedDatabases(p cli.Process, r server.DatabaseRepair) error {
+func releaseStoppedDatabases(p cli.Process, r repair.Request) error {
 	confirm := r.Confirm
 	r.Confirm = func(plan []string) error { return confirm(append(plan, drives.ReleaseDatabasesWarning)) }
-	n, err := server.ReleaseOldDatabases(r)
+	n, err := repair.ReleaseOldDatabases(r)
 	if err == nil || n > 0 {
 		fmt.Fprintf(p.Stdout, "deleted the old databases of %d of %d drives\n", n, len(r.Drives))
 	}
 	return err
 }
 
-func printRepair(w io.Writer, r *server.RepairResult) {
+func printRepair(w io.Writer, r *repair.Result) {
 	for _, reason := range r.Skipped {
 		fmt.Fprintln(w, "skipped", reason)
 	}

@@ -1,4 +1,4 @@
-package server
+package repair
 
 import (
 	"context"
@@ -8,13 +8,14 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/recovery/backup"
-	"github.com/ostraka/ostraka/recovery/repair"
 )
 
-// DatabaseRepair describes the repair of the metadata databases of a stopped server or cluster.
-type DatabaseRepair struct {
+// Request describes the repair of the metadata databases of a stopped server or cluster.
+type Request struct {
 	// Drives and MetadataDirs are absolute paths. Drives must include every drive that is not retired,
 	// in a cluster those of all nodes.
 	Drives, MetadataDirs []string
@@ -26,25 +27,22 @@ type DatabaseRepair struct {
 	Confirm func(plan []string) error
 }
 
-// RepairResult describes a finished repair.
-type RepairResult = repair.Result
-
-// RepairDatabases replaces the damaged databases with new ones that have everything that is readable.
+// Databases replaces the damaged databases with new ones that have everything that is readable.
 // It records the rest as an accepted loss. It is safe to interrupt and to repeat.
-func RepairDatabases(ctx context.Context, r DatabaseRepair) (*RepairResult, error) {
+func Databases(ctx context.Context, r Request) (*Result, error) {
 	for _, path := range disk.ResolvePaths(r.Drives) {
-		if err := checkDriveOwner(path); err != nil {
+		if err := machine.CheckDriveOwner(path); err != nil {
 			return nil, err
 		}
 	}
-	return repair.Run(ctx, r.config(vfs.Default))
+	return Run(ctx, r.config(vfs.Default))
 }
 
 // ReleaseOldDatabases deletes the databases that earlier repairs and rebuilds have left on r.Drives,
 // and returns the number of drives that had any. It calls r.Confirm for each of those.
-func ReleaseOldDatabases(r DatabaseRepair) (drives int, _ error) {
+func ReleaseOldDatabases(r Request) (drives int, _ error) {
 	for _, path := range disk.ResolvePaths(r.Drives) {
-		if err := checkDriveOwner(path); err != nil {
+		if err := machine.CheckDriveOwner(path); err != nil {
 			return drives, err
 		}
 		found := false
@@ -62,11 +60,11 @@ func ReleaseOldDatabases(r DatabaseRepair) (drives int, _ error) {
 	return drives, nil
 }
 
-func (r DatabaseRepair) config(fsys vfs.FS) repair.Config {
+func (r Request) config(fsys vfs.FS) Config {
 	if r.Dial == nil {
 		r.Dial = new(net.Dialer).DialContext
 	}
-	return repair.Config{
+	return Config{
 		Dial:          r.Dial,
 		FS:            fsys,
 		Drives:        disk.ResolvePaths(r.Drives),
@@ -74,7 +72,8 @@ func (r DatabaseRepair) config(fsys vfs.FS) repair.Config {
 		MasterKeyFile: r.MasterKeyFile,
 		Confirm:       r.Confirm,
 		Operator: func(cluster disk.ID) backup.Operator {
-			return backup.Operator{Number: accountNumber(rootAccountOf(cluster)), Canonical: rootAccountOf(cluster)}
+			account := iam.OperatorAccount(cluster)
+			return backup.Operator{Number: account.ID, Canonical: account.Canonical}
 		},
 	}
 }
