@@ -355,3 +355,14 @@ func stallEvictor(front *httpfront.Server) func(ownAccount bool) bool {
 		return front.EvictStalled()
 	}
 }
+
+// metadataDisks returns the physical disk of each open drive's metadata directory, if known.
+func metadataDisks(drives *node.Set) map[uint16]string {
+	on := map[uint16]string{}
+	for _, d := range drives.Open() {
+		if at := d.MetadataPlace(); d.MetadataPath() != "" && at.Disk != "" {
+			on[d.Num()] = at.Disk
+		}
+	}
+	return on
+}

@@ -23,6 +23,7 @@ import (
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/engine/metadirs"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/engine/resources"
@@ -332,7 +333,7 @@ func openSharedState(ctx context.Context, s *stack, cfg *config.Server, log *slo
 	})
 
 	s.catchUp(ctx, log)
-	if err := (metadataDirs{s, cfg}).checkStart(log); err != nil {
+	if err := metadataChecker(s, cfg).CheckStart(log); err != nil {
 		return err
 	}
 	if s.compat, err = compat.Open(ctx, cfg, s.control, s.openDirs, log); err != nil {
@@ -480,7 +481,16 @@ func checkBeforeFormat(s *stack, cfg *config.Server) error {
 			return err
 		}
 	}
-	return metadataDirs{s, cfg}.checkNewStore()
+	profile, err := configuredProfile(cfg)
+	if err != nil {
+		return err
+	}
+	return metadirs.Checker{Settings: cfg}.CheckNewStore(profile)
+}
+
+// metadataChecker returns the checks of the metadata directories. The control plane must be open.
+func metadataChecker(s *stack, cfg *config.Server) metadirs.Checker {
+	return metadirs.Checker{Settings: cfg, Drives: s.drives, Control: s.control, Markers: s.markers}
 }
 
 // openEngine creates the engine, together with the drive operations and the lock clock that it
@@ -490,7 +500,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 	s.driveOps.Online = s.peers.Here
 	if s.markers != nil {
 		s.driveOps.Unmounted = s.markers.Unmounted
-		s.driveOps.Metadata = metadataDirs{s, cfg}
+		s.driveOps.Metadata = metadataChecker(s, cfg)
 	}
 	s.locks = lockclock.New(s.control, log)
 

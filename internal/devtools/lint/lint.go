@@ -96,6 +96,10 @@ var Table = []Rule{
 		May: []string{"internal", "internal/doctor", "placement", "disk", "node", "cluster", "upkeep", "auth/iam", "admin", "admin/adminapi",
 			"engine", "engine/machine", "engine/controlplane"},
 		Reason: "cluster membership and transport; keys and features reach it through handlers"},
+	{Dir: "engine/metadirs",
+		May: []string{"internal", "erasure", "placement", "disk", "node", "cluster", "admin/adminapi", "engine", "engine/machine",
+			"engine/resources", "engine/controlplane", "engine/peer"},
+		Reason: "checks metadata directories, and moves the metadata of a stopped server"},
 	{Dir: "engine/ops",
 		May: []string{"internal", "placement", "disk", "node", "metadata", "cluster", "cluster/docstore", "upkeep", "admin", "admin/adminapi", "engine",
 			"engine/machine", "engine/controlplane", "engine/peer"},
@@ -128,7 +132,7 @@ func featureImports(further ...string) []string {
 
 // serverImports returns the rows that make up a server, and the further ones.
 func serverImports(further ...string) []string {
-	rows := featureImports("engine/resources", "engine/peer", "engine/ops",
+	rows := featureImports("engine/resources", "engine/metadirs", "engine/peer", "engine/ops",
 		"feature", "feature/backup", "keys", "keys/kms", "recovery",
 		"recovery/backup", "replication", "replication/replicate", "migration", "iceberg")
 	return append(rows, further...)

@@ -2,7 +2,7 @@
 
 package cli
 
-import "github.com/ostraka/ostraka/server"
+import "github.com/ostraka/ostraka/engine/machine"
 
 // driveInUse reports whether a running server has the drive open.
-func driveInUse(dir string) bool { return server.DriveInUse(dir) }
+func driveInUse(dir string) bool { return machine.DriveInUse(dir) }

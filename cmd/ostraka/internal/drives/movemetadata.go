@@ -8,14 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/engine/metadirs"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/server"
 )
 
 // MoveMetadataCommand returns `ostraka move-metadata`.
 func MoveMetadataCommand(p cli.Process) *cobra.Command {
-	var m server.MetadataMove
+	var m metadirs.MoveRequest
 	c := &cobra.Command{
 		Use:   "move-metadata --metadata-dir DIRECTORY [flags] DRIVE...",
 		Short: "Move the metadata of a stopped server's drives to SSDs, or back",
@@ -46,7 +46,7 @@ remove leftover copies of the metadata. See docs/operations/metadata-on-ssds.md.
 				return err
 			}
 			m.Report = func(drive, outcome string) { fmt.Fprintf(p.Stdout, "%s: %s\n", drive, outcome) }
-			return server.MoveMetadata(cmd.Context(), m)
+			return metadirs.Move(cmd.Context(), m)
 		},
 	}
 	fs := c.Flags()

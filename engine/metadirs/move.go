@@ -1,4 +1,4 @@
-package server
+package metadirs
 
 import (
 	"cmp"
@@ -24,8 +24,8 @@ import (
 	"github.com/ostraka/ostraka/node"
 )
 
-// MetadataMove describes a move of the metadata of a stopped server's drives.
-type MetadataMove struct {
+// MoveRequest describes a move of the metadata of a stopped server's drives.
+type MoveRequest struct {
 	// Drives and MetadataDirs are absolute paths, in the order in which the server gets them. The
 	// drives are assigned to the directories in turn.
 	Drives, MetadataDirs []string
@@ -38,11 +38,11 @@ type MetadataMove struct {
 	Report func(drive, outcome string)
 }
 
-// MoveMetadata moves the metadata of drives into metadata directories, or back. It skips empty
+// Move moves the metadata of drives into metadata directories, or back. It skips empty
 // directories. If a drive cannot be opened or moved, it moves the other drives and then returns an
 // error. It is safe to interrupt and to repeat.
-func MoveMetadata(ctx context.Context, m MetadataMove) (err error) {
-	const op = "server.MoveMetadata"
+func Move(ctx context.Context, m MoveRequest) (err error) {
+	const op = "metadirs.Move"
 	m.Drives = disk.ResolvePaths(m.Drives)
 	open, failed, err := m.openDrives(ctx)
 	defer func() {
@@ -84,7 +84,7 @@ func MoveMetadata(ctx context.Context, m MetadataMove) (err error) {
 
 // openDrives opens the drives and returns them by their index in m.Drives, even after an error. It
 // reports and counts the drives that fail to open.
-func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive, failed int, err error) {
+func (m *MoveRequest) openDrives(ctx context.Context) (open map[int]*disk.Drive, failed int, err error) {
 	open = map[int]*disk.Drive{}
 	o := disk.Options{MetadataDirs: m.MetadataDirs, MemTableSize: resources.MinMemTable, SweepEvery: -1, HoldSweep: true}
 	for i, path := range m.Drives {
@@ -96,7 +96,7 @@ func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive
 		case err == nil:
 			open[i], o.Cluster = d, d.Identity().Cluster
 		case status == disk.InUse || status == disk.Foreign:
-			return open, failed, &errs.Error{Op: "server.MoveMetadata", Kind: errs.Precondition, Msg: "nothing was moved", Err: err}
+			return open, failed, &errs.Error{Op: "metadirs.Move", Kind: errs.Precondition, Msg: "nothing was moved", Err: err}
 		case status == disk.Empty:
 			m.Report(path, "skipped: the directory is empty")
 		default:
@@ -109,7 +109,7 @@ func (m *MetadataMove) openDrives(ctx context.Context) (open map[int]*disk.Drive
 
 // destination returns the argument of disk.Drive.MoveMetadata for drive d, which has index i in
 // m.Drives, and describes the outcome of a successful move.
-func (m *MetadataMove) destination(i int, d *disk.Drive) (dir, outcome string) {
+func (m *MoveRequest) destination(i int, d *disk.Drive) (dir, outcome string) {
 	switch at := d.MetadataPath(); {
 	case m.Back && at == "":
 		return "", "the metadata is already on the drive"
@@ -123,7 +123,7 @@ func (m *MetadataMove) destination(i int, d *disk.Drive) (dir, outcome string) {
 }
 
 // check returns an error if the metadata of the open drives must not move into the directories.
-func (m *MetadataMove) check(open map[int]*disk.Drive) error {
+func (m *MoveRequest) check(open map[int]*disk.Drive) error {
 	var copies []cluster.DriveStore
 	for _, d := range open {
 		copies = append(copies, cluster.DriveStore{Num: d.Num(), KV: d.Control()})
@@ -133,7 +133,7 @@ func (m *MetadataMove) check(open map[int]*disk.Drive) error {
 		return err
 	}
 	if st.Version < upgrade.Oldest { // Until the first start has raised the version, an old release may return.
-		return errs.E("server.MoveMetadata", errs.Precondition,
+		return errs.E("metadirs.Move", errs.Precondition,
 			"the drives are still in the format of an old release: start the server once without --metadata-dir, stop it, and repeat the command")
 	}
 	sites := node.FindSites(vfs.Default, m.MetadataDirs, st.Layout().Drives())
@@ -162,12 +162,12 @@ func (m *MetadataMove) check(open map[int]*disk.Drive) error {
 
 // checkMounted reports the disk of the metadata directory dir, and returns an error if the intended
 // disk does not seem to be mounted there.
-func (m *MetadataMove) checkMounted(dir string) error {
+func (m *MoveRequest) checkMounted(dir string) error {
 	if err := machine.NewMarkers(&config.Server{}, slog.New(slog.DiscardHandler)).CheckMetadataDir(dir); err != nil {
 		return err
 	}
 	if machine.LooksUnmounted(dir, m.MetadataDirs) && !m.AcceptRisk {
-		return errs.E("server.MoveMetadata", errs.Precondition, "no disk seems to be mounted at "+dir+
+		return errs.E("metadirs.Move", errs.Precondition, "no disk seems to be mounted at "+dir+
 			", although another metadata directory is on a mounted disk: mount the missing disk, or pass --accept-metadata-risk if this is intended")
 	}
 	where := "the directory is on disk " + cmp.Or(devices.Of(dir).Disk, "(unknown)")

@@ -1,4 +1,6 @@
-package server
+// Package metadirs checks that metadata directories are safe to use, and moves the metadata of a
+// stopped server into them or back. Package disk stores and moves the metadata of one drive.
+package metadirs
 
 import (
 	"fmt"
@@ -7,42 +9,45 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
 
-// metadataDirs checks that the metadata directories of a server are safe to use. Without metadata
+// Checker checks that the metadata directories of a server are safe to use. Without metadata
 // directories, its checks do nothing. It implements ops.MetadataDirs.
-type metadataDirs struct {
-	s   *stack
-	cfg *config.Server
+type Checker struct {
+	Settings *config.Server
+	// CheckNewStore does not use the following fields.
+	Drives  *engine.Drives
+	Control *controlplane.Control
+	Markers *machine.Markers
 }
 
 // checkRisk returns an error if the loss of one of this machine's metadata disks would lose data,
 // unless the operator has accepted that.
-func (m metadataDirs) checkRisk(sites node.Sites, l *placement.Layout) error {
-	if m.cfg.AcceptMetadataRisk {
+func (m Checker) checkRisk(sites node.Sites, l *placement.Layout) error {
+	if m.Settings.AcceptMetadataRisk {
 		return nil
 	}
 	return peer.RefuseOverloads(sites.SharedDisks().Overloads(l, nil))
 }
 
-// checkNewStore applies checkRisk to the store that is about to be created, before any drive is
+// CheckNewStore applies checkRisk to the store that is about to be created, before any drive is
 // formatted.
-func (m metadataDirs) checkNewStore() error {
-	if len(m.cfg.MetadataDirs) == 0 || len(m.cfg.Join) > 0 || m.cfg.Expect > 0 {
+func (m Checker) CheckNewStore(profile erasure.Profile) error {
+	if len(m.Settings.MetadataDirs) == 0 || len(m.Settings.Join) > 0 || m.Settings.Expect > 0 {
 		return nil
 	}
-	profile, err := configuredProfile(m.cfg)
-	if err != nil {
-		return err
-	}
 	sites, drives := node.Sites{}, []placement.Drive(nil)
-	for i, path := range m.cfg.Drives {
+	for i, path := range m.Settings.Drives {
 		num := uint16(i + 1)
-		sites[num] = node.Site{Path: path, Metadata: node.MetadataDirAt(m.cfg.MetadataDirs, i)}
+		sites[num] = node.Site{Path: path, Metadata: node.MetadataDirAt(m.Settings.MetadataDirs, i)}
 		drives = append(drives, placement.Drive{Num: num, ID: disk.NewID()})
 	}
 	l, err := sites.SharedDisks().NewLayout(drives, profile, placement.DefaultBits)
@@ -52,22 +57,22 @@ func (m metadataDirs) checkNewStore() error {
 	return m.checkRisk(sites, l)
 }
 
-// checkStart checks the metadata directories against the control plane's state.
-func (m metadataDirs) checkStart(log *slog.Logger) error {
-	if len(m.cfg.MetadataDirs) == 0 {
+// CheckStart checks the metadata directories against the control plane's state.
+func (m Checker) CheckStart(log *slog.Logger) error {
+	if len(m.Settings.MetadataDirs) == 0 {
 		return nil
 	}
-	for _, d := range m.s.drives.Open() {
+	for _, d := range m.Drives.Open() {
 		if d.MetadataPath() == "" {
 			log.Warn("the drive still stores its own metadata; to use --metadata-dir for it, "+
 				"stop the server and run `ostraka move-metadata`", "path", d.Path())
 		}
 	}
-	st := m.s.control.State()
+	st := m.Control.State()
 	if st.Expects().Nodes > 0 {
 		return nil // The layout is provisional.
 	}
-	err := m.checkRisk(m.s.drives.Sites(st.Layout().Drives()), st.Layout())
+	err := m.checkRisk(m.Drives.Sites(st.Layout().Drives()), st.Layout())
 	if _, moving := st.Plan(); moving && err != nil { // The plan's result was checked when it was applied.
 		log.Warn("until the layout plan has finished, the failure of a metadata disk could cause data loss", "err", err)
 		return nil
@@ -76,30 +81,30 @@ func (m metadataDirs) checkStart(log *slog.Logger) error {
 }
 
 // CheckNew implements ops.MetadataDirs.
-func (m metadataDirs) CheckNew(path string) (doubt string, err error) {
-	dir := m.s.drives.MetadataDirFor(path)
+func (m Checker) CheckNew(path string) (doubt string, err error) {
+	dir := m.Drives.MetadataDirFor(path)
 	if dir == "" {
 		return "", nil
 	}
-	if m.s.markers.Unmounted(dir) {
+	if m.Markers.Unmounted(dir) {
 		return fmt.Sprintf("nothing is mounted at metadata directory %s, which used to be a mount point: "+
 			"is the metadata disk mounted?", dir), nil
 	}
-	if err := m.s.markers.CheckMetadataDir(dir); err != nil {
+	if err := m.Markers.CheckMetadataDir(dir); err != nil {
 		return "", err
 	}
 	return "", disk.CheckMetadataDir(vfs.Default, dir)
 }
 
 // CheckReplacement implements ops.MetadataDirs.
-func (m metadataDirs) CheckReplacement(old uint16, path string) error {
-	dir := m.s.drives.MetadataDirFor(path)
+func (m Checker) CheckReplacement(old uint16, path string) error {
+	dir := m.Drives.MetadataDirFor(path)
 	if dir == "" {
 		return nil
 	}
-	l := m.s.layout()
-	sites := m.s.drives.Sites(l.Drives())
-	for _, r := range m.s.control.State().Replacements() {
+	l := m.Control.State().Layout()
+	sites := m.Drives.Sites(l.Drives())
+	for _, r := range m.Control.State().Replacements() {
 		// Until its partitions have moved, a replaced drive stands for its successor.
 		if next, ok := sites[r.New]; ok {
 			sites[r.Old] = next
@@ -107,15 +112,4 @@ func (m metadataDirs) CheckReplacement(old uint16, path string) error {
 	}
 	sites[old] = node.Site{Path: path, Metadata: dir} // The new drive takes over the old one's partitions.
 	return m.checkRisk(sites, l)
-}
-
-// metadataDisks returns the physical disk of each open drive's metadata directory, if known.
-func metadataDisks(drives *node.Set) map[uint16]string {
-	on := map[uint16]string{}
-	for _, d := range drives.Open() {
-		if at := d.MetadataPlace(); d.MetadataPath() != "" && at.Disk != "" {
-			on[d.Num()] = at.Disk
-		}
-	}
-	return on
 }
