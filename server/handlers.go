@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/growth"
+	"github.com/ostraka/ostraka/feature/traffic"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/migration/mcadmin"
@@ -391,4 +392,24 @@ func (s *stack) countInFlight(h http.Handler) http.Handler {
 		}
 		h.ServeHTTP(w, r)
 	})
+}
+
+// startTrafficHistory records the traffic until s is closed.
+func startTrafficHistory(s *stack, metrics *admin.Metrics, log *slog.Logger) *admin.History {
+	drives := func() (open []traffic.Drive) {
+		for _, d := range s.drives.Open() {
+			open = append(open, d)
+		}
+		return open
+	}
+	t := traffic.Saver{History: admin.NewHistory(metrics), Drives: drives, Log: log}
+	s.onClose(func(ctx context.Context) error {
+		t.Save(ctx)
+		return nil
+	})
+	s.background(func(ctx context.Context) {
+		t.Restore(ctx)
+		t.History.Run(ctx)
+	})
+	return t.History
 }
