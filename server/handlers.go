@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/growth"
+	"github.com/ostraka/ostraka/feature/startupbuckets"
 	"github.com/ostraka/ostraka/feature/traffic"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -308,7 +309,7 @@ func prepareS3(s *stack, cfg *config.Server, s3Verifier *auth.Verifier, log *slo
 		Replication:        s.replication,
 	}
 	if machine.HasBucketDirectories(cfg) {
-		s.bucketDirs = &directoryBuckets{Store: s3Config.Store, creator: bucketCreator{s, cfg, log}, handled: map[string]bool{}}
+		s.bucketDirs = startupbuckets.NewDirectories(s3Config.Store, bucketCreator(s, cfg, log))
 		s3Config.Store = s.bucketDirs
 	}
 	return s3Config

@@ -35,6 +35,7 @@ import (
 	"github.com/ostraka/ostraka/feature/notify"
 	"github.com/ostraka/ostraka/feature/quota"
 	"github.com/ostraka/ostraka/feature/ratelimit"
+	"github.com/ostraka/ostraka/feature/startupbuckets"
 	"github.com/ostraka/ostraka/feature/storageclass"
 	"github.com/ostraka/ostraka/feature/streams"
 	"github.com/ostraka/ostraka/feature/undowindow"
@@ -168,7 +169,7 @@ type handlerComponents struct {
 
 	creatingBuckets atomic.Bool // whether startup buckets are still missing
 	// bucketDirs is nil unless directories in the drive stand for buckets.
-	bucketDirs *directoryBuckets
+	bucketDirs *startupbuckets.Directories
 
 	declare *declare.Store
 	// declareForJobs holds declare for the jobs of modules, which start before it is created.
@@ -214,7 +215,7 @@ func open(
 	}()
 
 	// Check the settings and the files that they refer to, before any drive is touched.
-	if err := checkStartupBuckets(cfg); err != nil {
+	if err := startupbuckets.CheckNames(cfg); err != nil {
 		return nil, err
 	}
 	if err := backup.CheckSettings(cfg); err != nil {
@@ -269,7 +270,7 @@ func open(
 	if err := finishConversion(ctx, s); err != nil {
 		return nil, err
 	}
-	if err := (bucketCreator{s, cfg, log}).start(ctx); err != nil {
+	if err := createStartupBuckets(ctx, s, cfg, log); err != nil {
 		return nil, err
 	}
 	return s, nil

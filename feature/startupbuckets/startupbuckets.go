@@ -1,4 +1,6 @@
-package server
+// Package startupbuckets creates the buckets that must exist when a server is ready: those of the
+// settings, and those that empty directories in the drive stand for.
+package startupbuckets
 
 import (
 	"context"
@@ -7,6 +9,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/audit"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -14,9 +17,9 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// checkStartupBuckets rejects the names of --buckets that are invalid in every mode. It is called
+// CheckNames rejects the names of --buckets that are invalid in every mode. It is called
 // before any drive is formatted.
-func checkStartupBuckets(cfg *config.Server) error {
+func CheckNames(cfg *config.Server) error {
 	for _, b := range cfg.StartupBuckets() {
 		if b.Required && !object.WellFormedBucketName(b.Name) {
 			return errs.E("server", errs.Invalid,
@@ -26,51 +29,36 @@ func checkStartupBuckets(cfg *config.Server) error {
 	return nil
 }
 
-// bucketCreator creates the buckets that must exist when the server is ready.
-type bucketCreator struct {
-	*stack
-	cfg *config.Server
-	log *slog.Logger
+// Creator creates buckets in the operator's account.
+type Creator struct {
+	Settings *config.Server
+	Control  *controlplane.Control
+	Owner    string // canonical ID of the operator's account
+	// Create is s3api.Handler.CreateStartupBucket.
+	Create func(ctx context.Context, owner, name string, public bool) (isPublic bool, err error)
+	// HasOtherNodes reports whether another node could have changed the control plane.
+	HasOtherNodes func() bool
+	// IsMinIOBucket reports whether a directory belongs to a MinIO volume, and must be left alone.
+	IsMinIOBucket func(name string) bool
+	Log           *slog.Logger
 }
 
-// start creates the missing buckets of the settings, and those of empty directories in the
-// drive. A cluster node does so in the background, because the control plane may need other nodes
-// first. The node is not ready until it has finished.
-func (s bucketCreator) start(ctx context.Context) error {
-	if !s.cfg.InCluster() {
-		if err := s.createListed(ctx); err != nil {
+// CreateWithRetries is like CreateListed, but retries until the control plane is available. It
+// returns ctx.Err() if ctx is done first.
+func (s Creator) CreateWithRetries(ctx context.Context) error {
+	backoff := retry.Backoff{First: 250 * time.Millisecond, Max: 5 * time.Second}
+	for wait := backoff.First; ; wait = backoff.Next(wait) {
+		err := s.CreateListed(ctx)
+		if err == nil || ctx.Err() == nil && !isTransient(err) {
 			return err
 		}
-		if s.bucketDirs == nil {
-			return nil
+		if ctx.Err() == nil {
+			s.Log.Warn("cannot create the startup buckets until the control plane is available; will retry", "err", errs.Public(err))
 		}
-		return s.bucketDirs.adopt(ctx)
-	}
-	if len(s.cfg.StartupBuckets()) == 0 {
-		return nil
-	}
-	s.creatingBuckets.Store(true)
-	s.background(func(ctx context.Context) {
-		backoff := retry.Backoff{First: 250 * time.Millisecond, Max: 5 * time.Second}
-		for wait := backoff.First; ; wait = backoff.Next(wait) {
-			err := s.createListed(ctx)
-			switch {
-			case err == nil:
-				s.creatingBuckets.Store(false)
-				return
-			case ctx.Err() != nil:
-				return
-			case !isTransient(err):
-				s.stop(err)
-				return
-			}
-			s.log.Warn("cannot create the startup buckets until the control plane is available; will retry", "err", errs.Public(err))
-			if !retry.Sleep(ctx, wait) {
-				return
-			}
+		if !retry.Sleep(ctx, wait) {
+			return ctx.Err()
 		}
-	})
-	return nil
+	}
 }
 
 // isTransient reports whether a change to the control plane may succeed if it is repeated.
@@ -82,8 +70,9 @@ func isTransient(err error) bool {
 	return true
 }
 
-func (s bucketCreator) createListed(ctx context.Context) error {
-	for _, b := range s.cfg.StartupBuckets() {
+// CreateListed creates the missing buckets of the settings.
+func (s Creator) CreateListed(ctx context.Context) error {
+	for _, b := range s.Settings.StartupBuckets() {
 		if _, err := s.ensureBucket(ctx, b); err != nil {
 			return err
 		}
@@ -94,11 +83,11 @@ func (s bucketCreator) createListed(ctx context.Context) error {
 // ensureBucket creates a bucket in the operator account, unless the name is taken. If a bucket that
 // is not required is rejected, or if the bucket is being deleted, ensureBucket logs the reason and
 // returns false. An interrupted deletion resumes only once the server runs, so it must not stop the start.
-func (s bucketCreator) ensureBucket(ctx context.Context, b config.StartupBucket) (exists bool, err error) {
+func (s Creator) ensureBucket(ctx context.Context, b config.StartupBucket) (exists bool, err error) {
 	const beingDeleted = "did not create a bucket, because a bucket with this name is being deleted; create it again afterward"
-	log := s.log.With("bucket", b.Name, "source", b.Source)
-	owner := s.operatorAccount().Canonical
-	if found, ok := s.control.Bucket(b.Name); ok {
+	log := s.Log.With("bucket", b.Name, "source", b.Source)
+	owner := s.Owner
+	if found, ok := s.Control.Bucket(b.Name); ok {
 		if found.Deleting {
 			log.Warn(beingDeleted)
 			return false, nil
@@ -112,11 +101,11 @@ func (s bucketCreator) ensureBucket(ctx context.Context, b config.StartupBucket)
 	}
 	ctx = audit.WithCause(ctx, &audit.Entry{Action: "--buckets", Principal: "server"})
 	public := false
-	if b.Public && s.hasOtherNodes() { // The account's public access block must be current.
-		err = s.control.Refresh(ctx)
+	if b.Public && s.HasOtherNodes() { // The account's public access block must be current.
+		err = s.Control.Refresh(ctx)
 	}
 	if err == nil {
-		public, err = s.s3.CreateStartupBucket(ctx, owner, b.Name, b.Public)
+		public, err = s.Create(ctx, owner, b.Name, b.Public)
 	}
 	switch {
 	case errs.Is(err, errs.Exists): // Another node created it.

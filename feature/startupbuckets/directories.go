@@ -1,4 +1,4 @@
-package server
+package startupbuckets
 
 import (
 	"context"
@@ -15,11 +15,11 @@ import (
 	"github.com/ostraka/ostraka/s3api"
 )
 
-// directoryBuckets is an s3api.Store that creates a bucket for each empty directory in the drive, as
+// Directories is an s3api.Store that creates a bucket for each empty directory in the drive, as
 // scripts for MinIO expect. It looks for directories whenever a request could notice a missing bucket.
-type directoryBuckets struct {
+type Directories struct {
 	s3api.Store
-	creator bucketCreator
+	creator Creator
 
 	mu sync.Mutex // held while directories are adopted
 	// handled contains the directories that remain, because their names are invalid or they cannot be
@@ -27,17 +27,22 @@ type directoryBuckets struct {
 	handled map[string]bool
 }
 
-// adopt creates the buckets. It then removes each directory, so that a bucket that a client deletes
+// NewDirectories returns a Directories that wraps store.
+func NewDirectories(store s3api.Store, creator Creator) *Directories {
+	return &Directories{Store: store, creator: creator, handled: map[string]bool{}}
+}
+
+// Adopt creates the buckets. It then removes each directory, so that a bucket that a client deletes
 // does not return.
-func (d *directoryBuckets) adopt(ctx context.Context) error {
+func (d *Directories) Adopt(ctx context.Context) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	paths, err := machine.BucketDirectories(d.creator.cfg)
+	paths, err := machine.BucketDirectories(d.creator.Settings)
 	if err != nil {
 		return errs.Wrap("server", err)
 	}
 	for _, path := range paths {
-		if d.handled[path] || d.creator.conversion.IsMinIOBucket(filepath.Base(path)) {
+		if d.handled[path] || d.creator.IsMinIOBucket(filepath.Base(path)) {
 			continue
 		}
 		exists, err := d.creator.ensureBucket(ctx, config.StartupBucket{Name: filepath.Base(path), Source: path})
@@ -51,14 +56,14 @@ func (d *directoryBuckets) adopt(ctx context.Context) error {
 	return nil
 }
 
-// adoptForRequest is like adopt, but only logs a failure. The request does not depend on it.
-func (d *directoryBuckets) adoptForRequest(ctx context.Context) {
-	if err := d.adopt(ctx); err != nil {
-		d.creator.log.Debug("failed to create the buckets of empty directories", "err", err)
+// adoptForRequest is like Adopt, but only logs a failure. The request does not depend on it.
+func (d *Directories) adoptForRequest(ctx context.Context) {
+	if err := d.Adopt(ctx); err != nil {
+		d.creator.Log.Debug("failed to create the buckets of empty directories", "err", err)
 	}
 }
 
-func (d *directoryBuckets) HeadBucket(ctx context.Context, name string) (bucket.Bucket, error) {
+func (d *Directories) HeadBucket(ctx context.Context, name string) (bucket.Bucket, error) {
 	b, err := d.Store.HeadBucket(ctx, name)
 	if !errors.Is(err, object.ErrNoSuchBucket) || object.IsViewName(name) {
 		return b, err
@@ -67,12 +72,12 @@ func (d *directoryBuckets) HeadBucket(ctx context.Context, name string) (bucket.
 	return d.Store.HeadBucket(ctx, name)
 }
 
-func (d *directoryBuckets) ListBuckets(ctx context.Context, owner string) ([]bucket.Bucket, error) {
+func (d *Directories) ListBuckets(ctx context.Context, owner string) ([]bucket.Bucket, error) {
 	d.adoptForRequest(ctx)
 	return d.Store.ListBuckets(ctx, owner)
 }
 
-func (d *directoryBuckets) DeleteBucket(ctx context.Context, b bucket.Bucket) error {
+func (d *Directories) DeleteBucket(ctx context.Context, b bucket.Bucket) error {
 	d.adoptForRequest(ctx)
 	return d.Store.DeleteBucket(ctx, b)
 }
