@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/declare/statefile"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/accountlimits"
@@ -128,7 +129,7 @@ func (modules moduleList) warnings() []string { return doctor.WarningTexts(modul
 // collections returns the declarations of all collections in the control plane.
 func (s *stack) collections() docstore.Catalog {
 	list := slices.Concat(docstore.ClusterCollections(), iam.Collections(),
-		docstore.Catalog{declaredCollection, ops.ReservationCollection(), ops.SpareCollection()})
+		docstore.Catalog{statefile.Collection, ops.ReservationCollection(), ops.SpareCollection()})
 	for _, m := range s.modules {
 		list = append(list, m.Collections...)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/declare/statefile"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/machine"
@@ -180,7 +181,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	if p.Getenv == nil {
 		p.Getenv = func(string) string { return "" }
 	}
-	state, err := readState(cfg, p)
+	state, err := statefile.Read(cfg, p.Getenv)
 	if err != nil {
 		return err
 	}

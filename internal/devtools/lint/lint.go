@@ -113,6 +113,9 @@ var Table = []Rule{
 	{Dir: "replication", May: featureImports("feature", "replication/replicate"), Reason: "bucket replication: its rules, status and transport"},
 	{Dir: "migration", May: featureImports("feature"), Reason: "imports, the conversion of MinIO volumes, and MinIO mode"},
 	{Dir: "iceberg", May: featureImports("feature"), Reason: "the Iceberg REST catalog"},
+	{Dir: "declare/statefile", May: featureImports(), Reason: "watches and applies the file of --apply"},
+	{Dir: "declare/dryrun", May: featureImports("feature", "replication", "iceberg"),
+		Reason: "connects the features to a private copy of the control plane"},
 	{Dir: "recovery", May: featureImports("feature", "feature/backup", "keys", "keys/kms", "recovery/backup", "replication"),
 		Reason: "repairs and salvages the drives of a stopped server"},
 	{Dir: "server", May: serverImports("console"), Reason: "the only place where components are wired into a running server"},
@@ -134,7 +137,7 @@ func featureImports(further ...string) []string {
 func serverImports(further ...string) []string {
 	rows := featureImports("engine/resources", "engine/metadirs", "engine/peer", "engine/ops",
 		"feature", "feature/backup", "keys", "keys/kms", "recovery",
-		"recovery/backup", "replication", "replication/replicate", "migration", "iceberg")
+		"recovery/backup", "replication", "replication/replicate", "migration", "iceberg", "declare/statefile", "declare/dryrun")
 	return append(rows, further...)
 }
 

@@ -261,7 +261,7 @@ func TestDeclaredStateIsWiredForServersAndDryRuns(t *testing.T) {
 	readOnly := []string{"Features", "IsRootKey"}
 	tree := os.DirFS(root(t))
 	live := assignedFields(parseSource(t, "declare.go", readText(t, tree, "server/declare.go")))
-	draft := assignedFields(parseSource(t, "dryrun.go", readText(t, tree, "server/dryrun.go")))
+	draft := assignedFields(parseSource(t, "dryrun.go", readText(t, tree, "declare/dryrun/dryrun.go")))
 
 	fields := structFields(parseSource(t, "apply.go", readText(t, tree, "declare/apply.go")), "Store")
 	if len(fields) == 0 {
@@ -272,7 +272,7 @@ func TestDeclaredStateIsWiredForServersAndDryRuns(t *testing.T) {
 			t.Errorf("server/declare.go does not set declare.Store.%s", field)
 		}
 		if !draft[field] && !slices.Contains(readOnly, field) {
-			t.Errorf("server/dryrun.go does not replace declare.Store.%s, so a dry run would change the live store", field)
+			t.Errorf("declare/dryrun/dryrun.go does not replace declare.Store.%s, so a dry run would change the live store", field)
 		}
 	}
 }

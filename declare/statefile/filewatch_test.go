@@ -1,4 +1,4 @@
-package server
+package statefile
 
 import (
 	"errors"
@@ -33,7 +33,7 @@ func TestStateFileWatch(t *testing.T) {
 				syscall.Mkfifo("pipe", 0o600)); err != nil {
 				t.Fatal(err)
 			}
-			f, err := readState(&config.Server{Apply: "state.yaml"}, Process{})
+			f, err := Read(&config.Server{Apply: "state.yaml"}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

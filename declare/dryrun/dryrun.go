@@ -1,4 +1,5 @@
-package server
+// Package dryrun creates the drafts on which a declared state is applied without changing the store.
+package dryrun
 
 import (
 	"context"
@@ -23,10 +24,10 @@ import (
 	"github.com/ostraka/ostraka/s3api"
 )
 
-// draftOf returns the function for live.Draft, which creates a draft: a declare.Store for dry runs.
+// DraftOf returns the function for live.Draft, which creates a draft: a declare.Store for dry runs.
 // A draft runs the real IAM and S3 handlers, but on a private copy of the control plane, which fork
 // returns.
-func draftOf(
+func DraftOf(
 	live *declare.Store, catalog *iceberg.Service, fork func() *cluster.Control, env feature.Env, iamConfig api.Config, s3 s3api.Config,
 ) func() *declare.Store {
 	return func() *declare.Store {
@@ -54,7 +55,7 @@ func draftOf(
 		d.Remotes = remote.Declared{Env: draftEnv, Guard: replication.Guard(draftEnv), CancelImport: draftImports{plane}.cancel}
 		d.SetUndoWindow = object.NewUndoWindows(objects).Set
 		d.SetIceberg = catalog.DraftSetter(draftEnv)
-		d.Draft = draftOf(&d, catalog, plane.Draft, env, iamConfig, s3)
+		d.Draft = DraftOf(&d, catalog, plane.Draft, env, iamConfig, s3)
 		return &d
 	}
 }
