@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"os"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/peer"
@@ -50,19 +49,5 @@ func newAlerts(s *stack, cfg *config.Server, targets *alerts.Targets, log *slog.
 
 // deploymentName returns the name by which the operator recognizes the deployment in an alert.
 func deploymentName(s *stack, cfg *config.Server) string {
-	return cmp.Or(configuredName(cfg, s.member == nil), "cluster "+s.drives.Cluster().String()[:8])
-}
-
-// configuredName is the part of deploymentName that needs no drive. It returns "" if there is no name.
-func configuredName(cfg *config.Server, isStandalone bool) string {
-	switch {
-	case cfg.AlertName != "":
-		return cfg.AlertName
-	case len(cfg.Public) > 0:
-		return cfg.Public[0].Host
-	}
-	if host, err := os.Hostname(); err == nil && isStandalone {
-		return host
-	}
-	return ""
+	return cmp.Or(alerts.ConfiguredName(cfg, s.member == nil), "cluster "+s.drives.Cluster().String()[:8])
 }

@@ -26,7 +26,7 @@ func passBarrier(ctx context.Context, s *stack, cfg *config.Server, log *slog.Lo
 		Logger:      log,
 		Report: func(o barrier.Obstacle) {
 			if s.attempt != nil {
-				s.attempt.announce(o.Finding())
+				s.attempt.Announce(o.Finding())
 			}
 			s.reportWaiting(o.Reason())
 			if s.process.stopHolding != nil {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 )
@@ -32,11 +33,11 @@ func TestWaitingServerIsNotReadyAndCreatesNoStore(t *testing.T) {
 	cfg.ConsoleAddress = config.ConsoleOff
 	cfg.AlertURLs = config.URLs{"http://127.0.0.1:1/"}
 	cfg.NewStore = true // This would allow an empty directory to be formatted.
-	wait := NewDriveWait(func(string) {})
+	wait := drivewait.New(func(string) {})
 	defer wait.Close()
 	// start makes one attempt. Each pause of the server runs one step, and the last one ends the wait.
 	start := func(steps ...func()) (*Server, error) {
-		wait.sleep = func(context.Context, time.Duration) bool {
+		wait.Sleep = func(context.Context, time.Duration) bool {
 			if len(steps) == 0 {
 				t.Error("the server is still waiting")
 				return false
@@ -73,15 +74,15 @@ func TestWaitingServerIsNotReadyAndCreatesNoStore(t *testing.T) {
 			t.Error(err)
 		}
 	}, mount)
-	if !errors.Is(err, ErrStartAgain) {
-		t.Fatalf("after the drive has returned, Start returned %v, want %v", err, ErrStartAgain)
+	if !errors.Is(err, drivewait.ErrStartAgain) {
+		t.Fatalf("after the drive has returned, Start returned %v, want %v", err, drivewait.ErrStartAgain)
 	}
 
 	// The disk is unmounted again just before the next attempt.
 	mustSucceed(t, os.Rename(drive, drive+".away"))
 	mustSucceed(t, os.Mkdir(drive, 0o700))
-	if _, err = start(mount); !errors.Is(err, ErrStartAgain) {
-		t.Fatalf("at an empty mount point, Start returned %v, want %v", err, ErrStartAgain)
+	if _, err = start(mount); !errors.Is(err, drivewait.ErrStartAgain) {
+		t.Fatalf("at an empty mount point, Start returned %v, want %v", err, drivewait.ErrStartAgain)
 	}
 
 	s, err := start()

@@ -336,7 +336,7 @@ func startAdmin(s *stack, cfg *config.Server, adminConfig *admin.Config, log *sl
 	s.admin = admin.New(*adminConfig)
 
 	if !s.gateway {
-		startup := s.process.driveWait.startupAlerts()
+		startup := s.process.driveWait.StartupAlerts()
 		s.background(func(ctx context.Context) { s.alerts.RunAfter(ctx, startup) })
 	}
 	s.background(spares.Run)

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -171,7 +172,7 @@ type processInfo struct {
 	repeats           *doctor.Repeats         // tracks the warnings in the log; may be nil
 	problems          *doctor.LastingProblems // may be nil
 	earliestTime      time.Time               // see Process.EarliestTime
-	driveWait         *DriveWait              // may be nil
+	driveWait         *drivewait.Wait         // may be nil
 	serveEarly        func(earlyAPI)          // see frontend.serveEarly; may be nil
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/engine/resources"
+	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -51,8 +52,8 @@ type Process struct {
 	EarliestTime time.Time
 	// LogProblem, if set, returns why the logger's destination cannot be written now, or nil.
 	LogProblem func() error
-	// DriveWait, if set, lets Start wait for unusable drives instead of failing. See ErrStartAgain.
-	DriveWait *DriveWait
+	// DriveWait, if set, lets Start wait for unusable drives instead of failing. See drivewait.ErrStartAgain.
+	DriveWait *drivewait.Wait
 }
 
 // Server is a running server.

@@ -32,6 +32,7 @@ import (
 	"github.com/ostraka/ostraka/feature/alerts"
 	"github.com/ostraka/ostraka/feature/backup"
 	"github.com/ostraka/ostraka/feature/clock"
+	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/feature/notify"
 	"github.com/ostraka/ostraka/feature/quota"
 	"github.com/ostraka/ostraka/feature/ratelimit"
@@ -89,7 +90,7 @@ type stack struct {
 	budget  *budget.Budget // for all request and response bodies
 
 	reportWaiting func(reason string) // reports why startup is blocked
-	attempt       *startAttempt       // nil unless the server may wait for its drives
+	attempt       *drivewait.Attempt  // nil unless the server may wait for its drives
 
 	// stop shuts the server down if it must no longer serve. Server.Wait returns the cause.
 	stop context.CancelCauseFunc
@@ -183,7 +184,7 @@ type handlerComponents struct {
 func (s *stack) layout() *placement.Layout { return s.control.State().Layout() }
 
 // open builds the stack, from the drives up. If it fails, it closes the components that it has
-// opened, and may then wait for the drives; see DriveWait. nodes is the listener for other nodes, and
+// opened, and may then wait for the drives; see drivewait.Wait. nodes is the listener for other nodes, and
 // is nil in a standalone server. end cancels ctx.
 func open(
 	ctx context.Context,
@@ -210,7 +211,7 @@ func open(
 			closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), cfg.ShutdownTimeout)
 			defer cancel()
 			err = errors.Join(machine.AdviseChown(err, cfg.Drives), s.close(closing))
-			err = s.attempt.waitAfter(ctx, err, process.stopHolding)
+			err = s.attempt.WaitAfter(ctx, err, process.stopHolding)
 		}
 	}()
 
@@ -236,8 +237,8 @@ func open(
 	}
 
 	// Open the drives and the control plane. A conversion replaces cfg for all later steps.
-	s.attempt = process.driveWait.attempt(cfg, alertTargets, reportWaiting, log)
-	if err := s.attempt.awaitResponse(ctx); err != nil {
+	s.attempt = process.driveWait.NewAttempt(cfg, alertTargets, reportWaiting, log)
+	if err := s.attempt.AwaitResponse(ctx); err != nil {
 		return nil, err
 	}
 	if cfg, err = prepareConversion(ctx, s, cfg, log); err != nil {
@@ -451,8 +452,8 @@ func driveOptions(s *stack, cfg *config.Server, log *slog.Logger) node.Options {
 		Join:               len(cfg.Join) > 0,
 		Spares:             cfg.Spares,
 		Ignore:             machine.IgnoredEntries(cfg),
-		NoForm:             s.process.driveWait.forbidsFormat(),
-		Waiting:            s.attempt.reportHung,
+		NoForm:             s.process.driveWait.ForbidsFormat(),
+		Waiting:            s.attempt.AnnounceHung,
 		Begin:              func() error { return checkBeforeFormat(s, cfg) },
 		CheckMetadataDir:   s.markers.CheckMetadataDir,
 		AcceptMetadataRisk: cfg.AcceptMetadataRisk,

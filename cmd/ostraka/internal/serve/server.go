@@ -27,6 +27,7 @@ import (
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/engine/resources"
+	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -133,7 +134,7 @@ func roleCommand(p cli.Process, c *cobra.Command, role config.Role) *cobra.Comma
 		printLate := func(late []string) {
 			fmt.Fprintf(p.Stderr, "waiting for drives that do not respond: %s\n", strings.Join(late, " "))
 		}
-		wait := server.NewDriveWait(func(reason string) { notifyState(p, waiting(reason)) })
+		wait := drivewait.New(func(reason string) { notifyState(p, waiting(reason)) })
 		defer wait.Close()
 		inspectAtStart := server.DriveInspector(cmd.Context(), func(late []string) {
 			printLate(late)
@@ -175,7 +176,7 @@ func roleCommand(p cli.Process, c *cobra.Command, role config.Role) *cobra.Comma
 		}
 		for {
 			switch err := serve(ctx, p, cfg, set, wait, log, stderr.Problem); {
-			case errors.Is(err, server.ErrStartAgain):
+			case errors.Is(err, drivewait.ErrStartAgain):
 				if cfg, _, err = load(inspectAtStart); err != nil {
 					return err
 				}
@@ -204,7 +205,7 @@ func groupedUsage(c *cobra.Command) error {
 const projectStart = 1767225600
 
 // serve runs a server until ctx is done. It prints the banner once the server has started.
-func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.Settings, wait *server.DriveWait, log *slog.Logger, logProblem func() error) error {
+func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.Settings, wait *drivewait.Wait, log *slog.Logger, logProblem func() error) error {
 	limit := resources.LimitMemory(cfg.MemoryLimit, p.Getenv("GOMEMLIMIT"))
 	log.Debug("memory", "limit", limit)
 	pacing, stopPacing := context.WithCancel(ctx)

@@ -1,4 +1,6 @@
-package server
+// Package drivewait keeps a standalone server up while none of its drives is usable, so that it can
+// send an alert.
+package drivewait
 
 import (
 	"cmp"
@@ -19,7 +21,7 @@ import (
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
-// ErrStartAgain is returned by Settings.Start if Process.DriveWait has kept the server up, and the
+// ErrStartAgain is returned by the start of a server if a Wait has kept the server up, and the
 // next attempt is due. The caller must load the settings again first, because the drives determine
 // the compatibility mode, and with it the addresses and the root credentials.
 var ErrStartAgain = errors.New("the drives may be usable again")
@@ -33,13 +35,14 @@ const (
 	maxDamagedDelay = 5 * time.Minute
 )
 
-// DriveWait keeps a standalone server with alert targets up while it can use none of its drives, so
+// Wait keeps a standalone server with alert targets up while it can use none of its drives, so
 // that it can send an alert. It spans all attempts to start. A cluster node does not wait, because the
-// other nodes report its absence. A nil *DriveWait never waits.
-type DriveWait struct {
-	report func(reason string)
-	sleep  func(context.Context, time.Duration) bool
+// other nodes report its absence. A nil *Wait never waits.
+type Wait struct {
+	// Sleep pauses between attempts, like retry.Sleep. Tests replace it.
+	Sleep func(context.Context, time.Duration) bool
 
+	report   func(reason string)
 	obstacle atomic.Pointer[doctor.Finding]
 
 	mu       sync.Mutex // guards the fields below
@@ -48,15 +51,15 @@ type DriveWait struct {
 	stop     func() // ends alerts, and waits for it
 }
 
-// NewDriveWait returns a DriveWait, which the caller must close. While the server is waiting, report
+// New returns a Wait, which the caller must close. While the server is waiting, report
 // is called with the reason, at least every five minutes unless a disk hangs. It is called with ""
 // when the wait ends.
-func NewDriveWait(report func(reason string)) *DriveWait {
-	return &DriveWait{report: report, sleep: retry.Sleep}
+func New(report func(reason string)) *Wait {
+	return &Wait{report: report, Sleep: retry.Sleep}
 }
 
 // Close stops sending alerts about the drives.
-func (w *DriveWait) Close() {
+func (w *Wait) Close() {
 	if w == nil {
 		return
 	}
@@ -70,15 +73,15 @@ func (w *DriveWait) Close() {
 }
 
 // ReportHung sends an alert if the start remains blocked by the drives at these paths.
-func (w *DriveWait) ReportHung(cfg *config.Server, paths []string, log *slog.Logger) {
+func (w *Wait) ReportHung(cfg *config.Server, paths []string, log *slog.Logger) {
 	if targets, err := alerts.ReadTargets(&cfg.Alerts); err == nil {
-		w.attempt(cfg, targets, func(string) {}, log).reportHung(paths)
+		w.NewAttempt(cfg, targets, func(string) {}, log).AnnounceHung(paths)
 	}
 }
 
-// forbidsFormat reports whether the server has waited for the drives of an existing store. An empty
+// ForbidsFormat reports whether the server has waited for the drives of an existing store. An empty
 // directory that appears afterward is a mount point, and must not become a new store.
-func (w *DriveWait) forbidsFormat() bool {
+func (w *Wait) ForbidsFormat() bool {
 	if w == nil {
 		return false
 	}
@@ -87,8 +90,8 @@ func (w *DriveWait) forbidsFormat() bool {
 	return w.failures > 0
 }
 
-// startupAlerts returns the service that reports the wait, or nil if there is none.
-func (w *DriveWait) startupAlerts() *alerts.Service {
+// StartupAlerts returns the service that reports the wait, or nil if there is none.
+func (w *Wait) StartupAlerts() *alerts.Service {
 	if w == nil {
 		return nil
 	}
@@ -97,27 +100,27 @@ func (w *DriveWait) startupAlerts() *alerts.Service {
 	return w.alerts
 }
 
-// startAttempt is one attempt of a server that may wait for its drives. Its methods do nothing if it
+// Attempt is one attempt of a server that may wait for its drives. Its methods do nothing if it
 // is nil.
-type startAttempt struct {
-	*DriveWait
+type Attempt struct {
+	*Wait
 	cfg       *config.Server
 	targets   *alerts.Targets
 	setReason func(string) // sets the reason that readiness probes report
 	log       *slog.Logger
 }
 
-// attempt returns nil if a server with these settings must not wait.
-func (w *DriveWait) attempt(cfg *config.Server, targets *alerts.Targets, setReason func(string), log *slog.Logger) *startAttempt {
+// NewAttempt starts an attempt. It returns nil if a server with these settings must not wait.
+func (w *Wait) NewAttempt(cfg *config.Server, targets *alerts.Targets, setReason func(string), log *slog.Logger) *Attempt {
 	receivers, _ := targets.Count()
 	if w == nil || cfg.InCluster() || len(cfg.Drives) == 0 || receivers == 0 {
 		return nil
 	}
-	return &startAttempt{DriveWait: w, cfg: cfg, targets: targets, setReason: setReason, log: log}
+	return &Attempt{Wait: w, cfg: cfg, targets: targets, setReason: setReason, log: log}
 }
 
-// awaitResponse returns once the drive directories respond, and reports them if they hang.
-func (a *startAttempt) awaitResponse(ctx context.Context) error {
+// AwaitResponse returns once the drive directories respond, and reports them if they hang.
+func (a *Attempt) AwaitResponse(ctx context.Context) error {
 	if a == nil {
 		return nil
 	}
@@ -125,21 +128,22 @@ func (a *startAttempt) awaitResponse(ctx context.Context) error {
 	return err
 }
 
-func (a *startAttempt) survey(ctx context.Context) (machine.Survey, error) {
+func (a *Attempt) survey(ctx context.Context) (machine.Survey, error) {
 	return machine.NewMarkers(a.cfg, a.log).Survey(ctx, func(late []string) {
 		machine.LogWaiting(a.log)(late)
-		a.reportHung(late)
+		a.AnnounceHung(late)
 	})
 }
 
-func (a *startAttempt) reportHung(paths []string) {
+// AnnounceHung announces that the drives at these paths block the start.
+func (a *Attempt) AnnounceHung(paths []string) {
 	if a != nil {
-		a.announce(doctor.BlockedStart(doctor.DisksHung, paths))
+		a.Announce(doctor.BlockedStart(doctor.DisksHung, paths))
 	}
 }
 
-// announce publishes why the server cannot start. The alert follows if the wait lasts.
-func (a *startAttempt) announce(x doctor.Finding) {
+// Announce publishes why the server cannot start. The alert follows if the wait lasts.
+func (a *Attempt) Announce(x doctor.Finding) {
 	a.obstacle.Store(&x)
 	a.setReason(x.Summary)
 	a.report(x.Summary)
@@ -149,7 +153,7 @@ func (a *startAttempt) announce(x doctor.Finding) {
 	if a.alerts != nil {
 		return
 	}
-	c := alerts.Config{Settings: &a.cfg.Alerts, Targets: a.targets, Name: cmp.Or(configuredName(a.cfg, true), "server"), Logger: a.log}
+	c := alerts.Config{Settings: &a.cfg.Alerts, Targets: a.targets, Name: cmp.Or(alerts.ConfiguredName(a.cfg, true), "server"), Logger: a.log}
 	service := alerts.NewForStartup(c, func() doctor.Finding { return *a.obstacle.Load() })
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -161,9 +165,9 @@ func (a *startAttempt) announce(x doctor.Finding) {
 	}
 }
 
-// waitAfter takes the error of the attempt. If the drives have caused it, waitAfter calls rejectRequests,
+// WaitAfter takes the error of the attempt. If the drives have caused it, WaitAfter calls rejectRequests,
 // and returns ErrStartAgain when the next attempt is due. Otherwise it returns the error.
-func (a *startAttempt) waitAfter(ctx context.Context, cause error, rejectRequests func()) error {
+func (a *Attempt) WaitAfter(ctx context.Context, cause error, rejectRequests func()) error {
 	if a == nil || ctx.Err() != nil {
 		return cause
 	}
@@ -171,7 +175,7 @@ func (a *startAttempt) waitAfter(ctx context.Context, cause error, rejectRequest
 	if err != nil {
 		return err
 	}
-	found.HadStore = found.HadStore || a.forbidsFormat()
+	found.HadStore = found.HadStore || a.ForbidsFormat()
 	if !found.Explains(cause) {
 		return cause
 	}
@@ -180,8 +184,8 @@ func (a *startAttempt) waitAfter(ctx context.Context, cause error, rejectRequest
 	a.log.Error("the server cannot start without a usable drive; waiting for one, because alerts are configured", "err", adminapi.Explain(cause))
 	delay := a.recordFailure(found, cause)
 	for {
-		a.announce(doctor.BlockedStart(troubleOf(found, cause), a.cfg.Drives))
-		if !a.sleep(ctx, delay) {
+		a.Announce(doctor.BlockedStart(troubleOf(found, cause), a.cfg.Drives))
+		if !a.Sleep(ctx, delay) {
 			return errs.Wrap("server", ctx.Err())
 		}
 		if found, err = a.survey(ctx); err != nil {
@@ -195,7 +199,7 @@ func (a *startAttempt) waitAfter(ctx context.Context, cause error, rejectRequest
 }
 
 // recordFailure counts a failed attempt, and returns the delay until the drives are examined again.
-func (w *DriveWait) recordFailure(found machine.Survey, cause error) time.Duration {
+func (w *Wait) recordFailure(found machine.Survey, cause error) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failures++
