@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/httpfront"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // consoleConns limits the connections to the console's address, which serves a few static files,
@@ -120,7 +121,7 @@ func (c *webConsole) gate(cfg *config.Server, h http.Handler) http.Handler {
 	if c == nil {
 		return h
 	}
-	return c.places.Gate(h, hostBucket(cfg))
+	return c.places.Gate(h, frontend.HostBucket(cfg))
 }
 
 // serve serves the console in the background until ctx is done. The parameter as provides the HTTP

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 func TestWaitingServerIsNotReadyAndCreatesNoStore(t *testing.T) {
@@ -67,8 +68,8 @@ func TestWaitingServerIsNotReadyAndCreatesNoStore(t *testing.T) {
 	}
 
 	_, err = start(func() {
-		probe(LivePath, http.StatusOK, "live")
-		probe(ReadyPath, http.StatusServiceUnavailable, drive+" is missing")
+		probe(frontend.LivePath, http.StatusOK, "live")
+		probe(frontend.ReadyPath, http.StatusServiceUnavailable, drive+" is missing")
 		probe("/bucket/key", http.StatusServiceUnavailable, "ServiceUnavailable")
 		if err := os.Mkdir(drive, 0o700); err != nil {
 			t.Error(err)

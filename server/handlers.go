@@ -28,6 +28,7 @@ import (
 	"github.com/ostraka/ostraka/s3api"
 	"github.com/ostraka/ostraka/s3api/accesslog"
 	"github.com/ostraka/ostraka/s3api/archive"
+	"github.com/ostraka/ostraka/server/frontend"
 	"github.com/ostraka/ostraka/upkeep/safety"
 )
 
@@ -89,7 +90,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 	}
 	observers = append(observers, &s.streams)
 	startS3(s, cfg, s3Config, adminVerifier, observers, log)
-	handler := mc.Intercept(s.countInFlight(s.s3), s3Config.Query, hostBucket(cfg))
+	handler := mc.Intercept(s.countInFlight(s.s3), s3Config.Query, frontend.HostBucket(cfg))
 	front.Observer = observers
 	s.handler = s.withMounts(cfg, front, handler)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // withMounts returns a handler that serves the paths of the modules' Mounts, and passes all other
@@ -35,7 +36,7 @@ func (s *stack) withMounts(cfg *config.Server, front feature.Front, next http.Ha
 	if s.member != nil && !s.gateway {
 		s.member.Proxy.ServeMounts(find)
 	}
-	bucketOf := hostBucket(cfg)
+	bucketOf := frontend.HostBucket(cfg)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h := find(r.URL.Path); h != nil && bucketOf(r.Host) == "" && cfg.Role != config.NodeRole {
 			h.ServeHTTP(w, r)

@@ -31,6 +31,7 @@ import (
 	"github.com/ostraka/ostraka/internal/tracing"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // ErrForgotten is returned by Server.Wait if the cluster has evicted this gateway. The gateway must
@@ -199,7 +200,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		}
 	}
 	set.pair.Store(pair)
-	access, err := newMetricsAuth(cfg, os.ReadFile)
+	access, err := frontend.NewMetricsAuth(cfg, os.ReadFile)
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	}()
 	warnReadable(cfg, log)
 	machine.WarnOfAnonymousVolumes(cfg, log)
-	access.warnIfPublic(cfg, log)
+	access.WarnIfPublic(cfg, log)
 	// Listen before touching any drive, so that a start with an address in use does not create a
 	// store.
 	l, err := cfg.Network().Listen("tcp", cfg.Address)
@@ -244,8 +245,8 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	serving, end := context.WithCancelCause(ctx)
 	stop := func() { end(nil) }
 	defer stop()
-	entry := newFrontend(serving, cfg.Role != config.NodeRole)
-	entry.metricsAuth, entry.hostBucket = access, hostBucket(cfg)
+	entry := frontend.New(serving, cfg.Role != config.NodeRole)
+	entry.MetricsAuth, entry.HostBucket = access, frontend.HostBucket(cfg)
 	var secure *tls.Config
 	if pair != nil {
 		secure = pair.Config()
@@ -261,7 +262,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		IdleTimeout: cfg.MinIOIdleTimeout,
 		Handler:     web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
 		Leaving: func() {
-			entry.beginShutdown(set.current.Load().ShutdownDelay)
+			entry.BeginShutdown(set.current.Load().ShutdownDelay)
 			drain()
 		},
 	}
@@ -269,18 +270,18 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	front := httpfront.New(accepts)
 	shares.Bodies.Relieve = stallEvictor(front)
 	// Every return path below waits for this goroutine by receiving from the channel.
-	go func() { served <- serveListeners(serving, front, l, accepts, operators) }()
+	go func() { served <- frontend.Serve(serving, front, l, accepts, operators) }()
 	st, err := open(
 		serving,
 		end,
 		cfg,
 		nodes,
-		processInfo{version: p.Version, metricsAllowed: access.allow, metricsRestricted: access.restricted(cfg), pair: pair, logs: logs, draining: draining,
+		processInfo{version: p.Version, metricsAllowed: access.Allow, metricsRestricted: access.Restricted(cfg), pair: pair, logs: logs, draining: draining,
 			traces:      traces,
-			serveEarly:  entry.serveEarly,
-			stopHolding: entry.stopHolding, repeats: repeats, problems: &set.problems, earliestTime: p.EarliestTime, driveWait: p.DriveWait},
+			serveEarly:  entry.ServeEarly,
+			stopHolding: entry.StopHolding, repeats: repeats, problems: &set.problems, earliestTime: p.EarliestTime, driveWait: p.DriveWait},
 		shares,
-		entry.setWaitReason,
+		entry.SetWaitReason,
 		log,
 	)
 	if err != nil {
@@ -309,7 +310,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		p.Opened()
 	}
 	web.setStore(st.account())
-	entry.open(traces.Handler(st.handler))
+	entry.Open(traces.Handler(st.handler))
 	s.stack, s.address, s.console = st, l.Addr(), web.address()
 	opened()
 	err = <-served

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // ready returns the status code of a server's readiness probe.
 func ready(t *testing.T, s *Server) int {
 	t.Helper()
-	r, err := http.Get("http://" + s.Address().String() + ReadyPath)
+	r, err := http.Get("http://" + s.Address().String() + frontend.ReadyPath)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
 	"github.com/ostraka/ostraka/keys/kms"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // startObstacles returns the reasons why this process could not start again, each with its remedy.
@@ -49,7 +50,7 @@ func unusableFiles(cfg *config.Server, pair *tlsfiles.Pair) (list []string) {
 		check("--ldap-file", err)
 	}
 	if canReread(cfg.MetricsTokenFile) {
-		_, err := readToken(cfg.MetricsTokenFile, os.ReadFile)
+		_, err := frontend.ReadToken(cfg.MetricsTokenFile, os.ReadFile)
 		check("--metrics-token-file", err)
 	}
 	_, err := alerts.Reread(&cfg.Alerts)

@@ -20,7 +20,7 @@ import (
 	"github.com/ostraka/ostraka/internal/duration"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/outbound"
-	"github.com/ostraka/ostraka/server"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // healthWithin is the default timeout of `ostraka health`.
@@ -47,9 +47,9 @@ The command reads the same environment variables and --config file as the server
 		if err != nil {
 			return err
 		}
-		path := server.ReadyPath
+		path := frontend.ReadyPath
 		if live {
-			path = server.LivePath
+			path = frontend.LivePath
 		}
 		ctx, cancel := context.WithTimeout(cmd.Context(), within)
 		defer cancel()

@@ -17,7 +17,7 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/server"
+	"github.com/ostraka/ostraka/server/frontend"
 )
 
 // mcUsage is both the help and the error for unsupported commands.
@@ -103,7 +103,7 @@ func (s *mcSession) readyTarget(name string) (address string, secure bool, err e
 func waitUntilReady(ctx context.Context, p cli.Process, address string, secure, quiet bool) error {
 	for last := ""; ; {
 		attempt, cancel := context.WithTimeout(ctx, healthWithin)
-		_, err := fetchHealth(attempt, address, secure, server.ReadyPath)
+		_, err := fetchHealth(attempt, address, secure, frontend.ReadyPath)
 		cancel()
 		if !errs.Is(err, errs.Unavailable) {
 			return err

@@ -1,4 +1,4 @@
-package server
+package frontend
 
 import (
 	"context"
@@ -12,20 +12,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/ostraka/ostraka/feature/drivewait"
 	"github.com/ostraka/ostraka/internal/config"
-	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/internal/secretfile"
-	"github.com/ostraka/ostraka/internal/tlsfiles"
-	"github.com/ostraka/ostraka/internal/tracing"
 )
 
-// metricsAuth controls access to metrics and readiness details. If a token is configured, clients
+// MetricsAuth controls access to metrics and readiness details. If a token is configured, clients
 // must send it. Otherwise, if an operator address is configured, clients must use that address. If
 // neither is, access is public.
-type metricsAuth struct {
+type MetricsAuth struct {
 	operatorAddress bool                   // true if an operator address is configured
 	token           func() (string, error) // returns the current token; nil if none is configured
 }
@@ -33,19 +29,19 @@ type metricsAuth struct {
 // viaOperatorAddress is the context key that marks requests to the operator address.
 type viaOperatorAddress struct{}
 
-// newMetricsAuth returns a metricsAuth. It fails if a configured token file is invalid.
-func newMetricsAuth(cfg *config.Server, read func(string) ([]byte, error)) (*metricsAuth, error) {
-	l := &metricsAuth{operatorAddress: cfg.OperatorAddress != ""}
+// NewMetricsAuth returns a MetricsAuth. It fails if a configured token file is invalid.
+func NewMetricsAuth(cfg *config.Server, read func(string) ([]byte, error)) (*MetricsAuth, error) {
+	l := &MetricsAuth{operatorAddress: cfg.OperatorAddress != ""}
 	if cfg.MetricsTokenFile == "" {
 		return l, nil
 	}
-	f := &tokenFile{read: func() (string, error) { return readToken(cfg.MetricsTokenFile, read) }}
+	f := &tokenFile{read: func() (string, error) { return ReadToken(cfg.MetricsTokenFile, read) }}
 	l.token = f.current
 	_, err := f.current()
 	return l, err
 }
 
-func readToken(file string, read func(string) ([]byte, error)) (string, error) {
+func ReadToken(file string, read func(string) ([]byte, error)) (string, error) {
 	var token string
 	raw, err := read(file)
 	if err == nil {
@@ -92,8 +88,8 @@ func (f *tokenFile) current() (string, error) {
 // minToken is the minimum length of a token, in characters.
 const minToken = 16
 
-// allow reports whether r may read metrics and readiness details.
-func (l *metricsAuth) allow(r *http.Request) bool {
+// Allow reports whether r may read metrics and readiness details.
+func (l *MetricsAuth) Allow(r *http.Request) bool {
 	if l.token == nil {
 		return !l.operatorAddress || r.Context().Value(viaOperatorAddress{}) != nil
 	}
@@ -106,18 +102,18 @@ func (l *metricsAuth) allow(r *http.Request) bool {
 	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(got[:], want[:]) == 1
 }
 
-// restricted reports whether the metrics are limited to operators. That is always true for the node
+// Restricted reports whether the metrics are limited to operators. That is always true for the node
 // role, whose address serves no S3 clients.
-func (l *metricsAuth) restricted(cfg *config.Server) bool {
+func (l *MetricsAuth) Restricted(cfg *config.Server) bool {
 	return l.token != nil || l.operatorAddress || cfg.Role == config.NodeRole
 }
 
-// warnIfPublic logs a warning if unauthenticated clients on other machines can read the metrics.
-func (l *metricsAuth) warnIfPublic(cfg *config.Server, log *slog.Logger) {
+// WarnIfPublic logs a warning if unauthenticated clients on other machines can read the metrics.
+func (l *MetricsAuth) WarnIfPublic(cfg *config.Server, log *slog.Logger) {
 	host, _, _ := net.SplitHostPort(cfg.Address) // An invalid address fails later.
 	loopback := host == "localhost" || net.ParseIP(host).IsLoopback()
 	proxied := len(cfg.PublicHosts)+len(cfg.TrustedProxies) > 0
-	if !l.restricted(cfg) && (!loopback || proxied) {
+	if !l.Restricted(cfg) && (!loopback || proxied) {
 		log.Warn("metrics and readiness details are public at the S3 address: set --operator-address or --metrics-token-file to restrict them", "address", cfg.Address)
 	}
 }
@@ -137,10 +133,10 @@ func operatorHandler(h http.Handler) http.Handler {
 // operatorConns limits the connections to the operator address.
 const operatorConns = 64
 
-// serveListeners serves clients on the listener l. If the listener operators is not nil, it also
+// Serve serves clients on the listener l. If the listener operators is not nil, it also
 // serves operator requests there, with the settings in c. It returns when ctx is done or either
 // listener fails.
-func serveListeners(ctx context.Context, clients *httpfront.Server, l net.Listener, c httpfront.Config, operators net.Listener) error {
+func Serve(ctx context.Context, clients *httpfront.Server, l net.Listener, c httpfront.Config, operators net.Listener) error {
 	if operators == nil {
 		return clients.Serve(ctx, l)
 	}
@@ -156,31 +152,4 @@ func serveListeners(ctx context.Context, clients *httpfront.Server, l net.Listen
 	err := clients.Serve(ctx, l)
 	stop()
 	return errors.Join(err, <-failed)
-}
-
-// processInfo holds the process-level inputs of the routes under /-/. The zero value means public
-// metrics and no HTTPS.
-type processInfo struct {
-	version           string
-	metricsAllowed    func(*http.Request) bool
-	metricsRestricted bool // true if the metrics are limited to operators
-	pair              *tlsfiles.Pair
-	logs              requestLogs
-	traces            *tracing.Tracer         // nil without --trace-endpoint
-	draining          context.Context         // done when shutdown starts to wait for running requests; may be nil
-	stopHolding       func()                  // makes requests fail immediately until startup is complete; may be nil
-	repeats           *doctor.Repeats         // tracks the warnings in the log; may be nil
-	problems          *doctor.LastingProblems // may be nil
-	earliestTime      time.Time               // see Process.EarliestTime
-	driveWait         *drivewait.Wait         // may be nil
-	serveEarly        func(earlyAPI)          // see frontend.serveEarly; may be nil
-}
-
-// certificateLeft returns a function that reports the certificate's remaining validity, or nil
-// without HTTPS.
-func (s processInfo) certificateLeft() func() time.Duration {
-	if s.pair == nil {
-		return nil
-	}
-	return s.pair.Left
 }

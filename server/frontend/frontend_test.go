@@ -1,4 +1,4 @@
-package server
+package frontend
 
 import (
 	"context"
@@ -10,12 +10,12 @@ import (
 )
 
 func TestStartingProcessReportsItsWaitReason(t *testing.T) {
-	ask := func(f *frontend, path string) (int, string) {
+	ask := func(f *Handler, path string) (int, string) {
 		w := httptest.NewRecorder()
 		f.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 		return w.Code, w.Body.String()
 	}
-	f := newFrontend(t.Context(), true)
+	f := New(t.Context(), true)
 	f.hold = 0
 	for _, c := range []struct {
 		path, has string
@@ -30,11 +30,11 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 			t.Errorf("%s: %d %s", c.path, status, body)
 		}
 	}
-	f.setWaitReason("nobody answers")
+	f.SetWaitReason("nobody answers")
 	if _, body := ask(f, "/-/ready"); !strings.Contains(body, "nobody answers") {
 		t.Errorf("readiness returned %s, want the reason", body)
 	}
-	if _, body := ask(newFrontend(t.Context(), false), "/bucket/key"); strings.Contains(body, "<Error>") {
+	if _, body := ask(New(t.Context(), false), "/bucket/key"); strings.Contains(body, "<Error>") {
 		t.Errorf("a process that never serves S3 returned the S3 error %s", body)
 	}
 	f.hold = time.Hour
@@ -43,7 +43,7 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 		status, _ := ask(f, "/bucket/key")
 		held <- status
 	}()
-	f.open(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
+	f.Open(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	if status, _ := ask(f, "/-/ready"); status != http.StatusTeapot {
 		t.Errorf("after opening, the status is %d, want the handler's", status)
 	}
@@ -51,7 +51,7 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 		t.Errorf("a queued request got %d, want the handler's status", status)
 	}
 
-	f = newFrontend(t.Context(), true)
+	f = New(t.Context(), true)
 	// With no capacity to queue requests, the next request must be rejected.
 	f.hold, f.held = time.Hour, make(chan struct{})
 	if status, _ := ask(f, "/bucket/key"); status != http.StatusServiceUnavailable {
@@ -59,7 +59,7 @@ func TestStartingProcessReportsItsWaitReason(t *testing.T) {
 	}
 
 	stopping, stop := context.WithCancel(t.Context())
-	f = newFrontend(stopping, true)
+	f = New(stopping, true)
 	f.hold = time.Hour
 	stop()
 	if status, _ := ask(f, "/bucket/key"); status != http.StatusServiceUnavailable {

@@ -1,4 +1,4 @@
-package server
+package frontend
 
 import (
 	"net/http"
@@ -52,11 +52,11 @@ func (s *statusRecorder) WriteHeader(status int) {
 // Unwrap lets http.ResponseController reach the connection.
 func (s *statusRecorder) Unwrap() http.ResponseWriter { return s.ResponseWriter }
 
-// beginShutdown makes readiness probes fail, and blocks until the listener may be closed. If a load
+// BeginShutdown makes readiness probes fail, and blocks until the listener may be closed. If a load
 // balancer is polling, it waits for delay. Otherwise it returns immediately.
-func (f *frontend) beginShutdown(delay time.Duration) {
+func (f *Handler) BeginShutdown(delay time.Duration) {
 	f.shutdownOnce.Do(func() {
-		f.setWaitReason("this process is stopping")
+		f.SetWaitReason("this process is stopping")
 		f.shuttingDown.Store(true)
 		if delay > 0 && f.probes.active(time.Now()) {
 			timer := time.NewTimer(delay)

@@ -1,4 +1,4 @@
-package server
+package frontend
 
 import (
 	"net/http"

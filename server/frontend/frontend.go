@@ -1,4 +1,6 @@
-package server
+// Package frontend handles requests before they reach an API. It holds or rejects them during startup
+// and shutdown, recognizes health checks, and restricts access to the metrics.
+package frontend
 
 import (
 	"cmp"
@@ -17,33 +19,33 @@ import (
 	"github.com/ostraka/ostraka/s3api"
 )
 
-// frontend handles requests to the client address from the moment that the listener opens, even
+// Handler handles requests to the client address from the moment that the listener opens, even
 // before the server is ready. While the process is waiting for a cluster or for its drives,
 // operator requests are answered immediately with the reason for the wait. S3 requests are held for
 // a while instead, because startup takes seconds, and a rejected client would use up its retries in
 // that time.
-type frontend struct {
+type Handler struct {
 	s3          bool          // true if the process will serve S3
-	metricsAuth *metricsAuth  // restricts who sees the wait reason; if nil, it is public
+	MetricsAuth *MetricsAuth  // restricts who sees the wait reason; if nil, it is public
 	hold        time.Duration // maximum time that an S3 request is held
 	held        chan struct{} // semaphore for held requests
 	reason      atomic.Pointer[string]
-	early       atomic.Pointer[earlyAPI]
+	early       atomic.Pointer[EarlyAPI]
 	handler     http.Handler // valid once opened is closed
 	opened      chan struct{}
 
-	// After stopHolding is called, holding is done, and requests fail without waiting for the handler.
+	// After StopHolding is called, holding is done, and requests fail without waiting for the handler.
 	holding     context.Context
-	stopHolding context.CancelFunc
+	StopHolding context.CancelFunc
 
-	hostBucket   func(host string) string // extracts the bucket from a host name, as s3api does
+	HostBucket   func(host string) string // extracts the bucket from a host name, as s3api does
 	probes       readinessProbes
 	shutdownOnce sync.Once
 	shuttingDown atomic.Bool // Once set, readiness probes fail.
 }
 
-// earlyAPI serves some requests before the server is open. It reports whether it has served one.
-type earlyAPI func(http.ResponseWriter, *http.Request) bool
+// EarlyAPI serves some requests before the server is open. It reports whether it has served one.
+type EarlyAPI func(http.ResponseWriter, *http.Request) bool
 
 // During startup, at most maxHeld S3 requests are held, each for at most holdRequests.
 const (
@@ -51,36 +53,38 @@ const (
 	holdRequests = 30 * time.Second
 )
 
-// hostBucket returns a function that extracts the bucket name from a virtual-hosted or website host
+// HostBucket returns a function that extracts the bucket name from a virtual-hosted or website host
 // name.
-func hostBucket(cfg *config.Server) func(host string) string {
+func HostBucket(cfg *config.Server) func(host string) string {
 	s3, website := s3api.HostBucketExcept(cfg.Domains, cfg.Names()), s3api.HostWebsite(cfg.WebsiteDomains)
 	return func(host string) string { return cmp.Or(website(host), s3(host)) }
 }
 
-func newFrontend(ctx context.Context, s3 bool) *frontend {
-	f := &frontend{s3: s3, hold: holdRequests, held: make(chan struct{}, maxHeld), opened: make(chan struct{}),
-		hostBucket: func(string) string { return "" }}
-	f.holding, f.stopHolding = context.WithCancel(ctx)
-	f.setWaitReason("this process is starting")
+// New returns a Handler that holds requests until Open is called or ctx is done. s3 is true if the
+// process will serve S3.
+func New(ctx context.Context, s3 bool) *Handler {
+	f := &Handler{s3: s3, hold: holdRequests, held: make(chan struct{}, maxHeld), opened: make(chan struct{}),
+		HostBucket: func(string) string { return "" }}
+	f.holding, f.StopHolding = context.WithCancel(ctx)
+	f.SetWaitReason("this process is starting")
 	return f
 }
 
-// setWaitReason sets the reason that readiness probes report.
-func (f *frontend) setWaitReason(reason string) { f.reason.Store(&reason) }
+// SetWaitReason sets the reason that readiness probes report.
+func (f *Handler) SetWaitReason(reason string) { f.reason.Store(&reason) }
 
-// serveEarly offers requests to api, until it is called with nil.
-func (f *frontend) serveEarly(api earlyAPI) { f.early.Store(&api) }
+// ServeEarly offers requests to api, until it is called with nil.
+func (f *Handler) ServeEarly(api EarlyAPI) { f.early.Store(&api) }
 
-// open passes all requests to h from now on. It must be called only once.
-func (f *frontend) open(h http.Handler) {
+// Open passes all requests to h from now on. It must be called only once.
+func (f *Handler) Open(h http.Handler) {
 	f.handler = h
 	close(f.opened)
 }
 
 // awaitHandler reports whether the handler is available. If it is not available yet and r is an S3
 // request, awaitHandler waits for it for a limited time.
-func (f *frontend) awaitHandler(r *http.Request) bool {
+func (f *Handler) awaitHandler(r *http.Request) bool {
 	select {
 	case <-f.opened:
 		return true
@@ -108,8 +112,8 @@ func (f *frontend) awaitHandler(r *http.Request) bool {
 }
 
 // ServeHTTP implements http.Handler.
-func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if path := healthCheck(r, f.hostBucket); path != "" {
+func (f *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if path := healthCheck(r, f.HostBucket); path != "" {
 		r = withPath(r, path)
 	}
 	// Load balancers also poll the cluster checks, so these fail during shutdown too.
@@ -142,7 +146,7 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusServiceUnavailable)
 		a := adminapi.Readiness{Status: "not ready"}
-		if f.metricsAuth == nil || f.metricsAuth.allow(r) {
+		if f.MetricsAuth == nil || f.MetricsAuth.Allow(r) {
 			a.Reason = *f.reason.Load()
 		}
 		_ = json.NewEncoder(w).Encode(a) // The client may have disconnected.

@@ -1,4 +1,4 @@
-package server
+package frontend
 
 import (
 	"log/slog"
@@ -18,7 +18,7 @@ func TestTokenIsReloadedFromItsFile(t *testing.T) {
 		var text string
 		var failed error
 		text = "0123456789abcdef"
-		l, err := newMetricsAuth(&config.Server{MetricsTokenFile: "token"}, func(string) ([]byte, error) { return []byte(text), failed })
+		l, err := NewMetricsAuth(&config.Server{MetricsTokenFile: "token"}, func(string) ([]byte, error) { return []byte(text), failed })
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestPublicMetricsWarningNeedsOtherMachines(t *testing.T) {
 		var log strings.Builder
 		cfg := &config.Server{Address: c.address}
 		cfg.TrustedProxies = c.proxies
-		new(metricsAuth).warnIfPublic(cfg, slog.New(slog.NewTextHandler(&log, nil)))
+		new(MetricsAuth).WarnIfPublic(cfg, slog.New(slog.NewTextHandler(&log, nil)))
 		if got := log.Len() > 0; got != c.want {
 			t.Errorf("%+v: the log is %q", c, &log)
 		}
