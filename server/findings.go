@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
-	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/engine/resources"
@@ -19,14 +18,8 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
-const (
-	// watchInterval is the interval at which a process samples its work, and checks its files.
-	watchInterval = 30 * time.Second
-	// Jobs count their progress in pages of records. A page may take pageTime, and longer at a rate limit,
-	// in which case it is assumed to have up to pageBytes.
-	pageTime  = 90 * time.Minute
-	pageBytes = 64 << 30
-)
+// watchInterval is the interval at which a process samples its work, and checks its files.
+const watchInterval = 30 * time.Second
 
 // selfCheck detects the problems that only this process can report to the doctor.
 type selfCheck struct {
@@ -161,7 +154,7 @@ func offlineDrives(s *stack) (n int) {
 // watch tracks the conditions that take time or I/O to detect, until ctx is done.
 func (x *selfCheck) watch(ctx context.Context) {
 	for retry.Sleep(ctx, tick.Within(watchInterval)) {
-		work := append(x.jobs(), failingScrubs(x.s.engine.Healer.Scrubs())...)
+		work := append(x.jobs(), ops.FailingScrubs(x.s.engine.Healer.Scrubs())...)
 		for _, m := range x.s.modules {
 			if m.Work != nil {
 				work = append(work, m.Work()...)
@@ -181,83 +174,11 @@ func (x *selfCheck) jobs() []doctor.Work {
 	if x.s.gateway {
 		return nil
 	}
-	return sampleJobs(jobSources{
-		local:    runner.Status(),
-		cluster:  x.healer.Status,
-		leads:    x.s.control.Leads(),
-		inWindow: runner.InWindow(),
-		written:  runner.Parts.Passes.Repairs.Shards.Written.Load(),
+	return ops.SampleJobs(ops.JobSources{
+		Local:    runner.Status(),
+		Cluster:  x.healer.Status,
+		Leads:    x.s.control.Leads(),
+		InWindow: runner.InWindow(),
+		Written:  runner.Parts.Passes.Repairs.Shards.Written.Load(),
 	})
-}
-
-// failingScrubs returns the scrubs whose last step has failed. The others may wait for their schedule.
-func failingScrubs(scrubs []health.ScrubStatus) (list []doctor.Work) {
-	for _, scrub := range scrubs {
-		if scrub.LastErr != "" && scrub.State != health.JobPaused {
-			list = append(list, doctor.Work{
-				Kind:      doctor.ScrubWork,
-				Name:      adminapi.Numbered([]uint16{scrub.Drive}),
-				Counters:  [4]int64{scrub.Shards, scrub.Bytes},
-				LastError: scrub.LastErr,
-			})
-		}
-	}
-	return list
-}
-
-// jobSources is the input of sampleJobs.
-type jobSources struct {
-	local    health.Status
-	cluster  func() health.Status // queries all nodes
-	leads    bool
-	inWindow bool
-	written  int64 // shards that this process has rebuilt
-}
-
-// sampleJobs returns the jobs that this process watches, and that are expected to make progress.
-func sampleJobs(in jobSources) (list []doctor.Work) {
-	if in.local.Settings.Paused {
-		return nil
-	}
-	allowance := pageTime
-	if rate := in.local.Settings.Rate; rate > 0 {
-		allowance += time.Duration(pageBytes/rate) * time.Second
-	}
-	isActive := func(kinds ...string) func(health.Job) bool {
-		return func(j health.Job) bool { return j.State != health.JobDone && slices.Contains(kinds, j.Kind) }
-	}
-	for _, j := range in.local.Jobs {
-		w := doctor.Work{Allowance: allowance}
-		switch {
-		case j.State == health.JobDone:
-			continue
-		case j.Kind == health.KindRebuild:
-			w.Kind = doctor.RebuildWork
-			w.Name = "new " + adminapi.Numbered([]uint16{j.Drive})
-			w.Counters[3] = in.written
-		case j.Kind == health.KindMove && in.leads:
-			w.Kind = doctor.PlanWork
-			if j.Phase == "" { // Another process runs the plan.
-				jobs := in.cluster().Jobs
-				if i := slices.IndexFunc(jobs, isActive(health.KindMove)); i >= 0 {
-					j = jobs[i]
-				}
-			}
-			w.Counters[3] = int64(j.MovesDone)
-		case j.Kind == health.KindCheck && in.leads:
-			w.Kind = doctor.CheckWork
-			comesFirst := isActive(health.KindRebuild, health.KindMove)
-			if j.State == health.JobWaiting && (!in.inWindow || slices.ContainsFunc(in.cluster().Jobs, comesFirst)) {
-				continue
-			}
-		default:
-			continue
-		}
-		// The start distinguishes a job from its predecessor, whose counters were higher.
-		w.Phase = j.Begun.UTC().Format(time.RFC3339Nano) + " " + j.Phase
-		w.LastError = j.LastErr
-		copy(w.Counters[:], []int64{j.Done, j.Shards, j.Bytes})
-		list = append(list, w)
-	}
-	return list
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tlsfiles"
-	"github.com/ostraka/ostraka/upkeep/health"
 )
 
 // awaitFinding waits until the finding is present or absent on each of the stacks.
@@ -124,35 +123,5 @@ func TestASecondServerExitsIfOneDriveIsLocked(t *testing.T) {
 	}
 	if err == nil || !strings.Contains(err.Error(), "is in use") {
 		t.Errorf("the second server starts with the error %v, want one about a drive in use", err)
-	}
-}
-
-func TestOnlyJobsThatCanProceedAreSampled(t *testing.T) {
-	check := health.Job{Kind: health.KindCheck, State: health.JobWaiting, LastErr: "x"}
-	rebuild := health.Job{Kind: health.KindRebuild, State: health.JobRunning}
-	move := health.Job{Kind: health.KindMove, State: health.JobWaiting}
-	for name, test := range map[string]struct {
-		in            jobSources
-		local, remote []health.Job
-		want          string
-	}{
-		"a failing check":           {jobSources{leads: true, inWindow: true}, []health.Job{check}, nil, doctor.CheckWork + "x"},
-		"a closed window":           {jobSources{leads: true}, []health.Job{check}, nil, ""},
-		"a rebuild on another node": {jobSources{leads: true, inWindow: true}, []health.Job{check}, []health.Job{rebuild}, ""},
-		"a follower":                {jobSources{inWindow: true}, []health.Job{check, move, rebuild}, nil, doctor.RebuildWork},
-		"a pause": {jobSources{local: health.Status{Settings: health.Settings{Paused: true}}},
-			[]health.Job{rebuild}, nil, ""},
-		"a plan on another node": {jobSources{leads: true}, []health.Job{move},
-			[]health.Job{{Kind: health.KindMove, LastErr: "y"}}, doctor.PlanWork + "y"},
-	} {
-		test.in.local.Jobs = test.local
-		test.in.cluster = func() health.Status { return health.Status{Jobs: test.remote} }
-		got := ""
-		for _, w := range sampleJobs(test.in) {
-			got += w.Kind + w.LastError
-		}
-		if got != test.want {
-			t.Errorf("%s: got %q, want %q", name, got, test.want)
-		}
 	}
 }

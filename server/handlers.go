@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/growth"
+	"github.com/ostraka/ostraka/feature/quota"
 	"github.com/ostraka/ostraka/feature/startupbuckets"
 	"github.com/ostraka/ostraka/feature/traffic"
 	"github.com/ostraka/ostraka/internal/config"
@@ -303,7 +304,7 @@ func prepareS3(s *stack, cfg *config.Server, s3Verifier *auth.Verifier, log *slo
 		EncryptBuckets:     cfg.EncryptBuckets,
 		QuickETags:         cfg.QuickETags,
 		DefaultOrigins:     s.env.DefaultCORSOrigins,
-		Space:              (&spaceReporter{stack: s}).visibleSpace,
+		Space:              newSpaceReporter(s).VisibleSpace,
 		RegionConfigured:   cfg.RegionConfigured,
 		IgnoreLeadingSlash: s.env.MinIODefaults,
 		Audit:              s.process.logs.audit,
@@ -314,6 +315,15 @@ func prepareS3(s *stack, cfg *config.Server, s3Verifier *auth.Verifier, log *slo
 		s3Config.Store = s.bucketDirs
 	}
 	return s3Config
+}
+
+// newSpaceReporter returns the source of the storage space that S3 clients see.
+func newSpaceReporter(s *stack) *quota.SpaceReporter {
+	return &quota.SpaceReporter{
+		Objects:     s.engine.Objects,
+		Operator:    s.account(),
+		UsableSpace: func(ctx context.Context) (total, free uint64) { return s.admin.UsableSpace(ctx) },
+	}
 }
 
 // publicSchemes returns the URL scheme of each public host name for which one is configured.

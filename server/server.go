@@ -216,7 +216,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		defer cancel()
 		_ = traces.Close(ctx) // Losing the last traces is acceptable.
 	}()
-	warnReadable(cfg, log)
+	machine.WarnReadable(cfg, log)
 	machine.WarnOfAnonymousVolumes(cfg, log)
 	access.WarnIfPublic(cfg, log)
 	// Listen before touching any drive, so that a start with an address in use does not create a

@@ -26,13 +26,13 @@ accounts:
 	tight, _ := s.control.Bucket("tight")
 	_, err := s.engine.Objects.Put(t.Context(), tight, "k", strings.NewReader("12345"), object.PutOptions{Size: 5, Owner: tight.Owner})
 	mustSucceed(t, err)
-	reporter := &spaceReporter{stack: s}
+	reporter := newSpaceReporter(s)
 	space := func(name, account string) object.Space {
 		b, _ := s.control.Bucket(name)
 		if account == "owner" {
 			account = b.Owner
 		}
-		got, err := reporter.visibleSpace(t.Context(), b, account)
+		got, err := reporter.VisibleSpace(t.Context(), b, account)
 		mustSucceed(t, err)
 		return got
 	}

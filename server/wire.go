@@ -299,7 +299,7 @@ func readKMSFile(s *stack, cfg *config.Server, log *slog.Logger) (err error) {
 	if s.kms, err = kms.Read(cfg.KMSFile); err != nil {
 		return err
 	}
-	warnReadableFile(log, "kms-file", s.kms.SecretFile(), "anyone with this file can use the KMS with this server's credentials")
+	machine.WarnReadableFile(log, "kms-file", s.kms.SecretFile(), "anyone with this file can use the KMS with this server's credentials")
 	return nil
 }
 

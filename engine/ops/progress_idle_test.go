@@ -1,4 +1,4 @@
-package server
+package ops
 
 import (
 	"log/slog"
@@ -33,8 +33,8 @@ func TestSixtyIdleDaysOfBackgroundWorkCauseNoFinding(t *testing.T) {
 			w.Heal()
 			status := w.Check()
 			checks[status.Verified] = true
-			sources := jobSources{local: status, cluster: w.Healer.Status, leads: true, inWindow: w.Healer.InWindow()}
-			stalls.Observe(w.Clock.Now(), sampleJobs(sources))
+			sources := JobSources{Local: status, Cluster: w.Healer.Status, Leads: true, InWindow: w.Healer.InWindow()}
+			stalls.Observe(w.Clock.Now(), SampleJobs(sources))
 			if list := stalls.List(); len(list)+len(status.WindowWarnings)+status.Failing+warnings.Len() > 0 {
 				t.Fatalf("window %q, hour %d: the stalls are %+v, the status is %+v, and the log is %q",
 					window, hour, list, status, &warnings)

@@ -1,4 +1,4 @@
-package server
+package quota
 
 import (
 	"context"
@@ -10,24 +10,28 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// spaceReporter computes the storage space that S3 clients see.
-type spaceReporter struct {
-	*stack
+// SpaceReporter computes the storage space that S3 clients see.
+type SpaceReporter struct {
+	Objects  *object.Store
+	Operator string // canonical ID of the operator's account
+	// UsableSpace is admin.Handler.UsableSpace.
+	UsableSpace func(context.Context) (total, free uint64)
+
 	samples coalesce.Cache[spaceSample]
 }
 
-// visibleSpace implements s3api.Config.Space. It reports the quota that leaves the least space, or
+// VisibleSpace implements s3api.Config.Space. It reports the quota that leaves the least space, or
 // the cluster's capacity if there is no quota. Only the bucket owner's account sees the account
 // quota, and no figure for another account than the operator's depends on the cluster's free space.
-func (s *spaceReporter) visibleSpace(ctx context.Context, b bucket.Bucket, account string) (object.Space, error) {
-	space, ofAccount, err := s.engine.Objects.QuotaSpace(ctx, b)
+func (s *SpaceReporter) VisibleSpace(ctx context.Context, b bucket.Bucket, account string) (object.Space, error) {
+	space, ofAccount, err := s.Objects.QuotaSpace(ctx, b)
 	if err != nil {
 		return space, err
 	}
 	if account == b.Owner && ofAccount.Capacity > 0 && (space.Capacity == 0 || ofAccount.Available < space.Available) {
 		space = ofAccount
 	}
-	if account != s.account() {
+	if account != s.Operator {
 		return space, nil
 	}
 	total, free := s.clusterSpace(ctx)
@@ -51,10 +55,10 @@ type spaceSample struct {
 const spaceSampleLifetime = time.Minute
 
 // clusterSpace returns the usable capacity of the cluster and its free part, in bytes.
-func (s *spaceReporter) clusterSpace(ctx context.Context) (total, free uint64) {
+func (s *SpaceReporter) clusterSpace(ctx context.Context) (total, free uint64) {
 	// The caller detects a failure by the missing capacity.
 	sample, _ := s.samples.Get(ctx, coalesce.Reuse{For: spaceSampleLifetime}, func() (spaceSample, error) {
-		total, free := s.admin.UsableSpace(ctx)
+		total, free := s.UsableSpace(ctx)
 		if total == 0 {
 			return spaceSample{}, errs.E("server", errs.Unavailable, "the drives have not reported their capacity")
 		}

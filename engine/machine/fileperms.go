@@ -1,4 +1,4 @@
-package server
+package machine
 
 import (
 	"fmt"
@@ -9,11 +9,11 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 )
 
-// warnReadable logs a warning for each secret file that other users of this machine can read or
+// WarnReadable logs a warning for each secret file that other users of this machine can read or
 // change. These files belong to the operator, who may have reasons for the permissions, so they are
 // still used. The server's own files are checked elsewhere: root-keys.json by package rootkeys,
 // which rejects it, and a drive's metadata by package disk.
-func warnReadable(cfg *config.Server, log *slog.Logger) {
+func WarnReadable(cfg *config.Server, log *slog.Logger) {
 	for _, f := range []struct{ setting, path, gives string }{
 		{"cluster-secret-file", cfg.SecretFile, "anyone with the cluster secret can join the cluster, and read and change all data"},
 		{"master-key-file", cfg.MasterKeyFile, "anyone with the master keys can decrypt every secret on a drive"},
@@ -23,11 +23,12 @@ func warnReadable(cfg *config.Server, log *slog.Logger) {
 		{"heartbeat-url-file", cfg.HeartbeatURLFile, "anyone with the URL can send heartbeats, and so hide an outage"},
 		{"config", cfg.SecretsFrom, "anyone with the root keys or alert URLs in this file can use them"},
 	} {
-		warnReadableFile(log, f.setting, f.path, f.gives)
+		WarnReadableFile(log, f.setting, f.path, f.gives)
 	}
 }
 
-func warnReadableFile(log *slog.Logger, setting, path, gives string) {
+// WarnReadableFile is like WarnReadable, for one file. gives describes the access that the file grants.
+func WarnReadableFile(log *slog.Logger, setting, path, gives string) {
 	if path == "" {
 		return
 	}
