@@ -1,9 +1,9 @@
 // Package feature defines the contract between the server and its feature modules.
 //
-// Each feature lives in a subpackage and exports a function that returns a Module. The server
-// lists these functions in modules.go; there is no registry. A feature package never imports the
-// server. The JSON types of its routes are declared in package adminapi, so that clients can
-// import them.
+// Each feature lives in a subpackage. Unless it acts only at startup or shutdown, it exports a
+// function that returns a Module. The server lists these functions in modules.go; there is no
+// registry. A feature package never imports the server. The JSON types of its routes are declared
+// in package adminapi, so that clients can import them.
 package feature
 
 import (
