@@ -108,7 +108,8 @@ func (d *Applier) apply(ctx context.Context, f *File) {
 // applyWithRetries retries until all changes succeed or the remaining failures are permanent. It
 // reports whether the whole file is in effect.
 func (d *Applier) applyWithRetries(ctx context.Context, f *File) bool {
-	began, before := time.Now(), d.lastApplied(f)
+	began := time.Now()
+	before := d.lastApplied(f)
 	if f.blanks != nil {
 		d.Log.Error("skipping fields that have no value in the declared state; if you emptied a field to revoke access, that access is still granted",
 			"file", d.Settings().Apply, "err", errs.Public(f.blanks))
@@ -175,7 +176,9 @@ func (d *Applier) lastApplied(f *File) cluster.Document {
 	doc, ok := d.Control.State().Document(Collection.Name, declaredKey)
 	var last declaredLast
 	if ok && json.Unmarshal(doc.Value, &last) == nil && last.Sum != f.sum && last.Node != d.node() {
-		d.Log.Warn("another node applied a different state file. This node's file is now in effect, but the other node will apply its own file again when it restarts or receives SIGHUP. Give all nodes the same file, or use --apply on only one node",
+		d.Log.Warn("another node applied a different state file. This node's file is now in effect, "+
+			"but the other node will apply its own file again when it restarts or receives SIGHUP. "+
+			"Give all nodes the same file, or use --apply on only one node",
 			"node", last.Node, "at", last.At)
 	}
 	return doc

@@ -48,7 +48,8 @@ func divideFiles(files int, memory int64, cpus, drives int, inCluster bool) file
 	if inCluster {
 		left -= min(nodeFiles, files/4)
 	}
-	s, mostConns := fileLimits{DatabaseFiles: mostStore}, left
+	s := fileLimits{DatabaseFiles: mostStore}
+	mostConns := left
 	if drives > 0 {
 		s.DatabaseFiles = min(max(left/4/drives, leastStore), mostStore)
 		left -= s.DatabaseFiles * drives

@@ -22,11 +22,13 @@ type Limits struct {
 // Divide divides the process's open files and memory, and warns if the open file limit is too
 // low. heap is the heap limit in bytes.
 func Divide(cfg *config.Server, heap int64, problems *doctor.LastingProblems, log *slog.Logger) Limits {
-	files, drives := OpenFiles(), len(cfg.Drives)
+	files := OpenFiles()
+	drives := len(cfg.Drives)
 	s := divideFiles(files, heap, runtime.GOMAXPROCS(0), drives, cfg.InCluster())
 	log.Debug("open files", "limit", files, "record_store", s.DatabaseFiles, "shards", s.ShardFiles, "requests", s.Requests, "connections", s.Connections)
 	if s.Requests < min(baseRequests/4, int(heap/requestMemory)) {
-		log.Warn(fmt.Sprintf("the open file limit of %d allows only %d concurrent requests and %d connections: raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
+		log.Warn(fmt.Sprintf("the open file limit of %d allows only %d concurrent requests and %d connections: "+
+			"raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
 			files, s.Requests, s.Connections))
 		problems.Update(doctor.OpenFileLimit, true, doctor.LowFileLimit(files, s.Requests))
 	}
