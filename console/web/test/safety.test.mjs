@@ -59,7 +59,7 @@ async function rename(name, path) {
   await inDialog('Rename').click()
 }
 
-/** Never answers the requests with a method. It returns a promise for the first of them. */
+/** Never answers the requests with a method. `reached` resolves when the first one is sent. */
 async function stall(method) {
   const { promise, resolve } = withResolvers()
   await page.route(s3Requests, (route) => (route.request().method() === method ? resolve() : route.fallback()))
@@ -248,6 +248,24 @@ await run({
     assert.deepEqual(await list(Bucket), [])
   },
 
+  async 'a deletion skips the objects that another client has replaced'() {
+    const Bucket = await createBucket()
+    const replaced = ['dir/control \u0001', 'dir/replaced', 'row']
+    for (const key of [...replaced, 'dir/unchanged', 'dir/vanishes']) await put(Bucket, key, 'abc', { ServerSideEncryption: 'AES256' })
+    await visit(`/objects/${Bucket}`)
+    await page.getByLabel('Select all listed items').check()
+    await openDialog(button('Delete 2 selected'))
+    await dialog.getByText('5 objects, 15 B', { exact: true }).waitFor()
+    for (const key of replaced) await put(Bucket, key, 'newer')
+    await remove(Bucket, 'dir/vanishes')
+    await inDialog('Delete').click()
+    await problems.getByText('Another client has replaced the object').waitFor()
+    await dialog.getByText('Deleted 1 object. 3 skipped.').waitFor()
+    await inDialog('Done').click()
+    for (const key of replaced) assert.equal(await read(Bucket, key), 'newer')
+    await assert.rejects(read(Bucket, 'dir/unchanged'), { name: 'NoSuchKey' })
+  },
+
   async 'a retention in compliance mode asks first'() {
     const Bucket = await createBucket({ locked: true })
     await put(Bucket, 'file', 'abc')
@@ -265,13 +283,17 @@ await run({
     assert.equal((await head(Bucket, 'file')).ObjectLockMode, 'COMPLIANCE')
   },
 
-  async 'a reload asks before it interrupts a move, and the next move finishes'() {
+  async 'Back and a reload ask before they interrupt a move, and the next move finishes'() {
     const Bucket = await createBucket()
     await put(Bucket, 'from/file', 'abc', { Tagging: 'a=b', Metadata: { by: 'ann' } })
     await visit(`/objects/${Bucket}`)
     const { reached } = await stall('DELETE')
     await rename('from', 'to')
     await reached
+    await page.goBack()
+    await dialog.getByText('Stop the running task?').waitFor()
+    await inDialog('Stay on page').click()
+
     const asked = []
     page.once('dialog', (question) => (asked.push(question.type()), question.accept()))
     await page.reload()

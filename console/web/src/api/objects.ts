@@ -14,6 +14,7 @@ export type Entry = {
   key: string
   folder?: boolean
   size?: number
+  etag?: string
   modified?: Date
   storageClass?: string
   /** True for an object whose current version is a delete marker, and for a folder that contains only such objects. */
@@ -39,7 +40,7 @@ export async function listFolder(s3: S3Client, bucket: string, prefix: string, a
   const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1)
   const entries = [
     ...(page.CommonPrefixes ?? []).map((p): Entry => ({ key: decodeKey(p.Prefix), folder: true })),
-    ...(page.Contents ?? []).map((o: _Object): Entry => ({ key: decodeKey(o.Key), size: o.Size, modified: o.LastModified, storageClass: o.StorageClass })),
+    ...(page.Contents ?? []).map((o: _Object): Entry => ({ key: decodeKey(o.Key), size: o.Size, etag: o.ETag, modified: o.LastModified, storageClass: o.StorageClass })),
   ].filter((e) => e.key !== folder) // the folder's own marker object
   return { entries: entries.sort(byKey), next: page.IsTruncated ? page.NextContinuationToken : undefined }
 }
@@ -52,7 +53,7 @@ export async function listWithDeleted(s3: S3Client, bucket: string, prefix: stri
   const current = await withCurrentObjects(s3, bucket, prefix, folders)
   const entries = [
     ...folders.map((key): Entry => ({ key, folder: true, deleted: !current.has(key) })),
-    ...(page.Versions ?? []).filter((v) => v.IsLatest).map((v): Entry => ({ key: decodeKey(v.Key), size: v.Size, modified: v.LastModified, storageClass: v.StorageClass })),
+    ...(page.Versions ?? []).filter((v) => v.IsLatest).map((v): Entry => ({ key: decodeKey(v.Key), size: v.Size, etag: v.ETag, modified: v.LastModified, storageClass: v.StorageClass })),
     ...(page.DeleteMarkers ?? [])
       .filter((v) => v.IsLatest)
       .map((v): Entry => ({ key: decodeKey(v.Key), modified: v.LastModified, deleted: true })),

@@ -1,38 +1,55 @@
 import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
-import { Failure } from './failure'
+import { Failure, failureOf } from './failure'
 import type { Task } from './task'
-import type { Item, Pages } from './walk'
+import type { Counted, Item, Pages } from './walk'
 import { fitsXML } from './xml'
 
 /**
- * Deletes objects or versions. If `counted` is given, it skips all other keys. It never bypasses governance retention, even if the user
- * has that permission.
+ * Deletes objects or versions. If `counted` is given, it skips the objects that were added or
+ * replaced after the count. It never bypasses governance retention, even if the user has that
+ * permission.
  */
-export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: Task, counted?: ReadonlySet<string>) {
+export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: Task, counted?: Counted) {
   for await (const items of pages) {
     const confirmed: Item[] = []
-    for (const item of items) {
-      if (counted && !counted.has(item.key)) task.skip(item.key, t.notCounted)
-      else confirmed.push(item)
+    for (const { key, version } of items) {
+      if (counted && !counted.has(key)) task.skip(key, t.notCounted)
+      else confirmed.push({ key, version, etag: counted?.get(key) })
     }
     await removePage(s3, Bucket, confirmed, task)
   }
 }
 
+/** Deletes items. An item that has an ETag is deleted only if its object still has that ETag. */
 async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Task) {
-  const Objects = items.filter((item) => fitsXML(item.key)).map((item) => ({ Key: item.key, VersionId: item.version }))
+  /** Records the outcome of an unmet condition, and returns false for any other error. */
+  const recordUnmet = (key: string, code: string | undefined) => {
+    if (code === 'NoSuchKey') task.succeed() // The object was already deleted.
+    else if (code === 'PreconditionFailed') task.skip(key, t.replacedSinceShown)
+    else return false
+    return true
+  }
+
+  const Objects = items
+    .filter((item) => fitsXML(item.key))
+    .map((item) => ({ Key: item.key, VersionId: item.version, ETag: item.etag }))
   if (Objects.length > 0) {
     const { Errors = [] } = await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects, Quiet: true } }))
     task.succeed(Objects.length - Errors.length)
     for (const { Key = '', VersionId, Code, Message = '' } of Errors) {
+      if (recordUnmet(Key, Code)) continue
       task.fail(Key, new Failure(Code === 'AccessDenied' ? 'denied' : 'refused', Message, Code), VersionId)
     }
   }
 
   const others = items.filter((item) => !fitsXML(item.key))
-  await task.each(others, async ({ key, version }) => {
-    await s3.send(new DeleteObjectCommand({ Bucket, Key: key, VersionId: version }))
-    task.succeed()
+  await task.each(others, async ({ key, version, etag }) => {
+    try {
+      await s3.send(new DeleteObjectCommand({ Bucket, Key: key, VersionId: version, IfMatch: etag }))
+      task.succeed()
+    } catch (e) {
+      if (!recordUnmet(key, failureOf(e).code)) throw e
+    }
   })
 }

@@ -5,7 +5,7 @@ import { Failure } from './failure'
 import { type Listed, listVersions, listVersionsOf } from './history'
 import { decodeKey, readVersioning, type Versioning } from './objects'
 import type { Task } from './task'
-import type { Item, Pages } from './walk'
+import type { Counted, Item, Pages } from './walk'
 
 // A restore copies an old version. It removes no delete marker, so the bucket's history stays true.
 
@@ -77,7 +77,7 @@ export async function* deletedSince(s3: S3Client, Bucket: string, Prefix: string
  * Restores deleted objects from their listed versions. It never replaces an object or a version. If
  * `shown` is given, it skips all other keys.
  */
-export async function restoreDeleted(s3: S3Client, bucket: string, pages: Pages, task: Task, shown?: ReadonlySet<string>) {
+export async function restoreDeleted(s3: S3Client, bucket: string, pages: Pages, task: Task, shown?: Counted) {
   for await (const items of pages) {
     const keepsAllVersions = (await readVersioning(s3, bucket)) === 'Enabled'
     await task.each(items, async ({ key, version }) => {

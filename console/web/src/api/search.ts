@@ -13,7 +13,7 @@ export async function searchFolder(session: Session, bucket: string, prefix: str
   const response = await signedFetch(session.client.credentials, 'GET', `/${encodeURIComponent(bucket)}/`, query, undefined, undefined, signal)
   const result = new DOMParser().parseFromString(await response.text(), 'application/xml').documentElement
   const field = (of: Element, name: string) => of.getElementsByTagName(name)[0]?.textContent ?? undefined
-  const entries = [...result.getElementsByTagName('Contents')].map((o): Entry => ({ key: decodeKey(field(o, 'Key')), size: Number(field(o, 'Size')), modified: new Date(field(o, 'LastModified') ?? 0) }))
+  const entries = [...result.getElementsByTagName('Contents')].map((o): Entry => ({ key: decodeKey(field(o, 'Key')), size: Number(field(o, 'Size')), etag: field(o, 'ETag'), modified: new Date(field(o, 'LastModified') ?? 0) }))
   // Folder markers are omitted. As folders, they would extend a selection to objects that do not match.
   return { entries: entries.filter((e) => !e.key.endsWith('/')), scanned: Number(field(result, 'ScannedCount')), next: field(result, 'NextContinuationToken') }
 }

@@ -20,8 +20,8 @@ const maxListed = 100
 type Progress = {
   items: number
   bytes: number
-  /** The keys of the counted items. They are dropped when the count reaches `maxCounted`, which limits memory use. */
-  keys?: Set<string>
+  /** The keys and ETags of the counted items. They are dropped when the count reaches `maxCounted`, which limits memory use. */
+  keys?: Map<string, string | undefined>
   /** The keys of the first items, for a preview. */
   firstKeys: string[]
   state: 'counting' | 'complete' | 'stopped'
@@ -40,7 +40,7 @@ export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
   useEffect(() => {
     const controller = new AbortController()
     running.current = controller
-    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, firstKeys: [], keys: new Set() }
+    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, firstKeys: [], keys: new Map() }
     const show = (state: Progress['state'], error?: unknown) => running.current === controller && setProgress({ ...sum, state, error })
     const countAll = async () => {
       show('counting')
@@ -49,7 +49,7 @@ export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
         if (sum.items >= maxCounted) sum.keys = undefined
         for (const item of items) {
           sum.bytes += item.size ?? 0
-          sum.keys?.add(item.key)
+          sum.keys?.set(item.key, item.etag)
           if (sum.firstKeys.length < maxListed) sum.firstKeys.push(item.key)
         }
         show('counting')

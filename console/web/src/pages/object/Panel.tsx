@@ -127,7 +127,7 @@ export function ObjectPanel({ bucket, name, versioned, close }: { bucket: string
       {removing && (
         <DeleteDialog
           bucket={bucket}
-          entries={[{ key: name, size: head.data?.ContentLength }]}
+          entries={[{ key: name, size: head.data?.ContentLength, etag: head.data?.ETag }]}
           close={() => setRemoving(false)}
           succeeded={() => {
             flushSync(() => setRemoving(false)) // While the dialog exists, its task would block the navigation.

@@ -157,5 +157,6 @@ export default {
   },
   versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so nothing was deleted. Review the effect, and confirm again.',
   notCounted: 'The object was added after the count, so it was not deleted.',
+  replacedSinceShown: 'Another client has replaced the object, so it was not deleted.',
   deleteFolders: 'Deleting a folder deletes all objects in it.',
 }
