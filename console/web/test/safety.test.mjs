@@ -229,6 +229,13 @@ await run({
     await button('Remove tag mine').click()
     await announced('Tags saved')
     assert.deepEqual((await s3.send(new S3.GetObjectTaggingCommand({ Bucket, Key }))).TagSet, [theirs])
+
+    await button('Add tag').click()
+    await dialog.getByPlaceholder('Key').fill(' typed ')
+    await inDialog('Save').click()
+    await button('Remove tag typed').waitFor()
+    const { TagSet } = await s3.send(new S3.GetObjectTaggingCommand({ Bucket, Key }))
+    assert.deepEqual(TagSet.map((tag) => tag.Key).sort(), ['theirs', 'typed'])
   },
 
   async 'a deletion says whether it is permanent, also if versioning changes'() {
@@ -241,6 +248,19 @@ await run({
     await inDialog('Delete').click()
     await dialog.getByText('so nothing was deleted').waitFor()
     await dialog.getByText('will be permanently deleted').waitFor()
+    assert.deepEqual(await list(Bucket), ['file'])
+
+    await inDialog('Delete').click()
+    await dialog.waitFor({ state: 'detached' })
+    assert.deepEqual(await list(Bucket), [])
+  },
+
+  async 'the details panel says that a deletion without versioning is permanent'() {
+    const Bucket = await createBucket()
+    await put(Bucket, 'file', 'abc')
+    await visit(`/objects/${Bucket}?key=file`)
+    await button('Delete').click()
+    await dialog.getByText('Versioning is not enabled, so the objects will be permanently deleted.').waitFor()
     assert.deepEqual(await list(Bucket), ['file'])
 
     await inDialog('Delete').click()
@@ -333,6 +353,26 @@ await run({
     assert.deepEqual([await read(Bucket, 'to/bytes'), await read(Bucket, 'to/equal')], ['abd', 'abc'])
   },
 
+  async 'with versioning suspended, a move destroys no previous version'() {
+    const Bucket = await createBucket()
+    for (const key of ['from/source', 'to/destination']) await put(Bucket, key, 'unversioned')
+    await s3.send(new S3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
+    for (const key of ['from/source', 'from/destination', 'from/plain']) await put(Bucket, key, 'versioned')
+    await remove(Bucket, 'to/destination')
+    await suspend(Bucket)
+
+    await visit(`/objects/${Bucket}`)
+    await rename('from', 'to')
+    await problems.getByText('would destroy one of its previous versions').waitFor()
+    await problems.getByText('would destroy a previous version there').waitFor()
+    await inDialog('Done').click()
+    assert.deepEqual(await list(Bucket), ['from/destination', 'from/source', 'to/plain'])
+    for (const Key of ['from/source', 'to/destination']) {
+      const { Body } = await s3.send(new S3.GetObjectCommand({ Bucket, Key, VersionId: 'null' }))
+      assert.equal(await Body.transformToString(), 'unversioned')
+    }
+  },
+
   async 'signing out asks before it stops an upload'() {
     const Bucket = await createBucket()
     await visit(`/objects/${Bucket}`)
@@ -406,8 +446,9 @@ await run({
     const compressed = gzipSync('line\n'.repeat(100_000))
     await put(Bucket, 'log.gz', compressed, { ContentType: 'text/plain', ContentEncoding: 'gzip' })
     await put(Bucket, 'utf16.txt', Buffer.from('\ufeffcafé', 'utf16le'))
+    await put(Bucket, 'utf16be.txt', Buffer.from('\ufeffnaïve', 'utf16le').swap16())
     await put(Bucket, 'latin1.txt', Buffer.from('café!', 'latin1'))
-    for (const [key, text] of [['utf16.txt', 'café'], ['latin1.txt', 'caf\ufffd!'], ['log.gz', 'line line']]) {
+    for (const [key, text] of [['utf16.txt', 'café'], ['utf16be.txt', 'naïve'], ['latin1.txt', 'caf\ufffd!'], ['log.gz', 'line line']]) {
       await visit(`/objects/${Bucket}?key=${key}`)
       await page.locator('pre', { hasText: text }).waitFor()
     }

@@ -83,14 +83,15 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
               <form
                 onSubmit={(e) => {
                   e.preventDefault()
-                  changeTag(newTag.Key, (current) => withTag(current, newTag))
+                  const tag = { Key: newTag.Key?.trim(), Value: newTag.Value?.trim() }
+                  changeTag(tag.Key, (current) => withTag(current, tag))
                 }}
               >
                 <Group gap="xs">
                   <TextInput size="xs" value={newTag.Key} onChange={(e) => setNewTag({ ...newTag, Key: e.currentTarget.value })} aria-label={t.tagKey} placeholder={t.tagKey} maxLength={128} required autoFocus />
                   <TextInput size="xs" value={newTag.Value} onChange={(e) => setNewTag({ ...newTag, Value: e.currentTarget.value })} aria-label={t.tagValue} placeholder={t.tagValue} maxLength={256} />
                   <Button size="xs" type="submit" loading={save.isPending}>
-                    {shownValue(newTag.Key) === undefined ? t.save : t.replaceTag}
+                    {shownValue(newTag.Key?.trim()) === undefined ? t.save : t.replaceTag}
                   </Button>
                 </Group>
               </form>

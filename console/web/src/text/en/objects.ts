@@ -102,6 +102,10 @@ export default {
       'The destination already exists and differs in its content, metadata, tags or annotations, so both objects were kept. ' +
       'Choose another path, or select “Replace existing objects”.',
     notCompared: (reason: string) => `The destination already exists. Comparing it with the original failed, so both objects were kept: ${reason}`,
+    wouldDestroy: {
+      source: 'Versioning is suspended, so moving the object would destroy one of its previous versions. Enable versioning first.',
+      destination: 'Versioning is suspended at the destination, so the copy would destroy a previous version there. Enable versioning first.',
+    },
     unreadable: {
       denied: 'You do not have permission to read the object.',
       missing: 'The object no longer exists.',
