@@ -306,13 +306,14 @@ await run({
   async 'Back and a reload ask before they interrupt a move, and the next move finishes'() {
     const Bucket = await createBucket()
     await put(Bucket, 'from/file', 'abc', { Tagging: 'a=b', Metadata: { by: 'ann' } })
-    await visit(`/objects/${Bucket}`)
+    await visit(`/objects/${Bucket}?at=from/`)
+    await link(Bucket).click()
     const { reached } = await stall('DELETE')
     await rename('from', 'to')
     await reached
     await page.goBack()
-    await dialog.getByText('Stop the running task?').waitFor()
-    await inDialog('Stay on page').click()
+    await heading('Stop the running task?')
+    await button('Stay on page').click()
 
     const asked = []
     page.once('dialog', (question) => (asked.push(question.type()), question.accept()))
