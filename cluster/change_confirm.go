@@ -56,6 +56,8 @@ func (c *command) changesSettings() bool {
 		return true
 	case opPutDocument:
 		return ConfirmsCollection(c.collection)
+	case opTransaction:
+		return c.transaction.writesAny(ConfirmsCollection)
 	}
 	return false
 }

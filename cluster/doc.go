@@ -6,7 +6,8 @@
 // # Documents
 //
 // Features store their configuration as documents. A document has a collection, a key, a revision
-// and an opaque value, and is updated by compare-and-swap on its revision (PutDocument).
+// and an opaque value, and is updated by compare-and-swap on its revision (PutDocument). Transact
+// changes several documents and bucket settings atomically.
 //
 // # Voters
 //

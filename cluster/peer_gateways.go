@@ -47,6 +47,8 @@ func GatewayMay(from disk.ID, change []byte) error {
 		return errs.Wrap(op, err)
 	case cmd.op == opPutDocument && cmd.collection == bucketCollection:
 		return nil
+	case cmd.op == opTransaction && !cmd.transaction.writesAny(func(c string) bool { return c != bucketCollection }):
+		return nil
 	case !gatewayChanges[cmd.op]:
 		return errs.E(op, errs.Denied, fmt.Sprintf("a gateway is not allowed to request this change (command %d)", cmd.op))
 	case cmd.op == opPutNode && (cmd.node.ID != from || cmd.node.Roles&RoleStorage != 0):
@@ -142,6 +144,10 @@ func redactChange(raw []byte, s *State, redactTrust func([]byte) []byte) []byte 
 			cmd.value = []byte{}
 		default:
 			return raw
+		}
+	case opTransaction:
+		if !cmd.transaction.redact(s) {
+			cmd = &command{op: opBarrier}
 		}
 	default:
 		return raw

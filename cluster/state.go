@@ -195,6 +195,8 @@ func (s *State) applyCommand(next *State, cmd *command) (any, error) {
 		return nil, nil
 	case opPutDocument, opFinalize:
 		return s.applyDocuments(next, cmd)
+	case opTransaction:
+		return nil, s.applyTransaction(next, &cmd.transaction)
 	case opBeginReplace, opTakeOver, opPublishSwap, opFinishMembership, opFinishReplace, opSetSettings:
 		return s.applyReplace(next, cmd)
 	case opApplyPlan, opTakeOverPlan, opBeginMoves, opPublishMoves, opMovesDone, opRevertPlan, opReleaseDrive,

@@ -62,8 +62,12 @@ func (s *State) withConfigDocument(key string, value []byte) (*bucket.Bucket, er
 		return nil, errs.E(op, errs.Stale, "cannot change this bucket setting, "+
 			"because it is stored in an older format than the server expected; try again")
 	}
+	return s.withSetting(*current, name, value)
+}
 
-	b := *current
+// withSetting returns b with one setting changed, or an error if b cannot have that setting.
+func (s *State) withSetting(b bucket.Bucket, name string, value []byte) (*bucket.Bucket, error) {
+	const op = "cluster.apply"
 	if name == bucket.LockDocument && value != nil {
 		if b.Versioning != bucket.Enabled {
 			return nil, errs.E(op, errs.Precondition, "Object Lock requires versioning to be enabled on the bucket")

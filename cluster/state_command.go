@@ -11,7 +11,8 @@ import (
 	"github.com/ostraka/ostraka/placement"
 )
 
-// opCode identifies a command type. The numbers are stored: append new ones and never renumber.
+// opCode identifies a command type. The numbers are stored: append new ones and never renumber. Prefer
+// opTransaction to a new command; see "Changing the control plane" in docs/internals/extending.md.
 type opCode uint8
 
 const (
@@ -60,6 +61,7 @@ const (
 
 	opPutDocument opCode = 60 // deletes the document if the value is nil
 	opFinalize    opCode = 61
+	opTransaction opCode = 62 // requires upgrade.Transactions
 )
 
 // isKnown reports whether this build supports the command.
@@ -68,7 +70,7 @@ func (op opCode) isKnown() bool {
 		op == opExpect || op == opLayOut ||
 		(opApplyPlan <= op && op <= opReleaseDrive) ||
 		(opForceRemove <= op && op <= opRedirectRebuilds) ||
-		op == opPutDocument || op == opFinalize
+		(opPutDocument <= op && op <= opTransaction)
 }
 
 // command is one change to the state. It carries all times and IDs, because applying it must be
@@ -84,11 +86,12 @@ type command struct {
 	time  int64 // Unix nanoseconds
 
 	// Buckets and documents:
-	bucket     bucket.Bucket
-	versioning bucket.Versioning
-	collection string // collection of the document
-	document   string // name or key of the document; for opAcceptLoss, the number of the loss
-	value      []byte // nil removes the document
+	bucket      bucket.Bucket
+	versioning  bucket.Versioning
+	collection  string // collection of the document
+	document    string // name or key of the document; for opAcceptLoss, the number of the loss
+	value       []byte // nil removes the document
+	transaction transaction
 
 	// The cluster and its credentials:
 	cluster  [16]byte
@@ -159,6 +162,7 @@ func (c *command) encode() []byte {
 	}
 	b = fields.AppendString(b, 22, c.collection)
 	b = fields.AppendUint(b, 23, c.version)
+	b = c.transaction.append(b)
 	return c.move.append(b)
 }
 
@@ -225,6 +229,14 @@ func decodeCommand(b []byte) (*command, error) {
 			cmd.collection = string(f.bytes)
 		case 23:
 			cmd.version, err = decodeVersion(f.integer)
+		case fieldDocumentStep:
+			var step documentStep
+			step, err = decodeDocumentStep(f.bytes)
+			cmd.transaction.documents = append(cmd.transaction.documents, step)
+		case fieldBucketStep:
+			var step bucketStep
+			step, err = decodeBucketStep(f.bytes)
+			cmd.transaction.buckets = append(cmd.transaction.buckets, step)
 		default:
 			return cmd.move.decodeField(f)
 		}

@@ -275,25 +275,30 @@ func (s *State) applyDocuments(next *State, cmd *command) (any, error) {
 	}
 
 	updated := s.documents.with(d)
-	capacity := hardCapacity
-	if s.follows(lowerCapacity) {
-		capacity = MaxDocumentsBytes
-	}
-	maxCount := capacity / documentSlot
-	isNew := current.Revision == 0
-	if isNew && updated.tree.Len() > maxCount {
-		return nil, errs.E(op, errs.Invalid,
-			fmt.Sprintf("the control plane has reached its limit of %d configuration entries", maxCount))
-	}
-	if updated.bytes > capacity && updated.bytes > s.documents.bytes {
-		return nil, errs.E(op, errs.Invalid,
-			fmt.Sprintf("the control plane has reached its limit of %d MiB of configuration", capacity>>20))
+	if err := s.checkCapacity(updated); err != nil {
+		return nil, err
 	}
 	next.documents = updated
 	if b != nil {
 		next.putBucket(b)
 	}
 	return encodedResult(protowire.AppendVarint(nil, d.Revision)), nil
+}
+
+// checkCapacity rejects a change that would grow the documents of s beyond their capacity.
+func (s *State) checkCapacity(updated documents) error {
+	capacity := hardCapacity
+	if s.follows(lowerCapacity) {
+		capacity = MaxDocumentsBytes
+	}
+	maxCount := capacity / documentSlot
+	if updated.tree.Len() > maxCount && updated.tree.Len() > s.documents.tree.Len() {
+		return errRejected(errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d configuration entries", maxCount))
+	}
+	if updated.bytes > capacity && updated.bytes > s.documents.bytes {
+		return errRejected(errs.Invalid, fmt.Sprintf("the control plane has reached its limit of %d MiB of configuration", capacity>>20))
+	}
+	return nil
 }
 
 // Fields of a finalized state, which older builds reject. fieldDocuments is written even if there

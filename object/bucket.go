@@ -171,6 +171,12 @@ func (s *Store) SetBucketConfig(ctx context.Context, handle Bucket, document str
 	return s.fenceAfterChange(ctx, op, b, document)
 }
 
+// FenceAfterChange completes a change of a bucket's document that did not use SetBucketConfig, such as
+// a control plane transaction. When it returns nil, no write can commit with the previous value.
+func (s *Store) FenceAfterChange(ctx context.Context, b Bucket, document string) error {
+	return s.fenceAfterChange(ctx, "FenceAfterChange", b, document)
+}
+
 // fenceAfterChange fences the drives after a document has changed, if its declaration requires that.
 func (s *Store) fenceAfterChange(ctx context.Context, op string, b Bucket, document string) error {
 	switch bucket.DeclarationOf(document).Fence {

@@ -20,9 +20,14 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
+// Getter reads single documents, as *cluster.Transaction does.
+type Getter interface {
+	Document(collection, key string) (cluster.Document, bool)
+}
+
 // Reader is a snapshot of the control plane, such as a *cluster.State.
 type Reader interface {
-	Document(collection, key string) (cluster.Document, bool)
+	Getter
 	Documents(collection string) iter.Seq[cluster.Document]
 }
 
@@ -117,7 +122,7 @@ func (c *Collection[T]) encode(v *T) ([]byte, error) {
 
 // Get returns a document and its revision, or nil and 0 if it does not exist. If the document is
 // damaged, Get returns its revision and an error of kind Corrupt.
-func (c *Collection[T]) Get(from Reader, key string) (*T, uint64, error) {
+func (c *Collection[T]) Get(from Getter, key string) (*T, uint64, error) {
 	d, ok := from.Document(c.Name, key)
 	if !ok {
 		return nil, 0, nil
@@ -142,7 +147,7 @@ func (c *Collection[T]) All(from Reader) iter.Seq2[string, *T] {
 	}
 }
 
-// Putter is the part of Writer that Put needs.
+// Putter is the part of Writer that Put needs. A *cluster.Transaction is a Putter too.
 type Putter interface {
 	PutDocument(ctx context.Context, d cluster.Document) (cluster.Document, error)
 }

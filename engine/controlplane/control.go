@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/httpfront"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
@@ -93,6 +94,24 @@ func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, document st
 	}
 	if err == nil && document != placement.NoReduced { // Gateways do not use this document.
 		c.syncBucketChange(ctx, covered)
+	}
+	return err
+}
+
+// Transact is like cluster.Control.Transact, but also waits for the gateways. It rejects a change of
+// an undo window, which would bypass the UndoWindowHook.
+func (c *Control) Transact(ctx context.Context, build func(*cluster.Transaction) error) error {
+	err := c.Control.Transact(ctx, func(tx *cluster.Transaction) error {
+		if err := build(tx); err != nil {
+			return err
+		}
+		if tx.SetsBucketConfig(bucket.UndoWindowDocument) {
+			return errs.E("controlplane.Transact", errs.Invalid, "a transaction cannot change an undo window")
+		}
+		return nil
+	})
+	if err == nil {
+		c.SyncGateways(ctx)
 	}
 	return err
 }

@@ -119,5 +119,6 @@ var (
 
 	StandaloneLayouts = define(8, "adding, draining and rebalancing the drives of a standalone server")
 
+	Transactions     = define(9, "atomic changes of several configuration entries")
 	ReservedPrefixes = define(9, "bucket names with prefixes that AWS reserves, in MinIO mode")
 )
