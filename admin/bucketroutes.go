@@ -181,7 +181,7 @@ func (h *Handler) relayToLeader(next handlerFunc) handlerFunc {
 				}
 				auditRequest(r, body, maxBody)
 			}
-			// If the leader is unreachable or runs an older version, this node can still serve a read.
+			// If the leader is unreachable, this node can still serve a read.
 			if result, err := h.relay(r, body, n); err == nil || r.Method != http.MethodGet {
 				return result, err
 			}

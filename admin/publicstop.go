@@ -11,8 +11,7 @@ import (
 const CanStopPath = "/-/can-stop"
 
 // publicCanStop responds with 200 if the node in the query can be stopped, or, without a node, if any
-// one node can. Otherwise it responds with 412, even for an unknown node: a 404 tells the caller that
-// the server runs an older version.
+// one node can. Otherwise it responds with 412, even for an unknown node.
 func (h *Handler) publicCanStop(w http.ResponseWriter, r *http.Request) {
 	v, status := h.stopVerdict(r), http.StatusOK
 	if !v.Safe {

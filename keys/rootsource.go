@@ -69,8 +69,8 @@ func StoredRootKeys(st *cluster.State, master docstore.Keys) (rootkeys.Keys, err
 }
 
 // initialKeys returns the root keys that apply until the first rotation. They are stored in a field
-// of the control plane state rather than in a document, because older versions without documents
-// use that field. The result is zero if there are none.
+// of the control plane state rather than in a document, because the first releases had no documents.
+// The result is zero if there are none.
 func initialKeys(st *cluster.State, master docstore.Keys) (rootkeys.Keys, error) {
 	k, ok := st.RootKey()
 	if !ok {

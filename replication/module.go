@@ -87,8 +87,7 @@ func (s *Service) Module(named bool) feature.Module {
 			m.Routes[i] = route.OnLeader() // Only the leader scans continuously, which the watermark requires.
 		} else {
 			m.Routes[i] = route.Guard(func() error {
-				return errs.E(op, errs.Unavailable, "the gateway cannot reach the leader, or the leader runs an older version: "+
-					"try again, or send the request to a storage node")
+				return errs.E(op, errs.Unavailable, "the gateway cannot reach the leader: try again, or send the request to a storage node")
 			})
 		}
 	}

@@ -138,10 +138,6 @@ func (h *Handler) listen(c *call) (*response, error) {
 		done()
 		cancel()
 	}
-	if slices.ContainsFunc(stream.Initial, func(m live.Message) bool { return m.Outdated }) {
-		closeAll()
-		return nil, fail("NotImplemented", "Listening for changes is not available until all servers of the cluster have been upgraded.")
-	}
 	return &response{follow: func() {
 		defer closeAll()
 		c.setCommonHeaders(c.w.Header())

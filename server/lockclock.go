@@ -64,16 +64,12 @@ type gatewayLockClock struct {
 
 // Cover implements object.LockClock.
 func (g gatewayLockClock) Cover(ctx context.Context, until time.Time) error {
-	// This succeeds if the date is already covered, or if the cluster does not restrict gateways yet.
+	// This succeeds if the date is already covered.
 	if err := g.Clock.Cover(ctx, until); !errs.Is(err, errs.Denied) {
 		return err
 	}
 	_, err := g.mesh.CallAnyNode(ctx, peer.MethodCoverLock, binary.BigEndian.AppendUint64(nil, uint64(until.UnixMilli())))
-	switch {
-	case errs.Is(err, errs.Denied):
-		return errs.E("server.coverLock", errs.Unavailable,
-			"a gateway cannot set this Object Lock retention while some storage nodes run an older version: send the request to a storage node")
-	case err != nil:
+	if err != nil {
 		return err
 	}
 	return g.control.Refresh(ctx)

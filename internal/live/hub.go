@@ -48,7 +48,7 @@ type Cluster interface {
 	// Processes returns the other processes. It must not block.
 	Processes() []Process
 	// Dial passes a request to Hub.Serve in another process, and returns its output. Reads fail
-	// once ctx is done, and with errs.Unsupported if the process has no hub.
+	// once ctx is done.
 	Dial(ctx context.Context, to ID, request []byte) (io.ReadCloser, error)
 	// CountStreams returns the result of Hub.Streams in another process.
 	CountStreams(ctx context.Context, of ID) (int, error)
@@ -265,12 +265,10 @@ func (s *Stream) follow(p Process, first chan<- Message, incoming *handover) {
 	}
 	for {
 		began, err := time.Now(), s.connect(p.ID, deliver)
-		m := Message{Unreachable: errs.Public(err), Outdated: errs.Is(err, errs.Unsupported)}
+		m := Message{Unreachable: errs.Public(err)}
 		switch {
 		case s.ctx.Err() != nil:
 			return
-		case m.Outdated:
-			m.Unreachable = "the process runs an older version"
 		case errors.Is(err, io.EOF):
 			m.Unreachable = "the process has stopped"
 		}

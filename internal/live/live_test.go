@@ -32,8 +32,8 @@ type fakeMember struct {
 	cluster *fakeCluster
 	topic   Topic[string]
 	// The fields below are guarded by cluster.mu.
-	hung, outdated bool
-	requests       []string // received from other processes
+	hung, rejects bool
+	requests      []string // received from other processes
 }
 
 func idOf(name string) (id ID) {
@@ -95,8 +95,8 @@ func (m *fakeMember) Dial(ctx context.Context, to ID, request []byte) (io.ReadCl
 	defer m.cluster.mu.Unlock()
 	other := m.cluster.members[to]
 	other.requests = append(other.requests, string(request))
-	if other.outdated {
-		return nil, errs.E("test", errs.Unsupported, "unknown method")
+	if other.rejects {
+		return nil, errs.E("test", errs.Unsupported, "unknown stream")
 	}
 	r, w := io.Pipe()
 	context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
@@ -208,16 +208,16 @@ func TestStoppingRelayHandsOverWithoutLossOrDuplicates(t *testing.T) {
 	})
 }
 
-func TestHungAndOutdatedProcessesAreReportedOnce(t *testing.T) {
+func TestHungAndRejectingProcessesAreReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c fakeCluster
 		hung := c.start("n2")
-		hung.hung, c.start("n3").outdated = true, true
+		hung.hung, c.start("n3").rejects = true, true
 		s := c.start("n1").open(t)
-		if !slices.ContainsFunc(s.Initial, func(m Message) bool { return m.Outdated && m.Process == "n3" }) {
-			t.Errorf("the initial states do not show the outdated process: %+v", s.Initial)
+		if !slices.ContainsFunc(s.Initial, func(m Message) bool { return m.Unreachable != "" && m.Process == "n3" }) {
+			t.Errorf("the initial states do not show the rejecting process: %+v", s.Initial)
 		}
-		expect(t, s, "n2: the process did not respond", "n3: the process runs an older version")
+		expect(t, s, "n2: the process did not respond", "n3: unknown stream")
 		c.change(func() { hung.hung = false })
 		expect(t, s)
 		hung.publish("x")

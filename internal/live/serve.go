@@ -35,7 +35,6 @@ type Message struct {
 	Ready   bool            `json:"ready,omitempty"`   // the process sends its entries from now on
 	// Unreachable, if set, is the reason why the entries of the process are missing from now on.
 	Unreachable string `json:"-"`
-	Outdated    bool   `json:"-"` // the reason is that the process does not support the source
 	// Handover is sent by a relay that is stopping. It never appears in Stream.Messages.
 	Handover bool `json:"handover,omitempty"`
 	// Rejected, if set, ends the whole stream. It never appears in Stream.Messages.
