@@ -94,14 +94,11 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte) (*h
 	}
 	r.Header.Set("Authorization", "Bearer "+token)
 	r.Header.Set("Content-Type", "application/json")
-	if method == http.MethodPatch {
-		r.Header.Set("Content-Type", "application/merge-patch+json")
-	}
 	return c.transport.RoundTrip(r)
 }
 
-// Do sends body as JSON, and decodes the response into result. Either may be nil. A PATCH is a JSON
-// merge patch. The error is of kind Exists for status 409, and NotFound for status 404.
+// Do sends body as JSON, and decodes the response into result. Either may be nil. The error is of
+// kind Exists for status 409, and NotFound for status 404.
 func (c *Client) Do(ctx context.Context, method, path string, body, result any) error {
 	const op = "kube.Do"
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -20,7 +19,7 @@ import (
 
 const (
 	nodeTimeout     = 20 * time.Second
-	maxNodeResponse = 16 << 20 // bytes; the metrics are the largest response
+	maxNodeResponse = 1 << 20 // bytes
 )
 
 // Nodes queries the unsigned health endpoints of the pods. It is not safe for concurrent use.
@@ -45,55 +44,27 @@ func (n *Nodes) Serving(ctx context.Context, p Pod) bool {
 	return err == nil && status == http.StatusOK
 }
 
-// CanStop implements Cluster. It asks the first node that supports the check.
+// CanStop implements Cluster. It queries the first pod.
 func (n *Nodes) CanStop(ctx context.Context, pods []Pod, name string) error {
-	for _, p := range pods {
-		status, body, err := n.get(ctx, p, "/-/can-stop?node="+url.QueryEscape(name))
-		if err != nil {
-			return err
-		}
-		if status == http.StatusNotFound {
-			continue
-		}
-		var check struct {
-			Safe    bool
-			Reasons []string
-		}
-		if json.Unmarshal(body, &check) == nil && status == http.StatusOK && check.Safe {
-			return nil
-		}
-		if len(check.Reasons) == 0 {
-			return fmt.Errorf("pod %s responded with status %d; run `ostraka admin node can-stop` for the reason", p.Name, status)
-		}
-		return errors.New(strings.Join(check.Reasons, "; "))
+	if len(pods) == 0 {
+		return errors.New("there are no pods")
 	}
-	return n.checkOlderNodes(ctx, pods)
-}
+	status, body, err := n.get(ctx, pods[0], "/-/can-stop?node="+url.QueryEscape(name))
+	if err != nil {
+		return err
+	}
 
-// checkOlderNodes replaces the can-stop check while no node supports it. It returns nil if every
-// node sees all drives and has no pending repairs.
-func (n *Nodes) checkOlderNodes(ctx context.Context, pods []Pod) error {
-	for _, p := range pods {
-		status, body, err := n.get(ctx, p, "/-/ready?writes")
-		if err != nil {
-			return err
-		}
-		var ready struct{ Missing []string }
-		if status != http.StatusOK || json.Unmarshal(body, &ready) != nil || len(ready.Missing) > 0 {
-			return fmt.Errorf("pod %s reports offline drives or nodes", p.Name)
-		}
-		if status, body, err = n.get(ctx, p, "/-/metrics"); err != nil {
-			return err
-		}
-		if status != http.StatusOK {
-			return errors.New("cannot check for pending repairs: the nodes run an older version and restrict access to their metrics; " +
-				"when `ostraka admin heal status` shows no pending repairs, delete one pod yourself")
-		}
-		if !bytes.Contains(body, []byte("\nostraka_repair_backlog 0\n")) {
-			return fmt.Errorf("pod %s has pending repairs", p.Name)
-		}
+	var check struct {
+		Safe    bool
+		Reasons []string
 	}
-	return nil
+	if json.Unmarshal(body, &check) == nil && status == http.StatusOK && check.Safe {
+		return nil
+	}
+	if len(check.Reasons) == 0 {
+		return fmt.Errorf("pod %s responded with status %d; run `ostraka admin node can-stop` for the reason", pods[0].Name, status)
+	}
+	return errors.New(strings.Join(check.Reasons, "; "))
 }
 
 // get sends a request to a pod. It tries both schemes, because a rollout can turn TLS on or off.

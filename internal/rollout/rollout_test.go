@@ -86,7 +86,6 @@ func TestStepDeletesAtMostOneSafePod(t *testing.T) {
 }
 
 func TestCanStopNeedsAPositiveAnswer(t *testing.T) {
-	const ready, idle = `{"status": "ready"}`, "# HELP\nostraka_repair_backlog 0\n"
 	for _, c := range []struct {
 		name  string
 		pages map[string]string // Other paths get a 404 response.
@@ -95,10 +94,7 @@ func TestCanStopNeedsAPositiveAnswer(t *testing.T) {
 		{"safe", map[string]string{"/-/can-stop": `{"safe": true}`}, ""},
 		{"not safe", map[string]string{"/-/can-stop": `{"safe": false, "reasons": ["catching up"]}`}, "catching up"},
 		{"not Ostraka", map[string]string{"/-/can-stop": "<html>"}, "status 200"},
-		{"older nodes without repairs", map[string]string{"/-/ready": ready, "/-/metrics": idle}, ""},
-		{"older nodes with repairs", map[string]string{"/-/ready": ready, "/-/metrics": "# HELP\nostraka_repair_backlog 7\n"}, "pending repairs"},
-		{"older nodes with an offline drive", map[string]string{"/-/ready": `{"missing": ["drive 3"]}`, "/-/metrics": idle}, "offline"},
-		{"older nodes without metrics", map[string]string{"/-/ready": ready}, "restrict access"},
+		{"no such check", nil, "status 404"},
 	} {
 		for _, newServer := range []func(http.Handler) *httptest.Server{httptest.NewServer, httptest.NewTLSServer} {
 			s := newServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

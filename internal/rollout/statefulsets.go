@@ -98,17 +98,6 @@ func (s *StatefulSets) Delete(ctx context.Context, p Pod) error {
 	return s.API.Do(ctx, http.MethodDelete, s.corePath("pods/"+p.Name), options, nil)
 }
 
-// StopRollingUpdates sets the OnDelete strategy on those of the StatefulSets that exist.
-func (s *StatefulSets) StopRollingUpdates(ctx context.Context) error {
-	patch := object{"spec": object{"updateStrategy": object{"type": "OnDelete", "rollingUpdate": nil}}}
-	for _, name := range s.Names {
-		if err := s.API.Do(ctx, http.MethodPatch, s.setPath(name), patch, nil); err != nil && !errs.Is(err, errs.NotFound) {
-			return err
-		}
-	}
-	return nil
-}
-
 // CreateSecret creates a Secret with a random cluster secret, unless the Secret exists.
 func (s *StatefulSets) CreateSecret(ctx context.Context, name string) error {
 	secret := object{

@@ -28,7 +28,6 @@ const chartPort = "9000"
 func RolloutCommand(p cli.Process) *cobra.Command {
 	var sets rollout.StatefulSets
 	var secret string
-	var prepare bool
 	c := &cobra.Command{
 		Use:    "rollout --namespace NAMESPACE STATEFULSET...",
 		Short:  "Restart the outdated pods of a Helm release, one node at a time",
@@ -39,16 +38,12 @@ func RolloutCommand(p cli.Process) *cobra.Command {
 				return err
 			}
 			sets.Names = args
-			if prepare {
-				return sets.StopRollingUpdates(cmd.Context())
-			}
 			address := cmp.Or(p.Getenv(config.EnvPrefix+"ADDRESS"), ":"+chartPort) // `ostraka health` reads the same variable.
 			return runRollout(cmd.Context(), &sets, address, secret, slog.New(slog.NewTextHandler(p.Stderr, nil)))
 		},
 	}
 	c.Flags().StringVar(&sets.Namespace, "namespace", "default", "`NAMESPACE` of the release")
 	c.Flags().StringVar(&secret, "create-secret", "", "`NAME` of a Secret to create with a random cluster secret, unless that Secret already exists")
-	c.Flags().BoolVar(&prepare, "prepare", false, "switch the StatefulSets to the OnDelete update strategy, and exit")
 	return c
 }
 

@@ -123,12 +123,12 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- include "ostraka.override" (dict "defaults" $implied "values" .Values.settings) }}
 {{- end }}
 
-{{- /* The pod of the rollout controller. Takes root, name, args and restartPolicy. */}}
+{{- /* The pod of the rollout controller. Takes root, name and args. */}}
 {{- define "ostraka.rolloutPod" -}}
 {{- $name := include "ostraka.name" .root }}
 {{- $rollout := .root.Values.rollout | default dict -}}
 serviceAccountName: {{ .name }}
-restartPolicy: {{ .restartPolicy }}
+restartPolicy: Always
 enableServiceLinks: false
 {{ include "ostraka.podFields" (dict "root" .root) }}
 {{- with (.root.Values.affinity).nodeAffinity }}
@@ -143,12 +143,10 @@ containers:
     {{- with $rollout.resources }}
     resources: {{- toYaml . | nindent 6 }}
     {{- end }}
-    {{- if eq .restartPolicy "Always" }}
     readinessProbe: {exec: {command: [/ostraka, health]}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 1}
-    {{- end }}
 {{- end }}
 
-{{- /* A service account and its role. Takes root, name, annotations and rules. */}}
+{{- /* A service account and its role. Takes root, name and rules. */}}
 {{- define "ostraka.account" -}}
 {{- range $kind := list "ServiceAccount" "Role" "RoleBinding" }}
 ---
@@ -157,9 +155,6 @@ kind: {{ $kind }}
 metadata:
   name: {{ $.name }}
   labels: {{- include "ostraka.labels" $.root | nindent 4 }}
-  {{- with $.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
 {{- if eq $kind "Role" }}
 rules: {{- toYaml $.rules | nindent 2 }}
 {{- else if eq $kind "RoleBinding" }}

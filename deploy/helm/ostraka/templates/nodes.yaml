@@ -16,11 +16,15 @@
 {{- range $set := $sets }}
 {{- /*
 In a cluster, the rollout controller restarts the pods. A StatefulSet that was created with rolling
-updates gets its strategy from the hook in rollout.yaml instead of from this template, so that a
-rollback to an older chart does not turn rolling updates back on.
+updates gets its strategy from the operator instead of from this template, so that a rollback to an
+older chart does not turn rolling updates back on.
 */}}
 {{- $was := lookup "apps/v1" "StatefulSet" $root.Release.Namespace $set.name }}
 {{- with $was }}{{ include "ostraka.rejectChangedClaims" (dict "set" . "claims" $claims) }}{{ end }}
+{{- if and (gt $nodes 1) (eq (dig "spec" "updateStrategy" "type" "" $was) "RollingUpdate") }}
+{{- $patch := `{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}` }}
+{{- fail (printf "StatefulSet %s uses rolling updates, which can stop several nodes at once; first run: kubectl patch statefulset %s --namespace %s --type merge --patch '%s'" $set.name $set.name $root.Release.Namespace $patch) }}
+{{- end }}
 {{- /* Only the first node applies the state, so that an invalid state cannot keep the others from starting. */}}
 {{- $state := and $set.first $root.Values.state }}
 {{- $secrets := empty $state | ternary list (include "ostraka.stateSecrets" $root | fromJsonArray) }}

@@ -36,7 +36,7 @@ spec:
         {{- with (.Values.rollout).podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
         # A change to the nodes starts a new controller, so that `helm --wait` waits for the rollout.
         ostraka/nodes-checksum: {{ include (print .Template.BasePath "/nodes.yaml") . | sha256sum | quote }}
-    spec: {{- include "ostraka.rolloutPod" (dict "root" . "name" $name "args" $args "restartPolicy" "Always") | nindent 6 }}
+    spec: {{- include "ostraka.rolloutPod" (dict "root" . "name" $name "args" $args) | nindent 6 }}
 ---
 # When Kubernetes nodes are drained, evict only one pod at a time. The controller's pod counts too:
 # it is not ready while a node catches up, which uses up the budget.
@@ -52,30 +52,4 @@ spec:
     matchLabels: {app.kubernetes.io/instance: {{ .Release.Name | quote }}}
     matchExpressions:
       - {key: app.kubernetes.io/name, operator: In, values: [{{ .Chart.Name }}, {{ .Chart.Name }}-rollout]}
-
-{{- /* StatefulSets that still use rolling updates must stop doing so before their pod template changes. */}}
-{{- $rolling := false }}
-{{- range $sets }}
-{{- if eq (lookup "apps/v1" "StatefulSet" $.Release.Namespace . | dig "spec" "updateStrategy" "type" "") "RollingUpdate" }}{{ $rolling = true }}{{ end }}
-{{- end }}
-{{- if $rolling }}
-{{- $name := printf "%s-prepare" $base }}
-{{- $hook := dict "helm.sh/hook" "pre-install,pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-{{- $rules := list (dict "apiGroups" (list "apps") "resources" (list "statefulsets") "resourceNames" $sets "verbs" (list "patch")) }}
-{{- include "ostraka.account" (dict "root" . "name" $name "annotations" $hook "rules" $rules) }}
----
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ $name }}
-  labels: {{- include "ostraka.labels" . | nindent 4 }}
-  annotations: {{- merge (dict "helm.sh/hook-weight" "1") $hook | toYaml | nindent 4 }}
-spec:
-  backoffLimit: 3
-  template:
-    {{- with (.Values.rollout).podAnnotations }}
-    metadata: {annotations: {{ toJson . }}}
-    {{- end }}
-    spec: {{- include "ostraka.rolloutPod" (dict "root" . "name" $name "args" (list "--prepare") "restartPolicy" "Never") | nindent 6 }}
-{{- end }}
 {{- end }}
