@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -207,8 +208,7 @@ func (r *chartRelease) startLoad() (stop func()) {
 	return stop
 }
 
-// upgradeFromRelease installs a release without the rollout controller, and upgrades it under load.
-// It then rolls back to the old chart, which must not restart the nodes.
+// upgradeFromRelease installs the previous release, upgrades it under load, and rolls it back.
 func (r *chartRelease) upgradeFromRelease(args ...string) {
 	r.apply(r.oldChart, "old", append(args, "--wait")...)
 	r.startLoad()
@@ -220,26 +220,70 @@ func (r *chartRelease) upgradeFromRelease(args ...string) {
 		r.t.Errorf("the upgrade changed names or the secret:\n%q, want\n%q", after, before)
 	}
 	r.watch()
-	r.helm("rollback", "store", "1")
-	r.expectNoStops("after the rollback to the old chart", 15*time.Second)
-	r.expectStops("after the rollback to the old chart", 0)
+	r.helm("rollback", "store", "1", "--wait", "--timeout=30m")
+	r.expectStops("after the rollback", chartNodes)
 }
 
 func TestChartUpgradesWithClientSideApply(t *testing.T) {
-	if r := newChartRelease(t, releaseAt(2)); r != nil {
+	if r := newChartRelease(t, previousRelease); r != nil {
 		r.upgradeFromRelease("--server-side=false")
 	}
 }
 
 func TestChartUpgradesAndDowngrades(t *testing.T) {
-	r := newChartRelease(t, releaseAt(2))
+	if r := newChartRelease(t, previousRelease); r != nil {
+		r.upgradeFromRelease()
+	}
+}
+
+// The test follows "Upgrading from 0.7.0 or earlier" in the Kubernetes page.
+func TestChartUpgradesAnUnsupportedReleaseWithARestart(t *testing.T) {
+	r := newChartRelease(t, unsupportedRelease)
 	if r == nil {
 		return
 	}
-	r.upgradeFromRelease()
+	r.apply(r.oldChart, "old", "--wait")
+	stopLoad := r.startLoad()
+	before := r.names()
+
+	// A StatefulSet with rolling updates, as the chart of 0.2.0 created it, is rejected.
+	setStrategy := func(strategy string) {
+		patch := kubeObject{"spec": kubeObject{"updateStrategy": kubeObject{"type": strategy, "rollingUpdate": nil}}}
+		if err := r.call(http.MethodPatch, "/apis/apps/v1/namespaces/default/statefulsets/store-ostraka", patch, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setStrategy("RollingUpdate")
+	if out, err := r.tryHelm("upgrade", "store", chartDir, "--reuse-values"); err == nil || !strings.Contains(out, "kubectl patch statefulset") {
+		t.Fatalf("an upgrade with rolling updates: %v: %s", err, out)
+	}
+	setStrategy("OnDelete")
+
+	// The first upgraded pod waits at the barrier, and the others keep serving.
 	r.watch()
-	r.apply(chartDir, "old", "--set=rollout.image=ostraka:new", "--wait")
-	r.expectStops("after the downgrade of the nodes", chartNodes)
+	r.apply(chartDir, "new")
+	r.eventually("a pod to name the old nodes", func() error {
+		logs, err := filepath.Glob(filepath.Join(r.kubelet.dir, "*.log"))
+		for _, name := range logs {
+			if text, _ := os.ReadFile(name); bytes.Contains(text, []byte("is still running on node")) {
+				return nil
+			}
+		}
+		return errors.Join(err, errors.New("no log does"))
+	})
+	r.expectNoStops("at the barrier", 15*time.Second)
+	r.expectStops("at the barrier", 1)
+
+	stopLoad()
+	selector := url.QueryEscape("app.kubernetes.io/instance=store,app.kubernetes.io/name=ostraka")
+	if err := r.call(http.MethodDelete, kubePods+"?labelSelector="+selector, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	r.apply(chartDir, "new", "--wait")
+	r.eventually("an object from before the upgrade", func() error { return exerciseChartNode(r.address(), 1) })
+	if after := r.names(); !slices.Equal(after, before) {
+		t.Errorf("the upgrade changed names or the secret:\n%q, want\n%q", after, before)
+	}
 }
 
 func TestChartRollsOutOneNodeAtATime(t *testing.T) {

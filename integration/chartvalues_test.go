@@ -192,7 +192,7 @@ func TestChartAsASubchartWithDeclaredState(t *testing.T) {
 
 // The test upgrades the last release, and then follows "Rebuilding a node" in the Kubernetes page.
 func TestChartUpgradesInPlaceAndRebuildsTheFirstNode(t *testing.T) {
-	r := newChartRelease(t, releaseAt(3))
+	r := newChartRelease(t, previousRelease)
 	if r == nil {
 		return
 	}

@@ -55,11 +55,14 @@ func (s *server) free(i int) int64 {
 	return int64(st.Bavail) * int64(st.Bsize)
 }
 
+// stuffingName is the name of the file that stuff creates.
+const stuffingName = "somebody-elses.iso"
+
 // stuff fills the file system of drive i completely with an unrelated file. The returned function
 // removes the file.
 func (s *server) stuff(i int) (remove func()) {
 	s.t.Helper()
-	name := filepath.Join(s.dirs[i], "somebody-elses.iso")
+	name := filepath.Join(s.dirs[i], stuffingName)
 	f, err := os.Create(name)
 	if err != nil {
 		s.t.Fatal(err)

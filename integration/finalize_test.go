@@ -68,13 +68,11 @@ func (s *server) ends() string {
 	return s.log.String()
 }
 
-// A store created by an earlier release runs under this build and can be downgraded until it is
-// finalized. After that, the earlier release rejects it without damaging it.
+// A store created by the previous release runs under this build and can be downgraded until it is
+// finalized. After that, the previous release rejects it without damaging it.
 func TestServerCanBeDowngradedUntilItIsFinalized(t *testing.T) {
-	eachRelease(t, testStoreDowngrade)
-}
-
-func testStoreDowngrade(t *testing.T, r *release, old string) {
+	t.Parallel()
+	old := previousRelease.binary(t)
 	m := &member{server: newServer(t, 4)}
 	m.runs(old)
 	m.start()
@@ -93,32 +91,14 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 			t.Fatal(err)
 		}
 		m.put(bucket, key, body)
-		err := m.minio().MakeBucket(ctx, "locked-"+bucket, minio.MakeBucketOptions{ObjectLocking: true})
-		if (err == nil) != (r.clusterVersion >= 2) {
-			t.Errorf("Object Lock, a feature of cluster version 2, at version %d: %v", r.clusterVersion, err)
-		}
-		_, stderr, err := m.ostraka("admin", "account", "limits", "set", "--default", "--buckets", "5")
-		if (err == nil) != (r.clusterVersion >= 3) || err != nil && !strings.Contains(stderr, "ostraka admin cluster finalize") {
-			t.Errorf("account limits, a feature of cluster version 3, at version %d: %v: %s", r.clusterVersion, err, stderr)
-		}
-		if r.needsFinalizing() {
-			m.checkAdvisesFinalizing()
-		} else if f := m.finalization(); f != nil {
-			t.Errorf("at the same cluster version, the finalization status is %+v, want nil", f)
-		}
+		m.checkAdvisesFinalizing()
 		m.stop(time.Minute)
-		if _, err := os.Stat(m.dirs[0] + "/ostraka.recovery"); err == nil && r.clusterVersion < 4 {
-			t.Error("a recovery file was written before finalizing, although the last release would not update it")
-		}
 		m.runs(old)
 		m.start()
 		m.get("old", "k", body)
 		m.get(bucket, key, body)
 		m.put(bucket, key, body[1:])
 		m.get(bucket, key, body[1:])
-	}
-	if !r.needsFinalizing() {
-		return
 	}
 
 	m.stop(time.Minute)
@@ -147,11 +127,8 @@ func testStoreDowngrade(t *testing.T, r *release, old string) {
 
 // A new store is finalized from the beginning.
 func TestPreviousReleaseRejectsNewDrives(t *testing.T) {
-	eachRelease(t, testNewStoreIsRejected)
-}
-
-func testNewStoreIsRejected(t *testing.T, r *release, old string) {
-	r.skipUnlessItNeedsFinalizing(t)
+	t.Parallel()
+	old := previousRelease.binary(t)
 	m := &member{server: start(t, 3)}
 	if f := m.finalization(); f != nil {
 		t.Errorf("a new store has the finalization status %+v, want nil", f)
@@ -218,10 +195,8 @@ func (m *member) becomes(exe string) {
 // Until the cluster is finalized, any node can be downgraded, regardless of the other nodes'
 // versions.
 func TestClusterNodesCanBeDowngraded(t *testing.T) {
-	eachRelease(t, testNodeDowngrade)
-}
-
-func testNodeDowngrade(t *testing.T, _ *release, old string) {
+	t.Parallel()
+	old := previousRelease.binary(t)
 	body := randomBody(1, 200_000)
 	all := formerCluster(t, old, body)
 	written := []string{"bucket"}
@@ -245,11 +220,8 @@ func testNodeDowngrade(t *testing.T, _ *release, old string) {
 // Nodes are upgraded one at a time. The cluster can be finalized once all are upgraded, and then
 // rejects older nodes.
 func TestAClusterIsFinalizedOnceAllItsNodesAreUpgraded(t *testing.T) {
-	eachRelease(t, testRollingUpgrade)
-}
-
-func testRollingUpgrade(t *testing.T, r *release, old string) {
-	r.skipUnlessItNeedsFinalizing(t)
+	t.Parallel()
+	old := previousRelease.binary(t)
 	body := randomBody(1, 200_000)
 	all := formerCluster(t, old, body)
 
@@ -264,9 +236,6 @@ func testRollingUpgrade(t *testing.T, r *release, old string) {
 	upgrade := func(m *member) { m.becomes("") }
 	upgrade(all[0])
 	versions := len(all)
-	if r.clusterVersion == 0 { // Those nodes do not report their version.
-		versions = 1
-	}
 	if out, stderr, err := all[0].ostraka("admin", "node", "list", "--json"); err != nil || strings.Count(out, `"version"`) != versions {
 		t.Errorf("the node list does not show %d versions: %v: %s%s", versions, err, out, stderr)
 	}

@@ -87,37 +87,3 @@ func TestImportIgnoresTheOrderOfMinIOsSets(t *testing.T) {
 	s.adminExit(0, "import", "start", "old", "deleted", "opened", "--overwrite-settings", "--wait")
 	s.wantAnonymousStatus("/deleted/0/key", http.StatusOK)
 }
-
-func TestUpgradeDuringAnImportDoesNotWidenAccess(t *testing.T) {
-	t.Parallel()
-	for name, flags := range map[string][]string{"default": nil, "minio": {"--compat", "minio"}} {
-		t.Run(name, func(t *testing.T) {
-			ctx, m, s := t.Context(), startMinIO(t), newServer(t, 1, flags...)
-			s.runs(releaseAt(3).binary(t))
-			s.start()
-			source, copied := newImportClient(t, m.addr, minioRootUser, minioRootPassword), newImportClient(t, s.addr, accessKey, secretKey)
-			for _, name := range []string{"unchanged", "deleted", "edited"} {
-				source.publicBucket(name)
-			}
-			s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
-			s.adminExit(0, "import", "start", "old", "--wait")
-			s.adminExit(0, "import", "cancel", "old") // A further pass of the release would undo the following changes.
-			s.wantAnonymousStatus("/unchanged/0/key", http.StatusOK)
-			copied.ok(copied.SetBucketPolicy(ctx, "deleted", ""))
-			copied.ok(copied.SetBucketPolicy(ctx, "edited", policyWith(readStatement("Allow", "edited/0/*"))))
-
-			s.kill()
-			source.ok(source.SetBucketPolicy(ctx, "unchanged", ""))
-			source.ok(source.SetBucketPolicy(ctx, "edited", ""))
-			s.runs(*exe)
-			s.start()
-			s.adminExit(0, "cluster", "finalize")
-			wantText(t, s.adminExit(3, "import", "start", "old", "--wait"), "1 problem", "its earlier copy was deleted",
-				"edited: warning: the local bucket policy is public")
-			s.adminExit(0, "import", "open", "deleted")
-			s.adminExit(0, "import", "finish", "old")
-			s.wantAnonymousStatus("/unchanged/0/key", http.StatusForbidden)
-			s.wantAnonymousStatus("/deleted/0/key", http.StatusForbidden)
-		})
-	}
-}

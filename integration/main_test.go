@@ -21,7 +21,7 @@ import (
 var (
 	exe           = flag.String("ostraka", "", "path of the binary to test (default: build it)")
 	long          = flag.Bool("long", false, "run the cases that take minutes or gigabytes")
-	oldExe        = flag.String("old-ostraka", "", "`executable` that supports only node protocol 1, for the old nodes of the upgrade test (default: the binary under test)")
+	oldExe        = flag.String("old-ostraka", "", "`executable` of the release that an image needs, for -make-image")
 	requireAWS    = flag.Bool("require-aws", false, "fail if the aws CLI is missing, instead of skipping its cases")
 	requireFaults = flag.Bool("require-faults", false, "fail if root or strace is missing, instead of skipping the faults that need them")
 	stockFlag     = flag.Int("stock", 0, "number of small objects in the drive replacement test; 0 means 3000, or 200000 with -long")

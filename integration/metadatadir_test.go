@@ -126,25 +126,14 @@ func TestStoreWithMetadataDirectories(t *testing.T) {
 	m.get("bucket", "large", large)
 }
 
-func TestMetadataMovesOnlyAfterFinalizing(t *testing.T) {
+func TestMetadataMoveIsCheckedAndRepeatable(t *testing.T) {
 	t.Parallel()
-	old := releaseAt(2).binary(t)
 	ssds, flag := metadataDirs(t, 2)
-	m := &member{server: newServer(t, 4)}
-	m.runs(old)
-	m.start()
+	m := &member{server: start(t, 4)}
 	body := randomBody(1, 200_000)
 	m.makeBucket("bucket")
 	m.put("bucket", "key", body)
 	m.moveMetadata(3, "is in use", flag, acceptRisk)
-	m.stop(time.Minute)
-	m.moveMetadata(3, "ostraka admin cluster finalize", flag, acceptRisk)
-	m.runs("")
-	m.refusedWith(t, []string{flag, acceptRisk}, "ostraka admin cluster finalize")
-	m.start()
-	if _, stderr, err := m.ostraka("admin", "cluster", "finalize"); err != nil {
-		t.Fatal(err, stderr)
-	}
 	m.stop(time.Minute)
 	m.moveMetadata(3, "would lose data", flag)
 	if got := names(t, ssds[0]); len(got) > 0 {
@@ -153,12 +142,6 @@ func TestMetadataMovesOnlyAfterFinalizing(t *testing.T) {
 	m.moveMetadata(0, "moved the metadata to "+ssds[1], flag, acceptRisk)
 	m.moveMetadata(0, "is already in "+ssds[1], flag, acceptRisk)
 
-	m.runs(old)
-	m.launch()
-	if out := m.ends(); !strings.Contains(out, "uses the features metadata-dir") {
-		t.Errorf("the last release did not reject the mandatory feature:\n%s", out)
-	}
-	m.runs("")
 	m.args = []string{flag, acceptRisk}
 	m.start()
 	m.waitOnline(4)

@@ -7,76 +7,33 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 )
 
-// release is an earlier build that this build must interoperate with and upgrade from.
+// release is an earlier build from which this build must upgrade.
 type release struct {
 	version, commit string
-	clusterVersion  int
 
 	once        sync.Once
 	exe, notRun string
 	err         error
 }
 
-var releaseDir = flag.String("releases", "", "`directory` with binaries of earlier releases, named like ostraka-0.4.0 (default: build them from the history)")
+var releaseDir = flag.String("releases", "", "`directory` with binaries of earlier releases, named like ostraka-0.8.0 (default: build them from the history)")
 
-var releases = []*release{
-	{version: "0.1.0", commit: "6c2bf5f8911abfa14c76c7a22d0bb512e0650f2c", clusterVersion: 0},
-	{version: "0.2.0", commit: "e4740a2f1dda88fb5e3b4c06a7442d9266312fef", clusterVersion: 2},
-	{version: "0.3.0", commit: "9f32b1271d33c04fe75be11195d6b238adae2d78", clusterVersion: 3},
-	{version: "0.4.0", commit: "6efc50d66d691df2120f6ac6a1b72c2ccb859092", clusterVersion: 4},
-	{version: "0.5.0", commit: "1dae634da5376c3eaf405a9f73be3b56f9c6cef7", clusterVersion: 5},
-	{version: "0.6.0", commit: "c57a984ca9a6b7ee8882c53dff1de0deb347346d", clusterVersion: 6},
-	{version: "0.7.0", commit: "9b4faa449785a15a3a42e9a09604cc7e375e93d8", clusterVersion: 7},
-	{version: "0.8.0", commit: "f9d435e50a0c41b5660954cf57064e9df4fcee3c", clusterVersion: 8},
-}
-
-// currentClusterVersion is the cluster version of this build. If it is out of date,
-// TestServerCanBeDowngradedUntilItIsFinalized fails.
-const currentClusterVersion = 9
-
-// previousRelease is the newest release before this build.
-var previousRelease = releases[len(releases)-1]
-
-// releaseAt returns the release that introduced a cluster version.
-func releaseAt(clusterVersion int) *release {
-	return releases[slices.IndexFunc(releases, func(r *release) bool { return r.clusterVersion == clusterVersion })]
-}
-
-// eachRelease runs test in parallel for every release, with the path of its binary.
-func eachRelease(t *testing.T, test func(t *testing.T, r *release, exe string)) {
-	t.Parallel()
-	for _, r := range releases {
-		t.Run(r.version, func(t *testing.T) {
-			t.Parallel()
-			test(t, r, r.binary(t))
-		})
-	}
-}
-
-// needsFinalizing reports whether an upgrade from the release raises the cluster version.
-func (r *release) needsFinalizing() bool { return r.clusterVersion < currentClusterVersion }
-
-// skipUnlessItNeedsFinalizing skips a test of finalizing if the release has this build's cluster version.
-func (r *release) skipUnlessItNeedsFinalizing(t *testing.T) {
-	t.Helper()
-	if !r.needsFinalizing() {
-		t.Skipf("release %s has the same cluster version as this build", r.version)
-	}
-}
+var (
+	// previousRelease is the newest release before this build. A cluster can mix the two.
+	previousRelease = &release{version: "0.8.0", commit: "f9d435e50a0c41b5660954cf57064e9df4fcee3c"}
+	// unsupportedRelease is the newest release whose stores the barrier raises.
+	unsupportedRelease = &release{version: "0.7.0", commit: "9b4faa449785a15a3a42e9a09604cc7e375e93d8"}
+)
 
 // binary returns the path of the release's binary. If the history does not contain the release, the
-// test does not run. Releases before the previous cluster version need -long.
+// test does not run.
 func (r *release) binary(t *testing.T) string {
 	t.Helper()
-	if r.clusterVersion < currentClusterVersion-1 {
-		needLong(t, "builds release "+r.version)
-	}
 	if *releaseDir != "" {
 		return filepath.Join(*releaseDir, "ostraka-"+r.version)
 	}

@@ -337,17 +337,3 @@ func TestTwoWayReplicationConverges(t *testing.T) {
 		}
 	}
 }
-
-func TestReplicationRefusesOlderOstraka(t *testing.T) {
-	t.Parallel()
-	old := newServer(t, 1)
-	old.exe = releaseAt(2).binary(t)
-	old.start()
-	from, to := ostrakaSite(t, start(t, 1)), ostrakaSite(t, old)
-	from.bucket("history", true, false)
-	to.bucket("history", true, false)
-	proxy := newReplicationProxy(t, to.url)
-	proxy.disguised.Store(true)
-	from.connect(to, proxy.url)
-	wantText(t, from.server.adminExit(3, "replication", "add", "history", "far/history"), "does not support replication yet")
-}

@@ -85,7 +85,7 @@ func (s *server) finishRewind(who aws.Credentials, bucket, to string) (status st
 func TestRootSessionsEndWithTheConfiguredSecret(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, 1)
-	s.runs(releaseAt(3).binary(t))
+	s.runs(previousRelease.binary(t))
 	s.start()
 	restart := func(root aws.Credentials) {
 		s.stop(time.Minute)
@@ -113,10 +113,10 @@ func TestRootSessionsEndWithTheConfiguredSecret(t *testing.T) {
 	}
 }
 
-// The cluster has an upgraded leader, an upgraded gateway, and a node of cluster version 3.
+// The cluster has an upgraded leader, an upgraded gateway, and a node of the previous release.
 func TestSessionsAndRewindsInAMixedCluster(t *testing.T) {
 	t.Parallel()
-	release := releaseAt(3).binary(t)
+	release := previousRelease.binary(t)
 	first := newMember(t, "server", 1, nil, "z1")
 	first.runs(release)
 	first.start()

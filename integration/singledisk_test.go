@@ -27,8 +27,8 @@ func (m *member) threeVoters(others ...*member) {
 	poll(m.t, 2*time.Minute, 50*time.Millisecond, "three voters", func() error {
 		n := 0
 		for _, node := range append([]*member{m}, others...) {
-			log := node.log.String() // Earlier releases use the second wording.
-			n += strings.Count(log, `change="voter added"`) + strings.Count(log, `change="a voter came"`)
+			log := node.log.String()
+			n += strings.Count(log, `change="voter added"`)
 		}
 		if n < 2 {
 			return fmt.Errorf("%d voters were added", n)

@@ -212,44 +212,6 @@ func TestConvertedVolumeGrowsDespiteKillsAndAFailedDrive(t *testing.T) {
 	v.verify()
 }
 
-func TestStandaloneServerChangesItsLayoutOnlyAfterFinalizing(t *testing.T) {
-	t.Parallel()
-	s := newServer(t, 3, "--profile", "1+1", "--shutdown-delay", "0s")
-	old := previousRelease.binary(t)
-	s.exe = old
-	s.start()
-	m := &member{server: s}
-	body := randomBody(1, 100_000)
-	m.makeBucket("photos")
-	m.put("photos", "k", body)
-
-	s.exe = ""
-	path := s.restartWithNewPaths(1)[0]
-	for _, command := range [][]string{
-		{"drive", "add", path},
-		{"layout", "plan"},
-		{"layout", "apply", "1", "--profile", "2+1"},
-		{"drive", "drain", "1", "--yes"},
-		{"drive", "drain", "1", "--dead", "--yes"},
-	} {
-		wantText(t, s.adminExit(3, command...), "ostraka admin cluster finalize")
-	}
-	if files := names(t, path); len(files) > 0 {
-		t.Errorf("the rejected request has created %q", files)
-	}
-
-	s.exe = old
-	s.restartWithNewPaths(0)
-	m.get("photos", "k", body)
-	m.put("photos", "later", body)
-
-	s.exe = ""
-	s.restartWithNewPaths(0)
-	s.adminExit(0, "cluster", "finalize")
-	s.adminExit(0, "drive", "add", path)
-	m.get("photos", "later", body)
-}
-
 // A drain could move the only copy to such a path, where its disk would later hide it.
 func TestUnmountedPathIsAddedOnlyWithForce(t *testing.T) {
 	t.Parallel()

@@ -3,7 +3,6 @@ package integration
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -13,29 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-
 	"github.com/ostraka/ostraka/integration/internal/ledger"
 )
-
-// A build supports the newest node protocol and earlier ones. Tests override the supported range,
-// so that one binary can act as a past, present or future build.
-
-const (
-	oldBuild  = "1-1"
-	thisBuild = "1-6"
-	newBuild  = "2-7"
-)
-
-// speaks sets the protocol versions that the process supports after its next start.
-func (m *member) speaks(versions string) {
-	m.args = slices.DeleteFunc(m.args, func(a string) bool { return strings.HasPrefix(a, "--unsafe-test-protocol=") })
-	if m.exe = ""; versions == oldBuild && *oldExe != "" {
-		m.exe = *oldExe
-		return
-	}
-	m.args = append(m.args, "--unsafe-test-protocol="+versions)
-}
 
 // missesNobody waits until the member sees all members of the cluster.
 func (m *member) missesNobody() {
@@ -112,41 +90,35 @@ func (p patient) list(ctx context.Context, prefix string, page int) (names []led
 	return names, err
 }
 
-// A cluster goes through two rolling upgrades under load. Clients use two gateways with different
-// builds. They see no error except 503, which they retry.
+// A cluster of the previous release is upgraded node by node under load, and one node goes back on
+// the way. Clients use two gateways with different releases. They see no error except 503, which they
+// retry.
 func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	t.Parallel()
-	const drives = 4
-	build := func(role string, n int, first *member, name, versions string, args ...string) *member {
-		m := newMember(t, role, n, first, name, args...)
+	previous := previousRelease.binary(t)
+	launch := func(role string, drives int, first *member, name, exe string, args ...string) *member {
+		m := newMember(t, role, drives, first, name, args...)
 		m.withTestLimits()
-		m.speaks(versions)
+		m.runs(exe)
+		m.launch()
 		return m
 	}
-	first := build("node", 1, nil, "n1", oldBuild, "--expect", fmt.Sprint(drives), "--profile", "2+2")
-	first.launch()
+	first := launch("node", 1, nil, "n1", previous, "--expect", "4", "--profile", "2+2")
 	poll(t, time.Minute, 10*time.Millisecond, "the cluster secret", func() error {
 		_, err := os.Stat(first.secret)
 		return err
 	})
 	nodes := []*member{first}
-	for i, versions := range []string{oldBuild, thisBuild, thisBuild} {
-		m := build("node", 1, first, fmt.Sprintf("n%d", i+2), versions)
-		m.launch()
-		nodes = append(nodes, m)
+	for _, name := range []string{"n2", "n3", "n4"} {
+		nodes = append(nodes, launch("node", 1, first, name, previous))
 	}
-	old := build("gateway", 0, first, "old", oldBuild, loadArgs...)
-	current := build("gateway", 0, first, "current", thisBuild, loadArgs...)
-	for _, m := range []*member{old, current} {
-		m.launch()
-	}
+	old := launch("gateway", 0, first, "old", previous, loadArgs...)
+	current := launch("gateway", 0, first, "current", "", loadArgs...)
 	for _, m := range append(slices.Clone(nodes), old, current) {
-		poll(t, time.Minute, 50*time.Millisecond, "the first layout", func() error { return m.probe("/-/ready") })
+		m.waitReady()
 	}
 	first.threeVoters(nodes[1:]...)
-	if err := newMinioStore(t, old.server, loadBucket).core.MakeBucket(t.Context(), loadBucket, minio.MakeBucketOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	old.makeBucket(loadBucket)
 
 	var slowed atomic.Int64
 	l := newLoadOf(t, current.server, 77, func(i int) store {
@@ -158,49 +130,37 @@ func TestAClusterIsUpgradedNodeByNodeUnderLoad(t *testing.T) {
 	})
 	l.resume()
 	l.advance(100, 2*time.Minute)
-	upgrade := func(m *member, versions string) {
-		t.Helper()
+	for _, step := range []struct {
+		node int
+		exe  string
+	}{{0, ""}, {1, ""}, {2, ""}, {1, previous}, {3, ""}, {1, ""}} {
+		m := nodes[step.node]
+		m.awaitCanStop(fmt.Sprint("n", step.node+1))
 		m.stop(time.Minute)
 		l.advance(20, 2*time.Minute)
 		m.onlyDrives()
-		m.speaks(versions)
+		m.runs(step.exe)
 		m.start()
 		m.missesNobody()
 		l.advance(50, 2*time.Minute)
 	}
-	for _, m := range []*member{nodes[0], nodes[1]} {
-		upgrade(m, thisBuild)
-	}
-	fine := func(what string) {
-		t.Helper()
-		for _, f := range l.takeFailures() {
-			t.Errorf("%s: %v", what, f)
-		}
-	}
-	fine("from version 1 to 6")
 
-	// A node with no protocol version in common with the cluster is rejected with an explanation.
-	l.pause()
-	old.stop(time.Minute)
-	old.speaks(newBuild)
-	old.start()
+	l.pause() // The clients of a gateway have no other endpoint.
+	old.relaunch("")
+	old.waitReady()
 	l.resume()
-	l.advance(50, 2*time.Minute)
-	upgrade(nodes[0], newBuild)
-	upgrade(nodes[1], newBuild)
-	fine("from version 6 to 7")
-	relic := build("gateway", 0, nodes[0], "relic", oldBuild)
-	relic.launch()
-	poll(t, time.Minute, 100*time.Millisecond, "a node with an incompatible protocol to be rejected", func() error {
-		if strings.Contains(nodes[0].log.String(), "no common protocol version: this node supports 2 to 7, the peer 1 to 1") {
-			return nil
+	poll(t, time.Minute, 200*time.Millisecond, "the upgrade to be finalized", func() error {
+		if _, stderr, err := first.ostraka("admin", "cluster", "finalize"); err != nil {
+			return fmt.Errorf("%w: %s", err, stderr)
 		}
-		return errors.New("the log does not mention it")
+		return nil
 	})
-	relic.kill()
 	l.advance(50, 2*time.Minute)
-	fine("beside a node of another time")
 	l.pause()
+
+	for _, failure := range l.takeFailures() {
+		t.Error(failure)
+	}
 	l.verifyAll()
 	t.Logf("%d operations, %d writes acknowledged, %d SlowDown responses", l.ops.Load(), l.puts.Load(), slowed.Load())
 	for _, m := range nodes {
