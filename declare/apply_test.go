@@ -325,6 +325,18 @@ func TestAnAllowOfAnUnknownActionCanBeDeclaredAndExported(t *testing.T) {
 	}
 }
 
+func TestTheImpliedListingOfAnOldExportIsNotApplied(t *testing.T) {
+	w := newWorld(t)
+	file := "buckets: {bkt: {public-access-block: none, policy: '" + sentTo060 + addedBy060 + "]}'}}"
+	w.apply(file, Options{})
+	if stored := w.shelf.all[0].Config.Policy().String(); anonymousMay(t, stored, "s3:ListBucket bkt") {
+		t.Errorf("anyone can list the bucket:\n%s", stored)
+	}
+	if again := w.apply(file, Options{}); len(again.Changes) > 0 {
+		t.Errorf("the second run changed\n%s", lines(again))
+	}
+}
+
 func TestSenderRejectsExternalRequests(t *testing.T) {
 	r, err := http.NewRequestWithContext(t.Context(), "GET", "http://inside/", nil)
 	if err != nil {

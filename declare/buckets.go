@@ -264,6 +264,7 @@ func (r *run) bucketPolicy(c configure, x *Bucket, is *bucket.Bucket) {
 	if !ok {
 		return
 	}
+	text = RemoveImpliedListing(x.Name, text) // The file may be an export of release 0.6.0.
 	if is.Config.Policy() != nil && meaning(is.Config.PolicyText(r.People.NameNow)) == meaning(text) {
 		return
 	}

@@ -4,13 +4,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/doctor"
-	"github.com/ostraka/ostraka/internal/retry"
 )
 
 func TestListingsOfEarlierReleasesAreRemovedOrReported(t *testing.T) {
@@ -36,19 +35,11 @@ func TestListingsOfEarlierReleasesAreRemovedOrReported(t *testing.T) {
 	earlier := declare.WithImpliedListing("site", sent)
 
 	store(earlier)
-	mustSucceed(t, s.Close())
-	s, _, err = convertVolume(t, dirs, "")
-	mustSucceed(t, err)
+	file := backUp(t, s.stack)
+	restoreInto(t, s.stack, adminapi.RestoreRequest{Backup: file, Overwrite: true})
 	b, _ := s.stack.control.Bucket("site")
 	if document := string(b.Config.Document(bucket.PolicyDocument)); isListable() || !strings.Contains(document, "AIDABOB") {
-		t.Fatalf("after a start, want no listing and the same bindings in %q", document)
-	}
-
-	store(earlier) // as a restore or a node of the previous release does
-	for deadline := time.Now().Add(time.Minute); isListable(); {
-		if time.Now().After(deadline) || !retry.Sleep(t.Context(), 50*time.Millisecond) {
-			t.Fatal("the running server did not repair the policy")
-		}
+		t.Fatalf("after a restore, want no listing and the same bindings in %q", document)
 	}
 
 	store(strings.Replace(earlier, `"Sid":"ImpliedByMinIOMode1",`, "", 1))

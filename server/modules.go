@@ -47,8 +47,8 @@ func (s *stack) listModules(env feature.Env) []feature.Module {
 		bodies.Module(env),
 		clock.Module(env, s.control, s.locks),
 		s.compat.Module(env),
-		s.policies.Module(),
 		s.acls.Module(),
+		compat.NewPolicies(s.env).Module(),
 		compression.Module(env),
 		conversion.RemainsModule(s.conversion),
 		dataloss.Module(env, s.control.Cluster()),
@@ -80,7 +80,6 @@ func (s *stack) openModules(cfg *config.Server, log *slog.Logger) {
 	s.rates = ratelimit.NewEnforcer(s.control.State)
 	s.catalog = iceberg.New(iceberg.Config{Env: s.env, Encryption: s.encryption, Compression: s.compressor, RateLimits: s.rates,
 		MinIOMode: s.minioMode, Rewinding: rewind.InProgress(s.env)})
-	s.policies = compat.NewPolicies(s.env)
 	s.acls = compat.NewACLs(s.env)
 	s.tokens = tokenVerifier(cfg, log)
 	s.monitor = s.keys.NewMonitor(s.process.pair)

@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine"
+	"github.com/ostraka/ostraka/engine/barrier"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/metadirs"
@@ -149,7 +150,6 @@ type featureComponents struct {
 	hub         *live.Hub       // for the live streams
 	targets     *notify.Targets // event notification targets
 	compat      *compat.Mode
-	policies    *compat.Policies
 	acls        *compat.ACLs
 	rates       *ratelimit.Enforcer
 	windows     undowindow.Guard
@@ -250,6 +250,9 @@ func open(
 	if err := passBarrier(ctx, s, cfg, log); err != nil {
 		return nil, err
 	}
+	if !s.gateway {
+		barrier.CorrectRemainingPolicies(ctx, s.control.Cluster(), log)
+	}
 	close(s.upgraded)
 	if err := openSharedState(ctx, s, cfg, log); err != nil {
 		return nil, err
@@ -262,7 +265,6 @@ func open(
 	s.windows = guardUndoWindows(ctx, s, log)
 	s.openModules(cfg, log)
 	s.startUpkeep(ctx, cfg, log)
-	s.policies.RepairAtStartup(ctx)
 	s.acls.ApplyAtStartup(ctx)
 	s.openHandlers(cfg, log)
 

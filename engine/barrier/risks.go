@@ -50,7 +50,7 @@ func findRisks(now time.Time, s *cluster.State) *Obstacle {
 	if policies := policiesThatGainReplicas(s); len(policies) > 0 {
 		causes = append(causes, "policies that name s3:Replicate* actions would start to allow writing replicas, "+
 			"whose sender chooses their version IDs, times and locks")
-		remedies = append(remedies, "Under the previous release, remove those actions from the policies.")
+		remedies = append(remedies, "Under release "+upgrade.OldestRelease+", remove those actions from the policies.")
 		affected = append(affected, policies...)
 	}
 	if len(affected) == 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/barrier"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
@@ -31,6 +32,7 @@ type Drives struct {
 
 	MasterKeyFile string
 	Operator      backup.Operator
+	AcceptRisks   bool // If true, a staged restore accepts the risks of an upgrade.
 }
 
 // RestoreStaged performs the restore that an operator has staged in one of the drive directories, if any. The
@@ -58,6 +60,7 @@ func RestoreStaged(ctx context.Context, control *controlplane.Control, drives Dr
 	if q.Replace && control.State().Initialized() {
 		replaced = control.State()
 	}
+	q.AcceptRisks = q.AcceptRisks || drives.AcceptRisks
 	c, err := drives.compose(ctx, q, replaced, log)
 	if err == nil {
 		err = drives.check(ctx, c)
@@ -69,7 +72,7 @@ func RestoreStaged(ctx context.Context, control *controlplane.Control, drives Dr
 	if err != nil {
 		return refuse(err)
 	}
-	if err := restore(ctx, c.State); errs.Is(err, errs.Precondition) {
+	if err := restore(ctx, barrier.CorrectState(c.State)); errs.Is(err, errs.Precondition) {
 		return discard()
 	} else if err != nil {
 		return err
@@ -96,6 +99,7 @@ func (d Drives) compose(ctx context.Context, q *backup.Request, replaced *cluste
 	if q.Backup != nil {
 		in.Backup, savedKeys, states = q.Backup.State, q.Backup.Keys, append(states, q.Backup.State)
 	}
+	var local []*backup.Recovery
 	for _, drive := range d.Open {
 		switch r, err := backup.ReadRecovery(homeOf(drive), d.Cluster); {
 		case errs.Is(err, errs.Unsupported):
@@ -103,9 +107,13 @@ func (d Drives) compose(ctx context.Context, q *backup.Request, replaced *cluste
 		case err != nil:
 			log.Warn("ignoring an unreadable recovery file", "err", err)
 		case r != nil && !r.Partial:
-			in.Files = append(in.Files, r)
+			local = append(local, r)
 		}
 	}
+	if err := q.CheckRisks(local, replaced); err != nil {
+		return nil, err
+	}
+	in.Files = append(in.Files, local...)
 	if in.Keys, err = masterkeys.Gather(states, d.Dirs, d.MasterKeyFile, savedKeys); err != nil {
 		return nil, err
 	}

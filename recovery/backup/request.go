@@ -7,7 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"time"
 
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
@@ -21,6 +24,8 @@ type Request struct {
 	Backup  *Backup     // nil to restore from recovery files alone
 	Files   []*Recovery // from the drives of other nodes
 	Replace bool        // An existing control plane is replaced.
+	// AcceptRisks skips CheckRisks.
+	AcceptRisks bool
 }
 
 // storedRequest is the JSON encoding of a Request.
@@ -28,6 +33,8 @@ type storedRequest struct {
 	Backup  []byte   `json:"backup"`
 	Files   [][]byte `json:"files"`
 	Replace bool     `json:"replace"`
+
+	AcceptRisks bool `json:"accept_upgrade_risks,omitempty"`
 }
 
 // Check returns an error unless the request can be used for drives of the given cluster.
@@ -47,14 +54,27 @@ func (q *Request) Check(cluster disk.ID) error {
 	return nil
 }
 
+// CheckRisks applies the function CheckRisks to the request, unless it accepts the risks. local holds
+// the recovery files of the drives, and replaced their control plane or nil.
+func (q *Request) CheckRisks(local []*Recovery, replaced *cluster.State) error {
+	if q.AcceptRisks {
+		return nil
+	}
+	var saved *cluster.State
+	if q.Backup != nil {
+		saved = q.Backup.State
+	}
+	return CheckRisks(time.Now(), slices.Concat(q.Files, local), saved, replaced)
+}
+
 // Stage writes the request to a drive directory, in place of an earlier one.
 func (q *Request) Stage(dir string) error {
 	if err := Taken([]string{dir}); err != nil {
 		return &errs.Error{Op: "backup.Stage", Kind: errs.Invalid, Msg: "failed to write to " + dir, Err: err}
 	}
-	stored := storedRequest{Replace: q.Replace}
+	stored := storedRequest{Replace: q.Replace, AcceptRisks: q.AcceptRisks}
 	if q.Backup != nil {
-		if len(q.Files) == 0 && !q.Replace {
+		if len(q.Files) == 0 && !q.Replace && !q.AcceptRisks {
 			return WriteStaged(dir, q.Backup)
 		}
 		stored.Backup = q.Backup.Encode()
@@ -92,7 +112,7 @@ func readRequest(path string) (*Request, error) {
 	if err == nil {
 		err = json.Unmarshal(raw, &stored)
 	}
-	q := &Request{Replace: stored.Replace, Files: make([]*Recovery, len(stored.Files))}
+	q := &Request{Replace: stored.Replace, AcceptRisks: stored.AcceptRisks, Files: make([]*Recovery, len(stored.Files))}
 	if err == nil && stored.Backup != nil {
 		q.Backup, err = Parse(stored.Backup)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
+	"github.com/ostraka/ostraka/engine/barrier"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -97,6 +98,7 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 	}
 	for _, x := range b.State.Buckets() {
 		if !x.Deleting {
+			x.Config = barrier.CorrectPolicy(x.Name, x.Config)
 			if err := restoreBucket(ctx, to, withActiveRules(x), operator, rename, o, &r); err != nil {
 				return r, errs.Wrap(op, err)
 			}

@@ -33,6 +33,9 @@ func (r *run) findControlPlane() error {
 			newest = file
 		}
 	}
+	r.risks = backup.CheckRisks(time.Now(), files, state)
+	r.finalizes = state != nil && state.Version < cluster.Version || state == nil && newest.State.Version < cluster.Version
+
 	isOutdated := complete && newest != nil && newest.State.Revision().Compare(state.Revision()) > 0
 	if complete && r.fromDamagedCopy && newest != nil && newest.State.Layout().Number() == state.Layout().Number() {
 		complete = newest.Matches(state) // A damaged block can expose an older value of a document.

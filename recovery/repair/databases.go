@@ -21,6 +21,8 @@ type Request struct {
 	Drives, MetadataDirs []string
 	// MasterKeyFile is needed only if the server uses one, and its control plane is incomplete.
 	MasterKeyFile string
+	// AcceptUpgradeRisks lets the repair raise an old cluster version even if that does harm.
+	AcceptUpgradeRisks bool
 	// Dial connects to the nodes of a cluster, to check that they are stopped. If nil, a net.Dialer is used.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Confirm receives the lines of the plan. If it returns an error, nothing is changed.
@@ -70,6 +72,7 @@ func (r Request) config(fsys vfs.FS) Config {
 		Drives:        disk.ResolvePaths(r.Drives),
 		MetadataDirs:  r.MetadataDirs,
 		MasterKeyFile: r.MasterKeyFile,
+		AcceptRisks:   r.AcceptUpgradeRisks,
 		Confirm:       r.Confirm,
 		Operator: func(cluster disk.ID) backup.Operator {
 			account := iam.OperatorAccount(cluster)

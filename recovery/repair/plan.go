@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -55,7 +54,7 @@ func (r *run) plan() (lines []string) {
 	default:
 		add("all users, keys and settings are readable")
 	}
-	if r.state.Version < cluster.Version {
+	if r.finalizes {
 		add("WARNING: the repair finalizes the upgrade, so older releases cannot open the drives afterward")
 	}
 	if r.hasLoss() {

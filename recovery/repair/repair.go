@@ -17,6 +17,7 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/engine/barrier"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	restore "github.com/ostraka/ostraka/feature/backup"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -40,6 +41,7 @@ type Config struct {
 	FS                   vfs.FS
 	Drives, MetadataDirs []string
 	MasterKeyFile        string // needed only if the control plane is incomplete
+	AcceptRisks          bool   // skips backup.CheckRisks
 	// Dial connects to the nodes of a cluster, to check that they are stopped.
 	Dial restore.DialFunc
 	// Operator returns the operator's account in a cluster.
@@ -87,6 +89,10 @@ type run struct {
 	fromDamagedCopy bool
 	// composed is set if the control plane had to be completed from recovery files.
 	composed *backup.Composed
+	// risks is the result of backup.CheckRisks for the sources of state.
+	risks error
+	// finalizes is true if the sources of state have a lower cluster version than this build.
+	finalizes bool
 	// uncertain holds the partitions whose intact members may lack committed records.
 	uncertain map[uint32]bool
 }
@@ -151,6 +157,9 @@ func (r *run) examine(ctx context.Context) error {
 	}
 	if err := r.excludeRolledBack(ctx); err != nil {
 		return err
+	}
+	if r.risks != nil && !r.AcceptRisks {
+		return refuse("%s", errs.Public(r.risks))
 	}
 	if err := r.checkSpace(); err != nil {
 		return err
@@ -430,7 +439,7 @@ func (r *run) finish(ctx context.Context) (loss uint64, err error) {
 	if r.hasLoss() {
 		state, loss = state.WithLostRecords(r.uncertain, r.mayHaveLostSettings(), time.Now())
 	}
-	if err := installControlPlane(ctx, config, state); err != nil {
+	if err := installControlPlane(ctx, config, barrier.CorrectState(state)); err != nil {
 		return 0, err
 	}
 	for _, d := range open {

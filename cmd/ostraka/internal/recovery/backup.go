@@ -88,8 +88,8 @@ are private until you run "ostraka admin paused resume --open". See docs/operati
   sudo -u ostraka ostraka admin restore --drive /mnt/d1 /media/safe/ostraka.backup`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
-			case staging.drive == "" && (staging.replace || len(staging.recoveryFiles) > 0):
-				return errs.E("admin", errs.Invalid, "--replace and --recovery-file require --drive")
+			case staging.drive == "" && (staging.replace || staging.acceptRisks || len(staging.recoveryFiles) > 0):
+				return errs.E("admin", errs.Invalid, "--accept-upgrade-risks, --replace and --recovery-file require --drive")
 			case staging.drive != "" && identity == "" && len(args) == 0:
 				return nil
 			}
@@ -114,6 +114,7 @@ are private until you run "ostraka admin paused resume --open". See docs/operati
 	fs.StringVar(&staging.drive, "drive", "", "stage the restore in this drive `DIRECTORY`; at its next start, the server recovers its lost control plane")
 	fs.BoolVar(&staging.replace, "replace", false, "with --drive, replace an existing control plane, and keep a copy of it on the drive")
 	fs.StringArrayVar(&staging.recoveryFiles, "recovery-file", nil, "with --drive, also use this `FILE` (ostraka.recovery) from another node; can be repeated")
+	fs.BoolVar(&staging.acceptRisks, "accept-upgrade-risks", false, "with --drive, "+acceptRisksUsage)
 	fs.StringVar(&identity, "identity", "", IdentityUsage)
 	fs.BoolVar(&q.Overwrite, "overwrite", false, "replace existing items with those from the backup")
 	fs.BoolVar(&q.RootKeys, "root-keys", false, "also restore the root credentials")
@@ -127,11 +128,14 @@ are private until you run "ostraka admin paused resume --open". See docs/operati
 // IdentityUsage is the help text of the flag that names the key of an encrypted backup.
 const IdentityUsage = "`FILE` with the age private key, if the backup is encrypted"
 
+const acceptRisksUsage = "raise the cluster version of an old store even if that extends retentions, or lets policies allow replicas"
+
 // stagedRestore holds the flags of restore --drive.
 type stagedRestore struct {
 	drive         string
 	recoveryFiles []string
 	replace       bool
+	acceptRisks   bool
 }
 
 // stage writes the restore to the drive. args holds the path of the backup, if there is one.
@@ -144,7 +148,7 @@ func (s *stagedRestore) stage(p cli.Process, args []string, identity string) (er
 	if id.Retired != "" {
 		return errs.E("admin", errs.Precondition, s.drive+" is retired, so the server does not open it; use another drive, or `ostraka salvage`")
 	}
-	q := backup.Request{Replace: s.replace, Files: make([]*backup.Recovery, len(s.recoveryFiles))}
+	q := backup.Request{Replace: s.replace, AcceptRisks: s.acceptRisks, Files: make([]*backup.Recovery, len(s.recoveryFiles))}
 	if len(args) > 0 {
 		if q.Backup, err = backup.Load(args[0], identity); err != nil {
 			return err
@@ -160,6 +164,9 @@ func (s *stagedRestore) stage(p cli.Process, args []string, identity string) (er
 		}
 	}
 	if err := q.Check(id.Cluster); err != nil {
+		return err
+	}
+	if err := q.CheckRisks(nil, nil); err != nil { // The server also checks the contents of its drives.
 		return err
 	}
 	if err := q.Stage(s.drive); err != nil {

@@ -68,9 +68,11 @@ docs/operations/database-damage.md.`,
 	fs := c.Flags()
 	fs.StringSliceVar(&r.MetadataDirs, "metadata-dir", nil, "metadata `DIRECTORY` of the server; repeatable, and accepts ranges such as /mnt/ssd{1...3}")
 	fs.StringVar(&r.MasterKeyFile, "master-key-file", "", "`FILE` with the master keys, if they are not stored on the drives")
+	fs.BoolVar(&r.AcceptUpgradeRisks, "accept-upgrade-risks", false, acceptRisksUsage)
 	fs.BoolVarP(&sure, "yes", "y", false, "accept the plan without a prompt")
 	fs.BoolVar(&release, "release-databases", false, "repair nothing, but delete the old databases of earlier repairs and rebuilds")
 	c.MarkFlagsMutuallyExclusive("release-databases", "master-key-file")
+	c.MarkFlagsMutuallyExclusive("release-databases", "accept-upgrade-risks")
 	return c
 }
 
