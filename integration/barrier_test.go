@@ -230,7 +230,8 @@ func testBarrierWithDeadNode(t *testing.T, old string) {
 		m.runs("")
 	}
 
-	live, dead := all[1:], all[0]
+	dead := all[0]
+	live := all[1:]
 	startDegraded(t, live)
 	live[0].makeBucket("after")
 	live[1].put("after", "k", body)
