@@ -800,7 +800,7 @@ const steps = {
     await page.getByText('This user is disabled').waitFor()
     const keyRow = (name) => page.getByRole('region', { name: 'Access keys' }).getByRole('listitem').filter({ hasText: `carl-${name}` })
     await keyRow('nightly').getByText(/Service account nightly.*Expires on .*2099/).waitFor()
-    assert.match(await keyRow('plain').innerText(), /^carl-plain Inactive\s+Created/)
+    assert.match(await keyRow('plain').innerText(), /^carl-plain Active when the user is enabled\s+Created/)
     await button('Create access key').waitFor() // A service account does not count toward the limit of two keys.
     await accessible('a disabled user')
     await page.goto(`${afar(store.console)}/group/former`)

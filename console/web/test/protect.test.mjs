@@ -114,6 +114,18 @@ await run({
     }
   },
 
+  async 'a rule that another client adds after the check is not overridden'() {
+    await createVersionedBucket('late')
+    await page.reload()
+    await choose('late', 'Protect against ransomware')
+    assert.ok(await cleanUp.isChecked())
+    await setLifecycle('late', { ID: 'year', Status: 'Enabled', Filter: { Prefix: '' }, NoncurrentVersionExpiration: { NoncurrentDays: 365 } })
+    await button('Protect bucket').click()
+    await dialog.getByText('already has a lifecycle rule').waitFor()
+    assert.deepEqual((await lifecycleOf('late')).map((r) => r.ID), ['year'])
+    await button('Cancel').click()
+  },
+
   async 'an interrupted run adds no lifecycle rule, and continues with the remaining steps'() {
     await choose('history', 'Protect against ransomware')
     await cleanUp.check()

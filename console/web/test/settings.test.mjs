@@ -151,6 +151,8 @@ await run({
     await press(dialog, 'Cancel')
 
     await text.fill(allow('s3:PutObject'))
+    await page.getByRole('navigation', { name: 'Menu' }).getByRole('link', { name: 'Buckets' }).click()
+    await press(dialog, 'Stay on page')
     await button('Save').click()
     await announced('Saved shared')
     assert.deepEqual(await versions(), ['v6', 'v5', 'v4', 'v3', 'v2'])
@@ -207,6 +209,15 @@ await run({
     await setOrigins('https://a.test', 'https://b.test')
     await save(cors)
     assert.deepEqual((await callS3('GetBucketCors', { Bucket })).CORSRules.flatMap((r) => r.AllowedOrigins), ['https://new.test', 'https://b.test'])
+
+    // The first matching rule applies, so an edited rule keeps its position.
+    await setOrigins('https://a.test', 'https://b.test', 'https://c.test')
+    await page.reload()
+    await cors.getByLabel('Allowed origins').nth(2).fill('*')
+    await cors.getByRole('button', { name: /^Remove/ }).first().click()
+    await setOrigins('https://a.test', 'https://b.test', 'https://c.test', 'https://d.test')
+    await save(cors)
+    assert.deepEqual((await callS3('GetBucketCors', { Bucket })).CORSRules.flatMap((r) => r.AllowedOrigins), ['https://b.test', '*', 'https://d.test'])
 
     await region('Quota').getByLabel('Maximum size').fill('2 TB')
     await save(region('Quota'))
@@ -312,8 +323,9 @@ await run({
     await visit('/people')
     await openDialog(button('Create user'))
     await dialog.getByLabel('Name', { exact: true }).fill('reporter')
-    await dialog.getByRole('combobox', { name: 'Bucket', exact: true }).fill('docs/q?')
     await dialog.getByLabel('Folder', { exact: true }).fill('reports')
+    await dialog.getByText('Enter the name of one bucket').waitFor()
+    await dialog.getByRole('combobox', { name: 'Bucket', exact: true }).fill('docs/q?')
     await usable('a user for one folder', '[role=dialog]')
     await press(dialog, 'Create user')
     await dialog.getByText("s3 ls 's3://docs/q?/reports/'").waitFor()
@@ -335,11 +347,16 @@ await run({
 
   async 'the key of a disabled user is deactivated, and stays so'() {
     const UserName = 'leaky'
-    const leaked = await createUser(UserName, allow('s3:ListAllMyBuckets'))
+    await callIAM('CreateUser', { UserName })
+    await callIAM('PutUserPolicy', { UserName, PolicyName: 'own', PolicyDocument: allow('s3:ListAllMyBuckets') })
     await visit(`/user/${UserName}`)
     await button('Create access key').dblclick()
     const [accessKeyId, secretAccessKey] = await button('Done').waitFor().then(() => dialog.locator('.o-secret code').allInnerTexts())
     await button('Done').click()
+    assert.equal((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata.length, 1)
+
+    const leaked = await createKey(UserName)
+    await page.reload()
     await openDialog(button('Disable user'))
     await press(dialog, 'Disable user')
 

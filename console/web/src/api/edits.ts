@@ -57,6 +57,13 @@ function applyListEdit<I extends Item>(before: I[], next: I[], current: I[]): I[
   if (added.some((item) => idOf(item) && keptIDs.includes(idOf(item)))) throw new ConcurrentChange()
 
   // An edited item takes the position of its old value, because the order of CORS rules matters.
-  const edited = current.flatMap((item) => (contains(removed, item) ? added.splice(0, 1) : [item]))
+  // Both values follow the same number of items that the user has not touched.
+  const isUntouched = (item: I) => contains(before, item) && contains(next, item)
+  const positionIn = (list: I[], item: I) => list.slice(0, list.findIndex((other) => same(other, item))).filter(isUntouched).length
+  const edited = current.flatMap((item) => {
+    if (!contains(removed, item)) return [item]
+    const index = added.findIndex((other) => positionIn(next, other) === positionIn(before, item))
+    return index < 0 ? [] : added.splice(index, 1)
+  })
   return [...edited, ...added]
 }

@@ -82,10 +82,13 @@ export function stepsFor({ versioned, mirrors, locked, window }: Protection, { d
   return steps
 }
 
-/** Checks the bucket again, runs the remaining steps, and returns the server's advice. */
-export async function protect(session: Session, bucket: string, choices: Choices): Promise<string[]> {
+/** Checks the bucket again, runs the remaining steps, and returns the server's advice. `shown` is the state that the user has seen. */
+export async function protect(session: Session, bucket: string, shown: Protection, choices: Choices): Promise<string[]> {
   const { s3, admin } = session
   const state = await checkProtection(session, bucket)
+  const hasUnseenHistory = state.history && state.history !== shown.history
+  if (choices.cleanUp && hasUnseenHistory) throw new Failure('refused', t.newHistory)
+
   let advice: string[] = []
   const actions: Record<Step, () => Promise<unknown>> = {
     versioning: () => s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: 'Enabled' } })),

@@ -47,7 +47,7 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
   const [access, setAccess] = useState<BucketAccess>({ template: 'write', bucket: forBucket ?? '', folder: '' })
   const { bucket, prefix } = scopeOf(access)
   const bucketExists = useBucketNames().includes(bucket)
-  const validBucket = !bucket || bucketExists || isBucketName(bucket) // A wildcard would cover other buckets.
+  const validBucket = bucket ? bucketExists || isBucketName(bucket) : !prefix // A wildcard would cover other buckets.
   const [granted, setGranted] = useState('') // the bucket whose policy an earlier attempt has stored
   const [trust, setTrust] = useState(trustTemplates.account(account))
   const [arns, setArns] = useState<string[]>([])

@@ -16,6 +16,7 @@ import { done, failed } from '../../components/notices'
 import { Page } from '../../components/Page'
 import { navigate, Link, to, useLocation } from '../../components/router'
 import { Failed, Loaded } from '../../components/State'
+import { useUnsaved } from '../../components/unsaved'
 import { useSession } from '../../shell/session'
 import { DeletionEffects, shortList } from './Delete'
 import { formatDocument } from './documents'
@@ -184,6 +185,7 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
   const [edit, setEdit] = useState<{ before: string; text: string }>()
   const text = edit?.text ?? now
   const setText = (next: string) => setEdit({ before: edit?.before ?? now, text: next })
+  useUnsaved(text !== now)
   const oldest = versions && versions.length >= 5 ? versions.findLast((v) => !v.IsDefaultVersion) : undefined // The newest is listed first.
   const save = useMutation({
     mutationFn: async () => {

@@ -39,7 +39,7 @@ export function Protect({ bucket, close }: Props) {
   const steps = state ? stepsFor(state, { days, cleanUp }) : []
 
   const run = useMutation({
-    mutationFn: () => protect(session, bucket, { days, cleanUp }),
+    mutationFn: (shown: Protection) => protect(session, bucket, shown, { days, cleanUp }),
     onError: () => {
       setCleanUp(cleanUp)
       void check.refetch()
@@ -52,7 +52,7 @@ export function Protect({ bucket, close }: Props) {
 
   const frame = { title: t.title(bucket), close, size: 'lg', confirmLabel: t.confirm }
   return (
-    <Form {...frame} ready={validDays && steps.length > 0} busy={run.isPending} error={null} save={run.mutate}>
+    <Form {...frame} ready={validDays && steps.length > 0} busy={run.isPending} error={null} save={() => state && run.mutate(state)}>
       <Text size="sm">{state?.window?.strict ? t.isProtected(bucket, lengthOf(state.window.days)) : t.why}</Text>
       {check.isFetching && (
         <Group gap="xs" role="status">

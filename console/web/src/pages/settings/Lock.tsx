@@ -8,6 +8,8 @@ import { type SettingProps, Setting } from './Setting'
 
 type Lock = { on: boolean; mode: ObjectLockRetentionMode | ''; length?: number; unit: 'Days' | 'Years' }
 
+const units = ['Days', 'Years'] as const
+
 const formatPeriod = (v: Lock) => t.lock.period(v.length ?? 0, v.unit)
 
 export function ObjectLock({ bucket, may }: SettingProps) {
@@ -57,7 +59,7 @@ export function ObjectLock({ bucket, may }: SettingProps) {
                 w={110}
                 allowDeselect={false}
                 value={v.unit}
-                data={[{ value: 'Days', label: x.days }, { value: 'Years', label: x.years }]}
+                data={units.map((unit) => ({ value: unit, label: x.unitName(v.length ?? 0, unit) }))}
                 onChange={(unit) => change({ unit: unit as Lock['unit'] })}
               />
             </Group>

@@ -5,6 +5,7 @@ export default {
   checking: 'Checking the bucket and its backups.',
   blocked: 'The bucket cannot be protected yet',
   importing: 'The bucket is being imported, and an undo window can keep the import from finishing. Finish the import first.',
+  newHistory: 'The bucket’s old versions or lifecycle rules have changed since the check. Read the warning above, then try again.',
   days: 'Days of history',
   daysWhy: 'Choose more than you need to notice an attack.',
   daysRange: (min: number) => `Enter ${min} to 3,650 days.`,

@@ -1,3 +1,5 @@
+const unitName = (n: number, unit: 'Days' | 'Years') => (unit === 'Days' ? 'day' : 'year') + (n === 1 ? '' : 's')
+
 export default {
   title: 'Settings',
   titleOf: (bucket: string) => `Settings for ${bucket}`,
@@ -84,9 +86,8 @@ export default {
     complianceWhy: 'No user or operator can override the retention.',
     for: 'Retention period',
     unit: 'Unit',
-    days: 'days',
-    years: 'years',
-    period: (n: number, unit: 'Days' | 'Years') => `${n} ${unit === 'Days' ? 'day' : 'year'}${n === 1 ? '' : 's'}`,
+    unitName,
+    period: (n: number, unit: 'Days' | 'Years') => `${n} ${unitName(n, unit)}`,
     confirmEnable: 'After you enable Object Lock, you cannot disable it or suspend versioning.',
     confirmCompliance: (time: string) => `New objects will be retained for ${time}. No user or operator can delete them earlier, even if the drives are full.`,
     yes: 'Confirm',
