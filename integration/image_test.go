@@ -515,6 +515,8 @@ func (im *image) make(t *testing.T, name string) {
 	site := ostrakaSite(t, all[0].server)
 	site.bucket(reservedBucket, false, false)
 	site.put(reservedBucket, "key", reservedData)
+	site.bucket(prefixedBucket, false, false)
+	site.put(prefixedBucket, "key", reservedData)
 	if len(all) == 1 {
 		im.Features.fillRestored(t, all[0].server)
 	}

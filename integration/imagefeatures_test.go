@@ -24,16 +24,19 @@ type imageFeatures struct {
 	// Closed lists the buckets in which Reader is denied, although its policy allows reading.
 	Closed []string `json:"closed"`
 	Reader pairJSON `json:"reader"`
+	// Upload is present from cluster version 9.
+	Upload *conditionalUpload `json:"upload,omitempty"`
 }
 
 const (
 	reservedBucket = "reserved--table-s3"
+	prefixedBucket = "xn--reserved"
 	reservedData   = "created in MinIO mode"
 	// A server that opens an image keeps trying to reach its proxy, so no other test may use the address.
 	imageProxy = "127.99.0.1:19998"
 )
 
-// fill adds the formats of cluster versions 4 and 5 that need no restart.
+// fill adds the formats of cluster versions 4, 5 and 9 that need no restart.
 func (f *imageFeatures) fill(t *testing.T, s *server) {
 	t.Helper()
 	s.adminExit(0, "notify", "set", "signed", "http://"+imageProxy+"/hook?signature=secret")
@@ -45,6 +48,7 @@ func (f *imageFeatures) fill(t *testing.T, s *server) {
 	f.fillRemote(t, s)
 	f.fillVersionCheck(t, s)
 	f.fillWarehouse(t, s)
+	f.Upload = startConditionalUpload(t, s)
 }
 
 // startImageProxy starts a forward proxy for one server. It hides the policy of the bucket closed, and
@@ -135,6 +139,7 @@ func (f *imageFeatures) compare(t *testing.T, s *server) {
 		return
 	}
 	f.compareAdmin(t, s)
+	f.Upload.wantRejected(t, s)
 	c := rootLakeClient(t, s)
 	for request, want := range f.Catalog {
 		if status, got := c.do(request); status != http.StatusOK || got != want {
@@ -171,6 +176,7 @@ func (f *imageFeatures) exercise(t *testing.T, s *server) {
 	if f == nil {
 		return
 	}
+	f.Upload.finish(t, s)
 	c := rootLakeClient(t, s)
 	c.want(400, createLakeTable("overlapping", "db/t/inside"), "DELETE namespaces/db/tables/shared?purgeRequested=true")
 	c.want(200, appendTo("t", c.want(200, "GET namespaces/db/tables/t"), 2))

@@ -29,6 +29,7 @@ type (
 	Field               = record.Field
 	Header              = record.Header
 	Event               = record.Event
+	WriteConditions     = record.WriteConditions
 	Held                = record.Held
 	WriteOff            = record.WriteOff
 	InstallEpochRequest = record.InstallEpochRequest

@@ -140,7 +140,7 @@ func (s *Store) CopyPart(ctx context.Context, srcBucket Bucket, srcKey string, b
 	var part PartInfo
 	err = src.feed(func(body io.Reader) (err error) {
 		part, err = s.putPart(ctx, op, bucket, key, uploadID, number, body, PartOptions{Size: src.Length, Checksums: o.Put.Checksums, Transforms: o.Put.Transforms,
-			NoMD5: o.Put.NoMD5, DrawnETag: o.Put.DrawnETag})
+			NoMD5: o.Put.NoMD5, DrawnETag: o.Put.DrawnETag, If: o.Put.If})
 		return err
 	})
 	if err != nil {

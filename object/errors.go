@@ -34,6 +34,7 @@ var (
 	ErrNoSuchKey          = &Reason{"NoSuchKey", errs.NotFound, "The specified key does not exist"}
 	ErrNoSuchVersion      = &Reason{"NoSuchVersion", errs.NotFound, "The specified version does not exist"}
 	ErrNoSuchUpload       = &Reason{"NoSuchUpload", errs.NotFound, "The specified multipart upload does not exist"}
+	ErrConditionTooLong   = &Reason{"InvalidArgument", errs.Invalid, "The condition of a multipart upload can have at most 1,024 bytes"}
 	ErrUploadMarker       = &Reason{"InvalidArgument", errs.Invalid, "Invalid uploadId marker"}
 	ErrMethodNotAllowed   = &Reason{"MethodNotAllowed", errs.Invalid, "The specified method is not allowed against a delete marker"}
 	ErrKeyTooLong         = &Reason{"KeyTooLongError", errs.Invalid, "Your key is too long"}
@@ -87,12 +88,14 @@ var (
 
 // Failure is a Reason with details about the request. Use errors.As to get it.
 type Failure struct {
-	Reason       *Reason
-	Bucket       string
-	Key          string
-	VersionID    string // the requested version, or the delete marker that was found
-	UploadID     string
-	Completed    bool      // for ErrNoSuchUpload from an abort: the upload was completed
+	Reason    *Reason
+	Bucket    string
+	Key       string
+	VersionID string // the requested version, or the delete marker that was found
+	UploadID  string
+	Completed bool // for ErrNoSuchUpload from an abort: the upload was completed
+	// UploadIf is set if the conditions that failed are those of the upload, and not of the request.
+	UploadIf     *Conditions
 	DeleteMarker bool      // the failure was caused by a delete marker
 	ModTime      time.Time // of the delete marker
 	Info         *Info     // for ErrNotModified and ErrPrecondition from a read: the object

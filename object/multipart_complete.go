@@ -116,19 +116,6 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 	return u.finishCompletion(ctx, st, &o, early)
 }
 
-// checkCompletion evaluates the conditions of a completion. As on AWS, a conditional completion
-// also fails if the key was written or deleted after the upload started. The argument since
-// identifies the key's content at that time; it is nil for uploads started by older releases.
-func checkCompletion(op string, loc *keyLocation, c *Conditions, since *metadata.Held, base *metadata.State) error {
-	if err := checkWrite(op, loc, c, base); err != nil {
-		return err
-	}
-	if c.zero() || since == nil || !since.Changed(metadata.HeldBy(base)) {
-		return nil
-	}
-	return fail(op, &Failure{Reason: ErrWrittenSinceUpload, Bucket: loc.bucket.Name, Key: string(loc.key)})
-}
-
 // listETag validates the part list without reading the parts, and returns the object's ETag.
 func listETag(op string, loc *keyLocation, uploadID string, list []CompletedPart) (string, error) {
 	reject := func(r *Reason, c CompletedPart) error {
@@ -167,12 +154,12 @@ func (u multipartUpload) beginCompletion(
 	o *CompleteOptions,
 	begin func(),
 ) (*metadata.State, error) {
-	if !o.If.zero() {
+	if !o.If.zero() || st.Current.Conditions != nil {
 		// Check the conditions early, so that a failure leaves the upload open. finishCompletion
 		// checks them again, to detect a condition that fails only because of a concurrent write.
 		view, err := u.s.read(ctx, u.op, u.loc, u.loc.objectAddress(), metadata.ReadOptions{})
 		if err == nil {
-			err = checkCompletion(u.op, u.loc, &o.If, st.Current.Since, view.State)
+			err = checkCompletion(u.op, u.loc, &o.If, st.Current, view.State)
 		}
 		if err != nil {
 			return nil, err

@@ -54,7 +54,7 @@ func (u multipartUpload) finishCompletion(ctx context.Context, st *metadata.Stat
 		if again == nil || again.Current.Status != metadata.UploadCompleting {
 			return nil, noChange{}
 		}
-		if err := checkCompletion(u.op, u.loc, &o.If, st.Current.Since, base); err != nil {
+		if err := checkCompletion(u.op, u.loc, &o.If, st.Current, base); err != nil {
 			return nil, err
 		}
 		next := *v

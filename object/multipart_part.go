@@ -39,6 +39,11 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 			return PartInfo{}, err
 		}
 	}
+	if !o.If.zero() {
+		if _, err := s.precheckWrite(ctx, op, loc, &o.If); err != nil {
+			return PartInfo{}, err
+		}
+	}
 	algos := slices.Clone(o.Checksums)
 	if a := upload.ChecksumAlgorithm; a != checksum.None && !slices.Contains(algos, a) {
 		algos = append(algos, a) // needed for the completion

@@ -56,6 +56,10 @@ func (s *Store) CreateUpload(ctx context.Context, bucket Bucket, key string, o U
 		return Upload{}, err
 	}
 
+	if v.Conditions, err = s.admitUploadConditions(ctx, op, loc, &o.If); err != nil {
+		return Upload{}, err
+	}
+
 	if s.chargesRecords(ctx, &loc.bucket) {
 		end, err := s.admitQuota(ctx, op, loc, 0)
 		if err != nil {

@@ -291,6 +291,9 @@ type UploadOptions struct {
 	Encryption        []byte             // encryption of the parts, as in Info
 	ChecksumAlgorithm checksum.Algorithm // zero if none was requested
 	ChecksumType      checksum.Type      // Unset selects the algorithm's default
+	// If is evaluated at the start of the upload. If the cluster supports upgrade.UploadConditions,
+	// it is also stored, and evaluated atomically at the completion.
+	If Conditions
 	Lock
 }
 
@@ -310,6 +313,7 @@ type Upload struct {
 
 // PartOptions holds the options of PutPart.
 type PartOptions struct {
+	If         Conditions // evaluated against the key's current version before the part is stored
 	Size       int64
 	Checksums  []checksum.Algorithm
 	Verify     func(Sums) error

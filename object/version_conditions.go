@@ -91,3 +91,13 @@ func (c *Conditions) checkRead(v *metadata.Version) *Reason {
 	}
 	return nil
 }
+
+// CheckRead evaluates the conditions of a read against the version that it has returned. It fails
+// with ErrPrecondition or ErrNotModified, like Get.
+func (c *Conditions) CheckRead(info *Info) error {
+	reason := c.checkRead(&metadata.Version{ETag: info.ETag, ModTime: info.ModTime.UnixNano()})
+	if reason == nil {
+		return nil
+	}
+	return fail("CheckRead", &Failure{Reason: reason, Bucket: info.Bucket, Key: info.Key, Info: info})
+}

@@ -128,9 +128,9 @@ func (c *call) queryToHeaders() error {
 		if c.auth.V2 && (p.name == "AWSAccessKeyId" || p.name == "Expires" || p.name == "Signature") {
 			continue // The signature has already been verified.
 		}
-		if c.auth.V2 && queryHeaders[n] {
+		if c.auth.V2 && queryHeaders[n] && !isConditionalHeader(n) {
 			// Signature Version 2 does not cover these parameters, so ignore them: anyone who has
-			// the URL could have added them.
+			// the URL could have added them. A condition is safe, because it only restricts.
 			continue
 		}
 		if !strings.HasPrefix(n, "x-amz-") && !queryHeaders[n] && !c.storesParam(n) || commonParams[p.name] {
@@ -143,7 +143,11 @@ func (c *call) queryToHeaders() error {
 		if !httpguts.ValidHeaderFieldName(n) || !httpguts.ValidHeaderFieldValue(p.value) {
 			return fail("InvalidArgument", "A query parameter that represents a header has an invalid header name or value.")
 		}
-		if c.r.Header.Get(n) == "" {
+		if isConditionalHeader(n) {
+			if err := setCondition(c.r.Header, n, p.value); err != nil {
+				return err
+			}
+		} else if c.r.Header.Get(n) == "" {
 			c.r.Header.Set(n, p.value)
 		}
 	}

@@ -88,8 +88,11 @@ func TestSignatureVersion2(t *testing.T) {
 			t.Errorf("on %v: %d %s", on, a.StatusCode, a.body)
 		}
 		req = presign("PUT", "/bucket/page", "body")
-		req.URL.RawQuery += "&content-type=text%2Fhtml&if-none-match=*"
+		req.URL.RawQuery += "&content-type=text%2Fhtml"
 		want(req, 200, "")
+		req = presign("PUT", "/bucket/page", "other body")
+		req.URL.RawQuery += "&if-none-match=*"
+		want(req, 412, "PreconditionFailed")
 		if a := w.do("HEAD", "/bucket/page", ""); on && a.Header.Get("Content-Type") != "binary/octet-stream" {
 			t.Errorf("an unsigned Content-Type was stored: %v", a.Header)
 		}

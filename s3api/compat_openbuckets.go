@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -52,17 +51,6 @@ func (c *call) accountAndBucket(named string) (account, name string) {
 		return account, name
 	}
 	return "", named
-}
-
-// writeCondition returns the condition key value for a write's If-Match or If-None-Match header. It
-// returns "" for header values that AWS does not accept, so the additional values that OpenBuckets
-// allows cannot satisfy a policy that requires conditional writes.
-func (c *call) writeCondition(header string) string {
-	tags := parseETags(c.r.Header.Values(header))
-	if slices.Contains(tags, "*") != (header == "If-None-Match") {
-		return ""
-	}
-	return c.r.Header.Get(header)
 }
 
 // requestedChecksum returns the algorithm that a client asks the server to compute for an upload

@@ -470,6 +470,12 @@ func hexBytes(s string) string { return fmt.Sprintf("% x", s) }
 // conditionOf returns its best guess at the conditional header that failed. A failed If-None-Match
 // implies an existing object, but a failed If-Match does not.
 func (c *call) conditionOf(of *object.Failure) string {
+	if of.UploadIf != nil {
+		if of.UploadIf.IfMatch != nil {
+			return "If-Match"
+		}
+		return "If-None-Match"
+	}
 	if of.Bucket != "" && (of.Bucket != c.bucket || of.Key != c.key) || c.r.Header.Get("If-Match") == "" && c.r.Header.Get("If-None-Match") == "" && c.r.Header.Get("If-Unmodified-Since") == "" {
 		for _, n := range []string{"If-Match", "If-Unmodified-Since", "If-None-Match", "If-Modified-Since"} {
 			if c.r.Header.Get("X-Amz-Copy-Source-"+n) != "" {

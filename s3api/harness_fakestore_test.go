@@ -705,6 +705,11 @@ func (s *fakeStore) HeadUpload(_ context.Context, bucket object.Bucket, key, id 
 	return u.Upload, nil
 }
 
+// UploadConditions returns no conditions, because the fake store does not apply them.
+func (s *fakeStore) UploadConditions(context.Context, object.Bucket, string, string) (object.Conditions, error) {
+	return object.Conditions{}, nil
+}
+
 func (s *fakeStore) PutPart(_ context.Context, bucket object.Bucket, key, id string, number int, body io.Reader, o object.PartOptions) (object.PartInfo, error) {
 	data, sums, err := absorb(body, o.Size, o.Checksums, o.Verify)
 	if err != nil {

@@ -55,6 +55,10 @@ func (h *Handler) getObjectAttributes(c *call) (*response, error) {
 	if err := c.checkReadKey(&info); err != nil {
 		return nil, err
 	}
+	conditions := c.readConditions("")
+	if err := conditions.CheckRead(&info); err != nil {
+		return nil, err
+	}
 	x := newXML("GetObjectAttributesResponse", 512)
 	if configured["ETag"] {
 		x.elem("ETag", info.ETag) // without quotes, unlike everywhere else

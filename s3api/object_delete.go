@@ -42,11 +42,6 @@ func isMissingObject(err error) bool {
 }
 
 func (c *call) deleteConditions() (object.Conditions, error) {
-	for _, name := range []string{"If-None-Match", "If-Modified-Since", "If-Unmodified-Since"} {
-		if c.r.Header.Get(name) != "" {
-			return object.Conditions{}, fail("NotImplemented", "A header you provided implies functionality that is not implemented.").with("Header", name)
-		}
-	}
 	ifs := object.Conditions{IfMatch: parseETags(c.r.Header.Values("If-Match"))}
 	var err error
 	if ifs.MatchModTime, err = parseTimestamp("x-amz-if-match-last-modified-time", c.r.Header.Get("X-Amz-If-Match-Last-Modified-Time")); err != nil {

@@ -31,6 +31,9 @@ func (h *Handler) createMultipartUpload(c *call) (*response, error) {
 	if o.ChecksumAlgorithm, o.ChecksumType, err = c.uploadChecksum(); err != nil {
 		return nil, err
 	}
+	if o.If, err = c.writeConditions(); err != nil {
+		return nil, err
+	}
 	if o.Encryption, err = c.encryptUpload(); err != nil {
 		return nil, err
 	}
@@ -104,6 +107,9 @@ func (h *Handler) uploadPart(c *call) (*response, error) {
 		return nil, err
 	}
 	o := object.PartOptions{Size: size, Checksums: partChecksums(&up, d.algorithm), Upload: &up}
+	if o.If, err = c.writeConditions(); err != nil {
+		return nil, err
+	}
 	if o.Transforms, o.DrawnETag, err = c.encryptPart(&up); err != nil {
 		return nil, err
 	}
@@ -168,6 +174,9 @@ func (h *Handler) uploadPartCopy(c *call) (*response, error) {
 	}
 	from, o, err := c.copyOptions()
 	if err != nil {
+		return nil, err
+	}
+	if o.Put.If, err = c.writeConditions(); err != nil {
 		return nil, err
 	}
 	var r *object.Range

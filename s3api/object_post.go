@@ -168,6 +168,10 @@ func (c *call) formToHeaders() error {
 			h.Set(name, literal(value)) // The value may contain any characters; see metaValue.
 			continue
 		case strings.HasPrefix(name, "x-amz-"), name == "content-md5":
+		case isConditionalHeader(name) && value != "":
+			if err := setCondition(h, name, value); err != nil {
+				return err
+			}
 		case slices.ContainsFunc(systemHeaders, func(s string) bool { return strings.EqualFold(s, name) }):
 			value = toLatin1(value)
 		default:

@@ -196,6 +196,9 @@ func testForms(t *testing.T, w *world) {
 	if a := w.send(r); a.StatusCode != 412 {
 		t.Errorf("a failed condition: got status %d", a.StatusCode)
 	}
+	if a := (fields{"key", "k", "If-None-Match", "*"}).signed().post(w, "x"); a.StatusCode != 412 {
+		t.Errorf("a failed condition in a field: got status %d", a.StatusCode)
+	}
 }
 
 func TestInvalidFormsAreRejected(t *testing.T) { onEveryStore(t, testRefusedForms, withFormsV2) }

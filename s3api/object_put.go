@@ -68,16 +68,9 @@ func (c *call) attributes() (headers, meta []metadata.Field, class string, err e
 	return headers, meta, class, nil
 }
 
-// writeConditions parses the conditional headers of PutObject, CopyObject and
-// CompleteMultipartUpload.
+// writeConditions parses the conditional headers of a request that writes an object or a part, or
+// that starts or completes a multipart upload.
 func (c *call) writeConditions() (object.Conditions, error) {
-	for _, name := range []string{"If-Modified-Since", "If-Unmodified-Since"} {
-		if c.r.Header.Get(name) != "" {
-			return object.Conditions{}, fail("NotImplemented", "A header you provided implies functionality that is not implemented.").
-				with("Header", name)
-		}
-	}
-
 	conditions := object.Conditions{
 		IfMatch:     parseETags(c.r.Header.Values("If-Match")),
 		IfNoneMatch: parseETags(c.r.Header.Values("If-None-Match")),

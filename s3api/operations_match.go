@@ -121,7 +121,7 @@ func (r *row) check(q query, h http.Header) error {
 			return err
 		}
 	}
-	return nil
+	return r.checkConditions(h)
 }
 
 // checkParam implements check for one query parameter.

@@ -91,9 +91,6 @@ func (c *call) checkReplicaRequest() error {
 		return fail("NotImplemented", "This version of the replication protocol is not implemented.").with("Header", replicaSelector)
 	case c.info.Config.ReservesIcebergPrefix():
 		return fail(object.ErrWarehouse.Name(), object.ErrWarehouse.Error()+".")
-	case c.r.Header.Get("If-Match") != "" || c.r.Header.Get("If-None-Match") != "":
-		// These headers would satisfy a policy that requires conditional writes, without being enforced.
-		return fail("InvalidRequest", "Replication requests cannot have an If-Match or If-None-Match header.")
 	}
 	return nil
 }

@@ -254,6 +254,9 @@ func parseETags(values []string) []string {
 			tags = append(tags, tag)
 		}
 	}
+	if tags == nil && hasValue(values) {
+		return []string{""} // A list of only commas is still a condition, which no ETag matches.
+	}
 	return tags
 }
 

@@ -84,6 +84,7 @@ type ViewStore interface {
 type UploadStore interface {
 	CreateUpload(ctx context.Context, b bucket.Bucket, key string, o object.UploadOptions) (object.Upload, error)
 	HeadUpload(ctx context.Context, b bucket.Bucket, key, uploadID string) (object.Upload, error)
+	UploadConditions(ctx context.Context, b bucket.Bucket, key, uploadID string) (object.Conditions, error)
 	PutPart(ctx context.Context, b bucket.Bucket, key, uploadID string, number int, body io.Reader, o object.PartOptions) (object.PartInfo, error)
 	CopyPart(ctx context.Context, src bucket.Bucket, srcKey string, b bucket.Bucket, key, uploadID string, number int, r *object.Range, o object.CopyOptions) (object.CopyResult, error)
 	ListParts(ctx context.Context, b bucket.Bucket, key, uploadID string, after, limit int) (object.ListPartsResult, error)

@@ -120,5 +120,6 @@ var (
 	StandaloneLayouts = define(8, "adding, draining and rebalancing the drives of a standalone server")
 
 	Transactions     = define(9, "atomic changes of several configuration entries")
+	UploadConditions = define(9, "applying the conditions of CreateMultipartUpload at the completion")
 	ReservedPrefixes = define(9, "bucket names with prefixes that AWS reserves, in MinIO mode")
 )

@@ -235,6 +235,9 @@ func (v *Version) AppendTo(b []byte) []byte {
 	}
 	b = fields.AppendUint(b, fieldNoncurrentSince, uint64(v.NoncurrentSince))
 	b = fields.AppendUint(b, fieldNoncurrentLag, uint64(v.NoncurrentLag))
+	if v.Conditions != nil {
+		b = fields.AppendMessage(b, fieldConditions, v.Conditions.appendTo)
+	}
 	return append(b, v.Extra...)
 }
 
@@ -363,6 +366,9 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 		case fieldSince:
 			v.Since = new(Held)
 			f.Message(v.Since.unmarshal)
+		case fieldConditions:
+			v.Conditions = new(WriteConditions)
+			f.Message(v.Conditions.unmarshal)
 		case fieldACL:
 			v.ACL = f.Bytes(maxOpaque)
 		case fieldEncryption:

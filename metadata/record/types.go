@@ -212,6 +212,8 @@ type Version struct {
 	// Since is a snapshot of the key's register at the time when the upload started. A conditional
 	// completion uses the snapshot to detect later writes. It is nil if no snapshot was recorded.
 	Since *Held
+	// Conditions, if not nil, must hold for the key's current version when the upload is completed.
+	Conditions *WriteConditions
 	// WriteOff is nil unless an operator has written off the data. Use IsWrittenOff to test it.
 	WriteOff *WriteOff
 	// NoncurrentSince is when the version became noncurrent at this site, in Unix seconds. It is 0

@@ -47,6 +47,10 @@ const fieldNoncurrentSince = 1007
 // cluster version 7. A build that ignores it protects the version for longer.
 const fieldNoncurrentLag = 1008
 
+// fieldConditions is the field number of Version.Conditions. The field is written only from cluster
+// version 9, and is optional for the same reason as fieldWriteOff.
+const fieldConditions = 1009
+
 // Decoder limits. They bound memory and work, and each is far above the values that the rest of the
 // system produces.
 const (
