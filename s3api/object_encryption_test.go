@@ -38,7 +38,7 @@ func encrypting(t *testing.T) *world {
 			switch id {
 			case "":
 				return ring, nil
-			case "named", "alias/named":
+			case "named", "alias/named", testKeyARN + "named":
 				return named, nil
 			case "away":
 				return nil, errs.E("test", errs.Unavailable, "arn:aws:iam::1:user/store may not ask vault.lan")
