@@ -55,8 +55,8 @@ func isFreeingCall(file string, call *ast.CallExpr) bool {
 	receiver := types.ExprString(method.X)
 	switch method.Sel.Name {
 	case "Remove":
-		isList := receiver == "c.idle" || receiver == "s.order"
-		return len(call.Args) == 1 && !isList
+		inMemory := receiver == "c.idle" || receiver == "r.cold" || receiver == "c.byHash" || file == "internal/lru/lru.go"
+		return len(call.Args) == 1 && !inMemory
 	case "Rename":
 		return len(call.Args) == 2
 	case "Delete":
