@@ -38,10 +38,6 @@ func (m PayloadMode) hasTrailers() bool {
 	return m == ModeStreamingSignedTrailer || m == ModeStreamingUnsignedTrailer
 }
 
-// Chunked reports whether the body was sent in the aws-chunked encoding. That encoding is not
-// stored in the object's Content-Encoding.
-func (m PayloadMode) Chunked() bool { return m.streaming() }
-
 // parsePayload returns the mode for a value of x-amz-content-sha256.
 func parsePayload(value string) (PayloadMode, *Error) {
 	const op = "auth.parsePayload"

@@ -44,16 +44,11 @@ func ParseBucket(bucket, source string) (*Policy, error) {
 	return parse(&parser{kind: Bucket, bucket: bucket}, source)
 }
 
-// ParseInline is like Parse for an inline policy. siblings are the other inline policies of the
-// same user, group or role, which share the size limit.
-func ParseInline(kind Kind, source string, siblings []string) (*Policy, error) {
-	return parse(&parser{kind: kind}, source, siblings...)
-}
-
-// ParseLenient is like ParseInline, but accepts nonexistent actions in the Action element of an
+// ParseLenient is like Parse, but accepts nonexistent actions in the Action element of an
 // Allow statement in an identity-based or session policy. AWS accepts them too, and they grant
 // nothing. They remain errors in a Deny, in NotAction and in resource-based policies, where a typo
-// could widen access.
+// could widen access. siblings are the other inline policies of the same user, group or role, which
+// share the size limit.
 func ParseLenient(kind Kind, source string, siblings ...string) (*Policy, error) {
 	return parse(&parser{kind: kind, lenient: kind != Bucket && kind != Trust}, source, siblings...)
 }

@@ -11,14 +11,9 @@ import (
 // MaxVersions is how many versions a managed policy can have.
 const MaxVersions = 5
 
-// AddVersion adds a policy version. It becomes the default if inForce is true or if it is the
-// first. An invalid policy results in a *policy.Error. An error of kind Full means that an older
-// version must be deleted first.
-func (m *Managed) AddVersion(text string, inForce bool, at time.Time) (*Version, error) {
-	return m.AddVersionOfKind(policy.Managed, text, inForce, at)
-}
-
-// AddVersionOfKind is like AddVersion. kind is policy.Managed or policy.Long.
+// AddVersionOfKind adds a policy version. kind is policy.Managed or policy.Long. The version becomes
+// the default if inForce is true or if it is the first. An invalid policy results in a *policy.Error.
+// An error of kind Full means that an older version must be deleted first.
 func (m *Managed) AddVersionOfKind(kind policy.Kind, text string, inForce bool, at time.Time) (*Version, error) {
 	if _, err := policy.ParseLenient(kind, text); err != nil {
 		return nil, err

@@ -216,10 +216,6 @@ func (g *guessing) pass(user string) {
 	delete(g.failed, user)
 }
 
-// AllowSignIn applies the sign-in rate limit to a password that is verified externally. The attempt
-// counts as failed until RecordSignIn is called.
-func (s *Store) AllowSignIn(user string) bool { return s.guessing.may(user, s.now()) }
-
 // RecordSignIn records a successful sign-in and resets the rate limit.
 func (s *Store) RecordSignIn(user string) { s.guessing.pass(user) }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/upkeep/sweep"
-	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // Lost lists the first few registers whose data is lost, and the first few whose loss is written
@@ -25,9 +24,6 @@ type Lost struct {
 	truncated                 bool               // more registers are lost than the list can hold
 	dirty                     bool               // a list has changed since it was persisted
 }
-
-// NewLost returns empty lists.
-func NewLost(log *slog.Logger) *Lost { return &Lost{log: log, bucketName: new(work.Env).BucketName} }
 
 // MaxLost is the maximum number of registers in a list.
 const MaxLost = 10
