@@ -305,8 +305,8 @@ func (r *accessReport) compare(target string, c *accessCase, got map[accessReque
 			r.denied++
 		case !allowed:
 			r.add(fmt.Sprintf("%s denies more: %s: %s", target, q.caller, q.accessProbe), c)
-		case listedGain(target, c, q) != "":
-			r.add(fmt.Sprintf("%s allows more, as listed (%s): %s: %s", target, listedGain(target, c, q), q.caller, q.accessProbe), c)
+		case listedGain(c, q) != "":
+			r.add(fmt.Sprintf("%s allows more, as listed (%s): %s: %s", target, listedGain(c, q), q.caller, q.accessProbe), c)
 		default:
 			gained = append(gained, q.caller+": "+q.accessProbe.String())
 		}
@@ -319,9 +319,9 @@ func (r *accessReport) compare(target string, c *accessCase, got map[accessReque
 
 // listedGain returns the difference in docs/reference/minio-compatibility.md that explains why
 // Ostraka allows a request that MinIO denies, or "".
-func listedGain(target string, c *accessCase, q accessRequest) string {
+func listedGain(c *accessCase, q accessRequest) string {
 	isPublicOnMinIO := c.onMinIO[accessRequest{"anonymous", q.accessProbe}]
-	if q.caller == "idle" && (isPublicOnMinIO || target == "MinIO mode") {
+	if q.caller == "idle" && isPublicOnMinIO {
 		return "a bucket policy applies to all requests"
 	}
 	return ""

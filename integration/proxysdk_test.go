@@ -107,7 +107,7 @@ func TestBehindTraefik(t *testing.T) {
 func TestBehindACachingProxy(t *testing.T) {
 	t.Parallel()
 	p := &proxy{plain: freeAddress(t)}
-	s := start(t, 1, "--compat", "minio", "--minio-defaults", "off", "--trusted-proxy", "127.0.0.1")
+	s := start(t, 1, "--compat", "minio", "--open-buckets", "--minio-defaults", "off", "--trusted-proxy", "127.0.0.1")
 	runNginx(t, p, replaced(t, fileOfGuide(t, "/etc/nginx/conf.d/cache.conf"),
 		"127.0.0.1:9000", s.addr, "listen 80;", "listen "+p.plain+";", "/var/cache/nginx/objects", t.TempDir()))
 
