@@ -8,6 +8,7 @@ import { operations, useIAM } from '../../api/iam'
 import { deleteActions } from '../../api/iamDeletion'
 import type { Kind } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
+import { required } from '../../api/required'
 import { Message } from '../../components/Code'
 import { Facts } from '../../components/Facts'
 import { Form } from '../../components/Form'
@@ -83,7 +84,7 @@ function IdentityView({ kind, name }: { kind: Kind; name: string }) {
               <Policies of={h} arn={w.arn} />
               {kind === 'user' && <Keys user={name} arn={w.arn} />}
               {kind === 'user' && <Password user={name} arn={w.arn} />}
-              {kind === 'role' && <Trust role={name} arn={w.arn} text={w.trust!} />}
+              {kind === 'role' && <Trust role={name} arn={w.arn} text={required(w.trust)} />}
               {kind === 'group' && <Groups of={{ kind, name }} arn={w.arn} />}
             </Stack>
             <Stack gap="md">

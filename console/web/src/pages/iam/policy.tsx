@@ -8,6 +8,7 @@ import { failureOf } from '../../api/failure'
 import { decodeDocument, identitiesWithPolicy, useIAM, versionsOf } from '../../api/iam'
 import { deletePolicy, deletePolicyActions } from '../../api/iamDeletion'
 import { usePermissions } from '../../api/permissions'
+import { required } from '../../api/required'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Facts } from '../../components/Facts'
 import { dateTime } from '../../components/format'
@@ -34,8 +35,8 @@ export default function PolicyPage() {
 
 /** Returns a managed policy with the text of its default version. */
 async function readPolicy(iam: IAMClient, PolicyArn: string) {
-  const policy = (await iam.send(new GetPolicyCommand({ PolicyArn }))).Policy!
-  const version = (await iam.send(new GetPolicyVersionCommand({ PolicyArn, VersionId: policy.DefaultVersionId }))).PolicyVersion!
+  const policy = required((await iam.send(new GetPolicyCommand({ PolicyArn }))).Policy)
+  const version = required((await iam.send(new GetPolicyVersionCommand({ PolicyArn, VersionId: policy.DefaultVersionId }))).PolicyVersion)
   return { ...policy, text: formatDocument(decodeDocument(version.Document)) }
 }
 
@@ -52,7 +53,7 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
   const refresh = () => Promise.all([queryClient.invalidateQueries({ queryKey: key }), queryClient.invalidateQueries({ queryKey: ['iam', 'policies'] })])
   const use = useMutation({
     mutationFn: (v: PolicyVersion) => iam.send(new SetDefaultPolicyVersionCommand({ PolicyArn: arn, VersionId: v.VersionId })),
-    onSuccess: (_, v) => done(t.policy.used(v.VersionId!)),
+    onSuccess: (_, v) => done(t.policy.used(required(v.VersionId))),
     onError: failed,
     onSettled: refresh,
   })
@@ -111,13 +112,13 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
                       <ul className="o-unstyled-list o-divided o-entries">
                         {all.map((v) => (
                           <li key={v.VersionId}>
-                            <Text size="sm">{t.policy.version(v.VersionId!, dateTime(v.CreateDate))}</Text>
+                            <Text size="sm">{t.policy.version(required(v.VersionId), dateTime(v.CreateDate))}</Text>
                             {v.IsDefaultVersion ? (
                               <State good>{t.policy.defaultVersion}</State>
                             ) : (
                               may['iam:SetDefaultPolicyVersion'] && (
                                 <Button size="compact-xs" variant="default" onClick={() => use.mutate(v)}>
-                                  {t.policy.use(v.VersionId!)}
+                                  {t.policy.use(required(v.VersionId))}
                                 </Button>
                               )
                             )}
@@ -206,7 +207,7 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
     onSuccess: async () => {
       await saved()
       setEdit(undefined)
-      done(t.editor.saved(arn.split('/').pop()!))
+      done(t.editor.saved(required(arn.split('/').pop())))
     },
     onError: saved,
   })
@@ -231,7 +232,7 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
         {!fixed && text !== now && (
           <>
             <Text size="sm" c="dimmed">
-              {holders !== undefined && t.policy.changes(holders)} {oldest && t.policy.full(oldest.VersionId!)}
+              {holders !== undefined && t.policy.changes(holders)} {oldest && t.policy.full(required(oldest.VersionId))}
             </Text>
             {save.isError && <Failed error={save.error} />}
             <Group justify="flex-end" gap="xs">
