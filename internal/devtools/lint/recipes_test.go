@@ -166,6 +166,7 @@ func TestEveryAdminRouteHasACommand(t *testing.T) {
 	withoutCommand := map[string]string{
 		"may":                "the console uses it to hide controls",
 		"remotes/test":       "the console uses it; `remote set` runs the same test",
+		"remotes/set-keys":   "the console uses it; `remote set` also replaces the keys",
 		"usage/mine":         "the console shows it to users without admin permissions",
 		"remotes/bucket":     "the console uses it; `replication add --create-destination` reports the same",
 		"usage/history":      "the console draws it as a chart",
