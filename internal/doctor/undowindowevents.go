@@ -83,14 +83,19 @@ func (e UndoWindowEvent) effect() string {
 	case e.NextDays < e.Days:
 		effects = append(effects, fmt.Sprintf("is shortened from %d days to %d", e.Days, e.NextDays))
 	case e.NextDays > e.Days:
-		effects = append(effects, fmt.Sprintf("is lengthened from %s to %d", english.Plural(e.Days, "day", ""), e.NextDays))
+		effects = append(effects, fmt.Sprintf("is lengthened from %s to %d", windowLength(e.Days), e.NextDays))
 	}
 	if e.EndsStrict && e.NextDays != 0 {
 		effects = append(effects, "leaves strict mode")
 	}
 	effect := "it " + strings.Join(effects, " and ")
 	if e.Pending {
-		effect += " after a wait of " + english.Plural(e.Days, "day", "")
+		effect += " after a wait of " + windowLength(e.Days)
 	}
 	return effect
+}
+
+// windowLength formats days without a thousands separator, like the other numbers in an event.
+func windowLength(days int) string {
+	return fmt.Sprintf("%d %s", days, english.PluralWord(days, "day", ""))
 }
