@@ -14,7 +14,8 @@ type Declaration struct {
 	// Name is the key under which the document is stored.
 	Name string
 	// Requires is the feature that the cluster must support before the document can be set. Every
-	// node must enforce the document: an older one would, for example, delete locked objects.
+	// node must enforce the document: an older one would, for example, delete locked objects. It is
+	// nil if every supported release has the document.
 	Requires *upgrade.Feature
 	// Fence specifies whether a change stops the writes that started with the previous value.
 	Fence Fence
@@ -93,14 +94,12 @@ const RateLimitDocument = "rate-limit"
 var declarations = []Declaration{
 	{
 		Name:            PolicyDocument,
-		Requires:        upgrade.Documents,
 		Fence:           NoFence,
 		Backup:          BackupOnly,
 		DecidesRequests: true,
 	},
 	{
 		Name:            ACLDocument,
-		Requires:        upgrade.Documents,
 		Fence:           NoFence,
 		Backup:          BackupOnly,
 		DecidesRequests: true,
@@ -108,7 +107,6 @@ var declarations = []Declaration{
 	},
 	{
 		Name:              OwnershipDocument,
-		Requires:          upgrade.Documents,
 		Fence:             NoFence,
 		Backup:            BackupOnly,
 		AppliedBeforeBody: true,
@@ -117,7 +115,6 @@ var declarations = []Declaration{
 	},
 	{
 		Name:              PublicAccessBlockDocument,
-		Requires:          upgrade.Documents,
 		Fence:             NoFence,
 		Backup:            BackupOnly,
 		AppliedBeforeBody: true,
@@ -126,67 +123,57 @@ var declarations = []Declaration{
 	},
 	{
 		Name:            CORSDocument,
-		Requires:        upgrade.Documents,
 		Fence:           NoFence,
 		Backup:          BackupOnly,
 		DecidesRequests: true,
 	},
 	{
 		Name:            WebsiteDocument,
-		Requires:        upgrade.Websites,
 		Fence:           NoFence,
 		Backup:          BackupOnly,
 		DecidesRequests: true,
 	},
 	{
 		Name:            TagsDocument,
-		Requires:        upgrade.Documents,
 		Fence:           NoFence,
 		Backup:          BackupOnly,
 		DecidesRequests: true,
 	},
 	{
 		Name:            ABACDocument,
-		Requires:        upgrade.BucketABAC,
 		Fence:           NoFence,
 		Backup:          BackupOnly,
 		DecidesRequests: true,
 		Charge:          ChargeNever,
 	},
 	{
-		Name:     LifecycleDocument,
-		Requires: upgrade.Lifecycle,
-		Fence:    NoFence,
-		Backup:   BackupOnly,
+		Name:   LifecycleDocument,
+		Fence:  NoFence,
+		Backup: BackupOnly,
 	},
 	{
-		Name:     NotificationDocument,
-		Requires: upgrade.Notifications,
-		Fence:    NoFence,
-		Backup:   BackupOnly,
+		Name:   NotificationDocument,
+		Fence:  NoFence,
+		Backup: BackupOnly,
 	},
 	{
-		Name:     LoggingDocument,
-		Requires: upgrade.AccessLogs,
-		Fence:    NoFence,
-		Backup:   BackupOnly,
+		Name:   LoggingDocument,
+		Fence:  NoFence,
+		Backup: BackupOnly,
 	},
 	{
-		Name:     InventoryDocument,
-		Requires: upgrade.Inventories,
-		Fence:    NoFence,
-		Backup:   BackupOnly,
+		Name:   InventoryDocument,
+		Fence:  NoFence,
+		Backup: BackupOnly,
 	},
 	{
 		Name:          InventoriedDocument,
-		Requires:      upgrade.Inventories,
 		Fence:         NoFence,
 		Backup:        InRecoveryFile,
 		WhyNotInState: "the server records when it generated each report",
 	},
 	{
 		Name:            LockDocument,
-		Requires:        upgrade.ObjectLock,
 		Fence:           FenceSetting,
 		Backup:          InRecoveryFile,
 		DecidesRequests: true,
@@ -194,99 +181,84 @@ var declarations = []Declaration{
 	},
 	{
 		Name:            EncryptionDocument,
-		Requires:        upgrade.Encryption,
 		Fence:           FenceSetting,
 		Backup:          InRecoveryFile,
 		DecidesRequests: true,
 		Charge:          ChargeAsRestriction,
 	},
 	{
-		Name:     UndoWindowDocument,
-		Requires: upgrade.UndoWindow,
-		Fence:    FenceSetting,
-		Backup:   InRecoveryFile,
+		Name:   UndoWindowDocument,
+		Fence:  FenceSetting,
+		Backup: InRecoveryFile,
 	},
 	{
 		Name:              CompressionDocument,
-		Requires:          upgrade.Compression,
 		Fence:             NoFence,
 		Backup:            InRecoveryFile,
 		AppliedBeforeBody: true,
 	},
 	{
-		Name:     QuotaDocument,
-		Requires: upgrade.Documents,
-		Fence:    NoFence,
-		Backup:   InRecoveryFile,
+		Name:   QuotaDocument,
+		Fence:  NoFence,
+		Backup: InRecoveryFile,
 	},
 	{
-		Name:     RateLimitDocument,
-		Requires: upgrade.RateLimits,
-		Fence:    NoFence,
-		Backup:   InRecoveryFile,
+		Name:   RateLimitDocument,
+		Fence:  NoFence,
+		Backup: InRecoveryFile,
 	},
 	{
-		Name:     MFADeleteDocument,
-		Requires: upgrade.Documents,
-		Fence:    NoFence,
-		Backup:   InRecoveryFile,
+		Name:   MFADeleteDocument,
+		Fence:  NoFence,
+		Backup: InRecoveryFile,
 	},
 	{
-		Name:     AccelerateDocument,
-		Requires: upgrade.Documents,
-		Fence:    NoFence,
-		Backup:   InRecoveryFile,
+		Name:   AccelerateDocument,
+		Fence:  NoFence,
+		Backup: InRecoveryFile,
 	},
 	{
-		Name:     ReplicationDocument,
-		Requires: upgrade.Replication,
-		Fence:    FenceReplication,
-		Backup:   InRecoveryFile, // Changes must be marked even while replication is paused.
+		Name:   ReplicationDocument,
+		Fence:  FenceReplication,
+		Backup: InRecoveryFile, // Changes must be marked even while replication is paused.
 	},
 	{
 		Name:          BackfillDocument,
-		Requires:      upgrade.Replication,
 		Fence:         NoFence,
 		Backup:        NotRestored,
 		WhyNotInState: "replication records its own progress",
 	},
 	{
-		Name:     IcebergDocument,
-		Requires: upgrade.Iceberg,
-		Fence:    FenceByFeature,
-		Backup:   InRecoveryFile,
+		Name:   IcebergDocument,
+		Fence:  FenceByFeature,
+		Backup: InRecoveryFile,
 	},
 	{
 		Name:          ImportDocument,
-		Requires:      upgrade.Import,
 		Fence:         FenceByFeature,
 		Backup:        NotRestored,
 		WhyNotInState: "it exists only while an import runs",
 	},
 	{
 		Name:          ClosedDocument,
-		Requires:      upgrade.ClosedBuckets,
 		Fence:         NoFence,
 		Backup:        InRecoveryFile,
 		WhyNotInState: "an import or a restore sets it until the operator has reviewed the bucket",
 	},
 	{
 		Name:          PausedDocument,
-		Requires:      upgrade.PausedBuckets,
 		Fence:         NoFence,
 		Backup:        InRecoveryFile,
 		WhyNotInState: "a recovery sets it until the operator has reviewed the bucket",
 	},
 	{
 		Name:          placement.NoReduced,
-		Requires:      upgrade.Documents,
 		Fence:         NoFence,
 		Backup:        InRecoveryFile,
 		WhyNotInState: "it describes the stored objects",
 	},
 	{
 		Name:            ACLUpgradeDocument,
-		Requires:        upgrade.Documents,
 		Fence:           NoFence,
 		Backup:          InRecoveryFile,
 		DecidesRequests: true, // It changes together with the public access block.
@@ -304,7 +276,7 @@ func Declarations() []Declaration { return declarations }
 func DeclarationOf(name string) Declaration {
 	i := slices.IndexFunc(declarations, func(d Declaration) bool { return d.Name == name })
 	if i < 0 {
-		return Declaration{Name: name, Requires: upgrade.Documents, Fence: NoFence, Backup: InRecoveryFile}
+		return Declaration{Name: name, Fence: NoFence, Backup: InRecoveryFile}
 	}
 	return declarations[i]
 }

@@ -42,8 +42,8 @@ func TestEveryDocumentIsDeclaredOnce(t *testing.T) {
 	counts := map[string]int{}
 	for _, d := range declarations {
 		counts[d.Name]++
-		if d.Requires == nil || d.Fence == 0 || d.Backup == 0 {
-			t.Errorf("the declaration of %q must set Requires, Fence and Backup", d.Name)
+		if d.Fence == 0 || d.Backup == 0 {
+			t.Errorf("the declaration of %q must set Fence and Backup", d.Name)
 		}
 	}
 	for _, name := range append(documentConstants(t), placement.NoReduced) {
@@ -62,47 +62,46 @@ func TestEveryDocumentIsDeclaredOnce(t *testing.T) {
 func TestReleasedDocumentsKeepTheirDeclaration(t *testing.T) {
 	const lastReleased = 8
 	type properties struct {
-		name    string
-		version uint64
-		fence   Fence
-		backup  Backup
+		name   string
+		fence  Fence
+		backup Backup
 	}
 	released := []properties{
-		{"policy", 1, NoFence, BackupOnly},
-		{"acl", 1, NoFence, BackupOnly},
-		{"ownership", 1, NoFence, BackupOnly},
-		{"public-access-block", 1, NoFence, BackupOnly},
-		{"cors", 1, NoFence, BackupOnly},
-		{"website", 2, NoFence, BackupOnly},
-		{"tags", 1, NoFence, BackupOnly},
-		{"abac", 2, NoFence, BackupOnly},
-		{"lifecycle", 2, NoFence, BackupOnly},
-		{"notification", 2, NoFence, BackupOnly},
-		{"logging", 2, NoFence, BackupOnly},
-		{"inventory", 2, NoFence, BackupOnly},
-		{"inventoried", 2, NoFence, InRecoveryFile},
-		{"object-lock", 2, FenceSetting, InRecoveryFile},
-		{"encryption", 2, FenceSetting, InRecoveryFile},
-		{"undo-window", 6, FenceSetting, InRecoveryFile},
-		{"compression", 2, NoFence, InRecoveryFile},
-		{"quota", 1, NoFence, InRecoveryFile},
-		{"rate-limit", 3, NoFence, InRecoveryFile},
-		{"mfa-delete", 1, NoFence, InRecoveryFile},
-		{"accelerate", 1, NoFence, InRecoveryFile},
-		{"replication", 3, FenceReplication, InRecoveryFile},
-		{"replication-backfill", 3, NoFence, NotRestored},
-		{"iceberg", 4, FenceByFeature, InRecoveryFile},
-		{"import", 3, FenceByFeature, NotRestored},
-		{"closed", 4, NoFence, InRecoveryFile},
-		{"paused", 4, NoFence, InRecoveryFile},
-		{"no-reduced-redundancy", 1, NoFence, InRecoveryFile},
+		{"policy", NoFence, BackupOnly},
+		{"acl", NoFence, BackupOnly},
+		{"ownership", NoFence, BackupOnly},
+		{"public-access-block", NoFence, BackupOnly},
+		{"cors", NoFence, BackupOnly},
+		{"website", NoFence, BackupOnly},
+		{"tags", NoFence, BackupOnly},
+		{"abac", NoFence, BackupOnly},
+		{"lifecycle", NoFence, BackupOnly},
+		{"notification", NoFence, BackupOnly},
+		{"logging", NoFence, BackupOnly},
+		{"inventory", NoFence, BackupOnly},
+		{"inventoried", NoFence, InRecoveryFile},
+		{"object-lock", FenceSetting, InRecoveryFile},
+		{"encryption", FenceSetting, InRecoveryFile},
+		{"undo-window", FenceSetting, InRecoveryFile},
+		{"compression", NoFence, InRecoveryFile},
+		{"quota", NoFence, InRecoveryFile},
+		{"rate-limit", NoFence, InRecoveryFile},
+		{"mfa-delete", NoFence, InRecoveryFile},
+		{"accelerate", NoFence, InRecoveryFile},
+		{"replication", FenceReplication, InRecoveryFile},
+		{"replication-backfill", NoFence, NotRestored},
+		{"iceberg", FenceByFeature, InRecoveryFile},
+		{"import", FenceByFeature, NotRestored},
+		{"closed", NoFence, InRecoveryFile},
+		{"paused", NoFence, InRecoveryFile},
+		{"no-reduced-redundancy", NoFence, InRecoveryFile},
 		// No node has to enforce this one, and releases assume these properties for unknown documents.
-		{"acl-upgrade", 1, NoFence, InRecoveryFile},
+		{"acl-upgrade", NoFence, InRecoveryFile},
 	}
 	var declared []properties
 	for _, d := range declarations {
-		if d.Requires != nil && d.Requires.Version() <= lastReleased {
-			declared = append(declared, properties{d.Name, d.Requires.Version(), d.Fence, d.Backup})
+		if d.Requires.SupportedAt(lastReleased) {
+			declared = append(declared, properties{d.Name, d.Fence, d.Backup})
 		}
 	}
 	for _, p := range declared {

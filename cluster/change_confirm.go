@@ -9,7 +9,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file confirms changes of access and bucket settings. A change is confirmed once n−R+1
@@ -70,7 +69,7 @@ func (c *command) changesSettings() bool {
 // Otherwise the error is of kind Unknown.
 func (c *Control) ConfirmSettings(ctx context.Context) error {
 	s := c.State()
-	if !c.isClustered() || !s.Supports(upgrade.CurrentSettings) {
+	if !c.isClustered() || s.AtVersionZero() {
 		return nil
 	}
 	oneNodeHasAllDrives := len(s.DrivesOf(s.nodes[0].ID)) == len(s.layout.Drives())

@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -170,7 +169,7 @@ func TestWriteSettingsRaiseTheBucketEpochOnceFinalized(t *testing.T) {
 			raises bool
 		}{{versioning, true}, {versioning, false}, {inline, true}, {inline, false}, {document(bucket.LockDocument), true}, {document(bucket.CORSDocument), false}} {
 			want := s.bucketByID(1).Epoch
-			if c.raises && s.Supports(upgrade.CurrentSettings) {
+			if c.raises && !s.follows(noSettingEpochs) {
 				want++
 			}
 			var result any

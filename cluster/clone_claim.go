@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -86,7 +85,7 @@ func (c *startClaim) claim(ctx context.Context, recordReadmission func(context.C
 // the local state.
 func (c *startClaim) needsNumber() bool {
 	control := c.control
-	if !control.isClustered() || control.config.Gateway || !control.State().Supports(upgrade.CloneDetection) {
+	if !control.isClustered() || control.config.Gateway || control.State().AtVersionZero() {
 		return false
 	}
 	return len(control.config.Drives) > 0 || len(c.driveDatabases()) > 0

@@ -142,8 +142,8 @@ func (s *State) StartNumber(node disk.ID) uint64 {
 
 // ClaimStart registers this process start with the control plane, so that a clone of the node can
 // be detected. It obtains a start number, which counts the node's starts, and writes the matching
-// token to the drives. No number is needed without drives, in a standalone store, or before the
-// cluster is finalized.
+// token to the drives. No number is needed without drives, in a standalone store, or at cluster
+// version 0.
 //
 // The error is of kind Denied if the drives are a clone, were rolled back, or belong to a node that
 // is still running elsewhere. The caller must then not serve from them.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // This file detects superseded processes: those whose node has since been started again elsewhere.
@@ -23,9 +22,9 @@ import (
 const maxProofRecords = 8
 
 // StartProof returns the ID of this process and the start records on its drives. Peers pass this
-// value to PeerSuperseded. StartProof returns "" on a gateway and before the cluster is finalized.
+// value to PeerSuperseded. StartProof returns "" on a gateway and at cluster version 0.
 func (c *Control) StartProof() string {
-	if !c.State().Supports(upgrade.CloneDetection) || c.config.Gateway {
+	if c.State().AtVersionZero() || c.config.Gateway {
 		return ""
 	}
 	b := fields.AppendUint(nil, 1, c.runID)

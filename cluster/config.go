@@ -37,8 +37,7 @@ type Config struct {
 	// that gateways may receive. If PublicTrust is nil, gateways receive no trust state.
 	PublicTrust func(trust []byte) []byte
 	// Behind is the number of cluster versions by which a new cluster lags behind this build. Init
-	// creates the cluster at version Version-Behind, as an older build would, so that older builds
-	// can join it.
+	// creates the cluster at version Version-Behind, as an older build would. Only tests set it.
 	Behind uint64
 
 	// Claims must be set if the caller will call ClaimStart right after Open.

@@ -178,7 +178,7 @@ func goldenEncodings(t testing.TB) encodings {
 		r, err := decodeReport(b)
 		return r.encode(), err
 	})
-	q := statePageRequest{paged: true, gen: gen.gen.generationID, index: 8, lastDocument: []byte("a\x00b")}
+	q := statePageRequest{gen: gen.gen.generationID, index: 8, lastDocument: []byte("a\x00b")}
 	add("page of a state", q.encode(), func(b []byte) ([]byte, error) {
 		q, err := decodeStatePageRequest(b)
 		return q.encode(), err

@@ -3,7 +3,6 @@ package cluster
 import (
 	"slices"
 
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -17,7 +16,7 @@ import (
 // change.
 func (s *State) exchangeDestinations(stuck []placement.Move, budget SpaceBudget) (cmd *command, remaining []placement.Move) {
 	plan := s.moves.plan
-	if plan == nil || plan.Term == 0 || !s.Supports(upgrade.ExchangedRebuilds) {
+	if plan == nil || plan.Term == 0 {
 		return nil, stuck
 	}
 	var moves []placement.Move

@@ -89,15 +89,10 @@ func TestExchangeDoesNotUndoAChangeOfThePlan(t *testing.T) {
 	}
 }
 
-func TestDestinationsAreNotExchangedAfterAStartOrBeforeFinalizing(t *testing.T) {
-	for name, change := range map[string]func(*moving, placement.Move){
-		"started":       (*moving).beginMove,
-		"not finalized": func(m *moving, _ placement.Move) { m.s.Version = 7 },
-	} {
-		m, rebuild, _ := newReserving(t, false)
-		change(m, rebuild)
-		if cmd, remaining := m.s.exchangeDestinations([]placement.Move{rebuild}, fullDrives{rebuild.To}); cmd != nil || len(remaining) != 1 {
-			t.Errorf("%s: got the command %+v, and %v remain", name, cmd, remaining)
-		}
+func TestDestinationsAreNotExchangedAfterAStart(t *testing.T) {
+	m, rebuild, _ := newReserving(t, false)
+	m.beginMove(rebuild)
+	if cmd, remaining := m.s.exchangeDestinations([]placement.Move{rebuild}, fullDrives{rebuild.To}); cmd != nil || len(remaining) != 1 {
+		t.Errorf("got the command %+v, and %v remain", cmd, remaining)
 	}
 }

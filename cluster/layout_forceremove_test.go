@@ -182,7 +182,7 @@ func TestSlotsOfADeadDestinationDriveAreReassigned(t *testing.T) {
 		t.Fatalf("without a successor: %v", err)
 	}
 	var err error
-	if forceRemove.move.moves, err = m.s.Successors([]uint16{dead}, func(num uint16) bool { return true }); err != nil || len(forceRemove.move.moves) != 1 {
+	if forceRemove.move.moves, err = m.s.successorsAtOwnVersion([]uint16{dead}, func(num uint16) bool { return true }); err != nil || len(forceRemove.move.moves) != 1 {
 		t.Fatalf("the successors are %v, %v", forceRemove.move.moves, err)
 	}
 	successor := forceRemove.move.moves[0].To

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -66,7 +65,7 @@ func (c *Control) RedirectRebuilds(ctx context.Context, id uint64, stuck []place
 // no alternative.
 func (s *State) chooseRebuildDestinations(stuck []placement.Move, budget SpaceBudget) (redirected, remaining []placement.Move) {
 	plan := s.moves.plan
-	if plan == nil || !s.Supports(upgrade.RedirectedRebuilds) {
+	if plan == nil {
 		return nil, stuck
 	}
 	var candidate placement.Move

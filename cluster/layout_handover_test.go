@@ -198,9 +198,6 @@ func TestRebuildsAreNotRedirectedBeforeTheUpgradeIsFinalized(t *testing.T) {
 	stuck := []placement.Move{rebuild}
 	handovers, _ := m.s.chooseRebuildDestinations(stuck, fullDrives{})
 	m.s.Version = 6
-	if redirected, remaining := m.s.chooseRebuildDestinations(stuck, fullDrives{}); len(redirected) > 0 || !slices.Equal(remaining, stuck) {
-		t.Errorf("%v are redirected, and %v remain", redirected, remaining)
-	}
 	_, err := m.do(&command{op: opRedirectRebuilds, id: m.s.moves.plan.ID, move: moveCommand{moves: handovers}})
 	if !errs.Is(err, errs.Precondition) || m.s.IsHandover(handovers[0]) {
 		t.Errorf("got %v, want a rejection of kind Precondition", err)

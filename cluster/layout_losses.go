@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/metadata/reconfig"
 	"github.com/ostraka/ostraka/placement"
@@ -195,7 +194,7 @@ func (s *State) MustYield(id uint64, group placement.Group) bool {
 // published. For the same reason, it never lists an unknown transition: a restore may have
 // forgotten its epochs.
 func (s *State) SupersededAttempts(layout *placement.Layout) metadata.Superseded {
-	if !s.Supports(upgrade.LostPartitions) || layout.Number() < s.layout.Number() {
+	if layout.Number() < s.layout.Number() {
 		return nil
 	}
 	terms := metadata.Superseded{}
@@ -278,9 +277,6 @@ func (s *State) LossByNumber(number string) (Loss, bool) {
 // Precondition unless number is that of the pending loss, or of one that is already accepted.
 func (c *Control) AcceptLoss(ctx context.Context, number string) error {
 	const op = "cluster.AcceptLoss"
-	if !c.State().Supports(upgrade.LostPartitions) {
-		return errNotFinalized(op)
-	}
 	_, err := c.submitDocumentChange(ctx, op, &command{op: opAcceptLoss, document: number, time: time.Now().UnixNano()})
 	return err
 }

@@ -172,7 +172,6 @@ func TestSupersededAttemptsListOnlyTermsThatCannotPublish(t *testing.T) {
 		m.must(&command{op: opBeginReplace, oldDrive: uint16(id), drive: newDrive(90 + id)})
 		m.must(&command{op: opTakeOver, id: id})
 	}
-	check("before finalization", m.s.Layout(), nil)
 	m.must(&command{op: opFinalize, version: Version})
 	if err := m.abandon(10); err != nil {
 		t.Fatal(err)

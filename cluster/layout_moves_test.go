@@ -10,7 +10,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -153,7 +152,7 @@ func (m *moving) replace() {
 
 		finish := &command{op: opFinishReplace, id: r.ID, term: r.Term}
 		isSource := len(m.s.Layout().MovesFrom(r.New)) > 0
-		if !isSource || !m.s.Supports(upgrade.DrainedReplacements) {
+		if !isSource || m.s.follows(noDrainedReplacements) {
 			m.must(finish)
 		} else if _, err := m.do(finish); !errs.Is(err, errs.Busy) {
 			m.t.Fatalf("%s: finishing the replacement by the source drive %d returned %v, want an error of kind Busy", m.name, r.New, err)
@@ -240,7 +239,7 @@ func TestRandomPlansFitTheLayoutAndEnd(t *testing.T) {
 						drives = append(drives, d.Num)
 					}
 				}
-				list, err := m.s.Successors(drives, func(num uint16) bool { return num%7 != 6 })
+				list, err := m.s.successorsAtOwnVersion(drives, func(num uint16) bool { return num%7 != 6 })
 				if err != nil {
 					continue
 				}

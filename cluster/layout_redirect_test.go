@@ -23,7 +23,7 @@ func (m *moving) begun(list []placement.Move, leaving []uint16, profile placemen
 // abandon force-removes the drives, using the successors that State.Successors chooses.
 func (m *moving) abandon(drives ...uint16) error {
 	m.t.Helper()
-	successors, err := m.s.Successors(drives, func(num uint16) bool { return !slices.Contains(drives, num) })
+	successors, err := m.s.successorsAtOwnVersion(drives, func(num uint16) bool { return !slices.Contains(drives, num) })
 	if err != nil {
 		m.t.Fatal(err)
 	}

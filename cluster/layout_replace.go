@@ -10,7 +10,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -352,9 +351,6 @@ func (c *Control) FinishReplace(ctx context.Context, id, term uint64) error {
 func (c *Control) SetSettings(ctx context.Context, settings Settings) error {
 	if settings.ScrubPeriod < 0 {
 		return errs.E("cluster.SetSettings", errs.Invalid, "the scrub period must not be negative")
-	}
-	if settings.Window != "" && !c.State().Supports(upgrade.MaintenanceWindow) {
-		return upgrade.MaintenanceWindow.NotFinalized("cluster.SetSettings", errs.Precondition)
 	}
 	_, err := c.submit(ctx, &command{op: opSetSettings, settings: settings})
 	return err

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -121,9 +120,6 @@ func (s *State) trialPlan(layout *placement.Layout, moves []placement.Move, leav
 // the plan has finished.
 func (c *Control) Replan(ctx context.Context, id uint64, list []placement.Move, leaving []uint16) error {
 	const op = "cluster.Replan"
-	if !c.State().Supports(upgrade.LostPartitions) {
-		return errNotFinalized(op)
-	}
 	_, err := c.submit(ctx, &command{op: opReplan, id: id, move: moveCommand{moves: list, leaving: leaving}})
 	return errs.Wrap(op, err)
 }

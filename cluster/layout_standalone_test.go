@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -17,7 +16,7 @@ import (
 func TestStandaloneStoreAddsDrivesOnlyAfterFinalizing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		k, err := Open(ctx, Config{Drives: drives(mem(1)...), Behind: Version - upgrade.StandaloneLayouts.Version() + 1})
+		k, err := Open(ctx, Config{Drives: drives(mem(1)...), Behind: Version - uint64(noStandaloneLayouts) + 1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -19,41 +18,22 @@ import (
 //   - slots of lost members that would prevent a started move from finishing, and
 //   - slots that one of the drives was taking over in a replacement.
 //
-// With upgrade.ReturningMoves, it prefers the move's source drive. Among the other usable drives,
+// It prefers the move's source drive. Among the other usable drives,
 // it prefers those in different failure domains from the partition's other members, then those with
 // the fewest slots for their size. If a slot has no candidate, the error is of kind Invalid.
 func (s *State) Successors(drives []uint16, usable func(num uint16) bool) ([]placement.Move, error) {
-	return s.chooseSuccessors(drives, usable, s.Supports(upgrade.ReturningMoves))
-}
-
-// NeedsReturningMoves reports whether the drives can be force-removed only once the cluster
-// supports upgrade.ReturningMoves.
-func (s *State) NeedsReturningMoves(drives []uint16, usable func(num uint16) bool) bool {
-	if _, err := s.Successors(drives, usable); err == nil {
-		return false
-	}
-	_, err := s.chooseSuccessors(drives, usable, true)
-	return err == nil
-}
-
-// chooseSuccessors implements Successors. If mayReturn is set, it follows the rules of
-// State.reroute.
-func (s *State) chooseSuccessors(drives []uint16, usable func(num uint16) bool, mayReturn bool) ([]placement.Move, error) {
 	plan := s.moves.plan
 	if plan == nil {
 		plan = new(MovePlan)
 	}
-	leaving := plan.Leaving
-	if mayReturn {
-		leaving = s.LeavingAfter(drives)
-	}
+	leaving := s.LeavingAfter(drives)
 	isRemoved := s.removedBy(drives)
 	destinations := s.newChooser(func(num uint16) bool {
 		isLost := s.Retired(num) || isRemoved(num)
 		return !isLost && !s.isJoining(num) && !slices.Contains(leaving, num) && usable(num)
 	})
 	for _, move := range plan.Moves {
-		if !mayReturn || !s.isDroppable(move) {
+		if !s.isDroppable(move) {
 			destinations.taken[move.Partition] = append(destinations.taken[move.Partition], move.To)
 		}
 	}
@@ -72,15 +52,8 @@ func (s *State) chooseSuccessors(drives []uint16, usable func(num uint16) bool, 
 	}
 	list := append(takeovers, redirects...)
 
-	if mayReturn {
-		reroutes, err := s.chooseReroutes(plan, destinations, isRemoved, redirected)
-		return append(list, reroutes...), err
-	}
-	successions, err := s.chooseSuccessions(plan, destinations, isRemoved, redirected)
-	if err != nil {
-		return nil, err
-	}
-	return append(list, successions...), nil
+	reroutes, err := s.chooseReroutes(plan, destinations, isRemoved, redirected)
+	return append(list, reroutes...), err
 }
 
 // chooseTakeovers chooses destinations for the slots of an interrupted replacement that becomes a
@@ -116,29 +89,6 @@ func (s *State) chooseRedirects(destinations *chooser, isRemoved func(uint16) bo
 			}
 		}
 		list = append(list, *redirect)
-	}
-	return list, nil
-}
-
-// chooseSuccessions chooses the successors for State.withSuccessions. redirected holds the
-// partitions whose started move is redirected to another slot.
-func (s *State) chooseSuccessions(plan *MovePlan, destinations *chooser, isRemoved func(uint16) bool,
-	redirected map[uint32]bool) (list []placement.Move, err error) {
-	for _, move := range plan.Moves {
-		published := move.State == placement.MovePublished
-		isRedirected := move.State == placement.MoveBegun && redirected[move.Partition]
-		isPublishedJoin := published && move.Joins()
-		if !isRemoved(move.To) || s.isDroppable(move) || isPublishedJoin || isRedirected {
-			continue
-		}
-		successor := move.Move
-		if published {
-			successor.From = move.To
-		}
-		if successor.To, err = destinations.choose(move.Partition, move.Position, move.To); err != nil {
-			return nil, err
-		}
-		list = append(list, successor)
 	}
 	return list, nil
 }

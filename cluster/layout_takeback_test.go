@@ -151,13 +151,9 @@ func TestMovesGoBackOnlyAfterFinalization(t *testing.T) {
 	m.must(&command{op: opRevertPlan, id: m.s.moves.plan.ID, move: moveCommand{moves: []placement.Move{move}}})
 	m.wantMoves(placement.PlannedMove{Move: move, State: placement.MovePublished})
 	dead := []uint16{move.To}
-	online := func(num uint16) bool { return num != move.To }
 	back := []placement.Move{onwardMove(move, move.From)}
 	if _, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: dead, moves: back}}); err == nil {
 		t.Error("the slot returned to its source")
-	}
-	if !m.s.NeedsReturningMoves(dead, online) {
-		t.Error("the removal does not ask for the next version")
 	}
 
 	m.must(&command{op: opFinalize, version: Version})

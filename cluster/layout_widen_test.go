@@ -180,7 +180,7 @@ func TestWideningSurvivesLossOfDestinations(t *testing.T) {
 			}
 		} else {
 			gone := func(num uint16) bool { return num == lost }
-			successors, err := m.s.Successors([]uint16{lost}, func(num uint16) bool { return !gone(num) })
+			successors, err := m.s.successorsAtOwnVersion([]uint16{lost}, func(num uint16) bool { return !gone(num) })
 			if err != nil {
 				t.Fatalf("%s: %v", m.name, err)
 			}

@@ -269,11 +269,11 @@ func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revis
 	control := f.control
 	for !f.reached(want) && control.Behind() == nil {
 		response, err := control.fetchChanges(ctx, node, callTimeout)
-		if err != nil && !errs.Is(err, errs.Unsupported) { // Older versions only send the whole state.
+		if err != nil {
 			control.log.Debug("failed to fetch control plane changes from a node", "node", node, "err", err)
 			return
 		}
-		if err == nil && len(response.changes) > 0 {
+		if len(response.changes) > 0 {
 			continue
 		}
 		gen := generationID{number: want.Generation, startedAt: want.Started, tag: want.Tag}
@@ -296,7 +296,7 @@ func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revis
 func (c *Control) fetchChanges(ctx context.Context, node disk.ID, timeout time.Duration) (*reply, error) {
 	s := c.State()
 	method := uint16(methodChanges)
-	if c.pollsForChanges() {
+	if c.config.Gateway {
 		method = methodFollow
 	}
 

@@ -12,13 +12,11 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// This file implements the gateway's view of the control plane in a finalized cluster. A gateway
-// holds the state without secrets, and keeps it current by polling a node for new changes. It runs
-// no Raft server, because the log contains the secrets. gatewayChanges lists the changes that it
-// may request. Before finalization, gateways are learners, as builds before version 1 expect.
+// This file implements the gateway's view of the control plane. A gateway holds the state without
+// secrets, and keeps it current by polling a node for new changes. It runs no Raft server, because
+// the log contains the secrets. gatewayChanges lists the changes that it may request.
 
 // SecretCollection is the name prefix of collections whose document values are withheld from
 // gateways.
@@ -178,10 +176,10 @@ func (c *Control) redactTrust(trust []byte) []byte {
 	return c.config.PublicTrust(trust)
 }
 
-// handlePublicState returns a page of the state to a gateway. It removes the secrets if the cluster
-// is finalized, because gateways then no longer need them.
+// handlePublicState returns a page of the state to a gateway. It removes the secrets, unless the
+// gateway may need them; see State.AtVersionZero.
 func (c *Control) handlePublicState(s *State, payload []byte, response *reply) error {
-	return c.replyWithState(s, payload, response, s.Supports(upgrade.GatewayRole))
+	return c.replyWithState(s, payload, response, !s.AtVersionZero())
 }
 
 // followRequest encodes a request for new changes. The request holds the generation (see
@@ -233,12 +231,6 @@ func (c *Control) handleFollow(ctx context.Context, payload []byte, response *re
 	return nil
 }
 
-// pollsForChanges reports whether this process polls for changes, which a gateway does in a
-// finalized cluster.
-func (c *Control) pollsForChanges() bool {
-	return c.config.Gateway && c.State().Supports(upgrade.GatewayRole)
-}
-
 // followChanges keeps the state of a gateway up to date until Close.
 func (c *Control) followChanges() {
 	ctx, cancel := c.untilClosed()
@@ -246,7 +238,7 @@ func (c *Control) followChanges() {
 	failures := 0
 	for ctx.Err() == nil {
 		changed := c.Changed()
-		if !c.pollsForChanges() || c.Behind() != nil {
+		if !c.State().Initialized() || c.Behind() != nil {
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -336,24 +328,5 @@ func (c *Control) recordUnsupportedChange(err error) {
 	}
 	if c.applyErr.Swap(&err) == nil {
 		c.log.Error(errs.Public(err), "err", err)
-	}
-}
-
-// manageGatewayServer runs a gateway's Raft server until the cluster is finalized, and then stops
-// it.
-func (c *Control) manageGatewayServer() {
-	s := c.State()
-	switch {
-	case !s.Initialized(): // The cluster version is not known yet.
-	case s.Supports(upgrade.GatewayRole):
-		wasRunning := c.stopVoter(0, nil) // The in-memory server has drive number 0.
-		if wasRunning {
-			// The state came from the log, so it still contains secrets.
-			c.mu.Lock()
-			c.installState(c.State().withoutSecrets(c.redactTrust))
-			c.mu.Unlock()
-		}
-	default:
-		c.startInMemoryServer()
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/ostraka/ostraka/internal/freshness"
 )
 
-// In a finalized cluster, a gateway must see every committed change promptly, even after the leader
+// A gateway must see every committed change promptly, even after the leader
 // is lost, but must never receive a secret.
 func TestAGatewayFollowsWithoutSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -133,9 +133,8 @@ func TestGatewayDistinguishesACutLinkFromAMissingLeader(t *testing.T) {
 	})
 }
 
-// Finalizing a cluster removes the gateways from the Raft configuration. A gateway drops the
-// secrets that it has already received at its next start.
-func TestAGatewayIsALearnerUntilTheClusterIsFinalized(t *testing.T) {
+// A gateway that waits at the barrier must learn that a node has raised the cluster version.
+func TestGatewayFollowsAStoreFromVersionZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFabric(t)
 		first := &process{f: f, node: testNode(1, ""), kvs: map[uint16]*memKV{1: newMemKV()}, behind: Version}
@@ -151,17 +150,18 @@ func TestAGatewayIsALearnerUntilTheClusterIsFinalized(t *testing.T) {
 		defer func() { stopAll(list) }()
 		settled(t)
 		_, learners := nodesOf(list)
-		wantNodes(t, "the learners", learners, 9)
+		wantNodes(t, "the learners", learners)
+		if bytes.Contains(g.State().encode(), []byte(testKey.Secret)) {
+			t.Error("the gateway's state contains a secret")
+		}
 		createOn(t, g, "before")
 		if err := first.Finalize(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		settled(t)
-		_, learners = nodesOf(list)
-		wantNodes(t, "the learners", learners)
 		createOn(t, first, "after")
 		time.Sleep(time.Second)
-		if _, ok := g.State().Bucket("after"); !ok {
+		if _, ok := g.State().Bucket("after"); !ok || g.State().Version != Version {
 			t.Error("the gateway no longer receives changes")
 		}
 	})

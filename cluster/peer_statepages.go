@@ -6,13 +6,11 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/disk"
-	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
 )
 
 // This file transfers the whole state to another process. The state may exceed the message size, so
-// documents are sent in pages that all come from one state. If either side is an older build, the
-// state is sent in one message.
+// documents are sent in pages that all come from one state.
 
 const (
 	defaultStatePageBytes = 8 << 20 // bytes of documents per response
@@ -22,14 +20,13 @@ const (
 // statePageRequest requests one page of a state. The gen and index fields identify the state. The
 // page starts after the document that lastDocument names.
 type statePageRequest struct {
-	paged        bool // The requester supports paging.
 	gen          generationID
 	index        uint64
 	lastDocument []byte // nil for the first page
 }
 
 func (q *statePageRequest) encode() []byte {
-	b := fields.AppendBool(nil, 1, q.paged)
+	b := fields.AppendBool(nil, 1, true) // Release 0.8.0 sends pages only if this is set.
 	b = fields.AppendBytes(b, 2, appendGenerationID(nil, q.gen))
 	b = fields.AppendUint(b, 3, q.index)
 	return fields.AppendBytes(b, 4, q.lastDocument)
@@ -38,8 +35,7 @@ func (q *statePageRequest) encode() []byte {
 func decodeStatePageRequest(b []byte) (request statePageRequest, err error) {
 	err = eachField(b, func(f field) (known bool, err error) {
 		switch f.num {
-		case 1:
-			request.paged = f.integer != 0
+		case 1: // It is always set.
 		case 2:
 			request.gen, err = decodeGenerationID(f.bytes)
 		case 3:
@@ -56,7 +52,7 @@ func decodeStatePageRequest(b []byte) (request statePageRequest, err error) {
 
 // fetchState fetches the encoded state of another node. It returns nil on failure.
 func (c *Control) fetchState(ctx context.Context, node disk.ID) (raw []byte) {
-	request := statePageRequest{paged: true}
+	var request statePageRequest
 	method := uint16(methodState)
 	if c.config.Gateway {
 		method = methodPublic
@@ -64,10 +60,6 @@ func (c *Control) fetchState(ctx context.Context, node disk.ID) (raw []byte) {
 
 	for {
 		response, err := c.call(ctx, node, method, request.encode(), callTimeout)
-		if method == methodPublic && errs.Is(err, errs.Unsupported) { // a build before version 1
-			method = methodState
-			continue
-		}
 		if err != nil || len(response.state) == 0 {
 			return nil
 		}
@@ -88,7 +80,7 @@ func (c *Control) fetchState(ctx context.Context, node disk.ID) (raw []byte) {
 // is no longer retained. It is also empty on a gateway, because a node that adopted a gateway's
 // redacted state would lose the secrets.
 func (c *Control) handleState(s *State, payload []byte, response *reply) error {
-	if c.pollsForChanges() {
+	if c.config.Gateway {
 		return nil
 	}
 	return c.replyWithState(s, payload, response, false)
@@ -99,14 +91,6 @@ func (c *Control) replyWithState(s *State, payload []byte, response *reply, reda
 	request, err := decodeStatePageRequest(payload)
 	if err != nil || !s.Initialized() {
 		return err
-	}
-	if !request.paged {
-		if redact { // Only nodes request an unpaged state.
-			return errs.E("cluster.Handle", errs.Invalid,
-				"a gateway must use paginated requests to fetch the control plane state")
-		}
-		response.state = s.encode()
-		return nil
 	}
 
 	if request.lastDocument != nil {

@@ -15,14 +15,12 @@ import (
 	"github.com/ostraka/ostraka/internal/callback"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
-// This file stores bucket configurations. In a finalized cluster, each configuration is a document
-// in bucketCollection, keyed by bucket ID and configuration name. These documents are parsed into
-// the bucket's Config and deleted with the bucket. Configurations set before finalization or at
-// bucket creation stay inline in the bucket record, where older builds expect them. A configuration
-// is never stored both inline and as a document.
+// This file stores bucket configurations. Each configuration is a document in bucketCollection, keyed
+// by bucket ID and configuration name. These documents are parsed into the bucket's Config and
+// deleted with the bucket. Configurations that were set at bucket creation, or at cluster version 0,
+// are inline in the bucket record. A configuration is never stored both inline and as a document.
 
 // bucketCollection holds the configuration documents of all buckets.
 const bucketCollection = "bucket"
@@ -205,9 +203,7 @@ const (
 
 // ChangeBucketConfig replaces a configuration document with the result of the change callback. The
 // callback receives the bucket's current configuration and may run several times. A nil result
-// removes the document. If two callers change a document concurrently, neither update is lost. The
-// exception is a document stored inline in the bucket record: the last write wins until the cluster
-// supports upgrade.ConditionalSettings.
+// removes the document. If two callers change a document concurrently, neither update is lost.
 //
 // The changes of one document take turns in each process, and are retried if they conflict with
 // another process. If the attempts run out, the error is of kind Busy.
@@ -278,9 +274,9 @@ func (c *Control) tryChangeBucketConfig(ctx context.Context, id uint64, name str
 	key := configurationKey(id, name)
 	d, isDocument := s.Document(bucketCollection, key)
 	isInline := !isDocument && b.Config.Document(name) != nil
-	if !s.Supports(upgrade.Documents) || !exists || isInline {
+	if s.AtVersionZero() || !exists || isInline {
 		cmd := &command{op: opSetConfig, id: id, document: name, value: value}
-		if isInline && s.Supports(upgrade.ConditionalSettings) {
+		if isInline && !s.AtVersionZero() {
 			cmd.epoch = inlineRevision(b.Config.Document(name))
 			_, err := c.submitDocumentChange(ctx, "cluster.ChangeBucketConfig", cmd)
 			return err

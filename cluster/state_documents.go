@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // Size and count limits for documents. The limits on the total are the basis of the
@@ -134,11 +133,11 @@ func (c *Control) DeleteDocument(ctx context.Context, collection, key string, re
 // distinguish a retry from another caller's change, so the change gets an ID even in a standalone
 // process.
 func (c *Control) submitDocumentChange(ctx context.Context, op string, cmd *command) (any, error) {
-	if !c.State().Supports(upgrade.Documents) {
+	if c.State().AtVersionZero() {
 		if err := c.Refresh(ctx); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		if !c.State().Supports(upgrade.Documents) {
+		if c.State().AtVersionZero() {
 			return nil, errNotFinalized(op)
 		}
 	}

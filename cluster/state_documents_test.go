@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -147,7 +146,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 		}
 		k.Close()
 		for _, kv := range kvs {
-			if s, err := readCopy(kv); err != nil || s.Supports(upgrade.Documents) || s.Applied < before {
+			if s, err := readCopy(kv); err != nil || !s.AtVersionZero() || s.Applied < before {
 				t.Errorf("a copy: %+v, %v", s, err)
 			}
 			for key, v := range kv.rows {
@@ -162,7 +161,7 @@ func TestNothingNewIsWrittenBeforeTheClusterIsFinalized(t *testing.T) {
 			}
 		}
 		k = openTest(t, false, kvs...)
-		if err := k.Finalize(t.Context()); err != nil || !k.State().Supports(upgrade.Documents) {
+		if err := k.Finalize(t.Context()); err != nil || k.State().AtVersionZero() {
 			t.Fatalf("finalize: %v", err)
 		}
 		putDocument(t, k, "c", "k", "v")

@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // Account limits keep one tenant from filling the control plane. The process that receives a
@@ -162,7 +161,7 @@ func (c *Control) EnforceLimits(tenant func(canonical string) Tenant) {
 // On success it returns a function, which the caller must call when the change has completed.
 func (c *Control) admitGrowth(ctx context.Context, growth Usage) (done func(), err error) {
 	charge, charged := ctx.Value(chargeKey{}).(Charge)
-	if !charged || growth.Bytes <= 0 || !c.Supports(upgrade.AccountLimits) {
+	if !charged || growth.Bytes <= 0 {
 		return func() {}, nil
 	}
 	refreshed := false

@@ -90,7 +90,7 @@ func TestConcurrentRequestsReachTheBucketLimitExactly(t *testing.T) {
 	})
 }
 
-func TestAccountLimitsStartWhenTheClusterIsFinalized(t *testing.T) {
+func TestOldLogsReplayWithTheLowerCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := openTest(t, false, mem(1)...)
 		k.config.Behind = Version - 2
@@ -106,8 +106,8 @@ func TestAccountLimitsStartWhenTheClusterIsFinalized(t *testing.T) {
 			_, result := full.apply(full.Applied+1, &command{op: opPutDocument, collection: "c", document: "k", value: []byte("v")})
 			return asError(result)
 		}
-		if err, full := putUser(ctx, k, "a", 100), applyWhenFull(); err != nil || !errs.Is(full, errs.Invalid) {
-			t.Errorf("version 2: got %v and %v, want no account limit and the capacity of that version", err, full)
+		if full := applyWhenFull(); !errs.Is(full, errs.Invalid) {
+			t.Errorf("version 2: got %v, want the capacity of that version", full)
 		}
 		if err := k.Finalize(t.Context()); err != nil {
 			t.Fatal(err)

@@ -35,6 +35,11 @@ func (c *Control) FinalizeAt(ctx context.Context, version uint64) error {
 // can serve it; see package barrier.
 func (s *State) BelowOldest() bool { return s.Initialized() && s.Version < upgrade.Oldest }
 
+// AtVersionZero reports whether the store predates cluster versions, or does not exist yet. Until the
+// barrier has raised such a store, it can hold no documents, and gateways of release 0.8.0 are Raft
+// learners that need its secrets.
+func (s *State) AtVersionZero() bool { return s.follows(withoutDocuments) }
+
 // AwaitOldest blocks while State.BelowOldest is true. It returns false if ctx is done first.
 func (c *Control) AwaitOldest(ctx context.Context) bool {
 	for {

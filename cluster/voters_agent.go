@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -141,9 +140,7 @@ func (c *Control) runAgent() {
 		if c.hasServer() {
 			roundsWithoutServer = 0
 		}
-		if c.config.Gateway {
-			c.manageGatewayServer()
-		} else if roundsWithoutServer >= maxRoundsWithoutServer && c.isClustered() {
+		if !c.config.Gateway && roundsWithoutServer >= maxRoundsWithoutServer && c.isClustered() {
 			c.startInMemoryServer()
 		}
 		select {
@@ -278,12 +275,9 @@ func (c *Control) peers() (list []disk.ID) {
 // The fetched state contains only committed changes. pullState reports whether it received a usable
 // state.
 func (c *Control) pullState(ctx context.Context, node disk.ID) bool {
-	if own := c.State(); own.Supports(upgrade.GatewayRole) {
-		_, known := own.Node(node)
-		isGateway := known && !own.isStorageNode(node)
-		if isGateway {
-			return false // Gateways are not trusted.
-		}
+	_, known := c.State().Node(node)
+	if known && !c.State().isStorageNode(node) {
+		return false // Gateways are not trusted.
 	}
 
 	raw := c.fetchState(ctx, node)
@@ -296,13 +290,14 @@ func (c *Control) pullState(ctx context.Context, node disk.ID) bool {
 			"node", node, "err", err)
 		return false
 	}
+	if c.config.Gateway && s.AtVersionZero() {
+		s = s.withoutSecrets(c.redactTrust)
+	}
 
 	own := c.State()
 	switch {
 	case !c.config.Gateway && s.isMissingSecrets():
-		// The state has no secrets. A gateway that runs an older version serves such a redacted
-		// state.
-		return false
+		return false // It is a gateway's redacted state.
 	case own.Initialized() && s.ClusterID != own.ClusterID:
 		c.log.Error("a peer belongs to a different cluster", "node", node)
 		return false

@@ -17,7 +17,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -28,7 +27,7 @@ var bg = context.Background()
 // all removals. The drive writes shard files; see packOptions.
 func testOptions() Options {
 	return Options{MemTableSize: 256 << 10, SweepEvery: -1, Epoch: func(uint32) (uint64, bool) { return 1, true },
-		Features: func(f *upgrade.Feature) bool { return f != upgrade.Packs }}
+		noPacks: true}
 }
 
 func testIdentity(num uint16) Identity {

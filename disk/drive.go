@@ -19,7 +19,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
@@ -82,9 +81,6 @@ type Options struct {
 	HoldSweep bool
 	// Hold, if set, postpones every sweep and garbage collection until it is closed.
 	Hold <-chan struct{}
-	// Features reports what the cluster supports. It is called from the time that the drive opens. If
-	// nil, the cluster supports everything.
-	Features upgrade.Gate
 	// Calls, if set, counts the drive's file system calls. It must be new. It is fenced when the drive
 	// is closed, or fails to open, so it must be nil for MoveMetadata.
 	Calls *vfsx.Calls
@@ -93,6 +89,7 @@ type Options struct {
 	AfterFailure bool
 
 	repairing bool // see Stopped.Open
+	noPacks   bool // Every shard is written to a file; for tests.
 }
 
 func (o Options) withDefaults() Options {

@@ -5,7 +5,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -71,9 +70,6 @@ func (s *startupSweep) adoptOrRemove(id erasure.ShardID) (_ *ShardRow, removed b
 	switch {
 	case err != nil:
 		return nil, false, err
-	case adopt && found.isRemnant() && !d.o.Features.Supports(upgrade.DamagedFiles):
-		s.postponed.Store(true)
-		return nil, false, nil
 	case adopt:
 		return found, false, d.putRow(found)
 	case remove || row.isPacked() && row.ID == id && s.isListedShardIntact(id):

@@ -11,14 +11,12 @@ import (
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 const (
 	sweepDirEvery = 20 * time.Millisecond // pause between directories in the startup sweep
 	sweepBatch    = 256                   // files between two pauses within a directory
-	featurePoll   = 5 * time.Second       // pause between two tests of the cluster version
 	writerIdle    = 24 * time.Hour        // an incomplete shard is aborted after this idle time
 )
 
@@ -38,11 +36,9 @@ func (d *Drive) pause(t time.Duration) bool {
 // startupSweep examines the shards that a previous run has left without a row. It removes those
 // that were never acknowledged, and adopts those that may have been; see recoverFile.
 type startupSweep struct {
-	d *Drive
-	// postponed is set if the sweep has left a damaged file without a row.
-	postponed atomic.Bool
-	ranOnce   atomic.Bool  // The first pass has ended.
-	adopted   atomic.Int64 // the number of shards without a row that were read
+	d       *Drive
+	ranOnce atomic.Bool  // The first pass has ended.
+	adopted atomic.Int64 // the number of shards without a row that were read
 
 	start      chan struct{} // capacity 1; see StartSweep
 	released   atomic.Bool   // StartSweep was called.
@@ -102,34 +98,20 @@ func (s *startupSweep) run() {
 		}
 		err := s.checkAll(pause)
 		d.stats.sweeping.Store(false)
-		postponed := s.postponed.Swap(false)
-		if err == nil && !postponed && d.adopting.Load() {
+		if err == nil && d.adopting.Load() {
 			err = d.finishAdoption() // This fails if the pass was interrupted.
 		}
 		s.ranOnce.Store(true)
 
-		switch {
-		case err != nil && d.keepsUnlistedShards():
-			// The file or entry that could not be read may be an acknowledged shard that needs a row.
-			if !d.pause(wait) {
-				return
-			}
-			wait = retry.Backoff{Max: 24 * time.Hour}.Next(wait)
-		case !postponed || !s.awaitFeature(upgrade.DamagedFiles):
+		if err == nil || !d.keepsUnlistedShards() {
 			return // After an error, either the drive is quarantined or the file is left for the next start.
 		}
-	}
-}
-
-// awaitFeature waits until the cluster supports f. It returns false if the drive is closed or out of
-// service first.
-func (s *startupSweep) awaitFeature(f *upgrade.Feature) bool {
-	for !s.d.o.Features.Supports(f) {
-		if !s.d.pause(featurePoll) {
-			return false
+		// The file or entry that could not be read may be an acknowledged shard that needs a row.
+		if !d.pause(wait) {
+			return
 		}
+		wait = retry.Backoff{Max: 24 * time.Hour}.Next(wait)
 	}
-	return true
 }
 
 // checkAll checks the packs, and passes every shard file to checkFile. It pauses between batches,

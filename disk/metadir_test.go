@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -230,34 +228,6 @@ func TestSweepKeepsADamagedShardOnlyAsASourceOfBlocks(t *testing.T) {
 	intact, err := io.ReadAll(f)
 	check(t, errors.Join(err, f.Close(), w.Write(bg, intact), b.persist(d)))
 	checkBodies(t, "after the repair", d, []body{b})
-}
-
-// Older releases would count the file's row as a stored shard.
-func TestDamagedShardGetsNoRowBeforeFinalization(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fs := vfs.NewCrashableMem()
-		d := makeSSDDrive(t, fs, ssdOptions())
-		copied := snapshot(fs)
-		b := newBody(newRand(t), 300_000, false)
-		check(t, b.put(d))
-		after, id := snapshot(fs), b.spec().ID
-		mustClose(t, d)
-		restore(t, after, copied, "ssd")
-		flip(t, after, d.shardPath(id), 100_000)
-
-		var finalized atomic.Bool
-		o := ssdOptions()
-		o.Features = func(*upgrade.Feature) bool { return finalized.Load() }
-		d = openDrive(t, after, o)
-		for _, wantRows := range []int{0, 1} {
-			time.Sleep(time.Minute) // in virtual time
-			rows, err := d.ShardRows(bg, erasure.DataID{}, 0, 10)
-			if check(t, err); len(rows) != wantRows || !exists(after, d.shardPath(id)) {
-				t.Errorf("finalized %v: the rows are %+v, want %d and the file", finalized.Load(), rows, wantRows)
-			}
-			finalized.Store(true)
-		}
-	})
 }
 
 func TestIdleDriveKeepsItsGeneration(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -40,7 +39,7 @@ type packBuffer struct {
 
 // newBuffer returns a buffer for a shard file, or nil if the shard must be written to a file.
 func (p *packs) newBuffer(size int64) *packBuffer {
-	if size < 2*page || size > maxPacked || !p.d.o.Features.Supports(upgrade.Packs) || !p.canPunch() {
+	if size < 2*page || size > maxPacked || p.d.o.noPacks || !p.canPunch() {
 		return nil
 	}
 	if p.buffered.Add(size) > maxBuffered {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -39,9 +38,6 @@ func (d *Drive) CompactPacks(ctx context.Context, throttle func(context.Context,
 	select {
 	case <-p.scanned:
 	default:
-		return nil
-	}
-	if !d.o.Features.Supports(upgrade.Packs) {
 		return nil
 	}
 	for _, pack := range p.ledger.filter(func(s packState) bool { return s.needsCount() }) {

@@ -33,7 +33,7 @@ import (
 
 // withPacks lets a drive write packs.
 func withPacks(o Options) Options {
-	o.Features = nil
+	o.noPacks = false
 	return o
 }
 
@@ -198,13 +198,13 @@ func FuzzScanEntries(f *testing.F) {
 	})
 }
 
-func TestPacksNeedTheClusterFeatureAndMarkTheDrive(t *testing.T) {
+func TestFirstPackMarksTheDrive(t *testing.T) {
 	t.Parallel()
 	rng, fs := newRand(t), vfs.NewMem()
 	d := makeDrive(t, fs, testOptions())
 	list := putPacked(t, rng, d, 9000)
 	if len(packFiles(t, d)) > 0 || len(d.Identity().Features.Mandatory) > 0 {
-		t.Fatal("the drive used packs before the cluster supported them")
+		t.Fatal("a drive without packs has a pack or a mandatory feature")
 	}
 	mustClose(t, d)
 	d = openDrive(t, fs, packOptions())

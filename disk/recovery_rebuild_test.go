@@ -29,7 +29,7 @@ var (
 
 // withLargeObjects adds objects in a pack and in files, and returns them.
 func (x *damageTest) withLargeObjects() []storedObject {
-	x.options.Features = nil
+	x.options.noPacks = false
 	d := x.open()
 	before := len(x.objects)
 	for _, size := range []int{70_000, 80_000, 90_000, 1100_000} {

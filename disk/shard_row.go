@@ -60,8 +60,7 @@ func (r *ShardRow) isFile() bool { return r != nil && r.Inline == nil && !r.isPa
 func (r *ShardRow) placed() placed { return placed{r.at, r.ID} }
 
 // isRemnant reports whether the row describes a damaged file that was found without a row. The file
-// may be a torn upload, so it is only a source of intact blocks, and never counts as stored. Such a
-// row requires upgrade.DamagedFiles.
+// may be a torn upload, so it is only a source of intact blocks, and never counts as stored.
 func (r *ShardRow) isRemnant() bool { return r.Inline == nil && r.Size == 0 }
 
 // Field numbers of a shard row. Readers must reject unknown fields numbered below 1000.

@@ -56,9 +56,9 @@ type ClientConfig struct {
 	FlushAfter time.Duration
 	// Attempts is the maximum number of ballots that one operation tries; 0 means 32.
 	Attempts int
-	// NodeScans reports whether all nodes support NodeScanner.ScanNode. If it is nil or returns
-	// false, listings query each drive separately.
-	NodeScans func() bool
+	// ScansEachDrive makes listings query each drive separately, instead of using NodeScanner. Tests
+	// use it to compare the two ways.
+	ScansEachDrive bool
 }
 
 // Replicas looks up drives by number. Replica returns false if the drive is known to be offline, so

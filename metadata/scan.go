@@ -55,7 +55,7 @@ func (c *Client) newListing(cover placement.Cover, o ScanOptions, live func(*Sta
 		o:      o,
 		live:   live,
 		shares: c.sharesOf(cover.Layout()),
-		byNode: c.NodeScans != nil && c.NodeScans(),
+		byNode: !c.ScansEachDrive,
 	}
 }
 

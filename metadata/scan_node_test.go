@@ -77,7 +77,7 @@ func (n *testNodes) store(drive uint16, key string, counter uint64, etag string,
 
 // list returns the names of all pages. Every listed version must have the ETag "new".
 func (n *testNodes) list(byNode bool, salt uint64, o ScanOptions) (names []string, err error) {
-	cl := NewClient(ClientConfig{Replicas: n, Rand: sharedRand(salt), NodeScans: func() bool { return byNode }})
+	cl := NewClient(ClientConfig{Replicas: n, Rand: sharedRand(salt), ScansEachDrive: !byNode})
 	defer func() { must(n.t, cl.Close(n.t.Context())) }()
 	cover, err := n.layout.Cover(salt)
 	must(n.t, err)

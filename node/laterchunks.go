@@ -24,7 +24,7 @@ var _ chunkScanner = (*Remote)(nil)
 
 // LaterChunks scans some of the shard rows that follow after, and returns those of chunks other than
 // chunk 0. An additional last row has only an ID: that of the last row examined, or EndOfShards.
-// A remote drive is scanned by its own node, which requires upgrade.LocalFills.
+// A remote drive is scanned by its own node.
 func LaterChunks(ctx context.Context, d Drive, after erasure.ShardID) (found []disk.ShardRow, err error) {
 	if scanner, ok := d.(chunkScanner); ok {
 		return scanner.laterChunks(ctx, after)

@@ -92,7 +92,7 @@ func ForGateways(m rpc.Method) bool { return forGateways[m] }
 const (
 	scrubBytes  = 1 << 30  // for one scrub step
 	rowsBytes   = 64 << 20 // One page of rows may have to skip many others.
-	digestBytes = 1 << 30  // A drive on an older build scans its records first.
+	digestBytes = 1 << 30  // A drive may have to scan its records first.
 )
 
 // These are the unary methods of a drive.

@@ -13,7 +13,7 @@ import (
 
 // This file sends requests that exceed the message size limit. Such a request is sent in pieces
 // over a stream, and is executed normally once all pieces have arrived. A request that fits is
-// always sent as one message, because older builds do not support these streams.
+// always sent as one message.
 //
 // Oversized requests occur because a drive that is missing a record receives all version rows of
 // that record in one request. The limit is reached at about 300,000 versions, or at a hundred

@@ -149,7 +149,7 @@ func (s *pendingSource) ReadAt(ctx context.Context, p []byte, off int64) (int, e
 	if err := s.WaitOpen(ctx); err != nil {
 		return 0, err
 	}
-	// An early read is unavailable if the node has not waited for the shard, as older builds never do.
+	// An early read is unavailable if the node has not waited for the shard.
 	if earlyErr != nil && !errs.Is(earlyErr, errs.Unavailable) {
 		return 0, earlyErr
 	}

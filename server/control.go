@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -98,7 +97,6 @@ func (s *stack) serveDrives(ctx context.Context, cfg *config.Server, want erasur
 	if err := s.recorder.CheckRestored(ctx, s.control); err != nil {
 		return err
 	}
-	s.drivesGate.control.Store(s.control)
 	members := func() engine.Members { return s.control.State() }
 	s.drives.Serve(members, s.control.DriveLost, starts, log)
 	s.drives.Tell(s.control.Cluster())
@@ -167,13 +165,3 @@ func (s *stack) hasOtherNodes() bool {
 // upgrade.Gate before the control plane is open, but must not be called until the control plane is
 // open.
 func (s *stack) supports(f *upgrade.Feature) bool { return s.control.Supports(f) }
-
-// lateGate tests features for code that starts before the control plane. It supports none until then.
-type lateGate struct {
-	control atomic.Pointer[controlplane.Control]
-}
-
-func (g *lateGate) supports(f *upgrade.Feature) bool {
-	control := g.control.Load()
-	return control != nil && control.Supports(f)
-}

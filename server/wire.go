@@ -104,7 +104,6 @@ type stack struct {
 type storageComponents struct {
 	drives     *engine.Drives         // the local drives
 	markers    *machine.Markers       // nil on a gateway
-	drivesGate lateGate               // The drives open before the control plane.
 	upgraded   chan struct{}          // closed after passBarrier, which releases the drives' sweeps
 	conversion *conversion.Conversion // nil unless the drives hold or held a MinIO volume
 
@@ -468,7 +467,6 @@ func driveOptions(s *stack, cfg *config.Server, log *slog.Logger) node.Options {
 			SweepEvery:   cfg.TestGrace,
 			Hold:         s.upgraded,
 			MetadataDirs: cfg.MetadataDirs,
-			Features:     s.drivesGate.supports,
 		},
 		OnLost:   func(uint16, error) { s.markers.Update(s.drives.Set, false) },
 		OnReturn: func(uint16) { s.markers.Update(s.drives.Set, false) },

@@ -15,7 +15,6 @@ import (
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/shardtest"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -89,14 +88,5 @@ func TestWriteOffIsAuthorizedAuditedAndCounted(t *testing.T) {
 	})
 	if !audited {
 		t.Errorf("no audit entry has the action, the caller, the data ID and the count:\n%s", log)
-	}
-}
-
-func TestDrivesLearnTheClusterVersion(t *testing.T) {
-	if new(lateGate).supports(upgrade.DamagedFiles) {
-		t.Error("the feature is supported before the control plane is open")
-	}
-	if !opened(t, nil, t.TempDir()).drivesGate.supports(upgrade.DamagedFiles) {
-		t.Error("a new store does not support the feature")
 	}
 }

@@ -224,7 +224,7 @@ type listCost struct{ messages, entries, ms float64 }
 
 func listPages(t *testing.T, store listDrives, cover placement.Cover, byNode, prefixes bool) listCost {
 	net := &listNetwork{drives: store}
-	client := metadata.NewClient(metadata.ClientConfig{Replicas: net, CallTimeout: time.Hour, NodeScans: func() bool { return byNode }})
+	client := metadata.NewClient(metadata.ClientConfig{Replicas: net, CallTimeout: time.Hour, ScansEachDrive: !byNode})
 	defer func() {
 		if err := client.Close(t.Context()); err != nil {
 			t.Error(err)

@@ -37,7 +37,7 @@ type Tags struct {
 	Gateway bool   // The process serves S3.
 	Storage bool   // The process has drives.
 	Address string // host:port for other nodes
-	S3      string // host:port for clients and operators; older versions set it only with Gateway
+	S3      string // host:port for clients and operators
 
 	// Drives lists the numbers of the open drives in ascending order, and is empty if none is open.
 	// If the list does not fit in the tags, peers see nil and only DriveCount.
@@ -49,7 +49,7 @@ type Tags struct {
 	Layout   uint64   // number of the process's current layout
 	Trust    uint64   // number of the process's current trust state
 	// Build is the program version, truncated to 32 bytes. It is empty if it does not fit in the
-	// tags, or if the process runs an older build that does not announce it.
+	// tags.
 	Build string
 
 	Began time.Time // process start time with millisecond precision; set by Start

@@ -27,8 +27,6 @@ func (k *Clock) Covered() time.Time {
 // SetBack sets lock time back to the time on which the nodes agree, and returns by how much. It can
 // only make retentions last longer. It fails with kind Precondition if lock time is not ahead, or
 // if it is ahead by more than confirmed.
-//
-// Older nodes cannot read the result, so the cluster must support upgrade.ClockSafety.
 func (k *Clock) SetBack(ctx context.Context, confirmed time.Duration) (by time.Duration, err error) {
 	const op = "lockclock.SetBack"
 	if err := k.c.refresh(ctx); err != nil {

@@ -57,7 +57,7 @@
 //	member → joiner  5 refused  kind (1) ‖ length (2) ‖ text    (instead of welcome or grant)
 //
 // Later protocol versions have the same messages. They indicate which cluster version the joiner
-// supports (see JoinFor), and a finalized cluster rejects older joiners.
+// supports (see JoinFor), and a member rejects a joiner that is too old for the cluster.
 //
 //	proof    = HMAC-SHA256(verifier, side's label ‖ 0 ‖ exporter (32) ‖ body before the proof)
 //	verifier = HKDF-SHA256(secret, no salt, "ostraka cluster secret 1", 32 bytes)

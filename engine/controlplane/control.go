@@ -68,7 +68,7 @@ func (c *Control) Refresh(ctx context.Context) error {
 // the change or timed out. A gateway with the old state would overwrite objects whose versions must
 // be kept.
 func (c *Control) SetVersioning(ctx context.Context, id uint64, v object.Versioning) error {
-	covered := c.checksRevisions()
+	const covered = true // The revision check covers the versioning state.
 	err := c.Control.SetVersioning(ctx, id, v)
 	if err == nil {
 		c.syncBucketChange(ctx, covered)
@@ -85,7 +85,7 @@ func (c *Control) SetBucketConfig(ctx context.Context, id uint64, document strin
 // ChangeBucketConfig is like SetBucketConfig, but computes the document from the current
 // configuration, so that concurrent changes are not lost.
 func (c *Control) ChangeBucketConfig(ctx context.Context, id uint64, document string, change func(is *bucket.Config) ([]byte, error)) error {
-	covered := c.checksRevisions() && bucket.DeclarationOf(document).DecidesRequests
+	covered := bucket.DeclarationOf(document).DecidesRequests
 	var err error
 	if hook := c.undoWindowHook.Load(); hook != nil && document == bucket.UndoWindowDocument {
 		err = c.changeUndoWindow(ctx, id, *hook, change)

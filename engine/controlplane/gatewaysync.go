@@ -2,18 +2,12 @@ package controlplane
 
 import (
 	"context"
-
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // GatewaySync makes the other gateways apply all committed changes, and waits for them up to a
 // timeout. While maySkipSilent returns true, it does not wait for a gateway that is silent (see
 // rpc.Client.IsSilent). It always waits for one that responds but is slow.
 type GatewaySync func(ctx context.Context, maySkipSilent func() bool)
-
-// checksRevisions reports whether all servers run the revision check, and changes are confirmed for
-// it. Call it before the change.
-func (c *Control) checksRevisions() bool { return c.State().Supports(upgrade.CurrentSettings) }
 
 // syncBucketChange is like SyncGateways. If the revision check covers the change, it skips silent
 // gateways, unless too few drives have stored the change for that check to reveal it.

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -22,8 +23,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// openAtVersion returns a control plane of the given cluster version, and the ID of its bucket.
-func openAtVersion(t *testing.T, version uint64) (*Control, uint64) {
+// openWithBucket returns a control plane, and the ID of its bucket.
+func openWithBucket(t *testing.T) (*Control, uint64) {
 	ctx := t.Context()
 	fs := vfs.NewMem()
 	check(t, fs.MkdirAll("/d", 0o755))
@@ -31,7 +32,7 @@ func openAtVersion(t *testing.T, version uint64) (*Control, uint64) {
 	check(t, err)
 	t.Cleanup(func() { check(t, set.Close(context.Background())) })
 
-	opened, err := cluster.Open(ctx, cluster.Config{Drives: (&engine.Drives{Set: set}).Copies(), Behind: cluster.Version - version})
+	opened, err := cluster.Open(ctx, cluster.Config{Drives: (&engine.Drives{Set: set}).Copies()})
 	check(t, err)
 	c := New(opened)
 	t.Cleanup(c.Close)
@@ -46,17 +47,15 @@ func openAtVersion(t *testing.T, version uint64) (*Control, uint64) {
 
 func TestSilentGatewaysAreSkippedOnlyIfTheRevisionCheckCoversTheChange(t *testing.T) {
 	for _, tc := range []struct {
-		version     uint64
 		unconfirmed bool
 		checked     bool
 	}{
-		{version: 4},
-		{version: 5, checked: true},
-		{version: 5, unconfirmed: true},
+		{checked: true},
+		{unconfirmed: true},
 	} {
-		t.Run(fmt.Sprintf("version %d, unconfirmed %v", tc.version, tc.unconfirmed), func(t *testing.T) {
+		t.Run(fmt.Sprintf("unconfirmed %v", tc.unconfirmed), func(t *testing.T) {
 			ctx := t.Context()
-			c, id := openAtVersion(t, tc.version)
+			c, id := openWithBucket(t)
 			var skips []bool
 			c.SetGatewaySync(func(_ context.Context, maySkipSilent func() bool) {
 				if tc.unconfirmed && !c.State().HasUnconfirmedSettings() { // The leader's record may arrive during the wait.
@@ -84,5 +83,21 @@ func TestSilentGatewaysAreSkippedOnlyIfTheRevisionCheckCoversTheChange(t *testin
 			c.SyncGateways(ctx)
 			expect("keys, accounts and restores", false)
 		})
+	}
+}
+
+func TestTransactionWaitsForGatewaysAndCannotChangeAnUndoWindow(t *testing.T) {
+	c, id := openWithBucket(t)
+	syncs := 0
+	c.SetGatewaySync(func(context.Context, func() bool) { syncs++ })
+	set := func(document string) error {
+		return c.Transact(t.Context(), func(tx *cluster.Transaction) error { return tx.SetBucketConfig(id, document, nil) })
+	}
+
+	if err := set(bucket.PolicyDocument); err != nil || syncs != 1 {
+		t.Errorf("a policy: got %v and %d syncs, want 1 sync", err, syncs)
+	}
+	if err := set(bucket.UndoWindowDocument); !errs.Is(err, errs.Invalid) {
+		t.Errorf("an undo window: got %v, want an error of kind Invalid", err)
 	}
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // An operator can send admin requests to any process of a cluster. A gateway has no authority to
@@ -82,7 +81,7 @@ func isAdminRequest(r *http.Request) bool {
 func (p *Proxy) Admin(own *admin.Handler, signatures admin.Verifier) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		route := own.RouteOf(r)
-		if !isAdminRequest(r) || route.Local || !p.mesh.Supports(upgrade.GatewayRole) {
+		if !isAdminRequest(r) || route.Local {
 			own.ServeHTTP(w, r)
 			return
 		}
@@ -107,8 +106,6 @@ func (p *Proxy) Admin(own *admin.Handler, signatures admin.Verifier) http.Handle
 		answer, err := p.forward(r, body)
 		if err == nil {
 			err = confirmFinalized(r, answer, own.Finalizer)
-		} else if errs.Is(err, errs.Denied) {
-			err = olderNodeError("the node that received it", err)
 		}
 		if err != nil {
 			admin.Refuse(w, err)
@@ -118,8 +115,8 @@ func (p *Proxy) Admin(own *admin.Handler, signatures admin.Verifier) http.Handle
 	})
 }
 
-// forwardRead forwards a GET request. If no node accepts it, because none is reachable or the node
-// runs an older version, the gateway responds with what it knows.
+// forwardRead forwards a GET request. If no node is reachable, the gateway responds from its own
+// state.
 func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, own *admin.Handler, signatures admin.Verifier) {
 	if signed, err := signatures.Verify(r); err != nil || signed.Identity.Anonymous {
 		own.ServeHTTP(w, r) // It rejects the request.
@@ -131,8 +128,6 @@ func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, own *admin.H
 		answer.writeTo(w)
 	case own.Serves(r):
 		own.ServeHTTP(w, r)
-	case errs.Is(err, errs.Denied):
-		admin.Refuse(w, olderNodeError("the node that received it", err))
 	default:
 		admin.Refuse(w, err)
 	}
@@ -148,19 +143,10 @@ func (p *Proxy) Relay(r *http.Request, body []byte, to adminapi.NodeStatus) (sta
 	q.Relayed = true
 	q.Proven = admin.HasProof(r.Context())
 	answer, err := exchange(r.Context(), q, p.mesh.Client(id).Call)
-	if errs.Is(err, errs.Denied) {
-		err = olderNodeError("node "+to.Name, err)
-	}
 	if err != nil {
 		return 0, nil, err
 	}
 	return answer.Status, answer.Body, nil
-}
-
-// olderNodeError explains why a node has rejected a forwarded request without serving it.
-func olderNodeError(node string, cause error) error {
-	return &errs.Error{Op: "server.handOn", Kind: errs.Precondition, Err: cause,
-		Msg: "the request cannot be forwarded, because " + node + " runs an older version: send the request directly to the node that you want to manage"}
 }
 
 // exampleNode returns the end of a sentence that names the address of a storage node. It is empty if

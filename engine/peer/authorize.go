@@ -8,7 +8,6 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -16,9 +15,6 @@ import (
 // may call everything. A gateway may call only the methods below and those that node.ForGateways
 // allows, and may request only the control plane changes that cluster.GatewayMay allows. Any other
 // method is restricted to nodes.
-//
-// Versions that predate roles present no role. Such members may exist until the cluster is
-// finalized, so until then all calls are allowed.
 
 // gatewayMethods lists the methods that gateways may call, in addition to those of the node
 // protocol.
@@ -48,7 +44,7 @@ var gatewayMethods = map[rpc.Method]bool{
 	MethodCoverLock:  true, // needed to set a retention; it cannot move lock time
 }
 
-// roleAllows reports whether a role may call a method in a finalized cluster.
+// roleAllows reports whether a role may call a method.
 func roleAllows(role trust.Role, method rpc.Method) bool {
 	return role == trust.Node || gatewayMethods[method] || node.ForGateways(method)
 }
@@ -64,9 +60,9 @@ func (m *Mesh) authorize(ctx context.Context, from rpc.Peer, method rpc.Method) 
 	case roleAllows(trust.RoleOf(ctx), method):
 		return nil
 	case c == nil || !c.State().Initialized():
-		// It is not known yet whether the cluster is finalized.
+		// It is not known yet whether trustsGateways applies.
 		return errs.E("server.allow", errs.Unavailable, "the node is starting")
-	case !c.State().Supports(upgrade.GatewayRole):
+	case m.trustsGateways():
 		return nil
 	}
 	if _, told := m.logged.LoadOrStore(from.Node, true); !told {
@@ -75,16 +71,9 @@ func (m *Mesh) authorize(ctx context.Context, from rpc.Peer, method rpc.Method) 
 	return errs.E("server.allow", errs.Denied, "a gateway is not allowed to use this method")
 }
 
-// Supports reports whether the cluster supports a feature. It is false until the control plane is
-// open.
-func (m *Mesh) Supports(f *upgrade.Feature) bool {
-	c := m.control.Load()
-	return c != nil && c.Supports(f)
-}
-
 // authorizeChange returns an error unless a peer may request a control plane change.
 func (m *Mesh) authorizeChange(ctx context.Context, from rpc.Peer, change []byte) error {
-	if trust.RoleOf(ctx) == trust.Node || !m.Supports(upgrade.GatewayRole) {
+	if trust.RoleOf(ctx) == trust.Node || m.trustsGateways() {
 		return nil
 	}
 	return cluster.GatewayMay(from.Node, change)

@@ -11,7 +11,6 @@ import (
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // dialHeadStart is how long an address is tried before the next one is tried too. A name server that
@@ -68,7 +67,9 @@ func (m *Mesh) Dial(ctx context.Context, id disk.ID, protocol string) (net.Conn,
 		if err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		if trust.PeerRole(conn) != trust.Node && m.Supports(upgrade.GatewayRole) && m.hasDrives(id) {
+		c := m.control.Load()
+		checksRoles := c != nil && !c.State().AtVersionZero() // The barrier must reach nodes that predate roles.
+		if checksRoles && trust.PeerRole(conn) != trust.Node && m.hasDrives(id) {
 			conn.Close() // No data has been sent yet.
 			return nil, errs.E(op, errs.Denied, "a gateway responded with the identity of node "+id.String())
 		}

@@ -10,6 +10,5 @@
 // Invariants:
 //
 //   - Every startup step is idempotent, and is repeated at the next start after a crash.
-//   - Once the cluster is finalized, a gateway can call only the methods listed in authorize.go,
-//     and does not receive the Raft log.
+//   - A gateway can call only the methods listed in authorize.go, and does not receive the Raft log.
 package peer

@@ -92,7 +92,7 @@ func (m *Member) openControl(ctx context.Context) error {
 	mesh := m.mesh
 	control, err := m.host.OpenControl(ctx, cluster.Config{
 		Network: mesh, Peers: mesh.reachable, Gateway: m.cfg.Role == config.GatewayRole, PublicTrust: m.Trust().public,
-		Claims: true, Ceiling: m.drives.Ceiling, Behind: mesh.versionsBehind(),
+		Claims: true, Ceiling: m.drives.Ceiling,
 		Forgets: func(ctx context.Context, id disk.ID) error {
 			if mesh.control.Load() == nil {
 				return errs.E("peer.revokeGateway", errs.Unavailable, "this process is starting")

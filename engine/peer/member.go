@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/node"
 )
 
@@ -202,8 +203,8 @@ func (m *Member) tags() gossip.Tags {
 	mesh := m.mesh
 	n := m.nodeRecord()
 	t := gossip.Tags{Build: m.version, Cluster: m.drives.Cluster(), Node: n.ID, Name: n.Name, Zone: n.Zone, Gateway: n.Roles&cluster.RoleGateway != 0, Storage: n.Roles&cluster.RoleStorage != 0,
-		Address: n.Address, S3: s3Address(m.cfg), Drives: []uint16{}, Protocol: mesh.protocol(),
-		Format: gossip.Versions{Oldest: 1, Newest: formatWithOrderedIDs}}
+		Address: n.Address, S3: s3Address(m.cfg), Drives: []uint16{}, Protocol: gossip.Versions{Oldest: rpc.OldestVersion, Newest: rpc.NewestVersion},
+		Format: gossip.Versions{Oldest: 1, Newest: dataFormat}}
 	for _, d := range m.drives.Open() {
 		if _, ok := m.drives.Local(d.Num()); ok {
 			t.Drives = append(t.Drives, d.Num())

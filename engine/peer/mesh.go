@@ -85,7 +85,7 @@ type Mesh struct {
 	// text of the last rejection from the --join addresses; only the maintain goroutine uses it
 	lastDenial string
 	started    time.Time
-	logClosed  atomic.Int64 // start of gatewayLogGrace, in Unix seconds; see sendsLogToGateways
+	logGuard   logGuard
 
 	ctx     context.Context // context of the background goroutines; canceled by close
 	cancel  context.CancelFunc
@@ -144,14 +144,6 @@ func (m *Mesh) Load() int {
 	return n
 }
 
-// protocol returns the range of node protocol versions that this process supports.
-func (m *Mesh) protocol() gossip.Versions {
-	if v := m.cfg.TestProtocol; v.Newest != 0 {
-		return gossip.Versions{Oldest: v.Oldest, Newest: v.Newest}
-	}
-	return gossip.Versions{Oldest: rpc.OldestVersion, Newest: rpc.NewestVersion}
-}
-
 // minProtocol returns the lowest protocol version that peers may use. A finalized cluster rejects
 // older versions.
 func (m *Mesh) minProtocol() uint32 {
@@ -159,15 +151,6 @@ func (m *Mesh) minProtocol() uint32 {
 		return rpc.ForCluster(c.State().Version)
 	}
 	return 0
-}
-
-// versionsBehind returns how many cluster versions are too new for this process's protocol version.
-// It is nonzero only in tests.
-func (m *Mesh) versionsBehind() (n uint64) {
-	for n < cluster.Version && m.protocol().Newest < rpc.ForCluster(cluster.Version-n) {
-		n++
-	}
-	return n
 }
 
 // Self implements cluster.Network.
@@ -184,7 +167,7 @@ func (m *Mesh) DialRaft(ctx context.Context, id disk.ID, voter string) (net.Conn
 	}
 	conn, err := m.Dial(ctx, id, RaftProtocol)
 	if err == nil {
-		conn, err = m.guardRaftConn(conn)
+		conn, err = m.logGuard.wrap(conn)
 	}
 	if err != nil {
 		return nil, err
@@ -299,17 +282,17 @@ func (m *Mesh) now() time.Time {
 // other nodes.
 func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, own gossip.Tags, drives func(uint16) (node.Drive, bool)) error {
 	m.cluster = state.Cluster()
-	if m.Supports(upgrade.GatewayRole) {
-		// The cluster was finalized before this start, so mark gatewayLogGrace as having ended long
-		// ago.
-		m.logClosed.Store(1)
+	m.logGuard.trustsGateways = m.trustsGateways
+	if c := m.control.Load(); c != nil && !c.State().AtVersionZero() {
+		// The store was raised before this start, so mark gatewayLogGrace as having ended long ago.
+		m.logGuard.closed.Store(1)
 	}
 	manager, err := trust.NewManager(trust.Config{Node: m.self, State: state, Certificate: cert, Renew: m.renew, Enter: m.reenter, Admit: m.admit,
 		AcceptExpiredAuthority: m.cfg.AcceptExpiredAuthority, Dial: m.cfg.Network().DialContext, Now: m.now, Logger: m.log})
 	if err != nil {
 		return err
 	}
-	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Oldest: m.cfg.TestProtocol.Oldest, Newest: m.cfg.TestProtocol.Newest, Floor: m.minProtocol, Start: m.startToken}
+	id := rpc.Identity{Cluster: m.cluster, Node: m.self, Floor: m.minProtocol, Start: m.startToken}
 	node.Serve(m.mux, m.afterBarrier(drives), node.ServeOptions{Load: &m.load, Budget: m.capacity.Budget, Pool: m.capacity.Buffers})
 	revs := revisions{&m.control, m.cfg.Role == config.GatewayRole}
 	m.peers.Store(rpc.NewPeers(func(ctx context.Context, to [16]byte) (net.Conn, error) { return m.Dial(ctx, to, RPCProtocol) },
@@ -352,7 +335,7 @@ func (m *Mesh) start(state *trust.State, cert *tls.Certificate, seeds []string, 
 // closed.
 func (m *Mesh) serveRaft(ctx context.Context, conn *tls.Conn, peer [16]byte) {
 	defer conn.Close()
-	if trust.RoleOf(ctx) != trust.Node && m.Supports(upgrade.GatewayRole) {
+	if trust.RoleOf(ctx) != trust.Node {
 		return // The Raft log contains all secrets.
 	}
 	var head [256]byte
@@ -409,6 +392,9 @@ func (m *Mesh) admit(ctx context.Context, a trust.Applicant) ([]string, error) {
 	if !a.Full && (a.Node == m.self || m.hasDrives(a.Node)) {
 		// Otherwise the gateway would receive the traffic that is meant for that storage node.
 		return nil, errs.E("server.Admit", errs.Denied, "a gateway cannot join with the ID of a storage node")
+	}
+	if a.Version < trust.JoinFor(upgrade.Oldest) {
+		return nil, errs.E("server.Admit", errs.Denied, "a release before "+upgrade.OldestRelease+" cannot join this cluster: upgrade the joining process")
 	}
 	if c := m.control.Load(); c != nil && a.Version < trust.JoinFor(c.State().Version) {
 		return nil, errs.E("server.Admit", errs.Denied, "the cluster is finalized at a newer version of Ostraka: upgrade the joining process")

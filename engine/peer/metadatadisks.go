@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -35,12 +34,8 @@ type possibleDisks struct {
 	groups placement.SharedDisks
 }
 
-// MetadataDisks queries the metadata disks of all nodes. It sends no requests if the cluster does
-// not support metadata directories yet.
+// MetadataDisks queries the metadata disks of all nodes.
 func (m *Member) MetadataDisks(ctx context.Context) MetadataDisks {
-	if !m.control.State().Supports(upgrade.MetadataDirs) {
-		return MetadataDisks{}
-	}
 	ctx, cancel := context.WithTimeout(ctx, metadataDisksTimeout)
 	defer cancel()
 	all := MetadataDisks{Shared: placement.SharedDisks{}, accepted: map[string]bool{}}

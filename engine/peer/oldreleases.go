@@ -34,6 +34,12 @@ func (m *Mesh) isAtBarrier() bool {
 	return c != nil && c.State().BelowOldest()
 }
 
+// trustsGateways reports whether gateways have the privileges of nodes. Those of release 0.8.0 need
+// them until the barrier has raised a store from cluster version 0.
+func (m *Mesh) trustsGateways() bool {
+	return m.isAtBarrier() && m.control.Load().State().AtVersionZero()
+}
+
 // newestProtocol returns the newest protocol version that another process supports.
 func (m *Mesh) newestProtocol(ctx context.Context, id disk.ID) (uint32, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/live"
 	"github.com/ostraka/ostraka/internal/rpc"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // A storage node trusts another node to have authorized the subscriber of a live stream. A gateway
@@ -39,7 +38,7 @@ func (s Streams) serveStream(ctx context.Context, _ rpc.Peer, request []byte, st
 	if hub == nil {
 		return errs.E("peer.Serve", errs.Unavailable, "the process is starting")
 	}
-	trusted := trust.RoleOf(ctx) == trust.Node || !s.mesh.Supports(upgrade.GatewayRole)
+	trusted := trust.RoleOf(ctx) == trust.Node
 	// A subscriber that has stopped reading must not delay the shutdown of this process.
 	sending, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -104,10 +103,6 @@ func (s *streamIO) Write(p []byte) (int, error) {
 func (s *streamIO) Read(p []byte) (n int, err error) {
 	for len(s.unread) == 0 {
 		s.unread, err = s.stream.Recv(s.ctx)
-		if errs.Is(err, errs.Denied) {
-			// An older node denies every method that it does not know to a gateway.
-			return 0, errs.As("peer.Stream", errs.Unsupported, err)
-		}
 		if err != nil {
 			return 0, err
 		}

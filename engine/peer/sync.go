@@ -8,7 +8,6 @@ import (
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/controlplane"
-	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/silence"
 )
@@ -33,8 +32,7 @@ func (m *Member) syncGateways(ctx context.Context, maySkipSilent func() bool) {
 		}
 		asking.Go(func() {
 			err := syncGateway(ctx, mesh.Client(n.ID), maySkipSilent)
-			if err != nil && !errs.Is(err, errs.Unsupported) {
-				// Older versions do not support the method.
+			if err != nil {
 				mesh.log.Warn("failed to notify a gateway of a configuration change; the gateway might briefly use the previous configuration", "gateway", controlplane.NodeName(n), "err", err)
 			}
 		})
@@ -59,7 +57,7 @@ func (m *Member) SyncNodes(ctx context.Context) (missed []string) {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	state := m.control.State()
-	lost := LostNodes(state, m.Nodes.Alive, nil)
+	lost := LostNodes(state, m.Nodes.Alive)
 	nodes := state.Nodes()
 	failures := make([]error, len(nodes))
 	var asking sync.WaitGroup

@@ -12,7 +12,6 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 const (
@@ -133,7 +132,7 @@ func (k Trust) rotate(ctx context.Context, state *cluster.State) {
 	if err != nil || k.member.control.CheckClock().IsWrong() {
 		return
 	}
-	if done, err := upgradeTrust(ctx, k, state.Supports(upgrade.TrustRotation), t, revision); done {
+	if done, err := upgradeTrust(ctx, k, t, revision); done {
 		if err != nil && !errs.Is(err, errs.Stale) {
 			m.log.Warn("failed to convert the cluster's certificate and key data to the new format; will retry", "err", err)
 		}
@@ -195,8 +194,8 @@ func (k Trust) allAdopted(number uint64) bool {
 // revokeGateway revokes the certificate of a gateway that is being removed. The gateway gets a new
 // ID at its next start.
 func (k Trust) revokeGateway(ctx context.Context, id disk.ID) error {
-	if !k.member.control.State().Supports(upgrade.GatewayRole) {
-		return nil // Gateways of older versions return with the same ID.
+	if k.member.mesh.trustsGateways() {
+		return nil // The trust state cannot record a revocation yet.
 	}
 	err := ChangeTrust(ctx, k, func(t *trust.State) (*trust.State, error) {
 		if t.Revoked(id) {
@@ -210,9 +209,9 @@ func (k Trust) revokeGateway(ctx context.Context, id disk.ID) error {
 	return err
 }
 
-// upgradeTrust converts the trust state to the newest format once all members can read it.
-func upgradeTrust(ctx context.Context, keeper TrustStore, finalized bool, t *trust.State, revision uint64) (done bool, err error) {
-	if !finalized || t.Encoding() > 1 {
+// upgradeTrust converts a stored trust state of the first format to the newest one.
+func upgradeTrust(ctx context.Context, keeper TrustStore, t *trust.State, revision uint64) (done bool, err error) {
+	if t.Encoding() > 1 {
 		return false, nil
 	}
 	next, err := t.Upgrade(time.Now())

@@ -14,21 +14,9 @@ import (
 
 // OlderMembers describes the members that run, or may run, a build that is too old for
 // finalization.
-func (m *Member) OlderMembers() []string { return m.OlderMembersExcept(nil) }
-
-// OlderMembersExcept is like OlderMembers, but treats the given drives as retired.
-func (m *Member) OlderMembersExcept(dead []uint16) []string {
+func (m *Member) OlderMembers() []string {
 	st := m.control.State()
-	return olderMembers(st.Nodes(), m.mesh.View(), LostNodes(st, m.Nodes.Alive, dead))
-}
-
-// GatewaysReadEndings reports whether all live gateways can read objects that use
-// object.TransformEnding.
-func (m *Member) GatewaysReadEndings() bool { return gatewaysSupport(m.mesh.View(), formatWithEndings) }
-
-// SupportsOrderedIDs reports whether all live members support time-ordered data IDs.
-func (m *Member) SupportsOrderedIDs() bool {
-	return membersSupport(m.mesh.View(), formatWithOrderedIDs)
+	return olderMembers(st.Nodes(), m.mesh.View(), LostNodes(st, m.Nodes.Alive))
 }
 
 // olderMembers describes the members that run, or may run, a version that is too old for a
@@ -59,43 +47,15 @@ func olderMembers(nodes []cluster.Node, view *gossip.View, never []disk.ID) (lis
 	return list
 }
 
-// These are versions of the data format. Each member announces the newest one that it supports
-// through gossip. The first version is 1.
-const (
-	// formatWithEndings is the format version that adds object data whose record describes how the
-	// data ends (object.TransformEnding). An older gateway would fail to read such objects.
-	formatWithEndings = 2
-	// formatWithOrderedIDs is the format version that adds time-ordered data IDs
-	// (erasure.NewInlineID). An older node would use a single lock for all data with such IDs, and
-	// would misestimate how many objects it stores.
-	formatWithOrderedIDs = 3
-)
-
-// membersSupport reports whether all live members support a data format version.
-func membersSupport(view *gossip.View, format uint32) bool {
-	for i := range view.Members {
-		if is := &view.Members[i]; is.State == gossip.Alive && is.Tags.Format.Newest < format {
-			return false
-		}
-	}
-	return true
-}
-
-// gatewaysSupport reports whether all live gateways support a data format version.
-func gatewaysSupport(view *gossip.View, format uint32) bool {
-	for _, is := range view.Members {
-		if is.State == gossip.Alive && is.Tags.Gateway && is.Tags.Format.Newest < format {
-			return false
-		}
-	}
-	return true
-}
+// dataFormat is the version of the data format that this process announces through gossip. Release
+// 0.8.0 falls back to older formats if a member announces less.
+const dataFormat = 3
 
 // LostNodes returns the nodes that are permanently lost: they are not alive, and each of their
-// drives is either retired or listed in the parameter dead.
-func LostNodes(st *cluster.State, alive func(disk.ID) bool, dead []uint16) (never []disk.ID) {
+// drives is retired.
+func LostNodes(st *cluster.State, alive func(disk.ID) bool) (never []disk.ID) {
 	for _, n := range st.Nodes() {
-		if !alive(n.ID) && !slices.ContainsFunc(st.DrivesOf(n.ID), func(d placement.Drive) bool { return !st.Retired(d.Num) && !slices.Contains(dead, d.Num) }) {
+		if !alive(n.ID) && !slices.ContainsFunc(st.DrivesOf(n.ID), func(d placement.Drive) bool { return !st.Retired(d.Num) }) {
 			never = append(never, n.ID)
 		}
 	}

@@ -47,33 +47,3 @@ func TestFinalizeWaitsForMembersThatAreOrMayBeOlder(t *testing.T) {
 		}
 	}
 }
-
-func TestEndingsRequireSupportOnAllGateways(t *testing.T) {
-	is := func(state gossip.State, gateway bool, newest uint32) gossip.Member {
-		return gossip.Member{State: state, Tags: gossip.Tags{Gateway: gateway, Format: gossip.Versions{Oldest: 1, Newest: newest}}}
-	}
-	for name, c := range map[string]struct {
-		gossip.Member
-		want bool
-	}{
-		"a gateway of this version":        {is(gossip.Alive, true, formatWithEndings), true},
-		"an older gateway":                 {is(gossip.Alive, true, 1), false},
-		"an older gateway that is offline": {is(gossip.Failed, true, 1), true},
-		"an older node that has no client": {is(gossip.Alive, false, 1), true},
-	} {
-		view := &gossip.View{Members: []gossip.Member{is(gossip.Alive, true, formatWithEndings), c.Member}}
-		if got := gatewaysSupport(view, formatWithEndings); got != c.want {
-			t.Errorf("with %s: gatewaysSupport wrongly returned %v", name, got)
-		}
-	}
-}
-
-func TestOrderedIDsRequireSupportOnAllLiveMembers(t *testing.T) {
-	for format, want := range map[uint32]bool{1: false, formatWithEndings: false, formatWithOrderedIDs: true} {
-		view := &gossip.View{Members: []gossip.Member{{State: gossip.Alive}, {State: gossip.Alive}}}
-		view.Members[0].Tags.Format.Newest, view.Members[1].Tags.Format.Newest = formatWithOrderedIDs, format
-		if got := membersSupport(view, formatWithOrderedIDs); got != want {
-			t.Errorf("with a node of format %d: got %v, want %v", format, got, want)
-		}
-	}
-}

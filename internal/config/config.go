@@ -17,7 +17,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
-	"strconv"
 	"strings"
 	"time"
 
@@ -174,9 +173,8 @@ type Server struct {
 	RootSecretKey Secret `koanf:"root-secret-key"`
 
 	// The following settings exist only for the project's tests. Zero selects the production value.
-	TestMinPartSize Size     `koanf:"unsafe-test-min-part-size"`
-	TestChunkSize   Size     `koanf:"unsafe-test-chunk-size"`
-	TestProtocol    Versions `koanf:"unsafe-test-protocol"` // Supported node protocol versions.
+	TestMinPartSize Size `koanf:"unsafe-test-min-part-size"`
+	TestChunkSize   Size `koanf:"unsafe-test-chunk-size"`
 	// TestPatience is how long a client may stall.
 	TestPatience time.Duration `koanf:"unsafe-test-patience"`
 	// TestClock is the name of a file that contains a clock offset for certificate validation, such
@@ -200,23 +198,8 @@ type Server struct {
 }
 
 // unsafeTest lists the settings that only tests may use.
-var unsafeTest = []string{"unsafe-test-min-part-size", "unsafe-test-chunk-size", "unsafe-test-protocol", "unsafe-test-patience", "unsafe-test-snapshot-after", "unsafe-test-clock", "unsafe-test-day",
+var unsafeTest = []string{"unsafe-test-min-part-size", "unsafe-test-chunk-size", "unsafe-test-patience", "unsafe-test-snapshot-after", "unsafe-test-clock", "unsafe-test-day",
 	"unsafe-test-grace", "unsafe-test-orphan-age"}
-
-// Versions is a range of versions, such as 1-2. The zero value means unset.
-type Versions struct{ Oldest, Newest uint32 }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (v *Versions) UnmarshalText(text []byte) error {
-	oldest, newest, ok := strings.Cut(string(text), "-")
-	a, err := strconv.ParseUint(oldest, 10, 31)
-	b, err2 := strconv.ParseUint(newest, 10, 31)
-	if !ok || err != nil || err2 != nil || a == 0 || a > b {
-		return errs.E("config.Versions", errs.Invalid, fmt.Sprintf("%q is not a version range such as 1-2", text))
-	}
-	v.Oldest, v.Newest = uint32(a), uint32(b)
-	return nil
-}
 
 // Secret is a string that is redacted when printed or logged.
 type Secret string
@@ -665,7 +648,7 @@ func (s *Server) check(testing bool) error {
 	if s.MemoryLimit != 0 && s.MemoryLimit < 64<<20 {
 		return bad("memory-limit %v is below the minimum of 64MiB", s.MemoryLimit)
 	}
-	if !testing && (s.TestMinPartSize != 0 || s.TestChunkSize != 0 || s.TestProtocol != Versions{} || s.TestPatience != 0 || s.TestSnapshotAfter != 0 || s.TestClock != "" || s.TestDay != 0 ||
+	if !testing && (s.TestMinPartSize != 0 || s.TestChunkSize != 0 || s.TestPatience != 0 || s.TestSnapshotAfter != 0 || s.TestClock != "" || s.TestDay != 0 ||
 		s.TestGrace != 0 || s.TestOrphanAge != 0) {
 		return bad("the unsafe-test settings are reserved for the project's own tests, because they break S3 clients and the data layout")
 	}

@@ -122,8 +122,7 @@ func TestInvalidSettingsAreRejectedByName(t *testing.T) {
 		{name: "a test setting outside of tests", args: []string{"--unsafe-test-chunk-size", "1MiB", "/d"}, says: "reserved"},
 		{name: "a garbage timer outside of tests", args: []string{"--unsafe-test-grace", "1s", "/d"}, says: "reserved"},
 		{name: "an orphan timer outside of tests", args: []string{"--unsafe-test-orphan-age", "1s", "/d"}, says: "reserved"},
-		{name: "another test setting outside of tests", args: []string{"--unsafe-test-protocol", "1-1", "/d"}, says: "reserved"},
-		{name: "versions that are no range", args: []string{"--unsafe-test-protocol", "2-1", "/d"}, says: "unsafe-test-protocol: \"2-1\""},
+		{name: "another test setting outside of tests", args: []string{"--unsafe-test-snapshot-after", "32", "/d"}, says: "reserved"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, _, err := load(t, c.args, c.env, c.file)
@@ -141,8 +140,8 @@ func TestInvalidSettingsAreRejectedByName(t *testing.T) {
 	if _, _, err := load(t, []string{"--unsafe-test-chunk-size", "1MiB", "/d"}, []string{TestingEnv + "=yes"}, ""); err != nil {
 		t.Errorf("a test setting in a test: %v", err)
 	}
-	c, _, err := load(t, []string{"--unsafe-test-protocol", "1-2", "/d"}, []string{TestingEnv + "=yes", "OSTRAKA_UNSAFE_TEST_SNAPSHOT_AFTER=32", "OSTRAKA_UNSAFE_TEST_CLOCK=/c"}, "")
-	if err != nil || c.TestProtocol != (Versions{Oldest: 1, Newest: 2}) || c.TestSnapshotAfter != 32 || c.TestClock != "/c" {
+	c, _, err := load(t, []string{"/d"}, []string{TestingEnv + "=yes", "OSTRAKA_UNSAFE_TEST_SNAPSHOT_AFTER=32", "OSTRAKA_UNSAFE_TEST_CLOCK=/c"}, "")
+	if err != nil || c.TestSnapshotAfter != 32 || c.TestClock != "/c" {
 		t.Errorf("versions 1-2: %+v, %v", c, err)
 	}
 }

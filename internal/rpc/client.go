@@ -151,8 +151,7 @@ func NewClient(c ClientConfig) *Client {
 }
 
 // Load returns the number of active requests that the peer reported in its last reply. It returns 0
-// if that report is older than loadTTL, or if the peer uses protocol version 1, which does not
-// report load.
+// if that report is older than loadTTL.
 func (cl *Client) Load() int {
 	n := cl.load.Load()
 	if n == 0 || time.Since(cl.began)-time.Duration(cl.loadAt.Load()) > loadTTL {
@@ -481,7 +480,7 @@ func (cl *Client) open(kind purpose) (*clientConn, error) {
 	}
 	c := &clientConn{cl: cl, kind: kind, calls: map[uint32]*call{}, lastUsed: time.Now()}
 	c.conn = newConn(nc, peer, c, cl.c.Pool, cl.c.Timing, &cl.traffic)
-	c.measured = kind == forBulk && peer.receipts
+	c.measured = kind == forBulk
 	return c, nil
 }
 

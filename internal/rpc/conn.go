@@ -554,9 +554,6 @@ func (c *conn) readWindow(f frame) error {
 		return err
 	}
 	n := int(binary.LittleEndian.Uint32(b[:]))
-	if !c.peer.receipts { // Window updates are the only sign of progress from an older build.
-		c.traffic.delivered.Add(int64(n))
-	}
 	if s := c.stream(f.id); s != nil {
 		return s.grant(n)
 	}

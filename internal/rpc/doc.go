@@ -57,16 +57,13 @@
 //
 // The head of call and open has these fields: 1 method, 2 remaining timeout in µs (so clocks need
 // not agree), 3 trace (16 bytes), 4 priority, 5 account. The head of reply and end has these: 1
-// error kind + 1, 2 operation, 3 public text and, from version 2, 1000 load. An unknown field below
+// error kind + 1, 2 operation, 3 public text, 1000 load. An unknown field below
 // 1000 fails the call with errs.Unsupported. Unknown fields from 1000 up are skipped.
 //
 // # Versions
 //
-//	1  the base protocol
-//	2  reply and end frames report the node's number of active requests (load), so that
-//	   background work on other nodes can yield to them
-//	3  no new frames; the node supports a finalized cluster, which rejects older versions
-//	4+ no new frames; each later cluster version has its own protocol version (see [ForCluster])
+// Each cluster version has its own protocol version (see [ForCluster]). This build supports 10, that
+// of release 0.8.0, and 11. Both have the same frames.
 //
 // The testdata directory contains frames of each version. They must never change.
 //

@@ -342,7 +342,7 @@ func TestInvalidHandshakesAreRejected(t *testing.T) {
 	}{
 		{"another cluster", Identity{Cluster: [16]byte{2}, Node: nodeA.Node}, nodeB.Node, nodeA.Node, "another cluster"},
 		{"a version that is too new", Identity{Cluster: cluster, Node: nodeA.Node, Oldest: 98, Newest: 99}, nodeB.Node, nodeA.Node,
-			fmt.Sprintf("this node supports 1 to %d, the peer 98 to 99", NewestVersion)},
+			fmt.Sprintf("this node supports %d to %d, the peer 98 to 99", OldestVersion, NewestVersion)},
 		{"not the expected node", nodeA, [16]byte{0xc}, nodeA.Node, "not the expected node"},
 		{"a node other than the certificate's", nodeA, nodeB.Node, [16]byte{0xc}, "not the expected node"},
 	} {
@@ -370,7 +370,8 @@ func TestVersionsAreNegotiated(t *testing.T) {
 		a, b Identity
 		want uint32 // 0 if there is no common version
 	}{
-		{id(1, 1), id(1, 1), 1}, {id(1, 2), id(2, 3), 2}, {id(2, 3), id(1, 2), 2}, {id(3, 4), id(3, 4), 4}, {id(1, 2), id(3, 4), 0}, {id(3, 4), id(1, 2), 0},
+		{id(1, 10), id(10, 11), 10}, {id(10, 11), id(11, 12), 11}, {id(11, 12), id(10, 11), 11}, {id(12, 13), id(12, 13), 13},
+		{id(10, 11), id(12, 13), 0}, {id(12, 13), id(10, 11), 0}, {id(1, 9), id(10, 11), 0}, {id(10, 11), id(1, 9), 0},
 	} {
 		a, b := net.Pipe()
 		var got Peer

@@ -16,25 +16,16 @@ import (
 
 // The protocol versions that this build supports. The package comment describes each version.
 const (
-	OldestVersion uint32 = 1
-	NewestVersion uint32 = FinalizedVersion + upgrade.Version - 1
-
-	// FinalizedVersion is the first version whose nodes support a finalized cluster (cluster
-	// version 1).
-	FinalizedVersion uint32 = 3
-
-	// loadVersion is the first version in which nodes report their load.
-	loadVersion uint32 = 2
+	OldestVersion uint32 = upgrade.Oldest + versionOffset
+	NewestVersion uint32 = upgrade.Version + versionOffset
 )
+
+// versionOffset is the difference between a protocol version and its cluster version.
+const versionOffset = 2
 
 // ForCluster returns the first protocol version whose nodes support the given cluster version. Each
 // cluster version has its own protocol version.
-func ForCluster(version uint64) uint32 {
-	if version == 0 {
-		return OldestVersion
-	}
-	return FinalizedVersion + uint32(version-1)
-}
+func ForCluster(version uint64) uint32 { return uint32(version) + versionOffset }
 
 // Identity describes one end of a connection.
 type Identity struct {
@@ -90,7 +81,7 @@ type hello struct {
 	bulk           bool
 	start          string
 	maxData        int  // 0 if the field is absent
-	receipts       bool // The node sends receipts.
+	receipts       bool // Release 0.8.0 measures a link only if its peer sets this.
 }
 
 // Fields of a hello.
@@ -103,7 +94,7 @@ const (
 	helloKind     = 6
 	helloText     = 7
 	helloBulk     = 8
-	helloStart    = 1000 // optional, so older builds skip it
+	helloStart    = 1000 // Fields from 1000 up are optional.
 	helloMaxData  = 1001
 	helloReceipts = 1002
 )
@@ -194,7 +185,10 @@ func negotiateVersion(self Identity, peer *hello, want [16]byte) (uint32, error)
 		return 0, errs.E(op, errs.Denied, "the peer is not the expected node")
 	case peer.features&^knownFeatures != 0:
 		return 0, errs.E(op, errs.Unsupported, "the peer requires a feature that this version does not support")
-	case version < oldest || version < peer.oldest || version == 0:
+	case peer.newest < OldestVersion:
+		return 0, errs.E(op, errs.Unsupported, fmt.Sprintf("no common protocol version: one of the two processes runs a release before %s "+
+			"(protocol version %d), which newer releases cannot work with; stop it, and upgrade it", upgrade.OldestRelease, peer.newest))
+	case version < oldest || version < peer.oldest:
 		return 0, errs.E(op, errs.Unsupported, fmt.Sprintf("no common protocol version: this node supports %d to %d, the peer %d to %d; upgrade the older node",
 			oldest, newest, peer.oldest, peer.newest))
 	}
@@ -223,7 +217,7 @@ func greetServer(nc net.Conn, self Identity, want [16]byte, bulk bool, deadline 
 	if err != nil {
 		return Peer{}, err
 	}
-	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData, receipts: p.receipts}, clearDeadline(nc)
+	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData}, clearDeadline(nc)
 }
 
 func clearDeadline(nc net.Conn) error {
@@ -255,5 +249,5 @@ func greetClient(nc net.Conn, self Identity, peer [16]byte, deadline time.Time) 
 	if refusal != nil {
 		return Peer{}, refusal
 	}
-	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData, receipts: p.receipts}, clearDeadline(nc)
+	return Peer{Node: p.node, Version: version, Start: p.start, maxData: p.maxData}, clearDeadline(nc)
 }

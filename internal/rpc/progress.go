@@ -73,7 +73,7 @@ func (c *conn) scheduleReceipt() {
 	}
 }
 
-// sendReceipt tells the peer how many bytes have arrived. Older builds take it for a plain pong.
+// sendReceipt tells the peer how many bytes have arrived.
 func (c *conn) sendReceipt() {
 	if n := c.unreceipted.Swap(0); n > 0 {
 		c.post(framePong, uint32(min(n, math.MaxUint32)), nil)
@@ -218,7 +218,7 @@ func (t *traffic) sample() {
 	}
 }
 
-// LinkRate implements stall.Rater. The rate is unknown if the peer's build sends no receipts.
+// LinkRate implements stall.Rater.
 func (cl *Client) LinkRate() stall.Rate {
 	t := &cl.traffic
 	t.mu.Lock()

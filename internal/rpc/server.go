@@ -19,8 +19,7 @@ type Peer struct {
 	Version uint32 // the negotiated protocol version
 	Start   string // the peer's Identity.Start at the time of the handshake
 
-	maxData  int  // the size of the stream messages that the peer accepts, or 0 for an older build
-	receipts bool // The peer confirms the bytes that it receives; see progress.go.
+	maxData int // the size of the stream messages that the peer accepts
 }
 
 // CallHandler handles a call. payload is valid only until the handler returns, and the handler must
@@ -499,10 +498,10 @@ func (sc *serverConn) answer(t frameType, id uint32, payload []byte, release fun
 // replyHead appends the head of a reply or end frame to b.
 func (sc *serverConn) replyHead(b []byte, err error) []byte {
 	var n nodeReport
-	if sc.peer.Version >= loadVersion && sc.s.c.Load != nil {
+	if sc.s.c.Load != nil {
 		n.load = sc.s.c.Load()
 	}
-	if sc.peer.Version >= loadVersion && sc.s.c.Revision != nil {
+	if sc.s.c.Revision != nil {
 		n.revision = sc.s.c.Revision()
 	}
 	return appendReply(b, err, n)

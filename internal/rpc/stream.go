@@ -33,7 +33,6 @@ type Stream interface {
 	// on the Recv of another. Timeouts of package stall treat it like a Recv.
 	Await(ctx context.Context, done <-chan struct{}) error
 	// Widen lets the peer send ExtraWindow more bytes ahead of Recv. Only the first call has an effect.
-	// The peer must have asked for it, because builds up to 0.6.0 would close the connection.
 	Widen()
 	// Close cancels the stream and frees its buffers. A server's stream is closed when its handler
 	// returns. Close may be called at any time and more than once.

@@ -1,11 +1,8 @@
 package rpc
 
 import (
-	"bytes"
 	"encoding/hex"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"strings"
 	"testing"
@@ -50,12 +47,9 @@ func samplesOf(version uint32) []sample {
 		{"pong", framed(framePong, 0, nil, nil)},
 		{"goaway", framed(frameGoAway, 0, nil, []byte{9, 0, 0, 0})},
 	}
-	if version >= loadVersion {
-		list = append(list, sample{"reply with load", framed(frameReply, 1, appendReply(nil, nil, nodeReport{load: 300}), []byte("answer"))},
-			sample{"error with load", framed(frameReply, 1, appendReply(nil, failure, nodeReport{load: 1}), nil)},
-			sample{"end with load", framed(frameEnd, 2, appendReply(nil, nil, nodeReport{load: 1}), nil)})
-	}
-	return list
+	return append(list, sample{"reply with load", framed(frameReply, 1, appendReply(nil, nil, nodeReport{load: 300}), []byte("answer"))},
+		sample{"error with load", framed(frameReply, 1, appendReply(nil, failure, nodeReport{load: 1}), nil)},
+		sample{"end with load", framed(frameEnd, 2, appendReply(nil, nil, nodeReport{load: 1}), nil)})
 }
 
 func TestFrameEncodingsAreStable(t *testing.T) {
@@ -83,45 +77,29 @@ func TestFrameEncodingsAreStable(t *testing.T) {
 	}
 }
 
-// A version 1 peer receives exactly the bytes of version 1.
-func TestVersionOnePeerReceivesNoNewerFields(t *testing.T) {
-	for version := OldestVersion; version <= NewestVersion; version++ {
-		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t, func(c *ServerConfig) { c.Load = func() int { return 7 } })
-			a, b := net.Pipe()
-			w.serve(b)
-			defer a.Close()
-			self := nodeA
-			self.Oldest, self.Newest = 1, version
-			p, err := greetServer(a, self, nodeB.Node, false, time.Now().Add(time.Minute))
-			if err != nil || p.Version != version {
-				t.Fatalf("negotiated version %d, want %d: %v", p.Version, version, err)
-			}
-			head := (&request{method: mEcho}).appendTo(nil)
-			if _, err := a.Write(append(append(appendFrame(nil, frameCall, 1, len(head), 3), head...), "abc"...)); err != nil {
-				t.Fatal(err)
-			}
-			said := appendReply(nil, nil, nodeReport{load: 7})
-			if version == 1 {
-				said = nil
-			}
-			want := append(append(appendFrame(nil, frameReply, 1, len(said), 3), said...), "abc"...)
-			got := make([]byte, len(want))
-			if _, err := io.ReadFull(a, got); err != nil || !bytes.Equal(got, want) {
-				t.Errorf("version %d: %x, want %x, %v", version, got, want, err)
-			}
+func TestHandshakeRejectsOldReleases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, nil)
+		old := newClient(t, w.pipe, func(c *ClientConfig) {
+			c.Self.Oldest = 1
+			c.Self.Newest = OldestVersion - 1
 		})
-	}
+		if _, err := old.Call(bg, mEcho, nil); !NotSent(err) || !strings.Contains(errs.Public(err), "a release before 0.8.0") {
+			t.Errorf("got %v, want a rejection that names the release", err)
+		}
+	})
 }
 
 func TestDifferentVersionsInteroperate(t *testing.T) {
+	previous := [2]uint32{1, 10}
+	current := [2]uint32{10, 11}
+	next := [2]uint32{11, 12}
 	for _, c := range []struct {
 		client, server [2]uint32
 		agreed         uint32 // 0 if the connection is rejected
 	}{
-		{[2]uint32{1, 1}, [2]uint32{1, 1}, 1}, {[2]uint32{1, 1}, [2]uint32{1, 2}, 1}, {[2]uint32{1, 2}, [2]uint32{1, 1}, 1},
-		{[2]uint32{1, 2}, [2]uint32{1, 2}, 2}, {[2]uint32{1, 2}, [2]uint32{2, 3}, 2}, {[2]uint32{2, 3}, [2]uint32{1, 2}, 2},
-		{[2]uint32{1, 1}, [2]uint32{2, 3}, 0}, {[2]uint32{2, 3}, [2]uint32{1, 1}, 0},
+		{previous, current, 10}, {current, previous, 10}, {current, current, 11}, {current, next, 11},
+		{previous, next, 0}, {next, previous, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, func(s *ServerConfig) {
@@ -154,10 +132,7 @@ func TestDifferentVersionsInteroperate(t *testing.T) {
 			if p, err := s.Recv(bg); err != nil || string(p) != "sum 600000" {
 				t.Errorf("%v: %q, %v", c, p, err)
 			}
-			want := 0
-			if c.agreed >= loadVersion {
-				want = 7
-			}
+			const want = 7
 			if n := cl.Load(); n != want {
 				t.Errorf("%v: the load of the node is %d, want %d", c, n, want)
 			}

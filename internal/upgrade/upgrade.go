@@ -11,7 +11,8 @@ package upgrade
 
 import "github.com/ostraka/ostraka/internal/errs"
 
-// Feature is a capability that requires a minimum cluster version.
+// Feature is a capability that requires a cluster version above Oldest. A nil *Feature stands for a
+// capability that every cluster has.
 type Feature struct {
 	version     uint64
 	description string
@@ -30,7 +31,7 @@ func define(version uint64, description string) *Feature {
 func (f *Feature) Version() uint64 { return f.version }
 
 // SupportedAt reports whether a cluster that is finalized at the given version supports f.
-func (f *Feature) SupportedAt(version uint64) bool { return version >= f.version }
+func (f *Feature) SupportedAt(version uint64) bool { return f == nil || version >= f.version }
 
 // NotFinalized returns the error for a request that needs f before the cluster supports it. Use
 // errs.Unsupported for S3 requests and errs.Precondition for others; clients retry neither.
@@ -57,4 +58,4 @@ type Gate func(*Feature) bool
 func At(version uint64) Gate { return func(f *Feature) bool { return f.SupportedAt(version) } }
 
 // Supports reports whether the cluster supports f. A nil Gate supports every feature.
-func (g Gate) Supports(f *Feature) bool { return g == nil || g(f) }
+func (g Gate) Supports(f *Feature) bool { return g == nil || f == nil || g(f) }

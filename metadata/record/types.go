@@ -308,8 +308,7 @@ type State struct {
 	Delta Delta // changes to the version rows since Prev
 	// Shared lists the data that is or was referenced by several versions of the object. It is
 	// encoded as a mandatory field. A build that ignored the field would garbage-collect the data
-	// when one of the versions is deleted. The field is written only if the cluster version is at
-	// least 2 (upgrade.SharedData).
+	// when one of the versions is deleted.
 	Shared []SharedData
 	// WithBody means that the data of the current version is written together with this state. This
 	// state is the first to reference the data, and every member stores a full copy of the data in
