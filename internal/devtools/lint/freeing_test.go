@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"testing"
 )
 
@@ -55,7 +56,7 @@ func isFreeingCall(file string, call *ast.CallExpr) bool {
 	receiver := types.ExprString(method.X)
 	switch method.Sel.Name {
 	case "Remove":
-		inMemory := receiver == "c.idle" || receiver == "r.cold" || receiver == "c.byHash" || file == "internal/lru/lru.go"
+		inMemory := file == "internal/lru/lru.go" || slices.Contains([]string{"c.idle", "c.byHash", "r.cold", "r.hot"}, receiver)
 		return len(call.Args) == 1 && !inMemory
 	case "Rename":
 		return len(call.Args) == 2
