@@ -1,1 +1,1 @@
-import{c as e}from"./unsaved.js";import{t}from"./react.js";var n=t(),r=({arn:t})=>n.jsxs(n.Fragment,{children:[n.jsx(`span`,{className:`o-mono`,children:t}),` `,n.jsx(e,{text:t})]});export{r as t};
+import{d as e}from"./unsaved.js";import{t}from"./react.js";var n=t(),r=({arn:t})=>n.jsxs(n.Fragment,{children:[n.jsx(`span`,{className:`o-mono`,children:t}),` `,n.jsx(e,{text:t})]});export{r as t};

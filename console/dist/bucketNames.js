@@ -1,1 +1,1 @@
-import{d as e,r as t}from"./session.js";function n(){let{admin:n}=t(),{data:r}=e({queryKey:[`buckets`,`mine`],queryFn:()=>n.get(`buckets/mine`)});return r?.buckets?.map(e=>e.bucket)??[]}var r=e=>/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(e);export{n,r as t};
+import{t as e}from"./useQuery.js";import{r as t}from"./session.js";function n(){let{admin:n}=t(),{data:r}=e({queryKey:[`buckets`,`mine`],queryFn:()=>n.get(`buckets/mine`)});return r?.buckets?.map(e=>e.bucket)??[]}var r=e=>/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(e);export{n,r as t};

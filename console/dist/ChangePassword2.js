@@ -1,0 +1,1 @@
+export{t as ChangePassword}from"./ChangePassword.js";

@@ -1,0 +1,1 @@
+export{t as PublicFolder}from"./PublicFolder2.js";

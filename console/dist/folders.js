@@ -1,0 +1,1 @@
+function e(e){let t=e.trim().replace(/^\/+|\/+$/g,``);return t&&t+`/`}var t=e=>e.replace(/[*?$]/g,e=>"${"+e+`}`)+`*`;export{t as n,e as t};
