@@ -79,6 +79,9 @@ func (s *Store) copy(
 	}
 	if !o.ReplaceTags {
 		put.Tags = src.Info.Tags
+		if len(put.Tags) == 0 {
+			put.Tags = o.DefaultTags
+		}
 	}
 	if put.Checksums == nil {
 		// The copy gets a full-object checksum with the source's algorithm.

@@ -212,6 +212,8 @@ type CopyOptions struct {
 	SourceInvert    Inverter // GetOptions.Invert of the source
 	ReplaceMeta     bool     // x-amz-metadata-directive: REPLACE; use Put.Headers and Put.Meta
 	ReplaceTags     bool     // x-amz-tagging-directive: REPLACE
+	// DefaultTags are the copy's tags if ReplaceTags is false and the source has none.
+	DefaultTags []metadata.Field
 	// Put holds the destination's headers, metadata, tags, class, owner, checksums, transforms,
 	// encryption, conditions and lock. Size and Verify are ignored.
 	Put PutOptions

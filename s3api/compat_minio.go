@@ -198,6 +198,26 @@ func (c *call) explainCompletion(err error, o *object.CompleteOptions) error {
 	return c.withHint(err, "Send x-amz-checksum-type: FULL_OBJECT, or start the server with --compat minio or --open-buckets.")
 }
 
+// hasNothingToDelete reports whether a deletion has failed only because its key or version does not
+// exist. In the mode, that includes a version ID in MinIO's format that the key has never had.
+func (c *call) hasNothingToDelete(err error, versionID *string) bool {
+	if errors.Is(err, object.ErrInvalidVersionID) {
+		return isUUID(versionOrEmpty(versionID)) && c.h.minioMode()
+	}
+	return isMissingObject(err)
+}
+
+// isUUID reports whether a version ID has the format that MinIO and some other stores use.
+func isUUID(id string) bool { return len(id) == 36 && strings.Count(id, "-") == 4 }
+
+// metaHeader formats a user metadata value for a response. MinIO returns a value as it was sent.
+func (c *call) metaHeader(value string) string {
+	if c.h.minioMode() {
+		return MetaHeader(value)
+	}
+	return metaValue(value)
+}
+
 // minioKeyName returns the name in a KMS key ID of MinIO's form, arn:aws:kms:NAME.
 func minioKeyName(id string) (name string, ok bool) {
 	name, ok = strings.CutPrefix(id, "arn:aws:kms:")

@@ -7,7 +7,7 @@ import (
 	"github.com/ostraka/ostraka/object"
 )
 
-// This file handles the request headers with which MinIO's SDKs select extensions. In MinIO
+// This file handles the request headers that have a meaning of their own on MinIO. In MinIO
 // compatibility mode, such a request either has the same effect as on MinIO, or is rejected.
 
 const (
@@ -63,6 +63,20 @@ func (c *call) checkSingleObject() error {
 		}
 		o.After = page.Next
 	}
+}
+
+// checkIfMatchAsMinIO fails a write whose If-Match condition is a list, a weak ETag or a quoted
+// asterisk. These match no object on MinIO, so they must not overwrite one in the mode.
+func (c *call) checkIfMatchAsMinIO() error {
+	for _, name := range []string{"If-Match", "X-Amz-Copy-Source-If-Match"} {
+		value := c.r.Header.Get(name)
+		matchesNothing := strings.Contains(value, ",") || strings.HasPrefix(value, "W/") || value == `"*"`
+		if matchesNothing && c.h.minioMode() {
+			return fail("PreconditionFailed", "In MinIO compatibility mode, the condition of a write must be one strong ETag, or * without quotes.").
+				with("Condition", name)
+		}
+	}
+	return nil
 }
 
 // rejectSnowball rejects a PutObject request whose body MinIO would extract as a tar archive.

@@ -20,6 +20,7 @@ func (c *call) normalizeMinIORequest() {
 	for _, name := range []string{"versionId", "version-id-marker", "encoding-type"} {
 		c.query = c.query.withoutEmpty(name)
 	}
+	c.query = slices.DeleteFunc(c.query, func(p param) bool { return p == param{"max-uploads", "0"} })
 	for i, p := range c.query {
 		if p.name == "encoding-type" && strings.EqualFold(p.value, "url") {
 			c.query[i].value = "url"

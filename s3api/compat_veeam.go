@@ -55,7 +55,7 @@ func (c *call) serveSOSAPI(notFound error, o *object.GetOptions, overrides []fie
 	}
 	c.rec.ObjectSize = content.Info.Size
 	p := &response{body: []byte(document[content.Offset:][:content.Length]), length: content.Length, noBody: head}
-	p.describe(&content.Info)
+	p.describe(c, &content.Info)
 	p.override(overrides)
 	p.setRange(&content)
 	return p, nil

@@ -346,7 +346,7 @@ func (c *call) explainObject(of *object.Failure) *failure {
 	case object.ErrInvalidVersionID:
 		// Other object stores use UUIDs as version IDs, so report a UUID as a missing version
 		// rather than as an invalid ID.
-		if id := c.query.get("versionId"); len(id) == 36 && strings.Count(id, "-") == 4 {
+		if id := c.query.get("versionId"); isUUID(id) {
 			return fail("NoSuchVersion", "").with("Key", key).with("VersionId", id)
 		}
 		if c.op.name == "DeleteObjects" {

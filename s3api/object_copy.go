@@ -28,10 +28,14 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	if o.ReplaceTags, err = c.directive("x-amz-tagging-directive"); err != nil {
 		return nil, err
 	}
-	if o.ReplaceTags { // Otherwise x-amz-tagging is ignored, as on AWS.
-		if o.Put.Tags, err = c.newTags(); err != nil {
-			return nil, err
-		}
+	switch { // In the other cases, x-amz-tagging is ignored, as on AWS.
+	case o.ReplaceTags:
+		o.Put.Tags, err = c.newTags()
+	case o.ReplaceMeta && h.minioMode():
+		o.DefaultTags, err = c.newTags()
+	}
+	if err != nil {
+		return nil, err
 	}
 	if err := c.encrypt(&o.Put); err != nil {
 		return nil, err
@@ -89,6 +93,9 @@ func (c *call) copyOptions() (copySource, object.CopyOptions, error) {
 		return src, object.CopyOptions{}, err
 	}
 	o := object.CopyOptions{SourceVersionID: src.versionID, SourceIf: c.readConditions("X-Amz-Copy-Source-")}
+	if c.h.minioMode() { // MinIO does not ignore a date in the future.
+		o.SourceIf.IfModifiedSince, _ = parseDate(c.r.Header.Get("X-Amz-Copy-Source-If-Modified-Since"))
+	}
 	if c.viewSource != nil {
 		o.SourceAt = c.viewSource.view.At
 	}

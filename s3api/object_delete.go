@@ -25,7 +25,7 @@ func (h *Handler) deleteObject(c *call) (*response, error) {
 	}
 	o.BypassGovernance = bypass
 	res, err := h.Store.Delete(c.ctx, c.info, c.key, o)
-	if err != nil && (!isMissingObject(err) || o.If.IfMatch != nil || !o.If.MatchModTime.IsZero() || o.If.MatchSize != nil) {
+	if err != nil && (!c.hasNothingToDelete(err, o.VersionID) || o.If.IfMatch != nil || !o.If.MatchModTime.IsZero() || o.If.MatchSize != nil) {
 		return nil, err
 	}
 	p := &response{status: http.StatusNoContent}
@@ -156,7 +156,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 	told := make(map[string]bool, len(keys))
 	for i := range keys {
 		k, r := &keys[i], &results[i]
-		if r.err != nil && !(isMissingObject(r.err) && k.ifs.IfMatch == nil && k.ifs.MatchModTime.IsZero() && k.ifs.MatchSize == nil) {
+		if r.err != nil && !(c.hasNothingToDelete(r.err, k.versionID) && k.ifs.IfMatch == nil && k.ifs.MatchModTime.IsZero() && k.ifs.MatchSize == nil) {
 			c.touched("DeleteObject", &c.info, cmp.Or(resolved[i], k.key), k.versionID, r.err)
 			f := h.explain(c, r.err)
 			if f.httpStatus() >= 500 {

@@ -58,7 +58,7 @@ func (c *call) read(open func(context.Context, bucket.Bucket, string, object.Get
 	}
 	c.rec.ObjectSize = info.Size
 	p := &response{stream: content.Body, length: content.Length, noBody: head}
-	p.describe(info)
+	p.describe(c, info)
 	c.setEncryptionHeaders(p, info.Encryption)
 	p.setTagCount(c, info)
 	p.setLock(c, info)
@@ -202,7 +202,7 @@ func latin1(s string) bool {
 
 // describe sets the response headers that describe an object, such as ETag, Last-Modified and user
 // metadata.
-func (p *response) describe(i *object.Info) {
+func (p *response) describe(c *call, i *object.Info) {
 	p.header = slices.Grow(p.header, 8+len(i.Headers)+len(i.Meta))
 	p.set("Last-Modified", i.ModTime.UTC().Format(http.TimeFormat))
 	p.set("Etag", quote(i.ETag))
@@ -218,7 +218,7 @@ func (p *response) describe(i *object.Info) {
 		p.set("Content-Type", defaultContentType)
 	}
 	for _, f := range i.Meta {
-		p.set("x-amz-meta-"+f.Name, metaValue(f.Value))
+		p.set("x-amz-meta-"+f.Name, c.metaHeader(f.Value))
 	}
 	p.setClass(i)
 	p.setVersion(i)

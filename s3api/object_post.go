@@ -73,6 +73,9 @@ func (c *call) identifyFormSigner() error {
 	if f.policy, err = verifier.VerifyPostPolicy(c.ctx, c.bucket, f.fields); err != nil {
 		return err
 	}
+	if f.policy.Identity.Anonymous && c.h.minioMode() && !c.h.OpenBuckets {
+		return fail("AccessDenied", "In MinIO compatibility mode, a form must be signed, unless the server is started with --open-buckets.")
+	}
 	_, v2 := f.fields["signature"]
 	at, _ := time.Parse("20060102T150405Z", f.fields["x-amz-date"]) // Version 2 forms have no date.
 	c.form, c.key, c.rec.Key = f, key, key

@@ -80,6 +80,10 @@ func (c *call) writeConditions() (object.Conditions, error) {
 			with("Header", header).with("additionalMessage", why)
 	}
 
+	if err := c.checkIfMatchAsMinIO(); err != nil {
+		return object.Conditions{}, err
+	}
+
 	// AWS accepts only If-Match with an ETag and If-None-Match with "*". OpenBuckets also allows
 	// If-Match with "*" and If-None-Match with an ETag.
 	const value = "We don't accept the provided value of "
