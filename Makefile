@@ -98,7 +98,7 @@ check: ## format, vet and test the packages with uncommitted changes; BASE=COMMI
 
 .PHONY: test
 test: ## run the unit tests, one seed of the main simulations, and minio-go against the binary; needs only Go
-	@$(call gotest,test) -short -parallel 4 -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence
+	@$(call gotest,test) -short -parallel 4 -timeout 30m $(UNIT) ./integration ./integration/bench ./integration/evidence ./integration/internal/differential
 
 .PHONY: test-sim
 test-sim: ## run all simulations of servers and clusters with their fixed seeds

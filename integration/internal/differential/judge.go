@@ -1,0 +1,215 @@
+package differential
+
+import (
+	"encoding/xml"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// This file decides whether a difference is accepted. Whatever a rule says, these conditions hold:
+//
+//   - If Ostraka rejects a request, it has changed nothing.
+//   - If only Ostraka serves a request, its response and the effect are those that MinIO gives for an
+//     equivalent request of the same user. The comparison sends that request to MinIO.
+//   - Ostraka serves no request that MinIO denies, unless MinIO's public permissions allow it, and no
+//     write whose condition MinIO finds false.
+//   - The facts that match protectedFact are equal. A listing can differ only if Ostraka's follows
+//     from the versions that MinIO has. Ostraka can keep a version that MinIO replaces, but never
+//     the reverse.
+//   - If a stored attribute differs, Ostraka has the value that the request sent.
+
+var (
+	// protectedFact matches the data, the existence and the accessibility of objects and settings.
+	protectedFact = whole(`(then )*(outcome|status|data|content-length|content-range|versions|public|entries|KeyCount|` +
+		`Error/(Key|Code)|Part/(PartNumber|Size|ETag)|Upload/Key|ObjectSize|x-amz-object-lock-mode|anonymous .*)`)
+	versionsFact  = whole(`(then )+versions`)
+	attributeFact = whole(`(then )+(tags|x-amz-meta-.*|content-(type|encoding|language|disposition)|cache-control|expires)`)
+)
+
+// An exchange is a call with the observations of both servers.
+type exchange struct {
+	call           call
+	minio, ostraka observation
+}
+
+// A difference is a fact with different values.
+type difference struct{ fact, minio, ostraka string }
+
+const (
+	outcomeFact = "outcome"
+	changedFact = "the failed request has changed the state"
+)
+
+func (e *exchange) differences() []difference {
+	if !e.ostraka.succeeded() && e.ostraka.hasChanged {
+		return []difference{{fact: changedFact}}
+	}
+	if e.minio.outcome() != e.ostraka.outcome() {
+		return []difference{{outcomeFact, e.minio.outcome(), e.ostraka.outcome()}}
+	}
+	if !e.ostraka.succeeded() {
+		return nil
+	}
+
+	names := maps.Clone(e.minio.facts)
+	maps.Copy(names, e.ostraka.facts)
+	var differences []difference
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if e.minio.facts[name] != e.ostraka.facts[name] {
+			differences = append(differences, difference{name, e.minio.facts[name], e.ostraka.facts[name]})
+		}
+	}
+	return differences
+}
+
+// A verdict is the result of an exchange.
+type verdict struct {
+	exchange exchange
+	repeated *call // the equivalent call that MinIO's observation belongs to, if any
+	accepted []*acceptedDifference
+	unlisted []difference
+}
+
+// A judge applies a list of accepted differences.
+type judge struct {
+	list []acceptedDifference
+
+	// These use MinIO.
+	observe         func(call) observation
+	expectedEntries func(request) string
+}
+
+// decide returns the verdict on an exchange. If it sends an equivalent call to MinIO, the verdict
+// has that observation instead of the first.
+func (j judge) decide(e exchange) verdict {
+	var rewrites []*acceptedDifference
+	var repeated *call
+	onMinIO := e.call
+
+	const maxRewrites = 3 // one for each variation, and one for the user
+	for {
+		v := verdict{exchange: e, repeated: repeated, accepted: slices.Clone(rewrites)}
+		for _, d := range e.differences() {
+			if accepted := j.find(e, d); accepted != nil {
+				v.accepted = append(v.accepted, accepted)
+			} else {
+				v.unlisted = append(v.unlisted, d)
+			}
+		}
+		if len(v.unlisted) == 0 || len(rewrites) == maxRewrites {
+			return v
+		}
+
+		next, accepted := j.findEquivalent(e, onMinIO)
+		if accepted == nil {
+			return v
+		}
+		onMinIO = next
+		repeated = &next
+		rewrites = append(rewrites, accepted)
+		e.minio = j.observe(next)
+	}
+}
+
+// find returns the accepted difference that covers d, or nil.
+func (j judge) find(e exchange, d difference) *acceptedDifference {
+	for i := range j.list {
+		for _, r := range j.list[i].rules {
+			if r.selects(e.call) && j.covers(r, e, d) {
+				return &j.list[i]
+			}
+		}
+	}
+	return nil
+}
+
+func (j judge) covers(r rule, e exchange, d difference) bool {
+	isRejected := d.fact == outcomeFact && e.ostraka.status >= 400
+	switch r.kind {
+	case rejection:
+		return isRejected && r.ostraka.MatchString(d.ostraka)
+	case entryRejection:
+		return !e.ostraka.hasChanged && r.ostraka.MatchString(e.ostraka.facts["Error/Code"])
+	case otherError:
+		return isRejected && !e.minio.succeeded() && r.minio.MatchString(d.minio) && r.ostraka.MatchString(d.ostraka)
+	case moreVersions:
+		return versionsFact.MatchString(d.fact) && hasOneMore(d.ostraka, d.minio)
+	case correctListing:
+		isListed := e.ostraka.succeeded() && (d.fact == "entries" || d.fact == outcomeFact)
+		return isListed && !e.minio.isDenied() && r.minio.MatchString(e.minio.outcome()) &&
+			e.ostraka.facts["entries"] == j.expectedEntries(e.call.request())
+	case detail:
+		if d.fact == changedFact || protectedFact.MatchString(d.fact) || attributeFact.MatchString(d.fact) && !e.call.sends(d.ostraka) {
+			return false
+		}
+		return r.fact.MatchString(d.fact) && r.minio.MatchString(d.minio) && r.ostraka.MatchString(d.ostraka)
+	}
+	return false
+}
+
+// hasOneMore reports whether the values of a fact are those of another, and one more.
+func hasOneMore(longer, shorter string) bool {
+	values := strings.Split(longer, valueSeparator)
+	for i := range values {
+		if strings.Join(slices.Concat(values[:i], values[i+1:]), valueSeparator) == shorter {
+			return true
+		}
+	}
+	return false
+}
+
+// sends reports whether the call, or the start of its upload, has sent a value.
+func (c call) sends(value string) bool {
+	return c.request().sends(value) || c.start != nil && c.start.sends(value)
+}
+
+// sends reports whether a header, a form field or the tags in the document have the value.
+func (r request) sends(value string) bool {
+	sent := slices.Concat(slices.Collect(maps.Values(r.header))...)
+	if r.form != nil {
+		sent = slices.AppendSeq(sent, maps.Values(r.form.fields))
+	}
+	var document response
+	if r.isDocument && xml.Unmarshal([]byte(r.body), &document.root) == nil && document.tags() != "" {
+		sent = append(sent, document.tags())
+	}
+	return slices.ContainsFunc(sent, func(text string) bool {
+		unescaped, err := url.QueryUnescape(text)
+		return text == value || err == nil && unescaped == value
+	})
+}
+
+func (o observation) isDenied() bool {
+	return o.status == http.StatusForbidden || strings.Contains(o.facts["Error/Code"], "AccessDenied")
+}
+
+// findEquivalent returns a call that Ostraka may treat like the one that MinIO got, and the accepted
+// difference that says so. If there is none, that is nil.
+func (j judge) findEquivalent(e exchange, onMinIO call) (call, *acceptedDifference) {
+	isDenied := e.minio.isDenied()
+	isWrite := !e.call.plain.isRead()
+	isConditionFalse := e.minio.status == http.StatusPreconditionFailed && isWrite
+	// A successful write can have effects that the call does not observe, such as a new upload.
+	if e.minio.hasChanged || isConditionFalse || isWrite && e.minio.succeeded() && !isDenied {
+		return call{}, nil
+	}
+
+	kind := equivalent
+	if isDenied {
+		kind = publicAccess
+	}
+	for i := range j.list {
+		for _, r := range j.list[i].rules {
+			if r.kind != kind || !r.selects(onMinIO) || e.minio.facts[r.minioFact] != r.minioValue {
+				continue
+			}
+			if next, ok := r.rewrite(onMinIO); ok {
+				return next, &j.list[i]
+			}
+		}
+	}
+	return call{}, nil
+}
