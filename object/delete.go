@@ -46,6 +46,11 @@ func (s *Store) delete(ctx context.Context, op string, loc *keyLocation, o *Dele
 		if exceeded != nil && !currentOf(base).IsLive() {
 			return nil, res, unchanged{base}
 		}
+		current := currentOf(base)
+		isHidden := current != nil && !current.IsLive() && current.ID != (metadata.VersionID{})
+		if o.KeepHiddenNull && isHidden && loc.bucket.Versioning == Suspended {
+			return nil, res, unchanged{base}
+		}
 		round.bypass = o.BypassGovernance
 		marker := &metadata.Version{Kind: metadata.VersionDeleteMarker, Owner: o.Owner}
 		c, err := deleteCurrent(base, r, marker, loc.bucket.Versioning, salt, now, round)

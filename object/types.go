@@ -104,6 +104,8 @@ type Conditions struct {
 	IfUnmodifiedSince time.Time // reads and copy sources only
 	MatchModTime      time.Time // deletes: x-amz-if-match-last-modified-time, to the second
 	MatchSize         *int64    // deletes: x-amz-if-match-size
+	// AlwaysCheckDates evaluates the dates even if an ETag condition would take precedence.
+	AlwaysCheckDates bool
 
 	currentSeq uint64 // if not 0, the sequence number that the current version must have; see Rewind
 }
@@ -178,6 +180,9 @@ type DeleteOptions struct {
 	VersionID *string // nil requests S3's "simple" delete
 	If        Conditions
 	Owner     string // owner of a new delete marker
+	// KeepHiddenNull makes a simple delete do nothing if versioning is suspended and the current version
+	// is a delete marker with an ID. A new marker would replace a null version behind that one.
+	KeepHiddenNull bool
 	// BypassGovernance allows removing a version under governance retention. The caller must have
 	// checked the permission.
 	BypassGovernance bool

@@ -75,18 +75,16 @@ func (c *Conditions) checkDelete(v *metadata.Version) *Reason {
 // precedence over If-Unmodified-Since, and If-None-Match over If-Modified-Since.
 func (c *Conditions) checkRead(v *metadata.Version) *Reason {
 	mod := seconds(time.Unix(0, v.ModTime))
-	if c.IfMatch != nil {
-		if !matches(c.IfMatch, v.ETag) {
-			return ErrPrecondition
-		}
-	} else if !c.IfUnmodifiedSince.IsZero() && mod > seconds(c.IfUnmodifiedSince) {
+	isTooNew := !c.IfUnmodifiedSince.IsZero() && mod > seconds(c.IfUnmodifiedSince)
+	isTooOld := !c.IfModifiedSince.IsZero() && mod <= seconds(c.IfModifiedSince)
+	switch {
+	case c.IfMatch != nil && !matches(c.IfMatch, v.ETag):
 		return ErrPrecondition
-	}
-	if c.IfNoneMatch != nil {
-		if matches(c.IfNoneMatch, v.ETag) {
-			return ErrNotModified
-		}
-	} else if !c.IfModifiedSince.IsZero() && mod <= seconds(c.IfModifiedSince) {
+	case isTooNew && (c.IfMatch == nil || c.AlwaysCheckDates):
+		return ErrPrecondition
+	case matches(c.IfNoneMatch, v.ETag):
+		return ErrNotModified
+	case isTooOld && (c.IfNoneMatch == nil || c.AlwaysCheckDates):
 		return ErrNotModified
 	}
 	return nil

@@ -34,10 +34,13 @@ func TestMinIOModeOverwritesNothingOnAConditionThatMinIOFindsFalse(t *testing.T)
 	}
 	future := copyIf("If-Modified-Since", "Fri, 01 Jan 2100 00:00:00 GMT")
 	w.want(412, "PUT", "/bucket/copy", "", future...)
+	both := append(copyIf("If-Unmodified-Since", "Sat, 01 Jan 1994 00:00:00 GMT"), "X-Amz-Copy-Source-If-Match", "*")
+	w.want(412, "PUT", "/bucket/copy", "", both...)
 	w.want(200, "PUT", "/bucket/k", "new", "If-Match", etag)
 
 	w.off.Store(true)
 	w.want(200, "PUT", "/bucket/copy", "", future...)
+	w.want(200, "PUT", "/bucket/copy", "", both...)
 }
 
 func TestMinIOModeTagsTheCopyOfAnUntaggedObject(t *testing.T) {
@@ -73,6 +76,24 @@ func TestMinIOModeDeletesAnUnknownVersion(t *testing.T) {
 	body := "<Delete><Object><Key>k</Key><VersionId>" + id + "</VersionId></Object></Delete>"
 	w.wantText(w.want(200, "POST", "/bucket?delete", body, "Content-Md5", contentMD5(body)), "<Deleted><Key>k</Key>")
 	w.want(200, "GET", "/bucket/k", "")
+}
+
+func TestMinIOModeKeepsTheNullVersionOfADeletedKey(t *testing.T) {
+	w := newMinIOWorld(t)
+	w.want(200, "PUT", "/bucket/k", "x")
+	w.want(200, "PUT", "/bucket?versioning", versioningOn)
+	w.want(204, "DELETE", "/bucket/k", "")
+	w.want(200, "PUT", "/bucket?versioning", strings.Replace(versioningOn, "Enabled", "Suspended", 1))
+
+	const body = "<Delete><Object><Key>k</Key></Object></Delete>"
+	w.wantText(w.want(200, "POST", "/bucket?delete", body, "Content-Md5", contentMD5(body)), "<Deleted><Key>k</Key>")
+	w.want(204, "DELETE", "/bucket/k", "")
+	w.want(404, "GET", "/bucket/k", "")
+	w.want(200, "GET", "/bucket/k?versionId=null", "")
+
+	w.off.Store(true)
+	w.want(204, "DELETE", "/bucket/k", "")
+	w.want(405, "GET", "/bucket/k?versionId=null", "")
 }
 
 func TestMinIOModeListsUploadsWithALimitOfZero(t *testing.T) {

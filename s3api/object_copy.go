@@ -93,7 +93,8 @@ func (c *call) copyOptions() (copySource, object.CopyOptions, error) {
 		return src, object.CopyOptions{}, err
 	}
 	o := object.CopyOptions{SourceVersionID: src.versionID, SourceIf: c.readConditions("X-Amz-Copy-Source-")}
-	if c.h.minioMode() { // MinIO does not ignore a date in the future.
+	if c.h.minioMode() { // MinIO does not ignore a date that is in the future, or that comes with an ETag.
+		o.SourceIf.AlwaysCheckDates = true
 		o.SourceIf.IfModifiedSince, _ = parseDate(c.r.Header.Get("X-Amz-Copy-Source-If-Modified-Since"))
 	}
 	if c.viewSource != nil {

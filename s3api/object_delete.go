@@ -11,7 +11,7 @@ import (
 )
 
 func (h *Handler) deleteObject(c *call) (*response, error) {
-	o := object.DeleteOptions{Owner: c.newOwner()}
+	o := object.DeleteOptions{Owner: c.newOwner(), KeepHiddenNull: h.minioMode()}
 	var err error
 	if o.VersionID, err = c.query.versionID(); err != nil {
 		return nil, err
@@ -138,7 +138,7 @@ func (h *Handler) deleteObjects(c *call) (*response, error) {
 			continue
 		}
 		requests = append(requests, object.DeleteRequest{Key: key, DeleteOptions: object.DeleteOptions{
-			VersionID: k.versionID, If: k.ifs, Owner: c.newOwner(), BypassGovernance: bypass,
+			VersionID: k.versionID, If: k.ifs, Owner: c.newOwner(), BypassGovernance: bypass, KeepHiddenNull: h.minioMode(),
 		}})
 		indexes = append(indexes, i)
 	}
