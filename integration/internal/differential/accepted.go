@@ -91,6 +91,15 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
+		request:  "Clearing a retention, or reading attributes through a key with a leading slash, without the permission",
+		behavior: "Denied.",
+		reason:   "MinIO serves these requests although the policy does not allow them.",
+		rules: []rule{
+			on("PutObjectRetention", "retention:cleared", "user:(anonymous|basic|folder|readonly|writeonly)").rejects("403.*"),
+			on("GetObjectAttributes", "key:leading-slash", "user:nosecrets").rejects("403.*"),
+		},
+	},
+	{
 		request: "An unsupported header that could change the request's meaning, such as tags on CreateBucket, a lock on " +
 			"CompleteMultipartUpload, or encryption on a part of an unencrypted upload",
 		behavior: "Rejected. The error names the header.",
@@ -100,7 +109,7 @@ var acceptedDifferences = []acceptedDifference{
 			on("UploadPart.*|CompleteMultipartUpload|PutObjectTagging", "stray:(encryption|hold|tags)").rejects("(400|501).*"),
 			on(".*", "meta:minio|minio-header").rejects("501.*"),
 			on("PutObject", "in-query:(acl|class|meta|tags)").rejects("501.*"),
-			on("PutBucketVersioning", "exclude-folders:true").rejects("501.*"),
+			on("PutBucketVersioning", "exclude-folders:.*|mfa:").rejects("501.*"),
 		},
 	},
 	{
@@ -118,7 +127,7 @@ var acceptedDifferences = []acceptedDifference{
 		rules: []rule{
 			on(".*", "version:twice|part:|redirect:b|lock:lower|hold:on|ownership:|tags:aws-prefix|max:9223372036854775807").rejects("400.*"),
 			on("PutObject", "version:null").rejects("400.*"),
-			on("CopyObject", "tags:.*").rejects("400 InvalidTag|400 InvalidArgument"),
+			on("CopyObject", "tags:.*").rejects("400.*"),
 			on("PutObjectAcl|CreateBucket", "acl:.*|stray:acl", "ownership:BucketOwnerEnforced").rejects("400.*"),
 			on("ListObjects.*", "fetch-owner:(1|True)|list-type:1?").rejects("(400|501).*"),
 			on("DeleteObjects", "entry:class|root-name|keys:empty").rejects("400 MalformedXML"),
@@ -161,7 +170,7 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "A download with a list of ETags, a weak ETag, `If-Range`, or a date in the future or in another time zone",
+		request:  "A download with several conditions, a list of ETags, a weak ETag, `If-Range`, or a date in the future or in another time zone",
 		behavior: "The condition is evaluated, but a date in the future is ignored.",
 		reason:   "AWS does the same.",
 		rules: []rule{
@@ -171,6 +180,9 @@ var acceptedDifferences = []acceptedDifference{
 			on("(Get|Head)Object", "if-unmodified-since:earlier-utc").servesLike("earlier"),
 			on("(Get|Head)Object", "if-unmodified-since:earlier-utc").rejects("412.*"),
 			on("(Get|Head)Object", "if-modified-since:future|range:if-other").servesPlainly(),
+			on("(Get|Head)Object", "if-match:other|if-unmodified-since:earlier.*", "if-(none-match|modified-since):.+").rejects("412.*"),
+			on("(Get|Head)Object", "if-unmodified-since:.+", "if-match:.+").servesPlainly(),
+			on("(Get|Head)Object", "if-modified-since:.+", "if-none-match:.+").servesPlainly(),
 		},
 	},
 	{
@@ -181,6 +193,7 @@ var acceptedDifferences = []acceptedDifference{
 			on("(Get|Head)Object", "range:bytes=5-2").servesPlainly(),
 			on("(Get|Head)Object", "range:bytes=0-18446744073709551615").servesLike("bytes=0-"),
 			on("(Get|Head)Object", `range:bytes=-\d+`).ifMinIOHas("content-range", "bytes 0--1/0").servesPlainly(),
+			on("(Get|Head)Object", "range:.+|part:.+", "if-(none-match|modified-since):.+").servesPlainly(),
 		},
 	},
 	{
@@ -190,11 +203,13 @@ var acceptedDifferences = []acceptedDifference{
 		reason:   "Its meaning is clear.",
 		rules: []rule{
 			on(".*", "encryption:(empty-key)?|hold:|lock:|prolog:latin-1|md5:none|attributes:spaced|checksum:none").servesPlainly(),
-			on(".*", "class:GLACIER|meta:20(28|39)|tags:(raw-)?accent").servesPlainly(),
+			on(".*", "meta:20(28|39)|tags:(raw-)?accent").servesPlainly(),
+			on(".*", "class:GLACIER").servesLike("STANDARD"),
+			on("UploadPartCopy", "range:|source:(two-slashes|slash-encoded)").servesPlainly(),
 			on("CreateMultipartUpload", "type:multipart/form-data").servesPlainly(),
 			on("CompleteMultipartUpload", "payload:http-chunks").servesPlainly(),
 			on("PutObject(Retention|LegalHold)", "root-name").servesPlainly(),
-			on(".*", "(begun-)?class:GLACIER").differs("then x-amz-storage-class", ".*", "GLACIER"),
+			on(".*", "(begun-)?class:GLACIER").differs("then x-amz-storage-class", ".*", "GLACIER_IR"),
 			on(".*", "(begun-)?meta:20(28|39)").differs("then x-amz-meta-file_name", "", "v+"),
 			on(".*", "(begun-)?tags:(raw-)?accent").differs("then (setting )?tags", ".*", ".=\u00e9"),
 			on(".*", "begun-type:multipart/form-data").differs("then content-type", ".*", "multipart/form-data"),
@@ -217,6 +232,14 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
+		request:  "An ACL request with a `versionId`",
+		behavior: "Applies to that version, and fails if it does not exist.",
+		reason:   "MinIO ignores the parameter.",
+		rules: []rule{
+			on("(Get|Put)ObjectAcl", "version:.+").rejects("40[04].*"),
+		},
+	},
+	{
 		request:  "A listing whose prefix contains `//` or `./`, or whose marker is outside its prefix or in a folder",
 		behavior: "Returns the keys that match.",
 		reason:   "MinIO fails, or returns other entries than S3 defines.",
@@ -226,11 +249,13 @@ var acceptedDifferences = []acceptedDifference{
 	},
 	{
 		request:  "A deletion of a missing or deleted key in a versioned bucket",
-		behavior: "Adds a delete marker.",
-		reason:   "AWS does the same.",
+		behavior: "Adds a delete marker, unless versioning is suspended and the key has a marker with an ID.",
+		reason:   "AWS adds a marker too, but that could replace a null version.",
 		rules: []rule{
 			on("DeleteObjects?").differs("(then )+history", ".*", "DeleteMarker.*"),
 			on("DeleteObjects?").differs("x-amz-delete-marker|Deleted/DeleteMarker(VersionId)?", ".*", ".+"),
+			on("DeleteObjects?", "bucket:toggled").differs("x-amz-(delete-marker|version-id)|Deleted/DeleteMarker(VersionId)?", ".+", ""),
+			on("DeleteObjects?", "bucket:toggled").keepsMoreVersions(),
 		},
 	},
 	{
@@ -262,6 +287,32 @@ var acceptedDifferences = []acceptedDifference{
 		reason:   "AWS does the same. The class does not affect durability.",
 		rules: []rule{
 			on("CopyObject").differs("then x-amz-storage-class", "REDUCED_REDUNDANCY", ""),
+		},
+	},
+	{
+		request:  "GetBucketPolicyStatus",
+		behavior: "`IsPublic` is true if the policy has any public grant.",
+		reason:   "MinIO reports false for such buckets.",
+		rules: []rule{
+			on("GetBucketPolicyStatus").differs("IsPublic", "false", "true"),
+		},
+	},
+	{
+		request:  "A retention date with a fraction of a second",
+		behavior: "Rounded up to a second.",
+		reason:   "The lock never ends earlier than requested.",
+		rules: []rule{
+			on("PutObjectRetention", "retention:milliseconds").differs("then x-amz-object-lock-retain-until-date", ".*123Z", ".*000Z"),
+		},
+	},
+	{
+		request:  "A copy of an object onto itself",
+		behavior: "The object can keep its multipart ETag. An empty `Content-Type` becomes the type of the extension.",
+		reason:   "The data does not change, and every object has a type.",
+		rules: []rule{
+			on("CopyObject", "onto-itself").differs("ETag|(then )?etag", ".+", `".*-[0-9]+"`),
+			on("CopyObject", "onto-itself").differs("ETag|(then )?etag", `".*-[0-9]+"`, ".+"),
+			on("CopyObject", "onto-itself", "type:").differs("then content-type", "", ".+"),
 		},
 	},
 	{
@@ -350,16 +401,22 @@ var acceptedDifferences = []acceptedDifference{
 			on("CreateBucket").fails("400 InvalidBucketName", "403.*"),
 			on("PostObject", "user:anonymous").fails("400 AuthorizationQueryParametersError", "403.*"),
 			on("GetBucketPolicyStatus").fails("403", "403 AccessDenied"),
+			on("UploadPart.*").fails("(40[34]|412).*", "400 InvalidArgument"),
+			on("DeleteObjects").differs("Error/Code", ".+", ".+"),
 		},
 	},
 	{
 		request: "Any successful request",
-		behavior: "The response has AWS's further fields, such as checksums, version IDs and owners. It repeats a key as it was sent, and " +
+		behavior: "The response has the optional fields that AWS sends, such as checksums, version IDs and owners. It repeats a key as it was sent, and " +
 			"reports the page size that was applied.",
 		reason: "Clients ignore the fields that they do not use.",
 		rules: []rule{
-			on(".*").differs("(then )*x-amz-checksum-(crc64nvme|type)|Checksum(CRC32|CRC64NVME|SHA256|Type)", "", ".+"),
+			on(".*").differs("(then )*x-amz-checksum-.*|Checksum(CRC32|CRC64NVME|SHA256|Type)", "", ".+"),
 			on(".*").differs("x-amz-(copy-source-)?version-id", "", "id|null"),
+			on("CopyObject|UploadPartCopy").differs("x-amz-copy-source-version-id", "null", ""),
+			on("CompleteMultipartUpload").differs("x-amz-checksum-.*", ".+", ""),
+			on("ListMultipartUploads", "max:0").differs("MaxUploads", "0", "10000"),
+			on("ListObject.*", "user:anonymous").differs("has owner", "true", "false"),
 			on("UploadPartCopy").differs("etag", "", ".+"),
 			on(".*").differs(".*(Owner|Initiator|Grantee)/.*|Buckets/Bucket/BucketArn|.*MfaDelete", "|CanonicalUser", ".*"),
 			on("ListParts|ListMultipartUploads").differs("Next.*Marker|(Upload/)?StorageClass", ".*", ".+"),
@@ -379,7 +436,7 @@ var acceptedDifferences = []acceptedDifference{
 		rules: []rule{
 			on("GetObjectAttributes").differs("ObjectParts/.*", ".+", ""),
 			on("ListParts").differs("Part/Checksum.*", ".+", ""),
-			on("(Get|Head)Object", "user:(anonymous|basic|folder|readonly|writeonly)").differs("x-amz-tagging-count", ".+", ""),
+			on("(Get|Head)Object", "user:(anonymous|basic|folder|readonly|writeonly)|signature:bearer").differs("x-amz-tagging-count", ".+", ""),
 		},
 	},
 }

@@ -158,7 +158,7 @@ func (s *server) observe(c call) observation {
 		for name, value := range state.facts {
 			o.facts[prefix+name] = value
 		}
-		if state.etag != "" && len(c.variations)+len(c.traits) > 0 {
+		if state.etag != "" {
 			isPublic := s.send(newRequest("HEAD", p).with(setUser(anonymous))).status == http.StatusOK
 			o.facts[prefix+"public"] = fmt.Sprint(isPublic)
 		}

@@ -135,7 +135,7 @@ func (u *upload) sendParts() bool {
 			minio, ostraka = u.compare(call)
 		case u.chance(0.3):
 			call := newCall("UploadPartCopy", r)
-			forms := copyFrom(&call, u.pickPlace(0.95))
+			forms := copyFrom(&call, u.pickPlace(0.95).stored()) // One of the forms has a leading slash.
 			minio, ostraka = u.send(call, forms, copyRangeVariations, sourceConditionVariations, strayVariations)
 		default:
 			call := newCall("UploadPart", r.with(setBody(u.pickData(u.place))))

@@ -313,5 +313,10 @@ func (c *comparison) objectDetails() {
 		call = newWrite("PutObjectRetention", newDocument("PUT", locked, "retention", document), locked)
 		own = slices.Concat(lockVariations, documentVariations)
 	}
-	c.compare(c.vary(call, own, versionVariations, commonVariations))
+
+	versions := versionVariations
+	if strings.HasSuffix(call.operation, "Acl") { // MinIO ignores the version, so it cannot confirm an old one's ACL.
+		versions = each("version", setParameter, "versionId", "", "undefined", unknownVersion)
+	}
+	c.compare(c.vary(call, own, versions, commonVariations))
 }

@@ -152,6 +152,8 @@ func (r response) normalize(name, value string) string {
 		return value
 	case name == "ObjectSize" && value == "0": // MinIO omits this value.
 		return ""
+	case name == "Error/Key": // Only MinIO removes the slashes here.
+		return strings.TrimLeft(value, "/")
 	case name == "IsPublic":
 		return strings.ToLower(value)
 	case versionFact.MatchString(name):

@@ -67,27 +67,19 @@ func (s *server) inspect(p place) keyState {
 // erase removes all versions of a key.
 func (s *server) erase(p place) {
 	p = p.stored()
-	s.deleteVersions(p, s.states[p].versionIDs)
-	delete(s.states, p)
-
-	// After versioning was suspended, MinIO can have further null versions behind the listed one.
-	const maxRounds = 10
-	for round := 0; p.bucket == toggledBucket && round < maxRounds; round++ {
-		remaining := s.inspect(p).versionIDs
-		if len(remaining) == 0 {
-			break
-		}
-		s.deleteVersions(p, remaining)
-	}
-}
-
-func (s *server) deleteVersions(p place, ids []string) {
-	for _, id := range ids {
+	for _, id := range s.states[p].versionIDs {
 		version := setParameter("versionId", id)
 		if p.bucket == lockedBucket {
 			// This fails for a delete marker.
 			s.send(newDocument("PUT", p, "legal-hold", "<LegalHold><Status>OFF</Status></LegalHold>").with(version))
 		}
 		s.mustSend(newRequest("DELETE", p).with(version, bypassRetention))
+	}
+	delete(s.states, p)
+
+	// After versioning was suspended, MinIO can keep a null delete marker that only a forced deletion
+	// removes. On a folder, that would also delete the contents.
+	if p.bucket == toggledBucket && !strings.HasSuffix(p.key, "/") && len(s.inspect(p).versionIDs) > 0 {
+		s.mustSend(newRequest("DELETE", p).with(setHeader("x-minio-force-delete", "true")))
 	}
 }
