@@ -16,7 +16,7 @@ func TestConditionsOfCreateMultipartUploadAreApplied(t *testing.T) {
 		first := w.want(200, "PUT", key, "first").Header.Get("ETag")
 		w.want(412, "POST", key+"?uploads", "", "If-None-Match", "*")
 		w.want(412, "POST", key+"?uploads", "", "If-Match", `"other"`)
-		w.want(400, "POST", key+"?uploads", "", "If-Match", strings.Repeat(first+",", 100))
+		w.want(400, "POST", key+"?uploads", "", "If-Match", strings.Repeat("1", 3500))
 
 		// The completion's own condition does not replace that of the upload.
 		w.wantText(w.want(412, "POST", ifAbsent, parts), "<Condition>If-None-Match<")

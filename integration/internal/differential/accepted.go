@@ -127,6 +127,7 @@ var acceptedDifferences = []acceptedDifference{
 		rules: []rule{
 			on(".*", "version:twice|part:|redirect:b|lock:lower|hold:on|ownership:|tags:aws-prefix|max:9223372036854775807").rejects("400.*"),
 			on("PutObject", "version:null").rejects("400.*"),
+			on("CopyObject|UploadPartCopy", "source:two-slashes", "key:longest").rejects("400 KeyTooLongError"),
 			on("CopyObject", "tags:.*").rejects("400.*"),
 			on("PutObjectAcl|CreateBucket", "acl:.*|stray:acl", "ownership:BucketOwnerEnforced").rejects("400.*"),
 			on("ListObjects.*", "fetch-owner:(1|True)|list-type:1?").rejects("(400|501).*"),
@@ -205,6 +206,8 @@ var acceptedDifferences = []acceptedDifference{
 			on(".*", "encryption:(empty-key)?|hold:|lock:|prolog:latin-1|md5:none|attributes:spaced|checksum:none").servesPlainly(),
 			on(".*", "meta:20(28|39)|tags:(raw-)?accent").servesPlainly(),
 			on(".*", "class:GLACIER").servesLike("STANDARD"),
+			on("CopyObject", "redirect:/b|class:STANDARD", "onto-itself").servesLike("class:REDUCED_REDUNDANCY"),
+			on("(Get|Head)Object", "range:.+", "part:.+").servesPlainly(),
 			on("UploadPartCopy", "range:|source:(two-slashes|slash-encoded)").servesPlainly(),
 			on("CreateMultipartUpload", "type:multipart/form-data").servesPlainly(),
 			on("CompleteMultipartUpload", "payload:http-chunks").servesPlainly(),
@@ -240,11 +243,12 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "A listing whose prefix contains `//` or `./`, or whose marker is outside its prefix or in a folder",
+		request:  "A listing whose prefix starts with `/` or contains `//` or `./`, or whose marker is outside its prefix or in a folder",
 		behavior: "Returns the keys that match.",
 		reason:   "MinIO fails, or returns other entries than S3 defines.",
 		rules: []rule{
 			on("ListObject.*").listsCorrectly("200|400 XMinioInvalid.*|501 NotImplemented"),
+			on("ListObject.*", "prefix:/docs/").differs("has owner", "true|false", ""),
 		},
 	},
 	{
@@ -272,13 +276,14 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "An upload with a website redirect, an irregular `Expires`, or the form field `x-amz-tagging`",
+		request:  "An upload with a website redirect, an irregular `Expires`, or the form field `x-amz-tagging`; a copy of an object with `Expires`",
 		behavior: "The object has the value.",
 		reason:   "MinIO drops it without an error.",
 		rules: []rule{
 			on(".*", "(begun-)?expires:(iso|offset|zero)").differs("then expires", "", ".+"),
 			on(".*", "(begun-)?redirect:/b").differs("then x-amz-website-redirect-location", "", "/b"),
 			on("PostObject", "tags:header").differs("then tags", "", "a=b"),
+			on("CopyObject").differs("then expires", "", ".+"),
 		},
 	},
 	{
@@ -327,6 +332,10 @@ var acceptedDifferences = []acceptedDifference{
 		request:  "A POST form without a type, for a key with a rare extension",
 		behavior: "The type is `application/octet-stream`.",
 		reason:   "Ostraka knows about 75 extensions.",
+		rules: []rule{
+			on("PostObject|(Put|Copy)Object|CompleteMultipartUpload", "(begun-)?type:(none)?", "key:rare-type").
+				differs("then content-type", ".+", "application/octet-stream"),
+		},
 	},
 	{
 		request:  "A location that AWS would accept in CreateBucket",
@@ -401,6 +410,8 @@ var acceptedDifferences = []acceptedDifference{
 			on("CreateBucket").fails("400 InvalidBucketName", "403.*"),
 			on("PostObject", "user:anonymous").fails("400 AuthorizationQueryParametersError", "403.*"),
 			on("GetBucketPolicyStatus").fails("403", "403 AccessDenied"),
+			on("UploadPart.*").fails("400 InvalidPart", "40[34].*"),
+			on(".*Object(Retention|LegalHold)").fails("403.*", "400 InvalidRequest"),
 			on("UploadPart.*").fails("(40[34]|412).*", "400 InvalidArgument"),
 			on("DeleteObjects").differs("Error/Code", ".+", ".+"),
 		},
@@ -419,10 +430,12 @@ var acceptedDifferences = []acceptedDifference{
 			on("ListObject.*", "user:anonymous").differs("has owner", "true", "false"),
 			on("UploadPartCopy").differs("etag", "", ".+"),
 			on(".*").differs(".*(Owner|Initiator|Grantee)/.*|Buckets/Bucket/BucketArn|.*MfaDelete", "|CanonicalUser", ".*"),
-			on("ListParts|ListMultipartUploads").differs("Next.*Marker|(Upload/)?StorageClass", ".*", ".+"),
+			on("ListParts|ListMultipartUploads").differs("Next.*Marker|Upload/Checksum.*|(Upload/)?StorageClass", ".*", ".+"),
 			on("ListObject.*").differs("MaxKeys", "[0-9]{4,}", "1000"),
 			on("List.*").differs("EncodingType", "URL", "url"),
 			on("DeleteObjects").differs("Error/Message", ".+", ".+"),
+			on("DeleteObjects", "key:folder").differs("Deleted/VersionId", "", "null"),
+			on("(Get|Head)Object", "signature:v2-.*").differs("x-amz-object-lock-.*", "", ".+"),
 			on("DeleteObjects", "keys:twice").differs("Deleted/.*", ".+", ".+"),
 			on(".*", "key:leading-slash").differs("Deleted/Key|Key|[Ll]ocation", ".+", ".*/docs/lead.*"),
 			on("PostObject", "success-redirect").differs("location", "http://app.invalid/done.*", "http://app.invalid/done.*"),

@@ -19,12 +19,13 @@ import (
 //   - The facts that match protectedFact are equal. A listing can differ only if Ostraka's follows
 //     from the versions that MinIO has. Ostraka can keep a version that MinIO replaces, but never
 //     the reverse.
-//   - If a stored attribute differs, Ostraka has the value that the request sent, or a default type.
+//   - If a stored attribute differs, Ostraka has the value that the request sent, a default type,
+//     or the Expires of a copy's source.
 
 var (
 	// protectedFact matches the data, the existence and the accessibility of objects and settings.
 	protectedFact = whole(`(then )*(outcome|status|data|content-length|content-range|versions|public|entries|KeyCount|` +
-		`Error/Key|Part/(PartNumber|Size|ETag)|Upload/Key|ObjectSize|x-amz-object-lock-mode|anonymous .*)`)
+		`Error/Key|Part/(PartNumber|Size|ETag)|Upload/Key|ObjectSize|then x-amz-object-lock-mode|anonymous .*)`)
 	versionsFact  = whole(`(then )+versions`)
 	attributeFact = whole(`(then )+(tags|x-amz-meta-.*|content-(type|encoding|language|disposition)|cache-control|expires)`)
 )
@@ -142,8 +143,9 @@ func (j judge) covers(r rule, e exchange, d difference) bool {
 		return isListed && !e.minio.isDenied() && r.minio.MatchString(e.minio.outcome()) &&
 			e.ostraka.facts["entries"] == j.expectedEntries(e.call.request())
 	case detail:
-		isDefaultType := d.fact == "then content-type" && d.minio == ""
-		isWrongAttribute := attributeFact.MatchString(d.fact) && !e.call.sends(d.ostraka) && !isDefaultType
+		isDefaultType := d.fact == "then content-type" && (d.minio == "" || d.ostraka == "application/octet-stream")
+		isCopiedExpiry := d.fact == "then expires" && d.minio == "" && e.call.operation == "CopyObject"
+		isWrongAttribute := attributeFact.MatchString(d.fact) && !e.call.sends(d.ostraka) && !isDefaultType && !isCopiedExpiry
 		if d.fact == changedFact || protectedFact.MatchString(d.fact) || isWrongAttribute {
 			return false
 		}

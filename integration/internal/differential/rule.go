@@ -3,6 +3,7 @@ package differential
 import (
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // An acceptedDifference is a row of the manual's table, with the rules that recognize it.
@@ -81,7 +82,7 @@ func (r rule) fails(minio, ostraka string) rule {
 
 // servesLike accepts that Ostraka responds as MinIO does to another request. In that request, the
 // variation that matches the rule's first label is replaced by the one of its family with the given
-// label.
+// label, or by the one with the given full name.
 func (r rule) servesLike(label string) rule {
 	r.kind = equivalent
 	r.like = label
@@ -142,7 +143,10 @@ func (r rule) rewrite(c call) (call, bool) {
 	if i < 0 {
 		return c, false
 	}
-	name := c.variations[i].family() + ":" + r.like
+	name := r.like
+	if !strings.Contains(name, ":") {
+		name = c.variations[i].family() + ":" + name
+	}
 	c.variations = slices.Delete(slices.Clone(c.variations), i, i+1)
 	if r.like == "" {
 		return c, true
