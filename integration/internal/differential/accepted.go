@@ -264,8 +264,8 @@ var acceptedDifferences = []acceptedDifference{
 	},
 	{
 		request:  "A write of a key that ends with `/` in a versioned bucket, or a copy onto itself while versioning is suspended",
-		behavior: "Creates a version, as for any other write.",
-		reason:   "MinIO replaces the existing version, which loses it.",
+		behavior: "Creates a version, as for any other write. While versioning is suspended, that replaces the null version.",
+		reason:   "AWS does the same. MinIO changes the existing version instead.",
 		rules: []rule{
 			on(".*", "key:folder").keepsMoreVersions(),
 			on(".*", "key:folder").differs("(then )+history|x-amz-version-id", ".*", ".+"),
@@ -289,7 +289,7 @@ var acceptedDifferences = []acceptedDifference{
 	{
 		request:  "A copy without a storage class",
 		behavior: "The copy has the class `STANDARD`.",
-		reason:   "AWS does the same. The class does not affect durability.",
+		reason:   "AWS does the same, and no class is more durable.",
 		rules: []rule{
 			on("CopyObject").differs("then x-amz-storage-class", "REDUCED_REDUNDANCY", ""),
 		},
