@@ -5,7 +5,6 @@ validation:
   anchors: warn
 not_in_nav: |
   /internals/decisions/0*
-  /guides/migrating-on-the-same-disks.md
 theme:
   name: material
   font: false
