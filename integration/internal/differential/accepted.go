@@ -91,12 +91,12 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "Clearing a retention, or reading attributes through a key with a leading slash, without the permission",
+		request:  "Clearing a retention, or reading the attributes of a version or of a key with a leading slash, without the permission",
 		behavior: "Denied.",
 		reason:   "MinIO serves these requests although the policy does not allow them.",
 		rules: []rule{
 			on("PutObjectRetention", "retention:cleared", "user:(anonymous|basic|folder|readonly|writeonly)").rejects("403.*"),
-			on("GetObjectAttributes", "key:leading-slash", "user:nosecrets").rejects("403.*"),
+			on("GetObjectAttributes", "key:leading-slash|version:.+", "user:nosecrets").rejects("403.*"),
 		},
 	},
 	{
@@ -248,7 +248,8 @@ var acceptedDifferences = []acceptedDifference{
 		reason:   "MinIO fails, or returns other entries than S3 defines.",
 		rules: []rule{
 			on("ListObject.*").listsCorrectly("200|400 XMinioInvalid.*|501 NotImplemented"),
-			on("ListObject.*", "prefix:/docs/").differs("has owner", "true|false", ""),
+			on("ListObject.*").differs("has owner", ".+", ""), // The entries are checked separately.
+			on("ListObject.*").differs("has owner", "", ".+"),
 		},
 	},
 	{
@@ -260,6 +261,14 @@ var acceptedDifferences = []acceptedDifference{
 			on("DeleteObjects?").differs("x-amz-delete-marker|Deleted/DeleteMarker(VersionId)?", ".*", ".+"),
 			on("DeleteObjects?", "bucket:toggled").differs("x-amz-(delete-marker|version-id)|Deleted/DeleteMarker(VersionId)?", ".+", ""),
 			on("DeleteObjects?", "bucket:toggled").keepsMoreVersions(),
+		},
+	},
+	{
+		request:  "A deletion of the delete marker whose version ID is `null`",
+		behavior: "Removes the marker.",
+		reason:   "MinIO can report success and keep it.",
+		rules: []rule{
+			on("DeleteObjects?", "version:(known-.|null)").removesNullMarker(),
 		},
 	},
 	{
@@ -410,7 +419,8 @@ var acceptedDifferences = []acceptedDifference{
 			on("CreateBucket").fails("400 InvalidBucketName", "403.*"),
 			on("PostObject", "user:anonymous").fails("400 AuthorizationQueryParametersError", "403.*"),
 			on("GetBucketPolicyStatus").fails("403", "403 AccessDenied"),
-			on("UploadPart.*").fails("400 InvalidPart", "40[34].*"),
+			on(".*", "payload:chunks-signed-altered").fails("(404|412).*", "403 SignatureDoesNotMatch"),
+			on("UploadPart.*").fails("400 Invalid(Part|Argument)", "40[34].*"),
 			on(".*Object(Retention|LegalHold)").fails("403.*", "400 InvalidRequest"),
 			on("UploadPart.*").fails("(40[34]|412).*", "400 InvalidArgument"),
 			on("DeleteObjects").differs("Error/Code", ".+", ".+"),

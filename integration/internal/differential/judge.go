@@ -18,7 +18,7 @@ import (
 //     write whose condition MinIO finds false.
 //   - The facts that match protectedFact are equal. A listing can differ only if Ostraka's follows
 //     from the versions that MinIO has. Ostraka can keep a version that MinIO replaces, but never
-//     the reverse.
+//     the reverse. It also removes a null delete marker on request, which can uncover a version.
 //   - If a stored attribute differs, Ostraka has the value that the request sent, a default type,
 //     or the Expires of a copy's source.
 
@@ -138,6 +138,12 @@ func (j judge) covers(r rule, e exchange, d difference) bool {
 		return isRejected && !e.minio.succeeded() && r.minio.MatchString(d.minio) && r.ostraka.MatchString(d.ostraka)
 	case moreVersions:
 		return versionsFact.MatchString(d.fact) && hasOneMore(d.ostraka, d.minio)
+	case nullMarkerRemoval:
+		const marker = "DeleteMarker null"
+		theirs := e.minio.facts["then history"]
+		ours := e.ostraka.facts["then history"]
+		return e.minio.succeeded() && !e.minio.isDenied() && hasOneMore(theirs, ours) &&
+			strings.Contains(theirs, marker) && !strings.Contains(ours, marker)
 	case correctListing:
 		isListed := e.ostraka.succeeded() && (d.fact == "entries" || d.fact == outcomeFact)
 		return isListed && !e.minio.isDenied() && r.minio.MatchString(e.minio.outcome()) &&
@@ -177,7 +183,8 @@ func (r request) sends(value string) bool {
 		sent = slices.AppendSeq(sent, maps.Values(r.form.fields))
 	}
 	var document response
-	if r.isDocument && xml.Unmarshal([]byte(r.body), &document.root) == nil && document.tags() != "" {
+	_, tagging, _ := strings.Cut(r.body, "<Tagging") // The prolog can name an encoding that package xml lacks.
+	if r.isDocument && xml.Unmarshal([]byte("<Tagging"+tagging), &document.root) == nil && document.tags() != "" {
 		sent = append(sent, document.tags())
 	}
 	return slices.ContainsFunc(sent, func(text string) bool {

@@ -36,6 +36,7 @@ const (
 	publicAccess
 	detail
 	moreVersions
+	nullMarkerRemoval
 	correctListing
 )
 
@@ -111,6 +112,12 @@ func (r rule) differs(fact, minio, ostraka string) rule {
 // keepsMoreVersions accepts that a key has one more version on Ostraka than on MinIO.
 func (r rule) keepsMoreVersions() rule {
 	r.kind = moreVersions
+	return r
+}
+
+// removesNullMarker accepts that only Ostraka removes a null delete marker, and no other version.
+func (r rule) removesNullMarker() rule {
+	r.kind = nullMarkerRemoval
 	return r
 }
 
