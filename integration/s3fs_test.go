@@ -13,6 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/ostraka/ostraka/integration/harness"
 )
 
 // mountS3FS mounts a bucket until the test ends, and returns the mount point once it has the entry.
@@ -23,7 +25,7 @@ func (s *server) mountS3FS(t *testing.T, bucket, entry string) string {
 	cmd.Env = []string{"AWSACCESSKEYID=" + accessKey, "AWSSECRETACCESSKEY=" + secretKey}
 	process, log := startDaemon(t, cmd)
 	t.Cleanup(func() {
-		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
+		if err := syscall.Unmount(dir, harness.UnmountLazily); err != nil {
 			t.Errorf("failed to unmount %s: %v", dir, err)
 		}
 	})
