@@ -443,6 +443,9 @@ func (m *minio) key(u *User, id, secret string, inactive bool) *Key {
 	return &u.Keys[len(u.Keys)-1]
 }
 
+// MinIORootParent returns the name of the IAM user that has the service accounts of a root user.
+func MinIORootParent(root string) string { return cleanName(root, 64) }
+
 // rootUser adds the user that stands for MinIO's root user as the parent of service accounts.
 func (m *minio) rootUser(name string) {
 	u := User{Name: m.name("user", name, 64), Groups: []string{}}

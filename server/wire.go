@@ -263,6 +263,9 @@ func open(
 	s.alerts = newAlerts(s, cfg, alertTargets, log)
 	s.windows = guardUndoWindows(ctx, s, log)
 	s.openModules(cfg, log)
+	if !cfg.InCluster() {
+		_ = compat.FollowRootName(ctx, s.env) // A job retries, and logs the error.
+	}
 	s.startUpkeep(ctx, cfg, log)
 	s.acls.ApplyAtStartup(ctx)
 	s.openHandlers(cfg, log)

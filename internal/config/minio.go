@@ -408,6 +408,14 @@ func (m *minioSources) rootKeys() error {
 	return nil
 }
 
+// MinIORootUser returns the root access key ID if MinIO's variables specify it, and otherwise "".
+func (s *Server) MinIORootUser() string {
+	if !s.minioRoot {
+		return ""
+	}
+	return s.RootAccessKey
+}
+
 func (m *minioSources) network() {
 	s := m.s
 	// The container image sets OSTRAKA_ADDRESS to MinIO's default, which must not hide MINIO_ADDRESS.

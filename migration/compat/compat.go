@@ -28,7 +28,8 @@ const (
 
 var collection = &docstore.Collection[[]byte]{Name: feature.CompatCollection, Noun: "compatibility setting", Restore: docstore.Portable}
 
-// defaults is Local, because a restore must not make a store abort uploads or change keys.
+// defaults is Local, because a restore must not make a store abort uploads, change keys or revoke
+// service accounts.
 var defaults = &docstore.Collection[[]byte]{Name: feature.MinIODefaultsCollection, Noun: "compatibility setting", Restore: docstore.Local}
 
 // Mode keeps the stored mode in step with the settings of one process.
@@ -107,7 +108,11 @@ func storeMinIODefaults(ctx context.Context, control feature.Control, on bool) (
 func (m *Mode) Module(env feature.Env) feature.Module {
 	module := feature.Module{Name: "compat", Collections: docstore.Catalog{collection, defaults}}
 	if m != nil && m.settings.Role != config.GatewayRole {
-		module.Jobs = []feature.Job{m.run, func(ctx context.Context) { expireUploads(ctx, env) }}
+		module.Jobs = []feature.Job{
+			m.run,
+			func(ctx context.Context) { expireUploads(ctx, env) },
+			func(ctx context.Context) { followRootNameUntilDone(ctx, env) },
+		}
 	}
 	return module
 }

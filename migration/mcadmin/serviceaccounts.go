@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"regexp"
 	"slices"
 	"time"
 
@@ -25,15 +24,12 @@ const fullAccess = iam.ProvidedPrefix + "AdministratorAccess"
 
 var keyTaken = awsquery.Kind{Code: "XMinioIAMServiceAccountNotAllowed", Status: http.StatusBadRequest}
 
-var notInUserName = regexp.MustCompile(`[^\w+=,.@-]`)
-
 // parentName returns the name of the user that a request refers to, which is the caller if target is
 // empty. forRoot is true if it is the user that stands for the calling root user.
 func (c *call) parentName(target string) (name string, forRoot bool) {
 	id := c.Identity
 	if id.Root && id.Session == nil && (target == "" || target == id.AccessKeyID) {
-		name = notInUserName.ReplaceAllString(id.AccessKeyID, "-")
-		return name[:min(len(name), 64)], true
+		return declare.MinIORootParent(id.AccessKeyID), true
 	}
 	return cmp.Or(target, id.UserName), false
 }
