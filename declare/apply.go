@@ -57,6 +57,9 @@ type Store struct {
 	Draft func() *Store
 	// IsRootKey, if set, reports whether an access key is one of the operator's root keys.
 	IsRootKey func(id string) bool
+	// IgnoresACLs, if set, reports whether new buckets get bucket.IgnoringACLs. A declared block of none
+	// then keeps that setting, because 0.8.0 has exported none for every bucket in MinIO mode.
+	IgnoresACLs func() bool
 }
 
 // Options controls how a State is applied.

@@ -235,19 +235,49 @@ func (r *run) access(c configure, x *Bucket, is *bucket.Bucket) {
 			c.put("set ownership "+x.Ownership.String(), "ownershipControls", ownership{Rule: ownershipRule{x.Ownership.String()}})
 		}
 	}
-	if block, there := is.Config.PublicAccessBlock(); x.Block != nil && (x.Block.None == there || !x.Block.None && block != x.Block.PublicAccessBlock) {
-		if x.Block.None {
-			c.put("remove the public access block", "publicAccessBlock", nil)
-		} else {
-			c.put("set the public access block", "publicAccessBlock", publicAccessBlock{BlockPublicAcls: x.Block.BlockPublicACLs, IgnorePublicAcls: x.Block.IgnorePublicACLs,
-				BlockPublicPolicy: x.Block.BlockPublicPolicy, RestrictPublicBuckets: x.Block.RestrictPublicBuckets})
-		}
-	}
+	r.bucketBlock(c, x.Block, is)
 	if !closing {
 		acl()
 	}
 	r.bucketPolicy(c, x, is)
 }
+
+// bucketBlock applies the public access block of a bucket, if one is declared.
+func (r *run) bucketBlock(c configure, want *Block, is *bucket.Bucket) {
+	if want == nil || *want == r.blockOf(is) {
+		return
+	}
+
+	has, hasBlock := is.Config.PublicAccessBlock()
+	block := want.PublicAccessBlock
+	switch {
+	case !want.None:
+	case !hasBlock:
+		return
+	case !r.ignoresACLs():
+		c.put("remove the public access block", "publicAccessBlock", nil)
+		return
+	case has == bucket.IgnoringACLs:
+		return
+	default:
+		block = bucket.IgnoringACLs
+	}
+
+	c.put("set the public access block", "publicAccessBlock", publicAccessBlock{
+		BlockPublicAcls:       block.BlockPublicACLs,
+		IgnorePublicAcls:      block.IgnorePublicACLs,
+		BlockPublicPolicy:     block.BlockPublicPolicy,
+		RestrictPublicBuckets: block.RestrictPublicBuckets,
+	})
+}
+
+// blockOf returns the declaration of a bucket's public access block.
+func (s *Store) blockOf(b *bucket.Bucket) Block {
+	block, hasBlock := b.Config.PublicAccessBlock()
+	return Block{None: !hasBlock && !s.ignoresACLs(), PublicAccessBlock: block}
+}
+
+func (s *Store) ignoresACLs() bool { return s.IgnoresACLs != nil && s.IgnoresACLs() }
 
 func (r *run) bucketPolicy(c configure, x *Bucket, is *bucket.Bucket) {
 	if x.Policy == nil {

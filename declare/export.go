@@ -259,8 +259,7 @@ func (e *exporter) bucket(owner *iam.Account, b *bucket.Bucket) (x Bucket, err e
 		Versioning: some(b.Versioning, bucket.Unversioned),
 		Ownership:  new(b.Config.Ownership()),
 	}
-	block, there := b.Config.PublicAccessBlock()
-	x.Block = &Block{None: !there, PublicAccessBlock: block}
+	x.Block = new(e.blockOf(b))
 	if acl := b.Config.ACL(b.Owner); !acl.IsPrivate() {
 		x.ACL = grantsOf(acl, func(canonical string) string {
 			if canonical == b.Owner {

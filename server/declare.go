@@ -33,6 +33,7 @@ func (s *stack) openDeclared(iamHandler *api.Handler, s3Config s3api.Config) *de
 			return ok
 		},
 	}
+	store.IgnoresACLs = func() bool { return s.minioMode() && !s3Config.OpenBuckets }
 	store.RateLimits = ratelimit.New(s.env)
 	store.Limits = accountlimits.Declared{Env: s.env}
 	store.Remotes = s.declaredRemotes()
