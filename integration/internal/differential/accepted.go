@@ -91,11 +91,12 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "Clearing a retention, or reading the attributes of a version or of a key with a leading slash, without the permission",
+		request:  "Clearing a retention or a legal hold, or reading the attributes of a version or of a key with a leading slash, without the permission",
 		behavior: "Denied.",
 		reason:   "MinIO serves these requests although the policy does not allow them.",
 		rules: []rule{
 			on("PutObjectRetention", "retention:cleared", "user:(anonymous|basic|folder|readonly|writeonly)").rejects("403.*"),
+			on(".*", "hold:OFF", "user:(anonymous|basic|folder|readonly|writeonly)").rejects("403.*"),
 			on("GetObjectAttributes", "key:leading-slash|version:.+", "user:nosecrets").rejects("403.*"),
 		},
 	},
@@ -445,7 +446,7 @@ var acceptedDifferences = []acceptedDifference{
 			on("List.*").differs("EncodingType", "URL", "url"),
 			on("DeleteObjects").differs("Error/Message", ".+", ".+"),
 			on("DeleteObjects", "key:folder").differs("Deleted/VersionId", "", "null"),
-			on("(Get|Head)Object", "signature:v2-.*").differs("x-amz-object-lock-.*", "", ".+"),
+			on("(Get|Head)Object", "signature:v2-.*|stray:tags").differs("x-amz-object-lock-.*", "", ".+"),
 			on("DeleteObjects", "keys:twice").differs("Deleted/.*", ".+", ".+"),
 			on(".*", "key:leading-slash").differs("Deleted/Key|Key|[Ll]ocation", ".+", ".*/docs/lead.*"),
 			on("PostObject", "success-redirect").differs("location", "http://app.invalid/done.*", "http://app.invalid/done.*"),
