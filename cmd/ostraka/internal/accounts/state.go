@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/textenc"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
@@ -144,11 +145,16 @@ func stateRequest(p cli.Process, name, root string) (q *adminapi.StateRequest, n
 		q, notes, err = replication.ImportRequest(declare.FromMinIO(raw, root))
 		return q, notes, true, err
 	}
+
+	text, err := textenc.Decode(raw) // The request is JSON, which can carry only UTF-8.
+	if err != nil {
+		return nil, nil, false, errs.E("admin", errs.Invalid, name+": "+errs.Public(err))
+	}
 	s, err := declare.Parse(raw)
 	if err != nil {
 		return nil, nil, false, errs.E("admin", errs.Invalid, name+": "+errs.Public(err))
 	}
-	q = &adminapi.StateRequest{File: string(raw), Secrets: map[declare.Reference]config.Secret{}}
+	q = &adminapi.StateRequest{File: string(text), Secrets: map[declare.Reference]config.Secret{}}
 	secrets := declare.SecretsOf(p.Getenv, filepath.Dir(name))
 	for _, r := range s.References() {
 		secret, err := secrets(r)

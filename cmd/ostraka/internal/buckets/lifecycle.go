@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"time"
+	"unicode/utf8"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/textenc"
 )
 
 func lifecycleCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -73,12 +75,20 @@ func readRules(p cli.Process, file string) (string, error) {
 		defer f.Close()
 		from = f
 	}
-	text, err := io.ReadAll(io.LimitReader(from, adminapi.MaxRules+1))
+	raw, err := io.ReadAll(io.LimitReader(from, adminapi.MaxRules+1))
 	switch {
 	case err != nil:
 		return "", errs.As("admin", errs.Invalid, err)
-	case len(text) > adminapi.MaxRules:
+	case len(raw) > adminapi.MaxRules:
 		return "", errs.E("admin", errs.Invalid, "the lifecycle rules file is too large")
+	}
+
+	text, err := textenc.Decode(raw) // The request is JSON, which can carry only UTF-8.
+	switch {
+	case err != nil:
+		return "", errs.E("admin", errs.Invalid, file+": "+errs.Public(err))
+	case !utf8.Valid(text):
+		return "", errs.E("admin", errs.Invalid, file+" is not valid UTF-8: save it again as UTF-8")
 	case len(text) == 0:
 		return "", errs.E("admin", errs.Invalid, "the lifecycle rules file is empty")
 	}
