@@ -30,6 +30,8 @@ func ParsePastTime(text string, now time.Time) (time.Time, error) {
 	switch {
 	case errors.Is(err, duration.ErrAmbiguous):
 		return time.Time{}, errs.E("admin", errs.Invalid, fmt.Sprintf("the time %q %v", text, err))
+	case strings.HasPrefix(text, "+"): // The parser accepts this sign, but it suggests the future.
+		return time.Time{}, invalid
 	case err == nil && age >= time.Second && age <= maxAge:
 		return now.Add(-age).Truncate(time.Second), nil
 	}

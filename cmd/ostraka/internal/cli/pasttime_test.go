@@ -30,7 +30,7 @@ func TestParsePastTime(t *testing.T) {
 
 		"": "", "UTC": "", "ago": "", "15": "", "5ms": "", "2 months ago": "", "99999999999w": "", "03/01/2026": "",
 		"2026-02-30": "", "2026-03-01 25:00": "", "2026-03-01 14:30 CST": "", "Sun, 01 Mar 2026 14:30:00 PST": "", "14:30 +99": "",
-		"1M": "", "3 M ago": "", "1M2d": "", "1H30M": "",
+		"1M": "", "3 M ago": "", "1M2d": "", "1H30M": "", "+2h": "",
 	} {
 		got, err := ParsePastTime(text, noonInBerlin)
 		if (err != nil) != (want == "") || err == nil && got.UTC().Format(time.RFC3339Nano) != want {
