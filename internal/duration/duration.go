@@ -18,7 +18,7 @@ var unitPattern = regexp.MustCompile(`\s*\pL+\s*`)
 var unitSymbols = map[string]string{
 	"sec": "s", "secs": "s", "second": "s", "seconds": "s",
 	"min": "m", "mins": "m", "minute": "m", "minutes": "m",
-	"hour": "h", "hours": "h",
+	"hr": "h", "hrs": "h", "hour": "h", "hours": "h",
 	"day": "d", "days": "d",
 	"week": "w", "weeks": "w",
 }

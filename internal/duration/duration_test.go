@@ -19,6 +19,8 @@ func TestParseAcceptsDurationsAsUsersTypeThem(t *testing.T) {
 		"1.5h":               90 * time.Minute,
 		"90 MINUTES":         90 * time.Minute,
 		"2 hours 30 minutes": 150 * time.Minute,
+		"1hr":                time.Hour,
+		"2 hrs":              2 * time.Hour,
 		"14d":                14 * day,
 		"0.5d":               12 * time.Hour,
 		"1w 2 days":          9 * day,
