@@ -19,9 +19,6 @@ import (
 // A file gets no row if its header is damaged, or if the chunk's row describes a shard that is at
 // least as good. Reads and repairs can still use its blocks, so it is removed only if it has neither
 // a header nor a footer, or if the drive has an intact copy of the same shard.
-//
-// Releases before cluster version 5 count every row as a stored shard. Until that version, a damaged
-// file is therefore kept without a row, and startupSweep.run returns to it.
 func (s *startupSweep) recoverFile(id erasure.ShardID) (removed bool, err error) {
 	row, removed, err := s.adoptOrRemove(id)
 	if err == nil {

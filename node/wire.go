@@ -391,7 +391,7 @@ type handleRequest struct {
 	Offset int64
 	Length uint32
 	// Early marks a read that was sent before the shard was known to be open. The server waits for the
-	// handle. Older builds ignore the field.
+	// handle.
 	Early bool
 }
 

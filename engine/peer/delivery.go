@@ -42,7 +42,7 @@ func (m *Member) ShareFailingTargets(
 		for _, id := range m.mesh.storageNodes() {
 			calls.Go(func() {
 				var list []adminapi.FailingTarget
-				raw, err := m.mesh.Client(id).Call(ctx, method, nil) // A node of an older version rejects the call.
+				raw, err := m.mesh.Client(id).Call(ctx, method, nil)
 				if err == nil {
 					err = json.Unmarshal(raw, &list)
 				}

@@ -77,7 +77,7 @@ func (x *Reports) fetch(ctx context.Context, n cluster.Node) (r admin.ProcessRep
 	if reachable, _ := x.reachable(n.ID); !reachable && n.Roles&cluster.RoleStorage != 0 {
 		return r, false
 	}
-	raw, err := x.mesh.Client(n.ID).Call(ctx, methodFindings, nil) // A node of an older version rejects the call.
+	raw, err := x.mesh.Client(n.ID).Call(ctx, methodFindings, nil)
 	if err == nil {
 		err = json.Unmarshal(raw, &r)
 	}

@@ -21,7 +21,7 @@ type Query struct {
 	Below uint64
 	// Page, if not zero, makes Below select up to this many rows, newest first. They may omit the
 	// fields that listings do not show (see Version.Listed). A drive returns fewer rows if they are
-	// large. Older builds ignore this field and return one row.
+	// large.
 	Page int
 }
 
@@ -32,7 +32,7 @@ type Persist struct {
 	Index  uint8  // shard index of this drive
 	Inline []byte // inline shard row from erasure.EncodeInline; nil for files
 	// Recoded lets an inline shard use part of the drive's reserve, because it replaces at least as
-	// many bytes there. Older builds ignore this field.
+	// many bytes there.
 	Recoded bool
 }
 
@@ -47,7 +47,6 @@ type PrepareRequest struct {
 	// PrepareReply.Have if it has free space for the copy.
 	Room bool
 	// Grows means that the change frees no space, so a nearly full drive rejects it with errs.Full.
-	// Older builds ignore this field.
 	Grows bool
 	// Orphan, if not zero, makes the drive report whether its rows of this register reference that
 	// data.
@@ -119,9 +118,9 @@ type ReadRequest struct {
 	InlineID erasure.DataID
 	// Spare means that the request is redundant, because another drive received the same request.
 	// If the inline data is stored as a full copy on every drive, this drive may omit the data from
-	// its reply. Older builds ignore this field.
+	// its reply.
 	Spare bool
-	// Unannotated means that annotations may be omitted. Older builds ignore this field.
+	// Unannotated means that annotations may be omitted.
 	Unannotated bool
 }
 
