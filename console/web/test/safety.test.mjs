@@ -66,6 +66,20 @@ async function stall(method) {
   return { reached: promise }
 }
 
+/** Holds back the requests with a method until `release` is called. `reached` resolves when the first one is sent. */
+async function hold(method) {
+  const reached = withResolvers()
+  const released = withResolvers()
+  await page.route(s3Requests, async (route) => {
+    if (route.request().method() === method) {
+      reached.resolve()
+      await released.promise
+    }
+    await route.fallback()
+  })
+  return { reached: reached.promise, release: released.resolve }
+}
+
 function withResolvers() {
   let resolve
   const promise = new Promise((r) => (resolve = r))
@@ -427,6 +441,24 @@ await run({
     await announced('Deleted 4 objects')
     await page.unrouteAll({ behavior: 'ignoreErrors' })
     assert.deepEqual(await list(Bucket), ['dir2/kept'])
+  },
+
+  async 'Escape answers the question about a running task, and does not cancel the task'() {
+    const Bucket = await createBucket()
+    for (const name of 'abcdef') await put(Bucket, `from/${name}`, name)
+    await visit(`/objects/${Bucket}?at=from/`)
+    await link(Bucket).click()
+    const { reached, release } = await hold('DELETE')
+    await rename('from', 'to')
+    await reached
+    await page.goBack()
+    await heading('Stop the running task?')
+    await page.keyboard.press('Escape')
+    await button('Stay on page').waitFor({ state: 'detached' })
+    release()
+    await announced('Renamed 6 objects')
+    await page.unrouteAll({ behavior: 'wait' })
+    assert.deepEqual(await list(Bucket), [...'abcdef'].map((name) => `to/${name}`))
   },
 
   async 'a preview shows the current content'() {

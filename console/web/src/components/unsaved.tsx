@@ -61,6 +61,16 @@ window.addEventListener('popstate', (e) => {
 
 window.addEventListener('beforeunload', (e) => works.size && e.preventDefault())
 
+// Every open dialog handles Escape, so the key would also cancel the task that the question is about.
+// This listener is older than those of the dialogs, so it runs first.
+window.addEventListener('keydown', dismissOnEscape, { capture: true })
+
+function dismissOnEscape(event: KeyboardEvent) {
+  if (!question || event.key !== 'Escape') return
+  event.stopImmediatePropagation()
+  setQuestion(undefined)
+}
+
 function useWork(kind: Work['kind'], active: boolean) {
   useEffect(() => {
     if (!active) return
