@@ -86,6 +86,9 @@ function withResolvers() {
   return { promise, resolve }
 }
 
+const uploads = page.getByRole('region', { name: 'Uploads' })
+const upload = (name, buffer) => page.locator('input[type=file][multiple]').setInputFiles({ name, mimeType: 'text/plain', buffer })
+
 async function saved(control) {
   const [download] = await Promise.all([page.waitForEvent('download'), control.click()])
   return readFileSync(await download.path())
@@ -459,6 +462,37 @@ await run({
     await announced('Renamed 6 objects')
     await page.unrouteAll({ behavior: 'wait' })
     assert.deepEqual(await list(Bucket), [...'abcdef'].map((name) => `to/${name}`))
+  },
+
+  async 'with versioning suspended, an upload or a deletion destroys no previous version'() {
+    const Bucket = await createBucket()
+    const enable = () => s3.send(new S3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
+    for (const key of ['deleted', 'replaced']) await put(Bucket, key, 'unversioned')
+    await enable()
+    await remove(Bucket, 'deleted')
+    for (const key of ['replaced', 'plain']) await put(Bucket, key, 'versioned')
+    await suspend(Bucket)
+
+    await visit(`/objects/${Bucket}`)
+    await link('plain').waitFor()
+    await page.getByLabel('Select all listed items').check()
+    await openDialog(button('Delete 2 selected'))
+    await inDialog('Delete').click()
+    await problems.getByText('would destroy a previous version').waitFor()
+    await inDialog('Done').click()
+    assert.deepEqual(await list(Bucket), ['replaced'])
+
+    await upload('deleted', Buffer.from('uploaded'))
+    await uploads.getByText('would destroy a previous version').waitFor()
+    await enable()
+    await button('Retry uploading deleted').click()
+    await uploads.getByText('Upload complete').waitFor()
+    await uploads.getByRole('button', { name: 'Close' }).click()
+    assert.equal(await read(Bucket, 'deleted'), 'uploaded')
+    for (const Key of ['deleted', 'replaced']) {
+      const { Body } = await s3.send(new S3.GetObjectCommand({ Bucket, Key, VersionId: 'null' }))
+      assert.equal(await Body.transformToString(), 'unversioned')
+    }
   },
 
   async 'a preview shows the current content'() {

@@ -83,3 +83,12 @@ export async function orNone<T, N>(call: Promise<T>, code: string, none: N): Pro
     throw e
   }
 }
+
+/** Returns the result of a call, or undefined if the user lacks the permission for it. */
+export async function unlessDenied<T>(call: Promise<T>): Promise<T | undefined> {
+  try {
+    return await call
+  } catch (e) {
+    if (failureOf(e).kind !== 'denied') throw e
+  }
+}

@@ -13,7 +13,7 @@ import {
   type IAMClient,
 } from '@aws-sdk/client-iam'
 import t from '#text/iam'
-import { Failure, failureOf } from './failure'
+import { Failure, failureOf, unlessDenied } from './failure'
 import { groupsOf, identitiesWithPolicy, listKeys, membersOf, operations, removeFromGroup, versionsOf } from './iam'
 import type { Identity, Kind } from './identity'
 import { requirePermissions } from './permissions'
@@ -100,14 +100,6 @@ async function requireIndependence(session: Session, iam: IAMClient, identity: I
 async function arnOf({ account }: Session, iam: IAMClient, { kind, name }: Identity): Promise<string> {
   const details = await unlessDenied(operations[kind].get(iam, name))
   return details?.arn ?? `arn:aws:iam::${account}:${kind}/${name}`
-}
-
-async function unlessDenied<T>(call: Promise<T>): Promise<T | undefined> {
-  try {
-    return await call
-  } catch (e) {
-    if (failureOf(e).kind !== 'denied') throw e
-  }
 }
 
 /** Waits for a deletion, and ignores the error if the resource does not exist. */

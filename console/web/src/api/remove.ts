@@ -1,6 +1,7 @@
 import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
-import { Failure, failureOf } from './failure'
+import { Failure, failureOf, unlessDenied } from './failure'
+import { hasOldNullVersion, isSuspended } from './suspended'
 import type { Task } from './task'
 import type { Counted, Item, Pages } from './walk'
 import { fitsXML } from './xml'
@@ -18,6 +19,24 @@ export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: T
       else confirmed.push({ key, version, etag: counted?.get(key) })
     }
     await removePage(s3, Bucket, confirmed, task)
+  }
+}
+
+/** Yields the objects whose deletion destroys no previous version, and skips the others. */
+export async function* keepingVersions(s3: S3Client, bucket: string, pages: Pages, task: Task): Pages {
+  for await (const items of pages) {
+    if (!(await isSuspended(s3, bucket))) {
+      yield items
+      continue
+    }
+
+    const safe: Item[] = []
+    await task.each(items, async (item) => {
+      if (await unlessDenied(hasOldNullVersion(s3, { bucket, key: item.key }))) task.skip(item.key, t.deletionWouldDestroy)
+      else safe.push(item)
+    })
+    task.stop.throwIfAborted()
+    yield safe
   }
 }
 

@@ -3,8 +3,8 @@ import t from '#text/objects'
 import { isCopy } from './compare'
 import { type Copy, copyObject, headSource, ifAbsent, type Location } from './copy'
 import { Failure, failureOf } from './failure'
-import { listVersionsOf } from './history'
-import { type Entry, hasDotSegment, readVersioning } from './objects'
+import { type Entry, hasDotSegment } from './objects'
+import { hasOldNullVersion, isSuspended } from './suspended'
 import type { Task } from './task'
 import { objectsIn } from './walk'
 
@@ -42,8 +42,8 @@ export function overlaps(job: Transfer): boolean {
 /** Copies or moves objects and folders. */
 export async function transfer(s3: S3Client, job: Transfer, task: Task) {
   for await (const objects of objectsIn(s3, job.from.bucket, job.entries, task.stop)) {
-    const sourceSuspended = job.move && (await readVersioning(s3, job.from.bucket)) === 'Suspended'
-    const destinationSuspended = (await readVersioning(s3, job.to.bucket)) === 'Suspended'
+    const sourceSuspended = job.move && (await isSuspended(s3, job.from.bucket))
+    const destinationSuspended = await isSuspended(s3, job.to.bucket)
     await task.each(objects, async ({ key }) => {
       const from = { bucket: job.from.bucket, key }
       const to = { bucket: job.to.bucket, key: destinationOf(job, key) }
@@ -70,15 +70,6 @@ export async function transfer(s3: S3Client, job: Transfer, task: Task) {
       task.succeed()
     })
   }
-}
-
-/**
- * Reports whether a key has a previous version with the ID "null". If versioning is suspended, any
- * write or deletion of the key destroys that version.
- */
-async function hasOldNullVersion(s3: S3Client, { bucket, key }: Location): Promise<boolean> {
-  const versions = await listVersionsOf(s3, bucket, key)
-  return versions.some((v) => v.VersionId === 'null' && !v.marker && !v.IsLatest)
 }
 
 /** Returns why a move must keep its source, or undefined if the destination is proven to be a copy. */

@@ -11,10 +11,12 @@ import {
   UploadPartCommand,
 } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
-import { clockFailure, Failure, failureOf, isTransient } from './failure'
+import t from '#text/uploads'
+import { clockFailure, Failure, failureOf, isTransient, unlessDenied } from './failure'
 import { abortUpload, listParts } from './multipart'
 import { decodeKey } from './objects'
 import { required } from './required'
+import { hasOldNullVersion, isSuspended } from './suspended'
 import { withoutControls } from './xml'
 
 // Uploads continue while the user visits other pages. Each part has a checksum, so the server
@@ -45,6 +47,7 @@ export class Uploader {
   private readonly slots = new Semaphore(maxTransfers)
   private readonly multipart = new Map<number, string>() // S3's upload ID for each listed upload that may have parts
   private readonly aborting = new Set<string>() // S3's IDs of uploads that must not be resumed, because they are being aborted
+  private readonly suspended = new Map<string, boolean>() // each bucket's status, which is read again after each action of the user
   private last = 0
 
   constructor(
@@ -66,12 +69,14 @@ export class Uploader {
   add(bucket: string, files: { key: string; file: File }[]) {
     const more = files.map(({ key, file }): Upload => ({ id: ++this.last, bucket, key, file, state: 'waiting', sent: 0, replace: false, cancel: new AbortController() }))
     for (const u of more) this.uploads.set(u.id, u)
+    this.suspended.delete(bucket)
     this.notify()
     for (const u of more) void this.run(u.id)
   }
 
   /** Retries a failed upload, or replaces the existing object. */
   retry(id: number, replace = false) {
+    this.suspended.clear()
     this.change(id, { state: 'waiting', error: undefined, sent: 0, cancel: new AbortController(), ...(replace && { replace }) })
     void this.run(id)
   }
@@ -151,6 +156,7 @@ export class Uploader {
   private uploadSingle(u: Upload) {
     return this.slots.run(u.cancel.signal, async () => {
       this.change(u.id, { state: 'running' })
+      await this.withRetries(u, () => this.requireVersionsKept(u))
       const checksum = await this.checksums.of(u.file)
       const put = () =>
         new PutObjectCommand({ Bucket: u.bucket, Key: u.key, ContentType: u.file.type || undefined, ChecksumCRC32: checksum, IfNoneMatch: u.replace ? undefined : '*' })
@@ -161,6 +167,7 @@ export class Uploader {
   private async uploadMultipart(u: Upload) {
     const at = { Bucket: u.bucket, Key: u.key }
     this.change(u.id, { state: 'running' })
+    await this.withRetries(u, () => this.requireVersionsKept(u))
     if (!u.replace && (await this.withRetries(u, () => this.isStored(u)))) throw new Failure('refused', '', 'PreconditionFailed')
     const size = partSize(u.file.size)
     const resumed = await this.withRetries(u, () => this.findResumable(u, size))
@@ -203,6 +210,13 @@ export class Uploader {
     Parts.sort((a, b) => required(a.PartNumber) - required(b.PartNumber))
     const complete = new CompleteMultipartUploadCommand({ ...at, UploadId, MultipartUpload: { Parts }, ChecksumType: 'FULL_OBJECT', IfNoneMatch: u.replace ? undefined : '*' })
     await this.withRetries(u, () => this.s3.send(complete)) // The request is idempotent.
+  }
+
+  /** Throws if the upload would destroy a previous version. If-None-Match protects only the current one. */
+  private async requireVersionsKept(u: Upload) {
+    const suspended = this.suspended.get(u.bucket) ?? (await isSuspended(this.s3, u.bucket))
+    this.suspended.set(u.bucket, suspended)
+    if (suspended && (await unlessDenied(hasOldNullVersion(this.s3, u)))) throw new Failure('refused', t.wouldDestroy)
   }
 
   /** Reports whether the object exists and, if a checksum is given, whether it matches. */

@@ -4,7 +4,7 @@ import { useState } from 'react'
 import t from '#text/objects'
 import { Failure } from '../../api/failure'
 import { type Entry, readVersioning } from '../../api/objects'
-import { remove } from '../../api/remove'
+import { keepingVersions, remove } from '../../api/remove'
 import type { Task } from '../../api/task'
 import { objectsIn } from '../../api/walk'
 import { count } from '../../components/format'
@@ -45,7 +45,8 @@ export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
     }
 
     counted.stop()
-    await remove(s3, bucket, objectsIn(s3, bucket, entries, task.stop), task, counted.keys)
+    const objects = objectsIn(s3, bucket, entries, task.stop)
+    await remove(s3, bucket, keepingVersions(s3, bucket, objects, task), task, counted.keys)
   }
   return (
     <TaskDialog

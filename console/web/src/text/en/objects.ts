@@ -160,6 +160,7 @@ export default {
       'The console cannot read the bucket’s versioning status. Unless versioning is enabled, the objects will be permanently deleted.',
   },
   versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so nothing was deleted. Review the effect, and confirm again.',
+  deletionWouldDestroy: 'Versioning is suspended, so deleting the object would destroy a previous version. Enable versioning, or delete the version “null” first.',
   notCounted: 'The object was added after the count, so it was not deleted.',
   replacedSinceShown: 'Another client has replaced the object, so it was not deleted.',
   deleteFolders: 'Deleting a folder deletes all objects in it.',

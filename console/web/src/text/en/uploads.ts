@@ -11,6 +11,7 @@ export default {
   unfold: 'Show details',
   offline: 'Connection lost. The upload will resume automatically.',
   exists: 'An object with this name already exists. Without versioning, replacing it is permanent.',
+  wouldDestroy: 'Versioning is suspended, so the upload would destroy a previous version. Enable versioning, or delete the version “null” first.',
   manyExist: (n: number) => `${n} objects already exist`,
   replace: 'Replace',
   replaceAll: 'Replace all',

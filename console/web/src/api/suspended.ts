@@ -1,0 +1,19 @@
+// If versioning is suspended, any write or deletion of a key destroys its version with the ID "null",
+// even if that is a previous version, which the user does not see in the folder.
+
+import { GetBucketVersioningCommand, type S3Client } from '@aws-sdk/client-s3'
+import type { Location } from './copy'
+import { unlessDenied } from './failure'
+import { listVersionsOf } from './history'
+
+/** Reports whether versioning is suspended. It returns false if the user may not read the status. */
+export async function isSuspended(s3: S3Client, Bucket: string): Promise<boolean> {
+  const versioning = await unlessDenied(s3.send(new GetBucketVersioningCommand({ Bucket })))
+  return versioning?.Status === 'Suspended'
+}
+
+/** Reports whether a key has a previous version with the ID "null". */
+export async function hasOldNullVersion(s3: S3Client, { bucket, key }: Location): Promise<boolean> {
+  const versions = await listVersionsOf(s3, bucket, key)
+  return versions.some((v) => v.VersionId === 'null' && !v.marker && !v.IsLatest)
+}
