@@ -495,6 +495,33 @@ await run({
     }
   },
 
+  async 'an upload neither continues nor aborts the upload of another client'() {
+    const Bucket = await createBucket()
+    const at = { Bucket, Key: 'large', ChecksumAlgorithm: 'CRC32' }
+    const others = []
+    for (const PartNumber of [1, 3]) {
+      const { UploadId } = await s3.send(new S3.CreateMultipartUploadCommand({ ...at, ChecksumType: 'FULL_OBJECT', Metadata: { by: 'ann' } }))
+      const { ETag } = await s3.send(new S3.UploadPartCommand({ ...at, UploadId, PartNumber, Body: 'theirs' }))
+      others.push({ UploadId, ETag })
+    }
+
+    await visit(`/objects/${Bucket}`)
+    await page.getByText('No objects').waitFor()
+    await page.locator('input[type=file][multiple]').evaluate((input) => {
+      const selection = new DataTransfer()
+      selection.items.add(new File([new Uint8Array(17 << 20)], 'large'))
+      input.files = selection.files
+      input.dispatchEvent(new Event('change', { bubbles: true }))
+    })
+    await uploads.getByText('Upload complete').waitFor()
+    await uploads.getByRole('button', { name: 'Close' }).click()
+    assert.deepEqual((await head(Bucket, 'large')).Metadata, {})
+    for (const { UploadId, ETag } of others) {
+      const { Parts } = await s3.send(new S3.ListPartsCommand({ Bucket, Key: 'large', UploadId }))
+      assert.deepEqual(Parts.map((part) => part.ETag), [ETag])
+    }
+  },
+
   async 'a preview shows the current content'() {
     const Bucket = await createBucket()
     const picture = (width) => `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="10"/>`

@@ -184,12 +184,12 @@ export class Uploader {
     const one = (PartNumber: number): Promise<CompletedPart> =>
       this.slots.run(u.cancel.signal, async () => {
         const body = u.file.slice((PartNumber - 1) * size, PartNumber * size)
-        const checksum = await this.checksums.of(body)
-        const has = resumed?.parts.get(PartNumber)
-        if (has?.Size === body.size && has.ChecksumCRC32 === checksum) {
+        const stored = resumed?.parts.get(PartNumber)
+        if (stored) {
           notify(PartNumber, body.size)
-          return { PartNumber, ETag: has.ETag, ChecksumCRC32: checksum }
+          return { PartNumber, ETag: stored.ETag, ChecksumCRC32: stored.ChecksumCRC32 }
         }
+        const checksum = await this.checksums.of(body)
         const part = () => new UploadPartCommand({ ...at, UploadId, PartNumber, ChecksumCRC32: checksum })
         const ETag = await this.send(u, part, body, (n) => notify(PartNumber, n))
         return { PartNumber, ETag, ChecksumCRC32: checksum }
@@ -231,24 +231,34 @@ export class Uploader {
   }
 
   /**
-   * Finds an interrupted upload of the same file. Checksums show which of its parts can be reused.
+   * Finds an interrupted upload of the same file. An upload with other content may belong to another
+   * client, so it is neither continued nor aborted.
    */
   private async findResumable(u: Upload, size: number): Promise<{ id: string; parts: Map<number, Part> } | undefined> {
     try {
       const { Uploads = [] } = await this.s3.send(new ListMultipartUploadsCommand({ Bucket: u.bucket, Prefix: u.key, EncodingType: 'url' }))
-      const [last] = Uploads.filter((x) => decodeKey(x.Key) === u.key && !this.aborting.has(required(x.UploadId)))
+      const candidates = Uploads.filter((x) => decodeKey(x.Key) === u.key && !this.aborting.has(required(x.UploadId)))
         .filter((x) => x.ChecksumAlgorithm === 'CRC32' && x.ChecksumType === 'FULL_OBJECT')
         .sort((a, b) => +required(b.Initiated) - +required(a.Initiated))
-      if (!last) return
-      const upload = { key: u.key, id: required(last.UploadId) }
-      const parts = new Map((await listParts(this.s3, u.bucket, upload)).map((p) => [required(p.PartNumber), p]))
-      const other = [...parts.values()].some((p) => required(p.Size) > size || required(p.PartNumber) > Math.ceil(u.file.size / size))
-      if (!other) return { id: upload.id, parts }
-      await abortUpload(this.s3, u.bucket, upload) // The upload belongs to another file.
+      for (const candidate of candidates) {
+        const id = required(candidate.UploadId)
+        const parts = await listParts(this.s3, u.bucket, { key: u.key, id })
+        const isSameFile = parts.length > 0 ? await this.arePartsOf(u, parts, size) : id === this.multipart.get(u.id)
+        if (isSameFile) return { id, parts: new Map(parts.map((p) => [required(p.PartNumber), p])) }
+      }
     } catch (e) {
       if (isTransient(e)) throw e
       // Without permission to list uploads, start a new one.
     }
+  }
+
+  /** Reports whether all stored parts have the size and the checksum of the file's parts. */
+  private async arePartsOf(u: Upload, parts: Part[], size: number): Promise<boolean> {
+    for (const { PartNumber = 0, Size, ChecksumCRC32 } of parts) {
+      const body = u.file.slice((PartNumber - 1) * size, PartNumber * size)
+      if (Size !== body.size || ChecksumCRC32 !== (await this.checksums.of(body))) return false
+    }
+    return true
   }
 
   /** Sends a body and returns its ETag, which is empty if an earlier attempt stored the object. */
