@@ -522,6 +522,29 @@ await run({
     }
   },
 
+  async 'a move keeps a source whose tags or annotations change during the copy'() {
+    const Bucket = await createBucket()
+    const changes = {
+      annotated: (at) => s3.send(new S3.PutObjectAnnotationCommand({ ...at, AnnotationName: 'note', AnnotationPayload: 'text' })),
+      tagged: (at) => s3.send(new S3.PutObjectTaggingCommand({ ...at, Tagging: { TagSet: [{ Key: 'a', Value: 'b' }] } })),
+    }
+    for (const name of ['annotated', 'tagged', 'unchanged']) await put(Bucket, `from/${name}`, name)
+    await visit(`/objects/${Bucket}`)
+    await page.route(/x-id=CopyObject/, async (route) => {
+      const url = new URL(route.request().url())
+      const headers = { ...route.request().headers(), host: url.host }
+      const response = await route.fetch({ url: store.s3 + url.pathname + url.search, headers })
+      const name = url.pathname.split('/').pop()
+      await changes[name]?.({ Bucket, Key: `from/${name}` })
+      await route.fulfill({ response })
+    })
+    await rename('from', 'to')
+    await problems.getByText('changed after it was copied').waitFor()
+    await inDialog('Done').click()
+    await page.unrouteAll({ behavior: 'wait' })
+    assert.deepEqual(await list(Bucket), ['from/annotated', 'from/tagged', 'to/annotated', 'to/tagged', 'to/unchanged'])
+  },
+
   async 'a preview shows the current content'() {
     const Bucket = await createBucket()
     const picture = (width) => `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="10"/>`

@@ -7,6 +7,7 @@ import {
   type S3Client,
 } from '@aws-sdk/client-s3'
 import type { Location } from './copy'
+import { unlessDenied } from './failure'
 import { required } from './required'
 import { readTags } from './tags'
 
@@ -63,6 +64,15 @@ export async function isCopy(
 
   const now = await describe(s3, to)
   return now.head.ETag === copy.head.ETag && sameAttributes(source.head, now.head)
+}
+
+/**
+ * Reports whether the source has tags or annotations that differ from those of its copy. Changing
+ * them changes neither the ETag nor the time. It compares only those that the user may read.
+ */
+export async function annotationsOrTagsDiffer(s3: S3Client, from: Location, to: Location): Promise<boolean> {
+  const results = await Promise.all([unlessDenied(sameTags(s3, from, to)), unlessDenied(sameAnnotations(s3, from, to))])
+  return results.includes(false)
 }
 
 async function describe(s3: S3Client, at: Location): Promise<Described> {
@@ -137,6 +147,8 @@ async function sameAnnotations(s3: S3Client, a: Location, b: Location): Promise<
   }
 
   const names = await list(a)
+  if (names.length === 0) return true
+
   const copied = new Set(await list(b))
   for (const name of names) {
     if (!copied.has(name) || !equalBytes(await read(a, name), await read(b, name))) return false

@@ -142,6 +142,16 @@ async function exists(s3: S3Client, at: Location): Promise<boolean> {
   }
 }
 
+/** Reports whether an object is known not to exist. */
+export async function isMissing(s3: S3Client, at: Location): Promise<boolean> {
+  try {
+    await s3.send(new HeadObjectCommand({ Bucket: at.bucket, Key: at.key }))
+    return false
+  } catch (e) {
+    return failureOf(e).kind === 'missing'
+  }
+}
+
 /** Returns the attributes that CopyObject would copy, for a multipart copy. */
 async function attributes(s3: S3Client, { from, move }: Copy, head: HeadObjectCommandOutput) {
   if (move) {

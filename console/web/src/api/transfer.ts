@@ -1,7 +1,7 @@
 import { DeleteObjectCommand, type HeadObjectCommandOutput, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
-import { isCopy } from './compare'
-import { type Copy, copyObject, headSource, ifAbsent, type Location } from './copy'
+import { annotationsOrTagsDiffer, isCopy } from './compare'
+import { type Copy, copyObject, headSource, ifAbsent, isMissing, type Location } from './copy'
 import { Failure, failureOf } from './failure'
 import { type Entry, hasDotSegment } from './objects'
 import { hasOldNullVersion, isSuspended } from './suspended'
@@ -66,7 +66,7 @@ export async function transfer(s3: S3Client, job: Transfer, task: Task) {
         if (reason) return task.skip(key, reason)
       }
 
-      if (job.move) await deleteIfUnchanged(s3, from, head)
+      if (job.move) await deleteIfUnchanged(s3, copy, head)
       task.succeed()
     })
   }
@@ -81,13 +81,17 @@ async function reasonToKeepBoth(s3: S3Client, { from, to }: Copy, head: HeadObje
   }
 }
 
-/** Deletes the source of a move, unless it was overwritten after `head`. The time detects a new object with the same content. */
-async function deleteIfUnchanged(s3: S3Client, { bucket, key }: Location, head: HeadObjectCommandOutput) {
+/** Deletes the source of a move, unless it has changed since `head`. The time detects a new object with the same content. */
+async function deleteIfUnchanged(s3: S3Client, { from, to }: Copy, head: HeadObjectCommandOutput) {
   try {
-    await s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: key, IfMatch: head.ETag, IfMatchLastModifiedTime: head.LastModified }))
+    if (await annotationsOrTagsDiffer(s3, from, to)) throw new Failure('refused', '', 'PreconditionFailed')
+
+    const condition = { IfMatch: head.ETag, IfMatchLastModifiedTime: head.LastModified }
+    await s3.send(new DeleteObjectCommand({ Bucket: from.bucket, Key: from.key, ...condition }))
   } catch (e) {
+    if (await isMissing(s3, from)) return // The source no longer exists, as intended.
+
     const f = failureOf(e)
-    if (f.code === 'NoSuchKey') return // The copy exists and the source does not, as intended.
     if (f.code === 'PreconditionFailed') throw new Failure('refused', t.transfer.changedAfterCopy)
     throw new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId)
   }
