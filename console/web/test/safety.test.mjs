@@ -545,6 +545,19 @@ await run({
     assert.deepEqual(await list(Bucket), ['from/annotated', 'from/tagged', 'to/annotated', 'to/tagged', 'to/unchanged'])
   },
 
+  async 'an object that is already deleted is not reported as replaced'() {
+    const Bucket = await createBucket({ versioned: true })
+    await put(Bucket, 'file', 'abc')
+    await visit(`/objects/${Bucket}`)
+    await link('file').waitFor()
+    await page.getByLabel('Select all listed items').check()
+    await openDialog(button('Delete 1 selected'))
+    await remove(Bucket, 'file')
+    await inDialog('Delete').click()
+    await announced('Deleted 1 object')
+    assert.equal((await history(Bucket)).DeleteMarkers.length, 1)
+  },
+
   async 'a preview shows the current content'() {
     const Bucket = await createBucket()
     const picture = (width) => `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="10"/>`

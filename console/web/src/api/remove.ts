@@ -1,5 +1,6 @@
 import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
+import { isMissing } from './copy'
 import { Failure, failureOf, unlessDenied } from './failure'
 import { hasOldNullVersion, isSuspended } from './suspended'
 import type { Task } from './task'
@@ -43,10 +44,13 @@ export async function* keepingVersions(s3: S3Client, bucket: string, pages: Page
 /** Deletes items. An item that has an ETag is deleted only if its object still has that ETag. */
 async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Task) {
   /** Records the outcome of an unmet condition, and returns false for any other error. */
-  const recordUnmet = (key: string, code: string | undefined) => {
-    if (code === 'NoSuchKey') task.succeed() // The object was already deleted.
-    else if (code === 'PreconditionFailed') task.skip(key, t.replacedSinceShown)
-    else return false
+  const recordUnmet = async (key: string, code: string | undefined) => {
+    if (code !== 'NoSuchKey' && code !== 'PreconditionFailed') return false
+
+    // A delete marker fails the condition too, for example if a request is repeated after its response was lost.
+    const wasDeleted = code === 'NoSuchKey' || (await isMissing(s3, { bucket: Bucket, key }))
+    if (wasDeleted) task.succeed()
+    else task.skip(key, t.replacedSinceShown)
     return true
   }
 
@@ -57,7 +61,7 @@ async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Tas
     const { Errors = [] } = await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects, Quiet: true } }))
     task.succeed(Objects.length - Errors.length)
     for (const { Key = '', VersionId, Code, Message = '' } of Errors) {
-      if (recordUnmet(Key, Code)) continue
+      if (await recordUnmet(Key, Code)) continue
       task.fail(Key, new Failure(Code === 'AccessDenied' ? 'denied' : 'refused', Message, Code), VersionId)
     }
   }
@@ -68,7 +72,7 @@ async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Tas
       await s3.send(new DeleteObjectCommand({ Bucket, Key: key, VersionId: version, IfMatch: etag }))
       task.succeed()
     } catch (e) {
-      if (!recordUnmet(key, failureOf(e).code)) throw e
+      if (!(await recordUnmet(key, failureOf(e).code))) throw e
     }
   })
 }
