@@ -558,6 +558,28 @@ await run({
     assert.equal((await history(Bucket)).DeleteMarkers.length, 1)
   },
 
+  async 'a very large deletion skips the objects that were added after the count'() {
+    const Bucket = await createBucket()
+    await put(Bucket, 'dir/old', 'abc')
+    const [{ LastModified }] = (await history(Bucket)).Versions
+    await visit(`/objects/${Bucket}`)
+
+    // The count gets this listing, and the deletion gets the real one.
+    const newest = `<Contents><Key>dir/old</Key><LastModified>${LastModified.toISOString()}</LastModified></Contents>`
+    const body = `<ListBucketResult>${'<Contents><Key>k</Key></Contents>'.repeat(100_000)}${newest}</ListBucketResult>`
+    await page.route(/list-type=2.*prefix=dir/, (route) => route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body }), { times: 1 })
+    await button('Actions for dir').click()
+    await openDialog(page.getByRole('menuitem', { name: 'Delete' }))
+    await dialog.getByText('100,001 objects, 0 B', { exact: true }).waitFor()
+    await page.waitForFunction((time) => Date.now() > time + 1000, +LastModified)
+    await put(Bucket, 'dir/new', 'abc')
+    await dialog.getByLabel('To confirm').fill('dir')
+    await inDialog('Delete').click()
+    await problems.getByText('added after the count').waitFor()
+    await inDialog('Done').click()
+    assert.deepEqual(await list(Bucket), ['dir/new'])
+  },
+
   async 'a preview shows the current content'() {
     const Bucket = await createBucket()
     const picture = (width) => `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="10"/>`

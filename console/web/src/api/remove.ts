@@ -7,17 +7,22 @@ import type { Task } from './task'
 import type { Counted, Item, Pages } from './walk'
 import { fitsXML } from './xml'
 
+/** The objects that the user has agreed to delete. If they are too many for `keys`, the time of the newest one identifies them. */
+type Confirmed = { keys?: Counted; newest: number }
+
 /**
  * Deletes objects or versions. If `counted` is given, it skips the objects that were added or
  * replaced after the count. It never bypasses governance retention, even if the user has that
  * permission.
  */
-export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: Task, counted?: Counted) {
+export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: Task, counted?: Confirmed) {
   for await (const items of pages) {
     const confirmed: Item[] = []
-    for (const { key, version } of items) {
-      if (counted && !counted.has(key)) task.skip(key, t.notCounted)
-      else confirmed.push({ key, version, etag: counted?.get(key) })
+    for (const { key, version, etag, modified } of items) {
+      if (!counted) confirmed.push({ key, version })
+      else if (counted.keys?.has(key)) confirmed.push({ key, version, etag: counted.keys.get(key) })
+      else if (!counted.keys && modified && modified.getTime() <= counted.newest) confirmed.push({ key, version, etag })
+      else task.skip(key, t.notCounted)
     }
     await removePage(s3, Bucket, confirmed, task)
   }

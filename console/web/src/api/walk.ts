@@ -4,7 +4,7 @@ import { type Entry, decodeKey } from './objects'
 // Recursive listings. They yield one page at a time, so memory use does not depend on the number of objects.
 
 /** An object, or a version of one. A delete marker has no size. */
-export type Item = { key: string; size?: number; etag?: string; version?: string }
+export type Item = { key: string; size?: number; etag?: string; modified?: Date; version?: string }
 
 /** The keys that a user has confirmed a task for, with the ETags that their objects had. */
 export type Counted = ReadonlyMap<string, Item['etag']>
@@ -16,7 +16,7 @@ const pageSize = 1000
 
 /** Yields the given objects, and the current objects in the given folders and their subfolders. It throws if `stop` is aborted. */
 export async function* objectsIn(s3: S3Client, Bucket: string, entries: Entry[], stop: AbortSignal): Pages {
-  const objects = entries.filter((e) => !e.folder).map(({ key, size, etag }) => ({ key, size, etag }))
+  const objects = entries.filter((e) => !e.folder).map(({ key, size, etag, modified }) => ({ key, size, etag, modified }))
   for (let i = 0; i < objects.length; i += pageSize) {
     stop.throwIfAborted()
     yield objects.slice(i, i + pageSize)
@@ -28,7 +28,7 @@ export async function* objectsIn(s3: S3Client, Bucket: string, entries: Entry[],
       const command = new ListObjectsV2Command({ Bucket, Prefix: folder.key, EncodingType: 'url', ContinuationToken })
       const page = await s3.send(command, { abortSignal: stop })
       stop.throwIfAborted()
-      yield (page.Contents ?? []).map((o) => ({ key: decodeKey(o.Key), size: o.Size, etag: o.ETag }))
+      yield (page.Contents ?? []).map((o) => ({ key: decodeKey(o.Key), size: o.Size, etag: o.ETag, modified: o.LastModified }))
       ContinuationToken = page.NextContinuationToken
     } while (ContinuationToken)
   }

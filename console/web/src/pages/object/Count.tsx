@@ -22,6 +22,8 @@ type Progress = {
   bytes: number
   /** The keys and ETags of the counted items. They are dropped when the count reaches `maxCounted`, which limits memory use. */
   keys?: Map<string, string | undefined>
+  /** The latest modification time of the counted items, in milliseconds. */
+  newest: number
   /** The keys of the first items, for a preview. */
   firstKeys: string[]
   state: 'counting' | 'complete' | 'stopped'
@@ -33,14 +35,14 @@ type Progress = {
  * again for each retry and each change of `scope`.
  */
 export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
-  const [progress, setProgress] = useState<Progress>({ items: 0, bytes: 0, firstKeys: [], state: 'counting' })
+  const [progress, setProgress] = useState<Progress>({ items: 0, bytes: 0, newest: 0, firstKeys: [], state: 'counting' })
   const [attempt, setAttempt] = useState(0)
   const running = useRef<AbortController>(undefined)
 
   useEffect(() => {
     const controller = new AbortController()
     running.current = controller
-    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, firstKeys: [], keys: new Map() }
+    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, newest: 0, firstKeys: [], keys: new Map() }
     const show = (state: Progress['state'], error?: unknown) => running.current === controller && setProgress({ ...sum, state, error })
     const countAll = async () => {
       show('counting')
@@ -49,6 +51,7 @@ export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
         if (sum.items >= maxCounted) sum.keys = undefined
         for (const item of items) {
           sum.bytes += item.size ?? 0
+          sum.newest = Math.max(sum.newest, item.modified?.getTime() ?? 0)
           sum.keys?.set(item.key, item.etag)
           if (sum.firstKeys.length < maxListed) sum.firstKeys.push(item.key)
         }

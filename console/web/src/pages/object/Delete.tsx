@@ -44,16 +44,15 @@ export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
       throw new Failure('refused', t.versioningChanged)
     }
 
-    counted.stop()
     const objects = objectsIn(s3, bucket, entries, task.stop)
-    await remove(s3, bucket, keepingVersions(s3, bucket, objects, task), task, counted.keys)
+    await remove(s3, bucket, keepingVersions(s3, bucket, objects, task), task, counted)
   }
   return (
     <TaskDialog
       title={t.deleteTitle(entries.length, count(entries.length), titleOf(bucket, entries[0].key))}
       confirmLabel={t.delete}
       danger
-      ready={versioning !== undefined && counted.ready && (!mustType || typed === name)}
+      ready={versioning !== undefined && counted.state === 'complete' && (!mustType || typed === name)}
       total={counted.total}
       run={run}
       summary={({ done }) => t.deletedObjects(done, count(done))}
