@@ -345,6 +345,30 @@ await run({
     await switchTo(keys)
   },
 
+  async 'a second attempt to create a user grants only what is still selected'() {
+    await callIAM('CreateGroup', { GroupName: 'admins' })
+    await callIAM('CreateGroup', { GroupName: 'vanishing' })
+    await visit('/people')
+    await openDialog(button('Create user'))
+    await dialog.getByLabel('Name', { exact: true }).fill('retried')
+    const groups = dialog.getByRole('combobox', { name: /groups/i })
+    for (const name of ['admins', 'vanishing']) {
+      await groups.fill(name)
+      await page.getByRole('option', { name }).click()
+    }
+    await groups.blur()
+    await callIAM('DeleteGroup', { GroupName: 'vanishing' })
+    await press(dialog, 'Create user')
+    await dialog.getByText('Not found', { exact: true }).waitFor()
+
+    await groups.press('Backspace')
+    await groups.press('Backspace')
+    await groups.blur()
+    await press(dialog, 'Create user')
+    await press(dialog, 'Done')
+    assert.deepEqual((await callIAM('ListGroupsForUser', { UserName: 'retried' })).Groups, [])
+  },
+
   async 'the key of a disabled user is deactivated, and stays so'() {
     const UserName = 'leaky'
     await callIAM('CreateUser', { UserName })

@@ -4,7 +4,7 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { isBucketName, useBucketNames } from '../../api/bucketNames'
-import { addToGroup, listGroups, listPolicies, operations, useIAM } from '../../api/iam'
+import { addToGroup, listGroups, listPolicies, operations, removeFromGroup, useIAM } from '../../api/iam'
 import type { Kind } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
 import { required } from '../../api/required'
@@ -24,6 +24,20 @@ export function NameInput({ name, set, fixed }: { name: string; set: (name: stri
   )
 }
 export const isName = (name: string) => namePattern.test(name)
+
+type Change = (item: string) => Promise<unknown>
+
+/** Adds the selected items, and removes those that an earlier attempt has added and the user has deselected since. */
+async function applySelection(applied: Set<string>, selected: string[], add: Change, remove: Change) {
+  for (const item of [...applied].filter((item) => !selected.includes(item))) {
+    await remove(item)
+    applied.delete(item)
+  }
+  for (const item of selected) {
+    await add(item)
+    applied.add(item)
+  }
+}
 
 /**
  * Creates a user, group or role with its policies, and for a user also its groups, its access to one
@@ -55,6 +69,8 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
   const [withKey, setWithKey] = useState(true)
   const [created, setCreated] = useState(false) // The identity exists, and a later step failed.
   const [key, setKey] = useState<AccessKey>()
+  const [attached] = useState(new Set<string>()) // the policies that an earlier attempt has attached
+  const [joined] = useState(new Set<string>()) // the groups that an earlier attempt has added the user to
 
   const create = useMutation({
     mutationFn: async () => {
@@ -68,8 +84,8 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
       setGranted('')
       if (bucket) await operations.user.put(iam, name, bucket, policyFor(access))
       setGranted(bucket)
-      for (const arn of arns) await operations[kind].attach(iam, name, arn)
-      for (const group of into) await addToGroup(iam, name, group)
+      await applySelection(attached, arns, (arn) => operations[kind].attach(iam, name, arn), (arn) => operations[kind].detach(iam, name, arn))
+      await applySelection(joined, into, (group) => addToGroup(iam, name, group), (group) => removeFromGroup(iam, name, group))
       if (kind === 'user' && withKey && mayKey) return (await iam.send(new CreateAccessKeyCommand({ UserName: name }))).AccessKey
     },
     onSuccess: (k) => {
@@ -118,8 +134,8 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
       )}
       {kind === 'role' && (
         <>
-          <TrustTemplatePicker text={trust} set={setTrust} />
-          <Editor text={trust} set={setTrust} trust />
+          {!created && <TrustTemplatePicker text={trust} set={setTrust} />}
+          <Editor text={trust} set={setTrust} trust fixed={created} />
         </>
       )}
       {withGroups && !!groups.data?.length && <MultiSelect label={t.inGroups} description={t.inGroupsWhy} data={groups.data.map((g) => required(g.GroupName))} value={into} onChange={setInto} searchable hidePickedOptions />}
