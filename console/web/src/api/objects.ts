@@ -100,15 +100,16 @@ export const readVersioning = (s3: S3Client, bucket: string): Promise<Versioning
   )
 
 /** Returns a presigned URL that allows reading an object until it expires. */
-export function presignedURL(s3: S3Client, bucket: string, key: string, seconds: number, o: { version?: string; save?: boolean; as?: string } = {}): Promise<string> {
+export function presignedURL(s3: S3Client, bucket: string, key: string, seconds: number, o: { version?: string; save?: boolean; as?: string; etag?: string } = {}): Promise<string> {
   const name = encodeURIComponent(key.split('/').pop() || 'object').replace(/['()*]/g, (c) => '%' + c.charCodeAt(0).toString(16).toUpperCase())
   const command = new GetObjectCommand({
     Bucket: bucket,
     Key: key,
     VersionId: o.version,
     ResponseContentType: o.as,
-    // A preview must not come from the cache, because the object may have been replaced.
-    ResponseCacheControl: o.as ? 'no-store' : undefined,
+    // A preview must not come from the cache, because the object may have been replaced. A page
+    // reuses an image even despite no-store, so the ETag makes the URL differ within the same second.
+    ResponseCacheControl: o.as ? `no-store, etag=${o.etag ?? '""'}` : undefined,
     ResponseContentDisposition: o.save ? `attachment; filename*=UTF-8''${name}` : undefined,
     // A download has the stored bytes, which a browser would otherwise decompress.
     ResponseContentEncoding: o.save ? 'identity' : undefined,

@@ -54,7 +54,7 @@ export function Preview({ bucket, name, version, head }: { bucket: string; name:
     queryKey: ['preview', ...identity],
     enabled: !!kind && kind !== 'text' && fits,
     staleTime: 30 * 60_000,
-    queryFn: () => presignedURL(s3, bucket, name, 3600, { as, version }),
+    queryFn: () => presignedURL(s3, bucket, name, 3600, { as, version, etag: head.ETag }),
   })
   const content = useQuery({
     queryKey: ['text', ...identity],
