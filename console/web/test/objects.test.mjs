@@ -554,7 +554,7 @@ await run({
     const { PolicyDocument } = await iam.send(new GetUserPolicyCommand({ UserName: 'template', PolicyName: 'writes' }))
     const { Statement } = JSON.parse(decodeURIComponent(PolicyDocument))
     assert.deepEqual(Statement.map((s) => s.Action), [
-      ['s3:ListBucket', 's3:GetBucketLocation', 's3:ListBucketVersions', 's3:ListBucketMultipartUploads'],
+      ['s3:ListBucket', 's3:ListBucketVersions', 's3:GetBucketLocation', 's3:ListBucketMultipartUploads'],
       ['s3:GetObject', 's3:GetObjectVersion', 's3:PutObject', 's3:AbortMultipartUpload', 's3:ListMultipartUploadParts', 's3:DeleteObject'],
     ])
 
