@@ -20,7 +20,7 @@ func TestRestoreRequiresTheBackupsClusterVersion(t *testing.T) {
 	for _, c := range []struct {
 		of, to uint64
 		fits   bool
-	}{{0, 0, false}, {0, 1, true}, {1, 1, true}, {1, 2, true}, {2, 1, false}, {2, 2, true}} {
+	}{{0, 8, true}, {7, 8, true}, {8, 8, true}, {8, 9, true}, {9, 8, false}, {9, 9, true}} {
 		b, to := sample(t), sample(t).State
 		b.State.Version, to.Version = c.of, c.to
 		_, err := b.Restore(t.Context(), target{state: to}, b.Operator, Options{DryRun: true})
