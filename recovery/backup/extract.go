@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/keys/namedkeys"
 )
@@ -116,6 +117,7 @@ func Extract(s *cluster.State) *Recovery {
 		}
 	}
 	r.State = s.Rewrite(buckets, documents)
+	r.State.Version = max(s.Version, upgrade.Oldest) // Until finalization, the previous release must read the file.
 	return r
 }
 
@@ -139,7 +141,9 @@ func withBackupSettings(c, saved *bucket.Config) *bucket.Config {
 // Such a drive does not store the encrypted credentials of the cluster, so its file must not either.
 func (r *Recovery) WithoutCredentials() *Recovery {
 	documents := slices.DeleteFunc(slices.Collect(r.State.AllDocuments()), func(d cluster.Document) bool { return sourceOf(d.Collection) != fromFile })
-	return &Recovery{State: r.State.WithoutCredentials().Rewrite(r.State.Buckets(), documents), digests: r.digests, Partial: true}
+	state := r.State.WithoutCredentials().Rewrite(r.State.Buckets(), documents)
+	state.Version = r.State.Version
+	return &Recovery{State: state, digests: r.digests, Partial: true}
 }
 
 // fingerprint identifies the contents of r, except for those that change when a node stops.

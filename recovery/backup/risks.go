@@ -22,8 +22,8 @@ func CheckRisks(now time.Time, files []*Recovery, states ...*cluster.State) erro
 		}
 	}
 
-	// A recovery file has the version of the build that wrote it. If that build had no barrier, the
-	// cluster may have been at a lower one.
+	// A release without the barrier wrote its own version into a recovery file, although the cluster
+	// may have been at a lower one.
 	states = slices.Clone(states)
 	for _, file := range files {
 		if file.State.Version <= upgrade.Oldest {
