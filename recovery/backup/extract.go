@@ -146,6 +146,10 @@ func (r *Recovery) WithoutCredentials() *Recovery {
 	return &Recovery{State: state, digests: r.digests, Partial: true}
 }
 
+// fingerprintVersion replaces the cluster version in a fingerprint. It must not change, because the
+// records of restores contain fingerprints, and other releases compare them with their own.
+const fingerprintVersion = 8
+
 // fingerprint identifies the contents of r, except for those that change when a node stops.
 func (r *Recovery) fingerprint() string {
 	documents := slices.DeleteFunc(slices.Collect(r.State.AllDocuments()), func(d cluster.Document) bool {
@@ -153,5 +157,6 @@ func (r *Recovery) fingerprint() string {
 	})
 	stable := Recovery{State: r.State.WithoutCredentials().Rewrite(r.State.Buckets(), documents), digests: r.digests}
 	stable.State.Applied = 0
+	stable.State.Version = fingerprintVersion
 	return fmt.Sprintf("%x", sha256.Sum256(stable.contents()))
 }
