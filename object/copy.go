@@ -71,6 +71,12 @@ func (s *Store) copy(
 	if self {
 		put.selfSource = &selfSource{version: src.version, current: ofCurrent, annotations: o.Annotations != nil}
 	}
+	if self && ofCurrent && o.KeepHiddenNull {
+		if put.selfSource.keepsNull, err = s.hidesNullVersion(ctx, op, loc, src.version); err != nil {
+			return CopyResult{}, err
+		}
+	}
+	versioning := put.selfSource.versioning(loc)
 	if err := progress.early.setSource(op, src.sourceVersion()); err != nil {
 		return CopyResult{}, err
 	}
@@ -91,7 +97,7 @@ func (s *Store) copy(
 	if err != nil {
 		return CopyResult{}, err
 	}
-	long := o.Begun != nil && loc.bucket.Versioning == Enabled && src.Length > int64(s.c.InlineLimit)
+	long := o.Begun != nil && versioning == Enabled && src.Length > int64(s.c.InlineLimit)
 	var next uint64
 	if !put.If.zero() || long {
 		if next, err = s.precheckWrite(ctx, op, loc, &put.If); err != nil {
@@ -113,7 +119,7 @@ func (s *Store) copy(
 	}
 	progress.rewrites++
 	if o.Begun != nil && progress.early == nil {
-		progress.early = &earlyID{state: loc.bucket.Versioning, salt: newSalt(), now: s.now, lead: earlyLead(loc.bucket),
+		progress.early = &earlyID{state: versioning, salt: newSalt(), now: s.now, lead: earlyLead(loc.bucket),
 			floor: next, source: src.sourceVersion()}
 		o.Begun(&PendingWrite{SourceVersionID: src.sourceVersion(), early: progress.early})
 	}

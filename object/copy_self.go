@@ -49,6 +49,29 @@ type selfSource struct {
 	version     *metadata.Version
 	current     bool // the request names no version, so the source must still be current
 	annotations bool // the annotations are copied
+	keepsNull   bool // the copy must not replace the null version; see CopyOptions.KeepHiddenNull
+}
+
+// versioning returns the state whose rules apply to the new version. f may be nil.
+func (f *selfSource) versioning(loc *keyLocation) Versioning {
+	if f != nil && f.keepsNull {
+		return Enabled
+	}
+	return loc.bucket.Versioning
+}
+
+// hidesNullVersion reports whether a write would replace a null version behind current. Until the
+// copy commits, no other write can add such a version without replacing the copy's source.
+func (s *Store) hidesNullVersion(ctx context.Context, op string, loc *keyLocation, current *metadata.Version) (bool, error) {
+	if loc.bucket.Versioning != Suspended || current.ID == (metadata.VersionID{}) {
+		return false, nil
+	}
+
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), metadata.ReadOptions{})
+	if err != nil {
+		return false, err
+	}
+	return view.State != nil && view.State.NullSeq != 0, nil
 }
 
 // query returns the query for the row that the commit needs.
@@ -186,7 +209,7 @@ func (s *Store) copyInPlace(
 			next := *v
 			next.Size, next.ETag, next.Checksums, next.Encryption = at.Size, at.ETag, at.Checksums, at.Encryption
 			next.Data, next.Manifest, next.Upload, next.PartCount = at.Data, at.Manifest, at.Upload, at.PartCount
-			change, err := pushVersion(base, r, &next, loc.bucket.Versioning, salt, now, round)
+			change, err := pushVersion(base, r, &next, src.versioning(loc), salt, now, round)
 			if err == nil {
 				err = with.attach(base, change, at, &next)
 			}

@@ -217,6 +217,9 @@ type CopyOptions struct {
 	SourceInvert    Inverter // GetOptions.Invert of the source
 	ReplaceMeta     bool     // x-amz-metadata-directive: REPLACE; use Put.Headers and Put.Meta
 	ReplaceTags     bool     // x-amz-tagging-directive: REPLACE
+	// KeepHiddenNull gives the copy of a current version onto itself an ID if versioning is suspended,
+	// and the copy would otherwise replace a noncurrent null version.
+	KeepHiddenNull bool
 	// DefaultTags are the copy's tags if ReplaceTags is false and the source has none.
 	DefaultTags []metadata.Field
 	// Put holds the destination's headers, metadata, tags, class, owner, checksums, transforms,

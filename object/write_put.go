@@ -243,7 +243,7 @@ func (s *Store) commitPut(
 		}
 
 		next := *v
-		change, err := pushVersion(base, r, &next, loc.bucket.Versioning, salt, now, round)
+		change, err := pushVersion(base, r, &next, o.selfSource.versioning(loc), salt, now, round)
 		if err != nil {
 			return nil, err
 		}

@@ -96,6 +96,36 @@ func TestMinIOModeKeepsTheNullVersionOfADeletedKey(t *testing.T) {
 	w.want(405, "GET", "/bucket/k?versionId=null", "")
 }
 
+func TestMinIOModeKeepsTheNullVersionBehindACopyOntoItself(t *testing.T) {
+	// A copy shares the data of its source, unless that is empty.
+	for _, current := range []string{"new", ""} {
+		w := newMinIOWorld(t)
+		w.want(200, "PUT", "/bucket/k", "old data")
+		w.want(200, "PUT", "/bucket?versioning", versioningOn)
+		w.want(200, "PUT", "/bucket/k", current)
+		w.want(200, "PUT", "/bucket/no-null", current)
+		w.want(200, "PUT", "/bucket?versioning", strings.Replace(versioningOn, "Enabled", "Suspended", 1))
+		copyOntoItself := func(path string) {
+			w.want(200, "PUT", path, "", "X-Amz-Copy-Source", path, "X-Amz-Metadata-Directive", "REPLACE", "X-Amz-Meta-Mode", "644")
+		}
+
+		copyOntoItself("/bucket/k")
+		copyOntoItself("/bucket/k")
+		w.wantText(w.want(200, "GET", "/bucket/k?versionId=null", ""), "old data")
+		w.wantText(w.want(200, "GET", "/bucket?list-type=2&prefix=k&metadata=true", ""), ">644<")
+
+		copyOntoItself("/bucket/no-null")
+		w.want(200, "GET", "/bucket/no-null?versionId=null", "")
+
+		// As on AWS, the copy becomes the null version outside the mode.
+		w.off.Store(true)
+		copyOntoItself("/bucket/k")
+		if got := w.want(200, "GET", "/bucket/k?versionId=null", "").body; got != current {
+			t.Errorf("outside the mode, the null version is %q, want %q", got, current)
+		}
+	}
+}
+
 func TestMinIOModeListsUploadsWithALimitOfZero(t *testing.T) {
 	w := newMinIOWorld(t)
 	id := w.startUpload("/bucket/k")

@@ -69,6 +69,7 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 		return nil, err
 	}
 	o.Put.Oversized = h.minioMode()
+	o.KeepHiddenNull = h.minioMode()
 	o.Begun = c.startKeepalive
 	res, err := h.Store.Copy(c.ctx, src.bucket, src.key, c.info, c.key, o)
 	c.touched("GetObject", &src.bucket, src.key, src.versionID, err)

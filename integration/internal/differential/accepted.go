@@ -274,8 +274,8 @@ var acceptedDifferences = []acceptedDifference{
 	},
 	{
 		request:  "A write of a key that ends with `/` in a versioned bucket, or a copy onto itself while versioning is suspended",
-		behavior: "Creates a version, as for any other write. While versioning is suspended, that replaces the null version.",
-		reason:   "AWS does the same. MinIO changes the existing version instead.",
+		behavior: "Creates a version, as for any other write. The copy gets a version ID if it would otherwise replace an older null version.",
+		reason:   "AWS creates a version too. MinIO changes the existing version instead.",
 		rules: []rule{
 			on(".*", "key:folder").keepsMoreVersions(),
 			on(".*", "key:folder").differs("(then )+history|x-amz-version-id", ".*", ".+"),
