@@ -22,8 +22,7 @@ func isCommonPrefix(after, prefix, delimiter string) bool {
 // fewObjects is the number of results at which List preallocates space for a full page.
 const fewObjects = 32
 
-// shortPageDelay is how long a listing searches among deleted keys before it may return a page that
-// is not full. It is well below the timeouts of clients.
+// shortPageDelay is the default of Config.ShortPageDelay. It is well below the timeouts of clients.
 const shortPageDelay = 5 * time.Second
 
 // mayEndShort reports whether a page that was started at the given time may end before it is full.
@@ -31,9 +30,9 @@ const shortPageDelay = 5 * time.Second
 // s3fs and Hadoop's S3A list two keys of a folder, ignore IsTruncated, and take the folder for empty
 // if only its own marker is listed. The marker sorts first, so a page has another entry unless the
 // marker is its last.
-func (o *ListOptions) mayEndShort(page *ListResult, start time.Time) bool {
+func (s *Store) mayEndShort(o *ListOptions, page *ListResult, start time.Time) bool {
 	hasOtherEntry := page.Next != "" && page.Next != o.Prefix
-	return hasOtherEntry && (o.AllowShort || time.Since(start) >= shortPageDelay)
+	return hasOtherEntry && (o.AllowShort || time.Since(start) >= s.c.ShortPageDelay)
 }
 
 // List lists the keys that have a current version, and common prefixes, in byte order. Among very
@@ -79,7 +78,7 @@ func (s *Store) List(ctx context.Context, bucket Bucket, o ListOptions) (ListRes
 		Prefix:      bytesOrNil(o.Prefix),
 		Delimiter:   bytesOrNil(o.Delimiter),
 		SkipDeleted: true,
-		MayEndShort: func() bool { return o.mayEndShort(&res, start) },
+		MayEndShort: func() bool { return s.mayEndShort(&o, &res, start) },
 		After:       bytesOrNil(o.After),
 		AfterPrefix: isCommonPrefix(o.After, o.Prefix, o.Delimiter),
 		Limit:       limit,

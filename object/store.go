@@ -94,6 +94,9 @@ type Config struct {
 	// RecodeAfter is the minimum age at which a multipart object is re-encoded. Until then, a
 	// retried completion can still find the original upload. Zero means one hour.
 	RecodeAfter time.Duration
+	// ShortPageDelay is how long a listing searches among deleted keys before it may return a page
+	// that is not full.
+	ShortPageDelay time.Duration
 	// ClassProfile, if set, returns the profile that an operator assigned to a storage class. All
 	// processes must return the same result, because data with a different profile is re-encoded.
 	ClassProfile func(class string) (erasure.Profile, bool)
@@ -207,6 +210,7 @@ func New(c Config) *Store {
 	}
 	c.CallTimeout = cmp.Or(c.CallTimeout, defaultTimeout)
 	c.RecodeAfter = cmp.Or(c.RecodeAfter, time.Hour)
+	c.ShortPageDelay = cmp.Or(c.ShortPageDelay, shortPageDelay)
 	s := &Store{c: c, meta: c.Meta, control: c.Control, drives: c.Drives, coders: c.Coders, encoder: c.Encoder,
 		pool: c.Buffers, log: c.Logger, now: c.Now, cache: newBlockCache(c.CacheBytes, c.Buffers),
 		cleanSlots: make(chan struct{}, maxCleanups), usage: usageCache{page: usagePage}}

@@ -77,7 +77,7 @@ func (l *viewListing) page(ctx context.Context, limit int) (ListResult, error) {
 	}
 	found := 0
 	start := time.Now()
-	mayEndEarly := func() bool { return l.o.mayEndShort(&res, start) }
+	mayEndEarly := func() bool { return l.s.mayEndShort(&l.o, &res, start) }
 	for examined := 0; found < limit && !mayEndEarly(); examined += scan.Limit {
 		missing := limit - found
 		skipped := examined - found // Probably as many will be skipped again.

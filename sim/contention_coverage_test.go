@@ -22,11 +22,13 @@ var unracedOperations = map[string][]string{
 	"it reads no record of a key": {
 		"CheckClock", "Close", "Draft", "Flush", "FullQuotas", "ListBuckets", "ProfileOf", "Stats"},
 	"it returns an estimate, which TestSim checks once the store is idle": {
-		"Held", "KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
-	"TestSimUndoWindow covers the UndoWindows":                        {"NewUndoWindows"},
-	"TestSimViews and the tests of package object cover views":        {"CheckView", "NameView", "PartsAt", "ViewRange", "ViewedBucket"},
-	"TestSimReplication covers the Replicator":                        {"NewReplicator"},
-	"it acts on lost data, which the contention simulation never has": {"NewLosses"},
+		"KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
+	"SetBucketConfig, which the clients call, runs the same fence":     {"FenceAfterChange"},
+	"it reads a field that never changes after the upload has started": {"UploadConditions"},
+	"TestSimUndoWindow covers the UndoWindows":                         {"NewUndoWindows"},
+	"TestSimViews and the tests of package object cover views":         {"CheckView", "NameView", "PartsAt", "ViewRange", "ViewedBucket"},
+	"TestSimReplication covers the Replicator":                         {"NewReplicator"},
+	"it acts on lost data, which the contention simulation never has":  {"NewLosses"},
 	"the model has no imports, catalogs or point-in-time restores; only directed tests cover them": {
 		"Activity.Page", "BeginImport", "EndImport", "HasReplicas", "ReadBack", "Rewind.Page", "SetCatalogState"},
 }

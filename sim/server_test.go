@@ -135,7 +135,7 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 		return open
 	}
 	objects := object.Config{InlineLimit: inlineLimit, CopyLimit: inlineLimit / 2, ChunkSize: chunkSize, MinPartSize: 1, CacheBytes: s.w.cache,
-		RecodeAfter: 2 * time.Second}
+		RecodeAfter: 2 * time.Second, ShortPageDelay: time.Nanosecond}
 	if f := s.w.features; f != nil {
 		u.Targets, u.Day, objects.Locks = f, bucket.Day(lifecycleDay), trueClock{}
 		if s.raft != nil {
