@@ -64,15 +64,16 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 // describeUsableBucket returns the facts about a bucket that every user of it may see.
 func describeUsableBucket(b *bucket.Bucket, shared bool) adminapi.UsableBucket {
 	return adminapi.UsableBucket{
-		Bucket:           b.Name,
-		Created:          b.Created,
-		Shared:           shared,
-		ReadOnly:         b.Config.ImportedFrom() != "",
-		Closed:           b.Config.Closed(),
-		Paused:           !shared && b.Config.Paused() != "",
-		Warehouse:        b.Config.IsWarehouse(),
-		StrictUndoWindow: b.Config.UndoWindow().Strict,
-		UndoWindowDays:   int(b.Config.UndoWindow().Days),
+		Bucket:              b.Name,
+		Created:             b.Created,
+		Shared:              shared,
+		ReadOnly:            b.Config.ImportedFrom() != "",
+		Closed:              b.Config.Closed(),
+		Paused:              !shared && b.Config.Paused() != "",
+		Warehouse:           b.Config.IsWarehouse(),
+		VersioningSuspended: b.Versioning == bucket.Suspended,
+		StrictUndoWindow:    b.Config.UndoWindow().Strict,
+		UndoWindowDays:      int(b.Config.UndoWindow().Days),
 	}
 }
 

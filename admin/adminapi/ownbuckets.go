@@ -19,6 +19,8 @@ type UsableBucket struct {
 	// Paused is true if replication and lifecycle rules are paused. It is omitted for a shared bucket.
 	Paused    bool `json:"paused,omitempty"`
 	Warehouse bool `json:"warehouse,omitempty"` // true if the bucket has an Iceberg catalog
+	// VersioningSuspended is true if a write or deletion of a key replaces its version `null`.
+	VersioningSuspended bool `json:"versioning_suspended,omitempty"`
 	// StrictUndoWindow is true if the bucket keeps its delete markers, so that undeleting needs a copy.
 	StrictUndoWindow bool `json:"strict_undo_window,omitempty"`
 	UndoWindowDays   int  `json:"undo_window_days,omitempty"` // the length of the undo window, strict or not

@@ -636,6 +636,31 @@ await run({
     await dialog.getByText(`s3://${Bucket}/dir/2026/summary`).waitFor()
   },
 
+  async 'a user who cannot read the versioning status destroys no previous version'() {
+    const Bucket = await createBucket()
+    await put(Bucket, 'key', 'unversioned')
+    await s3.send(new S3.PutBucketVersioningCommand({ Bucket, VersioningConfiguration: { Status: 'Enabled' } }))
+    await remove(Bucket, 'key')
+    await suspend(Bucket)
+
+    const UserName = 'writer'
+    const Statement = [{ Effect: 'Allow', Action: ['s3:ListBucket', 's3:ListBucketVersions', 's3:GetObject', 's3:PutObject'], Resource: '*' }]
+    await iam.send(new CreateUserCommand({ UserName }))
+    await iam.send(new PutUserPolicyCommand({ UserName, PolicyName: 'test', PolicyDocument: JSON.stringify({ Version: '2012-10-17', Statement }) }))
+    const { AccessKey } = await iam.send(new CreateAccessKeyCommand({ UserName }))
+    await visit('/buckets')
+    await button('Sign out').click()
+    await signIn(page, { accessKeyId: AccessKey.AccessKeyId, secretAccessKey: AccessKey.SecretAccessKey })
+    await button('Sign out').waitFor()
+
+    await visit(`/objects/${Bucket}`)
+    await upload('key', Buffer.from('uploaded'))
+    await uploads.getByText('would destroy a previous version').waitFor()
+    const { Body } = await s3.send(new S3.GetObjectCommand({ Bucket, Key: 'key', VersionId: 'null' }))
+    assert.equal(await Body.transformToString(), 'unversioned')
+    await uploads.getByRole('button', { name: 'Close' }).click()
+  },
+
   async 'a user who may only create buckets gets no half-configured bucket'() {
     const UserName = 'creator'
     const Statement = [{ Effect: 'Allow', Action: 's3:CreateBucket', Resource: '*' }]

@@ -2,6 +2,7 @@ import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-s
 import t from '#text/objects'
 import { isMissing } from './copy'
 import { Failure, failureOf, unlessDenied } from './failure'
+import type { Session } from './session'
 import { hasOldNullVersion, isSuspended } from './suspended'
 import type { Task } from './task'
 import type { Counted, Item, Pages } from './walk'
@@ -29,16 +30,16 @@ export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: T
 }
 
 /** Yields the objects whose deletion destroys no previous version, and skips the others. */
-export async function* keepingVersions(s3: S3Client, bucket: string, pages: Pages, task: Task): Pages {
+export async function* keepingVersions(session: Session, bucket: string, pages: Pages, task: Task): Pages {
   for await (const items of pages) {
-    if (!(await isSuspended(s3, bucket))) {
+    if (!(await isSuspended(session, bucket))) {
       yield items
       continue
     }
 
     const safe: Item[] = []
     await task.each(items, async (item) => {
-      if (await unlessDenied(hasOldNullVersion(s3, { bucket, key: item.key }))) task.skip(item.key, t.deletionWouldDestroy)
+      if (await unlessDenied(hasOldNullVersion(session.s3, { bucket, key: item.key }))) task.skip(item.key, t.deletionWouldDestroy)
       else safe.push(item)
     })
     task.stop.throwIfAborted()

@@ -1868,6 +1868,7 @@ export type UsableBucket = {
   shared?: boolean
   strict_undo_window?: boolean
   undo_window_days?: number
+  versioning_suspended?: boolean
   warehouse?: boolean
 }
 

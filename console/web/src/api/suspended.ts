@@ -5,11 +5,15 @@ import { GetBucketVersioningCommand, type S3Client } from '@aws-sdk/client-s3'
 import type { Location } from './copy'
 import { unlessDenied } from './failure'
 import { listVersionsOf } from './history'
+import type { Session } from './session'
 
-/** Reports whether versioning is suspended. It returns false if the user may not read the status. */
-export async function isSuspended(s3: S3Client, Bucket: string): Promise<boolean> {
+/** Reports whether versioning is suspended. The list of usable buckets tells users who may not read the status. */
+export async function isSuspended({ s3, admin }: Session, Bucket: string): Promise<boolean> {
   const versioning = await unlessDenied(s3.send(new GetBucketVersioningCommand({ Bucket })))
-  return versioning?.Status === 'Suspended'
+  if (versioning) return versioning.Status === 'Suspended'
+
+  const { buckets } = await admin.get('buckets/mine')
+  return (buckets ?? []).some((b) => b.bucket === Bucket && b.versioning_suspended)
 }
 
 /** Reports whether a key has a previous version with the ID "null". */

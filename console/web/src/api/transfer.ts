@@ -4,6 +4,7 @@ import { annotationsOrTagsDiffer, isCopy } from './compare'
 import { type Copy, copyObject, headSource, ifAbsent, isMissing, type Location } from './copy'
 import { Failure, failureOf } from './failure'
 import { type Entry, hasDotSegment } from './objects'
+import type { Session } from './session'
 import { hasOldNullVersion, isSuspended } from './suspended'
 import type { Task } from './task'
 import { objectsIn } from './walk'
@@ -40,10 +41,11 @@ export function overlaps(job: Transfer): boolean {
 }
 
 /** Copies or moves objects and folders. */
-export async function transfer(s3: S3Client, job: Transfer, task: Task) {
+export async function transfer(session: Session, job: Transfer, task: Task) {
+  const { s3 } = session
   for await (const objects of objectsIn(s3, job.from.bucket, job.entries, task.stop)) {
-    const sourceSuspended = job.move && (await isSuspended(s3, job.from.bucket))
-    const destinationSuspended = await isSuspended(s3, job.to.bucket)
+    const sourceSuspended = job.move && (await isSuspended(session, job.from.bucket))
+    const destinationSuspended = await isSuspended(session, job.to.bucket)
     await task.each(objects, async ({ key }) => {
       const from = { bucket: job.from.bucket, key }
       const to = { bucket: job.to.bucket, key: destinationOf(job, key) }

@@ -16,6 +16,7 @@ import { clockFailure, Failure, failureOf, isTransient, unlessDenied } from './f
 import { abortUpload, listParts } from './multipart'
 import { decodeKey } from './objects'
 import { required } from './required'
+import type { Session } from './session'
 import { hasOldNullVersion, isSuspended } from './suspended'
 import { withoutControls } from './xml'
 
@@ -48,17 +49,20 @@ export class Uploader {
   private readonly multipart = new Map<number, string>() // S3's upload ID for each listed upload that may have parts
   private readonly aborting = new Set<string>() // S3's IDs of uploads that must not be resumed, because they are being aborted
   private readonly suspended = new Map<string, boolean>() // each bucket's status, which is read again after each action of the user
+  private readonly s3: S3Client
   private last = 0
 
   constructor(
-    private readonly s3: S3Client,
+    private readonly session: Session,
     private readonly events: {
       /** Is called when an upload has been completed or aborted. */
       changed: (bucket: string) => void
       /** Is called if the parts of a canceled upload remain on the server. */
       abortFailed: (key: string, error: unknown) => void
     },
-  ) {}
+  ) {
+    this.s3 = session.s3
+  }
 
   readonly all = () => this.list
   readonly watch = (f: () => void) => {
@@ -214,7 +218,7 @@ export class Uploader {
 
   /** Throws if the upload would destroy a previous version. If-None-Match protects only the current one. */
   private async requireVersionsKept(u: Upload) {
-    const suspended = this.suspended.get(u.bucket) ?? (await isSuspended(this.s3, u.bucket))
+    const suspended = this.suspended.get(u.bucket) ?? (await isSuspended(this.session, u.bucket))
     this.suspended.set(u.bucket, suspended)
     if (suspended && (await unlessDenied(hasOldNullVersion(this.s3, u)))) throw new Failure('refused', t.wouldDestroy)
   }

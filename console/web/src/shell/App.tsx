@@ -27,7 +27,7 @@ const newQueryClient = (session: Session) =>
 
 function createSessionState(session: Session) {
   const cache = newQueryClient(session)
-  const uploads = new Uploader(session.s3, {
+  const uploads = new Uploader(session, {
     changed: (bucket) => ['folder', 'object', 'versions', 'uploads'].forEach((key) => void cache.invalidateQueries({ queryKey: [key, bucket] })),
     abortFailed: (key, error) => failedWith(error, t.abortFailed(key)),
   })

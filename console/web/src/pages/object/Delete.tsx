@@ -29,7 +29,8 @@ type Props = { bucket: string; entries: Entry[]; close: () => void; succeeded: (
 
 /** Counts the objects that a deletion affects, and deletes them after the user has confirmed. */
 export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
-  const { s3 } = useSession()
+  const session = useSession()
+  const { s3 } = session
   const queries = useQueryClient()
   const versioning = useVersioning(bucket, true)
   const counted = useObjectCount(bucket, entries)
@@ -45,7 +46,7 @@ export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
     }
 
     const objects = objectsIn(s3, bucket, entries, task.stop)
-    await remove(s3, bucket, keepingVersions(s3, bucket, objects, task), task, counted)
+    await remove(s3, bucket, keepingVersions(session, bucket, objects, task), task, counted)
   }
   return (
     <TaskDialog

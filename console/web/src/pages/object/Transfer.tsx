@@ -43,7 +43,8 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
   close: () => void
   succeeded?: () => void
 }) {
-  const { s3, admin } = useSession()
+  const session = useSession()
+  const { admin } = session
   const [target, setTarget] = useState(bucket)
   const initialPath = parent ?? entries[0].key
   const [path, setPath] = useState(initialPath)
@@ -66,7 +67,7 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
 
   const run = async (task: Task) => {
     counted.stop()
-    await transfer(s3, job, task)
+    await transfer(session, job, task)
     // For a single object, the form stays open, so that the user can choose another path.
     const [problem] = task.snapshot().problems
     if (problem && entries.length === 1 && !entries[0].folder) throw problem.failure
