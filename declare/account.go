@@ -127,7 +127,11 @@ func (x *Account) whole(a *iam.Account) {
 // are created.
 func (r *run) whole(p place) {
 	thing, is := r.thing(p, "account", ""), p.is
-	if b := p.Block; b != nil && (b.None != (is.PublicAccess == nil) || !b.None && *is.PublicAccess != b.PublicAccessBlock) {
+	b := p.Block
+	if b != nil && is.PublicAccess != nil && r.blockedAccounts[p.Name] {
+		b = r.withholdUnblocking(p.Line, thing, b, *is.PublicAccess)
+	}
+	if b != nil && (b.None != (is.PublicAccess == nil) || !b.None && *is.PublicAccess != b.PublicAccessBlock) {
 		change, next := "set the account's public access block", &b.PublicAccessBlock
 		if b.None {
 			change, next = "remove the account's public access block", nil

@@ -3,8 +3,13 @@ package declare
 import (
 	"slices"
 	"strings"
+
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
+// Apply first checks the whole file on a draft. A user, group, role or bucket whose access settings fail
+// there, or later, is blocked: it gets the changes that take access away, but none that grant any.
+//
 // Apply activates an access key, user, group, role or account only if its permissions were applied
 // completely. The checks read the stored entity, because the file need not list all of its policies
 // and groups. After a failure, an entity that cannot be read counts as incomplete.
@@ -67,16 +72,61 @@ func (r *run) accountIncomplete(p place) bool {
 	return false
 }
 
-// markIncomplete records a user or group as incomplete if the given check says so.
+// markIncomplete records a user, group or role as incomplete and blocked if the given check says so.
 func (r *run) markIncomplete(h holder, incomplete func(place, string) bool) {
 	if len(r.incomplete) > 0 && r.refresh() && incomplete(h.place, h.name) {
 		r.incomplete.add(h.thing)
+		r.blocked.add(h.thing)
 	}
 }
+
+// changeName identifies a change in the check and in the run that follows it.
+type changeName struct{ thing, change string }
+
+// check applies the file to a draft, and records which items and changes fail.
+func (r *run) check() {
+	trial := newRun(r.ctx, r.Draft(), r.state, Options{DryRun: true, Secrets: r.Secrets, Source: r.Source})
+	trial.checking = true
+	trial.applyAll()
+	if trial.gone != nil {
+		return // The run itself finds out whether the store is available.
+	}
+	r.blocked = trial.blocked
+	r.blockedAccounts = trial.blockedAccounts
+	for _, c := range trial.report.Changes {
+		if c.Error != "" {
+			r.predicted[changeName{c.Thing, c.Change}] = c.Error
+		}
+	}
+}
+
+// isBlocked reports whether a user, group or role must not gain access. The check blocks nothing, so
+// that it finds every failure.
+func (r *run) isBlocked(thing string) bool {
+	return !r.checking && (r.blocked.has(thing) || r.incomplete.has(thing))
+}
+
+// reportPredicted reports the failure that the check has found for a change, if there is one.
+func (r *run) reportPredicted(line int, thing, change string) bool {
+	failure, ok := r.predicted[changeName{thing, change}]
+	if ok && r.gone == nil {
+		r.note(line, thing, change, errs.E("declare", errs.Invalid, failure))
+	}
+	return ok
+}
+
+// withholdChange reports a change that is not made, because it could grant access.
+func (r *run) withholdChange(line int, thing, change string) {
+	if r.gone == nil && !r.failed[thing] && !r.reportPredicted(line, thing, change) {
+		r.note(line, thing, change, errs.E("declare", errs.Invalid, "withheld"+withheldReason))
+	}
+}
+
+const withheldReason = ", because a change that it depends on failed; correct that failure, then apply the file again"
 
 // withhold reports that an item was not activated. result describes the state in which it stays.
 func (r *run) withhold(line int, thing, result string) {
 	if r.gone == nil {
-		r.reject(line, thing, result+", because a change that it depends on failed; correct that failure, then apply the file again")
+		r.reject(line, thing, result+withheldReason)
 	}
 }

@@ -72,7 +72,21 @@ type Options struct {
 	// the file mentions are never deleted.
 	Remove  []string
 	Secrets Secrets
+	Source  Source
 }
+
+// Source is the origin of a State, which determines the revocations that it can undo.
+type Source int
+
+const (
+	// FromOperator is a file that an operator applies now. It can reactivate keys and enable users.
+	FromOperator Source = iota
+	// FromServerFile is the file of --apply. It reactivates no key, and enables no user that an operator
+	// has disabled.
+	FromServerFile
+	// FromImport is the state of another store. It undoes no revocation that an operator has made here.
+	FromImport
+)
 
 // Report lists the changes that were made, or that a dry run would make.
 type Report struct {
@@ -82,6 +96,8 @@ type Report struct {
 	Notes    []string  `json:"notes,omitempty"`
 	Failed   int       `json:"failed,omitempty"` // Number of failed changes.
 
+	// Revoked holds the Notes about revocations that took precedence over the file.
+	Revoked []string `json:"-"`
 	// Losses holds the Notes about items that SyncMinIO has skipped or deactivated.
 	Losses []string `json:"-"`
 }
@@ -124,6 +140,13 @@ type run struct {
 	remove map[string]bool
 	// incomplete contains the things for which at least one change failed.
 	incomplete nameSet
+	// checking is true in the trial on a draft that precedes each run. See activation.go.
+	checking bool
+	// blocked contains the things whose access settings fail, and blockedAccounts the names of the
+	// accounts in which a bucket is among them.
+	blocked         nameSet
+	blockedAccounts map[string]bool
+	predicted       map[changeName]string // The failures in the trial.
 	// wrongRemotes lists the declared remotes that are missing or differ from their declaration.
 	wrongRemotes []string
 }
@@ -135,20 +158,48 @@ type place struct {
 }
 
 // Apply changes the store to match state. It records failed changes in the report and continues
-// with the others. It returns an error if the store is unavailable; the report then lists the
+// with the others, except for the grants that depend on them. It returns an error if the store is unavailable; the report then lists the
 // changes made so far. Apply can always be called again.
 func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, error) {
-	r := &run{Store: s, Options: o, ctx: ctx, state: state, report: &Report{DryRun: o.DryRun, Changes: []Change{}}, failed: map[string]bool{}, remove: map[string]bool{}}
-	r.incomplete = nameSet{}
-	for _, thing := range o.Remove {
-		r.remove[thing] = true
-	}
-	if r.gone = s.Refresh(ctx); r.gone != nil {
+	r := newRun(ctx, s, state, o)
+	if !r.refresh() {
 		return r.report, r.gone
 	}
 	if o.DryRun {
 		r.Store = s.Draft()
 	}
+	r.check()
+	r.applyAll()
+	return r.report, r.gone
+}
+
+func newRun(ctx context.Context, s *Store, state *State, o Options) *run {
+	cause := iam.Unattended
+	if o.Source == FromOperator {
+		cause = iam.ByApply
+	}
+	r := &run{
+		Store:           s,
+		Options:         o,
+		ctx:             iam.WithCause(ctx, cause),
+		state:           state,
+		report:          &Report{DryRun: o.DryRun, Changes: []Change{}},
+		failed:          map[string]bool{},
+		remove:          map[string]bool{},
+		incomplete:      nameSet{},
+		blocked:         nameSet{},
+		blockedAccounts: map[string]bool{},
+		predicted:       map[changeName]string{},
+	}
+	for _, thing := range o.Remove {
+		r.remove[thing] = true
+	}
+	return r
+}
+
+// applyAll makes all changes, in the order of their dependencies.
+func (r *run) applyAll() {
+	state := r.state
 	places := r.places()
 	each(r, places, func(p place) { r.open(p, false) })
 	each(r, places, r.limits)
@@ -170,7 +221,10 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 		eachOf(r, p.Roles, func(x *Role) { r.role(p, x) })
 	})
 	each(r, places, func(p place) { // Roles can trust each other, so all must exist first.
-		eachOf(r, p.Roles, func(x *Role) { r.trust(p, x) })
+		eachOf(r, p.Roles, func(x *Role) {
+			r.trust(p, x)
+			r.markIncomplete(holder{p, x.Line, "Role", x.Name, r.thing(p, "role", x.Name)}, r.roleIncomplete)
+		})
 	})
 	eachOf(r, state.Remotes, func(x *Remote) { r.remote(places[0], x) })
 	each(r, places, func(p place) {
@@ -185,7 +239,6 @@ func (s *Store) Apply(ctx context.Context, state *State, o Options) (*Report, er
 	r.pruneDeployment() // This ends imports, which would keep their buckets from being removed.
 	each(r, places, r.prune)
 	each(r, places, func(p place) { r.open(p, true) })
-	return r.report, r.gone
 }
 
 // each calls f for each account, refreshing the store's cache before each call.

@@ -216,6 +216,7 @@ func (r *run) makeBucket(c configure, x *Bucket) bool {
 // permit an ACL or policy are applied before it. If the new ownership disables ACLs, the ACL is
 // applied first.
 func (r *run) access(c configure, x *Bucket, is *bucket.Bucket) {
+	failures := r.report.Failed
 	has := is.Config.ACL(is.Owner)
 	closing := x.Ownership != nil && !x.Ownership.ACLs() && is.Config.Ownership().ACLs()
 	acl := func() {
@@ -223,23 +224,73 @@ func (r *run) access(c configure, x *Bucket, is *bucket.Bucket) {
 		if !ok || x.ACL == nil || reflect.DeepEqual(want.Grants, has.Grants) {
 			return
 		}
-		c.put("set the access control list", "acl", aclOf(want))
+		c.putAccess("set the access control list", "acl", aclOf(want))
 	}
 	if closing {
 		acl()
 	}
 	if x.Ownership != nil && *x.Ownership != is.Config.Ownership() {
-		if *x.Ownership == bucket.NoOwnership {
-			c.put("remove the ownership controls", "ownershipControls", nil)
-		} else {
-			c.put("set ownership "+x.Ownership.String(), "ownershipControls", ownership{Rule: ownershipRule{x.Ownership.String()}})
-		}
+		r.bucketOwnership(c, *x.Ownership, is)
 	}
 	r.bucketBlock(c, x.Block, is)
 	if !closing {
 		acl()
 	}
 	r.bucketPolicy(c, x, is)
+	if r.checking && r.report.Failed > failures {
+		r.blocked.add(c.thing)
+		r.blockedAccounts[c.place.Name] = true
+	}
+}
+
+// isBlocked reports whether the bucket's previous policy or ACL may stay in place of the declared one.
+// The settings that suppress their grants must then stay too.
+func (c configure) isBlocked() bool { return !c.run.checking && c.run.blocked.has(c.thing) }
+
+// putAccess is put for a policy or ACL. If the check has found that it fails, putAccess reports that
+// failure, and not the consequence of a withheld setting.
+func (c configure) putAccess(change, sub string, document any) {
+	if !c.isBlocked() || !c.run.reportPredicted(c.line, c.thing, change) {
+		c.put(change, sub, document)
+	}
+}
+
+func (r *run) bucketOwnership(c configure, want bucket.Ownership, is *bucket.Bucket) {
+	change := "remove the ownership controls"
+	var document any
+	if want != bucket.NoOwnership {
+		change = "set ownership " + want.String()
+		document = ownership{Rule: ownershipRule{want.String()}}
+	}
+	if c.isBlocked() && want.ACLs() && !is.Config.Ownership().ACLs() {
+		r.withholdChange(c.line, c.thing, change)
+		return
+	}
+	c.put(change, "ownershipControls", document)
+}
+
+// stricterBlock returns a public access block with the settings of both a and b.
+func stricterBlock(a, b bucket.PublicAccessBlock) bucket.PublicAccessBlock {
+	return bucket.PublicAccessBlock{
+		BlockPublicACLs:       a.BlockPublicACLs || b.BlockPublicACLs,
+		IgnorePublicACLs:      a.IgnorePublicACLs || b.IgnorePublicACLs,
+		BlockPublicPolicy:     a.BlockPublicPolicy || b.BlockPublicPolicy,
+		RestrictPublicBuckets: a.RestrictPublicBuckets || b.RestrictPublicBuckets,
+	}
+}
+
+// withholdUnblocking returns the public access block to apply in place of want, which must not be
+// weaker than has. It returns nil if the block stays as it is.
+func (r *run) withholdUnblocking(line int, thing string, want *Block, has bucket.PublicAccessBlock) *Block {
+	stricter := stricterBlock(want.PublicAccessBlock, has)
+	if stricter == want.PublicAccessBlock {
+		return want
+	}
+	r.withholdChange(line, thing, "relax the public access block")
+	if stricter == has {
+		return nil
+	}
+	return &Block{PublicAccessBlock: stricter}
 }
 
 // bucketBlock applies the public access block of a bucket, if one is declared.
@@ -249,6 +300,12 @@ func (r *run) bucketBlock(c configure, want *Block, is *bucket.Bucket) {
 	}
 
 	has, hasBlock := is.Config.PublicAccessBlock()
+	keepsIgnoring := want.None && r.ignoresACLs() && has == bucket.IgnoringACLs
+	if c.isBlocked() && !keepsIgnoring {
+		if want = r.withholdUnblocking(c.line, c.thing, want, has); want == nil {
+			return
+		}
+	}
 	block := want.PublicAccessBlock
 	switch {
 	case !want.None:
@@ -298,7 +355,7 @@ func (r *run) bucketPolicy(c configure, x *Bucket, is *bucket.Bucket) {
 	if is.Config.Policy() != nil && meaning(is.Config.PolicyText(r.People.NameNow)) == meaning(text) {
 		return
 	}
-	c.put("set the policy", "policy", text)
+	c.putAccess("set the policy", "policy", text)
 }
 
 // acl returns the declared access control list.

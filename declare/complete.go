@@ -41,7 +41,7 @@ func (s *Store) ExportComplete(ctx context.Context) ([]byte, error) {
 	}
 	for i := range state.Accounts { // The operator account has neither field.
 		declareZero(&state.Accounts[i].Closed)
-		declareEmpty(&state.Accounts[i].Keys)
+		declareKeys(&state.Accounts[i].Keys)
 	}
 	return state.Encode(completeComment)
 }
@@ -57,6 +57,14 @@ func declareZero[T any](field **T) {
 func declareEmpty[S ~[]T, T any](list *S) {
 	if *list == nil {
 		*list = S{}
+	}
+}
+
+// declareKeys declares a list of access keys, and the status of each.
+func declareKeys(keys *[]Key) {
+	declareEmpty(keys)
+	for i := range *keys {
+		declareZero(&(*keys)[i].Inactive)
 	}
 }
 
@@ -90,7 +98,7 @@ func (a *Account) declareAbsent() {
 		declareZero(&u.Disabled)
 		declareZero(&u.RateLimit)
 		declareEmpty(&u.Groups)
-		declareEmpty(&u.Keys)
+		declareKeys(&u.Keys)
 		declareNoGrants(&u.Grants, &u.Tags)
 	}
 	for i := range a.Roles {

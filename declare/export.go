@@ -166,7 +166,7 @@ func variable(id string) Reference {
 // keysOf converts access keys, referring to each secret by its default variable.
 func keysOf(list []iam.AccessKey) (keys []Key) {
 	for _, k := range list {
-		keys = append(keys, Key{ID: k.ID, Secret: variable(k.ID), Inactive: k.Inactive, Service: k.Service})
+		keys = append(keys, Key{ID: k.ID, Secret: variable(k.ID), Inactive: some(k.Inactive, false), Service: k.Service})
 	}
 	slices.SortFunc(keys, func(a, b Key) int { return cmp.Compare(a.ID, b.ID) })
 	return keys

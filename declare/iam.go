@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -222,64 +223,6 @@ type holder struct {
 
 func (h *holder) on() []string { return []string{h.kind + "Name", h.name} }
 
-// grants applies a holder's declared policies. It adds new policies before removing old ones, so
-// that access is not interrupted.
-func (r *run) grants(h holder, want *Grants, has *iam.Grants, boundary string) {
-	if want.Boundary != nil && h.kind != "Group" {
-		arn, ok := "", true
-		if *want.Boundary != "" {
-			arn, ok = r.arn(h.place, h.line, h.thing, *want.Boundary)
-		}
-		switch {
-		case !ok:
-			return // Without the boundary, the policies below would be unrestricted.
-		case arn == "" && boundary != "":
-			r.iam(h.place, h.line, h.thing, "remove the permissions boundary", "Delete"+h.kind+"PermissionsBoundary", h.on()...)
-		case arn != "" && arn != shownARN(r.People, h.is.ID, boundary):
-			if !r.iam(h.place, h.line, h.thing, "set the permissions boundary to "+*want.Boundary, "Put"+h.kind+"PermissionsBoundary", append(h.on(), "PermissionsBoundary", arn)...) {
-				return
-			}
-		}
-	}
-	for i := range want.Inline {
-		x := &want.Inline[i]
-		text, ok := r.text(h.place, h.thing, &x.Document)
-		if is, there := has.InlineText(x.Name); ok && (!there || meaning(is) != meaning(text)) {
-			r.iam(h.place, x.Line, h.thing, "put inline policy "+x.Name, "Put"+h.kind+"Policy", append(h.on(), "PolicyName", x.Name, "PolicyDocument", text)...)
-		}
-	}
-	if want.Attached != nil {
-		var attached, wanted []string
-		for _, ref := range has.Attached {
-			attached = append(attached, shownARN(r.People, h.is.ID, ref))
-		}
-		all := true
-		for _, name := range want.Attached {
-			arn, ok := r.arn(h.place, h.line, h.thing, name)
-			if all = all && ok; !ok {
-				continue
-			}
-			wanted = append(wanted, arn)
-			if !slices.Contains(attached, arn) {
-				r.iam(h.place, h.line, h.thing, "attach policy "+name, "Attach"+h.kind+"Policy", append(h.on(), "PolicyArn", arn)...)
-			}
-		}
-		for _, arn := range missing(attached, wanted) {
-			if all { // An unresolved name may have referred to this policy.
-				r.iam(h.place, h.line, h.thing, "detach policy "+arn[strings.LastIndexByte(arn, '/')+1:], "Detach"+h.kind+"Policy", append(h.on(), "PolicyArn", arn)...)
-			}
-		}
-	}
-	if want.Inline == nil {
-		return
-	}
-	for _, is := range has.Inline {
-		if !slices.ContainsFunc(want.Inline, func(x Inline) bool { return x.Name == is.Name }) {
-			r.iam(h.place, h.line, h.thing, "remove inline policy "+is.Name, "Delete"+h.kind+"Policy", append(h.on(), "PolicyName", is.Name)...)
-		}
-	}
-}
-
 // path sets the path of a user or group.
 func (r *run) path(h holder, want *string, is string) {
 	if want != nil && *want != is {
@@ -330,95 +273,16 @@ func (r *run) user(p place, x *User) {
 	r.setDisabled(h, x.Disabled, is.Disabled, true)
 	r.grants(h, &want, &is.Grants, boundary)
 	if x.Groups != nil {
-		var in []string
-		for _, id := range is.Groups {
-			if g, err := r.People.Groups.ByID(h.is.ID, id); err == nil {
-				in = append(in, g.Name)
-			}
-		}
-		for _, g := range x.Groups {
-			if !slices.ContainsFunc(in, func(s string) bool { return strings.EqualFold(s, g) }) {
-				r.iam(p, x.Line, h.thing, "add to group "+g, "AddUserToGroup", append(h.on(), "GroupName", g)...)
-			}
-		}
-		for _, g := range in {
-			if !slices.ContainsFunc(x.Groups, func(s string) bool { return strings.EqualFold(s, g) }) {
-				r.iam(p, x.Line, h.thing, "remove from group "+g, "RemoveUserFromGroup", append(h.on(), "GroupName", g)...)
-			}
-		}
+		r.memberships(h, x.Groups, is.Groups)
 	}
 	r.principalRateLimit(p, x.Line, h.thing, x.Name, x.RateLimit)
 	r.markIncomplete(h, r.userIncomplete)
 	r.keys(p, h.thing, &x.Name, x.Keys)
+	if x.Disabled != nil && !*x.Disabled && is.Disabled && r.Source != FromOperator && r.People.RevokedUser(is.ID).Ended() {
+		r.keepRevoked(h.thing, "the user was disabled, and stays disabled; to enable it, use the console or `ostraka admin apply`")
+		return
+	}
 	r.setDisabled(h, x.Disabled, is.Disabled, false)
-}
-
-// keys applies the declared access keys of a user, or of the account's root user if user is nil. It
-// runs after the user's policies are applied, so that a key never has unintended permissions.
-func (r *run) keys(p place, thing string, user *string, want []Key) {
-	if len(want) == 0 || r.failed[thing] {
-		return
-	}
-	id, have := "", []iam.AccessKey(nil)
-	if user != nil && !r.refresh() { // The user may be new.
-		return
-	}
-	if user == nil {
-		have = p.is.Keys
-	} else if u := get(p, &r.People.Users, *user); u != nil {
-		id, have = u.ID, u.Keys
-	} else {
-		return // Creating the user failed.
-	}
-	restricted := !r.incomplete.has(thing)
-	for _, k := range want {
-		if err := iam.CheckKeyID(k.ID); err != nil || r.IsRootKey != nil && r.IsRootKey(k.ID) {
-			why := "it is one of the deployment's root keys"
-			if err != nil {
-				why = errs.Public(err)
-			}
-			r.reject(k.Line, thing, "access key "+k.ID+": "+why)
-			continue
-		}
-		i := slices.IndexFunc(have, func(h iam.AccessKey) bool { return h.ID == k.ID })
-		if k.Service != nil && !r.serviceAccount(p, thing, id, k, have) {
-			continue
-		}
-		secret, err := r.Secrets(k.Secret)
-		change := "add access key " + k.ID
-		switch {
-		case !restricted && !k.Inactive && (i < 0 || have[i].Inactive):
-			r.reject(k.Line, thing, "access key "+k.ID+" is not activated: some of the user's policies, groups or tags could not be applied, "+
-				"so the key could have more permissions than intended")
-			continue
-		case err != nil && i < 0:
-			r.note(k.Line, thing, change, err)
-			continue
-		case err != nil && r.isSecretReplaced(k):
-			if !r.isPruning() {
-				r.reject(k.Line, thing, "the secret of access key "+k.ID+" was set after the export; supply the original secret, or add --prune to remove the key")
-			}
-			continue
-		case err != nil:
-			if !r.isComplete() { // In a complete file, the secret is known to be unchanged.
-				r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s: access key %s keeps its current secret, because the declared secret is unavailable: %s", thing, k.ID, errs.Public(err)))
-			}
-			if have[i].Inactive == k.Inactive {
-				continue
-			}
-			change = "set the status of access key " + k.ID
-			r.do(k.Line, thing, change, func() error { return r.People.SwitchKey(r.ctx, p.is.ID, id, k.ID, k.Inactive) })
-			continue
-		case i >= 0 && have[i].Inactive != k.Inactive:
-			change = "set the status of access key " + k.ID
-		case i >= 0 && r.People.HasSecret(k.ID, secret):
-			continue
-		case i >= 0:
-			change = "update the secret of access key " + k.ID
-		}
-		key := iam.AccessKey{ID: k.ID, Inactive: k.Inactive, Service: k.Service}
-		r.do(k.Line, thing, change, func() error { return r.People.PutKey(r.ctx, p.is.ID, id, key, secret) })
-	}
 }
 
 // denyAllTrust is the initial trust policy of a new role. It denies everyone until the principals in
@@ -470,16 +334,32 @@ func (r *run) trust(p place, x *Role) {
 	if !ok {
 		return
 	}
-	if is := get(p, &r.People.Roles, x.Name); is != nil {
-		stored := meaning(is.TrustText(r.People.NameNow))
-		if stored == meaning(text) {
-			return
-		}
-		// Later updates are never withheld, because they may revoke access.
-		if stored == meaning(denyAllTrust) && r.roleIncomplete(p, x.Name) {
-			r.withhold(x.Trust.Line, thing, "the role cannot be assumed yet")
-			return
-		}
+	set := func(change, text string) {
+		r.iam(p, x.Trust.Line, thing, change, "UpdateAssumeRolePolicy", "RoleName", x.Name, "PolicyDocument", text)
 	}
-	r.iam(p, x.Trust.Line, thing, "set the trust policy", "UpdateAssumeRolePolicy", "RoleName", x.Name, "PolicyDocument", text)
+	is := get(p, &r.People.Roles, x.Name)
+	if is == nil {
+		set(setTrust, text)
+		return
+	}
+
+	stored := is.TrustText(r.People.NameNow)
+	isBlocked := !r.checking && (r.isBlocked(thing) || r.roleIncomplete(p, x.Name))
+	switch {
+	case meaning(stored) == meaning(text):
+	case !isBlocked || isWithin(text, stored):
+		set(setTrust, text)
+	case meaning(stored) == meaning(denyAllTrust):
+		if !r.reportPredicted(x.Trust.Line, thing, setTrust) {
+			r.withhold(x.Trust.Line, thing, "the role cannot be assumed yet")
+		}
+	default:
+		if common, ok := intersection(stored, text); ok && !isWithin(stored, text) {
+			set("apply the restrictions of the trust policy", cmp.Or(common, denyAllTrust))
+		}
+		r.withholdChange(x.Trust.Line, thing, setTrust)
+	}
 }
+
+// setTrust is the name of the change that trust makes.
+const setTrust = "set the trust policy"

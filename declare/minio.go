@@ -437,7 +437,7 @@ func (m *minio) key(u *User, id, secret string, inactive bool) *Key {
 		m.noteLoss("user %s was imported without access key %s: %s", u.Name, id, errs.Public(err))
 		return nil
 	}
-	k := Key{ID: id, Secret: variable(id), Inactive: inactive}
+	k := Key{ID: id, Secret: variable(id), Inactive: some(inactive, false)}
 	m.Secrets[k.Secret] = config.Secret(secret)
 	u.Keys = append(u.Keys, k)
 	return &u.Keys[len(u.Keys)-1]

@@ -153,7 +153,7 @@ func (s *Store) syncMinIO(ctx context.Context, src MinIOSource, dryRun bool, res
 		return nil, err
 	}
 	secrets := func(r Reference) (string, error) { return string(in.Secrets[r]), nil }
-	o := Options{DryRun: dryRun, Secrets: secrets, Remove: remove}
+	o := Options{DryRun: dryRun, Secrets: secrets, Remove: remove, Source: FromImport}
 	apply := func() (*Report, error) {
 		report, err := s.Apply(ctx, in.State, o)
 		succeeded := slices.DeleteFunc(slices.Clone(report.Changes), func(c Change) bool { return c.Error != "" })
@@ -262,7 +262,8 @@ func (in *liveImport) claim() {
 	a := &in.State.Operator
 	a.Users, a.Groups, a.Policies = append([]User{}, a.Users...), append([]Group{}, a.Groups...), append([]Policy{}, a.Policies...)
 	for i := range a.Users {
-		a.Users[i].Path, a.Users[i].Keys = &in.path, append([]Key{}, a.Users[i].Keys...)
+		a.Users[i].Path = &in.path
+		declareKeys(&a.Users[i].Keys)
 	}
 	for i := range a.Groups {
 		a.Groups[i].Path = &in.path

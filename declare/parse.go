@@ -222,7 +222,7 @@ func (r *reader) provider(name, value *yaml.Node) Provider {
 }
 
 // keys reads access keys. It skips a key whose inactive field has no value, because the default
-// would activate the key.
+// would activate a new key.
 func (r *reader) keys(what string, to *[]Key) func(*yaml.Node) {
 	return func(n *yaml.Node) {
 		*to = []Key{}
@@ -250,7 +250,7 @@ func (r *reader) key(name, value *yaml.Node) Key {
 	}
 	r.fields(value, what, map[string]func(*yaml.Node){
 		"secret":   secret,
-		"inactive": func(n *yaml.Node) { k.Inactive = one(r, n, what+": inactive", switches) },
+		"inactive": func(n *yaml.Node) { k.Inactive = new(one(r, n, what+": inactive", switches)) },
 
 		"service-account": func(n *yaml.Node) { k.Service = r.serviceAccount(n, what+": service-account") },
 	})

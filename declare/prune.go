@@ -41,7 +41,14 @@ func (r *run) prune(p place) {
 			h := holder{p, 0, "Group", g.Name, thing}
 			users, _ := r.People.Users.All(id) // If this fails, deleting the group fails too.
 			for _, u := range users {
-				if slices.Contains(u.Groups, g.ID) && !r.iam(p, 0, thing, "remove member "+u.Name, "RemoveUserFromGroup", append(h.on(), "UserName", u.Name)...) {
+				if !slices.Contains(u.Groups, g.ID) {
+					continue
+				}
+				if r.blocked.has(r.thing(p, "user", u.Name)) && !r.groupOnlyAllows(p, g.Name) {
+					r.withholdChange(0, thing, "remove member "+u.Name)
+					return false
+				}
+				if !r.iam(p, 0, thing, "remove member "+u.Name, "RemoveUserFromGroup", append(h.on(), "UserName", u.Name)...) {
 					return false
 				}
 			}

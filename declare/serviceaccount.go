@@ -1,7 +1,7 @@
 package declare
 
 import (
-	"slices"
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -83,17 +83,11 @@ func (r *run) setDisabled(h holder, want *bool, is, disabled bool) {
 	})
 }
 
-// serviceAccount applies the attributes of a declared service account if its key exists. It reports
-// whether the key may be created or changed. user is a unique ID, or "" for the root user.
-func (r *run) serviceAccount(p place, thing, user string, k Key, have []iam.AccessKey) bool {
-	i := slices.IndexFunc(have, func(h iam.AccessKey) bool { return h.ID == k.ID })
-	var stored *iam.ServiceAccount
-	if i >= 0 {
-		stored = have[i].Service
-	}
+// checkServiceAccount reports whether a declared service account is valid. stored may be nil.
+func (r *run) checkServiceAccount(o *keyOwner, k Key, stored *iam.ServiceAccount) bool {
 	var err error
 	switch {
-	case user == "":
+	case o.id == "":
 		err = errs.E("declare", errs.Invalid, "a service account must belong to a user")
 	case stored != nil && meaning(stored.Policy) == meaning(k.Service.Policy):
 		// An earlier release may have accepted the policy, and the key must remain revocable.
@@ -102,22 +96,58 @@ func (r *run) serviceAccount(p place, thing, user string, k Key, have []iam.Acce
 		err = k.Service.CheckForCluster(r.Features)
 	}
 	if err != nil {
-		r.reject(k.Line, thing, "access key "+k.ID+": "+errs.Public(err))
+		r.reject(k.Line, o.thing, "access key "+k.ID+": "+errs.Public(err))
+	}
+	return err == nil
+}
+
+// updateServiceAccount applies the attributes of a declared service account to an existing key. It
+// reports whether the key now has the declared restrictions. stored may be nil.
+func (r *run) updateServiceAccount(o *keyOwner, k Key, stored *iam.ServiceAccount) bool {
+	if !r.checkServiceAccount(o, k, stored) {
 		return false
 	}
-	if i < 0 || sameServiceAccount(stored, k.Service) {
+	want := r.People.RevokedKey(o.id, k.ID).Limit(k.Service)
+	if want != k.Service {
+		r.keepExpiry(o, k)
+	}
+	change := "update service account " + k.ID
+	if stored != nil && !o.isComplete {
+		if common := commonRestrictions(stored, want); !sameServiceAccount(common, want) {
+			r.withholdChange(k.Line, o.thing, change)
+			change = "apply the restrictions of service account " + k.ID
+			want = common
+		}
+	}
+	if sameServiceAccount(stored, want) {
 		return true
 	}
-	return r.do(k.Line, thing, "update service account "+k.ID, func() error {
-		_, err := r.People.Users.ChangeByID(r.ctx, p.is.ID, user, func(u *iam.User) error {
+	return r.do(k.Line, o.thing, change, func() error {
+		_, err := r.People.Users.ChangeByID(r.ctx, o.is.ID, o.id, func(u *iam.User) error {
 			if is := u.Key(k.ID); is != nil {
-				is.Service = k.Service
+				is.Service = want
 			}
 			return nil
 		})
 		return err
 	})
 }
+
+// commonRestrictions returns want, restricted so that it gives no more access than stored.
+func commonRestrictions(stored, want *iam.ServiceAccount) *iam.ServiceAccount {
+	common := *iam.Revoked{Expires: stored.Expires}.Limit(want)
+	switch {
+	case stored.Policy == "", want.Policy != "" && isWithin(want.Policy, stored.Policy):
+	case want.Policy == "", isWithin(stored.Policy, want.Policy):
+		common.Policy = stored.Policy
+	default:
+		text, _ := intersection(stored.Policy, want.Policy)
+		common.Policy = cmp.Or(text, denyAllPolicy)
+	}
+	return &common
+}
+
+const denyAllPolicy = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
 
 func sameServiceAccount(a, b *iam.ServiceAccount) bool {
 	return a != nil && a.Name == b.Name && a.Description == b.Description && a.Expires.Equal(b.Expires) &&

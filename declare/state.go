@@ -117,10 +117,11 @@ type Provider struct {
 
 // Key is an access key.
 type Key struct {
-	Line     int
-	ID       string
-	Secret   Reference
-	Inactive bool
+	Line   int
+	ID     string
+	Secret Reference
+	// Inactive is the declared status. If it is nil, an existing key keeps its status, and a new one is active.
+	Inactive *bool
 	// Service is set if the key is a service account. Its Source is not part of a state file.
 	Service *iam.ServiceAccount
 }

@@ -223,13 +223,13 @@ func flow(n *yaml.Node) {
 }
 
 func writeKey(k Key) (string, *yaml.Node) {
-	if !k.Inactive && k.Service == nil {
+	if k.Inactive == nil && k.Service == nil {
 		return k.ID, str(string(k.Secret))
 	}
 	m := mapping()
 	m.add("secret", str(string(k.Secret)))
-	if k.Inactive {
-		m.add("inactive", word("true"))
+	if k.Inactive != nil {
+		m.add("inactive", word(strconv.FormatBool(*k.Inactive)))
 	}
 	m.serviceAccount(k.Service)
 	return k.ID, m.Node

@@ -129,7 +129,7 @@ func TestAnAccountAboveItsLimitsCannotGrowButCanRevoke(t *testing.T) {
 	operate(s, "account", "close", "research")
 	s = start(t, 1)
 	operate(s, "account", "limits", "set", "--default", "--bytes", "1")
-	operate(s, "restore", file)
+	wantText(t, s.adminExit(3, "restore", file), `account limit "default"`) // The new default is kept.
 	call(keys, "", "GetPolicy", "PolicyArn", "arn:aws:iam::"+research.ID+":policy/a")
 	if body := call(keys, "LimitExceeded", "CreateUser", "UserName", "bob"); !strings.Contains(body, "1024 bytes") {
 		t.Errorf("got %s, want the restored limit", body)

@@ -177,7 +177,7 @@ buckets:
 
 	s.adminExit(0, "replication", "remove", "mirror")
 	s.adminExit(0, "remote", "set", "dr", second.url(), "--credentials-file", credentials)
-	wantText(t, s.adminExit(0, "restore", backup, "--overwrite"), "different URL")
+	wantText(t, s.adminExit(3, "restore", backup, "--overwrite"), "different URL")
 	// The backup's grant is for the old store, so the rule needs a new one.
 	wantText(t, s.adminExit(0, "replication", "status", "mirror"), "not allowed to replicate")
 	s.adminExit(0, "remote", "grant", "dr", "copy")
@@ -247,7 +247,7 @@ users:
 	backup, other := filepath.Join(dir, "backup"), start(t, 1)
 	s.adminExit(0, "backup", "--file", backup)
 	other.adminExit(0, "remote", "set", "dr", s.url(), "--credentials-file", credentials)
-	other.adminExit(0, "restore", backup)
+	other.adminExit(3, "restore", backup)
 	wantText(t, other.adminExit(0, "replication", "status", "scratch"), "not allowed to replicate")
 
 	// Only operators see the remote's address.

@@ -33,6 +33,7 @@ var unconfirmedCollections = map[string]string{
 	"remote-grants":        reasonJobConfig,
 	"replica-admissions":   reasonOwnCheck,
 	"restores":             reasonRecord,
+	"revoked-keys":         reasonRecord,
 	"rewind":               reasonJobConfig,
 	"secret-given":         reasonNodeConfig,
 	"secret-notify-target": reasonJobConfig,

@@ -106,6 +106,8 @@ func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 		secret-keys secret-master-keys secret-named-keys secret-notify-target
 		secret-remote remote-grants replica-admissions import import-bucket import-keys
 		undo-window-events undo-window-notices`)
+	// These have a fixed maximum size instead, because a tenant cannot delete their documents.
+	bounded := []string{"revoked-keys"}
 	c := newTenantClient(t)
 	catalog := c.s.collections()
 	measure := func() (charged int64, sizes map[string]int64) {
@@ -140,7 +142,7 @@ func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 	var growth int64
 	for _, d := range catalog {
 		switch name := d.Info().Name; {
-		case name == "bucket" || slices.Contains(background, name):
+		case name == "bucket" || slices.Contains(background, name) || slices.Contains(bounded, name):
 		case slices.Contains(operatorOnly, name):
 			if after[name] != before[name] {
 				t.Errorf("a tenant has changed the collection %s", name)

@@ -48,13 +48,16 @@ type Restored struct {
 	// Skipped lists the buckets and documents that could not be restored. They are also counted in
 	// BucketsKept and DocumentsKept.
 	Skipped []RestoreItem `json:"skipped,omitempty"`
+	// Kept lists the other items that still differ from the backup: existing items that were not
+	// overwritten, and access keys and users that stay revoked.
+	Kept []RestoreItem `json:"kept,omitempty"`
 }
 
-// RestoreItem is a bucket, bucket setting, key or IAM resource that a restore changes or skips.
+// RestoreItem is a bucket, bucket setting, key or IAM resource that a restore changes, skips or keeps.
 type RestoreItem struct {
-	Action  string `json:"action"` // One of create, overwrite, merge, remove and skip.
+	Action  string `json:"action"` // One of create, overwrite, merge, remove, skip and keep.
 	Kind    string `json:"kind"`   // For example "bucket", "user" or "encryption key".
 	Name    string `json:"name"`
 	Account string `json:"account,omitempty"` // The ID of the owning account, for IAM resources and targets.
-	Reason  string `json:"reason,omitempty"`  // Why the item was skipped.
+	Reason  string `json:"reason,omitempty"`  // Why the item was skipped or kept.
 }

@@ -190,11 +190,12 @@ func (s *Store) ChangeAccount(ctx context.Context, id string, f func(*Account) e
 		if err := s.docs.Refresh(ctx); err != nil {
 			return nil, err
 		}
+		from := s.docs.Snapshot()
 		is, err := s.Account(id)
 		if err != nil {
 			return nil, err
 		}
-		_, revision, err := read[Account](s, s.docs.Snapshot(), AccountCollection, id)
+		_, revision, err := read[Account](s, from, AccountCollection, id)
 		if err != nil && !errs.Is(err, errs.NotFound) {
 			// The operator account may have no document yet.
 			return nil, err
@@ -204,7 +205,11 @@ func (s *Store) ChangeAccount(ctx context.Context, id string, f func(*Account) e
 		if err := f(&next); err != nil {
 			return nil, err
 		}
-		changed, err := put(ctx, s, AccountCollection, id, revision, &next)
+		var changed *Account
+		err = s.changeCredentials(ctx, from, id, credentials{keys: is.Keys}, credentials{keys: next.Keys}, func() (err error) {
+			changed, err = put(ctx, s, AccountCollection, id, revision, &next)
+			return err
+		})
 		if !errs.Is(err, errs.Stale) {
 			return changed, err
 		}

@@ -230,7 +230,22 @@ func (b *Book[T]) changed(ctx context.Context, from Snapshot, account, id string
 	if err := applyChange(next, f); err != nil {
 		return nil, err
 	}
-	return put(ctx, b.s, b.entities(account), id, revision, next)
+
+	var stored *T
+	write := func() (err error) {
+		stored, err = put(ctx, b.s, b.entities(account), id, revision, next)
+		return err
+	}
+	user, isUser := any(next).(*User)
+	if !isUser {
+		err = write()
+		return stored, err
+	}
+	was, _, err := read[User](b.s, from, b.entities(account), id)
+	if err == nil {
+		err = b.s.changeCredentials(ctx, from, account, was.credentials(), user.credentials(), write)
+	}
+	return stored, err
 }
 
 // Rename renames an entity and applies f to it.

@@ -33,6 +33,7 @@ func Collections() docstore.Catalog {
 	all := docstore.Catalog{
 		accessKeySecrets,
 		passwordHashes,
+		revokedKeys,
 		&docstore.Collection[Account]{
 			Name: AccountCollection, Noun: "account", Restore: docstore.Portable,
 			Owner:    func(a *Account) string { return a.ID },

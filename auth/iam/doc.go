@@ -6,7 +6,8 @@
 // managed.go and attach.go (policies), account.go and alias.go, secret.go and lastused.go (access
 // keys), password.go and passwordpolicy.go, collections.go (key rotation and restore), principal.go
 // (the caller's policies), session.go and token.go (temporary credentials), origin.go
-// (revocation), decide.go (authorization).
+// (revocation), revokedkeys.go (revocations that outlast a state file or a restore), decide.go
+// (authorization).
 //
 // # Documents
 //

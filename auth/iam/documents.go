@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -31,7 +32,7 @@ type Snapshot interface {
 
 // documentsFrom returns the documents of a collection whose keys are not less than key. If the
 // snapshot supports seeking, as *cluster.State does, the earlier documents are not scanned.
-func documentsFrom(from Snapshot, collection, key string) iter.Seq[cluster.Document] {
+func documentsFrom(from docstore.Reader, collection, key string) iter.Seq[cluster.Document] {
 	if s, ok := from.(interface {
 		DocumentsFrom(collection, from string) iter.Seq[cluster.Document]
 	}); ok {

@@ -73,7 +73,8 @@ func CheckSecret(secret string) error {
 }
 
 // PutKey is like GiveKey, but can also store a service account. If key.Service is nil, an existing
-// service account keeps its restrictions.
+// service account keeps its restrictions. Unless the cause of ctx is ByCommand, PutKey neither sets a
+// revoked secret in place of another one, nor activates an existing key.
 func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey, secret string) error {
 	const op = "iam.GiveKey"
 	id := key.ID
@@ -91,15 +92,28 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 	if err := s.docs.Refresh(ctx); err != nil {
 		return err
 	}
+	given := s.subjectOfGiven(id, secret)
+	records := given.records(s.docs.Snapshot())
+	revoked := given.revoked(s.docs.Snapshot())
+	isCommand := causeOf(ctx) == ByCommand
+	if !isCommand && revoked.Replaced && !s.HasSecret(id, secret) {
+		return errStaysRevoked("the secret of access key " + id)
+	}
 	made, set := false, s.now().UnixMilli()
 	if k, _, err := read[keySecret](s, s.docs.Snapshot(), keyCollection, id); err == nil {
 		if k.Account != account || k.User != user {
 			return errs.E(op, errs.Exists, "another user already has the access key "+id)
 		}
 		if !s.HasSecret(id, secret) {
+			if !isCommand && revoked.Ended() {
+				return errStaysRevoked("the secret of access key " + id)
+			}
 			// Replace the secret by deleting the old one and then storing the new one. In between,
 			// neither works.
-			err := s.ForgetSecret(ctx, id)
+			err := s.rememberSecret(ctx, account, id, Revoked{Replaced: true})
+			if err == nil {
+				err = s.ForgetSecret(ctx, id)
+			}
 			if err == nil {
 				err = s.docs.Refresh(ctx)
 			}
@@ -118,9 +132,12 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 			return err
 		}
 	}
+	if made && isCommand {
+		s.lift(ctx, records, func(r *Revoked) { *r = Revoked{} })
+	}
 	return s.changeKeys(ctx, account, user, func(keys []AccessKey) ([]AccessKey, error) {
 		if i := slices.IndexFunc(keys, func(k AccessKey) bool { return k.ID == id }); i >= 0 {
-			s.SetKeyStatus(&keys[i], key.Inactive)
+			s.SetKeyStatus(&keys[i], key.Inactive || keys[i].Inactive && !isCommand)
 			keys[i].Service = cmp.Or(key.Service, keys[i].Service)
 			return keys, nil
 		}

@@ -96,6 +96,9 @@ func (s *Store) RemoveAccount(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
+		if err := s.rememberSecret(ctx, id, d.Key, Revoked{Deleted: true}); err != nil {
+			return err
+		}
 		if err := s.ForgetSecret(ctx, d.Key); err != nil {
 			return err
 		}

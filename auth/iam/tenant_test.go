@@ -57,6 +57,7 @@ func TestARemovedAccountLeavesNothing(t *testing.T) {
 	if len(written) < 5 {
 		t.Fatalf("documents were written only to %v, want at least 5 collections", written)
 	}
+	delete(written, iam.RevokedCollection) // These records keep a state file from reviving the keys.
 	for collection := range written {
 		for d := range docs.Now().Documents(collection) {
 			t.Errorf("the document %s %s was not deleted", d.Collection, d.Key)

@@ -31,6 +31,9 @@ type RestoreOptions struct {
 	// Keys returns a ring that encrypts with the cluster's active master key, and that also holds the
 	// master keys of the backup.
 	Keys Keys
+	// Restrict, if set, removes revoked access from a document of the backup. It returns the value to
+	// restore, or nil to omit the document, and an explanation of each change.
+	Restrict func(saved cluster.Document, live Reader) (value []byte, reasons []string)
 }
 
 // Action is the outcome that a restore plans for one document.
@@ -38,7 +41,7 @@ type Action string
 
 // The actions. Their values appear in the admin API.
 const (
-	Ignore    Action = ""          // The collection is Local.
+	Ignore    Action = ""          // The collection is Local, or RestoreOptions.Restrict omits the document.
 	Keep      Action = "keep"      // The cluster's document stays as it is.
 	Create    Action = "create"    // The document is missing from the cluster.
 	Overwrite Action = "overwrite" // The backup's document replaces the cluster's.
@@ -53,6 +56,10 @@ type Step struct {
 	Name    string
 	Account string // The ID of the owning account, if the document has one.
 	Reason  string
+	// Differs is true if the action is Keep although the backup has another value.
+	Differs bool
+	// Revoked holds the explanations of RestoreOptions.Restrict.
+	Revoked []string
 
 	document cluster.Document
 }
@@ -98,12 +105,22 @@ func (c *Collection[T]) planRestore(saved cluster.Document, live Reader, o Resto
 		saved.Value = c.Preserve(current.Value, saved.Value)
 	}
 	step := c.describe(saved)
+	isForeign := exists && c.owner(current) != "" && c.owner(current) != c.owner(saved)
+	if o.Restrict != nil && c.Restore == Portable && !isForeign {
+		value, reasons := o.Restrict(saved, live)
+		step.Revoked = reasons
+		if value == nil && saved.Value != nil {
+			return step
+		}
+		saved.Value = value
+		step.document = saved
+	}
 	switch {
 	case c.Restore == Merged:
 		c.planMerge(&step, live, o.Keys)
 	case !exists:
 		step.Action = Create
-	case c.owner(current) != "" && c.owner(current) != c.owner(saved):
+	case isForeign:
 		step.Action, step.Reason = Skip, "it now belongs to account "+c.owner(current)
 	case o.Overwrite && !bytes.Equal(current.Value, saved.Value):
 		if step.Action, step.Reason = Overwrite, c.conflict(current, saved); step.Reason != "" {
@@ -111,8 +128,30 @@ func (c *Collection[T]) planRestore(saved cluster.Document, live Reader, o Resto
 		}
 	default:
 		step.Action = Keep
+		step.Differs = !bytes.Equal(c.plaintext(current, o.Keys), c.plaintext(saved, o.Keys))
 	}
 	return step
+}
+
+// plaintext returns the value of d with its secret decrypted, if that is possible, so that documents
+// can be compared across a master key rotation.
+func (c *Collection[T]) plaintext(d cluster.Document, keys Keys) []byte {
+	if c.Secret == nil || keys == nil {
+		return d.Value
+	}
+	v, err := c.Decode(d.Key, d.Value)
+	if err != nil {
+		return d.Value
+	}
+	*c.Secret.Field(v), err = c.Secret.Open(keys, d.Key, v)
+	if err != nil {
+		return d.Value
+	}
+	value, err := c.encode(v)
+	if err != nil {
+		return d.Value
+	}
+	return value
 }
 
 // conflict returns the reason why saved must not replace current, or "". A damaged document can

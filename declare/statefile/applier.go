@@ -117,7 +117,7 @@ func (d *Applier) applyWithRetries(ctx context.Context, f *File) bool {
 	ctx = audit.WithCause(ctx, &audit.Entry{Action: "--apply", Principal: "server"})
 	wait := declareWait
 	for tries := 1; ; {
-		r, err := d.Store.Apply(ctx, f.state, declare.Options{Secrets: f.secrets})
+		r, err := d.Store.Apply(ctx, f.state, declare.Options{Secrets: f.secrets, Source: declare.FromServerFile})
 		if ctx.Err() != nil {
 			return false
 		}
@@ -125,6 +125,9 @@ func (d *Applier) applyWithRetries(ctx context.Context, f *File) bool {
 			if c.Error == "" {
 				d.Log.Info("declared state: changed", "line", c.Line, "thing", c.Thing, "change", c.Change)
 			}
+		}
+		for _, text := range r.Revoked {
+			d.Log.Warn("declared state: a revocation takes precedence over the file", "detail", text)
 		}
 		switch {
 		case errs.Is(err, errs.Precondition):

@@ -135,6 +135,7 @@ func (s Service) Restore(ctx context.Context, q *adminapi.RestoreRequest) (*admi
 	a.BucketsMade, a.BucketsConfigured, a.BucketsKept = r.BucketsMade, r.BucketsConfigured, r.BucketsKept
 	a.Documents, a.DocumentsKept = r.Documents, r.DocumentsKept
 	a.Changes, a.Skipped = append(a.Changes, items(r.Changes)...), items(r.Skipped)
+	a.Kept = items(r.Kept)
 	if q.RootKeys {
 		a.AccessKey = root.Access
 		a.Changes = append(a.Changes, adminapi.RestoreItem{Action: string(docstore.Overwrite), Kind: "root access key", Name: root.Access})

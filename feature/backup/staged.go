@@ -82,6 +82,9 @@ func RestoreStaged(ctx context.Context, control *controlplane.Control, drives Dr
 	if len(c.OutdatedAccounts) > 0 {
 		log.Warn("review the users and policies of these accounts: newer ones are lost, and deleted ones may be back", "accounts", c.OutdatedAccounts)
 	}
+	for _, reason := range c.Revoked {
+		log.Warn("the restore kept a revocation", "detail", reason)
+	}
 	if len(c.UnmergedKeys) > 0 {
 		log.Error("some copies of named keys are unreadable, so only the newest were restored; keep the backup", "keys", c.UnmergedKeys)
 	}

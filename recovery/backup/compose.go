@@ -40,6 +40,8 @@ type Composed struct {
 	OutdatedAccounts []string
 	// UnmergedKeys lists the named keys that have an unreadable copy. Their newest copy is used.
 	UnmergedKeys []string
+	// Revoked explains which access keys and users of the backup stay revoked.
+	Revoked []string
 }
 
 // composer holds the intermediate results of Compose.
@@ -197,7 +199,7 @@ func (c *composer) documents(buckets []bucket.Bucket, id uint64) ([]cluster.Docu
 		for d := range c.Backup.AllDocuments() {
 			staleImport := strings.HasPrefix(d.Collection, "import") && c.isOutdated(importsSubject)
 			if sourceOf(d.Collection) == fromBackup && !staleImport {
-				list = append(list, d)
+				list = c.appendRestricted(list, d)
 			}
 		}
 	}
@@ -214,6 +216,20 @@ func (c *composer) documents(buckets []bucket.Bucket, id uint64) ([]cluster.Docu
 	record, err := restoreDocument(id, c.base)
 	list = append(list, record)
 	return slices.Concat(list, master, c.namedKeys(), slices.Collect(c.all[0].State.Documents(Restores.Name))), err
+}
+
+// appendRestricted appends a document of the backup, without the access that has since been revoked.
+func (c *composer) appendRestricted(list []cluster.Document, d cluster.Document) []cluster.Document {
+	filter := iam.RestoreFilter{Saved: c.Backup, Keys: func() (*crypt.Keyring, error) { return c.Keys, nil }}
+	value, reasons := filter.Restrict(d, c.base.State)
+	for _, reason := range reasons {
+		c.Revoked = append(c.Revoked, d.Key+": "+reason)
+	}
+	if value == nil && d.Value != nil {
+		return list
+	}
+	d.Value = value
+	return append(list, d)
 }
 
 // salvagedStarts returns the start records of an incomplete state, except those that are newer in

@@ -34,7 +34,7 @@ func sourceOf(collection string) source {
 	switch collection {
 	case iam.AccountCollection, "iam-alias", masterkeys.Collection.Name, namedkeys.Collection.Name:
 		return fromFile
-	case cluster.SecretCollection + "keys", cluster.SecretCollection + "given":
+	case cluster.SecretCollection + "keys", cluster.SecretCollection + "given", iam.RevokedCollection:
 		return fromPrivateFile
 	case "rewind", "stop-reservation", "key-problems", "starts-refused", "replica-admissions",
 		cluster.UnconfirmedCollection, cluster.RecodedCollection:

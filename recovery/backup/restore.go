@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -51,6 +52,48 @@ type Result struct {
 
 	Changes []docstore.Step // Everything that was written.
 	Skipped []docstore.Step // Everything that could not be restored, with the reason.
+	Kept    []docstore.Step // Everything else that still differs from the backup, with the reason.
+}
+
+// differsReason explains why an existing item was kept.
+const differsReason = "it differs from the backup; to replace it, use --overwrite"
+
+// addKept reports the differences that remain after the step for a document.
+func (r *Result) addKept(step docstore.Step, collection string) {
+	reasons := step.Revoked
+	if step.Differs && !IsVolatile(collection) {
+		reasons = []string{differsReason}
+	}
+	step.Action = docstore.Keep
+	for _, reason := range reasons {
+		step.Reason = reason
+		r.Kept = append(r.Kept, step)
+	}
+}
+
+// addKeptSettings reports the changes that were not made to an existing bucket.
+func (r *Result) addKeptSettings(changes []docstore.Step, existing, saved bucket.Bucket, rename func(string) string) {
+	for _, step := range changes {
+		name := strings.TrimPrefix(step.Name, existing.Name+"/")
+		isInternal := name == bucket.ACLUpgradeDocument || name != "versioning" && bucket.DeclarationOf(name).Backup == bucket.NotRestored
+		hasSameRules := name == bucket.ReplicationDocument && encodedRules(existing) == rename(encodedRules(saved))
+		if isInternal || hasSameRules {
+			continue
+		}
+		step.Reason = differsReason
+		if step.Action == docstore.Create {
+			step.Reason = "it is missing, because the bucket has other settings; to replace them, use --overwrite"
+		}
+		step.Action = docstore.Keep
+		r.Kept = append(r.Kept, step)
+	}
+}
+
+func encodedRules(b bucket.Bucket) string {
+	if rules := b.Config.Replication(); rules != nil {
+		return string(rules.Encode())
+	}
+	return ""
 }
 
 func (r *Result) add(step docstore.Step) {
@@ -83,6 +126,7 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 	}
 	rename := b.renaming(operator)
 	how := docstore.RestoreOptions{Overwrite: o.Overwrite, Rename: rename, Keys: o.Keys}
+	how.Restrict = iam.RestoreFilter{Saved: b.State, Keys: o.Keys, KeepsExisting: !o.Overwrite}.Restrict
 	for d := range b.State.AllDocuments() {
 		var step docstore.Step
 		if o.DryRun {
@@ -90,7 +134,9 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 		} else if step, err = o.Collections.Restore(ctx, docstore.On(to), d, how); err != nil {
 			return r, errs.Wrap(op, err)
 		}
-		if r.add(step); step.Writes() {
+		r.add(step)
+		r.addKept(step, d.Collection)
+		if step.Writes() {
 			r.Documents++
 		} else if step.Action != docstore.Ignore {
 			r.DocumentsKept++
@@ -194,7 +240,12 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 		documents[bucket.ReplicationDocument] = restored
 	}
 	changes := settingChanges(is, documents, setVersioning)
-	if configured && !o.Overwrite || len(changes) == 0 || empty && x.Versioning == is.Versioning {
+	if len(changes) == 0 || empty && x.Versioning == is.Versioning {
+		r.BucketsKept++
+		return nil
+	}
+	if configured && !o.Overwrite {
+		r.addKeptSettings(changes, is, x, rename)
 		r.BucketsKept++
 		return nil
 	}

@@ -71,8 +71,10 @@ repeat the command.
 
 Encryption keys are never replaced, even with --overwrite. Instead, the backup's key material is
 added to the existing keys. The command skips buckets, access keys and account aliases that now
-belong to a different account. It lists the skipped items and still succeeds. --dry-run lists
-every change by name.
+belong to a different account. Revoked access keys stay revoked, and a deleted one returns inactive.
+
+The command lists every change, and every item that was skipped or still differs from the backup.
+If there is such an item, it exits with 3, unless you pass --dry-run.
 
 The root credentials are restored only if you pass --root-keys. The previous root credentials
 then remain valid for one hour.
@@ -107,7 +109,12 @@ are private until you run "ostraka admin paused resume --open". See docs/operati
 				fmt.Fprintln(p.Stderr, "ostraka: warning: all secrets in the backup are sent unencrypted; use HTTPS, or run this command on the server")
 			}
 			q.Backup = string(raw)
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "restore", Body: q}, asJSON, printRestored)
+			var result adminapi.Restored
+			request := cli.Request{Method: http.MethodPost, Path: "restore", Body: q}
+			if err := cli.ShowResult(cmd, p, e, request, asJSON, printRestored, &result); err != nil {
+				return err
+			}
+			return checkRestored(&result)
 		},
 	}
 	fs := c.Flags()
@@ -180,6 +187,15 @@ func (s *stagedRestore) stage(p cli.Process, args []string, identity string) (er
 	return err
 }
 
+// checkRestored returns an error of kind Precondition if a restore has left differences from the backup.
+func checkRestored(a *adminapi.Restored) error {
+	differences := len(a.Skipped) + len(a.Kept)
+	if differences == 0 || a.DryRun {
+		return nil
+	}
+	return errs.E("admin", errs.Precondition, fmt.Sprintf("the deployment still differs from the backup; review the skipped and kept items (%d)", differences))
+}
+
 func printRestored(w io.Writer, a *adminapi.Restored) error {
 	t := cli.Table(w)
 	if a.DryRun {
@@ -192,10 +208,11 @@ func printRestored(w io.Writer, a *adminapi.Restored) error {
 	if a.AccessKey != "" {
 		fmt.Fprintf(t, "root keys\taccess key %s and its secret key\n", a.AccessKey)
 	}
-	if a.DryRun {
-		for _, item := range a.Changes {
-			fmt.Fprintf(t, "%s\t%s\n", item.Action, describeRestoreItem(item))
-		}
+	for _, item := range a.Changes {
+		fmt.Fprintf(t, "%s\t%s\n", item.Action, describeRestoreItem(item))
+	}
+	for _, item := range a.Kept {
+		fmt.Fprintf(t, "KEPT\t%s: %s\n", describeRestoreItem(item), item.Reason)
 	}
 	for _, item := range a.Skipped {
 		fmt.Fprintf(t, "SKIPPED\t%s: %s\n", describeRestoreItem(item), item.Reason)
