@@ -461,7 +461,7 @@ func (m *minio) serviceAccount(id string, parent *User, inactive bool) {
 	if a.hasExpiry() {
 		service.Expires = a.Expires.UTC()
 	}
-	if !IsBlankMinIOPolicy(a.Policy) {
+	if !InheritsOnMinIO(a.Policy) {
 		t := translation{what: "access key " + id, byTag: parent.Name != a.Parent && mentionsUsername(string(a.Policy)),
 			silo: m.silo, note: m.note, loss: m.noteLoss}
 		statements, ok := t.translate(string(a.Policy))
@@ -487,7 +487,7 @@ func (m *minio) account(id string, parent *User, inactive bool) {
 	a := m.accounts[id]
 	inactive = inactive || isOff(a.Status)
 	ends := a.hasExpiry()
-	limited := !IsBlankMinIOPolicy(a.Policy)
+	limited := !InheritsOnMinIO(a.Policy)
 	if parent != nil && !limited && !ends && len(parent.Keys) < iam.MaxKeys {
 		m.key(parent, id, a.Secret, inactive)
 		return

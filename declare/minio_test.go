@@ -115,6 +115,36 @@ func TestMinIOIdentitiesAreImported(t *testing.T) {
 	}
 }
 
+func TestKeyWithAnEmptyListOfStatementsDoesNotInherit(t *testing.T) {
+	for policy, inherits := range map[string]bool{
+		`null`:                            true,
+		`{}`:                              true,
+		`{"Version":"","Statement":null}`: true,
+		`{"Statement":[]}`:                false,
+		`{"Version":"","statement":[ ]}`:  false,
+	} {
+		file := zipped(t, map[string]string{
+			"policies.json": `{}`,
+			"users.json":    `{"ann":{"secretKey":"secret-of-ann","status":"enabled"}}`,
+			"svcaccts.json": `{"PARKED":{"parent":"ann","secretKey":"secret-of-parked","status":"on","sessionPolicy":` + policy + `}}`,
+		})
+		for _, convert := range []func([]byte, string) (*Imported, error){FromMinIO, FromMinIOAsSeparateUsers} {
+			m, err := convert(file, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, imported := m.Secrets[variable("PARKED")]
+			reported := strings.Contains(strings.Join(m.Notes, "\n"), "skipped access key PARKED")
+			if imported != inherits || reported == inherits {
+				t.Errorf("%s: the key is imported: %t, want %t; the notes are %q", policy, imported, inherits, m.Notes)
+			}
+		}
+		if !IsBlankMinIOPolicy([]byte(policy)) {
+			t.Errorf("an edit with %s does not reset the policy", policy)
+		}
+	}
+}
+
 func TestRootKeysAreImportedIfRootIsNamed(t *testing.T) {
 	m, err := FromMinIOAsSeparateUsers(zipped(t, minioFiles), "minioadmin")
 	if err != nil {

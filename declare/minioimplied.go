@@ -127,16 +127,30 @@ func normalizeElements(what, text string) (string, error) {
 	return toJSON(n, false), nil
 }
 
-// IsBlankMinIOPolicy reports whether the policy of a service account is absent, or has neither a
-// version nor statements. On MinIO, such an account has all permissions of its parent.
+// IsBlankMinIOPolicy reports whether the policy in a request for a service account is absent, or has
+// neither a version nor statements. MinIO then gives the account all permissions of its parent.
 func IsBlankMinIOPolicy(text []byte) bool {
+	isBlank, _ := parseBlankPolicy(text)
+	return isBlank
+}
+
+// InheritsOnMinIO reports whether a service account with this stored policy has all permissions of its
+// parent. Unlike in a request, an empty list of statements denies everything.
+func InheritsOnMinIO(text []byte) bool {
+	isBlank, hasList := parseBlankPolicy(text)
+	return isBlank && !hasList
+}
+
+// parseBlankPolicy returns IsBlankMinIOPolicy, and whether the policy has a list of statements.
+func parseBlankPolicy(text []byte) (isBlank, hasList bool) {
 	var p struct {
 		Version   string
 		Statement []json.RawMessage
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields() // A misspelled element must not lift all restrictions.
-	return len(text) == 0 || d.Decode(&p) == nil && p.Version == "" && len(p.Statement) == 0
+	isBlank = len(text) == 0 || d.Decode(&p) == nil && p.Version == "" && len(p.Statement) == 0
+	return isBlank, p.Statement != nil
 }
 
 // collectNotes returns a function that adds a note to a list, unless the list contains it.
