@@ -193,6 +193,9 @@ func (files identityFiles) exportMembers(failed func(key string, err error)) map
 	}
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		f := files[key]
+		if f.Deleted { // On Silo, the deletion of a built-in policy resets it.
+			continue
+		}
 		err := unsupported("it is an unknown kind of identity")
 		for _, kind := range kinds {
 			name, ok := kind.nameIn(key)
@@ -200,11 +203,11 @@ func (files identityFiles) exportMembers(failed func(key string, err error)) map
 				continue
 			}
 			members[kind.member][name], err = kind.convert(f.data)
-			if err != nil || f.Deleted { // A deletion record also hides a built-in policy.
+			if err != nil {
 				delete(members[kind.member], name)
 			}
 		}
-		if err != nil && !f.Deleted {
+		if err != nil {
 			failed(key, err)
 		}
 	}
@@ -236,6 +239,22 @@ func (v *Volume) exportIdentities(ctx context.Context, failed func(key string, e
 		failed("", unsupported("%s", explain(err)))
 	}
 	return file.Bytes(), ctx.Err()
+}
+
+// KeysWithoutStatements returns the secret keys of the service accounts whose policy has only an empty
+// list of statements, by their access key. MinIO denies all their requests.
+func (v *Volume) KeysWithoutStatements(ctx context.Context) (map[string]string, error) {
+	var failure error
+	failed := func(_ string, err error) { failure = err }
+	secrets := map[string]string{}
+	for id, account := range v.readIdentities(ctx, failed).exportMembers(failed)["svcaccts.json"] {
+		fields, _ := account.(map[string]any) // See convertServiceAccount.
+		policy, _ := fields["sessionPolicy"].(json.RawMessage)
+		if declare.IsBlankMinIOPolicy(policy) && !declare.InheritsOnMinIO(policy) {
+			secrets[id], _ = fields["secretKey"].(string)
+		}
+	}
+	return secrets, cmp.Or(ctx.Err(), failure)
 }
 
 // SyncIdentities copies the users, groups, policies and service accounts into store. If any of them

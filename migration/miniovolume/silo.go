@@ -95,7 +95,8 @@ func (files identityFiles) group(name string) *identityFile {
 
 // usesConsoleReadOnly reports whether consoleReadOnly is attached, although the volume does not define it.
 func (files identityFiles) usesConsoleReadOnly() bool {
-	return files["policies/"+consoleReadOnly+"/policy.json"] == nil && files.isAttached(consoleReadOnly)
+	stored := files["policies/"+consoleReadOnly+"/policy.json"]
+	return (stored == nil || stored.Deleted) && files.isAttached(consoleReadOnly)
 }
 
 // isAttached reports whether a policy is attached to an identity.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/ostraka/ostraka/declare"
 )
 
 // The files of these tests imitate those of Silo, according to its documentation.
@@ -80,7 +82,7 @@ func TestNothingThatSiloHasDeletedReturns(t *testing.T) {
 		"users.json":            "ann new",
 		"svcaccts.json":         "of-ann of-new",
 		"groups.json":           "edited legacy new",
-		"policies.json":         "consoleAdmin consolereadonly diagnostics readonly writeonly",
+		"policies.json":         "consoleAdmin consolereadonly diagnostics readonly readwrite writeonly",
 		"user_mappings.json":    "ann",
 		"group_mappings.json":   "new",
 		"stsuser_mappings.json": "",
@@ -106,6 +108,15 @@ func TestNothingThatSiloHasDeletedReturns(t *testing.T) {
 	}
 }
 
+func TestDeletionResetsABuiltInPolicy(t *testing.T) {
+	files := parseIdentityFiles(map[string]string{"policies/readonly/policy.json": deletionRecord})
+	members := files.exportMembers(func(key string, err error) { t.Errorf("%s: %v", key, err) })
+	got, _ := members["policies.json"]["readonly"].(json.RawMessage)
+	if want := declare.MinIOPolicies()["readonly"]; string(got) != want {
+		t.Errorf("the policy is %s, want %s", got, want)
+	}
+}
+
 func TestBuiltInPolicyOfSiloIsUsedOnlyIfAttachedAndNotStored(t *testing.T) {
 	const stored = "policies/consolereadonly/policy.json"
 	for _, c := range []struct {
@@ -114,7 +125,7 @@ func TestBuiltInPolicyOfSiloIsUsedOnlyIfAttachedAndNotStored(t *testing.T) {
 	}{
 		{"consolereadonly", "", true},
 		{"readonly", "", false},
-		{"consolereadonly", deletionRecord, false},
+		{"consolereadonly", deletionRecord, true},
 		{"consolereadonly", `{"Version":"2012-10-17","Statement":[]}`, false},
 	} {
 		files := identityFiles{"policydb/users/ann.json": parseIdentityFile([]byte(attachmentAt(beforeDeletion, c.attached)))}
