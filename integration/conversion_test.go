@@ -60,6 +60,23 @@ func (s *server) extractVolume(name string) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("tar: %v: %s", err, out)
 	}
+	backdateMinIO(s.t, s.dirs...)
+}
+
+// backdateMinIO makes drives look as if MinIO had stopped an hour ago, so that a conversion does not wait.
+func backdateMinIO(t testing.TB, dirs ...string) {
+	t.Helper()
+	stopped := time.Now().Add(-time.Hour)
+	for _, dir := range dirs {
+		for _, pattern := range []string{"/.minio.sys/tmp", "/.minio.sys/tmp/*"} {
+			paths, _ := filepath.Glob(dir + pattern) // The pattern is valid.
+			for _, path := range paths {
+				if err := os.Chtimes(path, stopped, stopped); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+	}
 }
 
 // startMinIOInstead starts MinIO on the server's directories, without a KMS key.
@@ -277,6 +294,7 @@ func TestConversionGuide(t *testing.T) {
 	old.put("plain", "after-return", "only in MinIO")
 	newMC(t, m.addr, volumeUser, volumePassword).run("admin", "user", "add", "s", "dave", "dave-password")
 	m.kill()
+	backdateMinIO(t, s.dirs...)
 	s.failsToStart("MinIO has changed its volume", "--new-store")
 	id := regexp.MustCompile(`--convert-ignore-changes (\w+)`).FindStringSubmatch(s.log.String())[1]
 	s.env = append(s.env, "OSTRAKA_CONVERT_IGNORE_CHANGES="+id)
@@ -448,6 +466,8 @@ func (s *composeStack) ranWithMinIO(t *testing.T) {
 	waitForProcess(t, "MinIO", proc, log, 2*time.Minute, 50*time.Millisecond, func() error { return s.probe("/minio/health/cluster") })
 	s.setUp()
 	proc.Kill()
+	dirs, _ := filepath.Glob(s.root + "/data*") // The pattern is valid.
+	backdateMinIO(t, dirs...)
 }
 
 func TestMinIOComposeKeepsItsVolumes(t *testing.T) {

@@ -80,6 +80,7 @@ func TestConversionBenchmark(t *testing.T) {
 				report(t, imported, started, harness.CPUTime(t, m.proc.Pid)-minioCPU)
 			})
 			m.kill()
+			backdateMinIO(t, converted.dirs...)
 			t.Run("conversion", func(t *testing.T) {
 				started := time.Now()
 				converted.launch()

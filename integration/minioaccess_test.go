@@ -337,6 +337,7 @@ func TestAccessIsNoWiderThanOnMinIO(t *testing.T) {
 	m := converted.startMinIOInstead(t)
 	cases := generateAccessCases(t, m)
 	m.kill()
+	backdateMinIO(t, converted.dirs...)
 
 	converted.launch()
 	ready := func() error { return converted.probe("/-/ready") }

@@ -23,6 +23,7 @@ func (s *server) imitateSilo(t *testing.T, files map[string]string) (versionID s
 		c.put("staged", key, text)
 	}
 	m.kill()
+	backdateMinIO(t, s.dirs...)
 	for key := range files {
 		path := filepath.Join(s.dirs[0], ".minio.sys", key)
 		c.ok(os.RemoveAll(path))

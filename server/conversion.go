@@ -41,6 +41,9 @@ func finishConversion(ctx context.Context, s *stack) error {
 	if err := s.conversion.Run(ctx, s.imports, conversionHost{s}); err != nil {
 		return err
 	}
-	s.background(s.conversion.WatchChanges)
+	s.background(func(ctx context.Context) {
+		s.conversion.RestrictKeys(ctx, s.iam)
+		s.conversion.WatchChanges(ctx)
+	})
 	return nil
 }

@@ -33,6 +33,7 @@ func startMoving(ctx context.Context, t *testing.T, dirs []string, env string, h
 	cfg, _, err := config.Load(config.Sources{Args: dirs, Inspect: InspectDrives, Environ: strings.Fields(
 		"OSTRAKA_ADDRESS=127.0.0.1:0 OSTRAKA_CONSOLE_ADDRESS=off OSTRAKA_SHUTDOWN_DELAY=0s " + volumeRoot + env)})
 	mustSucceed(t, err)
+	cfg.TestQuietPeriod = 2 * time.Second
 	log := slog.New(onMessage{slog.NewTextHandler(io.Discard, &slog.HandlerOptions{Level: slog.LevelDebug}), hook})
 	s, err := NewSettings(cfg, new(slog.LevelVar), log).Start(ctx, Process{})
 	if err == nil {
@@ -82,10 +83,11 @@ func conversionReport(t *testing.T, dir string) string {
 	return string(text)
 }
 
-// touchMinIO leaves the trace of a MinIO that has started or written.
+// touchMinIO leaves the trace of a MinIO that has started or written. It is dated back, so that a later
+// start does not wait.
 func touchMinIO(dir string) error {
-	later := time.Now().Add(time.Hour)
-	return os.Chtimes(dir+"/.minio.sys/tmp", later, later)
+	earlier := time.Now().Add(-time.Hour)
+	return os.Chtimes(dir+"/.minio.sys/tmp", earlier, earlier)
 }
 
 func TestMoveResumesAfterEachRange(t *testing.T) {

@@ -106,6 +106,8 @@ type DeleteMinIOFilesRequest struct {
 	DryRun bool `json:"dry_run,omitempty"` // delete nothing, and only describe the files
 	// AcceptChanges confirms the deletion even if the response has changes or an accepted loss.
 	AcceptChanges bool `json:"accept_changes,omitempty"`
+	// Destroyed lists the missing disks of MinIO that were destroyed or erased, as the obstacle names them.
+	Destroyed []string `json:"destroyed,omitempty"`
 }
 
 // MinIOFiles describes the files that MinIO has left on a converted volume.

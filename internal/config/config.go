@@ -191,6 +191,9 @@ type Server struct {
 	// TestOrphanAge sets both the age at which an unreferenced shard counts as an orphan and the
 	// interval between orphan and tombstone collection passes.
 	TestOrphanAge time.Duration `koanf:"unsafe-test-orphan-age"`
+	// TestQuietPeriod has no flag. It replaces the time without writes after which a conversion takes
+	// MinIO to be stopped.
+	TestQuietPeriod time.Duration `koanf:"-"`
 	// TestNetwork and TestLayoutBits have no flags. They let a simulation replace the network, and
 	// create a store with fewer partitions.
 	TestNetwork    Network `koanf:"-"`

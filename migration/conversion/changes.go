@@ -1,10 +1,12 @@
 package conversion
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,18 +14,19 @@ import (
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/migration/miniovolume"
 )
 
 // MinIO holds no lock on its volume, and can be started on it again. This file finds MinIO's
-// changes since the conversion. Those that it finds while the store is served cause a warning, and
-// others prevent a start.
+// changes since the conversion. Those that it finds while the store is served are an error until the
+// operator accepts them, and others prevent a start. They are never applied.
 
 const (
-	// watchPeriod is how long after its completion a conversion looks for a MinIO that is still
-	// running.
+	// watchPeriod is how long after its completion a conversion compares the volume even if the stamps
+	// are unchanged.
 	watchPeriod = time.Hour
 	watchPause  = 30 * time.Second // between two comparisons
 )
@@ -90,6 +93,11 @@ func (seen *comparison) isCurrent(now stamps) bool {
 	return seen != nil && len(now) > 0 && !now.changedSince(seen.Stamps)
 }
 
+// hasOnly reports whether the comparison has found no changes by MinIO other than the given ones.
+func (seen *comparison) hasOnly(known changeSet) bool {
+	return seen.ByMinIO == known || seen.ByMinIO.Count == 0 || seen.Unreadable && seen.ByMinIO.Count < known.Count
+}
+
 // compare reads the metadata of all items of the volume, and compares them with the manifest.
 func (c *Conversion) compare(ctx context.Context) (*comparison, error) {
 	result := &comparison{Stamps: c.readStamps()}
@@ -153,8 +161,7 @@ func (c *Conversion) CheckCurrent(ctx context.Context, onWalk func()) error {
 		c.log.Warn("starting although MinIO's files cannot be compared with the converted store", "err", adminapi.Explain(err))
 		return nil
 	}
-	known := now.ByMinIO == seen.ByMinIO || now.ByMinIO.Count == 0 || now.Unreadable && now.ByMinIO.Count < seen.ByMinIO.Count
-	if !known && c.Settings.ConvertIgnoreChanges != now.ByMinIO.id() {
+	if !now.hasOnly(seen.ByMinIO) && c.Settings.ConvertIgnoreChanges != now.ByMinIO.id() {
 		return c.chooseCopy(now)
 	}
 	c.record.Seen = now
@@ -178,9 +185,60 @@ func (c *Conversion) chooseCopy(now *comparison) error {
 
 func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// WatchChanges warns if MinIO's objects or identities differ from those that were converted. It
-// keeps comparing them until an hour after the conversion. Call it in the background, after Run.
+// WatchChanges reports if MinIO's objects or identities differ from those that were converted, until
+// they are deleted. Call it in the background, after Run.
 func (c *Conversion) WatchChanges(ctx context.Context) {
+	c.watchFirstHour(ctx)
+	c.watchStamps(ctx)
+}
+
+// watchStamps compares the volume whenever MinIO has used it. It does not record the changes, so they
+// also prevent the next start.
+func (c *Conversion) watchStamps(ctx context.Context) {
+	c.mu.Lock()
+	last := cmp.Or(c.record.Seen, &comparison{}).Stamps
+	hasVolume := c.hasVolume()
+	c.mu.Unlock()
+
+	for pause := watchPause; hasVolume && retry.Sleep(ctx, pause); {
+		now := c.readStamps()
+		if !now.changedSince(last) {
+			continue
+		}
+		last = now
+		started := time.Now()
+		hasVolume = c.reportLateChanges(ctx)
+		pause = max(watchPause, 10*time.Since(started)) // This limits the load of the walks.
+	}
+}
+
+// reportLateChanges updates the warning without recording the changes, and returns hasVolume.
+func (c *Conversion) reportLateChanges(ctx context.Context) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.hasVolume() {
+		return false
+	}
+	if now := c.compareOrLog(ctx); now != nil {
+		c.setWarning(now)
+	}
+	return true
+}
+
+// compareOrLog is like compare, but logs a failure, and then returns nil.
+func (c *Conversion) compareOrLog(ctx context.Context) *comparison {
+	now, err := c.compare(ctx)
+	if err == nil {
+		return now
+	}
+	if ctx.Err() == nil {
+		c.log.Warn("cannot check whether MinIO's data has changed since the conversion", "err", adminapi.Explain(err))
+	}
+	return nil
+}
+
+// watchFirstHour keeps comparing the volume until an hour after the conversion.
+func (c *Conversion) watchFirstHour(ctx context.Context) {
 	c.mu.Lock()
 	end := time.Now().Add(min(time.Until(c.record.Completed.Add(watchPeriod)), watchPeriod))
 	c.mu.Unlock()
@@ -201,38 +259,71 @@ func (c *Conversion) updateWarning(ctx context.Context, repeated bool) {
 	}
 	now := c.record.Seen
 	if repeated || !now.isCurrent(c.readStamps()) {
-		var err error
-		now, err = c.compare(ctx)
-		if err != nil {
-			if ctx.Err() == nil {
-				c.log.Warn("cannot check whether MinIO's data has changed since the conversion", "err", adminapi.Explain(err))
-			}
-			return
-		}
+		now = c.compareOrLog(ctx)
 	}
-	changed := !reflect.DeepEqual(now, c.record.Seen)
-	if changed {
-		c.record.Seen = now
-		if err := c.advance(c.record.State, c.mountedDisks()); err != nil {
-			c.log.Warn("failed to record the comparison with MinIO's files", "err", err)
-		}
-	}
-	if now.Changes == 0 {
-		c.warning.Store(nil)
-		if !repeated && c.record.hasDeleted() {
-			c.log.Info("some of MinIO's files remain; to delete them, run `" + deleteCommand + "`")
-		} else if !repeated {
-			c.log.Info("MinIO's files are unchanged since the conversion; to free their space, run `" + deleteCommand + "`")
-		}
+	if now == nil {
 		return
 	}
+	accepted := c.record.Accepted
+	if c.Settings.ConvertIgnoreChanges == now.ByMinIO.id() {
+		accepted = now.ByMinIO
+	}
+	c.recordComparison(now, accepted)
+	c.setWarning(now)
+	switch {
+	case repeated || now.Changes > 0:
+	case c.record.hasDeleted():
+		c.log.Info("some of MinIO's files remain; to delete them, run `" + deleteCommand + "`")
+	default:
+		c.log.Info("MinIO's files are unchanged since the conversion; to free their space, run `" + deleteCommand + "`")
+	}
+}
+
+// recordComparison stores a comparison and the accepted changes, unless the record has them.
+func (c *Conversion) recordComparison(now *comparison, accepted changeSet) {
+	if reflect.DeepEqual(now, c.record.Seen) && accepted == c.record.Accepted {
+		return
+	}
+	c.record.Seen = now
+	c.record.Accepted = accepted
+	if err := c.advance(c.record.State, c.mountedDisks()); err != nil {
+		c.log.Warn("failed to record the comparison with MinIO's files", "err", err)
+	}
+}
+
+// setWarning sets or clears the warning about the changes that a comparison has found, and logs a new one.
+func (c *Conversion) setWarning(now *comparison) {
+	isUndecided := !now.hasOnly(c.record.Accepted)
+	c.isUndecided.Store(isUndecided)
+	if now.Changes == 0 {
+		c.warning.Store(nil)
+		return
+	}
+
 	text := fmt.Sprintf("MinIO's objects or identities have changed since the conversion (changes: %d), and Ostraka does not have "+
 		"these changes. Make sure that MinIO is stopped, and list them with `%s --dry-run`", now.Changes, deleteCommand)
+	level := slog.LevelWarn
+	if isUndecided {
+		level = slog.LevelError
+		text += ". To continue without them, restart with --convert-ignore-changes " + now.ByMinIO.id() + " (OSTRAKA_CONVERT_IGNORE_CHANGES)"
+	}
 	if !c.record.hasDeleted() {
 		text += ". To abandon Ostraka's own writes and convert again, " + startOver
 	}
-	c.warning.Store(&text)
-	if changed || !repeated {
-		c.log.Warn(text, "changes", now.Changes, "first", now.First)
+	if previous := c.warning.Swap(&text); previous == nil || *previous != text {
+		c.log.Log(context.Background(), level, text, "changes", now.Changes, "first", now.First)
 	}
+}
+
+// findings returns the finding about MinIO's changes, if there are any.
+func (c *Conversion) findings() []doctor.Finding {
+	text := c.warning.Load()
+	if text == nil {
+		return nil
+	}
+	findings := doctor.Warn(doctor.MinIOFilesChanged, *text)
+	if c.isUndecided.Load() {
+		findings[0].Severity = doctor.Error
+	}
+	return findings
 }

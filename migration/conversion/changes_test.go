@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/migration/miniovolume/volumetest"
 )
 
@@ -19,9 +20,9 @@ func served(t *testing.T) *Conversion {
 	c, err := prepare(t, settings(volumetest.ExtractMetadata(t, "2025-01-1")...))
 	must(t, err)
 	must(t, c.writeManifest(t.Context()))
-	c.Close()
 	write(t, c.Settings.Drives[0]+"/ostraka.json", "")
 	must(t, c.commit(nil))
+	c.Close()
 	return c
 }
 
@@ -89,6 +90,48 @@ func TestChangesOfMinIOPreventAStartUntilACopyIsChosen(t *testing.T) {
 	wantError(t, err, "changes: 2")
 }
 
+func TestChangesAreAnErrorUntilTheyAreAccepted(t *testing.T) {
+	t.Parallel()
+	c := served(t)
+	wantSeverity := func(want string) {
+		t.Helper()
+		c.updateWarning(t.Context(), true)
+		if got := c.findings(); len(got) != 1 || got[0].Severity != want {
+			t.Fatalf("the findings are %+v, want one with the severity %v", got, want)
+		}
+	}
+	addKey(t, c.dirs[0], "new")
+	wantSeverity(doctor.Error)
+	c.Settings.ConvertIgnoreChanges = regexp.MustCompile(`--convert-ignore-changes (\w+)`).FindStringSubmatch(warningOf(c))[1]
+	wantSeverity(doctor.Warning)
+
+	t.Log("the decision is stored, and does not cover later changes")
+	c.Settings.ConvertIgnoreChanges = ""
+	c.record = recordOn(c.dirs[0])
+	wantSeverity(doctor.Warning)
+	addKey(t, c.dirs[0], "later")
+	wantSeverity(doctor.Error)
+}
+
+func TestChangesAfterTheFirstHourAreReportedAndPreventAStart(t *testing.T) {
+	t.Parallel()
+	c := served(t)
+	synctest.Test(t, func(t *testing.T) {
+		c.record.Completed = time.Now().Add(-2 * watchPeriod)
+		go c.WatchChanges(t.Context())
+		synctest.Wait()
+		addKey(t, c.dirs[0], "late")
+		runMinIO(t, c.dirs[0])
+		<-time.After(watchPause + time.Second)
+		synctest.Wait()
+		if got := c.findings(); len(got) != 1 || got[0].Severity != doctor.Error {
+			t.Errorf("the findings are %+v, want an error", got)
+		}
+	})
+	_, _, err := restart(t, c.dirs[0], "")
+	wantError(t, err, "plain/late", "--convert-ignore-changes")
+}
+
 func TestSomeChangesNeverPreventAStart(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -154,7 +197,7 @@ func TestARunningMinIOIsWatchedForAnHour(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			c.WatchChanges(ctx)
+			c.watchFirstHour(ctx)
 		}()
 		<-time.After(watchPause + time.Second)
 		synctest.Wait()

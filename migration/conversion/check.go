@@ -51,6 +51,7 @@ func (e *examples) String() string {
 func (c *Conversion) check(ctx context.Context) (err error) {
 	c.log.Warn("converting a MinIO volume; requests fail with 503 until the conversion is complete", "drives", len(c.dirs))
 	c.reportStatus("converting a MinIO volume: checking its objects")
+	c.watch.reset()
 	c.stamps = c.readStamps()
 	c.volume, err = c.openVolume()
 	if err != nil && c.record.hasDeleted() {

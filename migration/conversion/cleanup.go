@@ -17,7 +17,6 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature"
-	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/migration/miniovolume"
@@ -41,18 +40,13 @@ func Module(env feature.Env, c *Conversion) feature.Module {
 		Name: "conversion",
 		Routes: []admin.Route{
 			// Deletes MinIO's files from the volume that this node has converted, and responds when that is
-			// done. Fails with 412 without an integrity check since the conversion, or if changes are not
-			// accepted.
+			// done. Fails with 412 without an integrity check since the conversion, if MinIO is running, if
+			// one of its disks is missing, or if changes are not accepted.
 			admin.Post("imports/delete-minio-files", "admin:FinishImport", s.deleteFiles),
 		},
 	}
 	if c != nil {
-		m.Findings = func() []doctor.Finding {
-			if text := c.warning.Load(); text != nil {
-				return doctor.Warn(doctor.MinIOFilesChanged, *text)
-			}
-			return nil
-		}
+		m.Findings = c.findings
 	}
 	return m
 }
@@ -67,8 +61,24 @@ func (s service) deleteFiles(r *http.Request, q *adminapi.DeleteMinIOFilesReques
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := &adminapi.MinIOFiles{}
-	switch obstacle := s.describeUnreachableFiles(); {
+	obstacle := s.describeUnreachableFiles()
+	var destroyed []string
+	isDiskMissing := false
+	if obstacle == "" {
+		var err error
+		if destroyed, obstacle, err = s.checkDisks(q.Destroyed); err != nil {
+			return nil, err
+		}
+		isDiskMissing = obstacle != ""
+	}
+	switch {
 	case obstacle != "" && q.DryRun:
+		if isDiskMissing && s.record.State < deletingSystem { // The other disks still show the changes.
+			var err error
+			if found, err = s.sweep(r.Context(), false); err != nil {
+				return nil, err
+			}
+		}
 		found.Obstacle = obstacle
 		return found, nil
 	case obstacle != "":
@@ -77,6 +87,7 @@ func (s service) deleteFiles(r *http.Request, q *adminapi.DeleteMinIOFilesReques
 		found.Deleted = true
 		return found, nil
 	}
+	watch := s.newWriteWatch()
 	if s.record.State < deletingSystem {
 		var err error
 		if found, err = s.sweep(r.Context(), false); err != nil {
@@ -92,11 +103,20 @@ func (s service) deleteFiles(r *http.Request, q *adminapi.DeleteMinIOFilesReques
 	case (found.ChangeCount > 0 || found.AcceptedLoss) && !q.AcceptChanges:
 		return nil, refusal("MinIO's files may have data that this store lacks; nothing was deleted. Review `%s --dry-run`, then add --accept-changes", deleteCommand)
 	}
+	if err := watch.confirmStopped(r.Context()); err != nil {
+		return nil, errs.E(op, errs.KindOf(err), adminapi.Explain(err)+"; nothing was deleted. Stop MinIO, and run the command again")
+	}
+	s.record.Destroyed = destroyed // deleteAll stores the record.
 	s.log.Warn("deleting MinIO's files, as an operator has requested", "objects", found.Objects, "kept", found.Kept)
 	if err := s.deleteAll(r.Context(), found); err != nil {
 		return nil, errs.E(op, errs.KindOf(err), "MinIO's files are only partly deleted: "+adminapi.Explain(err)+"; run the command again to continue")
 	}
 	s.warning.Store(nil)
+	if found.ChangeCount > 0 && s.hasVolume() { // The request has accepted the changes, whose files were kept.
+		if now := s.compareOrLog(r.Context()); now != nil {
+			s.recordComparison(now, now.ByMinIO)
+		}
+	}
 	if obstacle := s.describeUnreachableFiles(); obstacle != "" {
 		return nil, refusal("MinIO's files are only partly deleted: %s", obstacle)
 	}
@@ -157,15 +177,8 @@ func (c *Conversion) integrityObstacle(status health.Status) string {
 // These need .minio.sys to stay readable for MinIO. The deletion then stays unfinished, so that it can be
 // repeated once they are readable or deleted.
 func (c *Conversion) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) error {
-	dirs := c.mountedDisks()
-	for _, dir := range c.dirs {
-		// A disk keeps its record and MinIO's files if its drive is drained and removed.
-		r := recordOn(dir)
-		if r.State != notStarted && r.Store == c.record.Store && !slices.Contains(dirs, dir) {
-			dirs = append(dirs, dir)
-		}
-	}
-
+	dirs := c.recordedDisks()
+	watch := c.newWriteWatch()
 	if c.record.State < deletingSystem {
 		if err := c.advance(deletingObjects, dirs); err != nil {
 			return err
@@ -184,6 +197,9 @@ func (c *Conversion) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) 
 		if left.Kept > 0 {
 			return nil
 		}
+		if err := watch.checkStopped(); err != nil {
+			return err
+		}
 		if err := c.advance(deletingSystem, dirs); err != nil {
 			return err
 		}
@@ -197,6 +213,19 @@ func (c *Conversion) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) 
 		}
 	}
 	return c.advance(deleted, dirs)
+}
+
+// recordedDisks returns the mounted directories that belong to this conversion.
+func (c *Conversion) recordedDisks() []string {
+	dirs := c.mountedDisks()
+	for _, dir := range c.dirs {
+		// A disk keeps its record and MinIO's files if its drive is drained and removed.
+		r := recordOn(dir)
+		if r.State != notStarted && r.Store == c.record.Store && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
 }
 
 // removeEmpty removes the directories of a tree that contain no files. It follows no links.

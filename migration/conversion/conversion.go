@@ -15,6 +15,8 @@
 //
 //   - The server serves no request until the record of every disk says that the conversion is
 //     complete. Once any record says so, nothing is imported again.
+//   - While MinIO writes to the volume, the conversion neither completes nor deletes its files
+//     (running.go). Its changes until then are converted, and no later ones.
 //   - The conversion writes only to a store that it has created.
 //   - MinIO's files change only if the operator requests their deletion, after the conversion
 //     (cleanup.go) or during it (move.go).
@@ -83,13 +85,16 @@ type Conversion struct {
 	notes        importer.Notes
 	leftovers    []string // the results of objectName for the importer's RangeResult.Leftovers
 	profile      erasure.Profile
-	stamps       stamps   // taken before the volume was read
-	confirmed    []string // the directories without a record that --convert-format-drive has confirmed
+	stamps       stamps      // taken before the volume was read
+	watch        *writeWatch // reset before the volume was read
+	confirmed    []string    // the directories without a record that --convert-format-drive has confirmed
 	reportStatus func(string)
 	activity     atomic.Int64 // counts the keys and shards that a move has visited in the store
 
-	warning atomic.Pointer[string]   // set if MinIO's data has changed
-	buckets atomic.Pointer[[]string] // record.Buckets, once Run has succeeded
+	warning atomic.Pointer[string] // set if MinIO's data has changed
+	// isUndecided is true if the operator has not accepted the changes that the warning describes.
+	isUndecided atomic.Bool
+	buckets     atomic.Pointer[[]string] // record.Buckets, once Run has succeeded
 
 	mu     sync.Mutex // guards record once the server runs, and serializes the walks of the volume
 	record record
@@ -239,7 +244,11 @@ func (c *Conversion) Prepare(ctx context.Context, reportStatus func(string)) err
 	if err := c.lock(); err != nil {
 		return err
 	}
-	if err := c.check(ctx); err != nil {
+	c.watch = c.newWriteWatch()
+	err := c.check(ctx)
+	if err != nil && ctx.Err() == nil && c.watch.poll().hasWritten { // A write in progress can look like damage.
+		return refusal("MinIO is running on the volume; nothing was changed. Stop MinIO, and start again. %s", recreateAdvice)
+	} else if err != nil {
 		return err
 	}
 	for _, dir := range c.dirs {

@@ -307,6 +307,7 @@ func converted(t *testing.T, skipped ...string) *Conversion {
 	c, err := prepare(t, settings(volumetest.ExtractMetadata(t, "2025-01-4")...))
 	must(t, err)
 	must(t, c.writeManifest(t.Context()))
+	c.record.Paths = drivePaths(c.volume)
 	c.Close()
 	for _, drive := range c.Settings.Drives {
 		write(t, filepath.Join(drive, "ostraka.json"), "")

@@ -133,7 +133,7 @@ func (c *Conversion) resumeMove(ctx context.Context, host Host) error {
 	if err := host.RestoreRedundancy(ctx); err != nil {
 		return err
 	}
-	if err := c.checkMinIOIsStopped(); err != nil {
+	if err := c.watch.checkStopped(); err != nil {
 		return err
 	}
 	_, err := c.volume.Delete(c.record.Move.Deleting) // The walk finds the keys that MinIO has changed since.
@@ -153,7 +153,7 @@ func (m *mover) walkUntilDone(ctx context.Context) error {
 			}
 		}
 		if m.moved == 0 {
-			return m.checkMinIOIsStopped()
+			return m.watch.checkStopped()
 		}
 	}
 	return errs.E(op, errs.Precondition, "new objects keep appearing in the volume")
@@ -326,7 +326,7 @@ func (m *mover) deleteRange(r *keyRange, result importer.RangeResult) error {
 		next.Created = map[string]int64{r.bucket: m.created[r.bucket]}
 		maps.Copy(next.Created, m.record.Move.Created)
 	}
-	if err := m.checkMinIOIsStopped(); err != nil {
+	if err := m.watch.checkStopped(); err != nil {
 		return err
 	}
 

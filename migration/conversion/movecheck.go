@@ -36,21 +36,12 @@ func (c moveCheck) run(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := c.checkMinIOIsStopped(); err != nil {
-			return refusal("%s; nothing was changed. Stop MinIO, and start again", adminapi.Explain(err))
+		if err := c.watch.checkStopped(); err != nil {
+			return err
 		}
 		c.record.Move = &move{Stamps: c.stamps}
 	}
 	c.record.Move.SkipUnreadable = c.skipsUnreadable()
-	return nil
-}
-
-// checkMinIOIsStopped returns an error if MinIO has started or written since this process read the
-// volume.
-func (c *Conversion) checkMinIOIsStopped() error {
-	if c.readStamps().changedSince(c.stamps) {
-		return errs.E(op, errs.Precondition, "MinIO is running on the volume")
-	}
 	return nil
 }
 

@@ -51,6 +51,17 @@ type record struct {
 	Seen *comparison `json:"seen,omitempty"`
 	// Move is set only in the state converting, and only if MinIO's files are deleted during it.
 	Move *move `json:"move,omitempty"`
+
+	// Releases up to 0.8.0 ignore the following fields, and drop them when they store the record.
+
+	// Accepted holds MinIO's changes since the conversion that the operator has chosen to do without.
+	Accepted changeSet `json:"accepted,omitzero"`
+	// Paths holds the directory that each of MinIO's drives had at the conversion, by the drive's ID.
+	Paths map[string]string `json:"paths,omitempty"`
+	// Destroyed holds the results of missingDisks that the operator has declared destroyed.
+	Destroyed []string `json:"destroyed,omitempty"`
+	// KeysChecked is set if RestrictKeys has nothing left to do.
+	KeysChecked bool `json:"keys_checked,omitempty"`
 }
 
 // wasSkipped reports whether a key, or a directory above it, was not converted entirely. The

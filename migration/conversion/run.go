@@ -1,6 +1,7 @@
 package conversion
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -58,11 +59,97 @@ func (c *Conversion) copyRecord() error {
 
 func (c *Conversion) convert(ctx context.Context, imports importer.Config, host Host) error {
 	started := time.Now()
+	skipped, err := c.copyFinalState(ctx, imports, host)
+	if err != nil {
+		return err
+	}
+	if err := c.commit(skipped); err != nil {
+		return c.interrupted(ctx, err)
+	}
+	for _, note := range slices.Concat(c.notes.Losses, c.notes.Others) {
+		c.log.Warn("the converted store differs from MinIO", "note", note)
+	}
+	if n := len(skipped); n > 0 {
+		c.log.Error("skipped unreadable objects of MinIO", "objects", n, "report", pathOf(c.dirs[0], reportFile))
+	}
+	c.log.Info("converted the MinIO volume", "took", time.Since(started).Round(time.Millisecond), "report", pathOf(c.dirs[0], reportFile))
+	return nil
+}
+
+// copyFinalState copies the volume until the store has the state in which MinIO has left it. It
+// returns problemLog.skipped.
+func (c *Conversion) copyFinalState(ctx context.Context, imports importer.Config, host Host) (skipped map[string]string, err error) {
+	c.watch.includeRecentWrites()
+	for {
+		if c.record.Move != nil { // A move deletes as it copies, so it must wait first.
+			if err := c.awaitMinIOStop(ctx); err != nil {
+				return nil, c.interrupted(ctx, err)
+			}
+			if !c.watch.poll().hasWritten {
+				return c.copyVolume(ctx, imports, host)
+			}
+		} else {
+			wasQuiet := c.watch.poll().isQuiet
+			skipped, err = c.copyVolume(ctx, imports, host)
+			// A write in progress can look like damage, so a failure counts only if MinIO has not written.
+			if err != nil && (ctx.Err() != nil || !c.watch.poll().hasWritten) {
+				return nil, err
+			}
+			if err := c.awaitMinIOStop(ctx); err != nil {
+				return nil, c.interrupted(ctx, err)
+			}
+			if err == nil && c.isCopyCurrent(ctx, wasQuiet) {
+				return skipped, nil
+			}
+		}
+		if err := c.checkAgain(ctx); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// isCopyCurrent reports whether the volume is as it was before it was copied. wasQuiet is true if MinIO
+// already counted as stopped then.
+func (c *Conversion) isCopyCurrent(ctx context.Context, wasQuiet bool) bool {
+	if !wasQuiet && !c.watch.poll().hasWritten { // MinIO's last change may have left no temporary file.
+		c.reportStatus("converting a MinIO volume: checking whether MinIO has changed it")
+		now, err := c.compare(ctx)
+		if err != nil || now.Changes > 0 {
+			return false
+		}
+	}
+	return !c.watch.poll().hasWritten
+}
+
+// checkAgain repeats the check of Prepare once MinIO has stopped, as a new start would.
+func (c *Conversion) checkAgain(ctx context.Context) error {
+	for {
+		if err := cmp.Or(c.awaitMinIOStop(ctx), ctx.Err()); err != nil {
+			return c.interrupted(ctx, err)
+		}
+		c.log.Info("MinIO has stopped; converting the changes that it has made during the conversion")
+		if c.volume != nil {
+			c.volume.Close()
+		}
+		c.notes = importer.Notes{}
+		err := c.check(ctx)
+		switch {
+		case err == nil:
+			return c.advance(converting, c.dirs)
+		case ctx.Err() == nil && !c.watch.poll().hasWritten:
+			return err
+		}
+	}
+}
+
+// copyVolume makes the store equal to the volume, and returns problemLog.skipped. It deletes a copy
+// only if a quorum of MinIO's drives lacks the version, and a move has not deleted it there.
+func (c *Conversion) copyVolume(ctx context.Context, imports importer.Config, host Host) (skipped map[string]string, err error) {
 	moving := c.record.Move != nil
 	if moving {
 		c.log.Warn("deleting MinIO's files during the conversion; you cannot return to MinIO")
 		if err := c.resumeMove(ctx, host); err != nil {
-			return c.interrupted(ctx, err)
+			return nil, c.interrupted(ctx, err)
 		}
 	}
 	c.log.Info("copying MinIO's objects", "buckets", len(c.inventory.Buckets), "versions", c.inventory.Versions,
@@ -74,10 +161,10 @@ func (c *Conversion) convert(ctx context.Context, imports importer.Config, host 
 	stop := c.logProgress(ctx, func() (string, float64) {
 		return "listing", min(float64(c.volume.Walked.Load()-walked)/float64(max(c.inventory.Versions, 1)), 1)
 	})
-	err := c.writeManifest(ctx)
+	err = c.writeManifest(ctx)
 	stop()
 	if err != nil {
-		return c.interrupted(ctx, err)
+		return nil, c.interrupted(ctx, err)
 	}
 	problems := &problemLog{skipUnreadable: c.skipsUnreadable(), skipped: map[string]string{}}
 	problems.skipRejected = c.Settings.ConvertSkipUnreadable && c.record.hasDeleted()
@@ -91,23 +178,13 @@ func (c *Conversion) convert(ctx context.Context, imports importer.Config, host 
 	}
 	switch {
 	case problems.unreadable.count > 0 && ctx.Err() == nil:
-		return refusal("some of MinIO's objects are unreadable: %s. %s", &problems.unreadable, skipHint)
+		return nil, refusal("some of MinIO's objects are unreadable: %s. %s", &problems.unreadable, skipHint)
 	case err != nil:
-		return c.interrupted(ctx, err)
+		return nil, c.interrupted(ctx, err)
 	}
 	c.notes.Losses = append(c.notes.Losses, volume.Notes().Losses...)
 	c.notes.Others = append(c.notes.Others, volume.Notes().Others...)
-	if err := c.commit(problems.skipped); err != nil {
-		return c.interrupted(ctx, err)
-	}
-	for _, note := range slices.Concat(c.notes.Losses, c.notes.Others) {
-		c.log.Warn("the converted store differs from MinIO", "note", note)
-	}
-	if n := len(problems.skipped); n > 0 {
-		c.log.Error("skipped unreadable objects of MinIO", "objects", n, "report", pathOf(c.dirs[0], reportFile))
-	}
-	c.log.Info("converted the MinIO volume", "took", time.Since(started).Round(time.Millisecond), "report", pathOf(c.dirs[0], reportFile))
-	return nil
+	return problems.skipped, nil
 }
 
 // commit stores the report, and records that the conversion is complete. skipped is
@@ -122,6 +199,8 @@ func (c *Conversion) commit(skipped map[string]string) error {
 	r.Skipped = slices.AppendSeq(slices.Clone(c.leftovers), maps.Keys(skipped))
 	slices.Sort(r.Skipped)
 	r.Seen = &comparison{Stamps: c.stamps}
+	r.Paths = drivePaths(c.volume)
+	r.KeysChecked = true
 	if r.Move != nil {
 		r.State = deletingObjects // Only .minio.sys and the kept keys remain.
 		r.Buckets = movedBuckets(c.inventory, r.Move)
@@ -203,13 +282,19 @@ func periodically(ctx context.Context, report func()) (stop func()) {
 func (c *Conversion) logProgress(ctx context.Context, progress func() (phase string, done float64)) (stop func()) {
 	var e estimator
 	var stalls doctor.Stalls
+	var warnOnce sync.Once
 	return periodically(ctx, func() {
 		phase, done := progress()
 		left := e.remaining(phase, done)
 		c.log.Info("converting the MinIO volume", "phase", phase, "percent", int(100*done), "remaining", left)
 		activity := c.activity.Load() + c.volume.Walked.Load() + c.volume.Reads.Load()
 		stall := stallNote(&stalls, time.Now(), phase, done, activity)
-		c.reportStatus(fmt.Sprintf("converting a MinIO volume: %s, %d%% done, remaining time %s%s", phase, int(100*done), left, stall))
+		status := fmt.Sprintf("converting a MinIO volume: %s, %d%% done, remaining time %s%s", phase, int(100*done), left, stall)
+		if c.watch.poll().isRunning() {
+			warnOnce.Do(func() { c.log.Warn(minioIsRunning) })
+			status += "; " + minioIsRunning
+		}
+		c.reportStatus(status)
 	})
 }
 

@@ -64,6 +64,8 @@ type Volume struct {
 	SetSize int     // drives per erasure set
 	Drives  []Drive // one for each argument of Open
 	Absent  int     // the number of MinIO's drives that are not usable
+	// AbsentIDs holds the IDs of those drives.
+	AbsentIDs []string
 	// Walked counts the versions that all walks have read, for reports of progress.
 	Walked atomic.Int64
 	// Reads counts the reads of object data, which show progress within a large key.
@@ -82,6 +84,7 @@ type Volume struct {
 // Drive is a directory that was passed to Open.
 type Drive struct {
 	Dir string
+	ID  string // MinIO's ID of the drive; empty if Err is set
 	// Err is the reason why the directory is not used. It matches fs.ErrNotExist if it has no format.json.
 	Err error
 
@@ -168,6 +171,12 @@ func Open(dirs []string, o Options) (*Volume, error) {
 		_, err := roots[i].Lstat(BucketSettings + "/.healing.bin")
 		v.top.roots[d.position], v.top.failures[d.position], v.healing[d.position] = roots[i], nil, err == nil
 		roots[i], v.Absent = nil, v.Absent-1
+		d.ID = ids[d.position]
+	}
+	for position, id := range ids {
+		if v.top.roots[position] == nil {
+			v.AbsentIDs = append(v.AbsentIDs, id)
+		}
 	}
 	if v.checkQuorum(v.top.failures) != nil {
 		v.Close()

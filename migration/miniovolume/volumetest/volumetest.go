@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -87,7 +88,26 @@ func extract(t testing.TB, name string, withParts bool) (drives []string) {
 	}
 	drives, err = filepath.Glob(filepath.Join(root.Name(), "d[0-9]"))
 	must(t, err)
+	Backdate(t, drives...)
 	return drives
+}
+
+// Backdate makes drives look as if MinIO had stopped an hour ago, so that a conversion does not wait.
+func Backdate(t testing.TB, drives ...string) {
+	t.Helper()
+	stopped := time.Now().Add(-time.Hour)
+	for _, dir := range drives {
+		tmp := filepath.Join(dir, ".minio.sys", "tmp")
+		entries, err := os.ReadDir(tmp)
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		must(t, err)
+		for _, e := range entries {
+			must(t, os.Chtimes(filepath.Join(tmp, e.Name()), stopped, stopped))
+		}
+		must(t, os.Chtimes(tmp, stopped, stopped))
+	}
 }
 
 // Recording holds the responses of the MinIO server that wrote a volume.

@@ -26,7 +26,10 @@ conversion and found no losses. If you interrupt the command, run it again.
 
 Only objects that were converted are deleted. Objects that the conversion skipped, or that MinIO has
 written since, are kept together with .minio.sys. If MinIO's objects or identities have changed, the
-command lists the changes, and requires --accept-changes or a second confirmation.`,
+command lists the changes, and requires --accept-changes or a second confirmation.
+
+MinIO must be stopped, and all of its disks must be mounted, because each has the secret keys. If you
+have destroyed or erased a disk, specify it with --destroyed.`,
 		Example: "  ostraka admin heal start --watch\n  ostraka admin import delete-minio-files",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			call := func(q adminapi.DeleteMinIOFilesRequest) cli.Request { // The server reads the metadata of every object.
@@ -39,7 +42,7 @@ command lists the changes, and requires --accept-changes or a second confirmatio
 				return err
 			}
 			var plan adminapi.MinIOFiles
-			if _, err := e.Send(cmd.Context(), call(adminapi.DeleteMinIOFilesRequest{DryRun: true}), &plan); err != nil {
+			if _, err := e.Send(cmd.Context(), call(adminapi.DeleteMinIOFilesRequest{DryRun: true, Destroyed: q.Destroyed}), &plan); err != nil {
 				return err
 			}
 			if sure && !plan.Deleted { // There is no prompt, so only the result reports the counts.
@@ -65,6 +68,7 @@ command lists the changes, and requires --accept-changes or a second confirmatio
 	}
 	c.Flags().BoolVar(&q.DryRun, "dry-run", false, "delete nothing; count the objects, and list MinIO's changes since the conversion")
 	c.Flags().BoolVar(&q.AcceptChanges, "accept-changes", false, "proceed even if MinIO's data has changed, or if you have accepted a data loss in this store")
+	c.Flags().StringArrayVar(&q.Destroyed, "destroyed", nil, "proceed without this missing `DISK` of MinIO, which you have destroyed or erased; can be repeated")
 	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	return cli.JSONFlag(c, &asJSON)
 }
