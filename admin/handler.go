@@ -231,7 +231,8 @@ func (h *Handler) ready(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) metrics(w http.ResponseWriter, r *http.Request) {
 	if !h.metricsAllowed(r) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		writeError(w, errs.E("admin.metrics", errs.Denied, "metrics are restricted: send the token from --metrics-token-file; if the server has no token, connect to its --operator-address"))
+		writeError(w, errs.E("admin.metrics", errs.Denied, "metrics are restricted: send the token from --metrics-token-file; "+
+			"if the server has no token, connect without a proxy, and to its --operator-address if it has one"))
 		return
 	}
 	h.Metrics.ServeHTTP(w, r)

@@ -104,6 +104,15 @@ func isForwarded(h http.Header) bool {
 	return slices.ContainsFunc(addressHeaders, func(name string) bool { return len(h[name]) > 0 })
 }
 
+// proxyHeaders lists the other headers that only proxies add to a request.
+var proxyHeaders = []string{"X-Forwarded-Host", "X-Forwarded-Proto", "Via"}
+
+// IsProxied reports whether the headers of a request show that it has passed through a proxy. Any
+// client can send these headers, so use the result only to deny access.
+func IsProxied(h http.Header) bool {
+	return isForwarded(h) || slices.ContainsFunc(proxyHeaders, func(name string) bool { return len(h[name]) > 0 })
+}
+
 // RelayHeader returns a copy of h for a request that is relayed with c.Addr as its peer. The
 // receiver then derives the same Client, whichever proxies it trusts.
 func (c Client) RelayHeader(h http.Header) http.Header {

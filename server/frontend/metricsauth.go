@@ -15,12 +15,13 @@ import (
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/httpfront"
+	"github.com/ostraka/ostraka/internal/origin"
 	"github.com/ostraka/ostraka/internal/secretfile"
 )
 
 // MetricsAuth controls access to metrics and readiness details. If a token is configured, clients
-// must send it. Otherwise, if an operator address is configured, clients must use that address. If
-// neither is, access is public.
+// must send it. Otherwise they must connect without a proxy, and to the operator address if one is
+// configured.
 type MetricsAuth struct {
 	operatorAddress bool                   // true if an operator address is configured
 	token           func() (string, error) // returns the current token; nil if none is configured
@@ -91,6 +92,9 @@ const minToken = 16
 // Allow reports whether r may read metrics and readiness details.
 func (l *MetricsAuth) Allow(r *http.Request) bool {
 	if l.token == nil {
+		if origin.IsProxied(r.Header) { // An Ingress or a load balancer often publishes every path.
+			return false
+		}
 		return !l.operatorAddress || r.Context().Value(viaOperatorAddress{}) != nil
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")

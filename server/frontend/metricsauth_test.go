@@ -1,7 +1,9 @@
 package frontend
 
 import (
+	"context"
 	"log/slog"
+	"net/http/httptest"
 	"strings"
 	"syscall"
 	"testing"
@@ -58,6 +60,28 @@ func TestPublicMetricsWarningNeedsOtherMachines(t *testing.T) {
 		new(MetricsAuth).WarnIfPublic(cfg, slog.New(slog.NewTextHandler(&log, nil)))
 		if got := log.Len() > 0; got != c.want {
 			t.Errorf("%+v: the log is %q", c, &log)
+		}
+	}
+}
+
+func TestMetricsRequestsThroughAProxyNeedAToken(t *testing.T) {
+	const token = "0123456789abcdef"
+	withToken := &MetricsAuth{token: func() (string, error) { return token, nil }}
+	for _, header := range []string{"", "X-Forwarded-For", "X-Real-IP", "Forwarded", "X-Forwarded-Host", "X-Forwarded-Proto", "Via"} {
+		ctx := context.WithValue(t.Context(), viaOperatorAddress{}, true)
+		r := httptest.NewRequestWithContext(ctx, "GET", "/-/metrics", nil)
+		r.Header.Set("Authorization", "Bearer "+token)
+		isDirect := header == ""
+		if !isDirect {
+			r.Header.Set(header, "value")
+		}
+		for _, withoutToken := range []*MetricsAuth{{}, {operatorAddress: true}} {
+			if got := withoutToken.Allow(r); got != isDirect {
+				t.Errorf("with the header %q, %+v allows the request: %v, want %v", header, withoutToken, got, isDirect)
+			}
+		}
+		if !withToken.Allow(r) {
+			t.Errorf("with the header %q, the token is rejected", header)
 		}
 	}
 }
