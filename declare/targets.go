@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -46,6 +47,8 @@ type TargetStore interface {
 	// Names returns the names of an account's targets in ascending order.
 	Names(account string) []string
 	Get(account, name string) (TargetSettings, error)
+	// URLSetAt returns when a target got its URL, or the zero time if that is unknown.
+	URLSetAt(account, name string) time.Time
 	// Apply creates or replaces a target, unless it already has these settings.
 	Apply(ctx context.Context, account, name string, s TargetSettings) (changed bool, err error)
 	Remove(ctx context.Context, account, name string) error
@@ -114,6 +117,11 @@ func (r *run) target(p place, t *Target) {
 	if slices.Contains(r.Targets.Names(p.is.ID), t.Name) {
 		change = "update"
 	}
+	if r.isURLReplaced(p, t) {
+		r.reject(t.Line, thing, "its URL was changed after the export; supply the correct URL as "+t.URL+
+			", or remove the target with `ostraka admin notify remove`")
+		return
+	}
 	stored, _ := r.Targets.Get(p.is.ID, t.Name) // A missing or unreadable target has no secret to keep.
 	var failure error
 	url := stored.URL
@@ -150,6 +158,17 @@ func (r *run) target(p place, t *Target) {
 	}
 }
 
+// isURLReplaced reports whether a target has a URL that was set after a complete file was exported, and
+// that the file does not supply. An attacker may be receiving its events.
+func (r *run) isURLReplaced(p place, t *Target) bool {
+	if !r.isComplete() || !Reference(t.URL).valid() {
+		return false
+	}
+	setAt := r.Targets.URLSetAt(p.is.ID, t.Name).Truncate(time.Millisecond) // like CompleteAsOf
+	_, err := r.Secrets(Reference(t.URL))
+	return err != nil && setAt.After(r.state.CompleteAsOf)
+}
+
 func (r *run) pruneTargets(p place) {
 	if p.Targets == nil || r.Targets == nil {
 		return
@@ -179,7 +198,7 @@ func (e *exporter) targets(id, account string) (list []Target, err error) {
 		if name = strings.TrimPrefix(account+"/"+name, "/"); s.Token != "" {
 			t.Secret = variable(name) + "_TARGET"
 		}
-		if strings.HasPrefix(strings.ToLower(s.URL), "http") && strings.Contains(s.URL, "?") { // The query may contain a secret.
+		if mayContainSecret(s.URL) {
 			t.URL = string(variable(name) + "_URL")
 		}
 		if s.Key != "" {
@@ -188,4 +207,12 @@ func (e *exporter) targets(id, account string) (list []Target, err error) {
 		list = append(list, t)
 	}
 	return list, nil
+}
+
+// mayContainSecret reports whether url is that of a webhook, and has a path or a query. Services such
+// as Slack put their credential there.
+func mayContainSecret(url string) bool {
+	scheme, rest, _ := strings.Cut(url, "://")
+	isWebhook := strings.HasPrefix(strings.ToLower(scheme), "http")
+	return isWebhook && strings.ContainsAny(strings.TrimSuffix(rest, "/"), "/?")
 }

@@ -90,6 +90,8 @@ type storedTarget struct {
 	HasQuery bool `json:"has_query,omitempty"`
 	// HasPath means that the URL's path is in Token.
 	HasPath bool `json:"has_path,omitempty"`
+	// URLSet is the time at which the target got its URL. Release 0.8.0 ignores and omits it.
+	URLSet time.Time `json:"url_set,omitzero"`
 }
 
 const keySeparator = "\x00"
@@ -346,10 +348,23 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 	if err := t.seal(key, next, s); err != nil {
 		return err
 	}
+	next.URLSet = next.Created
 	if current, _, _ := Collection.Get(t.c.State(), key); current != nil { // A damaged document is replaced.
 		next.Created = current.Created
+		if was, err := t.Get(account, name); err == nil && was.URL == s.URL {
+			next.URLSet = current.URLSet
+		}
 	}
 	return Collection.Set(ctx, t.store(), key, next)
+}
+
+// URLSetAt returns when a target got its URL, or the zero time if that is unknown.
+func (t *Targets) URLSetAt(account, name string) time.Time {
+	stored, _, _ := Collection.Get(t.c.State(), account+"/"+name)
+	if stored == nil {
+		return time.Time{}
+	}
+	return stored.URLSet
 }
 
 // Remove deletes a target. Its pending events are kept for an hour, in case the target is
