@@ -23,6 +23,7 @@ func serverCommands(p cli.Process) []*cobra.Command {
 		drives.MoveMetadataCommand(p),
 		recovery.RepairCommand(p),
 		recovery.SalvageCommand(p),
+		recovery.ExportBackupCommand(p),
 	}
 }
 
