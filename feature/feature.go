@@ -69,6 +69,7 @@ type Control interface {
 	Refresh(ctx context.Context) error
 	PutDocument(ctx context.Context, d cluster.Document) (cluster.Document, error)
 	DeleteDocument(ctx context.Context, collection, key string, revision uint64) error
+	Transact(ctx context.Context, build func(*cluster.Transaction) error) error
 }
 
 // Env holds the parts of a running server that a feature can use.

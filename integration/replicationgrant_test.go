@@ -27,6 +27,6 @@ func TestAutomaticGrantDoesNotSendAnEarlierBacklog(t *testing.T) {
 	s.adminExit(0, "apply", state)
 	wantText(t, s.adminExit(0, "remote", "list"), `only bucket data, prefixes ["b/"]`)
 	s.adminExit(3, "replication", "wait", "data")
-	wantText(t, s.adminExit(0, "replication", "status", "data"), "a/ledger", "outside the prefixes of its rules")
+	wantText(t, s.adminExit(0, "replication", "status", "data"), "a/ledger", "outside the granted prefixes")
 	atFar.wantData("shared", "a/ledger", "", "of team a")
 }

@@ -181,25 +181,24 @@ func Declared(env feature.Env) DeclaredChecker { return DeclaredChecker{remote.G
 // DeclaredChecker is the result of Declared.
 type DeclaredChecker struct{ grants remote.Grants }
 
-// CheckRule implements s3api.ReplicationChecker. It grants a new destination before its rules are stored,
-// so that repeating an interrupted run completes both steps.
-func (d DeclaredChecker) CheckRule(ctx context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error {
-	return d.grants.EnsureIfUnused(ctx, &source, rule)
+// CheckRule implements s3api.ReplicationChecker. It checks that the destination can be granted.
+func (d DeclaredChecker) CheckRule(_ context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error {
+	if err := d.grants.RequireOpenAccount(&source); err != nil {
+		return err
+	}
+	return d.grants.RequireRemote(rule.Remote)
 }
 
-// GrantStoredRule grants a destination that CheckRule has not granted. Package s3api calls it after it has
-// stored the declared rules.
-func (d DeclaredChecker) GrantStoredRule(ctx context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error {
+// StoreRules stores the declared rules together with their grants. Package s3api calls it instead of
+// ChangeBucketConfig.
+func (d DeclaredChecker) StoreRules(ctx context.Context, source bucket.Bucket, granted []bucket.ReplicationRule,
+	change func(*bucket.Config) ([]byte, error),
+) error {
 	// A closed account can only keep or narrow its rules, and gets no grant.
 	if declare.IsRemovingRules(ctx) || d.grants.AccountOf(&source) == "" {
-		return nil
+		granted = nil
 	}
-	if err := d.grants.Ensure(ctx, &source, rule.Remote, rule.Bucket); err != nil {
-		// A repeated run would skip the stored rules, so the error must not look temporary.
-		return errs.E(op, errs.Precondition, "the rules were stored, but "+rule.Destination()+" could not be granted: "+errs.Public(err)+
-			"; change the rules and apply the file again, or grant the destination to the account with `ostraka admin remote grant`")
-	}
-	return nil
+	return d.grants.ChangeRules(ctx, source, granted, change)
 }
 
 // Guard returns the check that protects the remotes that rules use. With a different store behind the

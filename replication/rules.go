@@ -31,9 +31,10 @@ func (s *Service) bucket(ctx context.Context, name string) (object.Bucket, error
 	return b, err
 }
 
-// changeRules replaces the rules of b with the result of change, which receives a copy of them.
-func (s *Service) changeRules(ctx context.Context, b object.Bucket, change func(*bucket.Replication) error) error {
-	return s.env.Engine.Objects.ChangeBucketConfig(ctx, b, bucket.ReplicationDocument, func(c *bucket.Config) ([]byte, error) {
+// changeRules replaces the rules of b with the result of change, which receives a copy of them. The
+// rules in granted get an automatic grant.
+func (s *Service) changeRules(ctx context.Context, b object.Bucket, granted []bucket.ReplicationRule, change func(*bucket.Replication) error) error {
+	return s.grants.ChangeRules(ctx, b, granted, func(c *bucket.Config) ([]byte, error) {
 		if c.StagedReplication() != nil {
 			return nil, errs.E(op, errs.Precondition, stagedProblem(b.Name))
 		}
@@ -79,13 +80,12 @@ func (s *Service) add(r *http.Request, q *adminapi.ReplicationAddRequest) (*admi
 	if err != nil {
 		return nil, err
 	}
+	var granted []bucket.ReplicationRule
 	if needsGrant {
 		notes = append(notes, "granted "+rule.Destination()+" to this bucket, for the keys of this rule")
-		err = s.storeRuleWithGrant(ctx, b, rule)
-	} else {
-		err = s.storeRule(ctx, b, rule)
+		granted = append(granted, rule)
 	}
-	if err != nil {
+	if err := s.storeRule(ctx, b, rule, granted); err != nil {
 		return nil, err
 	}
 	if !rule.Existing {
@@ -97,12 +97,12 @@ func (s *Service) add(r *http.Request, q *adminapi.ReplicationAddRequest) (*admi
 	return s.report(ctx, b.Name, notes...)
 }
 
-// storeRule adds a rule to those of b.
-func (s *Service) storeRule(ctx context.Context, b object.Bucket, rule bucket.ReplicationRule) error {
+// storeRule adds a rule to those of b. The rules in granted get an automatic grant.
+func (s *Service) storeRule(ctx context.Context, b object.Bucket, rule bucket.ReplicationRule, granted []bucket.ReplicationRule) error {
 	if admin.BucketUserOf(ctx) != nil {
 		ctx = cluster.WithCharge(ctx, cluster.Charge{Owner: b.Owner})
 	}
-	return s.changeRules(ctx, b, func(rules *bucket.Replication) error {
+	return s.changeRules(ctx, b, granted, func(rules *bucket.Replication) error {
 		// The authorization depends on the stored rules, which may have changed.
 		rule := rule // authorizeRule modifies it.
 		now := b
@@ -112,17 +112,6 @@ func (s *Service) storeRule(ctx context.Context, b object.Bucket, rule bucket.Re
 		}
 		return addRule(rules, rule, b.Versioning)
 	})
-}
-
-// storeRuleWithGrant is like storeRule, but also gives b an automatic grant for the rule's destination.
-func (s *Service) storeRuleWithGrant(ctx context.Context, b object.Bucket, rule bucket.ReplicationRule) error {
-	if err := s.grants.EnsureIfUnused(ctx, &b, &rule); err != nil {
-		return err
-	}
-	if err := s.storeRule(ctx, b, rule); err != nil {
-		return err
-	}
-	return s.grants.Ensure(ctx, &b, rule.Remote, rule.Bucket)
 }
 
 // allowRead checks that a caller without admin permissions may read the objects that a rule selects.
@@ -174,7 +163,8 @@ func (s *Service) prepareDestination(ctx context.Context, b object.Bucket, rule 
 	if err := s.checkDestination(ctx, b, rule); err != nil || s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix) == nil {
 		return false, err
 	}
-	// An automatic grant covers all rules of the destination, so it must not restart a wider one.
+	// A rule without a grant would hold up the destination. Before the cluster is finalized, the
+	// automatic grant would even restart it.
 	for i := 0; stored != nil && i < len(stored.Rules); i++ {
 		o := &stored.Rules[i]
 		if o.Destination() == rule.Destination() && !strings.HasPrefix(o.Prefix, rule.Prefix) && s.grants.Check(&b, o.Remote, o.Bucket, o.Prefix) != nil {
@@ -241,8 +231,7 @@ func (s *Service) remove(r *http.Request, q *adminapi.ReplicationRemoveRequest) 
 	if !q.Force {
 		statuses = s.describe(ctx, b, removeTimeout).Destinations
 	}
-	var kept []string
-	err = s.changeRules(ctx, b, func(rules *bucket.Replication) error {
+	err = s.changeRules(ctx, b, nil, func(rules *bucket.Replication) error {
 		before := len(rules.Rules)
 		rules.Rules = slices.DeleteFunc(rules.Rules, func(o bucket.ReplicationRule) bool {
 			return (q.Destination == "" || q.Destination == o.Destination()) && (q.ID == "" || q.ID == o.ID)
@@ -250,7 +239,7 @@ func (s *Service) remove(r *http.Request, q *adminapi.ReplicationRemoveRequest) 
 		if len(rules.Rules) == before {
 			return errs.E(op, errs.NotFound, "the bucket "+b.Name+" has no such replication rule")
 		}
-		kept = rules.Destinations()
+		kept := rules.Destinations()
 		for _, x := range statuses {
 			unknown := x.Surveyed == nil || x.Surveyed.Before(began) || x.State == adminapi.ReplicationBackfilling
 			if (x.Pending > x.MissingReplicas || unknown) && !slices.Contains(kept, x.Destination) {
@@ -260,11 +249,6 @@ func (s *Service) remove(r *http.Request, q *adminapi.ReplicationRemoveRequest) 
 		}
 		return nil
 	})
-	for _, destination := range b.Config.Replication().Destinations() {
-		if remoteName, name, _ := strings.Cut(destination, "/"); err == nil && !slices.Contains(kept, destination) {
-			err = s.grants.Release(ctx, &b, remoteName, name)
-		}
-	}
 	if err != nil {
 		return nil, err
 	}

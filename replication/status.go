@@ -141,7 +141,13 @@ func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule 
 	if reason := b.Config.Paused(); reason != "" {
 		return replicate.PauseProblem(reason)
 	}
-	if err := s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
+	var prefixes []string // A grant can cover only some of the destination's rules.
+	for _, other := range b.Config.Replication().Rules {
+		if !other.Disabled && other.Remote == rule.Remote && other.Bucket == rule.Bucket {
+			prefixes = append(prefixes, other.Prefix)
+		}
+	}
+	if err := s.grants.Check(&b, rule.Remote, rule.Bucket, prefixes...); err != nil {
 		return errs.Public(err)
 	}
 	if problem := survey.Problem(); problem != "" {

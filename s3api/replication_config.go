@@ -40,8 +40,9 @@ type ReplicationChecker interface {
 
 // replicationGranter is a ReplicationChecker that also grants the destinations of the rules.
 type replicationGranter interface {
-	// GrantStoredRule is called like CheckRule, but after the rules have been stored.
-	GrantStoredRule(ctx context.Context, source bucket.Bucket, rule *bucket.ReplicationRule) error
+	// StoreRules is like Store.ChangeBucketConfig for the replication document, but also grants the
+	// prefixes of the given rules.
+	StoreRules(ctx context.Context, source bucket.Bucket, granted []bucket.ReplicationRule, change func(*bucket.Config) ([]byte, error)) error
 }
 
 // destinationCheck is the check of one destination of a replication configuration.
@@ -172,22 +173,16 @@ func (h *Handler) putBucketReplication(c *call) (*response, error) {
 			return nil, err
 		}
 		checked := c.info.Config.Document(bucket.ReplicationDocument)
-		var written []byte
 		ctx := cluster.WithCharge(c.ctx, cluster.Charge{Owner: c.info.Owner, Restricts: r.Restricts(c.info.Config.Replication())})
-		err = h.Store.ChangeBucketConfig(ctx, c.info, bucket.ReplicationDocument, func(is *bucket.Config) ([]byte, error) {
+		err = c.storeRules(ctx, r, destinations, func(is *bucket.Config) ([]byte, error) {
 			if !bytes.Equal(is.Document(bucket.ReplicationDocument), checked) {
 				c.info.Config = is
 				return nil, stale
 			}
-			written = is.WithReplication(r)
-			return written, nil
+			return is.WithReplication(r), nil
 		})
 		if errors.Is(err, stale) {
 			continue
-		}
-		// The rules may have been stored despite an error, because the drives are fenced afterward.
-		if err == nil || c.isStoredReplication(written) {
-			err = cmp.Or(c.grantDestinations(destinations), err)
 		}
 		return &response{}, err
 	}
@@ -228,39 +223,30 @@ func (c *call) authorizeRules(r *bucket.Replication) ([]destinationCheck, error)
 	return destinations, nil
 }
 
-// checkDestinations checks each destination, and returns the first error of a required check.
+// checkDestinations runs the required checks, and returns the first error.
 func (c *call) checkDestinations(list []destinationCheck) error {
 	for _, destination := range list {
-		// The checker also sees unchanged rules, because a declared state renews their grants.
-		if err := c.h.Replication.CheckRule(c.ctx, c.info, destination.rule); err != nil && destination.required {
+		if !destination.required {
+			continue
+		}
+		if err := c.h.Replication.CheckRule(c.ctx, c.info, destination.rule); err != nil {
 			return replicationFailure(err)
 		}
 	}
 	return nil
 }
 
-// grantDestinations grants the destinations of the stored rules, if the handler applies a declared state.
-func (c *call) grantDestinations(list []destinationCheck) error {
+// storeRules stores the document with the rules of r that change returns. If the handler applies a
+// declared state, the rules for the listed destinations are also granted.
+func (c *call) storeRules(ctx context.Context, r *bucket.Replication, list []destinationCheck, change func(*bucket.Config) ([]byte, error)) error {
 	granter, ok := c.h.Replication.(replicationGranter)
 	if !ok {
-		return nil
+		return c.h.Store.ChangeBucketConfig(ctx, c.info, bucket.ReplicationDocument, change)
 	}
-	var failure error
-	for _, destination := range list {
-		if err := granter.GrantStoredRule(c.ctx, c.info, destination.rule); err != nil && failure == nil {
-			failure = replicationFailure(err)
-		}
-	}
-	return failure
-}
-
-// isStoredReplication reports whether the bucket now has the given replication document, which may be nil.
-func (c *call) isStoredReplication(document []byte) bool {
-	b, err := c.h.Store.HeadBucket(c.ctx, c.info.Name)
-	if err != nil || b.ID != c.info.ID || document == nil {
-		return false
-	}
-	return bytes.Equal(b.Config.Document(bucket.ReplicationDocument), document)
+	granted := slices.DeleteFunc(slices.Clone(r.Rules), func(rule bucket.ReplicationRule) bool {
+		return !slices.ContainsFunc(list, func(d destinationCheck) bool { return d.rule.Destination() == rule.Destination() })
+	})
+	return granter.StoreRules(ctx, c.info, granted, change)
 }
 
 // replicationFailure converts the error of a rule's check.

@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"cmp"
 	"context"
 	"reflect"
 	"slices"
@@ -203,49 +202,4 @@ func FuzzReplicationConfiguration(f *testing.F) {
 			t.Errorf("got %+v, %v; want %+v", again, err, stored)
 		}
 	})
-}
-
-// grantCounter counts the grants of stored rules.
-type grantCounter struct {
-	grantedRemote
-	grants int
-}
-
-func (g *grantCounter) GrantStoredRule(context.Context, bucket.Bucket, *bucket.ReplicationRule) error {
-	g.grants++
-	return nil
-}
-
-// failingConfigStore fails each change of a bucket's configuration, before or after it is stored.
-type failingConfigStore struct {
-	Store
-	stores bool
-}
-
-func (s failingConfigStore) ChangeBucketConfig(
-	ctx context.Context, b bucket.Bucket, document string, change func(*bucket.Config) ([]byte, error),
-) error {
-	var err error
-	if s.stores {
-		err = s.Store.ChangeBucketConfig(ctx, b, document, change)
-	} else {
-		_, err = change(b.Config)
-	}
-	return cmp.Or(err, errs.E("test", errs.Unavailable, "too few drives are online"))
-}
-
-func TestFailedChangeGrantsReplicationRulesOnlyIfTheyAreStored(t *testing.T) {
-	for stores, want := range map[bool]int{false: 0, true: 1} {
-		granter := &grantCounter{}
-		w := newWorld(t, func(c *Config) {
-			c.Replication = granter
-			c.Store = failingConfigStore{Store: c.Store, stores: stores}
-		})
-		w.want(200, "PUT", "/bucket", "")
-		w.want(200, "PUT", "/bucket?versioning", versioningOn)
-		w.want(503, "PUT", "/bucket?replication", replicationDoc(simpleRule))
-		if granter.grants != want {
-			t.Errorf("with stored rules %t: got %d grants, want %d", stores, granter.grants, want)
-		}
-	}
 }

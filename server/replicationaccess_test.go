@@ -174,6 +174,7 @@ func TestStatusWarnsAboutRulesOfEarlierReleases(t *testing.T) {
 			{ID: "narrow", Remote: "dr", Bucket: "shared", Prefix: "b/"}, {ID: "wide", Remote: "dr", Bucket: "shared", Priority: 1},
 		}}), nil
 	}))
+	s.storeGrantOfEarlierRelease(`["","b/"]`)
 	wantWarnings := func(user string, want int) {
 		t.Helper()
 		var list adminapi.ReplicationList

@@ -20,6 +20,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/feature"
+	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
@@ -127,6 +128,7 @@ func (s Service) Restore(ctx context.Context, q *adminapi.RestoreRequest) (*admi
 	if err != nil {
 		return nil, err
 	}
+	b.State = remote.Grants{Env: s.Env}.UpgradeBackup(b.State)
 	o := backup.Options{Collections: s.Collections(), Keys: master, Overwrite: q.Overwrite, DryRun: q.DryRun, IsPlaceholder: s.isPlaceholder}
 	r, err := b.Restore(ctx, s.Control, s.operator(), o)
 	if err != nil {

@@ -36,22 +36,6 @@ type grant struct {
 	Pairs   []pair   `json:"pairs,omitempty"`
 }
 
-// pair lets one local bucket replicate to one bucket of the remote. The creation time identifies the
-// local bucket, because a restore keeps it, unlike the ID.
-//
-// A pair is an automatic grant. It covers only the prefixes of the rules that the local bucket already
-// has for the destination, so it shrinks and ends with them, however they are changed. Only an operator
-// can add a rule outside these prefixes.
-type pair struct {
-	Source      string `json:"source"`
-	Created     int64  `json:"created"`
-	Destination string `json:"destination"`
-}
-
-func pairOf(source *bucket.Bucket, destination string) pair {
-	return pair{source.Name, source.Created.UnixNano(), destination}
-}
-
 const maxGrantedBuckets = 1000
 
 var validPattern = regexp.MustCompile(`^([a-z0-9.-]{3,63}|[a-z0-9.-]{0,62}\*)$`)
@@ -113,57 +97,60 @@ func (g Grants) isValid(granted *grant, remote string) bool {
 	return granted != nil && (g.Env.IsGateway() || granted.Store == g.store(remote))
 }
 
-// find reports whether the account of source has been granted a bucket of a remote, and whether source
-// has a pair for it.
-func (g Grants) find(source *bucket.Bucket, remote, name string) (account, paired bool) {
+// find reports whether the account of source has been granted a bucket of a remote. It also returns
+// the pair of source for that bucket, or nil.
+func (g Grants) find(source *bucket.Bucket, remote, name string) (account bool, automatic *pair) {
 	key := g.AccountOf(source) + "/" + remote
 	document, _ := g.Env.Control.State().Document(grants.Name, key)
 	granted := g.Cache.decode(key, document.Value)
 	if !g.isValid(granted.grant, remote) {
-		return false, false
+		return false, nil
 	}
-	return granted.allows(name), slices.Contains(granted.bySource[source.Name], pairOf(source, name))
+	pairs := granted.bySource[source.Name]
+	if at := indexOfPair(pairs, source, name); at >= 0 {
+		automatic = &pairs[at]
+	}
+	return granted.allows(name), automatic
 }
 
 // IsAutomatic reports whether source has only an automatic grant for a bucket of a remote.
 func (g Grants) IsAutomatic(source *bucket.Bucket, remote, name string) bool {
-	account, paired := g.find(source, remote, name)
-	return paired && !account
+	account, automatic := g.find(source, remote, name)
+	return automatic != nil && !account
 }
 
-// Check returns an error of kind Denied unless source may replicate the keys with the given prefix to a
-// bucket of a remote. The error does not reveal whether the remote exists.
-func (g Grants) Check(source *bucket.Bucket, remote, name, prefix string) error {
-	account, paired := g.find(source, remote, name)
-	destination, rules := remote+"/"+name, source.Config.Replication()
-	if account || paired && rules.HasPrefixOf(destination, prefix) && g.pairCovers(pairOf(source, name), remote, prefix) {
+// Check returns an error of kind Denied unless source may replicate the keys with each of the given
+// prefixes to a bucket of a remote. The error does not reveal whether the remote exists.
+func (g Grants) Check(source *bucket.Bucket, remote, name string, prefixes ...string) error {
+	account, automatic := g.find(source, remote, name)
+	if account {
 		return nil
 	}
-	if paired && slices.Contains(rules.Destinations(), destination) {
-		destination += " outside the prefixes of its rules"
+	destination := remote + "/" + name
+	if automatic != nil {
+		// The caller's copy of the rules can be older than the pair, so both versions must agree.
+		rules := source.Config.Replication()
+		covered := g.prefixesOf(automatic, remote)
+		isOutside := func(prefix string) bool {
+			return !rules.HasPrefixOf(destination, prefix) || !hasAnyPrefix(prefix, covered)
+		}
+		if len(covered) > 0 && !slices.ContainsFunc(prefixes, isOutside) {
+			return nil
+		}
+		if slices.Contains(rules.Destinations(), destination) {
+			destination += " outside the granted prefixes"
+		}
 	}
 	return errs.E(op, errs.Denied, "the bucket is not allowed to replicate to "+destination+": ask the operator to run `ostraka admin remote grant`")
 }
 
-// pairCovers reports whether a pair covers a prefix now. A sender's copy of the rules can be older than the
-// pair, and wider than the rules for which it was granted.
-func (g Grants) pairCovers(p pair, remote, prefix string) bool {
-	return slices.ContainsFunc(g.prefixesOf(p, remote), func(covered string) bool { return strings.HasPrefix(prefix, covered) })
-}
-
-// prefixesOf returns the prefixes that a pair covers, or nil if it has ended.
-func (g Grants) prefixesOf(p pair, remote string) (list []string) {
+// prefixesOf returns the sorted prefixes that a pair covers now, or nil if it has ended.
+func (g Grants) prefixesOf(p *pair, remote string) []string {
 	b, exists := g.Env.Control.State().Bucket(p.Source)
-	if !exists || p != pairOf(&b, p.Destination) || b.Config.Replication() == nil {
+	if !exists || !p.belongsTo(&b) {
 		return nil
 	}
-	for _, rule := range b.Config.Replication().Rules {
-		if rule.Remote == remote && rule.Bucket == p.Destination {
-			list = append(list, rule.Prefix)
-		}
-	}
-	slices.Sort(list)
-	return slices.Compact(list)
+	return p.limit(rulePrefixes(b.Config.Replication(), remote, p.Destination))
 }
 
 // Of returns the destinations that source may use, as REMOTE/PATTERN.
@@ -182,7 +169,7 @@ func (g Grants) Of(source *bucket.Bucket) []string {
 			list = append(list, remote+"/"+pattern)
 		}
 		for _, p := range granted.bySource[source.Name] {
-			if p == pairOf(source, p.Destination) && g.prefixesOf(p, remote) != nil {
+			if p.belongsTo(source) && g.prefixesOf(&p, remote) != nil {
 				list = append(list, remote+"/"+p.Destination)
 			}
 		}
@@ -190,50 +177,8 @@ func (g Grants) Of(source *bucket.Bucket) []string {
 	return list
 }
 
-// Ensure gives source, and no other bucket, an automatic grant for one bucket of a remote, unless it
-// has a grant. The grant covers the rules for that bucket that are stored now or later.
-func (g Grants) Ensure(ctx context.Context, source *bucket.Bucket, remote, name string) error {
-	if account, paired := g.find(source, remote, name); account || paired {
-		return nil
-	}
-	if err := g.requireOpenAccount(source); err != nil {
-		return err
-	}
-	return g.change(ctx, g.AccountOf(source), remote, func(next *grant) error {
-		// A pair without rules is kept unless its space is needed, because its rule may be about to be stored.
-		full := len(next.Pairs) >= maxGrantedBuckets
-		next.Pairs = append(slices.DeleteFunc(next.Pairs, func(p pair) bool {
-			b, exists := g.Env.Control.State().Bucket(p.Source)
-			return !exists || p != pairOf(&b, p.Destination) || p == pairOf(source, name) || full && g.prefixesOf(p, remote) == nil
-		}), pairOf(source, name))
-		return nil
-	})
-}
-
-// EnsureIfUnused is like Ensure, but grants nothing if source has rules for the destination. An automatic
-// grant covers all of them, so it would restart a revoked rule that the caller is about to replace. The
-// caller must call Ensure after it has stored its rule.
-func (g Grants) EnsureIfUnused(ctx context.Context, source *bucket.Bucket, rule *bucket.ReplicationRule) error {
-	if slices.Contains(source.Config.Replication().Destinations(), rule.Destination()) {
-		return g.requireOpenAccount(source)
-	}
-	return g.Ensure(ctx, source, rule.Remote, rule.Bucket)
-}
-
-// Release undoes Ensure.
-func (g Grants) Release(ctx context.Context, source *bucket.Bucket, remote, name string) error {
-	return grants.Update(ctx, docstore.On(g.Env.Control), g.AccountOf(source)+"/"+remote, func(current *grant) (*grant, error) {
-		if current == nil || !slices.Contains(current.Pairs, pairOf(source, name)) {
-			return nil, nil
-		}
-		next := *current
-		next.Pairs = slices.DeleteFunc(slices.Clone(next.Pairs), func(p pair) bool { return p == pairOf(source, name) })
-		return &next, nil
-	})
-}
-
-// requireOpenAccount returns an error of kind Precondition if the account that owns a bucket is closed.
-func (g Grants) requireOpenAccount(b *bucket.Bucket) error {
+// RequireOpenAccount returns an error of kind Precondition if the account that owns a bucket is closed.
+func (g Grants) RequireOpenAccount(b *bucket.Bucket) error {
 	if g.AccountOf(b) == "" {
 		return errs.E(op, errs.Precondition, "the account that owns the bucket is closed")
 	}
@@ -262,11 +207,19 @@ func (g Grants) change(ctx context.Context, account, remote string, f func(*gran
 			return nil, err
 		}
 		slices.Sort(next.Buckets)
-		if next.Buckets = slices.Compact(next.Buckets); max(len(next.Buckets), len(next.Pairs)) > maxGrantedBuckets {
-			return nil, errs.E(op, errs.Invalid, "a grant can list at most 1,000 buckets: to cover more, use a pattern such as team-*")
-		}
-		return next, nil
+		next.Buckets = slices.Compact(next.Buckets)
+		// Otherwise a rule that is added under the account's grant could revive a prefix that has ended.
+		next.Pairs = withoutEndedPrefixes(next.Pairs, g.Env.Control.State(), remote)
+		return next, next.checkSize()
 	})
+}
+
+// checkSize returns an error of kind Invalid if the grant lists too many buckets.
+func (g *grant) checkSize() error {
+	if max(len(g.Buckets), len(g.Pairs)) > maxGrantedBuckets {
+		return errs.E(op, errs.Invalid, "a grant can list at most 1,000 buckets: to cover more, use a pattern such as team-*")
+	}
+	return nil
 }
 
 func checkPatterns(list []string) error {
@@ -349,7 +302,7 @@ func (g Grants) list(remote string) (list []adminapi.RemoteGrant) {
 			list = append(list, x)
 		}
 		for _, p := range granted.Pairs {
-			x.Source, x.Buckets, x.Prefixes = p.Source, []string{p.Destination}, g.prefixesOf(p, remote)
+			x.Source, x.Buckets, x.Prefixes = p.Source, []string{p.Destination}, g.prefixesOf(&p, remote)
 			if x.Prefixes == nil {
 				continue
 			}

@@ -114,6 +114,7 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 	}
 	return feature.Module{
 		Name: "remote", Collections: docstore.Catalog{collection, grants},
+		Jobs: []feature.Job{Grants{Env: r.env}.upgradePairs},
 		Routes: []admin.Route{
 			// Lists the registered S3 stores and their grants.
 			admin.Get("remotes", "admin:ListRemotes", r.list),
