@@ -259,7 +259,7 @@ func TestImportsCoverEveryS3Setting(t *testing.T) {
 // A dry run starts with a copy of the live declare.Store. If it kept one of the live store's
 // setters, it would make a real change.
 func TestDeclaredStateIsWiredForServersAndDryRuns(t *testing.T) {
-	readOnly := []string{"Features", "IsRootKey"}
+	readOnly := []string{"Features", "IgnoresACLs", "IsRootKey"}
 	tree := os.DirFS(root(t))
 	live := assignedFields(parseSource(t, "declare.go", readText(t, tree, "server/declare.go")))
 	draft := assignedFields(parseSource(t, "dryrun.go", readText(t, tree, "declare/dryrun/dryrun.go")))
