@@ -100,8 +100,8 @@ func TestCutoverGuideAsWritten(t *testing.T) {
 	mc.run("ilm", "rule", "add", "--expire-days", "7", "--expire-all-object-versions", "s/logs")
 	s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
 	out := s.adminExit(0, "import", "start", "old", "--wait")
-	wantText(t, out, "photos: warning: browser requests from other origins will fail")
-	if i := strings.Index(out, "logs: will break: the lifecycle rule"); i < 0 || i > strings.Index(out, "warning:") || i > strings.Index(out, "note:") {
+	wantText(t, out, "logs, photos: warning: browser requests from other origins will fail")
+	if i := strings.Index(out, "logs: will break: the lifecycle rule"); i < 0 || i > strings.Index(out, ": warning:") || i > strings.Index(out, "note:") {
 		t.Errorf("the dropped rule is not listed first:\n%s", out)
 	}
 

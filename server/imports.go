@@ -19,6 +19,7 @@ func remoteModules(s *stack, env feature.Env) []feature.Module {
 	storage := compare.Storage{Objects: env.Engine.Objects, Encryption: s.encryption, Compression: s.compressor, StoreID: env.Operator.Canonical}
 	s.replication = replication.New(env, transport.New(transport.Config{Storage: storage, Remotes: remotes}))
 	s.imports = importer.Config{Env: env, Storage: storage, Remotes: remotes, Declared: s.declareForJobs.Load, HasTarget: s.targets.Has}
+	s.imports.HasMinIOFormat = s.targets.HasMinIOFormat
 	return []feature.Module{
 		remotes.Module(remoteGuard(env)),
 		compare.Module(storage, remotes, s.replication.KeepsVersions),
@@ -42,4 +43,9 @@ func (s *stack) declaredRemotes() remote.Declared {
 		Guard:        remoteGuard(s.env),
 		CancelImport: func(ctx context.Context, name string) error { return importer.Abandon(ctx, s.imports, name) },
 	}
+}
+
+// importAwaitsTarget implements notify.Config.AwaitedByImport.
+func (s *stack) importAwaitsTarget(account, name string) bool {
+	return importer.AwaitsTarget(s.control.State(), name) && account == s.iam.Operator().ID
 }

@@ -336,6 +336,8 @@ func openSharedState(ctx context.Context, s *stack, cfg *config.Server, log *slo
 		Account:   s.iam.AccountID,
 		Now:       time.Now,
 		MinIOMode: s.minioMode,
+
+		AwaitedByImport: s.importAwaitsTarget,
 	})
 
 	s.catchUp(ctx, log)

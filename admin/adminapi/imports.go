@@ -37,6 +37,9 @@ type ImportRequest struct {
 	// ExtraKeys lists, as BUCKET/KEY, keys that the remote serves but does not list. They are added to
 	// those of earlier requests.
 	ExtraKeys []string `json:"extra_keys,omitempty"`
+	// ShareBuckets lets imported identities access the operator account's buckets from before the import, as
+	// far as their policies allow. It lasts until the import is finished.
+	ShareBuckets bool `json:"share_buckets,omitempty"`
 	// The following options keep their previous values if they are omitted.
 	Bandwidth      *bytesize.Size `json:"bandwidth,omitempty"`   // bytes per second; 0 is unlimited
 	Concurrency    int            `json:"concurrency,omitempty"` // keys that are copied at a time
@@ -63,7 +66,8 @@ type ImportCheckRequest struct {
 type ImportCheck struct {
 	Buckets []string   `json:"buckets,omitempty"`
 	Page    BucketPage `json:"page"`
-	// DroppedRules and Warnings are as in ImportBucket. Only a bucket's first page has them.
+	// DroppedRules and Warnings are as in ImportBucket. Only a bucket's first page has them. Without a
+	// bucket, Warnings lists the effects of importing from MinIO without MinIO mode.
 	DroppedRules []string `json:"dropped_rules,omitempty"`
 	Warnings     []string `json:"warnings,omitempty"`
 }
@@ -75,6 +79,8 @@ type ImportFinishRequest struct {
 	Force   bool     `json:"force,omitempty"`   // release the buckets even if keys or settings differ
 	// SkipIdentities is as in ImportRequest, and also applies to later requests.
 	SkipIdentities *bool `json:"skip_identities,omitempty"`
+	// ShareBuckets is as in ImportRequest.
+	ShareBuckets bool `json:"share_buckets,omitempty"`
 	// DryRun changes nothing. The response has the identity changes, dropped rules and warnings that a
 	// finish would now have.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -187,6 +193,11 @@ type ImportBucket struct {
 	Closed bool `json:"closed,omitempty"`
 	// HeldDeletions counts the copies that the remote no longer lists, while their deletion needs a confirmation.
 	HeldDeletions int64 `json:"held_deletions,omitempty"`
+	// SourceChanged means that the remote leads to another store than before, so that deleting or replacing any
+	// copy needs a confirmation.
+	SourceChanged bool `json:"source_changed,omitempty"`
+	// LateWrites counts the keys that clients wrote at the remote in the minutes after the finish.
+	LateWrites int64 `json:"late_writes,omitempty"`
 }
 
 // ImportWindowGuide is the section of the manual that explains how to finish an import that an undo

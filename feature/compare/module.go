@@ -64,7 +64,11 @@ func Module(storage Storage, remotes *remote.Remotes, keepsVersions KeepsVersion
 		if err := b.CheckDistinct(ctx); err != nil {
 			return nil, err
 		}
-		return b.compare(ctx, q, keepsVersions)
+		page, err := b.compare(ctx, q, keepsVersions)
+		if err != nil || page.Next != "" || page.Replicated || !b.MayHideKeys() {
+			return page, err
+		}
+		return page, b.addHiddenKeys(ctx, page, q.Current)
 	}
 	return feature.Module{
 		Name: "compare",

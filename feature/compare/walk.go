@@ -200,7 +200,7 @@ func (b *Buckets) merge(ctx context.Context, r remote.Range, f func(*Key) bool) 
 			return errs.E(op, errs.Unavailable, "the remote's listing returned the same key again instead of advancing")
 		default: // Stores that keep keys in directories list "a/b" before "a-b".
 			k = &Key{Name: name}
-			if k.Local, err = b.localVersions(ctx, name); err != nil {
+			if k.Local, err = b.LocalVersions(ctx, name); err != nil {
 				return err
 			}
 		}
@@ -246,8 +246,8 @@ func (b *Buckets) localKeys(ctx context.Context, prefix, after string) iter.Seq2
 	}
 }
 
-// localVersions returns the local versions of one key.
-func (b *Buckets) localVersions(ctx context.Context, name string) ([]object.Info, error) {
+// LocalVersions returns the local versions of one key.
+func (b *Buckets) LocalVersions(ctx context.Context, name string) ([]object.Info, error) {
 	next, stop := iter.Pull2(b.localKeys(ctx, name, ""))
 	defer stop()
 	versions, err, _ := next()
@@ -260,7 +260,7 @@ func (b *Buckets) localVersions(ctx context.Context, name string) ([]object.Info
 // Reload returns the current state of one key.
 func (b *Buckets) Reload(ctx context.Context, name string) (_ *Key, err error) {
 	k := &Key{Name: name, Unlisted: true}
-	if k.Local, err = b.localVersions(ctx, name); err != nil {
+	if k.Local, err = b.LocalVersions(ctx, name); err != nil {
 		return nil, err
 	}
 	return k, b.Resolve(ctx, k)

@@ -54,6 +54,9 @@ type Config struct {
 	Now     func() time.Time
 	// MinIOMode reports whether new targets get MinIO's format by default. If nil, they do not.
 	MinIOMode func() bool
+	// AwaitedByImport, if set, reports whether a rule that is imported from MinIO needs a target. Such a
+	// target also gets MinIO's format by default.
+	AwaitedByImport func(account, name string) bool
 }
 
 // Targets manages the notification targets. It is safe for concurrent use.
@@ -144,6 +147,16 @@ func (t *Targets) Has(arn, owner string) bool {
 		return err != nil || stored.URL == "" || schemeOf(stored.URL).kind == is.Type || strings.HasSuffix(d.Key, "/"+is.Name+"-"+is.Type)
 	}
 	return ok
+}
+
+// HasMinIOFormat reports whether the target with the given ARN receives messages in MinIO's format.
+func (t *Targets) HasMinIOFormat(arn, owner string) bool {
+	d, ok := t.find(arn, owner)
+	if !ok {
+		return false
+	}
+	stored, err := Collection.Decode(d.Key, d.Value)
+	return err == nil && stored.Format == formatMinIO
 }
 
 // find returns the document of the target that an ARN refers to. MinIO allows the same name for
@@ -306,7 +319,7 @@ func (t *Targets) withFormat(account, name string, s Settings) Settings {
 	case s.Format != "":
 	case current != nil:
 		s.Format = current.settings().Format
-	case t.c.MinIOMode != nil && t.c.MinIOMode():
+	case t.c.MinIOMode != nil && t.c.MinIOMode(), t.c.AwaitedByImport != nil && t.c.AwaitedByImport(account, name):
 		s.Format = formatMinIO
 	default:
 		s.Format = formatAWS

@@ -301,3 +301,12 @@ func (o *download) Close() error {
 	}
 	return nil
 }
+
+// IsReplica reports whether the remote marks a version as a replica.
+func (b *Bucket) IsReplica(ctx context.Context, v *Version) bool {
+	header, _, err := b.client.fetch(ctx, b.objectRequest(http.MethodHead, v.Key, v.ID))
+	if err != nil {
+		header = responseOf(err).Header // The response for a delete marker is an error.
+	}
+	return header.Get("X-Amz-Replication-Status") == object.ReplicationReplica
+}

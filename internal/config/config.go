@@ -183,7 +183,8 @@ type Server struct {
 	// TestSnapshotAfter is the number of control plane changes between snapshots. If set, snapshots
 	// are taken within seconds.
 	TestSnapshotAfter int `koanf:"unsafe-test-snapshot-after"`
-	// TestDay is the length of a day for lifecycle rules, in whole seconds.
+	// TestDay is the length of a day for lifecycle rules, in whole seconds. It is also the
+	// delay of the check that follows an import.
 	TestDay time.Duration `koanf:"unsafe-test-day"`
 	// TestGrace sets both how long deleted data remains available to readers and the interval
 	// between garbage collection and repair passes.

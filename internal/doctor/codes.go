@@ -72,6 +72,7 @@ func Codes() []string {
 		PublicACLsIgnored,
 		ClientAddressUnknown,
 		ImportDeletionsHeld,
+		ImportLateWrites,
 		LossNotReleased,
 		OldDatabasesKept,
 		NodeNotRemoved,

@@ -6,6 +6,7 @@ import "fmt"
 const (
 	ImportDeletionsHeld = "IMPORT_DELETIONS_HELD"
 	ImportFailing       = "IMPORT_FAILING"
+	ImportLateWrites    = "IMPORT_LATE_WRITES"
 )
 
 // These are further values of Branch.If.
@@ -28,6 +29,27 @@ func HeldImportDeletions(remote, bucket string, missing, copies int64) Finding {
 			{Irreversible: true, Steps: []Step{
 				admin("import", "confirm-deletions", remote, bucket).saying("The objects were deleted on purpose. Delete their copies too.")}},
 		}}
+}
+
+// ChangedImportSource is like HeldImportDeletions, for a remote that leads to another store than before.
+func ChangedImportSource(remote, bucket string, missing, copies int64) Finding {
+	x := HeldImportDeletions(remote, bucket, missing, copies)
+	x.Summary = fmt.Sprintf("Remote %s no longer identifies itself as the store that a bucket was copied from, so the import deletes nothing.", remote)
+	x.Branches[2].Steps = []Step{
+		admin("import", "confirm-deletions", remote, bucket).saying("This store is the right source. Make the copies equal to its objects."),
+	}
+	return x
+}
+
+// LateImportWrites returns the finding that clients have written to the source of a finished import.
+func LateImportWrites(remote, bucket, detail string) Finding {
+	return Finding{Code: ImportLateWrites, Severity: Warning, Remotes: []string{remote},
+		Summary: fmt.Sprintf("Clients have written to remote %s after its import was finished, and this store does not have these changes.", remote),
+		Details: []string{fmt.Sprintf("remote %s, bucket %s: %s", remote, bucket, detail)},
+		Branches: []Branch{branch(
+			admin("compare", remote+"/"+bucket, bucket, "--current").saying("List the keys that differ."),
+			manual(Review, "Point the remaining clients at this store, and copy the objects that you need with an S3 client."),
+			admin("import", "cancel", remote).saying("Once all buckets of the import are finished, dismiss this finding."))}}
 }
 
 // FailingImport returns the finding that the import from a remote has been unable to proceed for some time.

@@ -111,6 +111,7 @@ var topics = map[string]string{
 	ReplicationBehind:      "the replication backlog",
 	CertificateExpiring:    "the expiry of a certificate",
 	DeliveryFailing:        "the delivery failure",
+	ImportLateWrites:       "the writing to an import's source",
 	ImportFailing:          "the import failure",
 	LDAPFailing:            "the LDAP outage",
 	ControlPlaneAlmostFull: "the shortage of space for users and buckets",

@@ -205,6 +205,7 @@ func (b *bucketPass) copySettings(ctx context.Context) (*compare.Buckets, error)
 	if err != nil {
 		return nil, err
 	}
+	b.pinSource(ctx, pair.Source)
 	run := &settingsRun{service: b.service, ctx: ctx, store: b.Declared(), source: pair.Source, options: b.job.Options[b.local.ID],
 		settings: b.snapshot().Settings}
 	if pair.Source.IsLive() {
@@ -234,11 +235,23 @@ func (b *bucketPass) copySettings(ctx context.Context) (*compare.Buckets, error)
 // therefore also copies them. Only if it had to, a second one must show that their writer has stopped.
 func (b *bucketPass) verify(ctx context.Context) {
 	if b.snapshot().Status.State == adminapi.BucketProblems {
+		if b.releasable() { // A forced finish still copies as much as it can.
+			problems, err := b.copyHiddenKeys(ctx)
+			b.addProblems(problems)
+			b.end(ctx, adminapi.BucketProblems, err)
+		}
 		return
 	}
 	b.change(func(r *record) {
 		r.Status.State, r.Status.ProblemCount, r.Status.Problems, r.Status.Error = adminapi.BucketComparing, 0, nil, ""
 	})
+	hiddenProblems, err := b.copyHiddenKeys(ctx)
+	if err != nil {
+		b.end(ctx, adminapi.BucketProblems, err)
+		return
+	}
+	b.addProblems(hiddenProblems)
+
 	updated, err := b.compareKeys(ctx, !b.job.Force)
 	if updated && err == nil && b.snapshot().Status.ProblemCount == 0 {
 		_, err = b.compareKeys(ctx, false)

@@ -36,10 +36,18 @@ type hold struct {
 	Pass    uint64 `json:"pass"`    // the pass that found them, which identifies the hold
 	Missing int64  `json:"missing"` // the copies that the source no longer lists
 	Copies  int64  `json:"copies"`  // all copies at that time
+	// NewSource, if set, is the identity of the store that has replaced the pinned source; see pin.go.
+	NewSource string `json:"new_source,omitempty"`
 }
 
 // explain returns the state of a bucket with a hold, and the way out of it.
 func (h *hold) explain(remoteName, bucketName string) string {
+	if h.NewSource != "" {
+		return fmt.Sprintf("the remote no longer identifies itself as the store that the bucket %s was copied from, and lacks %d of the %d copies, "+
+			"so none is deleted or replaced; check the remote's URL and credentials; "+
+			"to make the copies equal to this store, run `ostraka admin import confirm-deletions %s %[1]s`; "+
+			"to keep them, run `ostraka admin import cancel %[4]s %[1]s --release`", bucketName, h.Missing, h.Copies, remoteName)
+	}
 	return fmt.Sprintf("the remote no longer lists %d of the %d copies in the bucket %s, so none is deleted or replaced; "+
 		"if they were deleted on purpose, run `ostraka admin import confirm-deletions %s %[3]s`; "+
 		"to keep them, run `ostraka admin import cancel %[4]s %[3]s --release`", h.Missing, h.Copies, bucketName, remoteName)
@@ -142,15 +150,15 @@ func (g *removalGate) admit(k *compare.Key) bool {
 func (g *removalGate) overflowed() bool { return len(g.postponed) > g.limit }
 
 // newHold returns the hold that a completed count requires, or nil. before is the record at the start of the
-// walk.
-func (b *bucketPass) newHold(g *removalGate, before *record) *hold {
+// walk, and newSource is the result of changedSource.
+func (b *bucketPass) newHold(g *removalGate, before *record, newSource string) *hold {
 	copies := copiesBeforeLoss(g, before)
 	confirmed := b.job.Options[b.local.ID].Confirmed
-	if !mustHold(g.missing, copies, before.Hold, confirmed) {
+	if newSource == "" && !mustHold(g.missing, copies, before.Hold, confirmed) {
 		return nil
 	}
 
-	next := &hold{Pass: b.job.Pass, Missing: g.missing, Copies: g.copies}
+	next := &hold{Pass: b.job.Pass, Missing: g.missing, Copies: g.copies, NewSource: newSource}
 	if previous := unconfirmedHold(b.job, before); previous != nil {
 		next.Pass = previous.Pass // The hold continues, so it keeps its identity.
 	}
@@ -187,7 +195,11 @@ func (b *bucketPass) syncKeys(ctx context.Context, c *copier, from cursor) error
 		return err
 	}
 
-	if h := b.newHold(gate, before); h != nil {
+	newSource, err := b.changedSource(ctx, c.Source)
+	if err != nil {
+		return err
+	}
+	if h := b.newHold(gate, before, newSource); h != nil {
 		b.recordHold(h, before)
 		return errs.E(op, errs.Precondition, h.explain(b.remote, b.name))
 	}
@@ -211,7 +223,7 @@ func (b *bucketPass) syncKeys(ctx context.Context, c *copier, from cursor) error
 func (b *bucketPass) recordHold(h *hold, before *record) {
 	isNew := before.Hold == nil || before.Hold.Pass != h.Pass
 	if isNew {
-		b.Logger.Warn("an import holds back deletions: the remote no longer lists most of a bucket's copies",
+		b.Logger.Warn("an import holds back deletions: the remote is another store, or no longer lists most of a bucket's copies",
 			"remote", b.remote, "bucket", b.name, "missing", h.Missing, "copies", h.Copies)
 	}
 	b.change(func(r *record) { r.Hold = h })
@@ -295,7 +307,11 @@ func (b *bucketPass) mayRemoveSettings(ctx context.Context, pair *compare.Bucket
 		return false, errs.E(op, errs.Unavailable, adminapi.Explain(err))
 	}
 
-	needsHold := b.newHold(gate, b.snapshot()) != nil
+	newSource, err := b.changedSource(ctx, pair.Source)
+	if err != nil {
+		return false, errs.E(op, errs.Unavailable, adminapi.Explain(err))
+	}
+	needsHold := b.newHold(gate, b.snapshot(), newSource) != nil
 	return !needsHold, nil
 }
 

@@ -38,7 +38,7 @@ func TestWhichDeletionsAreHeld(t *testing.T) {
 	} {
 		j := &job{Pass: 4, Options: map[uint64]bucketOptions{0: {Confirmed: c.confirmed}}}
 		b := &bucketPass{pass: &pass{job: j}}
-		got := b.newHold(&removalGate{missing: c.missing, copies: c.copies}, &c.before)
+		got := b.newHold(&removalGate{missing: c.missing, copies: c.copies}, &c.before, "")
 		if (got != nil) != c.want || got != nil && unconfirmedHold(j, &record{Hold: got}) == nil {
 			t.Errorf("%s: got the hold %+v, want an unconfirmed one: %t", c.name, got, c.want)
 		}

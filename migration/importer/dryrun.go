@@ -31,6 +31,9 @@ func (s *service) check(r *http.Request, q *adminapi.ImportCheckRequest) (_ *adm
 				return nil, err
 			}
 		}
+		if result.Warnings, err = s.modeWarnings(ctx, client, q.Remote); err != nil {
+			return nil, err
+		}
 		if !q.SkipIdentities {
 			result.Page.Notes, _, err = s.importIdentities(ctx, client, s.jobOf(q.Remote).IdentityHost, true)
 		}
@@ -115,6 +118,11 @@ func (s *service) previewFinish(ctx context.Context, q *adminapi.ImportFinishReq
 	}
 	defer client.Close()
 	if !*cmp.Or(q.SkipIdentities, &j.SkipIdentities) {
+		if !q.ShareBuckets {
+			if err := checkExistingBuckets(ctx, client, s.existingBuckets(q.Remote, nil)); err != nil {
+				return nil, err
+			}
+		}
 		if x.Notes, x.IdentityChanges, err = s.importIdentities(ctx, client, j.IdentityHost, true); err != nil {
 			return nil, err
 		}
@@ -132,6 +140,9 @@ func (s *service) previewFinish(ctx context.Context, q *adminapi.ImportFinishReq
 			return
 		}
 		status.Notes, status.Problems, status.ProblemCount = nil, run.problems(), int64(len(run.failures))
+		unproven := previewHiddenKeys(ctx, source)
+		status.Problems = append(status.Problems, unproven...)
+		status.ProblemCount += int64(len(unproven))
 		status.Warnings = windowWarnings(&b)
 		addSettingNotes(status, run.settings)
 	})

@@ -75,8 +75,17 @@ func (s *service) findings() (list []admin.Finding) {
 		return leads && j != nil && j.State != adminapi.ImportCanceled && j.State != adminapi.ImportFinished
 	}
 	for _, x := range s.holds() {
-		if isActive(x.remote) {
+		switch {
+		case !isActive(x.remote):
+		case x.NewSource != "":
+			list = append(list, doctor.ChangedImportSource(x.remote, x.bucket, x.Missing, x.Copies))
+		default:
 			list = append(list, doctor.HeldImportDeletions(x.remote, x.bucket, x.Missing, x.Copies))
+		}
+	}
+	for name, r := range records.All(state) {
+		if b, exists := state.Bucket(name); leads && r.LateWrites != nil && exists && b.ID == r.BucketID {
+			list = append(list, doctor.LateImportWrites(r.Remote, name, r.LateWrites.describe()))
 		}
 	}
 	causes := s.failures.lasting(func(key failureKey) bool {

@@ -10,7 +10,7 @@ import (
 
 // errIdentitiesHeld means that a pass has left the identities as they are, because of a hold.
 var errIdentitiesHeld = errs.E(op, errs.Precondition,
-	"the users and policies were not changed, because the remote no longer lists most of a bucket's copies and may have lost its data; "+
+	"the users and policies were not changed, because the remote is another store or no longer lists most of a bucket's copies; "+
 		"resolve that as `ostraka admin import status` shows, or use --skip-identities")
 
 // checkIdentityChanges returns an error if a source that may have lost its data would change identities that an

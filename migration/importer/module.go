@@ -13,7 +13,7 @@
 //     drives enforce this (object.BeginImport).
 //   - A version is deleted only if the source states that it does not exist, or lists something else
 //     under its ID. If most versions of a bucket are missing there, the operator must also confirm their
-//     deletion (deletions.go).
+//     deletion (deletions.go). The same applies if the source is another store than before (pin.go).
 //   - A bucket is reported as finished only after a complete comparison without differences.
 //   - A bucket is never more accessible than the source or than the operator has configured it, unless the
 //     operator says so (protection.go, public.go).
@@ -46,6 +46,8 @@ type Config struct {
 	Declared func() *declare.Store
 	// HasTarget reports whether the account with the canonical ID owner has a notification target.
 	HasTarget func(arn, owner string) bool
+	// HasMinIOFormat reports whether such a target receives messages in MinIO's format.
+	HasMinIOFormat func(arn, owner string) bool
 }
 
 type service struct {
@@ -67,16 +69,18 @@ func Module(c Config) feature.Module {
 			// Returns one page of a dry run. The body may exceed 64 KiB.
 			admin.PostUpTo("imports/check", "admin:CheckImport", compare.MaxRequest, s.check),
 			// Starts or changes an import. It can create users and keys, so allow it only to administrators.
-			// Fails with 412 if a destination bucket contains other data. The body may exceed 64 KiB.
+			// Fails with 412 if a destination bucket contains other data, or if imported identities would reach
+			// existing buckets without `share_buckets`. The body may exceed 64 KiB.
 			admin.PostUpTo("imports/start", "admin:StartImport", compare.MaxRequest, s.start),
 			// Starts the final pass. It can create users and keys, so allow it only to administrators.
 			admin.Post("imports/finish", "admin:FinishImport", s.finish),
 			// Opens a bucket that an import has left closed.
 			admin.Post("imports/open", "admin:FinishImport", s.openBucket),
 			// Lets the next pass delete the copies that the remote no longer lists, if they are more than half
-			// of a bucket. Fails with 412 if no deletions are held back.
+			// of a bucket, or if the remote leads to another store. Fails with 412 if no deletions are held back.
 			admin.Post("imports/confirm-deletions", "admin:FinishImport", s.confirmDeletions),
-			// Cancels imports. `buckets` requires `release`.
+			// Cancels imports. `buckets` requires `release`. For a finished import, it dismisses the report of
+			// late writes.
 			admin.Post("imports/cancel", "admin:CancelImport", s.cancel),
 		},
 	}
@@ -129,6 +133,9 @@ func (s *service) plan(ctx context.Context, running func(string) bool) (tasks []
 			_ = s.resumeFailed(ctx, name, j)
 		}
 		tasks = append(tasks, task)
+		if recheck, isDue := s.recheckTask(name, j); isDue {
+			tasks = append(tasks, recheck)
+		}
 	}
 	return tasks
 }

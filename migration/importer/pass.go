@@ -243,7 +243,10 @@ func (p *pass) copyIdentities(ctx context.Context) error {
 	}
 	host := cmp.Or(p.job.IdentityHost, identityHost(p.url))
 	var notes, changes []string
-	err := p.checkIdentityChanges(ctx)
+	err := checkExistingBuckets(ctx, p.source, p.existingBuckets(p.remote, nil))
+	if err == nil {
+		err = p.checkIdentityChanges(ctx)
+	}
 	if err == nil {
 		notes, changes, err = p.importIdentities(ctx, p.source, host, false)
 	}
@@ -290,12 +293,16 @@ func (p *pass) releaseBuckets(ctx context.Context) error {
 		if r.Status.State == adminapi.BucketVerified {
 			outcome = adminapi.BucketFinished
 		}
+		if err := p.markForRecheck(ctx, b.Name); err != nil {
+			return err
+		}
 		if err := p.release(ctx, p.remote, b, outcome); err != nil {
 			return err
 		}
 	}
 	left := len(readOnlyBuckets(p.Control.State(), p.remote))
 	return p.updateJob(ctx, p.remote, p.job.Pass, func(j *job) {
+		j.RecheckAt = time.Now().Add(p.recheckDelay()).UTC()
 		if j.State = adminapi.ImportFinished; left > 0 {
 			j.State, j.NextPass = adminapi.ImportWaiting, time.Now().Add(minPause).UTC()
 		}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/feature/compare"
 	"github.com/ostraka/ostraka/feature/remote"
 	"github.com/ostraka/ostraka/internal/parallel"
@@ -120,6 +121,9 @@ func (w *bucketWalk) keyListed(k *compare.Key) bool {
 	defer w.mu.Unlock()
 	if w.seen = (cursor{k.Name, w.seen.Versions + versions, w.seen.Bytes + bytes}); versions > 0 && k.Source[0].Listed == nil {
 		w.unlistedAttributes += versions
+	}
+	if w.job.State == adminapi.ImportFinishing {
+		w.record.trackNewest(k.Source)
 	}
 	if !w.parallel {
 		w.splits.add(k)

@@ -48,6 +48,11 @@ type job struct {
 
 	Options map[uint64]bucketOptions `json:"options,omitempty"` // by bucket ID
 
+	// ExistingBuckets lists the buckets from before the import that imported identities must not reach.
+	ExistingBuckets []string `json:"existing_buckets,omitempty"`
+	// RecheckAt is when the finished buckets are checked for late writes, or zero.
+	RecheckAt time.Time `json:"recheck_at,omitzero"`
+
 	Notes []string `json:"notes,omitempty"`
 	Error string   `json:"error,omitempty"`
 }
@@ -126,6 +131,14 @@ type record struct {
 	Copies int64 `json:"copies,omitempty"`
 	// Hold, if set, describes the deletions that passes hold back. It is never modified, only replaced.
 	Hold *hold `json:"hold,omitempty"`
+	// Source is the pinned identity of the source store, or "" if it has revealed none.
+	Source string `json:"source,omitempty"`
+
+	// NewestVersion is the latest modification time that a finish has listed at the source.
+	NewestVersion time.Time `json:"newest_version,omitzero"`
+	// RecheckDue means that the bucket is finished, but has not been checked for late writes yet.
+	RecheckDue bool        `json:"recheck_due,omitempty"`
+	LateWrites *lateWrites `json:"late_writes,omitempty"`
 }
 
 // cursor is a position in a pass. All keys up to Key have been copied without problems.

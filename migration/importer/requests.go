@@ -63,7 +63,19 @@ func (s *service) start(r *http.Request, q *adminapi.ImportRequest) (*adminapi.I
 		return nil, err
 	}
 	// Check all buckets before changing any.
-	var notes []string
+	notes, err := s.modeWarnings(ctx, client, q.Remote)
+	if err != nil {
+		return nil, err
+	}
+	var existing []string
+	if !q.ShareBuckets {
+		existing = s.existingBuckets(q.Remote, names)
+	}
+	if !*cmp.Or(q.SkipIdentities, &s.jobOf(q.Remote).SkipIdentities) {
+		if err := checkExistingBuckets(ctx, client, existing); err != nil {
+			return nil, err
+		}
+	}
 	for _, name := range names {
 		source, err := s.checkBucket(ctx, client, q.Remote, name)
 		if err != nil {
@@ -90,8 +102,9 @@ func (s *service) start(r *http.Request, q *adminapi.ImportRequest) (*adminapi.I
 		case j.State == adminapi.ImportReleasing:
 			return nil, errReleasing
 		case j.State == adminapi.ImportFinished:
-			j = &job{Pass: j.Pass}
+			j = &job{Pass: j.Pass, RecheckAt: j.RecheckAt}
 		}
+		j.ExistingBuckets = existing
 		j.beginPass(adminapi.ImportCopying)
 		j.AllBuckets, j.IdentitiesDue = j.AllBuckets || len(q.Buckets) == 0, true
 		j.Concurrency = cmp.Or(q.Concurrency, j.Concurrency, defaultConcurrency)
@@ -282,6 +295,9 @@ func (s *service) finish(r *http.Request, q *adminapi.ImportFinishRequest) (*adm
 			return nil, nil
 		}
 		j.beginPass(adminapi.ImportFinishing)
+		if q.ShareBuckets {
+			j.ExistingBuckets = nil
+		}
 		j.Finish, j.Force, j.IdentitiesDue = q.Buckets, q.Force, true
 		j.SkipIdentities, j.IdentityChanges, j.FinishFailed = *cmp.Or(q.SkipIdentities, &j.SkipIdentities), nil, time.Time{}
 		return j, nil
@@ -349,6 +365,11 @@ func (s *service) cancelImports(ctx context.Context, q *adminapi.ImportCancelReq
 	}
 	if q.Remote != "" && len(names)+len(release) == 0 {
 		return nil, errNoImport(q.Remote)
+	}
+	if j, _, _ := jobs.Get(state, q.Remote); j != nil && j.State == adminapi.ImportFinished {
+		if err := s.dismissLateWrites(ctx, q.Remote); err != nil {
+			return nil, err
+		}
 	}
 	for _, name := range names {
 		err := jobs.Update(ctx, s.documents(), name, func(j *job) (*job, error) {

@@ -32,6 +32,8 @@ type setting struct {
 	Notes    []string `json:"notes,omitempty"`
 	Dropped  int      `json:"dropped,omitempty"`
 	Warnings int      `json:"warnings,omitempty"`
+	// AwaitedTargets lists the missing targets of MinIO's notification rules. See AwaitsTarget.
+	AwaitedTargets []string `json:"awaited_targets,omitempty"`
 }
 
 // setLocally is the value of setting.Stored for a setting that the operator has chosen.
@@ -74,6 +76,8 @@ const (
 	policySetting     = "policy"
 	ownershipSetting  = "ownershipControls"
 	versioningSetting = "versioning"
+
+	notificationSetting = "notification"
 )
 
 // settingKinds returns the settings in the order in which they are usually stored.
@@ -127,6 +131,7 @@ type settingsRun struct {
 	public    publicAccess
 	// The following fields describe the current setting.
 	notes, warnings []string
+	awaitedTargets  []string
 	keepLocal       bool // The local setting is the operator's, and must not be weakened.
 }
 
@@ -169,6 +174,7 @@ func (r *settingsRun) run() (err error) {
 // copyAndRecord copies one setting, and records the outcome. It returns only temporary errors.
 func (r *settingsRun) copyAndRecord(kind *settingKind, unreadable error) (err error) {
 	r.notes, r.warnings = nil, nil
+	r.awaitedTargets = nil
 	s := r.settings[kind.subresource]
 	// Even if the source's block is unknown, the local one must not expose a public policy without proof.
 	if unreadable == nil || kind.subresource == blockSetting {
@@ -182,6 +188,7 @@ func (r *settingsRun) copyAndRecord(kind *settingKind, unreadable error) (err er
 	case err != nil:
 		r.noteLoss("the %s was not copied: %s", kind.title, errs.Public(err))
 	}
+	s.AwaitedTargets = r.awaitedTargets
 	if more := len(r.notes) - maxBucketNotes; more > 0 {
 		r.notes = append(r.notes[:maxBucketNotes], fmt.Sprintf("%d more notes about the %s are omitted", more, kind.title))
 	}
@@ -495,7 +502,9 @@ func (r *settingsRun) notification(document []byte) ([]byte, error) {
 	for _, x := range rules {
 		arn := cmp.Or(x.Queue, x.Topic, x.CloudFunction)
 		local, name := arn, arn[strings.LastIndex(arn, ":")+1:]
-		if fields := strings.Split(arn, ":"); len(fields) == 6 && fields[1] == "minio" {
+		fields := strings.Split(arn, ":")
+		isMinIO := len(fields) == 6 && fields[1] == "minio"
+		if isMinIO {
 			name = fields[4] + "-" + fields[5] // MinIO's ARNs are accepted as they are.
 		} else if target, ok := bucket.ParseTarget(arn); ok {
 			target.Account, target.Region, name = r.Operator.ID, cmp.Or(r.local().Region, r.Settings.Region), target.Name
@@ -507,10 +516,18 @@ func (r *settingsRun) notification(document []byte) ([]byte, error) {
 		case !r.HasTarget(local, r.Operator.Canonical) && !r.source.IsLive(): // No later pass copies the rule.
 			r.notef("the notification rule for %.255q was not copied: create a target named %.255q with `ostraka admin notify set`, "+
 				"and add this rule to the bucket again: %.2000s", arn, name, x.Inner)
+		case !r.HasTarget(local, r.Operator.Canonical) && isMinIO:
+			r.awaitedTargets = append(r.awaitedTargets, name)
+			r.notef("the notification rule for %.255q was not copied: create a target named %.255q with "+
+				"`ostraka admin notify set --format minio` before you finish the import", arn, name)
 		case !r.HasTarget(local, r.Operator.Canonical):
 			r.notef("the notification rule for %.255q was not copied: create a target named %.255q with `ostraka admin notify set` "+
 				"before you finish the import", arn, name)
 		default:
+			if isMinIO && !r.HasMinIOFormat(local, r.Operator.Canonical) {
+				r.warnf("the target of the notification rule for %.255q has the message format of AWS, so receivers that expect "+
+					"MinIO's format will fail: change it with `ostraka admin notify set --format minio`", arn)
+			}
 			x.Inner = strings.Replace(x.Inner, arn, local, 1)
 			kept = append(kept, x)
 		}

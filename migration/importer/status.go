@@ -78,7 +78,12 @@ func describe(name string, j *job, buckets []*record, now time.Time) adminapi.Im
 		}
 		if h := unconfirmedHold(j, r); h != nil {
 			b.HeldDeletions = h.Missing
+			b.SourceChanged = h.NewSource != ""
 			b.Error = cmp.Or(b.Error, h.explain(name, b.Name))
+		}
+		if r.LateWrites != nil {
+			b.LateWrites = r.LateWrites.Keys
+			b.Warnings = append(b.Warnings, r.LateWrites.describe())
 		}
 		addSettingNotes(&b, r.Settings)
 		x.Buckets = append(x.Buckets, b)

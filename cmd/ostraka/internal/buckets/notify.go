@@ -106,7 +106,7 @@ Any that you omit are removed from the target.`,
 	c.Flags().BoolVar(&q.TLSSkipVerify, "tls-skip-verify", false, "do not verify the target's certificate; this is insecure")
 	c.Flags().StringVar(&q.Format, "format", "",
 		"message `FORMAT`: aws or minio; if omitted, an existing target keeps its format, and a new one uses aws "+
-			"(minio if the server runs with --compat minio)")
+			"(minio if the server runs with --compat minio, or if a rule from an import of MinIO needs the target)")
 	accountOfTarget(c, &q)
 	return cli.JSONFlag(c, &asJSON)
 }

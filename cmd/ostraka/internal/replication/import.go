@@ -46,7 +46,7 @@ func needsRemote(_ *cobra.Command, args []string) error {
 }
 
 func importStartCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
-	var asJSON, dryRun, wait bool
+	var asJSON, dryRun, wait, sure bool
 	var bandwidth, keysFile string
 	var q adminapi.ImportRequest
 	c := &cobra.Command{
@@ -61,6 +61,9 @@ their previous values.
 
 Object Lock retention is copied too. If a version is locked in COMPLIANCE mode, you cannot delete
 its copy before its retention ends, even if you cancel the import.
+
+If REMOTE is MinIO and this store is not in MinIO mode, the command lists the effects, and asks for
+confirmation at a terminal.
 
 With --wait, the command exits with code 3 if some keys or settings could not be copied.`,
 		Example: `  ostraka admin import start old --dry-run
@@ -85,7 +88,13 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 			if dryRun {
 				return checkImport(cmd.Context(), p, e, &q, asJSON)
 			}
-			return startImport(cmd.Context(), p, e, &q, wait, asJSON)
+			var shown []string
+			if !sure && !asJSON && p.MayGoOn(false, false) == nil {
+				if shown, err = confirmStart(cmd.Context(), p, e, q.Remote); err != nil {
+					return err
+				}
+			}
+			return startImport(cmd.Context(), p, e, &q, shown, wait, asJSON)
 		},
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing; list the size of each bucket and everything that cannot be copied")
@@ -94,12 +103,35 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 	c.Flags().IntVar(&q.Concurrency, "concurrency", 0, "copy `N` keys at a time, at most 256 (default 32)")
 	c.Flags().StringVar(&keysFile, "extra-keys", "", extraKeysUsage)
 	c.Flags().Bool("skip-identities", false, skipIdentitiesUsage)
+	c.Flags().BoolVar(&q.ShareBuckets, "share-buckets", false, shareBucketsUsage)
+	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	c.Flags().Bool("allow-public", false, "make these buckets public if their policy is, even if no anonymous read succeeds at the remote")
 	c.Flags().Bool("overwrite-settings", false, "replace the existing settings of these buckets with the remote's, even if that weakens them")
 	return cli.JSONFlag(c, &asJSON)
 }
 
-const skipIdentitiesUsage = "do not copy MinIO's users, groups, policies and access keys"
+const (
+	skipIdentitiesUsage = "do not copy MinIO's users, groups, policies and access keys"
+	shareBucketsUsage   = "let imported policies, such as readwrite, also cover the buckets that existed before the import"
+)
+
+// confirmStart asks for confirmation if the server warns about the remote. It returns the warnings.
+func confirmStart(ctx context.Context, p cli.Process, e *cli.Endpoint, remote string) ([]string, error) {
+	var result adminapi.ImportCheck
+	body := adminapi.ImportCheckRequest{Remote: remote, SkipIdentities: true}
+	_, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "imports/check", Body: body}, &result)
+	if err != nil || len(result.Warnings) == 0 { // The start needs other permissions, and reports its own errors.
+		return nil, nil
+	}
+	printWarnings(p.Stdout, result.Warnings)
+	return result.Warnings, p.Ask(false)
+}
+
+func printWarnings(w io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintln(w, "warning:", cli.OneLine(text))
+	}
+}
 
 // optionalBool returns the value of a Boolean flag, or nil if the command line does not have it.
 func optionalBool(cmd *cobra.Command, name string) *bool {
@@ -126,7 +158,9 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminap
 		cli.PrintJSONLine(cli.NewFollower(p, e, true), first)
 		out = io.Discard
 	}
+	printWarnings(out, first.Warnings)
 	printNotes(out, "", first.Page.Notes)
+	var checked []adminapi.ImportBucket
 	var total pageSum
 	var refusal error
 	for _, name := range first.Buckets {
@@ -136,7 +170,7 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminap
 			})
 			if !asJSON {
 				b := adminapi.ImportBucket{Name: name, DroppedRules: result.DroppedRules, Warnings: result.Warnings, Notes: result.Page.Notes}
-				printBreakage(out, b)
+				checked = append(checked, b)
 				result.Page.Notes = minorNotes(&b)
 			}
 			return &result.Page, err
@@ -152,6 +186,7 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminap
 			fmt.Fprintf(out, "%s: %s\n", name, sum)
 		}
 	}
+	printBreakage(out, checked...)
 	fmt.Fprintf(out, "dry run: %s in %s; %s; nothing was changed\n",
 		total, english.Plural(len(first.Buckets), "bucket", ""), english.Plural(int(total.problems), "problem", ""))
 	return refusal
@@ -163,17 +198,27 @@ func printNotes(w io.Writer, prefix string, notes []string) {
 	}
 }
 
-// printBreakage lists the rules that will stop working at the cutover, followed by the warnings.
+// printBreakage lists the rules that will stop working at the cutover, followed by the warnings. A
+// warning that several buckets share appears once.
 func printBreakage(w io.Writer, buckets ...adminapi.ImportBucket) {
 	for _, b := range buckets {
 		for _, text := range b.DroppedRules {
 			fmt.Fprintf(w, "%s: will break: %s\n", b.Name, cli.OneLine(text))
 		}
 	}
+
+	var warnings []string
+	names := map[string][]string{} // by warning
 	for _, b := range buckets {
 		for _, text := range b.Warnings {
-			fmt.Fprintf(w, "%s: warning: %s\n", b.Name, cli.OneLine(text))
+			if names[text] == nil {
+				warnings = append(warnings, text)
+			}
+			names[text] = append(names[text], b.Name)
 		}
+	}
+	for _, text := range warnings {
+		fmt.Fprintf(w, "%s: warning: %s\n", strings.Join(names[text], ", "), cli.OneLine(text))
 	}
 }
 
@@ -203,7 +248,8 @@ func changeImport(ctx context.Context, e *cli.Endpoint, path string, body any) (
 	return list, nil
 }
 
-func startImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminapi.ImportRequest, wait, asJSON bool) error {
+// startImport starts an import, and prints its warnings except those in shown.
+func startImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminapi.ImportRequest, shown []string, wait, asJSON bool) error {
 	list, err := changeImport(ctx, e, "imports/start", q)
 	if err != nil {
 		return err
@@ -211,9 +257,7 @@ func startImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminap
 	if asJSON {
 		cli.PrintJSONLine(cli.NewFollower(p, e, true), list)
 	} else {
-		for _, note := range list.Notes {
-			fmt.Fprintln(p.Stdout, "warning:", cli.OneLine(note))
-		}
+		printWarnings(p.Stdout, slices.DeleteFunc(list.Notes, func(note string) bool { return slices.Contains(shown, note) }))
 		fmt.Fprintf(p.Stdout, "importing from %s; the buckets are read-only until you run: ostraka admin import finish %s\n", q.Remote, q.Remote)
 	}
 	if !wait {
@@ -312,7 +356,7 @@ func importOutcome(x *adminapi.Import, buckets []string, failure string) error {
 	cause, problems := x.Error, int64(0)
 	for _, b := range x.Buckets {
 		if b.ReadOnly && (len(buckets) == 0 || slices.Contains(buckets, b.Name)) {
-			if b.HeldDeletions > 0 {
+			if b.HeldDeletions > 0 || b.SourceChanged {
 				return errs.E("admin", errs.Precondition, failure+": "+cli.OneLine(b.Error))
 			}
 			cause, problems = cmp.Or(cause, b.Error), problems+b.ProblemCount
@@ -345,7 +389,10 @@ The last pass and the comparison each list all keys on the remote. For a time es
 
 If a key differs or cannot be copied, the command lists it and exits with code 3, and all buckets
 stay read-only, and the passes continue. Fix the cause and run the command again, or pass --force
-to make the buckets writable anyway.`,
+to make the buckets writable anyway. The same applies if the remote is MinIO, and its credentials
+cannot search for keys that MinIO does not list.
+
+Five minutes later, the server checks whether clients still write to the remote.`,
 		Example: "  ostraka admin import finish old --dry-run\n  ostraka admin import finish old\n  ostraka admin import finish old photos",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Remote, q.Buckets = args[0], args[1:]
@@ -385,6 +432,7 @@ to make the buckets writable anyway.`,
 	c.Flags().BoolVar(&q.Force, "force", false, "make the buckets writable even if some objects or settings differ from the remote or failed to copy")
 	c.Flags().BoolVar(&q.DryRun, "dry-run", false, "change nothing; list the rules that would be dropped and the identities that would change")
 	c.Flags().Bool("skip-identities", false, skipIdentitiesUsage)
+	c.Flags().BoolVar(&q.ShareBuckets, "share-buckets", false, shareBucketsUsage)
 	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
 	return cli.JSONFlag(c, &asJSON)
 }
@@ -474,7 +522,9 @@ the buckets stay read-only, so "ostraka admin import start" can resume the impor
 
 With --release, each BUCKET becomes writable without being verified. If you specify no BUCKET, all
 buckets of the import become writable. These buckets may be incomplete, and their import cannot be
-resumed.`,
+resumed.
+
+If the import from REMOTE is finished, the command only dismisses the report of late writes.`,
 		Example: "  ostraka admin import cancel\n  ostraka admin import cancel old photos --release",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {

@@ -20,7 +20,8 @@ func importConfirmCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Short: "Let an import delete the copies that the remote no longer lists",
 		Args:  cli.Exactly(2, "expected two arguments: remote name and bucket name"),
 		Long: `If the remote no longer lists more than half of a bucket's copies, it may have lost its data. The
-import then deletes and replaces nothing in that bucket, and cannot be finished.
+import then deletes and replaces nothing in that bucket, and cannot be finished. The same applies if
+the remote leads to another store than before. This command then accepts that store as the source.
 
 Run this command if the objects were deleted at the remote on purpose. The next pass permanently
 deletes their copies, even those under legal hold. If the remote has lost the objects, keep the
@@ -28,14 +29,19 @@ copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 		Example: "  ostraka admin import confirm-deletions old photos",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			q := adminapi.ImportConfirmRequest{Remote: args[0], Bucket: args[1]}
-			if q.Copies, err = heldDeletions(cmd.Context(), e, q.Remote, q.Bucket); err != nil {
+			status, err := bucketStatus(cmd.Context(), e, q.Remote, q.Bucket)
+			if err != nil {
 				return err
 			}
-			if q.Copies > 0 && !sure {
+			q.Copies = status.HeldDeletions
+			if (q.Copies > 0 || status.SourceChanged) && !sure {
 				if err := p.MayGoOn(sure, asJSON); err != nil {
 					return err
 				}
 				fmt.Fprintf(p.Stdout, "this permanently deletes %s from the bucket %s\n", english.Plural(int(q.Copies), "version", ""), q.Bucket)
+				if status.SourceChanged {
+					fmt.Fprintln(p.Stdout, "the remote leads to another store, whose objects also replace the copies that differ")
+				}
 				if err := p.Ask(sure); err != nil {
 					return err
 				}
@@ -51,18 +57,18 @@ copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 	return cli.JSONFlag(c, &asJSON)
 }
 
-// heldDeletions returns the number of copies in a bucket whose deletion needs a confirmation.
-func heldDeletions(ctx context.Context, e *cli.Endpoint, remote, bucket string) (int64, error) {
+// bucketStatus returns the status of a bucket's import, which is empty if there is no such import.
+func bucketStatus(ctx context.Context, e *cli.Endpoint, remote, bucket string) (adminapi.ImportBucket, error) {
 	var list adminapi.ImportList
 	if _, err := e.Send(ctx, cli.Request{Method: http.MethodGet, Path: "imports"}, &list); err != nil {
-		return 0, err
+		return adminapi.ImportBucket{}, err
 	}
 	for _, x := range list.Imports {
 		for _, b := range x.Buckets {
 			if x.Remote == remote && b.Name == bucket {
-				return b.HeldDeletions, nil
+				return b, nil
 			}
 		}
 	}
-	return 0, nil
+	return adminapi.ImportBucket{}, nil
 }

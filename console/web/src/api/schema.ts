@@ -692,11 +692,13 @@ export type ImportBucket = {
   dropped_rules?: string[]
   error?: string
   held_deletions?: number
+  late_writes?: number
   name: string
   notes?: string[]
   problem_count: number
   problems?: KeyProblem[]
   read_only: boolean
+  source_changed?: boolean
   state: string
   total_bytes: number
   total_versions: number
@@ -739,6 +741,7 @@ export type ImportFinishRequest = {
   dry_run?: boolean
   force?: boolean
   remote?: string
+  share_buckets?: boolean
   skip_identities?: boolean
 }
 
@@ -759,6 +762,7 @@ export type ImportRequest = {
   extra_keys?: string[]
   overwrite_settings?: boolean
   remote?: string
+  share_buckets?: boolean
   skip_identities?: boolean
 }
 

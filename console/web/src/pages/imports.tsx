@@ -65,11 +65,20 @@ const columns: Column<ImportBucket>[] = [
   { id: 'problems', title: t.problems, number: true, wide: true, by: (b) => b.problem_count, cell: (b) => count(b.problem_count) },
 ]
 
+/** Returns each warning once, with the names of the buckets that share it. */
+function warningsOf(buckets: ImportBucket[]) {
+  const texts = new Set(buckets.flatMap((b) => b.warnings ?? []))
+  return [...texts].map((text) => {
+    const names = buckets.filter((b) => b.warnings?.includes(text)).map((b) => b.name)
+    return `${names.join(', ')}: ${text}`
+  })
+}
+
 function ImportCard({ of: x }: { of: Import }) {
   const buckets = x.buckets ?? []
-  const warnings = buckets.flatMap((b) => (b.warnings ?? []).map((warning) => `${b.name}: ${warning}`))
-  const bucketNotes = buckets.flatMap((b) => (b.notes ?? []).map((note) => `${b.name}: ${note}`))
-  const notes = [...(x.notes ?? []), ...bucketNotes.filter((note) => !warnings.includes(note))]
+  const warnings = warningsOf(buckets)
+  const bucketNotes = buckets.flatMap((b) => (b.notes ?? []).filter((note) => !b.warnings?.includes(note)).map((note) => `${b.name}: ${note}`))
+  const notes = [...(x.notes ?? []), ...bucketNotes]
   const percent = x.progress == null ? undefined : Math.floor(100 * x.progress)
   const facts = [
     isRunning(x) && (percent === undefined ? t.counting : t.percent(percent)),

@@ -4,15 +4,16 @@ import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/imports'
 import { usePermissions } from '../../api/permissions'
-import type { Import } from '../../api/schema'
+import type { Import, ImportBucket } from '../../api/schema'
 import { Message } from '../../components/Code'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { Form } from '../../components/Form'
-import { duration } from '../../components/format'
+import { count, duration } from '../../components/format'
 import { IconWarning } from '../../components/icons'
 import { Spinner } from '../../components/Spinner'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
+import { asksToShareBuckets } from './remotes'
 
 /** Returns a function that reloads everything that a change of an import affects. */
 function useReload() {
@@ -30,6 +31,7 @@ export function ImportActions({ of }: { of: Import }) {
 
   const { remote, state } = of
   const readOnly = (of.buckets ?? []).filter((b) => b.read_only).map((b) => b.name)
+  const held = (of.buckets ?? []).filter((b) => b.source_changed === true || (b.held_deletions ?? 0) > 0)
   const resume = useMutation({
     mutationFn: () => admin.post('imports/start', { remote, buckets: of.all_buckets ? undefined : readOnly }),
     onSettled: reload,
@@ -51,6 +53,7 @@ export function ImportActions({ of }: { of: Import }) {
           {mayRelease && <Button size="xs" variant="default" onClick={() => setDialog('release')}>{t.release}</Button>}
         </Group>
       )}
+      {mayFinish && held.map((b) => <ConfirmDeletions key={b.name} remote={remote} of={b} />)}
       {isCanceled && resume.isError && <Failed error={resume.error} />}
       {dialog === 'finish' && <FinishImport of={of} close={close} />}
       {dialog === 'cancel' && (
@@ -58,6 +61,24 @@ export function ImportActions({ of }: { of: Import }) {
       )}
       {dialog === 'release' && <ReleaseBuckets remote={remote} buckets={readOnly} close={close} />}
     </>
+  )
+}
+
+/** The button that lets the import delete the copies of a bucket that it holds back. */
+function ConfirmDeletions({ remote, of: bucket }: { remote: string; of: ImportBucket }) {
+  const { admin } = useSession()
+  const reload = useReload()
+  const [open, setOpen] = useState(false)
+  const copies = bucket.held_deletions ?? 0
+  const confirm = () => admin.post('imports/confirm-deletions', { remote, bucket: bucket.name, copies }).finally(reload)
+
+  const label = t.confirmDeletions(bucket.name)
+  const text = bucket.source_changed ? t.acceptSourceWhy(count(copies)) : t.confirmDeletionsWhy(count(copies))
+  return (
+    <Group>
+      <Button size="xs" variant="default" onClick={() => setOpen(true)}>{label}</Button>
+      {open && <ConfirmDialog open close={() => setOpen(false)} title={label} text={text} permanent confirmLabel={t.deleteCopies} act={confirm} />}
+    </Group>
   )
 }
 
@@ -84,25 +105,29 @@ function ReleaseBuckets({ remote, buckets, close }: { remote: string; buckets: s
 }
 
 /** Shows the result of a dry run, and then starts the finish. The import's card shows its outcome. */
-function FinishImport({ of: { remote, finish_seconds }, close }: { of: Import; close: () => void }) {
+function FinishImport({ of: { remote, finish_seconds, finish_failed }, close }: { of: Import; close: () => void }) {
   const { admin } = useSession()
   const reload = useReload()
   const [keepIdentities, setKeepIdentities] = useState(false)
-  const request = { remote, skip_identities: keepIdentities || undefined } // If omitted, the import keeps its setting.
+  const [shareBuckets, setShareBuckets] = useState(false)
+  const [force, setForce] = useState(false)
+  // If an option is omitted, the import keeps its setting.
+  const request = { remote, skip_identities: keepIdentities || undefined, share_buckets: shareBuckets || undefined }
   const dryRun = useQuery({
-    queryKey: ['finishPreview', remote, keepIdentities],
+    queryKey: ['finishPreview', remote, keepIdentities, shareBuckets],
     queryFn: async () => (await admin.post('imports/finish', { ...request, dry_run: true })).imports?.[0] ?? null,
     gcTime: 0,
     staleTime: Infinity,
     retry: false,
   })
   const finish = useMutation({
-    mutationFn: () => admin.post('imports/finish', request).finally(reload),
+    mutationFn: () => admin.post('imports/finish', { ...request, force }).finally(reload),
     onSuccess: close,
   })
 
   const buckets = dryRun.data?.buckets ?? []
   const droppedRules = buckets.flatMap((b) => (b.dropped_rules ?? []).map((rule) => `${b.name}: ${rule}`))
+  const problems = buckets.flatMap((b) => (b.problems ?? []).map((p) => `${b.name}: ${p.problem}`))
   const identityChanges = dryRun.data?.identity_changes ?? []
   return (
     <Form title={t.finishTitle(remote)} size="lg" close={close} confirmLabel={t.finish} ready={dryRun.isSuccess} busy={finish.isPending} error={finish.error} save={finish.mutate}>
@@ -110,10 +135,17 @@ function FinishImport({ of: { remote, finish_seconds }, close }: { of: Import; c
       {finish_seconds != null && <Text size="sm">{t.finishTakes(duration(Math.max(finish_seconds, 1)))}</Text>}
       {dryRun.isFetching && <Spinner label={common.loading} />}
       {dryRun.isError && !dryRun.isFetching && <Failed error={dryRun.error} retry={() => void dryRun.refetch()} />}
+      <Effects title={t.finishProblems} items={problems} />
       <Effects title={t.droppedRules} items={droppedRules} />
       <Effects title={t.identityChanges} items={identityChanges} />
       {(identityChanges.length > 0 || keepIdentities || dryRun.isError) && (
         <Checkbox label={t.keepIdentities} checked={keepIdentities} onChange={(e) => setKeepIdentities(e.currentTarget.checked)} />
+      )}
+      {(shareBuckets || asksToShareBuckets(dryRun.error)) && (
+        <Checkbox label={t.shareBuckets} checked={shareBuckets} onChange={(e) => setShareBuckets(e.currentTarget.checked)} />
+      )}
+      {(force || problems.length > 0 || finish_failed != null) && (
+        <Checkbox label={t.force} description={t.forceWhy} checked={force} onChange={(e) => setForce(e.currentTarget.checked)} />
       )}
       <Text size="sm" fw={600}>
         {common.permanent}

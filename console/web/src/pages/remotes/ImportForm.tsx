@@ -2,6 +2,7 @@ import { Alert, Button, Checkbox, Group, Modal, NativeSelect, Radio, Stack, Tags
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
+import imports from '#text/imports'
 import t from '#text/remotes'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
@@ -12,7 +13,7 @@ import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
-import { bandwidthOf, plainText } from './remotes'
+import { asksToShareBuckets, bandwidthOf, plainText } from './remotes'
 
 const maxSuggestions = 100
 
@@ -25,10 +26,11 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
   const [scope, setScope] = useState('all')
   const [buckets, setBuckets] = useState<string[]>([])
   const [skipIdentities, setSkipIdentities] = useState(false)
+  const [shareBuckets, setShareBuckets] = useState(false)
   const [bandwidth, setBandwidth] = useState('')
   const found = useQuery({
     queryKey: ['importable', remote],
-    queryFn: async () => (await admin.post('imports/check', { remote, list_buckets: true, skip_identities: true })).buckets ?? [],
+    queryFn: () => admin.post('imports/check', { remote, list_buckets: true, skip_identities: true }),
     enabled: may['admin:CheckImport'],
     retry: false,
     gcTime: 0,
@@ -45,6 +47,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
         buckets: scope === 'all' ? undefined : buckets,
         // A running import keeps the options that a request omits.
         skip_identities: skipIdentities || undefined,
+        share_buckets: shareBuckets || undefined,
         bandwidth: bandwidthOf(bandwidth) || undefined,
       }),
     onSuccess: ({ notes }) => {
@@ -58,12 +61,14 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
   const selectRemote = (name: string) => {
     setRemote(name)
     setBuckets([])
+    setShareBuckets(false)
   }
   if (start.data?.notes?.length) {
     return <Warnings notes={start.data.notes} label={may['admin:ListImports'] ? t.viewImport : common.close} close={showProgress} />
   }
   const ready = scope === 'all' || buckets.length > 0 // The server reads an empty list as all buckets.
-  const summary = found.data && t.found(found.data.length, count(found.data.length))
+  const names = found.data?.buckets ?? []
+  const summary = found.data && t.found(names.length, count(names.length))
   return (
     <Form
       title={t.startImport}
@@ -78,6 +83,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
       <Text size="sm">{t.importWhy}</Text>
       <NativeSelect label={t.importRemote} data={remotes} value={remote} onChange={(e) => selectRemote(e.currentTarget.value)} />
       {found.isError && <Failed error={found.error} heading={t.unlisted} retry={() => void found.refetch()} />}
+      {found.data?.warnings?.map((warning) => <Warning key={warning} text={warning} />)}
       <Radio.Group
         label={t.scope}
         description={summary}
@@ -94,7 +100,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
         <TagsInput
           label={t.buckets}
           description={t.bucketsWhy}
-          data={[...new Set(found.data)]}
+          data={[...new Set(names)]}
           limit={maxSuggestions}
           splitChars={[',', ' ']}
           value={buckets}
@@ -110,10 +116,23 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
         {...plainText}
       />
       <Checkbox label={t.skipIdentities} checked={skipIdentities} onChange={(e) => setSkipIdentities(e.currentTarget.checked)} />
+      {(shareBuckets || asksToShareBuckets(start.error)) && (
+        <Checkbox label={imports.shareBuckets} checked={shareBuckets} onChange={(e) => setShareBuckets(e.currentTarget.checked)} />
+      )}
       <Text size="xs" c="dimmed">
         {t.lockWarning}
       </Text>
     </Form>
+  )
+}
+
+function Warning({ text }: { text: string }) {
+  return (
+    <Alert color="yellow" variant="light" icon={<IconWarning />}>
+      <Text size="sm" className="o-sentence">
+        <Message text={text} />
+      </Text>
+    </Alert>
   )
 }
 
@@ -122,13 +141,7 @@ function Warnings({ notes, label, close }: { notes: string[]; label: string; clo
   return (
     <Modal opened onClose={close} title={t.importStarted} centered size="lg" closeButtonProps={{ 'aria-label': common.close }}>
       <Stack>
-        {notes.map((note, i) => (
-          <Alert key={i} color="yellow" variant="light" icon={<IconWarning />}>
-            <Text size="sm" className="o-sentence">
-              <Message text={note} />
-            </Text>
-          </Alert>
-        ))}
+        {notes.map((note, i) => <Warning key={i} text={note} />)}
         <Group justify="flex-end">
           <Button onClick={close}>{label}</Button>
         </Group>

@@ -21,3 +21,6 @@ export function useSetRemotes() {
 
 /** Converts a typed bandwidth, such as "50 MiB/s", to the admin API's syntax. */
 export const bandwidthOf = (text: string) => text.replaceAll(/\s|\/s\s*$/g, '')
+
+/** Reports whether an import was rejected because imported identities would reach existing buckets. */
+export const asksToShareBuckets = (error: unknown) => error instanceof Error && error.message.includes('--share-buckets')

@@ -51,6 +51,16 @@ export default {
   droppedRules: 'These rules will stop working',
   identityChanges: 'These users, groups, policies and keys will change',
   keepIdentities: 'Keep the users, groups, policies and keys as they are in this store',
+  finishProblems: 'These problems will make the finish fail',
+  force: 'Finish despite problems',
+  forceWhy: 'The buckets become writable even if they are incomplete. Keep the data at the remote.',
+  shareBuckets: 'Let imported users and keys also access the buckets that existed before the import',
+  confirmDeletions: (bucket: string) => `Confirm the deletions in ${bucket}`,
+  confirmDeletionsWhy: (n: string) => `The next pass deletes the copies that the remote no longer lists (${n}), even those under legal hold.`,
+  acceptSourceWhy: (n: string) =>
+    'The remote leads to another store than before. ' +
+    `The next pass deletes the copies that this store does not have (${n}), and replaces those that differ.`,
+  deleteCopies: 'Delete the copies',
   cancel: 'Cancel import',
   cancelTitle: (remote: string) => `Cancel the import from ${remote}?`,
   cancelWhy: 'The copied data is kept, and the buckets stay read-only. You can then resume the import, or make the buckets writable.',
