@@ -171,10 +171,13 @@ func replicationRules(b *bucket.Bucket) []bucket.ReplicationRule {
 func isAccountedFor(v *remote.Version, local []object.Info, replicates bool) bool {
 	return slices.ContainsFunc(local, func(l object.Info) bool {
 		sameID := v.ID == l.VersionID && v.ID != object.NullVersion
-		sameContent := v.DeleteMarker == l.DeleteMarker && v.Size == l.Size && (v.DeleteMarker || v.ETag == l.ETag)
+		sameSize := v.DeleteMarker == l.DeleteMarker && v.Size == l.Size
+		sameContent := sameSize && !v.DeleteMarker && v.ETag == l.ETag
+		// Some stores give a replica its own ID and ETag.
+		isDelivered := replicates && sameSize && l.Replication == object.ReplicationCompleted
 		// Until a version is delivered, the source can have the replica of one that it has replaced.
 		isUndelivered := replicates && l.Replication == object.ReplicationPending
-		return sameID || sameContent || isUndelivered
+		return sameID || sameContent || isDelivered || isUndelivered
 	})
 }
 
