@@ -96,7 +96,7 @@ func readArchive(r *bufio.Reader, found func(path string, start []byte)) error {
 			return err
 		}
 		if string(signature) == "PK\x01\x02" { // The central directory follows the last file.
-			_, err := io.Copy(io.Discard, r)
+			_, err := io.Copy(io.Discard, struct{ io.Reader }{r}) // The WriteTo method of sio returns io.EOF.
 			return err
 		}
 
