@@ -217,6 +217,18 @@ func killWhileConverting(t *testing.T, s *server) {
 	t.Logf("%d kills, %d of them during the copy", kills, max(strings.Count(s.log.String(), "copying MinIO's objects")-1, 0))
 }
 
+// withRoundedHiddenKey removes the milliseconds from the time of the key that MinIO does not list, because
+// a live import cannot learn them. It fails the test if the key is missing.
+func withRoundedHiddenKey(t *testing.T, contents []string) []string {
+	t.Helper()
+	at := slices.IndexFunc(contents, func(line string) bool { return strings.HasPrefix(line, `"a/hidden" null latest=`) })
+	if at < 0 {
+		t.Fatal("the key a/hidden, which MinIO does not list, is missing")
+	}
+	contents[at] = regexp.MustCompile(`\.\d+Z`).ReplaceAllString(contents[at], "Z")
+	return contents
+}
+
 func TestConversionEqualsLiveImport(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"2025-01-4", "2025-01-1", "2023-08-4", "2023-08-1"} {
@@ -224,7 +236,7 @@ func TestConversionEqualsLiveImport(t *testing.T) {
 			if name != "2025-01-4" {
 				needLong(t, "MinIO is started for each volume")
 			}
-			want := liveImportOf(t, name)
+			want := withRoundedHiddenKey(t, liveImportOf(t, name))
 			for _, fault := range []string{"kills", "missing drive", "flipped bits"} {
 				if fault != "kills" && strings.HasSuffix(name, "-1") {
 					continue
@@ -248,11 +260,7 @@ func TestConversionEqualsLiveImport(t *testing.T) {
 					if strings.HasPrefix(name, "2023") {
 						s.asMinIORoot().remove("plain", damagedByMinIO, "")
 					}
-					got := s.contents()
-					listed := slices.DeleteFunc(slices.Clone(got), func(line string) bool { return strings.HasPrefix(line, `"a/hidden"`) })
-					if wantSameVersions(t, want, listed); len(got) != len(listed)+2 {
-						t.Error("the key a/hidden, which MinIO does not list, is missing")
-					}
+					wantSameVersions(t, want, withRoundedHiddenKey(t, s.contents()))
 					if !maps.Equal(before, s.minioFiles(t)) {
 						t.Error("MinIO's files have changed")
 					}
