@@ -60,7 +60,7 @@ func dangerousRoutes() map[string]proofRule {
 		"backup":             always("backup", "--file", "FILE"),
 		"cluster/rotate":     ruleFor(rotateTrustCommand),
 		"master-keys/export": always("keys", "export", "--file", "FILE"),
-		"master-keys/import": always("keys", "import", "FILE"),
+		"master-keys/import": ruleFor(importKeysCommand),
 		"kms-keys/accept":    ruleFor(func(q *adminapi.KMSKey) []string { return []string{"keys", "accept", q.Name} }),
 	}
 }
@@ -178,4 +178,14 @@ func rotateTrustCommand(q *adminapi.TrustRequest) []string {
 		command = append(command, "--now")
 	}
 	return command
+}
+
+func importKeysCommand(q *adminapi.MasterKeyFile) []string {
+	switch {
+	case q.Wrap:
+		return []string{"keys", "wrap", "--export", "FILE"}
+	case q.Unwrap:
+		return []string{"keys", "unwrap"}
+	}
+	return []string{"keys", "import", "FILE"}
 }

@@ -31,6 +31,8 @@ func (m *moving) drained(drives ...uint16) (list []placement.Move) {
 
 func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 	m := newMoving(t, "given up", 7, 2, 2)
+	m.s.Version = Version
+	original := m.s.Layout()
 	forceRemove := func(drives ...uint16) error {
 		_, err := m.do(&command{op: opForceRemove, move: moveCommand{leaving: drives}})
 		return err
@@ -66,6 +68,9 @@ func TestForceRemovedDrivesLeaveTheLayout(t *testing.T) {
 	for _, num := range []uint16{1, 2} {
 		if _, there := m.s.Layout().Drive(num); there || !m.s.Retired(num) {
 			t.Errorf("drive %d is still in the layout", num)
+		}
+		if d, _ := original.Drive(num); m.s.WasDrained(num, d.ID) {
+			t.Errorf("drive %d counts as drained", num)
 		}
 	}
 	if len(m.s.ForceRemoved()) > 0 {

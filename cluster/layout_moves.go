@@ -417,12 +417,13 @@ func (s *State) releaseDrive(next *State, plan *MovePlan, num uint16) error {
 		return errs.E("cluster.ReleaseDrive", errs.Busy,
 			fmt.Sprintf("cannot remove drive %d yet: it is still replacing another drive", num))
 	}
-	if _, ok := s.layout.Drive(num); ok {
+	if drive, ok := s.layout.Drive(num); ok {
 		layout, err := s.layout.Without(num)
 		if err != nil {
 			return err
 		}
 		next.layout = layout // the commit point of a release
+		s.recordDrain(next, drive)
 		next.retire(num)
 	}
 	plan.Leaving = slices.Delete(slices.Clone(plan.Leaving), i, i+1)

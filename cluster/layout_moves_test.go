@@ -363,7 +363,12 @@ func TestDrainedDriveLeavesTheLayout(t *testing.T) {
 	m.must(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: list[1:]}})
 	refused("as a previous member of one partition")
 	m.must(&command{op: opMovesDone, id: id, term: m.term(), move: moveCommand{moves: list}})
+	drained, _ := l.Drive(1)
+	m.s.Version = Version
 	m.must(release)
+	if !m.s.WasDrained(1, drained.ID) || m.s.WasDrained(1, [16]byte{0xff}) {
+		t.Error("the drain is not recorded for exactly this drive")
+	}
 	if _, ok := m.s.Layout().Drive(1); ok || !m.s.Retired(1) {
 		t.Error("the drive is still in the layout, or its number is not retired")
 	}

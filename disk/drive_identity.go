@@ -112,6 +112,9 @@ type Identity struct {
 	// Retired is the reason why the drive must not be used under this ID. It is empty if the drive is
 	// not retired. Retirement is permanent, unless Recheck is set.
 	Retired string `json:"retired,omitempty"`
+	// Released is ReleaseStarted or ReleaseFinished for a drained drive whose secrets are erased.
+	// Retired is then set too.
+	Released string `json:"released,omitempty"`
 	// Recheck is set if the drive was retired because of a damaged database. See Reinstate.
 	Recheck *Recheck `json:"recheck,omitempty"`
 	// Damage describes the damaged records in the database of a drive that has stayed in service.

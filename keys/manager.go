@@ -19,6 +19,7 @@ import (
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/tick"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys/kms"
 	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/keys/namedkeys"
@@ -69,6 +70,7 @@ func New(c Config) *Manager {
 	master := masterkeys.Config{
 		State: func() masterkeys.State { return c.Control.State() }, Control: c.Control, Node: c.Node,
 		File: c.Settings.MasterKeyFile, Dirs: c.Dirs, Tell: c.Control.SyncGateways, Logger: c.Logger,
+		Wrapping: c.Settings.WrappingKeys, Supports: func(f *upgrade.Feature) bool { return c.Control.Supports(f) },
 	}
 	if c.Mesh != nil {
 		master.Give = func(ctx context.Context, node disk.ID, keys []byte) error {

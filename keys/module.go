@@ -35,7 +35,8 @@ func (m *Manager) Module(monitor *Monitor, all func() docstore.Catalog) feature.
 			admin.Get("master-keys", "admin:ListMasterKeys", a.listMaster),
 			// Returns all master keys in the format of a master key file.
 			admin.Post("master-keys/export", "admin:ExportMasterKeys", a.exportMaster).If(onNode).WithSecrets(),
-			// Adds the keys of a master key file. Fails with 412 if a node cannot store them.
+			// Adds the keys of a master key file, or changes how the master keys are stored. Fails with 412
+			// if a node cannot store them, or does not have the wrapping key.
 			admin.Post("master-keys/import", "admin:ImportMasterKeys", a.importMaster).If(onNode).WithSecrets(),
 			// Generates a master key and starts using it. Fails with 412 if a node cannot store it.
 			admin.Post("master-keys/rotate", "admin:RotateMasterKey", a.rotateMaster).If(onNode),
@@ -51,14 +52,22 @@ func (m *Manager) Module(monitor *Monitor, all func() docstore.Catalog) feature.
 		},
 		Collections: docstore.Catalog{rootCollection, givenCollection, masterkeys.Collection, namedkeys.Collection, ProblemCollection, probeCollection},
 		Jobs:        []feature.Job{monitor.Run},
-	}
-	if m.c.KMS != nil {
-		module.Findings = func() []admin.Finding { return doctor.ChangedKMSKeys(m.c.KMS.ChangedKeys()) }
+		Findings:    m.findings,
 	}
 	if onNode {
 		module.Jobs = append(module.Jobs, func(ctx context.Context) { m.maintain(ctx, all()) })
 	}
 	return module
+}
+
+func (m *Manager) findings() (list []admin.Finding) {
+	if m.c.KMS != nil {
+		list = doctor.ChangedKMSKeys(m.c.KMS.ChangedKeys())
+	}
+	if m.Master != nil {
+		list = append(list, doctor.Warn(doctor.MasterKeysNotWrapped, m.Master.WrappingProblems()...)...)
+	}
+	return list
 }
 
 // NewMonitor returns a Monitor for the master key file, the KMS and the ACME certificates of this
@@ -105,7 +114,7 @@ func (a api) listMaster(*http.Request) (*adminapi.MasterKeys, error) {
 	if err != nil {
 		return nil, err
 	}
-	list := &adminapi.MasterKeys{InUse: status.Use.String(), OnDrives: status.OnDrives, File: status.File}
+	list := &adminapi.MasterKeys{InUse: status.Use.String(), OnDrives: status.OnDrives, Wrapped: status.Wrapped, File: status.File}
 	for _, id := range status.Keys {
 		list.Keys = append(list.Keys, id.String())
 	}
@@ -125,6 +134,9 @@ func (a api) exportMaster(*http.Request, *struct{}) (adminapi.MasterKeyFile, err
 }
 
 func (a api) importMaster(r *http.Request, q *adminapi.MasterKeyFile) (*adminapi.MasterKeys, error) {
+	if q.Wrap || q.Unwrap {
+		return a.changeWrapping(r, q)
+	}
 	if q.Keys == "" && !q.ToDrives {
 		return nil, errs.E("keys.importMaster", errs.Invalid, "secret_keys is empty: it must hold the text of a master key file")
 	}
@@ -139,6 +151,29 @@ func (a api) importMaster(r *http.Request, q *adminapi.MasterKeyFile) (*adminapi
 		return nil, err
 	}
 	a.c.Logger.Warn("an operator imported master keys", "on_drives", q.ToDrives)
+	return a.listMaster(r)
+}
+
+func (a api) changeWrapping(r *http.Request, q *adminapi.MasterKeyFile) (*adminapi.MasterKeys, error) {
+	if q.ToDrives || q.Wrap == q.Unwrap || q.Wrap == (q.Keys == "") {
+		return nil, errs.E("keys.importMaster", errs.Invalid, "wrap requires the exported keys in secret_keys, and unwrap accepts no other field")
+	}
+	if q.Unwrap {
+		if err := a.Master.Unwrap(r.Context()); err != nil {
+			return nil, err
+		}
+		a.c.Logger.Warn("an operator unwrapped the master keys")
+		return a.listMaster(r)
+	}
+
+	exported, err := crypt.ParseKeyring([]byte(q.Keys))
+	if err != nil {
+		return nil, err
+	}
+	if err := a.Master.Wrap(r.Context(), exported); err != nil {
+		return nil, err
+	}
+	a.c.Logger.Warn("an operator wrapped the master keys")
 	return a.listMaster(r)
 }
 

@@ -36,6 +36,16 @@ type nodeFile struct {
 	Drive   disk.ID `json:"drive"`
 }
 
+// OwnerOf returns the ID of the node that owns the drive at path. It returns zero for a drive of a
+// standalone server, and if the node file is unreadable.
+func OwnerOf(path string) disk.ID {
+	b, err := readNodeFile(vfs.Default, path)
+	if err != nil || b == nil {
+		return disk.ID{}
+	}
+	return b.Node
+}
+
 // hasOwner reports whether the file exists and assigns its directory to a node. b may be nil.
 func (b *nodeFile) hasOwner() bool { return b != nil && !b.Node.IsZero() }
 

@@ -193,7 +193,11 @@ func (s *Set) openDrive(ctx context.Context, sl *slot) (*disk.Drive, error) {
 		num := in.Identity.Num
 		if s.isReplaced(num) {
 			sl.recordSeenDrive(in.Identity)
-			return nil, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Identity: in.Identity, Detail: describeReplaced(num)}
+			detail := describeReplaced(num)
+			if in.Identity.Released == disk.ReleaseFinished {
+				detail = describeErased(num)
+			}
+			return nil, &disk.StatusError{Path: sl.path, Status: disk.Replaced, Identity: in.Identity, Detail: detail}
 		}
 		// Reserve the number before opening the drive, so that two slots never serve the same
 		// drive.

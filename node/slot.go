@@ -44,6 +44,8 @@ type slot struct {
 	id    disk.ID
 	err   error     // why the drive is not open
 	since time.Time // when the drive went offline, or zero
+	// erased is the ID of the last drive at this path that EraseSecrets has erased, or zero.
+	erased disk.ID
 	// rollback is why a drive that was rolled back is offline. Only an operator can reopen it.
 	rollback error
 	full     bool       // If full is true, the drive is not reopened until its disk has free space.

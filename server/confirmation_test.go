@@ -20,6 +20,7 @@ var unconfirmedCollections = map[string]string{
 	"account-limits":       reasonLimit,
 	"account-quota":        reasonLimit,
 	"declared":             reasonRecord,
+	"drained-drives":       reasonOwnCheck,
 	"iam-used-":            reasonRecord,
 	"import":               reasonJobConfig,
 	"import-bucket":        reasonJobConfig,

@@ -151,6 +151,7 @@ func (s *stack) formStore(ctx context.Context, cfg *config.Server, want erasure.
 // plane.
 func (s *stack) restoreStaged(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
 	drives := backup.Drives{Dirs: s.openDirs(), Open: s.drives.Open(), Cluster: s.drives.Cluster(), Node: s.peers.id(), MasterKeyFile: cfg.MasterKeyFile}
+	drives.WrappingKeys = cfg.WrappingKeys
 	drives.Operator.Number, drives.Operator.Canonical = s.operatorAccount().ID, s.account()
 	drives.AcceptRisks = cfg.AcceptUpgradeRisks
 	return backup.RestoreStaged(ctx, s.control, drives, log)

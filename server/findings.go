@@ -59,6 +59,7 @@ func (x *selfCheck) report() doctor.Report {
 	}
 	r.Findings = slices.Concat(r.Findings, moduleList(s.modules).findings(), s.monitor.Findings(), copyFindings(s.control.State()),
 		doctor.Warn(doctor.TraceExportFailing, s.process.traces.Problems()...),
+		doctor.Warn(doctor.DrainedDriveHasSecrets, s.drained.Problems()...),
 		doctor.Warn(doctor.SparePending, x.spares.Warnings()...),
 		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
 	r.Findings = append(r.Findings, x.lostWrites()...)

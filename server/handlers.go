@@ -343,6 +343,7 @@ func startAdmin(s *stack, cfg *config.Server, adminConfig *admin.Config, log *sl
 	spares := newSpares(s, cfg, adminConfig, log)
 	s.rebuilds = newRebuilds(s, spares)
 	s.oldDatabases = newOldDatabases(s, adminConfig, log)
+	s.drained = newDrainedDrives(s, adminConfig.Healer, log)
 	shareFindings(s, cfg, adminConfig, spares)
 	s.admin = admin.New(*adminConfig)
 
@@ -354,6 +355,7 @@ func startAdmin(s *stack, cfg *config.Server, adminConfig *admin.Config, log *sl
 	if !s.gateway {
 		s.background(s.rebuilds.Run)
 		s.background(s.oldDatabases.Run)
+		s.background(s.drained.Run)
 	}
 	s.background(s.admin.WatchDrives)
 }

@@ -67,7 +67,7 @@ func (h memberHost) RecallCluster() (recorded *cluster.State, trust []byte, fail
 		return nil, nil, failed
 	}
 
-	ring, err := masterkeys.Gather(nil, dirs, h.cfg.MasterKeyFile, nil)
+	ring, err := masterkeys.Gather(nil, dirs, h.cfg.MasterKeyFile, nil, h.cfg.WrappingKeys)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -121,6 +121,7 @@ type storageComponents struct {
 	driveOps     *ops.Drives
 	rebuilds     *ops.Rebuilds
 	oldDatabases *ops.OldDatabases
+	drained      *ops.DrainedDrives
 
 	stopUpkeep context.CancelFunc
 	upkeepJobs sync.WaitGroup // the lock clock, the healer and the drive replacer

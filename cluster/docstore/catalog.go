@@ -61,6 +61,7 @@ func ClusterCollections() Catalog {
 		&Collection[[]byte]{Name: "bucket", Noun: "bucket setting", Restore: Local},
 		&Collection[[]byte]{Name: "lock", Noun: "lock time", Restore: Local},
 		&Collection[[]byte]{Name: cluster.LossCollection, Noun: "accepted loss", Restore: Local},
+		&Collection[[]byte]{Name: cluster.DrainedCollection, Noun: "drained drive", Restore: Local},
 		&Collection[[]byte]{Name: cluster.UnconfirmedCollection, Noun: "unconfirmed change", Restore: Local},
 		&Collection[[]byte]{Name: cluster.RecodedCollection, Noun: "re-encoding record", Restore: Local},
 		&Collection[[]byte]{Name: cluster.SkippedBucketsCollection, Noun: "record of a recovery", Restore: Local},

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/barrier"
 	"github.com/ostraka/ostraka/engine/controlplane"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/keys/masterkeys"
@@ -31,6 +33,7 @@ type Drives struct {
 	Node    disk.ID // Zero in a standalone server.
 
 	MasterKeyFile string
+	WrappingKeys  config.WrappingKeys
 	Operator      backup.Operator
 	AcceptRisks   bool // If true, a staged restore accepts the risks of an upgrade.
 }
@@ -93,7 +96,7 @@ func RestoreStaged(ctx context.Context, control *controlplane.Control, drives Dr
 
 // compose gathers what is left of the control plane, and combines it. replaced may be nil.
 func (d Drives) compose(ctx context.Context, q *backup.Request, replaced *cluster.State, log *slog.Logger) (_ *backup.Composed, err error) {
-	in := backup.Inputs{Files: q.Files, Backup: replaced, Operator: d.Operator}
+	in := backup.Inputs{Files: q.Files, Backup: replaced, Operator: d.Operator, WrappingKeys: d.WrappingKeys}
 	var states []masterkeys.State
 	var savedKeys *crypt.Keyring
 	if replaced != nil {
@@ -117,7 +120,7 @@ func (d Drives) compose(ctx context.Context, q *backup.Request, replaced *cluste
 		return nil, err
 	}
 	in.Files = append(in.Files, local...)
-	if in.Keys, err = masterkeys.Gather(states, d.Dirs, d.MasterKeyFile, savedKeys); err != nil {
+	if in.Keys, err = masterkeys.Gather(states, d.Dirs, d.MasterKeyFile, savedKeys, d.WrappingKeys); err != nil {
 		return nil, err
 	}
 	if in.Fences, err = readFences(ctx, d.Open); err != nil {
@@ -143,8 +146,9 @@ func (d Drives) check(ctx context.Context, c *backup.Composed) error {
 
 // saveReplaced writes a backup of s beside the database of the drive at dir, which has the same secrets.
 func (d Drives) saveReplaced(s *cluster.State, dir string, log *slog.Logger) error {
-	keys, err := masterkeys.Gather([]masterkeys.State{s}, nil, "", nil)
-	if err != nil {
+	// Wrapped keys must not reach the drive in plaintext. They stay in the state.
+	keys, err := masterkeys.Gather([]masterkeys.State{s}, nil, "", nil, config.WrappingKeys{})
+	if err != nil && !errors.Is(err, masterkeys.ErrWrapped) {
 		return err
 	}
 	if i := slices.IndexFunc(d.Open, func(x *disk.Drive) bool { return filepath.Clean(x.Path()) == dir }); i >= 0 {

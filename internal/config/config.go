@@ -148,6 +148,8 @@ type Server struct {
 	MinIORandomETags bool `koanf:"-"`
 	// MinIOIdleTimeout is the value of MinIO's --idle-timeout flag, or zero.
 	MinIOIdleTimeout time.Duration `koanf:"-"`
+	// WrappingKeys come from MINIO_KMS_SECRET_KEY. MasterKeyFile takes precedence.
+	WrappingKeys WrappingKeys `koanf:"-"`
 	// MinIOEnv contains the MINIO_ variables of the environment that are not empty, by name. It is
 	// nil unless the process starts in MinIO compatibility mode.
 	MinIOEnv map[string]Secret `koanf:"-"`

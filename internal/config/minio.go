@@ -65,7 +65,6 @@ var minioAlternatives = map[string]string{
 	"MINIO_STORAGE_CLASS_STANDARD": "use --profile",
 	"MINIO_STORAGE_CLASS_RRS":      "use --rrs-profile",
 	"MINIO_COMPRESSION_ENABLE":     "use `ostraka admin compression on BUCKET`",
-	"MINIO_KMS_SECRET_KEY":         "encryption works without this variable; if clients request the MinIO key by name, create a key with that name using `ostraka admin keys named create`",
 	"MINIO_KMS_KES_ENDPOINT":       "use --kms-file",
 	"MINIO_PROMETHEUS_AUTH_TYPE":   "metrics are at /-/metrics, and are public unless you set --metrics-token-file",
 	"MINIO_DEFAULT_BUCKETS":        "set it on a node with drives",
@@ -295,6 +294,9 @@ func (m *minioSources) apply() (err error) {
 			}
 		}
 	}
+	if err := m.applyWrappingKeys(); err != nil {
+		return err
+	}
 	m.s.minioRestrictions = restrictingVariables(m.vars)
 	if !m.enabled(m.s.Drives) {
 		return m.reject()
@@ -317,7 +319,7 @@ func (m *minioSources) apply() (err error) {
 	m.defaultBuckets()
 	m.get("MINIO_OPTS", "MINIO_UPDATE") // Service files expand the first, and Ostraka never checks for updates.
 	for _, name := range slices.Sorted(maps.Keys(m.vars)) {
-		if !m.used[name] && !passedOn.MatchString(name) {
+		if !m.used[name] && !passedOn.MatchString(name) && !isWrappingVariable(name) {
 			m.warn("%s is not supported and was ignored: %s", name, cmp.Or(minioAlternatives[name], "see docs/reference/minio-compatibility.md"))
 		}
 	}
@@ -334,6 +336,7 @@ func (m *minioSources) reject() error {
 	if m.s.InCluster() {
 		delete(m.vars, minioOrigins)
 	}
+	maps.DeleteFunc(m.vars, func(name string, _ Secret) bool { return isWrappingVariable(name) })
 	if len(m.vars) > 0 {
 		m.warn("ignoring %s, because MinIO's variables require --compat minio", strings.Join(slices.Sorted(maps.Keys(m.vars)), ", "))
 	}

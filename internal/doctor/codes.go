@@ -111,6 +111,8 @@ func Codes() []string {
 		MaintenanceWindowShort,
 		RequestsRejected,
 		MinIOFilesChanged,
+		MasterKeysNotWrapped,
+		DrainedDriveHasSecrets,
 		CrashLoop,
 		AlertsFailing,
 		HeartbeatFailing,

@@ -20,6 +20,8 @@ const (
 	MaintenanceWindowShort = "MAINTENANCE_WINDOW_SHORT"
 	RequestsRejected       = "REQUESTS_REJECTED"
 	MinIOFilesChanged      = "MINIO_FILES_CHANGED"
+	MasterKeysNotWrapped   = "MASTER_KEYS_NOT_WRAPPED"
+	DrainedDriveHasSecrets = "DRAINED_DRIVE_HAS_SECRETS"
 )
 
 // warningKind is the fixed part of a finding whose details come from another package.
@@ -60,6 +62,10 @@ var warningKinds = []warningKind{
 		manual(Review, "Reduce the clients' concurrency, raise the stated limit, or add servers.")},
 	{MinIOFilesChanged, "MinIO's files have changed since the conversion, and Ostraka does not have these changes.",
 		admin("import", "delete-minio-files", "--dry-run").saying("Make sure that MinIO is stopped, and list the changes.")},
+	{MasterKeysNotWrapped, "MINIO_KMS_SECRET_KEY does not protect the master keys on the drives.",
+		manual(Review, "Make sure that you have a copy of the variable, and run `ostraka admin keys wrap --export FILE`.")},
+	{DrainedDriveHasSecrets, "A drained drive still has the deployment's keys.",
+		manual(Review, "Keep the disk, and fix the stated cause. The server retries automatically.")},
 }
 
 // WarningCodes returns the codes that Warn accepts.

@@ -20,4 +20,7 @@ var (
 	Transactions     = define(9, "atomic changes of several configuration entries")
 	UploadConditions = define(9, "applying the conditions of CreateMultipartUpload at the completion")
 	ReservedPrefixes = define(9, "bucket names with prefixes that AWS reserves, in MinIO mode")
+
+	WrappedMasterKeys = define(9, "wrapping the master keys with MINIO_KMS_SECRET_KEY")
+	DrainRecords      = define(9, "erasing the secrets of drained drives")
 )

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -22,6 +21,7 @@ type Status struct {
 	Use      crypt.KeyID
 	Keys     []crypt.KeyID // oldest first
 	OnDrives bool
+	Wrapped  bool      // true if the keys on the drives are encrypted with a wrapping key
 	File     string    // this process's --master-key-file, if any
 	Apart    []disk.ID // nodes that have a key file while the keys are still on the drives
 }
@@ -35,11 +35,19 @@ func (k *Keys) Status() (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	return Status{Use: is.Use, Keys: is.Keys, OnDrives: is.Ring != "", File: k.c.File, Apart: is.Apart}, nil
+	return Status{
+		Use:      is.Use,
+		Keys:     is.Keys,
+		OnDrives: is.Ring != "",
+		Wrapped:  isWrapped(is.Ring),
+		File:     k.c.File,
+		Apart:    is.Apart,
+	}, nil
 }
 
 // Rotate activates a key that has not been used yet, and returns its ID. It first distributes the
-// key to all nodes. Earlier keys still decrypt the data that they encrypted.
+// key to all nodes. Earlier keys still decrypt the data that they encrypted. The rate of new keys is
+// limited; see checkRotationRate.
 func (k *Keys) Rotate(ctx context.Context) (id crypt.KeyID, err error) {
 	err = k.change(ctx, func(is *document, has *crypt.Keyring) (*crypt.Keyring, error) {
 		for _, of := range slices.Backward(has.IDs()) {
@@ -50,6 +58,11 @@ func (k *Keys) Rotate(ctx context.Context) (id crypt.KeyID, err error) {
 				return has, nil
 			}
 		}
+		now := time.Now().UTC()
+		if err := checkRotationRate(len(has.IDs()), is.Rotated, now); err != nil {
+			return nil, err
+		}
+		is.Rotated = now
 		key := crypt.NewKey()
 		id = key.ID()
 		return has.Add(key)
@@ -63,12 +76,12 @@ func (k *Keys) Rotate(ctx context.Context) (id crypt.KeyID, err error) {
 		if is.Ring == "" {
 			return nil
 		}
-		ring, err := crypt.ParseKeyring([]byte(is.Ring))
+		ring, err := parseStored(is.Ring, k.c.Wrapping)
 		if err == nil {
 			ring, err = ring.Use(id)
 		}
 		if err == nil {
-			is.Ring = string(ring.Encode())
+			is.Ring, err = encodeLike(is.Ring, ring, k.c.Wrapping)
 		}
 		return err
 	})
@@ -102,7 +115,9 @@ func (k *Keys) Import(ctx context.Context, more *crypt.Keyring, toDrives bool) e
 	}
 	return k.update(ctx, func(is *document) error {
 		if is.Ring == "" {
-			*is = is.with(ring, false)
+			is.Use = ring.InUse()
+			is.Keys = ring.IDs()
+			is.Ring = string(ring.Encode())
 			is.Apart = nil
 		}
 		return nil
@@ -110,9 +125,15 @@ func (k *Keys) Import(ctx context.Context, more *crypt.Keyring, toDrives bool) e
 }
 
 // change calls f with the current key ring, and distributes the ring that f returns to all nodes.
-// The returned ring must extend the current one.
+// The returned ring must extend the current one. f may also set document.Rotated.
 func (k *Keys) change(ctx context.Context, f func(is *document, has *crypt.Keyring) (*crypt.Keyring, error)) error {
 	const op = "masterkeys"
+	select {
+	case k.changing <- struct{}{}: // Concurrent changes would each add a key to the key files.
+		defer func() { <-k.changing }()
+	case <-ctx.Done():
+		return errs.Wrap(op, ctx.Err())
+	}
 	if err := k.c.Control.Refresh(ctx); err != nil {
 		return errs.Wrap(op, err)
 	}
@@ -146,10 +167,10 @@ func (k *Keys) change(ctx context.Context, f func(is *document, has *crypt.Keyri
 		if now.revision != is.revision {
 			return errs.E(op, errs.Conflict, "the master keys were changed concurrently: check them, and try again")
 		}
-		use := now.Use
-		*now = now.with(ring, apart)
-		now.Use = use
-		return nil
+		next, err := is.with(ring, k.c.Wrapping)
+		next.Use = is.Use
+		*now = next
+		return err
 	})
 	if err != nil || apart {
 		return err
@@ -177,24 +198,21 @@ func (k *Keys) distribute(ctx context.Context, ring *crypt.Keyring) error {
 	if err := k.Take(raw); err != nil {
 		return err
 	}
-	for _, n := range k.c.State().Nodes() {
-		if n.ID == k.c.Node || n.Roles&cluster.RoleStorage == 0 {
-			continue
-		}
+	for _, n := range k.otherStorageNodes() {
 		if err := k.c.Give(ctx, n.ID, raw); err != nil {
-			who := n.Name
-			if who == "" {
-				who = n.ID.String()
-			}
-			return &errs.Error{Op: "masterkeys", Kind: errs.Precondition, Msg: fmt.Sprintf("nothing was changed, because node %s failed to store the new master key: %s", who, errs.Public(err)), Err: err}
+			return &errs.Error{Op: "masterkeys", Kind: errs.Precondition, Msg: fmt.Sprintf("nothing was changed, because node %s failed to store the new master key: %s", nodeName(n), errs.Public(err)), Err: err}
 		}
 	}
 	return nil
 }
 
-// Take adds the keys of an encoded ring to this process's key file.
+// Take adds the keys of an encoded ring to this process's key file. For a wrapped ring, it stores
+// nothing, and only checks that this process has the same wrapping key.
 func (k *Keys) Take(raw []byte) error {
 	const op = "masterkeys"
+	if isWrapped(string(raw)) {
+		return k.checkProbe(string(raw))
+	}
 	more, err := crypt.ParseKeyring(raw)
 	if err != nil {
 		return err

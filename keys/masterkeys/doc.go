@@ -9,13 +9,15 @@
 // also has a copy in the file master-keys, in case the control plane is lost: objects may depend on
 // a key that is newer than the last backup. With --master-key-file, a process stores the keys
 // outside the drives. Once all storage nodes have such a file, the control plane keeps only the key
-// IDs.
+// IDs. With a wrapping key, from MINIO_KMS_SECRET_KEY, the copies on the drives are encrypted: see
+// wrapped.go for the format, and wrapping.go for the operator's actions.
 //
 // # Invariants
 //
 //   - A cluster has one key ring. It is created once, by the change that creates the document.
 //     Missing keys are never replaced with new ones.
 //   - A key is used for encryption only after every node has it.
+//   - Keys that were stored in plaintext are wrapped only at the operator's request.
 //   - Gateways never have a key, because the document is in a collection whose values they do not
 //     receive.
 package masterkeys

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -26,7 +27,9 @@ type document struct {
 	Use   crypt.KeyID   `json:"use"`
 	Since time.Time     `json:"since,omitzero"` // when Use became active; zero for the first key
 	Keys  []crypt.KeyID `json:"keys"`
-	// the key material; empty if it is stored only in key files
+	// Rotated is when a rotation last added a key, even if it was interrupted before it activated it.
+	Rotated time.Time `json:"rotated,omitzero"`
+	// the key material, which may be wrapped; empty if it is stored only in key files
 	Ring string `json:"ring,omitempty"`
 	// Apart lists the nodes that were started with a complete key file. It is used only while Ring
 	// is still set, that is, while the keys are still stored on the drives.
@@ -49,13 +52,15 @@ func documentOf(st State) (*document, error) {
 	return is, nil
 }
 
-// with returns a copy of d that describes ring. If apart is set, the copy omits the key material.
-func (d document) with(ring *crypt.Keyring, apart bool) document {
-	d.Use, d.Keys, d.Ring = ring.InUse(), ring.IDs(), ""
-	if !apart {
-		d.Ring = string(ring.Encode())
+// with returns a copy of d that describes ring. The key material stays in its form: omitted, plain, or
+// wrapped with the same key.
+func (d document) with(ring *crypt.Keyring, keys config.WrappingKeys) (_ document, err error) {
+	d.Use = ring.InUse()
+	d.Keys = ring.IDs()
+	if d.Ring != "" {
+		d.Ring, err = encodeLike(d.Ring, ring, keys)
 	}
-	return d
+	return d, err
 }
 
 // from returns a copy of the given ring in which the document's active key is selected. It fails if

@@ -8,9 +8,11 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
@@ -22,11 +24,19 @@ const FileName = "master-keys"
 // else.
 const maxFile = 1 << 20
 
-// load reads a master key file. It returns nil if the file does not exist.
+// load reads a master key file in plaintext. It returns nil if the file does not exist.
 func load(path string) (*crypt.Keyring, error) {
+	return loadWith(path, func(text string) (*crypt.Keyring, error) { return crypt.ParseKeyring([]byte(text)) })
+}
+
+// loadIDs returns the IDs of the keys in a drive's key file, or nil if the file does not exist.
+func loadIDs(path string) ([]crypt.KeyID, error) { return loadWith(path, listKeys) }
+
+// loadWith parses a master key file. It returns the zero value if the file does not exist.
+func loadWith[T any](path string, parse func(text string) (T, error)) (none T, _ error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
+		return none, nil
 	}
 	var raw []byte
 	if err == nil {
@@ -34,13 +44,47 @@ func load(path string) (*crypt.Keyring, error) {
 		err = errors.Join(err, f.Close())
 	}
 	if err != nil {
-		return nil, &errs.Error{Op: "masterkeys", Kind: errs.Invalid, Msg: "failed to read the master key file", Err: err}
+		return none, &errs.Error{Op: "masterkeys", Kind: errs.Invalid, Msg: "failed to read the master key file", Err: err}
 	}
-	ring, err := crypt.ParseKeyring(raw)
+	parsed, err := parse(string(raw))
+	if err != nil && !errors.Is(err, ErrWrapped) {
+		return none, &errs.Error{Op: "masterkeys", Kind: errs.Invalid, Msg: path + " is not a valid master key file; it was left unchanged", Err: err}
+	}
+	return parsed, err
+}
+
+// includes reports whether every key of some is in all.
+func includes(all, some []crypt.KeyID) bool {
+	return !slices.ContainsFunc(some, func(id crypt.KeyID) bool { return !slices.Contains(all, id) })
+}
+
+// CheckCopied returns an error unless the cluster has every master key of the drive at dir, which is
+// out of service, and this process's drives or key file have all keys of the cluster.
+func (k *Keys) CheckCopied(dir string) error {
+	const op = "masterkeys.CheckCopied"
+	status, err := k.Status()
 	if err != nil {
-		return nil, &errs.Error{Op: "masterkeys", Kind: errs.Invalid, Msg: path + " is not a valid master key file; it was left unchanged", Err: err}
+		return err
 	}
-	return ring, nil
+	path := filepath.Join(dir, FileName)
+	ids, err := loadIDs(path)
+	if isReadFailure(err) {
+		return unreadableDriveFile(path, err)
+	}
+	if !includes(status.Keys, ids) {
+		return errs.E(op, errs.Precondition, path+" contains a master key that the cluster does not have; "+
+			"copy that file to a drive in service and restart the server, or add the key with `ostraka admin keys import`")
+	}
+	if !status.OnDrives {
+		return k.CheckFile()
+	}
+
+	for _, remaining := range k.c.Dirs() {
+		if ids, _ := loadIDs(filepath.Join(remaining, FileName)); !includes(ids, status.Keys) {
+			return errs.E(op, errs.Precondition, "the drive at "+remaining+" does not have all master keys yet")
+		}
+	}
+	return nil
 }
 
 // CheckFile returns an error if the file of --master-key-file is missing, unreadable or incomplete.
@@ -105,13 +149,16 @@ func removeIfUnchanged(path string, ring *crypt.Keyring) error {
 // readDrives returns the keys from the files on the drives, or nil if there are no files. Keys are
 // only ever added, so files that differ are merged. If files exist but none is readable, it returns
 // an error, so that the caller does not generate new keys in their place.
-func readDrives(dirs []string) (ring *crypt.Keyring, err error) {
+func readDrives(dirs []string, keys config.WrappingKeys) (ring *crypt.Keyring, err error) {
+	parse := func(text string) (*crypt.Keyring, error) { return parseStored(text, keys) }
 	var failed error
 	for _, dir := range dirs {
-		next, err := load(filepath.Join(dir, FileName))
+		next, err := loadWith(filepath.Join(dir, FileName), parse)
 		switch {
 		case err != nil:
-			failed = err
+			if !errors.Is(failed, ErrWrapped) { // An intact file says more than a damaged one.
+				failed = err
+			}
 		case next == nil:
 		case ring == nil:
 			ring = next
@@ -153,10 +200,10 @@ func (k *Keys) syncDriveFiles(is *document, dirs []string) error {
 // file if it contains a key that is missing from this process's own key file, because that may be
 // the only copy of the key. This can happen after an old backup was restored.
 func (k *Keys) removeDriveFile(path string) error {
-	ring, err := load(path)
+	ids, err := loadIDs(path)
 	switch {
-	case ring != nil:
-		if _, lacks := (&document{Use: ring.InUse(), Keys: ring.IDs()}).lacks(k.own.Load()); lacks {
+	case ids != nil:
+		if own := k.own.Load(); own == nil || !includes(own.IDs(), ids) {
 			return errs.E("masterkeys", errs.Drive, "the drive's key file was not deleted, because it contains a master key that the cluster does not have: add the key with `ostraka admin keys import "+path+"`")
 		}
 	case err == nil:
@@ -190,16 +237,16 @@ func writeDriveFile(path, ring string) error {
 		}
 	}
 
-	old, err := load(path)
+	old, err := loadIDs(path)
 	if isReadFailure(err) {
 		return unreadableDriveFile(path, err)
 	}
 	if old != nil {
-		next, err := crypt.ParseKeyring([]byte(ring))
+		next, err := listKeys(ring)
 		if err != nil {
 			return err
 		}
-		if _, lacks := (&document{Use: old.InUse(), Keys: old.IDs()}).lacks(next); lacks {
+		if !includes(next, old) {
 			return errs.E("masterkeys", errs.Drive, path+" contains a master key that the control plane does not have yet")
 		}
 	}

@@ -1,19 +1,26 @@
 package masterkeys
 
 import (
+	"errors"
+
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // Gather merges the master keys from copies of the control plane, the key files on the drives at
 // dirs, a key file and extra, without writing anything. file may be empty, and extra may be nil. It
-// skips damaged copies on the drives, and returns nil if it finds no key.
-func Gather(states []State, dirs []string, file string, extra *crypt.Keyring) (all *crypt.Keyring, err error) {
-	onDrives, _ := readDrives(dirs)
+// skips damaged copies on the drives, and returns nil if it finds no key. If it finds only keys
+// that are wrapped with a key other than those in wrapping, the error wraps ErrWrapped.
+func Gather(states []State, dirs []string, file string, extra *crypt.Keyring, wrapping config.WrappingKeys) (all *crypt.Keyring, err error) {
+	onDrives, unusable := readDrives(dirs, wrapping)
 	rings := []*crypt.Keyring{extra, onDrives}
 	for _, st := range states {
 		if is, _ := documentOf(st); is != nil && is.Ring != "" {
-			ring, _ := crypt.ParseKeyring([]byte(is.Ring))
+			ring, err := parseStored(is.Ring, wrapping)
+			if errors.Is(err, ErrWrapped) {
+				unusable = err
+			}
 			rings = append(rings, ring)
 		}
 	}
@@ -35,6 +42,9 @@ func Gather(states []State, dirs []string, file string, extra *crypt.Keyring) (a
 				return nil, err
 			}
 		}
+	}
+	if all == nil && errors.Is(unusable, ErrWrapped) {
+		return nil, unusable
 	}
 	return all, nil
 }

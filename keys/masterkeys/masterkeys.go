@@ -13,7 +13,9 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 // State is a snapshot of the control plane. *cluster.State implements it.
@@ -37,6 +39,9 @@ type Config struct {
 	File    string          // --master-key-file; if empty, the keys are stored on the drives
 	Dirs    func() []string // returns the directories of the open local drives
 	Logger  *slog.Logger
+	// Wrapping has the keys that encrypt the master keys on the drives, if any.
+	Wrapping config.WrappingKeys
+	Supports upgrade.Gate
 	// Tell, if set, waits until the reachable peers have applied the committed control plane
 	// changes.
 	Tell func(ctx context.Context)
@@ -49,6 +54,8 @@ type Keys struct {
 	c    Config
 	own  atomic.Pointer[crypt.Keyring] // the keys in Config.File
 	read atomic.Pointer[ring]          // cached result of current
+
+	changing chan struct{} // holds a value while this process adds keys
 
 	mu        sync.Mutex // guards the files and the fields below
 	reported  bool       // true once the control plane knows whether this process has a key file
@@ -65,7 +72,7 @@ type ring struct {
 }
 
 // New returns the master keys of a process. Call Open before using them.
-func New(c Config) *Keys { return &Keys{c: c} }
+func New(c Config) *Keys { return &Keys{c: c, changing: make(chan struct{}, 1)} }
 
 // Ring returns the current master keys. It does no I/O. The error is of kind Unavailable if the keys
 // have not been generated yet or one is missing.
@@ -102,7 +109,11 @@ func (k *Keys) current() (*ring, error) {
 	}
 	has := own
 	if is.Ring != "" {
-		has, err = crypt.ParseKeyring([]byte(is.Ring))
+		has, err = parseStored(is.Ring, k.c.Wrapping)
+	}
+	if errors.Is(err, ErrWrapped) && own != nil { // A key file replaces a lost wrapping key.
+		has = own
+		err = nil
 	}
 	if err == nil {
 		has, err = is.from(has)
@@ -218,10 +229,10 @@ func (k *Keys) createDocument(ctx context.Context) (*document, error) {
 	if err != nil {
 		return nil, err
 	}
-	is := document{}.with(ring, k.c.File != "")
+	is := document{Use: ring.InUse(), Keys: ring.IDs(), Ring: k.initialText(ring)}
 	err = k.put(ctx, &is)
 	if err == nil {
-		k.c.Logger.Info("initialized the master key", "id", is.Use, "file", k.c.File)
+		k.c.Logger.Info("initialized the master key", "id", is.Use, "file", k.c.File, "wrapped", isWrapped(is.Ring))
 		return &is, nil
 	}
 	if !errs.Is(err, errs.Stale) {
@@ -239,6 +250,20 @@ func (k *Keys) createDocument(ctx context.Context) (*document, error) {
 	return theirs, err
 }
 
+// initialText returns the key material for a new document. It is wrapped if the process has a wrapping
+// key, unless the drives already have keys in plaintext: their owner may not have kept that key.
+func (k *Keys) initialText(ring *crypt.Keyring) string {
+	if k.c.File != "" {
+		return ""
+	}
+	key, err := crypt.KeyOf([]byte(k.c.Wrapping.Current))
+	plain, _ := readDrives(k.c.Dirs(), config.WrappingKeys{})
+	if err != nil || plain != nil || !k.c.Supports.Supports(upgrade.WrappedMasterKeys) {
+		return string(ring.Encode())
+	}
+	return wrap(ring, key)
+}
+
 // initialKeys returns the initial keys for a cluster without a document, and whether it created a
 // key file for them.
 func (k *Keys) initialKeys() (ring *crypt.Keyring, made bool, err error) {
@@ -252,7 +277,7 @@ func (k *Keys) initialKeys() (ring *crypt.Keyring, made bool, err error) {
 			return ring, false, err
 		}
 	}
-	if ring, err = readDrives(k.c.Dirs()); err != nil {
+	if ring, err = readDrives(k.c.Dirs(), k.c.Wrapping); err != nil {
 		return nil, false, err
 	}
 	if ring == nil {
@@ -276,6 +301,9 @@ func (k *Keys) checkKeys(is *document) error {
 	switch {
 	case k.c.File == "" && is.Ring == "":
 		return missing(is.Use, "the master keys are not stored on the drives: set --master-key-file to the file that contains them")
+	case k.c.File == "" && isWrapped(is.Ring):
+		_, err := parseStored(is.Ring, k.c.Wrapping)
+		return err
 	case k.c.File == "", is.Ring != "" && k.reported:
 		// The keys are on the drives, or were moved back there.
 		return nil
@@ -294,7 +322,7 @@ func (k *Keys) checkKeys(is *document) error {
 		}
 		how := "copy it from another node or from the output of `ostraka admin keys export`, " +
 			"or extract it from a backup with `ostraka admin keys export --from-backup BACKUP --file " + k.c.File + "`"
-		if is.Ring != "" {
+		if is.Ring != "" && !isWrapped(is.Ring) {
 			how = "copy " + FileName + " from a drive directory to that path"
 		}
 		return missing(id, text+": "+how)
@@ -356,8 +384,11 @@ func (k *Keys) recoverFromDrives(ctx context.Context, is *document, dirs []strin
 	if is.Ring == "" {
 		return is, nil
 	}
-	found, _ := readDrives(dirs) // writeDriveFile keeps the files that this read misses.
-	ring, err := crypt.ParseKeyring([]byte(is.Ring))
+	found, _ := readDrives(dirs, k.c.Wrapping) // writeDriveFile keeps the files that this read misses.
+	ring, err := parseStored(is.Ring, k.c.Wrapping)
+	if errors.Is(err, ErrWrapped) { // checkKeys reports this, unless a key file has the keys.
+		return is, nil
+	}
 	if found == nil || err != nil {
 		return is, err
 	}
@@ -368,7 +399,10 @@ func (k *Keys) recoverFromDrives(ctx context.Context, is *document, dirs []strin
 	if !k.c.Control.HasLeader() { // Leave the files unchanged until there is a leader.
 		return nil, transientError{errs.E("masterkeys", errs.Unavailable, "a drive has master keys that are missing from the control plane; they cannot be added until the control plane has a leader")}
 	}
-	next := is.with(all, false)
+	next, err := is.with(all, k.c.Wrapping)
+	if err != nil {
+		return nil, err
+	}
 	if err := k.put(ctx, &next); err != nil {
 		return nil, transientError{err}
 	}

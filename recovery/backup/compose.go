@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/keys/namedkeys"
@@ -29,6 +30,8 @@ type Inputs struct {
 	// documents. If there are files, one of them then describes the layout and the keys even if it is
 	// older.
 	Incomplete bool
+	// WrappingKeys are needed to add Keys to master keys that are wrapped.
+	WrappingKeys config.WrappingKeys
 }
 
 // Composed is a control plane that is ready for cluster.Control.Restore.
@@ -209,7 +212,7 @@ func (c *composer) documents(buckets []bucket.Bucket, id uint64) ([]cluster.Docu
 			list = append(list, account)
 		}
 	}
-	master, err := masterkeys.Complete(c.base.State, c.Keys)
+	master, err := masterkeys.Complete(c.base.State, c.Keys, c.WrappingKeys)
 	if err != nil {
 		return nil, err
 	}

@@ -99,7 +99,8 @@ func (r *run) compose(in backup.Inputs) (err error) {
 		states = append(states, in.Backup)
 	}
 	in.Operator = r.Operator(r.given[0].Identity.Cluster)
-	if in.Keys, err = masterkeys.Gather(states, dirs, r.MasterKeyFile, nil); err != nil {
+	in.WrappingKeys = r.WrappingKeys
+	if in.Keys, err = masterkeys.Gather(states, dirs, r.MasterKeyFile, nil, r.WrappingKeys); err != nil {
 		return err
 	}
 	if r.composed, err = backup.Compose(in); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/recovery/backup"
 )
 
@@ -19,8 +20,9 @@ type Request struct {
 	// Drives and MetadataDirs are absolute paths. Drives must include every drive that is not retired,
 	// in a cluster those of all nodes.
 	Drives, MetadataDirs []string
-	// MasterKeyFile is needed only if the server uses one, and its control plane is incomplete.
+	// MasterKeyFile and WrappingKeys are needed only if the server uses them, and its control plane is incomplete.
 	MasterKeyFile string
+	WrappingKeys  config.WrappingKeys
 	// AcceptUpgradeRisks lets the repair raise an old cluster version even if that does harm.
 	AcceptUpgradeRisks bool
 	// Dial connects to the nodes of a cluster, to check that they are stopped. If nil, a net.Dialer is used.
@@ -72,6 +74,7 @@ func (r Request) config(fsys vfs.FS) Config {
 		Drives:        disk.ResolvePaths(r.Drives),
 		MetadataDirs:  r.MetadataDirs,
 		MasterKeyFile: r.MasterKeyFile,
+		WrappingKeys:  r.WrappingKeys,
 		AcceptRisks:   r.AcceptUpgradeRisks,
 		Confirm:       r.Confirm,
 		Operator: func(cluster disk.ID) backup.Operator {

@@ -20,6 +20,7 @@ import (
 	"github.com/ostraka/ostraka/engine/barrier"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	restore "github.com/ostraka/ostraka/feature/backup"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -40,8 +41,9 @@ const (
 type Config struct {
 	FS                   vfs.FS
 	Drives, MetadataDirs []string
-	MasterKeyFile        string // needed only if the control plane is incomplete
-	AcceptRisks          bool   // skips backup.CheckRisks
+	MasterKeyFile        string              // needed only if the control plane is incomplete
+	WrappingKeys         config.WrappingKeys // likewise
+	AcceptRisks          bool                // skips backup.CheckRisks
 	// Dial connects to the nodes of a cluster, to check that they are stopped.
 	Dial restore.DialFunc
 	// Operator returns the operator's account in a cluster.

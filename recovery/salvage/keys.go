@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"errors"
 	"iter"
 
 	"github.com/ostraka/ostraka/cluster"
@@ -26,13 +27,16 @@ func newKeeper(o *Options, state *cluster.State) (*sse.KeyManager, error) {
 	if state != nil {
 		states, documents = append(states, state), state
 	}
-	ring, err := masterkeys.Gather(states, disk.ResolvePaths(o.Drives), o.MasterKeyFile, extra)
-	if err != nil {
+	ring, err := masterkeys.Gather(states, disk.ResolvePaths(o.Drives), o.MasterKeyFile, extra, o.WrappingKeys)
+	absence := "the master keys are not on the drives; pass --master-key-file or --backup"
+	if errors.Is(err, masterkeys.ErrWrapped) { // Unencrypted objects can still be salvaged.
+		absence = errs.Public(err)
+	} else if err != nil {
 		return nil, err
 	}
 	master := func() (*crypt.Keyring, error) {
 		if ring == nil {
-			return nil, errs.E(op, errs.NotFound, "the master keys are not on the drives; pass --master-key-file or --backup")
+			return nil, errs.E(op, errs.NotFound, absence)
 		}
 		return ring, nil
 	}

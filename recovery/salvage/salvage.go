@@ -14,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/bufpool"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/keys/kms"
 	"github.com/ostraka/ostraka/metadata"
@@ -35,8 +36,9 @@ type Options struct {
 	Drives, MetadataDirs []string
 	// Bucket, if set, selects one bucket by name. Prefix selects the keys that start with it.
 	Bucket, Prefix string
-	// MasterKeyFile, KMS and CustomerKeys supply the keys that are not on the drives.
+	// MasterKeyFile, WrappingKeys, KMS and CustomerKeys supply the keys that are not on the drives.
 	MasterKeyFile string
+	WrappingKeys  config.WrappingKeys
 	KMS           *kms.Service
 	CustomerKeys  []crypt.Key
 	// Backup, if set, supplies master keys. If no drive has a copy of the control plane, it also

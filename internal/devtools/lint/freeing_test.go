@@ -16,7 +16,7 @@ var (
 	// freeingName matches the functions, methods and flags that free stored bytes on any receiver.
 	freeingName = regexp.MustCompile(`^(RemoveAll|Unlink|Unlinkat|Rmdir|Ftruncate|O_TRUNC|FALLOC_FL_PUNCH_HOLE|Punch|Renameat2?|ReuseForWrite|` +
 		`DeleteRange|SingleDelete|DeleteSized|Excise|DeleteShard|DeleteMovedShard|MayDelete|DropTombstones|DropParts|` +
-		`RemoveLeftovers|RemoveOldDatabases|deleteShard|deleteRow|dropShard|replaceRow|queueHole|removeFile|removeUnused|` +
+		`RemoveLeftovers|RemoveOldDatabases|EraseSecrets|deleteShard|deleteRow|dropShard|replaceRow|queueHole|removeFile|removeUnused|` +
 		`removeDatabase|removeLocation|writeTombstone|deleteUpload)$`)
 	// freeingSelector matches the names that do so only on some receivers.
 	freeingSelector = regexp.MustCompile(`(^|\.)((os|unix|syscall)\.(Remove|Rename|Truncate)|(f|fd|\w*[fF]ile)\.Truncate|` +

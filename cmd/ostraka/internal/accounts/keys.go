@@ -71,6 +71,8 @@ The command reads local files and does not contact a server. Its output contains
 		listMasterKeysCommand(p, e),
 		exportMasterKeysCommand(p, e),
 		importMasterKeysCommand(p, e),
+		wrapMasterKeysCommand(p, e),
+		unwrapMasterKeysCommand(p, e),
 		makeMasterKeyCommand(p),
 		namedKeysCommand(p, e),
 		acceptKMSKeyCommand(p, e),

@@ -34,6 +34,8 @@ func printMasterKeys(w io.Writer, k *adminapi.MasterKeys) error {
 		fmt.Fprintf(&text, "the keys are stored outside the drives; this node stores them in %s\n", k.File)
 	case len(k.Moving) > 0:
 		fmt.Fprintf(&text, "the keys stay on every drive until all nodes are started with --master-key-file; nodes that already use it: %s\n", strings.Join(k.Moving, ", "))
+	case k.Wrapped:
+		text.WriteString("the keys are stored on every drive, wrapped with MINIO_KMS_SECRET_KEY\n")
 	default:
 		text.WriteString("the keys are stored on every drive, so a stolen disk exposes the keys\n")
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/rootkeys"
+	"github.com/ostraka/ostraka/node"
 )
 
 // This file chooses the local drives on which commands read and stage root keys. A server updates the key
@@ -26,6 +27,7 @@ const (
 	keyFilePoll  = 100 * time.Millisecond
 	keyFileWait  = 5 * time.Second  // for the server to update the file of a drive that has just returned
 	adoptionWait = 30 * time.Second // for the server to adopt staged keys, which may include an election
+	maxNeighbors = 256              // directories that findOpenPeer examines beside a drive
 )
 
 // DriveUse ranks drives by how reliable their key file is, from the lowest.
@@ -45,6 +47,9 @@ type KeyDrive struct {
 	identity *disk.Identity // nil for notADrive
 	keys     rootkeys.Keys  // zero if the file is missing or unreadable
 	err      error          // why the file is unreadable
+	// openPeer is a drive that the same server has open, if this drive is notOpen. This drive has then
+	// failed.
+	openPeer string
 }
 
 // KeyDrives is a list of drives with the same use. It is never empty.
@@ -74,6 +79,9 @@ func (f KeyFinder) Find(path string) KeyDrives {
 		drives = slices.DeleteFunc(drives, func(d KeyDrive) bool { return d.Use != best })
 		_, err := KeyDrives(drives).Keys()
 		isUpdating := best == InService && errs.Is(err, errs.Invalid)
+		if best == notOpen && path != "" {
+			drives[0].openPeer = f.findOpenPeer(path, drives[0])
+		}
 		if !isUpdating || time.Now().After(deadline) {
 			return drives
 		}
@@ -105,6 +113,32 @@ func (f KeyFinder) examineServer(path string) []KeyDrive {
 		}
 	}
 	return []KeyDrive{given}
+}
+
+// findOpenPeer returns a drive that the server of the closed drive d has open, or "". A drive that was
+// added later is in no list of examineServer, so it also searches the directories beside path. It
+// returns "" if d is the copy of another drive.
+func (f KeyFinder) findOpenPeer(path string, d KeyDrive) (open string) {
+	paths := append([]string{d.Dir}, f.configured...)
+	for _, founder := range d.identity.Founders {
+		paths = append(paths, founder.Path)
+	}
+	parent := filepath.Join(path, "..")
+	entries, _ := os.ReadDir(parent)
+	for _, entry := range entries[:min(len(entries), maxNeighbors)] {
+		paths = append(paths, filepath.Join(parent, entry.Name()))
+	}
+
+	for _, other := range f.examineAll(paths) {
+		switch {
+		case other.identity == nil || other.identity.Cluster != d.identity.Cluster:
+		case other.identity.Drive == d.identity.Drive && !isSameDirectory(other.Dir, d.Dir):
+			return ""
+		case other.Use == InService && node.OwnerOf(other.Dir) == node.OwnerOf(d.Dir):
+			open = cmp.Or(open, other.Dir)
+		}
+	}
+	return open
 }
 
 // examineAll examines drives concurrently. Once a usable one has responded, it waits only
@@ -175,8 +209,12 @@ func (drives KeyDrives) Keys() (rootkeys.Keys, error) {
 	return source.keys, nil
 }
 
-// RequireUsable returns an error if no server would open the drives.
+// RequireUsable returns an error if no server would open the drives, or their server runs without them.
 func (drives KeyDrives) RequireUsable() error {
+	if peer := drives[0].openPeer; peer != "" {
+		return errs.E("admin", errs.Precondition, "the server is running without the drive "+drives[0].Dir+", so it neither updates "+
+			"nor reads that drive's root keys: specify a drive that is in service, such as "+peer)
+	}
 	if drives[0].Use != outOfService {
 		return nil
 	}

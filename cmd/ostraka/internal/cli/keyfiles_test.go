@@ -2,7 +2,10 @@ package cli
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +33,10 @@ func TestRootKeysComeFromTheDrivesInService(t *testing.T) {
 	failed := newDrive(outdated, nil)
 	good := newDrive(current, nil)
 	all := []string{held, failed, good}
+	original := t.TempDir() // The drive good is a copy of it.
+	if err := errors.Join(os.CopyFS(original, os.DirFS(good)), rootkeys.Write([]string{original}, outdated)); err != nil {
+		t.Fatal(err)
+	}
 
 	for _, test := range []struct {
 		name, path       string
@@ -40,7 +47,8 @@ func TestRootKeysComeFromTheDrivesInService(t *testing.T) {
 		{name: "a quarantined drive", path: held, configured: all, open: []string{good}},
 		{name: "a failed drive", path: failed, configured: all, open: []string{good}},
 		{name: "a stopped server", path: held, configured: []string{held, good}},
-		{name: "another server is configured", path: good, configured: []string{failed}, open: []string{failed}},
+		{name: "another server is configured", path: good, configured: []string{original}, open: []string{original}},
+		{name: "a drive that was removed from the configuration", path: failed, configured: []string{good}, open: []string{good}, wantError: true},
 		{name: "the other drives are unknown", path: held, wantError: true},
 		{name: "the drives of a stopped server differ", path: failed, configured: all, wantError: true},
 		{name: "the drives in service differ", path: failed, configured: all, open: all, wantError: true},
@@ -89,4 +97,37 @@ func TestReplacingRootKeysWaitsUntilTheServerHasFinished(t *testing.T) {
 			t.Errorf("got the error %v; returned before the server had finished: %v", err, isEarly)
 		}
 	})
+}
+
+func TestFailedDriveThatIsInNoListYieldsNoRootKeys(t *testing.T) {
+	parent := t.TempDir()
+	cluster := disk.NewID()
+	newDrive := func(name string, id disk.ID) string {
+		dir := filepath.Join(parent, name)
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := disk.Format(vfs.Default, dir, disk.Identity{Cluster: cluster, Drive: id, Num: 1}); err != nil {
+			t.Fatal(err)
+		}
+		return dir
+	}
+	id := disk.NewID()
+	good := newDrive("good", id)
+	copied := newDrive("copied", id)
+	failed := newDrive("failed", disk.NewID())
+	running := KeyFinder{isOpen: func(dir string) bool { return dir == good }}
+	stopped := KeyFinder{isOpen: func(string) bool { return false }}
+
+	err := running.Find(failed).ReplaceKeys(t.Context(), rootkeys.Generate())
+	staged, _, _ := rootkeys.Staged([]string{failed})
+	if !strings.Contains(errs.Public(err), good) || !staged.IsZero() || running.Find(failed).RequireUsable() == nil {
+		t.Errorf("a failed drive: got the error %v and the staged keys %v; want a rejection that names %s", err, staged, good)
+	}
+	if err := stopped.Find(failed).RequireUsable(); err != nil {
+		t.Errorf("a drive of a stopped server: %v", err)
+	}
+	if err := running.Find(copied).RequireUsable(); err != nil {
+		t.Errorf("the copy of a drive: %v", err)
+	}
 }

@@ -5,6 +5,7 @@ package recovery
 import (
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -57,6 +58,9 @@ docs/operations/database-damage.md.`,
 			}
 			if release {
 				return releaseStoppedDatabases(p, r)
+			}
+			if r.WrappingKeys, err = config.ReadWrappingKeys(p.Environ, os.ReadFile); err != nil {
+				return err
 			}
 			result, err := repair.Databases(cmd.Context(), r)
 			if err == nil {

@@ -72,6 +72,9 @@ See docs/operations/salvage.md.`,
 			if o.MetadataDirs, err = config.ExpandMetadataDirs(o.MetadataDirs, o.Drives); err != nil {
 				return err
 			}
+			if o.WrappingKeys, err = config.ReadWrappingKeys(p.Environ, os.ReadFile); err != nil {
+				return err
+			}
 			if err := f.readKeys(&o); err != nil {
 				return err
 			}

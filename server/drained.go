@@ -1,0 +1,44 @@
+package server
+
+import (
+	"log/slog"
+	"strings"
+
+	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/machine"
+	"github.com/ostraka/ostraka/engine/ops"
+	"github.com/ostraka/ostraka/internal/serverproof"
+	"github.com/ostraka/ostraka/keys"
+	"github.com/ostraka/ostraka/migration/miniovolume"
+	"github.com/ostraka/ostraka/recovery/backup"
+)
+
+// newDrainedDrives creates the job that erases the secrets of drained drives.
+func newDrainedDrives(s *stack, healer admin.Healer, log *slog.Logger) *ops.DrainedDrives {
+	return ops.NewDrainedDrives(ops.DrainedDrivesConfig{
+		Set:       s.drives.Set,
+		State:     s.control.State,
+		Refresh:   s.control.Refresh,
+		Healer:    healer,
+		Drive:     s.engine.Healer.Drive,
+		CheckKeys: s.keys.CheckKeysCopied,
+		IsSecret:  isSecretFile,
+		OnErased:  func(path string) { warnOfMinIOFiles(path, log) },
+		Logger:    log,
+	})
+}
+
+// isSecretFile reports whether the server stores secrets in a drive's file with the given name.
+func isSecretFile(name string) bool {
+	final := strings.TrimSuffix(name, ".new")
+	return keys.IsKeyFile(name) || final == backup.RecoveryName || final == serverproof.FileName || strings.HasPrefix(name, "control-plane.")
+}
+
+// warnOfMinIOFiles logs that the disk of an erased drive still has a MinIO volume, if it does. Only the
+// operator deletes that.
+func warnOfMinIOFiles(drive string, log *slog.Logger) {
+	if dir := machine.DiskOf(drive); miniovolume.Detect(dir) {
+		log.Warn("MinIO's files remain on the disk of a drained drive, and contain secret keys and objects; "+
+			"run `ostraka admin import delete-minio-files` before you remove the disk, or erase it yourself", "path", dir)
+	}
+}
