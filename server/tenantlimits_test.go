@@ -99,7 +99,8 @@ func (c *tenantClient) rewind(bucket string) *adminapi.Rewind {
 // it here.
 func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 	t.Parallel()
-	background := strings.Fields(`lock starts starts-refused skipped-buckets restores losses usage-history key-problems kms-probes storage-class secret-given unconfirmed
+	background := strings.Fields(`drained-drives
+		lock starts starts-refused skipped-buckets restores losses usage-history key-problems kms-probes storage-class secret-given unconfirmed
 		recoded`)
 	operatorOnly := strings.Fields(`
 		declared stop-reservation spare-claim account-limits account-quota rate-limit compat compat-defaults

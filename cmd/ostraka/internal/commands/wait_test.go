@@ -30,7 +30,7 @@ drive: add discard-unreadable list quarantine release-databases
 heal: limit pause resume
 iceberg: disable enable status
 import: cancel confirm-deletions open status
-keys: accept export import list make replace rotate
+keys: accept export import list make replace rotate unwrap wrap
 keys named: create list rotate
 layout: history plan
 lifecycle: status try
