@@ -82,7 +82,7 @@ func (b *body) Read(p []byte) (int, error) {
 }
 
 func (f *fake) Backlog(context.Context) (int, error) { return 7, nil }
-func (f *fake) Inspect(_ context.Context, bucket, key string, verify bool) (*object.Inspection, error) {
+func (f *fake) InspectWithMarker(_ context.Context, bucket, key string, verify bool) (*object.Inspection, error) {
 	f.verify = verify
 	if f.inspect == nil {
 		return nil, errs.E("fake", errs.NotFound, "there is no such object")

@@ -14,7 +14,7 @@ import (
 
 // Inspector reports where an object is stored. *object.Store implements it.
 type Inspector interface {
-	Inspect(ctx context.Context, bucket, key string, verify bool) (*object.Inspection, error)
+	InspectWithMarker(ctx context.Context, bucket, key string, verify bool) (*object.Inspection, error)
 }
 
 func (h *Handler) object(r *http.Request) (*adminapi.ObjectReport, error) {
@@ -32,7 +32,7 @@ func (h *Handler) inspect(r *http.Request, q *adminapi.ObjectRequest, verify boo
 	if q.Bucket == "" || q.Key == "" {
 		return nil, errs.E("admin.object", errs.Invalid, "bucket and key are required")
 	}
-	in, err := h.Inspector.Inspect(r.Context(), q.Bucket, q.Key, verify)
+	in, err := h.Inspector.InspectWithMarker(r.Context(), q.Bucket, q.Key, verify)
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +49,7 @@ func objectReport(bucket, key string, verify bool, in *object.Inspection, paths 
 	o := &adminapi.ObjectReport{Bucket: bucket, Key: key, VersionID: in.Info.VersionID, Size: in.Info.Size, ETag: in.Info.ETag,
 		Modified: in.Info.ModTime, Class: in.Info.Class, Parts: in.Info.PartCount, Profile: in.Profile, DataID: in.DataID,
 		Partition: in.Partition, Ballot: in.Ballot, Verified: verify, Whole: true, Rows: []adminapi.RowReport{}, Shards: []adminapi.ShardReport{}}
+	o.DeleteMarker = in.Info.DeleteMarker
 	for _, row := range in.Rows {
 		state := "ok"
 		switch {

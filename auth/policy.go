@@ -62,8 +62,11 @@ func (v *Verifier) VerifyPostPolicy(ctx context.Context, bucket string, form map
 	var err *Error
 	if signedV2 {
 		id, err = v.postV2(ctx, form, policy)
+		err = v.explainKey(err, form["awsaccesskeyid"])
 	} else {
 		id, err = v.postV4(ctx, form, policy)
+		key, _, _ := parseCredential(form["x-amz-credential"])
+		err = v.explainKey(err, key)
 	}
 	if err != nil {
 		return nil, err

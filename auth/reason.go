@@ -103,6 +103,11 @@ type Error struct {
 	// S3.
 	AccessKeyID  string
 	StringToSign string
+	// RejectedKey is the request's access key ID, for logs. It is empty if no such key is known, because
+	// an unknown ID may be a misplaced secret.
+	RejectedKey string
+	// KeyExpired is true if Reason is ReasonInvalidAccessKeyID because the key has expired.
+	KeyExpired bool
 	// CanonicalRequest is the Signature Version 4 canonical request, with secrets redacted.
 	CanonicalRequest string
 	// SignatureProvided is the signature that the client sent.

@@ -47,7 +47,7 @@ func (v *Verifier) verifyREST(r *http.Request, body []byte, services []string) (
 	}
 	by, err := v.findSigningKey(r.Context(), op, KeyClaim{c.accessKeyID, c.token}, c.scope)
 	if err != nil {
-		return nil, err
+		return nil, v.explainKey(err, c.accessKeyID)
 	}
 	sum := sha256.Sum256(body)
 	payloads := []string{hex.EncodeToString(sum[:]), base64.StdEncoding.EncodeToString(sum[:])}
@@ -58,7 +58,7 @@ func (v *Verifier) verifyREST(r *http.Request, body []byte, services []string) (
 		_, host, err = v.match(r, c, params, by.key, payloads)
 	}
 	if err != nil {
-		return nil, err
+		return nil, v.explainKey(err, c.accessKeyID)
 	}
 	by.onVerified()
 	return &Request{

@@ -69,6 +69,9 @@ type Config struct {
 	// UpdateKeys, if set, is called if a signature does not match. It tries to bring the keys up to
 	// date. If the key then has a new secret, the signature is verified again.
 	UpdateKeys func(ctx context.Context)
+	// FindKey, if set, is called for a rejected request. It reports whether an access key exists,
+	// active or not, and whether it has expired. It must not block on the network.
+	FindKey func(accessKeyID string) (exists, expired bool)
 }
 
 // Verifier verifies requests. It is safe for concurrent use.
@@ -146,7 +149,7 @@ func (v *Verifier) Verify(r *http.Request) (*Request, error) { return v.VerifySe
 func (v *Verifier) VerifyService(r *http.Request, service string) (*Request, error) {
 	out, err := v.verify(r, service)
 	if err == nil {
-		err = v.confirm(r, &out.Identity)
+		err = v.explainKey(v.confirm(r, &out.Identity), out.Identity.AccessKeyID)
 	}
 	if err != nil {
 		return nil, err // Avoid returning a typed nil.
@@ -171,9 +174,11 @@ func (v *Verifier) verify(r *http.Request, service string) (*Request, *Error) {
 	case anonymous:
 		return v.anonymous(r, service)
 	case c.v2 != nil:
-		return v.verifyV2(r, c.v2, params)
+		out, err := v.verifyV2(r, c.v2, params)
+		return out, v.explainKey(err, c.v2.accessKeyID)
 	}
-	return v.verifyV4(r, c, params, service)
+	out, err := v.verifyV4(r, c, params, service)
+	return out, v.explainKey(err, c.accessKeyID)
 }
 
 // verifyV4 verifies a Signature Version 4 claim.

@@ -19,6 +19,15 @@ import (
 // verify is set, it reads every shard and queues repairs for missing or damaged ones. It inspects
 // at most maxInspected chunks.
 func (s *Store) Inspect(ctx context.Context, bucket, key string, verify bool) (*Inspection, error) {
+	return s.inspect(ctx, bucket, key, verify, false)
+}
+
+// InspectWithMarker is like Inspect, but also reports a delete marker, which has no shards.
+func (s *Store) InspectWithMarker(ctx context.Context, bucket, key string, verify bool) (*Inspection, error) {
+	return s.inspect(ctx, bucket, key, verify, true)
+}
+
+func (s *Store) inspect(ctx context.Context, bucket, key string, verify, withMarker bool) (*Inspection, error) {
 	const op = "Inspect"
 	b, err := s.HeadBucket(ctx, bucket)
 	if err != nil {
@@ -29,9 +38,13 @@ func (s *Store) Inspect(ctx context.Context, bucket, key string, verify bool) (*
 		return nil, err
 	}
 	loc.annotations = true
-	v, view, err := s.lookup(ctx, op, loc, nil, false)
+	view, err := s.read(ctx, op, loc, loc.objectAddress(), loc.lookupOptions(false))
 	if err != nil {
 		return nil, err
+	}
+	v := currentOf(view.State)
+	if !v.IsLive() && (v == nil || !withMarker) {
+		return nil, fail(op, missingVersionFailure(loc.bucket.Name, string(loc.key), nil, v))
 	}
 	in := &Inspection{Info: infoOf(loc.bucket, key, v, true), Partition: loc.group.Partition, Ballot: view.Ballot.String(),
 		Rows: s.inspectRows(ctx, loc, view)}

@@ -2,6 +2,7 @@ package s3api
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -108,6 +109,15 @@ func (c *call) verify() (*auth.Request, error) {
 func (c *call) setCaller(req *auth.Request) {
 	c.auth = req
 	c.rec.Account, c.rec.AccessKey, c.rec.Principal = req.Identity.AccountID, req.Identity.AccessKeyID, principal(req.Identity)
+}
+
+// recordRejectedKey records the access key of a request that failed to authenticate, if it exists.
+func (c *call) recordRejectedKey(f *failure) {
+	rejected, ok := errors.AsType[*auth.Error](f.cause)
+	if ok && rejected.RejectedKey != "" && c.rec.Principal == "" {
+		c.rec.AccessKey = rejected.RejectedKey
+		c.rec.KeyRejected = true
+	}
 }
 
 // queryHeaders lists the headers, other than x-amz-*, that a presigned URL may pass as

@@ -107,9 +107,9 @@ type Config struct {
 	Freshness freshness.Source
 	// Observer, if set, is called for every request.
 	Observer Observer
-	// ObserveTouched makes each Record list the additional objects that the request affected (see
+	// ObserveTouched, if set, reports whether a Record lists the other objects of its request (see
 	// Record.Touched). For DeleteObjects there can be up to 1000.
-	ObserveTouched bool
+	ObserveTouched func() bool
 	// Audit, if set, receives an entry for each request to create, delete or configure a bucket.
 	Audit *audit.Log
 	// Logger, if set, logs server errors.

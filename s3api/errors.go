@@ -440,7 +440,9 @@ func authFailure(err error) *failure {
 			f.extras = append(f.extras, field{"ArgumentName", e.Field}, field{"ArgumentValue", ""})
 		}
 	case auth.ReasonInvalidAccessKeyID:
-		f.message = ""
+		if !e.KeyExpired {
+			f.message = ""
+		}
 		f.extras = append(f.extras, field{"AWSAccessKeyId", e.AccessKeyID})
 	case auth.ReasonHeadersNotSigned:
 		f.extras = append(f.extras, field{"HeadersNotSigned", strings.Join(e.Headers, ", ")})

@@ -15,27 +15,29 @@ import (
 // Record describes a completed request, for metrics and access logs. It contains no secrets:
 // signatures, session tokens and SSE-C keys are redacted from URI.
 type Record struct {
-	RequestID  string
-	Operation  string // name in the operation table, or "" if none matched
-	Method     string
-	Bucket     string
-	Key        string
-	VersionID  string // as requested
-	Status     int
-	Code       string // S3 error code, "" on success
-	BytesIn    int64  // body bytes read, as sent
-	BytesOut   int64  // body bytes written
-	Start      time.Time
-	FirstByte  time.Duration // time until the response header was ready
-	Duration   time.Duration
-	Account    string // canonical id; "" when anonymous or not authenticated
-	Principal  string // ARN
-	AccessKey  string // access key ID, never the secret
-	RemoteAddr string
-	Host       string
-	UserAgent  string
-	TLS        bool
-	Err        error // the cause of a failure, for the log
+	RequestID string
+	Operation string // name in the operation table, or "" if none matched
+	Method    string
+	Bucket    string
+	Key       string
+	VersionID string // as requested
+	Status    int
+	Code      string // S3 error code, "" on success
+	BytesIn   int64  // body bytes read, as sent
+	BytesOut  int64  // body bytes written
+	Start     time.Time
+	FirstByte time.Duration // time until the response header was ready
+	Duration  time.Duration
+	Account   string // canonical id; "" when anonymous or not authenticated
+	Principal string // ARN
+	AccessKey string // access key ID, never the secret
+	// KeyRejected is true if AccessKey exists, but did not authenticate the request.
+	KeyRejected bool
+	RemoteAddr  string
+	Host        string
+	UserAgent   string
+	TLS         bool
+	Err         error // the cause of a failure, for the log
 
 	// client address without a port, as reported by trusted proxies if there are any
 	ClientAddr   string
@@ -55,7 +57,7 @@ type Record struct {
 	// pointer, but may copy the value.
 	Found *bucket.Bucket
 	// Touched lists the other objects that the request read or changed: the source of a copy, or
-	// the keys of DeleteObjects. It is set only if Config.ObserveTouched is true or their bucket
+	// the keys of DeleteObjects. It is set only if Config.ObserveTouched returns true or their bucket
 	// has logging enabled.
 	Touched []Touched
 }
@@ -102,7 +104,8 @@ func (c *call) observe() {
 // touched records an additional object that the request affected. err is the result for that
 // object.
 func (c *call) touched(operation string, b *bucket.Bucket, key string, version *string, err error) {
-	if !c.h.ObserveTouched && b.Config.Logging() == nil {
+	observed := c.h.ObserveTouched != nil && c.h.ObserveTouched()
+	if !observed && b.Config.Logging() == nil {
 		return
 	}
 	t := Touched{Operation: operation, Bucket: b.Name, Key: key, Status: http.StatusOK, Found: b}

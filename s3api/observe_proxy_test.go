@@ -52,7 +52,10 @@ func TestConditionsAndRecordsFollowTrustedProxies(t *testing.T) {
 
 func TestRecordsListOtherAffectedObjects(t *testing.T) {
 	records := seen{make(chan Record, 10)}
-	w := newWorld(t, func(cfg *Config) { cfg.Observer, cfg.ObserveTouched = records, true })
+	w := newWorld(t, func(cfg *Config) {
+		cfg.Observer = records
+		cfg.ObserveTouched = func() bool { return true }
+	})
 	w.want(200, "PUT", "/bucket", "")
 	w.want(200, "PUT", "/bucket/a", "body")
 	w.want(200, "PUT", "/bucket/b", "", "X-Amz-Copy-Source", "/bucket/a")

@@ -177,6 +177,7 @@ func (l *lazyWriter) Write(b []byte) (int, error) {
 // writeError sends an error response.
 func (c *call) writeError(f *failure) {
 	c.rec.Code, c.rec.Err = f.code, f
+	c.recordRejectedKey(f)
 	status := f.httpStatus()
 	if status >= 500 && status != http.StatusNotImplemented && !f.expected {
 		c.h.Logger.Error("request failed", "request", c.rec.RequestID, "operation", c.rec.Operation, "bucket", c.bucket, "key", c.key, "code", f.code, "error", f)

@@ -65,6 +65,7 @@ func (x *selfCheck) report() doctor.Report {
 	r.Findings = append(r.Findings, x.lostWrites()...)
 	r.Findings = append(r.Findings, x.deletedBuckets()...)
 	r.Findings = append(r.Findings, doctor.HiddenClients(s.iam.DeniedProxy())...)
+	r.Findings = append(r.Findings, s.minioRootUsers().Findings()...)
 	if files := x.badFiles.Load(); files != nil {
 		r.Findings = append(r.Findings, doctor.Warn(doctor.StartFileUnusable, *files...)...)
 	}

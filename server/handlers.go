@@ -99,6 +99,7 @@ func (s *stack) openHandlers(cfg *config.Server, log *slog.Logger) {
 // newAuthConfig returns the configuration that the signature verifiers of all APIs share.
 func newAuthConfig(s *stack, cfg *config.Server) auth.Config {
 	authConfig := baseAuthConfig(cfg)
+	authConfig.FindKey = s.iam.FindKey
 	s.keys.ConfigureVerifier(&authConfig, s.engine.Freshness)
 	return authConfig
 }
@@ -270,6 +271,7 @@ func newIAMHandler(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, s
 		Secrets:      secrets,
 		Bucket:       s.control.Bucket,
 
+		StandsForMinIORoot:     s.minioRootUsers().Includes,
 		TranslateSessionPolicy: declare.TranslateMinIOSessionPolicy,
 	})
 }
@@ -288,7 +290,7 @@ func prepareS3(s *stack, cfg *config.Server, s3Verifier *auth.Verifier, log *slo
 		OwnHosts:           cfg.Names(),
 		Region:             cfg.Region,
 		AnyRegion:          true,
-		ObserveTouched:     s.process.logs.access != nil,
+		ObserveTouched:     s.process.logs.access.isEnabled,
 		Proxies:            cfg.Proxies,
 		Schemes:            publicSchemes(cfg),
 		Logger:             log,

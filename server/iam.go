@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/engine"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/migration/compat"
 )
 
 // iamDocuments adapts the control plane to iam.Documents.
@@ -40,6 +41,11 @@ func (s *stack) openIAM(cfg *config.Server, log *slog.Logger) {
 // operatorAccount returns the operator's account.
 func (s *stack) operatorAccount() iam.Account {
 	return iam.OperatorAccount(s.drives.Cluster())
+}
+
+// minioRootUsers returns the users that stand for MinIO's root user.
+func (s *stack) minioRootUsers() compat.RootUsers {
+	return compat.RootUsers{IAM: s.iam, RootKey: s.keys.Root.AccessKey}
 }
 
 // creationTime returns when the cluster's first node joined or, in a standalone server, when the

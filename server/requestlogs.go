@@ -16,8 +16,7 @@ import (
 
 // requestLogs holds the access log and the audit log. The zero value has neither.
 type requestLogs struct {
-	access *logfile.Buffer // nil if disabled
-	json   bool
+	access *accessLog
 
 	audit     *audit.Log // nil if disabled
 	auditFile *logfile.Buffer
@@ -27,16 +26,9 @@ type requestLogs struct {
 
 // openLogs opens the configured request logs. They are reopened automatically after rotation.
 func openLogs(cfg *config.Server, stdout io.Writer, log *slog.Logger) (requestLogs, error) {
-	l := requestLogs{json: cfg.AccessLogFormat == "json"}
-	open := func(setting, name string) (*logfile.File, error) {
-		f, err := logfile.Open(name, stdout)
-		if err != nil {
-			return nil, &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "cannot write to the --" + setting + " file", Err: err}
-		}
-		return f, nil
-	}
+	l := requestLogs{access: &accessLog{stdout: stdout, log: log}}
 	if cfg.AuditLog != "" {
-		f, err := open("audit-log", cfg.AuditLog)
+		f, err := openLogFile("audit-log", cfg.AuditLog, stdout)
 		if err != nil {
 			return l, err
 		}
@@ -45,24 +37,27 @@ func openLogs(cfg *config.Server, stdout io.Writer, log *slog.Logger) (requestLo
 		})
 		l.audit = audit.New(l.auditFile, log)
 	}
-	if cfg.AccessLog != "" {
-		f, err := open("access-log", cfg.AccessLog)
-		if err != nil {
-			return l, errors.Join(err, l.close())
-		}
-		l.access = logfile.NewBuffer(f, func(err error, lines uint64) {
-			log.Error("dropped access log lines", "lines", lines, "err", err)
-		})
+	if err := l.access.configure(cfg); err != nil {
+		return l, errors.Join(err, l.close())
 	}
 	return l, nil
 }
 
-// observe returns the request observers: the metrics, and the access log if it is enabled.
+// openLogFile opens the file that a setting names.
+func openLogFile(setting, name string, stdout io.Writer) (*logfile.File, error) {
+	f, err := logfile.Open(name, stdout)
+	if err != nil {
+		return nil, &errs.Error{Op: "server", Kind: errs.Invalid, Msg: "cannot write to the --" + setting + " file", Err: err}
+	}
+	return f, nil
+}
+
+// observe returns the request observers: the metrics and the access log.
 func (l requestLogs) observe(metrics *admin.Metrics) accesslog.Observers {
 	o := accesslog.Observers{metrics}
 	if l.access != nil {
-		metrics.Count("ostraka_access_log_lost_lines_total", "Access log lines that were dropped because the buffer was full.", l.access.Lost)
-		o = append(o, accesslog.New(l.access, l.json))
+		metrics.Count("ostraka_access_log_lost_lines_total", "Access log lines that were dropped because the buffer was full.", l.access.lost)
+		o = append(o, l.access)
 	}
 	if l.audit != nil {
 		metrics.Count("ostraka_audit_log_lost_entries_total", "Audit log entries that were dropped because the buffer was full.", l.auditFile.Lost)
@@ -81,7 +76,7 @@ func (l requestLogs) findings() (list []doctor.Finding) {
 		check(l.auditFile.Problem, doctor.UnwritableAuditLog)
 	}
 	if l.access != nil {
-		check(l.access.Problem, doctor.UnwritableAccessLog)
+		check(l.access.problem, doctor.UnwritableAccessLog)
 	}
 	if l.serverLogProblem != nil {
 		check(l.serverLogProblem, doctor.UnwritableServerLog)
@@ -93,7 +88,7 @@ func (l requestLogs) findings() (list []doctor.Finding) {
 func (l requestLogs) close() error {
 	var failed []error
 	if l.access != nil {
-		failed = append(failed, l.access.Close())
+		failed = append(failed, l.access.close())
 	}
 	if l.audit != nil {
 		l.audit.Close()

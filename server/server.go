@@ -209,6 +209,7 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 		return err
 	}
 	logs.serverLogProblem = p.LogProblem
+	set.accessLog.Store(logs.access)
 	defer func() { err = errors.Join(err, errs.Wrap("server", logs.close())) }() // after the last request
 	traces := tracing.New(cfg.Traces, p.Version, log)
 	defer func() { // also after the last request

@@ -17,6 +17,8 @@ type Settings struct {
 	log     *slog.Logger
 	pair    atomic.Pointer[tlsfiles.Pair] // nil without HTTPS
 	current atomic.Pointer[config.Server]
+	// nil until the server has opened its logs
+	accessLog atomic.Pointer[accessLog]
 	// signaled after a reload; nil if no goroutine is waiting for reloads
 	reloaded atomic.Pointer[chan struct{}]
 	problems doctor.LastingProblems
@@ -47,6 +49,9 @@ func (s *Settings) Reload(read func() (*config.Server, error)) {
 		}()
 	}
 	given, err := read()
+	if access := s.accessLog.Load(); err == nil && access != nil {
+		err = access.configure(given)
+	}
 	s.problems.Update(doctor.SettingsFile, err != nil, doctor.InvalidSettings())
 	if err != nil {
 		s.log.Error("failed to reload the settings; keeping the current ones", "err", adminapi.Explain(err))
@@ -56,6 +61,8 @@ func (s *Settings) Reload(read func() (*config.Server, error)) {
 	changed, later := config.Changes(was, given)
 	next := *was
 	next.LogLevel, next.ShutdownDelay, next.ShutdownTimeout, next.Apply = given.LogLevel, given.ShutdownDelay, given.ShutdownTimeout, given.Apply
+	next.AccessLog = given.AccessLog
+	next.AccessLogFormat = given.AccessLogFormat
 	if was.TLS() == given.TLS() {
 		next.TLSCert, next.TLSKey = given.TLSCert, given.TLSKey
 	}

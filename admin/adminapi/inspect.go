@@ -20,6 +20,8 @@ type ObjectReport struct {
 	Whole     bool          `json:"whole"`    // every row and shard is present on its drive
 	Rows      []RowReport   `json:"rows"`
 	Shards    []ShardReport `json:"shards"`
+	// DeleteMarker is true if the current version is a delete marker, which has no shards.
+	DeleteMarker bool `json:"delete_marker,omitempty"`
 }
 
 // RowReport is the state of the object's metadata record on one drive.

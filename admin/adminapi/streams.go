@@ -44,6 +44,16 @@ type TraceRequest struct {
 	AccessKey string    `json:"access_key,omitempty"` // access key ID
 	Client    string    `json:"client"`               // IP address
 	UserAgent string    `json:"user_agent,omitempty"`
+	// KeyRejected is true if AccessKey exists, but did not authenticate the request.
+	KeyRejected bool `json:"key_rejected,omitempty"`
+}
+
+// Caller returns the request's user, or its access key if that was rejected.
+func (r *TraceRequest) Caller() string {
+	if r.KeyRejected {
+		return r.AccessKey + " (rejected)"
+	}
+	return r.User
 }
 
 // Top is the response of GET /-/admin/v1/top. It covers the S3 requests and the drive operations
@@ -51,18 +61,20 @@ type TraceRequest struct {
 type Top struct {
 	Seconds float64  `json:"seconds"` // length of the period
 	Total   TopEntry `json:"total"`
-	// Users, Clients and Buckets list the busiest first, and Drives lists the slowest first.
-	Users   []TopEntry `json:"users"`
-	Clients []TopEntry `json:"clients"`
-	Buckets []TopEntry `json:"buckets"`
-	Drives  []TopDrive `json:"drives"`
+	// Users, AccessKeys, Clients and Buckets list the busiest first, and Drives lists the slowest first.
+	// In the first two, the name of a rejected access key is its ID, followed by " (rejected)".
+	Users      []TopEntry `json:"users"`
+	AccessKeys []TopEntry `json:"access_keys"`
+	Clients    []TopEntry `json:"clients"`
+	Buckets    []TopEntry `json:"buckets"`
+	Drives     []TopDrive `json:"drives"`
 	// Processes is the number of processes that reported. Unreachable describes the others.
 	Processes   int      `json:"processes"`
 	Unreachable []string `json:"unreachable,omitempty"`
 	Dropped     uint64   `json:"dropped,omitempty"` // requests that were not counted because a process was overloaded
 }
 
-// TopEntry sums the requests of one user, client or bucket.
+// TopEntry sums the requests of one user, access key, client or bucket.
 type TopEntry struct {
 	Name     string  `json:"name"`
 	Requests uint64  `json:"requests"`

@@ -35,6 +35,11 @@ func (a *ServiceAccount) Expired(now time.Time) bool {
 	return a != nil && !a.Expires.IsZero() && !now.Before(a.Expires)
 }
 
+// Limited reports whether the service account has a policy or an expiry time. It accepts nil.
+func (a *ServiceAccount) Limited() bool {
+	return a != nil && (a.Policy != "" || !a.Expires.IsZero())
+}
+
 // Check returns an error if the service account cannot be stored. It accepts nil.
 func (a *ServiceAccount) Check() error { return a.CheckForCluster(nil) }
 

@@ -53,6 +53,7 @@ type Store struct {
 	principals atomic.Pointer[principals]
 	usage      atomic.Pointer[policyUsage]
 	secrets    secrets
+	keyIndex   keyIndex
 	guessing   guessing
 	sessions   sessions
 

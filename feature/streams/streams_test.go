@@ -109,3 +109,21 @@ func TestTopCountsALimitedNumberOfNames(t *testing.T) {
 		t.Errorf("%d clients are tracked, and %d requests count as other", len(counts.clients), counts.clients[otherName].Requests)
 	}
 }
+
+func TestTopGroupsByAccessKey(t *testing.T) {
+	process := newTally(1)
+	process.addRequest(&adminapi.TraceRequest{User: "ann", AccessKey: "AKIA1"})
+	process.addRequest(&adminapi.TraceRequest{User: "anonymous", AccessKey: "AKIA1", KeyRejected: true})
+	process.addRequest(&adminapi.TraceRequest{User: "anonymous"})
+	total := newTally(1)
+	total.addReport("n1", process.result("requests", 10))
+
+	top := total.result("requests", 10)
+	var names []string
+	for _, e := range slices.Concat(top.AccessKeys, top.Users) {
+		names = append(names, e.Name)
+	}
+	if want := []string{"AKIA1", "AKIA1 (rejected)", "AKIA1 (rejected)", "ann", "anonymous"}; !slices.Equal(names, want) {
+		t.Errorf("the keys and users are %q, want %q", names, want)
+	}
+}

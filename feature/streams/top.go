@@ -94,11 +94,17 @@ func (t table) busiest(sort string, limit int) []adminapi.TopEntry {
 // tally accumulates requests, or the reports of several processes.
 type tally struct {
 	adminapi.Top
-	users, clients, buckets table
+	users, keys, clients, buckets table
 }
 
 func newTally(seconds int) *tally {
-	return &tally{Top: adminapi.Top{Seconds: float64(seconds), Drives: []adminapi.TopDrive{}}, users: table{}, clients: table{}, buckets: table{}}
+	return &tally{
+		Top:     adminapi.Top{Seconds: float64(seconds), Drives: []adminapi.TopDrive{}},
+		users:   table{},
+		keys:    table{},
+		clients: table{},
+		buckets: table{},
+	}
 }
 
 func (t *tally) addRequest(r *adminapi.TraceRequest) {
@@ -107,7 +113,12 @@ func (t *tally) addRequest(r *adminapi.TraceRequest) {
 		e.Errors = 1
 	}
 	t.Total = sum("", t.Total, e)
-	t.users.add(r.User, e)
+	t.users.add(r.Caller(), e)
+	if r.KeyRejected {
+		t.keys.add(r.Caller(), e)
+	} else if r.AccessKey != "" {
+		t.keys.add(r.AccessKey, e)
+	}
 	t.clients.add(r.Client, e)
 	if r.Bucket != "" {
 		t.buckets.add(r.Bucket, e)
@@ -118,6 +129,9 @@ func (t *tally) addReport(process string, report *adminapi.Top) {
 	t.Total, t.Dropped, t.Processes = sum("", t.Total, report.Total), t.Dropped+report.Dropped, t.Processes+1
 	for _, e := range report.Users {
 		t.users.add(e.Name, e)
+	}
+	for _, e := range report.AccessKeys {
+		t.keys.add(e.Name, e)
 	}
 	for _, e := range report.Clients {
 		t.clients.add(e.Name, e)
@@ -135,6 +149,7 @@ func (t *tally) addReport(process string, report *adminapi.Top) {
 func (t *tally) result(sort string, limit int) *adminapi.Top {
 	top := t.Top
 	top.Users, top.Clients, top.Buckets = t.users.busiest(sort, limit), t.clients.busiest(sort, limit), t.buckets.busiest(sort, limit)
+	top.AccessKeys = t.keys.busiest(sort, limit)
 	slices.SortFunc(top.Drives, compareDrives)
 	top.Drives = top.Drives[:min(len(top.Drives), limit)]
 	return &top

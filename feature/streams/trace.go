@@ -34,6 +34,7 @@ func (s *Service) Observe(_ context.Context, r *s3api.Record) {
 		Bucket: clientText(r.Bucket, 128), Key: clientText(r.Key, 1024), Status: r.Status, Code: r.Code,
 		Seconds: r.Duration.Seconds(), FirstByte: r.FirstByte.Seconds(), Received: r.BytesIn, Sent: r.BytesOut,
 		User: cmp.Or(r.Principal, "anonymous"), AccessKey: r.AccessKey, Client: clientText(r.ClientAddr, 64), UserAgent: clientText(r.UserAgent, 256),
+		KeyRejected: r.KeyRejected,
 	}
 	if strings.HasSuffix(r.Principal, r.Account+":root") { // The record has the long canonical ID.
 		q.User = "arn:aws:iam::" + cmp.Or(s.env.IAM.AccountID(r.Account), r.Account) + ":root"

@@ -242,7 +242,7 @@ var withoutFlag = []string{"drives", "root-access-key", "root-secret-key"}
 // outside lists the OSTRAKA_ variables that are not server settings, such as those of the admin and
 // bench commands.
 var outside = map[string]bool{
-	EnvPrefix + "CONFIG": true, TestingEnv: true, EnvPrefix + "ENDPOINT": true,
+	EnvPrefix + "CONFIG": true, TestingEnv: true, EnvPrefix + "ENDPOINT": true, EnvPrefix + "CA": true,
 	EnvPrefix + "ACCESS_KEY": true, EnvPrefix + "SECRET_KEY": true, EnvPrefix + "SERVER_DRIVE": true,
 	// By convention, service files pass extra arguments in these variables.
 	EnvPrefix + "OPTS": true, EnvPrefix + "VOLUMES": true,

@@ -7,7 +7,7 @@ import (
 )
 
 // changeable lists the settings that take effect on reload, without a restart.
-var changeable = []string{"apply", "log-level", "shutdown-delay", "shutdown-timeout", "tls-cert", "tls-key"}
+var changeable = []string{"access-log", "access-log-format", "apply", "log-level", "shutdown-delay", "shutdown-timeout", "tls-cert", "tls-key"}
 
 // Changes compares the running settings with reloaded ones. It returns the sorted names of the
 // changed settings that take effect now, and of those that need a restart.

@@ -70,6 +70,7 @@ func Codes() []string {
 		BucketsPaused,
 		PolicyAllowsListing,
 		PublicACLsIgnored,
+		KeyHasFullAccess,
 		ClientAddressUnknown,
 		ImportDeletionsHeld,
 		ImportLateWrites,

@@ -99,6 +99,7 @@ var topics = map[string]string{
 	KeysMissing:            "the lack of encryption keys",
 	BucketsPrivate:         "the restriction of restored buckets",
 	BucketsPaused:          "the pause of replication and lifecycle rules",
+	KeyHasFullAccess:       "the review of access keys",
 	PublicACLsIgnored:      "the review of public ACLs",
 	ImportDeletionsHeld:    "the hold on an import's deletions",
 	NodeNotRemoved:         "the outage of a node without drives",

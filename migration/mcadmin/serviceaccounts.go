@@ -39,7 +39,8 @@ func (c *call) parentName(target string) (name string, forRoot bool) {
 func (c *call) createRootParent(name string) (u *iam.User, err error) {
 	details := map[string]string{"UserName": name, "PolicyArn": fullAccess}
 	err = c.Change("iam:CreateUser", details, true, func(ctx context.Context) (err error) {
-		u, err = c.IAM.Users.Create(ctx, c.account, &iam.User{Entity: iam.Entity{Name: name}, Grants: iam.Grants{Attached: []string{fullAccess}}})
+		entity := iam.Entity{Name: name, Path: "/minio/"} // The path identifies the user even after the root key has changed.
+		u, err = c.IAM.Users.Create(ctx, c.account, &iam.User{Entity: entity, Grants: iam.Grants{Attached: []string{fullAccess}}})
 		if errs.Is(err, errs.Exists) { // A concurrent request created it.
 			u, err = c.IAM.Users.Get(c.account, name)
 		}

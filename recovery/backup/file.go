@@ -28,6 +28,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"io"
 	"time"
@@ -102,6 +103,14 @@ func decodeText(file []byte) ([]byte, error) {
 	text, err := textenc.Decode(file)
 	if err != nil {
 		return nil, errs.E("backup.Parse", errs.Invalid, "the backup is damaged or has the wrong encoding: "+errs.Public(err))
+	}
+
+	// The output of `ostraka admin backup --json` must be as good as the backup that it contains.
+	var response struct {
+		Backup string `json:"secret_backup"`
+	}
+	if json.Unmarshal(text, &response) == nil && response.Backup != "" {
+		return []byte(response.Backup), nil
 	}
 	return text, nil
 }

@@ -153,8 +153,12 @@ func appendAWS(b []byte, r *s3api.Record, also *s3api.Touched) []byte {
 	return append(b, " - - -\n"...)
 }
 
-// requester returns the ARN of an IAM user or a session, or the canonical ID for a root user.
+// requester returns the ARN of an IAM user or a session, or the canonical ID for a root user. For a
+// rejected access key, it returns the key's ID after a prefix.
 func requester(r *s3api.Record) string {
+	if r.KeyRejected {
+		return "rejected:" + r.AccessKey
+	}
 	if r.Principal == "" || strings.HasSuffix(r.Principal, ":root") {
 		return r.Account
 	}
@@ -308,6 +312,9 @@ func appendJSON(b []byte, r *s3api.Record, also *s3api.Touched) []byte {
 	text("requester", r.Account)
 	text("principal", r.Principal)
 	text("access_key", r.AccessKey)
+	if r.KeyRejected {
+		b = append(b, `,"key_rejected":true`...)
+	}
 	text("operation", operation)
 	if also != nil {
 		text("part_of", r.Operation)

@@ -18,6 +18,8 @@ type keyOwner struct {
 	keys []iam.AccessKey
 	// disabled is true if the user is disabled, which suspends all of its keys.
 	disabled bool
+	// forMinIORoot is true if the user stands for MinIO's root user.
+	forMinIORoot bool
 }
 
 // keyOwner resolves the owner of the keys and authorizes the operation.
@@ -43,7 +45,9 @@ func (c *call) keyOwner(name *string) (*keyOwner, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &keyOwner{name: u.Name, id: u.ID, keys: u.Keys, disabled: u.Disabled}, nil
+	o := &keyOwner{name: u.Name, id: u.ID, keys: u.Keys, disabled: u.Disabled}
+	o.forMinIORoot = c.h.StandsForMinIORoot != nil && c.h.StandsForMinIORoot(c.account(), u)
+	return o, nil
 }
 
 // changeKeys replaces the owner's keys with the result of f.
@@ -86,7 +90,8 @@ func (c *call) suspension(o *keyOwner, k *iam.AccessKey) string {
 	case o.disabled:
 		return "The user " + o.name + " is disabled. Enable it in the console, with `mc admin user enable`, or with `disabled: false` in a declared state."
 	case k.Service.Expired(c.h.Now()):
-		return "The service account has expired. Change its expiry time with `mc admin accesskey edit`, or in a declared state."
+		return "The access key has expired. Create another one with `ostraka admin access-key create`, " +
+			"or change its expiry time with `mc admin accesskey edit`."
 	}
 	return ""
 }
@@ -113,29 +118,77 @@ func unlessZero[T comparable](v T) *T {
 	return &v
 }
 
-// createAccessKey creates an access key. It stores the secret before adding the key to its owner's
-// document, because the key works as soon as it is listed there.
 func createAccessKey(c *call, q *iamapi.CreateAccessKeyRequest) (*iamapi.CreateAccessKeyResponse, error) {
 	o, err := c.keyOwner(q.UserName)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkQuota(iam.CountPlainKeys(o.keys), maxKeys, "AccessKeysPerUser"); err != nil {
-		return nil, err
+	if c.signedWithLimitedKeyOf(o) {
+		return nil, errLimitedCaller
 	}
-	k, secret := iam.AccessKey{ID: iam.NewKeyID(iam.KeyPrefix), Created: c.h.Now().UTC().Truncate(time.Second)}, iam.NewSecret()
-	if err := c.store().KeepSecret(c.ctx, c.account(), o.id, k.ID, secret); err != nil {
-		return nil, err
-	}
-	err = c.changeKeys(o, func(keys []iam.AccessKey) ([]iam.AccessKey, error) {
-		return append(keys, k), checkQuota(iam.CountPlainKeys(keys), maxKeys, "AccessKeysPerUser")
+	created, err := c.addKey(o, func(keys []iam.AccessKey, next iam.AccessKey) ([]iam.AccessKey, error) {
+		if err := o.rejectWiderKey(keys, (*iam.ServiceAccount).Limited); err != nil {
+			return nil, err
+		}
+		return append(keys, next), checkQuota(iam.CountPlainKeys(keys), maxKeys, "AccessKeysPerUser")
 	})
 	if err != nil {
-		c.deleteSecret(o, k.ID) // The secret is never disclosed.
 		return nil, err
 	}
-	return &iamapi.CreateAccessKeyResponse{AccessKey: iamapi.AccessKey{UserName: o.name, AccessKeyId: k.ID, Status: c.keyStatus(o, k),
-		SecretAccessKey: secret, CreateDate: &k.Created}}, nil
+	return &iamapi.CreateAccessKeyResponse{AccessKey: created.AccessKey}, nil
+}
+
+// rejectWiderKey returns an error if a new key with all permissions of o is probably meant to
+// replace a key that has fewer. That is the case if each of the existing keys is limited.
+func (o *keyOwner) rejectWiderKey(keys []iam.AccessKey, limited func(*iam.ServiceAccount) bool) error {
+	const advice = "To replace a key and keep its limits, run `ostraka admin access-key rotate KEY`."
+	if o.forMinIORoot {
+		return iamapi.InvalidInput.Errorf("The user %s stands for MinIO's root user, so a new key would have full access. %s "+
+			"For a new application, create a separate user, such as with `ostraka admin app-key`.", o.name, advice)
+	}
+	hasUnlimited := slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return !limited(k.Service) })
+	if len(keys) > 0 && !hasUnlimited {
+		return iamapi.InvalidInput.Errorf("Each access key of the user %s is restricted or expires, and a new key would not have those limits. %s "+
+			"If you do want a key without them, delete the user's keys first.", o.name, advice)
+	}
+	return nil
+}
+
+// addKey generates an access key, which insert must append to the owner's keys. It stores the secret
+// first, because the key works as soon as the owner's document lists it.
+func (c *call) addKey(o *keyOwner, insert func(keys []iam.AccessKey, next iam.AccessKey) ([]iam.AccessKey, error)) (*newKeyResponse, error) {
+	key := iam.AccessKey{ID: iam.NewKeyID(iam.KeyPrefix), Created: c.h.Now().UTC().Truncate(time.Second)}
+	if _, err := insert(slices.Clone(o.keys), key); err != nil { // A rejected request writes nothing.
+		return nil, err
+	}
+
+	secret := iam.NewSecret()
+	if err := c.store().KeepSecret(c.ctx, c.account(), o.id, key.ID, secret); err != nil {
+		return nil, err
+	}
+	var added iam.AccessKey
+	err := c.changeKeys(o, func(keys []iam.AccessKey) ([]iam.AccessKey, error) { // This is the commit point.
+		keys, err := insert(keys, key)
+		if err == nil {
+			added = keys[len(keys)-1]
+		}
+		return keys, err
+	})
+	if err != nil {
+		c.deleteSecret(o, key.ID) // The secret is never disclosed.
+		return nil, err
+	}
+
+	return &newKeyResponse{
+		AccessKey: iamapi.AccessKey{
+			UserName:        o.name,
+			AccessKeyId:     key.ID,
+			Status:          c.keyStatus(o, added),
+			SecretAccessKey: secret,
+			CreateDate:      &key.Created,
+		},
+		ServiceAccount: formatServiceAccount(added.Service),
+	}, nil
 }
 
 // deleteSecret deletes the secret of a key that no longer works, even if the client has

@@ -51,6 +51,9 @@ type Config struct {
 	// TranslateSessionPolicy returns the session policies that have the meaning of one on MinIO. It
 	// is required if MinIO is set.
 	TranslateSessionPolicy func(text string) ([]string, error)
+	// StandsForMinIORoot, if set, reports whether a user of an account exists only to own the service
+	// accounts of MinIO's root user.
+	StandsForMinIORoot func(account string, u *iam.User) bool
 	// Features reports what the cluster supports. If nil, it supports everything.
 	Features upgrade.Gate
 	// Region is the value of aws:RequestedRegion in STS and S3 Control requests.
@@ -116,7 +119,7 @@ func withoutResult[Q any](f func(*call, *Q) error) operation {
 }
 
 var (
-	iamService = &service{iamapi.Service, iamOperations}
+	iamService = &service{iamWithKeyRotation, iamOperations}
 	stsService = &service{stsWithPasswords, stsOperations}
 )
 
@@ -296,6 +299,9 @@ func toAWSError(err error) error {
 			kind = iamapi.LimitExceeded
 		}
 		return kind.Errorf("%s", text)
+	}
+	if rejected, ok := errors.AsType[*auth.Error](err); ok && rejected.KeyExpired {
+		return invalidToken.Errorf("%s", text)
 	}
 	switch reason := auth.ReasonOf(err); reason {
 	case auth.ReasonNone:

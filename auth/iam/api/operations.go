@@ -10,6 +10,8 @@ var (
 		"AttachRolePolicy":                        withoutResult(attachRolePolicy),
 		"AttachUserPolicy":                        withoutResult(attachUserPolicy),
 		"ChangePassword":                          withoutResult(changePassword),
+		"CreateExpiringAccessKey":                 withResult(createExpiringAccessKey),
+		"RotateAccessKey":                         withResult(rotateAccessKey),
 		"CreateAccessKey":                         withResult(createAccessKey),
 		"CreateAccountAlias":                      withoutResult(createAccountAlias),
 		"CreateGroup":                             withResult(createGroup),

@@ -807,6 +807,30 @@ const steps = {
     await page.getByText('This group is disabled').waitFor()
   },
 
+  async 'an expiring access key is created and rotated'() {
+    await iam.send(new CreateUserCommand({ UserName: 'visitor' }))
+    const listed = async () => JSON.parse((await admin('access-key', 'list', 'visitor', '--json')).stdout).access_keys
+    const shownKey = async () => {
+      const dialog = page.getByRole('dialog', { name: 'New access key for visitor' })
+      const id = await dialog.locator('.o-secret code').first().innerText()
+      await dialog.getByRole('button', { name: 'Done' }).click()
+      return id
+    }
+    await page.goto(`${afar(store.console)}/user/visitor`)
+    await button('Add expiring key').click()
+    await button('Add key').click()
+    const first = await shownKey()
+    const [{ expires }] = await listed()
+    assert.equal(Math.round((new Date(expires) - Date.now()) / 86_400_000), 7)
+
+    await button(`Actions for access key ${first}`).click()
+    await page.getByRole('menuitem', { name: 'Rotate access key' }).click()
+    await button('Rotate access key').click()
+    const second = await shownKey()
+    const keys = Object.fromEntries((await listed()).map((k) => [k.access_key, k]))
+    assert.deepEqual([keys[first].active, keys[second].active, keys[second].expires], [false, true, expires])
+  },
+
   async 'Iceberg tables are browsed, with their schema and exact snapshot IDs'() {
     await s3.send(new CreateBucketCommand({ Bucket: 'lake' }))
     await admin('iceberg', 'enable', 'lake')

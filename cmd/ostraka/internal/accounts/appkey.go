@@ -22,17 +22,18 @@ import (
 
 // appKey holds everything that an application needs to use its bucket.
 type appKey struct {
-	User      string `json:"user"`
-	Bucket    string `json:"bucket"`
-	Endpoint  string `json:"endpoint"`
-	Region    string `json:"region"`
-	AccessKey string `json:"access_key"`
-	SecretKey string `json:"secret_key"`
+	User      string    `json:"user"`
+	Bucket    string    `json:"bucket"`
+	Endpoint  string    `json:"endpoint"`
+	Region    string    `json:"region"`
+	AccessKey string    `json:"access_key"`
+	SecretKey string    `json:"secret_key"`
+	Expires   time.Time `json:"expires,omitzero"`
 }
 
 func appKeyCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	var template string
+	var template, expiry string
 	c := &cobra.Command{
 		Use:   "app-key USER BUCKET",
 		Short: "Create a user and an access key for one bucket",
@@ -47,14 +48,17 @@ The secret key is shown only once. The bucket must exist, and the user must not.
   write       Upload objects, but neither download nor delete them.
   full        Every S3 action on the bucket, including changes to its settings.
 
-You need iam:CreateUser, iam:PutUserPolicy and iam:CreateAccessKey. To change or delete the user
-later, use the web console or an IAM client.`,
-		Example: "  ostraka admin app-key photo-app photos\n  ostraka admin app-key reports photos --template read",
+You need iam:CreateUser, iam:PutUserPolicy and iam:CreateAccessKey. To manage the key later, use
+"ostraka admin access-key". To change or delete the user, use the web console or an IAM client.`,
+		Example: "  ostraka admin app-key photo-app photos\n  ostraka admin app-key reports photos --template read --expires 7d",
 		Args:    cli.Exactly(2, "expected two arguments: the name of the new user, and the bucket"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key := appKey{User: args[0], Bucket: args[1], Endpoint: e.URL}
 			policy, err := bucketPolicy(template, key.Bucket)
 			if err != nil {
+				return err
+			}
+			if key.Expires, err = parseExpiry(expiry, time.Now()); err != nil {
 				return err
 			}
 			api, err := e.Client()
@@ -64,9 +68,7 @@ later, use the web console or an IAM client.`,
 			if key.Region, err = regionOf(cmd.Context(), api, key.Bucket); err != nil {
 				return err
 			}
-			if e.InTheClear() {
-				fmt.Fprintln(p.Stderr, "ostraka: warning: the new secret is sent unencrypted; use HTTPS, or run this command on the server")
-			}
+			warnOfPlainSecret(p, e)
 			if err := key.create(cmd.Context(), api, policy); err != nil {
 				return err
 			}
@@ -77,6 +79,7 @@ later, use the web console or an IAM client.`,
 		},
 	}
 	c.Flags().StringVar(&template, "template", "read-write", "`NAME` of the policy template: read, read-write, write or full")
+	expiresFlag(c, &expiry)
 	c.Flags().BoolVar(&asJSON, "json", false, "print the settings as JSON")
 	return c
 }
@@ -165,19 +168,15 @@ func (k *appKey) grant(ctx context.Context, api *client.Client, policy []byte) e
 	if _, err := api.CallIAM(ctx, "PutUserPolicy", parameters); err != nil {
 		return err
 	}
-	document, err := api.CallIAM(ctx, "CreateAccessKey", url.Values{"UserName": {k.User}})
+	key, err := createKey(ctx, api, k.User, k.Expires)
 	if err != nil {
 		return err
 	}
-	var response struct {
-		ID     string `xml:"CreateAccessKeyResult>AccessKey>AccessKeyId"`
-		Secret string `xml:"CreateAccessKeyResult>AccessKey>SecretAccessKey"`
+	k.AccessKey = key.AccessKey
+	k.SecretKey = key.SecretKey
+	if key.Expires != nil {
+		k.Expires = *key.Expires
 	}
-	if err := xml.Unmarshal(document, &response); err != nil || response.Secret == "" {
-		return &errs.Error{Op: "admin", Kind: errs.Internal, Msg: "cannot decode the new access key", Err: err}
-	}
-	k.AccessKey = response.ID
-	k.SecretKey = response.Secret
 	return nil
 }
 
@@ -186,6 +185,11 @@ func (k *appKey) print(w io.Writer) error {
 	fmt.Fprintf(w, "export AWS_ENDPOINT_URL='%s'\nexport AWS_DEFAULT_REGION='%s'\n", endpoint, cli.ShellQuoted(k.Region))
 	if err := printKeys(w, rootkeys.Keys{Access: k.AccessKey, Secret: k.SecretKey}); err != nil {
 		return err
+	}
+	if !k.Expires.IsZero() {
+		if err := printExpiry(w, &k.Expires); err != nil {
+			return err
+		}
 	}
 	// Older versions of the AWS CLI ignore AWS_ENDPOINT_URL, and would send the request to AWS.
 	_, err := fmt.Fprintf(w, "# To test the key, run: aws --endpoint-url '%s' s3 ls s3://%s\n", endpoint, k.Bucket)

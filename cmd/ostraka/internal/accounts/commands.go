@@ -13,6 +13,7 @@ func AdminCommands(p cli.Process, e *cli.Endpoint) []*cobra.Command {
 	return []*cobra.Command{
 		accountCommand(p, e),
 		appKeyCommand(p, e),
+		accessKeyCommand(p, e),
 		keysCommand(p, e),
 		applyCommand(p, e),
 		exportCommand(p, e),

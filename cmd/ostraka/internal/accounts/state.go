@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -208,7 +209,7 @@ func printReport(w io.Writer, r *declare.Report) error {
 
 func exportCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var file, zip, root, secrets string
-	var complete bool
+	var complete, asJSON bool
 	c := &cobra.Command{
 		Use:   "export [--complete] [--file FILE]",
 		Short: "Export accounts, users, policies and buckets as a state file",
@@ -255,13 +256,20 @@ server, so that you can review and edit the result before you apply it.`,
 				if err := vfsx.ReplacePrivate(file, text); err != nil {
 					return &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot write the state to " + file, Err: err}
 				}
+				if asJSON {
+					return cli.PrintWrittenFile(p.Stdout, file, text)
+				}
 				return nil
+			}
+			if asJSON {
+				return json.NewEncoder(p.Stdout).Encode(adminapi.StateFile{File: text})
 			}
 			_, err := io.WriteString(cli.Unescaped(p.Stdout), text)
 			return err
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "write the state to `FILE` instead of standard output")
+	c.Flags().BoolVar(&asJSON, "json", false, "print a JSON object with the state's text or, with --file, the file's path and size")
 	c.Flags().BoolVar(&complete, "complete", false, "also declare absent settings, so that \"apply --prune\" undoes later changes")
 	c.Flags().StringVar(&zip, "minio", "", "convert this `ZIP` from \"mc admin cluster iam export\" instead of contacting a server")
 	c.Flags().StringVar(&root, "minio-root", "", "`NAME` of MinIO's root user; its service accounts become keys of an administrator")

@@ -50,8 +50,14 @@ func inspectCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 func printObject(w io.Writer, o *adminapi.ObjectReport) error {
 	t := cli.Table(w)
 	fmt.Fprintf(t, "object\t%s/%s\n", o.Bucket, o.Key)
-	fmt.Fprintf(t, "version\t%s, %s bytes, etag %s, modified %s\n", o.VersionID, humanize.Comma(o.Size), o.ETag, o.Modified.UTC().Format(time.RFC3339))
-	fmt.Fprintf(t, "data\t%s, profile %s, partition %d, ballot %s\n", o.DataID, o.Profile, o.Partition, o.Ballot)
+	modified := o.Modified.UTC().Format(time.RFC3339)
+	if o.DeleteMarker {
+		fmt.Fprintf(t, "version\t%s, a delete marker, created %s\n", o.VersionID, modified)
+		fmt.Fprintf(t, "data\tnone, partition %d, ballot %s\n", o.Partition, o.Ballot)
+	} else {
+		fmt.Fprintf(t, "version\t%s, %s bytes, etag %s, modified %s\n", o.VersionID, humanize.Comma(o.Size), o.ETag, modified)
+		fmt.Fprintf(t, "data\t%s, profile %s, partition %d, ballot %s\n", o.DataID, o.Profile, o.Partition, o.Ballot)
+	}
 	whole := "yes: all metadata and shards are in place"
 	if !o.Whole {
 		whole = "NO"
@@ -59,6 +65,9 @@ func printObject(w io.Writer, o *adminapi.ObjectReport) error {
 	fmt.Fprintf(t, "intact\t%s\n\nDRIVE\tRECORD\tPATH\n", whole)
 	for _, r := range o.Rows {
 		fmt.Fprintf(t, "%d\t%s\t%s\n", r.Drive, r.State, r.Path)
+	}
+	if o.DeleteMarker {
+		return t.Flush()
 	}
 	fmt.Fprint(t, "\nPART\tCHUNK\tSHARD\tDRIVE\tSTATE\tBYTES\tPATH\n")
 	for _, s := range o.Shards {

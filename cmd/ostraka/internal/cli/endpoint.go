@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +28,7 @@ import (
 type Endpoint struct {
 	URL, Access, Secret, Region, CA string
 	Session                         string // Session token of temporary credentials.
+	CABundle                        string // the value of AWS_CA_BUNDLE
 	source                          string // Where the credentials came from, for error messages.
 	denied                          error  // why a file that may contain credentials could not be read
 	noServer                        error  // Why the local server's address is unusable.
@@ -50,12 +53,14 @@ func (e *Endpoint) Flags(c *cobra.Command, p Process) {
 		"if none is set, the local server's root key, if you can read its drives or its service's settings)")
 	fs.StringVar(&e.Secret, "secret-key", "", "secret `KEY`; prefer OSTRAKA_SECRET_KEY, because other users can see command-line arguments")
 	fs.StringVar(&e.Region, "region", or("REGION", "us-east-1"), "`REGION` used to sign requests (OSTRAKA_REGION)")
-	fs.StringVar(&e.CA, "ca", "", "PEM `FILE` containing the CA certificate used to verify the server")
+	fs.StringVar(&e.CA, "ca", or("CA", ""), "PEM `FILE` containing the CA certificate used to verify the server "+
+		"(OSTRAKA_CA; default: the system's CAs, and those in AWS_CA_BUNDLE)")
 	c.PersistentPreRunE = func(*cobra.Command, []string) error { return e.Resolve(p) }
 }
 
 // Resolve finds the credentials and the server that the flags do not specify.
 func (e *Endpoint) Resolve(p Process) error {
+	e.CABundle = p.Getenv("AWS_CA_BUNDLE")
 	e.localDrives = p.localSettings().Drives
 	if drive := p.Getenv(config.EnvPrefix + "SERVER_DRIVE"); drive != "" {
 		e.localDrives = append(e.localDrives, drive)
@@ -95,19 +100,36 @@ func (e *Endpoint) Usable() error {
 	return nil
 }
 
-// Roots returns the CA certificates from --ca. Without the flag it returns nil, which selects the
-// system's trusted CAs.
+// Roots returns the CA certificates from --ca. Without the flag, it returns the system's CAs together
+// with those in AWS_CA_BUNDLE, or nil for only the system's.
 func (e *Endpoint) Roots() (*x509.CertPool, error) {
-	if e.CA == "" {
+	if e.CA != "" {
+		return addCertificates(x509.NewCertPool(), e.CA, "the --ca file")
+	}
+	if e.CABundle == "" {
 		return nil, nil
 	}
-	pem, err := secretfile.ReadText(e.CA)
-	if err != nil {
-		return nil, &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot read the --ca file", Err: err}
+	roots, err := addCertificates(systemRoots(), e.CABundle, "the AWS_CA_BUNDLE file")
+	if err != nil && strings.HasPrefix(e.URL, "http://") { // The variable may be meant for another program.
+		return nil, nil
 	}
-	pool := x509.NewCertPool()
+	return roots, err
+}
+
+// systemRoots returns a copy of the system's CAs. A container may have none.
+func systemRoots() *x509.CertPool {
+	system, _ := x509.SystemCertPool()
+	return cmp.Or(system, x509.NewCertPool())
+}
+
+// addCertificates adds the certificates of a PEM file to pool. name describes the file in errors.
+func addCertificates(pool *x509.CertPool, path, name string) (*x509.CertPool, error) {
+	pem, err := secretfile.ReadText(path)
+	if err != nil {
+		return nil, &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot read " + name, Err: err}
+	}
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, errs.E("admin", errs.Invalid, "the --ca file contains no certificate")
+		return nil, errs.E("admin", errs.Invalid, name+" contains no certificate")
 	}
 	return pool, nil
 }
@@ -148,10 +170,10 @@ func (e *Endpoint) Client() (*client.Client, error) {
 		UntrustedHint: "; use --ca to specify the CA that signed the certificate",
 		DeniedHint:    e.KeyOrigin(),
 	}
-	if roots != nil {
-		c.Transport = client.Trusting(roots)
-	} else if local := e.localTLS(); local != nil {
+	if local := e.localTLS(roots); local != nil {
 		c.Transport = outbound.NewTransport(outbound.Options{Proxy: http.ProxyFromEnvironment, TLS: local})
+	} else if roots != nil {
+		c.Transport = client.Trusting(roots)
 	}
 	return &c, nil
 }

@@ -53,8 +53,8 @@ func (e *Endpoint) serverTokens() ([]string, error) {
 
 // localTLS returns the TLS settings that accept the local server's own certificate, or nil if the
 // default ones apply. A proof must reach that server and not a load balancer, but the certificate
-// rarely covers the address that the server listens on.
-func (e *Endpoint) localTLS() *tls.Config {
+// rarely covers the address that the server listens on. roots is the result of Roots.
+func (e *Endpoint) localTLS(roots *x509.CertPool) *tls.Config {
 	if e.localCert == "" || e.CA != "" {
 		return nil
 	}
@@ -74,8 +74,7 @@ func (e *Endpoint) localTLS() *tls.Config {
 		return nil
 	}
 
-	system, _ := x509.SystemCertPool() // A container may have none.
-	config := &tls.Config{RootCAs: cmp.Or(system, x509.NewCertPool())}
+	config := &tls.Config{RootCAs: cmp.Or(roots, systemRoots())}
 	config.RootCAs.AddCert(leaf)
 	if u, err := url.Parse(e.URL); err == nil && leaf.VerifyHostname(u.Hostname()) == nil {
 		return config

@@ -37,8 +37,9 @@ While a bucket has a strict undo window, the commands that can destroy data or a
 run on a server, as a user who can read its drives. If the server has no configuration file, pass
 one of its drives as --server-drive.
 
-To give an application a key for one bucket, run "ostraka admin app-key". To create other users, and
-buckets, use an IAM or S3 client, the web console, or "ostraka admin apply".
+To give an application a key for one bucket, run "ostraka admin app-key". To list, rotate or revoke
+keys, run "ostraka admin access-key". To create other users, and buckets, use an IAM or S3 client,
+the web console, or "ostraka admin apply".
 
 Exit codes:
 

@@ -49,6 +49,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.HeldImportDeletions("old", "photos", 3, 4), doctor.FailingImport("old", []string{"a reason"})},
 		doctor.RepeatedDamage(1, "/d1", 2),
 		[]doctor.Finding{doctor.RemainingMinIOFiles()},
+		doctor.UnrestrictedRootKeys([]doctor.UserKey{{User: "admin", ID: "AKIA1"}}),
 		doctor.HiddenClients("10.0.0.1"),
 		doctor.RevokedACLs([]string{"photos"}),
 		doctor.ListableBuckets([]doctor.PolicyCorrection{{Bucket: "photos", Policy: "{}"}}),

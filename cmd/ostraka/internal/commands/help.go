@@ -32,7 +32,8 @@ func signposts() []*cobra.Command {
 	const others = "\nYou can also use the web console, or declare them in a file for `ostraka admin apply`. See "
 	return []*cobra.Command{
 		signpost("to give an application a key for one bucket, run `ostraka admin app-key USER BUCKET`.\n"+
-			"Otherwise, manage users, groups, policies and access keys with an IAM client, for example:\n"+
+			"To list, rotate or revoke access keys, run `ostraka admin access-key`.\n"+
+			"Otherwise, manage users, groups and policies with an IAM client, for example:\n"+
 			"  aws --endpoint-url URL iam create-user --user-name NAME"+others+"docs/guides/users-and-policies.md.",
 			"user", "users", "group", "groups", "policy", "policies", "role", "roles", "accesskey"),
 		signpost("manage buckets with an S3 client, for example:\n"+

@@ -134,13 +134,20 @@ func printError(w io.Writer, err error, asJSON bool) {
 }
 
 func versionCommand(p cli.Process) *cobra.Command {
-	return &cobra.Command{
+	var asJSON bool
+	c := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
 		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
+			if asJSON {
+				fields := map[string]string{"version": p.Version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH}
+				return json.NewEncoder(p.Stdout).Encode(fields)
+			}
 			_, err := fmt.Fprintf(p.Stdout, "ostraka %s %s %s/%s\n", p.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 			return err
 		},
 	}
+	c.Flags().BoolVar(&asJSON, "json", false, "print the version, the Go version, the operating system and the architecture as JSON")
+	return c
 }

@@ -20,6 +20,7 @@ import (
 // withoutWait lists the admin commands that start no long operation. The effects of `cluster rotate`
 // and of the commands that resume work need no waiting, or have a status command with --wait.
 const withoutWait = `account: close create end-sessions key list open remove
+access-key: create delete disable enable list rotate
 account limits: list set
 alerts: status test
 : app-key apply backup check-minio-policies export find history keys profile recover restore status top trace usage view watch zone

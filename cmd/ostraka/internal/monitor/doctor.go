@@ -36,7 +36,9 @@ If the advice depends on something that only you know, a finding has several bra
 first one that applies. Replace the placeholders in capitals, such as NEW_DRIVE. With --json, each
 command is an argument list.
 
-The exit code is 1 if something needs attention. docs/operations/recovery.md explains each code.`,
+The exit code is 1 if something needs attention, which includes an unreachable server. It is 2 if the
+server rejects your credentials, or if they lack the permission. docs/operations/recovery.md explains
+each finding.`,
 		Example: "  ostraka doctor\n  ostraka doctor '/mnt/d{1...4}'",
 		RunE: func(cmd *cobra.Command, drives []string) (err error) {
 			var d *doctor.Diagnosis
@@ -89,6 +91,8 @@ func diagnoseServer(cmd *cobra.Command, e *cli.Endpoint) (*doctor.Diagnosis, err
 	switch {
 	case errs.Is(err, errs.NotFound):
 		return nil, errs.E("doctor", errs.Precondition, "the admin API was not found: check the endpoint, and that no proxy blocks /-/admin/")
+	case errs.Is(err, errs.Denied): // Scripts must be able to distinguish this from a finding.
+		return nil, errs.E("doctor", errs.Invalid, errs.Public(err))
 	case err != nil:
 		return nil, err
 	}

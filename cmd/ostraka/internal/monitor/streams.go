@@ -29,7 +29,10 @@ func traceCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Long: `Prints one line for each completed S3 request until you press Ctrl-C: time, status, operation,
 bucket and key, duration, bytes received and sent, user, client, process and request ID. If you
 set several filters, only requests that match all of them are shown. If a node or gateway is
-unreachable, or drops requests from the trace, a warning is printed on standard error.`,
+unreachable, or drops requests from the trace, a warning is printed on standard error.
+
+If a request has an existing access key that is inactive, has expired or has another secret, the
+line shows the key's ID and "(rejected)" in place of the user.`,
 		Example: `  ostraka admin trace --status 5xx
   ostraka admin trace --bucket photos --prefix 2026/ --min-duration 500ms
   ostraka admin trace --user alice --json`,
@@ -103,7 +106,7 @@ func formatRequest(process string, r *adminapi.TraceRequest) string {
 	}
 	fields := []string{
 		r.Time.Local().Format("15:04:05.000"), strings.TrimSpace(strconv.Itoa(r.Status) + " " + r.Code), cmp.Or(r.Operation, r.Method), resource,
-		latency(r.Seconds), "in " + cli.BytesOf(r.Received), "out " + cli.BytesOf(r.Sent), r.User, r.Client, process, r.ID, r.Error,
+		latency(r.Seconds), "in " + cli.BytesOf(r.Received), "out " + cli.BytesOf(r.Sent), r.Caller(), r.Client, process, r.ID, r.Error,
 	}
 	return strings.TrimSpace(strings.Join(fields, "  "))
 }
@@ -125,7 +128,7 @@ func topCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, watch bool
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "Show the busiest users, clients and buckets, and the slowest drives",
+		Short: "Show the busiest users, access keys, clients and buckets, and the slowest drives",
 		Long: `Measures the S3 requests and drive operations of all nodes and gateways for a few seconds. Only
 requests that complete during the measurement are counted. Each counts with its full size, even
 if it started before the measurement.`,
@@ -176,7 +179,7 @@ func printTop(w io.Writer, top *adminapi.Top) error {
 	for _, section := range []struct {
 		title   string
 		entries []adminapi.TopEntry
-	}{{"USER", top.Users}, {"CLIENT", top.Clients}, {"BUCKET", top.Buckets}} {
+	}{{"USER", top.Users}, {"ACCESS KEY", top.AccessKeys}, {"CLIENT", top.Clients}, {"BUCKET", top.Buckets}} {
 		if len(section.entries) > 0 {
 			fmt.Fprintf(t, "\n%s\tREQUESTS/S\tERRORS\tRECEIVED\tSENT\tMEAN TIME\n", section.title)
 		}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 
 func backupCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var file string
+	var asJSON bool
 	c := &cobra.Command{
 		Use:   "backup [--file FILE]",
 		Short: "Back up bucket settings, accounts, users and encryption keys",
@@ -41,18 +43,25 @@ Warning: Anyone who has the backup can read and change all data. Store it secure
 				return err
 			}
 			if file != "" {
-				return cli.ReplaceFile(p, file, b.Backup)
+				if err := cli.ReplaceFile(p, file, b.Backup); err != nil || !asJSON {
+					return err
+				}
+				return cli.PrintWrittenFile(p.Stdout, file, b.Backup)
 			}
 			if out, ok := cli.Unescaped(p.Stdout).(*os.File); ok {
 				if err := cli.RestrictOutput(p, out); err != nil {
 					return err
 				}
 			}
+			if asJSON {
+				return json.NewEncoder(p.Stdout).Encode(b)
+			}
 			_, err := io.WriteString(cli.Unescaped(p.Stdout), b.Backup)
 			return err
 		},
 	}
 	c.Flags().StringVar(&file, "file", "", "write the backup to `FILE`, readable only by you")
+	c.Flags().BoolVar(&asJSON, "json", false, "print the server's response as JSON or, with --file, the file's path and size")
 	return c
 }
 

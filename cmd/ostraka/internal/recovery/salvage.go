@@ -162,6 +162,7 @@ func (f *salvageFlags) openBucket(ctx context.Context, p cli.Process) (*salvage.
 	case access == "" || secret == "":
 		return invalid("an S3 target needs credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
+	f.target.CABundle = p.Getenv("AWS_CA_BUNDLE")
 	roots, err := f.target.Roots()
 	if err != nil {
 		return nil, err

@@ -1,6 +1,6 @@
 // The server adds elements to IAM's responses for disabled identities, suspended keys, service accounts and passwords.
 // The SDK drops them, so they are read from the XML.
-import { type IAMClient, UpdateUserCommand } from '@aws-sdk/client-iam'
+import { CreateAccessKeyCommand, type IAMClient, UpdateUserCommand } from '@aws-sdk/client-iam'
 
 export type ServiceAccount = { name?: string; description?: string; restricted: boolean; expires?: Date }
 
@@ -34,6 +34,37 @@ export async function setUserDisabled(iam: IAMClient, UserName: string, disable:
   )
   await iam.send(command)
 }
+
+/** Runs an operation that the server adds to IAM, and whose response is like that of CreateAccessKey. */
+async function issueKey(iam: IAMClient, UserName: string, action: string, parameters: Record<string, string>) {
+  const command = new CreateAccessKeyCommand({ UserName })
+  command.middlewareStack.add(
+    (next) => (args) => {
+      const request = args.request as { body: string }
+      request.body = request.body.replace('Action=CreateAccessKey', `Action=${action}`) + `&${new URLSearchParams(parameters)}`
+      return next(args)
+    },
+    { step: 'build', priority: 'high' }, // before the SDK computes the body's length
+  )
+  command.middlewareStack.add(
+    (next) => async (args) => {
+      const result = await next(args)
+      const response = result.response as { body: BodyInit }
+      const xml = await new Response(response.body).text()
+      response.body = new Blob([xml.replaceAll(`${action}Result>`, 'CreateAccessKeyResult>')]).stream()
+      return result
+    },
+    { step: 'deserialize', priority: 'low' }, // sees the response before the SDK's parser does
+  )
+  return (await iam.send(command)).AccessKey
+}
+
+/** Creates an access key that expires at the given time. */
+export const createExpiringKey = (iam: IAMClient, user: string, expires: Date) => issueKey(iam, user, 'CreateExpiringAccessKey', { Expiration: expires.toISOString() })
+
+/** Replaces an access key with one that has the same limits. The old key keeps working for `keepSeconds`. */
+export const rotateKey = (iam: IAMClient, user: string, AccessKeyId: string, keepSeconds: number) =>
+  issueKey(iam, user, 'RotateAccessKey', { AccessKeyId, KeepSeconds: String(keepSeconds) })
 
 type Item = { Arn?: string; AccessKeyId?: string }
 type Output = { User?: Item; Group?: Item; Users?: Item[]; Groups?: Item[]; AccessKeyMetadata?: Item[]; LoginProfile?: object }

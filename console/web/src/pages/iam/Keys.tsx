@@ -1,4 +1,4 @@
-import { ActionIcon, Button, Menu, Text } from '@mantine/core'
+import { ActionIcon, Button, Group, Menu, Text } from '@mantine/core'
 import { type AccessKey, CreateAccessKeyCommand, DeleteAccessKeyCommand, GetAccessKeyLastUsedCommand, UpdateAccessKeyCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
@@ -11,6 +11,7 @@ import { ago, dateTime } from '../../components/format'
 import { IconMore, IconPlus, IconTrash } from '../../components/icons'
 import { done, failed } from '../../components/notices'
 import { Loaded } from '../../components/State'
+import { ExpiringKeyDialog, RotateKeyDialog } from './KeyDialogs'
 import { NewKey } from './NewKey'
 import { Section, State, CurrentUserBadge } from './Section'
 
@@ -19,9 +20,11 @@ type Key = Awaited<ReturnType<typeof listKeys>>[number]
 /** Reports whether a key is active by its own status. A suspended key works again when its user is enabled. */
 const isOn = (k: Key) => k.Status === 'Active' || k.suspended
 
+const isExpired = (k: Key) => k.Status !== 'Active' && !!k.service?.expires && +k.service.expires <= Date.now()
+
 function statusOf(k: Key) {
   if (!k.suspended) return isOn(k) ? t.active : t.inactive
-  return k.service?.expires && +k.service.expires <= Date.now() ? t.keyExpired : t.suspended
+  return isExpired(k) ? t.keyExpired : t.suspended
 }
 
 /** The access keys of a user. */
@@ -34,6 +37,12 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
   const [newKey, setNewKey] = useState<AccessKey>()
   const [deleting, setDeleting] = useState('')
   const refresh = () => queryClient.invalidateQueries({ queryKey })
+  const [rotating, setRotating] = useState('')
+  const [addingExpiring, setAddingExpiring] = useState(false)
+  const issued = (key?: AccessKey) => {
+    setNewKey(key)
+    void refresh()
+  }
   const make = useMutation({
     mutationFn: async () => (await iam.send(new CreateAccessKeyCommand({ UserName: user }))).AccessKey,
     onSuccess: setNewKey,
@@ -52,11 +61,17 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
       title={t.keys}
       actions={
         may['iam:CreateAccessKey'] &&
-        keys.data &&
-        !full && (
-          <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} loading={make.isPending} onClick={() => make.mutate()}>
-            {t.createKey}
-          </Button>
+        keys.data && (
+          <Group gap="xs" justify="flex-end">
+            {!full && (
+              <Button size="xs" variant="default" leftSection={<IconPlus size={14} />} loading={make.isPending} onClick={() => make.mutate()}>
+                {t.createKey}
+              </Button>
+            )}
+            <Button size="xs" variant="default" onClick={() => setAddingExpiring(true)}>
+              {t.expiring.action}
+            </Button>
+          </Group>
         )
       }
     >
@@ -88,7 +103,14 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                         </ActionIcon>
                       </Menu.Target>
                       <Menu.Dropdown>
-                        {may['iam:UpdateAccessKey'] && <Menu.Item onClick={() => toggle.mutate(k)}>{isOn(k) ? t.turnOff : t.turnOn}</Menu.Item>}
+                        {may['iam:UpdateAccessKey'] && (
+                          <Menu.Item disabled={!isOn(k) && isExpired(k)} onClick={() => toggle.mutate(k)}>
+                            {isOn(k) ? t.turnOff : t.turnOn}
+                          </Menu.Item>
+                        )}
+                        {may['iam:UpdateAccessKey'] && may['iam:CreateAccessKey'] && !isExpired(k) && (
+                          <Menu.Item onClick={() => setRotating(k.AccessKeyId!)}>{t.rotate.action}</Menu.Item>
+                        )}
                         {may['iam:DeleteAccessKey'] && (
                           <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(k.AccessKeyId!)}>
                             {t.deleteKey}
@@ -108,6 +130,8 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
           </>
         )}
       </Loaded>
+      {rotating && <RotateKeyDialog user={user} arn={arn} id={rotating} issued={issued} close={() => setRotating('')} />}
+      {addingExpiring && <ExpiringKeyDialog user={user} issued={issued} close={() => setAddingExpiring(false)} />}
       {newKey && <NewKey of={newKey} close={() => setNewKey(undefined)} />}
       <ConfirmDialog
         open={!!deleting}
