@@ -384,7 +384,7 @@ func (x *examination) addPausedBuckets() {
 		}
 	}
 	for _, b := range x.state.Buckets() {
-		if b.Config.Paused() != "" {
+		if reason := b.Config.Paused(); reason != "" && reason != bucket.PausedByMigration { // That has its own finding.
 			add(&x.Paused, &b)
 		}
 		if b.Config.IsClosedByRestore() {

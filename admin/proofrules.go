@@ -85,7 +85,7 @@ func harmlessRoutes() []string {
 
 		// These routes reach versions only through the object store, which enforces the window.
 		`state/apply paused/resume iceberg/enable iceberg/disable rewinds/start rewinds/cancel
-		imports/start imports/finish imports/open imports/confirm-deletions imports/cancel
+		imports/start imports/finish imports/open imports/acknowledge imports/confirm-deletions imports/cancel
 		replication/add replication/remove replication/resync replication/retry replication/enable-versioning clock/admit-replicas`,
 
 		// A weaker window waits, unless its route has called RequireProof. Setting the Object Lock clock

@@ -249,7 +249,7 @@ var declarations = []Declaration{
 		Name:          PausedDocument,
 		Fence:         NoFence,
 		Backup:        InRecoveryFile,
-		WhyNotInState: "a recovery sets it until the operator has reviewed the bucket",
+		WhyNotInState: "a recovery or a migration sets it until the operator has reviewed the bucket",
 	},
 	{
 		Name:          placement.NoReduced,
@@ -264,6 +264,12 @@ var declarations = []Declaration{
 		DecidesRequests: true, // It changes together with the public access block.
 		Charge:          ChargeNever,
 		WhyNotInState:   "the server records the progress of an upgrade",
+	},
+	{
+		Name:          MigrationDocument,
+		Fence:         NoFence,
+		Backup:        InRecoveryFile,
+		WhyNotInState: "an import or a conversion sets it until the operator has acknowledged it",
 	},
 }
 

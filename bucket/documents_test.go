@@ -95,8 +95,9 @@ func TestReleasedDocumentsKeepTheirDeclaration(t *testing.T) {
 		{"closed", NoFence, InRecoveryFile},
 		{"paused", NoFence, InRecoveryFile},
 		{"no-reduced-redundancy", NoFence, InRecoveryFile},
-		// No node has to enforce this one, and releases assume these properties for unknown documents.
+		// No node has to enforce these two, and releases assume these properties for unknown documents.
 		{"acl-upgrade", NoFence, InRecoveryFile},
+		{"migration", NoFence, InRecoveryFile},
 	}
 	var declared []properties
 	for _, d := range declarations {

@@ -85,6 +85,12 @@ func (src MinIOSource) BucketQuota(ctx context.Context, bucket string) (bytes in
 	return max(cmp.Or(q.Size, q.Quota), 0), nil
 }
 
+// ReplicationTargets returns the replication targets of a bucket as a JSON array. They have no secret
+// keys. It fails with errs.Denied if the credentials lack admin:GetBucketTarget.
+func (src MinIOSource) ReplicationTargets(ctx context.Context, bucket string) ([]byte, error) {
+	return src.get(ctx, "list-remote-targets?bucket="+url.QueryEscape(bucket)+"&type=", 4<<20)
+}
+
 // ImportMinIO copies the users, groups, policies and access keys of a MinIO server into the operator
 // account. The notes list everything that was skipped or changed. If the source does not provide its
 // identities, the only note says why. An error means that the source or the store is unavailable.

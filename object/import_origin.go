@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -34,6 +35,9 @@ type Origin struct {
 	// gets the bucket's default retention if it has no active retention of its own. It fails with
 	// ErrReplicaExists if the key has the version; use Replicator.Update then.
 	Replica *Replica
+	// Replicates, if set, selects the replication rules that mark the new version, among those that
+	// match it. It must not block.
+	Replicates func(*bucket.ReplicationRule) bool
 }
 
 const (
@@ -127,6 +131,7 @@ type insertion struct {
 // locate finds the version above the imported one.
 func (g *Origin) locate(ctx context.Context, s *Store, op string, loc *keyLocation) (*insertion, error) {
 	in := &insertion{op: op, loc: loc, older: g.Older, salt: newSalt()}
+	loc.replicates = g.Replicates
 	if g.Replica != nil {
 		loc.unmarked = true // applyReplica marks the replica.
 		return in, in.locateReplica(ctx, s, g)

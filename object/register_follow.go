@@ -157,6 +157,7 @@ func (s *Store) reload(ctx context.Context, op string, loc *keyLocation, write b
 	next.turn = loc.turn
 	next.annotations = loc.annotations
 	next.unmarked, next.recounted = loc.unmarked, loc.recounted
+	next.replicates = loc.replicates
 	next.defaults, next.checked = loc.defaults, loc.checked
 	was := loc.bucket.Config
 	*loc = *next

@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
@@ -26,6 +27,8 @@ type keyLocation struct {
 	unmarked    bool               // changes are not marked for replication
 	recounted   bool               // the change has its own count of versions with pending replication marks
 
+	// replicates is the Origin.Replicates of an imported version, or nil.
+	replicates func(*bucket.ReplicationRule) bool
 	// defaults lists the decisions that a write has based on the bucket's default settings.
 	defaults defaults
 	// checked is true if bucket is at least as new as the state that the request's freshness.Check

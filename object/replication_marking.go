@@ -169,7 +169,8 @@ func (m *marking) version(was, is *metadata.Version) error {
 		imported, _ := parseReplication(is.Replication) // A new version has at most an arrival time.
 		s := ReplicationState{Arrived: imported.Arrived}
 		for _, rule := range m.rules.Match(string(m.loc.key), tagTest(is)) {
-			if is.IsLive() || rule.DeleteMarkers {
+			selected := m.loc.replicates == nil || m.loc.replicates(rule)
+			if selected && (is.IsLive() || rule.DeleteMarkers) {
 				s.mark(rule.Destination(), m.ballot, m.now)
 			}
 		}

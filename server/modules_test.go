@@ -47,7 +47,7 @@ func TestAdminRoutes(t *testing.T) {
 			clock/set-back clock/admit-replicas undo-windows/set undo-windows/cancel
 			alerts/test notify/remove notify/test quotas/set rate-limits/set compression/set paused/resume lifecycle/try iceberg/enable iceberg/disable
 			remotes/remove remotes/test imports/start imports/check imports/finish imports/cancel imports/open
-			imports/confirm-deletions imports/delete-minio-files compare
+			imports/acknowledge imports/confirm-deletions imports/delete-minio-files compare
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait
 			replication/enable-versioning
 			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/attach drives/discard-unreadable drives/give-up

@@ -5,7 +5,7 @@ type PausedBuckets struct {
 	Buckets []PausedBucket `json:"buckets"` // sorted by name
 }
 
-// PausedBucket is a bucket whose replication and lifecycle rules are paused after a recovery.
+// PausedBucket is a bucket whose replication and lifecycle rules are paused after a recovery or a migration.
 type PausedBucket struct {
 	Bucket string `json:"bucket"`
 	Reason string `json:"reason"`

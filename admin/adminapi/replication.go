@@ -12,7 +12,7 @@ const (
 	ReplicationPending     = "pending"     // Changes are being delivered.
 	ReplicationBackfilling = "backfilling" // Existing objects are still being found.
 	ReplicationFailing     = "failing"     // The destination cannot be used, or it has rejected objects.
-	ReplicationPaused      = "paused"      // A recovery has paused the bucket.
+	ReplicationPaused      = "paused"      // A recovery or a migration has paused the bucket.
 	ReplicationDisabled    = "disabled"    // All rules of the destination are disabled.
 	ReplicationUnknown     = "unknown"     // No scan has finished, or the destination bucket has been deleted or replaced.
 )

@@ -1,5 +1,6 @@
-// Package paused lists and resumes the buckets whose replication and lifecycle rules a recovery has
-// paused. Package cluster pauses them, and the background jobs honor bucket.PausedDocument.
+// Package paused lists and resumes the buckets whose replication and lifecycle rules a recovery or
+// a migration has paused. Packages cluster and importer pause them, and the background jobs honor
+// bucket.PausedDocument.
 package paused
 
 import (
@@ -21,10 +22,10 @@ func Module(env feature.Env) feature.Module {
 	return feature.Module{
 		Name: "paused",
 		Routes: []admin.Route{
-			// Lists the buckets whose replication and lifecycle rules a recovery has paused.
+			// Lists the buckets whose replication and lifecycle rules a recovery or a migration has paused.
 			admin.Get("paused", "admin:ListPausedBuckets", s.list),
 			// Resumes buckets, and lists those that are still paused. Errors: 404 for an unknown bucket, and 412 for
-			// a private bucket unless `open` is set.
+			// a private bucket unless `open` is set, or for converted rules whose import has not finished.
 			admin.Post("paused/resume", "admin:ResumeBuckets", s.resume),
 		},
 	}
@@ -86,6 +87,13 @@ func (s service) selectBuckets(q *adminapi.ResumeRequest) (selected []bucket.Buc
 	for _, b := range s.buckets() {
 		if !q.All && !slices.Contains(q.Buckets, b.Name) {
 			continue
+		}
+		if b.Config.AwaitsReplicationStart() && b.Config.ImportedFrom() != "" {
+			if q.All {
+				continue // The response lists the bucket as still paused.
+			}
+			return nil, errs.E(op, errs.Precondition, "the bucket "+b.Name+" is still being imported, and MinIO still replicates it: "+
+				"run `ostraka admin import finish` first")
 		}
 		if b.Config.IsClosedByRestore() && !q.Open {
 			return nil, errs.E(op, errs.Precondition, "the bucket "+b.Name+" is private, because its access settings may be outdated: "+

@@ -144,6 +144,9 @@ type Version struct {
 	// Listed holds the user metadata, tags, lock and storage class if the listing includes them, as
 	// MinIO's does. Otherwise it is nil.
 	Listed *Attributes
+	// ReplicationStatus is set only by a MinIO volume. It is a word such as PENDING or, for each
+	// replication target, "ARN=WORD;".
+	ReplicationStatus string
 	// Err is set in the only entry of a key whose versions cannot be determined.
 	Err error
 	// Handle, if set, lets the Reader that listed the version find its data.

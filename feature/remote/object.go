@@ -234,7 +234,7 @@ func (b s3Reader) Open(ctx context.Context, v *Version) (*Object, error) {
 	if err != nil {
 		return nil, explainRead(err)
 	}
-	o := &Object{Body: d}
+	o := &Object{Body: d, ReplicationStatus: header.Get("X-Amz-Replication-Status")}
 	if o.Attributes, err = b.attributes(ctx, v, header, true); err != nil {
 		o.Close()
 		return nil, err

@@ -39,6 +39,8 @@ type Object struct {
 	StrictETag bool
 	// VerifiedBy, if set, is a note on how Body verifies data whose ETag is not a digest.
 	VerifiedBy string
+	// ReplicationStatus is the header X-Amz-Replication-Status of a running server.
+	ReplicationStatus string
 
 	err error
 }

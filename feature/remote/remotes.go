@@ -157,33 +157,47 @@ var (
 	validRegion = regexp.MustCompile(`^[A-Za-z0-9_.-]{0,64}$`)
 )
 
-// Set creates or replaces a remote, after checking that the remote accepts the credentials.
-func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guard) error {
+var errMissingKeys = errs.E(op, errs.Invalid, "a remote requires an access key and a secret key")
+
+// parseRequest validates the settings of a remote, except for its secret key.
+func parseRequest(q *adminapi.RemoteRequest) (next *storedRemote, plain secrets, err error) {
 	u, err := url.Parse(q.URL)
 	switch {
 	case !validName.MatchString(q.Name):
-		return errs.E(op, errs.Invalid, "a remote name must have 1 to 64 letters, digits, - and _, and start with a letter or digit")
+		return nil, plain, errs.E(op, errs.Invalid, "a remote name must have 1 to 64 letters, digits, - and _, and start with a letter or digit")
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil ||
 		strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "":
-		return errs.E(op, errs.Invalid, "a remote URL must have the form https://HOST[:PORT] or http://HOST[:PORT], without a bucket or credentials")
+		return nil, plain, errs.E(op, errs.Invalid, "a remote URL must have the form https://HOST[:PORT] or http://HOST[:PORT], without a bucket or credentials")
 	case !validRegion.MatchString(q.Region):
-		return errs.E(op, errs.Invalid, "a region must have at most 64 letters, digits, dots, - and _")
+		return nil, plain, errs.E(op, errs.Invalid, "a region must have at most 64 letters, digits, dots, - and _")
 	case strings.Contains(q.CA, "PRIVATE KEY"):
-		return errs.E(op, errs.Invalid, "the CA file is stored unencrypted and must not contain a private key: pass a file with only certificates")
-	case q.AccessKey == "" || q.SecretKey == "":
-		return errs.E(op, errs.Invalid, "a remote requires an access key and a secret key")
+		return nil, plain, errs.E(op, errs.Invalid, "the CA file is stored unencrypted and must not contain a private key: pass a file with only certificates")
+	case q.AccessKey == "":
+		return nil, plain, errMissingKeys
 	}
-	next := &storedRemote{URL: u.Scheme + "://" + u.Host, Region: q.Region, AccessKey: q.AccessKey, CA: q.CA, Created: time.Now().UTC()}
-	plain := secrets{SecretKey: q.SecretKey, SessionToken: q.SessionToken}
+	next = &storedRemote{URL: u.Scheme + "://" + u.Host, Region: q.Region, AccessKey: q.AccessKey, CA: q.CA, Created: time.Now().UTC()}
+	plain = secrets{SecretKey: q.SecretKey, SessionToken: q.SessionToken}
 	if q.Addressing != "auto" {
 		next.Addressing = q.Addressing
 	}
 	if q.Proxy != "" {
 		proxy, err := parseProxy(q.Proxy)
 		if err != nil {
-			return err
+			return nil, plain, err
 		}
 		next.Proxy, plain.Proxy = proxy.Scheme+"://"+proxy.Host, proxy.String()
+	}
+	return next, plain, nil
+}
+
+// Set creates or replaces a remote, after checking that the remote accepts the credentials.
+func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guard) error {
+	next, plain, err := parseRequest(q)
+	if err != nil {
+		return err
+	}
+	if q.SecretKey == "" {
+		return errMissingKeys
 	}
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return err
@@ -204,6 +218,14 @@ func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guar
 	if err := client.checkCredentials(ctx); err != nil {
 		return err
 	}
+	if err := r.store(ctx, q.Name, next, plain); err != nil || current == nil {
+		return err
+	}
+	return Grants{Env: r.env}.move(ctx, q.Name, current.URL, next.URL)
+}
+
+// store encrypts the secrets of a remote, and stores it.
+func (r *Remotes) store(ctx context.Context, name string, next *storedRemote, plain secrets) error {
 	master, err := r.master()
 	if err != nil {
 		return err
@@ -212,11 +234,8 @@ func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guar
 	if err != nil {
 		return errs.As(op, errs.Internal, err)
 	}
-	collection.Secret.Seal(master, q.Name, next, raw)
-	if err := collection.Set(ctx, docstore.On(r.env.Control), q.Name, next); err != nil || current == nil {
-		return err
-	}
-	return Grants{Env: r.env}.move(ctx, q.Name, current.URL, next.URL)
+	collection.Secret.Seal(master, name, next, raw)
+	return collection.Set(ctx, docstore.On(r.env.Control), name, next)
 }
 
 // setKeys replaces only the credentials of a remote. A client cannot do that with Set, because it

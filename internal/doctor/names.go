@@ -113,6 +113,8 @@ var topics = map[string]string{
 	CertificateExpiring:    "the expiry of a certificate",
 	DeliveryFailing:        "the delivery failure",
 	ImportLateWrites:       "the writing to an import's source",
+	ReplicationNotStarted:  "the pause of the replication from MinIO",
+	ProtectionNotConverted: "the review of the unconverted rules",
 	ImportFailing:          "the import failure",
 	LDAPFailing:            "the LDAP outage",
 	ControlPlaneAlmostFull: "the shortage of space for users and buckets",

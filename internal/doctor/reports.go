@@ -51,7 +51,7 @@ func (r Report) WithoutDetails() Report {
 var sharedCodes = []string{UndoWindowChanging, LockTimeAhead, LockTimeBehind,
 	ControlPlaneAlmostFull, SettingsUnconfirmed, NodeCopyRejected, QuotaFull, ManyBucketsDeleted,
 	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing, ImportDeletionsHeld, ImportFailing, KMSKeyChanged,
-	ImportLateWrites, PublicACLsIgnored, KeyHasFullAccess}
+	ImportLateWrites, ReplicationNotStarted, ProtectionNotConverted, PublicACLsIgnored, KeyHasFullAccess}
 
 // addReported adds the findings of the processes. A finding that several of them report appears once.
 func (d *diagnosis) addReported() {

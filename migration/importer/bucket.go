@@ -32,6 +32,8 @@ type bucketPass struct {
 	local bucket.Bucket
 	// losses holds the notes about the settings that this pass has not copied.
 	losses []string
+	// replication is the translation of the source's replication rules, or nil if this pass has none.
+	replication *replicationPlan
 
 	saving sync.Mutex // serializes save, and guards saved
 	saved  *record
@@ -191,7 +193,7 @@ func (b *bucketPass) copyKeys(ctx context.Context) error {
 	// A finish leaves changed attributes to verify, unless it is forced and may therefore skip that step.
 	finishing := b.job.State == adminapi.ImportFinishing
 	pair.Source.OmitAttributes = finishing && !b.job.Force
-	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: finishing && b.job.Force}
+	c := &copier{Buckets: pair, progress: b, replication: b.replication, limiter: b.limiter, thorough: finishing && b.job.Force}
 	if pair.Source.IsLive() {
 		return b.syncKeys(ctx, c, before.Cursor)
 	}
@@ -207,9 +209,15 @@ func (b *bucketPass) copySettings(ctx context.Context) (*compare.Buckets, error)
 	}
 	b.pinSource(ctx, pair.Source)
 	run := &settingsRun{service: b.service, ctx: ctx, store: b.Declared(), source: pair.Source, options: b.job.Options[b.local.ID],
-		settings: b.snapshot().Settings}
+		from: b.source, settings: b.snapshot().Settings}
 	if pair.Source.IsLive() {
 		run.mayRemove = sync.OnceValues(func() (bool, error) { return b.mayRemoveSettings(ctx, pair) })
+	}
+	// MinIO suspends versioning only without replication rules, and so does this store.
+	if pair.Source.Versioning == bucket.Suspended && run.local().Config.AwaitsReplicationStart() {
+		if err := b.removeRules(ctx); err != nil {
+			return nil, err
+		}
 	}
 	err = run.run()
 	b.losses = run.losses
@@ -221,6 +229,9 @@ func (b *bucketPass) copySettings(ctx context.Context) (*compare.Buckets, error)
 		}
 	})
 	if err != nil {
+		return nil, err
+	}
+	if err := b.storeProtections(ctx, run); err != nil {
 		return nil, err
 	}
 	if pair.Local, err = b.Objects.LatestBucket(ctx, b.name); err != nil {
@@ -270,7 +281,7 @@ func (b *bucketPass) compareKeys(ctx context.Context, update bool) (bool, error)
 		return false, err
 	}
 	var updated atomic.Bool
-	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: true}
+	c := &copier{Buckets: pair, progress: b, replication: b.replication, limiter: b.limiter, thorough: true}
 	c.mayRemove = func(*compare.Key) bool { return false } // The second comparison reports such a key.
 	err = b.walk(ctx, pair, cursor{}, func(ctx context.Context, k *compare.Key, read *int64) (*adminapi.KeyProblem, error) {
 		problem, err := pair.Check(ctx, k, false)

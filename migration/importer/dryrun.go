@@ -50,7 +50,7 @@ func (s *service) check(r *http.Request, q *adminapi.ImportCheckRequest) (_ *adm
 	var notes []string
 	if q.After == "" {
 		b, _ := s.Control.State().Bucket(q.Bucket)
-		run, err := s.checkSettings(ctx, q.Remote, pair.Source, s.jobOf(q.Remote).Options[b.ID].with(q.AllowPublic, q.OverwriteSettings))
+		run, err := s.checkSettings(ctx, q.Remote, client, pair.Source, s.jobOf(q.Remote).Options[b.ID].with(q.AllowPublic, q.OverwriteSettings))
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +80,7 @@ func (s *service) jobOf(remoteName string) *job {
 }
 
 // checkSettings copies the settings of a bucket into a draft of the store, and returns the completed run.
-func (s *service) checkSettings(ctx context.Context, remoteName string, source *remote.Bucket, o bucketOptions) (*settingsRun, error) {
+func (s *service) checkSettings(ctx context.Context, remoteName string, from Source, source *remote.Bucket, o bucketOptions) (*settingsRun, error) {
 	draft, state := s.Declared().Draft(), s.Control.State()
 	b, exists := state.Bucket(source.Name)
 	if !exists {
@@ -88,7 +88,7 @@ func (s *service) checkSettings(ctx context.Context, remoteName string, source *
 			return nil, errs.E(op, errs.KindOf(err), "cannot create the bucket "+source.Name+": "+errs.Public(err))
 		}
 	}
-	run := &settingsRun{service: s, ctx: asWriterOf(ctx, &b), store: draft, dryRun: true, source: source, options: o}
+	run := &settingsRun{service: s, ctx: asWriterOf(ctx, &b), store: draft, dryRun: true, from: from, source: source, options: o}
 	if isImporting(state, remoteName, &b) {
 		run.settings = recordOf(state, remoteName, &b).Settings
 	} else {
@@ -133,7 +133,7 @@ func (s *service) previewFinish(ctx context.Context, q *adminapi.ImportFinishReq
 		var run *settingsRun
 		source, err := client.OpenBucket(ctx, status.Name)
 		if err == nil {
-			run, err = s.checkSettings(ctx, q.Remote, source, j.Options[b.ID])
+			run, err = s.checkSettings(ctx, q.Remote, client, source, j.Options[b.ID])
 		}
 		if status.Error, status.Problems, status.ProblemCount = "", nil, 0; err != nil {
 			status.Error = adminapi.Explain(err)

@@ -65,8 +65,8 @@ func (l *failureLog) lasting(relevant func(failureKey) bool) map[string][]string
 	return causes
 }
 
-// findings returns the imports that need an operator. Only the leader reports them, because it runs the
-// passes.
+// findings returns the imports that need an operator. Only the leader reports those in progress,
+// because it runs the passes.
 func (s *service) findings() (list []admin.Finding) {
 	state := s.Control.State()
 	leads := s.Control.Leads()
@@ -96,5 +96,5 @@ func (s *service) findings() (list []admin.Finding) {
 		slices.Sort(causes[name])
 		list = append(list, doctor.FailingImport(name, causes[name]))
 	}
-	return list
+	return append(list, protectionFindings(state.Buckets())...)
 }

@@ -34,6 +34,8 @@ type copier struct {
 	*compare.Buckets
 	progress progress
 	limiter  *bandwidth.Limiter // nil if the bandwidth is unlimited
+	// replication selects the copies that converted replication rules must send. It may be nil.
+	replication *replicationPlan
 	// thorough requests the attributes of stored versions if the listing does not include them.
 	thorough bool
 	// keepLocal keeps the local versions that the source lacks, because a move has deleted them there.

@@ -17,6 +17,7 @@
 //   - A bucket is reported as finished only after a complete comparison without differences.
 //   - A bucket is never more accessible than the source or than the operator has configured it, unless the
 //     operator says so (protection.go, public.go).
+//   - Converted replication rules send nothing until the operator resumes the bucket (replication.go).
 package importer
 
 import (
@@ -79,6 +80,9 @@ func Module(c Config) feature.Module {
 			// Lets the next pass delete the copies that the remote no longer lists, if they are more than half
 			// of a bucket, or if the remote leads to another store. Fails with 412 if no deletions are held back.
 			admin.Post("imports/confirm-deletions", "admin:FinishImport", s.confirmDeletions),
+			// Ends the finding about the rules that an import or a conversion has not kept, and lists them.
+			// Fails with 412 if a bucket is still being imported.
+			admin.Post("imports/acknowledge", "admin:FinishImport", s.acknowledge),
 			// Cancels imports. `buckets` requires `release`. For a finished import, it dismisses the report of
 			// late writes.
 			admin.Post("imports/cancel", "admin:CancelImport", s.cancel),

@@ -191,7 +191,7 @@ func (c *rangeCopy) copyKey(ctx context.Context, k *compare.Key) error {
 		c.add(c.result.Leftovers, k.Name)
 		return nil
 	}
-	keyCopier := &copier{Buckets: c.pair, progress: c.bucketPass, thorough: true, keepLocal: moved}
+	keyCopier := &copier{Buckets: c.pair, progress: c.bucketPass, replication: c.replication, thorough: true, keepLocal: moved}
 	problem, err := keyCopier.syncKey(ctx, k, new(int64))
 	switch {
 	case err != nil:
@@ -254,7 +254,7 @@ func (c *rangeCopy) recopyIfDamaged(ctx context.Context, k *compare.Key, v *remo
 	if v.DeleteMarker || local == nil {
 		return nil
 	}
-	keyCopier := &copier{Buckets: c.pair, progress: c.bucketPass, thorough: true, keepLocal: k.Name <= c.MovedUntil}
+	keyCopier := &copier{Buckets: c.pair, progress: c.bucketPass, replication: c.replication, thorough: true, keepLocal: k.Name <= c.MovedUntil}
 	if err := keyCopier.checkReadable(ctx, v); err != nil {
 		return err
 	}

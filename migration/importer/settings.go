@@ -106,7 +106,7 @@ func settingKinds() []settingKind {
 			rules: true, reset: "<NotificationConfiguration/>", translate: (*settingsRun).notification},
 		{subresource: "acl", element: "AccessControlPolicy", title: "access control list", translate: (*settingsRun).acl},
 		{subresource: "replication", element: "ReplicationConfiguration", title: "replication configuration",
-			translate: notCopied("<Rule>", "replication rules")},
+			rules: true, translate: (*settingsRun).replication},
 		{subresource: "inventory", element: "ListInventoryConfigurationsResult", title: "inventory configuration",
 			translate: notCopied("<Id>", "inventory reports")},
 	}
@@ -118,7 +118,8 @@ type settingsRun struct {
 	ctx     context.Context
 	store   *declare.Store
 	dryRun  bool // store is a draft
-	source  *remote.Bucket
+	from    Source
+	source  *remote.Bucket // a bucket of from
 	options bucketOptions
 	// mayRemove, if set, is called before a copied setting is removed. If it returns false, the setting stays.
 	mayRemove func() (bool, error)
@@ -126,6 +127,7 @@ type settingsRun struct {
 	settings map[string]setting
 	failures []settingFailure // those that the operator has not accepted
 	losses   []string         // the notes about settings that were not copied
+	plan     *replicationPlan // If nil, the bucket's replication rules stay as they are.
 
 	documents map[string][]byte // the source's documents, by subresource
 	public    publicAccess
@@ -522,7 +524,7 @@ func (r *settingsRun) notification(document []byte) ([]byte, error) {
 				"`ostraka admin notify set --format minio` before you finish the import", arn, name)
 		case !r.HasTarget(local, r.Operator.Canonical):
 			r.notef("the notification rule for %.255q was not copied: create a target named %.255q with `ostraka admin notify set` "+
-				"before you finish the import", arn, name)
+				"before you finish the import, or add the rule again afterwards", arn, name)
 		default:
 			if isMinIO && !r.HasMinIOFormat(local, r.Operator.Canonical) {
 				r.warnf("the target of the notification rule for %.255q has the message format of AWS, so receivers that expect "+

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/feature/remote"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/migration/mcadmin"
 )
 
@@ -16,6 +17,8 @@ type Source interface {
 	OpenBucket(ctx context.Context, name string) (*remote.Bucket, error)
 	// BucketQuota returns the quota of a bucket in bytes, or zero if it has none.
 	BucketQuota(ctx context.Context, bucket string) (int64, error)
+	// ReplicationTargets returns MinIO's replication targets of a bucket as a JSON array, or nil.
+	ReplicationTargets(ctx context.Context, bucket string) ([]byte, error)
 	// SyncIdentities copies the users, groups and policies into store. host is declare.MinIOSource.Host.
 	SyncIdentities(ctx context.Context, store *declare.Store, host string, dryRun bool) (declare.Report, error)
 }
@@ -39,6 +42,17 @@ func (c liveSource) BucketQuota(ctx context.Context, bucket string) (bytes int64
 		return err
 	})
 	return bytes, err
+}
+
+func (c liveSource) ReplicationTargets(ctx context.Context, bucket string) (targets []byte, err error) {
+	err = c.Retry(ctx, func() (err error) {
+		targets, err = c.adminAPI("").ReplicationTargets(ctx, bucket)
+		return err
+	})
+	if errs.Is(err, errs.Denied) {
+		return nil, errs.E(op, errs.Denied, "the credentials of the remote lack the permission admin:GetBucketTarget")
+	}
+	return targets, err
 }
 
 func (c liveSource) SyncIdentities(ctx context.Context, store *declare.Store, host string, dryRun bool) (all declare.Report, err error) {

@@ -45,6 +45,7 @@ type transfer struct {
 // copyVersion stores a version or delete marker. The data is verified before the commit.
 func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *object.Origin, read *int64) error {
 	if v.DeleteMarker {
+		c.selectReplication(origin, v, v.ReplicationStatus)
 		_, err := c.Objects.Delete(ctx, c.Local, v.Key, object.DeleteOptions{Owner: c.Local.Owner, Origin: origin})
 		return err
 	}
@@ -62,6 +63,7 @@ func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *obj
 	}
 	defer t.source.Close()
 	origin.Lock = t.source.LocalLock()
+	c.selectReplication(origin, v, cmp.Or(v.ReplicationStatus, t.source.ReplicationStatus))
 	var note string
 	if t.encryption, note, err = encryptionFor(c.Encryption, &t.local, t.source.Attributes); err != nil {
 		return err

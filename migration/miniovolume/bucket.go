@@ -111,7 +111,7 @@ var subresources = map[string]string{
 	"PolicyConfigJSON": "policy", "NotificationConfigXML": "notification", "LifecycleConfigXML": "lifecycle",
 	"ObjectLockConfigXML": "object-lock", "VersioningConfigXML": "versioning", "EncryptionConfigXML": "encryption",
 	"TaggingConfigXML": "tagging", "QuotaConfigJSON": "quota", "ReplicationConfigXML": "replication",
-	siloCORSField: "cors",
+	"BucketTargetsConfigJSON": targetsDocument, siloCORSField: "cors",
 }
 
 func decodeBucketSettings(data []byte) (map[string][]byte, error) {
@@ -189,6 +189,7 @@ func (v *Volume) OpenBucket(ctx context.Context, name string) (*remote.Bucket, e
 	if err != nil {
 		return nil, err
 	}
+	delete(documents, targetsDocument)
 	for _, subresource := range v.omitted[name] {
 		delete(documents, subresource)
 	}

@@ -155,7 +155,7 @@ func (item *Item) setVersions(chosen []*located) {
 		}
 		item.Versions = append(item.Versions, remote.Version{
 			Key: item.Key, ID: versionID(x.id), ModTime: time.Unix(0, x.modTime).UTC().Truncate(time.Millisecond),
-			ETag: x.etag(), Size: size, DeleteMarker: x.deleteMarker, Handle: x,
+			ETag: x.etag(), Size: size, DeleteMarker: x.deleteMarker, ReplicationStatus: x.replicationStatus(), Handle: x,
 		})
 		if strings.HasPrefix(item.Path, systemDir) { // MinIO may store the same settings again when it starts.
 			digest.Write([]byte(x.etag()))

@@ -249,7 +249,7 @@ func decodeVersion(body []byte) (*version, error) {
 func (x *version) decodeHeaders(d *decoder) {
 	for name := range d.fields() {
 		lower, value := strings.ToLower(name), string(d.bytes())
-		if rest, ok := strings.CutPrefix(lower, internalPrefix); ok || lower == "purgestatus" {
+		if rest, ok := strings.CutPrefix(lower, internalPrefix); ok || lower == "purgestatus" || lower == overallStatus {
 			x.internal[rest] = value
 		} else if !strings.HasSuffix(lower, "-replication-status") || strings.HasPrefix(lower, "x-amz-meta-") {
 			x.headers[name] = value // Drives may disagree on the status, which is not imported.

@@ -169,7 +169,7 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 			documents[name] = []byte(rename(string(value)))
 		}
 	}
-	if !x.Config.IsClosedByRestore() { // Only settings that were never reviewed stay paused.
+	if !x.Config.IsClosedByRestore() && !x.Config.AwaitsReplicationStart() { // Only settings that were never reviewed stay paused.
 		delete(documents, bucket.PausedDocument)
 	}
 	setRestoredUndoWindow(documents, nil, x.Config)

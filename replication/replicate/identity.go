@@ -102,6 +102,9 @@ func (s *Sender) identifyAll(ctx context.Context) {
 				if err != nil || rule == nil || state.Replaced || state.Identity == "" && p.anonymous[i].Load() {
 					continue
 				}
+				if b.Config.AwaitsReplicationStart() { // The operator has not yet allowed contacting the destination.
+					continue
+				}
 				probing.Go(func() {
 					ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
 					defer cancel()

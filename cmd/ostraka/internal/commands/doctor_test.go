@@ -46,6 +46,7 @@ func exampleFindings() []doctor.Finding {
 		doctor.DeletedBuckets(1_000_000, 2_000_000),
 		[]doctor.Finding{doctor.FailingLDAP("a reason"), doctor.UnwritableAccessLog("a reason"), doctor.UnwritableServerLog("a reason")},
 		[]doctor.Finding{doctor.LateImportWrites("old", "photos", "a detail")},
+		[]doctor.Finding{doctor.UnstartedReplication([]string{"photos"}, false), doctor.UnconvertedProtections(map[string][]string{"photos": {"a rule"}})},
 		[]doctor.Finding{doctor.HeldImportDeletions("old", "photos", 3, 4), doctor.FailingImport("old", []string{"a reason"})},
 		doctor.RepeatedDamage(1, "/d1", 2),
 		[]doctor.Finding{doctor.RemainingMinIOFiles()},

@@ -30,7 +30,7 @@ compression: list off on
 drive: add discard-unreadable list quarantine release-databases
 heal: limit pause resume
 iceberg: disable enable status
-import: cancel confirm-deletions open status
+import: acknowledge cancel confirm-deletions open status
 keys: accept export import list make replace rotate unwrap wrap
 keys named: create list rotate
 layout: history plan

@@ -22,8 +22,9 @@ func pausedCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	}
 	resume := &cobra.Command{
 		Use: "resume [BUCKET...]", Short: "Resume replication and lifecycle rules",
-		Long: `Resumes replication and lifecycle rules in buckets that a recovery has paused, and lists the
-buckets that are still paused. Changes that clients made during the pause are then replicated.
+		Long: `Resumes replication and lifecycle rules in buckets that a recovery or a migration from MinIO has
+paused, and lists the buckets that are still paused. Changes that clients made during the pause are
+then replicated.
 
 Check the rules first, and copy back any objects that only a replica still has. If a restore has
 made a bucket private, also check its policy and the account's users, and pass --open.`,
@@ -41,7 +42,7 @@ made a bucket private, also check its policy and the account's users, and pass -
 	}
 	resume.Flags().BoolVar(&q.All, "all", false, "resume all paused buckets")
 	resume.Flags().BoolVar(&q.Open, "open", false, "put the access settings of private buckets into effect")
-	return cli.Group("paused", "List and resume buckets that a recovery has paused", cli.JSONFlag(list, &asJSON), cli.JSONFlag(resume, &asJSON))
+	return cli.Group("paused", "List and resume buckets that a recovery or a migration has paused", cli.JSONFlag(list, &asJSON), cli.JSONFlag(resume, &asJSON))
 }
 
 func printPaused(w io.Writer, list *adminapi.PausedBuckets) error {

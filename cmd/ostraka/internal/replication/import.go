@@ -23,7 +23,7 @@ import (
 func importCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	c := cli.Group("import", "Import buckets from another S3 store",
 		importStartCommand(p, e), importStatusCommand(p, e), cli.AlwaysWaits(importFinishCommand(p, e)), importOpenCommand(p, e),
-		importConfirmCommand(p, e), importCancelCommand(p, e), cli.AlwaysWaits(deleteMinIOFilesCommand(p, e)))
+		importConfirmCommand(p, e), importAcknowledgeCommand(p, e), importCancelCommand(p, e), cli.AlwaysWaits(deleteMinIOFilesCommand(p, e)))
 	c.Long = `Copies buckets from another S3 store, which you first define as a remote (see
 "ostraka admin remote"). The copy includes all versions, version IDs, modification times, ETags,
 tags, locks and settings. If the remote is MinIO, the import also copies users, groups, policies

@@ -16,7 +16,7 @@ const maxNames = 50 // paused buckets that are named
 /** Reports whether a path is an unused hot spare. */
 export const isSpare = (d: DriveStatus) => d.reason === 'hot spare'
 
-/** Shows the alerts, the hot spares, the last backup of the control plane, and the buckets that a recovery has paused. */
+/** Shows the alerts, the hot spares, the last backup of the control plane, and the paused buckets. */
 export function Safeguards({ drives, backup }: { drives?: DriveStatus[]; backup?: BackupStatus }) {
   const { admin } = useSession()
   const may = usePermissions(['admin:ListPausedBuckets'])['admin:ListPausedBuckets']
