@@ -24,7 +24,7 @@ func (b *bucketPass) copyHiddenKeys(ctx context.Context) (problems []adminapi.Ke
 		return nil, err
 	}
 
-	c := &copier{Buckets: pair, progress: b, limiter: b.limiter, thorough: true}
+	c := &copier{Buckets: pair, progress: b, replication: b.replication, limiter: b.limiter, thorough: true}
 	c.mayRemove = func(*compare.Key) bool { return false } // Only syncKeys deletes copies.
 	err = pair.VisitHiddenKeys(ctx, func(k *compare.Key, complete bool) error {
 		problem, err := c.syncKey(ctx, k, new(int64))
