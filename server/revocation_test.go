@@ -308,3 +308,46 @@ func TestRestoreNamesTheItemsThatDifferAndAreKept(t *testing.T) {
 		t.Errorf("with overwrite, the restore kept %q", itemNames(r.Kept))
 	}
 }
+
+func TestRestoreReinstatesNoRevokedPassword(t *testing.T) {
+	t.Parallel()
+	const password = "the-Saved-password-1"
+	for name, restore := range map[string]func(x *revokingStore){
+		"overwrite": func(x *revokingStore) {
+			if report := x.restore(true); strings.Count(report, "password was changed or deleted") != 2 {
+				x.t.Errorf("the report does not name both passwords:\n%s", report)
+			}
+		},
+		"lost control plane": func(x *revokingStore) {
+			mustClose(x.t, x.stack)
+			forget(x.t, x.dir)
+			saved, err := backup.Parse([]byte(x.backup))
+			mustSucceed(x.t, err)
+			mustSucceed(x.t, backup.WriteStaged(x.dir, saved))
+			x.stack = opened(x.t, nil, x.dir)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			x := &revokingStore{t: t, dir: t.TempDir()}
+			x.stack = opened(t, nil, x.dir)
+			users := []string{"changed", "removed", "untouched"}
+			for _, user := range users {
+				x.callIAM("CreateUser", "UserName", user)
+				x.callIAM("CreateLoginProfile", "UserName", user, "Password", password)
+			}
+			x.backup = backUp(t, x.stack)
+			x.callIAM("UpdateLoginProfile", "UserName", "changed", "Password", "the-Next-password-2")
+			x.callIAM("DeleteLoginProfile", "UserName", "removed")
+			x.callIAM("DeleteUser", "UserName", "removed")
+
+			restore(x)
+			for _, user := range users {
+				if _, err := x.iam.CheckPassword(x.iam.Operator().ID, user, password); (err == nil) != (user == "untouched") {
+					t.Errorf("the sign-in of the user %s with the saved password returns %v", user, err)
+				}
+			}
+			x.callIAM("CreateLoginProfile", "UserName", "removed", "Password", password)
+		})
+	}
+}

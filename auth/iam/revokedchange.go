@@ -46,10 +46,15 @@ type credentials struct {
 	user     string // unique ID, or "" for the root user
 	keys     []AccessKey
 	disabled bool
+	password string // ID, or "" if there is none
 }
 
 func (u *User) credentials() credentials {
-	return credentials{user: u.ID, keys: u.Keys, disabled: u.Disabled}
+	c := credentials{user: u.ID, keys: u.Keys, disabled: u.Disabled}
+	if u.Login != nil {
+		c.password = u.Login.Password
+	}
+	return c
 }
 
 // credentialChange is one attempt to change the document of a user or account.
@@ -75,6 +80,11 @@ func (s *Store) changeCredentials(ctx context.Context, from Snapshot, account st
 	}
 	if err := c.changeStatus(was.disabled, next.disabled); err != nil {
 		return err
+	}
+	if was.password != "" && was.password != next.password {
+		if err := s.rememberPassword(ctx, account, was.password); err != nil {
+			return err
+		}
 	}
 
 	removed := map[string]*AccessKey{}
@@ -187,4 +197,9 @@ func (s *Store) rememberSecret(ctx context.Context, account, id string, r Revoke
 		return nil
 	}
 	return s.remember(ctx, account, subjectOfSecret(d, s.keyring), r)
+}
+
+// rememberPassword records that the password with the given ID is about to be changed or deleted.
+func (s *Store) rememberPassword(ctx context.Context, account, id string) error {
+	return s.remember(ctx, account, subjectOfPassword(id), Revoked{Deleted: true})
 }

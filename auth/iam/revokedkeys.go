@@ -19,6 +19,7 @@ import (
 //
 //	revoked-keys  AKIA…/FINGERPRINT  {"account":"123456789012","deleted":true}
 //	revoked-keys  user:AIDA…/        {"account":"123456789012","inactive":true}
+//	revoked-keys  password:ID/       {"account":"123456789012","deleted":true}
 //
 // The fingerprint is a keyed hash of the secret. If it is empty, the record applies to every secret.
 
@@ -92,15 +93,18 @@ func expiryOf(a *ServiceAccount) time.Time {
 // isEarlier compares two expiry times, of which the zero time means never.
 func isEarlier(a, b time.Time) bool { return !a.IsZero() && (b.IsZero() || a.Before(b)) }
 
-// subject is a user, or one secret of an access key.
+// subject is a user, a password, or one secret of an access key.
 type subject struct {
 	id        string
 	secret    string
-	ring      *crypt.Keyring // nil for a user, and if the secret cannot be read
+	ring      *crypt.Keyring // nil for a user or password, and if the secret cannot be read
 	generated bool
 }
 
 func subjectOfUser(id string) subject { return subject{id: userSubject + id} }
+
+// subjectOfPassword returns the subject for a password ID, which no state file can contain.
+func subjectOfPassword(id string) subject { return subject{id: "password:" + id, generated: true} }
 
 // subjectOfSecret returns the subject for the document of an access key's secret. keys may be nil.
 func subjectOfSecret(d cluster.Document, keys docstore.Keys) subject {

@@ -9,7 +9,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 )
 
-// RestoreFilter keeps a restore from undoing the revocations of access keys and users.
+// RestoreFilter keeps a restore from undoing the revocations of access keys, passwords and users.
 type RestoreFilter struct {
 	Saved docstore.Getter // the backup
 	Keys  docstore.Keys   // the master keys of the deployment and the backup
@@ -39,6 +39,11 @@ func (f RestoreFilter) Restrict(saved cluster.Document, live docstore.Reader) (v
 			if isDisabled && !next.Disabled {
 				next.Disabled = true
 				reasons = append(reasons, "the user was disabled, and stays disabled")
+			}
+			password := next.credentials().password
+			if password != is.credentials().password && subjectOfPassword(password).revoked(live).Ended() {
+				next.Login = nil
+				reasons = append(reasons, "the backup's password was changed or deleted, so the user has none; set a new one")
 			}
 			return reasons
 		})

@@ -103,6 +103,11 @@ func (s *Store) RemoveAccount(ctx context.Context, id string) error {
 			return err
 		}
 	}
+	for d := range from.Documents(passwords(id)) {
+		if err := s.rememberPassword(ctx, id, d.Key); err != nil {
+			return err
+		}
+	}
 	for _, collection := range s.collections(id) {
 		for d := range from.Documents(collection) {
 			if err := s.docs.DeleteDocument(ctx, collection, d.Key, d.Revision); err != nil {
