@@ -51,6 +51,8 @@ type AccessKey struct {
 	Service *ServiceAccount `json:"service,omitempty"`
 	// Reactivations is counted by Store.SetKeyStatus.
 	Reactivations uint32 `json:"reactivations,omitempty"`
+	// Successor is the ID of the key to which this one was rotated. It does not affect authentication.
+	Successor string `json:"successor,omitempty"`
 }
 
 // User is an IAM user.

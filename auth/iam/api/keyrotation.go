@@ -113,17 +113,27 @@ func rotateAccessKey(c *call, q *rotateAccessKeyRequest) (*newKeyResponse, error
 		}
 		old := &keys[i]
 		now := c.h.Now()
+		// The new key would inherit the end of the old key's remaining period.
+		if slices.ContainsFunc(keys, func(k iam.AccessKey) bool { return k.ID == old.Successor }) {
+			return nil, iamapi.InvalidInput.Errorf("The access key %s was already rotated to %s. If you do not have that key's secret, "+
+				"run `ostraka admin access-key rotate %[2]s`. If the old key still works, you can disable it.", old.ID, old.Successor)
+		}
 		if old.Service.Expired(now) {
 			return nil, iamapi.InvalidInput.Errorf("The access key %s has expired or was rotated, so its replacement would not work. "+
 				"Rotate a current key, or run `ostraka admin access-key create`.", old.ID)
 		}
 
 		next.Service = old.Service
+		old.Successor = next.ID
 		if seconds == 0 {
 			c.store().SetKeyStatus(old, true) // Unlike an expiry, this depends on no clock.
 		}
+		if o.id == "" && len(keys) >= maxKeys {
+			return nil, iamapi.LimitExceeded.Errorf("A root user can have only %d access keys, including rotated ones, so nothing was changed. "+
+				"Delete its other key first, or disable this one.", maxKeys)
+		}
 		if o.id == "" {
-			return append(keys, next), checkQuota(iam.CountPlainKeys(keys), maxKeys, "AccessKeysPerUser")
+			return append(keys, next), nil
 		}
 		if err := checkServiceAccountQuota(keys); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -127,4 +128,28 @@ func TestRotationIsAuthorized(t *testing.T) {
 	w.as(ann, "RotateAccessKey", "AccessKeyId", "ordinary").refused("AccessDenied", "obtaining a wider key")
 	w.as(ann, "RotateAccessKey", "AccessKeyId", "expiring", "KeepSeconds", "-1").refused("InvalidInput", "a negative period")
 	w.as(ann, "RotateAccessKey", "AccessKeyId", "expiring").one("ServiceAccount.Expiration")
+}
+
+func TestARepeatedRotationNamesTheNewKey(t *testing.T) {
+	w := newWorld(t)
+	w.make("User", "ann")
+	w.giveKey("old", nil)
+	rotate := func(id string) *reply {
+		return w.as(root, "RotateAccessKey", "UserName", "ann", "AccessKeyId", id, "KeepSeconds", "3600")
+	}
+	lost := rotate("old").one("AccessKey.AccessKeyId")
+
+	repeated := rotate("old")
+	repeated.refused("InvalidInput", "a replacement that expires with the old key")
+	if !strings.Contains(repeated.text, "access-key rotate "+lost) {
+		t.Errorf("the error %q does not name the key %s", repeated.text, lost)
+	}
+	current := rotate(lost).one("AccessKey.AccessKeyId")
+	user, err := w.store.Users.Get(iamtest.Operator, "ann")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if limits := user.Key(current).Service; limits != nil {
+		t.Errorf("the current key has the limits %+v, want none", limits)
+	}
 }
