@@ -108,7 +108,12 @@ func (d *Delegate) Do(operation string, parameters ...string) error {
 // User authorizes an operation on a user and returns the user. policyARN is the policy that the
 // operation attaches or detaches, if any.
 func (d *Delegate) User(operation, name, policyARN string) (*iam.User, error) {
-	return authorizeOn(d, users, operation, name, policyARN)
+	u, err := authorizeOn(d, users, operation, name, policyARN)
+	if err == nil && operation == "CreateAccessKey" && d.call(operation).signedWithLimitedKeyOf(&keyOwner{keys: u.Keys}) {
+		d.audit("iam:"+operation, map[string]string{"UserName": name}, nil, errLimitedCaller)
+		return nil, errLimitedCaller
+	}
+	return u, err
 }
 
 // Group is like User for a group.

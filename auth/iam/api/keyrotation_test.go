@@ -1,6 +1,8 @@
 package api
 
 import (
+	"errors"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -126,6 +128,10 @@ func TestRotationIsAuthorized(t *testing.T) {
 	w.as(ann, "CreateAccessKey").refused("AccessDenied", "escaping an expiry")
 	w.as(ann, "CreateExpiringAccessKey", "Expiration", farFuture).refused("AccessDenied", "extending an expiry")
 	w.as(ann, "RotateAccessKey", "AccessKeyId", "ordinary").refused("AccessDenied", "obtaining a wider key")
+	delegate := &Delegate{Identity: &ann, h: *w.api, r: httptest.NewRequest("PUT", "/", nil), signed: &auth.Request{Identity: ann}}
+	if _, err := delegate.User("CreateAccessKey", "ann", ""); !errors.Is(err, errLimitedCaller) {
+		t.Errorf("through MinIO's admin API, escaping an expiry returns %v", err)
+	}
 	w.as(ann, "RotateAccessKey", "AccessKeyId", "expiring", "KeepSeconds", "-1").refused("InvalidInput", "a negative period")
 	w.as(ann, "RotateAccessKey", "AccessKeyId", "expiring").one("ServiceAccount.Expiration")
 }
