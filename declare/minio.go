@@ -449,6 +449,7 @@ func MinIORootParent(root string) string { return cleanName(root, 64) }
 // rootUser adds the user that stands for MinIO's root user as the parent of service accounts.
 func (m *minio) rootUser(name string) {
 	u := User{Name: m.name("user", name, 64), Groups: []string{}}
+	u.Path = new("/minio/") // The path identifies the user even if the deployment has another root key.
 	u.Attached = []string{iam.ProvidedPrefix + "AdministratorAccess"}
 	m.note("the service accounts of MinIO's root user now belong to the user %s, which has full access", u.Name)
 	m.State.Operator.Users = append(m.State.Operator.Users, u)

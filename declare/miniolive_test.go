@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -91,6 +92,10 @@ func TestALiveImportFollowsItsSource(t *testing.T) {
 	converted, err := FromMinIO(zipped(t, minioFiles), "minioadmin")
 	if err != nil {
 		t.Fatal(err)
+	}
+	hasRootPath := func(u User) bool { return u.Name == "minioadmin" && u.Path != nil && *u.Path == "/minio/" }
+	if !slices.ContainsFunc(converted.State.Operator.Users, hasRootPath) {
+		t.Error("the user that stands for the root user does not have the path that identifies it")
 	}
 	restored.env = converted.Secrets
 	if restored.apply(first, Options{}); restored.export() != first || !strings.Contains(first, "2031-02-03T04:05:06Z") {

@@ -58,6 +58,19 @@ func TestTheUserThatStandsForMinIOsRootIsRecognized(t *testing.T) {
 			}
 		}
 
+		administrator := func(name string, keys ...iam.AccessKey) *iam.User {
+			user := &iam.User{Entity: iam.Entity{Name: name, Path: "/minio/"}, Keys: keys}
+			user.Attached = []string{iam.ProvidedPrefix + "AdministratorAccess"}
+			return user
+		}
+		rotated := administrator("bob", iam.AccessKey{ID: "bob", Service: &iam.ServiceAccount{Expires: time.Unix(1e9, 0)}}, iam.AccessKey{ID: "next"})
+		if s.stack.minioRootUsers().Includes(s.stack.operatorAccount().ID, rotated) {
+			t.Error("after the rotation of its key, an imported administrator stands for the root user")
+		}
+		if !s.stack.minioRootUsers().Includes("123456789012", administrator("tenant-root")) {
+			t.Error("the user that stands for a tenant's root user is not recognized")
+		}
+
 		want := []string{"access key replacement of the user old-root"}
 		if got := findingDetails(t, s, doctor.KeyHasFullAccess); !slices.Equal(got, want) {
 			t.Errorf("the doctor reports %q, want %q", got, want)

@@ -23,21 +23,31 @@ type RootUsers struct {
 // Includes reports whether a user of an account stands for MinIO's root user.
 func (r RootUsers) Includes(account string, u *iam.User) bool {
 	// An import gives the built-in policy to no other user, because it translates MinIO's policies.
-	if account != r.IAM.Operator().ID || !slices.Contains(u.Attached, iam.ProvidedPrefix+"AdministratorAccess") {
+	if !slices.Contains(u.Attached, iam.ProvidedPrefix+"AdministratorAccess") {
 		return false
 	}
-	namedAfterRoot := r.RootKey != "" && u.Name == declare.MinIORootParent(r.RootKey)
-	if !namedAfterRoot && !strings.HasPrefix(u.Path, importedPath) {
+	if !r.isNamedAfterRoot(account, u) && !strings.HasPrefix(u.Path, importedPath) {
 		return false
 	}
 
-	// The other users from MinIO are named after their own key, and may have got the policy later.
+	// The other users from MinIO are named after their own key, and may have got the policy later. A
+	// rotation turns that key into a service account.
 	return !slices.ContainsFunc(u.Keys, func(k iam.AccessKey) bool {
-		return k.Service == nil && strings.HasSuffix(u.Name, declare.MinIORootParent(k.ID))
+		name := declare.MinIORootParent(k.ID)
+		return u.Name == name || k.Service == nil && strings.HasSuffix(u.Name, name)
 	})
 }
 
-// Findings reports the active keys of these users that are not service accounts.
+// isNamedAfterRoot reports whether a user has the name of one of its account's root keys.
+func (r RootUsers) isNamedAfterRoot(account string, u *iam.User) bool {
+	if account == r.IAM.Operator().ID {
+		return r.RootKey != "" && u.Name == declare.MinIORootParent(r.RootKey)
+	}
+	a, err := r.IAM.Account(account)
+	return err == nil && slices.ContainsFunc(a.Keys, func(k iam.AccessKey) bool { return u.Name == declare.MinIORootParent(k.ID) })
+}
+
+// Findings reports the active ordinary keys of these users in the operator's account.
 func (r RootUsers) Findings() []doctor.Finding {
 	account := r.IAM.Operator().ID
 	users, _ := r.IAM.Users.All(account) // An unreadable user has no working keys.
