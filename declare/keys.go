@@ -116,11 +116,19 @@ func (r *run) updateKey(o *keyOwner, k Key, is iam.AccessKey) {
 	}
 	hasRestrictions := k.Service == nil || r.updateServiceAccount(o, k, is.Service)
 	hasSecret := r.updateSecret(o, k, is)
+
+	// A release that ignores the revocations may have activated the key, such as during a rollback.
+	revoked := r.People.RevokedKey(o.id, k.ID)
+	if !is.Inactive && !k.declaresInactive() && (revoked.Deleted || revoked.Inactive) {
+		is.Inactive = setStatus(true)
+		if is.Inactive && !revoked.Deleted && k.Inactive == nil {
+			r.keepRevoked(o.thing, "access key "+k.ID+" was active despite its revocation, so it is deactivated again"+enableAdvice(k))
+		}
+	}
 	if !is.Inactive || k.declaresInactive() || !hasRestrictions || !hasSecret {
 		return
 	}
 
-	revoked := r.People.RevokedKey(o.id, k.ID)
 	switch {
 	case revoked.Deleted:
 		r.keepRevoked(o.thing, "access key "+k.ID+" was deleted, so it stays inactive"+enableAdvice(k))

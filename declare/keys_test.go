@@ -130,3 +130,28 @@ func TestConcurrentDeactivationSurvivesASecretUpdate(t *testing.T) {
 	w.apply(keyFile(""), Options{})
 	w.wantKey("after the race", false)
 }
+
+func TestApplyDeactivatesAKeyThatAnEarlierReleaseHasRevived(t *testing.T) {
+	w := newWorld(t)
+	w.apply(keyFile(""), Options{})
+	var active cluster.Document
+	for d := range w.docs.Now().AllDocuments() {
+		if d.Key == w.annID() {
+			active = d
+		}
+	}
+	w.must(w.People.SwitchKey(t.Context(), iamtest.Operator, w.annID(), "KEY1", true))
+	inactive, _ := w.docs.Now().Document(active.Collection, w.annID())
+	active.Revision = inactive.Revision
+	_, err := w.docs.PutDocument(t.Context(), active)
+	w.must(err)
+	w.wantKey("after the rollback", true)
+
+	if r := w.apply(keyFile(""), Options{Source: FromServerFile}); len(r.Revoked) != 1 {
+		t.Errorf("the notes are %q, want one about the key", r.Notes)
+	}
+	w.wantKey("after the next upgrade", false)
+	w.must(w.People.SwitchKey(t.Context(), iamtest.Operator, w.annID(), "KEY1", false))
+	w.apply(keyFile(""), Options{Source: FromServerFile})
+	w.wantKey("after it was enabled", true)
+}
