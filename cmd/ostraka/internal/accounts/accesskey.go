@@ -274,7 +274,7 @@ that still use it. You need iam:CreateAccessKey and iam:UpdateAccessKey.`,
 			return err
 		}
 
-		fate := "no longer works"
+		fate := "no longer works, except on gateways for up to a minute"
 		if keep > 0 {
 			fate = "stops working by " + cli.Moment(new(time.Now().Add(keep)))
 		}
