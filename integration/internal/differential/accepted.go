@@ -15,6 +15,9 @@ func Table() string {
 	return b.String()
 }
 
+// basicUsers matches the callers that have no permission for tags, ACLs or Object Lock.
+const basicUsers = "user:(anonymous|basic|folder|readonly|writeonly)"
+
 // acceptedDifferences is the only list of the differences that may remain. An entry without rules
 // describes a request that the comparison does not send.
 var acceptedDifferences = []acceptedDifference{
@@ -95,9 +98,18 @@ var acceptedDifferences = []acceptedDifference{
 		behavior: "Denied.",
 		reason:   "MinIO serves these requests although the policy does not allow them.",
 		rules: []rule{
-			on("PutObjectRetention", "retention:cleared", "user:(anonymous|basic|folder|readonly|writeonly)").rejects("403.*"),
-			on(".*", "hold:OFF", "user:(anonymous|basic|folder|readonly|writeonly)").rejects("403.*"),
+			on("PutObjectRetention", "retention:cleared", basicUsers).rejects("403.*"),
+			on(".*", "hold:OFF", basicUsers).rejects("403.*"),
 			on("GetObjectAttributes", "key:leading-slash|version:.+", "user:nosecrets").rejects("403.*"),
+		},
+	},
+	{
+		request:  "A deletion with `x-amz-bypass-governance-retention: true` in a bucket with Object Lock, without `s3:BypassGovernanceRetention`",
+		behavior: "Denied, even if no retention applies. Omit the header.",
+		reason:   "The caller may not bypass a retention.",
+		rules: []rule{
+			on("DeleteObject", "bypass:true", "bucket:locked", basicUsers).rejects("403.*"),
+			on("DeleteObjects", "bypass:true", "bucket:locked", basicUsers).rejectsEntries("AccessDenied"),
 		},
 	},
 	{
@@ -122,7 +134,8 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "An invalid value in a parameter, a header or an XML document, such as an empty `partNumber` or a tag that starts with `aws:`",
+		request: "An invalid value in a parameter, a header or an XML document, such as an empty `partNumber`, a repeated element " +
+			"or a tag that starts with `aws:`",
 		behavior: "Rejected.",
 		reason:   "The intended value is unknown.",
 		rules: []rule{
@@ -133,16 +146,20 @@ var acceptedDifferences = []acceptedDifference{
 			on("PutObjectAcl|CreateBucket", "acl:.*|stray:acl", "ownership:BucketOwnerEnforced").rejects("400.*"),
 			on("ListObjects.*", "fetch-owner:(1|True)|list-type:1?").rejects("(400|501).*"),
 			on("DeleteObjects", "entry:class|root-name|keys:empty").rejects("400 MalformedXML"),
+			// Each part then has two checksum elements.
+			on("CompleteMultipartUpload", "entry:empty-checksum", "begun-algorithm:.+").rejects("400 MalformedXML"),
 			on("Put.*Tagging", "tags:no-value").rejects("400 MalformedXML"),
 			on("(Get|Head)Object", "part:[12]").rejects("416.*"),
 		},
 	},
 	{
-		request:  "A wrong or missing checksum, a wrong `x-amz-mp-object-size`, or a streamed upload without its last chunk",
+		request: "A wrong or missing checksum, a wrong `x-amz-content-sha256` in an anonymous upload, a wrong `x-amz-mp-object-size`, " +
+			"or a streamed upload without its last chunk",
 		behavior: "Rejected.",
 		reason:   "The request may be damaged.",
 		rules: []rule{
 			on(".*", "md5:wrong|size:wrong|payload:(algorithm-only|crc32-empty|chunks-unfinished)").rejects("400.*"),
+			on(".*", "payload:hash-wrong", "user:anonymous").rejects("400 XAmzContentSHA256Mismatch"),
 		},
 	},
 	{
@@ -182,6 +199,8 @@ var acceptedDifferences = []acceptedDifference{
 			on("(Get|Head)Object", "if-unmodified-since:earlier-utc").servesLike("earlier"),
 			on("(Get|Head)Object", "if-unmodified-since:earlier-utc").rejects("412.*"),
 			on("(Get|Head)Object", "if-modified-since:future|range:if-other").servesPlainly(),
+			// The condition has the current ETag, so it is false for a version with another one.
+			on("(Get|Head)Object", "range:if-same", "other-etag").servesPlainly(),
 			on("(Get|Head)Object", "if-match:other|if-unmodified-since:earlier.*", "if-(none-match|modified-since):.+").rejects("412.*"),
 			on("(Get|Head)Object", "if-unmodified-since:.+", "if-match:.+").servesPlainly(),
 			on("(Get|Head)Object", "if-modified-since:.+", "if-none-match:.+").servesPlainly(),
@@ -228,6 +247,14 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
+		request:  "UploadPartCopy from a key that ends with `/`",
+		behavior: "Copies the data.",
+		reason:   "MinIO rejects the name, although CopyObject accepts it.",
+		rules: []rule{
+			on("UploadPartCopy", "key:folder").copiesCorrectly("400 XMinioInvalidObjectName"),
+		},
+	},
+	{
 		request:  "PutObjectAcl with a public ACL",
 		behavior: "Succeeds, but [grants nothing](#acls).",
 		reason:   "AWS does the same with `IgnorePublicAcls`.",
@@ -262,6 +289,14 @@ var acceptedDifferences = []acceptedDifference{
 			on("DeleteObjects?").differs("x-amz-delete-marker|Deleted/DeleteMarker(VersionId)?", ".*", ".+"),
 			on("DeleteObjects?", "bucket:toggled").differs("x-amz-(delete-marker|version-id)|Deleted/DeleteMarker(VersionId)?", ".+", ""),
 			on("DeleteObjects?", "bucket:toggled").keepsMoreVersions(),
+		},
+	},
+	{
+		request:  "A deletion while versioning is suspended, if the key has an older delete marker whose version ID is `null`",
+		behavior: "A new marker replaces that one and hides the object. All versions remain.",
+		reason:   "MinIO reports success, but the object stays readable.",
+		rules: []rule{
+			on("DeleteObjects?", "bucket:toggled").renewsNullMarker(),
 		},
 	},
 	{
@@ -417,6 +452,8 @@ var acceptedDifferences = []acceptedDifference{
 			on(".*", "irregular").fails("(400|411|416|500|501).*", "(40[345]|412).*"),
 			on(".*Object(Tagging|Acl|Retention|LegalHold|Attributes)").fails("40[045].*", "40[345].*"),
 			on(".*", "may-list").fails("403.*", "40[45].*"),
+			// Ostraka checks the permission for such a header before it reads the object or the upload.
+			on(".*", "(hold|lock|acl):.+|stray:hold|bypass:true", basicUsers).fails("(40[45]|412).*", "403.*"),
 			on("CreateBucket").fails("400 InvalidBucketName", "403.*"),
 			on("PostObject", "user:anonymous").fails("400 AuthorizationQueryParametersError", "403.*"),
 			on("GetBucketPolicyStatus").fails("403", "403 AccessDenied"),
@@ -430,13 +467,13 @@ var acceptedDifferences = []acceptedDifference{
 	{
 		request: "Any successful request",
 		behavior: "The response has the optional fields that AWS sends, such as checksums, version IDs and owners. It repeats a key as it was sent, and " +
-			"reports the page size that was applied.",
+			"reports the page size that was applied. The checksum of a copy or a completion is in the body, not in a header.",
 		reason: "Clients ignore the fields that they do not use.",
 		rules: []rule{
 			on(".*").differs("(then )*x-amz-checksum-.*|Checksum(CRC32|CRC64NVME|SHA256|Type)", "", ".+"),
 			on(".*").differs("x-amz-(copy-source-)?version-id", "", "id|null"),
 			on("CopyObject|UploadPartCopy").differs("x-amz-copy-source-version-id", "null", ""),
-			on("CompleteMultipartUpload").differs("x-amz-checksum-.*", ".+", ""),
+			on("CompleteMultipartUpload|CopyObject|UploadPartCopy").differs("x-amz-checksum-.*", ".+", ""),
 			on("ListMultipartUploads", "max:0").differs("MaxUploads", "0", "10000"),
 			on("ListObject.*", "user:anonymous").differs("has owner", "true", "false"),
 			on("UploadPartCopy").differs("etag", "", ".+"),
@@ -460,7 +497,7 @@ var acceptedDifferences = []acceptedDifference{
 		rules: []rule{
 			on("GetObjectAttributes").differs("ObjectParts/.*", ".+", ""),
 			on("ListParts").differs("Part/Checksum.*", ".+", ""),
-			on("(Get|Head)Object", "user:(anonymous|basic|folder|readonly|writeonly)|signature:bearer").differs("x-amz-tagging-count", ".+", ""),
+			on("(Get|Head)Object", basicUsers+"|signature:bearer").differs("x-amz-tagging-count", ".+", ""),
 		},
 	},
 }

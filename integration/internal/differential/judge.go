@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -13,12 +14,14 @@ import (
 //
 //   - If Ostraka rejects a request, it has changed nothing.
 //   - If only Ostraka serves a request, its response and the effect are those that MinIO gives for an
-//     equivalent request of the same user. The comparison sends that request to MinIO.
+//     equivalent request of the same user. The comparison sends that request to MinIO. If MinIO cannot
+//     copy a part from a source, the part has the data that MinIO returns for the source.
 //   - Ostraka serves no request that MinIO denies, unless MinIO's public permissions allow it, and no
 //     write whose condition MinIO finds false.
 //   - The facts that match protectedFact are equal. A listing can differ only if Ostraka's follows
 //     from the versions that MinIO has. Ostraka can keep a version that MinIO replaces, but never
-//     the reverse. It also removes a null delete marker on request, which can uncover a version.
+//     the reverse. It also removes a null delete marker on request, which can uncover a version,
+//     and it hides a key whose deletion MinIO acknowledges without any effect.
 //   - If a stored attribute differs, Ostraka has the value that the request sent, a default type,
 //     or the Expires of a copy's source.
 
@@ -28,7 +31,13 @@ var (
 		`Error/Key|Part/(PartNumber|Size|ETag)|Upload/Key|ObjectSize|then x-amz-object-lock-mode|anonymous .*)`)
 	versionsFact  = whole(`(then )+versions`)
 	attributeFact = whole(`(then )+(tags|x-amz-meta-.*|content-(type|encoding|language|disposition)|cache-control|expires)`)
+
+	// effectPrefix matches the part of a fact's name that identifies one of the written keys.
+	effectPrefix = regexp.MustCompile(`^(then )+`)
 )
+
+// nullMarker is the entry of a null delete marker in a key's history.
+const nullMarker = "DeleteMarker null"
 
 // An exchange is a call with the observations of both servers.
 type exchange struct {
@@ -81,6 +90,7 @@ type judge struct {
 	// These use MinIO.
 	observe         func(call) observation
 	expectedEntries func(request) string
+	expectedPart    func(call) string
 }
 
 // decide returns the verdict on an exchange. If it sends an equivalent call to MinIO, the verdict
@@ -139,11 +149,17 @@ func (j judge) covers(r rule, e exchange, d difference) bool {
 	case moreVersions:
 		return versionsFact.MatchString(d.fact) && hasOneMore(d.ostraka, d.minio)
 	case nullMarkerRemoval:
-		const marker = "DeleteMarker null"
 		theirs := e.minio.facts["then history"]
 		ours := e.ostraka.facts["then history"]
 		return e.minio.succeeded() && !e.minio.isDenied() && hasOneMore(theirs, ours) &&
-			strings.Contains(theirs, marker) && !strings.Contains(ours, marker)
+			strings.Contains(theirs, nullMarker) && !strings.Contains(ours, nullMarker)
+	case nullMarkerRenewal:
+		key := effectPrefix.FindString(d.fact)
+		return key != "" && d.ostraka == "" && e.hasRenewedNullMarker(key)
+	case correctPart:
+		isCopied := d.fact == outcomeFact && e.ostraka.succeeded()
+		return isCopied && !e.minio.isDenied() && e.minio.status != http.StatusPreconditionFailed &&
+			r.minio.MatchString(d.minio) && partETag(e.ostraka) == j.expectedPart(e.call)
 	case correctListing:
 		isListed := e.ostraka.succeeded() && (d.fact == "entries" || d.fact == outcomeFact)
 		return isListed && !e.minio.isDenied() && r.minio.MatchString(e.minio.outcome()) &&
@@ -158,6 +174,20 @@ func (j judge) covers(r rule, e exchange, d difference) bool {
 		return r.fact.MatchString(d.fact) && r.minio.MatchString(d.minio) && r.ostraka.MatchString(d.ostraka)
 	}
 	return false
+}
+
+// hasRenewedNullMarker reports whether a key differs only in the position of its null delete marker,
+// which is current on Ostraka. prefix is the prefix of the key's facts.
+func (e *exchange) hasRenewedNullMarker(prefix string) bool {
+	history := strings.Split(e.minio.facts[prefix+"history"], valueSeparator)
+	i := slices.Index(history, nullMarker)
+	if i < 1 {
+		return false
+	}
+
+	renewed := slices.Concat([]string{nullMarker}, history[:i], history[i+1:])
+	return e.ostraka.facts[prefix+"history"] == strings.Join(renewed, valueSeparator) &&
+		e.ostraka.facts[prefix+"versions"] == e.minio.facts[prefix+"versions"]
 }
 
 // hasOneMore reports whether the values of a fact are those of another, and one more.

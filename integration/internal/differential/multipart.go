@@ -2,6 +2,7 @@ package differential
 
 import (
 	"cmp"
+	"crypto/md5"
 	"fmt"
 	"maps"
 	"slices"
@@ -163,6 +164,20 @@ func (u *upload) hasChecksums() bool {
 
 func partETag(o observation) string {
 	return strings.Trim(cmp.Or(o.root.text("ETag"), o.header.Get("Etag")), `"`)
+}
+
+// expectedPart calculates the ETag of a copied part from the current version of its source.
+func (s *server) expectedPart(c call) string {
+	r := newRequest("GET", c.subject)
+	if span := c.request().header.Get("X-Amz-Copy-Source-Range"); span != "" {
+		r.header.Set("Range", span)
+	}
+
+	source := s.send(r)
+	if !source.succeeded() {
+		return source.outcome()
+	}
+	return fmt.Sprintf("%x", md5.Sum([]byte(source.body)))
 }
 
 func (u *upload) list() {

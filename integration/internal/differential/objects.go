@@ -81,7 +81,14 @@ var getVariations = slices.Concat(
 func (c *comparison) getObject() {
 	p := c.pickPlace(0.9)
 	call := pick(c, newCall("GetObject", newRequest("GET", p)), newCall("HeadObject", newRequest("HEAD", p)))
-	c.compare(c.vary(call, getVariations, conditionVariations, versionVariations, strayVariations, signatureVariations, commonVariations))
+	call = c.vary(call, getVariations, conditionVariations, versionVariations, strayVariations, signatureVariations, commonVariations)
+
+	state := c.minio.states[p.stored()]
+	version := call.resolve(call.request(), c.minio).query.Get("versionId")
+	if etag := state.etags[version]; etag != "" && etag != state.etag {
+		call.traits = append(call.traits, "other-etag")
+	}
+	c.compare(call)
 }
 
 // copyFrom makes a call a copy, and returns the other ways to write its source.

@@ -37,7 +37,9 @@ const (
 	detail
 	moreVersions
 	nullMarkerRemoval
+	nullMarkerRenewal
 	correctListing
+	correctPart
 )
 
 func whole(pattern string) *regexp.Regexp { return regexp.MustCompile("(?s)^(?:" + pattern + ")$") }
@@ -118,6 +120,22 @@ func (r rule) keepsMoreVersions() rule {
 // removesNullMarker accepts that only Ostraka removes a null delete marker, and no other version.
 func (r rule) removesNullMarker() rule {
 	r.kind = nullMarkerRemoval
+	return r
+}
+
+// renewsNullMarker accepts that only Ostraka hides a deleted key, if it does so by moving the key's
+// null delete marker to the front, and keeps all versions.
+func (r rule) renewsNullMarker() rule {
+	r.kind = nullMarkerRenewal
+	return r
+}
+
+// copiesCorrectly accepts that only Ostraka copies a part, if the part has the data that the source
+// has on MinIO. minio is the pattern of MinIO's outcome, which must be an error that MinIO returns
+// only after it has checked the permissions and the conditions.
+func (r rule) copiesCorrectly(minio string) rule {
+	r.kind = correctPart
+	r.minio = whole(minio)
 	return r
 }
 

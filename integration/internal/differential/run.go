@@ -111,7 +111,12 @@ func (c *comparison) servers() []*server { return []*server{c.minio, c.ostraka} 
 
 // compare sends a call to both servers, reports its differences, and makes the keys equal again.
 func (c *comparison) compare(call call) (minio, ostraka observation) {
-	j := judge{list: acceptedDifferences, observe: c.minio.observe, expectedEntries: c.minio.expectedEntries}
+	j := judge{
+		list:            acceptedDifferences,
+		observe:         c.minio.observe,
+		expectedEntries: c.minio.expectedEntries,
+		expectedPart:    c.minio.expectedPart,
+	}
 	v := j.decide(exchange{call: call, minio: c.minio.observe(call), ostraka: c.ostraka.observe(call)})
 	c.report.add(v)
 	e := v.exchange

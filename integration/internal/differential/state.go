@@ -17,7 +17,8 @@ func (p place) stored() place { return place{p.bucket, strings.TrimLeft(p.key, "
 // A keyState is what the root user can learn about a key.
 type keyState struct {
 	facts      facts
-	versionIDs []string // newest first
+	versionIDs []string          // newest first
+	etags      map[string]string // by version ID, without quotes
 
 	// These describe the current object, if there is one.
 	etag     string // without quotes
@@ -31,7 +32,7 @@ func (k keyState) equal(other keyState) bool {
 // inspect reads the state of a key.
 func (s *server) inspect(p place) keyState {
 	p = p.stored()
-	state := keyState{facts: facts{}}
+	state := keyState{facts: facts{}, etags: map[string]string{}}
 
 	listing := s.mustSend(newRequest("GET", place{bucket: p.bucket}, "versions", "", "prefix", p.key, "delimiter", "/", "encoding-type", "url"))
 	hasObject := false
@@ -43,6 +44,7 @@ func (s *server) inspect(p place) keyState {
 		state.facts.add("history", e.name()+" "+listing.normalize("VersionId", e.text("VersionId")))
 		if e.name() == "Version" {
 			state.facts.add("versions", e.text("Size")+" bytes")
+			state.etags[e.text("VersionId")] = strings.Trim(e.text("ETag"), `"`)
 			hasObject = hasObject || e.text("IsLatest") == "true"
 		}
 	}
