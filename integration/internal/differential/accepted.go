@@ -94,12 +94,13 @@ var acceptedDifferences = []acceptedDifference{
 		},
 	},
 	{
-		request:  "Clearing a retention or a legal hold, or reading the attributes of a version or of a key with a leading slash, without the permission",
+		request: "Clearing a retention, setting or clearing a legal hold, or reading the attributes of a version or " +
+			"of a key with a leading slash, without the permission",
 		behavior: "Denied.",
 		reason:   "MinIO serves these requests although the policy does not allow them.",
 		rules: []rule{
 			on("PutObjectRetention", "retention:cleared", basicUsers).rejects("403.*"),
-			on(".*", "hold:OFF", basicUsers).rejects("403.*"),
+			on(".*", "hold:(ON|OFF)", basicUsers).rejects("403.*"),
 			on("GetObjectAttributes", "key:leading-slash|version:.+", "user:nosecrets").rejects("403.*"),
 		},
 	},
