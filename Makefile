@@ -10,12 +10,12 @@ SHELL := /bin/bash -euo pipefail
 # Pebble and the replay overlay depend on internals of the Go runtime, so a Go release works only
 # after it has been tested. With any other release, the go command downloads RELEASE_GO and uses it.
 # To try the installed release instead, run `make GOTOOLCHAIN=local`.
-SUPPORTED_GO := go1.26 go1.27
-RELEASE_GO   := go1.27.3
+SUPPORTED_GO := go1.27
+RELEASE_GO   := go1.27.5
 INSTALLED_GO := $(shell go env GOVERSION 2>/dev/null | sed -E 's/^[^0-9]*(1\.[0-9]+).*/go\1/')
 ifeq ($(filter $(SUPPORTED_GO),$(INSTALLED_GO)),)
 ifneq ($(origin GOTOOLCHAIN),command line)
-$(warning Ostraka needs one of $(SUPPORTED_GO), so make uses $(RELEASE_GO). If Go cannot download it, install it from https://go.dev/dl/)
+$(warning Ostraka needs $(SUPPORTED_GO), so make uses $(RELEASE_GO). If Go cannot download it, install it from https://go.dev/dl/)
 export GOTOOLCHAIN := $(RELEASE_GO)
 endif
 endif
@@ -45,8 +45,8 @@ CUTS    ?= 300
 DATA    ?= data
 
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
-NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
+NFPM        := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
 CRANE       := github.com/google/go-containerregistry/cmd/crane@v0.22.1
 CYCLONEDX   := github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
@@ -220,12 +220,10 @@ nightly-steps:
 	$(MAKE) --no-print-directory steps FROM=$(NIGHTLY_SEED)
 	CGO_ENABLED=1 .ci/require-tests go test -count=1 -race -cpu 1 -short -timeout 30m -run '^TestEveryStep$$' $(COMMAND_SIM)
 nightly-replay: replay-check
-	$(MAKE) --no-print-directory replay-check GOTOOLCHAIN=$(RELEASE_GO)
 nightly-long: loops integration
 nightly-faults: powercut
 nightly-chart: chart
 nightly-platforms: test-portable test-arm64
-	$(MAKE) --no-print-directory test test-sim GOTOOLCHAIN=$(RELEASE_GO)
 # nightly-long covers the remaining extra part of .ci/run, clients-slow, at full length.
 nightly-ci:
 	.ci/run race-server release
@@ -316,7 +314,7 @@ $(CONSOLE_PACKAGES): console/web/package-lock.json
 	cd console/web && npm ci --no-audit --no-fund && touch node_modules/.package-lock.json
 
 .PHONY: console
-console: $(CONSOLE_PACKAGES) ## generate the console's API types and build console/dist, which are committed; needs Node 20 or later
+console: $(CONSOLE_PACKAGES) ## generate the console's API types and build console/dist, which are committed; needs Node 26 or later
 	cd console/web && node generate-api.mjs && npm run --silent build
 
 .PHONY: docs
@@ -359,11 +357,6 @@ bench-compare: build ## compare this tree with commit BASE in alternating runs; 
 	cd bin/base.tree && go build -ldflags '-s -w' -o ../base ./cmd/ostraka
 	rm -r bin/base.tree
 	go run ./integration/bench -ostraka $(CURDIR)/bin/ostraka -versus $(CURDIR)/bin/base -- $(BENCH)
-
-# Releases are built with the newest supported Go release. An installed patch release of it is kept.
-ifneq ($(INSTALLED_GO),$(lastword $(SUPPORTED_GO)))
-release: export GOTOOLCHAIN := $(RELEASE_GO)
-endif
 
 .PHONY: release
 release: $(CONSOLE_PACKAGES) ## build binaries, packages, container images, the chart and checksums of VERSION in ./dist; see deploy/release

@@ -39,8 +39,8 @@ func TestTheWebConsoleWithALargeFolder(t *testing.T) {
 // runConsoleScript runs a script in console/web/test against the binary under test.
 func runConsoleScript(t *testing.T, name string) {
 	t.Helper()
-	if exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)").Run() != nil {
-		lacking(t, "the web console in a browser needs Node 20 or later on PATH")
+	if exec.Command("node", "-e", "process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)").Run() != nil {
+		lacking(t, "the web console in a browser needs Node 26 or later on PATH")
 	}
 	if found, _ := filepath.Glob(consoleDir + "/node_modules/playwright-core/package.json"); found == nil {
 		lacking(t, "the web console in a browser needs the packages of console/web (make console)")

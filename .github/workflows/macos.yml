@@ -18,7 +18,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
           check-latest: true
       - name: Add the loopback addresses of the gossip tests
         run: for i in {2..254}; do sudo ifconfig lo0 alias "127.0.0.$i"; done

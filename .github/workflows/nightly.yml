@@ -22,10 +22,10 @@ jobs:
           fetch-depth: 0 # The upgrade tests build earlier releases from the history.
       - uses: actions/setup-go@v6
         with:
-          go-version: 1.26.x # go.mod would select 1.26.0, which is too old for the release tools.
+          go-version: 1.27.x
           check-latest: true
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2 # It installs MinIO and the Kubernetes control plane.
       - run: sudo --preserve-env env "PATH=$PATH" make ${{ matrix.target }}

@@ -27,7 +27,7 @@ jobs:
           check-latest: true
       - uses: actions/setup-node@v5 # The release includes the license texts of npm packages.
         with:
-          node-version: 22
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2 # It installs Helm.
       - run: make release VERSION="$RELEASE"
       - uses: actions/upload-artifact@v7

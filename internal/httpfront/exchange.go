@@ -128,7 +128,7 @@ func (b *body) linger(rc *http.ResponseController) bool {
 		k, err := source.Read(buf)
 		n += k
 		if errors.Is(err, http.ErrBodyReadAfterClose) && b.x.conn != nil {
-			// Since Go 1.27, net/http closes the body if it responds without 100 Continue, and then closes
+			// net/http closes the body if it responds without 100 Continue, and then closes
 			// the connection. The client may be sending anyway, so drain the connection itself.
 			source = b.x.conn
 			fromConn = true

@@ -117,7 +117,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 
 // newHTTPServer returns the net/http server that passes its requests to s.
 func (s *Server) newHTTPServer() *http.Server {
-	srv := &http.Server{
+	return &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: readHeaderTimeout,
 		IdleTimeout:       cmp.Or(s.c.IdleTimeout, idleTimeout),
@@ -131,9 +131,10 @@ func (s *Server) newHTTPServer() *http.Server {
 		// If the whole connection stalls, no stream can be reset, and its handlers would block
 		// forever.
 		HTTP2: &http.HTTP2Config{WriteByteTimeout: s.watch.Take},
+		// Each entry of an object's user metadata is a header line, so the default of 500 is too low.
+		// A line has at least four bytes, so maxHeaderBytes still limits their number.
+		MaxHeaderValueCount: maxHeaderBytes / 4,
 	}
-	allowManyHeaders(srv)
-	return srv
 }
 
 // shutDown stops srv gracefully, and aborts the requests that outlast Config.Drain. ctx is already

@@ -134,7 +134,7 @@ func TestRejectionReachesAClientThatIsStillSending(t *testing.T) {
 	}
 }
 
-// The user metadata of an object can have more entries than the 500 that Go 1.27 accepts by default.
+// The user metadata of an object can have more entries than the 500 that net/http accepts by default.
 func TestOnlyTheSizeOfHeadersIsLimited(t *testing.T) {
 	addr := serving(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr, nil)

@@ -52,11 +52,6 @@ func editsFor(goVersion string) ([]edit, error) {
 // releaseEdits has an entry for each supported Go release. Its edits fix the keys of the map hashes,
 // and keep new threads from drawing from the seeded generator.
 var releaseEdits = map[string][]edit{
-	"go1.26": {
-		{"runtime/rand.go", "mrandinit", "mp.cheaprand = rand()", "mp.cheaprand = bootstrapRand()"},
-		{"runtime/alg.go", "alginit", "bootstrapRand()", "replayNext(&replay.initStream)"},
-		{"runtime/alg.go", "initAlgAES", "bootstrapRand()", "replayNext(&replay.initStream)"},
-	},
 	"go1.27": {
 		{"runtime/rand.go", "mrandinit", "mp.cheaprand = uint32(rand())", "mp.cheaprand = uint32(bootstrapRand())"},
 		{"runtime/rand.go", "mrandinit", "mp.cheaprand64 = rand()", "mp.cheaprand64 = bootstrapRand()"},
