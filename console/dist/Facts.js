@@ -1,1 +1,1 @@
-import{t as e}from"./react.js";var t=e();function n({of:e}){return t.jsx(`dl`,{className:`o-facts`,children:e.map(([e,n])=>n!=null&&n!==!1&&n!==``&&t.jsxs(`div`,{children:[t.jsx(`dt`,{children:e}),t.jsx(`dd`,{children:n})]},e))})}export{n as t};
+import{t}from"./react.js";var e=t();function n({of:t}){return e.jsx(`dl`,{className:`o-facts`,children:t.map(([t,n])=>n!=null&&n!==!1&&n!==``&&e.jsxs(`div`,{children:[e.jsx(`dt`,{children:t}),e.jsx(`dd`,{children:n})]},t))})}export{n as t};

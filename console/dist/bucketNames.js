@@ -1,1 +1,1 @@
-import{t as e}from"./useQuery.js";import{r as t}from"./session.js";function n(){let{admin:n}=t(),{data:r}=e({queryKey:[`buckets`,`mine`],queryFn:()=>n.get(`buckets/mine`)});return r?.buckets?.map(e=>e.bucket)??[]}var r=e=>/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(e);export{n,r as t};
+import{t}from"./useQuery.js";import{r}from"./session.js";function n(){let{admin:n}=r(),{data:e}=t({queryKey:[`buckets`,`mine`],queryFn:()=>n.get(`buckets/mine`)});return e?.buckets?.map(t=>t.bucket)??[]}var e=t=>/^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/.test(t);export{n,e as t};

@@ -82,6 +82,7 @@ export type PostRequests = {
   'heal/start': Record<string, never>
   'iceberg/disable': IcebergDisableRequest
   'iceberg/enable': IcebergEnableRequest
+  'imports/acknowledge': ImportAcknowledgeRequest
   'imports/cancel': ImportCancelRequest
   'imports/check': ImportCheckRequest
   'imports/confirm-deletions': ImportConfirmRequest
@@ -170,6 +171,7 @@ export type PostResponses = {
   'heal/start': HealStatus
   'iceberg/disable': IcebergStatus
   'iceberg/enable': IcebergStatus
+  'imports/acknowledge': UnconvertedList
   'imports/cancel': ImportList
   'imports/check': ImportCheck
   'imports/confirm-deletions': ImportList
@@ -440,6 +442,7 @@ export type CompressionRequest = {
 
 export type DeleteMinIOFilesRequest = {
   accept_changes?: boolean
+  destroyed?: string[]
   dry_run?: boolean
 }
 
@@ -681,6 +684,11 @@ export type Import = {
   remaining_seconds?: number
   remote: string
   state: string
+}
+
+export type ImportAcknowledgeRequest = {
+  all?: boolean
+  buckets?: string[]
 }
 
 export type ImportBucket = {
@@ -980,6 +988,8 @@ export type LostPage = {
 export type MasterKeyFile = {
   secret_keys?: string
   to_drives?: boolean
+  unwrap?: boolean
+  wrap?: boolean
 }
 
 export type MasterKeys = {
@@ -988,6 +998,7 @@ export type MasterKeys = {
   keys: string[] | null
   moving?: string[]
   on_drives: boolean
+  wrapped?: boolean
 }
 
 export type May = {
@@ -1142,6 +1153,7 @@ export type ObjectReport = {
   ballot: string
   bucket: string
   data_id: string
+  delete_marker?: boolean
   etag: string
   key: string
   last_modified: string
@@ -1569,6 +1581,7 @@ export type Restored = {
   documents: number
   documents_kept: number
   dry_run: boolean
+  kept?: RestoreItem[]
   made: string
   master_keys: number
   skipped?: RestoreItem[]
@@ -1762,6 +1775,7 @@ export type StopChecks = {
 }
 
 export type Top = {
+  access_keys: TopEntry[] | null
   buckets: TopEntry[] | null
   clients: TopEntry[] | null
   drives: TopDrive[] | null
@@ -1812,6 +1826,7 @@ export type TraceRequest = {
   first_byte_seconds: number
   id: string
   key?: string
+  key_rejected?: boolean
   method: string
   operation: string
   received_bytes: number
@@ -1826,6 +1841,15 @@ export type TraceRequest = {
 export type TrustRequest = {
   now?: boolean
   what?: string
+}
+
+export type UnconvertedBucket = {
+  bucket: string
+  protections: string[] | null
+}
+
+export type UnconvertedList = {
+  buckets: UnconvertedBucket[] | null
 }
 
 export type UndoWindow = {
