@@ -301,9 +301,9 @@ func natsJWT(t *testing.T, issuer, subject nkeys.KeyPair, claims string) (public
 func TestNATSAuthentication(t *testing.T) {
 	t.Parallel()
 	ca, cert, key := brokerCertificates(t)
-	operator, err1 := nkeys.CreateOperator()
-	account, err2 := nkeys.CreateAccount()
-	user, err3 := nkeys.CreateUser()
+	operator, err1 := nkeys.CreateOperator(nkeys.AlgEd25519)
+	account, err2 := nkeys.CreateAccount(nkeys.AlgEd25519)
+	user, err3 := nkeys.CreateUser(nkeys.AlgEd25519)
 	if err := errors.Join(err1, err2, err3); err != nil {
 		t.Fatal(err)
 	}
