@@ -44,8 +44,3 @@ func (s *stack) declaredRemotes() remote.Declared {
 		CancelImport: func(ctx context.Context, name string) error { return importer.Abandon(ctx, s.imports, name) },
 	}
 }
-
-// importAwaitsTarget implements notify.Config.AwaitedByImport.
-func (s *stack) importAwaitsTarget(account, name string) bool {
-	return importer.AwaitsTarget(s.control.State(), name) && account == s.iam.Operator().ID
-}

@@ -315,7 +315,7 @@ func openStorage(ctx context.Context, s *stack, cfg *config.Server, nodes net.Li
 	if err != nil {
 		return err
 	}
-	s.buffers = s.streamBuffers()
+	s.buffers = openStreamBuffers(s)
 	if err := s.openDrives(ctx, cfg, log); err != nil {
 		return err
 	}
@@ -338,7 +338,9 @@ func openSharedState(ctx context.Context, s *stack, cfg *config.Server, log *slo
 		Now:       time.Now,
 		MinIOMode: s.minioMode,
 
-		AwaitedByImport: s.importAwaitsTarget,
+		AwaitedByImport: func(account, name string) bool {
+			return account == s.iam.Operator().ID && importer.AwaitsTarget(s.control.State(), name)
+		},
 	})
 
 	s.catchUp(ctx, log)
@@ -600,8 +602,8 @@ func (s *stack) startUpkeep(ctx context.Context, cfg *config.Server, log *slog.L
 	})
 }
 
-// streamBuffers creates the buffer pool that all streams share.
-func (s *stack) streamBuffers() *bufpool.Pool {
+// openStreamBuffers creates the buffer pool that all streams share.
+func openStreamBuffers(s *stack) *bufpool.Pool {
 	pool := bufpool.New(bufpool.Options{MaxIdle: s.limits.IdleBuffers})
 	s.onClose(func(context.Context) error {
 		pool.Close()
