@@ -185,16 +185,20 @@ func (c *Conversion) chooseCopy(now *comparison) error {
 
 func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
+// changeMonitor reports MinIO's changes while the store is served.
+type changeMonitor struct{ *Conversion }
+
 // WatchChanges reports if MinIO's objects or identities differ from those that were converted, until
 // they are deleted. Call it in the background, after Run.
 func (c *Conversion) WatchChanges(ctx context.Context) {
-	c.watchFirstHour(ctx)
-	c.watchStamps(ctx)
+	monitor := changeMonitor{c}
+	monitor.watchFirstHour(ctx)
+	monitor.watchStamps(ctx)
 }
 
 // watchStamps compares the volume whenever MinIO has used it. It does not record the changes, so they
 // also prevent the next start.
-func (c *Conversion) watchStamps(ctx context.Context) {
+func (c changeMonitor) watchStamps(ctx context.Context) {
 	c.mu.Lock()
 	last := cmp.Or(c.record.Seen, &comparison{}).Stamps
 	hasVolume := c.hasVolume()
@@ -213,7 +217,7 @@ func (c *Conversion) watchStamps(ctx context.Context) {
 }
 
 // reportLateChanges updates the warning without recording the changes, and returns hasVolume.
-func (c *Conversion) reportLateChanges(ctx context.Context) bool {
+func (c changeMonitor) reportLateChanges(ctx context.Context) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.hasVolume() {
@@ -226,7 +230,7 @@ func (c *Conversion) reportLateChanges(ctx context.Context) bool {
 }
 
 // compareOrLog is like compare, but logs a failure, and then returns nil.
-func (c *Conversion) compareOrLog(ctx context.Context) *comparison {
+func (c changeMonitor) compareOrLog(ctx context.Context) *comparison {
 	now, err := c.compare(ctx)
 	if err == nil {
 		return now
@@ -238,7 +242,7 @@ func (c *Conversion) compareOrLog(ctx context.Context) *comparison {
 }
 
 // watchFirstHour keeps comparing the volume until an hour after the conversion.
-func (c *Conversion) watchFirstHour(ctx context.Context) {
+func (c changeMonitor) watchFirstHour(ctx context.Context) {
 	c.mu.Lock()
 	end := time.Now().Add(min(time.Until(c.record.Completed.Add(watchPeriod)), watchPeriod))
 	c.mu.Unlock()
@@ -250,7 +254,7 @@ func (c *Conversion) watchFirstHour(ctx context.Context) {
 
 // updateWarning sets the warning about MinIO's changes, and records them. Unless repeated is set,
 // it trusts the last comparison if MinIO has not run since.
-func (c *Conversion) updateWarning(ctx context.Context, repeated bool) {
+func (c changeMonitor) updateWarning(ctx context.Context, repeated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.hasVolume() {
@@ -280,7 +284,7 @@ func (c *Conversion) updateWarning(ctx context.Context, repeated bool) {
 }
 
 // recordComparison stores a comparison and the accepted changes, unless the record has them.
-func (c *Conversion) recordComparison(now *comparison, accepted changeSet) {
+func (c changeMonitor) recordComparison(now *comparison, accepted changeSet) {
 	if reflect.DeepEqual(now, c.record.Seen) && accepted == c.record.Accepted {
 		return
 	}
@@ -292,7 +296,7 @@ func (c *Conversion) recordComparison(now *comparison, accepted changeSet) {
 }
 
 // setWarning sets or clears the warning about the changes that a comparison has found, and logs a new one.
-func (c *Conversion) setWarning(now *comparison) {
+func (c changeMonitor) setWarning(now *comparison) {
 	isUndecided := !now.hasOnly(c.record.Accepted)
 	c.isUndecided.Store(isUndecided)
 	if now.Changes == 0 {
@@ -316,7 +320,7 @@ func (c *Conversion) setWarning(now *comparison) {
 }
 
 // findings returns the finding about MinIO's changes, if there are any.
-func (c *Conversion) findings() []doctor.Finding {
+func (c changeMonitor) findings() []doctor.Finding {
 	text := c.warning.Load()
 	if text == nil {
 		return nil

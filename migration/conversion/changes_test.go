@@ -49,7 +49,7 @@ func restart(t *testing.T, dir, ignored string) (warning string, walked bool, er
 		return "", walked, err
 	}
 	must(t, c.copyRecord())
-	c.updateWarning(t.Context(), false)
+	changeMonitor{c}.updateWarning(t.Context(), false)
 	return warningOf(c), walked, nil
 }
 
@@ -95,8 +95,8 @@ func TestChangesAreAnErrorUntilTheyAreAccepted(t *testing.T) {
 	c := served(t)
 	wantSeverity := func(want string) {
 		t.Helper()
-		c.updateWarning(t.Context(), true)
-		if got := c.findings(); len(got) != 1 || got[0].Severity != want {
+		changeMonitor{c}.updateWarning(t.Context(), true)
+		if got := (changeMonitor{c}).findings(); len(got) != 1 || got[0].Severity != want {
 			t.Fatalf("the findings are %+v, want one with the severity %v", got, want)
 		}
 	}
@@ -124,7 +124,7 @@ func TestChangesAfterTheFirstHourAreReportedAndPreventAStart(t *testing.T) {
 		runMinIO(t, c.dirs[0])
 		<-time.After(watchPause + time.Second)
 		synctest.Wait()
-		if got := c.findings(); len(got) != 1 || got[0].Severity != doctor.Error {
+		if got := (changeMonitor{c}).findings(); len(got) != 1 || got[0].Severity != doctor.Error {
 			t.Errorf("the findings are %+v, want an error", got)
 		}
 	})
@@ -170,8 +170,8 @@ func TestNoAdviceToConvertAgainOnceFilesAreDeleted(t *testing.T) {
 	t.Parallel()
 	c := served(t)
 	addKey(t, c.dirs[0], "new")
-	c.updateWarning(t.Context(), true)
-	must(t, c.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
+	changeMonitor{c}.updateWarning(t.Context(), true)
+	must(t, cleanup{c}.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
 	if warning := warningOf(c); strings.Contains(warning, "again") {
 		t.Errorf("the warning is still %q", warning)
 	}
@@ -197,7 +197,7 @@ func TestARunningMinIOIsWatchedForAnHour(t *testing.T) {
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
-			c.watchFirstHour(ctx)
+			changeMonitor{c}.watchFirstHour(ctx)
 		}()
 		<-time.After(watchPause + time.Second)
 		synctest.Wait()

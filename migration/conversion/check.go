@@ -47,8 +47,11 @@ func (e *examples) String() string {
 	return text
 }
 
-// check opens and inspects the volume, and returns the reason why it cannot be converted, if any.
-func (c *Conversion) check(ctx context.Context) (err error) {
+// volumeCheck decides whether a volume can be converted.
+type volumeCheck struct{ *Conversion }
+
+// run opens and inspects the volume, and returns the reason why it cannot be converted, if any.
+func (c volumeCheck) run(ctx context.Context) (err error) {
 	c.log.Warn("converting a MinIO volume; requests fail with 503 until the conversion is complete", "drives", len(c.dirs))
 	c.reportStatus("converting a MinIO volume: checking its objects")
 	c.watch.reset()
@@ -81,7 +84,7 @@ func (c *Conversion) check(ctx context.Context) (err error) {
 	}
 	c.Settings.Profile = c.profile.String()
 	if c.record.Move != nil || c.Settings.ConvertDeleteMinIOFiles {
-		return moveCheck{c}.run(ctx)
+		return moveCheck(c).run(ctx)
 	}
 	return checkSpace(c.dirs, c.needPerDrive(c.profile, parity))
 }
@@ -91,7 +94,7 @@ func (c *Conversion) openVolume() (*miniovolume.Volume, error) {
 }
 
 // checkDrives requires a path for each of MinIO's drives, and a confirmation for each path without one.
-func (c *Conversion) checkDrives() error {
+func (c volumeCheck) checkDrives() error {
 	total := c.volume.Absent
 	for i, d := range c.volume.Drives {
 		value, confirmed := c.confirmation(c.dirs[i])
@@ -124,7 +127,7 @@ func (c *Conversion) checkDrives() error {
 // confirmation returns the value of --convert-format-drive that confirms the loss of the drive in
 // dir, and whether it is given. A value that was left in a service file must not format a disk that
 // is unmounted later, so after the path itself come PATH@2, PATH@3 and so on.
-func (c *Conversion) confirmation(dir string) (value string, given bool) {
+func (c volumeCheck) confirmation(dir string) (value string, given bool) {
 	value = dir
 	for n := 2; slices.Contains(c.record.Confirmed, value); n++ {
 		value = fmt.Sprintf("%s@%d", dir, n)
@@ -142,7 +145,7 @@ func (c *Conversion) skipsUnreadable() bool {
 }
 
 // inspect walks the volume, and rejects everything that the conversion would lose.
-func (c *Conversion) inspect(ctx context.Context) (err error) {
+func (c volumeCheck) inspect(ctx context.Context) (err error) {
 	env := c.Settings.MinIOEnv
 	var unsupported, settings, objects, fields, restrictions examples
 	defer periodically(ctx, func() { // The total is not known yet.
@@ -222,7 +225,7 @@ func chooseProfile(configured string, drives, setSize, parity int) (erasure.Prof
 }
 
 // needPerDrive estimates the size of each new drive. parity is MinIO's.
-func (c *Conversion) needPerDrive(p erasure.Profile, parity int) space {
+func (c volumeCheck) needPerDrive(p erasure.Profile, parity int) space {
 	const chunk, fixedInodes = 64 << 20, 300 // A drive has 256 shard directories and a database.
 	v, inventory := c.volume, c.inventory
 	var allocated, usable float64

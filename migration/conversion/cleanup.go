@@ -28,14 +28,17 @@ const (
 	deleteCommand = "ostraka admin import delete-minio-files"
 )
 
+// cleanup deletes MinIO's files after the conversion.
+type cleanup struct{ *Conversion }
+
 type service struct {
-	*Conversion // nil if the drives were not converted
-	env         feature.Env
+	cleanup // Its Conversion is nil if the drives were not converted.
+	env     feature.Env
 }
 
 // Module returns the feature that watches and deletes MinIO's files after a conversion. c may be nil.
 func Module(env feature.Env, c *Conversion) feature.Module {
-	s := service{c, env}
+	s := service{cleanup{c}, env}
 	m := feature.Module{
 		Name: "conversion",
 		Routes: []admin.Route{
@@ -46,7 +49,7 @@ func Module(env feature.Env, c *Conversion) feature.Module {
 		},
 	}
 	if c != nil {
-		m.Findings = c.findings
+		m.Findings = changeMonitor{c}.findings
 	}
 	return m
 }
@@ -113,8 +116,9 @@ func (s service) deleteFiles(r *http.Request, q *adminapi.DeleteMinIOFilesReques
 	}
 	s.warning.Store(nil)
 	if found.ChangeCount > 0 && s.hasVolume() { // The request has accepted the changes, whose files were kept.
-		if now := s.compareOrLog(r.Context()); now != nil {
-			s.recordComparison(now, now.ByMinIO)
+		monitor := changeMonitor(s.cleanup)
+		if now := monitor.compareOrLog(r.Context()); now != nil {
+			monitor.recordComparison(now, now.ByMinIO)
 		}
 	}
 	if obstacle := s.describeUnreachableFiles(); obstacle != "" {
@@ -141,7 +145,7 @@ func (s service) describeUnreachableFiles() string {
 }
 
 // describeIntegrity sets the fields of found that concern this store. losses counts its accepted losses.
-func (c *Conversion) describeIntegrity(found *adminapi.MinIOFiles, status health.Status, losses int) {
+func (c cleanup) describeIntegrity(found *adminapi.MinIOFiles, status health.Status, losses int) {
 	// A store is healthy again after its losses are accepted or written off, but MinIO may still have the objects.
 	found.AcceptedLoss = losses > 0 || len(status.WrittenOff) > 0
 	found.Obstacle = c.integrityObstacle(status)
@@ -150,7 +154,7 @@ func (c *Conversion) describeIntegrity(found *adminapi.MinIOFiles, status health
 // completedBy returns a time at which the conversion was complete. If a fast clock has dated it, no check
 // would ever look newer, so the time at which that was noticed counts instead. A check that the fast clock
 // has dated too may predate the conversion, so it must be repeated first.
-func (c *Conversion) completedBy(status health.Status, now time.Time) time.Time {
+func (c cleanup) completedBy(status health.Status, now time.Time) time.Time {
 	isFuture := func(t time.Time) bool { return wallclock.IsFuture(t, now) }
 	if !isFuture(c.record.Completed) || isFuture(status.VerifiedFrom) || isFuture(status.Read) {
 		return c.record.Completed
@@ -162,7 +166,7 @@ func (c *Conversion) completedBy(status health.Status, now time.Time) time.Time 
 }
 
 // integrityObstacle explains why the store is not proven to be intact, or returns "".
-func (c *Conversion) integrityObstacle(status health.Status) string {
+func (c cleanup) integrityObstacle(status health.Status) string {
 	completed := c.completedBy(status, time.Now())
 	switch {
 	case !status.VerifiedFrom.After(completed) || !status.Read.After(completed):
@@ -176,7 +180,7 @@ func (c *Conversion) integrityObstacle(status health.Status) string {
 // deleteAll deletes the converted objects, and then the rest of the volume unless some items are kept.
 // These need .minio.sys to stay readable for MinIO. The deletion then stays unfinished, so that it can be
 // repeated once they are readable or deleted.
-func (c *Conversion) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) error {
+func (c cleanup) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) error {
 	dirs := c.recordedDisks()
 	watch := c.newWriteWatch()
 	if c.record.State < deletingSystem {
@@ -216,7 +220,7 @@ func (c *Conversion) deleteAll(ctx context.Context, found *adminapi.MinIOFiles) 
 }
 
 // recordedDisks returns the mounted directories that belong to this conversion.
-func (c *Conversion) recordedDisks() []string {
+func (c cleanup) recordedDisks() []string {
 	dirs := c.mountedDisks()
 	for _, dir := range c.dirs {
 		// A disk keeps its record and MinIO's files if its drive is drained and removed.
@@ -249,7 +253,7 @@ func removeEmpty(dir string, keepTop bool) {
 
 // sweep compares the volume with the manifest. If remove is set, it deletes the objects that were
 // converted and have not changed since.
-func (c *Conversion) sweep(ctx context.Context, remove bool) (*adminapi.MinIOFiles, error) {
+func (c cleanup) sweep(ctx context.Context, remove bool) (*adminapi.MinIOFiles, error) {
 	v, err := c.openVolume()
 	if err != nil {
 		return nil, err

@@ -41,7 +41,7 @@ func TestDeletionIsReportedOnlyIfItHasHappened(t *testing.T) {
 		must(t, err)
 
 		request := httptest.NewRequest(http.MethodPost, "/", nil)
-		found, err := service{Conversion: c}.deleteFiles(request, &adminapi.DeleteMinIOFilesRequest{})
+		found, err := service{cleanup: cleanup{c}}.deleteFiles(request, &adminapi.DeleteMinIOFilesRequest{})
 		if test.wantError == "" && (err != nil || !found.Deleted) {
 			t.Errorf("%s: got %+v and the error %v, want success", test.name, found, err)
 		}
@@ -49,7 +49,7 @@ func TestDeletionIsReportedOnlyIfItHasHappened(t *testing.T) {
 			t.Errorf("%s: got %+v and the error %v, want an error with %q", test.name, found, err, test.wantError)
 		}
 
-		plan, err := service{Conversion: c}.deleteFiles(request, &adminapi.DeleteMinIOFilesRequest{DryRun: true})
+		plan, err := service{cleanup: cleanup{c}}.deleteFiles(request, &adminapi.DeleteMinIOFilesRequest{DryRun: true})
 		if err != nil || !strings.Contains(plan.Obstacle, test.wantError) || plan.Deleted != (test.wantError == "") {
 			t.Errorf("%s: the dry run got %+v and the error %v, want the obstacle %q", test.name, plan, err, test.wantError)
 		}
@@ -61,7 +61,7 @@ func TestDeletionIncludesADiskWhoseDriveWasRemoved(t *testing.T) {
 	c := converted(t)
 	drained := c.dirs[0]
 	must(t, os.RemoveAll(machine.ConvertedDrive(drained)))
-	must(t, c.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
+	must(t, cleanup{c}.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
 	if got := recordOn(drained).State; got != deleted || miniovolume.Detect(drained) {
 		t.Errorf("the disk has the state %d, want %d; .minio.sys exists: %v", got, deleted, miniovolume.Detect(drained))
 	}
@@ -78,7 +78,7 @@ func TestDeletionSparesTheDiskOfAnotherConversion(t *testing.T) {
 	must(t, foreign.write([]string{other}))
 	c.dirs = append(c.dirs, other)
 
-	must(t, c.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
+	must(t, cleanup{c}.deleteAll(t.Context(), &adminapi.MinIOFiles{}))
 	if got := recordOn(other); got.State != complete || got.Store != foreign.Store || !miniovolume.Detect(other) {
 		t.Errorf("the disk has the record %+v, want %+v; .minio.sys exists: %v", got, foreign, miniovolume.Detect(other))
 	}

@@ -245,7 +245,7 @@ func (c *Conversion) Prepare(ctx context.Context, reportStatus func(string)) err
 		return err
 	}
 	c.watch = c.newWriteWatch()
-	err := c.check(ctx)
+	err := volumeCheck{c}.run(ctx)
 	if err != nil && ctx.Err() == nil && c.watch.poll().hasWritten { // A write in progress can look like damage.
 		return refusal("MinIO is running on the volume; nothing was changed. Stop MinIO, and start again. %s", recreateAdvice)
 	} else if err != nil {

@@ -168,7 +168,7 @@ func TestDeletionNeedsAFullCheckWithoutLosses(t *testing.T) {
 		"has read all data":  {State: health.StateHealthy, VerifiedFrom: after, Read: before},
 		"1 object is lost":   {State: health.StateDegraded, VerifiedFrom: after, Read: after, Why: []string{"1 object is lost"}},
 	} {
-		if got := c.integrityObstacle(status); (got == "") != (want == "") || !strings.Contains(got, want) {
+		if got := (cleanup{c}).integrityObstacle(status); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -187,7 +187,7 @@ func TestDeletionNeedsANewCheckAfterAConversionWithAFastClock(t *testing.T) {
 		{"a check of unknown order", now.Add(-time.Minute), now, false},
 		{"a later check", now.Add(time.Minute), now.Add(time.Hour), true},
 	} {
-		completed := c.completedBy(health.Status{VerifiedFrom: step.checked, Read: step.checked}, step.at)
+		completed := cleanup{c}.completedBy(health.Status{VerifiedFrom: step.checked, Read: step.checked}, step.at)
 		if got := step.checked.After(completed); got != step.suffices {
 			t.Errorf("%s suffices: %v, want %v", step.name, got, step.suffices)
 		}
@@ -197,11 +197,11 @@ func TestDeletionNeedsANewCheckAfterAConversionWithAFastClock(t *testing.T) {
 func TestWrittenOffDataCountsAsALoss(t *testing.T) {
 	var found adminapi.MinIOFiles
 	status := health.Status{State: health.StateHealthy}
-	if new(Conversion).describeIntegrity(&found, status, 0); found.AcceptedLoss {
+	if (cleanup{new(Conversion)}).describeIntegrity(&found, status, 0); found.AcceptedLoss {
 		t.Error("a store without losses reports one")
 	}
 	status.WrittenOff = []health.Key{{Bucket: 1, Name: "key"}}
-	if new(Conversion).describeIntegrity(&found, status, 0); !found.AcceptedLoss {
+	if (cleanup{new(Conversion)}).describeIntegrity(&found, status, 0); !found.AcceptedLoss {
 		t.Error("MinIO's copy of a written-off object would be deleted without a second confirmation")
 	}
 }
@@ -340,8 +340,8 @@ func TestDeletionKeepsSkippedChangedAndForeignFiles(t *testing.T) {
 		write(t, dir+"/plain/dir/notes.txt", "not an object")
 	}
 	write(t, pathOf(c.dirs[0], manifestFile), "damaged")
-	c.updateWarning(t.Context(), true)
-	found, err := c.sweep(t.Context(), false)
+	changeMonitor{c}.updateWarning(t.Context(), true)
+	found, err := cleanup{c}.sweep(t.Context(), false)
 	must(t, err)
 	changes := strings.Join(found.Changes, "\n")
 	for _, want := range []string{`changed: "plain/a0"`, `deleted: "plain/inline"`, `created: "plain/new"`, "users/bob"} {
@@ -349,7 +349,7 @@ func TestDeletionKeepsSkippedChangedAndForeignFiles(t *testing.T) {
 			t.Fatalf("the warning is %v, and the changes are:\n%s\nwant 4, including %s", c.warning.Load(), changes, want)
 		}
 	}
-	must(t, c.deleteAll(t.Context(), found))
+	must(t, cleanup{c}.deleteAll(t.Context(), found))
 	want := []string{"plain/a/xl.meta", "plain/a0/xl.meta", "plain/dir/notes.txt", "plain/new/xl.meta"}
 	for _, dir := range c.dirs {
 		if got := leftovers(t, dir); !slices.Equal(got, want) || found.Kept != 3 || !exists(dir+"/.minio.sys/format.json") {
@@ -363,7 +363,7 @@ func TestDeletionKeepsTheKeysOfSkippedDirectories(t *testing.T) {
 	t.Parallel()
 	c := converted(t, objectName("plain", "dir/sub/"), objectName("public", "/"))
 	found := &adminapi.MinIOFiles{}
-	must(t, c.deleteAll(t.Context(), found))
+	must(t, cleanup{c}.deleteAll(t.Context(), found))
 	want := []string{"plain/dir/sub/deep/file/xl.meta", "plain/dir/sub__XLDIR__/xl.meta", "public/index.html/xl.meta"}
 	if got := leftovers(t, c.dirs[0]); !slices.Equal(got, want) || found.Kept != 3 {
 		t.Fatalf("%d items were kept, with the files %q; want %q", found.Kept, got, want)
@@ -374,7 +374,7 @@ func TestDeletionKeepsTheKeysOfSkippedDirectories(t *testing.T) {
 		must(t, os.RemoveAll(dir+"/plain/dir"))
 		must(t, os.RemoveAll(dir+"/public/index.html"))
 	}
-	if must(t, c.deleteAll(t.Context(), found)); exists(c.dirs[0] + "/.minio.sys") {
+	if must(t, (cleanup{c}).deleteAll(t.Context(), found)); exists(c.dirs[0] + "/.minio.sys") {
 		t.Errorf(".minio.sys was kept, with %d items", found.Kept)
 	}
 }
@@ -386,11 +386,11 @@ func TestInterruptedDeletionContinues(t *testing.T) {
 	for _, dir := range c.dirs[:3] {
 		must(t, os.RemoveAll(dir+"/plain/blocks"))
 	}
-	found, err := c.sweep(t.Context(), false)
+	found, err := cleanup{c}.sweep(t.Context(), false)
 	if err != nil || found.ChangeCount > 0 {
 		t.Fatalf("got %+v, %v; want no changes", found, err)
 	}
-	must(t, c.deleteAll(t.Context(), found))
+	must(t, cleanup{c}.deleteAll(t.Context(), found))
 	for _, dir := range c.dirs {
 		if entries, err := os.ReadDir(dir); len(entries) != 1 || recordOn(dir).State != deleted {
 			t.Errorf("%s has %v (%v) with the files %q, want only .ostraka", dir, entries, err, leftovers(t, dir))

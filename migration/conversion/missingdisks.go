@@ -28,7 +28,7 @@ func drivePaths(v *miniovolume.Volume) map[string]string {
 
 // missingDisks returns the names of MinIO's disks that a deletion would not reach. A name is the path
 // that the disk had, or else MinIO's ID of the drive.
-func (c *Conversion) missingDisks() (names []string, err error) {
+func (c cleanup) missingDisks() (names []string, err error) {
 	switch c.record.State {
 	case deleted:
 		return nil, nil
@@ -51,7 +51,7 @@ func (c *Conversion) missingDisks() (names []string, err error) {
 
 // checkDisks returns the names of all disks that count as destroyed, given those that a request
 // declares. obstacle describes the other missing disks, if there are any.
-func (c *Conversion) checkDisks(declared []string) (destroyed []string, obstacle string, err error) {
+func (c cleanup) checkDisks(declared []string) (destroyed []string, obstacle string, err error) {
 	missing, err := c.missingDisks()
 	if err != nil {
 		return nil, "", err

@@ -19,14 +19,14 @@ func TestDeletionNeedsEveryDiskOrItsDestruction(t *testing.T) {
 	must(t, os.Mkdir(unmounted, 0o700))
 	request := httptest.NewRequest(http.MethodPost, "/", nil)
 
-	_, err := service{Conversion: c}.deleteFiles(request, &adminapi.DeleteMinIOFilesRequest{})
+	_, err := service{cleanup: cleanup{c}}.deleteFiles(request, &adminapi.DeleteMinIOFilesRequest{})
 	wantError(t, err, "nothing was deleted", "--destroyed '"+unmounted+"'")
 	if len(leftovers(t, c.dirs[0])) == 0 || c.record.State != complete {
 		t.Fatalf("the deletion has started, and the state is %d", c.record.State)
 	}
-	_, _, err = c.checkDisks(c.dirs[:1])
+	_, _, err = cleanup{c}.checkDisks(c.dirs[:1])
 	wantError(t, err, "is not a missing disk")
-	destroyed, obstacle, err := c.checkDisks([]string{unmounted + "/"})
+	destroyed, obstacle, err := cleanup{c}.checkDisks([]string{unmounted + "/"})
 	if err != nil || obstacle != "" || !slices.Equal(destroyed, []string{unmounted}) {
 		t.Errorf("got %q, the obstacle %q and the error %v; want only the destroyed disk", destroyed, obstacle, err)
 	}
@@ -34,7 +34,7 @@ func TestDeletionNeedsEveryDiskOrItsDestruction(t *testing.T) {
 	t.Log("a record of 0.8.0 has no paths, so the disk is named by its ID")
 	paths := c.record.Paths
 	c.record.Paths = nil
-	missing, err := c.missingDisks()
+	missing, err := cleanup{c}.missingDisks()
 	if err != nil || len(missing) != 1 || paths[missing[0]] != unmounted {
 		t.Fatalf("the missing disks are %q (%v), want the ID of %s in %v", missing, err, unmounted, paths)
 	}
@@ -42,7 +42,7 @@ func TestDeletionNeedsEveryDiskOrItsDestruction(t *testing.T) {
 	t.Log("the disk is also missed if only .minio.sys is left to delete")
 	c.record.State = deletingSystem
 	c.record.Emptied = c.dirs
-	if _, obstacle, err := c.checkDisks(nil); err != nil || !strings.Contains(obstacle, unmounted) {
+	if _, obstacle, err := (cleanup{c}).checkDisks(nil); err != nil || !strings.Contains(obstacle, unmounted) {
 		t.Errorf("got the obstacle %q and the error %v, want an obstacle with %s", obstacle, err, unmounted)
 	}
 }

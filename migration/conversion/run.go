@@ -132,7 +132,7 @@ func (c *Conversion) checkAgain(ctx context.Context) error {
 			c.volume.Close()
 		}
 		c.notes = importer.Notes{}
-		err := c.check(ctx)
+		err := volumeCheck{c}.run(ctx)
 		switch {
 		case err == nil:
 			return c.advance(converting, c.dirs)
