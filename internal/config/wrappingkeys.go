@@ -24,7 +24,14 @@ const (
 
 // WrappingKeys are the keys that encrypt the master keys on the drives. Each is empty, or has 32
 // bytes. Previous only decrypts, while the key is being changed.
-type WrappingKeys struct{ Current, Previous Secret }
+type WrappingKeys struct {
+	Current, Previous Secret
+	// Problem explains why Current is empty although its variable is set.
+	Problem string
+}
+
+// IsSet reports whether the variable of the current key is set, even if its value is unusable.
+func (k WrappingKeys) IsSet() bool { return k.Current != "" || k.Problem != "" }
 
 // ReadWrappingKeys returns the wrapping keys that an environment specifies.
 func ReadWrappingKeys(environ []string, read func(name string) ([]byte, error)) (WrappingKeys, error) {
@@ -35,8 +42,8 @@ func ReadWrappingKeys(environ []string, read func(name string) ([]byte, error)) 
 // applyWrappingKeys sets Server.WrappingKeys, also outside MinIO compatibility mode: a store that
 // has left the mode still needs its key, and a joining node does not know the mode yet.
 //
-// An unusable value prevents only the creation of a store in the mode. An existing store may not
-// need the key, and names the variable if it does.
+// An unusable value prevents only a start on new drives, which would get the master keys in plaintext.
+// An existing store may not need the key, and names the variable if it does.
 func (m *minioSources) applyWrappingKeys() error {
 	if m.s.Role == GatewayRole {
 		return nil
@@ -47,7 +54,7 @@ func (m *minioSources) applyWrappingKeys() error {
 		return nil
 	}
 	isNew := m.Inspect != nil && len(m.s.Drives) > 0 && m.Inspect(m.s.Drives) == DrivesNew
-	if isNew && m.enabled(m.s.Drives) {
+	if isNew && m.s.MasterKeyFile == "" {
 		return err
 	}
 	m.warn("%s; the variable was ignored", errs.Public(err))
@@ -60,6 +67,7 @@ func (m *minioSources) readWrappingKeys() (WrappingKeys, error) {
 	previous, previousErr := m.readWrappingKey(PreviousWrappingKeyVariable)
 	keys := WrappingKeys{Current: current, Previous: previous}
 	if currentErr != nil {
+		keys.Problem = errs.Public(currentErr)
 		return keys, currentErr
 	}
 	return keys, previousErr

@@ -22,8 +22,17 @@ func TestWrappingKeysComeFromMinIOsVariables(t *testing.T) {
 		{state: DrivesNew, env: minioRootVariables + "MINIO_KMS_SECRET_KEY_FILE=/missing", fails: true},
 		{state: DrivesNew, env: minioRootVariables + "MINIO_KMS_SECRET_KEY=name:c2hvcnQ=", fails: true},
 		{state: DrivesInMinIOMode, env: minioRootVariables + "MINIO_KMS_SECRET_KEY=name:c2hvcnQ=", warns: true},
+		{state: DrivesNew, env: "MINIO_KMS_SECRET_KEY_FILE=/missing", fails: true},
+		{state: DrivesNew, env: "MINIO_KMS_SECRET_KEY=name:c2hvcnQ=", fails: true},
+		{state: DrivesInUse, env: "MINIO_KMS_SECRET_KEY_FILE=/missing", warns: true},
 	} {
 		s, warnings, err := loadMinIO(t, c.state, "/d", c.env)
+		if err == nil {
+			if problem := s.WrappingKeys.Problem; strings.Contains(problem, WrappingKeyVariable) != c.warns {
+				t.Errorf("%+v: the problem for the doctor is %q", c, problem)
+			}
+			s.WrappingKeys.Problem = ""
+		}
 		if (err != nil) != c.fails || strings.Contains(warnings, WrappingKeyVariable) != c.warns || err == nil && s.WrappingKeys != c.want {
 			t.Errorf("%+v: got the warnings %q and the error %v, or other keys", c, warnings, err)
 		}
