@@ -1,8 +1,10 @@
 package keys
 
 import (
+	"context"
 	"strings"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rootkeys"
 	"github.com/ostraka/ostraka/keys/masterkeys"
@@ -15,10 +17,10 @@ func IsKeyFile(name string) bool {
 	return name == masterkeys.FileName || name == rootkeys.FileName || name == rootkeys.StagedName
 }
 
-// CheckKeysCopied returns an error unless the cluster has every key of the drained drive at dir. The
-// caller must have refreshed the control plane.
-func (m *Manager) CheckKeysCopied(dir string) error {
-	if err := m.Master.CheckCopied(dir); err != nil {
+// CheckKeysCopied returns an error unless this node and the given ones have stored every key of the
+// drained drive at dir. The caller must have refreshed the control plane.
+func (m *Manager) CheckKeysCopied(ctx context.Context, dir string, nodes []disk.ID) error {
+	if err := m.Master.CheckCopied(ctx, dir, nodes); err != nil {
 		return err
 	}
 

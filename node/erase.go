@@ -103,8 +103,8 @@ func (s *Set) checkNoLostWrites(ctx context.Context, path string) error {
 	if r.Damage != nil {
 		return r.Damage
 	}
-	lost, err := HasLostWrites(ctx, r)
-	if err == nil && lost {
+	value, err := r.Job(ctx, rollbackJob) // HasLostWrites would take a corrupt row for none.
+	if err == nil && string(value) == rollbackDetected {
 		return errs.E("node.EraseSecrets", errs.Precondition, "it had lost writes, which were not acknowledged before the drain")
 	}
 	return err

@@ -5,9 +5,11 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/serverproof"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys"
 	"github.com/ostraka/ostraka/migration/miniovolume"
 	"github.com/ostraka/ostraka/recovery/backup"
@@ -16,16 +18,24 @@ import (
 // newDrainedDrives creates the job that erases the secrets of drained drives.
 func newDrainedDrives(s *stack, healer admin.Healer, log *slog.Logger) *ops.DrainedDrives {
 	return ops.NewDrainedDrives(ops.DrainedDrivesConfig{
-		Set:       s.drives.Set,
-		State:     s.control.State,
-		Refresh:   s.control.Refresh,
-		Healer:    healer,
-		Drive:     s.engine.Healer.Drive,
-		CheckKeys: s.keys.CheckKeysCopied,
-		IsSecret:  isSecretFile,
-		OnErased:  func(path string) { warnOfMinIOFiles(path, log) },
-		Logger:    log,
+		Set:             s.drives.Set,
+		State:           s.control.State,
+		Refresh:         s.control.Refresh,
+		Healer:          healer,
+		Drive:           s.engine.Healer.Drive,
+		CheckKeys:       s.keys.CheckKeysCopied,
+		PredatesRecords: predatesDrainRecords,
+		IsSecret:        isSecretFile,
+		OnErased:        func(path string) { warnOfMinIOFiles(path, log) },
+		Logger:          log,
 	})
+}
+
+// predatesDrainRecords reports whether the recovery file of a drive is from a cluster version that
+// records no drains. The server updates that file only while the drive is in service.
+func predatesDrainRecords(drive string) bool {
+	file, _ := backup.ReadRecovery(drive, disk.ID{})
+	return file != nil && !file.State.Supports(upgrade.DrainRecords)
 }
 
 // isSecretFile reports whether the server stores secrets in a drive's file with the given name.

@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
 	"github.com/ostraka/ostraka/node"
+	"github.com/ostraka/ostraka/placement"
 )
 
 const (
@@ -35,8 +36,11 @@ type DrainedDrivesConfig struct {
 	Healer  admin.Healer // reports on the whole cluster
 	// Drive returns a local or remote drive, if it is online.
 	Drive func(num uint16) (node.Drive, bool)
-	// CheckKeys returns an error unless the cluster has every key of the drive at a path.
-	CheckKeys func(path string) error
+	// CheckKeys returns an error unless the given nodes have stored every key of the drive at a path.
+	CheckKeys func(ctx context.Context, path string, nodes []disk.ID) error
+	// PredatesRecords reports whether the drive at a path was last in service before the cluster
+	// recorded drains. It reads that drive.
+	PredatesRecords func(path string) bool
 	// IsSecret selects the files to delete, in addition to the databases.
 	IsSecret func(name string) bool
 	// OnErased is called with the path of an erased drive, once in each process.
@@ -46,12 +50,16 @@ type DrainedDrivesConfig struct {
 
 // DrainedDrives erases the keys and databases of the local drives that a drain has removed from the
 // layout. It leaves replaced and force-removed drives alone, because they can have the last copy of
-// a version.
+// a version. A drive that left before the cluster recorded drains may be one of those, so it is only
+// reported.
 type DrainedDrives struct {
 	DrainedDrivesConfig
 
 	problems atomic.Pointer[[]string]
-	waiting  map[disk.ID]*pendingErasure // only Run uses it
+
+	// Only Run uses these maps.
+	waiting  map[disk.ID]*pendingErasure
+	predates map[disk.ID]*atomic.Bool // the results of PredatesRecords
 }
 
 // pendingErasure is the state of a drive that could not be erased yet.
@@ -63,7 +71,11 @@ type pendingErasure struct {
 
 // NewDrainedDrives returns a DrainedDrives. Call Run to start it.
 func NewDrainedDrives(c DrainedDrivesConfig) *DrainedDrives {
-	return &DrainedDrives{DrainedDrivesConfig: c, waiting: map[disk.ID]*pendingErasure{}}
+	return &DrainedDrives{
+		DrainedDrivesConfig: c,
+		waiting:             map[disk.ID]*pendingErasure{},
+		predates:            map[disk.ID]*atomic.Bool{},
+	}
 }
 
 // Problems describes the drained drives that still have their secrets, and why. It does no I/O.
@@ -80,6 +92,10 @@ func (x *DrainedDrives) Run(ctx context.Context) {
 		var problems []string
 		for _, d := range x.Set.Unerased() {
 			if !x.State().WasDrained(d.Num, d.ID) {
+				if x.predatesRecords(d) {
+					problems = append(problems, fmt.Sprintf("drive %d at %s is never erased, because it left before the upgrade to 0.9.0 was finalized: "+
+						"once `ostraka admin heal status` reports healthy, remove it from the server's drive list, and wipe the disk", d.Num, d.Path))
+				}
 				continue
 			}
 			if pending := x.eraseIfDue(ctx, d); pending != nil && time.Since(pending.since) >= eraseGrace {
@@ -88,6 +104,17 @@ func (x *DrainedDrives) Run(ctx context.Context) {
 		}
 		x.problems.Store(&problems)
 	}
+}
+
+// predatesRecords returns the result of PredatesRecords, or false while that is unknown.
+func (x *DrainedDrives) predatesRecords(d node.RetiredDrive) bool {
+	result := x.predates[d.ID]
+	if result == nil {
+		result = new(atomic.Bool)
+		x.predates[d.ID] = result
+		go func() { result.Store(x.PredatesRecords(d.Path)) }() // The drive may hang, so nothing waits for it.
+	}
+	return result.Load()
 }
 
 // eraseIfDue returns nil if it has erased the drive.
@@ -123,42 +150,80 @@ func (x *DrainedDrives) eraseIfDue(ctx context.Context, d node.RetiredDrive) *pe
 	return pending
 }
 
+// drainState is the part of a *cluster.State that decides whether a drive can be erased.
+type drainState interface {
+	WasDrained(num uint16, id [16]byte) bool
+	HoldsAnyShards() bool
+	Replacements() []cluster.Replacement
+	Layout() *placement.Layout
+	Retired(num uint16) bool
+}
+
+func postponeErasure(cause string) error {
+	return errs.E("ops.DrainedDrives", errs.Precondition, cause)
+}
+
 // checkUnneeded returns an error unless there is evidence that no recovery can need the drive.
 func (x *DrainedDrives) checkUnneeded(ctx context.Context, d node.RetiredDrive, id *disk.Identity) error {
-	wait := func(cause string) error { return errs.E("ops.DrainedDrives", errs.Precondition, cause) }
 	if err := x.Refresh(ctx); err != nil {
-		return wait("the control plane is unavailable")
+		return postponeErasure("the control plane is unavailable")
 	}
-	state := x.State()
-	lost, _ := x.Healer.Lost()
+	if slices.ContainsFunc(x.Set.Status(), func(p node.PathStatus) bool { return p.LostWrites }) {
+		return postponeErasure("a drive has lost writes; see WRITES_LOST in `ostraka doctor`")
+	}
+	return x.checkCluster(ctx, x.State(), d, id)
+}
+
+// checkCluster implements checkUnneeded for a current state.
+func (x *DrainedDrives) checkCluster(ctx context.Context, state drainState, d node.RetiredDrive, id *disk.Identity) error {
 	switch {
 	case !state.WasDrained(d.Num, d.ID):
-		return wait("the control plane has no record of its drain")
+		return postponeErasure("the control plane has no record of its drain")
 	case state.HoldsAnyShards():
-		return wait("a data loss has not been released; see `ostraka admin lost release`")
-	case len(lost) > 0:
-		return wait("versions are lost; see `ostraka admin lost list`")
-	case len(id.OldDatabases) > 0 && len(x.Healer.Status().WrittenOff) > 0:
-		return wait("its old databases may have versions that were written off; delete them with `ostraka repair --release-databases`")
+		return postponeErasure("a data loss has not been released; see `ostraka admin lost release`")
 	case len(state.Replacements()) > 0:
-		return wait("a drive is being replaced")
+		return postponeErasure("a drive is being replaced")
 	}
 
+	var nodes []disk.ID
 	for _, member := range state.Layout().Drives() {
 		drive, isOnline := x.Drive(member.Num)
 		if !isOnline || state.Retired(member.Num) {
-			return wait(fmt.Sprintf("drive %d is offline", member.Num))
+			return postponeErasure(fmt.Sprintf("drive %d is offline", member.Num))
 		}
 		hasLostWrites, err := node.HasLostWrites(ctx, drive)
 		if err != nil {
-			return wait(fmt.Sprintf("drive %d does not respond", member.Num))
+			return postponeErasure(fmt.Sprintf("drive %d does not respond", member.Num))
 		}
 		if hasLostWrites {
-			return wait(fmt.Sprintf("drive %d has lost writes; see WRITES_LOST in `ostraka doctor`", member.Num))
+			return postponeErasure(fmt.Sprintf("drive %d has lost writes; see WRITES_LOST in `ostraka doctor`", member.Num))
 		}
+		nodes = append(nodes, member.Node)
 	}
-	if slices.ContainsFunc(x.Set.Status(), func(p node.PathStatus) bool { return p.LostWrites }) {
-		return wait("a drive has lost writes; see WRITES_LOST in `ostraka doctor`")
+	if err := x.checkNothingLost(ctx, id); err != nil {
+		return err
 	}
-	return x.CheckKeys(d.Path)
+	return x.CheckKeys(ctx, d.Path, nodes)
+}
+
+// checkNothingLost returns an error unless all nodes report that no version is lost.
+func (x *DrainedDrives) checkNothingLost(ctx context.Context, id *disk.Identity) error {
+	// Lost and Status omit the nodes that have not reported. The reports can be renewed between two
+	// calls, so they must be complete both before and after.
+	before := x.Healer.Outstanding(ctx)
+	lost, hasMoreLost := x.Healer.Lost()
+	writtenOff := x.Healer.Status().WrittenOff
+	after := x.Healer.Outstanding(ctx)
+
+	switch silent := slices.Concat(before.Silent, after.Silent); {
+	case len(lost) > 0 || hasMoreLost:
+		return postponeErasure("versions are lost; see `ostraka admin lost list`")
+	case len(id.OldDatabases) > 0 && len(writtenOff) > 0:
+		return postponeErasure("its old databases may have versions that were written off; delete them with `ostraka repair --release-databases`")
+	case len(silent) > 0:
+		return postponeErasure(fmt.Sprintf("drive %d has not reported its state", silent[0]))
+	case len(after.Behind) > 0:
+		return postponeErasure(fmt.Sprintf("drive %d is damaged, or has not been checked for missed writes; see `ostraka admin heal status`", after.Behind[0]))
+	}
+	return nil
 }

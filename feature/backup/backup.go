@@ -200,7 +200,9 @@ func (s Service) importMasterKeys(ctx context.Context, saved *crypt.Keyring, a *
 	if a.DryRun {
 		return func() (*crypt.Keyring, error) { return live.Merge(saved) }, nil
 	}
-	return s.Keys.MasterKeys, s.Keys.Master.Restore(ctx, saved)
+	// Any client with the root keys can forge a backup, and must not be able to fill the key ring.
+	authorize := func() error { return admin.RequireProof(ctx, "restore", "FILE") }
+	return s.Keys.MasterKeys, s.Keys.Master.Restore(ctx, saved, authorize)
 }
 
 func items(steps []docstore.Step) (list []adminapi.RestoreItem) {

@@ -65,7 +65,7 @@ var warningKinds = []warningKind{
 	{MasterKeysNotWrapped, "MINIO_KMS_SECRET_KEY does not protect the master keys on the drives.",
 		manual(Review, "Make sure that you have a copy of the variable, and run `ostraka admin keys wrap --export FILE`.")},
 	{DrainedDriveHasSecrets, "A drained drive still has the deployment's keys.",
-		manual(Review, "Keep the disk, and fix the stated cause. The server retries automatically.")},
+		manual(Review, "Keep the disk, and follow the stated advice. Once an obstacle is removed, the server retries automatically.")},
 }
 
 // WarningCodes returns the codes that Warn accepts.

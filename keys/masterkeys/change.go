@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/crypt"
 	"github.com/ostraka/ostraka/disk"
+	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/vfsx"
 )
@@ -87,19 +89,40 @@ func (k *Keys) Rotate(ctx context.Context) (id crypt.KeyID, err error) {
 	})
 }
 
-// Restore adds the keys of a backup's ring, for decryption only. Unlike Import, it may fill the
-// ring.
-func (k *Keys) Restore(ctx context.Context, saved *crypt.Keyring) error {
-	return k.change(ctx, func(_ *document, has *crypt.Keyring) (*crypt.Keyring, error) { return has.Merge(saved) })
+// Restore adds the keys of a backup's ring, for decryption only. Unlike Import, it may exceed
+// crypt.MaxKeysAfterImport, provided that authorize then returns nil.
+func (k *Keys) Restore(ctx context.Context, saved *crypt.Keyring, authorize func() error) error {
+	return k.change(ctx, func(_ *document, has *crypt.Keyring) (*crypt.Keyring, error) {
+		total, isTooMany := countAfterImport(has, saved)
+		if !isTooMany {
+			return has.Merge(saved)
+		}
+		if err := authorize(); err != nil {
+			text := fmt.Sprintf("the restore would leave %d master keys, which limits later rotations, so %s", total, errs.Public(err))
+			return nil, errs.E("masterkeys.Restore", errs.KindOf(err), text)
+		}
+		return has.Merge(saved)
+	})
+}
+
+// countAfterImport returns the size of the ring has with the keys of more, and whether an import must
+// not make it that large.
+func countAfterImport(has, more *crypt.Keyring) (total int, isTooMany bool) {
+	added := len(slices.DeleteFunc(more.IDs(), has.Has))
+	total = len(has.IDs()) + added
+	return total, added > 0 && total > crypt.MaxKeysAfterImport
 }
 
 // Import adds the keys of another ring, for decryption only, up to crypt.MaxKeysAfterImport. If
-// toDrives is set, all keys are stored on the drives again, and they stay there until every node has
-// been restarted with a key file.
+// toDrives is set, all keys are stored on the drives again in plaintext, and they stay there until every
+// node has been restarted with a key file. A process with a wrapping key rejects that; see Wrap.
 func (k *Keys) Import(ctx context.Context, more *crypt.Keyring, toDrives bool) error {
-	err := k.change(ctx, func(_ *document, has *crypt.Keyring) (*crypt.Keyring, error) {
-		added := len(slices.DeleteFunc(more.IDs(), has.Has))
-		if total := len(has.IDs()) + added; added > 0 && total > crypt.MaxKeysAfterImport {
+	err := k.change(ctx, func(is *document, has *crypt.Keyring) (*crypt.Keyring, error) {
+		if toDrives && is.Ring == "" && k.c.Wrapping.IsSet() {
+			return nil, errs.E("masterkeys", errs.Precondition, "nothing was changed, because the drives would get the master keys in plaintext although "+
+				config.WrappingKeyVariable+" is set: run `ostraka admin keys wrap --export FILE` instead, or restart the server without that variable")
+		}
+		if total, isTooMany := countAfterImport(has, more); isTooMany {
 			return nil, errs.E("masterkeys", errs.Invalid, fmt.Sprintf(
 				"the import would leave %d master keys, but imports may fill the key ring only up to %d, so that it can still be rotated: "+
 					"import a file with fewer keys, or restore a backup that has them", total, crypt.MaxKeysAfterImport))
@@ -207,9 +230,12 @@ func (k *Keys) distribute(ctx context.Context, ring *crypt.Keyring) error {
 }
 
 // Take adds the keys of an encoded ring to this process's key file. For a wrapped ring, it stores
-// nothing, and only checks that this process has the same wrapping key.
+// nothing, and only checks that this process has the same wrapping key. It also answers storedQuery.
 func (k *Keys) Take(raw []byte) error {
 	const op = "masterkeys"
+	if list, isQuery := strings.CutPrefix(string(raw), storedQuery); isQuery {
+		return k.answerStoredQuery(list)
+	}
 	if isWrapped(string(raw)) {
 		return k.checkProbe(string(raw))
 	}

@@ -140,7 +140,14 @@ func TestImportsLeaveHalfOfTheRingForRotationsAndRestores(t *testing.T) {
 		t.Errorf("importing one more key: got %v, want Invalid", err)
 	}
 
-	if err := x.Restore(t.Context(), newRing(3)); err != nil {
+	deny := func() error { return errs.E("test", errs.Denied, "no proof") }
+	if err := x.Restore(t.Context(), imported, deny); err != nil {
+		t.Errorf("restoring keys that the ring has: %v", err)
+	}
+	if err := x.Restore(t.Context(), newRing(1), deny); !errs.Is(err, errs.Denied) {
+		t.Errorf("restoring one more key without a proof: got %v, want Denied", err)
+	}
+	if err := x.Restore(t.Context(), newRing(3), func() error { return nil }); err != nil {
 		t.Errorf("restoring three keys: %v", err)
 	}
 	if _, err := x.Rotate(t.Context()); err != nil {

@@ -58,35 +58,6 @@ func includes(all, some []crypt.KeyID) bool {
 	return !slices.ContainsFunc(some, func(id crypt.KeyID) bool { return !slices.Contains(all, id) })
 }
 
-// CheckCopied returns an error unless the cluster has every master key of the drive at dir, which is
-// out of service, and this process's drives or key file have all keys of the cluster.
-func (k *Keys) CheckCopied(dir string) error {
-	const op = "masterkeys.CheckCopied"
-	status, err := k.Status()
-	if err != nil {
-		return err
-	}
-	path := filepath.Join(dir, FileName)
-	ids, err := loadIDs(path)
-	if isReadFailure(err) {
-		return unreadableDriveFile(path, err)
-	}
-	if !includes(status.Keys, ids) {
-		return errs.E(op, errs.Precondition, path+" contains a master key that the cluster does not have; "+
-			"copy that file to a drive in service and restart the server, or add the key with `ostraka admin keys import`")
-	}
-	if !status.OnDrives {
-		return k.CheckFile()
-	}
-
-	for _, remaining := range k.c.Dirs() {
-		if ids, _ := loadIDs(filepath.Join(remaining, FileName)); !includes(ids, status.Keys) {
-			return errs.E(op, errs.Precondition, "the drive at "+remaining+" does not have all master keys yet")
-		}
-	}
-	return nil
-}
-
 // CheckFile returns an error if the file of --master-key-file is missing, unreadable or incomplete.
 // The running process still has the keys in memory, but it could not start again.
 func (k *Keys) CheckFile() error {

@@ -88,11 +88,14 @@ func (w *wrappedRing) findKey(keys config.WrappingKeys) (crypt.Key, error) {
 	fault := "is not set"
 	if keys.Current != "" {
 		fault = "has another value"
+	} else if keys.Problem != "" {
+		fault = "is unusable (" + keys.Problem + ")"
 	}
 	return crypt.Key{}, &errs.Error{
 		Op:   "masterkeys",
 		Kind: errs.Unavailable,
-		Msg: "the master keys are wrapped with " + config.WrappingKeyVariable + ", but that variable " + fault + ": set it to the original key. " +
+		Msg: "the master keys are wrapped with " + config.WrappingKeyVariable + ", but that variable " + fault +
+			": set it to the original key, which all nodes of a cluster share. " +
 			"If that key is lost, pass the output of `ostraka admin keys export` to --master-key-file; " +
 			"with --from-backup, that command needs no server",
 		Err: ErrWrapped,

@@ -13,8 +13,9 @@ import (
 )
 
 // Wrap encrypts the master keys on the drives with the current wrapping key, which every storage node
-// must have. It also replaces a previous wrapping key. exported is the operator's copy of the keys,
-// and must be complete, because it is the only way back if the wrapping key is lost.
+// must have. It also replaces a previous wrapping key, and moves keys that are only in key files to
+// the drives. exported is the operator's copy of the keys, and must be complete, because it is the only
+// way back if the wrapping key is lost.
 func (k *Keys) Wrap(ctx context.Context, exported *crypt.Keyring) error {
 	const op = "masterkeys.Wrap"
 	if err := k.c.Control.Refresh(ctx); err != nil {
@@ -45,20 +46,29 @@ func (k *Keys) Unwrap(ctx context.Context) error {
 	if err := k.c.Control.Refresh(ctx); err != nil {
 		return errs.Wrap("masterkeys.Unwrap", err)
 	}
-	return k.rewrite(ctx, func(_ *document, ring *crypt.Keyring) (string, error) { return string(ring.Encode()), nil })
+	return k.rewrite(ctx, func(is *document, ring *crypt.Keyring) (string, error) {
+		if is.Ring == "" {
+			return "", errs.E("masterkeys.Unwrap", errs.Precondition, "nothing was changed, because the master keys are not stored on the drives")
+		}
+		return string(ring.Encode()), nil
+	})
 }
 
 // rewrite replaces the stored text of the ring with the result of encode.
 func (k *Keys) rewrite(ctx context.Context, encode func(is *document, ring *crypt.Keyring) (string, error)) error {
 	err := k.update(ctx, func(is *document) error {
-		if is.Ring == "" || len(is.Apart) > 0 {
-			return errs.E("masterkeys", errs.Precondition, "nothing was changed, because --master-key-file takes precedence over "+
-				config.WrappingKeyVariable+": run `ostraka admin keys import --to-drives`, and restart all nodes without that flag")
+		if len(is.Apart) > 0 {
+			return errs.E("masterkeys", errs.Precondition, "nothing was changed, because only some nodes use --master-key-file: "+
+				"restart the nodes so that either all or none of them use it")
 		}
-		ring, err := parseStored(is.Ring, k.c.Wrapping)
+		ring, err := k.Ring()
+		if err == nil {
+			ring, err = is.from(ring)
+		}
 		if err != nil {
 			return err
 		}
+		is.Keys = ring.IDs()
 		is.Ring, err = encode(is, ring) // Storing this is the commit point.
 		return err
 	})
@@ -91,9 +101,6 @@ func (k *Keys) checkNodesHaveWrappingKey(ctx context.Context, key crypt.Key) err
 
 // checkProbe returns an error unless probe is wrapped with this process's current wrapping key.
 func (k *Keys) checkProbe(probe string) error {
-	if k.c.File != "" {
-		return errs.E("masterkeys", errs.Precondition, "the node uses --master-key-file, which takes precedence over "+config.WrappingKeyVariable)
-	}
 	if !isWrappedWith(probe, k.c.Wrapping.Current) {
 		return errs.E("masterkeys", errs.Precondition, "its "+config.WrappingKeyVariable+" is missing or has another value")
 	}
@@ -117,10 +124,12 @@ func nodeName(n cluster.Node) string {
 // returns nothing if the key protects them, or if there is no such key. It does no I/O.
 func (k *Keys) WrappingProblems() []string {
 	is, _ := documentOf(k.c.State())
-	isWanted := k.c.Wrapping.Current != "" && k.c.File == ""
+	isWanted := k.c.Wrapping.IsSet() && k.c.File == ""
 	switch {
 	case is == nil || !isWanted || isWrappedWith(is.Ring, k.c.Wrapping.Current):
 		return nil
+	case k.c.Wrapping.Problem != "":
+		return []string{k.c.Wrapping.Problem + "; correct or remove the variable, and restart the server"}
 	case isWrapped(is.Ring):
 		return []string{"the master keys are still wrapped with " + config.PreviousWrappingKeyVariable}
 	}

@@ -246,18 +246,116 @@ func TestRotationsSlowDownAsTheRingGrows(t *testing.T) {
 
 func TestDrainedDriveWithAnUnknownKeyIsNotCopied(t *testing.T) {
 	x := newPlane().process(t, 0, "")
-	ring := opened(t, x.Keys)
+	opened(t, x.Keys)
 	drained := x.dirs[1]
 	x.dirs = x.dirs[:1]
-	mustSucceed(t, x.CheckCopied(drained))
+	x.Follow(t.Context())
+	mustSucceed(t, x.CheckCopied(t.Context(), drained, nil))
 
 	mustSucceed(t, os.Remove(filepath.Join(x.dirs[0], FileName)))
-	if x.CheckCopied(drained) == nil {
+	if x.CheckCopied(t.Context(), drained, nil) == nil {
 		t.Error("the check passes although the remaining drive has no key file")
 	}
-	mustSucceed(t, os.WriteFile(filepath.Join(x.dirs[0], FileName), ring.Encode(), 0o600))
+	x.Follow(t.Context())
+	mustSucceed(t, x.CheckCopied(t.Context(), drained, nil))
 	mustSucceed(t, os.WriteFile(filepath.Join(drained, FileName), crypt.NewKeyring(crypt.NewKey()).Encode(), 0o600))
-	if x.CheckCopied(drained) == nil {
+	if x.CheckCopied(t.Context(), drained, nil) == nil {
 		t.Error("the check passes although only the drained drive has a key")
+	}
+}
+
+func TestDrainedNodeWaitsUntilTheOtherNodesHaveStoredEveryKey(t *testing.T) {
+	p := newPlane(1, 2, 3)
+	one := p.process(t, 1, "")
+	two := p.process(t, 2, "")
+	opened(t, one.Keys)
+	opened(t, two.Keys)
+	_, err := one.Rotate(t.Context())
+	mustSucceed(t, err)
+	drained := one.dirs[0]
+	one.dirs = nil
+	one.c.Give = func(_ context.Context, node disk.ID, query []byte) error {
+		if node != (disk.ID{2}) {
+			return errs.E("test", errs.Unavailable, "offline")
+		}
+		return two.Take(query)
+	}
+
+	if err := one.CheckCopied(t.Context(), drained, []disk.ID{{2}}); !strings.Contains(errs.Public(err), two.dirs[0]) {
+		t.Errorf("got %v, want an error that names the outdated drive", err)
+	}
+	two.Follow(t.Context())
+	mustSucceed(t, one.CheckCopied(t.Context(), drained, []disk.ID{{2}}))
+	if one.CheckCopied(t.Context(), drained, []disk.ID{{2}, {3}}) == nil {
+		t.Error("the check passes although a node does not respond")
+	}
+}
+
+func TestKeysMoveFromKeyFilesToTheDrivesWithoutPlaintext(t *testing.T) {
+	p := newPlane(1, 2)
+	file := filepath.Join(t.TempDir(), "keys")
+	one := p.process(t, 1, file)
+	two := p.process(t, 2, file)
+	one.c.Wrapping = firstKey
+	one.c.Give = func(_ context.Context, _ disk.ID, keys []byte) error { return two.Take(keys) }
+	ring := opened(t, one.Keys)
+	opened(t, two.Keys)
+
+	if err := one.Import(t.Context(), ring, true); !strings.Contains(errs.Public(err), "keys wrap") || p.holds(ring) {
+		t.Errorf("moving the keys in plaintext returned %v, want a rejection that names the command", err)
+	}
+	if one.Wrap(t.Context(), ring) == nil {
+		t.Error("the keys were wrapped although a node has no wrapping key")
+	}
+	two.c.Wrapping = firstKey
+	if one.Wrap(t.Context(), crypt.NewKeyring(crypt.NewKey())) == nil {
+		t.Error("the keys were wrapped without an export")
+	}
+	mustSucceed(t, one.Wrap(t.Context(), ring))
+
+	for i, x := range []*process{one, two} {
+		if !same(ring, opened(t, p.restart(x, byte(i+1), firstKey))) {
+			t.Error("the keys have changed")
+		}
+		p.wantPlaintext(t, x, "after the move", false)
+	}
+}
+
+func TestNodesOfANewClusterWithDifferentWrappingKeys(t *testing.T) {
+	var noKey config.WrappingKeys
+	unusable := config.WrappingKeys{Problem: config.WrappingKeyVariable + " is malformed"}
+	for name, c := range map[string]struct {
+		creator, joiner config.WrappingKeys
+		wantError       string
+		wantProblem     string
+	}{
+		"the same key":          {creator: firstKey, joiner: firstKey},
+		"a joiner without one":  {creator: firstKey, joiner: noKey, wantError: "is not set"},
+		"another key":           {creator: firstKey, joiner: secondKey, wantError: "has another value"},
+		"an unusable key":       {creator: firstKey, joiner: unusable, wantError: "is malformed"},
+		"the previous key":      {creator: firstKey, joiner: changingKey, wantProblem: "still wrapped"},
+		"a creator without one": {creator: noKey, joiner: firstKey, wantProblem: "plaintext"},
+		"no usable key":         {creator: noKey, joiner: unusable, wantProblem: "is malformed"},
+	} {
+		p := newPlane(1, 2)
+		creator := p.process(t, 1, "")
+		joiner := p.process(t, 2, "")
+		ring := opened(t, p.restart(creator, 1, c.creator))
+		err := p.restart(joiner, 2, c.joiner).Open(t.Context())
+		if (err == nil) != (c.wantError == "") || err != nil && !strings.Contains(errs.Public(err), c.wantError) {
+			t.Errorf("%s: the joining node got %v, want %q", name, err, c.wantError)
+		}
+		problems := strings.Join(joiner.WrappingProblems(), "; ")
+		if err == nil && ((problems == "") != (c.wantProblem == "") || !strings.Contains(problems, c.wantProblem)) {
+			t.Errorf("%s: the problems are %q, want %q", name, problems, c.wantProblem)
+		}
+
+		// The way out is the same for all of them.
+		opened(t, p.restart(joiner, 2, firstKey))
+		opened(t, p.restart(creator, 1, firstKey))
+		creator.c.Give = func(_ context.Context, _ disk.ID, keys []byte) error { return joiner.Take(keys) }
+		mustSucceed(t, creator.Wrap(t.Context(), ring))
+		joiner.Follow(t.Context())
+		p.wantPlaintext(t, joiner, name, false)
 	}
 }

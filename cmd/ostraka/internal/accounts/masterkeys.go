@@ -147,7 +147,8 @@ func importMasterKeysCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 to read data that another deployment encrypted. Imported keys are used only for decryption.
 
 With --to-drives, the master keys are stored on every drive again instead of in each node's
---master-key-file. Afterward, restart the nodes without --master-key-file.`,
+--master-key-file. Afterward, restart the nodes without --master-key-file. If the server has
+MINIO_KMS_SECRET_KEY, use "ostraka admin keys wrap" instead.`,
 		Example: `  ostraka admin keys import /media/safe/master-keys
   ostraka admin keys import --to-drives`,
 		Args: cobra.MaximumNArgs(1),

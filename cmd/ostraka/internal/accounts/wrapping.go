@@ -19,7 +19,8 @@ func wrapMasterKeysCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Short: "Encrypt the master keys on the drives with MINIO_KMS_SECRET_KEY",
 		Long: `Exports the master keys to FILE, and then encrypts their copies on the drives with the server's
 MINIO_KMS_SECRET_KEY. Every node with drives must be online, and have the same value. The command
-also completes a change of that key.
+also completes a change of that key. If the nodes use --master-key-file, it moves the keys to the
+drives; then restart the nodes without that flag.
 
 Warning: From then on, the server starts only with that variable, or with FILE as its
 --master-key-file. Keep both, and store neither on the drives.
