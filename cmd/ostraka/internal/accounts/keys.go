@@ -62,6 +62,9 @@ The command reads local files and does not contact a server. Its output contains
 					filepath.Join(drives[0].Dir, rootkeys.FileName)+" does not exist: either the root credentials come from the server's environment, or this directory is not a drive",
 				)
 			}
+			if drives[0].Use != cli.InService {
+				fmt.Fprintf(p.Stderr, "no server has %s open; if the drive has missed a rotation, these credentials no longer work\n", drives[0].Dir)
+			}
 			return printKeys(p.Stdout, k)
 		},
 	}

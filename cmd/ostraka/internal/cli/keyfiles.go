@@ -59,11 +59,13 @@ type KeyDrives []KeyDrive
 type KeyFinder struct {
 	configured []string // the drives in the server's configuration file, if there is one
 	isOpen     func(dir string) bool
+	// listLocked, if set, returns directories among which are the drives of this machine's servers.
+	listLocked func() []string
 }
 
 // NewKeyFinder returns the KeyFinder for a server's settings, which may be nil.
 func NewKeyFinder(cfg *config.Server) KeyFinder {
-	f := KeyFinder{isOpen: driveInUse}
+	f := KeyFinder{isOpen: driveInUse, listLocked: lockedDirectories}
 	if cfg != nil {
 		f.configured = cfg.Drives
 	}
@@ -79,8 +81,8 @@ func (f KeyFinder) Find(path string) KeyDrives {
 		drives = slices.DeleteFunc(drives, func(d KeyDrive) bool { return d.Use != best })
 		_, err := KeyDrives(drives).Keys()
 		isUpdating := best == InService && errs.Is(err, errs.Invalid)
-		if best == notOpen && path != "" {
-			drives[0].openPeer = f.findOpenPeer(path, drives[0])
+		if best == notOpen {
+			drives[0].openPeer = f.findOpenPeer(cmp.Or(path, drives[0].Dir), drives[0])
 		}
 		if !isUpdating || time.Now().After(deadline) {
 			return drives
@@ -93,7 +95,7 @@ func (f KeyFinder) Find(path string) KeyDrives {
 // itself describes another server, such as the original of a copied drive.
 func (f KeyFinder) examineServer(path string) []KeyDrive {
 	if path == "" {
-		return f.examineAll(f.configured)
+		return examineAll(f.configured, f.examine)
 	}
 	given := f.examine(path)
 	if given.identity == nil {
@@ -105,7 +107,7 @@ func (f KeyFinder) examineServer(path string) []KeyDrive {
 		founders = append(founders, founder.Path)
 	}
 	for _, paths := range [][]string{f.configured, founders} {
-		drives := slices.DeleteFunc(f.examineAll(paths), func(d KeyDrive) bool {
+		drives := slices.DeleteFunc(examineAll(paths, f.examine), func(d KeyDrive) bool {
 			return d.identity == nil || d.identity.Cluster != given.identity.Cluster
 		})
 		if i := slices.IndexFunc(drives, func(d KeyDrive) bool { return isSameDirectory(d.Dir, given.Dir) }); i >= 0 {
@@ -116,12 +118,15 @@ func (f KeyFinder) examineServer(path string) []KeyDrive {
 }
 
 // findOpenPeer returns a drive that the server of the closed drive d has open, or "". A drive that was
-// added later is in no list of examineServer, so it also searches the directories beside path. It
-// returns "" if d is the copy of another drive.
+// added later is in no list of examineServer, so it also searches the directories that other processes
+// have locked, and those beside path. It returns "" if d is the copy of a drive in service.
 func (f KeyFinder) findOpenPeer(path string, d KeyDrive) (open string) {
 	paths := append([]string{d.Dir}, f.configured...)
 	for _, founder := range d.identity.Founders {
 		paths = append(paths, founder.Path)
+	}
+	if f.listLocked != nil {
+		paths = append(paths, f.listLocked()...)
 	}
 	parent := filepath.Join(path, "..")
 	entries, _ := os.ReadDir(parent)
@@ -129,12 +134,12 @@ func (f KeyFinder) findOpenPeer(path string, d KeyDrive) (open string) {
 		paths = append(paths, filepath.Join(parent, entry.Name()))
 	}
 
-	for _, other := range f.examineAll(paths) {
+	for _, other := range examineAll(paths, f.examineUse) {
 		switch {
-		case other.identity == nil || other.identity.Cluster != d.identity.Cluster:
-		case other.identity.Drive == d.identity.Drive && !isSameDirectory(other.Dir, d.Dir):
+		case other.Use != InService || other.identity.Cluster != d.identity.Cluster:
+		case other.identity.Drive == d.identity.Drive: // d is a copy, or the server has just opened it.
 			return ""
-		case other.Use == InService && node.OwnerOf(other.Dir) == node.OwnerOf(d.Dir):
+		case node.OwnerOf(other.Dir) == node.OwnerOf(d.Dir):
 			open = cmp.Or(open, other.Dir)
 		}
 	}
@@ -143,10 +148,10 @@ func (f KeyFinder) findOpenPeer(path string, d KeyDrive) (open string) {
 
 // examineAll examines drives concurrently. Once a usable one has responded, it waits only
 // briefly for the others, which may be hung.
-func (f KeyFinder) examineAll(paths []string) (drives []KeyDrive) {
+func examineAll(paths []string, examine func(path string) KeyDrive) (drives []KeyDrive) {
 	results := make(chan KeyDrive, len(paths))
 	for _, path := range paths {
-		go func() { results <- f.examine(path) }() // A read that hangs ends with the process.
+		go func() { results <- examine(path) }() // A read that hangs ends with the process.
 	}
 	var deadline <-chan time.Time
 	for range paths {
@@ -165,9 +170,15 @@ func (f KeyFinder) examineAll(paths []string) (drives []KeyDrive) {
 }
 
 func (f KeyFinder) examine(path string) KeyDrive {
-	dirs := DriveDirs([]string{path})
-	d := KeyDrive{Dir: dirs[0], identity: disk.Inspect(vfs.Default, dirs[0]).Identity}
-	d.keys, _, d.err = rootkeys.Read(dirs)
+	d := f.examineUse(path)
+	d.keys, _, d.err = rootkeys.Read([]string{d.Dir})
+	return d
+}
+
+// examineUse is like examine, but reads no keys, so it also suits the drives of other deployments.
+func (f KeyFinder) examineUse(path string) KeyDrive {
+	dir := DriveDirs([]string{path})[0]
+	d := KeyDrive{Dir: dir, identity: disk.Inspect(vfs.Default, dir).Identity}
 	switch {
 	case d.identity == nil:
 		d.Use = notADrive

@@ -130,4 +130,20 @@ func TestFailedDriveThatIsInNoListYieldsNoRootKeys(t *testing.T) {
 	if err := running.Find(copied).RequireUsable(); err != nil {
 		t.Errorf("the copy of a drive: %v", err)
 	}
+
+	mustMove := func(dir string) string {
+		moved := filepath.Join(t.TempDir(), "drive")
+		if err := os.Rename(dir, moved); err != nil {
+			t.Fatal(err)
+		}
+		return moved
+	}
+	good = mustMove(good)
+	running.listLocked = func() []string { return []string{good} }
+	if err := os.CopyFS(failed+".copy", os.DirFS(failed)); err != nil {
+		t.Fatal(err)
+	}
+	if err := running.Find(failed).RequireUsable(); !strings.Contains(errs.Public(err), good) {
+		t.Errorf("a failed drive with a copy, far from the drives in service: got %v, want a rejection that names %s", err, good)
+	}
 }
