@@ -309,6 +309,26 @@ func TestRestoreNamesTheItemsThatDifferAndAreKept(t *testing.T) {
 	}
 }
 
+func TestOverwritingRestoreNamesTheKeysThatItRemoves(t *testing.T) {
+	t.Parallel()
+	x := &revokingStore{t: t, dir: t.TempDir()}
+	x.stack = opened(t, nil, x.dir)
+	x.callIAM("CreateUser", "UserName", "ann")
+	x.callIAM("CreateAccessKey", "UserName", "ann")
+	file := backUp(t, x.stack)
+	x.callIAM("CreateAccessKey", "UserName", "ann")
+	ann, err := x.stack.iam.Users.Get(x.stack.iam.Operator().ID, "ann")
+	mustSucceed(t, err)
+
+	want := []string{"overwrite user ann", "remove access key " + ann.Keys[1].ID}
+	for _, dryRun := range []bool{true, false} {
+		r := restoreInto(t, x.stack, adminapi.RestoreRequest{Backup: file, Overwrite: true, DryRun: dryRun})
+		if got := itemNames(r.Changes); !slices.Equal(got, want) {
+			t.Errorf("dry run = %t: the changes are %q, want %q", dryRun, got, want)
+		}
+	}
+}
+
 func TestRestoreReinstatesNoRevokedPassword(t *testing.T) {
 	t.Parallel()
 	const password = "the-Saved-password-1"

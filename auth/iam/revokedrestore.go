@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -51,6 +52,26 @@ func (f RestoreFilter) Restrict(saved cluster.Document, live docstore.Reader) (v
 	return saved.Value, nil
 }
 
+// RemovedKeys implements docstore.RestoreOptions.Removed. It lists the access keys that a user or an
+// account loses if next replaces its current document.
+func RemovedKeys(current, next cluster.Document) (removed []docstore.Step) {
+	users := Book[User]{kind: "user"}
+	if current.Collection != AccountCollection && !strings.HasPrefix(current.Collection, users.entities("")) {
+		return nil
+	}
+	var before, after struct{ Keys []AccessKey }
+	if json.Unmarshal(current.Value, &before) != nil {
+		return nil
+	}
+	_ = json.Unmarshal(next.Value, &after) // A damaged document has no keys.
+	for _, k := range before.Keys {
+		if !slices.ContainsFunc(after.Keys, func(kept AccessKey) bool { return kept.ID == k.ID }) {
+			removed = append(removed, docstore.Step{Action: docstore.Remove, Noun: "access key", Name: k.ID})
+		}
+	}
+	return removed
+}
+
 // restrictDocument lets restrict change the saved entity. is is the zero value if live has no such entity.
 func restrictDocument[T any](saved cluster.Document, live docstore.Reader, restrict func(next, is *T) []string) ([]byte, []string) {
 	next := new(T)
@@ -82,6 +103,7 @@ func (f RestoreFilter) restrictKeys(user string, saved, current []AccessKey, liv
 		if is, ok := existing[k.ID]; ok {
 			r = Revoked{Inactive: is.Inactive, Expires: expiryOf(is.Service)}
 			k.Reactivations = max(k.Reactivations, is.Reactivations) // Earlier sessions stay revoked.
+			k.Successor = cmp.Or(is.Successor, k.Successor)
 		} else {
 			r = f.revokedKey(user, k.ID, live)
 		}
@@ -93,7 +115,11 @@ func (f RestoreFilter) restrictKeys(user string, saved, current []AccessKey, liv
 		}
 		if (r.Ended() || r.Pruned) && !k.Inactive {
 			k.Inactive = true
-			reasons = append(reasons, name+" was revoked, so it is inactive; to activate it, run `ostraka admin access-key enable "+k.ID+"`")
+			reason := " was revoked, so it is inactive; to activate it, run `ostraka admin access-key enable " + k.ID + "`"
+			if k.Successor != "" {
+				reason = " was rotated, so it stays inactive; delete it, and create another key for its owner"
+			}
+			reasons = append(reasons, name+reason)
 		}
 		if limited := r.Limit(k.Service); limited != k.Service {
 			k.Service = limited

@@ -34,6 +34,8 @@ type RestoreOptions struct {
 	// Restrict, if set, removes revoked access from a document of the backup. It returns the value to
 	// restore, or nil to omit the document, and an explanation of each change.
 	Restrict func(saved cluster.Document, live Reader) (value []byte, reasons []string)
+	// Removed, if set, lists the items within the current document that are lost if next overwrites it.
+	Removed func(current, next cluster.Document) []Step
 }
 
 // Action is the outcome that a restore plans for one document.
@@ -46,6 +48,7 @@ const (
 	Create    Action = "create"    // The document is missing from the cluster.
 	Overwrite Action = "overwrite" // The backup's document replaces the cluster's.
 	Merge     Action = "merge"     // Key material from the backup is added to the cluster's document.
+	Remove    Action = "remove"    // An item is removed, because the backup does not have it.
 	Skip      Action = "skip"      // The document cannot be restored; Step.Reason explains why.
 )
 
@@ -60,6 +63,8 @@ type Step struct {
 	Differs bool
 	// Revoked holds the explanations of RestoreOptions.Restrict.
 	Revoked []string
+	// Removed holds the result of RestoreOptions.Removed.
+	Removed []Step
 
 	document cluster.Document
 }
@@ -125,6 +130,8 @@ func (c *Collection[T]) planRestore(saved cluster.Document, live Reader, o Resto
 	case o.Overwrite && !bytes.Equal(current.Value, saved.Value):
 		if step.Action, step.Reason = Overwrite, c.conflict(current, saved); step.Reason != "" {
 			step.Action = Skip
+		} else if o.Removed != nil {
+			step.Removed = o.Removed(current, saved)
 		}
 	default:
 		step.Action = Keep

@@ -99,6 +99,10 @@ func encodedRules(b bucket.Bucket) string {
 func (r *Result) add(step docstore.Step) {
 	if step.Writes() {
 		r.Changes = append(r.Changes, step)
+		for _, removed := range step.Removed {
+			removed.Account = step.Account
+			r.Changes = append(r.Changes, removed)
+		}
 	} else if step.Action == docstore.Skip {
 		r.Skipped = append(r.Skipped, step)
 	}
@@ -125,7 +129,7 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 		return r, err
 	}
 	rename := b.renaming(operator)
-	how := docstore.RestoreOptions{Overwrite: o.Overwrite, Rename: rename, Keys: o.Keys}
+	how := docstore.RestoreOptions{Overwrite: o.Overwrite, Rename: rename, Keys: o.Keys, Removed: iam.RemovedKeys}
 	how.Restrict = iam.RestoreFilter{Saved: b.State, Keys: o.Keys, KeepsExisting: !o.Overwrite}.Restrict
 	for d := range b.State.AllDocuments() {
 		var step docstore.Step
@@ -339,9 +343,6 @@ func keepCatalog(existing bucket.Bucket, saved map[string][]byte, r *Result) str
 	return bucket.Parse(saved).WarehouseConflict()
 }
 
-// removeSetting is the action for a bucket setting that the backup does not have.
-const removeSetting docstore.Action = "remove"
-
 // settingChanges lists the settings of an existing bucket that differ from the saved ones.
 func settingChanges(existing bucket.Bucket, saved map[string][]byte, versioning bool) (changes []docstore.Step) {
 	add := func(action docstore.Action, setting string) {
@@ -359,7 +360,7 @@ func settingChanges(existing bucket.Bucket, saved map[string][]byte, versioning 
 	}
 	for name := range existing.Config.Documents() {
 		if _, stays := saved[name]; !stays && name != placement.NoReduced {
-			add(removeSetting, name)
+			add(docstore.Remove, name)
 		}
 	}
 	slices.SortFunc(changes, func(a, b docstore.Step) int { return strings.Compare(a.Name, b.Name) })

@@ -213,6 +213,11 @@ func updateAccessKey(c *call, q *iamapi.UpdateAccessKeyRequest) error {
 		if why := c.suspension(o, &keys[i]); why != "" && q.Status == "Active" && !keys[i].Inactive {
 			return nil, iamapi.InvalidInput.Errorf("%s", why)
 		}
+		// A root user's key cannot expire, so only its status keeps it from working after a rotation.
+		if o.id == "" && keys[i].Successor != "" && keys[i].Inactive && q.Status == "Active" {
+			return nil, iamapi.InvalidInput.Errorf("The access key %s was rotated to %s, so it cannot be activated. "+
+				"If you need another key, delete this one, and run `aws iam create-access-key`.", keys[i].ID, keys[i].Successor)
+		}
 		c.store().SetKeyStatus(&keys[i], q.Status != "Active")
 		return keys, nil
 	})

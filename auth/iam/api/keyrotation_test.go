@@ -159,3 +159,14 @@ func TestARepeatedRotationNamesTheNewKey(t *testing.T) {
 		t.Errorf("the current key has the limits %+v, want none", limits)
 	}
 }
+
+func TestARotatedRootKeyCannotBeActivated(t *testing.T) {
+	w := newWorld(t)
+	tenant := w.account("tenant")
+	old := w.as(tenant, "CreateAccessKey").one("AccessKey.AccessKeyId")
+	next := w.as(tenant, "RotateAccessKey", "AccessKeyId", old).one("AccessKey.AccessKeyId")
+
+	w.as(tenant, "UpdateAccessKey", "AccessKeyId", old, "Status", "Active").refused("InvalidInput", "activating the rotated key")
+	w.as(tenant, "UpdateAccessKey", "AccessKeyId", next, "Status", "Inactive").refused("", "deactivating the new key")
+	w.as(tenant, "UpdateAccessKey", "AccessKeyId", next, "Status", "Active").refused("", "activating the new key")
+}

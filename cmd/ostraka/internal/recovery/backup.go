@@ -81,6 +81,7 @@ repeat the command.
 Encryption keys are never replaced, even with --overwrite. Instead, the backup's key material is
 added to the existing keys. The command skips buckets, access keys and account aliases that now
 belong to a different account. Revoked access keys stay revoked, and a deleted one returns inactive.
+With --overwrite, the users and accounts in the backup lose the access keys that are newer than it.
 
 The command lists every change, and every item that was skipped or still differs from the backup.
 If there is such an item, it exits with 3, unless you pass --dry-run.
