@@ -3,8 +3,10 @@ package integration
 import (
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -44,7 +46,12 @@ func TestMinIOsKeyWrapsTheMasterKeys(t *testing.T) {
 
 	for _, env := range [][]string{plain, slices.Concat(plain, []string{wrappingKey("MINIO_KMS_SECRET_KEY", "a")})} {
 		wantText(t, refused(t, env, "server", "--address", s.addr, s.dirs[0]), "wrapped with MINIO_KMS_SECRET_KEY")
-		wantText(t, refused(t, env, "salvage", "--to", t.TempDir(), s.dirs[0]), "wrapped with MINIO_KMS_SECRET_KEY")
+		to := t.TempDir()
+		before := fingerprint(t, s.dirs[0])
+		wantText(t, refused(t, env, "salvage", "--to", to, s.dirs[0]), "wrapped with MINIO_KMS_SECRET_KEY")
+		if !maps.Equal(before, fingerprint(t, s.dirs[0])) || len(names(t, to)) > 0 {
+			t.Error("salvage without the key has changed the drive or its target")
+		}
 	}
 	salvaged := t.TempDir()
 	s.adminEnv = []string{wrappingKey("MINIO_KMS_SECRET_KEY", "b")}
@@ -58,6 +65,115 @@ func TestMinIOsKeyWrapsTheMasterKeys(t *testing.T) {
 	if got := keyTexts(t, s.exportMaster()); !slices.Equal(got, keys) {
 		t.Error("the exported file has opened the store with other keys")
 	}
+}
+
+func TestWrappedStoreIsRestoredAndRepaired(t *testing.T) {
+	t.Parallel()
+	d := newRestoreDrill(t)
+	s := newServer(t, 1, "--shutdown-delay", "0s", "--encrypt-buckets")
+	keyless := s.env
+	variable := wrappingKey("MINIO_KMS_SECRET_KEY", "a")
+	s.env = slices.Concat(keyless, []string{variable})
+	s.start()
+	root := s.clientOf(rootPair)
+	d.fill(root, "early", "")
+	saved := filepath.Join(t.TempDir(), "backup")
+	s.adminExit(0, "backup", "--file", saved)
+	s.master("rotate", "--master")
+	d.fill(root, "late", "")
+	keys := keyTexts(t, s.exportMaster())
+	verify := func(after string) {
+		t.Helper()
+		s.start()
+		d.verify(root, "early", "late")
+		s.stop(time.Minute)
+		for _, key := range keys {
+			if on := filesWith(t, s.dirs, key); len(on) > 0 {
+				t.Errorf("after %s, a master key is in %q", after, on)
+			}
+		}
+	}
+
+	s.stop(time.Minute)
+	d.loseControlPlane(s)
+	s.adminExit(0, "restore", "--drive", s.dirs[0], saved)
+	wantText(t, refused(t, keyless, "server", "--address", s.addr, s.dirs[0]), "MINIO_KMS_SECRET_KEY")
+	verify("a restore")
+	s.adminExit(0, "restore", "--drive", s.dirs[0], "--replace")
+	verify("a restore without a backup")
+
+	// The damaged log has a rotation, so the repair must take the control plane from the recovery file.
+	s.start()
+	active := s.master("rotate", "--master").InUse
+	keys = keyTexts(t, s.exportMaster())
+	s.stop(time.Minute)
+	flipBytes(t, newestLog(t, s.dirs[0]), 200)
+	keyFile := filepath.Join(s.dirs[0], "master-keys")
+	before := fingerprint(t, keyFile)
+	wantText(t, refused(t, keyless, "repair", "--yes", s.dirs[0]), "MINIO_KMS_SECRET_KEY")
+	if !maps.Equal(before, fingerprint(t, keyFile)) {
+		t.Error("a repair without the key has changed the master keys")
+	}
+	s.adminEnv = []string{variable}
+	repairDrives(t, s)
+	verify("a repair")
+	s.start()
+	if got := s.master("list").InUse; got != active {
+		t.Errorf("after the repair, the master key %s is active, want %s", got, active)
+	}
+}
+
+func TestDriveThatIsDrainedBeforeFinalizingIsReported(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, 4, "--profile", "2+1", "--shutdown-delay", "0s")
+	s.runs(previousRelease.binary(t))
+	s.start()
+	s.stop(time.Minute)
+	s.runs(*exe)
+	s.start()
+	s.runAdmin("drive", "drain", "4", "--yes")
+	s.awaitDrives(3)
+	s.adminExit(0, "cluster", "finalize")
+	s.stop(time.Minute)
+	s.start()
+
+	poll(t, time.Minute, 200*time.Millisecond, "the doctor to report the drive", func() error {
+		if out, _, _ := s.ostraka("doctor"); !strings.Contains(out, "DRAINED_DRIVE_HAS_SECRETS") {
+			return fmt.Errorf("it reports %s", out)
+		}
+		return nil
+	})
+	if _, err := os.Stat(filepath.Join(s.dirs[3], "master-keys")); err != nil {
+		t.Errorf("the drive was erased without a record of its drain: %v", err)
+	}
+}
+
+func TestRootKeysOnAFailedDriveAreNotUsed(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the command finds the server through /proc")
+	}
+	t.Parallel()
+	s := newServer(t, 3, "--shutdown-delay", "0s")
+	s.ownKeys()
+	s.start()
+	s.stop(time.Minute)
+	for i, dir := range s.dirs { // Only the running server leads from one drive to the others.
+		s.dirs[i] = filepath.Join(t.TempDir(), "drive")
+		if err := os.Rename(dir, s.dirs[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	failed := s.dirs[2]
+	if err := os.Rename(filepath.Join(failed, "meta"), filepath.Join(t.TempDir(), "meta")); err != nil {
+		t.Fatal(err)
+	}
+	s.dirs = s.dirs[:2]
+	s.start()
+
+	wantText(t, s.adminExit(3, "keys", failed), "running without the drive")
+	wantText(t, s.adminExit(3, "keys", "replace", failed), "running without the drive")
+	s.stop(time.Minute)
+	wantText(t, s.adminExit(0, "keys", failed), "if the drive has missed a rotation")
 }
 
 func TestDrainedDriveIsErasedAndADeadOneIsNot(t *testing.T) {
