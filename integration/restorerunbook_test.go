@@ -67,6 +67,12 @@ func (d *restoreDrill) takeNewestBackup() {
 // follow runs one section of the runbook for a server.
 func (d *restoreDrill) follow(s *server, heading string) string {
 	d.t.Helper()
+	return d.followToExit(s, heading, 0)
+}
+
+// followToExit is like follow, for a section whose commands end with the given exit code.
+func (d *restoreDrill) followToExit(s *server, heading string, want int) string {
+	d.t.Helper()
 	headings := []string{"Restoring a lost control plane", "Restoring a cluster", "Restoring without a backup", "Repeating a restore",
 		"Resuming paused buckets", "Restoring users, keys and settings", "Recovering from a total loss"}
 	script := commandsOf(d.t, "docs/operations/backup.md", heading, headings[slices.Index(headings, heading)+1])
@@ -80,8 +86,8 @@ func (d *restoreDrill) follow(s *server, heading string) string {
 	cmd.Env = append(os.Environ(), "EXE="+*exe, "BACKUP="+d.backup,
 		"OSTRAKA_ACCESS_KEY="+accessKey, "OSTRAKA_SECRET_KEY="+secretKey, "OSTRAKA_ENDPOINT="+s.url())
 	out, err := cmd.CombinedOutput()
-	if err != nil {
-		d.t.Fatalf("%s: %v\n%s", heading, err, out)
+	if cmd.ProcessState.ExitCode() != want {
+		d.t.Fatalf("%s: %v, want the exit code %d\n%s", heading, err, want, out)
 	}
 	return string(out)
 }
@@ -247,7 +253,7 @@ func TestRestoreRunbookOnASingleServer(t *testing.T) {
 
 	fresh := start(t, 1, "--buckets", "locked:public,lake", "--open-buckets", "--encrypt-buckets")
 	put(t, fresh.s3(), "lake", "in-use", []byte("x"))
-	wantText(t, d.follow(fresh, "Restoring users, keys and settings"), `bucket "lake": it already has other settings`)
+	wantText(t, d.followToExit(fresh, "Restoring users, keys and settings", 3), `bucket "lake": it already has other settings`)
 	d.wantLocked(fresh.clientOf(rootPair), "locked")
 }
 
