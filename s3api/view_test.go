@@ -229,6 +229,7 @@ func TestViewRefusesEveryOtherOperation(t *testing.T) {
 	w := newViewWorld(t, func(c *Config) {
 		c.WebsiteDomains = []string{"web.example.test"}
 		c.MinIO = func() bool { return true }
+		c.OpenBuckets = true // Otherwise, the unsigned form is rejected before the view is found.
 		c.Observer = observed
 	})
 	w.want(200, "PUT", "/bucket?website", "<WebsiteConfiguration><IndexDocument><Suffix>same</Suffix></IndexDocument></WebsiteConfiguration>")

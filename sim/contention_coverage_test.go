@@ -25,6 +25,7 @@ var unracedOperations = map[string][]string{
 		"KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
 	"SetBucketConfig, which the clients call, runs the same fence":     {"FenceAfterChange"},
 	"it reads a field that never changes after the upload has started": {"UploadConditions"},
+	"Inspect, which the simulation calls, runs the same code":          {"InspectWithMarker"},
 	"TestSimUndoWindow covers the UndoWindows":                         {"NewUndoWindows"},
 	"TestSimViews and the tests of package object cover views":         {"CheckView", "NameView", "PartsAt", "ViewRange", "ViewedBucket"},
 	"TestSimReplication covers the Replicator":                         {"NewReplicator"},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -71,10 +72,11 @@ func TestServerHelpGroupsEveryFlagBySubject(t *testing.T) {
 			t.Errorf("%s --help has no cluster section:\n%s", name, &out)
 		}
 		c.Flags().VisitAll(func(f *pflag.Flag) {
-			if listed := strings.Contains(flags, " --"+f.Name+" "); listed == f.Hidden {
+			usage := regexp.MustCompile(" --" + f.Name + `[ \[]`) // A boolean flag continues with [=true|false].
+			if listed := usage.MatchString(flags); listed == f.Hidden {
 				t.Errorf("%s --help: --%s is listed: %v, hidden: %v", name, f.Name, listed, f.Hidden)
 			}
-			if f.Name != "config" && f.Name != "help" && strings.Contains(general, " --"+f.Name+" ") {
+			if f.Name != "config" && f.Name != "help" && usage.MatchString(general) {
 				t.Errorf("%s --help: --%s has no subject", name, f.Name)
 			}
 		})
