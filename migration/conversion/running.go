@@ -86,15 +86,15 @@ func (w *writeWatch) includeRecentWrites() {
 		if activity.Stamp == "" {
 			continue
 		}
-		age := max(fileSystemTime(dir).Sub(activity.Last), 0)
-		if age >= recentWrite {
+		now := fileSystemTime(dir)
+		writeAge := max(now.Sub(activity.Written), 0)
+		probeAge := max(now.Sub(activity.Probed), 0)
+		if min(writeAge, probeAge) >= recentWrite {
 			continue
 		}
-		period := w.busyPeriod
-		if activity.WasIdle {
-			period = w.idlePeriod
-		}
-		if end := time.Now().Add(period - age); end.After(w.quietAt) {
+		// The probes stop once clients read, so the scanner's next write must be overdue too.
+		wait := max(w.idlePeriod-probeAge, w.busyPeriod-writeAge)
+		if end := time.Now().Add(wait); end.After(w.quietAt) {
 			w.quietAt = end
 		}
 	}

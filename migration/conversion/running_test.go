@@ -25,12 +25,14 @@ func lastUsed(t *testing.T, written, probed time.Duration) *Conversion {
 // The process's clock is decades behind the file system's in these tests.
 func TestWaitDependsOnTheLastWrite(t *testing.T) {
 	for name, test := range map[string]struct{ written, probed, want time.Duration }{
-		"left a minute ago":         {61 * time.Second, 61 * time.Second, 0},
-		"busy until a minute ago":   {61 * time.Second, time.Hour, 0},
-		"only the probe is recent":  {time.Hour, 10 * time.Second, idleQuietPeriod - 10*time.Second},
-		"idle, and probes overdue":  {40 * time.Second, 40 * time.Second, 0},
-		"too busy for probes":       {40 * time.Second, time.Hour, busyQuietPeriod - 40*time.Second},
-		"written with a fast clock": {-time.Hour, -time.Hour, idleQuietPeriod},
+		"left a minute ago":          {61 * time.Second, 61 * time.Second, 0},
+		"busy until a minute ago":    {61 * time.Second, time.Hour, 0},
+		"only the probe is recent":   {time.Hour, 10 * time.Second, idleQuietPeriod - 10*time.Second},
+		"idle, and probes overdue":   {75 * time.Second, 40 * time.Second, 0},
+		"reads since the last probe": {20 * time.Second, 5 * time.Second, busyQuietPeriod - 20*time.Second},
+		"reads for a long time":      {55 * time.Second, 40 * time.Second, busyQuietPeriod - 55*time.Second},
+		"too busy for probes":        {40 * time.Second, time.Hour, busyQuietPeriod - 40*time.Second},
+		"written with a fast clock":  {-time.Hour, -time.Hour, busyQuietPeriod},
 	} {
 		c := lastUsed(t, test.written, test.probed)
 		synctest.Test(t, func(t *testing.T) {

@@ -8,23 +8,19 @@ import (
 )
 
 // MinIO holds no lock on its drives, so only its writes show that it is running. These were observed
-// with the release of 2025-01-20:
+// with four releases from 2023-08-23 to 2025-01-20:
 //
 //   - An idle MinIO rewrites a probe file in .minio.sys/tmp every 15 seconds.
 //   - It omits the probe while it serves requests. If these only read, the remaining writes are
 //     those of its scanner, once a minute.
 
-// probeTolerance is the longest time between two probes of an idle MinIO.
-const probeTolerance = 20 * time.Second
-
 // Activity describes MinIO's latest writes to a drive.
 type Activity struct {
 	// Stamp is like the result of Stamp, but also changes with each probe of an idle MinIO.
 	Stamp string
-	// Last is the time of the latest write, by the clock of the file system.
-	Last time.Time
-	// WasIdle reports whether MinIO had just started or written a probe at that time.
-	WasIdle bool
+	// Written is the time of the latest write other than a probe, and Probed that of the latest probe.
+	// Both are by the clock of the file system.
+	Written, Probed time.Time
 }
 
 // ReadActivity returns the activity on the drive in dir. It is zero if MinIO's directory for
@@ -36,19 +32,16 @@ func ReadActivity(dir string) Activity {
 	}
 
 	tmp := filepath.Join(dir, systemDir, "tmp")
-	a.Last = later(modTime(tmp), modTime(filepath.Join(tmp, ".trash")))
-	probed := modTime(filepath.Join(dir, systemDir)) // MinIO replaces tmp when it starts.
-	entries, _ := os.ReadDir(tmp)                    // After an error, the directory's own time remains.
+	a.Written = later(modTime(tmp), modTime(filepath.Join(tmp, ".trash")))
+	entries, _ := os.ReadDir(tmp) // After an error, the directory's own time remains.
 	for _, e := range entries {
 		if !e.Type().IsRegular() {
 			continue
 		}
 		written := modTime(filepath.Join(tmp, e.Name()))
 		a.Stamp += fmt.Sprintf("%d;", written.UnixNano())
-		a.Last = later(a.Last, written)
-		probed = later(probed, written)
+		a.Probed = later(a.Probed, written)
 	}
-	a.WasIdle = a.Last.Sub(probed) <= probeTolerance
 	return a
 }
 
