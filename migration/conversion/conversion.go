@@ -7,6 +7,8 @@
 //	.ostraka/conversion.json        the record, which has the state of the conversion
 //	.ostraka/conversion.json.bak    a copy of the record, once MinIO's files may be deleted
 //	.ostraka/conversion-items.gz    the manifest, which lists MinIO's objects and identities
+//	.ostraka/conversion-keys-checked
+//	                                an empty file, once RestrictKeys has nothing left to do
 //	.ostraka/conversion-report.txt  everything that was skipped or changed, for the operator
 //
 // The record is not in the control plane, so no restore can make a conversion run again.
@@ -57,6 +59,8 @@ const (
 	backupFile   = recordFile + ".bak"
 	manifestFile = "conversion-items.gz"
 	reportFile   = "conversion-report.txt"
+	// keysFile is not a field of the record, because 0.8.0 would drop that after a rollback.
+	keysFile = "conversion-keys-checked"
 
 	liveImport = "run MinIO, and copy its data with `ostraka admin import` (docs/guides/importing.md)"
 	startOver  = "rename " + config.NotesDirectory + " on every disk, and start with --new-store"

@@ -3,6 +3,7 @@ package conversion
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth/iam"
@@ -16,7 +17,8 @@ import (
 func (c *Conversion) RestrictKeys(ctx context.Context, identities *iam.Store) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.record.KeysChecked || !c.hasVolume() {
+	isChecked := slices.ContainsFunc(c.dirs, func(dir string) bool { return exists(pathOf(dir, keysFile)) })
+	if isChecked || !c.hasVolume() {
 		return
 	}
 	if err := c.restrictKeys(ctx, identities); err != nil && ctx.Err() == nil {
@@ -41,8 +43,7 @@ func (c *Conversion) restrictKeys(ctx context.Context, identities *iam.Store) er
 	if failure != nil {
 		return failure
 	}
-	c.record.KeysChecked = true
-	return c.advance(c.record.State, c.mountedDisks())
+	return store(c.mountedDisks(), keysFile, nil)
 }
 
 // restrictKey takes all rights from a service account, unless it has got a policy or another secret.

@@ -1,6 +1,8 @@
 package conversion
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/ostraka/ostraka/auth/iam"
@@ -40,10 +42,16 @@ func TestOnlyAnUnchangedKeyIsRestricted(t *testing.T) {
 func TestKeysOfAnEarlierConversionAreCheckedOnce(t *testing.T) {
 	t.Parallel()
 	c := served(t)
-	c.record.KeysChecked = false
-	must(t, c.advance(complete, c.dirs))
 	c.RestrictKeys(t.Context(), nil) // All keys of the volume inherit or have statements, so none is looked up.
-	if !recordOn(c.dirs[0]).KeysChecked {
-		t.Error("the check is not recorded")
+
+	t.Log("a rollback to 0.8.0 stores the record again, and a second check would log the broken volume")
+	write(t, pathOf(c.dirs[0], recordFile), `{"state":2,"step":99}`)
+	write(t, c.dirs[0]+"/.minio.sys/format.json", "broken")
+	c.readRecord()
+	var log strings.Builder
+	c.log = slog.New(slog.NewTextHandler(&log, nil))
+	c.RestrictKeys(t.Context(), nil)
+	if log.Len() > 0 {
+		t.Errorf("the keys were checked again: %s", &log)
 	}
 }

@@ -60,8 +60,6 @@ type record struct {
 	Paths map[string]string `json:"paths,omitempty"`
 	// Destroyed holds the results of missingDisks that the operator has declared destroyed.
 	Destroyed []string `json:"destroyed,omitempty"`
-	// KeysChecked is set if RestrictKeys has nothing left to do.
-	KeysChecked bool `json:"keys_checked,omitempty"`
 }
 
 // wasSkipped reports whether a key, or a directory above it, was not converted entirely. The

@@ -66,6 +66,9 @@ func (c *Conversion) convert(ctx context.Context, imports importer.Config, host 
 	if err := c.commit(skipped); err != nil {
 		return c.interrupted(ctx, err)
 	}
+	if err := store(c.dirs, keysFile, nil); err != nil { // RestrictKeys then checks the keys, and tries again.
+		c.log.Warn("failed to record that the converted access keys need no check", "err", err)
+	}
 	for _, note := range slices.Concat(c.notes.Losses, c.notes.Others) {
 		c.log.Warn("the converted store differs from MinIO", "note", note)
 	}
@@ -200,7 +203,6 @@ func (c *Conversion) commit(skipped map[string]string) error {
 	slices.Sort(r.Skipped)
 	r.Seen = &comparison{Stamps: c.stamps}
 	r.Paths = drivePaths(c.volume)
-	r.KeysChecked = true
 	if r.Move != nil {
 		r.State = deletingObjects // Only .minio.sys and the kept keys remain.
 		r.Buckets = movedBuckets(c.inventory, r.Move)
