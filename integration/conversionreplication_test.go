@@ -44,7 +44,8 @@ func replicateWithMinIO(t *testing.T, mc *mcProgram, from importClient, backup *
 		return nil
 	})
 	from.remove("photos", "expired", "")
-	mc.run("replicate", "update", "s/photos", "--id", "backup", "--replicate", "delete,delete-marker,existing-objects")
+	// With existing-objects, MinIO would queue that delete marker at its next scan or listing.
+	mc.run("replicate", "update", "s/photos", "--id", "backup", "--replicate", "delete,delete-marker")
 	return to
 }
 
@@ -108,6 +109,7 @@ func TestImportContinuesTheReplicationOfMinIOAfterFinish(t *testing.T) {
 	to := replicateWithMinIO(t, old.mc(), source.importClient, backup)
 	backup.kill()
 	source.put("photos", "pending", "unsent")
+	source.remove("photos", "removed", "")
 
 	s := start(t, 1)
 	here := ostrakaSite(t, s)

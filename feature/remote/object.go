@@ -167,6 +167,15 @@ func (b s3Reader) Exists(ctx context.Context, key, id string) (bool, error) {
 	return false, err
 }
 
+// MarkerReplicationStatus returns PENDING or FAILED if MinIO has yet to replicate a delete marker.
+func (b *Bucket) MarkerReplicationStatus(ctx context.Context, v *Version) (string, error) {
+	_, _, err := b.client.fetch(ctx, b.objectRequest(http.MethodHead, v.Key, v.ID))
+	if header := responseOf(err).Header; header.Get("X-Amz-Delete-Marker") == "true" { // S3 responds with 405.
+		return header.Get("X-Minio-Replication-Deletemarker-Status"), nil
+	}
+	return "", err
+}
+
 // Current returns the current version or delete marker of a key, or nil if there is none. It works for
 // keys that the remote does not list. The modification time is accurate only to the second.
 func (b s3Reader) Current(ctx context.Context, key string) (*Version, error) {

@@ -42,6 +42,13 @@ type minioRule struct {
 	Existing             string `xml:"ExistingObjectReplication>Status"`
 }
 
+func (x *minioRule) prefix() string { return cmp.Or(x.Prefix, x.AndPrefix, x.LegacyPrefix) }
+
+// tags returns the tag filter, without the empty Tag elements that MinIO also writes.
+func (x *minioRule) tags() []policy.Tag {
+	return slices.DeleteFunc(slices.Concat(x.Tags, x.AndTags), func(tag policy.Tag) bool { return tag.Key == "" })
+}
+
 // minioTarget is a replication target, as MinIO stores and lists it. A listing has no secret key.
 type minioTarget struct {
 	ARN          string
@@ -83,6 +90,7 @@ type replicationPlan struct {
 	remotes []adminapi.RemoteRequest // those of the rules
 	origins map[string]ruleOrigin    // by rule ID
 	losses  []string
+	targets int // the number of MinIO's targets, including those without a converted rule
 }
 
 // ruleOrigin holds the facts about one of MinIO's rules that decide which versions it had yet to send.
@@ -106,24 +114,51 @@ func planReplication(document, targets []byte) (*replicationPlan, error) {
 		return nil, errs.E(op, errs.Invalid, "its targets are malformed")
 	}
 
-	p := &replicationPlan{origins: map[string]ruleOrigin{}}
+	p := &replicationPlan{origins: map[string]ruleOrigin{}, targets: len(list)}
 	for i := range config.Rules {
 		x := &config.Rules[i]
 		if _, taken := p.origins[x.ID]; taken || x.ID == "" {
 			x.ID = fmt.Sprintf("minio-rule-%d", i+1)
 		}
-		arn := x.Destination
-		if !strings.HasPrefix(arn, "arn:minio:") { // Early releases have one target, which is the role.
-			arn = config.Role
+		if !strings.HasPrefix(x.Destination, "arn:minio:") { // Early releases have one target, which is the role.
+			x.Destination = config.Role
 		}
-		at := slices.IndexFunc(list, func(t minioTarget) bool { return t.ARN == arn })
+		at := slices.IndexFunc(list, func(t minioTarget) bool { return t.ARN == x.Destination })
 		if at < 0 {
-			p.addLoss("the replication rule %.255q was not copied: the address and credentials of its target %.255q are missing", x.ID, arn)
+			p.addLoss("the replication rule %.255q was not copied: the address and credentials of its target %.255q are missing", x.ID, x.Destination)
 		} else if err := p.add(x, &list[at]); err != nil {
 			p.addLoss("the replication rule %.255q was not copied: %s", x.ID, errs.Public(err))
 		}
 	}
+	for i := range config.Rules {
+		p.limitDeleteMarkers(&config.Rules[i])
+	}
 	return p, nil
+}
+
+// limitDeleteMarkers turns off the delete markers of the rules that x overrides at MinIO, if it cannot
+// override them here. That is so if x was not copied, or has a tag filter: MinIO matches a deletion
+// against the tags of the deleted object, but this store against the delete marker, which has none.
+func (p *replicationPlan) limitDeleteMarkers(x *minioRule) {
+	_, isCopied := p.origins[x.ID]
+	if x.Status != statusEnabled || isCopied && len(x.tags()) == 0 {
+		return
+	}
+	for i := range p.rules.Rules {
+		rule := &p.rules.Rules[i]
+		overlaps := strings.HasPrefix(rule.Prefix, x.prefix()) || strings.HasPrefix(x.prefix(), rule.Prefix)
+		isOverridden := overlaps && p.origins[rule.ID].arn == x.Destination && x.Priority >= rule.Priority
+		if isOverridden && rule.DeleteMarkers {
+			rule.DeleteMarkers = false
+			p.addLoss("the replication rule %.255q no longer replicates delete markers, because it would also send those that "+
+				"the rule %.255q has held back at MinIO", rule.ID, x.ID)
+		}
+	}
+}
+
+// sendsDeleteMarkers reports whether an enabled rule replicates delete markers. p may be nil.
+func (p *replicationPlan) sendsDeleteMarkers() bool {
+	return p != nil && slices.ContainsFunc(p.rules.Rules, func(rule bucket.ReplicationRule) bool { return rule.DeleteMarkers && !rule.Disabled })
 }
 
 func (p *replicationPlan) addLoss(format string, args ...any) {
@@ -143,13 +178,12 @@ func (p *replicationPlan) add(x *minioRule, target *minioTarget) error {
 	if !object.WellFormedBucketName(target.TargetBucket) {
 		return errs.E(op, errs.Invalid, "the name of its destination bucket does not follow the naming rules of S3")
 	}
-	// MinIO also writes empty Tag elements.
-	tags := slices.DeleteFunc(slices.Concat(x.Tags, x.AndTags), func(tag policy.Tag) bool { return tag.Key == "" })
+	tags := x.tags()
 	rule := bucket.ReplicationRule{
 		ID:                   x.ID,
 		Priority:             x.Priority,
 		Disabled:             x.Status != statusEnabled,
-		Prefix:               cmp.Or(x.Prefix, x.AndPrefix, x.LegacyPrefix),
+		Prefix:               x.prefix(),
 		Tags:                 tags,
 		Remote:               q.Name,
 		Bucket:               target.TargetBucket,

@@ -68,6 +68,37 @@ func TestMinIORulesAreConvertedOrReported(t *testing.T) {
 	}
 }
 
+func TestConvertedRulesDeleteNoMoreThanMinIO(t *testing.T) {
+	const (
+		on     = "<Status>Enabled</Status>"
+		higher = "<Priority>3</Priority>"
+		tag    = "<Tag><Key>keep</Key><Value>yes</Value></Tag>"
+	)
+	tagged := func(prefix string) string {
+		return "<Filter><And><Prefix>" + prefix + "</Prefix>" + tag + "</And></Filter>"
+	}
+	base := minioRuleXML("base", "1:copy", on+enabledXML("DeleteMarkerReplication")+"<Priority>2</Priority><Prefix>a/</Prefix>")
+	for name, test := range map[string]struct {
+		target, elements string
+		keepsMarkers     bool
+	}{
+		"a tag filter":           {"1:copy", on + higher + "<Filter>" + tag + "</Filter>", false},
+		"a longer prefix":        {"1:copy", on + higher + tagged("a/b"), false},
+		"a dropped rule":         {"1:copy", on + higher + "<Prefix>a/" + strings.Repeat("x", 2000) + "</Prefix>", false},
+		"another prefix":         {"1:copy", on + higher + tagged("b/"), true},
+		"another target":         {"2:sync", on + higher + tagged("a/"), true},
+		"a lower priority":       {"1:copy", on + "<Priority>1</Priority>" + tagged("a/"), true},
+		"a disabled rule":        {"1:copy", "<Status>Disabled</Status>" + higher + tagged("a/"), true},
+		"a rule that works here": {"1:copy", on + higher + "<Prefix>a/b</Prefix>", true},
+	} {
+		p := planOfRules(t, base, minioRuleXML("other", test.target, test.elements))
+		isReported := strings.Contains(strings.Join(p.losses, "\n"), `"base" no longer replicates delete markers`)
+		if got := p.rules.Rules[0].DeleteMarkers; got != test.keepsMarkers || isReported == got {
+			t.Errorf("%s: delete markers are replicated: %t, want %t; the losses are %q", name, got, test.keepsMarkers, p.losses)
+		}
+	}
+}
+
 func TestOnlyChangesThatMinIOWouldHaveSentAreUnsent(t *testing.T) {
 	const first, second = "arn:minio:replication::1:copy=", "arn:minio:replication::2:sync="
 	p := planOfRules(t, minioRuleXML("new", "1:copy", ""), minioRuleXML("existing", "1:copy", enabledXML("ExistingObjectReplication")),

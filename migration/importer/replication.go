@@ -50,6 +50,10 @@ func (r *settingsRun) replication(document []byte) ([]byte, error) {
 				"run `ostraka admin remote set %s %s --credentials-file FILE`", q.URL, q.Name, q.URL)
 		}
 	}
+	if r.source.IsLive() && plan.targets > 1 && plan.sendsDeleteMarkers() {
+		r.notef("pending delete markers are not taken over, because MinIO does not reveal which of its targets needs them: " +
+			"keep MinIO running until `mc replicate status` shows no backlog")
+	}
 	r.notes = append(r.notes, plan.losses...)
 	r.plan = plan
 	return nil, nil
@@ -188,4 +192,16 @@ func (c *copier) selectReplication(origin *object.Origin, v *remote.Version, sta
 	if c.Local.Config.AwaitsReplicationStart() {
 		origin.Replicates = func(rule *bucket.ReplicationRule) bool { return c.replication.isUnsent(rule, v, status) }
 	}
+}
+
+// markerStatus returns the replication status of a delete marker at the source, or "" if it is not
+// needed. A running MinIO reports one status for all targets, which is evidence only if it has just one.
+func (c *copier) markerStatus(ctx context.Context, v *remote.Version) (string, error) {
+	if !c.Source.IsLive() {
+		return v.ReplicationStatus, nil
+	}
+	if !c.replication.sendsDeleteMarkers() || c.replication.targets > 1 {
+		return "", nil
+	}
+	return c.Source.MarkerReplicationStatus(ctx, v)
 }

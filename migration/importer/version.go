@@ -45,8 +45,12 @@ type transfer struct {
 // copyVersion stores a version or delete marker. The data is verified before the commit.
 func (c *copier) copyVersion(ctx context.Context, v *remote.Version, origin *object.Origin, read *int64) error {
 	if v.DeleteMarker {
-		c.selectReplication(origin, v, v.ReplicationStatus)
-		_, err := c.Objects.Delete(ctx, c.Local, v.Key, object.DeleteOptions{Owner: c.Local.Owner, Origin: origin})
+		status, err := c.markerStatus(ctx, v)
+		if err != nil {
+			return err
+		}
+		c.selectReplication(origin, v, status)
+		_, err = c.Objects.Delete(ctx, c.Local, v.Key, object.DeleteOptions{Owner: c.Local.Owner, Origin: origin})
 		return err
 	}
 	parts, err := c.Source.Parts(ctx, v)
