@@ -47,6 +47,7 @@ func TestConversionIncludesTheChangesOfARunningMinIO(t *testing.T) {
 							os.CopyFS(dir+"/plain/added", os.DirFS(dir+"/plain/inline")),
 							os.Rename(dir+"/plain/a0/xl.meta", dir+"/plain/inline/xl.meta"),
 							os.RemoveAll(dir+"/public"),
+							os.RemoveAll(dir+"/.minio.sys/buckets/plain"), // This removes the quota.
 							os.RemoveAll(dir+"/.minio.sys/buckets/public"),
 							os.RemoveAll(dir+"/.minio.sys/config/iam/users/bob"),
 							touchMinIO(dir))
@@ -63,6 +64,9 @@ func TestConversionIncludesTheChangesOfARunningMinIO(t *testing.T) {
 			delete(plain, "a0")
 			delete(want, "public")
 			wantServedAsRecorded(t, s, want)
+			if b, _ := s.stack.control.Bucket("plain"); b.Config.Quota().Bytes != 0 {
+				t.Errorf("the removed quota is still %+v", b.Config.Quota())
+			}
 			if _, err := s.stack.iam.Users.Get(s.stack.iam.Operator().ID, "bob"); !errs.Is(err, errs.NotFound) {
 				t.Errorf("looking up the deleted user: %v", err)
 			}

@@ -402,11 +402,18 @@ func (b *bucketPass) copyQuota(ctx context.Context) error {
 		b.note("the quota was not copied: the credentials of the remote lack the permission admin:GetBucketQuota")
 		return nil
 	}
-	if err != nil || bytes == 0 {
+	if err != nil {
 		return err
 	}
 	local, _ := b.Control.State().Bucket(b.name)
-	if limit := local.Config.Quota().Bytes; limit > 0 && limit < bytes && !b.job.Options[b.local.ID].Overwrite {
+	limit := local.Config.Quota().Bytes
+	switch {
+	case limit == bytes:
+		return nil
+	case b.remote == volumeName: // The local quota comes from an earlier attempt, not from the operator.
+	case bytes == 0:
+		return nil
+	case limit > 0 && limit < bytes && !b.job.Options[b.local.ID].Overwrite:
 		b.note("the local quota was kept, because it is lower than the remote's")
 		return nil
 	}

@@ -100,6 +100,7 @@ func (v *Volume) Import(ctx context.Context) error {
 
 // asVolumeImport returns the context for the changes that the import of a volume makes.
 func asVolumeImport(ctx context.Context) context.Context {
+	ctx = object.WithoutQuota(ctx) // An earlier attempt may have set the quotas.
 	return object.ByImport(audit.WithCause(ctx, &audit.Entry{Action: "import", Principal: "server"}))
 }
 
