@@ -151,6 +151,8 @@ type Config struct {
 	Finalizer Finalizer
 	// Warnings, if set, returns the texts of the `warnings` fields. The doctor does not use them.
 	Warnings func() []string
+	// DiskRemains, if set, describes the secrets that a drain leaves on a local drive's disk, or returns "".
+	DiskRemains func(drive uint16) string
 	// Backup, if set, returns the status of this node's automatic backups, or nil if it has none.
 	Backup func() *adminapi.BackupStatus
 	// FailingTargets, if set, returns the failing targets that the nodes report, and the names of the

@@ -18,6 +18,7 @@ const planUsageWait = 5 * time.Second
 // addPlanWarnings fills in the warnings and notes of a plan. Every route that returns a plan calls it.
 func (h *Handler) addPlanWarnings(ctx context.Context, plan *adminapi.PlanReport) {
 	h.warnOfSpreading(plan)
+	h.warnOfRemains(plan)
 	if plan.Widened > 0 {
 		h.describeWidening(ctx, plan)
 	}
@@ -30,6 +31,18 @@ func (h *Handler) addPlanWarnings(ctx context.Context, plan *adminapi.PlanReport
 		plan.Reasons = append(plan.Reasons, overflows...)
 		plan.Warnings = append(plan.Warnings, "this plan does not fit, and cannot finish until you free space; "+
 			"otherwise revert it, add drives and create a new plan")
+	}
+}
+
+// warnOfRemains adds a warning for each leaving drive whose disk will keep secrets.
+func (h *Handler) warnOfRemains(plan *adminapi.PlanReport) {
+	if h.DiskRemains == nil {
+		return
+	}
+	for _, num := range plan.Leaving {
+		if text := h.DiskRemains(num); text != "" {
+			plan.Warnings = append(plan.Warnings, fmt.Sprintf("after the drain of drive %d, %s", num, text))
+		}
 	}
 }
 

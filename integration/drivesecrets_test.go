@@ -2,6 +2,7 @@ package integration
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -262,6 +263,26 @@ func awaitErasure(t *testing.T, dir string) {
 	poll(t, 2*time.Minute, 100*time.Millisecond, "the drained drive to be erased", func() error {
 		if identity, err := os.ReadFile(filepath.Join(dir, "ostraka.json")); !strings.Contains(string(identity), `"released":"erased"`) {
 			return fmt.Errorf("the identity is %s (%v)", identity, err)
+		}
+		return nil
+	})
+}
+
+func TestDrainNamesTheFilesOfMinIO(t *testing.T) {
+	t.Parallel()
+	s := onRecordedVolume(t, "2025-01-1")
+	s.start()
+	s.kill()
+	converted := s.dirs[0]
+	s.dirs = append(s.dirs, t.TempDir())
+	s.start()
+	s.rootAdmin(0, "drive", "add", s.dirs[1], "--force")
+
+	remains := "MinIO's files remain in " + converted
+	wantText(t, s.rootAdmin(0, "drive", "drain", "1", "--yes", "--wait"), remains, "delete-minio-files")
+	poll(t, time.Minute, 200*time.Millisecond, "the finding about the drained disk", func() error {
+		if out := s.doctorOfMinIOMode(); !strings.Contains(out, "drive 1 was erased, but "+remains) {
+			return errors.New(out)
 		}
 		return nil
 	})

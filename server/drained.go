@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/keys"
 	"github.com/ostraka/ostraka/migration/miniovolume"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/recovery/backup"
 )
 
@@ -26,7 +27,7 @@ func newDrainedDrives(s *stack, healer admin.Healer, log *slog.Logger) *ops.Drai
 		CheckKeys:       s.keys.CheckKeysCopied,
 		PredatesRecords: predatesDrainRecords,
 		IsSecret:        isSecretFile,
-		OnErased:        func(path string) { warnOfMinIOFiles(path, log) },
+		Remains:         describeMinIOFiles,
 		Logger:          log,
 	})
 }
@@ -44,11 +45,23 @@ func isSecretFile(name string) bool {
 	return keys.IsKeyFile(name) || final == backup.RecoveryName || final == serverproof.FileName || strings.HasPrefix(name, "control-plane.")
 }
 
-// warnOfMinIOFiles logs that the disk of an erased drive still has a MinIO volume, if it does. Only the
-// operator deletes that.
-func warnOfMinIOFiles(drive string, log *slog.Logger) {
-	if dir := machine.DiskOf(drive); miniovolume.Detect(dir) {
-		log.Warn("MinIO's files remain on the disk of a drained drive, and contain secret keys and objects; "+
-			"run `ostraka admin import delete-minio-files` before you remove the disk, or erase it yourself", "path", dir)
+// describeMinIOFiles describes the MinIO volume on the disk of a drive, or returns "" if there is none.
+// Only the operator deletes such a volume.
+func describeMinIOFiles(drive string) string {
+	dir := machine.DiskOf(drive)
+	if !miniovolume.Detect(dir) {
+		return ""
 	}
+	return "MinIO's files remain in " + dir + ", with secret keys and objects: " +
+		"run `ostraka admin import delete-minio-files` before you remove the disk, or erase it yourself"
+}
+
+// minioFilesOf returns describeMinIOFiles for a drive of the set, and "" for any other.
+func minioFilesOf(set *node.Set, num uint16) string {
+	for _, p := range set.Status() {
+		if p.Open && !p.Blocked && p.Num == num {
+			return describeMinIOFiles(p.Path)
+		}
+	}
+	return ""
 }

@@ -346,6 +346,7 @@ func startAdmin(s *stack, cfg *config.Server, adminConfig *admin.Config, log *sl
 	s.rebuilds = newRebuilds(s, spares)
 	s.oldDatabases = newOldDatabases(s, adminConfig, log)
 	s.drained = newDrainedDrives(s, adminConfig.Healer, log)
+	adminConfig.DiskRemains = func(drive uint16) string { return minioFilesOf(s.drives.Set, drive) }
 	shareFindings(s, cfg, adminConfig, spares)
 	s.admin = admin.New(*adminConfig)
 

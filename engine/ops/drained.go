@@ -43,9 +43,9 @@ type DrainedDrivesConfig struct {
 	PredatesRecords func(path string) bool
 	// IsSecret selects the files to delete, in addition to the databases.
 	IsSecret func(name string) bool
-	// OnErased is called with the path of an erased drive, once in each process.
-	OnErased func(path string)
-	Logger   *slog.Logger
+	// Remains describes the secrets that the disk of an erased drive has outside the drive, or returns "".
+	Remains func(path string) string
+	Logger  *slog.Logger
 }
 
 // DrainedDrives erases the keys and databases of the local drives that a drain has removed from the
@@ -57,9 +57,10 @@ type DrainedDrives struct {
 
 	problems atomic.Pointer[[]string]
 
-	// Only Run uses these maps.
+	// Only Run uses the following fields.
 	waiting  map[disk.ID]*pendingErasure
 	predates map[disk.ID]*atomic.Bool // the results of PredatesRecords
+	erased   []node.RetiredDrive      // the drives that Remains has not cleared yet
 }
 
 // pendingErasure is the state of a drive that could not be erased yet.
@@ -102,6 +103,7 @@ func (x *DrainedDrives) Run(ctx context.Context) {
 				problems = append(problems, fmt.Sprintf("drive %d at %s was not erased: %s", d.Num, d.Path, pending.cause))
 			}
 		}
+		problems = append(problems, x.describeRemains()...)
 		x.problems.Store(&problems)
 	}
 }
@@ -115,6 +117,19 @@ func (x *DrainedDrives) predatesRecords(d node.RetiredDrive) bool {
 		go func() { result.Store(x.PredatesRecords(d.Path)) }() // The drive may hang, so nothing waits for it.
 	}
 	return result.Load()
+}
+
+// describeRemains returns the problems of the erased drives, and stops tracking those that have none.
+func (x *DrainedDrives) describeRemains() (problems []string) {
+	var remaining []node.RetiredDrive
+	for _, d := range x.erased {
+		if text := x.Remains(d.Path); text != "" {
+			remaining = append(remaining, d)
+			problems = append(problems, fmt.Sprintf("drive %d was erased, but %s", d.Num, text))
+		}
+	}
+	x.erased = remaining
+	return problems
 }
 
 // eraseIfDue returns nil if it has erased the drive.
@@ -133,7 +148,7 @@ func (x *DrainedDrives) eraseIfDue(ctx context.Context, d node.RetiredDrive) *pe
 	err := x.Set.EraseSecrets(attempt, d, x.IsSecret, func(id *disk.Identity) error { return x.checkUnneeded(attempt, d, id) })
 	if err == nil {
 		delete(x.waiting, d.ID)
-		x.OnErased(d.Path)
+		x.erased = append(x.erased, d)
 		return nil
 	}
 
