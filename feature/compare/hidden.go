@@ -82,9 +82,14 @@ func (b *Buckets) addHiddenKeys(ctx context.Context, page *adminapi.BucketPage, 
 		}
 		return nil
 	})
-	if err != nil && !EndsWalk(ctx, err) {
+	switch {
+	case err == nil, EndsWalk(ctx, err):
+		return err
+	case currentOnly, len(b.Extra) > 0: // The request checks the remote as the copy, or names the hidden keys.
 		page.Notes = append(page.Notes, UnprovenNote(err))
-		return nil
+	default:
+		const advice = "; remove the cause, name all such keys with --extra-keys, or compare only the listed current objects with --current"
+		page.Problems = append(page.Problems, adminapi.KeyProblem{Problem: UnprovenNote(err) + advice})
 	}
-	return err
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -61,10 +62,12 @@ the command prints one JSON line for each page of results.`,
 				return err
 			}
 			q.ExtraKeys = keysIn(paths, q.RemoteBucket)
+			isUnproven := false // A problem without a key means that some keys may have been missed.
 			sum, err := followPages(cmd.Context(), p, e, asJSON, q.Bucket, func(ctx context.Context, after string) (*adminapi.BucketPage, error) {
 				q.After = after
 				page := new(adminapi.BucketPage)
 				_, err := e.Send(ctx, cli.Request{Method: http.MethodPost, Path: "compare", Body: q, Timeout: pageTimeout}, page)
+				isUnproven = slices.ContainsFunc(page.Problems, func(x adminapi.KeyProblem) bool { return x.Key == "" })
 				return page, err
 			})
 			if err == nil && !asJSON && sum.excluded > 0 {
@@ -75,6 +78,9 @@ the command prints one JSON line for each page of results.`,
 			switch {
 			case err != nil:
 				return err
+			case isUnproven:
+				return errs.E("admin", errs.Precondition, fmt.Sprintf("the remote may have keys that were not compared; the buckets differ in %s that it lists",
+					english.Plural(int(sum.problems-1), "key", "")))
 			case sum.problems > 0:
 				return errs.E("admin", errs.Precondition, fmt.Sprintf("the buckets differ in %s", english.Plural(int(sum.problems), "key", "")))
 			case !asJSON:
