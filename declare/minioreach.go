@@ -42,7 +42,7 @@ func (src MinIOSource) ReachedBuckets(ctx context.Context, buckets []string) (re
 		a := m.accounts[id]
 		switch {
 		case root == "" || a.Parent != root || id == MinIOSiteReplicator:
-		case IsBlankMinIOPolicy(a.Policy):
+		case InheritsOnMinIO(a.Policy):
 			identities["*"] = "the root user's service account " + id
 		default:
 			add("the root user's service account "+id, a.Policy)

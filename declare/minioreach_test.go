@@ -28,3 +28,16 @@ func TestReachedBuckets(t *testing.T) {
 		}
 	}
 }
+
+func TestRootKeyReachesBucketsOnlyIfItInherits(t *testing.T) {
+	for policy, want := range map[string][]string{`null`: {"payroll"}, `{"Statement":[]}`: nil} {
+		m := newFakeMinIO(t, map[string]string{
+			"policies.json": `{}`,
+			"users.json":    `{}`,
+			"svcaccts.json": `{"KEY":{"parent":"minioadmin","secretKey":"secret-of-key","status":"on","sessionPolicy":` + policy + `}}`,
+		})
+		if got, _, err := m.ReachedBuckets(t.Context(), []string{"payroll"}); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, %v; want %q", policy, got, err, want)
+		}
+	}
+}

@@ -39,7 +39,8 @@ func TestImportFindsKeysThatMinIODoesNotList(t *testing.T) {
 	s.adminExit(0, "import", "start", "old", "--wait")
 	wantText(t, s.adminExit(0, "import", "finish", "old", "plain", "--dry-run"), "admin:InspectData")
 	wantText(t, s.adminExit(3, "import", "finish", "old", "plain"), "may be incomplete", "admin:InspectData", "--force")
-	wantText(t, s.adminExit(0, "compare", "old/plain", "plain"), "may be incomplete")
+	wantText(t, s.adminExit(3, "compare", "old/plain", "plain", "--data"), "may be incomplete", "admin:InspectData", "--extra-keys")
+	wantText(t, s.adminExit(0, "compare", "old/plain", "plain", "--current"), "may be incomplete")
 
 	t.Log("the root credentials find the keys")
 	s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
@@ -107,6 +108,29 @@ func TestImportAsksBeforeItChangesAccessOrFormats(t *testing.T) {
 	app.wantDenied("payroll", "key")
 	s.adminExit(0, "import", "finish", "old", "--share-buckets")
 	app.wantData("payroll", "key", "", "secret")
+}
+
+func TestImportAsksAboutBucketsThatWereCreatedAfterItsStart(t *testing.T) {
+	t.Parallel()
+	m := startMinIO(t)
+	s := start(t, 1)
+	copied := newImportClient(t, s.addr, accessKey, secretKey)
+	newImportClient(t, m.addr, minioRootUser, minioRootPassword).bucket("logs", false, false)
+	m.mc().run("admin", "user", "add", "s", "app", "app-password")
+	m.mc().run("admin", "policy", "attach", "s", "readwrite", "--user", "app")
+	s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
+	s.adminExit(0, "import", "start", "old", "--skip-identities", "--wait")
+
+	copied.bucket("payroll", false, false)
+	wantText(t, s.adminExit(3, "import", "start", "old", "--skip-identities=false"), "(payroll)", "--share-buckets")
+	s.adminExit(0, "import", "start", "old", "--skip-identities=false", "--share-buckets", "--wait")
+
+	t.Log("a later bucket needs consent only if the identities change")
+	copied.bucket("later", false, false)
+	s.adminExit(0, "import", "start", "old", "--wait")
+	m.mc().run("admin", "user", "add", "s", "second", "app-password")
+	m.mc().run("admin", "policy", "attach", "s", "readwrite", "--user", "second")
+	wantText(t, s.adminExit(3, "import", "start", "old"), "(later)")
 }
 
 func TestImportHoldsDeletionsIfTheSourceIsAnotherStore(t *testing.T) {

@@ -119,7 +119,7 @@ func (s *service) previewFinish(ctx context.Context, q *adminapi.ImportFinishReq
 	defer client.Close()
 	if !*cmp.Or(q.SkipIdentities, &j.SkipIdentities) {
 		if !q.ShareBuckets {
-			if err := checkExistingBuckets(ctx, client, s.existingBuckets(q.Remote, nil)); err != nil {
+			if err := s.checkOtherBuckets(ctx, client, q.Remote, nil); err != nil {
 				return nil, err
 			}
 		}

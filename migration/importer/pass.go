@@ -243,7 +243,7 @@ func (p *pass) copyIdentities(ctx context.Context) error {
 	}
 	host := cmp.Or(p.job.IdentityHost, identityHost(p.url))
 	var notes, changes []string
-	err := checkExistingBuckets(ctx, p.source, p.existingBuckets(p.remote, nil))
+	err := p.checkOtherBuckets(ctx, p.source, p.remote, nil)
 	if err == nil {
 		err = p.checkIdentityChanges(ctx)
 	}

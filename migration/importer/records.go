@@ -48,8 +48,8 @@ type job struct {
 
 	Options map[uint64]bucketOptions `json:"options,omitempty"` // by bucket ID
 
-	// ExistingBuckets lists the buckets from before the import that imported identities must not reach.
-	ExistingBuckets []string `json:"existing_buckets,omitempty"`
+	// SharedBuckets lists the buckets outside the import that the operator lets imported identities reach.
+	SharedBuckets []string `json:"shared_buckets,omitempty"`
 	// RecheckAt is when the finished buckets are checked for late writes, or zero.
 	RecheckAt time.Time `json:"recheck_at,omitzero"`
 

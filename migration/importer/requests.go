@@ -67,12 +67,8 @@ func (s *service) start(r *http.Request, q *adminapi.ImportRequest) (*adminapi.I
 	if err != nil {
 		return nil, err
 	}
-	var existing []string
-	if !q.ShareBuckets {
-		existing = s.existingBuckets(q.Remote, names)
-	}
-	if !*cmp.Or(q.SkipIdentities, &s.jobOf(q.Remote).SkipIdentities) {
-		if err := checkExistingBuckets(ctx, client, existing); err != nil {
+	if !q.ShareBuckets && !*cmp.Or(q.SkipIdentities, &s.jobOf(q.Remote).SkipIdentities) {
+		if err := s.checkOtherBuckets(ctx, client, q.Remote, names); err != nil {
 			return nil, err
 		}
 	}
@@ -104,7 +100,9 @@ func (s *service) start(r *http.Request, q *adminapi.ImportRequest) (*adminapi.I
 		case j.State == adminapi.ImportFinished:
 			j = &job{Pass: j.Pass, RecheckAt: j.RecheckAt}
 		}
-		j.ExistingBuckets = existing
+		if q.ShareBuckets {
+			j.SharedBuckets = s.otherBuckets(q.Remote, names)
+		}
 		j.beginPass(adminapi.ImportCopying)
 		j.AllBuckets, j.IdentitiesDue = j.AllBuckets || len(q.Buckets) == 0, true
 		j.Concurrency = cmp.Or(q.Concurrency, j.Concurrency, defaultConcurrency)
@@ -296,7 +294,7 @@ func (s *service) finish(r *http.Request, q *adminapi.ImportFinishRequest) (*adm
 		}
 		j.beginPass(adminapi.ImportFinishing)
 		if q.ShareBuckets {
-			j.ExistingBuckets = nil
+			j.SharedBuckets = s.otherBuckets(q.Remote, nil)
 		}
 		j.Finish, j.Force, j.IdentitiesDue = q.Buckets, q.Force, true
 		j.SkipIdentities, j.IdentityChanges, j.FinishFailed = *cmp.Or(q.SkipIdentities, &j.SkipIdentities), nil, time.Time{}

@@ -112,7 +112,7 @@ With --wait, the command exits with code 3 if some keys or settings could not be
 
 const (
 	skipIdentitiesUsage = "do not copy MinIO's users, groups, policies and access keys"
-	shareBucketsUsage   = "let imported policies, such as readwrite, also cover the buckets that existed before the import"
+	shareBucketsUsage   = "let imported policies, such as readwrite, also cover the buckets that are not part of the import"
 )
 
 // confirmStart asks for confirmation if the server warns about the remote. It returns the warnings.
