@@ -93,7 +93,8 @@ func TestImportMakesABucketPublicOnlyWithProof(t *testing.T) {
 		}
 	})
 	wantText(t, p.adminExit(0, "import", "start", "old", "account-block", "--dry-run"), "account-block: warning: the bucket is not public")
-	wantText(t, p.adminExit(0, "import", "start", "old", "--wait"), "account-block: warning: the bucket is not public", "--allow-public",
+	wantText(t, p.adminExit(0, "import", "start", "old", "--wait"),
+		"account-block, acl-only, no-bucket-block, sign-in-page: warning: the bucket is not public", "--allow-public",
 		"prepared: warning: the bucket is public at the remote")
 	p.wantAnonymousStatus("/open/pub/key", http.StatusOK)
 	for _, name := range []string{"account-block", "no-bucket-block", "sign-in-page", "acl-only", "prepared", "restricted"} {
