@@ -54,7 +54,7 @@ export default {
   finishProblems: 'These problems will make the finish fail',
   force: 'Finish despite problems',
   forceWhy: 'The buckets become writable even if they are incomplete. Keep the data at the remote.',
-  shareBuckets: 'Let imported users and keys also access the buckets that existed before the import',
+  shareBuckets: 'Let imported users and keys also access the buckets that are not part of the import',
   confirmDeletions: (bucket: string) => `Confirm the deletions in ${bucket}`,
   confirmDeletionsWhy: (n: string) => `The next pass deletes the copies that the remote no longer lists (${n}), even those under legal hold.`,
   acceptSourceWhy: (n: string) =>
