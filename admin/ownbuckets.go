@@ -58,7 +58,7 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	slices.SortFunc(usable, func(a, b adminapi.UsableBucket) int { return strings.Compare(a.Bucket, b.Bucket) })
-	writeJSON(w, http.StatusOK, adminapi.UsableBuckets{usable})
+	writeJSON(w, http.StatusOK, adminapi.UsableBuckets{Buckets: usable})
 }
 
 // describeUsableBucket returns the facts about a bucket that every user of it may see.

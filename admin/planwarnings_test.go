@@ -46,7 +46,8 @@ func TestPlansWarnAboutDataWithoutParity(t *testing.T) {
 			plan: adminapi.PlanReport{Drives: toThree, Widened: 9, Profile: "2+1", After: one, ObjectBytesAfter: 100},
 			want: []string{"cannot be undone", "have no parity until their re-encoding ends"}},
 		"a widening without parity": {
-			plan: adminapi.PlanReport{Drives: toThree, Widened: 9, Profile: "3+0"}, spreads: true, want: []string{"over 3 drives instead of 1", "cannot be undone"}},
+			plan: adminapi.PlanReport{Drives: toThree, Widened: 9, Profile: "3+0"}, spreads: true,
+			want: []string{"over 3 drives instead of 1", "cannot be undone"}},
 		"a widening that is too small": {
 			plan: adminapi.PlanReport{Drives: toThree, Widened: 9, Profile: "1+2", Before: one, After: one, ObjectBytesAfter: 99},
 			want: []string{"larger than the usable capacity", "cannot be undone", "keep their current failure tolerance"}},
@@ -85,8 +86,9 @@ func TestSharedDiskWarnings(t *testing.T) {
 	}{
 		"gaining parity on a new drive":   {adminapi.PlanReport{Drives: added, Widened: 1}, []string{"/d2 is on the same disk as /d1"}},
 		"gaining parity on a shared disk": {adminapi.PlanReport{Drives: shared, Widened: 1}, []string{"/d2 is on the same disk as /d1"}},
-		"rebalancing onto a new drive":    {adminapi.PlanReport{Drives: added, Before: adminapi.Exposure{Drives: 1}}, []string{"/d2 is on the same disk as /d1"}},
-		"rebalancing on a shared disk":    {adminapi.PlanReport{Drives: shared, Before: adminapi.Exposure{Drives: 1}}, nil},
+		"rebalancing onto a new drive": {adminapi.PlanReport{Drives: added, Before: adminapi.Exposure{Drives: 1}},
+			[]string{"/d2 is on the same disk as /d1"}},
+		"rebalancing on a shared disk": {adminapi.PlanReport{Drives: shared, Before: adminapi.Exposure{Drives: 1}}, nil},
 	} {
 		if got := sharedDiskWarnings(&c.plan, statuses); !slices.EqualFunc(got, c.want, strings.HasPrefix) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

@@ -44,7 +44,8 @@ func (m Checker) CheckNewStore(profile erasure.Profile) error {
 	if len(m.Settings.MetadataDirs) == 0 || len(m.Settings.Join) > 0 || m.Settings.Expect > 0 {
 		return nil
 	}
-	sites, drives := node.Sites{}, []placement.Drive(nil)
+	sites := node.Sites{}
+	var drives []placement.Drive
 	for i, path := range m.Settings.Drives {
 		num := uint16(i + 1)
 		sites[num] = node.Site{Path: path, Metadata: node.MetadataDirAt(m.Settings.MetadataDirs, i)}

@@ -136,7 +136,8 @@ func removeNodeCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Short: "Permanently remove a drained, stopped node from the cluster",
 		Args:  cli.Exactly(1, "missing argument: node name or ID (see `ostraka admin node list`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "nodes/remove", Body: adminapi.NodeRequest{Node: args[0]}}, asJSON, printNodes)
+			request := cli.Request{Method: http.MethodPost, Path: "nodes/remove", Body: adminapi.NodeRequest{Node: args[0]}}
+			return cli.Show(cmd, p, e, request, asJSON, printNodes)
 		},
 	}, &asJSON)
 }

@@ -6,6 +6,7 @@ import t from '#text/iam'
 import { listKeys, useIAM } from '../../api/iam'
 import type { ServiceAccount } from '../../api/iamExtensions'
 import { usePermissions } from '../../api/permissions'
+import { required } from '../../api/required'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { ago, dateTime } from '../../components/format'
 import { IconMore, IconPlus, IconTrash } from '../../components/icons'
@@ -92,13 +93,13 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                     {k.service && <ServiceAccountDetails of={k.service} />}
                     <Text size="xs" c="dimmed">
                       {k.CreateDate && t.createdAt(ago(k.CreateDate))}
-                      {may['iam:GetAccessKeyLastUsed'] && <LastUsed id={k.AccessKeyId!} />}
+                      {may['iam:GetAccessKeyLastUsed'] && <LastUsed id={required(k.AccessKeyId)} />}
                     </Text>
                   </div>
                   {(may['iam:UpdateAccessKey'] || may['iam:DeleteAccessKey']) && (
                     <Menu position="bottom-end" withinPortal>
                       <Menu.Target>
-                        <ActionIcon variant="subtle" color="gray" aria-label={t.keyMore(k.AccessKeyId!)}>
+                        <ActionIcon variant="subtle" color="gray" aria-label={t.keyMore(required(k.AccessKeyId))}>
                           <IconMore />
                         </ActionIcon>
                       </Menu.Target>
@@ -109,10 +110,10 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                           </Menu.Item>
                         )}
                         {may['iam:UpdateAccessKey'] && may['iam:CreateAccessKey'] && !isExpired(k) && (
-                          <Menu.Item onClick={() => setRotating(k.AccessKeyId!)}>{t.rotate.action}</Menu.Item>
+                          <Menu.Item onClick={() => setRotating(required(k.AccessKeyId))}>{t.rotate.action}</Menu.Item>
                         )}
                         {may['iam:DeleteAccessKey'] && (
-                          <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(k.AccessKeyId!)}>
+                          <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(required(k.AccessKeyId))}>
                             {t.deleteKey}
                           </Menu.Item>
                         )}
