@@ -26,7 +26,7 @@ func TestAWebApplicationInABrowser(t *testing.T) {
 	bundle := filepath.Join(t.TempDir(), "app.js")
 	runNode(t, nil, "node_modules/rolldown/bin/cli.mjs", "test/webapp.mjs", "--platform", "browser", "--no-codeSplitting", "--file", bundle)
 
-	s := start(t, 1, "--compat", "minio")
+	s := start(t, 1, "--compat", "minio", "--open-buckets") // The picture is published with an ACL.
 	c := s.s3()
 	bucket := s.bucket(t, "photos")
 	results := make(chan string, 20)
