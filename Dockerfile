@@ -7,7 +7,7 @@
 # BuildKit's extensions, so that the classic builder, Podman and Buildah can build it too.
 
 # The console is already built, but the images include the license texts of its npm packages.
-FROM docker.io/library/node:22-trixie-slim AS console
+FROM docker.io/library/node:26-trixie-slim AS console
 WORKDIR /web
 COPY console/web/package.json console/web/package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
@@ -28,12 +28,13 @@ COPY --from=build /layers/debian /
 COPY --from=build /layers/program /
 LABEL org.opencontainers.image.title=Ostraka
 ENV OSTRAKA_ADDRESS=:9000
+ENV XDG_STATE_HOME=/state
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 EXPOSE 9000/tcp 9001/tcp
 USER 0:0
 WORKDIR /
 # Compose keeps the anonymous volume of MinIO's container only if the new image declares it too.
-VOLUME ["/data"]
+VOLUME ["/data", "/state"]
 ENTRYPOINT ["/usr/bin/minio"]
 CMD ["server", "/data"]
 
@@ -45,9 +46,12 @@ COPY --from=build /layers/program /
 LABEL org.opencontainers.image.title=Ostraka
 LABEL org.opencontainers.image.licenses=Apache-2.0
 ENV OSTRAKA_ADDRESS=:9000
+ENV XDG_STATE_HOME=/state
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 EXPOSE 9000/tcp 9001/tcp
 USER 10001:10001
 WORKDIR /data
+# The markers that detect unmounted disks must outlast the container.
+VOLUME ["/state"]
 ENTRYPOINT ["/ostraka"]
 CMD ["server", "/data/d1", "/data/d2", "/data/d3", "/data/d4"]

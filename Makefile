@@ -138,9 +138,10 @@ race-parallel:
 	@.ci/tools cc slapd
 	@$(call race,.ci/race parallel $(RACE_UNITS),-short)
 
+# CI runs this target at a low priority beside the other stages, so its time limit must cover theirs.
 race-sim:
 	@.ci/tools cc
-	@$(call race,.ci/affected ./sim,-cpu 1)
+	@$(call race,.ci/affected ./sim,-cpu 1 -timeout 80m)
 
 # Matches the integration tests of the features whose concurrent code runs only in the whole server.
 FEATURES := Import|Finish|Cutover|Migration|Replica|AutomaticGrant|Failover|Rewind|SameDisks|Broker|Kafka|NATS|AMQP|MinIOEvents|^TestNotifications|^TestStreams|^TestListeners
@@ -206,7 +207,7 @@ ci-tools:
 # The first seed of a nightly run depends on the date, so that each night covers new schedules.
 NIGHTLY_SEED = $(shell date -u +%Y%m%d)0000000
 
-NIGHTLY := $(addprefix nightly-,fuzz sim steps replay long faults chart platforms ci)
+NIGHTLY := $(addprefix nightly-,fuzz sim steps replay long faults chart service platforms ci)
 
 .PHONY: nightly $(NIGHTLY)
 nightly: $(NIGHTLY) ## run fuzzing, new simulation seeds and the long tests; takes hours, and needs root and a disposable machine
@@ -223,6 +224,7 @@ nightly-replay: replay-check
 nightly-long: loops integration
 nightly-faults: powercut
 nightly-chart: chart
+nightly-service: service
 nightly-platforms: test-portable test-arm64
 # nightly-long covers the remaining extra part of .ci/run, clients-slow, at full length.
 nightly-ci:
@@ -240,7 +242,8 @@ sim: ## simulate SEEDS register schedules, then RUNS single nodes and RUNS clust
 	.ci/require-tests go test -count=1 -timeout 0 -v -run '^TestSimCluster$$' ./sim -args -cluster -runs $(RUNS) -from $(FROM)
 	.ci/require-tests go test -count=1 -timeout 0 -v -run '^TestSim$$' ./sim -args -liveness -job plan -runs $(RUNS) -from $(FROM)
 	.ci/require-tests go test -count=1 -run '^TestPackMutations$$' ./disk -args -mutations
-	for name in Contention Link Bucket; do \
+	.ci/require-tests go test -count=1 -run '^TestForkMutations$$' ./node -args -mutations
+	for name in Contention Link Bucket Recovery; do \
 		.ci/require-tests go test -count=1 -timeout 0 -v -run "^TestSim$${name}Mutations\$$" ./sim -args -planted -from $(FROM) || exit; \
 	done
 
@@ -296,6 +299,21 @@ cluster-faults: build ## kill, pause and partition nodes in network namespaces, 
 chart: build ## install, upgrade and roll back the Helm chart on a real Kubernetes control plane; needs root
 	@.ci/tools helm ss etcd kube-apiserver kube-controller-manager
 	$(LONG) -run '^TestChart' ./integration -args -ostraka $(CURDIR)/bin/ostraka -long -require-faults
+
+MACHINE := bin/service
+# The package manager must take the tested package for an upgrade of every release.
+TRIAL_VERSION := 98.0.0
+$(MACHINE)/root.img: integration/service/build-root
+	@.ci/tools mmdebstrap mkfs.ext4
+	integration/service/build-root $(MACHINE)
+
+.PHONY: service
+service: $(MACHINE)/root.img $(CONSOLE_PACKAGES) ## test the package and images in a virtual machine with systemd and Docker; RUN=PATTERN selects tests; needs root
+	@.ci/tools qemu-system-x86_64 qemu-img mkfs.ext4 minio helm jq
+	rm -rf $(MACHINE)/dist
+	ARCHES=amd64 CLIENT_FOR= deploy/release v$(TRIAL_VERSION) $(MACHINE)/dist $(NFPM) $(CRANE)
+	integration/service/build-files $(MACHINE)/dist $(MACHINE)
+	.ci/require-tests $(LONG) -run '$(RUN)' ./integration/service -args -machine $(CURDIR)/$(MACHINE) $(if $(ACCEL),-accel $(ACCEL))
 
 .PHONY: powercut
 powercut: build ## cut the power CUTS times under load; POWERCUT='-server ...' tests another server; needs root

@@ -493,12 +493,12 @@ func (f *fake) Quarantine(_ context.Context, num uint16, why string) error {
 	return f.fails
 }
 func (f *fake) Release(_ context.Context, num uint16) error { f.note("release", num); return f.fails }
-func (f *fake) PlanRecovery(context.Context) (adminapi.Recovery, error) {
+func (f *fake) PlanRecovery(context.Context, adminapi.RecoverRequest) (adminapi.Recovery, error) {
 	return adminapi.Recovery{Generation: 1, Former: []adminapi.Voter{{Drive: 2}}, Drives: []uint16{1}}, f.fails
 }
-func (f *fake) Recover(ctx context.Context) (adminapi.Recovery, error) {
+func (f *fake) Recover(ctx context.Context, q adminapi.RecoverRequest) (adminapi.Recovery, error) {
 	f.note("recover")
-	return f.PlanRecovery(ctx)
+	return f.PlanRecovery(ctx, q)
 }
 func (f *fake) StartCheck()                  { f.note("check all") }
 func (f *fake) StartScrub(num uint16)        { f.note("scrub", num) }

@@ -137,15 +137,14 @@ func (h *Handler) withOperator(r *http.Request, id *auth.Identity) *http.Request
 	return r.WithContext(context.WithValue(r.Context(), operatorKey{}, caller))
 }
 
-// OperatorMay reports whether the caller of a POST or OrOnBucket route has both the route's admin
-// permission and another one.
+// OperatorMay reports whether the caller has both the route's admin permission and another one.
 func OperatorMay(ctx context.Context, action auth.Action) bool {
 	caller, ok := ctx.Value(operatorKey{}).(operatorCaller)
 	return ok && caller.may(action)
 }
 
-// AllowOperator returns an error of kind Denied unless the caller of a POST or OrOnBucket route has
-// the route's admin permission, and may also perform an S3 action on b.
+// AllowOperator returns an error of kind Denied unless the caller has the route's admin permission,
+// and may also perform an S3 action on b.
 func AllowOperator(ctx context.Context, b bucket.Bucket, action auth.Action) error {
 	caller, ok := ctx.Value(operatorKey{}).(operatorCaller)
 	if !ok {

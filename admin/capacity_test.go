@@ -122,11 +122,11 @@ func TestDoubtfulRecordsAreNotReportedAsReadable(t *testing.T) {
 // If too few drives have free space, the store must not be reported as writable, either before or
 // after a drive is quarantined.
 func TestTooFewDrivesWithFreeSpaceIsReported(t *testing.T) {
-	l := hosts(t, erasure.Profile{Data: 4, Parity: 2}, 1, 1, 1, 1, 1, 1)
+	l := hosts(t, erasure.Profile{Data: 4, Parity: 3}, 1, 1, 1, 1, 1, 1, 1)
 	infos := map[uint16]func() disk.DriveInfo{}
 	for _, d := range l.Drives() {
 		state := disk.Online
-		if d.Num > 4 {
+		if d.Num > 5 {
 			state = disk.StateFull
 		}
 		infos[d.Num] = func() disk.DriveInfo { return disk.DriveInfo{State: state, Total: 100, Avail: 5} }
@@ -137,7 +137,7 @@ func TestTooFewDrivesWithFreeSpaceIsReported(t *testing.T) {
 		c.Samples = NewSampler(func() map[uint16]func() disk.DriveInfo { return infos })
 	})
 	if _, body := ask(t, h, http.MethodGet, "/-/admin/v1/drives"); !strings.Contains(body, `"writable": true`) {
-		t.Errorf("with free space on four of six drives, got %s, want a writable cluster", body)
+		t.Errorf("with free space on five of seven drives, got %s, want a writable cluster", body)
 	}
 	code, body := send(t, h, http.MethodPost, "/-/admin/v1/drives/quarantine", `{"drive":1}`)
 	if code != http.StatusPreconditionFailed || !strings.Contains(body, "uploads fail with 507 in 16 partitions") {

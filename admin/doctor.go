@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/health"
@@ -131,7 +132,8 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 		x.NoLeader = h.Config.NoLeader()
 	}
 	if x.NoLeader != "" && may("admin:GetStatus") { // Only the advice depends on this.
-		_, err := h.Operator.PlanRecovery(ctx)
+		plan, err := h.Operator.PlanRecovery(ctx, adminapi.RecoverRequest{})
+		x.PossibleMajority = plan.Unreachable
 		x.VotersLost = err == nil
 		x.NoRecoveryDrive = errors.Is(err, cluster.ErrNoRecoveryDrive)
 	}
@@ -170,6 +172,10 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 
 func (x *examination) addHealing(s health.Status) {
 	x.HealingPaused, x.Failing, x.MissingKeys = s.Settings.Paused, s.Failing, s.MissingKeys
+	if x.HealingPaused && x.state.Supports(upgrade.PauseTimes) {
+		// A pause from before the finalization has no start, and counts as long.
+		x.HealingPausedFor = time.Since(time.Unix(x.state.Settings().HealPausedAt, 0))
+	}
 	x.Unverified = s.State != health.StateHealthy
 	x.Checking = slices.ContainsFunc(s.Jobs, func(j health.Job) bool { return j.Kind == health.KindCheck && j.State != health.JobDone })
 	x.Working = s.State == health.StateWorking || s.Backlog+s.Blocked > 0 || s.AwaitsRecoding ||
@@ -181,14 +187,7 @@ func (x *examination) addDrives(ctx context.Context) {
 	nodes := map[uint16]doctor.Node{} // by drive
 	known := x.h.knownNodes()
 	for _, n := range known {
-		is := doctor.Node{Name: cmp.Or(n.Name, n.ID), Ref: n.ID, Offline: n.Unreachable}
-		namesake := func(other adminapi.NodeStatus) bool { return other.Name == n.Name && other.ID != n.ID }
-		if n.Name != "" && n.Name[0] != '-' && !slices.ContainsFunc(known, namesake) {
-			is.Ref = n.Name
-		}
-		if n.State != "alive" {
-			is.Offline = "its state is " + n.State
-		}
+		is := describeNode(&n, known)
 		for _, num := range n.Members {
 			nodes[num] = is
 		}

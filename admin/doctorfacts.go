@@ -23,8 +23,20 @@ func (x *examination) addReports(reports []ProcessReport) {
 		if r.Silent {
 			x.Unknown = append(x.Unknown, "node "+r.Node+" did not report its own findings in time")
 		}
-		x.Reports = append(x.Reports, r.WithoutStallDetails(hidden))
+		x.Reports = append(x.Reports, x.withoutHiddenDrops(r).WithoutStallDetails(hidden))
 	}
+}
+
+// withoutHiddenDrops removes the names of the buckets whose events were dropped, unless the caller may
+// see the notification targets. Those buckets can belong to any account.
+func (x *examination) withoutHiddenDrops(r ProcessReport) ProcessReport {
+	r.Findings = slices.Clone(r.Findings)
+	for i, f := range r.Findings {
+		if f.Code == doctor.EventsDropped && !x.may("admin:ListNotificationTargets") {
+			r.Findings[i].Details = nil
+		}
+	}
+	return r
 }
 
 // addDelivery adds the failing replication destinations and notification targets. d may be nil.
@@ -127,6 +139,8 @@ func offlineCause(d *doctor.Drive, paths []adminapi.DriveStatus) doctor.Cause {
 	switch {
 	case len(candidates) == 0:
 		return doctor.CauseUnlisted
+	case candidates[0].Forked:
+		return doctor.CauseForked
 	case candidates[0].RolledBack:
 		return doctor.CauseRolledBack
 	case d.Path != "" && candidates[0].State == string(node.PathForeign):

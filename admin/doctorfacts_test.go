@@ -59,6 +59,22 @@ func TestDoctorNamesFailingTargetsAndStallsWithoutSecrets(t *testing.T) {
 	}
 }
 
+func TestDoctorNamesBucketsWithDroppedEventsOnlyWithPermission(t *testing.T) {
+	c := fourDriveControl(t)
+	reports := []ProcessReport{{Findings: doctor.DroppedEvents([]string{"tenant-bucket"}, true)}}
+	// The denied request is the first, to show that it does not change the shared report.
+	for _, denied := range []deniedActions{{"admin:ListNotificationTargets"}, nil} {
+		h := doctorFake(0).doctorHandler(c, denied)
+		h.Reports = func(context.Context) []ProcessReport { return reports }
+		_, body := ask(t, h, http.MethodGet, adminapi.BasePath+"doctor")
+		for text, want := range map[string]bool{doctor.EventsDropped: true, "tenant-bucket": denied == nil} {
+			if strings.Contains(body, text) != want {
+				t.Errorf("without %v: the response contains %q: %t, want %t\n%s", denied, text, !want, want, body)
+			}
+		}
+	}
+}
+
 func TestLostKeysNeedListLost(t *testing.T) {
 	c, f := fourDriveControl(t), doctorFake(0)
 	f.lost = []metadata.Address{{Bucket: 1, Key: []byte("secret-key")}}

@@ -61,16 +61,39 @@ func (x *examination) addLayout(ctx context.Context, shortages []health.Shortage
 		x.addOpenPlan()
 		return
 	}
+	severalNodes := slices.ContainsFunc(l.Drives(), func(d placement.Drive) bool { return d.Node != l.Drives()[0].Node })
+	if severalNodes && x.state.LayoutAwaitsBucket() {
+		x.NoParity = x.NoParity && x.state.Expects().Profile.Valid() // Otherwise the first layout gets parity.
+		return
+	}
 	x.Narrow = l.Narrow()
 	x.Profile = l.Profile().String()
 	if x.NoParity {
 		report := x.h.Planner.Layout()
 		x.ParityProfile = recommendedProfile(&report)
 	}
-	severalNodes := slices.ContainsFunc(l.Drives(), func(d placement.Drive) bool { return d.Node != l.Drives()[0].Node })
 	if (x.Narrow > 0 || severalNodes) && x.state.Expects().Nodes == 0 && len(x.state.ForceRemoved()) == 0 {
 		x.addTrialPlan(ctx, fresh)
+		if unused := unusedNodes(x.state); unused > 0 && l.Tolerance().Nodes == 0 {
+			x.UnusedNodes = unused
+		}
 	}
+}
+
+// unusedNodes counts the nodes that have drives in service, but no partitions.
+func unusedNodes(st *cluster.State) (count int) {
+	isUsed := map[[16]byte]bool{}
+	for _, d := range st.Layout().Drives() {
+		if !st.Retired(d.Num) && !isUsed[d.Node] {
+			isUsed[d.Node] = len(st.Layout().PartitionsOf(d.Num)) > 0
+		}
+	}
+	for _, used := range isUsed {
+		if !used {
+			count++
+		}
+	}
+	return count
 }
 
 // addFullReplacements adds the full drives whose rebuild has not finished.

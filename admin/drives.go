@@ -31,12 +31,12 @@ type Operator interface {
 	// Quarantine takes a drive out of service until Release is called, even across restarts.
 	Quarantine(ctx context.Context, num uint16, why string) error
 	Release(ctx context.Context, num uint16) error
-	// PlanRecovery is a dry run of Recover: it returns the same result or error, and changes
-	// nothing.
-	PlanRecovery(ctx context.Context) (adminapi.Recovery, error)
+	// PlanRecovery is a dry run of Recover, and changes nothing. It returns the same result or error,
+	// except that it only lists the nodes that q.Lost must name.
+	PlanRecovery(ctx context.Context, q adminapi.RecoverRequest) (adminapi.Recovery, error)
 	// Recover creates a new generation of the control plane on the online drives. It fails with
-	// kind Precondition while a majority of the voters is available.
-	Recover(ctx context.Context) (adminapi.Recovery, error)
+	// kind Precondition while a majority of the voters is available, or could be.
+	Recover(ctx context.Context, q adminapi.RecoverRequest) (adminapi.Recovery, error)
 }
 
 func (h *Handler) drives(r *http.Request) (*adminapi.DriveList, error) {

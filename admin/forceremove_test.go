@@ -57,12 +57,8 @@ func (p *fakePlanner) AddDrive(_ context.Context, path string, force bool) (uint
 }
 
 func (p *fakePlanner) Readmit(context.Context, string) error { return nil }
-func (p *fakePlanner) RemoveNode(_ context.Context, node string) (string, error) {
-	if node == "n2" {
-		return "its certificate stays good", nil
-	}
-	return "", p.fails
-}
+
+func (p *fakePlanner) RemoveNode(context.Context, string) error { return p.fails }
 
 func (p *fakePlanner) SetZone(_ context.Context, node, zone string) error {
 	p.f.note("zone", node, zone)
@@ -151,17 +147,6 @@ func TestSetZoneByNodeName(t *testing.T) {
 	}
 	if !slices.Equal(f.did, []string{"zone n1 b"}) {
 		t.Errorf("the actions are %q, want only the zone change", f.did)
-	}
-}
-
-func TestNodeRemovalReturnsWarnings(t *testing.T) {
-	f := newFake()
-	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), f.asCluster)
-	for node, warns := range map[string]bool{"n1": false, "n2": true} {
-		code, body := send(t, h, http.MethodPost, "/-/admin/v1/nodes/remove", `{"node":"`+node+`"}`)
-		if code != http.StatusOK || strings.Contains(body, "its certificate stays good") != warns {
-			t.Errorf("%s: %d %s", node, code, body)
-		}
 	}
 }
 

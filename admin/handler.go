@@ -266,7 +266,7 @@ func (h *Handler) authorized(x Route) http.HandlerFunc {
 			err = h.authorize(r, &signed.Identity, x.Action)
 			if x.BucketAction != "" && errs.Is(err, errs.Denied) && !signed.Identity.Anonymous {
 				r, err = h.authorizeBucketUser(h.withBucketKeys(r, signed), signed, x)
-			} else if x.BucketAction != "" || x.Method == http.MethodPost {
+			} else {
 				r = h.withOperator(h.withBucketKeys(r, signed), &signed.Identity)
 			}
 		}

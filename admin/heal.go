@@ -63,7 +63,8 @@ func (h *Handler) healStatus() *adminapi.HealStatus {
 		job := adminapi.Job{Kind: j.Kind, Drive: j.Drive, Path: at[j.Drive], State: j.State, Phase: j.Phase, Begun: optionalTime(j.Begun), Ended: optionalTime(j.Ended),
 			Done: j.Done, Total: j.Total, Shards: j.Shards, Bytes: j.Bytes, BytesPerSecond: finite(j.BytesPerSecond),
 			RecordsPerSecond: finite(j.RegistersPerSecond), Bad: j.Bad, Repaired: j.Repaired, Lost: j.Lost, LastError: singleLine(j.LastErr),
-			Moves: j.Moves, MovesDone: j.MovesDone, Swaps: j.Swaps, Pause: j.Pause.Seconds(), LongestPause: j.LongestPause.Seconds()}
+			Moves: j.Moves, MovesDone: j.MovesDone, Swaps: j.Swaps, Pause: j.Pause.Seconds(), LongestPause: j.LongestPause.Seconds(),
+			Transferred: j.Transferred}
 		if j.Remaining > 0 {
 			sec := j.Remaining.Seconds()
 			job.Remaining = &sec

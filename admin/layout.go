@@ -32,8 +32,8 @@ type Planner interface {
 	// GivenUp returns the force-removed drives that are still in the layout.
 	GivenUp() []uint16
 	// RemoveNode removes a node, given by name or ID, that is stopped and has no drives in the
-	// layout. It may return a warning for the operator, which is usually empty.
-	RemoveNode(ctx context.Context, node string) (warning string, err error)
+	// layout. It fails if the node's certificates cannot be revoked.
+	RemoveNode(ctx context.Context, node string) error
 	// Readmit allows a stopped node to start with drives that differ from those of its last start.
 	Readmit(ctx context.Context, node string) error
 	// SetZone sets the failure domain of a node, overriding its --zone flag.
@@ -101,16 +101,11 @@ func (h *Handler) revertLayout(r *http.Request, q *adminapi.RevertRequest) (*adm
 }
 
 func (h *Handler) removeNode(r *http.Request, q *adminapi.NodeRequest) (*adminapi.NodeList, error) {
-	warning, err := h.Planner.RemoveNode(r.Context(), q.Node)
-	if err != nil {
+	if err := h.Planner.RemoveNode(r.Context(), q.Node); err != nil {
 		return nil, err
 	}
-	h.Logger.Warn("an operator removed a node", "node", q.Node, "warning", warning)
-	l := h.nodeList(r)
-	if warning != "" {
-		l.Warnings = append(l.Warnings, warning)
-	}
-	return l, nil
+	h.Logger.Warn("an operator removed a node", "node", q.Node)
+	return h.nodeList(r), nil
 }
 
 func (h *Handler) readmitNode(r *http.Request, q *adminapi.NodeRequest) (*adminapi.NodeList, error) {

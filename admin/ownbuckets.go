@@ -2,6 +2,9 @@ package admin
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -51,8 +54,13 @@ func (h *Handler) serveUsableBuckets(w http.ResponseWriter, r *http.Request) {
 		if auth.CanUseBucket(r.Context(), h.Decider, &signed.Identity, keys, &b) {
 			described := describeUsableBucket(&b, shared)
 			described.Folders = auth.ListableFolders(r.Context(), h.Decider, &signed.Identity, principal, keys, &b)
-			if !shared {
-				h.describeAccess(r.Context(), &described, &signed.Identity, keys, &b)
+			if !shared && h.mayOnBucket(r.Context(), &signed.Identity, "s3:GetBucketPolicyStatus", keys, &b) {
+				described.Access = string(auth.ExposureOf(&b, h.Policies))
+				block := h.Policies.PublicAccessBlock(b.Owner)
+				described.AccountBlocksPublicPolicy = block.BlockPublicPolicy || block.RestrictPublicBuckets
+			}
+			if h.mayOnBucket(r.Context(), &signed.Identity, "s3:DeleteBucket", keys, &b) {
+				described.SettingsDigest = settingsDigest(&b)
 			}
 			usable = append(usable, described)
 		}
@@ -77,20 +85,28 @@ func describeUsableBucket(b *bucket.Bucket, shared bool) adminapi.UsableBucket {
 	}
 }
 
-// describeAccess adds the facts about public access to described, if the caller may see them.
-func (h *Handler) describeAccess(ctx context.Context, described *adminapi.UsableBucket, id *auth.Identity, keys auth.ConditionKeys, b *bucket.Bucket) {
+// mayOnBucket reports whether the caller may perform an action on a bucket.
+func (h *Handler) mayOnBucket(ctx context.Context, id *auth.Identity, action auth.Action, keys auth.ConditionKeys, b *bucket.Bucket) bool {
 	request := auth.AccessRequest{
 		Identity: id,
-		Action:   "s3:GetBucketPolicyStatus",
+		Action:   action,
 		Resource: auth.Resource{ARN: s3Prefix + b.Name, Owner: b.Owner},
 		Bucket:   b,
 		Keys:     keys,
 	}
-	if err := auth.Decide(ctx, h.Decider, &request); err != nil {
-		return
-	}
+	return auth.Decide(ctx, h.Decider, &request) == nil
+}
 
-	block := h.Policies.PublicAccessBlock(b.Owner)
-	described.Access = string(auth.ExposureOf(b, h.Policies))
-	described.AccountBlocksPublicPolicy = block.BlockPublicPolicy || block.RestrictPublicBuckets
+// settingsDigest returns a hash of a bucket's settings. It omits the documents that the server
+// maintains, such as the progress of replication.
+func settingsDigest(b *bucket.Bucket) string {
+	hash := sha256.New()
+	fmt.Fprintln(hash, b.Versioning, b.ObjectLock)
+	for _, d := range bucket.Declarations() {
+		if document := b.Config.Document(d.Name); document != nil && d.WhyNotInState == "" {
+			fmt.Fprintln(hash, d.Name, len(document))
+			hash.Write(document)
+		}
+	}
+	return hex.EncodeToString(hash.Sum(nil)[:16])
 }

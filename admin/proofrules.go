@@ -75,7 +75,7 @@ func harmlessRoutes() []string {
 		quotas rate-limits remotes remotes/bucket replication rewinds scrub state status top trace undo-windows usage
 		usage/history usage/mine views`,
 		`alerts/test compare imports/check layout/plan lifecycle/try notify/test object/verify remotes/test
-		replication/wait rewinds/activity rewinds/preview`,
+		replication/wait replication/verify replication/declare-expiry rewinds/activity rewinds/preview`,
 
 		// These routes copy data between the drives of admitted nodes, and delete a shard only after it
 		// has been stored elsewhere. They can reduce or delay redundancy, which the doctor reports.
@@ -91,6 +91,9 @@ func harmlessRoutes() []string {
 		// A weaker window waits, unless its route has called RequireProof. Setting the Object Lock clock
 		// back only lengthens the protection.
 		`undo-windows/set undo-windows/cancel clock/set-back`,
+
+		// The versions that lifecycle rules delete stay protected by their windows and locks.
+		`clock/confirm-jump`,
 
 		// These routes add keys, and keep the previous ones.
 		`master-keys/rotate encryption-keys/create encryption-keys/rotate`,
@@ -169,7 +172,14 @@ func recoverCommand(q *adminapi.RecoverRequest) []string {
 	if q.DryRun {
 		return nil
 	}
-	return []string{"recover"}
+	command := []string{"recover"}
+	if q.Rejoin {
+		command = append(command, "--rejoin")
+	}
+	for _, name := range q.Lost {
+		command = append(command, "--lost", name)
+	}
+	return command
 }
 
 func rotateTrustCommand(q *adminapi.TrustRequest) []string {

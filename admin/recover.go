@@ -13,7 +13,7 @@ func (h *Handler) recover(r *http.Request, q *adminapi.RecoverRequest) (*adminap
 	if q.DryRun {
 		do = h.Operator.PlanRecovery
 	}
-	a, err := do(r.Context())
+	a, err := do(r.Context(), *q)
 	if err != nil {
 		return nil, err
 	}
@@ -23,9 +23,12 @@ func (h *Handler) recover(r *http.Request, q *adminapi.RecoverRequest) (*adminap
 	if a.Away == nil {
 		a.Away = []uint16{}
 	}
+	if a.Drives == nil {
+		a.Drives = []uint16{}
+	}
 	a.DryRun = q.DryRun
 	if !q.DryRun {
-		h.Logger.Warn("an operator recovered the control plane", "generation", a.Generation, "voters", a.Drives)
+		h.Logger.Warn("an operator recovered the control plane", "generation", a.Generation, "voters", a.Drives, "lost", q.Lost, "rejoin", q.Rejoin)
 	}
 	return &a, nil
 }

@@ -116,7 +116,8 @@ func (h *Handler) nodeOf(r *http.Request, t driveTarget, replacing bool) (admina
 	case t.Node != "":
 		to, err := findNode(nodes, t.Node)
 		if err == nil && owner >= 0 && nodes[owner].ID != to.ID {
-			err = errs.E(op, errs.Invalid, fmt.Sprintf("drive %d belongs to node %s, not to node %s", num, nodes[owner].Name, to.Name))
+			err = errs.E(op, errs.Invalid, fmt.Sprintf("drive %d belongs to node %s, not to node %s",
+				num, adminapi.NameWithID(nodes[owner].Name, nodes[owner].ID), adminapi.NameWithID(to.Name, to.ID)))
 		}
 		return to, err
 	case owner >= 0:
@@ -161,12 +162,16 @@ func awaitsReplacementAt(n adminapi.NodeStatus, path string) bool {
 	})
 }
 
-// findNode returns the storage node with the given name or ID.
+// findNode returns the storage node with the given name or ID. If a replacement has the name of an
+// offline node, the name refers to the replacement.
 func findNode(nodes []adminapi.NodeStatus, name string) (adminapi.NodeStatus, error) {
 	const op = "admin.relay"
 	found := slices.DeleteFunc(slices.Clone(nodes), func(n adminapi.NodeStatus) bool {
-		return n.Name != name && n.ID != name || !slices.Contains(n.Roles, "storage")
+		return !adminapi.RefersToNode(name, n.Name, n.ID) || !slices.Contains(n.Roles, "storage")
 	})
+	if alive := slices.DeleteFunc(slices.Clone(found), func(n adminapi.NodeStatus) bool { return n.State != "alive" }); len(alive) == 1 {
+		found = alive
+	}
 	switch len(found) {
 	case 0:
 		return adminapi.NodeStatus{}, errs.E(op, errs.NotFound, fmt.Sprintf("no storage node is named %q; list the nodes with `ostraka admin node list`", name))

@@ -127,8 +127,9 @@ func (h *Handler) coreRoutes() []Route {
 		// Finalizes an upgrade, after which older releases cannot read the drives. It is idempotent, and
 		// fails with 412 unless every node is known to run the new release.
 		Post("cluster/finalize", "admin:Finalize", h.finalize).If(h.Finalizer != nil),
-		// Recovers the control plane. Fails with 412 if a majority of the voters is online. An unknown
-		// outcome means that the new voters have not elected a leader yet.
+		// Recovers the control plane. Fails with 412 if a majority of the voters is online, or if
+		// `lost` omits unreachable nodes that could be one. An unknown outcome means that the new voters
+		// have not elected a leader yet.
 		Post("recover", "admin:RecoverControlPlane", h.recover),
 	}
 }

@@ -49,7 +49,7 @@ func driveStatuses(paths []node.PathStatus, samples map[uint16]Sample) []adminap
 	out := make([]adminapi.DriveStatus, 0, len(paths))
 	for _, p := range paths {
 		d := adminapi.DriveStatus{Path: p.Path, State: string(p.State), By: p.By, Reason: p.Why, Since: optionalTime(p.Since),
-			ReopenAt: optionalTime(p.ReopenAt), Problem: p.Problem, OutOfInodes: p.NoInodes, RolledBack: p.RolledBack,
+			ReopenAt: optionalTime(p.ReopenAt), Problem: p.Problem, OutOfInodes: p.NoInodes, RolledBack: p.RolledBack, Forked: p.Forked,
 			FileSystem: p.Device.FileSystem, Disk: p.Device.Disk, Model: p.Device.Model, Serial: p.Device.Serial}
 		if p.Known {
 			d.Number = new(int(p.Num))

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 const (
@@ -29,9 +30,23 @@ const (
 	// chunkBuffer is the buffer size of a chunked body. It is independent of the chunk size,
 	// because some SDKs send the whole object as one chunk.
 	chunkBuffer = 16 << 10
+	// wideChunkBuffer replaces it for a signed body of at least minWideBody bytes, if the budget has
+	// room. Clients sign chunks of 64 or 128 KiB, so one system call then reads several of them.
+	wideChunkBuffer = 256 << 10
+	minWideBody     = 4 * wideChunkBuffer
 
 	trailerSignature = "x-amz-trailer-signature"
 )
+
+// wideReaders holds idle readers with a buffer of wideChunkBuffer bytes.
+var wideReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, wideChunkBuffer) }}
+
+// BufferBudget decides whether a body may use a larger buffer.
+type BufferBudget interface {
+	// ReserveBuffer reports whether n more bytes may be used until the request ends. It is called at
+	// most once, by the first Read of the body.
+	ReserveBuffer(n int64) bool
+}
 
 // chunkSignature holds the state for verifying chunk signatures, each of which depends on the
 // previous one.
@@ -62,8 +77,9 @@ func (c *chunkSignature) advance(toSign, declared string) bool {
 // last bytes of the body until the final chunk, the trailers and the end of the source are also
 // verified.
 type chunkedBody struct {
-	src io.ReadCloser
-	br  *bufio.Reader
+	src    io.ReadCloser
+	br     *bufio.Reader // nil before the first Read, and after the last
+	budget BufferBudget  // if nil, the buffer has chunkBuffer bytes
 
 	left     int64 // decoded bytes remaining in the body
 	chunk    int64 // decoded bytes remaining in this chunk
@@ -85,7 +101,7 @@ type chunkedBody struct {
 
 // newChunkedBody returns the decoder of src. sig is nil if chunks are not signed.
 func newChunkedBody(src io.ReadCloser, length int64, sig *chunkSignature, trailer bool, announced []string) *chunkedBody {
-	b := &chunkedBody{src: src, br: bufio.NewReaderSize(src, chunkBuffer), left: length, sig: sig, trailer: trailer, announced: announced, required: announced}
+	b := &chunkedBody{src: src, left: length, sig: sig, trailer: trailer, announced: announced, required: announced}
 	if sig != nil {
 		b.h = sha256.New()
 	}
@@ -108,6 +124,35 @@ func (b *chunkedBody) Read(p []byte) (int, error) {
 	if b.err != nil {
 		return 0, b.err
 	}
+	if b.br == nil {
+		b.br = b.newReader()
+	}
+
+	n, err := b.decode(p)
+	if b.err != nil {
+		if b.br.Size() == wideChunkBuffer {
+			b.br.Reset(nil)
+			wideReaders.Put(b.br)
+		}
+		b.br = nil
+	}
+	return n, err
+}
+
+// newReader returns the buffered reader of the source. The size is chosen at the first Read, so
+// that a request that waits for admission holds no buffer.
+func (b *chunkedBody) newReader() *bufio.Reader {
+	wantsWide := b.sig != nil && b.left >= minWideBody && b.budget != nil
+	if !wantsWide || !b.budget.ReserveBuffer(wideChunkBuffer) {
+		return bufio.NewReaderSize(b.src, chunkBuffer)
+	}
+	wide := wideReaders.Get().(*bufio.Reader)
+	wide.Reset(b.src)
+	return wide
+}
+
+// decode implements Read for a body that has not ended.
+func (b *chunkedBody) decode(p []byte) (int, error) {
 	if len(p) == 0 && b.left > 0 {
 		return 0, nil
 	}

@@ -123,7 +123,7 @@ func (v *Verifier) setBody(out *Request, r *http.Request, payload string, form [
 		b.allowSmall = v.cfg.SmallChunksIf != nil && v.cfg.SmallChunksIf()
 		out.Body = b
 		out.DecodedLength = length
-		out.trailers = b.Trailers
+		out.chunks = b
 		return nil
 	}
 	if form != nil {

@@ -128,16 +128,24 @@ type Request struct {
 	Time           time.Time     // signing time; zero for anonymous requests and V2 presigned URLs
 	Expires        time.Duration // lifetime of a presigned URL, counted from Time; zero with V2
 
-	trailers func() http.Header
+	chunks *chunkedBody // the decoder of Body, or nil if it is not chunked
 }
 
 // Trailers returns the trailers of the body. They are valid once Body has returned io.EOF or
 // DecodedLength bytes, and nil before.
 func (r *Request) Trailers() http.Header {
-	if r.trailers == nil {
+	if r.chunks == nil {
 		return nil
 	}
-	return r.trailers()
+	return r.chunks.Trailers()
+}
+
+// SetBufferBudget lets a large body with signed chunks ask b for a larger buffer. Call it before
+// Body is read.
+func (r *Request) SetBufferBudget(b BufferBudget) {
+	if r.chunks != nil {
+		r.chunks.budget = b
+	}
 }
 
 // Verify verifies a request to S3. It reads nothing of the body. A request without any signature is

@@ -156,6 +156,16 @@ func (r *Replication) EnabledRule(destination string) *ReplicationRule {
 	return nil
 }
 
+// Prefixes returns the distinct prefixes of a destination's enabled rules. r may be nil.
+func (r *Replication) Prefixes(destination string) (prefixes []string) {
+	for i := 0; r != nil && i < len(r.Rules); i++ {
+		if rule := &r.Rules[i]; !rule.Disabled && rule.Destination() == destination && !slices.Contains(prefixes, rule.Prefix) {
+			prefixes = append(prefixes, rule.Prefix)
+		}
+	}
+	return prefixes
+}
+
 // MirrorsDeletion reports whether any rule, even a disabled one, lets the deletion of a key reach a
 // destination.
 func (r *Replication) MirrorsDeletion(destination, key string) bool {

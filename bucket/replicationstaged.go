@@ -16,12 +16,21 @@ func (r *Replication) ForVersionedBucket() *Replication {
 		rule.Existing = true
 		rule.ReplicaModifications = true
 		rule.XML = ""
-		if rule.Legacy {
+	}
+	next.ConvertLegacyRules()
+	return next
+}
+
+// ConvertLegacyRules gives every rule a Filter, because a configuration cannot mix rules with and
+// without one.
+func (r *Replication) ConvertLegacyRules() {
+	for i := range r.Rules {
+		if rule := &r.Rules[i]; rule.Legacy {
 			rule.Legacy = false
+			rule.XML = ""
 			rule.Priority = i + 1
 		}
 	}
-	return next
 }
 
 // WithStagedReplication returns the contents of ReplicationDocument without rules, so that versioning

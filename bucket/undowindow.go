@@ -119,21 +119,28 @@ func (w UndoWindow) ProtectsUntil(noncurrent UndoTime) UndoTime {
 // UndoRequest is a request to change an undo window.
 type UndoRequest struct {
 	Days uint32 // 0 disables the window
-	// Strict enters or leaves strict mode. If nil, the mode in force stays.
+	// Strict enters or leaves strict mode. If nil, a new window is strict, and an existing one keeps its mode.
 	Strict *bool
 	// Immediately skips the wait of a request that weakens the window.
 	Immediately bool
+}
+
+// WantsStrict reports whether the window w is strict once q has taken effect.
+func (q UndoRequest) WantsStrict(w UndoWindow) bool {
+	switch {
+	case q.Days == 0:
+		return false
+	case q.Strict != nil:
+		return *q.Strict
+	}
+	return w.Strict || !w.IsEnabled()
 }
 
 // Request returns the window after the request q at the time now. The part of q that strengthens
 // the window applies immediately. The part that shortens it or leaves strict mode replaces any pending
 // change. Repeating that request does not postpone it. A new window is not started yet.
 func (w UndoWindow) Request(q UndoRequest, now UndoTime) UndoWindow {
-	strict := w.Strict
-	if q.Strict != nil {
-		strict = *q.Strict
-	}
-	strict = strict && q.Days != 0
+	strict := q.WantsStrict(w)
 	if q.Immediately {
 		return w.with(q.Days, strict)
 	}

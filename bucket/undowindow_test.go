@@ -11,7 +11,8 @@ func TestUndoWindowWeakensOnlyAfterTheOldWindow(t *testing.T) {
 	disabling := UndoWindow{Days: 30, Since: since, ChangeAt: now + 30*day}
 	due := shortening.ChangeAt
 	for name, test := range map[string]struct{ got, want UndoWindow }{
-		"enable":                     {UndoWindow{}.Request(UndoRequest{Days: 30}, undoAt(since)), UndoWindow{Days: 30}},
+		"enable":                     {UndoWindow{}.Request(UndoRequest{Days: 30}, undoAt(since)), UndoWindow{Days: 30, Strict: true}},
+		"enable an ordinary window":  {UndoWindow{}.Request(UndoRequest{Days: 30, Strict: new(false)}, undoAt(since)), UndoWindow{Days: 30}},
 		"disable without a window":   {UndoWindow{}.Request(UndoRequest{Days: 0}, undoAt(now)), UndoWindow{}},
 		"lengthen":                   {shortening.Request(UndoRequest{Days: 31}, undoAt(now)), UndoWindow{Days: 31, Since: since}},
 		"cancel":                     {disabling.Request(UndoRequest{Days: 30}, undoAt(now)), plain},

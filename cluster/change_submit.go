@@ -163,6 +163,9 @@ func (c *Control) submitOnce(ctx context.Context, cmd *command) (any, error) {
 // submitToLocalLeader applies an encoded change through the local leader v.
 func (c *Control) submitToLocalLeader(ctx context.Context, v *voter, raw []byte,
 	timeout time.Duration) (result any, index uint64, err error) {
+	if err := c.prepareFirstBucket(raw); err != nil {
+		return nil, 0, err
+	}
 	future := v.raft.Apply(raw, timeout)
 	v.resolveOnShutdown(future)
 	done := make(chan error, 1)

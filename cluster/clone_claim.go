@@ -230,7 +230,13 @@ func (c *startClaim) discoverLeader(ctx context.Context) {
 	for _, node := range c.peersToQuery() {
 		queries.Go(func() {
 			response, err := c.control.call(ctx, node, methodHello, own, callTimeout/2)
-			if err == nil && response.index > c.control.State().Applied {
+			if err != nil {
+				return
+			}
+			// A later generation can have a lower index. If returning nodes missed it, they could elect a
+			// leader and register their starts, which would make the histories diverge.
+			s := c.control.State()
+			if response.index > s.Applied || response.gen.compare(s.gen.generationID) > 0 {
 				c.control.pullState(ctx, node)
 			}
 		})

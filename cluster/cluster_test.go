@@ -414,7 +414,7 @@ func TestCommandsRoundTripAndRejectUnknownFields(t *testing.T) {
 		{op: opFinishDelete, id: 4, epoch: 5},
 		{op: opBeginReplace, oldDrive: 3, drive: placement.Drive{ID: [16]byte{1}, Node: [16]byte{2}, Zone: "z", Capacity: 1 << 40, Class: "c"}, path: "/d", time: 9},
 		{op: opPublishSwap, id: 4, term: 5, partitions: []uint32{0, 65535, 1}},
-		{op: opSetSettings, settings: Settings{true, true, 1 << 60, time.Hour, "22:00-04:00 UTC"}},
+		{op: opSetSettings, settings: Settings{true, true, 1 << 60, time.Hour, "22:00-04:00 UTC", 0}},
 		{op: opPutNode, node: testNode(3, "z"), time: 4, changeID: changeID{7}},
 		{op: opAddDrives, node: Node{ID: disk.ID{3}}, drives: []placement.Drive{newDrive(1), newDrive(2)}},
 		{op: opPutTrust, value: []byte("opaque"), epoch: 3},

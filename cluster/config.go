@@ -59,6 +59,10 @@ type Config struct {
 	// cost the majority.
 	CheckDrives func(context.Context, *State) error
 
+	// BeforeFirstBucket, if set, is called on the leader before it creates a bucket while
+	// State.LayoutAwaitsBucket is true. If it returns an error, the bucket is not created.
+	BeforeFirstBucket func() error
+
 	// Recorded, if set, is called on the leader before the change with the given index is
 	// acknowledged. It may wait briefly for the recovery files.
 	Recorded func(index uint64)

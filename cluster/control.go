@@ -57,7 +57,10 @@ type Control struct {
 	admission     admission    // see state_limits.go
 	configChanges changeQueues // see ChangeBucketConfig
 
-	// Acquire the three locks in this order.
+	histories historyTracker // see history_conflict.go
+
+	// Acquire the four locks in this order.
+	recoveryLock   blocking.Mutex // held during a recovery
 	membershipLock blocking.Mutex // held while the Raft configuration changes
 	lifecycleLock  blocking.Mutex // held while a voter starts or stops, so that a drive never has two
 	mu             sync.Mutex     // guards the fields below and orders the publication of states
@@ -65,7 +68,9 @@ type Control struct {
 	voters         map[uint16]*voter      // running Raft servers, by drive number; 0 is the one in memory
 	copies         map[uint16]*copyWriter // online local drives, by drive number
 	timedOutWrites map[*copyWriter]bool   // drives whose voter has a timed-out write still in flight
-	knownVoters    []raft.ServerID        // the last known voters
+	knownVoters    []raft.ServerID        // the last voters that a local Raft server has known
+	// knownVotersIndex is the last log index of that server.
+	knownVotersIndex uint64
 	// attemptedGeneration is the generation number (see generationID) that Recover last tried to
 	// start.
 	attemptedGeneration uint64
@@ -117,6 +122,7 @@ func Open(ctx context.Context, config Config) (*Control, error) {
 		runID:          randomUint64(),
 		agentWakeup:    make(chan struct{}, 1),
 	}
+	c.histories.wakeup = make(chan struct{}, 1)
 	c.Follower = newFollower(c)
 	c.startClaim = &startClaim{control: c}
 	c.state.Store(emptyState())
@@ -139,6 +145,7 @@ func Open(ctx context.Context, config Config) (*Control, error) {
 		}
 		c.tasks.Go(c.runAgent)
 		c.tasks.Go(c.Follower.run)
+		c.tasks.Go(c.watchHistories)
 	}
 	return c, ctx.Err()
 }

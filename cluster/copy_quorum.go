@@ -91,7 +91,7 @@ func (c *Control) addLoadedCopy(d DriveStore, loaded loadedCopy) {
 // adoptIfNewer makes the state from a drive's copy the current state if it is newer.
 func (c *Control) adoptIfNewer(s *State) {
 	if own := c.State(); s.gen != own.gen && s.newerThan(own) {
-		c.adoptGeneration(s)
+		c.adoptGeneration(s, false)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -36,6 +36,7 @@
 //	peer_*    requests between nodes: catching up, gateways and clocks
 //	layout_*  partition membership: plans, replacements, forced removals and losses
 //	clone_*   detecting nodes that were cloned or rolled back
+//	history_* detecting and resolving histories that have diverged since a recovery
 //
 // config.go has the options, rows.go the rows on a drive, and encoding.go the shared decoders.
 // replay.go has the rules by which earlier releases applied the commands that a store still has.
@@ -64,6 +65,7 @@
 //   - Without a quorum of voters, changes fail with errs.Unavailable and reads continue. If the
 //     quorum is lost permanently, an operator starts a new generation of voters from the surviving
 //     copies (Recover).
-//   - Voters of two generations never run in one process, and a voter never starts on a node that
-//     knows of a later generation.
+//   - Voters of two generations never run in one process.
+//   - A node adopts another node's generation only if that includes its committed changes, apart
+//     from housekeeping, or if the operator has given them up (Rejoin, Restore and Replace).
 package cluster

@@ -58,3 +58,31 @@ func TestNewClusterGetsItsLayoutOnceAllNodesHaveJoined(t *testing.T) {
 	do(&command{op: opCreateBucket, bucket: bucket.Bucket{Name: "first"}}, 0)
 	do(&command{op: opExpect, value: Expectation{Nodes: 3}.append(nil)}, errs.Precondition)
 }
+
+func TestLayoutCanBeReplacedOnlyUntilTheFirstBucket(t *testing.T) {
+	l, err := placement.NewLayout([]placement.Drive{{Num: 1, ID: disk.NewID()}}, erasure.Profile{Data: 1}, 4)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := emptyState()
+	for _, step := range []struct {
+		cmd         command
+		want        errs.Kind
+		awaitsAfter bool
+	}{
+		{cmd: command{op: opInit, cluster: disk.NewID(), layout: l}},
+		{cmd: command{op: opExpect, value: Expectation{UntilFirstBucket: true}.append(nil)}, awaitsAfter: true},
+		{cmd: command{op: opLayOut, layout: l, epoch: l.Number()}, awaitsAfter: true},
+		{cmd: command{op: opCreateBucket, bucket: bucket.Bucket{Name: "first"}}},
+		{cmd: command{op: opLayOut, layout: l, epoch: l.Number() + 1}, want: errs.Precondition},
+	} {
+		next, result := s.apply(s.Applied+1, &step.cmd)
+		failed, _ := result.(error)
+		if s, err = decodeState(next.encode()); err != nil {
+			t.Fatal(err)
+		}
+		if (failed != nil) != (step.want != 0) || failed != nil && !errs.Is(failed, step.want) || s.LayoutAwaitsBucket() != step.awaitsAfter {
+			t.Fatalf("command %d: %v, awaits a bucket: %v; want kind %v and %v", step.cmd.op, failed, s.LayoutAwaitsBucket(), step.want, step.awaitsAfter)
+		}
+	}
+}

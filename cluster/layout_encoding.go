@@ -76,7 +76,8 @@ func (m *moveCommand) append(b []byte) []byte {
 		fences = protowire.AppendVarint(fences, fence.Epoch)
 	}
 	b = fields.AppendBytes(b, 44, fences)
-	return fields.AppendBytes(b, 45, appendProfiles(nil, m.profile))
+	b = fields.AppendBytes(b, 45, appendProfiles(nil, m.profile))
+	return fields.AppendBool(b, 46, m.recordsJoins)
 }
 
 // decodeField decodes one of the fields that append writes.
@@ -100,6 +101,8 @@ func (m *moveCommand) decodeField(f field) (known bool, err error) {
 		}
 	case 45:
 		m.profile, err = decodeProfiles(f.bytes)
+	case 46:
+		m.recordsJoins = f.integer != 0
 	default:
 		return false, nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -62,6 +63,9 @@ type moveCommand struct {
 	leaving []uint16
 	fences  []metadata.Fence
 	profile placement.Profiles // new profiles of the layout; zero keeps the current ones
+	// recordsJoins makes a publication, also that of a replacement, record the join epochs of the new
+	// members. It requires upgrade.JoinEpochs.
+	recordsJoins bool
 }
 
 // Plan returns the open plan, if any. The caller must not modify it.
@@ -127,6 +131,7 @@ func (s *State) applyMoves(next *State, cmd *command) (any, error) {
 		if !s.follows(noReturningMoves) {
 			s.takeBack(&plan, cmd.move.moves)
 		}
+		s.cancelWidenings(&plan, cmd.move.moves)
 		next.layout = s.layoutWithoutUnusedProfile(&plan)
 	case opReplan:
 		err = s.replan(&plan, cmd)
@@ -533,6 +538,7 @@ func (c *Control) BeginMoves(ctx context.Context, id, term uint64, list []placem
 func (c *Control) PublishMoves(ctx context.Context, id, term uint64, list []placement.Move,
 	spreads []int, fences []metadata.Fence) error {
 	cmd := &command{op: opPublishMoves, id: id, term: term, move: moveCommand{moves: list, fences: fences}}
+	cmd.move.recordsJoins = c.Supports(upgrade.JoinEpochs)
 	for _, spread := range spreads {
 		cmd.move.spreads = append(cmd.move.spreads, uint32(max(spread, 0)))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/fields"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/placement"
 )
 
@@ -43,6 +44,8 @@ type Settings struct {
 	HealRate    uint64        // bytes per second; 0 means unlimited
 	ScrubPeriod time.Duration // time to read every shard once; 0 means 30 days
 	Window      string        // the daily maintenance window; empty if there is none
+	// HealPausedAt is the start of the pause in Unix seconds, or 0. It requires upgrade.PauseTimes.
+	HealPausedAt int64
 }
 
 // Replacements returns the replacements in progress, sorted by ID. The caller must not modify them.
@@ -329,7 +332,9 @@ func (c *Control) TakeOver(ctx context.Context, id uint64) (Replacement, error) 
 // It is NotFound if the replacement has finished, and Invalid if a partition contains neither
 // drive.
 func (c *Control) PublishSwap(ctx context.Context, id, term uint64, partitions []uint32) error {
-	_, err := c.submit(ctx, &command{op: opPublishSwap, id: id, term: term, partitions: partitions})
+	cmd := &command{op: opPublishSwap, id: id, term: term, partitions: partitions}
+	cmd.move.recordsJoins = c.Supports(upgrade.JoinEpochs)
+	_, err := c.submit(ctx, cmd)
 	return err
 }
 
@@ -402,7 +407,8 @@ func appendSettings(b []byte, settings *Settings) []byte {
 	b = fields.AppendBool(b, 2, settings.ScrubPaused)
 	b = fields.AppendUint(b, 3, settings.HealRate)
 	b = fields.AppendUint(b, 4, uint64(settings.ScrubPeriod))
-	return fields.AppendString(b, 5, settings.Window)
+	b = fields.AppendString(b, 5, settings.Window)
+	return fields.AppendUint(b, 6, uint64(settings.HealPausedAt))
 }
 
 func decodeSettings(b []byte) (settings Settings, err error) {
@@ -421,6 +427,8 @@ func decodeSettings(b []byte) (settings Settings, err error) {
 			}
 		case 5:
 			settings.Window = string(f.bytes)
+		case 6:
+			settings.HealPausedAt = int64(f.integer)
 		default:
 			return false, nil
 		}

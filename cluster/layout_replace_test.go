@@ -161,7 +161,7 @@ func TestRandomReplacementsAgreeWithTheModel(t *testing.T) {
 			ok := true
 			switch {
 			case c.op == opSetSettings:
-				settings = Settings{rnd.IntN(2) == 0, rnd.IntN(2) == 0, rnd.Uint64N(9), time.Duration(rnd.IntN(9)), "22:00-04:00 UTC"}
+				settings = Settings{rnd.IntN(2) == 0, rnd.IntN(2) == 0, rnd.Uint64N(9), time.Duration(rnd.IntN(9)), "22:00-04:00 UTC", 0}
 				c.settings = settings
 			case c.op == opBeginReplace:
 				c.oldDrive, c.path, c.time = uint16(rnd.IntN(int(h.top)+2)), "/p", 7

@@ -216,8 +216,8 @@ func (r rerouting) prefersSource(move placement.Move, destinations *chooser) boo
 	if _, moving := group.SourceAt(move.Position); moving && move.Canceled() {
 		return true // The slot cannot move elsewhere until its shards have arrived.
 	}
-	// Without a quorum, the source's outdated records may be the only ones left, and a return would
-	// delete them.
+	// Without a quorum, the source's outdated records may be the only other copy, and a return deletes
+	// them if the partition has a survivor.
 	hasQuorum := reconfig.SurvivalOf(group.Quorum, Survivors(group, r.isLost)).Replaceable
 	return destinations.isEligible(move.To) && (hasQuorum || move.Canceled())
 }

@@ -67,12 +67,19 @@ func newFollower(control *Control) *Follower {
 
 // Observe records the revision in a node's reply. Call it before the reply is used. It ignores
 // gateways, which are not trusted. It takes no lock unless the revision is newer than the local
-// one.
+// one, or belongs to another generation.
 func (f *Follower) Observe(node disk.ID, r freshness.Revision) {
 	s := f.control.State()
-	if !s.Revision().Before(r) || !s.isStorageNode(node) {
+	own := s.Revision()
+	isIncluded := generationOf(r) == generationOf(own) && r.Index <= own.Index
+	if isIncluded || !s.isStorageNode(node) || f.control.CheckHistory(node) != nil {
 		return
 	}
+	if r.Before(own) {
+		f.control.observeOlderGeneration(node, r)
+		return
+	}
+
 	now := time.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -88,6 +95,17 @@ func (f *Follower) Observe(node disk.ID, r freshness.Revision) {
 	}
 	f.ahead[node] = newerRevision{revision: r, number: f.reports.Add(1)}
 	signal(f.wake)
+}
+
+// forget discards the reports of a node whose revisions this process will not adopt.
+func (f *Follower) forget(node disk.ID) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if newer, ok := f.ahead[node]; ok {
+		newer.failed = true // Requests that have used its replies must still fail.
+		f.ahead[node] = newer
+	}
+	f.goal = freshness.Revision{}
 }
 
 // observeIndex is like Observe for a log index. It ignores other generations, whose indexes are not
@@ -109,6 +127,9 @@ func signal(c chan<- struct{}) {
 // Mark returns the local revision and the number of reports so far, for a later call of CatchUp. It
 // takes no lock.
 func (f *Follower) Mark() freshness.Mark {
+	if f.control.isStoppedByConflict() {
+		f.reports.Add(1) // No two marks are equal, so every request calls CatchUp.
+	}
 	return freshness.Mark{Revision: f.control.State().Revision(), Reports: f.reports.Load()}
 }
 
@@ -116,9 +137,14 @@ func (f *Follower) Mark() freshness.Mark {
 // and the call. Later reports do not prolong the wait. The error is of kind Unavailable if ctx ends
 // first, or if no node that has the revision delivers it.
 func (f *Follower) CatchUp(ctx context.Context, since freshness.Mark) error {
+	if f.control.isStoppedByConflict() {
+		return errStoppedByConflict
+	}
 	if f.reports.Load() == since.Reports {
 		return nil
 	}
+	usedSuspect := f.control.histories.lastSuspectReport.Load() > since.Reports
+
 	var want freshness.Revision
 	f.mu.Lock()
 	for _, newer := range f.ahead {
@@ -135,6 +161,8 @@ func (f *Follower) CatchUp(ctx context.Context, since freshness.Mark) error {
 		changed := f.control.Changed()
 		failed, available := f.availability(want)
 		switch {
+		case f.reached(want) && usedSuspect:
+			return errBehind
 		case f.reached(want):
 			return nil
 		case !available:
@@ -276,7 +304,7 @@ func (f *Follower) fetch(ctx context.Context, node disk.ID, want freshness.Revis
 		if len(response.changes) > 0 {
 			continue
 		}
-		gen := generationID{number: want.Generation, startedAt: want.Started, tag: want.Tag}
+		gen := generationOf(want)
 		if gen == control.State().gen.generationID && control.HasLeader() {
 			// The whole state can be large, and the leader is probably about to send the changes.
 			delayCtx, cancel := context.WithTimeout(ctx, catchUpDelay)

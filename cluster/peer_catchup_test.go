@@ -205,12 +205,15 @@ func TestCatchUpCrossesARecovery(t *testing.T) {
 		recovered, old := list[0], list[1]
 		f.cut(recovered.node.ID)
 		for i := range 5 { // The old generation's index ends up higher.
-			createOn(t, old, fmt.Sprint("lost-", i))
+			doc := Document{Collection: "usage-history", Key: fmt.Sprint(i), Value: []byte("housekeeping")}
+			putWithin(t, old, doc)
 		}
-		if _, err := recovered.Recover(t.Context()); err != nil {
+		settled(t) // A follower rejects a recovery until it has noticed that its leader is unreachable.
+		if _, err := recovered.Recover(t.Context(), idsOf(list[1:]...)...); err != nil {
 			t.Fatal(err)
 		}
 		f.heal()
+		recovered.pullState(t.Context(), old.node.ID) // Until the states are compared, requests fail.
 		if err := catchUpWith(t, recovered, old); err != nil {
 			t.Errorf("the recovered node waits for the old generation: %v", err)
 		}

@@ -286,9 +286,9 @@ func (c *Control) followOnce(ctx context.Context, failures int) bool {
 
 	order := cmp.Or(response.gen.compare(s.gen.generationID), cmp.Compare(response.index, s.Applied))
 	if order > 0 { // The node is ahead, but no longer has the changes.
-		c.pullState(ctx, node)
+		return c.pullState(ctx, node)
 	}
-	return order >= 0
+	return order == 0
 }
 
 // applyFollowed applies a change received from a node, and returns the new state and the command.

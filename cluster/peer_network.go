@@ -51,6 +51,8 @@ const (
 	methodRunStatus = 1009
 	methodChanges   = 1010 // like methodFollow, but for nodes, so the changes include secrets
 	methodConfirm   = 1011 // have the leader confirm a log index; see change_confirm.go
+	methodStop      = 1012 // stop the Raft servers for a recovery; see raft_recovernodes.go
+	methodAbsorb    = 1013 // discard the sender's diverged history; see history_rejoin.go
 )
 
 // callTimeout limits a request to another node, so that a request to a hung leader is retried.
@@ -132,10 +134,14 @@ type reply struct {
 	nextPageAfter []byte   // if set, the next page starts after this document
 	changes       [][]byte // changes after the requested index
 	clock         int64    // the responder's time in Unix milliseconds
+	hasLeader     bool     // The responder has heard from a leader within the last seconds.
 }
 
-// replyClock is the field number of reply.clock. It is optional, so older builds skip it.
-const replyClock = fields.Optional
+// These field numbers of a reply are optional, so older builds skip them.
+const (
+	replyClock     = fields.Optional
+	replyHasLeader = fields.Optional + 1
+)
 
 func (r *reply) encode() []byte {
 	b := fields.AppendBool(nil, 1, r.isLeader)
@@ -160,7 +166,8 @@ func (r *reply) encode() []byte {
 	for _, change := range r.changes {
 		b = fields.AppendBytes(b, 12, change)
 	}
-	return fields.AppendUint(b, replyClock, uint64(r.clock))
+	b = fields.AppendUint(b, replyClock, uint64(r.clock))
+	return fields.AppendBool(b, replyHasLeader, r.hasLeader)
 }
 
 func decodeReply(b []byte) (*reply, error) {
@@ -193,6 +200,8 @@ func decodeReply(b []byte) (*reply, error) {
 			response.changes = append(response.changes, bytes.Clone(f.bytes))
 		case replyClock:
 			response.clock = int64(f.integer)
+		case replyHasLeader:
+			response.hasLeader = f.integer != 0
 		default:
 			return false, nil
 		}
@@ -250,6 +259,10 @@ func (c *Control) updateLeaderHint(node disk.ID, response *reply) {
 	leader := response.leader
 	if response.isLeader {
 		leader = node
+	}
+	isOfOlderGeneration := response.gen.compare(generationOf(c.State().Revision())) < 0
+	if isOfOlderGeneration || c.CheckHistory(node) != nil {
+		leader = disk.ID{} // That leader has another history.
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -312,6 +325,10 @@ func (c *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 		err = c.handleRunStatus(ctx, from, payload, response)
 	case methodPublic:
 		err = c.handlePublicState(s, payload, response)
+	case methodStop:
+		err = c.handleStop(payload, response)
+	case methodAbsorb:
+		err = c.handleAbsorb(ctx, from, payload, response)
 	default:
 		err = errs.E("cluster.Handle", errs.Unsupported, "no such method")
 	}
@@ -323,8 +340,11 @@ func (c *Control) Handle(ctx context.Context, from disk.ID, method uint16, paylo
 }
 
 // authorize checks that the sender may make a request. An unregistered node may only register
-// itself, send hellos and send reports.
+// itself, send hellos and send reports. A node with a diverged history may only compare and rejoin.
 func (c *Control) authorize(known bool, from disk.ID, method uint16, payload []byte) error {
+	if err := c.CheckHistory(from); err != nil && method != methodHello && method != methodState && method != methodAbsorb {
+		return err
+	}
 	if known || !c.State().Initialized() || method == methodHello || method == methodReport {
 		return nil
 	}
@@ -352,6 +372,7 @@ func (c *Control) handleHello(payload []byte, response *reply) error {
 	c.mu.Unlock()
 	slices.Sort(response.servers)
 	response.isLeader = c.localLeader() != nil
+	response.hasLeader = c.HasLeader()
 	response.clock = c.clocks.now().UnixMilli()
 	return nil
 }

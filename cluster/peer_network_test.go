@@ -889,7 +889,7 @@ func TestAClusterWithoutAMajorityIsRecoveredFromTheNodesThatAreLeft(t *testing.T
 				t.Error("aaa is not served")
 			}
 		}
-		r, err := left[0].Recover(t.Context())
+		r, err := left[0].Recover(t.Context(), idsOf(gone...)...)
 		if err != nil || r.Generation != 1 {
 			t.Fatalf("%+v, %v", r, err)
 		}

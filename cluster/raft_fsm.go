@@ -107,10 +107,13 @@ func (c *Control) stopParticipating(v *voter, index uint64, err error) {
 
 // Behind normally returns nil. If this process has withdrawn from the control plane because it
 // cannot apply a change, Behind returns the reason, of kind Unsupported. The local state then no
-// longer changes.
+// longer changes. If a Conflict has stopped the process, the error is of kind Unavailable.
 func (c *Control) Behind() error {
 	if err := c.applyErr.Load(); err != nil {
 		return *err
+	}
+	if c.isStoppedByConflict() {
+		return errStoppedByConflict
 	}
 	return nil
 }

@@ -9,11 +9,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 )
@@ -23,7 +23,8 @@ import (
 //
 // Recovery starts from this process's State. Every drive also stores a copy of the state, but no
 // local drive has a newer one, for two reasons. Each copy is read when its drive comes online. And
-// a change enters State before it is written to the copies or acknowledged.
+// a change enters State before it is written to the copies or acknowledged. In a cluster, the process
+// first stops the other nodes that it reaches, and fetches their states (raft_recovernodes.go).
 //
 // An acknowledged change is written to many drives (see requiredCopies). One of them survives,
 // unless more drives are lost than the erasure profile tolerates.
@@ -43,6 +44,21 @@ type Recovery struct {
 	Applied    uint64  // index of the last command that is kept
 	Former     []Voter // previous voters, sorted by drive; empty if this process has seen none
 	Drives     []uint16
+	// Unreachable lists the unreachable nodes if they could be a working majority. The operator must
+	// then declare all of them lost.
+	Unreachable []Node
+
+	state   *State    // the state for which the recovery was planned
+	reached []disk.ID // the nodes that have responded, including this one
+}
+
+// origin describes how the state from which a generation starts relates to the earlier ones. The
+// zero value is an ordinary recovery.
+type origin struct {
+	isRestore bool // The state replaces those of all nodes, whatever changes they have.
+	// isComplete is true if the caller has accounted for the changes that the state has missed.
+	isComplete bool
+	discarded  *State // if set, a diverged history that the operator has given up
 }
 
 // String returns a human-readable summary.
@@ -59,12 +75,13 @@ func (r *Recovery) String() string {
 		r.Generation, r.Drives, strings.Join(previous, ", "))
 }
 
-// currentVoters returns the voters according to the most up-to-date local voter, and the size of a
-// majority. If no local Raft server has a configuration, it returns the last known list.
+// currentVoters returns the voters, and the size of a majority. It uses the most up-to-date local Raft
+// server that has had a configuration, unless the list in the state is more recent.
 func (c *Control) currentVoters() (list []Voter, majority int) {
 	c.mu.Lock()
 	running := slices.Collect(maps.Values(c.voters))
 	ids := c.knownVoters
+	knownAt := c.knownVotersIndex
 	c.mu.Unlock()
 	if len(running) > 0 {
 		// Only the voter with the most recent log can be elected.
@@ -76,16 +93,16 @@ func (c *Control) currentVoters() (list []Voter, majority int) {
 		// A new server has no configuration until a leader sends it one.
 		future := best.raft.GetConfiguration()
 		if future.Error() == nil && len(future.Configuration().Servers) > 0 {
-			ids = nil
-			for _, server := range future.Configuration().Servers {
-				if server.Suffrage == raft.Voter {
-					ids = append(ids, server.ID)
-				}
-			}
+			ids = votersOf(future.Configuration())
+			_, knownAt = best.store.lastEntry()
 			c.mu.Lock()
 			c.knownVoters = ids
+			c.knownVotersIndex = knownAt
 			c.mu.Unlock()
 		}
+	}
+	if stored, storedAt := c.State().storedVoters(); storedAt > knownAt {
+		ids = stored
 	}
 
 	for _, id := range ids {
@@ -105,83 +122,67 @@ func (c *Control) Voters() []Voter {
 	return list
 }
 
-// PlanRecovery returns the recovery that Recover would perform, or the error that it would fail
-// with.
+// PlanRecovery returns the recovery that Recover would perform once the nodes in Recovery.Unreachable
+// are declared lost, or the error that it would fail with. It stops nothing.
 func (c *Control) PlanRecovery() (Recovery, error) {
 	return c.planRecovery(c.queryPeers(context.Background()))
-}
-
-// peerStatus summarizes the other nodes' status before a recovery.
-type peerStatus struct {
-	running   map[string]bool // running Raft servers
-	hasLeader bool            // One of the nodes is the leader.
-}
-
-// queryPeers queries the other nodes for their running servers, and adopts their states if they are
-// newer.
-func (c *Control) queryPeers(ctx context.Context) (status peerStatus) {
-	if !c.hasNetwork() {
-		return status
-	}
-	status.running = map[string]bool{}
-	var mu sync.Mutex // guards status
-	var queries sync.WaitGroup
-	own := appendGenerationID(nil, c.State().gen.generationID)
-	for _, node := range c.peers() {
-		queries.Go(func() {
-			response, err := c.call(ctx, node, methodHello, own, callTimeout)
-			if err != nil {
-				return
-			}
-			c.pullState(ctx, node)
-			mu.Lock()
-			defer mu.Unlock()
-			status.hasLeader = status.hasLeader || response.isLeader
-			for _, id := range response.servers {
-				status.running[id] = true
-			}
-		})
-	}
-	queries.Wait()
-	return status
 }
 
 // planRecovery implements PlanRecovery, given the status of the other nodes.
 func (c *Control) planRecovery(others peerStatus) (Recovery, error) {
 	const op = "cluster.Recover"
-	s := c.State()
-	recovery := Recovery{Generation: s.gen.number + 1, Applied: s.Applied}
-	if !s.Initialized() {
-		return recovery, errs.E(op, errs.Unavailable, "no online drive has a readable copy of the control plane")
+	if !c.State().Initialized() {
+		return Recovery{Generation: 1}, errs.E(op, errs.Unavailable, "no online drive has a readable copy of the control plane")
 	}
 
-	var majority int
-	recovery.Former, majority = c.currentVoters()
+	recovery, hasMajority := c.describeRecovery(others)
+	// Without a local leader, a recent contact with one shows that a majority is working elsewhere.
+	followsLeader := c.isClustered() && c.localLeader() == nil && c.HasLeader()
+	switch {
+	case c.isStoppedByConflict():
+		return recovery, errs.E(op, errs.Precondition,
+			"this node's configuration has diverged from that of other nodes, which a recovery cannot resolve; run `ostraka doctor`")
+	case others.hasLeader || followsLeader || hasMajority && c.localLeader() != nil:
+		return recovery, errs.E(op, errs.Precondition, "the control plane does not need recovery: it has a leader")
+	case hasMajority:
+		return recovery, errs.E(op, errs.Precondition,
+			"the control plane does not need recovery: a majority of its voters is online; wait for them to elect a leader")
+	case len(recovery.Drives) == 0:
+		return recovery, ErrNoRecoveryDrive
+	}
+	return recovery, nil
+}
+
+// describeRecovery returns the recovery that would start from the current state, and whether a
+// majority of the voters is running.
+func (c *Control) describeRecovery(others peerStatus) (recovery Recovery, hasMajority bool) {
+	s := c.State()
+	voters, majority := c.currentVoters()
 	online := 0
-	for i := range recovery.Former {
-		v := &recovery.Former[i]
+	for i := range voters {
+		v := &voters[i]
 		v.Here = v.Here || others.running[v.ID]
 		if v.Here {
 			online++
 		}
 	}
 
-	hasMajority := online > 0 && online >= majority
-	if others.hasLeader || hasMajority {
-		reason := "a majority of its voters is online; wait for them to elect a leader"
-		if others.hasLeader || c.localLeader() != nil {
-			reason = "it has a leader"
-		}
-		return recovery, errs.E(op, errs.Precondition, "the control plane does not need recovery: "+reason)
+	recovery = Recovery{
+		Generation: s.gen.number + 1,
+		Applied:    s.Applied,
+		Former:     voters,
+		state:      s,
+		reached:    append(slices.Clone(others.reached), c.self()),
 	}
-
 	for _, candidate := range c.recoveryCandidates(s, nil) {
 		recovery.Drives = append(recovery.Drives, candidate.num)
 	}
-	if len(recovery.Drives) == 0 {
-		return recovery, ErrNoRecoveryDrive
+	if c.isClustered() {
+		recovery.Unreachable = s.possibleMajority(voters, func(node disk.ID) bool {
+			return slices.Contains(recovery.reached, node) || c.CheckHistory(node) != nil
+		})
 	}
-	return recovery, nil
+	return recovery, online >= majority
 }
 
 // recoveryCandidate is a drive that may take a voter.
@@ -211,8 +212,8 @@ func (c *Control) recoveryCandidates(s *State, excluded map[*copyWriter]bool) (l
 
 // Recover starts a new generation of the control plane: a new Raft cluster with voters on online
 // drives, which starts from the newest known state. An operator uses it after the permanent loss of
-// a majority of voters. If a majority is still available, the error is of kind Precondition and
-// nothing changes.
+// a majority of voters. If a majority is still available, or if lost does not include all of
+// Recovery.Unreachable, the error is of kind Precondition and nothing changes.
 //
 // Each new voter is created by one write to its drive. The write that completes a majority is the
 // commit point. After a crash before that write, the control plane still has no majority. After a
@@ -220,11 +221,56 @@ func (c *Control) recoveryCandidates(s *State, excluded map[*copyWriter]bool) (l
 //
 // Unacknowledged changes may be lost. An acknowledged change survives if any online drive has it in
 // its copy of the state. When an old drive returns, its voter rows and its copy are overwritten
-// regardless of their content.
+// regardless of their content. A returning node keeps its state if that has further changes; see
+// history_conflict.go.
 //
-// An error of kind Unknown means that the new generation has started but has no leader yet.
-func (c *Control) Recover(ctx context.Context) (Recovery, error) {
-	r, err := c.beginGeneration(ctx, c.queryPeers(ctx))
+// An error of kind Unknown means that the new generation has started but has no leader yet. After
+// any other error, Recover can be repeated on any node.
+func (c *Control) Recover(ctx context.Context, lost ...disk.ID) (Recovery, error) {
+	c.recoveryLock.Lock()
+	defer c.recoveryLock.Unlock()
+	others := c.queryPeers(ctx)
+	if !c.isClustered() {
+		return c.recoverLocally(ctx, others, origin{})
+	}
+	plan, err := c.planRecovery(others)
+	if err != nil {
+		return plan, err
+	}
+	return c.recoverCluster(ctx, plan, lost, origin{})
+}
+
+// recoverCluster carries out a planned recovery of a cluster. The caller holds recoveryLock.
+func (c *Control) recoverCluster(ctx context.Context, plan Recovery, lost []disk.ID, from origin) (Recovery, error) {
+	if err := plan.checkLost(lost); err != nil {
+		return plan, err
+	}
+	if err := c.stopPeers(ctx, &plan); err != nil {
+		return plan, err
+	}
+	return c.startGeneration(ctx, from, func() (Recovery, error) {
+		if c.State().gen != plan.state.gen {
+			return plan, errOtherRecovery
+		}
+		return plan, nil
+	})
+}
+
+// recoverLocally plans and carries out a recovery that stops no other node.
+func (c *Control) recoverLocally(ctx context.Context, others peerStatus, from origin) (Recovery, error) {
+	return c.startGeneration(ctx, from, func() (Recovery, error) { return c.planRecovery(others) })
+}
+
+// startGeneration replaces the local voters with those of a new generation, and waits until that has
+// committed a command. It first calls plan, with membershipLock held, and returns its error, if any.
+func (c *Control) startGeneration(ctx context.Context, from origin, plan func() (Recovery, error)) (Recovery, error) {
+	c.membershipLock.Lock()
+	r, err := plan()
+	if err == nil {
+		r, err = c.createGeneration(ctx, r, from)
+		c.startVoters()
+	}
+	c.membershipLock.Unlock()
 	if err != nil {
 		return r, err
 	}
@@ -253,19 +299,6 @@ func (c *Control) commitFirstCommand(ctx context.Context) error {
 	}
 }
 
-// beginGeneration stops the voters, then creates and starts new ones.
-func (c *Control) beginGeneration(ctx context.Context, others peerStatus) (Recovery, error) {
-	c.membershipLock.Lock()
-	defer c.membershipLock.Unlock()
-	r, err := c.planRecovery(others)
-	if err != nil {
-		return r, err
-	}
-	r, err = c.createGeneration(ctx, r, true)
-	c.startVoters()
-	return r, err
-}
-
 // startVoters starts the voters on all local online drives. Only voters of the current generation
 // (see generationID) are started.
 func (c *Control) startVoters() {
@@ -280,14 +313,13 @@ func (c *Control) startVoters() {
 		c.activateVoter(d)
 	}
 	c.triggerElection()
-	if c.hasNetwork() && len(list) == 0 {
+	if c.hasNetwork() && !c.config.Gateway && len(list) == 0 {
 		c.startInMemoryServer()
 	}
 }
 
 // createGeneration performs the durable part of a recovery. It skips drives that cannot be written.
-// mayLackChanges is false if the caller has accounted for the changes that the state has missed.
-func (c *Control) createGeneration(ctx context.Context, recovery Recovery, mayLackChanges bool) (Recovery, error) {
+func (c *Control) createGeneration(ctx context.Context, recovery Recovery, from origin) (Recovery, error) {
 	c.lifecycleLock.Lock()
 	defer c.lifecycleLock.Unlock()
 	term := c.stopAllVoters() + 1
@@ -300,15 +332,12 @@ func (c *Control) createGeneration(ctx context.Context, recovery Recovery, mayLa
 		}
 
 		c.mu.Lock()
+		if from.discarded != nil {
+			c.attemptedGeneration = max(c.attemptedGeneration, from.discarded.gen.number)
+		}
 		c.attemptedGeneration = max(c.attemptedGeneration, s.gen.number) + 1
 		id := generationID{number: c.attemptedGeneration, startedAt: time.Now().UnixNano(), tag: randomUint64()}
 		c.mu.Unlock()
-		next := s.nextGeneration(id)
-		next.skipBucketNumbers() // The missing drives may have changes that s lacks.
-		if mayLackChanges {
-			next.resetHistories() // A window may have been shorter than s shows.
-			next.recordSkippedBuckets(s.nextBucketID)
-		}
 		recovery.Generation = id.number
 		recovery.Applied = s.Applied
 		recovery.Drives = nil
@@ -319,6 +348,7 @@ func (c *Control) createGeneration(ctx context.Context, recovery Recovery, mayLa
 			recovery.Drives = append(recovery.Drives, candidate.num)
 		}
 
+		next := s.firstStateOf(id, conf, from)
 		written := c.writeVoters(chosen, conf, next, term)
 		for _, candidate := range chosen {
 			failed[candidate.writer] = !written[candidate.writer]
@@ -331,6 +361,27 @@ func (c *Control) createGeneration(ctx context.Context, recovery Recovery, mayLa
 		}
 	}
 	return recovery, errs.Wrap("cluster.Recover", ctx.Err())
+}
+
+// firstStateOf returns the first state of a generation that continues from s, with the voters of conf.
+func (s *State) firstStateOf(id generationID, conf raft.Configuration, from origin) *State {
+	next := s.nextGeneration(id)
+	var discarded []generationID
+	if from.discarded != nil {
+		gen, _ := from.discarded.lastCommand()
+		discarded = append(discarded, gen)
+		next.advancePast(from.discarded)
+	}
+	next.skipBucketNumbers() // The missing drives may have changes that s lacks.
+	if !from.isComplete {
+		next.resetHistories() // A window may have been shorter than s shows.
+		next.recordSkippedBuckets(s.nextBucketID)
+	}
+	next.setFirstVoters(conf)
+	if !from.isRestore {
+		next.recordRecovery(s, discarded)
+	}
+	return next
 }
 
 // writeVoters creates the voters of conf on the chosen drives. Each drive gets one batch that holds
@@ -378,10 +429,9 @@ func (c *Control) installRecoveredState(previous, next *State, conf raft.Configu
 		return false
 	}
 	c.installState(next)
-	c.knownVoters = nil
-	for _, server := range conf.Servers {
-		c.knownVoters = append(c.knownVoters, server.ID)
-	}
+	c.histories.reset()
+	c.knownVoters = votersOf(conf)
+	c.knownVotersIndex = next.Applied
 	c.syncedTerm.Store(0)
 	for _, writer := range c.copies {
 		if !written[writer] {
@@ -394,31 +444,45 @@ func (c *Control) installRecoveredState(previous, next *State, conf raft.Configu
 // adoptGeneration adopts s, the state of a later generation (a Raft cluster started by a later
 // Recover). The state was found on a returning drive or received from a peer. The voters of the
 // current generation stop permanently.
-func (c *Control) adoptGeneration(s *State) {
+//
+// If mustInclude is true and s is missing changes of the local state, adoptGeneration keeps the local
+// state and returns false.
+func (c *Control) adoptGeneration(s *State, mustInclude bool) bool {
 	c.membershipLock.Lock()
 	defer c.membershipLock.Unlock()
-	if c.installLaterGeneration(s) {
-		c.startVoters()
+	c.lifecycleLock.Lock()
+	if !s.newerThan(c.State()) {
+		c.lifecycleLock.Unlock()
+		return true
 	}
+	c.stopAllVoters() // They may have applied another change since the caller's check.
+	adopted := c.installLaterGeneration(s, mustInclude)
+	c.lifecycleLock.Unlock()
+	c.startVoters()
+	return adopted
 }
 
-// installLaterGeneration stops the voters and installs s, unless the local state is at least as
-// new. It reports whether it did.
-func (c *Control) installLaterGeneration(s *State) bool {
-	c.lifecycleLock.Lock()
-	defer c.lifecycleLock.Unlock()
-	if !s.newerThan(c.State()) {
-		return false
-	}
-
-	c.log.Error("this node missed a control plane recovery; loading the recovered configuration from a drive, "+
-		"and discarding changes that it does not include",
-		"new_recovery", s.gen.number, "old_recovery", c.State().gen.number)
-	c.stopAllVoters()
+// installLaterGeneration implements adoptGeneration once the voters have stopped. The caller holds
+// lifecycleLock.
+func (c *Control) installLaterGeneration(s *State, mustInclude bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	own := c.State()
+	switch {
+	case s.includes(own):
+		c.log.Warn("loading the configuration of a control plane recovery", "new_recovery", s.gen.number, "old_recovery", own.gen.number)
+	case mustInclude:
+		return false
+	default:
+		c.log.Error("this node missed a control plane recovery; loading the recovered configuration, "+
+			"and discarding changes that it does not include",
+			"new_recovery", s.gen.number, "old_recovery", own.gen.number)
+	}
+
 	c.installState(s)
+	c.histories.reset()
 	c.knownVoters = nil
+	c.knownVotersIndex = 0
 	c.syncedTerm.Store(0)
 	for _, writer := range c.copies {
 		var extraOps func(*metadata.Batch)

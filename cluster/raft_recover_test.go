@@ -72,8 +72,10 @@ func contentOf(s *State) []byte {
 		b.Epoch = 0
 		bare.putBucket(&b)
 	}
-	for d := range s.Documents(SkippedBucketsCollection) {
-		bare.documents = bare.documents.without(documentName(d.Collection, d.Key))
+	for _, collection := range []string{SkippedBucketsCollection, RecoveriesCollection} {
+		for d := range s.Documents(collection) {
+			bare.documents = bare.documents.without(documentName(d.Collection, d.Key))
+		}
 	}
 	return bare.encode()
 }

@@ -187,7 +187,10 @@ func (c *Control) raftConfig(id raft.ServerID) *raft.Config {
 	// immediately.
 	config.CommitTimeout = raftHeartbeatTimeout / 2
 	config.SnapshotThreshold = c.config.SnapshotAfter
-	config.TrailingLogs = c.config.SnapshotAfter / 4
+	config.TrailingLogs = max(c.config.SnapshotAfter/4, 2)
+	// If a response is lost, the leader repeats the batch, and the follower must still have the entry
+	// before it. Otherwise the follower would reject the batch, and also the leader's older snapshot.
+	config.MaxAppendEntries = int(min(uint64(config.MaxAppendEntries), config.TrailingLogs-1))
 	config.SnapshotInterval = c.config.SnapshotEvery
 	config.NoLegacyTelemetry = true
 	config.Logger = raftLog(c.log.With("voter", string(id)))

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/hashicorp/raft"
@@ -25,11 +26,13 @@ func newVoterID(num uint16) raft.ServerID {
 
 // driveOf returns the number of the drive that stores a voter, or 0 if the ID contains none.
 func driveOf(id raft.ServerID) uint16 {
-	var num uint16
-	if _, err := fmt.Sscanf(string(id), "drive-%d-", &num); err != nil {
+	rest, hasPrefix := strings.CutPrefix(string(id), "drive-")
+	digits, _, hasSuffix := strings.Cut(rest, "-")
+	num, err := strconv.ParseUint(digits, 10, 16)
+	if !hasPrefix || !hasSuffix || err != nil {
 		return 0
 	}
-	return num
+	return uint16(num)
 }
 
 // memoryIDPrefix is the ID prefix of an in-memory Raft server on a node without drives.

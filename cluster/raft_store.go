@@ -432,11 +432,19 @@ func (s *storage) Create(version raft.SnapshotVersion, index, term uint64, conf 
 	return &snapshotSink{storage: s, meta: meta}, nil
 }
 
-// List returns the snapshots, newest first.
+// List implements raft.SnapshotStore, and returns only the newest snapshot. If raft cannot restore
+// that one at a start, it would otherwise fall back to an older one. The log may no longer reach
+// back to it, and raft then panics.
 func (s *storage) List() ([]*raft.SnapshotMeta, error) {
+	stored := s.storedSnapshots()
+	return stored[:min(len(stored), 1)], nil
+}
+
+// storedSnapshots returns the snapshots, newest first.
+func (s *storage) storedSnapshots() []*raft.SnapshotMeta {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]*raft.SnapshotMeta{}, s.snapshots...), nil
+	return slices.Clone(s.snapshots)
 }
 
 // Open returns the body of a snapshot.
@@ -490,7 +498,7 @@ func (s *snapshotSink) Close() error {
 func (s *storage) storeSnapshot(meta *raft.SnapshotMeta, body snapshotBody) error {
 	s.writeLock.Lock()
 	defer s.writeLock.Unlock()
-	if stored, _ := s.List(); len(stored) > 0 && stored[0].ID > meta.ID {
+	if stored := s.storedSnapshots(); len(stored) > 0 && stored[0].ID > meta.ID {
 		return errOutdatedSnapshot()
 	}
 
@@ -528,7 +536,7 @@ func (s *storage) storeSnapshot(meta *raft.SnapshotMeta, body snapshotBody) erro
 // older snapshots. snapshotRows also returns the retained snapshots, newest first. The caller holds
 // the writeLock.
 func (s *storage) snapshotRows(meta *raft.SnapshotMeta, body snapshotBody) (*metadata.Batch, []*raft.SnapshotMeta) {
-	stored, _ := s.List()
+	stored := s.storedSnapshots()
 	s.mu.Lock()
 	bodies := maps.Clone(s.bodies)
 	s.mu.Unlock()

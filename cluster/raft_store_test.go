@@ -183,7 +183,7 @@ func TestSnapshotImmediatelyReplacesADivergedLog(t *testing.T) {
 			if err := install(s, 12, 1); !errs.Is(err, errs.Stale) {
 				t.Fatalf("an older snapshot got the error %v, want one of kind Stale", err)
 			}
-			list, _ := s.List()
+			list := s.storedSnapshots()
 			if _, _, err := s.Open(snapshotID(12, 1)); err == nil || list[0].Index != c.index || len(list) != keptSnapshots {
 				t.Errorf("after an older snapshot: %v, the newest of %d ends with %d", err, len(list), list[0].Index)
 			}

@@ -155,6 +155,9 @@ func (s *State) apply(index uint64, cmd *command) (*State, any) {
 	if err != nil {
 		return &next, err
 	}
+	if cmd.move.recordsJoins && next.layout != s.layout {
+		next.layout = next.layout.WithJoinEpochs(s.layout)
+	}
 	return &next, result
 }
 
@@ -237,6 +240,7 @@ func (s *State) createBucket(next *State, b bucket.Bucket) (any, error) {
 	b.ID = s.nextBucketID
 	b.Epoch = 1
 	next.nextBucketID++
+	next.expectation = Expectation{}
 	next.putBucket(&b)
 	return b, nil
 }

@@ -57,7 +57,7 @@ func (c *Control) Restore(ctx context.Context, s *State) error {
 		c.installState(s.forRestore(slices.Collect(maps.Keys(c.copies))))
 	}
 	c.mu.Unlock()
-	_, err := c.Recover(ctx)
+	_, err := c.recoverLocally(ctx, c.queryPeers(ctx), origin{isRestore: true})
 	if interrupted && errs.Is(err, errs.Precondition) {
 		return nil // The interrupted restore had already created a majority of the new voters.
 	}
@@ -75,7 +75,7 @@ func (c *Control) Replace(ctx context.Context, s *State) error {
 	c.mu.Unlock()
 	c.lifecycleLock.Unlock()
 
-	_, err := c.createGeneration(ctx, Recovery{}, false)
+	_, err := c.createGeneration(ctx, Recovery{}, origin{isRestore: true, isComplete: true})
 	if err == nil {
 		c.startClaim.awaitsNumber.Store(false) // No clone can have the IDs of the new voters.
 		c.startVoters()

@@ -28,6 +28,11 @@ func (g generationID) revision(index uint64) Revision {
 	return Revision{Generation: g.number, Started: g.startedAt, Tag: g.tag, Index: index}
 }
 
+// generationOf returns the generation that a revision belongs to.
+func generationOf(r Revision) generationID {
+	return generationID{number: r.Generation, startedAt: r.Started, tag: r.Tag}
+}
+
 // Established reports whether the control plane exists, and is not the result of an interrupted
 // recovery.
 func (s *State) Established() bool { return s.Initialized() && s.hasCommitted() }

@@ -245,9 +245,13 @@ func (c *Control) sendHellos(ctx context.Context, round int) {
 				return
 			}
 			c.clocks.record(node, response.clock, sent)
+			if c.CheckHistory(node) != nil {
+				return // reviewHistories follows the node.
+			}
 			c.Follower.observeIndex(node, response.gen, response.index)
 			onlyPeerHasState := !c.State().Initialized() && response.index > 0
-			if response.gen.compare(own) > 0 || onlyPeerHasState {
+			mayHaveDiverged := response.gen != own && !c.State().hasPassed(position{gen: response.gen, index: response.index})
+			if response.gen.compare(own) > 0 || onlyPeerHasState || mayHaveDiverged {
 				c.pullState(ctx, node)
 			}
 		})
@@ -273,22 +277,40 @@ func (c *Control) peers() (list []disk.ID) {
 
 // pullState fetches another node's state, and adopts that state if it is newer than the local one.
 // The fetched state contains only committed changes. pullState reports whether it received a usable
-// state.
+// state. A state is not usable if its history has diverged from the local one.
 func (c *Control) pullState(ctx context.Context, node disk.ID) bool {
+	s, ok := c.readPeerState(ctx, node)
+	if !ok {
+		return false
+	}
+
+	own := c.State()
+	if !own.Initialized() || s.gen == own.gen {
+		c.publish(0, nil, s)
+	} else if own.hasDivergedFrom(s) || !c.adoptGeneration(s, true) {
+		c.noteRival(node, s)
+		return false
+	}
+	c.histories.clear(node, s.Revision())
+	return true
+}
+
+// readPeerState fetches and checks the state of another storage node of this cluster.
+func (c *Control) readPeerState(ctx context.Context, node disk.ID) (s *State, ok bool) {
 	_, known := c.State().Node(node)
 	if known && !c.State().isStorageNode(node) {
-		return false // Gateways are not trusted.
+		return nil, false // Gateways are not trusted.
 	}
 
 	raw := c.fetchState(ctx, node)
 	if len(raw) == 0 {
-		return false
+		return nil, false
 	}
 	s, err := decodeState(raw)
 	if err != nil {
 		c.log.Warn("failed to read another node's control plane state; if that node runs a newer version, upgrade this one",
 			"node", node, "err", err)
-		return false
+		return nil, false
 	}
 	if c.config.Gateway && s.AtVersionZero() {
 		s = s.withoutSecrets(c.redactTrust)
@@ -297,16 +319,12 @@ func (c *Control) pullState(ctx context.Context, node disk.ID) bool {
 	own := c.State()
 	switch {
 	case !c.config.Gateway && s.isMissingSecrets():
-		return false // It is a gateway's redacted state.
+		return nil, false // It is a gateway's redacted state.
 	case own.Initialized() && s.ClusterID != own.ClusterID:
 		c.log.Error("a peer belongs to a different cluster", "node", node)
-		return false
-	case own.Initialized() && s.gen != own.gen && s.newerThan(own):
-		c.adoptGeneration(s)
-	default:
-		c.publish(0, nil, s)
+		return nil, false
 	}
-	return true
+	return s, true
 }
 
 // applyReportReply carries out the leader's reply to a report.
@@ -364,7 +382,12 @@ func (c *Control) dropServer(id raft.ServerID) {
 	if v := c.localServer(id); v != nil {
 		c.stopVoterLocked(num, v)
 	}
+	c.deleteVoterRows(num, writer)
+}
 
+// deleteVoterRows deletes the rows of the stopped Raft server on a drive. The caller holds
+// lifecycleLock.
+func (c *Control) deleteVoterRows(num uint16, writer *copyWriter) {
 	c.mu.Lock()
 	hasTimedOutWrite := c.timedOutWrites[writer]
 	c.mu.Unlock()

@@ -185,6 +185,7 @@ func (c *Control) reviewMembership(leader *voter) {
 			break
 		}
 	}
+	c.storeVoters(leader)
 	c.removeInactiveGateways(s, now)
 	c.retryConfirmation()
 }

@@ -129,7 +129,10 @@ func (t *reportTracker) pruneReport(node disk.ID, ids []raft.ServerID) {
 func (t *reportTracker) recent(s *State) map[disk.ID]recentReport {
 	out := map[disk.ID]recentReport{}
 	for node, r := range t.nodeReports {
-		if time.Since(r.at) <= reportLifetime {
+		// A server of another generation must not become a learner: a snapshot would replace the
+		// node's state, which can have changes that s is missing.
+		hasOtherGeneration := r.gen != s.gen.generationID && r.applied > 0
+		if time.Since(r.at) <= reportLifetime && !hasOtherGeneration {
 			behind := r.gen != s.gen.generationID || r.applied+maxLearnerLag < s.Applied
 			out[node] = recentReport{drives: r.drives, memoryServer: r.memoryServer, caughtUp: !behind}
 		}

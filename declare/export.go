@@ -284,7 +284,9 @@ func (e *exporter) bucket(owner *iam.Account, b *bucket.Bucket) (x Bucket, err e
 	x.ABAC, x.Compression = some(b.Config.ABAC(), false), some(b.Config.Compresses(), false)
 	x.Iceberg = some(b.Config.IsWarehouse(), false)
 	x.UndoWindow = some(int(b.Config.UndoWindow().Days), 0)
-	x.UndoWindowStrict = some(b.Config.UndoWindow().Strict, false)
+	if window := b.Config.UndoWindow(); window.IsEnabled() {
+		x.UndoWindowStrict = &window.Strict // If it were omitted, the file would create a strict window.
+	}
 	x.MFADeleteDisabled = b.Config.Document(bucket.MFADeleteDocument) != nil
 	x.AccelerateSuspended = b.Config.Document(bucket.AccelerateDocument) != nil
 	x.Settings, err = e.settings(owner, b)

@@ -120,8 +120,17 @@ func (rules bucketRules) translate(bucket, text string, minioMode bool) (transla
 // the statements that it implies on MinIO. The result may have no statements. An invalid policy stays
 // invalid, for the caller to reject. current is the bucket's stored policy, or "".
 func StoredBucketPolicy(bucket, text, current string) (stored string, notes []string) {
+	return currentRules.store(bucket, text, current)
+}
+
+// StoredSiloBucketPolicy is like StoredBucketPolicy, for a store that has replaced Silo.
+func StoredSiloBucketPolicy(bucket, text, current string) (stored string, notes []string) {
+	return rulesOfSilo.store(bucket, text, current)
+}
+
+func (rules bucketRules) store(bucket, text, current string) (stored string, notes []string) {
 	if kept, ok := keepTranslation(bucket, text, current); ok {
-		return kept, nil
+		return rules.withImplied(bucket, kept), nil
 	}
 	t := translation{what: "the policy of bucket " + bucket, note: collectNotes(&notes)}
 	text = ShownBucketPolicy(bucket, normalizeDocument(text)) // The text may come from an export.
@@ -158,7 +167,7 @@ func StoredBucketPolicy(bucket, text, current string) (stored string, notes []st
 	if changed {
 		text = withStatements(text, kept)
 	}
-	return currentRules.withImplied(bucket, text), notes
+	return rules.withImplied(bucket, text), notes
 }
 
 // normalizeDocument removes leading white space and MinIO's empty elements from a policy, and renames
@@ -190,7 +199,8 @@ func IsEmptyBucketPolicy(text string) bool {
 // keepTranslation recognizes the original of a converted or imported policy, which setup jobs send
 // again at every start. If it were stored as it is, its Deny for * would lock out all users, so the
 // bucket keeps the translation. Valid statements for named principals are taken from the sent policy.
-func keepTranslation(bucket, sent, current string) (stored string, ok bool) {
+// The result has no implied statements.
+func keepTranslation(bucket, sent, current string) (text string, ok bool) {
 	from, _ := statementsOf(sent)
 	if current == "" || !slices.ContainsFunc(from, needsLimit) {
 		return "", false
@@ -202,10 +212,10 @@ func keepTranslation(bucket, sent, current string) (stored string, ok bool) {
 		return "", false
 	}
 	kept = append(kept, forNamedPrincipals(bucket, from)...)
-	if text := policyOf(kept...); normalForm(text) != normalForm(shown) {
-		shown = text
+	if merged := policyOf(kept...); normalForm(merged) != normalForm(shown) {
+		shown = merged
 	}
-	return currentRules.withImplied(bucket, shown), true
+	return shown, true
 }
 
 // forNamedPrincipals returns the valid statements that are not for the principal *.

@@ -39,6 +39,15 @@ func MinIOPolicies() map[string]string {
 // policy in the notes, which describe each difference in meaning. Unlike an import, it fails with
 // errs.Invalid instead of dropping an unsupported statement or a misspelled action.
 func TranslateMinIOPolicy(what, text string) (translated string, notes []string, err error) {
+	return translateSent(what, text, false)
+}
+
+// TranslateSiloPolicy is like TranslateMinIOPolicy, for a store that has replaced Silo.
+func TranslateSiloPolicy(what, text string) (translated string, notes []string, err error) {
+	return translateSent(what, text, true)
+}
+
+func translateSent(what, text string, silo bool) (translated string, notes []string, err error) {
 	const op = "declare.TranslateMinIOPolicy"
 	if text, err = normalizeElements(what, text); err != nil {
 		return "", nil, err
@@ -62,7 +71,7 @@ func TranslateMinIOPolicy(what, text string) (translated string, notes []string,
 			}
 		}
 	}
-	t := translation{what: what, strict: true, note: collectNotes(&notes)}
+	t := translation{what: what, strict: true, silo: silo, note: collectNotes(&notes)}
 	statements, ok := t.translate(text)
 	if !ok {
 		return "", nil, errs.E(op, errs.Invalid, strings.Join(notes, "; "))
@@ -74,7 +83,16 @@ func TranslateMinIOPolicy(what, text string) (translated string, notes []string,
 // It returns one policy for each statement, because a translation can exceed the size limit of a
 // single session policy.
 func TranslateMinIOSessionPolicy(text string) (policies []string, err error) {
-	translated, _, err := TranslateMinIOPolicy("the session policy", text)
+	return translateSession(text, false)
+}
+
+// TranslateSiloSessionPolicy is like TranslateMinIOSessionPolicy, for a store that has replaced Silo.
+func TranslateSiloSessionPolicy(text string) (policies []string, err error) {
+	return translateSession(text, true)
+}
+
+func translateSession(text string, silo bool) (policies []string, err error) {
+	translated, _, err := translateSent("the session policy", text, silo)
 	if err != nil {
 		return nil, err
 	}

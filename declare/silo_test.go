@@ -1,6 +1,7 @@
 package declare
 
 import (
+	"errors"
 	"strings"
 	"testing"
 )
@@ -81,5 +82,27 @@ func TestSendingTheOriginalAgainKeepsTheTranslationFromSilo(t *testing.T) {
 	converted, _, err := TranslateSiloBucketPolicy("bkt", original, true)
 	if stored, _ := StoredBucketPolicy("bkt", original, converted); err != nil || stored != converted {
 		t.Errorf("the policy %s (%v) was replaced by %s", converted, err, stored)
+	}
+}
+
+func TestPoliciesSentAfterSiloEraseVersionsOnlyExplicitly(t *testing.T) {
+	deny := forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/secret/*"))
+	for actions, want := range map[string]bool{"s3:DeleteObject": false, "s3:DeleteObject " + deleteVersion: true} {
+		allow := stmt("Allow", "Action", actions, "Resource", "bkt/*")
+		identity, _, identityErr := TranslateSiloPolicy("p", policyText(allow))
+		session, sessionErr := TranslateSiloSessionPolicy(policyText(allow))
+		original := policyText(forEveryone(allow), deny)
+		converted, _, bucketErr := TranslateSiloBucketPolicy("bkt", original, true)
+		if err := errors.Join(identityErr, sessionErr, bucketErr); err != nil {
+			t.Fatal(err)
+		}
+		created, _ := StoredSiloBucketPolicy("bkt", original, "")
+		resent, _ := StoredSiloBucketPolicy("bkt", original, converted)
+
+		for _, text := range []string{identity, strings.Join(session, ""), created, resent} {
+			if strings.Contains(text, deleteVersion) != want {
+				t.Errorf("an Allow of %s becomes %s", actions, text)
+			}
+		}
 	}
 }

@@ -44,6 +44,8 @@ func (l Latency) Since(earlier Latency) Latency {
 // Latencies holds the latencies of a drive since it was opened.
 type Latencies struct {
 	Read, Write Latency // of shard files
+	// UncachedRead is Read without the reads of hot shards, which say little about the disk.
+	UncachedRead Latency
 	// Metadata covers all other calls: those to the metadata database, which also stores small
 	// objects, and those that create, open, sync or delete a shard file.
 	Metadata Latency
@@ -51,7 +53,12 @@ type Latencies struct {
 
 // Latencies returns the drive's latencies. It does not block.
 func (d *Drive) Latencies() Latencies {
-	return Latencies{Read: d.stats.reads.load(), Write: d.stats.writes.load(), Metadata: d.stats.calls.load()}
+	return Latencies{
+		Read:         d.stats.reads.load(),
+		UncachedRead: d.stats.uncachedReads.load(),
+		Write:        d.stats.writes.load(),
+		Metadata:     d.stats.calls.load(),
+	}
 }
 
 // latencyRecorder is a Latency that is safe for concurrent use.

@@ -391,14 +391,24 @@ func (s *store) Get(key []byte) (_ []byte, err error) {
 }
 
 // GetMany implements metadata.ManyKV.
-func (s *store) GetMany(keys [][]byte) (_ [][]byte, err error) {
-	const op = "disk.GetMany"
+func (s *store) GetMany(keys [][]byte) ([][]byte, error) {
+	return s.seekEach("disk.GetMany", keys, nil)
+}
+
+// GetScattered implements metadata.ScatteredKV. Get ignores the Bloom filters of the last level, and
+// therefore reads a data block for each absent key.
+func (s *store) GetScattered(keys [][]byte) ([][]byte, error) {
+	return s.seekEach("disk.GetScattered", keys, &pebble.IterOptions{UseL6Filters: true})
+}
+
+// seekEach reads the values of the keys with one iterator.
+func (s *store) seekEach(op string, keys [][]byte, options *pebble.IterOptions) (_ [][]byte, err error) {
 	if err := s.enter(); err != nil {
 		return nil, err
 	}
 	defer s.leave()
 	defer s.recoverReadPanic(op, &err)
-	it, err := s.db.NewIter(nil)
+	it, err := s.db.NewIter(options)
 	if err != nil {
 		return nil, s.result(op, err)
 	}

@@ -720,6 +720,9 @@ func TestGetManyMatchesGet(t *testing.T) {
 		if err := d.store.Apply(&b, false); err != nil {
 			t.Fatal(err)
 		}
+		if i == 300 { // Fill the last level.
+			check(t, d.store.db.Compact(bg, []byte("c"), []byte("d"), false))
+		}
 		if i%250 == 249 { // Spread the rows over several tables and the memtable.
 			if err := d.store.db.Flush(); err != nil {
 				t.Fatal(err)
@@ -734,7 +737,11 @@ func TestGetManyMatchesGet(t *testing.T) {
 		if rng.IntN(3) > 0 {
 			slices.SortFunc(keys, bytes.Compare)
 		}
-		values, err := d.store.GetMany(keys)
+		getMany := d.store.GetMany
+		if rng.IntN(2) == 0 {
+			getMany = d.store.GetScattered
+		}
+		values, err := getMany(keys)
 		if err != nil || len(values) != len(keys) {
 			t.Fatalf("got %d values for %d keys (%v), want one per key", len(values), len(keys), err)
 		}

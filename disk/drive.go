@@ -49,9 +49,9 @@ type Options struct {
 	MemTableSize int
 	// Buffered keeps shard files in the page cache even where direct I/O works.
 	Buffered bool
-	// PageCache is the number of bytes of this drive's shard files that the page cache is expected
-	// to hold. Shards that clients read repeatedly are read through the page cache, up to this total
-	// size. Zero disables this.
+	// PageCache is the number of bytes of this drive's files that the page cache is expected to hold.
+	// Shards that clients read repeatedly are read through the page cache, up to this total size less
+	// that of the metadata database. Zero disables this.
 	PageCache int64
 	// ReserveBytes is the free space below which new shards are rejected. A negative value disables
 	// the reserve, and that of inodes.
@@ -152,6 +152,9 @@ type Drive struct {
 	files   vfsx.Files
 	packs   *packs
 	rereads rereads
+	// resized is the time of the last resizeRereads, and resizing is set while that runs.
+	resized  atomic.Pointer[time.Time]
+	resizing atomic.Bool
 	// sectors reports unreadable sectors of shards as damage.
 	sectors *sectorGuard
 	sweep   startupSweep
@@ -220,7 +223,7 @@ type driveStats struct {
 	failedReadTests                             atomic.Uint64 // since the last successful one
 	needsReadTest                               atomic.Bool   // see TestReads
 	sweeping                                    atomic.Bool
-	reads, writes, calls                        latencyRecorder
+	reads, uncachedReads, writes, calls         latencyRecorder
 }
 
 // lockDrive takes the drive's lock.
@@ -338,7 +341,7 @@ func (d *Drive) open(ctx context.Context, warning string) error {
 	d.files = vfsx.NewFiles(d.fs, d.path, !d.o.Buffered)
 	d.sectors = newSectorGuard(d.files, d.o.Now, d)
 	d.packs = newPacks(d)
-	d.rereads.budget = d.o.PageCache
+	d.rereads.budget.Store(d.o.PageCache)
 	meta := d.subdir(metaDir)
 	st := newStore(d.fs, d.log, storeEvents{
 		writeFailed: d.onWriteFailed, readFailed: d.onDatabaseReadFailed, corrupt: d.retire, slow: d.onSlow, fault: d.faultError,

@@ -248,7 +248,7 @@ type StatusError struct {
 func (e *StatusError) Error() string {
 	s := "drive " + e.Path + " " + e.Detail
 	if e.Err != nil {
-		s += ": " + e.Err.Error()
+		s += ": " + strings.ReplaceAll(e.Err.Error(), "\n", "; ") // Joined errors have a line each.
 	}
 	return s
 }

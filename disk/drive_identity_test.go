@@ -305,3 +305,10 @@ func FuzzShardName(f *testing.F) {
 		}
 	})
 }
+
+func TestStatusErrorHasOneLine(t *testing.T) {
+	err := &StatusError{Path: "/d1", Detail: "is unreadable", Err: errors.Join(errors.New("first"), errors.New("second"))}
+	if got, want := err.Error(), "drive /d1 is unreadable: first; second"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

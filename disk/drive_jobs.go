@@ -17,6 +17,9 @@ import (
 // preceding bytes.
 const nsJob = 't'
 
+// JobNamespace is the first byte of the keys of job rows.
+const JobNamespace = nsJob
+
 const (
 	jobVersion = 1
 	// MaxJob is the maximum size of a job's saved state in bytes.

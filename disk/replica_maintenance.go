@@ -115,6 +115,11 @@ func (d *Drive) Backlog(ctx context.Context, after *metadata.Address, limit int)
 	return call(ctx, d, "disk.Backlog", func(ctx context.Context) ([]metadata.Address, error) { return d.acceptor.Backlog(ctx, after, limit) })
 }
 
+// NextBucket returns the first bucket in a range that has records here; see metadata.Acceptor.
+func (d *Drive) NextBucket(ctx context.Context, first, limit uint64) (uint64, error) {
+	return call(ctx, d, "disk.NextBucket", func(ctx context.Context) (uint64, error) { return d.acceptor.NextBucket(ctx, first, limit) })
+}
+
 // RecentBacklog returns registers whose replication marks were recently decided; see
 // metadata.Acceptor.
 func (d *Drive) RecentBacklog() []metadata.Address { return d.acceptor.RecentBacklog() }

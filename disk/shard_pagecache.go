@@ -1,55 +1,114 @@
 package disk
 
 import (
-	"sync"
+	"context"
+	"io"
+	"time"
 
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/internal/lru"
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
-const (
-	// hotAfter is the number of complete reads after which a shard is hot. Filling the page cache
-	// costs about as much CPU time as two direct reads.
-	hotAfter = 2
-	// minTrackedSize is the minimum number of bytes that a shard counts against the budget, however
-	// small it is. This limits the number of entries.
-	minTrackedSize = 256 << 10
-)
+// This file reads shards through the page cache. shard_rereads.go decides which ones.
 
-// rereads decides which shards are read through the page cache: those that clients have recently
-// read hotAfter times. All other reads bypass it.
-type rereads struct {
-	// budget is the maximum total size of the shards in each of the two lists. If it is 0, no shard
-	// becomes hot.
-	budget int64
+// resizeEvery is the minimum time between two measurements of the database's size.
+const resizeEvery = 10 * time.Second
 
-	mu sync.Mutex // guards the fields below
-	// The lists are separate, so that shards that are read once cannot displace hot ones.
-	// Their values are the total sizes of all reads.
-	cold, hot lru.Cache[erasure.ShardID, int64]
-}
-
-// shouldCache reports whether the shard is hot.
-func (r *rereads) shouldCache(id erasure.ShardID) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.hot.Contains(id)
-}
-
-// recordRead adds a client's read of the given number of bytes to the history of a shard.
-func (r *rereads) recordRead(id erasure.ShardID, read, size int64) {
-	if r.budget <= 0 || read <= 0 {
+// resizeRereads divides Options.PageCache between the metadata database and the shards. It is driven
+// by reads, so that an idle drive does no work.
+func (d *Drive) resizeRereads() {
+	if d.o.PageCache <= 0 {
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	readWhileCold, _ := r.cold.Remove(id)
-	readWhileHot, _ := r.hot.Remove(id)
-	read += readWhileCold + readWhileHot
-
-	list := &r.cold
-	if read >= hotAfter*(size-size/8) { // Readers skip the header and padding.
-		list = &r.hot
+	last := d.resized.Load()
+	if last != nil && time.Since(*last) < resizeEvery || !d.resized.CompareAndSwap(last, new(time.Now())) {
+		return
 	}
-	list.Add(id, read, max(size, minTrackedSize), r.budget)
+	if d.resizing.Swap(true) {
+		return
+	}
+	d.spawn(func() { // The database can block while it writes to a disk that hangs.
+		defer d.resizing.Store(false)
+		if m := d.store.metrics(); m != nil {
+			d.rereads.budget.Store(shardCacheSize(d.o.PageCache, int64(m.DiskSpaceUsage())))
+		}
+	})
+}
+
+// shardCacheSize returns the bytes of the page cache that remain for shards beside a database of the
+// given size. They get at least a quarter, because a database that also stores many small objects
+// can exceed any memory.
+func shardCacheSize(pageCache, database int64) int64 { return max(pageCache-database, pageCache/4) }
+
+// hotSource is a shardSource that reads through the page cache. It implements erasure.CachedSource.
+type hotSource struct {
+	*shardSource
+	inRAM io.ReaderAt // the shard, as far as it is cached; nil if that is not supported
+}
+
+// openHot opens a shard for a client that reads it through the page cache.
+func (d *Drive) openHot(ctx context.Context, id erasure.ShardID) (*hotSource, error) {
+	opener := hotOpener{files: d.files}
+	src, err := d.openShard(ctx, id, opener.open)
+	if err != nil {
+		return nil, err
+	}
+
+	src.forClient = true
+	src.cached = true
+	hot := &hotSource{shardSource: src, inRAM: opener.file.Cached()}
+	if packed, ok := src.r.(*entryReader); ok && hot.inRAM != nil {
+		hot.inRAM = &entryReader{placed: packed.placed, from: hot.inRAM, size: packed.size}
+	}
+	return hot, nil
+}
+
+// ReadCached implements erasure.CachedSource. A miss is not a failed read, and is not counted.
+func (s *hotSource) ReadCached(p []byte, off int64) bool {
+	if s.inRAM == nil || s.d.fault.Load() != nil {
+		return false
+	}
+	start := time.Now()
+	if n, _ := s.inRAM.ReadAt(p, off); n < len(p) {
+		return false
+	}
+	s.recordRead(off, len(p), start)
+	return true
+}
+
+// dropCachedCopy evicts a shard that clients read through the page cache. A client may have found
+// damage that only the cached copy has, for example because of faulty memory. No repair would then
+// replace the file, and every later read would find the same damage.
+func (d *Drive) dropCachedCopy(ctx context.Context, id erasure.ShardID) {
+	if !d.rereads.shouldCache(id) {
+		return
+	}
+	// The verification that follows reports any problem with the shard or the drive.
+	_ = d.run(ctx, "disk.VerifyShard", func(context.Context) error {
+		opener := hotOpener{files: d.files}
+		r, _, err := d.openGuarded(id, opener.open)
+		if err != nil {
+			return err
+		}
+		at := extent{length: r.Size()}
+		if packed, ok := r.(*entryReader); ok {
+			at = packed.extent
+		}
+		opener.file.Evict(at.offset, at.end())
+		return r.Close()
+	})
+}
+
+// hotOpener opens a shard's file or pack for reading through the page cache, and retains the file.
+type hotOpener struct {
+	files vfsx.Files
+	file  *vfsx.HotFile
+}
+
+func (o *hotOpener) open(name string) (_ vfsx.Reader, err error) {
+	o.file, err = o.files.OpenHot(name)
+	if err != nil {
+		return nil, err
+	}
+	return o.file, nil
 }

@@ -1,93 +1,19 @@
 package disk
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/faultfs"
 	"github.com/ostraka/ostraka/internal/rpc"
 )
-
-const trackedShardSize = 32 << 20
-
-func trackedShard(n int) erasure.ShardID { return erasure.ShardID{Chunk: uint32(n)} }
-
-// readShards reads count whole shards, starting at first, and returns how many of them were hot.
-func readShards(r *rereads, first, count int) (hot int) {
-	for n := first; n < first+count; n++ {
-		if r.shouldCache(trackedShard(n)) {
-			hot++
-		}
-		r.recordRead(trackedShard(n), trackedShardSize-4096, trackedShardSize)
-	}
-	return hot
-}
-
-func TestShardsAreHotFromTheirThirdRead(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		budget int64
-		want   [4]int // hot shards in each pass over ten shards
-	}{
-		{"they fit", 10 * trackedShardSize, [4]int{0, 0, 10, 10}},
-		{"they would evict each other", 9 * trackedShardSize, [4]int{}},
-		{"each exceeds the budget", trackedShardSize - 1, [4]int{}},
-		{"caching is disabled", 0, [4]int{}},
-	} {
-		r := &rereads{budget: c.budget}
-		var got [4]int
-		for pass := range got {
-			got[pass] = readShards(r, 0, 10)
-		}
-		if got != c.want {
-			t.Errorf("%s: got %v hot shards per pass, want %v", c.name, got, c.want)
-		}
-	}
-}
-
-func TestRangeReadsAddUp(t *testing.T) {
-	r := &rereads{budget: trackedShardSize}
-	for reads := 1; reads <= 4; reads++ {
-		r.recordRead(trackedShard(0), trackedShardSize/2, trackedShardSize)
-		if got := r.shouldCache(trackedShard(0)); got != (reads == 4) {
-			t.Errorf("after %d reads of half a shard, hot is %v", reads, got)
-		}
-	}
-}
-
-func TestOnlyHotShardsDisplaceHotShards(t *testing.T) {
-	r := &rereads{budget: 10 * trackedShardSize}
-	readShards(r, 0, 10)
-	readShards(r, 0, 10)
-	if hot := readShards(r, 100, 1000); hot != 0 {
-		t.Errorf("%d shards of a scan were hot, want 0", hot)
-	}
-	if hot := readShards(r, 0, 10); hot != 10 {
-		t.Errorf("%d shards are hot after a scan, want 10", hot)
-	}
-
-	readShards(r, 0, 1)
-	readShards(r, 10, 1)
-	readShards(r, 10, 1)
-	for n, want := range map[int]bool{0: true, 1: false, 2: true, 10: true} {
-		if got := r.shouldCache(trackedShard(n)); got != want {
-			t.Errorf("after shard 10 became hot, shard %d is hot: %v, want %v", n, got, want)
-		}
-	}
-}
-
-func TestReadHistoryIsBounded(t *testing.T) {
-	const limit = 100
-	r := &rereads{budget: limit * minTrackedSize}
-	for n := range 10 * limit {
-		r.recordRead(trackedShard(n), int64(1+n%2)<<10, 1<<10)
-	}
-	if cold, hot := r.cold.Len(), r.hot.Len(); cold != limit || hot != limit {
-		t.Errorf("%d cold and %d hot shards are tracked, want %d of each", cold, hot, limit)
-	}
-}
 
 func TestOnlyClientsReadThroughThePageCache(t *testing.T) {
 	path := t.TempDir()
@@ -113,12 +39,12 @@ func TestOnlyClientsReadThroughThePageCache(t *testing.T) {
 	for step, c := range []struct {
 		ctx    context.Context
 		cached bool
-	}{{repair, false}, {repair, false}, {bg, false}, {bg, false}, {bg, true}, {repair, false}, {bg, true}} {
+	}{{repair, false}, {repair, false}, {bg, false}, {bg, true}, {repair, false}, {bg, true}} {
 		src, err := d.OpenShard(c.ctx, b.chunk().Shard(0))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := src.(*shardSource).cached; got != c.cached {
+		if _, got := src.(erasure.CachedSource); got != c.cached {
 			t.Errorf("read %d uses the page cache: %v, want %v", step, got, c.cached)
 		}
 		if err := b.checkSource(src); err != nil {
@@ -128,4 +54,83 @@ func TestOnlyClientsReadThroughThePageCache(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestCachedReadsAreCountedAndMissesAreNoFailures(t *testing.T) {
+	for name, size := range map[string]int{"packed": 300_000, "file": 2 << 20} {
+		t.Run(name, func(t *testing.T) {
+			var empty atomic.Bool
+			var blocking atomic.Int64
+			o := testOptions()
+			o.PageCache = 1 << 30
+			d := makeDrive(t, faultfs.Wrap(vfs.NewMem(), func(c *faultfs.Call) error {
+				if c.Op == faultfs.ReadCached && empty.Load() {
+					return c.Fail(syscall.EAGAIN)
+				}
+				if c.Op == faultfs.Read && c.Cached {
+					blocking.Add(1)
+				}
+				return c.Do()
+			}), o)
+			b := newBody(newRand(t), size, false)
+			if err := b.put(d); err != nil {
+				t.Fatal(err)
+			}
+			first, err := d.OpenShard(bg, b.chunk().Shard(0))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(b.checkSource(first), first.Close()); err != nil {
+				t.Fatal(err)
+			}
+			second, err := d.OpenShard(bg, b.chunk().Shard(0))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer second.Close()
+			hot := second.(erasure.CachedSource)
+
+			before := d.Latencies()
+			got := make([]byte, erasure.BlockSize)
+			empty.Store(true)
+			for range failingReads {
+				if hot.ReadCached(got, page) {
+					t.Error("a read from an empty cache succeeded")
+				}
+			}
+			empty.Store(false)
+			if !hot.ReadCached(got, page) || !bytes.Equal(got, b.bytes[:len(got)]) {
+				t.Error("a cached read failed, or returned other bytes")
+			}
+			after := d.Latencies()
+			if reads, uncached := after.Read.Since(before.Read).Count(), after.UncachedRead.Since(before.UncachedRead).Count(); reads != 1 || uncached != 0 {
+				t.Errorf("counted %d reads, of which %d are uncached, want 1 and 0", reads, uncached)
+			}
+			if blocking.Load() != 0 || d.ReadProblem() != "" || d.Info().ReadErrors != 0 {
+				t.Errorf("got %d blocking reads, the problem %q and %d errors, want none", blocking.Load(), d.ReadProblem(), d.Info().ReadErrors)
+			}
+
+			d.Quarantine("test", nil)
+			if hot.ReadCached(got, page) {
+				t.Error("a quarantined drive served a cached read")
+			}
+		})
+	}
+}
+
+func TestTheDatabaseTakesItsPartOfThePageCache(t *testing.T) {
+	for database, want := range map[int64]int64{0: 1000, 300: 700, 5000: 250} {
+		if got := shardCacheSize(1000, database); got != want {
+			t.Errorf("beside a database of %d bytes, shards get %d of 1000, want %d", database, got, want)
+		}
+	}
+
+	o := testOptions()
+	o.PageCache = 1 << 30
+	d := makeDrive(t, vfs.NewMem(), o)
+	if err := newBody(newRand(t), 1000, true).put(d); err != nil {
+		t.Fatal(err)
+	}
+	d.resizeRereads()
+	waitFor(t, func() bool { return d.rereads.budget.Load() < o.PageCache })
 }

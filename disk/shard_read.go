@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
@@ -32,29 +31,26 @@ func (d *Drive) InlineShard(ctx context.Context, id erasure.DataID) ([]byte, err
 // error is errs.NotFound when the file is absent. Unreadable blocks read as damaged ones; see
 // damage_badsectors.go.
 //
-// A hot shard is read through the page cache; see shard_pagecache.go. Background work, such as a
-// repair, always reads the disk, and does not make a shard hot.
+// A shard that clients have recently read is read through the page cache; see shard_rereads.go.
+// Background work, such as a repair, always reads the disk, and does not count as a read.
 func (d *Drive) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Source, error) {
-	if rpc.MetaOf(ctx).Priority >= rpc.Background {
-		src, err := d.openShard(ctx, id, d.files.Open)
+	forClient := rpc.MetaOf(ctx).Priority < rpc.Background
+	if forClient {
+		d.resizeRereads()
+	}
+	if forClient && d.rereads.shouldCache(id) {
+		hot, err := d.openHot(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		return src, nil
+		return hot, nil
 	}
 
-	open := d.files.Open
-	cached := d.rereads.shouldCache(id)
-	if cached {
-		open = d.files.OpenCached
-	}
-
-	src, err := d.openShard(ctx, id, open)
+	src, err := d.openShard(ctx, id, d.files.Open)
 	if err != nil {
 		return nil, err
 	}
-	src.tracker = &d.rereads
-	src.cached = cached
+	src.forClient = forClient
 	return src, nil
 }
 
@@ -113,9 +109,9 @@ type shardSource struct {
 	name string
 	id   erasure.ShardID
 
-	tracker *rereads // If not nil, Close notifies it of the number of bytes read.
-	cached  bool     // read through the page cache
-	read    atomic.Int64
+	forClient bool // Close adds the blocks that were read to the shard's history.
+	cached    bool // read through the page cache
+	read      blockSet
 }
 
 // ReadAt implements erasure.Source. Because the caller owns p, ReadAt blocks until the kernel
@@ -130,8 +126,7 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 
 	start := time.Now()
 	n, err := s.r.ReadAt(p, off)
-	s.read.Add(int64(n))
-	s.d.stats.reads.record(start)
+	s.recordRead(off, n, start)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return n, s.d.readFailed(s.name, err)
 	}
@@ -141,9 +136,18 @@ func (s *shardSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	return n, err
 }
 
+// recordRead counts a read of n bytes at off that has just finished.
+func (s *shardSource) recordRead(off int64, n int, start time.Time) {
+	s.read.add(off, n)
+	s.d.stats.reads.record(start)
+	if !s.cached {
+		s.d.stats.uncachedReads.record(start)
+	}
+}
+
 func (s *shardSource) Close() error {
-	if s.tracker != nil {
-		s.tracker.recordRead(s.id, s.read.Load(), s.r.Size())
+	if s.forClient {
+		s.d.rereads.recordRead(s.id, &s.read, s.r.Size())
 	}
 	return s.r.Close()
 }

@@ -69,7 +69,7 @@ func (d *Drive) stat(id erasure.ShardID) (ShardStat, error) {
 // VerifyShard reads the shard of c with the given index and verifies every checksum. If c.Profile
 // is zero, the profile is taken from the file's header. If throttle is not nil, it is called with
 // the length of each read beforehand. VerifyShard returns errs.NotFound, errs.Corrupt, or a read
-// error.
+// error. It also drops a hot shard from the page cache.
 func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, throttle func(context.Context, int) error) error {
 	const op = "disk.VerifyShard"
 	id := c.Shard(index)
@@ -85,6 +85,7 @@ func (d *Drive) VerifyShard(ctx context.Context, c erasure.Chunk, index int, thr
 		}
 		return errs.Wrap(op, erasure.VerifyInline(st.Row.Profile, id.Data, st.Row.BodySize, index, b))
 	}
+	d.dropCachedCopy(ctx, id)
 	if st.Row.isPacked() {
 		intact, err := d.verifyPacked(ctx, c, &st.Row, throttle)
 		if err != nil || intact {

@@ -10,6 +10,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // Drives holds the local drives of a process. The drives are opened first, before the control plane
@@ -133,6 +134,16 @@ type Members interface {
 	Replacements() []cluster.Replacement // replacements in progress
 }
 
+// startSweeps starts the sweeps of a process that has no drives of other nodes to consult.
+func (d *Drives) startSweeps(members Members) {
+	// A simulated control plane has no losses.
+	if losses, ok := members.(work.Losses); ok && members.Layout() != nil && losses.HoldsAnyShards() {
+		d.StartSweeps(node.RetainedForLoss)
+	} else {
+		d.StartSweeps(node.NoRetention)
+	}
+}
+
 // Serve puts the drives into service. From then on, each request to a drive is checked against the
 // current partition membership, which the first callback returns.
 //
@@ -153,7 +164,7 @@ func (d *Drives) Serve(now func() Members, lost func(num uint16), starts *Starts
 	if starts != nil {
 		starts.closeRolledBack()
 	} else {
-		d.StartSweeps()
+		d.startSweeps(now())
 	}
 	d.SetLayout(func() *placement.Layout { return now().Layout() })
 	d.SetEpoch(func(drive uint16, partition uint32) (uint64, bool) {

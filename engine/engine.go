@@ -43,8 +43,9 @@ type Engine struct {
 	// mover is a separate metadata client for changes of partition membership.
 	mover *metadata.Client
 
-	control Plane
-	prober  *prober // nil in a standalone server
+	control   Plane
+	oldDrives *node.OldDrives
+	prober    *prober // nil in a standalone server
 }
 
 // clockComparer is a Plane that compares the local clock with those of the other nodes.
@@ -85,7 +86,12 @@ func New(c Config) *Engine {
 		u.CheckClock = control.CheckClock
 		u.ClockAhead = control.ClockAhead
 	}
-	o.Control, o.Drives, o.Far, o.OutOfRoom, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, c.Drives.IsFull, e.Meta, c.Logger, c.Now
+	o.Control, o.Drives, o.Far, o.Meta, o.Logger, o.Now = c.Control, all, all.Far, e.Meta, c.Logger, c.Now
+	o.OutOfRoom = func(num uint16) bool {
+		fleet, isCluster := all.(*node.Fleet)
+		isFull := c.Drives.IsFull(num) || isCluster && fleet.IsFull(num)
+		return isFull && !c.Control.Retired(num)
+	}
 	o.Events = eventSender{e}
 	o.OnRepair = func() { e.Healer.Nudge() }
 	o.Held = func(ctx context.Context) (*object.UsageReport, error) { return c.Cluster.Held(ctx, e.collectUsage) }
@@ -122,6 +128,8 @@ func New(c Config) *Engine {
 		e.mover = metadata.NewClient(metadata.ClientConfig{Replicas: r, Logger: c.Logger, Now: c.Now})
 		u.Mover = e.mover
 	}
+	e.oldDrives = node.NewOldDrives(c.Drives.Set)
+	u.OldDrives = e.oldDrives
 	e.Healer = upkeep.New(u)
 	returned := e.Healer.Returned
 	c.Drives.repairs.Store(&returned)
@@ -143,6 +151,7 @@ func (s eventSender) Adopt(a metadata.Address, at metadata.Ballot, lost func()) 
 // for work that is stuck on a hung drive.
 func (e *Engine) Close(ctx context.Context) error {
 	var failed []error
+	e.oldDrives.Close()
 	if e.prober != nil {
 		e.prober.close()
 	}

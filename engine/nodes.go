@@ -47,7 +47,8 @@ func (n *Nodes) Locate() {
 	for _, d := range l.Drives() {
 		is, ok := view.Member(d.Node)
 		gone := st.Retired(d.Num) || ok && is.State == gossip.Alive && is.Tags.Drives != nil && !slices.Contains(is.Tags.Drives, d.Num)
-		where[d.Num] = node.NodeOfDrive{Node: d.Node, Gone: gone, OtherZone: zone != "" && d.Zone != zone}
+		full := ok && is.State == gossip.Alive && slices.Contains(is.Tags.FullDrives, d.Num)
+		where[d.Num] = node.NodeOfDrive{Node: d.Node, Gone: gone, Full: full, OtherZone: zone != "" && d.Zone != zone}
 	}
 	n.Fleet.SetNodes(where)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/node"
 )
 
 const (
@@ -26,6 +27,10 @@ const (
 	// finalReportTimeout is the timeout for reporting the drives' rollback markers (promise
 	// ceilings) at shutdown. Usually another node is the leader, and the report takes milliseconds.
 	finalReportTimeout = time.Second
+	// sweepWait is how long the sweeps wait for offline drives, which may know of lost writes.
+	// sweepCheckEvery is the interval between two attempts to consult the drives.
+	sweepWait       = time.Minute
+	sweepCheckEvery = 5 * time.Second
 )
 
 // Starts detects cloned nodes, and drives that were rolled back to an earlier state.
@@ -39,6 +44,8 @@ type Starts struct {
 	Drives  *Drives
 	Self    disk.ID
 	Logger  *slog.Logger
+	// Nodes is optional. If it is set, the sweeps wait until Hold has consulted the other nodes' drives.
+	Nodes Cluster
 }
 
 // Claim registers this process start with the control plane, before the process is announced to
@@ -77,6 +84,8 @@ func (s *Starts) Try(ctx context.Context) error {
 // are due. Hold returns an error if another process of this node has registered a later start. This
 // process must then stop.
 func (s *Starts) Hold(ctx context.Context) error {
+	began := time.Now()
+	var lastSweepCheck time.Time
 	for retry.Sleep(ctx, claimEvery) {
 		had := s.Control.Claimed()
 		err := s.Try(ctx)
@@ -89,6 +98,10 @@ func (s *Starts) Hold(ctx context.Context) error {
 		if err == nil && (!had || s.Control.CeilingsDue()) {
 			// Errors are retried in the next iteration.
 			s.advanceCeilings(ctx, reportTimeout, !had)
+		}
+		if time.Since(lastSweepCheck) >= sweepCheckEvery {
+			s.startSweeps(ctx, time.Since(began) >= sweepWait)
+			lastSweepCheck = time.Now()
 		}
 	}
 	return nil
@@ -149,7 +162,35 @@ func (s *Starts) closeRolledBack() {
 		}
 	}
 	s.Drives.SetCeilings(told)
-	if isCurrent {
-		s.Drives.StartSweeps()
+	if isCurrent && s.Nodes == nil {
+		s.Drives.startSweeps(s.Control.State())
+	}
+}
+
+// startSweeps starts the sweeps once the drives of the cluster have reported whether they have lost
+// writes. If skipOffline is false, it does nothing until all of them have responded.
+func (s *Starts) startSweeps(ctx context.Context, skipOffline bool) {
+	state := s.Control.State()
+	if s.Nodes == nil || s.Drives.IsSweeping() || !s.Control.Claimed() || !state.Initialized() {
+		return
+	}
+	scope := node.RetentionScope{HasHeldLoss: state.HoldsAnyShards()}
+	for _, d := range state.Layout().Drives() {
+		switch drive, isOnline := s.Nodes.All().Shards(d.Num); {
+		case state.Retired(d.Num):
+		case isOnline && !skipOffline:
+			scope.Required = append(scope.Required, drive)
+		case !skipOffline:
+			return
+		case isOnline && s.Nodes.Here(d.Num):
+			scope.Optional = append(scope.Optional, drive)
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	if retention, err := scope.Check(ctx); err == nil {
+		s.closeRolledBack()
+		s.Drives.StartSweeps(retention)
 	}
 }

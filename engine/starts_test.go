@@ -33,7 +33,37 @@ func (onlyNode) Call(context.Context, disk.ID, uint16, []byte) ([]byte, error) {
 	return nil, net.ErrClosed
 }
 
+// lossyCluster is a cluster whose drives all report lost writes.
+type lossyCluster struct{ Cluster }
+
+type lossyDrives struct{ Found }
+
+type lossyDrive struct{ node.Drive }
+
+func (lossyCluster) All() Found { return lossyDrives{} }
+
+func (lossyDrives) Shards(uint16) (node.Drive, bool) { return lossyDrive{}, true }
+
+func (lossyDrive) Job(context.Context, string) ([]byte, error) { return []byte("detected"), nil }
+
 func TestReadmittedNodeKeepsUnlistedShardsAfterACrash(t *testing.T) {
+	checkUnlistedShardIsKept(t, true, (*Starts).closeRolledBack)
+}
+
+func TestLostWritesOfOtherNodesKeepUnlistedShards(t *testing.T) {
+	checkUnlistedShardIsKept(t, false, func(s *Starts) {
+		s.Nodes = lossyCluster{}
+		s.closeRolledBack()
+		time.Sleep(time.Minute)
+		s.startSweeps(context.Background(), false)
+		if !s.Drives.IsSweeping() {
+			t.Error("the sweeps have not started")
+		}
+	})
+}
+
+// checkUnlistedShardIsKept gives a node a shard without a row, and restarts it twice.
+func checkUnlistedShardIsKept(t *testing.T, readmits bool, startSweeps func(*Starts)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		fs := vfs.NewMem()
@@ -72,7 +102,9 @@ func TestReadmittedNodeKeepsUnlistedShardsAfterACrash(t *testing.T) {
 			member := cluster.Node{ID: self, Name: "n1", Roles: cluster.RoleStorage, Address: "127.0.0.1:1", Gossip: "127.0.0.1:2"}
 			check(s.Control.BecomeCluster(ctx, member))
 			register(s)
-			check(s.Control.Readmit(ctx, self))
+			if readmits {
+				check(s.Control.Readmit(ctx, self))
+			}
 		})
 		shard := "/d1/shards/00/" + strings.Repeat("0", 31) + "1.0.0"
 		check(vfsx.WriteFile(fs, shard, []byte(strings.Repeat("x", 3*4096))))
@@ -80,7 +112,7 @@ func TestReadmittedNodeKeepsUnlistedShardsAfterACrash(t *testing.T) {
 		run(register) // The process dies right after the registration.
 		run(func(s *Starts) {
 			register(s)
-			s.closeRolledBack()
+			startSweeps(s)
 			time.Sleep(time.Minute)
 		})
 		if _, err := fs.Stat(shard); err != nil {

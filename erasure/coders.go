@@ -40,6 +40,14 @@ type PendingSource interface {
 	WaitOpen(ctx context.Context) error
 }
 
+// CachedSource is a Source whose file may be in memory.
+type CachedSource interface {
+	Source
+	// ReadCached is like ReadAt, but never waits for a disk. It reports whether it has filled p. A
+	// result of false says nothing about the shard.
+	ReadCached(p []byte, off int64) bool
+}
+
 // Open is a function that opens one shard for reading. An error of kind errs.NotFound or
 // errs.Corrupt means that the shard needs repair. Any other error means that the shard is currently
 // unreachable. The function may be called concurrently for different shards. ctx lives as long as

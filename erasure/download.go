@@ -42,6 +42,9 @@ var errShed = errors.New("the buffers of a slow download were released")
 // run writes the range. ctx is the caller's context.
 func (d *download) run(ctx context.Context) error {
 	defer d.release()
+	if err := d.sendCached(ctx); err != nil {
+		return err
+	}
 	for d.sent < d.end {
 		d.plan()
 		s := d.ahead[0]
@@ -54,15 +57,20 @@ func (d *download) run(ctx context.Context) error {
 		case !errors.Is(err, errShed):
 			return err
 		}
-
-		if d.flow != nil {
-			d.flow.observe(d.sent-from, took)
-			if d.flow.Fast() && d.end-d.sent > startBytes {
-				d.flow.lease.WidenSocket()
-			}
-		}
+		d.observe(d.sent-from, took)
 	}
 	return nil
+}
+
+// observe adapts the download to a client that has just received n bytes in the given time.
+func (d *download) observe(n int64, took time.Duration) {
+	if d.flow == nil {
+		return
+	}
+	d.flow.observe(n, took)
+	if d.flow.Fast() && d.end-d.sent > startBytes {
+		d.flow.lease.WidenSocket()
+	}
 }
 
 // send waits for the blocks of s and writes them. If a block turns out to be damaged, it reads

@@ -142,15 +142,10 @@ func (s *segment) loadFromCache(j int) bool {
 	}
 	all := true
 	for t := s.a; t < s.b; t++ {
-		n := r.g.content(t, j)
-		if n == 0 {
+		if r.g.content(t, j) == 0 {
 			continue
 		}
-		p, release, ok := r.o.Cache.Get(r.c.Data, r.c.Index, uint32(t*r.g.k+j))
-		if ok && len(p) != n {
-			release()
-			ok = false
-		}
+		hit, ok := r.lookUpBlock(t, j)
 		if !ok {
 			all = false
 			continue
@@ -158,9 +153,22 @@ func (s *segment) loadFromCache(j int) bool {
 		if s.hits == nil {
 			s.hits = make(map[int]cacheHit)
 		}
-		s.hits[t*r.g.k+j] = cacheHit{p, release}
+		s.hits[t*r.g.k+j] = hit
 	}
 	return all
+}
+
+// lookUpBlock returns data shard j's block of stripe t, if the block cache has it.
+func (r *ChunkReader) lookUpBlock(t, j int) (cacheHit, bool) {
+	if r.o.Cache == nil {
+		return cacheHit{}, false
+	}
+	p, release, ok := r.o.Cache.Get(r.c.Data, r.c.Index, uint32(t*r.g.k+j))
+	if ok && len(p) != r.g.content(t, j) {
+		release()
+		return cacheHit{}, false
+	}
+	return cacheHit{p, release}, ok
 }
 
 // candidates lists the usable shards that have not been tried, best first. The caller holds r.mu.
@@ -401,13 +409,21 @@ func (s *segment) verify(j, t int) bool {
 	v := &x.blocks[t-s.a]
 	if *v == unverified {
 		*v = intact
-		if !s.r.o.Unverified && blockSum(s.r.c.Shard(j), t, s.part(x.data, t)) != getSum(x.table[t*sumSize:]) {
+		if !s.r.verifyBlock(s.r.shards[j], t, s.part(x.data, t), x.table) {
 			*v = corrupt
-			// the shard stays in use, as its other blocks may be intact and needed
-			s.r.reportDamage(s.r.shards[j], errBlock)
 		}
 	}
 	return *v == intact
+}
+
+// verifyBlock reports whether p, the block of x for stripe t, matches its checksum in table. If not,
+// it reports the damage. The shard stays in use, because its other blocks may be intact and needed.
+func (r *ChunkReader) verifyBlock(x *shard, t int, p, table []byte) bool {
+	if r.o.Unverified || blockSum(r.c.Shard(x.index), t, p) == getSum(table[t*sumSize:]) {
+		return true
+	}
+	r.reportDamage(x, errBlock)
+	return false
 }
 
 // verifyDecodeInputs verifies the blocks of every stripe that needs decoding and reports whether
@@ -537,17 +553,22 @@ func (s *segment) emit(w io.Writer) error {
 				r.o.Cache.Put(r.c.Data, r.c.Index, uint32(block), p)
 			}
 			s.emitting = block
-			wrote, err := w.Write(p[lo:hi])
-			if err == nil && int64(wrote) < hi-lo {
-				err = io.ErrShortWrite
-			}
-			if err != nil {
-				return errs.Wrap("erasure.WriteRange", err)
+			if err := writeFull(w, p[lo:hi]); err != nil {
+				return err
 			}
 			s.from = start + hi
 		}
 	}
 	return nil
+}
+
+// writeFull writes p to the destination of a download.
+func writeFull(w io.Writer, p []byte) error {
+	n, err := w.Write(p)
+	if err == nil && n < len(p) {
+		err = io.ErrShortWrite
+	}
+	return errs.Wrap("erasure.WriteRange", err)
 }
 
 // finish releases the segment's buffers. Reads in flight release theirs when they return.

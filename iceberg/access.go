@@ -139,13 +139,16 @@ func (c *call) missing(levels []string, action auth.Action, notFound error) erro
 		if err != nil {
 			return err
 		}
-		if location += segment(parent[i]) + "/"; r.Value != nil {
+		location = namespaceLocation(location, parent[i])
+		if r.Value != nil {
 			location = r.Value.Location
 		}
 	}
 	name := levels[len(levels)-1]
-	if c.allowSee(location) == nil || c.allowSee(location+segment(name)+"/") == nil || c.allowSee(defaultLocation(location, name)) == nil {
-		return notFound
+	for _, possible := range []string{location, namespaceLocation(location, name), defaultLocation(location, name)} {
+		if c.allowSee(possible) == nil {
+			return notFound
+		}
 	}
 	return errs.E(op, errs.Denied, "access denied: this request needs "+string(action)+" on the location")
 }

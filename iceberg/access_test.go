@@ -162,3 +162,15 @@ func field(response, path string) string {
 	raw, _ := json.Marshal(v)
 	return string(raw)
 }
+
+func TestNamespacesWithSimilarNamesShareNoPermissions(t *testing.T) {
+	_, p := withTable(t)
+	p.want(200, `POST namespaces {"namespace":["my_team"]}`, `POST namespaces {"namespace":["my team"]}`)
+	member := p.as(prefixDecider("my_team/"))
+	member.want(200, "GET namespaces/my_team/tables")
+	member.want(403, "GET namespaces/my%20team/tables", `POST namespaces {"namespace":["my+team"]}`)
+
+	if spaced, plus := namespaceLocation("", "my team"), namespaceLocation("", "my+team"); spaced == plus {
+		t.Errorf("two namespaces have the location %s", spaced)
+	}
+}

@@ -137,7 +137,10 @@ func (a *adoption) check(ctx context.Context, key string, e *entry, owners map[s
 		parent := namespaceKey(levels[:i+1])
 		if r := a.stored[parent]; r != nil && r.Value != nil {
 			location = r.Value.Location
-		} else if location += segment(levels[i]) + "/"; a.want[parent] == nil {
+			continue
+		}
+		location = namespaceLocation(location, levels[i])
+		if a.want[parent] == nil {
 			a.want[parent] = &entry{Kind: kindNamespace, Location: location}
 			a.warnings = append(a.warnings, fmt.Sprintf("created the missing namespace %q", strings.Join(levels[:i+1], ".")))
 		}

@@ -252,7 +252,7 @@ func TestChangesAreAtomicAcrossCrashes(t *testing.T) {
 	const before = "a b a.t@t/"
 	for request, after := range map[string]string{
 		createTable("b", "u", "u"):                         "a b a.t@t/ b.u@u/",
-		renameTable("a", "t", "b", "u"):                    "a b b.u@t/",
+		renameTable("a", "t", "a", "u"):                    "a b a.u@t/",
 		commitTo("a", "t", setLocation("t/deeper")):        "a b a.t@t/deeper/",
 		"DELETE namespaces/a/tables/t":                     "a b",
 		"DELETE namespaces/a/tables/t?purgeRequested=True": "a b",
@@ -351,7 +351,7 @@ func TestConcurrentChangesKeepTheInvariants(t *testing.T) {
 				random, own := rand.New(rand.NewPCG(seed, w)), newProcess(t, m)
 				pick := func(s ...string) string { return s[random.IntN(len(s))] }
 				for i := range 40 {
-					ns, name, location := pick("a", "b"), pick("t", "u"), pick("t", "t/1", "t/1/2", "t/2", "u")
+					ns, name, location := pick("a", "b"), pick("t", "u"), pick("t", "t/1", "t/1/2", "t/2", "u", "a/t", "b/t")
 					own.do(pick(createNamespace(ns), "DELETE namespaces/"+ns, createTable(ns, name, location), commitTo(ns, name, setLocation(location)),
 						renameTable(ns, name, pick("a", "b"), pick("t", "u")), "DELETE namespaces/"+ns+"/tables/"+name+"?purgeRequested="+pick("true", "false"),
 						renameTable("kept", "x", "kept", "y"), renameTable("kept", "y", "kept", "x")))
@@ -409,7 +409,7 @@ func TestDeniedRequestsTakeNoLockAndWriteNothing(t *testing.T) {
 		m, p := withTable(t)
 		_, file, _ := strings.Cut(p.want(200, createTable("a", "mine", "a/mine")), `"metadata-location":`)
 		file, _, _ = strings.Cut(file, ",")
-		newProcess(t, &crashing{memory: m, left: 2}).want(500, renameTable("a", "t", "b", "u")) // It stays undecided.
+		newProcess(t, &crashing{memory: m, left: 2}).want(500, renameTable("a", "t", "a", "u")) // It stays undecided.
 		for _, key := range []string{journalKey, tableKey([]string{"a"}, "t"), tableKey([]string{"a"}, "new")} {
 			unlock, _, err := p.lock(t.Context(), key)
 			if err != nil {
@@ -538,6 +538,20 @@ func (f *overtaken) get(ctx context.Context, key string, limit int64) ([]byte, *
 		f.other()
 	}
 	return f.memory.get(ctx, key, limit)
+}
+
+func TestRenameIntoAnotherNamespaceRequiresALocationInsideIt(t *testing.T) {
+	_, p := withTable(t)
+	p.want(200, createTable("a", "outside", "a/outside"), createTable("a", "beside", "bb/beside"), createTable("a", "inside", "b/inside"))
+
+	for _, name := range []string{"outside", "beside"} {
+		if response := p.want(400, renameTable("a", name, "b", name)); !strings.Contains(response, "CREATE TABLE") {
+			t.Errorf("the error for the table %s does not name the remedy: %s", name, response)
+		}
+		p.want(200, "GET namespaces/a/tables/"+name)
+		p.want(404, "GET namespaces/b/tables/"+name)
+	}
+	p.want(200, renameTable("a", "inside", "b", "inside"), "GET namespaces/b/tables/inside")
 }
 
 func TestLoserOfTwoIdenticalRenamesFindsNoSource(t *testing.T) {

@@ -205,8 +205,10 @@ func TestCompatibilityKit(t *testing.T) {
 		"renameView with its errors, UsingDifferentNamespace, the Conflict tests of view updates": {
 			succeeds(createView("a", "w", "")), fails(renameView("v", "a", "w"), 409, "AlreadyExists", "Cannot rename a.v to a.w. View already exists"),
 			fails(renameView("v", "a", "t"), 409, "AlreadyExists", "Cannot rename a.v to a.t. Table already exists"),
-			fails(renameView("v", "n", "v"), 404, "NoSuchNamespace", "Namespace does not exist: n"), {renameView("v", "b", "v"), 204, nil},
-			succeeds("GET namespaces/b/views/v", "metadata-location=$VIEW"), fails(renameView("v", "a", "x"), 404, "NoSuchView", "View does not exist"),
+			fails(renameView("v", "n", "v"), 404, "NoSuchNamespace", "Namespace does not exist: n"), {renameView("v", "a", "u"), 204, nil},
+			// Unlike the kit, the catalog rejects a rename that would leave a view under the permissions of another namespace.
+			fails(renameView("u", "b", "u"), 400, "BadRequest", "cannot rename a.u into the namespace b"),
+			succeeds("GET namespaces/a/views/u", "metadata-location=$VIEW"), fails(renameView("v", "a", "x"), 404, "NoSuchView", "View does not exist"),
 			fails(updateView(setProperty("p")), 404, "NoSuchView", "View does not exist: a.v"),
 		},
 		"updateViewProperties, updateViewLocation, createOrReplaceView, replaceViewVersion, concurrentReplaceViewVersion": {

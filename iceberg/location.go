@@ -2,6 +2,7 @@ package iceberg
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"strings"
 	"unicode"
@@ -88,6 +89,17 @@ func segment(name string) string {
 		}
 		return '_'
 	}, name)
+}
+
+// namespaceLocation returns the default location of a namespace in its parent's location. Locations
+// decide permissions, so different names must not share one. A name that segment changes therefore gets
+// a suffix with a character that segment never returns.
+func namespaceLocation(parent, name string) string {
+	if segment(name) == name {
+		return parent + name + "/"
+	}
+	sum := sha256.Sum256([]byte(name))
+	return parent + segment(name) + "=" + hex.EncodeToString(sum[:8]) + "/"
 }
 
 // defaultLocation returns a new location for a table or view in a namespace.

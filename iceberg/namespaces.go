@@ -85,7 +85,7 @@ func (c *call) createNamespace() (any, error) {
 			return err
 		}
 		// The default location decides who may take the name, even if the request sets another one.
-		location := parent.Location + segment(q.Namespace[last]) + "/"
+		location := namespaceLocation(parent.Location, q.Namespace[last])
 		if err := c.allowLocation(location, putObject); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package iceberg
 import (
 	"cmp"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -260,6 +261,13 @@ func (c tableCall) rename() (any, error) {
 			_, err := c.find(c.get, q.Source, deleteObject)
 			return cmp.Or(err, fail(http.StatusConflict, "AlreadyExistsException", "Cannot rename %s to %s. %s already exists",
 				c.record.Key, strings.Join(q.Destination.levels(), "."), old.Kind.title()))
+		}
+		// Permissions follow the location, which a rename does not change.
+		changesNamespace := !slices.Equal(q.Source.Namespace, q.Destination.Namespace)
+		if changesNamespace && !strings.HasPrefix(e.Location, parent.Location) {
+			return badRequest("cannot rename %s into the namespace %s: its files would stay outside that namespace's location, "+
+				"where other permissions apply. Copy a table with CREATE TABLE ... AS SELECT, or create a view again, and drop the original",
+				c.record.Key, strings.Join(q.Destination.Namespace, "."))
 		}
 		t.set(q.Source.key(), nil)
 		t.set(q.Destination.key(), e)

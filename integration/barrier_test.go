@@ -193,7 +193,8 @@ func testBarrierAfterRecovery(t *testing.T, old string) {
 	survivor.log = nil
 	survivor.launch()
 	survivor.waitsAtBarrier("no leader", "admin recover")
-	survivor.adminExit(0, "recover", "--yes")
+	survivor.adminExit(3, "recover", "--yes")
+	survivor.adminExit(0, "recover", "--yes", "--lost", "z2", "--lost", "z3")
 	poll(t, time.Minute, 100*time.Millisecond, "the barrier to pass", func() error {
 		return containsAll(survivor.log.String(), []string{"the cluster version was raised"})
 	})

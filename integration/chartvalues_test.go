@@ -47,6 +47,8 @@ func TestChartValues(t *testing.T) {
 	t.Parallel()
 	const first, others, controller = "StatefulSet/store-ostraka-first", "StatefulSet/store-ostraka", "Deployment/store-ostraka-rollout"
 	const state = `state={"users": {"a": {"keys": {"one": "secret:app/one", "two": "secret:app/two"}}}}`
+	const sharedList = "--join=store-ostraka-first-0.store-ostraka-nodes:7000,store-ostraka-0.store-ostraka-nodes:7000," +
+		"store-ostraka-1.store-ostraka-nodes:7000 --expect=3"
 	for _, c := range []struct {
 		values, object string // If object is empty, rendering must fail.
 		has, lacks     string
@@ -57,6 +59,11 @@ func TestChartValues(t *testing.T) {
 		{`imagePullSecrets=["a", {"name": "b"}]`, controller, "imagePullSecrets:[map[name:a] map[name:b]]", ""},
 		{`strictPlacement=true,affinity={"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{"topologyKey": "rack"}]}}`, others,
 			"[map[topologyKey:rack] map[labelSelector:", ""},
+		{`nodes=3`, others, "podAntiAffinity", ""},
+		{`strictPlacement=false`, others, "", "podAntiAffinity"},
+		{`nodes=3`, first, sharedList, ""},
+		{`nodes=3`, others, sharedList, ""},
+		{`sharedJoinList=false`, first, "--expect=3", "--join"},
 		{`strictPlacement=true`, controller, "", "podAntiAffinity"},
 		{`firstNode={"join": true, "port": 7100},profile="4+2"`, first,
 			"-nodes:7100 --cluster-secret-file=/etc/ostraka/cluster/secret --join=store-ostraka-0.", "--expect"},
@@ -71,6 +78,8 @@ func TestChartValues(t *testing.T) {
 		{`alerts={"secret": "pager"}`, first, "name:alerts secret:map[defaultMode:288 secretName:pager]", ""},
 		{`alerts={"secret": "pager", "urlsKey": "", "heartbeatKey": "ping"}`, first, "/etc/ostraka/alerts/ping", "ALERT_URL"},
 		{`alerts={"heartbeatKey": "ping"}`, "", "requires alerts.secret", ""},
+		{`nodes=1`, first, "map[emptyDir:map[] name:markers]", "metadata:map[name:markers]"},
+		{`markerVolume={"claim": true}`, others, "metadata:map[name:markers]", "map[emptyDir:map[] name:markers]"},
 		{`ingress={"enabled": true}`, "", "ingress.host", ""},
 		{`nodes=1,firstNode={"join": true}`, "", "no cluster to join", ""},
 	} {
@@ -101,7 +110,20 @@ func TestChartShortensOnlyNamesThatCannotStart(t *testing.T) {
 	}
 }
 
-// With the same image and values, an upgrade of the chart must not change any pod.
+// removeMarkerVolume removes the emptyDir for the markers from the pods of a StatefulSet.
+func removeMarkerVolume(set kubeObject) {
+	remove := func(from kubeObject, list, name string) {
+		from[list] = slices.DeleteFunc(from[list].([]any), func(entry any) bool { return entry.(kubeObject)["name"] == name })
+	}
+	pod := set["spec"].(kubeObject)["template"].(kubeObject)["spec"].(kubeObject)
+	container := pod["containers"].([]any)[0].(kubeObject)
+	remove(pod, "volumes", "markers")
+	remove(container, "volumeMounts", "markers")
+	remove(container, "env", "XDG_STATE_HOME")
+}
+
+// With the same image and values, an upgrade of the chart must only add a place for the markers to the
+// pods. In particular, it must add no volume claim.
 func TestChartKeepsTheDefaultsOfTheLastRelease(t *testing.T) {
 	t.Parallel()
 	old := releasedChart(t, previousRelease)
@@ -112,7 +134,7 @@ func TestChartKeepsTheDefaultsOfTheLastRelease(t *testing.T) {
 	}
 	for _, values := range []string{"nodes=1", "nodes=4,profile=4+2,tlsSecret=tls,rootKeysSecret=root,settings.cache-size=16777216,nodeSelector.disk=ssd"} {
 		before, err1 := renderChart(t, old, "store", "--set", values)
-		after, err2 := renderChart(t, chartDir, "store", "--set", values)
+		after, err2 := renderChart(t, chartDir, "store", "--is-upgrade", "--set", values)
 		if err := errors.Join(err1, err2); err != nil {
 			t.Fatal(err)
 		}
@@ -120,6 +142,9 @@ func TestChartKeepsTheDefaultsOfTheLastRelease(t *testing.T) {
 			t.Errorf("with %s, the objects are %q, want %q", values, got, want)
 		}
 		for key, o := range before {
+			if strings.HasPrefix(key, "StatefulSet/") {
+				removeMarkerVolume(after[key])
+			}
 			if !strings.HasPrefix(key, "Deployment/") && !reflect.DeepEqual(after[key]["spec"], o["spec"]) {
 				t.Errorf("with %s, %s is\n%v, want\n%v", values, key, after[key]["spec"], o["spec"])
 			}
@@ -220,12 +245,12 @@ func TestChartUpgradesInPlaceAndRebuildsTheFirstNode(t *testing.T) {
 		}
 		return nil
 	})
-	rejoin := "--set=firstNode.join=true,firstNode.port=7100"
+	rejoin := "--set=firstNode.join=true"
 	r.apply(chartDir, "new", rejoin)
 	r.eventually("the pod to get the new values", func() error {
 		var p kubePod
 		err := r.call(http.MethodGet, kubePods+"/"+pod, nil, &p)
-		if err == nil && !slices.Contains(p.Spec.Containers[0].Args, "--node-address=:7100") {
+		if err == nil && !slices.Contains(p.Spec.Containers[0].Args, "--join=store-ostraka-0.store-ostraka-nodes:7000") {
 			err = fmt.Errorf("its arguments are %q", p.Spec.Containers[0].Args)
 		}
 		return err

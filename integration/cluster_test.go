@@ -347,11 +347,10 @@ func (m *member) grows(via *member) {
 
 	// Restart the node with its disks unmounted.
 	m.stop(time.Minute)
-	empty := m.t.TempDir()
-	args := []string{"node", "--address", m.addr, "--join", via.node, "--cluster-secret-file", m.secret}
-	if out := refused(m.t.(*testing.T), m.env, append(append(args, m.args...), empty)...); !strings.Contains(out, "mounted") {
-		m.t.Errorf("a node that had drives printed %q with an empty directory, want an error about the mount", out)
-	}
+	t := m.t.(*testing.T)
+	m.pull(t)
+	m.refusedWith(t, []string{"--join", via.node, "--cluster-secret-file", m.secret}, "mounted")
+	m.plug(t)
 	m.start()
 	via.complete(3)
 }

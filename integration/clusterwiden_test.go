@@ -18,8 +18,8 @@ import (
 // These tests expand a standalone server into a cluster and widen its partitions under load, while
 // nodes are killed and partitioned.
 
-// wholes is a client that stores each object with a single request. Multipart objects are
-// re-encoded only after an hour, which is too long for a test.
+// wholes is a client that stores each object with a single request. A killed node could leave the
+// completion of a multipart upload unfinished, and re-encoding would wait for it.
 type wholes struct{ *minioStore }
 
 func (w wholes) multipart(ctx context.Context, key string, parts [][]byte) (bool, error) {

@@ -352,7 +352,7 @@ func TestConversionSkipsDamagedObjectsOnlyOnRequest(t *testing.T) {
 	c.ok(err)
 	wantText(t, string(report), `skipped: "plain/blocks"`, `skipped: "plain/inline"`)
 	s.rootAdmin(0, "heal", "start", "--watch")
-	wantText(t, s.rootAdmin(0, "import", "delete-minio-files", "--yes"), "2 skipped or changed items kept")
+	wantText(t, s.rootAdmin(0, "import", "delete-minio-files", "--yes"), "2 skipped or changed items kept", "secret keys, was kept too")
 	if left, _ := filepath.Glob(s.dirs[0] + "/[^.]*/*"); len(left) != 2 || fileDigests(t, parts)[parts[0]] == sha256.Sum256(nil) {
 		t.Errorf("the buckets' directories have %q, want the two skipped objects", left)
 	}

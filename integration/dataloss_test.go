@@ -347,10 +347,12 @@ func loseNodes(t *testing.T, dead int, strict bool, recovery string) *runbookOpe
 	if strict {
 		o.createStrictBucket("vault")
 	}
-	for _, m := range nodes[:dead] {
+	command := "admin recover"
+	for i, m := range nodes[:dead] {
 		m.kill()
+		command += fmt.Sprint(" --lost n", i+1) // The runbooks' text says to add these flags.
 	}
-	o.run(recovery)
+	o.run(strings.ReplaceAll(recovery, "admin recover", command))
 	for i := range dead {
 		newMember(t, "server", 1, nodes[3], fmt.Sprint("n", 5+i)).launch()
 	}

@@ -174,7 +174,7 @@ func TestExportedStateAppliesToAnotherServer(t *testing.T) {
 func TestNodesWithDifferentFilesDoNotFight(t *testing.T) {
 	t.Parallel()
 	file := func(text string) string { return stateFile(t, t.TempDir(), text) }
-	one := newMember(t, "server", 2, nil, "z1", "--apply", file("buckets: {ones: {}, shared: {tags: {of: one}}}\n"))
+	one := newMember(t, "server", 2, nil, "z1", "--expect", "1", "--apply", file("buckets: {ones: {}, shared: {tags: {of: one}}}\n"))
 	one.start()
 	other := newMember(t, "server", 2, one, "z2", "--apply", file("buckets: {others: {}, shared: {tags: {of: other}}}\n"))
 	other.start()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -334,6 +335,97 @@ func TestMistakesAtTheFirstStartAreFoundBeforeAnythingIsWritten(t *testing.T) {
 			if left := names(t, at("d1")); len(left) > 0 {
 				t.Errorf("the valid directory contains %q after the rejected start, want nothing", left)
 			}
+		})
+	}
+}
+
+// loopDisk is a file system in a file.
+type loopDisk struct {
+	t     *testing.T
+	image string
+}
+
+func newLoopDisk(t *testing.T, fileSystem string) loopDisk {
+	t.Helper()
+	d := loopDisk{t: t, image: filepath.Join(t.TempDir(), "image")}
+	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, 1<<30)); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("mkfs."+fileSystem, "-q", d.image).CombinedOutput(); err != nil {
+		t.Skipf("NOT RUN: mkfs.%s: %v: %s", fileSystem, err, out)
+	}
+	return d
+}
+
+// mount mounts the disk from the first free loop device, and returns a function that unmounts it.
+func (d loopDisk) mount(point string) (unmount func()) {
+	d.t.Helper()
+	if out, err := exec.Command("mount", "-o", "loop", d.image, point).CombinedOutput(); err != nil {
+		lacking(d.t, "nothing was mounted: "+string(out))
+	}
+	unmount = sync.OnceFunc(func() {
+		if err := syscall.Unmount(point, harness.UnmountLazily); err != nil {
+			d.t.Error(err)
+		}
+	})
+	d.t.Cleanup(unmount)
+	return unmount
+}
+
+func TestDefaultMarkersDetectAMissingDisk(t *testing.T) {
+	needMounts(t)
+	for _, fileSystem := range []string{"ext4", "xfs"} {
+		t.Run(fileSystem, func(t *testing.T) {
+			first, second := newLoopDisk(t, fileSystem), newLoopDisk(t, fileSystem)
+			s := newServer(t, 1, "--shutdown-delay", "0s")
+			point, elsewhere := filepath.Dir(s.dirs[0]), t.TempDir()
+			wipe := func() {
+				t.Helper()
+				if err := errors.Join(os.RemoveAll(s.dirs[0]), os.RemoveAll(point+"/.ostraka"), os.Mkdir(s.dirs[0], 0o755)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			expectBuckets := func(when string, want ...string) {
+				t.Helper()
+				s.start()
+				if got := s.bucketNames(t); !slices.Equal(got, want) {
+					t.Errorf("%s, the buckets are %q, want %q", when, got, want)
+				}
+				s.stop(20 * time.Second)
+			}
+
+			unmount := first.mount(point)
+			wipe()
+			s.start()
+			bucket := s.bucket(t, "precious")
+			s.kill()
+			unmount()
+			s.refusedWith(t, nil, "No disk is mounted at "+s.dirs[0])
+
+			// As under systemd, the empty directory is a mount point.
+			if err := harness.Mount(s.dirs[0], s.dirs[0], "", harness.MountBind, ""); err != nil {
+				t.Fatal(err)
+			}
+			s.refusedWith(t, nil, "No disk is mounted at "+s.dirs[0])
+			if err := syscall.Unmount(s.dirs[0], 0); err != nil {
+				t.Fatal(err)
+			}
+
+			// The second disk is empty. It then gets a copy of the store.
+			unmount = second.mount(point)
+			wipe()
+			s.refusedWith(t, nil, "Are the disks mounted?")
+			unmountFirst := first.mount(elsewhere)
+			runTool(t, "cp", "-a", elsewhere+"/d1", point)
+			expectBuckets("on another disk", bucket)
+
+			// The disks swap their device numbers.
+			unmount()
+			unmountFirst()
+			first.mount(elsewhere)
+			second.mount(point)
+			wipe()
+			expectBuckets("after a wipe")
 		})
 	}
 }

@@ -102,6 +102,9 @@ func TestMirrorFailoverGuideAsWritten(t *testing.T) {
 			g.run(3, empty)
 			a.wantData("photos", "only-at-a", "", "at A!")
 
+			if !versioned { // The wait has noticed the missing copy, so the rule still exists.
+				a.server.adminExit(0, "replication", "remove", "photos", "--force")
+			}
 			g.run(0, "mc rb --force a/photos-saved\n"+failback)
 			a.wantData("photos-saved", "newer-at-a", "", "at A!")
 			a.wantData("photos-saved", "only-at-a", "", "at A!")

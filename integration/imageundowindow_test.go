@@ -126,7 +126,7 @@ func makeUndoWindowImage(t *testing.T, im *image) {
 	site := ostrakaSite(t, s)
 	site.bucket("vault", true, true)
 	id := site.put("vault", "key", "replaced")
-	s.adminExit(0, "undo-window", "set", "vault", "30", "--yes")
+	s.adminExit(0, "undo-window", "set", "vault", "30", "--strict=false", "--yes")
 	s.createUser("ann", `{"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Resource": "*",
 		"Action": ["admin:GetUndoWindows", "admin:SetUndoWindow"]}]}`)
 

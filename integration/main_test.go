@@ -119,6 +119,11 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(scratch)
+	// Servers must not write their markers to the user's home directory.
+	if err := os.Setenv("XDG_STATE_HOME", filepath.Join(scratch, "state")); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	if *exe != "" {
 		return m.Run()
 	}

@@ -69,9 +69,10 @@ func (s *replicationSite) wantNoDifference(bucket string) {
 
 // destinationStatus is a destination in the output of `admin replication status --json`.
 type destinationStatus struct {
-	Pending, Failed int
-	Error           string
-	Failures        []struct{ Key, Problem string }
+	Pending, Failed  int
+	Error            string
+	Failures, Misses []struct{ Key, Problem string }
+	ExpiryDays       int `json:"expiry_days"`
 }
 
 func (s *replicationSite) awaitStatus(bucket, what string, done func(destinationStatus) bool) (found destinationStatus) {

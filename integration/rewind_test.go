@@ -187,7 +187,8 @@ func TestRewindCommand(t *testing.T) {
 		args, before := []string{"rewind", "photos", "--to", to, "--prefix", "a/"}, c.versions("photos")
 
 		wantText(t, s.adminExit(0, append(args, "--dry-run")...), " UTC (", `"a/changed\n": would restore version `+original,
-			`"a/new": no version from the --to time`, `rule "tidy" removes versions 7 days after`, "in GOVERNANCE mode", "4 keys, 2 restored")
+			`"a/new": no version from the --to time`, `rule "tidy" removes versions 7 days after`, "in GOVERNANCE mode", "4 keys, 2 restored",
+			"next older version")
 		wantText(t, s.adminExit(2, args...), "--yes")
 		wantText(t, s.adminExit(2, "rewind", "photos", "--to", "2999-01-01", "--yes"), "in the future")
 		wantText(t, s.adminExit(2, "rewind", "photos", "--status"), "has not been rewound")
@@ -195,6 +196,7 @@ func TestRewindCommand(t *testing.T) {
 
 		out := s.adminExit(0, append(args, "--delete-newer", "--yes")...)
 		wantText(t, out, "2 restored (15 B, 0 B copied), 1 deleted, 1 unchanged")
+		wantText(t, s.adminExit(0, "rewind", "photos", "--status"), "next older version")
 		c.wantData("photos", "a/changed\n", "", "original")
 		c.wantData("photos", "a/deleted", "", "deleted")
 		c.wantData("photos", "b/outside", "", "damaged")

@@ -76,7 +76,7 @@ func newServer(t testing.TB, n int, args ...string) *server {
 	t.Helper()
 	base := t.TempDir()
 	s := &server{t: t, addr: freeAddress(t), args: args, scheme: "http", client: &http.Client{Timeout: callTimeout}}
-	s.env = append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+accessKey, "OSTRAKA_ROOT_SECRET_KEY="+secretKey)
+	s.env = append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+accessKey, "OSTRAKA_ROOT_SECRET_KEY="+secretKey, "XDG_STATE_HOME="+t.TempDir())
 	for i := range n {
 		dir := filepath.Join(base, "d"+strconv.Itoa(i+1))
 		if err := os.Mkdir(dir, 0o755); err != nil {

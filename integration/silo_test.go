@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/minio/minio-go/v7"
 	"github.com/tinylib/msgp/msgp"
 )
@@ -77,6 +78,17 @@ func TestConversionOfAVolumeFromSilo(t *testing.T) {
 			}
 			if evidence == "CORS rules" {
 				wantText(t, s.rootAdmin(0, "export"), "https://app.example")
+			}
+
+			// A setup job sends the same policies again.
+			root := aws.Credentials{AccessKeyID: volumeUser, SecretAccessKey: volumePassword}
+			for path, policy := range map[string]string{
+				"/minio/admin/v3/add-canned-policy?name=backup": files["config/iam/policies/backup/policy.json"],
+				"/backups?policy": string(settings["PolicyConfigJSON"].([]byte)),
+			} {
+				if status, body := s.sendAs(root, "s3", "PUT", path, policy); status >= 300 {
+					t.Fatalf("PUT %s: %d %s", path, status, body)
+				}
 			}
 
 			// The bucket policy applies to the user too, so a denial shows that neither policy has gained the action.

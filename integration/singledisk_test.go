@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,17 +68,16 @@ func TestOnlyDiskOfANodeIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	last.newDisk(0)
-	last.refusedWith(t, nil, "mounted", "--new-store", "--join", "--node-address")
-	out := refused(t, last.env, slices.Concat([]string{"server", "--address", last.addr}, last.args, last.dirs)...)
-	found := regexp.MustCompile("`ostraka admin (node drain [0-9a-f]{32} --dead)`").FindStringSubmatch(out)
-	if found == nil {
-		t.Fatalf("the error gives no command for the old node:\n%s", out)
-	}
-	last.args[slices.Index(last.args, last.node)], last.args[slices.Index(last.args, last.gossip)] = freeAddress(t), freeAddress(t)
+	last.refusedWith(t, nil, "mounted", "--new-store", "--join", "ostraka doctor")
 	last.args = append(last.args, "--new-store")
 	last.start()
 	poll(t, time.Minute, 500*time.Millisecond, "the old node to be force-removed", func() error {
-		out, stderr, err := last.ostraka(append(append([]string{"admin"}, strings.Fields(found[1])...), "--yes")...)
+		advice, _, _ := last.ostraka("doctor") // It exits with 1, because the old node is offline.
+		found := regexp.MustCompile("ostraka (admin node drain [0-9a-f]{32} --dead --yes)").FindStringSubmatch(advice)
+		if found == nil {
+			return fmt.Errorf("the doctor gives no command for the old node:\n%s", advice)
+		}
+		out, stderr, err := last.ostraka(strings.Fields(found[1])...)
 		if err != nil {
 			return fmt.Errorf("%w: %s%s", err, out, stderr)
 		}

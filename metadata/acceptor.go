@@ -66,6 +66,7 @@ type Acceptor struct {
 	recentEvents recentEvents
 	recentMarks  recentMarks
 	finished     finishedUploads
+	newKeys      newKeyLog
 }
 
 // NewAcceptor returns an Acceptor for the database c.KV. It loads the durable bounds on ballots
@@ -202,6 +203,9 @@ func (a *Acceptor) writeRow(st *stripe, addr *Address, head []byte, row, next *R
 		return err
 	}
 	st.cacheRow(head, next)
+	if row == nil && next != nil {
+		a.newKeys.add(addr, a.now)
+	}
 	return nil
 }
 

@@ -324,7 +324,7 @@ func (a *Acceptor) Wedge(_ context.Context, m *WedgeRequest) (*WedgeReply, error
 // those rows is called the partition's image.
 func (a *Acceptor) Transfer(ctx context.Context, m *TransferRequest) (*TransferReply, error) {
 	const op = "metadata.Transfer"
-	if m.Transition == 0 {
+	if m.Transition == 0 || m.Floor.IsZero() {
 		return a.remove(ctx, m)
 	}
 	if len(m.Rows) > MaxRows || m.Floor.IsZero() || m.Floor.Counter > MaxCounter {
@@ -341,24 +341,23 @@ func (a *Acceptor) Transfer(ctx context.Context, m *TransferRequest) (*TransferR
 	}
 	a.fence.RLock() // keeps other coordinators from taking over the membership change
 	defer a.fence.RUnlock()
+	for i := range m.Rows {
+		if r := a.epochRow(m.Rows[i].Partition); !r.ended() || r.transition != m.Transition || r.term != m.Term || r.floor != m.Floor {
+			return nil, errs.E(op, errs.Stale, "cannot copy the partition's metadata: this layout change has not paused requests to the partition")
+		}
+	}
 	reply := new(TransferReply)
 	wrote := false
-	for i := range m.Rows {
+	for first := 0; first < len(m.Rows); {
 		if err := ctx.Err(); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		t := &m.Rows[i]
-		if r := a.epochRow(t.Partition); !r.ended() || r.transition != m.Transition || r.term != m.Term || r.floor != m.Floor {
-			return nil, errs.E(op, errs.Stale, "cannot copy the partition's metadata: this layout change has not paused requests to the partition")
-		}
-		w, behind, err := a.transfer(m.Floor, t)
+		count, wroteRun, err := a.transferRun(m, first, reply)
 		if err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		if behind {
-			reply.Behind = append(reply.Behind, uint32(i))
-		}
-		wrote = wrote || w
+		first += count
+		wrote = wrote || wroteRun
 	}
 	if wrote {
 		// One sync at the end is enough for all rows. The partition is stopped (wedged), so only
@@ -374,15 +373,34 @@ func (a *Acceptor) Transfer(ctx context.Context, m *TransferRequest) (*TransferR
 	return reply, nil
 }
 
-// transfer writes one row, without a sync.
-func (a *Acceptor) transfer(floor Ballot, t *TransferRow) (wrote, behind bool, err error) {
-	head := headKey(&t.Address)
-	st := a.stripeOf(&t.Address)
+// transferRun writes the run of rows that starts at m.Rows[first], without a sync, and returns its
+// length. It adds the rows that it cannot apply to reply.
+func (a *Acceptor) transferRun(m *TransferRequest, first int, reply *TransferReply) (count int, wrote bool, err error) {
+	list := m.Rows[first:]
+	st, heads := a.nextRun(len(list), func(i int) *Address { return &list[i].Address })
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	row, err := a.rowOf(st, head)
-	if err != nil || row != nil && !row.Ballot.Less(floor) {
-		return false, false, err
+	rows, err := a.rowsOf(st, heads)
+	if err != nil {
+		return 0, false, err
+	}
+	for i, row := range rows {
+		wroteRow, behind, err := a.transfer(st, heads[i], row, m.Floor, &list[i])
+		if err != nil {
+			return 0, false, err
+		}
+		if behind {
+			reply.Behind = append(reply.Behind, uint32(first+i))
+		}
+		wrote = wrote || wroteRow
+	}
+	return len(rows), wrote, nil
+}
+
+// transfer replaces one row, which may be nil, without a sync. The caller holds st's lock.
+func (a *Acceptor) transfer(st *stripe, head []byte, row *Row, floor Ballot, t *TransferRow) (wrote, behind bool, err error) {
+	if row != nil && !row.Ballot.Less(floor) {
+		return false, false, nil
 	}
 	h := chooseApplyMethod(row, &t.State, t.Whole)
 	if h == applyImpossible || !t.Decided && a.needsBody(h, &t.State, t.Body, t.Whole) {

@@ -6,9 +6,9 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
-// remove deletes rows of partitions that this drive is not a member of. It does not delete the
-// shards that the rows reference. Those shards are either garbage or still being moved to the
-// destination drive, and the caller handles them.
+// remove deletes old rows of partitions that this drive does not serve; see TransferRequest. It does
+// not delete the shards that the rows reference. Those shards are either garbage or still needed, and
+// the caller handles them.
 func (a *Acceptor) remove(ctx context.Context, m *TransferRequest) (*TransferReply, error) {
 	const op = "metadata.remove"
 	if len(m.Rows) > MaxRows {
@@ -29,18 +29,19 @@ func (a *Acceptor) remove(ctx context.Context, m *TransferRequest) (*TransferRep
 			return nil, errs.Wrap(op, err)
 		}
 		t := &m.Rows[i]
-		// Reject the removal if the drive is a member or is joining. A joining drive that has been
-		// wedged (prepared for the epoch change) holds rows that the next epoch begins with, and
-		// those rows must stay.
-		//
-		// A drive with an installed epoch does not count as joining in two cases:
-		//
-		//   - The installed epoch is older than the published one. The drive was offline when it
-		//     stopped being a member, so it was never wedged.
-		//   - The installed epoch is the published one, but the drive is not a member. Another
-		//     drive was chosen instead.
-		epoch, member := a.epoch(t.Partition)
-		if r := a.epochRow(t.Partition); member || r.installed > r.wedged && r.installed > epoch || r.wedged > 0 && epoch <= r.wedged {
+		r := a.epochRow(t.Partition)
+		var permitted bool
+		switch {
+		case t.JoinEpoch != 0 && max(r.installed, r.wedged) >= t.JoinEpoch:
+			continue // The drive has discarded its old rows since it joined, so this one is current.
+		case t.JoinEpoch != 0:
+			permitted = true
+		case m.Transition != 0:
+			permitted = r.ended() && r.transition == m.Transition && r.term == m.Term
+		default:
+			permitted = a.isOutside(t.Partition)
+		}
+		if !permitted {
 			return nil, errs.E(op, errs.Stale, "cannot remove the partition's metadata from this drive: the partition still uses the drive, or is about to")
 		}
 		if err := a.removeRow(&t.Address); err != nil {
@@ -55,6 +56,30 @@ func (a *Acceptor) remove(ctx context.Context, m *TransferRequest) (*TransferRep
 	r := a.epochRow(m.Rows[0].Partition)
 	r.put(&b, m.Rows[0].Partition)
 	return new(TransferReply), errs.Wrap(op, a.kv.Apply(&b, true))
+}
+
+// isOutside reports whether the drive is neither a member of a partition nor joining it. A joining
+// drive has been wedged, and may hold rows that the next epoch begins with. The caller holds a.fence.
+//
+// A drive with an installed epoch does not count as joining in two cases:
+//
+//   - The installed epoch is older than the published one. The drive was offline when it stopped
+//     being a member, so it was never wedged.
+//   - The installed epoch is the published one, but the drive is not a member. Another drive was
+//     chosen instead.
+func (a *Acceptor) isOutside(partition uint32) bool {
+	epoch, member := a.epoch(partition)
+	r := a.epochRow(partition)
+	installedNextEpoch := r.installed > r.wedged && r.installed > epoch
+	stoppedCurrentEpoch := r.wedged > 0 && epoch <= r.wedged
+	return !member && !installedNextEpoch && !stoppedCurrentEpoch
+}
+
+// hasLeft is like isOutside, but is false until the drive has a layout in which the partition's
+// members have changed. The caller holds a.fence.
+func (a *Acceptor) hasLeft(partition uint32) bool {
+	epoch, _ := a.epoch(partition)
+	return epoch > 1 && a.isOutside(partition)
 }
 
 // removeRow deletes one register, without a sync.
@@ -74,8 +99,9 @@ func (a *Acceptor) removeRow(addr *Address) error {
 	var b Batch
 	b.Delete(head)
 	b.Delete(addressKey(nsUnsettled, addr))
-	lower, upper := versionSpan(addr, ^uint64(0))
-	b.DeleteRange(lower, upper)
+	if row.State.Older > 0 { // Each range deletion slows down all reads until its memtable is flushed.
+		b.DeleteRange(versionSpan(addr, ^uint64(0)))
+	}
 	return a.writeRow(st, addr, head, row, nil, Usage{}.Plus(held, -1), &b, false)
 }
 

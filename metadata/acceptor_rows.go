@@ -18,6 +18,9 @@ const maxExamined = 20000
 // membership change.
 func (a *Acceptor) Rows(ctx context.Context, m *RowsRequest) (reply *RowsReply, err error) {
 	const op = "metadata.Rows"
+	if m.NewSince != 0 {
+		return a.newKeys.since(m.NewSince, a.now()), nil
+	}
 	ns := byte(nsHead)
 	if m.Marked {
 		ns = nsUnsettled
@@ -48,7 +51,7 @@ func (a *Acceptor) Rows(ctx context.Context, m *RowsRequest) (reply *RowsReply, 
 	}
 	reply = new(RowsReply)
 	size, examined := 0, 0
-	marked := marks.First()
+	marked := !m.Marked && marks.First() // First can step over many deleted marks, so do that only once.
 	for ok := rows.First(); ok; ok = rows.Next() {
 		if len(reply.Rows) >= limit || examined >= maxExamined || size > maxPageBytes {
 			reply.More = true
@@ -115,30 +118,47 @@ func (a *Acceptor) Lookup(ctx context.Context, m *LookupRequest) (*RowsReply, er
 	}
 	reply := &RowsReply{Rows: make([]RegisterRow, len(m.Addresses))}
 	for i := range m.Addresses {
-		addr := &m.Addresses[i]
-		if err := addr.Check(); err != nil {
+		if err := m.Addresses[i].Check(); err != nil {
 			return nil, err
 		}
+		reply.Rows[i].Address = m.Addresses[i]
+	}
+	for rest := reply.Rows; len(rest) > 0; {
 		if err := ctx.Err(); err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		r := &reply.Rows[i]
-		r.Address = *addr
-		head := headKey(addr)
-		st := a.stripeOf(addr)
-		st.mu.RLock()
-		row, err := a.rowOf(st, head)
-		var mark []byte
-		if err == nil {
-			mark, err = a.kv.Get(addressKey(nsUnsettled, addr))
-		}
-		st.mu.RUnlock()
+		count, err := a.lookUpRun(rest)
 		if err != nil {
 			return nil, errs.Wrap(op, err)
 		}
-		r.Row, r.Unsettled = record.Bare(row), mark != nil
+		rest = rest[count:]
 	}
 	return reply, nil
+}
+
+// lookUpRun completes the first run of a list that has only addresses, and returns its length.
+func (a *Acceptor) lookUpRun(list []RegisterRow) (count int, err error) {
+	st, heads := a.nextRun(len(list), func(i int) *Address { return &list[i].Address })
+	markKeys := make([][]byte, len(heads))
+	for i := range heads {
+		markKeys[i] = addressKey(nsUnsettled, &list[i].Address)
+	}
+
+	st.mu.RLock()
+	defer st.mu.RUnlock()
+	rows, err := a.rowsOf(st, heads)
+	if err != nil {
+		return 0, err
+	}
+	marks, err := a.getEach(markKeys)
+	if err != nil {
+		return 0, err
+	}
+	for i, row := range rows {
+		list[i].Row = record.Bare(row)
+		list[i].Unsettled = marks[i] != nil
+	}
+	return len(rows), nil
 }
 
 // Copy pages through the version rows of one register, regardless of its partition's epoch.

@@ -19,6 +19,13 @@ const (
 	manyEntries = 4096
 )
 
+// With OmitDeletedWitnesses, a page passes over up to omittedWitnessesPerEntry deleted keys for each
+// requested entry, and at most maxOmittedWitnesses. It then ends with a deleted witness.
+const (
+	omittedWitnessesPerEntry = 16
+	maxOmittedWitnesses      = 16 << 10
+)
+
 // Scan reads head rows in key order and skips over common prefixes.
 //
 // Scan needs no locks. Decided rows are durable on a quorum, and the caller resolves undecided
@@ -74,9 +81,10 @@ func (a *Acceptor) scanPage(ctx context.Context, m *ScanRequest, lower, upper []
 	size := 0        // of the stored rows that are sent
 	used := int64(0) // memory of the entries
 	maxUsed := cmp.Or(m.MaxBytes, math.MaxInt64)
+	omissionsLeft := min(omittedWitnessesPerEntry*limit, maxOmittedWitnesses)
 	valid := it.SeekGE(lower)
 	for rows := 0; valid; rows++ {
-		if rows >= limit || size > maxPageBytes || used >= maxUsed {
+		if rows >= limit || size > maxPageBytes || used >= maxUsed || omissionsLeft < 0 {
 			reply.Truncated = true
 			break
 		}
@@ -84,10 +92,16 @@ func (a *Acceptor) scanPage(ctx context.Context, m *ScanRequest, lower, upper []
 			return nil, ctx.Err()
 		}
 
+		if m.OmitDeletedWitnesses {
+			if valid, omissionsLeft = skipDeletedWitnesses(it, m, omissionsLeft); !valid {
+				break
+			}
+		}
+
 		key := it.Key()
 		value := it.Value()
-		// The last row is always sent, because the next request continues after it.
-		if m.OmitDeleted && rows < limit-1 && omissible(m, key, value) {
+		// The last row is always sent, because the next request continues after it. So is a witness.
+		if m.OmitDeleted && rows < limit-1 && isDeleted(key, value) && !isUnderCommonPrefix(m, key) {
 			valid = finished.skip(it)
 			continue
 		}
@@ -118,20 +132,35 @@ func (a *Acceptor) scanPage(ctx context.Context, m *ScanRequest, lower, upper []
 	return reply, it.Err()
 }
 
-// omissible reports whether a scan with OmitDeleted can leave out a stored row. The first row under
-// a common prefix is always sent, even if it is deleted, so that the scan jumps over the rest of
-// the prefix.
-func omissible(m *ScanRequest, key, value []byte) bool {
-	payload, err := openValue(key, value)
-	if err != nil || !record.Deleted(payload) {
-		return false
+// skipDeletedWitnesses advances it past up to limit deleted rows that are under common prefixes. It
+// returns whether it is still valid, and the rest of the limit, which is -1 if it stays on such a row.
+func skipDeletedWitnesses(it Iter, m *ScanRequest, limit int) (valid bool, rest int) {
+	for isDeleted(it.Key(), it.Value()) && isUnderCommonPrefix(m, it.Key()) {
+		limit--
+		if limit < 0 {
+			break
+		}
+		if !it.Next() {
+			return false, limit
+		}
 	}
+	return true, limit
+}
+
+// isDeleted reports whether a stored row is decided and has no active version.
+func isDeleted(key, value []byte) bool {
+	payload, err := openValue(key, value)
+	return err == nil && record.Deleted(payload)
+}
+
+// isUnderCommonPrefix reports whether the scan m rolls a stored row up into a common prefix.
+func isUnderCommonPrefix(m *ScanRequest, key []byte) bool {
 	if len(m.Delimiter) == 0 {
-		return true
+		return false
 	}
 	var buf [256]byte
 	a, _, _, err := cutAddressTo(buf[:0], key[1:])
-	return err == nil && commonPrefix(a.Key, m.Prefix, m.Delimiter) == nil
+	return err == nil && commonPrefix(a.Key, m.Prefix, m.Delimiter) != nil
 }
 
 // loadEntry fills e from a stored row. It does not retain key or value.

@@ -86,6 +86,9 @@ type (
 	Membership = reconfig.Membership
 	Swap       = reconfig.Swap
 	SwapReport = reconfig.SwapReport
+
+	KeyList     = reconfig.KeyList
+	Preparation = reconfig.Preparation
 )
 
 // Constants from metadata/record.

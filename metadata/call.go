@@ -41,6 +41,7 @@ type roundCall struct {
 	span    tracing.Span
 	prepare *PrepareRequest
 	accept  *AcceptRequest
+	space   *spaceReport // If not nil, the result of the Prepare updates it.
 	e       event
 	events  chan<- event
 }
@@ -59,6 +60,9 @@ func (c *roundCall) Done(err error) {
 	e := event{pos: c.e.pos, phase: c.e.phase, err: err}
 	if err == nil {
 		e = c.e
+	}
+	if c.space != nil {
+		c.space.record(e.prepare, e.err)
 	}
 	c.span.End(e.err)
 	c.events <- e

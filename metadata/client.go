@@ -33,6 +33,7 @@ type Client struct {
 	ordering lateRounds
 	late     lateDrives
 	times    responseTimes
+	space    spaceReports
 	shares   atomic.Pointer[shares] // cached for the layout of the last listing
 
 	finished finishedOps

@@ -35,13 +35,25 @@ func (c *Client) Swap(ctx context.Context, sw Swap) (SwapReport, error) {
 	return c.mover().Swap(ctx, sw)
 }
 
+// NewKeyList calls reconfig.NewKeyList.
+func NewKeyList(maxBytes int) *KeyList { return reconfig.NewKeyList(maxBytes) }
+
+// PrepareSwap calls reconfig.Mover.PrepareSwap. Close waits for it.
+func (c *Client) PrepareSwap(ctx context.Context, sw Swap, upcoming func() []placement.Group) (Preparation, error) {
+	if err := c.enter("metadata.PrepareSwap"); err != nil {
+		return Preparation{}, err
+	}
+	defer c.work.Done()
+	return c.mover().PrepareSwap(ctx, sw, upcoming)
+}
+
 // Join calls reconfig.Mover.Join. Close waits for it.
-func (c *Client) Join(ctx context.Context, drive uint16, groups []placement.Group) error {
+func (c *Client) Join(ctx context.Context, l *placement.Layout, drive uint16, groups []placement.Group) error {
 	if err := c.enter("metadata.Join"); err != nil {
 		return err
 	}
 	defer c.work.Done()
-	return c.mover().Join(ctx, drive, groups)
+	return c.mover().Join(ctx, l, drive, groups)
 }
 
 // Leave calls reconfig.Mover.Leave. Close waits for it.

@@ -120,6 +120,9 @@ type Operation struct {
 	// Need is the shard quorum: the number of Persist entries that must be stored. If Persist has
 	// an entry for every member, at least W are required regardless of Need.
 	Need int
+	// FullLimit, if positive, makes the operation fail with errs.Full if at least that many members
+	// have no space for their Persist entry, even if the others reach Need. See fulldrives.go.
+	FullLimit int
 	// WithBody means that Persist holds full copies of a small object. Apply must make that object
 	// the data of Change.Current. Each copy is sent with the Accept and becomes durable in the same
 	// database batch as the state. See body.go.

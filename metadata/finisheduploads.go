@@ -22,7 +22,7 @@ const (
 // keyRange is the range [lower, upper) of database keys. Its slices are never modified.
 type keyRange struct{ lower, upper []byte }
 
-// finishedUploads caches ranges of head rows in which every row is omissible. The zero value is ready
+// finishedUploads caches ranges of head rows in which every row is deleted. The zero value is ready
 // to use.
 //
 // A write removes its key from the ranges after its batch is applied, and before it releases the
@@ -119,7 +119,7 @@ func (f *finishedUploads) startScan() *finishedScan {
 	return &finishedScan{cache: f, writes: f.writes}
 }
 
-// skip moves the iterator past its row, which must be omissible, and past the rest of the row's cached
+// skip moves the iterator past its row, which must be deleted, and past the rest of the row's cached
 // run. It reports whether the iterator is at another row.
 func (s *finishedScan) skip(it Iter) bool {
 	if s == nil {

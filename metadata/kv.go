@@ -27,6 +27,12 @@ type ManyKV interface {
 	GetMany(keys [][]byte) ([][]byte, error)
 }
 
+// ScatteredKV is a KV that finds absent keys more cheaply than repeated Get calls.
+type ScatteredKV interface {
+	// GetScattered is Get for each of the keys, which ascend, but are far apart and often absent.
+	GetScattered(keys [][]byte) ([][]byte, error)
+}
+
 // Iter walks a KV in key order. Key and Value are valid until the next move.
 type Iter interface {
 	SeekGE(key []byte) bool

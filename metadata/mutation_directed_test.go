@@ -132,7 +132,7 @@ func TestCarriedWriteIsNotOutrankedByAReturningMember(t *testing.T) {
 		w.reopen()
 		w.gone(w.spare, false)
 		w.gone(5, false)
-		must(t, w.cl.Join(t.Context(), 5, w.groups()))
+		must(t, w.cl.Join(t.Context(), w.now(), 5, w.groups()))
 		w.gone(2, true)
 		w.gone(3, true)
 		return w.etag("k")

@@ -46,6 +46,11 @@ type proposer struct {
 	behind    []bool
 	have      []bool
 
+	// These fields enforce Operation.FullLimit; see fulldrives.go.
+	full        []bool // by member index: the member has no space for its shard
+	awaited     []bool // by member index: the driver wants the member's outstanding Prepare reply
+	awaitsSpace bool   // the Prepare phase has its quorum, and waits only for awaited members
+
 	base      *State
 	baseAt    Ballot
 	versions  []Version
@@ -106,6 +111,9 @@ func (p *proposer) begin(b Ballot) {
 	p.promises = make([]*PrepareReply, n)
 	p.have = make([]bool, n)
 	p.behind = make([]bool, n)
+	p.full = make([]bool, n)
+	p.awaited = make([]bool, n)
+	p.awaitsSpace = false
 	p.enter(phasePrepare)
 }
 
@@ -166,6 +174,8 @@ func (p *proposer) promise(pos int, r *PrepareReply, err error) step {
 		return stepWait
 	}
 	p.responded[pos] = true
+	p.awaited[pos] = false
+	p.full[pos] = p.persist(pos) != nil && reportsFull(r, err)
 	switch {
 	case err != nil:
 		p.failed[pos] = kindOf(err)
@@ -213,6 +223,13 @@ func (p *proposer) promised() step {
 	}
 	need := p.need()
 	if yes >= p.q.W && both >= need {
+		if p.isTooFull() {
+			return p.fail()
+		}
+		p.awaitsSpace = p.mayBeTooFull()
+		if p.awaitsSpace {
+			return stepWait
+		}
 		return p.choose()
 	}
 	switch {
@@ -244,6 +261,7 @@ func (p *proposer) expire() step {
 				p.responded[pos], p.failed[pos] = true, errs.Timeout
 			}
 		}
+		clear(p.awaited)
 		return p.promised()
 	case phaseAccept:
 		for pos := range p.responded {
@@ -329,6 +347,8 @@ func (p *proposer) fail() step {
 		p.err = &interruptedError{errs.Unknown, p.first}
 	case counts[errs.Full] > 0 && p.q.N-counts[errs.Full] < max(p.need(), p.q.W):
 		p.err = errs.E(op, errs.Full, "too few drives have free space")
+	case p.isTooFull():
+		p.err = errs.E(op, errs.Full, "too few drives have free space for the data to survive a drive failure")
 	case counts[errs.Full] > 0:
 		p.err = errs.E(op, errs.Unavailable, fmt.Sprintf("too few drives can accept the write: %d of the %d drives for this key responded, %d of those are full, and %d are required",
 			p.countResponses()+counts[errs.Full], p.q.N, counts[errs.Full], max(p.need(), p.q.W)))

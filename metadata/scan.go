@@ -25,6 +25,10 @@ const (
 	skipBudgetPerItem = 16
 )
 
+// maxWitnessRequests is the number of further requests for which the drives of a listing pass over deleted
+// keys under common prefixes. The listing then searches the prefixes itself, so that it can end early.
+const maxWitnessRequests = 8
+
 // listing holds the state of one Scan. It reads from a cover, a set of drives that includes a read
 // quorum of every partition.
 type listing struct {
@@ -33,9 +37,10 @@ type listing struct {
 	o     ScanOptions
 	live  func(*State) bool // reports whether a register in this state is listed
 
-	omit        bool // Drives are asked to omit deleted keys.
-	stopAtFirst bool // The listing looks for one live key under a common prefix.
-	full        bool // The page is full, so the scan only decides whether it is truncated.
+	omit          bool // Drives are asked to omit deleted keys.
+	omitWitnesses bool // Drives are asked to pass over the deleted keys under common prefixes.
+	stopAtFirst   bool // The listing looks for one live key under a common prefix.
+	full          bool // The page is full, so the scan only decides whether it is truncated.
 
 	shares  *shares // predicts the fraction of the keys that each drive has
 	byNode  bool    // Other nodes merge the pages of their drives.
@@ -143,6 +148,9 @@ func (l *listing) widen(ctx context.Context, m *merger, need int) error {
 
 // restart discards the buffered entries, and queries the cover again from the last merged entry.
 func (l *listing) restart(ctx context.Context, m *merger, need int) error {
-	*m = merger{member: m.member, brief: m.brief, reuse: m.reuse, quorum: m.quorum, omitting: m.omitting, last: m.last}
+	*m = merger{
+		member: m.member, brief: m.brief, reuse: m.reuse, quorum: m.quorum,
+		omitting: m.omitting, omittingWitnesses: m.omittingWitnesses, last: m.last,
+	}
 	return l.gather(ctx, m, l.planScans(l.cover.Drives(), m.last, need), need)
 }

@@ -204,6 +204,8 @@ func (l *listing) request(after *ScanEntry) ScanRequest {
 		Fenced:      o.Fenced,
 		OmitDeleted: l.omit,
 		Brief:       o.Brief,
+
+		OmitDeletedWitnesses: l.omitWitnesses,
 	}
 	if after == nil {
 		return m

@@ -32,6 +32,8 @@ type merger struct {
 	// returns no row for a key may have omitted a newer deletion. A key is therefore known to exist
 	// only if a read quorum of drives returned rows for it.
 	omitting bool
+	// omittingWitnesses is like omitting, for the keys that drives report under common prefixes.
+	omittingWitnesses bool
 	// number of candidates that need a read only because a drive may have omitted a deletion
 	extraReads int
 	doubts     int // number of candidates that need a read only because their row is doubtful
@@ -186,7 +188,7 @@ func (m *merger) next(most int) []candidate {
 			s := &m.sources[i]
 			// For a common prefix, each drive reports its first key under the prefix. Only the rows
 			// of the smallest of these keys count. A drive that reported a larger key has no row
-			// for the smallest one.
+			// for the smallest one, or has omitted its deletion.
 			copies := 0
 			if e == least || sameAddress(&e.Address, &least.Address) {
 				copies = m.copies(s)
@@ -246,7 +248,7 @@ func (m *merger) mayBeDeleted(c *candidate, votes int) bool {
 		m.doubts++
 		return true
 	}
-	return false
+	return m.omittingWitnesses && c.prefix != nil && current.IsActive() && votes < q.R
 }
 
 // loserTree finds the source with the smallest entry. It is a tournament tree of losers, so each

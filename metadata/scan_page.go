@@ -20,6 +20,8 @@ type pageBuilder struct {
 	mergedBefore int // value of merger.merged at the time
 	foundBefore  int // value of found at the time
 
+	requests int // number of requests after the first
+
 	sparse          bool // Most keys have turned out to be deleted.
 	sparseRequested int  // number of names that were requested since then
 }
@@ -31,6 +33,8 @@ func (b *pageBuilder) fill(ctx context.Context) error {
 	if l.o.SkipDeleted && l.o.Kind == KindUpload { // Every multipart object has a finished upload.
 		b.startOmitting()
 	}
+	l.omitWitnesses = l.o.SkipDeleted && len(l.o.Delimiter) > 0
+	m.omittingWitnesses = l.omitWitnesses
 	if err := l.gather(ctx, m, l.planScans(l.cover.Drives(), nil, b.need), b.need); err != nil {
 		return err
 	}
@@ -142,6 +146,8 @@ func (b *pageBuilder) planRequest() {
 	estimate := estimateNames(b.limit+1-b.found, b.need, merged-b.mergedBefore, b.found-b.foundBefore)
 	b.mergedBefore = merged
 	b.foundBefore = b.found
+	b.requests++
+	l.omitWitnesses = l.omitWitnesses && b.requests <= maxWitnessRequests
 
 	mostlyDeleted := merged-b.found >= max(minDeleted, b.found)
 	if l.o.SkipDeleted && !b.sparse && mostlyDeleted {

@@ -141,7 +141,7 @@ func TestStuckDriveDoesNotKeepPartitionsBlocked(t *testing.T) {
 				must(t, cl.Close(t.Context()))
 				w.check(want)
 				for _, d := range w.layout.Drives() {
-					must(t, w.cl.Join(t.Context(), d.Num, w.groups()))
+					must(t, w.cl.Join(t.Context(), w.now(), d.Num, w.groups()))
 				}
 				w.rewrite(want)
 				w.check(want)

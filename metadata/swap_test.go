@@ -260,7 +260,7 @@ func TestFewerThanWSurvivorsCopyEverything(t *testing.T) {
 		if _, err := w.drives[1].Read(t.Context(), &ReadRequest{Header: Header{Drive: 2, Partition: g.Partition, Epoch: g.Epoch}, Address: addr("k0")}); !errs.Is(err, errs.Stale) {
 			t.Fatalf("a member without the installed epoch returned %v, want kind Stale", err)
 		}
-		must(t, w.cl.Join(t.Context(), 2, w.groups()))
+		must(t, w.cl.Join(t.Context(), w.now(), 2, w.groups()))
 		if _, err := w.drives[1].Read(t.Context(), &ReadRequest{Header: Header{Drive: 2, Partition: g.Partition, Epoch: g.Epoch}, Address: addr("k0")}); err != nil {
 			t.Fatalf("a member that has joined returned %v", err)
 		}
@@ -403,7 +403,7 @@ func TestSwapResumesAfterMoverCrashAtAnyMessage(t *testing.T) {
 			first := w.readTwice("k0", []uint16{3, 4, w.spare})
 			if away != 0 {
 				w.gone(away, false)
-				must(t, w.cl.Join(t.Context(), away, w.groups()))
+				must(t, w.cl.Join(t.Context(), w.now(), away, w.groups()))
 			}
 			if again := w.readTwice("k0", nil); again != first {
 				t.Fatalf("message %d: reads %q, then %q, want the same value", i, first, again)
@@ -508,7 +508,7 @@ func TestOfflineMembersRowNeverOutranksTheImage(t *testing.T) {
 		must(t, err)
 		first := w.readTwice("k", nil)
 		w.gone(2, false)
-		must(t, w.cl.Join(t.Context(), 2, w.groups()))
+		must(t, w.cl.Join(t.Context(), w.now(), 2, w.groups()))
 		for range 3 {
 			if got := w.readTwice("k", []uint16{3, 5}); got != first {
 				t.Fatalf("read %q, then %q, want the same value", first, got)
@@ -598,7 +598,7 @@ func TestAWriteThatWasRejectedPermanentlyDoesNotReturnWithItsDrive(t *testing.T)
 						_, err := m.Swap(t.Context(), w.swap(1, true))
 						must(t, err)
 						w.gone(5, false)
-						must(t, w.cl.Join(t.Context(), 5, w.groups()))
+						must(t, w.cl.Join(t.Context(), w.now(), 5, w.groups()))
 						w.gone(2, true)
 						w.gone(3, true)
 						v, err := w.cl.Read(t.Context(), w.group("k"), addr("k"), ReadOptions{})
@@ -696,7 +696,7 @@ func TestAChosenWriteIsNotOutrankedByTheOneBefore(t *testing.T) {
 			_, err = m.Swap(t.Context(), w.swap(1, true))
 			must(t, err)
 			w.gone(5, false)
-			must(t, w.cl.Join(t.Context(), 5, w.groups()))
+			must(t, w.cl.Join(t.Context(), w.now(), 5, w.groups()))
 			w.gone(2, true)
 			w.gone(3, true)
 			v, err := w.cl.Read(t.Context(), w.group("k"), a, ReadOptions{})
@@ -741,7 +741,7 @@ func TestReplacementDriveCrashLeavesNothingWedged(t *testing.T) {
 		w.drives[w.spare-1].hook = nil
 		w.restart(int(w.spare) - 1)
 		if begun {
-			must(t, w.cl.Join(t.Context(), w.spare, w.groups()))
+			must(t, w.cl.Join(t.Context(), w.now(), w.spare, w.groups()))
 			for key := range want {
 				must(t, w.cl.Resync(t.Context(), w.group(key), addr(key), nil))
 			}
@@ -781,7 +781,7 @@ func TestStartedSwapFinishesWithoutTheReplacementDrive(t *testing.T) {
 		w.check(want)
 		w.rewrite(want)
 		w.gone(w.spare, false)
-		must(t, w.cl.Join(t.Context(), w.spare, w.groups()))
+		must(t, w.cl.Join(t.Context(), w.now(), w.spare, w.groups()))
 		w.check(want)
 		must(t, w.cl.Close(t.Context()))
 	})

@@ -143,7 +143,7 @@ func TestJoiningDriveThatFailsDuringWideningJoinsLater(t *testing.T) {
 		w.drives[2].hook = nil
 		w.check(want)
 		w.rewrite(want)
-		must(t, w.cl.Join(t.Context(), 3, w.groups()))
+		must(t, w.cl.Join(t.Context(), w.now(), 3, w.groups()))
 		for key := range want {
 			must(t, w.cl.Resync(t.Context(), w.group(key), addr(key), nil))
 		}

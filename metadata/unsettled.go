@@ -205,6 +205,10 @@ func (a *Acceptor) Unsettled(after *Address, limit int) (list []UnsettledRow, er
 // A nonzero u.State changes the behavior. It means that all data of that state was verified or is
 // covered by a repair row. If the local row holds that state, ClearUnsettled removes only the
 // mark's entries for earlier writes.
+//
+// If the drive has left the register's partition, the mark is always deleted, because nothing will
+// settle the row that the drive has kept. The members must then have verified the register, or have
+// a repair row for it.
 func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 	const op = "metadata.ClearUnsettled"
 	if err := u.Address.Check(); err != nil {
@@ -213,22 +217,26 @@ func (a *Acceptor) ClearUnsettled(u UnsettledRow) error {
 
 	head := headKey(&u.Address)
 	st := a.stripeOf(&u.Address)
+	a.fence.RLock() // keeps the drive from joining the partition
+	defer a.fence.RUnlock()
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	row, err := a.readRow(head)
 	if err != nil {
 		return errs.Wrap(op, err)
 	}
+	mark, err := a.readMark(&u.Address)
+	if err != nil || mark == nil {
+		return errs.Wrap(op, err)
+	}
 
 	var b Batch
 	switch {
+	case mark.partition == u.Partition && a.hasLeft(u.Partition):
+		b.Delete(addressKey(nsUnsettled, &u.Address))
 	case !u.State.IsZero():
-		if row == nil || row.State.ID != u.State {
+		if row == nil || row.State.ID != u.State || len(mark.inherited) == 0 {
 			return nil
-		}
-		mark, err := a.readMark(&u.Address)
-		if err != nil || mark == nil || len(mark.inherited) == 0 {
-			return errs.Wrap(op, err)
 		}
 		mark.inherited = nil
 		mark.put(&b, &u.Address)

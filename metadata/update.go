@@ -199,6 +199,8 @@ func (r *round) run(ctx context.Context) {
 	start := time.Now()
 	var stalled <-chan time.Time // nil unless the current phase is stalled; see stalled.go
 	var stallTime time.Duration
+	var spaceTimeout <-chan time.Time // nil unless the round waits for reports of free space
+	var spaceWait time.Duration       // the length of that wait when spaceTimeout fires
 	r.broadcast(ctx, phasePrepare)
 	next := stepWait
 	for next != stepDone && next != stepRetry {
@@ -206,7 +208,15 @@ func (r *round) run(ctx context.Context) {
 			stallTime = max(stallWait, time.Since(start))
 			stalled = time.After(stallTime)
 		}
+		if spaceWait == 0 && p.awaitsSpace {
+			spaceWait = r.c.HedgeAfter
+			spaceTimeout = time.After(spaceWait)
+		}
 		select {
+		case <-spaceTimeout:
+			next = r.stopAwaitingSpace(spaceWait)
+			spaceTimeout = time.After(r.c.SettleAfter)
+			spaceWait += r.c.SettleAfter
 		case <-stalled:
 			stalled = nil
 			next = r.stopWaiting()
@@ -233,6 +243,7 @@ func (r *round) run(ctx context.Context) {
 		}
 		if next == stepAccept {
 			stalled = nil
+			spaceTimeout = nil
 			expired = r.timer.After(r.timeout(phaseAccept))
 			r.broadcast(ctx, phaseAccept)
 			next = stepWait
@@ -283,7 +294,8 @@ func (r *round) broadcast(ctx context.Context, ph phase) {
 	for pos := range r.g.Drives {
 		h := r.c.header(ctx, r.g, pos, r.bucketEpoch)
 		if ph == phasePrepare {
-			r.call(&roundCall{prepare: r.p.prepareRequest(h, r.a, pos), e: event{pos: pos, phase: ph}})
+			space := r.awaitSpaceReport(pos)
+			r.call(&roundCall{prepare: r.p.prepareRequest(h, r.a, pos), space: space, e: event{pos: pos, phase: ph}})
 			continue
 		}
 		r.sendAccept(pos, r.p.acceptRequest(h, r.a, pos))

@@ -335,29 +335,35 @@ func (a *Acceptor) loadUsage(c *usageCount, slice uint16) error {
 	}
 	s := sliceUsage{known: true}
 	if value != nil {
-		b, err := openValue(key, value)
-		if err != nil {
-			return err
-		}
-		f := record.Read(b)
-		for f.Next() {
-			switch f.Num {
-			case 1:
-				s.of = Digest(f.ID())
-			case 2:
-				s.bucket = f.Uint64()
-			case 3:
-				s.usage = f.UsageItem(s.usage)
-			default:
-				f.Unknown()
-			}
-		}
-		if err := f.Err(); err != nil {
+		if s, err = decodeSliceUsage(key, value); err != nil {
 			return err
 		}
 	}
 	c.slices[slice] = s
 	return nil
+}
+
+// decodeSliceUsage decodes a slice's own row.
+func decodeSliceUsage(key, value []byte) (sliceUsage, error) {
+	b, err := openValue(key, value)
+	if err != nil {
+		return sliceUsage{}, err
+	}
+	s := sliceUsage{known: true}
+	f := record.Read(b)
+	for f.Next() {
+		switch f.Num {
+		case 1:
+			s.of = Digest(f.ID())
+		case 2:
+			s.bucket = f.Uint64()
+		case 3:
+			s.usage = f.UsageItem(s.usage)
+		default:
+			f.Unknown()
+		}
+	}
+	return s, f.Err()
 }
 
 func decodeUsage(key, value []byte) (u Usage, err error) {

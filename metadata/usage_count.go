@@ -14,6 +14,10 @@ import (
 // A page can exceed this limit, because it includes all versions of its last register.
 const countPage = 500
 
+// maxPreloadedRows limits the rows of a count that a drive reads while it opens. A count has up to one row
+// for each bucket in each slice.
+const maxPreloadedRows = 2 * placement.Slices
+
 // countSome counts about m.Count rows if a recount is needed. The caller holds a.usage.turn.
 //
 // A recount scans the head rows in order, one page at a time. Writes are blocked while a page is
@@ -53,7 +57,7 @@ func (a *Acceptor) countSome(ctx context.Context, m *UsageRequest) error {
 
 // allExact reports whether the current count is exact in every slice. The caller holds a.usage.turn.
 //
-// After a restart, each slice costs a database read. The locks are therefore released after each slice:
+// After a restart, a slice can cost a database read. The locks are therefore released after each slice:
 // a bucket fence that waits for a.fence blocks all writes to the drive.
 func (a *Acceptor) allExact() (exact bool, err error) {
 	u := &a.usage
@@ -222,7 +226,8 @@ func (a *Acceptor) putCountIndex(b *Batch, now, next *usageCount, ended int64) {
 	b.Set(key, withSum(key, value))
 }
 
-// loadCountIndex reads the row that lists the existing counts. Their slices are loaded on demand.
+// loadCountIndex reads the row that lists the existing counts, and the first slices of the current count.
+// The other slices are loaded on demand.
 func (a *Acceptor) loadCountIndex() error {
 	a.usage.totals = map[uint64]Usage{}
 	key := []byte{nsUsage}
@@ -252,5 +257,44 @@ func (a *Acceptor) loadCountIndex() error {
 			f.Unknown()
 		}
 	}
-	return f.Err()
+	if err := f.Err(); err != nil {
+		return err
+	}
+	if u.now != nil {
+		a.preloadSlices(u.now)
+	}
+	return nil
+}
+
+// preloadSlices loads the first slices of a count in one scan, which is much cheaper than a read for each
+// slice. It stops at an error, because a damaged count must not prevent the drive from opening. loadUsage
+// reports the error when the slice is needed.
+func (a *Acceptor) preloadSlices(c *usageCount) {
+	it, err := a.kv.NewIter([]byte{nsUsage, c.gen}, []byte{nsUsage, c.gen + 1})
+	if err != nil {
+		return
+	}
+	defer it.Close()
+
+	ok := it.First()
+	rows := 0
+	for slice := range uint16(placement.Slices) {
+		key := usageKey(c.gen, slice, 0)
+		for ok && bytes.Compare(it.Key(), key) < 0 && rows < maxPreloadedRows {
+			ok = it.Next()
+			rows++
+		}
+		if rows == maxPreloadedRows {
+			return
+		}
+
+		s := sliceUsage{known: true}
+		if ok && bytes.Equal(it.Key(), key) {
+			s, err = decodeSliceUsage(key, it.Value())
+		}
+		if err != nil || it.Err() != nil {
+			return
+		}
+		c.slices[slice] = s
+	}
 }

@@ -317,12 +317,53 @@ func (kv observedKV) Get(key []byte) ([]byte, error) {
 	return kv.KV.Get(key)
 }
 
-// After a restart, the first usage request reads a row for every slice. A bucket fence must not wait for
-// all of these reads, because the drive accepts no writes while it waits.
+func TestFirstUsageRequestReadsNoPreloadedSlice(t *testing.T) {
+	w := newUsageWorld(t)
+	for range 100 {
+		w.step()
+	}
+	w.check(&UsageRequest{Count: 1 << 20})
+	w.boot()
+	reads := 0
+	w.a.kv = observedKV{w.kv, func() { reads++ }}
+	w.check(&UsageRequest{Count: 1 << 20, Slices: w.slices()})
+	if reads > 0 {
+		t.Errorf("the request read %d single rows, want none", reads)
+	}
+}
+
+func TestPreloadingStopsAtADamagedRowAndAtItsLimit(t *testing.T) {
+	const slice = 7
+	for name, addRows := range map[string]func(b *Batch, gen byte){
+		"damaged": func(b *Batch, gen byte) { b.Set(usageKey(gen, slice, 0), []byte("damaged")) },
+		"limit": func(b *Batch, gen byte) {
+			for bucket := range uint64(maxPreloadedRows) {
+				key := usageKey(gen, slice-1, bucket+1)
+				b.Set(key, withSum(key, []byte{rowFormat}))
+			}
+		},
+	} {
+		w := newUsageWorld(t)
+		w.check(&UsageRequest{Count: 1 << 20})
+		var b Batch
+		addRows(&b, w.a.usage.now.gen)
+		must(t, w.kv.Apply(&b, true))
+		w.boot()
+		for i, s := range w.a.usage.now.slices {
+			if want := i < slice; s.known != want {
+				t.Fatalf("%s: slice %d is loaded: %v, want %v", name, i, s.known, want)
+			}
+		}
+	}
+}
+
+// After a restart, the first usage request reads a row for every slice that was not preloaded. A bucket
+// fence must not wait for all of these reads, because the drive accepts no writes while it waits.
 func TestBucketFenceDoesNotWaitForUsageToLoad(t *testing.T) {
 	w := newUsageWorld(t)
 	w.check(&UsageRequest{Count: 1 << 20})
 	w.boot()
+	clear(w.a.usage.now.slices[:])
 	reads, fenced := 0, make(chan error, 1)
 	w.a.kv = observedKV{w.kv, func() {
 		switch reads++; reads {

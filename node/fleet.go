@@ -15,6 +15,8 @@ type NodeOfDrive struct {
 	// stays false if the node is merely suspected to have failed. Requests are then still sent to
 	// the node's drives, and fail if the node is down.
 	Gone bool
+	// Full is true if the drive's node reports that it is out of service because its disk is full.
+	Full bool
 	// OtherZone is true if this process has a zone, and the drive is in a different one.
 	OtherZone bool
 }
@@ -102,6 +104,9 @@ func (f *Fleet) Far(num uint16) bool {
 	_, far := (*f.drives.Load())[num]
 	return far
 }
+
+// IsFull reports whether a drive of another node is out of service because its disk is full.
+func (f *Fleet) IsFull(num uint16) bool { return (*f.drives.Load())[num].Full }
 
 // InOtherZone reports whether a drive is outside the zone of this process.
 func (f *Fleet) InOtherZone(num uint16) bool { return (*f.drives.Load())[num].OtherZone }

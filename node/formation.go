@@ -184,6 +184,11 @@ func (s *Set) checkBeforeFormat(found []disk.Inspection, p *formationPlan, joini
 	if err := s.checkMetadataDirs(fresh); err != nil {
 		return err
 	}
+	if isFirstStart && !s.o.Join {
+		if err := s.checkNoPromise(all); err != nil {
+			return err
+		}
+	}
 	if isFirstStart && s.o.Begin != nil {
 		if err := s.o.Begin(); err != nil {
 			return err

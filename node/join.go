@@ -34,6 +34,7 @@ type nodeFile struct {
 	Cluster disk.ID `json:"cluster"`
 	Node    disk.ID `json:"node,omitzero"`
 	Drive   disk.ID `json:"drive"`
+	Promise bool    `json:"promise,omitempty"` // see promise.go
 }
 
 // OwnerOf returns the ID of the node that owns the drive at path. It returns zero for a drive of a
@@ -121,7 +122,7 @@ func (s *Set) findNode(found []disk.Inspection) (joining bool, err error) {
 			return false, err
 		case err != nil: // openDrive rejects this drive later.
 			continue
-		case b == nil:
+		case b == nil, b.Promise:
 			continue
 		case !b.hasOwner():
 			joining = joining || in.Status == disk.Empty
@@ -218,7 +219,7 @@ func (s *Set) Unfinished() (paths []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if fresh && !p.Spare || b != nil {
+		if fresh && !p.Spare || b != nil && !b.Promise {
 			paths = append(paths, p.Path)
 		}
 	}
@@ -268,7 +269,7 @@ func (s *Set) Recruit(ctx context.Context, paths []string, number func(context.C
 		if err != nil {
 			return err
 		}
-		if b == nil {
+		if b == nil || b.Promise {
 			b = &nodeFile{Cluster: cluster, Node: node, Drive: disk.NewID()}
 			// Commit point: the directory now belongs to this node and has its drive ID.
 			if err := s.writeNodeFile(path, *b); err != nil {

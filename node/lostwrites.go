@@ -13,7 +13,7 @@ import (
 // synced writes together, only the running process has it. A drive that is found to be rolled back
 // therefore gets a job row. The row does not keep the drive out of service. It makes the drive keep
 // the shards that its database does not list. Until the operator acknowledges it, it is reported,
-// and postpones orphan collection.
+// and unreferenced shards are kept (see Retention).
 //
 // The current copy of the drive has no such row, so mounting that copy ends the report too.
 const rollbackJob = "rolled-back"
@@ -99,6 +99,30 @@ func (s *Set) recallRollback(ctx context.Context, d *disk.Drive) bool {
 	return true
 }
 
+// handOverLostWrites moves the report of a drive's lost writes to the other open drives, and to those
+// that are formatted next. Call it before the drive is retired, which is no acknowledgment.
+func (s *Set) handOverLostWrites(ctx context.Context, from *slot) {
+	if !from.lostWrites.Swap(false) {
+		return
+	}
+	s.inheritsLostWrites.Store(true)
+	var all sync.WaitGroup
+	for _, sl := range s.slots {
+		if sl != from {
+			all.Go(func() { s.inheritLostWrites(ctx, sl) })
+		}
+	}
+	all.Wait()
+}
+
+// inheritLostWrites makes the slot's open drive report the lost writes of a retired drive, if there are any.
+func (s *Set) inheritLostWrites(ctx context.Context, sl *slot) {
+	if d := sl.current(); d != nil && s.inheritsLostWrites.Load() && !s.isReplaced(d.Num()) {
+		s.recordRollback(ctx, d)
+		sl.lostWrites.Store(true)
+	}
+}
+
 // acknowledgeRollback ends the report of the open drive's lost writes. The caller must hold sl.check.
 func (s *Set) acknowledgeRollback(ctx context.Context, sl *slot) error {
 	d := sl.current()
@@ -109,6 +133,7 @@ func (s *Set) acknowledgeRollback(ctx context.Context, sl *slot) error {
 		return errs.Wrap("node.Release", err)
 	}
 	sl.lostWrites.Store(false)
+	s.inheritsLostWrites.Store(false)
 	s.log.Info("an operator has acknowledged the lost writes of a drive", "path", sl.path, "drive", d.Num())
 	return nil
 }

@@ -32,7 +32,7 @@ func (s *Set) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p, err := planFormation(found, s.cluster, s.o.NoForm, s.o.Join || joining)
+	p, err := planFormation(found, s.cluster, s.o.NoForm, (s.o.Join || joining) && !s.o.Create)
 	if err != nil {
 		return err
 	}
@@ -48,8 +48,14 @@ func (s *Set) open(ctx context.Context) error {
 		return err
 	}
 
+	if s.o.StopOnFork != nil {
+		s.forks = &forkGuard{set: s, run: disk.NewID()}
+	}
 	anyOpen, err := s.openSlots(ctx, responded, p.formed)
 	if err != nil {
+		return err
+	}
+	if err := s.forks.start(ctx); err != nil {
 		return err
 	}
 	if !anyOpen {
@@ -113,6 +119,11 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 		return err
 	}
 
+	if err := s.forks.admit(ctx, d); err != nil {
+		err = errors.Join(err, d.Close(ctx))
+		s.recordOpenFailure(sl, err)
+		return err
+	}
 	if err := s.checkRollback(sl.path, d); err != nil {
 		s.recordRollback(ctx, d)
 		d.Quarantine("it was rolled back to an earlier state", nil)
@@ -145,7 +156,7 @@ func (s *Set) openSlot(ctx context.Context, sl *slot) error {
 		return errors.Join(errs.E("node.OpenSet", errs.Drive, "closed"), d.Close(context.WithoutCancel(ctx)))
 	}
 	if s.sweeping.Load() {
-		s.startSweep(d)
+		s.startSweeps(d)
 	}
 	return nil
 }

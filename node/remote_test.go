@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/rpc"
 	"github.com/ostraka/ostraka/internal/rpc/rpctest"
+	"github.com/ostraka/ostraka/internal/wire"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/node/nodetest"
@@ -116,7 +117,7 @@ func TestARemoteDriveConforms(t *testing.T) {
 	t.Run("over TLS", func(t *testing.T) {
 		nodetest.Run(t, func(t *testing.T) node.Drive {
 			d := inMemory(t)
-			return node.NewRemote(newRPC(t, rpctest.TLS(t, newFarNode(t, d).serve, rpc.Wire)), d.Num())
+			return node.NewRemote(newRPC(t, rpctest.TLS(t, newFarNode(t, d).serve, wire.Wrap)), d.Num())
 		})
 	})
 }

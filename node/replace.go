@@ -49,6 +49,12 @@ func (s *Set) Retire(ctx context.Context, num uint16) error {
 	if sl == nil {
 		return nil
 	}
+	sl.mu.Lock()
+	wasLastOpen := sl.bound && sl.num == num
+	sl.mu.Unlock()
+	if wasLastOpen {
+		s.handOverLostWrites(ctx, sl)
+	}
 	if d := sl.current(); d != nil && d.Num() == num {
 		if taken, err := s.retire(ctx, sl, d); taken {
 			return err
@@ -81,6 +87,8 @@ const markTimeout = 5 * time.Second
 // periodic check of that path is hanging. The first result is false if another goroutine is already
 // closing the drive.
 func (s *Set) retire(ctx context.Context, sl *slot, d *disk.Drive) (taken bool, err error) {
+	s.handOverLostWrites(ctx, sl)
+
 	// The control plane is authoritative. Marking the drive only helps an operator who finds the
 	// disk later.
 	mark, cancel := context.WithTimeout(ctx, markTimeout)
@@ -195,7 +203,9 @@ func (s *Set) adopt(ctx context.Context, path string, want disk.Identity, mayFor
 	sl.bound, sl.num, sl.id = true, want.Num, want.Drive
 	sl.hold = nil
 	sl.mu.Unlock()
-	return s.reopen(ctx, op, sl)
+	err := s.reopen(ctx, op, sl)
+	s.inheritLostWrites(ctx, sl)
+	return err
 }
 
 // hasExisted reports whether this process has found the drive at any path, or the drive has ever

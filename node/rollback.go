@@ -44,26 +44,60 @@ func (s *Set) closeAllRolledBack() {
 
 // StartSweeps starts the sweeps that disk.Options.HoldSweep has postponed, and those of drives that
 // open later. Call it once rollbacks can be detected. A sweep removes the shards that have no row,
-// and a database that was rolled back has no rows for the newest ones.
-func (s *Set) StartSweeps() {
-	if s.sweeping.Swap(true) {
+// and a database that was rolled back has no rows for the newest ones. elsewhere is the retention
+// that the control plane and the drives of other nodes require.
+func (s *Set) StartSweeps(elsewhere Retention) {
+	if s.sweeping.Load() {
 		return
 	}
-	for _, d := range s.Open() {
-		s.startSweep(d)
+	s.retention.Store(uint32(elsewhere))
+	if !s.sweeping.Swap(true) {
+		s.startSweeps(s.Open()...)
 	}
 }
 
-func (s *Set) startSweep(d *disk.Drive) {
+// IsSweeping reports whether StartSweeps was called.
+func (s *Set) IsSweeping() bool { return s.sweeping.Load() }
+
+func (s *Set) startSweeps(drives ...*disk.Drive) {
+	s.applyRetention()
 	w := s.witness.Load()
 	lacksWitnesses := w != nil && !w.hasMajority(s.Open())
-	if lacksWitnesses || s.checkRollback(d.Path(), d) != nil {
-		d.KeepUnlistedShards()
+	for _, d := range drives {
+		if lacksWitnesses || s.checkRollback(d.Path(), d) != nil {
+			d.KeepUnlistedShards()
+		}
+		if s.rollbackAssumed.Load() {
+			_ = s.recordAssumedRollback(s.ctx, d) // A failure is logged, and this sweep adopts the shards.
+			s.forks.acceptRollbacks(s.ctx, []*disk.Drive{d}, true)
+		}
+		d.StartSweep()
 	}
-	if s.rollbackAssumed.Load() {
-		_ = s.recordAssumedRollback(s.ctx, d) // A failure is logged, and this sweep adopts the shards.
+}
+
+// applyRetention makes all open drives keep their unlisted shards, if unreferenced shards are retained.
+// Drives that have lost writes together also lose each other's evidence, so each of them may be
+// incomplete. They record that, because the drive that reports the loss may be offline at the next start.
+func (s *Set) applyRetention() {
+	ctx, cancel := context.WithTimeout(s.ctx, markTimeout)
+	defer cancel()
+	open := s.Open()
+	elsewhere := Retention(s.retention.Load())
+	scope := RetentionScope{HasHeldLoss: elsewhere == RetainedForLoss}
+	for _, d := range open {
+		scope.Optional = append(scope.Optional, d)
 	}
-	d.StartSweep()
+	retention, err := scope.Check(ctx)
+
+	var all sync.WaitGroup
+	for _, d := range open {
+		if retention == RetainedForLostWrites || elsewhere == RetainedForLostWrites {
+			all.Go(func() { _ = s.recordAssumedRollback(s.ctx, d) }) // A failure is logged.
+		} else if retention != NoRetention || err != nil {
+			d.KeepUnlistedShards()
+		}
+	}
+	all.Wait()
 }
 
 // RaiseCeilings raises the promise ceiling of each open drive that was written since the last call,
@@ -71,6 +105,7 @@ func (s *Set) startSweep(d *disk.Drive) {
 // drives that were rolled back, because a higher ceiling would hide the rollback.
 func (s *Set) RaiseCeilings(ctx context.Context, idle bool) map[uint16]uint64 {
 	open := slices.DeleteFunc(s.Open(), func(d *disk.Drive) bool { return s.checkRollback(d.Path(), d) != nil })
+	s.forks.acceptRollbacks(ctx, open, false)
 	var all sync.WaitGroup
 	for _, d := range open {
 		all.Go(func() {
@@ -80,6 +115,8 @@ func (s *Set) RaiseCeilings(ctx context.Context, idle bool) map[uint16]uint64 {
 		})
 	}
 	all.Wait()
+	s.forks.record(ctx)
+
 	ceilings := map[uint16]uint64{}
 	for _, d := range open {
 		ceilings[d.Num()] = d.Ceiling()
@@ -87,8 +124,11 @@ func (s *Set) RaiseCeilings(ctx context.Context, idle bool) map[uint16]uint64 {
 	return ceilings
 }
 
-// checkRollback returns an error if the drive was rolled back and must not be used.
+// checkRollback returns an error if the drive was rolled back or has forked, and must not be used.
 func (s *Set) checkRollback(path string, d *disk.Drive) error {
+	if err := s.forks.rejection(d); err != nil {
+		return err
+	}
 	return s.checkCeiling(path, d.Num(), d.Ceiling)
 }
 
@@ -101,6 +141,10 @@ func (s *Set) checkCeiling(path string, num uint16, ceiling func() uint64) error
 	if ceiling() >= reported {
 		return nil
 	}
+	return rollbackError(path, num)
+}
+
+func rollbackError(path string, num uint16) error {
 	return &disk.StatusError{
 		Path:   path,
 		Status: disk.Held,
@@ -124,6 +168,7 @@ func (s *Set) reportedCeiling(num uint16) (reported uint64) {
 // hold sl.check.
 func (s *Set) closeRolledBack(sl *slot, d *disk.Drive, why error) {
 	s.recordRollback(s.ctx, d)
+	sl.lostWrites.Store(false) // The drive stays out of service, so its replacement inherits no report.
 	s.closeLostDrive(sl, d, nil, why)
 	sl.mu.Lock()
 	defer sl.mu.Unlock()

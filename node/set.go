@@ -14,6 +14,7 @@ import (
 
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/placement"
 )
@@ -52,6 +53,9 @@ type Options struct {
 	// If Join is true and all directories are empty, OpenSet leaves them untouched and succeeds
 	// without any open drive. The caller can then join an existing cluster with Enter and Recruit.
 	Join bool
+	// Create overrides Join: the empty directories become the founding drives of the cluster with the ID
+	// Cluster. Set it once all nodes have promised to join that cluster.
+	Create bool
 	// CheckMetadataDir, if set, can reject the metadata directory of a drive before it is formatted.
 	CheckMetadataDir func(dir string) error
 	// AcceptMetadataRisk is reported in PathStatus.
@@ -69,6 +73,9 @@ type Options struct {
 	OnReturn func(num uint16)
 	// BeforeService, if set, is called for each drive that was opened, before requests can reach it.
 	BeforeService func(d *disk.Drive)
+	// StopOnFork, if set, keeps drives that have forked out of service (see history.go). It is called if a
+	// late drive reveals that a drive in service has forked. It must stop the process, without blocking.
+	StopOnFork func(error)
 }
 
 // Set manages the drives of this process. It is safe for concurrent use.
@@ -77,6 +84,7 @@ type Set struct {
 	fs       vfs.FS
 	log      *slog.Logger
 	founders []disk.Founder
+	forks    *forkGuard // nil without Options.StopOnFork
 	epoch    atomic.Pointer[func(drive uint16, partition uint32) (uint64, bool)]
 	layout   atomic.Pointer[func() *placement.Layout]
 	replaced atomic.Pointer[func(drive uint16) bool]
@@ -85,7 +93,10 @@ type Set struct {
 	online   atomic.Pointer[func(drive uint16) bool] // see IsNeeded
 	sweeping atomic.Bool                             // StartSweeps was called.
 
-	rollbackAssumed atomic.Bool // AssumeRollback was called.
+	rollbackAssumed atomic.Bool   // AssumeRollback was called.
+	retention       atomic.Uint32 // the argument of StartSweeps
+	// inheritsLostWrites is true if new drives take over the report of a retired drive's lost writes.
+	inheritsLostWrites atomic.Bool
 
 	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
@@ -254,7 +265,11 @@ func (s *Set) IsFull(num uint16) bool {
 	}
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	return sl.drive == nil && sl.full
+	if sl.drive == nil {
+		return sl.full
+	}
+	fault := sl.drive.Fault() // The watcher may not have closed the drive yet.
+	return fault != nil && vfsx.NoRoom(fault.Err)
 }
 
 // Close stops the watchers and closes all drives. It waits for operations in flight until ctx is

@@ -67,6 +67,8 @@ type PathStatus struct {
 	NoInodes bool
 	// RolledBack is true if the drive is offline because it is missing acknowledged writes.
 	RolledBack bool
+	// Forked is true if such a drive has also run without the other drives.
+	Forked bool
 	// LostWrites is true if the drive is in service although it was rolled back, and the operator has
 	// not acknowledged that with Release.
 	LostWrites bool
@@ -151,6 +153,7 @@ func (s *Set) status(sl *slot) PathStatus {
 		}
 		p.By = ByDrive
 		p.RolledBack = true
+		p.Forked = errors.Is(p.Err, errForked)
 	case full && p.State == PathFaulty:
 		p.State = PathFull
 	case d != nil && d.Fault().Corrupt:

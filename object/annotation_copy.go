@@ -228,8 +228,14 @@ func (c *annotationCopy) forEachShard(
 	if n < w.data.Profile.N() {
 		c.lost.Store(true)
 	}
-	if n >= w.quorum {
-		return nil
+	full := w.full
+	for _, err := range failed {
+		if errs.Is(err, errs.Full) {
+			full++
+		}
+	}
+	if err := w.checkFullDrives(c.loc.group, full); err != nil || n >= w.quorum {
+		return err
 	}
 	kind := errs.Unavailable
 	for _, err := range failed {

@@ -13,9 +13,10 @@ import (
 )
 
 // Copy creates a new version of key from a version of srcKey. The data is read and written again,
-// so a multipart source becomes a single-part object with a new ETag. A copy of an object onto
-// itself reuses the existing data (see copy_self.go). It starts over if the source changes before
-// the commit, and fails with a Busy error if that keeps happening.
+// so a multipart source becomes a single-part object with a new ETag. Other sources may supply their
+// digests (see copy_sums.go). A copy of an object onto itself reuses the existing data (see
+// copy_self.go). It starts over if the source changes before the commit, and fails with a Busy error
+// if that keeps happening.
 func (s *Store) Copy(ctx context.Context, srcBucket Bucket, srcKey string, bucket Bucket, key string, o CopyOptions) (CopyResult, error) {
 	var progress copyProgress
 	for range maxAttempts {
@@ -61,7 +62,9 @@ func (s *Store) copy(
 		return CopyResult{}, errs.E("object."+op, errs.Invalid, "the option Origin is not allowed in a copy; it applies only to versions that come from another store")
 	}
 	put := o.Put
-	put.Size, put.Verify = src.Length, nil
+	put.Size = src.Length
+	put.Verify = nil
+	put.sourceSums = src.reusableSums()
 	self := srcBucket.ID == bucket.ID && srcKey == key
 	ofCurrent := o.SourceVersionID == nil && o.SourceAt.IsZero()
 	if self && ofCurrent && !o.ReplaceMeta && !o.ReplaceTags && !o.ForceChange && put.Class == "" &&
@@ -146,10 +149,18 @@ func (s *Store) CopyPart(ctx context.Context, srcBucket Bucket, srcKey string, b
 	if o.Begun != nil {
 		o.Begun(&PendingWrite{SourceVersionID: src.sourceVersion()})
 	}
+	options := PartOptions{
+		If:         o.Put.If,
+		Size:       src.Length,
+		Checksums:  o.Put.Checksums,
+		Transforms: o.Put.Transforms,
+		NoMD5:      o.Put.NoMD5,
+		DrawnETag:  o.Put.DrawnETag,
+		sourceSums: src.reusableSums(),
+	}
 	var part PartInfo
 	err = src.feed(func(body io.Reader) (err error) {
-		part, err = s.putPart(ctx, op, bucket, key, uploadID, number, body, PartOptions{Size: src.Length, Checksums: o.Put.Checksums, Transforms: o.Put.Transforms,
-			NoMD5: o.Put.NoMD5, DrawnETag: o.Put.DrawnETag, If: o.Put.If})
+		part, err = s.putPart(ctx, op, bucket, key, uploadID, number, body, options)
 		return err
 	})
 	if err != nil {

@@ -208,6 +208,7 @@ func (s *Store) copyInPlace(
 			}
 			next := *v
 			next.Size, next.ETag, next.Checksums, next.Encryption = at.Size, at.ETag, at.Checksums, at.Encryption
+			next.ETagIsMD5 = at.ETagIsMD5
 			next.Data, next.Manifest, next.Upload, next.PartCount = at.Data, at.Manifest, at.Upload, at.PartCount
 			change, err := pushVersion(base, r, &next, src.versioning(loc), salt, now, round)
 			if err == nil {

@@ -70,7 +70,8 @@
 // that clients can see (recode.go). The re-encoded parts of a multipart object belong to a new
 // upload, whose ID is derived from the data being re-encoded. Its register looks like that of a
 // completed upload, and Completed.Upload holds the source upload's ID until a version references
-// the new upload.
+// the new upload. A retried completion finds that version by a part of the ID that both uploads share
+// (recode_retry.go). The parts of open uploads are re-encoded in place (recode_openupload.go).
 //
 // # The manifest
 //

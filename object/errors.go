@@ -69,6 +69,7 @@ var (
 	ErrAccountQuota     = &Reason{"QuotaExceeded", errs.Invalid, "The request would exceed the account's quota"}
 	ErrWriteOffset      = &Reason{"InvalidWriteOffset", errs.Precondition, "The write offset value that you specified does not match the current object size"}
 	ErrTooManyParts     = &Reason{"TooManyParts", errs.Invalid, "The object has reached the maximum number of appends; copy it, and append to the copy"}
+	ErrTooManyVersions  = &Reason{"InvalidRequest", errs.Invalid, "The key has reached the maximum number of versions; delete old versions, or use another key"}
 	ErrEncryptionType   = &Reason{"EncryptionTypeMismatch", errs.Invalid, "The object's encryption does not match the encryption in this request"}
 	ErrAppendVersions   = &Reason{"InvalidRequest", errs.Invalid, "Appending is not supported in a versioned bucket"}
 	ErrAppendChanges    = &Reason{"InvalidRequest", errs.Invalid, "Metadata, tags, ACL and storage class cannot be changed by appending to an object"}

@@ -206,6 +206,9 @@ func TestFullEventListDropsOldest(t *testing.T) {
 	if len(list) != metadata.MaxEvents || list[0].Versions[0].Size != 3 || s.Store.Stats().UntoldEvents != 3 {
 		t.Errorf("%d events, the first of %+v; %d were lost", len(list), list[0].Versions, s.Store.Stats().UntoldEvents)
 	}
+	if drops := s.Store.DroppedEvents(); len(drops) != 1 || drops[0].Bucket != "bkt" || drops[0].Owner != b.Owner {
+		t.Errorf("got the drops %+v, want the bucket and its owner %q", drops, b.Owner)
+	}
 }
 
 // Lifecycle expirations have their own event type. Expiring several versions of a key together

@@ -31,6 +31,9 @@ type EventSender interface {
 // the oldest event of a full record.
 const displacesField = fields.Optional
 
+// HasDisplaced reports whether the event evicted the oldest event of a full record.
+func (e *Event) HasDisplaced() bool { return e.displaces }
+
 // errEventsFull makes an update wait for free space in the record's event list.
 var errEventsFull = errors.New("object: too many notification events are pending for the key")
 
@@ -103,10 +106,11 @@ func (w *eventWait) countLoss(s *Store, a metadata.Address, c *metadata.Change) 
 	if !ok {
 		return
 	}
-	bucket, target := w.event.Bucket, w.event.Target
+	event := w.event
 	lost := func() {
+		s.stats.drops.Record(event)
 		if n := s.stats.droppedEvents.Add(1); n&(n-1) == 0 { // log at powers of two
-			s.log.Warn("dropped notification events: too many are pending for one key", "bucket", bucket, "target", target, "events", n)
+			s.log.Warn("dropped notification events: too many are pending for one key", "bucket", event.Bucket, "target", event.Target, "events", n)
 		}
 	}
 	// The sender vouches only for the first route, so an event with several counts as lost.

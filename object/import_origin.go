@@ -20,8 +20,8 @@ type Origin struct {
 	VersionID string
 	// ModTime is the modification time that clients see. It does not affect the order of versions.
 	ModTime time.Time
-	// ETag is opaque: conditions compare it, but it is never treated as an MD5. If empty, it is
-	// computed from the data.
+	// ETag is opaque: conditions compare it, but it counts as an MD5 only if it equals the one that
+	// the write computes. If empty, it is computed from the data.
 	ETag string
 	// Lock is stored as it is, even if it has expired. The default retention does not apply.
 	Lock Lock
@@ -93,7 +93,11 @@ func (g *Origin) check(ctx context.Context, s *Store, op string, loc *keyLocatio
 
 // describe copies the original attributes to v, and registers its retention with the lock clock.
 func (g *Origin) describe(ctx context.Context, s *Store, op string, loc *keyLocation, v *metadata.Version) error {
-	v.ModTime, v.ETag = g.ModTime.UnixNano(), cmp.Or(g.ETag, v.ETag)
+	v.ModTime = g.ModTime.UnixNano()
+	if g.ETag != "" && g.ETag != v.ETag {
+		v.ETag = g.ETag
+		v.ETagIsMD5 = false
+	}
 	if g.VersionID != NullVersion {
 		v.ForeignID = g.VersionID
 	}
@@ -216,6 +220,9 @@ func (in *insertion) insert(c *metadata.Change, v *metadata.Version, round *roun
 	if noncurrent != nil {
 		c.Put = append(c.Put, *noncurrent)
 		c.Older++
+		if err := checkVersionCount(c.Older-1, c, v); err != nil {
+			return nil, err
+		}
 	}
 	return c, nil
 }

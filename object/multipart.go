@@ -38,10 +38,10 @@ func (u multipartUpload) read(ctx context.Context) (*metadata.State, error) {
 	return view.State, nil
 }
 
-// readAfterCommit is like read, for a request whose write may already have taken effect. An error is
-// therefore of kind Unknown.
+// readAfterCommit is like readForClient, for a request whose write may already have taken effect. An
+// error is therefore of kind Unknown.
 func (u multipartUpload) readAfterCommit(ctx context.Context) (*metadata.State, error) {
-	st, err := u.read(ctx)
+	st, err := u.readForClient(ctx)
 	return st, errs.As("object."+u.op, errs.Unknown, err)
 }
 

@@ -31,14 +31,15 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 	// The parts are read together with the upload. They are used only by a commit that finds the upload
 	// still open, and until then no part loses its data.
 	anySize := o.Origin != nil
-	picked := overlap(ctx, loc, func(ctx context.Context, loc *keyLocation) ([]manifestPart, error) {
+	pick := func(ctx context.Context, loc *keyLocation) ([]manifestPart, error) {
 		if listErr != nil {
 			return nil, listErr
 		}
 		return s.multipart(op, loc, id).pickParts(ctx, list, anySize)
-	})
+	}
+	picked := overlap(ctx, loc, pick)
 	defer picked.stop()
-	st, err := u.read(ctx)
+	st, err := u.readForClient(ctx)
 	switch {
 	case err != nil:
 		return Info{}, err
@@ -81,13 +82,18 @@ func (s *Store) CompleteUpload(ctx context.Context, bucket Bucket, key, uploadID
 			return Info{}, err
 		}
 		end(true)
-		st, err = u.beginCompletion(ctx, st, list, picked, etag, &o, begin)
+		open := st
+		st, err = u.beginCompletion(ctx, open, list, picked.result, etag, &o, begin)
+		pickAgain := func() ([]manifestPart, error) { return pick(ctx, loc) }
+		for try := 0; try < maxAttempts && errors.Is(err, errPartsReplaced) && !mayHaveCommitted(err); try++ {
+			st, err = u.beginCompletion(ctx, open, list, pickAgain, etag, &o, begin)
+		}
 		if rejected := new(Failure); errors.As(err, &rejected) && !mayHaveCommitted(err) {
 			// The rejection is true only if the upload is still open. Otherwise another request has
 			// completed or aborted it, and the checks may have seen the upload's own object, or
 			// missed parts that were already removed.
 			var readErr error
-			switch st, readErr = u.read(ctx); {
+			switch st, readErr = u.readForClient(ctx); {
 			case readErr != nil:
 				err = readErr
 			case st == nil:
@@ -149,7 +155,7 @@ func (u multipartUpload) beginCompletion(
 	ctx context.Context,
 	st *metadata.State,
 	list []CompletedPart,
-	picked *overlapped[[]manifestPart],
+	pick func() ([]manifestPart, error),
 	etag string,
 	o *CompleteOptions,
 	begin func(),
@@ -172,7 +178,7 @@ func (u multipartUpload) beginCompletion(
 	if err := checkListSums(u.op, u.loc, up, list); err != nil {
 		return nil, err
 	}
-	parts, err := picked.result()
+	parts, err := pick()
 	if err != nil {
 		return nil, err
 	}
@@ -219,10 +225,7 @@ func (u multipartUpload) beginCompletion(
 		return nil, err
 	}
 	begin()
-	body := encodeManifest(parts)
-	h := u.s.hashing.newHasher(bytes.NewReader(body), int64(len(body)), nil, true)
-	defer h.close()
-	w, err := u.s.write(ctx, u.op, u.loc, u.address(), "", h, nil, false)
+	w, err := u.writeManifest(ctx, parts)
 	if err != nil {
 		return nil, err
 	}
@@ -230,6 +233,9 @@ func (u multipartUpload) beginCompletion(
 	done, err := w.commit(ctx, u.op, u.loc, func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 		if at := currentOf(base); at == nil || at.Status != metadata.UploadOpen {
 			return nil, u.notFound()
+		}
+		if err := u.checkPartsCurrent(ctx, up.Class, parts); err != nil {
+			return nil, err
 		}
 		c := emptyChange(base)
 		next := *base.Current
@@ -246,6 +252,19 @@ func (u multipartUpload) beginCompletion(
 		return nil, u.notFound()
 	}
 	return done.view.State, nil
+}
+
+// writeManifest writes the list of parts. The list is small, the parts are useless without it, and its
+// commit can free space. It may therefore use the reserve of every drive.
+func (u multipartUpload) writeManifest(ctx context.Context, parts []manifestPart) (*stagedData, error) {
+	body := encodeManifest(parts)
+	h := u.s.hashing.newHasher(bytes.NewReader(body), int64(len(body)), nil, true)
+	defer h.close()
+	shares := make(replacedShares)
+	for _, num := range u.loc.group.Drives {
+		shares[num] = int64(len(body))
+	}
+	return u.s.writeInChunks(ctx, u.op, u.loc, u.address(), "", h, nil, false, u.s.c.ChunkSize, shares)
 }
 
 // checkListSums checks the algorithms of the part checksums in the list. Only the upload's

@@ -63,7 +63,7 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	}
 	stored := false
 	defer func() { end(stored) }()
-	h := s.hashing.newHasher(body, o.Size, algos, o.NoMD5 && o.DrawnETag)
+	h := s.hashing.newHasherWith(o.sourceSums, body, o.Size, algos, o.NoMD5 && o.DrawnETag)
 	defer h.close()
 	w, err := s.write(ctx, op, loc, loc.partAddress(id, number), upload.Class, h, f, false)
 	if err != nil {
@@ -107,9 +107,9 @@ func (s *Store) putPart(ctx context.Context, op string, bucket Bucket, key, uplo
 	stored = true
 	u := s.multipart(op, loc, id)
 	// If the upload finished concurrently without referencing this part, the part must be removed.
-	after, err := u.readAfterCommit(ctx)
+	after, err := u.read(ctx)
 	if err != nil {
-		return PartInfo{}, err
+		return PartInfo{}, errs.As("object."+op, errs.Unknown, err)
 	}
 	if after == nil || after.Current.Status != metadata.UploadOpen {
 		if after == nil || after.Current.Status == metadata.UploadAborted {

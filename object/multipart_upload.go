@@ -172,7 +172,7 @@ func (s *Store) locateUpload(
 	if err != nil {
 		return nil, id, nil, err
 	}
-	st, err := s.multipart(op, loc, id).read(ctx)
+	st, err := s.multipart(op, loc, id).readForClient(ctx)
 	if err == nil && st == nil {
 		err = noUpload(op, loc, uploadID)
 	}
@@ -296,9 +296,14 @@ func (u multipartUpload) clear(ctx context.Context) error {
 	return err
 }
 
-// dropParts replaces part registers with tombstones, which releases their data, and returns the
-// first error. It continues after a failed part, but stops if a whole batch fails.
-func (u multipartUpload) dropParts(ctx context.Context, numbers []int) (first error) {
+// dropParts replaces part registers with tombstones, which releases their data.
+func (u multipartUpload) dropParts(ctx context.Context, numbers []int) error {
+	return u.updateParts(ctx, numbers, func(int) decideFunc { return dropRegister })
+}
+
+// updateParts updates part registers in batches, and returns the first error. It continues after a
+// failed part, but stops if a whole batch fails.
+func (u multipartUpload) updateParts(ctx context.Context, numbers []int, decideFor func(number int) decideFunc) (first error) {
 	for batch := range slices.Chunk(numbers, metadata.MaxManyOfKey) {
 		if err := ctx.Err(); err != nil { // a batched round does not check ctx
 			return errs.Wrap("object."+u.op, err)
@@ -307,7 +312,7 @@ func (u multipartUpload) dropParts(ctx context.Context, numbers []int) (first er
 		u.s.updateBatch(len(batch), func(i int, turn *metadata.Turn) {
 			own := *u.loc // an update may move the location to a newer epoch
 			own.turn = turn
-			_, failed[i] = u.s.update(ctx, u.op, &own, u.loc.partAddress(u.id, batch[i]), metadata.Operation{}, dropRegister)
+			_, failed[i] = u.s.update(ctx, u.op, &own, u.loc.partAddress(u.id, batch[i]), metadata.Operation{}, decideFor(batch[i]))
 		})
 		if first = cmp.Or(first, cmp.Or(failed...)); !slices.Contains(failed, nil) {
 			break

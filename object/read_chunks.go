@@ -27,9 +27,9 @@ func (c *chunkReader) close() { c.r.Close() }
 // openAt opens the chunk that contains the first byte of p. length is the length of the whole
 // response, which decides whether the block cache is used. missing counts the missing shards.
 //
-// If stream is not nil and the chunk has remote shards, openAt also starts to read p, which saves a
-// round trip. The caller must not be using stream for another chunk, and must close the result before it
-// releases the stream's lease.
+// If stream is not nil and the chunk has remote data shards, openAt also starts to read p, which saves
+// a round trip. The caller must not be using stream for another chunk, and must close the result before
+// it releases the stream's lease.
 func (s *Store) openAt(
 	ctx context.Context, loc *keyLocation, p *piece, length int64, missing *atomic.Uint64, stream *readStream,
 ) (*chunkReader, error) {
@@ -57,7 +57,8 @@ func (s *Store) openAt(
 		return src, err
 	}
 	var first erasure.Range
-	if stream != nil && s.c.Far != nil && slices.ContainsFunc(g.Drives, s.c.Far) {
+	isRemote := func(position int) bool { return s.c.Far != nil && s.c.Far(g.Drives[position]) }
+	if stream != nil && slices.ContainsFunc(positions[:d.Profile.Data], isRemote) {
 		first = erasure.Range{Offset: p.off - start, Length: min(p.n, end-p.off), Flow: stream.flow}
 	}
 

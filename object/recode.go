@@ -144,7 +144,7 @@ func atSeq(st *metadata.State, r versionRows, seq uint64) *metadata.Version {
 	return r.bySeq(seq)
 }
 
-// recoding holds the state of one Recode call.
+// recoding holds the state of one Recode or RecodePart call.
 type recoding struct {
 	s             *Store
 	op            string
@@ -153,7 +153,8 @@ type recoding struct {
 	originalClass string            // the original class
 	pace          func(context.Context, int) error
 
-	referenced bool // the version references the new data
+	keepsOldData bool // the commit does not free the old data, so the new data may not use the reserve
+	referenced   bool // the version references the new data
 	// stillValid is an optional callback that the record update calls to check that the storage
 	// class transition is still valid. It is nil if the class does not change.
 	stillValid func(base *metadata.State, rs versionRows, at *metadata.Version) bool
@@ -269,12 +270,16 @@ func (r *recoding) rewrite(
 		src.pieces = []piece{{data: d, addr: from, n: d.Size}}
 	}
 	defer src.Close()
+	var shares replacedShares
+	if !r.keepsOldData {
+		shares = sharesOf(r.loc, d)
+	}
 	var w *stagedData
 	err := src.feed(func(body io.Reader) (err error) {
 		h := r.s.hashing.newHasher(&paced{r: body, ctx: ctx, take: r.pace, cost: costOf(want)},
 			d.Size, expected.algorithms(), !expected.md5)
 		defer h.close()
-		w, err = r.s.writeInChunks(ctx, r.op, r.loc, to, r.v.Class, h, chainForStored(d), false, r.s.chunkSizeFor(d), sharesOf(r.loc, d))
+		w, err = r.s.writeInChunks(ctx, r.op, r.loc, to, r.v.Class, h, chainForStored(d), false, r.s.chunkSizeFor(d), shares)
 		return err
 	})
 	if err != nil {

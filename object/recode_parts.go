@@ -1,21 +1,16 @@
 package object
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 )
-
-// maxGatewaySkew exceeds any expected clock skew between gateways.
-const maxGatewaySkew = 24 * time.Hour
 
 // multipart re-encodes all parts of a version if any part or the manifest has the wrong profile.
 func (r *recoding) multipart(ctx context.Context) error {
@@ -28,10 +23,8 @@ func (r *recoding) multipart(ctx context.Context) error {
 	if r.v.Manifest.Profile == list && !slices.ContainsFunc(parts, func(x manifestPart) bool { return x.data.Profile != want }) {
 		return nil
 	}
-	if s.isTooRecent(r.v) {
-		until := time.Unix(0, r.v.ModTime).Add(s.c.RecodeAfter).UTC().Format(time.DateTime)
-		return errs.E("object."+r.op, errs.Busy,
-			"re-encoding is postponed until "+until+" UTC, because a client may still retry the completion of a multipart upload")
+	if err := s.checkRetryable(r.op, r.v); err != nil {
+		return err
 	}
 	id := recodedUpload(r.v, want, list)
 	if err := r.beginUpload(ctx, id); err != nil {
@@ -52,13 +45,6 @@ func (r *recoding) multipart(ctx context.Context) error {
 	return r.cleanUpIfObsolete(ctx, id, err)
 }
 
-// isTooRecent reports whether a retried completion may still need the upload that created v.
-func (s *Store) isTooRecent(v *metadata.Version) bool {
-	// A time in the future comes from a skewed clock. Treat it as recent unless it is far ahead.
-	age := s.now().Sub(time.Unix(0, v.ModTime))
-	return age < s.c.RecodeAfter && age > -maxGatewaySkew
-}
-
 // cleanUpIfObsolete cleans up after a re-encoding attempt. If err is a Conflict error, which shows
 // that the re-encoding is obsolete, it removes the new upload. It returns err unchanged.
 func (r *recoding) cleanUpIfObsolete(ctx context.Context, id metadata.UploadID, err error) error {
@@ -71,7 +57,7 @@ func (r *recoding) cleanUpIfObsolete(ctx context.Context, id metadata.UploadID, 
 }
 
 // recodedUpload returns the ID of the upload that owns the re-encoded parts of v. It is derived
-// from the version and the target profiles.
+// from the version and the target profiles, and has the lineage of v's upload.
 func recodedUpload(v *metadata.Version, parts, manifest erasure.Profile) (id metadata.UploadID) {
 	h := sha256.New()
 	h.Write([]byte("ostraka re-coding\x00"))
@@ -81,6 +67,7 @@ func recodedUpload(v *metadata.Version, parts, manifest erasure.Profile) (id met
 	h.Write([]byte{parts.Data, parts.Parity})
 	h.Write([]byte{manifest.Data, manifest.Parity})
 	copy(id[:], h.Sum(nil))
+	*lineageOf(&id) = *lineageOf(&v.Upload)
 	return id
 }
 
@@ -96,7 +83,14 @@ func isRecodeUpload(st *metadata.State, id metadata.UploadID) bool {
 func (r *recoding) beginUpload(ctx context.Context, id metadata.UploadID) error {
 	v := &metadata.Version{Kind: metadata.VersionUpload, Status: metadata.UploadCompleted, Seq: 1, ModTime: r.v.ModTime, Class: r.v.Class, Owner: r.v.Owner,
 		Completed: &metadata.Version{Kind: metadata.VersionObject, Seq: r.v.Seq, ModTime: r.v.ModTime, Upload: r.v.Upload}}
-	_, err := r.s.update(ctx, r.op, r.loc, r.loc.uploadAddress(id), metadata.Operation{},
+	source, err := r.s.multipart(r.op, r.loc, r.v.Upload).read(ctx)
+	if err != nil {
+		return err
+	}
+	if source != nil {
+		v.Conditions = source.Current.Conditions // A policy may require them of a retried completion.
+	}
+	_, err = r.s.update(ctx, r.op, r.loc, r.loc.uploadAddress(id), metadata.Operation{},
 		func(base *metadata.State, _ versionRows, _ *roundState) (*metadata.Change, error) {
 			if base != nil && base.Current != nil {
 				return nil, noChange{} // created by an earlier attempt
@@ -195,16 +189,7 @@ func (r *recoding) manifest(ctx context.Context, id metadata.UploadID, parts []m
 	case up.Current.Completed.Manifest != nil:
 		return up.Current.Completed.Manifest, nil
 	}
-	body := encodeManifest(parts)
-	h := s.hashing.newHasher(bytes.NewReader(body), int64(len(body)), nil, true)
-	defer h.close()
-	// The list is small, and the parts are useless without it, so it may use the reserve of every
-	// drive.
-	shares := make(replacedShares)
-	for _, num := range loc.group.Drives {
-		shares[num] = int64(len(body))
-	}
-	w, err := s.writeInChunks(ctx, r.op, loc, loc.uploadAddress(id), "", h, nil, false, s.c.ChunkSize, shares)
+	w, err := s.multipart(r.op, loc, id).writeManifest(ctx, parts)
 	if err != nil {
 		return nil, err
 	}

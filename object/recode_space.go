@@ -11,7 +11,7 @@ import (
 
 // replacedShares holds, by drive, the bytes of the data that a re-encoding replaces. New shards up
 // to that amount do not increase the object's share of the drive, so they may use part of its
-// reserve. It is nil for other writes.
+// reserve. Manifests use it too (see writeManifest). It is nil for other writes.
 type replacedShares map[uint16]int64
 
 // sharesOf returns the bytes that each drive stores for d.

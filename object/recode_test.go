@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -349,22 +348,6 @@ func TestReencodingWaitsForOfflineDrives(t *testing.T) {
 		if _, got, err := s.get("bkt", key, GetOptions{}); err != nil || !bytes.Equal(got, b) {
 			t.Fatalf("%s: %d bytes, %v", key, len(got), err)
 		}
-	}
-}
-
-// A recently completed multipart object must not be re-encoded, because a retry of CompleteUpload
-// must still find the upload.
-func TestRecentMultipartObjectIsNotReencoded(t *testing.T) {
-	s := newStack(t, stackOptions{})
-	s.bucketFor("bkt", Unversioned)
-	s.upload(s.Named, "bkt", "k", UploadOptions{Class: ClassReduced}, 100, 200)
-	s.reduce(2, 2)
-	n, err := recodeKey(s.Named, 1, "k", seqsOf(bodies(t, s.Named, "bkt", "k")), atOnce)
-	if n != 0 || !errs.Is(errors.Unwrap(err), errs.Busy) && !errs.Is(err, errs.Busy) {
-		t.Fatalf("re-encoded %d data IDs with error %v, want the re-encoding to be postponed", n, err)
-	}
-	if !strings.Contains(err.Error(), "postponed until 20") {
-		t.Errorf("the error %q does not say when the wait ends", err)
 	}
 }
 

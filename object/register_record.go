@@ -9,6 +9,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/metadata/record"
 )
 
 // This file computes the changes that requests make to a record. The functions do no I/O, and read
@@ -123,6 +124,7 @@ func pushVersion(
 		return nil, err
 	}
 	c := emptyChange(base)
+	olderBefore := c.Older
 	previous := c.Current
 	replacesPrevious := state != Enabled && previous != nil && c.NullSeq == previous.Seq
 
@@ -165,7 +167,23 @@ func pushVersion(
 		c.Older++
 	}
 	c.Current = v
+	if err := checkVersionCount(olderBefore, c, v); err != nil {
+		return nil, err
+	}
 	return c, nil
+}
+
+// checkVersionCount rejects a change that adds the version v to a key whose history a repair or a move
+// could then not copy. The last place is reserved for a delete marker, so that the object can be deleted.
+func checkVersionCount(olderBefore uint64, c *metadata.Change, v *metadata.Version) error {
+	limit := uint64(record.MaxVersions)
+	if v.Kind != metadata.VersionDeleteMarker {
+		limit--
+	}
+	if c.Older > olderBefore && c.Older > limit {
+		return fail("addVersion", &Failure{Reason: ErrTooManyVersions})
+	}
+	return nil
 }
 
 // dropNoncurrentNull extends c so that it removes the null version, which must be noncurrent.

@@ -215,7 +215,8 @@ func TestPreemptedMergeCountsItsVersionsOnce(t *testing.T) {
 	s := newStack(t, stackOptions{})
 	s.bucketFor("bkt", Enabled)
 	for range 2 {
-		putWith(t, s.Named, "k", body(1, 5000))
+		_, err := s.put("bkt", "k", body(1, 5000), PutOptions{}) // A merge needs the shards of all drives.
+		errOf(t, err)
 	}
 	seqs := DuplicateCandidates(s.versionsAt(t, "bkt", "k"))[0]
 	s.preempted(t, putRival, func(g Named) {

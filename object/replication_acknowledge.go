@@ -26,6 +26,8 @@ const (
 	Present                       // the destination has the replica already
 	Absent                        // the destination is missing the replica; set Mark.Missing
 	Skipped                       // the rule ignores the relayed version; remove the mark
+	Overruled                     // the operator has resolved a conflict for the source; send the change
+	Yielded                       // the operator has resolved a conflict for the destination; clear the mark
 )
 
 // Ack reports an Outcome for one mark.
@@ -56,6 +58,10 @@ type Ack struct {
 	MayRepeat bool
 	// Hiding is set if the attempt may have added an object to a destination that orders versions itself.
 	Hiding *Hiding
+	// Written is set if the attempt has changed or confirmed the destination's current object. Conflict is
+	// the object because of which the attempt has failed.
+	Written  *WrittenCopy
+	Conflict CopyID
 }
 
 // KeyAcks holds up to MaxAcks outcomes for one key. A round stores at most one notification event,
@@ -168,6 +174,9 @@ func (e *markEdit) acknowledge(a *Ack, m *marking) error {
 			return err
 		}
 	}
+	if err := e.trackCopy(a, m); err != nil {
+		return err
+	}
 	seqs := []uint64{a.Seq}
 	if mirror {
 		if seqs = []uint64{0}; current != nil {
@@ -244,12 +253,18 @@ func (a *Ack) applyTo(s *ReplicationState, m *marking, sameData bool) {
 		mark.Missing, mark.Problem = true, ""
 	case a.Outcome == Skipped && unchanged && mark.Relayed:
 		s.remove(a.Destination)
+	case a.Outcome == Overruled && unchanged && mark.IsConflict():
+		mark.Failure = ""
+	case a.Outcome == Yielded && unchanged && mark.IsConflict():
+		mark.clear()
+		mark.Delivered = true // Older versions must not be sent in its place.
+		mark.Note = yieldedNote
 	case a.Outcome == Stalled && mark.Pending():
 		mark.Problem = a.reason()
 	case a.Outcome == Delivered && mark.Pending() && !a.Last.Less(mark.First):
 		mark.First = metadata.Ballot{Counter: a.Last.Counter, Proposer: a.Last.Proposer + 1}
 		mark.Problem = ""
-	case a.Outcome == Failed && unchanged && mark.Pending():
+	case a.fails(mark):
 		mark.Failure, mark.Problem, mark.Missing = a.reason(), "", false
 	case a.Outcome == Dropped && unchanged && !a.isConfigured(m):
 		s.remove(a.Destination)
@@ -265,6 +280,17 @@ func (a *Ack) applyTo(s *ReplicationState, m *marking, sameData bool) {
 	if cleared {
 		a.backdate(s, m)
 	}
+}
+
+// fails reports whether the outcome makes the mark fail. A conflict concerns the data, so it also applies
+// if the tags or the lock have changed during the attempt. The next attempt would otherwise look like an
+// operator's retry.
+func (a *Ack) fails(mark *Mark) bool {
+	if a.Outcome != Failed || !mark.Pending() {
+		return false
+	}
+	isDataPending := !a.Last.Less(mark.data) && !a.Last.Less(mark.First)
+	return mark.Last == a.Last || a.Conflict != CopyID{} && isDataPending
 }
 
 func (a *Ack) reason() string {
@@ -300,7 +326,7 @@ func (e *markEdit) report(a *Ack, m *marking, mark *Mark, v *metadata.Version) {
 	event := Event{Name: bucket.ReplicatedEvent, Time: m.now, Bucket: b.Name, Owner: b.Owner,
 		Replication: &EventReplication{Rule: a.Rule, Destination: a.Destination, Deletion: !v.IsLive(), Since: mark.Since}}
 	switch {
-	case a.Outcome == Failed && mark.Last == a.Last && mark.Failure == "":
+	case a.fails(mark) && mark.Failure == "":
 		event.Name, event.Replication.Failure = bucket.ReplicationFailedEvent, a.reason()
 	case a.Outcome != Delivered:
 		return

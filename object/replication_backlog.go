@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -10,10 +11,16 @@ import (
 )
 
 // Replicator gives the sender of replication access to the marks in object records.
-type Replicator struct{ s *Store }
+type Replicator struct {
+	s     *Store
+	since time.Time // see Backdated
+}
 
 // NewReplicator returns the Replicator of s.
-func NewReplicator(s *Store) Replicator { return Replicator{s} }
+func NewReplicator(s *Store) Replicator { return Replicator{s: s} }
+
+// Backdated returns a Replicator whose Mark and Resync count their marks as pending since the given time.
+func (r Replicator) Backdated(since time.Time) Replicator { return Replicator{s: r.s, since: since} }
 
 // Buckets returns the buckets that have replication rules.
 func (r Replicator) Buckets() (list []Bucket) {
@@ -71,6 +78,8 @@ type KeyBacklog struct {
 	Totals map[string]BacklogTotal
 	// Lost counts, by destination, the versions for which MarkedVersion.IsLost is true.
 	Lost map[string]int64
+
+	copies []CopyState
 }
 
 // MarkedVersion is a version together with its replication state.
@@ -185,6 +194,7 @@ func (r Replicator) Backlog(ctx context.Context, a metadata.Address, limit int, 
 		}
 		k.Deletion = slices.DeleteFunc(deletion.Marks, func(m Mark) bool { return !m.Pending() })
 		k.Checks, k.Withheld = deletion.Checks, deletion.withheld
+		k.copies = deletion.copies
 		for i := range k.Checks {
 			k.count([]Mark{k.Checks[i].promotion()}, 0)
 		}

@@ -295,6 +295,11 @@ func (r Replicator) Expected(ctx context.Context, a metadata.Address, destinatio
 // nothing if the mark has changed since it was read.
 func (r Replicator) Reopen(ctx context.Context, a metadata.Address, seq uint64, read Mark, data bool, failure string) error {
 	return r.editKey(ctx, a, seq, func(e *markEdit, m *marking) error {
+		if failure != "" { // The copy is not known to be the sender's own, but a retry must replace it.
+			if err := e.editCopy(read.Destination, m, (*CopyState).clear); err != nil {
+				return err
+			}
+		}
 		return e.edit(seq, func(s *ReplicationState, _ *metadata.Version) {
 			switch mark := s.Mark(read.Destination); {
 			case mark == nil || mark.Pending() || mark.Last != read.Last:

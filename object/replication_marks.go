@@ -26,7 +26,7 @@ type Mark struct {
 	// Last is the ballot of the latest change. No change before the ballot First is still to be
 	// delivered. First is zero if all changes have been delivered.
 	First, Last metadata.Ballot
-	Since       time.Time // when the mark became pending, by the writer's clock; for display only
+	Since       time.Time // when the mark became pending, by the writer's clock; orders nothing
 	// Failure is the reason for a permanent failure. The mark remains pending. A new change, a
 	// delivery or Replicator.Mark clears the failure.
 	Failure string
@@ -56,6 +56,10 @@ func (m *Mark) Pending() bool { return !m.First.IsZero() }
 // Resyncing reports whether a resync requires the version's data to be sent.
 func (m *Mark) Resyncing() bool { return m.resync != 0 && !m.Delivered }
 
+// IsNew reports whether the mark has been pending since the version's data was queued, and stands for no
+// earlier change. A mark that a recheck has reopened is not new.
+func (m *Mark) IsNew() bool { return m.Pending() && m.First == m.data }
+
 // hasFailedToSendData reports whether the version's data is waiting for a retry. m may be nil.
 func (m *Mark) hasFailedToSendData() bool { return m != nil && m.Failure != "" && !m.Delivered }
 
@@ -83,6 +87,8 @@ type ReplicationState struct {
 	// withheld is set only in metadata.Backlog.Deletion. It lists the destinations to which the key's
 	// deletion was not sent, because its data was lost.
 	withheld []string
+	// copies is set only in metadata.Backlog.Deletion. Releases up to 0.8.0 drop it.
+	copies []CopyState
 }
 
 // storedAt returns the time from which v has existed at this site. For a replica, that is not its
@@ -195,6 +201,9 @@ func (s *ReplicationState) encode() []byte {
 	for _, destination := range s.withheld {
 		b = fields.AppendString(b, 10, destination)
 	}
+	for i := range s.copies {
+		b = fields.AppendMessage(b, fields.Optional, s.copies[i].appendTo)
+	}
 	return b
 }
 
@@ -238,6 +247,10 @@ func parseReplication(b []byte) (s ReplicationState, err error) {
 			s.hidesLost = f.Bool()
 		case 10:
 			s.withheld = append(s.withheld, f.String(maxNoteText))
+		case fields.Optional:
+			var c CopyState
+			f.Message(c.unmarshal)
+			s.copies = append(s.copies, c)
 		default:
 			f.Unknown()
 		}

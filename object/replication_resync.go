@@ -107,6 +107,9 @@ func (r Replicator) remark(ctx context.Context, a metadata.Address, x remarking)
 		return x.selects(loc, s, s.Mark(x.destination), v)
 	}
 	now := r.s.now()
+	if !r.since.IsZero() && r.since.Before(now) {
+		now = r.since
+	}
 	var withheldBelow uint64 // the sequence number of the newest object, if it is lost
 	flush := func(seqs []uint64) error {
 		q := metadata.Query{Seqs: slices.DeleteFunc(slices.Clone(seqs), func(seq uint64) bool { return seq == 0 })}

@@ -50,9 +50,10 @@ const (
 	failureWithheld  = causeWithheld + "; copy the object back and retry, or resync with --forget-withheld"
 )
 
-// protectsCopy reports whether m has failed because its version could replace the copy of a lost one.
+// protectsCopy reports whether m has failed because its version could replace the copy of a lost one,
+// or another writer's object.
 func protectsCopy(m Mark) bool {
-	return strings.HasPrefix(m.Failure, causeNewerLost) || strings.HasPrefix(m.Failure, causeWithheld)
+	return m.IsConflict() || strings.HasPrefix(m.Failure, causeNewerLost) || strings.HasPrefix(m.Failure, causeWithheld)
 }
 
 // ForgetWithheld removes a key's withheld deletion, so that its older versions can be sent again. The

@@ -91,8 +91,8 @@ type Config struct {
 	Late int
 	// CallTimeout is the timeout of one non-streaming call to a drive. Zero means 10 seconds.
 	CallTimeout time.Duration
-	// RecodeAfter is the minimum age at which a multipart object is re-encoded. Until then, a
-	// retried completion can still find the original upload. Zero means one hour.
+	// RecodeAfter is how long a retried completion must find its multipart object. Deduplication,
+	// and in some cases re-encoding, waits that long. Zero means one hour.
 	RecodeAfter time.Duration
 	// ShortPageDelay is how long a listing searches among deleted keys before it may return a page
 	// that is not full.
@@ -124,6 +124,8 @@ type Config struct {
 	Held func(ctx context.Context) (*UsageReport, error)
 	// AccountQuota, if set, returns the combined quota of an account's buckets.
 	AccountQuota func(owner string) bucket.Quota
+	// SavedUsage, if set, returns the usage that quotas assume until a usage query has succeeded, or nil.
+	SavedUsage func() *UsageReport
 	// Changes, if set, receives the committed changes of buckets that have listeners.
 	Changes *live.Topic[Change]
 	// OnRepair, if set, is called after a read has queued a repair on a drive. It must not block.

@@ -9,6 +9,7 @@ type counters struct {
 	rereads       atomic.Uint64
 	followed      atomic.Uint64
 	droppedEvents atomic.Uint64
+	drops         DropLog
 }
 
 // Stats is a snapshot of a Store's counters.

@@ -306,7 +306,7 @@ func TestUploadCanBeAbortedAfterFailedCondition(t *testing.T) {
 	if _, err := picked.result(); err != nil {
 		t.Fatal(err)
 	}
-	st, err = u.beginCompletion(ctx, st, list, picked, etag, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, func() {})
+	st, err = u.beginCompletion(ctx, st, list, picked.result, etag, &CompleteOptions{If: Conditions{IfNoneMatch: []string{"*"}}}, func() {})
 	if err != nil {
 		t.Fatal(err)
 	}

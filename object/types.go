@@ -147,6 +147,7 @@ type PutOptions struct {
 
 	annotationCopy *annotationCopy // the annotations of a copy's source
 	selfSource     *selfSource     // set for a copy of an object onto itself
+	sourceSums     *Sums           // the digests that a copy takes from its source, or nil
 }
 
 // Range is an HTTP byte range.
@@ -333,6 +334,8 @@ type PartOptions struct {
 	// Upload, if set, is the result of HeadUpload for the same upload in the same request. It saves
 	// reading the upload again before the body.
 	Upload *Upload
+
+	sourceSums *Sums // as in PutOptions
 }
 
 // PartInfo describes a part.

@@ -34,8 +34,11 @@ func (s undoStack) clocksAt(lock, wall time.Duration) {
 	errOf(s.t, s.windows.Maintain(s.t.Context()))
 }
 
+// setWindow changes the length of the window, or enables an ordinary one.
 func (s undoStack) setWindow(days uint32) {
-	errOf(s.t, s.windows.Set(s.t.Context(), "bkt", bucket.UndoRequest{Days: days}))
+	b, err := s.LatestBucket(s.t.Context(), "bkt")
+	errOf(s.t, err)
+	errOf(s.t, s.windows.Set(s.t.Context(), "bkt", bucket.UndoRequest{Days: days, Strict: new(b.Config.UndoWindow().Strict)}))
 }
 
 func (s undoStack) write(o PutOptions) string { return s.mustPut(s.t, "bkt", "k", o).VersionID }

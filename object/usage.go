@@ -135,6 +135,9 @@ func (h *usageQuerier) lastResult() *UsageReport {
 	return h.last
 }
 
+// LastUsageReport returns the result of this process's last successful usage query, or nil.
+func (s *Store) LastUsageReport() *UsageReport { return s.driveUsage.lastResult() }
+
 // QueryUsageReport returns the result of a usage query to the drives that starts after the call.
 func (s *Store) QueryUsageReport(ctx context.Context) (*UsageReport, error) {
 	return s.driveUsage.fresh(ctx)

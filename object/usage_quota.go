@@ -118,7 +118,7 @@ func noQuota(bool) {}
 // admitQuota checks that a write of size bytes fits into the quotas, and returns ErrQuotaExceeded
 // or ErrAccountQuota if it does not. When the write finishes, the caller must call end, passing
 // true if the bytes were stored. If the drives do not report their usage, admit uses the last usage
-// that they reported. If they have never reported any, admit allows every write. The
+// that they reported, or else the saved one. If there is none, admit allows every write. The
 // RecordCharge of the write itself need not fit; it counts against later writes.
 func (s *Store) admitQuota(ctx context.Context, op string, loc *keyLocation, size int64) (end func(done bool), err error) {
 	if err := s.checkNotBehind(ctx, op); err != nil { // The data would be uploaded in vain.
@@ -223,7 +223,7 @@ func bytesOf(u metadata.Usage, charge int64) (n int64) {
 }
 
 // recentUsage returns a usage result no older than maxUsageAge, querying the drives if necessary.
-// If the query fails, it returns the last result, or nil if there is none.
+// If the query fails, it returns the last result, or else the saved one, or nil if there is neither.
 func (s *Store) recentUsage(ctx context.Context) *UsageReport {
 	h, now := s.driveUsage.lastResult(), s.now()
 	if h != nil && now.Sub(h.At) < maxUsageAge {
@@ -232,6 +232,10 @@ func (s *Store) recentUsage(ctx context.Context) *UsageReport {
 		}
 		return h
 	}
+	if h == nil && s.c.SavedUsage != nil {
+		h = s.c.SavedUsage()
+	}
+
 	s.quotas.mu.Lock()
 	backingOff := !s.quotas.failed.IsZero() && now.Sub(s.quotas.failed) < quotaBackoff
 	s.quotas.mu.Unlock()

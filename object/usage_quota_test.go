@@ -166,6 +166,27 @@ func TestQuotaAdmitsWritesIfUsageIsUnknown(t *testing.T) {
 	w.wants("once they speak", err, ErrQuotaExceeded)
 }
 
+// A process that has started without a leader has no usage but the saved one.
+func TestQuotaUsesTheSavedUsageUntilTheDrivesReport(t *testing.T) {
+	w := newQuotaWorld(t)
+	w.bucketFor("bkt", Unversioned)
+	w.quota("bkt", 1000)
+	b, err := w.HeadBucket(t.Context(), "bkt")
+	errOf(t, err)
+	saved := &UsageReport{Buckets: map[uint64]metadata.Usage{b.ID: {{Kind: metadata.UsageCurrent, Count: 1, Bytes: 850}}}}
+	w.c.SavedUsage = func() *UsageReport { return saved }
+
+	w.silent.Store(true)
+	_, err = w.put("bkt", "first", body(1, 100), PutOptions{})
+	w.wants("within the saved usage", err, nil)
+	_, err = w.put("bkt", "second", body(1, 100), PutOptions{})
+	w.wants("above the saved usage and the first write", err, ErrQuotaExceeded)
+
+	w.silent.Store(false)
+	_, err = w.put("bkt", "second", body(1, 100), PutOptions{})
+	w.wants("once the drives report a lower usage", err, nil)
+}
+
 // Writes by another process must count against the quota once the cached usage expires, after
 // maxUsageAge.
 func TestQuotaCountsWritesOfOtherProcesses(t *testing.T) {

@@ -181,7 +181,7 @@ func (m *merging) run(ctx context.Context) error {
 	for len(left) > 1 {
 		kept := &left[0]
 		others := slices.DeleteFunc(left[1:], func(b dataCopy) bool {
-			wait := b.v.Manifest != nil && m.s.isTooRecent(b.v)
+			wait := b.v.Manifest != nil && m.s.isRecent(b.v.ModTime)
 			tooRecent = tooRecent || wait
 			return wait
 		})

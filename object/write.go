@@ -32,6 +32,8 @@ type stagedData struct {
 	transforms *transformChain // nil if the data is stored unchanged
 	flow       *erasure.Flow   // the memory for encoding; nil if the write needs no admission
 	fullCopies bool            // every member gets a full copy with the record; see useFullCopies
+	// catalogRecord is true for the writes of the Iceberg catalog that are exempt from quotas.
+	catalogRecord bool
 
 	first chunkShards   // chunk 0; empty if the data is inline
 	later []chunkShards // chunks 1, 2, …
@@ -39,6 +41,7 @@ type stagedData struct {
 	// The commit passes the fields below to metadata.Operation.
 	persist   []*metadata.Persist // the inline or first chunk's shard of each member of the key's partition
 	quorum    int                 // the number of those shards that must be durable
+	full      int                 // the members that are known to have no space for those shards
 	unwritten []int               // the members whose shard of the first chunk was not written
 	query     metadata.Query      // the version rows that the commit needs
 
@@ -73,7 +76,7 @@ func (s *Store) checkWriteQuorum(op string, g placement.Group) error {
 	for _, num := range g.Drives {
 		if _, ok := s.drives.Shards(num); ok {
 			online++
-		} else if s.c.OutOfRoom != nil && s.c.OutOfRoom(num) {
+		} else if s.isOutOfRoom(num) {
 			full++
 		}
 	}
@@ -136,6 +139,7 @@ func (s *Store) writeInChunks(
 	if size > int64(s.c.InlineLimit) {
 		w.data.ChunkSize = chunkSize // Data without a chunk size is inline.
 	}
+	w.catalogRecord = ctx.Value(catalogKey{}) != nil && ctx.Value(noQuotaKey{}) != nil
 	w.chooseProfile(loc, class)
 	if becomesCurrent {
 		w.useFullCopies(loc)
@@ -244,6 +248,10 @@ func (w *stagedData) encodeInline(loc *keyLocation, stored io.Reader) error {
 	}
 
 	positions := loc.group.Places(w.data.Profile, w.data.Width, w.data.ID)
+	w.full = w.s.countOutOfRoom(loc.group, positions)
+	if err := w.checkFullDrives(loc.group, w.full); err != nil {
+		return err
+	}
 	mayUseReserve := w.replaced.take(loc.group, positions, w.data.Profile, w.data.Size)
 	w.persist = make([]*metadata.Persist, len(loc.group.Drives))
 	for shard, pos := range positions {

@@ -84,6 +84,7 @@ func (s *Store) appendTo(
 		if at == nil {
 			next := *v
 			next.Size, next.Data, next.Checksums, next.ETag = w.sums.Size, w.data, part.Checksums, etag
+			s.markMD5(&next, &w.sums)
 			return pushVersion(base, r, &next, loc.bucket.Versioning, salt, now, round)
 		}
 		if err := checkVersioningCurrent(base, loc.bucket.Versioning); err != nil {
@@ -110,6 +111,7 @@ func (s *Store) appendTo(
 		next.Checksums = appendedSums(at, &w.sums)
 		next.Size += w.sums.Size
 		next.ETag = fmt.Sprintf("%x-%d", md5.Sum([]byte(at.ETag+" "+etag)), partCount(&next))
+		next.ETagIsMD5 = false
 		next.FirstModTime = firstModTime(at)
 		next.ModTime = appendedModTime(at, now, round.peers)
 		return replaceInPlace(base, &next), nil

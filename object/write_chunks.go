@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,7 @@ type chunkShards struct {
 	positions []int              // for each shard, the index of its drive in group
 	quorum    int                // the number of shards that must be durable
 	writers   []disk.ShardWriter // for each shard, its writer, or nil if the shard was not written
-	full      int                // the number of drives that have rejected their shard because they are full
+	full      int                // the number of drives that have no shard because they are full
 }
 
 // persistTimeout is the time limit for a drive to make one shard durable.
@@ -84,10 +85,12 @@ func (w *stagedData) writeChunks(ctx context.Context, loc *keyLocation, stored i
 		}
 	}
 	w.quorum = w.first.quorum
+	w.full = w.first.full
 	return nil
 }
 
-// openChunk creates the shard writers of one chunk. It fails if it cannot open a shard quorum.
+// openChunk creates the shard writers of one chunk. It fails if it cannot open a shard quorum, or if
+// too many drives are full.
 func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uint32, size int64) (chunkShards, error) {
 	profile := w.data.Profile
 	c := chunkShards{
@@ -102,7 +105,7 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 	mayUseReserve := w.replaced.take(g, c.positions, profile, size)
 
 	var lastErr atomic.Value
-	var fullDrives atomic.Int32
+	rejected := make([]bool, profile.N()) // by shard: the drive has reported that it is full
 	opening := openingShards{profile: profile, quorum: c.quorum, patience: w.s.c.CallTimeout}
 	all := driveCalls{count: profile.N(), drive: func(shard int) (uint16, bool) { return c.drive(shard), true }}
 	opened, abandoned := w.callShards(ctx, c.quorum, all, func(ctx context.Context, shard int, drive node.Drive) bool {
@@ -118,7 +121,7 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 		}
 		lastErr.Store(error(&errs.Error{Op: "object.open", Kind: errs.KindOf(err), Err: err}))
 		if errs.Is(err, errs.Full) {
-			fullDrives.Add(1)
+			rejected[shard] = true
 			w.fullDrive.Store(uint32(c.drive(shard)))
 		}
 		return false
@@ -126,29 +129,34 @@ func (w *stagedData) openChunk(ctx context.Context, g placement.Group, index uin
 	if abandoned {
 		c.quorum = profile.QuorumWithoutSilent(c.quorum)
 	}
-	c.full = int(fullDrives.Load())
+	for shard, writer := range c.writers {
+		if writer == nil && (rejected[shard] || w.s.isOutOfRoom(c.drive(shard))) {
+			c.full++
+		}
+	}
+	if err := w.checkFullChunk(&c); err != nil {
+		return c, err
+	}
 	if opened >= c.quorum {
 		return c, nil
 	}
 	cause, _ := lastErr.Load().(error)
-	return c, c.quorumError(opened, cause)
-}
-
-// isFull reports whether the quorum is out of reach even if the offline drives return.
-func (c *chunkShards) isFull() bool { return len(c.writers)-c.full < c.quorum }
-
-// quorumError returns the error for a chunk of which too few drives have accepted a shard.
-func (c *chunkShards) quorumError(accepted int, cause error) error {
-	kind := errs.Unavailable
-	if c.isFull() {
-		kind = errs.Full
-	}
-	return &errs.Error{
+	return c, &errs.Error{
 		Op:   "object.open",
-		Kind: kind,
-		Msg:  fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", accepted, c.index, c.quorum),
+		Kind: errs.Unavailable,
+		Msg:  fmt.Sprintf("only %d drives accepted a shard of chunk %d, but %d are required", opened, c.index, c.quorum),
 		Err:  cause,
 	}
+}
+
+// checkFullChunk returns an error of kind Full if too many drives of c are full. A re-encoding needs
+// every drive, so its error names one.
+func (w *stagedData) checkFullChunk(c *chunkShards) error {
+	err := w.checkFullDrives(c.group, c.full)
+	if full := w.fullDrive.Load(); err != nil && w.replaced != nil && full != 0 {
+		return errs.E("object.encode", errs.Full, fmt.Sprintf("drive %d is full", full))
+	}
+	return err
 }
 
 // shardOwner returns the owner that shard files record for the data of a register.
@@ -188,8 +196,8 @@ func (w *stagedData) encodeChunk(ctx context.Context, c *chunkShards, size int64
 	if full := w.fullDrive.Load(); err != nil && reencoding && full != 0 {
 		return errs.E("object.encode", errs.Full, fmt.Sprintf("drive %d is full", full))
 	}
-	if errs.Is(err, errs.Unavailable) && c.isFull() {
-		return c.quorumError(len(c.writers)-c.full, err)
+	if err == nil || errs.Is(err, errs.Unavailable) {
+		return cmp.Or(w.checkFullChunk(c), err)
 	}
 	return err
 }

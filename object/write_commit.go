@@ -29,6 +29,7 @@ func (w *stagedData) operation(loc *keyLocation) metadata.Operation {
 		SingleUse: true,
 		Persist:   w.persist,
 		Need:      w.quorum,
+		FullLimit: w.fullLimit(loc.group) - w.full,
 		WithBody:  w.fullCopies,
 		Query:     w.query,
 		Unwritten: w.unwritten,
@@ -70,9 +71,10 @@ func mayHaveCommitted(err error) bool {
 // pin makes the shards of every chunk after the first durable, and protects them from garbage
 // collection for the round with ballot b. It succeeds if each chunk reaches its shard quorum.
 func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballot) error {
-	pinned := make([]int, len(w.later)) // the number of pinned shards, indexed like w.later
-	var causes sync.Map                 // an error of each chunk, by index in w.later
-	var stale atomic.Bool               // a chunk's partition may have changed members
+	pinned := make([]int, len(w.later))        // the number of pinned shards, indexed like w.later
+	full := make([]atomic.Int32, len(w.later)) // the drives that have filled up since they received their shard
+	var causes sync.Map                        // an error of each chunk, by index in w.later
+	var stale atomic.Bool                      // a chunk's partition may have changed members
 	w.unpinned.Store(false)
 
 	shardsPerChunk := w.data.Profile.N()
@@ -82,6 +84,9 @@ func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballo
 			ok, err := w.pinShard(ctx, loc, c, shard, drive, b)
 			if err != nil {
 				causes.Store(chunk, err)
+			}
+			if errs.Is(err, errs.Full) {
+				full[chunk].Add(1)
 			}
 			if errs.Is(err, errs.Stale) {
 				stale.Store(true)
@@ -95,6 +100,9 @@ func (w *stagedData) pin(ctx context.Context, loc *keyLocation, b metadata.Ballo
 
 	for i := range w.later {
 		c := &w.later[i]
+		if err := w.checkFullDrives(c.group, c.full+int(full[i].Load())); err != nil {
+			return err
+		}
 		got := pinned[i]
 		if got >= c.quorum {
 			continue

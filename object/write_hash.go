@@ -44,18 +44,21 @@ type hasher struct {
 	md5      hash.Hash    // nil if not requested
 	etagHash *xxh3.Hasher // replaces MD5 in the ETag; nil if not requested
 
+	known *knownSums // the digests that need not be computed, or nil
+
 	lease *budget.Lease // the write's share of the budget, if it needs one
 	meter *budget.Meter // charges the blocks of the ring to lease
 
 	// The remaining fields are used only for concurrent hashing.
 	scheduler *hashScheduler // nil if hashing is synchronous
+	group     *hashGroup     // the streams with which this one is hashed
 	borrows   bool           // the blocks come from borrower.Borrow instead of the ring
 	block     *bufpool.Buf   // the block of the ring that is being filled
 	filled    int            // the number of bytes in block
 	slots     chan struct{}  // a semaphore; each block holds a slot until it is hashed
 	pending   chan hashBlock // the blocks that are waiting to be hashed
 
-	// scheduler.mu guards the fields below.
+	// group.mu guards the fields below.
 	queued bool // the hasher is waiting for a hashing round, or is in one
 	ended  bool // the reader is waiting until all blocks are hashed
 }
@@ -154,13 +157,13 @@ func withoutCopy(r io.Reader) io.Reader {
 // Borrow implements erasure.Borrower.
 func (b borrower) Borrow(p []byte, release func()) {
 	b.slots <- struct{}{}
-	b.scheduler.add(b.hasher, hashBlock{p, release})
+	b.group.add(b.hasher, hashBlock{p, release})
 }
 
 // ReturnAll implements erasure.Borrower.
 func (b borrower) ReturnAll() {
 	b.slots <- struct{}{} // drain requires its caller to hold one slot.
-	b.scheduler.drain(b.hasher)
+	b.group.drain(b.hasher)
 	<-b.slots
 }
 
@@ -172,7 +175,7 @@ func (h *hasher) enqueue(p []byte) {
 			if !h.meter.Take(blockSize) {
 				// The budget has no free memory. Wait for the pending blocks, and then use the one
 				// block that the write's admission covers.
-				h.scheduler.drain(h)
+				h.group.drain(h)
 				h.meter.Force(blockSize)
 			}
 			h.block = h.scheduler.pool.Get(blockSize)
@@ -197,7 +200,7 @@ func (h *hasher) flush() {
 		buf.Release()
 		h.meter.Give(blockSize)
 	}
-	h.scheduler.add(h, hashBlock{bytes: buf.Bytes()[:h.filled], release: release})
+	h.group.add(h, hashBlock{bytes: buf.Bytes()[:h.filled], release: release})
 	h.block = nil
 }
 
@@ -234,6 +237,7 @@ func (h *hasher) finish() (Sums, error) {
 	for i, a := range h.algos {
 		out.Checksums = append(out.Checksums, metadata.Checksum{Algorithm: uint8(a), Value: h.sums[i].Sum(nil)})
 	}
+	h.known.addTo(&out)
 	return out, nil
 }
 
@@ -249,6 +253,6 @@ func (h *hasher) wait() {
 		return
 	}
 	h.flush()
-	h.scheduler.leave(h)
+	h.group.leave(h)
 	h.scheduler = nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
-	"fmt"
 	"io"
 	"slices"
 	"sync"
@@ -35,26 +34,66 @@ func checkMD5(t *testing.T, h *hasher, b []byte) {
 	}
 }
 
-// checkAtRest verifies that g has no open or waiting streams and has released all buffers.
-func checkAtRest(t *testing.T, g *hashScheduler) {
+func fixedLanes(n int) func(int) int { return func(int) int { return n } }
+
+// checkAtRest verifies that s has no open or waiting streams and has released all buffers.
+func checkAtRest(t *testing.T, s *hashScheduler) {
 	t.Helper()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if st := g.pool.Stats(); st.Buffers != 0 || g.open != 0 || len(g.waiting) != 0 || g.spare != 0 {
-		t.Errorf("got %d unreleased buffers, %d open streams, %d waiting streams and %d spare lanes, want 0 of each", st.Buffers, g.open, len(g.waiting), g.spare)
+	if n := s.pool.Stats().Buffers; n != 0 {
+		t.Errorf("%d buffers were not released", n)
 	}
+	for i := range s.groups {
+		g := &s.groups[i]
+		g.mu.Lock()
+		if g.members.Load() != 0 || g.open != 0 || len(g.waiting) != 0 || g.spare != 0 {
+			t.Errorf("group %d has %d members, %d open streams, %d waiting streams and %d spare lanes, want 0 of each",
+				i, g.members.Load(), g.open, len(g.waiting), g.spare)
+		}
+		g.mu.Unlock()
+	}
+}
+
+func TestStreamsOfDifferentGroupsShareNoLock(t *testing.T) {
+	s := newGroupedScheduler(bufpool.New(bufpool.Options{}), 2, fixedLanes(8))
+	defer s.pool.Close()
+	b := body(1, minConcurrentHash)
+	var idle []*hasher
+	open := func(n int) {
+		for range n {
+			idle = append(idle, s.newHasher(nil, minConcurrentHash, nil, false))
+		}
+	}
+	open(manyStreams)
+
+	s.groups[0].mu.Lock() // The test hangs if a stream beyond the full group needs this lock.
+	h := s.newHasher(bytes.NewReader(b), int64(len(b)), nil, false)
+	readSome(t, h, int64(len(b)))
+	checkMD5(t, h, b)
+	s.groups[0].mu.Unlock()
+
+	open(manyStreams + 4)
+	for i := range s.groups {
+		if n := s.groups[i].members.Load(); n != manyStreams+2 {
+			t.Errorf("group %d has %d members, want %d", i, n, manyStreams+2)
+		}
+	}
+	for _, h := range idle {
+		h.close()
+	}
+	checkAtRest(t, s)
 }
 
 // A stream waits so that its blocks can be hashed in one round with those of other streams. It does
 // not wait if it has reached its end or if waiting would block its reader.
 func TestStreamsAreHashedTogether(t *testing.T) {
-	g := &hashScheduler{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: 8}
+	g := newGroupedScheduler(bufpool.New(bufpool.Options{Poison: true}), 1, fixedLanes(8))
 	waits := func(want ...*hasher) {
 		t.Helper()
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		if !slices.Equal(g.waiting, want) {
-			t.Fatalf("%d streams wait, want %d", len(g.waiting), len(want))
+		group := &g.groups[0]
+		group.mu.Lock()
+		defer group.mu.Unlock()
+		if !slices.Equal(group.waiting, want) {
+			t.Fatalf("%d streams wait, want %d", len(group.waiting), len(want))
 		}
 	}
 	open := func(b []byte) *hasher {
@@ -82,9 +121,15 @@ func TestStreamsAreHashedTogether(t *testing.T) {
 
 func TestHashingManyConcurrentStreams(t *testing.T) {
 	all := body(1, minConcurrentHash+8*blockSize)
-	for _, lanes := range []int{1, 2, 8} {
-		t.Run(fmt.Sprint(lanes, " lanes"), func(t *testing.T) {
-			g := &hashScheduler{pool: bufpool.New(bufpool.Options{Poison: true}), lanes: lanes}
+	widening := func(streams int) int { // as on Zen 5
+		if streams < 5 {
+			return 2
+		}
+		return 8
+	}
+	for name, lanes := range map[string]func(int) int{"1": fixedLanes(1), "2": fixedLanes(2), "8": fixedLanes(8), "2 or 8": widening} {
+		t.Run(name+" lanes", func(t *testing.T) {
+			g := newGroupedScheduler(bufpool.New(bufpool.Options{Poison: true}), 1, lanes)
 			var wg sync.WaitGroup
 			for i := range 11 {
 				wg.Go(func() {
@@ -137,7 +182,7 @@ func TestUploadsAreHashedInTheEncodersBuffers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ring, groups := bufpool.New(bufpool.Options{}), bufpool.New(bufpool.Options{Poison: true})
 				defer groups.Close()
-				g, limit := &hashScheduler{pool: ring, lanes: 8}, int64(1<<30)
+				g, limit := newGroupedScheduler(ring, 1, fixedLanes(8)), int64(1<<30)
 				defer g.newHasher(nil, minConcurrentHash, nil, false).close() // An idle upload makes blocks wait.
 				var r io.Reader = bytes.NewReader(b)
 				switch client {

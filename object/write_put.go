@@ -189,6 +189,7 @@ func (s *Store) put(
 	if o.DrawnETag {
 		v.ETag = randomETag()
 	}
+	s.markMD5(v, &w.sums)
 
 	if o.Origin != nil {
 		return s.importObject(ctx, op, loc, w, v, o)
@@ -209,7 +210,7 @@ func (s *Store) newPutHasher(body io.Reader, o *PutOptions) *hasher {
 		size += MaxLonger
 	}
 
-	h := s.hashing.newHasher(body, size, algos, o.NoMD5)
+	h := s.hashing.newHasherWith(o.sourceSums, body, size, algos, o.NoMD5)
 	h.enableETagHash(o)
 	h.atMost = o.Guessed
 	return h

@@ -58,6 +58,9 @@ func (l *Layout) Append(b []byte) []byte {
 	if l.partial != nil {
 		b = fields.AppendAnyBytes(b, 16, appendSlots(nil, l.partial))
 	}
+	if l.joinEpochs != nil {
+		b = fields.AppendAnyBytes(b, 17, l.appendJoinEpochs(nil))
+	}
 	b = append(b, l.extra...)
 	return binary.LittleEndian.AppendUint64(b, xxh3.Hash(b[start:]))
 }
@@ -127,7 +130,7 @@ func Decode(b []byte) (*Layout, error) {
 
 func decodeBody(b []byte) (*Layout, error) {
 	l := &Layout{}
-	var rows, table, epochs, spreads, sources, stages, partial []byte
+	var rows, table, epochs, spreads, sources, stages, partial, joinEpochs []byte
 	for len(b) > 0 {
 		f, size, err := nextField(b)
 		if err != nil {
@@ -166,6 +169,8 @@ func decodeBody(b []byte) (*Layout, error) {
 			stages = f.bytes
 		case f.num == 16:
 			partial = f.bytes
+		case f.num == 17:
+			joinEpochs = f.bytes
 		case f.num >= optionalFields:
 			l.extra = append(l.extra, b[:size]...)
 		case f.num <= 12:
@@ -204,6 +209,9 @@ func decodeBody(b []byte) (*Layout, error) {
 	}
 	var err error
 	if l.epochs, err = decodeRuns[uint64](epochs, l.Partitions(), 1<<63-1); err != nil {
+		return nil, err
+	}
+	if err := l.decodeJoinEpochs(joinEpochs); err != nil {
 		return nil, err
 	}
 	if l.spreads, err = decodeRuns[uint8](spreads, l.Partitions(), uint64(n)); err != nil || sources == nil {

@@ -54,6 +54,16 @@ func (g Group) SourceAt(position int) (drive uint16, ok bool) {
 	return g.Former[position], true
 }
 
+// SurvivingSource returns the first source drive that is not retired.
+func (g Group) SurvivingSource(isRetired func(drive uint16) bool) (drive uint16, ok bool) {
+	for _, source := range g.Former {
+		if source != 0 && !isRetired(source) {
+			return source, true
+		}
+	}
+	return 0, false
+}
+
 // Position returns the index of a drive in g.Drives, or -1 if the drive is not a member.
 func (g Group) Position(drive uint16) int { return slices.Index(g.Drives, drive) }
 
@@ -76,7 +86,10 @@ type Layout struct {
 	// none
 	sources []uint16
 	partial []slot // the slots that were handed over and are still moving, ascending
-	extra   []byte // unknown optional fields, preserved
+	// joinEpochs holds the epoch in which each member joined, by partition and position. A missing
+	// entry counts as 0; see JoinEpoch.
+	joinEpochs [][]uint64
+	extra      []byte // unknown optional fields, preserved
 }
 
 // NewLayout creates layout number 1 with 2^bits partitions, all in epoch 1. The result is

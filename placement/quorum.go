@@ -41,6 +41,11 @@ func WedgeQuorum(q Quorum) int { return max(q.N-q.W+1, q.N-q.R+1) }
 // result is k+1 if more than k shards remain after the loss of f shards, and k otherwise.
 func ShardQuorum(p erasure.Profile, f int) int { return int(p.Data) + spare(p, f) }
 
+// FullLimit returns the number of full drives at which a write of data with profile p must fail.
+// Healing cannot write to a full drive, so the other drives must be able to store k+1 shards. Without
+// parity, they must be able to store k.
+func FullLimit(p erasure.Profile) int { return max(int(p.Parity), 1) }
+
 // spare returns r, the number of shards beyond k that a write requires: 1 if m > f, and 0
 // otherwise.
 func spare(p erasure.Profile, f int) int { return min(max(int(p.Parity)-max(f, 1), 0), 1) }

@@ -83,6 +83,7 @@ var ownActions = []action{
 
 	adminAction("GetClock", nil),
 	adminAction("SetBackLockTime", nil),
+	adminAction("ConfirmClockJump", upgrade.ClockJumps),
 	adminAction("AdmitFutureReplicas", nil),
 
 	adminAction("GetUndoWindows", nil),

@@ -24,12 +24,18 @@ func (s *Service) failingTargets(ctx context.Context) (list []adminapi.FailingTa
 			survey := findSurvey(surveys, destination)
 			status := describeDestination(destination, survey, true, s.destinationProblem(ctx, b, rule, survey, false))
 			problem := status.Error
+			reach := s.sender.ReachOf(b, rule)
 			switch {
 			case problem == stalledProblem: // Another node sends these changes.
 				problem += ": " + status.Stalled[0].Problem
 			case problem != "":
 			case status.Failed > 0:
 				problem = fmt.Sprintf("%d of its changes failed; fix the cause, and run `ostraka admin replication retry %s`", status.Failed, b.Name)
+				if status.HasConflicts {
+					problem += "; if the status still lists a conflict, examine both objects, and add `--keep source` or `--keep destination`"
+				}
+			case reach.Overdue:
+				problem = describeOutage(reach)
 			case survey.Surveyed.IsZero():
 				problem = s.sender.LaneError(b, destination)
 			}

@@ -1,9 +1,12 @@
 package replication
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/replication/replicate"
 )
 
 // collector exports the backlog on the leader, and the transfers on every storage node.
@@ -72,8 +75,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 				if !x.Surveyed.IsZero() {
 					gauges[c.pending], gauges[c.bytes], gauges[c.failed] = x.Pending, x.Bytes, x.Failed
 				}
-				if b.Config.Replication().EnabledRule(destination) != nil {
-					gauges[c.watermark] = max(x.Watermark.Unix(), 0)
+				if rule := b.Config.Replication().EnabledRule(destination); rule != nil {
+					gauges[c.watermark] = watermarkGauge(x.Watermark, s.sender.EvidenceOf(b, rule))
 				}
 				for desc, n := range gauges {
 					add(series{desc, prometheus.GaugeValue, b.Name, destination}, float64(n))
@@ -84,4 +87,16 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	for key, value := range values {
 		ch <- prometheus.MustNewConstMetric(key.desc, key.kind, value, key.bucket, key.destination)
 	}
+}
+
+// watermarkGauge returns the value of the watermark's metric. Unlike in the status, only an overdue outage
+// holds it back, or a destination that runs only at night would cause alerts.
+func watermarkGauge(watermark time.Time, e replicate.Evidence) int64 {
+	if e.SuggestsLoss() {
+		return 0
+	}
+	if e.Overdue && e.Answered.Before(watermark) {
+		watermark = e.Answered
+	}
+	return max(watermark.Unix(), 0)
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -46,6 +47,7 @@ func New(env feature.Env, destinations *transport.Destinations) *Service {
 		transport: destinations, process: rand.Text()}
 	if !env.IsGateway() {
 		s.sender = env.Engine.NewSender(s)
+		s.sender.EnableVerification(copyVerifier{s}, &storedRecords{control: env.Control})
 	}
 	return s
 }
@@ -61,7 +63,7 @@ func (s *Service) Module(named bool) feature.Module {
 			// The state is unknown before the first scan, and if the destination was deleted or replaced.
 			admin.Get("replication", "admin:GetReplication", s.list, "bucket").OrOnBucket(get),
 			// Waits up to ten seconds for a bucket's changes to be replicated. Fails with 412 if a change
-			// failed, or if the destination was deleted, was replaced or is missing replicas.
+			// failed, or if the destination was deleted, was replaced, or is missing replicas or copies.
 			admin.Post("replication/wait", "admin:GetReplication", s.wait).OrOnBucket(get),
 			// Adds or replaces a rule. If the caller has admin:GrantRemote, it also grants the rule's prefix
 			// to the bucket. Fails with 412 if the destination cannot be used.
@@ -74,13 +76,22 @@ func (s *Service) Module(named bool) feature.Module {
 			// send all objects again. It also needs admin:GrantRemote and s3:PutBucketVersioning. Writes to
 			// the bucket get 503 during the replacement. Fails with 412, and changes nothing, if a
 			// destination cannot receive versions or if changes stay pending for ten seconds.
+			// At Ostraka and MinIO, the mirror first sends the existing objects. If that takes longer, the
+			// request fails with 412, and the mirror continues.
 			admin.Post("replication/enable-versioning", "admin:SetReplication", s.enableVersioning),
 			// Sends a bucket's objects again. Without `forget_withheld`, the versions of keys with a withheld
 			// deletion fail.
 			admin.Post("replication/resync", "admin:SetReplication", s.resync).OrOnBucket(put),
-			// Retries the changes that have failed.
+			// Retries the changes that have failed. With `keep`, it resolves conflicts instead.
 			admin.Post("replication/retry", "admin:SetReplication", s.retry).OrOnBucket(put),
+			// Starts a comparison of the whole bucket with its destinations, without waiting for the
+			// maintenance window. The status shows the result.
+			admin.Post("replication/verify", "admin:SetReplication", copyVerifier{s}.verify).OrOnBucket(put),
+			// Declares that a destination removes copies by its own rules, or withdraws the declaration.
+			// Objects of at least that age are no longer verified, or reported as missing.
+			admin.Post("replication/declare-expiry", "admin:SetReplication", copyVerifier{s}.declareExpiry).OrOnBucket(put),
 		},
+		Collections: docstore.Catalog{verifications},
 	}
 	for i, route := range m.Routes {
 		if s.sender != nil {
@@ -95,6 +106,7 @@ func (s *Service) Module(named bool) feature.Module {
 		m.Jobs, m.Metrics = []feature.Job{s.sender.Run, s.transport.Run, s.resumeStaged}, []prometheus.Collector{newCollector(s, named)}
 		m.FailingTargets = s.failingTargets
 		m.Work = s.work
+		m.Findings = copyVerifier{s}.findings
 	}
 	return m
 }

@@ -179,12 +179,9 @@ func (s *Service) prepareDestination(ctx context.Context, b object.Bucket, rule 
 // filter.
 func addRule(r *bucket.Replication, rule bucket.ReplicationRule, v bucket.Versioning) error {
 	rule.Priority = 1
+	r.ConvertLegacyRules()
 	for i := range r.Rules {
-		old := &r.Rules[i]
-		if old.Legacy { // A configuration cannot mix rules with and without a Filter.
-			old.Legacy, old.XML, old.Priority = false, "", i+1
-		}
-		rule.Priority = max(rule.Priority, old.Priority+1)
+		rule.Priority = max(rule.Priority, r.Rules[i].Priority+1)
 	}
 	if at := replacedBy(r, &rule); at >= 0 {
 		rule.ID, rule.Priority, rule.Class = r.Rules[at].ID, r.Rules[at].Priority, r.Rules[at].Class
@@ -282,8 +279,22 @@ func (s *Service) resync(r *http.Request, q *adminapi.ReplicationResyncRequest) 
 	})
 }
 
-func (s *Service) retry(r *http.Request, q *adminapi.ReplicationRequest) (*adminapi.ReplicationList, error) {
-	return s.forDestinations(r.Context(), q, func(b object.Bucket, destination string) (string, error) {
+func (s *Service) retry(r *http.Request, q *adminapi.ReplicationRetryRequest) (*adminapi.ReplicationList, error) {
+	switch {
+	case q.Keep != "" && q.Keep != adminapi.KeepSource && q.Keep != adminapi.KeepDestination:
+		return nil, errs.E(op, errs.Invalid, "--keep must be source or destination")
+	case q.Key != "" && q.Keep == "":
+		return nil, errs.E(op, errs.Invalid, "--key selects a conflict, so it requires --keep")
+	case len(q.Key) > object.MaxKeyLen:
+		return nil, errs.E(op, errs.Invalid, "an object key can have at most 1,024 bytes")
+	}
+
+	selection := &adminapi.ReplicationRequest{Bucket: q.Bucket, Destination: q.Destination}
+	return s.forDestinations(r.Context(), selection, func(b object.Bucket, destination string) (string, error) {
+		if q.Keep != "" {
+			n, err := s.sender.ResolveConflicts(r.Context(), b, destination, q.Key, q.Keep == adminapi.KeepSource)
+			return fmt.Sprintf("keeping the %s's objects for %s; number of conflicts resolved: %d", q.Keep, destination, n), err
+		}
 		n, err := s.sender.RetryFailed(r.Context(), b, destination)
 		return fmt.Sprintf("retrying replication to %s; number of changes to retry: %d", destination, n), err
 	})

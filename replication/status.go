@@ -83,7 +83,7 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 	if limit > 0 {
 		limited, cancel := context.WithTimeout(ctx, limit)
 		identifying, cancelProbe := context.WithTimeout(ctx, probeTimeout)
-		s.sender.Identify(identifying, b)
+		s.sender.Probe(identifying, b)
 		cancelProbe()
 		var err error
 		if surveys, err = s.sender.Survey(limited, b.Name); err != nil && limited.Err() == nil {
@@ -102,6 +102,9 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 			problem = s.destinationProblem(ctx, b, rule, survey, limit > 0)
 		}
 		status := describeDestination(destination, survey, rule != nil, problem)
+		if rule != nil {
+			addEvidence(&status, s.sender.EvidenceOf(b, rule))
+		}
 		if rule != nil && b.Config.Paused() != "" {
 			status.State, status.Watermark = adminapi.ReplicationPaused, nil
 		}
@@ -115,9 +118,12 @@ func (s *Service) describe(ctx context.Context, b object.Bucket, limit time.Dura
 
 // redact removes the remote's address from a status and, unless the caller may list them, the keys.
 func redact(status *adminapi.ReplicationStatus, mayList bool) {
-	if status.Error = remote.WithoutAddress(status.Error); !mayList {
+	status.Error = remote.WithoutAddress(status.Error)
+	status.NotVerified = remote.WithoutAddress(status.NotVerified)
+	if !mayList {
 		status.Failures, status.Stalled, status.Withheld, status.TagsDroppedKey = nil, nil, nil, ""
 		status.Lost = nil
+		status.Misses = nil
 	}
 	for _, list := range [][]adminapi.KeyProblem{status.Failures, status.Stalled} {
 		for i := range list {
@@ -141,12 +147,7 @@ func (s *Service) destinationProblem(ctx context.Context, b object.Bucket, rule 
 	if reason := b.Config.Paused(); reason != "" {
 		return replicate.PauseProblem(reason)
 	}
-	var prefixes []string // A grant can cover only some of the destination's rules.
-	for _, other := range b.Config.Replication().Rules {
-		if !other.Disabled && other.Remote == rule.Remote && other.Bucket == rule.Bucket {
-			prefixes = append(prefixes, other.Prefix)
-		}
-	}
+	prefixes := b.Config.Replication().Prefixes(rule.Destination()) // A grant can cover only some of them.
 	if err := s.grants.Check(&b, rule.Remote, rule.Bucket, prefixes...); err != nil {
 		return errs.Public(err)
 	}
@@ -191,6 +192,9 @@ func describeDestination(destination string, survey *replicate.Status, enabled b
 		out.Withheld = append(out.Withheld, adminapi.KeyProblem{Key: key, Problem: "its data was lost here, so its deletion was not sent"})
 	}
 	out.Failures = describeFailures(survey.Failures)
+	out.HasConflicts = slices.ContainsFunc(survey.Failures, func(f replicate.Failure) bool {
+		return strings.HasPrefix(f.Reason, object.ConflictPrefix)
+	})
 	out.Stalled = describeFailures(survey.Stalled)
 	out.Lost = describeFailures(survey.LostVersions)
 	if problem == "" && enabled && len(out.Stalled) > 0 {
@@ -240,9 +244,10 @@ func (s *Service) wait(r *http.Request, q *adminapi.ReplicationWaitRequest) (*ad
 	if b, err = s.bucket(ctx, q.Bucket); err != nil {
 		return nil, err
 	}
-	out := &adminapi.ReplicationWait{Token: fmt.Sprintf("%s-%d", s.process, since.UnixNano()), Status: s.describe(ctx, b, surveyTimeout)}
-	behind := func(x adminapi.ReplicationStatus) bool { return x.Watermark == nil || !x.Watermark.After(since) }
-	if out.Done = waitErr == nil; !out.Done && len(out.Status.Destinations) > 0 && !slices.ContainsFunc(out.Status.Destinations, behind) {
+	out := &adminapi.ReplicationWait{Token: fmt.Sprintf("%s-%d", s.process, since.UnixNano())}
+	behind := func(x replicate.Status) bool { return !x.Watermark.After(since) }
+	out.Done = waitErr == nil
+	if !out.Done && len(surveys) > 0 && !slices.ContainsFunc(surveys, behind) {
 		// The watermarks cover the changes. Missing replicas that arrived later do not matter.
 		for i := range surveys {
 			surveys[i].Missing = 0
@@ -251,19 +256,20 @@ func (s *Service) wait(r *http.Request, q *adminapi.ReplicationWaitRequest) (*ad
 		defer cancel()
 		out.Done, waitErr = s.sender.Confirm(limited, b.Name, surveys)
 	}
+	out.Status = s.describe(ctx, b, surveyTimeout)
 	switch {
 	case out.Done:
 	case errs.Is(waitErr, errs.NotFound):
 		return nil, waitErr
 	case errs.Is(waitErr, errs.Precondition):
 		return nil, errs.E(op, errs.Precondition, errs.Public(waitErr)+"; see `ostraka admin replication status "+b.Name+"`")
-	case errs.Is(waitErr, errs.Unavailable): // A recheck that fails blocks the wait, although nothing is pending.
+	case errs.Is(waitErr, errs.Unavailable): // A check that fails blocks the wait, although nothing is pending.
 		problem := errs.Public(waitErr)
 		if admin.BucketUserOf(ctx) != nil {
 			problem = remote.WithoutAddress(problem)
 		}
 		for i := range out.Status.Destinations {
-			if d := &out.Status.Destinations[i]; d.Rechecks > 0 && d.Error == "" {
+			if d := &out.Status.Destinations[i]; d.Error == "" && strings.Contains(problem, " "+d.Destination+": ") {
 				d.Error = problem
 			}
 		}

@@ -19,9 +19,10 @@ import (
 )
 
 // This file enables the versioning of a mirrored bucket. The control plane rejects that while the
-// bucket has rules, so it takes four changes:
+// bucket has rules, so it takes four changes, after the mirror has sent the existing objects:
 //
-//  1. Stop the bucket's writes, and wait until the mirror has sent all changes.
+//  1. Stop the bucket's writes, and wait until the mirror has sent all changes, and until new versions
+//     will sort above its copies.
 //  2. Remove the rules, and stage their successors in the same document.
 //  3. Enable versioning.
 //  4. Activate the staged rules, which lets the writes continue.
@@ -58,10 +59,9 @@ func (s *Service) enableVersioning(r *http.Request, q *adminapi.ReplicationVersi
 	case b.Versioning == bucket.Enabled:
 		return s.report(ctx, b.Name, "versioning is already enabled")
 	default:
-		next := b.Config.Replication().ForVersionedBucket()
-		err = s.checkVersionedRules(ctx, b, next)
+		plan, err := s.planSwitch(ctx, b)
 		if err == nil && !q.DryRun {
-			err = s.stage(ctx, b, next)
+			err = s.stage(ctx, b, plan)
 		}
 		if err != nil {
 			return nil, err
@@ -77,26 +77,40 @@ func (s *Service) enableVersioning(r *http.Request, q *adminapi.ReplicationVersi
 	return s.report(ctx, b.Name, "enabled versioning; all objects that match a rule will be sent again")
 }
 
-// checkVersionedRules returns an error unless next can replace the rules of the mirrored bucket b now.
-func (s *Service) checkVersionedRules(ctx context.Context, b object.Bucket, next *bucket.Replication) error {
+// switchPlan describes how the rules of a mirror are replaced.
+type switchPlan struct {
+	next      *bucket.Replication
+	ordered   []string      // the destinations at which a mirror's copy can hide a version
+	clockLead time.Duration // the highest transport.MirrorCopies.ClockLead
+}
+
+// planSwitch returns an error unless versioned rules can replace those of the mirrored bucket b now.
+func (s *Service) planSwitch(ctx context.Context, b object.Bucket) (*switchPlan, error) {
+	next := b.Config.Replication().ForVersionedBucket()
+	plan := &switchPlan{next: next}
 	if b.Config.ImportedFrom() != "" {
-		return errs.E(op, errs.Precondition, "the bucket is being imported: run `ostraka admin import finish` first")
+		return nil, errs.E(op, errs.Precondition, "the bucket is being imported: run `ostraka admin import finish` first")
 	}
 	if err := next.Validate(bucket.Enabled); err != nil {
-		return err
+		return nil, err
 	}
 	versioned := b
 	versioned.Versioning = bucket.Enabled
 	for i := range next.Rules {
 		rule := &next.Rules[i]
 		if err := s.grants.Check(&b, rule.Remote, rule.Bucket, rule.Prefix); err != nil {
-			return err
+			return nil, err
 		}
-		if err := s.transport.CheckMirrorCopies(ctx, rule); err != nil {
-			return err
+		copies, err := s.transport.CheckMirrorCopies(ctx, rule)
+		if err != nil {
+			return nil, err
 		}
+		if copies.MayHideVersions {
+			plan.ordered = append(plan.ordered, rule.Destination())
+		}
+		plan.clockLead = max(plan.clockLead, copies.ClockLead)
 		if err := s.checkDestination(ctx, versioned, rule); err != nil {
-			return err
+			return nil, err
 		}
 	}
 
@@ -104,9 +118,9 @@ func (s *Service) checkVersionedRules(ctx context.Context, b object.Bucket, next
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if _, err := s.sender.Wait(ctx, b.Name); err != nil {
-		return mirrorError(ctx, b.Name, err)
+		return nil, mirrorError(ctx, b.Name, err)
 	}
-	return nil
+	return plan, nil
 }
 
 // awaitIdleMirror waits until a survey finds no pending change. A pending deletion would be dropped
@@ -142,8 +156,12 @@ func mirrorError(ctx context.Context, name string, err error) error {
 	return errs.E(op, errs.KindOf(err), errs.Public(err)+"; see `ostraka admin replication status "+name+"`")
 }
 
-// stage runs steps 1 and 2: it removes the rules of b, and stores next as their successors.
-func (s *Service) stage(ctx context.Context, b object.Bucket, next *bucket.Replication) (err error) {
+// stage runs steps 1 and 2: it removes the rules of b, and stores their successors.
+func (s *Service) stage(ctx context.Context, b object.Bucket, plan *switchPlan) (err error) {
+	if b, err = s.mirrorExisting(ctx, b, plan.ordered); err != nil {
+		return err
+	}
+
 	id := rand.Text()
 	defer func() {
 		if err != nil {
@@ -158,7 +176,10 @@ func (s *Service) stage(ctx context.Context, b object.Bucket, next *bucket.Repli
 	if err := s.awaitIdleMirror(ctx, b.Name); err != nil {
 		return err
 	}
-	return s.swapRules(ctx, b, held, b.Config.WithStagedReplication(next)) // This is the commit point.
+	if plan.clockLead > 0 && !retry.Sleep(ctx, plan.clockLead) {
+		return errs.Wrap(op, ctx.Err())
+	}
+	return s.swapRules(ctx, b, held, b.Config.WithStagedReplication(plan.next)) // This is the commit point.
 }
 
 // swapRules replaces the replication document of b, if it still has the contents from.

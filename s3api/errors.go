@@ -56,8 +56,8 @@ var codes = map[string]code{
 	"IllegalLocationConstraintException": {400, "The specified location-constraint is not valid for the region of this endpoint."},
 	"IncompleteBody":                     {400, "You did not provide the number of bytes specified by the Content-Length HTTP header."},
 	"InsufficientStorage": {507,
-		"There is not enough free space for this request. Delete unneeded objects and their old versions, or " +
-			"add drives. Deleted data is freed within minutes."},
+		"There is not enough free space to store this request safely. `ostraka doctor` lists the full drives. Delete unneeded objects " +
+			"and their old versions, add drives and rebalance, or replace the full drives with larger ones. Deleted data is freed within minutes."},
 	"InternalError":      {500, "We encountered an internal error. Please try again."},
 	"InvalidAccessKeyId": {403, "The access key ID that you provided does not exist in our records."},
 	"InvalidAnnotation":  {400, "Your annotation name contains invalid characters."},

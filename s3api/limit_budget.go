@@ -30,6 +30,8 @@ type usage struct {
 	release           func() // releases the slot; nil once that is done
 	request, response *budget.Lease
 	attributes        *budget.Lease // see reserveAttributes
+	buffer            *budget.Meter // see ReserveBuffer
+	bufferBytes       int64
 }
 
 // BudgetOwner returns the owner that the bodies of an identity are charged to. Anonymous clients
@@ -47,7 +49,21 @@ func (u *usage) begin(c *call, release func()) context.Context {
 		return c.ctx
 	}
 	u.client = budget.Client{Context: c.ctx, Owner: BudgetOwner(&c.auth.Identity, c.h.StoreID), Conn: u}
+	if c.r.TLS == nil { // TLS returns one record for each read, however large the buffer is.
+		c.auth.SetBufferBudget(u)
+	}
 	return &u.client
+}
+
+// ReserveBuffer implements auth.BufferBudget.
+func (u *usage) ReserveBuffer(n int64) bool {
+	meter := u.c.h.Budget.Meter(budget.Uploads, u.client.Owner)
+	if !meter.Take(n) {
+		return false
+	}
+	u.buffer = meter
+	u.bufferBytes = n
+	return true
 }
 
 // BeginStream implements budget.Conn.
@@ -68,6 +84,8 @@ func (u *usage) releaseBodies() {
 	u.request.Release()
 	u.response.Release()
 	u.attributes.Release()
+	u.buffer.Give(u.bufferBytes)
+	u.buffer = nil
 	u.request = nil
 	u.response = nil
 	u.attributes = nil

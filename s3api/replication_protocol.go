@@ -35,6 +35,12 @@ const (
 	ReplicaPrefixHeader = "X-Amz-Replication-Prefix"
 	// ReplicaMissingHeader holds action names, separated by spaces.
 	ReplicaMissingHeader = "X-Amz-Replication-Missing-Actions"
+	// ReplicaServedHeader is ReplicaServed in the response to a replica request if the key's current object
+	// equals the replica, or if the bucket has replication rules. Otherwise, it is the current version's ID.
+	// Another version counts as equal only if the sender may read it.
+	ReplicaServedHeader = "X-Amz-Replication-Served"
+	// ReplicaServed is a value of ReplicaServedHeader.
+	ReplicaServed = "true"
 	// ReplicateObjectAction permits storing and updating replicas.
 	ReplicateObjectAction = "s3:ReplicateObject"
 	// ReplicateDeleteAction permits storing replicas of delete markers.

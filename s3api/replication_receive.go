@@ -45,11 +45,11 @@ var replicaOperations = []operation{
 	{name: "GetBucketVersioning", method: "GET", level: levelBucket, query: []string{"versioning"}, header: replicaSelector,
 		headers: []string{replicaSelector, "x-amz-replication-prefix"}, action: "s3:GetBucketVersioning", handler: (*Handler).probeReplicaBucket},
 	{name: "PutObject", method: "PUT", level: levelObject, header: replicaSelector,
-		headers: newReplica, action: replicateObject, handler: forReplica("s3:PutObject", (*Handler).putReplica)},
+		headers: newReplica, action: replicateObject, handler: forReplica("s3:PutObject", reportingServed((*Handler).putReplica))},
 	{name: "DeleteObject", method: "DELETE", level: levelObject, header: replicaSelector,
-		headers: replicaHeaders, action: ReplicateDeleteAction, handler: forReplica("s3:DeleteObject", (*Handler).putReplicaMarker)},
+		headers: replicaHeaders, action: ReplicateDeleteAction, handler: forReplica("s3:DeleteObject", reportingServed((*Handler).putReplicaMarker))},
 	{name: "UpdateReplica", method: "PUT", level: levelObject, query: []string{ReplicaSubresource}, header: replicaSelector,
-		headers: replicaAttributes, action: replicateObject, handler: forReplica("", (*Handler).updateReplica)},
+		headers: replicaAttributes, action: replicateObject, handler: forReplica("", reportingServed((*Handler).updateReplica))},
 	{name: "CreateMultipartUpload", method: "POST", level: levelObject, query: []string{"uploads"}, header: replicaSelector,
 		headers: newReplica, action: replicateObject, handler: forReplica("s3:PutObject", (*Handler).createReplicaUpload)},
 	{name: "UploadPart", method: "PUT", level: levelObject, query: []string{"partNumber", "uploadId"}, header: replicaSelector,
@@ -61,7 +61,7 @@ var replicaOperations = []operation{
 		headers: replicaHeaders, action: replicateObject, handler: forReplica("s3:AbortMultipartUpload", (*Handler).abortMultipartUpload)},
 	{name: "CompleteMultipartUpload", method: "POST", level: levelObject, query: []string{"uploadId"}, header: replicaSelector,
 		headers: slices.Concat(replicaAttributes, checksumHeaders, []string{"x-amz-checksum-type"}), action: replicateObject,
-		handler: forReplica("s3:PutObject", (*Handler).completeReplicaUpload)},
+		handler: forReplica("s3:PutObject", reportingServed((*Handler).completeReplicaUpload))},
 }
 
 // replicaHeaderBytes returns how far the request may exceed the limit for headers.

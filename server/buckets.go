@@ -43,6 +43,7 @@ func createStartupBuckets(ctx context.Context, s *stack, cfg *config.Server, log
 
 	s.creatingBuckets.Store(true)
 	s.background(func(ctx context.Context) {
+		s.member.AwaitJoiningNodes(ctx)
 		err := creator.CreateWithRetries(ctx)
 		if err == nil {
 			s.creatingBuckets.Store(false)

@@ -44,15 +44,55 @@ func (s *stack) openStandalone(ctx context.Context, cfg *config.Server, want era
 
 // openCluster connects the process to its cluster, and opens the control plane.
 func (s *stack) openCluster(ctx context.Context, cfg *config.Server, ln net.Listener, want erasure.Profile, log *slog.Logger) error {
+	listener := &peer.Listener{Listener: ln}
+	joinVia, err := agreeOnCluster(ctx, s, cfg, listener, log)
+	if err != nil {
+		return err
+	}
 	s.drives.CloseRolledBack(ctx)
 	s.member = peer.NewMember(peer.Config{
-		Settings: cfg, Listener: ln, Drives: s.drives, Host: memberHost{s, cfg, want, log}, Version: s.process.version,
+		Settings: cfg, Listener: listener, JoinVia: joinVia, Drives: s.drives, Host: memberHost{s, cfg, want, log}, Version: s.process.version,
 		Requests: func() int { return int(s.inFlight.Load()) }, ReportWaiting: s.reportWaiting, Stop: s.stop, Logger: log,
 		Capacity: peerCapacity(s.budget, s.buffers, s.limits), RecordJoin: undowindow.RecordJoin,
 	})
 	s.mesh = s.member.Mesh()
 	s.peers = clustered{s.member.Nodes, s, s.mesh}
 	return s.member.Open(ctx)
+}
+
+// agreeOnCluster runs peer.Agree if this node shares a --join list, and belongs to no cluster yet. If the
+// node is to create the cluster, it formats the drives. Otherwise it returns the address of a member.
+func agreeOnCluster(ctx context.Context, s *stack, cfg *config.Server, ln *peer.Listener, log *slog.Logger) (joinVia string, err error) {
+	if !cfg.SharesJoinList() || !s.drives.Node().IsZero() {
+		return "", nil
+	}
+	d, err := peer.Agree(ctx, peer.Agreement{
+		Settings:      cfg,
+		Listener:      ln,
+		Drives:        s.drives.Set,
+		CheckCreate:   func() error { return checkBeforeCreate(s, cfg) },
+		ReportWaiting: s.reportWaiting,
+		Logger:        log,
+	})
+	if err != nil || d.Create.IsZero() || !s.drives.Fresh() {
+		return d.JoinVia, err
+	}
+	if err := s.drives.Close(ctx); err != nil {
+		return "", err
+	}
+	return "", s.openDrives(ctx, cfg, d.Create, log)
+}
+
+// checkNewCluster returns an error if the secret or its marker shows that the cluster has been created before.
+func checkNewCluster(s *stack, cfg *config.Server) error {
+	if err := peer.CheckSecretIsUnused(cfg); err != nil || cfg.SharesJoinList() {
+		return err
+	}
+	named, err := peer.ClusterOfSecret(cfg)
+	if err != nil {
+		return err
+	}
+	return s.markers.CheckNewCluster(named)
 }
 
 // memberHost implements peer.Host.

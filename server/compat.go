@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 
+	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/migration/compat"
 )
 
 // InspectDrives returns what drive directories reveal about the compatibility mode of their store.
@@ -22,3 +24,13 @@ func DriveInspector(ctx context.Context, waiting func(late []string)) func(paths
 
 // minioMode reports whether the cluster is currently in MinIO compatibility mode.
 func (s *stack) minioMode() bool { return feature.MinIOMode(s.control.State()) }
+
+// sessionPolicyTranslator returns the function for api.Config.TranslateSessionPolicy.
+func sessionPolicyTranslator(control feature.Control) func(text string) ([]string, error) {
+	return func(text string) ([]string, error) {
+		if compat.FollowsSilo(control.State()) {
+			return declare.TranslateSiloSessionPolicy(text)
+		}
+		return declare.TranslateMinIOSessionPolicy(text)
+	}
+}

@@ -29,10 +29,13 @@ var unconfirmedCollections = map[string]string{
 	"kms-probes":           reasonRecord,
 	"lock":                 reasonOwnCheck,
 	"losses":               reasonOwnCheck,
+	"quota-usage":          reasonRecord,
 	"rate-limit":           reasonLimit,
 	"recoded":              reasonRecord,
+	"recoveries":           reasonRecord,
 	"remote-grants":        reasonJobConfig,
 	"replica-admissions":   reasonOwnCheck,
+	"replication-checks":   reasonRecord,
 	"restores":             reasonRecord,
 	"revoked-keys":         reasonRecord,
 	"rewind":               reasonJobConfig,
@@ -49,6 +52,7 @@ var unconfirmedCollections = map[string]string{
 	"undo-window-events":   reasonRecord,
 	"undo-window-notices":  reasonOwnCheck,
 	"usage-history":        reasonRecord,
+	"voters":               reasonRecord,
 }
 
 // A node that is cut off from the leader must not decide a request by an outdated document.

@@ -150,11 +150,16 @@ func (s *stack) formStore(ctx context.Context, cfg *config.Server, want erasure.
 // restoreStaged restores a backup that is staged on a drive, if the drives have lost their control
 // plane.
 func (s *stack) restoreStaged(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
+	return backup.RestoreStaged(ctx, s.control, backupDrives(s, cfg), log)
+}
+
+// backupDrives describes the open local drives for backups and restores of the control plane.
+func backupDrives(s *stack, cfg *config.Server) backup.Drives {
 	drives := backup.Drives{Dirs: s.openDirs(), Open: s.drives.Open(), Cluster: s.drives.Cluster(), Node: s.peers.id(), MasterKeyFile: cfg.MasterKeyFile}
 	drives.WrappingKeys = cfg.WrappingKeys
 	drives.Operator.Number, drives.Operator.Canonical = s.operatorAccount().ID, s.account()
 	drives.AcceptRisks = cfg.AcceptUpgradeRisks
-	return backup.RestoreStaged(ctx, s.control, drives, log)
+	return drives
 }
 
 // hasOtherNodes reports whether the cluster has any node besides this one.

@@ -69,6 +69,9 @@ func (s *stack) startDeclared(ctx context.Context, f *statefile.File, set *Setti
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
+		if s.member != nil && f != nil && f.DeclaresBuckets() {
+			s.member.AwaitJoiningNodes(ctx)
+		}
 		applier.Run(ctx, f, first)
 	}()
 	s.onClose(func(context.Context) error {

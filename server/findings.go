@@ -11,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/engine/resources"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/devices"
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
@@ -29,14 +30,25 @@ type selfCheck struct {
 	healer admin.Healer // covers the whole cluster
 	memory int64        // of the machine or control group at startup, when the limits are derived from it
 
+	unions   []doctor.Finding // as of the start
 	started  time.Time
 	stalls   doctor.Stalls
 	badFiles atomic.Pointer[[]string] // the last result of unusableFiles
+	// forgotten is the last result of findForgottenBuckets.
+	forgotten atomic.Pointer[[]doctor.Finding]
+	// isOutdated is the last result of isProgramReplaced.
+	isOutdated atomic.Bool
 }
 
 // shareFindings makes the findings of all processes available to the doctor of each.
 func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Spares) {
 	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: resources.MachineMemory(), started: time.Now()}
+	var paths []string
+	for _, d := range s.drives.Open() {
+		paths = append(paths, d.Path())
+	}
+	x.unions = unionFindings(paths, devices.FileSystemOf)
+
 	s.background(x.watch)
 	if s.directory != nil {
 		s.background(s.directory.Watch)
@@ -62,8 +74,16 @@ func (x *selfCheck) report() doctor.Report {
 		doctor.Warn(doctor.DrainedDriveHasSecrets, s.drained.Problems()...),
 		doctor.Warn(doctor.SparePending, x.spares.Warnings()...),
 		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
+	r.Findings = slices.Concat(r.Findings, x.unions, passwordFindings(x.cfg, s.keys.Root.Current()))
 	r.Findings = append(r.Findings, x.lostWrites()...)
 	r.Findings = append(r.Findings, x.deletedBuckets()...)
+	r.Findings = append(r.Findings, conflictFindings(s.control.State(), s.control.Conflict())...)
+	if forgotten := x.forgotten.Load(); forgotten != nil {
+		r.Findings = append(r.Findings, *forgotten...)
+	}
+	if x.isOutdated.Load() {
+		r.Findings = append(r.Findings, doctor.ReplacedProgram(s.member != nil))
+	}
 	r.Findings = append(r.Findings, doctor.HiddenClients(s.iam.DeniedProxy())...)
 	r.Findings = append(r.Findings, s.minioRootUsers().Findings()...)
 	if files := x.badFiles.Load(); files != nil {
@@ -166,7 +186,9 @@ func (x *selfCheck) watch(ctx context.Context) {
 		if x.s.process.repeats != nil && x.inOutage() {
 			x.s.process.repeats.Reset()
 		}
+		x.forgotten.Store(new(findForgottenBuckets(ctx, x.s.control.State(), x.s.drives.Open())))
 		x.badFiles.Store(new(unusableFiles(x.cfg, x.s.process.pair)))
+		x.isOutdated.Store(isProgramReplaced())
 	}
 }
 

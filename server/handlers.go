@@ -13,7 +13,6 @@ import (
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam/api"
 	"github.com/ostraka/ostraka/bucket"
-	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/ops"
@@ -272,7 +271,7 @@ func newIAMHandler(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, s
 		Bucket:       s.control.Bucket,
 
 		StandsForMinIORoot:     s.minioRootUsers().Includes,
-		TranslateSessionPolicy: declare.TranslateMinIOSessionPolicy,
+		TranslateSessionPolicy: sessionPolicyTranslator(s.control),
 	})
 }
 
@@ -390,6 +389,7 @@ func (s *stack) newPlanner(log *slog.Logger) ops.Planner {
 		Logger:        log,
 		Online:        s.peers.Here,
 		MetadataDisks: s.peers.metadataDisks,
+		Reports:       func(ctx context.Context) []doctor.Report { return s.admin.Reports(ctx) },
 	}
 }
 

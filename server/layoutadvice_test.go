@@ -12,6 +12,7 @@ import (
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/internal/doctor"
@@ -48,9 +49,12 @@ func TestDoctorPlansOncePerLayout(t *testing.T) {
 		t.Fatal("the doctor plans for a single node")
 	}
 
+	// The first bucket fixes the layout.
+	_, err := s.control.CreateBucket(t.Context(), bucket.Bucket{Name: "first", Owner: s.account()})
+	mustSucceed(t, err)
 	second := cluster.Node{ID: [16]byte{2}, Name: "n2", Roles: cluster.RoleStorage, Address: "127.0.0.1:1"}
 	mustSucceed(t, s.control.PutNode(t.Context(), second))
-	_, err := s.control.AddDrives(t.Context(), second.ID, []cluster.NewDrive{{ID: [16]byte{2}}})
+	_, err = s.control.AddDrives(t.Context(), second.ID, []cluster.NewDrive{{ID: [16]byte{2}}})
 	mustSucceed(t, err)
 	for range 3 {
 		if !advisesPlan() {
@@ -68,7 +72,7 @@ func TestRecoveryDoesNotListWorkingDrivesOfOtherNodes(t *testing.T) {
 	p := offlinePlanner(t, s)
 	drives := ops.NewDrives(s.drives, p.Control, s.peers.id(), func() {}, p.Logger)
 	drives.Online = func(num uint16) bool { return num != 7 }
-	recovery, _ := drives.PlanRecovery(t.Context()) // It fails because there is a quorum, but lists the drives.
+	recovery, _ := drives.PlanRecovery(t.Context(), adminapi.RecoverRequest{}) // It fails because there is a quorum, but lists the drives.
 	if !slices.Equal(recovery.Away, []uint16{7}) {
 		t.Errorf("the offline drives are %v, want only drive 7", recovery.Away)
 	}

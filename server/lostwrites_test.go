@@ -71,7 +71,7 @@ func TestLostWritesAreReportedUntilAcknowledged(t *testing.T) {
 	})
 }
 
-// All databases lose their newest writes, while the shards survive.
+// All databases lose their newest writes, while the shards survive. Only the first drive has recorded that.
 func TestShardsOfLostWritesCanBeSalvagedUntilAcknowledged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newDamagedStore(t, 3, "2+1", false)
@@ -86,10 +86,10 @@ func TestShardsOfLostWritesCanBeSalvagedUntilAcknowledged(t *testing.T) {
 		for _, path := range x.cfg.Drives {
 			meta := filepath.Join(path, "meta")
 			mustSucceed(t, errors.Join(os.RemoveAll(meta), os.Rename(path+".meta", meta)))
-			d, err := disk.Open(t.Context(), vfs.Default, path, disk.Options{HoldSweep: true})
-			mustSucceed(t, err)
-			mustSucceed(t, errors.Join(d.SetJob(t.Context(), "rolled-back", []byte("detected")), d.Close(t.Context())))
 		}
+		d, err := disk.Open(t.Context(), vfs.Default, x.cfg.Drives[0], disk.Options{HoldSweep: true})
+		mustSucceed(t, err)
+		mustSucceed(t, errors.Join(d.SetJob(t.Context(), "rolled-back", []byte("detected")), d.Close(t.Context())))
 
 		s = x.open()
 		s.want(404, "root", "GET", "/data/late-file", "")
@@ -102,9 +102,7 @@ func TestShardsOfLostWritesCanBeSalvagedUntilAcknowledged(t *testing.T) {
 		s = x.open()
 		kept, _, err := s.drives.Open()[0].ShardUsage(t.Context())
 		mustSucceed(t, err)
-		for num := uint16(1); num <= 3; num++ {
-			mustSucceed(t, s.drives.Release(t.Context(), num))
-		}
+		mustSucceed(t, s.drives.Release(t.Context(), 1))
 		time.Sleep(5 * x.cfg.TestOrphanAge)
 		if got, _, err := s.drives.Open()[0].ShardUsage(t.Context()); err != nil || got != kept-2 {
 			t.Errorf("after the release, drive 1 has %d shards (%v), want %d", got, err, kept-2)

@@ -44,12 +44,12 @@ func TestAdminRoutes(t *testing.T) {
 	// a new POST route with WithSecrets, or add it to this list.
 	t.Run("each change is classified as secret or not", func(t *testing.T) {
 		withoutSecrets := strings.Fields(`
-			clock/set-back clock/admit-replicas undo-windows/set undo-windows/cancel
+			clock/set-back clock/confirm-jump clock/admit-replicas undo-windows/set undo-windows/cancel
 			alerts/test notify/remove notify/test quotas/set rate-limits/set compression/set paused/resume lifecycle/try iceberg/enable iceberg/disable
 			remotes/remove remotes/test imports/start imports/check imports/finish imports/cancel imports/open
 			imports/acknowledge imports/confirm-deletions imports/delete-minio-files compare
 			remotes/grant remotes/revoke replication/add replication/remove replication/resync replication/retry replication/wait
-			replication/enable-versioning
+			replication/enable-versioning replication/verify replication/declare-expiry
 			drives/add drives/replace drives/quarantine drives/release drives/reopen drives/attach drives/discard-unreadable drives/give-up
 			drives/release-databases
 			nodes/zone nodes/readmit nodes/remove nodes/reserve nodes/unreserve layout/plan layout/apply layout/revert

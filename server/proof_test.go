@@ -178,7 +178,7 @@ func TestStrictWindowRequiresTheTokenOfTheCurrentStart(t *testing.T) {
 	dir := t.TempDir()
 	x := newStrictServer(t, nil, dir)
 	s := x.nodes[0]
-	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30}))
+	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30, Strict: new(false)}))
 	x.post(200, s, "backup", "")
 
 	x.makeStrict()
@@ -296,7 +296,7 @@ func TestNodeWithoutALeaderRequiresAProofOnlyIfAWindowMayBeStrict(t *testing.T) 
 func TestNodeThatJoinsUnderAWindowIsRecorded(t *testing.T) {
 	t.Parallel()
 	x := newStrictCluster(t, 2, 0, "1+1")
-	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30}))
+	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30, Strict: new(false)}))
 	gatewayOf(t, x.nodes[0].env.Settings)
 	if got := x.events(x.nodes[0], doctor.NodeJoined); got != nil {
 		t.Errorf("an earlier node or a gateway is recorded: %q", got)
@@ -313,7 +313,7 @@ func TestRetirementsUnderAStrictWindowAreRecorded(t *testing.T) {
 	t.Parallel()
 	x := newStrictServer(t, nil, t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir())
 	s := x.nodes[0]
-	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30}))
+	mustSucceed(t, x.setWindow(bucket.UndoRequest{Days: 30, Strict: new(false)}))
 	mustSucceed(t, s.windows.BeforeRetirement(t.Context(), 1, "drain"))
 	if got := x.events(s, doctor.DriveRetirement); got != nil {
 		t.Errorf("under an ordinary window, the events are %q", got)

@@ -34,11 +34,12 @@ func newRebuilds(s *stack, spares *ops.Spares) *ops.Rebuilds {
 // newOldDatabases creates the job that manages old databases, and adds their release to c.
 func newOldDatabases(s *stack, c *admin.Config, log *slog.Logger) *ops.OldDatabases {
 	old := ops.NewOldDatabases(ops.OldDatabasesConfig{
-		Set:    s.drives.Set,
-		State:  s.control.State,
-		Healer: c.Healer,
-		Attach: c.AttachDrive,
-		Logger: log,
+		Set:       s.drives.Set,
+		State:     s.control.State,
+		Healer:    c.Healer,
+		Retention: s.engine.Healer.Retention,
+		Attach:    c.AttachDrive,
+		Logger:    log,
 	})
 	c.ReleaseDatabases = old.Release
 	return old

@@ -63,6 +63,12 @@ func TestRepairTakesNoRecordsFromARolledBackDrive(t *testing.T) {
 
 // salvage returns the paths to which salvage writes the versions of a key.
 func (x *damagedStore) salvage(key string) string {
+	paths, err := x.trySalvage(key)
+	mustSucceed(x.T, err)
+	return paths
+}
+
+func (x *damagedStore) trySalvage(key string) (string, error) {
 	target, err := salvage.OpenDirectory(x.TempDir(), x.cfg.Drives)
 	mustSucceed(x.T, err)
 	defer target.Close()
@@ -78,8 +84,7 @@ func (x *damagedStore) salvage(key string) string {
 			return nil
 		},
 	})
-	mustSucceed(x.T, err)
-	return strings.Join(paths, " ")
+	return strings.Join(paths, " "), err
 }
 
 func TestCeilingThatDamageHasLoweredIsNoRollback(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/declare/statefile"
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/recovery/backup"
 )
@@ -209,7 +210,11 @@ func TestRevokedAccessDoesNotReturn(t *testing.T) {
 				mustClose(x.t, s)
 			}
 			awaitCondition(x.t, "the recovery", func() bool {
-				_, err := x.control.Cluster().Recover(x.t.Context())
+				var lost []disk.ID
+				for _, s := range others {
+					lost = append(lost, s.peers.id())
+				}
+				_, err := x.control.Cluster().Recover(x.t.Context(), lost...)
 				return err == nil
 			})
 			x.wantWorking("untouched")

@@ -130,9 +130,13 @@ type About struct {
 	MetadataDisks map[uint16]string
 	// Offline is the number of drives of the layout that are neither online nor retired.
 	Offline int
-	// Expected describes the nodes that a new cluster waits for. If it is not zero, Layout is a
+	// Expected describes the nodes that a new cluster waits for. If it has nodes, Layout is a
 	// placeholder, and its erasure profile will never be used.
 	Expected cluster.Expectation
+	// LayoutAwaitsBucket is true if the first bucket will replace Layout with one that uses all nodes.
+	LayoutAwaitsBucket bool
+	// Provisioning is true while the start is still applying --apply, or creating the buckets of --buckets.
+	Provisioning bool
 	// AlertTargets counts the alert URLs at the start. Heartbeat is true if there was a heartbeat URL.
 	AlertTargets int
 	Heartbeat    bool
@@ -156,6 +160,9 @@ func (s *Server) About() About {
 		Expected:      state.Expects(),
 		AlertTargets:  targets,
 		Heartbeat:     heartbeat,
+
+		LayoutAwaitsBucket: state.LayoutAwaitsBucket(),
+		Provisioning:       s.stack.isDeclaring() || s.stack.creatingBuckets.Load(),
 	}
 }
 
@@ -259,9 +266,10 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	draining, drain := context.WithCancel(context.Background())
 	defer drain()
 	accepts := httpfront.Config{
-		MaxConns:    shares.Connections,
-		IdleTimeout: cfg.MinIOIdleTimeout,
-		Handler:     web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
+		MaxConns:      shares.Connections,
+		ReceiveBuffer: shares.ReceiveBuffer,
+		IdleTimeout:   cfg.MinIOIdleTimeout,
+		Handler:       web.gate(cfg, entry), TLS: secure, StallTimeouts: clientTimeouts(cfg), Logger: log, Drain: func() time.Duration { return set.current.Load().ShutdownTimeout },
 		Leaving: func() {
 			entry.BeginShutdown(set.current.Load().ShutdownDelay)
 			drain()

@@ -100,8 +100,8 @@ func (c *tenantClient) rewind(bucket string) *adminapi.Rewind {
 func TestEveryCollectionThatATenantWritesIsCharged(t *testing.T) {
 	t.Parallel()
 	background := strings.Fields(`drained-drives
-		lock starts starts-refused skipped-buckets restores losses usage-history key-problems kms-probes storage-class secret-given unconfirmed
-		recoded`)
+		lock starts starts-refused skipped-buckets restores losses usage-history quota-usage key-problems kms-probes storage-class secret-given unconfirmed
+		recoveries voters recoded replication-checks`)
 	operatorOnly := strings.Fields(`
 		declared stop-reservation spare-claim account-limits account-quota rate-limit compat compat-defaults
 		secret-keys secret-master-keys secret-named-keys secret-notify-target

@@ -98,14 +98,16 @@ func TestDeclaredStateOnlySchedulesAWeakerUndoWindow(t *testing.T) {
 	if applied := s.apply("30"); applied != planned {
 		t.Errorf("%d changes were applied, but the dry run has %d", applied, planned)
 	}
-	for _, step := range []struct{ declared, want string }{{"7", "30, then 7"}, {"30", "30"}, {"40", "40"}, {"none", "40, then 0"}} {
+	for _, step := range []struct{ declared, want string }{
+		{"7", "30 strict, then 7 strict"}, {"30", "30 strict"}, {"40", "40 strict"}, {"none", "40 strict, then 0"},
+	} {
 		if first, second := s.apply(step.declared), s.apply(step.declared); first != 1 || second != 0 {
 			t.Errorf("declaring %s made %d and then %d changes, want 1 and 0", step.declared, first, second)
 		}
 		s.wantWindow("after declaring "+step.declared, step.want)
 	}
 	applyState(t, s.stack, "buckets: {vault: {}}\n", declare.Options{})
-	s.wantWindow("without the field", "40, then 0")
+	s.wantWindow("without the field", "40 strict, then 0")
 	if file, err := s.declare.Export(t.Context()); err != nil || !strings.Contains(string(file), "undo-window: 40\n") {
 		t.Errorf("the export does not have the window in force: %v\n%s", err, file)
 	}
@@ -114,6 +116,19 @@ func TestDeclaredStateOnlySchedulesAWeakerUndoWindow(t *testing.T) {
 			t.Errorf("the window %s was accepted", bad)
 		}
 	}
+}
+
+func TestAnExportedOrdinaryWindowStaysOrdinary(t *testing.T) {
+	t.Parallel()
+	from := newUndoSite(t)
+	from.apply("30, undo-window-strict: false")
+	from.apply("40")
+	file, err := from.declare.Export(t.Context())
+	mustSucceed(t, err)
+
+	to := newUndoSite(t)
+	applyState(t, to.stack, string(file), declare.Options{})
+	to.wantWindow("after applying the export", "40")
 }
 
 func TestUndoWindowHasItsOwnPermission(t *testing.T) {
@@ -139,9 +154,9 @@ func TestUndoWindowHasItsOwnPermission(t *testing.T) {
 	s.admin(412, "ann", cancel, adminapi.CancelUndoWindowChangeRequest{Bucket: "vault"})
 	s.admin(200, "ann", set, adminapi.UndoWindowRequest{Bucket: "vault", Days: new(0)})
 	s.admin(403, "bob", cancel, adminapi.CancelUndoWindowChangeRequest{Bucket: "vault"})
-	s.wantWindow("before the cancellation", "30, then 0")
+	s.wantWindow("before the cancellation", "30 strict, then 0")
 	s.admin(200, "ann", cancel, adminapi.CancelUndoWindowChangeRequest{Bucket: "vault"})
-	s.wantWindow("after the cancellation", "30")
+	s.wantWindow("after the cancellation", "30 strict")
 }
 
 func TestRestoresNeverWeakenAnUndoWindow(t *testing.T) {
@@ -160,7 +175,7 @@ func TestRestoresNeverWeakenAnUndoWindow(t *testing.T) {
 	for name, file := range map[string]string{"no window": without, "a shorter window": shorter, "a canceled change": disabling} {
 		applyState(t, s.stack, "buckets: {vault: {quota: 2GiB}}\n", declare.Options{})
 		s.restore(file)
-		s.wantWindow("after restoring "+name, "30")
+		s.wantWindow("after restoring "+name, "30 strict")
 	}
 
 	for _, existing := range []string{"", "none", "7"} {
@@ -169,7 +184,7 @@ func TestRestoresNeverWeakenAnUndoWindow(t *testing.T) {
 			other.apply(existing)
 		}
 		other.restore(disabling)
-		other.wantWindow("in another store with the window "+existing, "30")
+		other.wantWindow("in another store with the window "+existing, "30 strict")
 	}
 
 	keys, err := s.keys.MasterKeys()
@@ -177,7 +192,7 @@ func TestRestoresNeverWeakenAnUndoWindow(t *testing.T) {
 	composed, err := backup.Compose(backup.Inputs{Keys: keys, Files: []*backup.Recovery{backup.Extract(lost)}})
 	mustSucceed(t, err)
 	b, _ := composed.State.Bucket("vault")
-	if got, want := b.Config.UndoWindow(), (bucket.UndoWindow{Days: 30}); got != want {
+	if got, want := b.Config.UndoWindow(), (bucket.UndoWindow{Days: 30, Strict: true}); got != want {
 		t.Errorf("a recovered control plane has the window %+v, want %+v", got, want)
 	}
 }
@@ -211,7 +226,7 @@ func TestDeclaredStateKeepsStrictModeUnlessItIsDeclared(t *testing.T) {
 func TestImmediateShorteningNeedsProofEvenForAnOrdinaryWindow(t *testing.T) {
 	t.Parallel()
 	s := newUndoSite(t)
-	s.apply("3650")
+	s.apply("3650, undo-window-strict: false")
 	s.admin(403, "root", "undo-windows/set", adminapi.UndoWindowRequest{Bucket: "vault", Days: new(30), Immediately: true})
 	s.admin(400, "root", "undo-windows/set", adminapi.UndoWindowRequest{Bucket: "vault", Days: new(0), Strict: new(true)})
 	s.wantWindow("after the rejections", "3650")

@@ -316,7 +316,7 @@ func openStorage(ctx context.Context, s *stack, cfg *config.Server, nodes net.Li
 		return err
 	}
 	s.buffers = openStreamBuffers(s)
-	if err := s.openDrives(ctx, cfg, log); err != nil {
+	if err := s.openDrives(ctx, cfg, disk.ID{}, log); err != nil {
 		return err
 	}
 	if cfg.InCluster() {
@@ -409,8 +409,9 @@ func configuredProfile(cfg *config.Server) (erasure.Profile, error) {
 	return p, err
 }
 
-// openDrives opens the local drives. It may format them if all of their directories are empty.
-func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Logger) error {
+// openDrives opens the local drives. It may format them if all of their directories are empty. If
+// create is not zero, it formats them for a new cluster with that ID, although --join is set.
+func (s *stack) openDrives(ctx context.Context, cfg *config.Server, create disk.ID, log *slog.Logger) error {
 	if cfg.Role == config.GatewayRole {
 		s.drives = engine.NoDrives()
 		s.onClose(s.drives.Close)
@@ -422,7 +423,10 @@ func (s *stack) openDrives(ctx context.Context, cfg *config.Server, log *slog.Lo
 	if err := s.markers.PrepareDrives(ctx); err != nil {
 		return err
 	}
-	set, err := engine.OpenDrives(ctx, cfg.Drives, driveOptions(s, cfg, log))
+	options := driveOptions(s, cfg, log)
+	options.Cluster = create
+	options.Create = !create.IsZero()
+	set, err := engine.OpenDrives(ctx, cfg.Drives, options)
 	if err != nil {
 		return err
 	}
@@ -476,8 +480,9 @@ func driveOptions(s *stack, cfg *config.Server, log *slog.Logger) node.Options {
 			Hold:         s.upgraded,
 			MetadataDirs: cfg.MetadataDirs,
 		},
-		OnLost:   func(uint16, error) { s.markers.Update(s.drives.Set, false) },
-		OnReturn: func(uint16) { s.markers.Update(s.drives.Set, false) },
+		StopOnFork: func(err error) { s.stop(err) },
+		OnLost:     func(uint16, error) { s.markers.Update(s.drives.Set, false) },
+		OnReturn:   func(num uint16) { s.markers.UpdateOpened(s.drives.Set, num) },
 	}
 }
 
@@ -486,8 +491,8 @@ func checkBeforeFormat(s *stack, cfg *config.Server) error {
 	if err := s.markers.CheckFormat(); err != nil {
 		return err
 	}
-	if len(cfg.Join) == 0 && !cfg.StartsInMinIOMode() {
-		if err := config.CheckNewSecret(string(cfg.RootSecretKey)); err != nil {
+	if len(cfg.Join) == 0 {
+		if err := checkBeforeCreate(s, cfg); err != nil {
 			return err
 		}
 	}
@@ -496,6 +501,19 @@ func checkBeforeFormat(s *stack, cfg *config.Server) error {
 		return err
 	}
 	return metadirs.Checker{Settings: cfg}.CheckNewStore(profile)
+}
+
+// checkBeforeCreate returns an error if the empty drive directories must not become a new store or cluster.
+func checkBeforeCreate(s *stack, cfg *config.Server) error {
+	if cfg.InCluster() {
+		if err := checkNewCluster(s, cfg); err != nil {
+			return err
+		}
+	}
+	if cfg.StartsInMinIOMode() {
+		return nil
+	}
+	return config.CheckNewSecret(string(cfg.RootSecretKey))
 }
 
 // metadataChecker returns the checks of the metadata directories. The control plane must be open.
@@ -508,6 +526,7 @@ func metadataChecker(s *stack, cfg *config.Server) metadirs.Checker {
 func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 	s.driveOps = ops.NewDrives(s.drives, s.control, s.peers.id(), func() { s.engine.Healer.Trigger() }, log)
 	s.driveOps.Online = s.peers.Here
+	s.driveOps.SaveState = stateSaver(s, cfg, log)
 	if s.markers != nil {
 		s.driveOps.Unmounted = s.markers.Unmounted
 		s.driveOps.Metadata = metadataChecker(s, cfg)
@@ -527,7 +546,7 @@ func (s *stack) openEngine(cfg *config.Server, log *slog.Logger) {
 
 // objectConfig returns the configuration of the engine's object store.
 func objectConfig(s *stack, cfg *config.Server) object.Config {
-	cache := int64(cfg.CacheSize)
+	cache := s.limits.ObjectCache
 	if cache == 0 {
 		cache = -1 // Disable the cache; 0 would select the object store's default.
 	}
@@ -539,6 +558,7 @@ func objectConfig(s *stack, cfg *config.Server) object.Config {
 		ChunkSize:        int64(cfg.TestChunkSize),
 		Late:             resources.OpenFiles() / 4,
 		AccountQuota:     quota.NewAccounts(s.control).Get,
+		SavedUsage:       quota.SavedUsage(s.control),
 		ClassProfile:     s.classes.Get,
 		Features:         s.supports,
 		Locks:            objectLockClock(s),

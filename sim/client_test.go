@@ -781,7 +781,7 @@ func (o *session) httpGet() {
 		o.end(input{op: "get"}, "unknown", 0)
 		return
 	}
-	if o.w.reportsBadSector(code, answer) {
+	if o.w.reportsBadSector(o.key, code, answer) {
 		o.end(input{op: "get"}, "unknown", 0)
 		return
 	}

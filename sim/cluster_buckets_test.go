@@ -206,7 +206,8 @@ var plantedBucketFaults = map[string]plantedBug{
 		{"upkeep/rebalance/deletions.go", "active := d.activeFences()", "active := d.activeFences()\nif PLANTED { awaited = active; continue }"},
 	}, `is still a member after`},
 	"TestClusterDrainsANodeDuringBucketDeletions": {"a blocked batch waits for deletions", []sourceEdit{
-		{"upkeep/rebalance/members.go", "if noneBlocked {", "if PLANTED { m.deletionWaiter.waitForDeletions(ctx) } else if noneBlocked {"},
+		{"upkeep/rebalance/members.go", "if noneBlocked {\n\t\t\trun.blockedAttempts = 0",
+			"if PLANTED { m.deletionWaiter.waitForDeletions(ctx) } else if noneBlocked {\nrun.blockedAttempts = 0"},
 	}, `a listing of another bucket has stalled`},
 }
 

@@ -37,6 +37,11 @@ func TestSimLinkMutations(t *testing.T) { findPlantedFaults(t, plantedLinkFaults
 
 // findPlantedFaults checks that each trial fails with its fault.
 func findPlantedFaults(t *testing.T, faultsByTrial map[string]plantedBug) {
+	findPlantedFaultsIn(t, ".", faultsByTrial)
+}
+
+// findPlantedFaultsIn is like findPlantedFaults for the tests of the package in a directory.
+func findPlantedFaultsIn(t *testing.T, packageDir string, faultsByTrial map[string]plantedBug) {
 	trials := slices.Sorted(maps.Keys(faultsByTrial))
 	var bugs []plantedBug
 	for _, trial := range trials {
@@ -49,7 +54,8 @@ func findPlantedFaults(t *testing.T, faultsByTrial map[string]plantedBug) {
 	}
 
 	binary := filepath.Join(dir, "sim.test")
-	if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary).CombinedOutput(); err != nil {
+	compile := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary, packageDir)
+	if out, err := compile.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	for i, trial := range trials {

@@ -92,6 +92,7 @@ type member struct {
 type sighting struct {
 	last   time.Time
 	drives []uint16 // the drives that the node reports as open
+	full   []uint16 // the drives that it reports as out of service because their disks are full
 }
 
 // start starts the machine's process with the existing contents of its drives.
@@ -109,7 +110,7 @@ func (m *machine) start(ctx context.Context, founder bool) (_ *server, err error
 	} else {
 		s.set, err = engine.OpenDrives(ctx, paths, node.Options{
 			FS: m.fs, WatchEvery: 10 * time.Second, Now: m.now, Logger: w.log, Join: !founder,
-			Disk: disk.Options{MemTableSize: 512 << 10, SweepEvery: 20 * time.Second},
+			Disk: disk.Options{MemTableSize: 512 << 10, SweepEvery: 20 * time.Second, PageCache: pageCache},
 		})
 		if err != nil {
 			s.set = nil
@@ -428,8 +429,14 @@ func (x *member) look() {
 			for _, d := range o.set.Open() {
 				nums = append(nums, d.Num())
 			}
+			var full []uint16
+			for _, path := range o.set.Status() {
+				if path.Known && o.set.IsFull(path.Num) {
+					full = append(full, path.Num)
+				}
+			}
 			x.mu.Lock()
-			x.seen[o.member.id] = sighting{time.Now(), nums}
+			x.seen[o.member.id] = sighting{time.Now(), nums, full}
 			x.mu.Unlock()
 		}
 	}
@@ -454,7 +461,8 @@ func (x *member) view() *gossip.View {
 		if time.Since(is.last) >= suspectAfter || x.m.w.grid.suspected(x.m, id) {
 			state = gossip.Failed
 		}
-		v.Members = append(v.Members, gossip.Member{Tags: gossip.Tags{Node: id, Address: id.String(), Drives: is.drives}, State: state, Self: id == x.id})
+		tags := gossip.Tags{Node: id, Address: id.String(), Drives: is.drives, FullDrives: is.full}
+		v.Members = append(v.Members, gossip.Member{Tags: tags, State: state, Self: id == x.id})
 	}
 	slices.SortFunc(v.Members, func(a, b gossip.Member) int { return bytes.Compare(a.Tags.Node[:], b.Tags.Node[:]) })
 	x.told, x.at = v, time.Now()

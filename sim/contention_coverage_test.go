@@ -18,11 +18,11 @@ import (
 var unracedOperations = map[string][]string{
 	"the jobs of the simulated processes call it while the clients race": {
 		"AckEvents", "AckTestEvent", "BucketEpoch", "BucketsWithLifecycle", "BucketsWithNotifications", "ClearCompleted",
-		"DropParts", "EndRecode", "HeadBucket", "ResumeDeletions", "Versioned"},
+		"ClearPart", "DropParts", "EndRecode", "HeadBucket", "RecodePart", "ResumeDeletions", "Versioned"},
 	"it reads no record of a key": {
-		"CheckClock", "Close", "Draft", "Flush", "FullQuotas", "ListBuckets", "ProfileOf", "Stats"},
+		"CheckClock", "Close", "Draft", "DroppedEvents", "Flush", "FullQuotas", "ListBuckets", "ProfileOf", "Stats"},
 	"it returns an estimate, which TestSim checks once the store is idle": {
-		"KnownUsage", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
+		"KnownUsage", "LastUsageReport", "ListUsage", "QueryUsageReport", "QuotaSpace", "Usage"},
 	"SetBucketConfig, which the clients call, runs the same fence":     {"FenceAfterChange"},
 	"it reads a field that never changes after the upload has started": {"UploadConditions"},
 	"Inspect, which the simulation calls, runs the same code":          {"InspectWithMarker"},

@@ -187,6 +187,8 @@
 // responses. Whenever a watermark or a wait claims that a change was delivered, the other site must
 // have acknowledged it. At the end, both sites must have the same versions, tags and data.
 // TestSimReplicationMutations checks that deliberate bugs in the delivery make these runs fail.
+// TestSimReplicationWithAnIdleSource stops, locks out, recreates and empties the destination while no client
+// writes. It fails if the source reports the destination as current for longer than the manual allows.
 //
 // TestSimDisaster is in cmd/ostraka/internal/simulation, because it runs the real commands.
 //

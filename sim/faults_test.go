@@ -65,7 +65,6 @@ func (w *world) fault(o options) func() {
 	case "read-eio":
 		d.mu.Lock()
 		d.readEIO = 0.3
-		d.onReadEIO = func() { w.lastReadEIO.Store(new(time.Now())) }
 		d.mu.Unlock()
 		return func() {
 			d.mu.Lock()

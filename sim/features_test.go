@@ -176,7 +176,7 @@ func (f *features) putVersion(o *session, locked bool) {
 // read verifies the contents of a version, and reports whether the store gave a definite response.
 func (f *features) read(o *session, v *modelVersion) bool {
 	code, answer := o.http(http.MethodGet, name(featureBucket, v.key)+"?versionId="+v.id, nil, nil)
-	if f.w.reportsBadSector(code, answer) {
+	if f.w.reportsBadSector(v.key, code, answer) {
 		return false
 	}
 	o.key = v.key

@@ -42,9 +42,9 @@ type simDrive struct {
 	rng *rand.Rand
 	cur *medium
 	// unwritten holds the files whose sync has failed, by name.
-	unwritten map[string]failedSync
-	readEIO   float64 // probability that a read of a shard file fails
-	onReadEIO func()  // called for each such failure
+	unwritten   map[string]failedSync
+	readEIO     float64      // probability that a read of a shard file fails
+	failedReads []failedRead // the reads that have failed in that way, oldest first
 }
 
 // newDrive returns a slot with an empty disk. It draws one number from rng.
@@ -106,7 +106,7 @@ func (m *medium) intercept(c *faultfs.Call) error {
 	d := m.drive
 	switch c.Op {
 	case faultfs.Open, faultfs.OpenDir, faultfs.Read:
-		if d.failsRead(c.Path) {
+		if d.failsRead(c) {
 			return c.Fail(syscall.EIO)
 		}
 	case faultfs.Write:
@@ -133,13 +133,13 @@ func (m *medium) intercept(c *faultfs.Call) error {
 }
 
 // failsRead reports whether the fault read-eio fails a read.
-func (d *simDrive) failsRead(name string) bool {
+func (d *simDrive) failsRead(c *faultfs.Call) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	fails := d.readEIO > 0 && isShard(name) && d.rng.Float64() < d.readEIO
+	fails := d.readEIO > 0 && isShard(c.Path) && d.rng.Float64() < d.readEIO
 	if fails {
 		d.armed.fire("read-eio")
-		d.onReadEIO()
+		d.failedReads = append(d.failedReads, failedReadOf(c))
 	}
 	return fails
 }

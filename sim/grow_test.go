@@ -125,7 +125,7 @@ func (g *grid) probe() {
 }
 
 // oldData describes object data that does not have the profile of its storage class, or returns ""
-// if there is none. It ignores parts of incomplete uploads, which keep their profile.
+// if there is none. It ignores incomplete uploads, which keep their replaced data.
 func (g *grid) oldData() string { return g.oldBodies(false) }
 
 // layoutChanging is the result of oldData if a layout change prevented the inspection. The caller
@@ -331,8 +331,7 @@ func (g *grid) whole() bool {
 		if ok {
 			uploads := g.oldBodies(true)
 			if ok = uploads == ""; !ok && uploads != layoutChanging {
-				// Abandoned uploads keep the old profile, so losing one of the original drives would
-				// lose their data.
+				// Abandoned uploads keep their replaced data, which has the old profile.
 				g.w.endUploads()
 			}
 		}
@@ -565,7 +564,7 @@ func TestSimClusterGrows(t *testing.T) {
 }
 
 // growingSeed yields a small cluster whose run usually covers all required situations.
-const growingSeed = 9
+const growingSeed = 11
 
 // factsAfterLosing describes a repaired and re-encoded cluster in which only the given drives are offline.
 func factsAfterLosing(st *cluster.State, lost []uint16) *safety.Facts {

@@ -24,6 +24,8 @@ type links struct {
 	armed triggers // the hangs and slowdowns that have not delayed a call yet
 	// shardReads counts the calls that open or verify a shard. The scrub makes no such calls.
 	shardReads atomic.Int64
+	// wrap, if set, wraps each drive at the far end of its link. It must be set before the process starts.
+	wrap func(node.Drive) node.Drive
 
 	// mu guards the fields below.
 	mu    sync.Mutex
@@ -122,7 +124,11 @@ func (g gateway) Shards(num uint16) (node.Drive, bool) {
 	if !ok {
 		return nil, false
 	}
-	return linked{node.Codec(d), g.l, d}, true
+	remote := node.Codec(d)
+	if g.l.wrap != nil {
+		remote = g.l.wrap(remote)
+	}
+	return linked{remote, g.l, d}, true
 }
 
 // Replica implements metadata.Replicas.
@@ -235,7 +241,7 @@ func (d linked) CreateShard(ctx context.Context, s disk.ShardSpec) (disk.ShardWr
 	if _, err := d.l.pass(ctx, d.Num()); err != nil {
 		return nil, errs.Wrap("link", err)
 	}
-	if !(gateway{}).Far(d.Num()) { // Only the writers of a local drive can be committed in batches.
+	if !(gateway{}).Far(d.Num()) && d.l.wrap == nil { // Only the writers of a local drive can be committed in batches.
 		return d.local.CreateShard(ctx, s)
 	}
 	return d.Drive.CreateShard(ctx, s)
@@ -251,9 +257,16 @@ func (d linked) OpenShard(ctx context.Context, id erasure.ShardID) (erasure.Sour
 	if _, err := d.l.pass(ctx, d.Num()); err != nil {
 		return nil, errs.Wrap("link", err)
 	}
-	src, err := d.Drive.OpenShard(ctx, id)
+	drive := d.Drive
+	if !(gateway{}).Far(d.Num()) && d.l.wrap == nil { // Only a local drive reads without blocking.
+		drive = d.local
+	}
+	src, err := drive.OpenShard(ctx, id)
 	if err != nil {
 		return nil, err
+	}
+	if cached, ok := src.(erasure.CachedSource); ok {
+		return linkedCachedSource{linkedSource{src, d}, cached}, nil
 	}
 	return linkedSource{src, d}, nil
 }
@@ -284,3 +297,11 @@ func (s linkedSource) ReadAt(ctx context.Context, p []byte, off int64) (int, err
 	}
 	return s.Source.ReadAt(ctx, p, off)
 }
+
+// linkedCachedSource is a hot shard of a local drive. Its cached reads succeed even if the drive hangs.
+type linkedCachedSource struct {
+	linkedSource
+	cached erasure.CachedSource
+}
+
+func (s linkedCachedSource) ReadCached(p []byte, off int64) bool { return s.cached.ReadCached(p, off) }

@@ -60,7 +60,7 @@ type named struct {
 	data  metadata.Data
 	class string
 	what  string
-	open  bool // the data belongs to an incomplete upload, and keeps its profile until completion
+	open  bool // the data belongs to an upload, which keeps replaced data with any profile until it ends
 }
 
 // bodies returns all object data that the rows on member drives reference, keyed by data ID.

@@ -59,6 +59,7 @@ type site struct {
 	w      *world
 	client *client
 	cut    atomic.Bool // requests from this site do not reach the other one
+	idle   idleFaults
 
 	acked    []change // acknowledged changes that no watermark has covered yet
 	versions []change // acknowledged versions with data
@@ -363,7 +364,10 @@ func (x *site) waitOrRetry(ctx context.Context, s *server, name string) error {
 	b, failure := s.store.HeadBucket(ctx, name)
 	if failure == nil {
 		x.w.count("ambiguous copy replaced")
-		_, failure = s.sender.RetryFailed(ctx, b, b.Config.Replication().Destinations()[0])
+		destination := b.Config.Replication().Destinations()[0]
+		if _, failure = s.sender.ResolveConflicts(ctx, b, destination, "", true); failure == nil {
+			_, failure = s.sender.RetryFailed(ctx, b, destination)
+		}
 	}
 	return errors.Join(err, failure)
 }

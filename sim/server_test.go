@@ -83,7 +83,7 @@ func (w *world) start(ctx context.Context) (_ *server, err error) {
 	}
 	s.set, err = engine.OpenDrives(ctx, paths, node.Options{
 		FS: w.fs, WatchEvery: 10 * time.Second, Now: w.now, Logger: log,
-		Disk: disk.Options{MemTableSize: 512 << 10, SweepEvery: 20 * time.Second},
+		Disk: disk.Options{MemTableSize: 512 << 10, SweepEvery: 20 * time.Second, PageCache: pageCache},
 	})
 	if err != nil {
 		return nil, err
@@ -167,6 +167,9 @@ func (s *server) assemble(c engine.Cluster, now func() engine.Members, lost func
 		s.healing.Go(func() { s.replacer.Run(s.ctx) })
 		if s.w.site != nil {
 			s.sender = s.engine.NewSender(siteLinks{s})
+			if idle := &s.w.site.idle; idle.verifies.Load() {
+				s.sender.EnableVerification(siteLinks{s}, &idle.records)
+			}
 			s.healing.Go(func() { s.sender.Run(s.ctx) })
 		}
 	}

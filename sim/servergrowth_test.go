@@ -232,7 +232,7 @@ func (w *world) awaitWithin(limit time.Duration, what string, done func() bool) 
 
 // awaitReencoding waits until all objects have the parity of the layout.
 func (w *world) awaitReencoding() {
-	w.endUploads() // Their parts keep the old profile.
+	w.endUploads() // An interrupted completion would keep the old profile.
 	w.pauseRandomly()
 	w.powerCut()
 	if w.boot() {

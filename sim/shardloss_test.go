@@ -206,20 +206,6 @@ func reportsLoss(code int, answer *httptest.ResponseRecorder) bool {
 	return code == http.StatusInternalServerError && strings.Contains(answer.Body.String(), "too many of its shards are lost")
 }
 
-// reportsBadSector reports whether the fault read-eio explains a reported loss. On a working disk,
-// a failed open or a read that fails twice looks like a bad sector, which a store without parity
-// cannot reconstruct. It accepts any key; the final checks still require every object.
-func (w *world) reportsBadSector(code int, answer *httptest.ResponseRecorder) bool {
-	if w.profile.Parity > 0 || !reportsLoss(code, answer) {
-		return false
-	}
-	const maxReadDelay = 5 * time.Minute // before a drive reads a bad sector again
-	last := w.lastReadEIO.Load()
-	explained := last != nil && time.Since(*last) < maxReadDelay
-	w.countIf(explained, "bad sector reported")
-	return explained
-}
-
 // recordLostRead records that the store has reported the session's key as lost.
 func (o *session) recordLostRead() {
 	read := lostRead{bucket: o.bucket, key: o.key, needed: int(o.s.control.Layout().Profile().Data)}
@@ -372,8 +358,8 @@ func (o *session) removeLost(id string) {
 	w.versions = slices.DeleteFunc(w.versions, func(v version) bool { return v.id == id })
 }
 
-// putWithAndWithoutSpareShard writes the object "redundant" to all drives. It then makes the second
-// drive report too little space, and writes the object "exposed", which gets no shard on that drive.
+// putWithAndWithoutSpareShard writes the object "redundant" to all drives. It then writes the object
+// "exposed", and removes its shard from the second drive, which has no space for a repair.
 func (w *world) putWithAndWithoutSpareShard() {
 	s := w.cur
 	for _, name := range []string{plainBucket, versionedBucket} {
@@ -386,9 +372,15 @@ func (w *world) putWithAndWithoutSpareShard() {
 		sleep(time.Minute)
 	}
 	put("redundant")
+	earlier := shardFiles(w.drives[1])
+	put("exposed")
 	w.drives[1].Low.Store(true)
 	sleep(time.Minute)
-	put("exposed")
+	for _, shard := range shardFiles(w.drives[1]) {
+		if shard.ID != earlier[0].ID {
+			must(0, shard.Remove())
+		}
+	}
 }
 
 func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
@@ -443,7 +435,12 @@ func TestOnlyObjectsWithoutASpareShardMayBeLost(t *testing.T) {
 }
 
 // The simulation replaces drives without the safety check of the admin API, as --force does.
-func TestReplacingAWorkingDriveMayLoseObjectsWithoutASpareShard(t *testing.T) {
+func TestReplacingAWorkingDriveLosesOnlyObjectsWithoutAnIntactShard(t *testing.T) {
+	t.Run("the old drive is intact", func(t *testing.T) { replaceDriveWithTheOnlyShard(t, false, 0) })
+	t.Run("the old drive is damaged", func(t *testing.T) { replaceDriveWithTheOnlyShard(t, true, 1) })
+}
+
+func replaceDriveWithTheOnlyShard(t *testing.T, damaged bool, wantLost int) {
 	left := bubble(t, func() {
 		const seed = 1
 		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1, Parity: 1}, 2, false)
@@ -458,13 +455,16 @@ func TestReplacingAWorkingDriveMayLoseObjectsWithoutASpareShard(t *testing.T) {
 			t.Fatal(w.problems)
 		}
 		w.putWithAndWithoutSpareShard()
+		if damaged {
+			wreck(t, w.drives[0])
+		}
 		w.wanted = &wanted{old: w.drives[0].num, at: spare, id: disk.NewID()}
 		w.pursue()
 		w.drives[1].Low.Store(false)
 		w.await("the replacement to finish", w.here)
 		w.checkSurvivors(&client{w: w, rng: w.rng})
-		if len(w.problems) > 0 || w.faults["object lost"] != 1 {
-			t.Errorf("got the problems %q and %d lost objects, want none and 1", w.problems, w.faults["object lost"])
+		if len(w.problems) > 0 || w.faults["object lost"] != wantLost {
+			t.Errorf("got the problems %q and %d lost objects, want none and %d", w.problems, w.faults["object lost"], wantLost)
 		}
 	})
 	if left != "" {
@@ -497,48 +497,6 @@ func TestAGetMayReportALossOnlyIfAFaultCausedIt(t *testing.T) {
 		}
 		if len(w.problems) != 1 || !strings.Contains(w.problems[0], "a GET reported plain/redundant as lost") {
 			t.Errorf("got the problems %q, want only the loss of the redundant object", w.problems)
-		}
-	})
-	if left != "" {
-		t.Error(left)
-	}
-}
-
-func TestAGetWithoutParityMayReportALossOnlySoonAfterAReadError(t *testing.T) {
-	left := bubble(t, func() {
-		const seed = 1
-		w := newWorldOf(seed, rand.New(rand.NewPCG(seed, 3)), erasure.Profile{Data: 1}, 1, false)
-		w.cache = -1
-		w.raft = false
-		defer w.bury()
-		defer w.shutDown()
-		if !w.boot() {
-			t.Fatal(w.problems)
-		}
-		s := w.cur
-		must(s.store.CreateBucket(s.ctx, plainBucket, object.CreateBucketOptions{Owner: rootAccount}))
-		v := w.values.single(chunkSize/2, 0)
-		put := object.PutOptions{Size: int64(len(v.body)), Owner: rootAccount}
-		must(s.store.Put(s.ctx, plainBucket, "k", bytes.NewReader(v.body), put))
-		o := w.session(&client{w: w, rng: w.rng}, plainBucket, "k")
-
-		undo := w.fault(options{faults: []string{"read-eio"}})
-		for range 200 {
-			o.httpGet()
-		}
-		undo()
-		if len(w.problems) > 0 || w.faults["bad sector reported"] == 0 {
-			t.Errorf("got the problems %q and %d reported losses, want none and some", w.problems, w.faults["bad sector reported"])
-		}
-
-		sleep(5 * time.Minute)
-		if code, _ := o.http(http.MethodGet, name(plainBucket, "k"), nil, nil); code != http.StatusOK {
-			t.Errorf("got the status %d after the read errors have ended, want 200", code)
-		}
-		wreck(t, w.drives[0])
-		o.httpGet()
-		if len(w.problems) != 1 || !strings.Contains(w.problems[0], "unexpected status 500") {
-			t.Errorf("got the problems %q, want only the loss without a read error", w.problems)
 		}
 	})
 	if left != "" {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -47,7 +48,7 @@ func (l siteLinks) Identify(ctx context.Context, source object.Bucket, rule *buc
 	if err != nil || l.s.w.site.cut.Load() {
 		return replicate.Identity{}, errLink
 	}
-	return d.Identity(), nil
+	return d.Identity(), l.s.w.site.other().probeFailure()
 }
 
 // siteLink calls the object store of another site as the S3 handlers do. It implements
@@ -58,7 +59,7 @@ type siteLink struct {
 }
 
 func (l siteLink) Identity() replicate.Identity {
-	return replicate.Identity{ID: strconv.Itoa(l.to.num)}
+	return replicate.Identity{ID: strconv.Itoa(l.to.num) + strings.Repeat("'", int(l.to.idle.generation.Load()))}
 }
 
 // call runs f in a process of the other site, and calls stored if that process acknowledges it. Some
@@ -244,10 +245,17 @@ func (l mirrorLink) Send(ctx context.Context, t *replicate.Transfer) (string, er
 	if err != nil {
 		return "", err
 	}
-	return "", l.call(ctx, t, func(ctx context.Context, to *server) error {
+	if err := l.checkConflict(ctx, t); err != nil {
+		return "", err
+	}
+	err = l.call(ctx, t, func(ctx context.Context, to *server) error {
 		_, err := to.store.Put(ctx, t.Rule.Bucket, t.Key, bytes.NewReader(data), object.PutOptions{Size: int64(len(data))})
 		return err
 	}, func() { l.s.w.site.mirrored(t.Key, int(binary.BigEndian.Uint64(data))) })
+	if err == nil {
+		t.Written = &object.WrittenCopy{ID: object.NewCopyID(t.Version.ETag, t.Version.Size)}
+	}
+	return "", err
 }
 
 func (l mirrorLink) Delete(ctx context.Context, t *replicate.Transfer) error {
@@ -258,10 +266,17 @@ func (l mirrorLink) Delete(ctx context.Context, t *replicate.Transfer) error {
 	from.pair.mu.Lock()
 	number := from.lastDeletion[t.Key]
 	from.pair.mu.Unlock()
-	return l.call(ctx, t, func(ctx context.Context, to *server) error {
+	if err := l.checkConflict(ctx, t); err != nil {
+		return err
+	}
+	err := l.call(ctx, t, func(ctx context.Context, to *server) error {
 		_, err := to.store.Delete(ctx, t.Rule.Bucket, t.Key, object.DeleteOptions{})
 		return err
 	}, func() { from.mirrored(t.Key, number) })
+	if err == nil {
+		t.Written = new(object.WrittenCopy)
+	}
+	return err
 }
 
 func (l mirrorLink) Verify(ctx context.Context, t *replicate.Transfer) (difference replicate.Difference, err error) {

@@ -209,7 +209,7 @@ func (r *undoRun) setWindow(days int) bool {
 		if s == nil {
 			return errLink
 		}
-		if err := object.NewUndoWindows(s.store.Store).Set(ctx, replicatedBucket, bucket.UndoRequest{Days: uint32(days)}); err != nil {
+		if err := object.NewUndoWindows(s.store.Store).Set(ctx, replicatedBucket, bucket.UndoRequest{Days: uint32(days), Strict: new(false)}); err != nil {
 			return err
 		}
 		b, err := s.store.LatestBucket(ctx, replicatedBucket)

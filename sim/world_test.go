@@ -44,8 +44,6 @@ type world struct {
 	grid    *grid        // the cluster, or nil in a single-node run
 	ahead   atomic.Int64 // the largest clock offset so far
 
-	lastReadEIO atomic.Pointer[time.Time] // when the fault read-eio last failed a read, or nil
-
 	faultsMu sync.Mutex
 	faults   map[string]int // number of occurrences of each fault or situation
 

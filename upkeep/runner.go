@@ -92,6 +92,8 @@ type Config struct {
 	// Retired, if set, reports whether a drive is permanently out of service, even if it is still
 	// in the layout.
 	Retired func(num uint16) bool
+	// OldDrives, if set, lets a rebuild read shards from the drive that it replaces.
+	OldDrives heal.OldDrives
 	// Losses, if set, returns the losses that an operator has accepted.
 	Losses func() work.Losses
 	// Checks coordinates the integrity check between processes. If nil, this process runs it.
@@ -213,6 +215,7 @@ func New(c Config) *Runner {
 	e.Replacing = func() bool { return len(c.Replacements()) > 0 }
 	p := Parts{Lists: heal.NewLists(e), Garbage: heal.NewGarbage(e), Doubts: heal.NewInvalidations(e)}
 	p.Shards, p.Tombs, p.Scrubs = heal.NewShards(e, p.Lists), heal.NewTombstoneCollector(e, p.Lists, c.OrphanEvery), verify.NewScrubs(e, p.Lists)
+	p.Shards.OldDrives = c.OldDrives
 	repairs := heal.NewRepairs(p.Lists, p.Shards, p.Tombs, p.Garbage)
 	repairs.WriteOffs = c.WriteOffs
 	p.Passes = heal.NewPasses(repairs, c.SettleAfter)

@@ -40,7 +40,7 @@ func (r *Runner) Status() health.Status {
 		s.Read = c.Read
 	}
 	s.WindowWarnings = r.WindowWarnings()
-	s.AwaitsRecoding = r.Parts.Recoding.Pending(r.localNumbers())
+	s.AwaitsRecoding = r.Config.Recoder != nil && !r.Recoded()
 	s.Shortages = slices.Concat(r.Parts.Moves.Shortages(), r.Parts.Recoding.Shortages())
 	s.Jobs = append(s.Jobs, rebuilds...)
 	if moves {

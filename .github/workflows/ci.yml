@@ -30,8 +30,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v2 # It installs MinIO and its client.
-      - uses: actions/cache@v4
+      - uses: mamba-org/setup-micromamba@v3 # It installs MinIO and its client.
+      - uses: actions/cache@v5
         if: startsWith(matrix.part, 'clients')
         with:
           path: ~/.cache/ostraka/releases

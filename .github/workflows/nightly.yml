@@ -15,7 +15,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [nightly-fuzz, nightly-sim, nightly-steps, nightly-replay, nightly-long, nightly-faults, nightly-chart, nightly-platforms, nightly-ci]
+        target: [nightly-fuzz, nightly-sim, nightly-steps, nightly-replay, nightly-long, nightly-faults, nightly-chart, nightly-service, nightly-platforms, nightly-ci]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -27,5 +27,5 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v2 # It installs MinIO and the Kubernetes control plane.
+      - uses: mamba-org/setup-micromamba@v3 # It installs MinIO and the Kubernetes control plane.
       - run: sudo --preserve-env env "PATH=$PATH" make ${{ matrix.target }}

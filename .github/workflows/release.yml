@@ -28,7 +28,7 @@ jobs:
       - uses: actions/setup-node@v5 # The release includes the license texts of npm packages.
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v2 # It installs Helm.
+      - uses: mamba-org/setup-micromamba@v3 # It installs Helm.
       - run: make release VERSION="$RELEASE"
       - uses: actions/upload-artifact@v7
         with:
@@ -89,7 +89,7 @@ jobs:
         with:
           go-version: 1.27.x
           check-latest: true
-      - uses: mamba-org/setup-micromamba@v2 # It installs Helm.
+      - uses: mamba-org/setup-micromamba@v3 # It installs Helm.
       - uses: actions/download-artifact@v8
         with:
           name: dist

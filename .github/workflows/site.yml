@@ -25,7 +25,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version: 1.27.x
-      - uses: mamba-org/setup-micromamba@v2 # It installs MkDocs.
+      - uses: mamba-org/setup-micromamba@v3 # It installs MkDocs.
       - run: make site INSTALL=1 SOURCE="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - uses: actions/upload-pages-artifact@v4
         with:

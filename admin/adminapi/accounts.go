@@ -11,6 +11,8 @@ type AccountInfo struct {
 	Created   *time.Time `json:"created,omitempty"`
 	Closed    *time.Time `json:"closed,omitempty"`
 	Buckets   int        `json:"buckets"`
+	// RootKeys lists the IDs of the root user's access keys. It is omitted for the operator's account.
+	RootKeys []string `json:"root_keys,omitempty"`
 }
 
 // AccountList is the response of GET accounts.

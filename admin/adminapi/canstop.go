@@ -11,8 +11,11 @@ type StopCheck struct {
 	// readable, and writes and the control plane keep their quorum.
 	Safe bool `json:"safe"`
 	// Unknown is true if the node is not reported as safe because information is missing.
-	Unknown bool     `json:"unknown,omitempty"`
-	Reasons []string `json:"reasons"` // why the node cannot be stopped; empty if Safe is true
+	Unknown bool `json:"unknown,omitempty"`
+	// Permanent is true if waiting does not help: the cluster would need the node even if all other
+	// nodes were online and up to date.
+	Permanent bool     `json:"permanent,omitempty"`
+	Reasons   []string `json:"reasons"` // why the node cannot be stopped; empty if Safe is true
 	// Reservation is the cluster's current reservation, which may be for another node.
 	Reservation *Reservation `json:"reservation,omitempty"`
 }

@@ -12,6 +12,9 @@ type Clock struct {
 	// LockTimeAhead is how far the lock time is ahead of the nodes' clocks, in whole seconds. It is 0
 	// if the lock time is not ahead.
 	LockTimeAhead int64 `json:"lock_time_ahead_seconds"`
+	// LifecycleDelay is how far lifecycle rules are behind the system clock after an unconfirmed jump,
+	// in whole seconds. It is 0 if they follow the system clock.
+	LifecycleDelay int64 `json:"lifecycle_delay_seconds"`
 	// RetainedUntil is a date after which no version is retained. It can be a day later than
 	// necessary.
 	RetainedUntil *time.Time  `json:"retained_until,omitempty"`
@@ -23,6 +26,12 @@ type Admission struct {
 	Bucket  string    `json:"bucket"`
 	UpTo    time.Time `json:"up_to"` // the latest date that is admitted
 	Expires time.Time `json:"expires"`
+}
+
+// ConfirmJumpRequest is the body of POST clock/confirm-jump.
+type ConfirmJumpRequest struct {
+	// Time is the current time. It must be within an hour of the server's clock.
+	Time time.Time `json:"time"`
 }
 
 // SetBackRequest is the body of POST clock/set-back.

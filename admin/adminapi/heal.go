@@ -91,6 +91,9 @@ type Job struct {
 	Swaps        int     `json:"swaps,omitempty"`
 	Pause        float64 `json:"pause_seconds,omitempty"`
 	LongestPause float64 `json:"longest_pause_seconds,omitempty"`
+	// Transferred is the number of pending repairs that a move has passed from the source drives to
+	// the partitions' current members.
+	Transferred int64 `json:"transferred_repairs,omitempty"`
 }
 
 // HealSettings is the body of POST heal/settings.

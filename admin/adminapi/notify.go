@@ -24,6 +24,8 @@ type NotifyTarget struct {
 	TLSCA         string `json:"tls_ca,omitempty"`
 	TLSCert       string `json:"tls_cert,omitempty"`
 	TLSSkipVerify bool   `json:"tls_skip_verify,omitempty"`
+
+	Revision uint64 `json:"revision,omitempty"` // changes with every change of the target, including its secrets
 }
 
 // NotifyTargets is the response of GET notify/targets and of the routes that change targets.

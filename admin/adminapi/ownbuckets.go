@@ -33,4 +33,7 @@ type UsableBucket struct {
 	AccountBlocksPublicPolicy bool `json:"account_blocks_public_policy,omitempty"`
 	// Folders lists the folders that the caller may list, if it may not list the top of the bucket.
 	Folders []string `json:"folders,omitempty"`
+	// SettingsDigest changes whenever a setting of the bucket changes. It is omitted if the caller lacks
+	// s3:DeleteBucket.
+	SettingsDigest string `json:"settings_digest,omitempty"`
 }

@@ -15,6 +15,8 @@ type Remote struct {
 	Addressing string `json:"addressing,omitempty"` // "path" or "virtual"; if empty, automatic
 
 	Grants []RemoteGrant `json:"grants,omitempty"`
+
+	Revision uint64 `json:"revision,omitempty"` // changes with every change of the remote, including its secrets
 }
 
 // RemoteGrant lists the buckets of a remote to which an account may replicate.

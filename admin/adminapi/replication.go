@@ -8,13 +8,15 @@ import (
 
 // The states of a ReplicationStatus.
 const (
-	ReplicationCurrent     = "current"     // The last scan found no pending change.
+	ReplicationCurrent     = "current"     // Nothing is pending, the destination responds, and no copy is known to be missing.
 	ReplicationPending     = "pending"     // Changes are being delivered.
 	ReplicationBackfilling = "backfilling" // Existing objects are still being found.
 	ReplicationFailing     = "failing"     // The destination cannot be used, or it has rejected objects.
 	ReplicationPaused      = "paused"      // A recovery or a migration has paused the bucket.
 	ReplicationDisabled    = "disabled"    // All rules of the destination are disabled.
-	ReplicationUnknown     = "unknown"     // No scan has finished, or the destination bucket has been deleted or replaced.
+	ReplicationUnknown     = "unknown"     // No scan or probe has finished, or the destination bucket has been deleted or replaced.
+	ReplicationUnreachable = "unreachable" // The last probe of the destination has failed.
+	ReplicationIncomplete  = "incomplete"  // A verification has found that copies are missing or differ.
 )
 
 // ReplicationList is the response of GET replication and of the routes that change replication.
@@ -58,17 +60,20 @@ type ReplicationRule struct {
 // ReplicationStatus describes the backlog of one destination of a bucket.
 type ReplicationStatus struct {
 	Destination  string     `json:"destination"`
-	State        string     `json:"state"`   // current, pending, backfilling, failing, disabled or unknown
+	State        string     `json:"state"`   // current, pending, backfilling, failing, unreachable, incomplete, paused, disabled or unknown
 	Pending      int64      `json:"pending"` // versions and deletions, including the failed ones
 	PendingBytes int64      `json:"pending_bytes"`
 	Failed       int64      `json:"failed"`
 	Oldest       *time.Time `json:"oldest,omitempty"` // when the oldest pending change was made
 	// Watermark is a time before which every acknowledged change is at the destination, unless it is
-	// counted as lost or withheld. It is omitted if no such time is known.
+	// counted as lost or withheld. It is omitted if no such time is known. While the destination is
+	// unreachable, it is not later than LastAnswer.
 	Watermark *time.Time   `json:"watermark,omitempty"`
 	Surveyed  *time.Time   `json:"surveyed,omitempty"` // when the scan for these figures started
 	Error     string       `json:"error,omitempty"`    // why the destination cannot be used, or the scan failed
 	Failures  []KeyProblem `json:"failures,omitempty"` // the first 100
+	// HasConflicts means that one of these failures concerns another writer's object at the destination.
+	HasConflicts bool `json:"has_conflicts,omitempty"`
 	// Stalled lists the first 100 changes that keep failing and are being retried, or are missing replicas.
 	Stalled []KeyProblem `json:"stalled,omitempty"`
 	// MissingReplicas counts the versions from other sites that the destination does not have, and that no
@@ -93,6 +98,20 @@ type ReplicationStatus struct {
 	// until it is written again, or until a resync with forget_withheld.
 	WithheldDeletions int64        `json:"withheld_deletions,omitempty"`
 	Withheld          []KeyProblem `json:"withheld,omitempty"`
+
+	LastAnswer *time.Time `json:"last_answer,omitempty"` // when a probe of the destination last succeeded
+	Verified   *time.Time `json:"verified,omitempty"`    // when a sample or a comparison last found no difference
+	Compared   *time.Time `json:"compared,omitempty"`    // when a comparison of the whole bucket last finished
+	Verifying  bool       `json:"verifying,omitempty"`   // such a comparison is requested or in progress
+	// NotVerified is the reason why the copies cannot be verified, such as a missing permission.
+	NotVerified string `json:"not_verified,omitempty"`
+	// MissingCopies counts the delivered objects whose copies are missing or differ, and Misses lists
+	// them. A verification stops at 20, so there can be more.
+	MissingCopies int          `json:"missing_copies,omitempty"`
+	Misses        []KeyProblem `json:"misses,omitempty"`
+	// ExpiryDays is the declared age from which the destination may remove copies. Older objects are not
+	// verified.
+	ExpiryDays *int `json:"expiry_days,omitempty"`
 }
 
 // ReplicationAddRequest is the body of POST replication/add.
@@ -142,11 +161,36 @@ type ReplicationResyncRequest struct {
 	ForgetWithheld bool `json:"forget_withheld,omitempty"`
 }
 
-// ReplicationRequest is the body of POST replication/retry.
+// ReplicationExpiryRequest is the body of POST replication/declare-expiry.
+type ReplicationExpiryRequest struct {
+	Bucket      string `json:"bucket"`
+	Destination string `json:"destination,omitempty"` // may be empty if the bucket has only one
+	// Days is the age of an object from which the destination may remove its copy. If it is omitted, the
+	// declaration is withdrawn.
+	Days *int `json:"days,omitempty"`
+}
+
+// ReplicationRequest is the body of POST replication/verify.
 type ReplicationRequest struct {
 	Bucket      string `json:"bucket"`
 	Destination string `json:"destination,omitempty"` // if empty, all destinations of the bucket
 }
+
+// ReplicationRetryRequest is the body of POST replication/retry.
+type ReplicationRetryRequest struct {
+	Bucket      string `json:"bucket"`
+	Destination string `json:"destination,omitempty"` // if empty, all destinations of the bucket
+	// Keep is "source" or "destination". If it is set, the request resolves conflicts in favor of that side,
+	// and retries no other failures.
+	Keep string `json:"keep,omitempty"`
+	Key  string `json:"key,omitempty"` // limits Keep to one object key
+}
+
+// The values of ReplicationRetryRequest.Keep.
+const (
+	KeepSource      = "source"
+	KeepDestination = "destination"
+)
 
 // ReplicationWaitRequest is the body of POST replication/wait.
 type ReplicationWaitRequest struct {

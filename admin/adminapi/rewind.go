@@ -12,6 +12,9 @@ type RewindRequest struct {
 	// Times selects how replicas from other sites are dated. If it is empty and the choice affects the
 	// result, the rewind fails before it changes a key.
 	Times string `json:"times,omitempty"` // The value is "original" or "arrival".
+	// KeepSince leaves the keys that were written at or after this time unchanged. To change nothing that a
+	// dry run has not seen, set it to `started` of the dry run's first page. The default is the start of the rewind.
+	KeepSince time.Time `json:"keep_since,omitzero"`
 }
 
 // The values of RewindRequest.Times.
@@ -86,9 +89,10 @@ func (c *RewindCounts) Keys() int64 {
 
 // RewindPreview is one page of a dry run.
 type RewindPreview struct {
+	Started  time.Time    `json:"started,omitzero"`   // when the server started to examine this page
 	Counts   RewindCounts `json:"counts"`             // of this page
 	Keys     []RewindKey  `json:"keys"`               // all keys of this page, except the unchanged ones
-	Warnings []string     `json:"warnings,omitempty"` // about the bucket's settings; only on the first page
+	Warnings []string     `json:"warnings,omitempty"` // about the bucket's history and settings; only on the first page
 	Next     string       `json:"next,omitempty"`     // an opaque position; omitted on the last page
 }
 
@@ -119,6 +123,8 @@ type Rewind struct {
 	Counts  RewindCounts `json:"counts"`
 	// Keys lists the first keys with each of the outcomes "no_version", "skipped" and "failed".
 	Keys []RewindKey `json:"keys"` // Each outcome is limited to 100 keys and 16 KiB.
+	// Warnings states if versions from the target time may have been deleted, so that older ones were used.
+	Warnings []string `json:"warnings,omitempty"`
 	// Error is the reason why the rewind failed or, while it is running, why it is waiting.
 	Error string `json:"error,omitempty"`
 }

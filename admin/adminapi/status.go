@@ -56,6 +56,8 @@ type DriveStatus struct {
 	PermissionDenied bool `json:"permission_denied,omitempty"`
 	// true if the drive is offline because it is missing acknowledged writes
 	RolledBack bool `json:"rolled_back,omitempty"`
+	// true if a rolled-back drive has also run without the other drives, and may have data of its own
+	Forked bool `json:"forked,omitempty"`
 	// when the drive went offline; omitted if that was before startup
 	Since *time.Time `json:"since,omitempty"`
 	// Role is one of:

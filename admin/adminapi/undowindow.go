@@ -40,8 +40,8 @@ type UndoWindowChange struct {
 type UndoWindowRequest struct {
 	Bucket string `json:"bucket"`
 	Days   *int   `json:"days"` // from 1 to 3650; 0 disables the window
-	// Strict enters or leaves strict mode. Leaving it waits like a shorter window. If it is absent, the
-	// mode in force stays.
+	// Strict enters or leaves strict mode. Leaving it waits like a shorter window. If it is absent, a new
+	// window is strict, and an existing one keeps its mode.
 	Strict *bool `json:"strict,omitempty"`
 	// Immediately applies a weaker window without the wait. It requires proof of access to a server, and
 	// ends no retention or legal hold.

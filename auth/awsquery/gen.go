@@ -60,13 +60,13 @@ var expressions = map[string]string{
 const accessKeyIDLimit = "Min: 3, Max: 128, Pattern: `[\\u0021-\\u007E]+`"
 
 // extensions adds fields that AWS does not have, by structure name. They describe service accounts,
-// disabled identities, suspended keys and the age of passwords.
+// disabled identities, suspended keys and the age and identity of passwords.
 // AWS's SDKs ignore unknown elements of a response.
 var extensions = map[string]string{
 	"AccessKeyMetadata": "ServiceAccount *ServiceAccount\nSuspended *bool",
 	"Group":             "Disabled *bool",
 	"GroupDetail":       "Disabled *bool",
-	"LoginProfile":      "PasswordChangeDate *time.Time",
+	"LoginProfile":      "PasswordChangeDate *time.Time\nPasswordId *string",
 	"UpdateUserRequest": "Disabled *bool",
 	"User":              "Disabled *bool",
 	"UserDetail":        "Disabled *bool",

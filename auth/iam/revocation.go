@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -127,6 +129,32 @@ func (s *Store) EndSessions(ctx context.Context, account string) error {
 // startEpoch revokes all tokens of the account. The epoch always rises, so that none recurs.
 func (a *Account) startEpoch(now time.Time) {
 	a.ValidAfter = later(now.UTC(), a.ValidAfter.Add(time.Nanosecond))
+}
+
+// WithoutSessions returns the documents of a control plane with the tokens of all accounts revoked.
+// It is for a control plane that may have lost its latest revocations.
+func WithoutSessions(documents []cluster.Document, clusterID [16]byte, now time.Time) []cluster.Document {
+	documents = slices.Clone(documents)
+	operator := OperatorAccount(clusterID)
+	isOperator := func(d cluster.Document) bool { return d.Collection == AccountCollection && d.Key == operator.ID }
+	if !slices.ContainsFunc(documents, isOperator) {
+		value, _ := json.Marshal(operator) // An account without times always marshals.
+		documents = append(documents, cluster.Document{Collection: AccountCollection, Key: operator.ID, Value: value})
+	}
+
+	for i := range documents {
+		d := &documents[i]
+		var a Account
+		if d.Collection != AccountCollection || json.Unmarshal(d.Value, &a) != nil {
+			continue // A damaged account accepts no token.
+		}
+		a.startEpoch(now)
+		// If the clock is behind, the next epoch is the one that a lost revocation has already used.
+		a.ValidAfter = a.ValidAfter.Add(rand.N(time.Second))
+		d.Value, _ = json.Marshal(a) // A value that was decoded from JSON always marshals.
+		d.Revision++
+	}
+	return documents
 }
 
 // EndSessionsOf revokes all existing temporary credentials of a user or role. Exactly one of user

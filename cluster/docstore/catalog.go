@@ -65,6 +65,8 @@ func ClusterCollections() Catalog {
 		&Collection[[]byte]{Name: cluster.UnconfirmedCollection, Noun: "unconfirmed change", Restore: Local},
 		&Collection[[]byte]{Name: cluster.RecodedCollection, Noun: "re-encoding record", Restore: Local},
 		&Collection[[]byte]{Name: cluster.SkippedBucketsCollection, Noun: "record of a recovery", Restore: Local},
+		&Collection[[]byte]{Name: cluster.RecoveriesCollection, Noun: "origin of a recovery", Restore: Local},
+		&Collection[[]byte]{Name: cluster.VotersCollection, Noun: "list of voters", Restore: Local},
 		&Collection[[]byte]{Name: "starts", Noun: "node start record", Restore: Local},
 		&Collection[[]byte]{Name: "starts-refused", Noun: "rejected node start", Restore: Local},
 	}

@@ -361,6 +361,7 @@ func (g *Group) UpdateTags(t Tags) error {
 	defer g.change.Unlock()
 	t.Cluster, t.Node, t.Began = g.tags.Cluster, g.tags.Node, g.tags.Began
 	t.Drives = slices.Clone(t.Drives)
+	t.FullDrives = slices.Clone(t.FullDrives)
 	m, err := t.encode()
 	if err != nil {
 		return err

@@ -43,6 +43,9 @@ type Tags struct {
 	// If the list does not fit in the tags, peers see nil and only DriveCount.
 	Drives     []uint16
 	DriveCount int // set by decoding only
+	// FullDrives lists the drives that are out of service because their disks are full. If the list
+	// does not fit in the tags, peers see nil.
+	FullDrives []uint16
 
 	Protocol Versions // node-to-node protocol
 	Format   Versions // on-disk format
@@ -96,11 +99,17 @@ func (t *Tags) encode() (map[string]string, error) {
 	}
 	maps.DeleteFunc(m, func(_, v string) bool { return v == "" })
 	m["d"] = encodeDrives(t.Drives)
+	if len(t.FullDrives) > 0 {
+		m["u"] = encodeDrives(t.FullDrives)
+	}
 	if encodedSize(m) > maxTags {
 		delete(m, "w")
 	}
 	if encodedSize(m) > maxTags {
 		m["d"] = "*" + strconv.Itoa(len(t.Drives))
+	}
+	if encodedSize(m) > maxTags {
+		delete(m, "u")
 	}
 	return m, nil
 }
@@ -154,6 +163,11 @@ func decode(m map[string]string, cluster [16]byte) (t Tags, err error) {
 		var ok bool
 		t.Drives, ok = decodeDrives(m["d"])
 		t.DriveCount = len(t.Drives)
+		check(ok)
+	}
+	if list := m["u"]; list != "" {
+		var ok bool
+		t.FullDrives, ok = decodeDrives(list)
 		check(ok)
 	}
 	if bad {

@@ -64,6 +64,9 @@ func TestTagsReadBack(t *testing.T) {
 		}
 		slices.Sort(want.Drives)
 		want.Drives = slices.Compact(want.Drives)
+		if rnd.IntN(2) == 0 {
+			want.FullDrives = []uint16{3000, 3001}
+		}
 		got := must(decode(encoded(t, want), cluster))(t)
 		want.DriveCount = len(want.Drives)
 		if got.Drives == nil && want.DriveCount > 0 {

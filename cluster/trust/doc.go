@@ -69,6 +69,14 @@
 // Every wrong secret gets the same fixed rejection. Failed attempts are rate-limited by source
 // address.
 //
+// # Creating a cluster
+//
+// A candidate is a node that belongs to no cluster yet. It responds to a hello with its own message, and
+// to a proposal with that message again. A member's welcome tells Probe that the cluster exists.
+//
+//	candidate → prober  6 candidate  process (16) ‖ hash of its list (32) ‖ promised cluster (16) ‖ proof (32)
+//	prober → candidate  7 proposal   cluster (16) ‖ override (1)
+//
 // # State encoding
 //
 // Integers are big endian, and times are Unix seconds.

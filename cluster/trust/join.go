@@ -147,17 +147,33 @@ func joinText(kind errs.Kind, all []error) string {
 
 // joinAt joins through the member at one address.
 func (r *Request) joinAt(ctx context.Context, address string, key *ecdsa.PrivateKey) (*Grant, error) {
-	const op = "trust.joinAt"
 	ctx, cancel := context.WithTimeout(ctx, joinTime)
 	defer cancel()
-	raw, err := r.Dial.connect(ctx, address)
+	conn, hangUp, err := dialJoin(ctx, r.Dial, address)
 	if err != nil {
-		return nil, errs.As(op, errs.Unavailable, err)
+		return nil, err
 	}
-	defer raw.Close()
+	defer hangUp()
+	cluster, err := r.authenticate(conn)
+	if err != nil {
+		return nil, err
+	}
+	return r.apply(conn, cluster, key)
+}
+
+// dialJoin opens a connection for the join protocol. It is closed once ctx is done or hangUp is called.
+func dialJoin(ctx context.Context, dial DialFunc, address string) (conn *tls.Conn, hangUp func(), err error) {
+	const op = "trust.joinAt"
+	raw, err := dial.connect(ctx, address)
+	if err != nil {
+		return nil, nil, errs.As(op, errs.Unavailable, err)
+	}
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
-	defer stop()
-	conn := tls.Client(raw, &tls.Config{
+	hangUp = func() {
+		stop()
+		raw.Close()
+	}
+	conn = tls.Client(raw, &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		NextProtos: []string{JoinProtocol},
 		// There is no CA to verify the chain with yet. The proof of the secret, which is bound to
@@ -167,32 +183,48 @@ func (r *Request) joinAt(ctx context.Context, address string, key *ecdsa.Private
 		VerifyConnection:       negotiated,
 	})
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return nil, errs.As(op, errs.Unavailable, err)
+		hangUp()
+		return nil, nil, errs.As(op, errs.Unavailable, err)
 	}
-	cluster, err := r.authenticate(conn)
-	if err != nil {
-		return nil, err
-	}
-	return r.apply(conn, cluster, key)
+	return conn, hangUp, nil
 }
 
 // authenticate proves to the member that this process knows the secret, and verifies the member's
 // proof. It returns the cluster ID.
 func (r *Request) authenticate(conn *tls.Conn) (cluster [16]byte, err error) {
-	const op = "trust.greet"
-	p, err := newProver(conn, r.Secret.verifier())
+	p, typ, body, err := sendHello(conn, r.Secret)
 	if err != nil {
-		return cluster, errs.As(op, errs.Internal, err)
+		return cluster, err
+	}
+	return p.checkWelcome(typ, body)
+}
+
+// sendHello proves that this process knows the secret, and returns the peer's response.
+func sendHello(conn *tls.Conn, secret Secret) (p *prover, typ byte, body []byte, err error) {
+	const op = "trust.greet"
+	if p, err = newProver(conn, secret.verifier()); err != nil {
+		return nil, 0, nil, errs.As(op, errs.Internal, err)
 	}
 	hello := []byte{oldestJoin, newestJoin}
 	hello = append(hello, p.proof(labelJoiner, hello)...)
 	if err := writeMessage(conn, msgHello, hello); err != nil {
-		return cluster, errs.As(op, errs.Unavailable, err)
+		return nil, 0, nil, errs.As(op, errs.Unavailable, err)
 	}
-	typ, body, err := readMessage(conn, maxRequest)
-	if err != nil {
-		return cluster, errs.As(op, errs.Unavailable, err)
-	}
+	typ, body, err = readMessage(conn, maxRequest)
+	return p, typ, body, errs.As(op, errs.Unavailable, err)
+}
+
+// isHello reports whether a message is a hello with a valid proof.
+func (p *prover) isHello(typ byte, body []byte) bool {
+	return typ == msgHello && len(body) == 2+sha256.Size && hmac.Equal(body[2:], p.proof(labelJoiner, body[:2]))
+}
+
+var errNotAuthenticated = errs.E("trust.greet", errs.Denied,
+	"the process at that address does not have the cluster secret, or the connection is being intercepted")
+
+// checkWelcome authenticates a member's response to a hello, and returns the cluster ID.
+func (p *prover) checkWelcome(typ byte, body []byte) (cluster [16]byte, err error) {
+	const op = "trust.greet"
 	if typ == msgRejected {
 		// The sender is unauthenticated, so use only the error kind and ignore the text.
 		rd := reader{b: body}
@@ -206,7 +238,7 @@ func (r *Request) authenticate(conn *tls.Conn) (cluster [16]byte, err error) {
 		return cluster, errs.E(op, errs.Unavailable, "the process at that address is not a member of a cluster")
 	}
 	if !hmac.Equal(proof, p.proof(labelMember, body[:1+16])) {
-		return cluster, errs.E(op, errs.Denied, "the process at that address does not have the cluster secret, or the connection is being intercepted")
+		return cluster, errNotAuthenticated
 	}
 	if version < oldestJoin || version > newestJoin {
 		return cluster, errs.E(op, errs.Unsupported, "the node at the join address uses an unsupported version of the join protocol")
@@ -355,6 +387,9 @@ func (m *Manager) ServeJoin(ctx context.Context, conn *tls.Conn, _ [16]byte) {
 	}
 	a, proven, err := m.admit(ctx, conn)
 	m.joins.end(remote, proven)
+	if proven && errors.Is(err, io.EOF) {
+		return // Probe hangs up after the welcome.
+	}
 	if err != nil {
 		m.cfg.Logger.Warn("rejected a join request", "remote", remote, "err", err)
 		sendRejection(conn, err)
@@ -455,16 +490,16 @@ func authenticateJoiner(conn *tls.Conn, state *State) (version byte, gateways bo
 	if !state.Full() {
 		return 0, false, errs.E(op, errs.Unsupported, "a gateway cannot issue certificates; join through a storage node")
 	}
-	rd := reader{b: body}
-	oldest, newest := rd.byte(), rd.byte()
-	proof := rd.take(sha256.Size)
-	if len(body) >= 2 && !hmac.Equal(proof, p.proof(labelJoiner, body[:2])) {
-		p.verifier, gateways = gatewaySecret(state.verifier).verifier(), true
+	if !p.isHello(typ, body) {
+		p.verifier = gatewaySecret(state.verifier).verifier()
+		gateways = true
 	}
-	if typ != msgHello || rd.bad || len(rd.b) != 0 || !hmac.Equal(proof, p.proof(labelJoiner, body[:2])) {
+	if !p.isHello(typ, body) {
 		// Use the same response for every kind of failure.
 		return 0, false, errs.E(op, errs.Denied, "the peer does not have the cluster secret")
 	}
+	oldest := body[0]
+	newest := body[1]
 	version = min(newest, newestJoin)
 	if version < max(oldest, oldestJoin) {
 		return 0, false, errs.E(op, errs.Unsupported, "the peer uses an unsupported version of the join protocol")

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base32"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"log/slog"
@@ -31,13 +32,32 @@ const (
 // enclosing struct shows only an address.
 type Secret struct{ text *string }
 
-// NewSecret generates a random secret.
+// NewSecret generates a random secret that names no cluster.
 func NewSecret() Secret {
 	var raw [32]byte
 	rand.Read(raw[:]) // never fails
 	enc := base32.StdEncoding.WithPadding(base32.NoPadding)
 	text := "ostraka-" + strings.ToLower(enc.EncodeToString(raw[:]))
 	return Secret{&text}
+}
+
+// clusterSuffix precedes the cluster ID, in hexadecimal digits, at the end of a secret that names its
+// cluster. The ID is a part of the secret's text, so older releases accept such a secret as it is.
+const clusterSuffix = "-cluster-"
+
+// NewSecretFor generates a random secret that names the given cluster.
+func NewSecretFor(cluster [16]byte) Secret {
+	return Secret{new(NewSecret().Reveal() + clusterSuffix + hex.EncodeToString(cluster[:]))}
+}
+
+// Cluster returns the cluster that the secret names, or zero.
+func (s Secret) Cluster() [16]byte {
+	_, digits, _ := strings.Cut(s.Reveal(), clusterSuffix)
+	id, err := hex.DecodeString(digits)
+	if err != nil || len(id) != 16 || !strings.HasPrefix(s.Reveal(), "ostraka-") {
+		return [16]byte{}
+	}
+	return [16]byte(id)
 }
 
 // ParseSecret parses the content of a secret file, ignoring surrounding white space. The error is

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
-	"github.com/ostraka/ostraka/internal/rpc"
+	"github.com/ostraka/ostraka/internal/wire"
 )
 
 // JoinProtocol is the ALPN name of the only protocol that needs no client certificate.
@@ -175,7 +175,7 @@ func (m *Manager) Serve(ctx context.Context, ln net.Listener, handlers map[strin
 			continue
 		}
 		running.Go(func() {
-			m.serveConn(ctx, tls.Server(rpc.Wire(conn), cfg), handlers, func() { <-slots })
+			m.serveConn(ctx, tls.Server(wire.Wrap(conn), cfg), handlers, func() { <-slots })
 		})
 	}
 }
@@ -223,7 +223,7 @@ func (m *Manager) Dial(ctx context.Context, address string, node [16]byte, proto
 		return nil, errs.As(op, dialKind(ctx), err)
 	}
 	below := &dialed{Conn: raw, m: m}
-	conn := tls.Client(rpc.Wire(below), m.ClientConfig(node, protocol))
+	conn := tls.Client(wire.Wrap(below), m.ClientConfig(node, protocol))
 	hctx, cancel := context.WithTimeout(ctx, handshakeTime)
 	defer cancel()
 	if err := conn.HandshakeContext(hctx); err != nil {

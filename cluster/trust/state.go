@@ -284,7 +284,8 @@ func (s *State) WithSecret(secret Secret, now time.Time) (*State, error) {
 
 // Revoke permanently invalidates a node's certificates and prevents new ones. This does not stop a
 // node that had the CA keys, because such a node can issue itself a certificate with another ID. In
-// that case, also rotate the CA.
+// that case, also rotate the CA. If the revocation list is full and has no dispensable entry, the
+// error is of kind Full.
 func (s *State) Revoke(node [16]byte, now time.Time) (*State, error) {
 	return s.revoke("trust.Revoke", revocation{node: node}, now)
 }
@@ -317,17 +318,38 @@ func (s *State) revoke(op string, r revocation, now time.Time) (*State, error) {
 		// rejecting the new revocation.
 		c.revoked = slices.DeleteFunc(c.revoked, func(r revocation) bool { return r.over(now) })
 	}
+	if !r.passes && len(c.revoked) >= limit && !c.Revoked(r.node) {
+		c.dropWeakestRevocation()
+	}
 	i, is := slices.BinarySearchFunc(c.revoked, r.node, byNode)
 	switch {
 	case is:
 		r.passes = r.passes && c.revoked[i].passes
 		c.revoked[i] = r
 	case len(c.revoked) >= limit:
-		return nil, errs.E(op, errs.Full, fmt.Sprintf("%d nodes are already revoked, which is the limit; to exclude another node, rotate the certificate authority", limit))
+		return nil, errs.E(op, errs.Full, fmt.Sprintf("%d nodes are already revoked, which is the limit; "+
+			"rotate the certificate authority, and try again when the rotation has finished", limit))
 	default:
 		c.revoked = slices.Insert(c.revoked, i, r)
 	}
 	return c, nil
+}
+
+// dropWeakestRevocation frees an entry of the revocation list, if one is dispensable. It prefers the
+// gateway that left first, whose key existed only in its memory. Otherwise it drops the node that was
+// revoked first, provided that this node cannot know any of the current CAs.
+func (s *State) dropWeakestRevocation() {
+	candidates := slices.DeleteFunc(slices.Clone(s.revoked), func(r revocation) bool { return !r.passes })
+	if len(candidates) == 0 {
+		created := s.authorities[0].cert.NotBefore.Unix() // It is backdated, which allows for clock skew.
+		candidates = slices.DeleteFunc(slices.Clone(s.revoked), func(r revocation) bool { return r.at >= created })
+	}
+	if len(candidates) == 0 {
+		return
+	}
+
+	oldest := slices.MinFunc(candidates, func(a, b revocation) int { return cmp.Compare(a.at, b.at) })
+	s.revoked = slices.DeleteFunc(s.revoked, func(r revocation) bool { return r == oldest })
 }
 
 // Format prints a summary of the state without any key.

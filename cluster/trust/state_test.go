@@ -117,6 +117,46 @@ func TestTheLargestStateFitsItsBound(t *testing.T) {
 	}
 }
 
+// fullState returns a state whose revocation list is full. Its oldest entry is that of the node oldest.
+func fullState(t *testing.T, gateways bool) (s *State, oldest [16]byte) {
+	s = must(newState(t).Upgrade(start))(t)
+	for i := range maxRevocations[stateVersion] {
+		s.revoked = append(s.revoked, revocation{node: [16]byte{1, byte(i >> 8), byte(i)}, at: start.Unix() + 1, passes: gateways})
+	}
+	s.revoked[7].at = start.Unix()
+	return s, s.revoked[7].node
+}
+
+func TestGatewaysCannotPreventTheRevocationOfANode(t *testing.T) {
+	s, oldest := fullState(t, true)
+	s.revoked[0].passes = false
+	s.revoked[0].at = start.Add(-48 * time.Hour).Unix()
+	earlier := s.revoked[0].node
+
+	next := must(Decode(must(s.Revoke(nodeA, start))(t).AppendTo(nil)))(t)
+	if !next.Revoked(nodeA) || !next.Revoked(earlier) {
+		t.Errorf("revoked: the new node %v, the earlier node %v; want both", next.Revoked(nodeA), next.Revoked(earlier))
+	}
+	if next.Revoked(oldest) || len(next.revoked) != len(s.revoked) {
+		t.Errorf("got %d revocations, want %d without the oldest gateway's", len(next.revoked), len(s.revoked))
+	}
+}
+
+func TestFinishedRotationOfTheAuthorityFreesAFullRevocationList(t *testing.T) {
+	s, oldest := fullState(t, false)
+	now := start.Add(2 * ClockSkew)
+	for range Switched + 1 {
+		_, err := s.Revoke(nodeA, now)
+		wantKind(t, err, errs.Full)
+		s = must(s.ForceAuthority(now))(t)
+	}
+
+	next := must(s.Revoke(nodeA, now))(t)
+	if !next.Revoked(nodeA) || next.Revoked(oldest) || len(next.revoked) != len(s.revoked) {
+		t.Errorf("got %d revocations, want %d with the new node in place of the oldest", len(next.revoked), len(s.revoked))
+	}
+}
+
 // A node with drives keeps its ID permanently, so its revocation must never expire. A gateway's
 // revocation may expire, because a gateway gets a new ID at each start.
 func TestARevocationOfANodeDoesNotRunOut(t *testing.T) {

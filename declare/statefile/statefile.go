@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"path/filepath"
+	"slices"
 
 	"github.com/ostraka/ostraka/declare"
 	"github.com/ostraka/ostraka/internal/config"
@@ -20,6 +21,12 @@ type File struct {
 	// blanks describes the fields that appear in the file without a value, and were therefore left
 	// out of state. It is nil if there are no such fields.
 	blanks error
+}
+
+// DeclaresBuckets reports whether any account in the file has a bucket.
+func (f *File) DeclaresBuckets() bool {
+	hasBuckets := func(a declare.Account) bool { return len(a.Buckets) > 0 }
+	return hasBuckets(f.state.Operator) || slices.ContainsFunc(f.state.Accounts, hasBuckets)
 }
 
 // Read reads the file of --apply. It returns nil if the flag is not set.

@@ -17,6 +17,7 @@ contents:
   - {src: deploy/systemd/ostraka.service, dst: /usr/lib/systemd/system/ostraka.service}
   - {src: deploy/systemd/ostraka-generator, dst: /usr/lib/systemd/system-generators/ostraka-generator, file_info: {mode: 0755}}
   - {src: deploy/package/ostraka.yaml, dst: /etc/ostraka/ostraka.yaml, type: "config|noreplace"}
+  - {src: deploy/package/needrestart.conf, dst: /etc/needrestart/conf.d/ostraka.conf, type: config, packager: deb}
   - {src: "@OUT@/man", dst: /usr/share/man/man1, type: tree}
   - {src: "@OUT@/completions/bash", dst: /usr/share/bash-completion/completions/ostraka}
   - {src: "@OUT@/completions/zsh", dst: /usr/share/zsh/vendor-completions/_ostraka}

@@ -6,6 +6,7 @@
 #
 # The default drives share one disk. They are fine for evaluation, but do not protect against disk
 # failure. For production, list your disks here before you store data, for example "/mnt/d{1...4}".
+# If the service has already run, add "new-store: true" for its first start on the new disks.
 drives: ["/var/lib/ostraka/d{1...4}"]
 
 # The S3 listen address. 127.0.0.1 accepts only local clients; ":9000" listens on all interfaces.

@@ -219,7 +219,7 @@ groups:
       - alert: OstrakaNotificationsDropped
         # Gateways export only the first counter, so a sum of the two would leave gateways out.
         expr: increase(ostraka_notifications_lost_total[1h]) > 0 or increase(ostraka_notifications_abandoned_total[1h]) > 0
-        labels: {severity: warning, code: DELIVERY_FAILING}
+        labels: {severity: warning, code: EVENTS_DROPPED}
         annotations:
           summary: "{{ $labels.instance }} dropped event notifications within the last hour"
           description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.

@@ -254,11 +254,11 @@ tests:
       - eval_time: 12m
         alertname: OstrakaNotificationsDropped
         exp_alerts:
-          - exp_labels: {code: DELIVERY_FAILING, severity: warning, job: s3, instance: a}
+          - exp_labels: {code: EVENTS_DROPPED, severity: warning, job: s3, instance: a}
             exp_annotations:
               summary: a dropped event notifications within the last hour
               description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.
-          - exp_labels: {code: DELIVERY_FAILING, severity: warning, job: s3, instance: gateway}
+          - exp_labels: {code: EVENTS_DROPPED, severity: warning, job: s3, instance: gateway}
             exp_annotations:
               summary: gateway dropped event notifications within the last hour
               description: Dropped events cannot be recovered. Run `ostraka admin notify status`, and fix the failing target.

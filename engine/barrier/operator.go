@@ -72,17 +72,17 @@ func (g guardedRecovery) check(ctx context.Context) error {
 }
 
 // PlanRecovery implements admin.Operator.
-func (g guardedRecovery) PlanRecovery(ctx context.Context) (adminapi.Recovery, error) {
+func (g guardedRecovery) PlanRecovery(ctx context.Context, q adminapi.RecoverRequest) (adminapi.Recovery, error) {
 	if err := g.check(ctx); err != nil {
 		return adminapi.Recovery{}, err
 	}
-	return g.Operator.PlanRecovery(ctx)
+	return g.Operator.PlanRecovery(ctx, q)
 }
 
 // Recover implements admin.Operator.
-func (g guardedRecovery) Recover(ctx context.Context) (adminapi.Recovery, error) {
+func (g guardedRecovery) Recover(ctx context.Context, q adminapi.RecoverRequest) (adminapi.Recovery, error) {
 	if err := g.check(ctx); err != nil {
 		return adminapi.Recovery{}, err
 	}
-	return g.Operator.Recover(ctx)
+	return g.Operator.Recover(ctx, q)
 }

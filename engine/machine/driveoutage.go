@@ -21,7 +21,7 @@ type Survey struct {
 	HadStore bool
 	// Unreadable is true if the disk of some directory fails to return its identity.
 	Unreadable bool
-	// Unmounted is true if some directory was a mount point, and is not one now.
+	// Unmounted is true if a marker shows that the disk of a drive or metadata directory is missing.
 	Unmounted bool
 	// NeedsMetadataDir is true if a drive has a metadata directory, but the settings name none.
 	NeedsMetadataDir bool
@@ -56,17 +56,18 @@ func (n *Markers) surveyPath(path string) Survey {
 		return Survey{
 			HasDrive:         true,
 			HadStore:         !id.Forming,
+			Unmounted:        id.HasMetadataDir() && slices.ContainsFunc(n.cfg.MetadataDirs, n.Unmounted),
 			NeedsMetadataDir: id.HasMetadataDir() && len(n.cfg.MetadataDirs) == 0,
 		}
 	}
 
 	isWrongPath := slices.ContainsFunc([]error{fs.ErrPermission, syscall.ENOTDIR, syscall.ELOOP, syscall.ENAMETOOLONG},
 		func(cause error) bool { return errors.Is(in.Err, cause) })
-	markers, _ := n.read(path) // A marker can be on the disk that has failed.
+	markers, _ := n.readEvidence(path) // A marker can be on the disk that has failed.
 	return Survey{
 		HadStore:   len(markers) > 0,
 		Unreadable: in.Status == disk.Damaged || in.Status == disk.Unreadable && !isWrongPath,
-		Unmounted:  n.Unmounted(path),
+		Unmounted:  n.Unmounted(path) || slices.ContainsFunc(markers, n.isOnOtherDisk),
 	}
 }
 

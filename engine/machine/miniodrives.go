@@ -21,6 +21,9 @@ import (
 // the mode, but a process needs it earlier, to choose its addresses and root keys.
 const modeFile = "compat-minio"
 
+// minioSystemDirectory exists on each drive of MinIO.
+const minioSystemDirectory = ".minio.sys"
+
 const modeFileText = "This store is in MinIO compatibility mode. To end the mode, start the server with --compat aws.\n"
 
 // ConvertedDrive returns the path of the drive that the conversion of a MinIO volume creates in dir.
@@ -102,8 +105,9 @@ func RecordMode(dirs []string, minio bool) error {
 	return errors.Join(failed...)
 }
 
-// PrepareDrives rejects paths inside a drive. In MinIO compatibility mode, it also creates the only
-// directory of a standalone server, as MinIO does. Call it before the drives are opened.
+// PrepareDrives rejects paths inside a drive, and missing disks if no drive is left. In MinIO
+// compatibility mode, it also creates the only directory of a standalone server, as MinIO does. Call
+// it before the drives are opened.
 func (n *Markers) PrepareDrives(ctx context.Context) error {
 	paths := n.cfg.Drives
 	probe := Probe[bool]{
@@ -119,22 +123,24 @@ func (n *Markers) PrepareDrives(ctx context.Context) error {
 	if err := n.checkBitnamiVolume(bitnamiDrives, isNew); err != nil {
 		return err
 	}
-	if isNew {
-		for _, path := range paths {
-			// The image's default command would otherwise create an empty store in /data/d1 to /data/d4.
-			parent := filepath.Dir(path)
-			isDrive := exists(filepath.Join(parent, disk.IdentityFile)) || hasVolume(parent)
-			if isDrive && slices.Contains(imageDrives, filepath.Base(path)) {
-				return errs.E("server", errs.Invalid,
-					path+" is inside the drive "+parent+"; nothing was changed. To use its data, start with "+parent+" as the drive")
-			}
-		}
-	}
-	if !HasBucketDirectories(n.cfg) {
+	if !isNew {
 		return nil
 	}
+	for _, path := range paths {
+		// The image's default command would otherwise create an empty store in /data/d1 to /data/d4.
+		parent := filepath.Dir(path)
+		isDrive := exists(filepath.Join(parent, disk.IdentityFile)) || hasVolume(parent)
+		if isDrive && slices.Contains(imageDrives, filepath.Base(path)) {
+			return errs.E("server", errs.Invalid,
+				path+" is inside the drive "+parent+"; nothing was changed. To use its data, start with "+parent+" as the drive")
+		}
+	}
+	if err := n.checkMissingDisks(); err != nil || !HasBucketDirectories(n.cfg) {
+		return err
+	}
+
 	path := paths[0]
-	if known, err := n.read(path); err != nil || len(known) > 0 && !n.wasReset(known) {
+	if known, err := n.readEvidence(path); err != nil || len(known) > 0 && !n.wasReset(known) && !n.abandons(known) {
 		return err // A store was here, so its disk may just not be mounted.
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && exists(filepath.Dir(path)) {
@@ -159,7 +165,7 @@ func (n *Markers) wasReset(known []marker) bool {
 	// If only the state directory has a marker, the parent directory may be on a disk that is not
 	// mounted.
 	parentIsPresent := slices.ContainsFunc(known, func(is marker) bool { return is.file == n.files(path)[0] })
-	mayBeMount := slices.ContainsFunc(known, func(is marker) bool { return is.Mounted || is.Cluster.IsZero() })
+	mayBeMount := slices.ContainsFunc(known, func(is marker) bool { return is.Mounted || is.Cluster.IsZero() || n.isOnOtherDisk(is) })
 	return parentIsPresent && !mayBeMount
 }
 
@@ -198,7 +204,7 @@ func (n *Markers) checkBitnamiVolume(pattern string, isNew bool) error {
 
 // hasVolume reports whether dir is, or was converted from, a drive of MinIO.
 func hasVolume(dir string) bool {
-	return exists(filepath.Join(dir, ".minio.sys")) || exists(ConvertedDrive(dir))
+	return exists(filepath.Join(dir, minioSystemDirectory)) || exists(ConvertedDrive(dir))
 }
 
 func isSameFile(a, b string) bool {

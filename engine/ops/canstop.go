@@ -61,6 +61,8 @@ type survey struct {
 	nodes    []surveyedNode
 	facts    safety.Facts
 	voters   map[uint16]bool // whether the voter is running, by drive
+	// isChangingLayout is set while a plan or a drive replacement is in progress.
+	isChangingLayout bool
 
 	reservation reservation
 	revision    uint64 // of the reservation's document
@@ -120,16 +122,23 @@ func (r *Restarts) surveyFor(ctx context.Context, name string) (*survey, *survey
 	}
 	var found []*surveyedNode
 	for i := range s.nodes {
-		if n := &s.nodes[i]; n.name() == name || n.ID.String() == name {
+		if n := &s.nodes[i]; refersTo(name, n.Node) {
 			found = append(found, n)
 		}
 	}
 	if len(found) > 1 {
 		found = slices.DeleteFunc(found, func(n *surveyedNode) bool { return !n.serves && len(n.drives) == 0 })
 	}
+	// Of a dead node and its replacement, only the one that is running can be stopped.
+	if serving := slices.DeleteFunc(slices.Clone(found), func(n *surveyedNode) bool { return !n.serves }); len(serving) == 1 {
+		found = serving
+	}
 	if len(found) != 1 {
-		return nil, nil, errs.E("server.CanStop", errs.NotFound,
-			fmt.Sprintf("%d nodes have the name or ID %q; list the nodes with `ostraka admin node list`", len(found), name))
+		var nodes []cluster.Node
+		for _, n := range found {
+			nodes = append(nodes, n.Node)
+		}
+		return nil, nil, notOneNode(name, nodes)
 	}
 	return s, found[0], nil
 }
@@ -190,6 +199,8 @@ func (r *Restarts) newSurvey(ctx context.Context) *survey {
 	for _, x := range st.Replacements() {
 		s.facts.Online[x.Old], s.facts.Rebuilding[x.New] = false, true
 	}
+	_, hasPlan := st.Plan()
+	s.isChangingLayout = hasPlan || len(st.Replacements()) > 0
 	s.facts.Outstanding.OldProfiles = !h.Recoded()
 	s.facts.Outstanding.RecodedWidth = h.RecodedWidth()
 	s.addVoters(all, control.Leader())
@@ -294,6 +305,7 @@ func (s *survey) decide(n *surveyedNode) adminapi.StopCheck {
 		c.Reasons = []string{}
 		return c
 	}
+	c.Permanent = s.isIndispensable(n)
 	// Name the other nodes that contribute to the problem.
 	for i := range s.nodes {
 		other := &s.nodes[i]
@@ -307,6 +319,38 @@ func (s *survey) decide(n *surveyedNode) adminapi.StopCheck {
 		}
 	}
 	return c
+}
+
+// isIndispensable reports whether a node could not be stopped even if all other nodes and drives were
+// online and up to date.
+func (s *survey) isIndispensable(n *surveyedNode) bool {
+	isOtherGateway := func(other surveyedNode) bool { return other.ID != n.ID && other.Roles&cluster.RoleGateway != 0 }
+	if n.Roles&cluster.RoleGateway != 0 && !slices.ContainsFunc(s.nodes, isOtherGateway) {
+		return true
+	}
+	if len(n.drives) == 0 || s.isChangingLayout {
+		return false
+	}
+
+	best := safety.Facts{Layout: s.facts.Layout, Online: map[uint16]bool{}}
+	isComplete := len(s.voters) > 0
+	for _, d := range best.Layout.Drives() {
+		best.Online[d.Num] = true
+		isComplete = isComplete && s.facts.Online[d.Num]
+	}
+	if safety.Decide(&best, n.drives, safety.Temporary).Answer == safety.Unsafe {
+		return true
+	}
+
+	// An outage can move the voters, so they count only while everything is running.
+	for _, runs := range s.voters {
+		isComplete = isComplete && runs
+	}
+	// Objects with less parity also count only then. Until then, waiting protects all other objects.
+	best.LeastParity = s.facts.LeastParity
+	best.ClassesAssumed = s.facts.ClassesAssumed
+	losesClass := safety.Decide(&best, n.drives, safety.Temporary).Answer == safety.Unsafe
+	return isComplete && (losesClass || len(s.quorumObstacles(n.drives)) > 0)
 }
 
 // quorumObstacles returns a reason if the control plane needs the voters on the stopped drives.

@@ -80,6 +80,44 @@ func TestCanStopReliesOnlyOnVerifiedNodes(t *testing.T) {
 	}
 }
 
+func TestCanStopReportsWhetherWaitingHelps(t *testing.T) {
+	allOnline := func(reports) {}
+	cIsDown := func(all reports) { delete(all, disk.ID{3}) }
+	unchanged := func(*survey) {}
+	addDrive := func(s *survey) { s.nodes[0].drives = []uint16{1, 2} }
+	keepOneVoter := func(s *survey) { s.voters = map[uint16]bool{1: true} }
+	addWeakClass := func(s *survey) {
+		s.facts.LeastParity = func(uint32) (string, int) { return "REDUCED_REDUNDANCY", 0 }
+	}
+	for _, x := range []struct {
+		name      string
+		reports   func(reports)
+		change    func(*survey)
+		permanent bool
+	}{
+		{"another node is down", cIsDown, unchanged, false},
+		{"the node could not start again", allOnline, func(s *survey) { s.nodes[0].startObstacles = []string{"a file"} }, false},
+		{"the node has two of three drives", allOnline, addDrive, true},
+		{"the same, while another node is down", cIsDown, addDrive, true},
+		{"the same, during a plan", allOnline, func(s *survey) { addDrive(s); s.isChangingLayout = true }, false},
+		{"the node has the only voter", allOnline, keepOneVoter, true},
+		{"the same, while another node is down", cIsDown, keepOneVoter, false},
+		{"some objects have no parity", allOnline, addWeakClass, true},
+		{"the same, while another node is down", cIsDown, addWeakClass, false},
+		{"the node is the only gateway", allOnline, func(s *survey) { s.nodes[0].Roles |= cluster.RoleGateway }, true},
+		{"the other gateway is down", cIsDown, func(s *survey) {
+			s.nodes[0].Roles |= cluster.RoleGateway
+			s.nodes[2].Roles |= cluster.RoleGateway
+		}, false},
+	} {
+		s := surveyOf(t, reservation{}, x.reports)
+		x.change(s)
+		if got := s.decide(&s.nodes[0]); got.Safe || got.Permanent != x.permanent {
+			t.Errorf("%s: got %+v, want not safe and permanent %v", x.name, got, x.permanent)
+		}
+	}
+}
+
 func TestReservationEndsAfterARestartOrAtItsExpiry(t *testing.T) {
 	c := disk.ID{3}
 	lags := func(all reports) {

@@ -183,9 +183,6 @@ func (x *DrainedDrives) checkUnneeded(ctx context.Context, d node.RetiredDrive, 
 	if err := x.Refresh(ctx); err != nil {
 		return postponeErasure("the control plane is unavailable")
 	}
-	if slices.ContainsFunc(x.Set.Status(), func(p node.PathStatus) bool { return p.LostWrites }) {
-		return postponeErasure("a drive has lost writes; see WRITES_LOST in `ostraka doctor`")
-	}
 	return x.checkCluster(ctx, x.State(), d, id)
 }
 
@@ -194,26 +191,25 @@ func (x *DrainedDrives) checkCluster(ctx context.Context, state drainState, d no
 	switch {
 	case !state.WasDrained(d.Num, d.ID):
 		return postponeErasure("the control plane has no record of its drain")
-	case state.HoldsAnyShards():
-		return postponeErasure("a data loss has not been released; see `ostraka admin lost release`")
 	case len(state.Replacements()) > 0:
 		return postponeErasure("a drive is being replaced")
 	}
 
 	var nodes []disk.ID
+	scope := node.RetentionScope{HasHeldLoss: state.HoldsAnyShards()}
 	for _, member := range state.Layout().Drives() {
 		drive, isOnline := x.Drive(member.Num)
 		if !isOnline || state.Retired(member.Num) {
 			return postponeErasure(fmt.Sprintf("drive %d is offline", member.Num))
 		}
-		hasLostWrites, err := node.HasLostWrites(ctx, drive)
-		if err != nil {
-			return postponeErasure(fmt.Sprintf("drive %d does not respond", member.Num))
-		}
-		if hasLostWrites {
-			return postponeErasure(fmt.Sprintf("drive %d has lost writes; see WRITES_LOST in `ostraka doctor`", member.Num))
-		}
+		scope.Required = append(scope.Required, drive)
 		nodes = append(nodes, member.Node)
+	}
+	switch retention, err := scope.Check(ctx); {
+	case err != nil:
+		return postponeErasure("a drive does not respond")
+	case retention != node.NoRetention:
+		return postponeErasure(retention.Cause())
 	}
 	if err := x.checkNothingLost(ctx, id); err != nil {
 		return err

@@ -43,7 +43,9 @@ type replacementControl interface {
 	BeginReplace(ctx context.Context, old uint16, d placement.Drive, path string) (cluster.Replacement, error)
 	DriveLost(num uint16)
 	PlanRecovery() (cluster.Recovery, error)
-	Recover(ctx context.Context) (cluster.Recovery, error)
+	Recover(ctx context.Context, lost ...disk.ID) (cluster.Recovery, error)
+	PlanRejoin(ctx context.Context) (cluster.Rejoin, error)
+	Rejoin(ctx context.Context, lost ...disk.ID) (cluster.Rejoin, error)
 }
 
 const (
@@ -62,6 +64,8 @@ type Drives struct {
 	Unmounted func(path string) bool // reports whether path is no longer a mount point; may be nil
 	Metadata  MetadataDirs           // may be nil
 	Online    func(num uint16) bool  // reports whether a drive of any node is online; may be nil
+	// SaveState, if set, writes a backup of a state that is about to be discarded, and returns its path.
+	SaveState func(*cluster.State) (path string, err error)
 	log       *slog.Logger
 }
 
@@ -133,7 +137,8 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 		return "", errs.E(
 			op,
 			errs.Exists,
-			fmt.Sprintf("drive %d is in service at %s, but a new drive needs an empty directory; to swap the disk, quarantine drive %d, change the disk, and then replace the drive", p.Num, path, p.Num),
+			fmt.Sprintf("drive %d is in service at %s, but a new drive needs an empty directory; "+
+				"mount the new disk at another drive path and pass --old %[1]d, or quarantine drive %[1]d and change its disk", p.Num, path),
 		)
 	}
 	for _, r := range o.control.State().Replacements() {

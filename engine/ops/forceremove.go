@@ -99,7 +99,7 @@ func (p Planner) JudgeGiveUp(ctx context.Context, q adminapi.GiveUpRequest) (*ad
 		a.Problem = fmt.Sprintf("plan %d is in progress; its started moves continue, and the others must be replanned", open.ID)
 	} else if st.TakesOver(a.Drives) {
 		a.Problem = "one of these drives is still replacing an older drive. The older drive's partitions move to other drives first"
-	} else if _, report, err := p.plan(ctx, adminapi.PlanRequest{DrainDrives: a.Drives}); err != nil {
+	} else if _, report, err := p.planFrom(ctx, st, st.Layout(), adminapi.PlanRequest{DrainDrives: a.Drives}); err != nil {
 		a.Problem = errs.Public(err)
 	} else {
 		a.Plan = report

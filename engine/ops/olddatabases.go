@@ -31,6 +31,8 @@ type OldDatabasesConfig struct {
 	Set    *node.Set
 	State  func() *cluster.State
 	Healer admin.Healer // reports on the whole cluster
+	// Retention is work.Env.Retention.
+	Retention func(ctx context.Context) (node.Retention, error)
 	// Attach is Attacher.Attach.
 	Attach func(ctx context.Context, path, cursor string) (*adminapi.AttachResult, error)
 	Logger *slog.Logger
@@ -158,7 +160,7 @@ func (o *OldDatabases) publish(drives []*disk.Drive, hasLost bool) {
 
 func (o *OldDatabases) runPassIfDue(ctx context.Context, d *disk.Drive, lost int) {
 	kept := o.drives[d.Num()]
-	mayRemove := o.mayRemove(d)
+	mayRemove := o.mayRemove(ctx, d)
 	if !mayRemove && (lost == 0 || o.Healer.Status().Settings.Paused) {
 		return
 	}
@@ -171,7 +173,7 @@ func (o *OldDatabases) runPassIfDue(ctx context.Context, d *disk.Drive, lost int
 	started := time.Now()
 	copied, err := o.restoreShards(ctx, d)
 	// The pass has shown that each readable shard is either unreferenced or intact elsewhere.
-	if err == nil && copied == 0 && o.mayRemove(d) {
+	if err == nil && copied == 0 && o.mayRemove(ctx, d) {
 		err = o.remove(ctx, d)
 	}
 	if copied > 0 {
@@ -188,14 +190,17 @@ func (o *OldDatabases) runPassIfDue(ctx context.Context, d *disk.Drive, lost int
 }
 
 // mayRemove reports whether the old databases of d may go without a call of Release.
-func (o *OldDatabases) mayRemove(d *disk.Drive) bool {
+func (o *OldDatabases) mayRemove(ctx context.Context, d *disk.Drive) bool {
 	id := d.Identity()
 	state := o.State()
-	if id.PinsOldDatabases() || len(state.Replacements()) > 0 || state.HoldsAnyShards() || len(o.Set.Damaged()) > 0 {
+	if id.PinsOldDatabases() || len(state.Replacements()) > 0 || len(o.Set.Damaged()) > 0 {
 		return false
 	}
 	status := o.Healer.Status()
 	if status.State != health.StateHealthy {
+		return false
+	}
+	if retention, err := o.Retention(ctx); err != nil || retention != node.NoRetention {
 		return false
 	}
 	if !id.HasDatabaseFromRepair() {

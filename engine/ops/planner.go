@@ -18,6 +18,7 @@ import (
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/peer"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
@@ -34,6 +35,8 @@ type Planner struct {
 
 	Online        func(num uint16) bool // reports whether a drive of any node is online
 	MetadataDisks func(context.Context) peer.MetadataDisks
+	// Reports, if set, returns the problems that the processes report to the doctor.
+	Reports func(context.Context) []doctor.Report
 }
 
 var _ admin.Planner = Planner{}
@@ -62,7 +65,11 @@ func (p Planner) remoteDrives(ctx context.Context) map[uint16]adminapi.DriveStat
 // plan computes the layout that q asks for, and its report.
 func (p Planner) plan(ctx context.Context, q adminapi.PlanRequest) (*placement.Plan, *adminapi.PlanReport, error) {
 	st := p.Control.State()
-	return p.planFrom(ctx, st, st.Layout(), q)
+	plan, report, err := p.planFrom(ctx, st, st.Layout(), q)
+	if err == nil && len(st.ForceRemoved()) == 0 { // The rebuilds of the other partitions must not wait.
+		err = checkRecordsReadable(st.Layout(), plan.Moves, p.damagedDrives(ctx))
+	}
+	return plan, report, err
 }
 
 func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.Layout, q adminapi.PlanRequest) (*placement.Plan, *adminapi.PlanReport, error) {
@@ -113,6 +120,9 @@ func (p Planner) planFrom(ctx context.Context, st *cluster.State, l *placement.L
 		err = &errs.Error{Op: op, Kind: errs.KindOf(err), Msg: "no layout satisfies the request: " + errors.Unwrap(err).Error(), Err: err}
 		return nil, nil, err
 	}
+	if err := (Sizes{Engine: p.Engine, State: p.Control.State}).checkWideningFits(ctx, l, plan); err != nil {
+		return nil, nil, err
+	}
 	r := p.report(plan, l)
 	r.Warning, err = disks.Check(l, plan)
 	return plan, &r, err
@@ -158,57 +168,36 @@ func (p Planner) withCapacities(ctx context.Context, drives []placement.Drive) [
 	return drives
 }
 
-// findNode finds a node by ID or by name. The name must be unique.
-func findNode(st *cluster.State, name string) (cluster.Node, error) {
-	var of []cluster.Node
-	for _, n := range st.Nodes() {
-		if n.Name == name || n.ID.String() == name {
-			of = append(of, n)
-		}
-	}
-	if len(of) != 1 {
-		return cluster.Node{}, errs.E("server.Node", errs.NotFound, fmt.Sprintf("%d nodes have the name or ID %q; list the nodes with `ostraka admin node list`", len(of), name))
-	}
-	return of[0], nil
-}
-
 // RemoveNode implements admin.Planner.
-func (p Planner) RemoveNode(ctx context.Context, name string) (warning string, err error) {
+func (p Planner) RemoveNode(ctx context.Context, name string) error {
 	n, err := findNode(p.Control.State(), name)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if n.ID == p.Member.Nodes.Self {
-		return "", errs.E("server.RemoveNode", errs.Precondition, "a node cannot remove itself: send the request to another node")
+		return errs.E("server.RemoveNode", errs.Precondition, "a node cannot remove itself: send the request to another node")
 	}
 	if list := p.Control.State().DrivesOf(n.ID); len(list) > 0 {
-		return "", errs.E("server.RemoveNode", errs.Precondition, fmt.Sprintf("the node has %d drives in the layout: drain it first, with --dead if they are permanently lost", len(list)))
+		return errs.E("server.RemoveNode", errs.Precondition,
+			fmt.Sprintf("the node has %d drives in the layout: drain it first, with --dead if they are permanently lost", len(list)))
 	}
 	// Revoke the certificates before removing the node. If the revocation failed after the removal,
 	// the operator could no longer name the node to retry.
-	if warning, err = p.revoke(ctx, n.ID, p.Member.Trust()); err != nil {
-		return "", err
+	if err := revokeNode(ctx, n.ID, p.Member.Trust()); err != nil {
+		return err
 	}
-	return warning, p.Control.RemoveNode(ctx, n.ID)
+	return p.Control.RemoveNode(ctx, n.ID)
 }
 
-// revoke revokes a node's certificates, which makes all processes close their connections to it.
-// The node also knows the gossip key, which is then rotated in steps (see package peer). If the
-// revocation list is full, revoke returns a warning.
-func (p Planner) revoke(ctx context.Context, id disk.ID, keeper peer.TrustStore) (warning string, err error) {
-	err = peer.ChangeTrust(ctx, keeper, func(t *trust.State) (*trust.State, error) {
+// revokeNode revokes a node's certificates, which makes all processes close their connections to it.
+// The node also knows the gossip key, which is then rotated in steps (see package peer).
+func revokeNode(ctx context.Context, id disk.ID, keeper peer.TrustStore) error {
+	return peer.ChangeTrust(ctx, keeper, func(t *trust.State) (*trust.State, error) {
 		if t.Revoked(id) {
 			return nil, nil
 		}
-		next, err := t.Revoke(id, time.Now())
-		if errs.Is(err, errs.Full) {
-			p.Logger.Warn("cannot revoke the certificate of a removed node; it stays valid until it expires", "node", id, "err", err)
-			warning = "the revocation list is full, so the node's certificate stays valid until it expires: until then, anyone with the node's drives can take part in the cluster (" + errs.Public(err) + ")"
-			return nil, nil
-		}
-		return next, err
+		return t.Revoke(id, time.Now())
 	})
-	return warning, err
 }
 
 // SetZone implements admin.Planner.
@@ -334,6 +323,9 @@ func (p Planner) Revert(ctx context.Context, id uint64) error {
 	completed := func(r cluster.PlanRecord) bool { return r.ID == id && !r.Reverted }
 	if err == nil && slices.ContainsFunc(p.Control.State().EndedPlans(), completed) {
 		return nil // The layout in the response shows that nothing was reverted.
+	}
+	if err == nil {
+		err = p.cancelStalledMoves(ctx, id)
 	}
 	if err == nil {
 		p.Logger.Warn("reverted a layout plan; moves that had not started are canceled", "plan", id)

@@ -38,18 +38,16 @@ func (k *keeper) PutTrust(_ context.Context, t *trust.State, revision uint64) er
 	return nil
 }
 
-// If the certificate revocation list is full, removing a node must still succeed, and must return a
-// warning for the operator.
-func TestFullRevocationListCausesAWarning(t *testing.T) {
+// A node must not be removed while its certificate stays valid.
+func TestFullRevocationListFailsTheRemoval(t *testing.T) {
 	now := time.Now()
 	st, err := trust.New([16]byte{1}, trust.NewSecret(), now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	k := &keeper{b: st.AppendTo(nil)}
-	p := Planner{Logger: slog.New(slog.DiscardHandler)}
-	if warning, err := p.revoke(t.Context(), disk.ID{9}, k); warning != "" || err != nil || k.revision != 1 {
-		t.Fatalf("the first revocation returned %q, %v, revision %d; want no warning and revision 1", warning, err, k.revision)
+	if err := revokeNode(t.Context(), disk.ID{9}, k); err != nil || k.revision != 1 {
+		t.Fatalf("the first revocation returned %v, revision %d; want revision 1", err, k.revision)
 	}
 	if st, err = trust.Decode(k.b); err != nil {
 		t.Fatal(err)
@@ -64,9 +62,8 @@ func TestFullRevocationListCausesAWarning(t *testing.T) {
 		}
 	}
 	k.b = st.AppendTo(nil)
-	warning, err := p.revoke(t.Context(), disk.ID{8}, k)
-	if err != nil || !strings.Contains(warning, "stays valid") || k.revision != 1 {
-		t.Errorf("a revocation beyond the limit returned %q, %v, revision %d; want a warning and revision 1", warning, err, k.revision)
+	if err := revokeNode(t.Context(), disk.ID{8}, k); !errs.Is(err, errs.Full) || k.revision != 1 {
+		t.Errorf("a revocation beyond the limit returned %v, revision %d; want the kind Full and revision 1", err, k.revision)
 	}
 }
 

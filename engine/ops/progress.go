@@ -54,7 +54,7 @@ func SampleJobs(in JobSources) (list []doctor.Work) {
 					j = jobs[i]
 				}
 			}
-			w.Counters[3] = int64(j.MovesDone)
+			w.Counters[3] = int64(j.MovesDone) + j.Transferred
 		case j.Kind == health.KindCheck && in.Leads:
 			w.Kind = doctor.CheckWork
 			comesFirst := isActive(health.KindRebuild, health.KindMove)

@@ -7,6 +7,16 @@ import (
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
+func TestTransferredRepairsAreProgressOfAPlan(t *testing.T) {
+	counters := func(transferred int64) [4]int64 {
+		move := health.Job{Kind: health.KindMove, State: health.JobRunning, Phase: health.PhaseMembership, Transferred: transferred}
+		return SampleJobs(JobSources{Leads: true, Local: health.Status{Jobs: []health.Job{move}}})[0].Counters
+	}
+	if before, after := counters(1), counters(2); before == after {
+		t.Errorf("the counters stay at %v", after)
+	}
+}
+
 func TestOnlyJobsThatCanProceedAreSampled(t *testing.T) {
 	check := health.Job{Kind: health.KindCheck, State: health.JobWaiting, LastErr: "x"}
 	rebuild := health.Job{Kind: health.KindRebuild, State: health.JobRunning}

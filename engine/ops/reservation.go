@@ -116,7 +116,7 @@ func (r *Restarts) Reserve(ctx context.Context, name string, d time.Duration) (a
 // Unreserve implements admin.Restarts.
 func (r *Restarts) Unreserve(ctx context.Context, name string) (released bool, err error) {
 	err = reservations.Update(ctx, docstore.On(r.health.c.Control), reservationKey, func(held *reservation) (*reservation, error) {
-		if released = held != nil && held.ID != "" && (held.ID == name || held.Name == name); !released {
+		if released = held != nil && held.ID != "" && adminapi.RefersToNode(name, held.Name, held.ID); !released {
 			return nil, nil
 		}
 		return new(reservation), nil

@@ -33,7 +33,7 @@ func (r TrustRotator) RotateTrust(ctx context.Context, q adminapi.TrustRequest) 
 	var err error
 	switch q.What {
 	case "secret":
-		secret := trust.NewSecret()
+		secret := trust.NewSecretFor(r.Member.Cluster())
 		answer.Secret = secret.Reveal()
 		answer.Note = "write the new secret to the --cluster-secret-file on every machine. Running nodes and gateways are not affected. A node needs the new secret to join, and a gateway needs it at every start"
 		err = peer.ChangeTrust(ctx, keeper, func(t *trust.State) (*trust.State, error) { return t.WithSecret(secret, time.Now()) })

@@ -2,10 +2,12 @@ package ops
 
 import (
 	"context"
+	"time"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/engine/controlplane"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/upkeep/health"
 )
 
@@ -31,12 +33,31 @@ func (t Settings) SetSettings(ctx context.Context, s health.Settings) error {
 		return errs.E("server", errs.Invalid, "the rate must not be negative")
 	}
 	err := controlplane.Persist(ctx, func() error {
-		return t.Control.SetSettings(ctx, cluster.Settings{HealPaused: s.Paused, ScrubPaused: s.ScrubPaused, HealRate: uint64(s.Rate), ScrubPeriod: s.ScrubPeriod, Window: s.Window})
+		return t.Control.SetSettings(ctx, cluster.Settings{
+			HealPaused:   s.Paused,
+			HealPausedAt: pauseStart(t.Control.State(), s.Paused),
+			ScrubPaused:  s.ScrubPaused,
+			HealRate:     uint64(s.Rate),
+			ScrubPeriod:  s.ScrubPeriod,
+			Window:       s.Window,
+		})
 	})
 	if err == nil {
 		t.Apply(s)
 	}
 	return err
+}
+
+// pauseStart returns the value of cluster.Settings.HealPausedAt for a change of the settings in s. A
+// pause that continues keeps its start.
+func pauseStart(s *cluster.State, paused bool) int64 {
+	switch {
+	case !paused || !s.Supports(upgrade.PauseTimes):
+		return 0
+	case s.Settings().HealPaused:
+		return s.Settings().HealPausedAt
+	}
+	return time.Now().Unix()
 }
 
 // Follow applies the changes that other processes make to the settings, until ctx is done.

@@ -3,7 +3,6 @@ package peer
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/placement"
 )
 
 // The contents of the drives determine how a process enters its cluster:
@@ -30,6 +28,8 @@ import (
 //     (node.Recruit).
 //   - If they hold a standalone store, or are empty and --join is not set, the process is the first
 //     node. It creates the store as usual, and converts it into a cluster of one node.
+//
+// If all nodes share one --join list, Agree first chooses between the last two cases.
 //
 // Each step is idempotent, and is repeated at the next start after a crash.
 
@@ -53,7 +53,7 @@ func (m *Member) Open(ctx context.Context) error {
 		err = m.restart(ctx, st, stored)
 	case !st.Initialized() && !m.drives.Forming():
 		err = m.rejoinCluster(ctx)
-	case len(m.cfg.Join) > 0:
+	case len(m.cfg.Join) > 0 && !m.hasAllPromises(st):
 		return errs.E("server", errs.Invalid,
 			"these drives belong to a standalone server and cannot join a cluster; remove --join to serve their data, or join with other directories")
 	default:
@@ -63,6 +63,13 @@ func (m *Member) Open(ctx context.Context) error {
 		return err
 	}
 	return m.run(ctx)
+}
+
+// hasAllPromises reports whether this node may create the cluster of a shared --join list. Drives without
+// a node ID have just passed Agree, and the others did so before an interrupted bootstrap.
+func (m *Member) hasAllPromises(st *cluster.State) bool {
+	isOtherNode := func(n cluster.Node) bool { return n.ID != m.mesh.self }
+	return m.cfg.SharesJoinList() && !slices.ContainsFunc(st.Nodes(), isOtherNode)
 }
 
 // restart resumes the membership of a node whose drives contain the cluster's trust state.
@@ -92,7 +99,7 @@ func (m *Member) openControl(ctx context.Context) error {
 	mesh := m.mesh
 	control, err := m.host.OpenControl(ctx, cluster.Config{
 		Network: mesh, Peers: mesh.reachable, Gateway: m.cfg.Role == config.GatewayRole, PublicTrust: m.Trust().public,
-		Claims: true, Ceiling: m.drives.Ceiling,
+		Claims: true, Ceiling: m.drives.Ceiling, BeforeFirstBucket: m.firstLayout.layOutForFirstBucket,
 		Forgets: func(ctx context.Context, id disk.ID) error {
 			if mesh.control.Load() == nil {
 				return errs.E("peer.revokeGateway", errs.Unavailable, "this process is starting")
@@ -107,7 +114,7 @@ func (m *Member) openControl(ctx context.Context) error {
 	control.SetGatewaySync(m.syncGateways)
 	mesh.Handle(MethodSync, func(ctx context.Context, _ []byte) ([]byte, error) { return nil, control.Refresh(ctx) })
 	m.Nodes.Control = control.Cluster()
-	m.starts = &engine.Starts{Control: control.Cluster(), Drives: m.drives, Self: mesh.self, Logger: m.log}
+	m.starts = &engine.Starts{Control: control.Cluster(), Drives: m.drives, Self: mesh.self, Logger: m.log, Nodes: m.Nodes}
 	mesh.control.Store(control.Cluster())
 	return nil
 }
@@ -148,6 +155,8 @@ func (m *Member) rejoinCluster(ctx context.Context) error {
 			"If no node has a copy, run `ostraka admin restore --drive`. "+
 			"If a metadata database is damaged, run `ostraka doctor` with the drives of all nodes first")
 	}
+	m.log.Warn("no online drive has a readable copy of the control plane; fetching it from the nodes in --join. " +
+		"If no node has a copy, run `ostraka admin restore --drive`")
 	grant, err := m.mesh.join(ctx)
 	if err != nil {
 		return err
@@ -197,31 +206,6 @@ func (m *Member) acceptGrant(grant *trust.Grant) error {
 	return m.mesh.start(grant.State, grant.Certificate, grant.Addresses, m.tags(), m.drives.Shards)
 }
 
-// register adds this node to the control plane, waits for the current state, and registers the
-// empty directories as drives.
-func (m *Member) register(ctx context.Context) error {
-	err := m.retryUntilAvailable(ctx, "cannot register this node with the control plane yet; will retry", func() error {
-		if err := m.control.PutNode(ctx, m.nodeRecord()); err != nil {
-			return err
-		}
-		return m.control.Refresh(ctx)
-	})
-	if err != nil {
-		return err
-	}
-	st := m.control.State()
-	for _, n := range st.Nodes() {
-		if m.cfg.Role != config.GatewayRole && n.ID != m.mesh.self && n.Address == m.cfg.Advertise && len(st.DrivesOf(n.ID)) > 0 && m.drives.Fresh() {
-			if err := m.control.RemoveNode(ctx, m.mesh.self); err != nil {
-				m.log.Debug("failed to undo this node's registration after an address conflict", "err", err)
-			}
-			return errs.E("server", errs.Precondition, fmt.Sprintf("the address %s belongs to node %s, which has drives, but all drive directories are empty on this machine. Are the disks mounted? "+
-				"If the drives are lost, give the new node a different --node-address", n.Address, controlplane.NodeName(n)))
-		}
-	}
-	return m.addNewDrives(ctx)
-}
-
 // addNewDrives registers and formats the directories that are waiting to become drives of this
 // node.
 func (m *Member) addNewDrives(ctx context.Context) error {
@@ -251,7 +235,7 @@ func (m *Member) bootstrap(ctx context.Context) error {
 	}
 	secret, err := readSecret(m.cfg)
 	if err == nil && secret.IsZero() {
-		secret, err = makeSecret(m.cfg, m.log)
+		secret, err = makeSecret(m.cfg, m.drives.Cluster(), m.log)
 	}
 	if err != nil {
 		return err
@@ -259,7 +243,7 @@ func (m *Member) bootstrap(ctx context.Context) error {
 	if err := m.host.PassBarrier(ctx); err != nil { // The steps below write in the current formats.
 		return err
 	}
-	if err := machine.MarkCluster(m.cfg, m.drives.Cluster(), m.log); err != nil {
+	if err := machine.MarkCluster(m.cfg, m.drives.Cluster(), secret.Cluster(), m.log); err != nil {
 		return err
 	}
 	if !m.control.State().Initialized() {
@@ -282,10 +266,8 @@ func (m *Member) bootstrap(ctx context.Context) error {
 	if err := controlplane.Persist(ctx, func() error { return m.control.BecomeCluster(ctx, m.nodeRecord()) }); err != nil {
 		return err
 	}
-	if m.cfg.Expect > 0 {
-		if err := controlplane.Persist(ctx, func() error { return m.setExpectedNodes(ctx) }); err != nil {
-			return err
-		}
+	if err := controlplane.Persist(ctx, func() error { return m.firstLayout.postpone(ctx) }); err != nil {
+		return err
 	}
 	if err := m.host.OpenMasterKeys(ctx); err != nil {
 		// The master keys are needed to encrypt the trust state below.
@@ -298,72 +280,4 @@ func (m *Member) bootstrap(ctx context.Context) error {
 	}
 	m.log.Info("created the cluster; start other nodes with --join", "join", m.cfg.Advertise, "cluster", m.drives.Cluster())
 	return mesh.start(t, nil, nil, m.tags(), m.drives.Shards)
-}
-
-// setExpectedNodes stores the configured number of nodes and the profiles for the new cluster's
-// first layout.
-func (m *Member) setExpectedNodes(ctx context.Context) error {
-	e := cluster.Expectation{Nodes: uint32(m.cfg.Expect)}
-	var err error
-	if m.cfg.Profile != "" {
-		if e.Profile, err = controlplane.ParseProfile(m.cfg.Profile); err != nil {
-			return err
-		}
-	}
-	if m.cfg.RRSProfile != "" {
-		if e.Reduced, err = controlplane.ParseProfile(m.cfg.RRSProfile); err != nil {
-			return err
-		}
-	}
-	return m.control.Expect(ctx, e)
-}
-
-// createFirstLayout creates the first layout of a new cluster once the expected nodes have joined.
-// Only the leader does so.
-func (m *Member) createFirstLayout(ctx context.Context) error {
-	st := m.control.State()
-	e := st.Expects()
-	if e.Nodes > 0 && m.cfg.Expect > 0 && e.Nodes != uint32(m.cfg.Expect) {
-		return m.setExpectedNodes(ctx) // The operator has changed the expected number.
-	}
-	if e.Nodes == 0 || !m.control.Leads() || len(m.StorageNodes()) < int(e.Nodes) {
-		return nil
-	}
-	drives := st.Layout().Drives()
-	// Drives are added to the layout shortly before they open. Wait until all are online, but no
-	// longer than driveOpenTimeout, in case one fails to open.
-	if slices.ContainsFunc(drives, func(d placement.Drive) bool { return !m.Nodes.Here(d.Num) }) {
-		if m.allJoinedAt.IsZero() {
-			m.allJoinedAt = time.Now()
-		}
-		if time.Since(m.allJoinedAt) < driveOpenTimeout {
-			return nil
-		}
-	}
-	p := e.Profile
-	if !p.Valid() {
-		var err error
-		if p, err = placement.DefaultProfileOf(drives); err != nil {
-			return err
-		}
-	}
-	disks := m.MetadataDisks(ctx)
-	l, err := disks.Shared.NewLayout(drives, p, st.Layout().Bits())
-	if err == nil {
-		var warning string
-		if warning, err = disks.Check(l, nil); warning != "" {
-			m.log.Warn(warning)
-		}
-	}
-	if err == nil && e.Reduced.Valid() {
-		l, err = l.WithReduced(e.Reduced)
-	}
-	if err != nil {
-		return err
-	}
-	if err := m.control.LayOut(ctx, l, st.Layout().Number()); err != nil {
-		return err
-	}
-	m.log.Info("created the first layout of the new cluster", "nodes", len(m.StorageNodes()), "drives", len(drives), "profile", p.String())
-	return nil
 }

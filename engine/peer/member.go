@@ -61,6 +61,8 @@ type Host interface {
 type Config struct {
 	Settings *config.Server
 	Listener net.Listener // for other nodes; the Member closes it
+	// JoinVia is Decision.JoinVia, or empty.
+	JoinVia  string
 	Drives   *engine.Drives
 	Host     Host
 	Version  string // version of this build
@@ -101,9 +103,7 @@ type Member struct {
 	control *controlplane.Control // set by Open
 	starts  *engine.Starts        // set by Open
 
-	// allJoinedAt is the time at which all nodes of a new cluster were first found to have joined,
-	// if some drives were not open yet. Only the maintain goroutine uses it.
-	allJoinedAt time.Time
+	firstLayout firstLayout
 }
 
 // NewMember returns a Member that is not connected yet. Call Open next.
@@ -115,8 +115,10 @@ func NewMember(c Config) *Member {
 	mesh := newMesh(c.Settings, c.Listener, self, c.ReportWaiting, c.Requests, c.Logger.With("node", self.String()[:8]))
 	mesh.stop, mesh.capacity = c.Stop, c.Capacity
 	mesh.recordJoin = c.RecordJoin
+	mesh.joinVia = c.JoinVia
 	c.Host.OnClose(mesh.close)
 	m := &Member{Proxy: &Proxy{mesh: mesh}, cfg: c.Settings, log: c.Logger, host: c.Host, version: c.Version, drives: c.Drives, mesh: mesh}
+	m.firstLayout.member = m
 	mesh.Handle(methodAdmin, m.Proxy.serveForwarded)
 	m.Nodes = &engine.Nodes{
 		Self: self, Drives: c.Drives, View: mesh.View, Reach: mesh.reach,
@@ -130,6 +132,9 @@ func NewMember(c Config) *Member {
 	}
 	return m
 }
+
+// Cluster returns the ID of the cluster. Call it after Open.
+func (m *Member) Cluster() disk.ID { return m.mesh.cluster }
 
 // Mesh returns the transport to the other members.
 func (m *Member) Mesh() *Mesh { return m.mesh }
@@ -212,6 +217,11 @@ func (m *Member) tags() gossip.Tags {
 	}
 	if m.control != nil && m.control.State().Layout() != nil {
 		t.Layout = m.control.State().Layout().Number()
+		for _, d := range m.control.State().DrivesOf(n.ID) {
+			if m.drives.IsFull(d.Num) {
+				t.FullDrives = append(t.FullDrives, d.Num)
+			}
+		}
 	}
 	if manager := mesh.manager.Load(); manager != nil {
 		t.Trust = manager.State().Number()
@@ -272,7 +282,7 @@ func (m *Member) publishTags(ctx context.Context) {
 }
 
 func sameTags(a, b gossip.Tags) bool {
-	return slices.Equal(a.Drives, b.Drives) && a.Layout == b.Layout && a.Trust == b.Trust
+	return slices.Equal(a.Drives, b.Drives) && slices.Equal(a.FullDrives, b.FullDrives) && a.Layout == b.Layout && a.Trust == b.Trust
 }
 
 // maintain runs the periodic membership tasks until ctx is done: it updates this node's record,
@@ -314,7 +324,7 @@ func (m *Member) maintain(ctx context.Context) {
 				m.log.Info("added new drives", "paths", paths)
 			}
 		}
-		if err := m.createFirstLayout(ctx); err != nil && !errs.Is(err, errs.Stale) && ctx.Err() == nil {
+		if err := m.firstLayout.layOutForExpectedNodes(ctx); err != nil && !errs.Is(err, errs.Stale) && ctx.Err() == nil {
 			m.log.Warn("failed to create the first layout of the new cluster; will retry", "err", err)
 		}
 		if time.Now().After(rotateAt) {

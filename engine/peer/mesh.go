@@ -68,6 +68,8 @@ type Mesh struct {
 	// claim, if set, is called during start, once this process can reach other nodes but before it
 	// is announced through gossip.
 	claim func() error
+	// joinVia is Config.JoinVia.
+	joinVia string
 	// recordJoin is Config.RecordJoin.
 	recordJoin func(ctx context.Context, control *cluster.Control, node disk.ID, address string) error
 
@@ -241,9 +243,14 @@ func (m *Mesh) join(ctx context.Context) (*trust.Grant, error) {
 	}
 }
 
-// requestJoin requests admission from the --join addresses, trying each once.
+// requestJoin requests admission from the --join addresses, trying each once. It skips this
+// process's own address: a process cannot admit itself.
 func (m *Mesh) requestJoin(ctx context.Context, secret trust.Secret) (*trust.Grant, error) {
-	return trust.Join(ctx, trust.Request{Addresses: m.cfg.Join, Secret: secret, Node: m.self, Full: m.cfg.Role != config.GatewayRole,
+	addresses := slices.DeleteFunc(slices.Clone(m.cfg.Join), m.cfg.IsOwnAddress)
+	if i := slices.Index(addresses, m.joinVia); i > 0 {
+		addresses[0], addresses[i] = addresses[i], addresses[0]
+	}
+	return trust.Join(ctx, trust.Request{Addresses: addresses, Secret: secret, Node: m.self, Full: m.cfg.Role != config.GatewayRole,
 		Dial: m.cfg.Network().DialContext, Now: m.now})
 }
 

@@ -12,16 +12,19 @@ const (
 	servedShardMemory = 16 << 10
 	// minDecoders is the lowest limit on the blocks that are decoded concurrently.
 	minDecoders = 2
+	// minBodyMemory is the least memory for object data in flight, as with the lowest --memory-limit.
+	minBodyMemory = 32 << 20
 )
 
 // bodyMemory returns the bytes for object data in flight: half of the configured memory limit, or
-// else two fifths of the machine's memory. An argument is 0 if it is not set or unknown.
+// else two fifths of the machine's memory, as far as a small machine can spare them. An argument is 0
+// if it is not set or unknown.
 func bodyMemory(limit config.Size, machine int64) int64 {
 	switch {
 	case limit > 0:
 		return int64(limit) / 2
 	case machine > 0:
-		return machine / 5 * 2
+		return max(min(machine/5*2, spareMemory(machine)/3*2), minBodyMemory)
 	}
 	return minMemory
 }

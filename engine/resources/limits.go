@@ -17,6 +17,10 @@ type Limits struct {
 	fileLimits
 	memoryLimits
 	Bodies budget.Config
+	// ObjectCache is the size of the cache for object data, in bytes. If 0, there is no cache.
+	ObjectCache int64
+	// ReceiveBuffer is the size of a client connection's receive buffer. If 0, the kernel chooses it.
+	ReceiveBuffer int
 }
 
 // Divide divides the process's open files and memory, and warns if the open file limit is too
@@ -38,5 +42,18 @@ func Divide(cfg *config.Server, heap int64, problems *doctor.LastingProblems, lo
 		log.Warn("adjusted --metadata-cache-size: it must hold the write buffers, and fit in half of the heap that --memory-limit allows",
 			"requested", cfg.MetadataCacheSize, "size", config.Size(m.MetadataCache))
 	}
-	return Limits{s, m, divideBodies(bodyMemory(cfg.MemoryLimit, MachineMemory()), heap, s, drives, cfg.InCluster())}
+
+	total := MachineMemory()
+	objectCache := objectCacheSize(int64(cfg.CacheSize), total)
+	if objectCache < int64(cfg.CacheSize) {
+		log.Warn("adjusted --cache-size, because the process has less than 512 MiB of memory", "requested", cfg.CacheSize, "size", config.Size(objectCache))
+	}
+	m.PageCache = pageCacheSize(total, heap, m.MetadataCache+objectCache, drives)
+	return Limits{
+		fileLimits:    s,
+		memoryLimits:  m,
+		Bodies:        divideBodies(bodyMemory(cfg.MemoryLimit, total), heap, s, drives, cfg.InCluster()),
+		ObjectCache:   objectCache,
+		ReceiveBuffer: receiveBufferSize(groupMemory()),
+	}
 }

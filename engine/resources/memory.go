@@ -56,7 +56,7 @@ type memoryLimits struct {
 	// IdleBuffers is the size of the idle stream buffers to retain, because mapping a buffer again
 	// costs more than using it.
 	IdleBuffers int64
-	PageCache   int64 // kernel page cache for one drive's shard files; not part of the process's memory
+	PageCache   int64 // kernel page cache for one drive's files; not part of the process's memory
 }
 
 // divideMemory divides the heap limit of a process with the given number of drives.
@@ -68,15 +68,70 @@ func divideMemory(limit int64, drives int) memoryLimits {
 		// Blocks that do not fit in the block cache are read from the kernel's page cache.
 		MetadataCache: max(min(limit/96, 1<<30), 2*stores*table+32<<20),
 		IdleBuffers:   max(limit/8, 16<<20),
-		PageCache:     MachineMemory() / 4 / stores,
 	}
+}
+
+// baseMemory is the memory of a process under moderate load, without its caches.
+const baseMemory = 64 << 20
+
+// spareMemory returns the bytes of a machine that remain beside the smallest heap and the process's
+// other needs, which do not shrink with the machine.
+func spareMemory(total int64) int64 { return max(total-minMemory-baseMemory, 0) }
+
+// smallMachine is the memory below which the default object cache does not fit beside the heap and the
+// object data in flight.
+const smallMachine = 512 << 20
+
+// objectCacheSize returns the bytes of the object cache. total is the result of MachineMemory.
+func objectCacheSize(requested, total int64) int64 {
+	if total == 0 || total >= smallMachine {
+		return requested
+	}
+	return min(requested, spareMemory(total)/5)
+}
+
+// Linux grows the receive buffer of an upload to several MiB, and charges it to the control group.
+// Its own limit for all buffers follows the machine's memory, so it does not protect a small group.
+const (
+	smallGroup         = 1 << 30   // the memory limit below which receive buffers have a fixed size
+	fixedReceiveBuffer = 128 << 10 // Linux doubles this size, for its bookkeeping.
+)
+
+// receiveBufferSize returns the size of a client connection's receive buffer, or 0 if the kernel may
+// choose it. group is the memory limit of the control group, or 0 if there is none.
+func receiveBufferSize(group int64) int {
+	if group > 0 && group < smallGroup {
+		return fixedReceiveBuffer
+	}
+	return 0
+}
+
+// pageCachePerHeap is the largest ratio of the page cache to the heap limit. The drives' histories of
+// recent reads take about 420 bytes of the heap for each 256 KiB of page cache, so they stay near a
+// tenth of the heap at most.
+const pageCachePerHeap = 64
+
+// pageCacheSize returns the page cache for each drive's hot shards and metadata database. memory is
+// the result of MachineMemory, heap is the heap limit, and caches is the size of the process's own
+// caches, all in bytes. The process and the system keep at least an eighth of the memory. They can use
+// more, because the kernel then shrinks its cache.
+func pageCacheSize(memory, heap, caches int64, drives int) int64 {
+	reserved := max(memory/8, caches+baseMemory)
+	size := max(memory-reserved, memory/4)
+	if size/pageCachePerHeap > heap {
+		size = heap * pageCachePerHeap
+	}
+	return size / int64(max(drives, 1))
 }
 
 // MachineMemory returns the memory that is available to this process, or 0 if it is unknown.
 func MachineMemory() int64 {
 	total := machine.PhysicalMemory()
-	if n := machine.CgroupMemoryLimit(os.DirFS("/")); n > 0 && (total == 0 || n < total) {
+	if n := groupMemory(); n > 0 && (total == 0 || n < total) {
 		total = n
 	}
 	return total
 }
+
+// groupMemory returns the memory limit of this process's control group, or 0 if there is none.
+func groupMemory() int64 { return machine.CgroupMemoryLimit(os.DirFS("/")) }

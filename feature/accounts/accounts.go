@@ -147,6 +147,9 @@ func (s service) describe(a *iam.Account) *adminapi.AccountInfo {
 		ID: a.ID, Canonical: a.Canonical, Name: a.Name, Operator: a.Canonical == s.Operator.Canonical,
 		Created: feature.OptionalTime(a.Created), Closed: feature.OptionalTime(a.Closed),
 	}
+	for _, key := range a.Keys {
+		info.RootKeys = append(info.RootKeys, key.ID)
+	}
 	for _, b := range s.Control.State().Buckets() {
 		if b.Owner == a.Canonical {
 			info.Buckets++

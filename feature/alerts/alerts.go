@@ -1,6 +1,6 @@
 // Package alerts sends the doctor's errors and warnings to the operator, sends a heartbeat
-// (heartbeat.go), and keeps the history of findings. It does not decide what is wrong; package
-// doctor does.
+// (heartbeat.go), and keeps the history of findings (history.go). It does not decide what is wrong;
+// package doctor does.
 //
 // The package compares states, and queues no messages. A finding that lasts becomes a problem
 // (problems.go). A target gets a message whenever the list of problems differs from the last list
@@ -205,6 +205,7 @@ func (s *Service) check(ctx context.Context) {
 			s.startHeartbeat(ctx, t)
 		} else {
 			s.startDelivery(ctx, t, "")
+			s.retryDeferred(ctx, t)
 		}
 	}
 }
@@ -237,7 +238,7 @@ func (s *Service) findings() (list []doctor.Finding) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.targets.Load().list {
-		if d := s.state.Deliveries[t.id]; d.Error != "" {
+		if d := s.state.Deliveries[t.id]; d.Error != "" && !d.isBrieflyDeferred() {
 			list = append(list, findingOf(t, d))
 		}
 	}

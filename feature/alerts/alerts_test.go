@@ -459,8 +459,8 @@ func TestConsequenceCausesNoMessageUntilItOutlastsItsCause(t *testing.T) {
 
 		s.report(stalled)
 		s.expect(promised, "changed DRIVE_OFFLINE/7 DRIVE_OFFLINE/8 +WORK_STALLED")
-		if want := "test: it stalls\n"; !strings.HasPrefix(s.texts[2], want) || strings.Contains(s.texts[2], "is offline") {
-			s.Errorf("got %q, want the title %q, and the drives in the past tense", s.texts[2], want)
+		if want := "test: it stalls\n"; !strings.HasPrefix(s.sentTexts()[2], want) || strings.Contains(s.sentTexts()[2], "is offline") {
+			s.Errorf("got %q, want the title %q, and the drives in the past tense", s.sentTexts()[2], want)
 		}
 	})
 }
@@ -477,7 +477,7 @@ func TestConsequenceIsStatedOnceItsCauseHasStopped(t *testing.T) {
 
 		s.report(stalled)
 		s.expect(2*time.Minute, "changed DRIVE_OFFLINE/7 WORK_STALLED -X")
-		text := s.texts[1]
+		text := s.sentTexts()[1]
 		if want := "test: it stalls\n"; !strings.HasPrefix(text, want) || strings.Contains(text, "Nothing needs attention") {
 			s.Errorf("got %q, want the title %q, and a request for attention", text, want)
 		}
@@ -492,8 +492,8 @@ func TestErrorThatFollowsFromAWarningIsSent(t *testing.T) {
 		facts.NoLeader = "no quorum"
 		s.report(doctor.Diagnose(facts).Findings...)
 		s.expect(promised, "changed +NO_LEADER DRIVE_OFFLINE/7")
-		if want := "test: drive 7 is offline, and buckets and users cannot be changed\n"; !strings.HasPrefix(s.texts[1], want) {
-			s.Errorf("got %q, want the title %q", s.texts[1], want)
+		if want := "test: drive 7 is offline, and buckets and users cannot be changed\n"; !strings.HasPrefix(s.sentTexts()[1], want) {
+			s.Errorf("got %q, want the title %q", s.sentTexts()[1], want)
 		}
 	})
 }

@@ -57,6 +57,7 @@ type call struct {
 	History uint64                 `json:",omitempty"` // the caller's historySum
 	Target  string                 `json:",omitempty"` // the ID of the target to deliver Message to
 	Message *adminapi.AlertMessage `json:",omitempty"`
+	Only    []int                  `json:",omitempty"` // see target.only
 }
 
 // reply is the response to a call.
@@ -114,7 +115,9 @@ func (s *Service) serve(ctx context.Context, request []byte) ([]byte, error) {
 		return nil, err
 	}
 	var r reply
-	if t, ok := targets.find(c.Target); !ok {
+	t, ok := targets.find(c.Target)
+	t.only = c.Only
+	if !ok {
 		r = s.follow(&c)
 	} else if err := s.send(ctx, t, c.Message); err != nil {
 		r.Rejection, _ = errors.AsType[*rejection](err)
@@ -260,7 +263,7 @@ func (s *Service) deliver(ctx context.Context, t target, m *adminapi.AlertMessag
 		others = slices.Concat(others[first:], others[:first])[:maxRelays]
 	}
 	for _, node := range others {
-		r, err := s.callNode(ctx, node, &call{Target: t.id, Message: m}, relayTimeout)
+		r, err := s.callNode(ctx, node, &call{Target: t.id, Message: m, Only: t.only}, relayTimeout)
 		switch {
 		case err != nil:
 		case r.Rejection != nil && r.Rejection.isFinal():

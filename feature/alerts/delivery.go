@@ -24,6 +24,10 @@ type attempt struct {
 	inFlight  bool
 	failures  int
 	notBefore time.Time
+
+	// These fields schedule the retries for deferred recipients.
+	deferredFailures  int
+	deferredNotBefore time.Time
 }
 
 // attempts holds the schedules by target ID.
@@ -114,7 +118,8 @@ func (s *Service) startDelivery(ctx context.Context, t target, justFailed string
 	last := s.state.Deliveries[t.id]
 	isFailing := last.Error != "" && !last.Partial
 	if !isFailing { // A test may have succeeded, also on another node.
-		*a = attempt{}
+		a.failures = 0
+		a.notBefore = time.Time{}
 	}
 
 	isCertain := func(failing target, d delivery) bool { return failing.id == justFailed || d.Partial || d.isPaused() }
@@ -137,7 +142,7 @@ func (s *Service) startDelivery(ctx context.Context, t target, justFailed string
 	}
 	a.notBefore = time.Now().Add(retry.Backoff{First: checkEvery, Max: maxRetryDelay}.Delay(a.failures) - checkMargin)
 	a.failures++
-	s.start(ctx, t, &m, marks)
+	s.start(ctx, t.without(last.deferred()), &m, marks)
 }
 
 // endIncidentalFailure discards a target's incidental error if no message is left to retry. Other
@@ -230,7 +235,11 @@ func (s *Service) recordResult(t target, m *adminapi.AlertMessage, marks []strin
 		d.Partial = r.Partial
 		d.Incidental = false
 		d.NotBefore = time.Time{}
-		if isDelivered(err) || t.kind == kindHeartbeat {
+		if t.kind == kindHeartbeat {
+			return
+		}
+		if isDelivered(err) {
+			s.state.recordDeferral(d, marks, r)
 			return
 		}
 		d.Missed = s.state.addMissed(*d, marks)

@@ -179,7 +179,7 @@ func TestMissedChangeIsSentOnceAfterItHasExpired(t *testing.T) {
 		s.setBroken()
 		s.expect(2*time.Hour, "changed +NODE_JOINED -MEMORY_LOW")
 		s.expectAt("b.test")
-		text := s.texts[0]
+		text := s.sentTexts()[0]
 		if want := "New: Node n9 has joined. It was noticed at "; !strings.Contains(text, want) {
 			s.Errorf("got %q, want it to contain %q", text, want)
 		}

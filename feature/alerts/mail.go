@@ -10,6 +10,7 @@ import (
 	netmail "net/mail"
 	"net/textproto"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -99,7 +100,13 @@ func (s *sender) sendMail(ctx context.Context, t target, m *adminapi.AlertMessag
 	}
 	defer client.Close() // The result no longer depends on the connection.
 
-	err = sendOneMail(client, b.from, b.to, m)
+	var to []string
+	for i, address := range b.to {
+		if t.includes(i) {
+			to = append(to, address)
+		}
+	}
+	err = sendOneMail(client, b.from, to, m)
 	if rejected, ok := errors.AsType[*mail.SendError](err); ok && rejected.Reason == mail.ErrSMTPRcptTo && len(b.to) > 1 {
 		return sendSeparateMails(ctx, client, t, m)
 	}
@@ -125,22 +132,57 @@ func sendOneMail(client *mail.Client, from string, to []string, m *adminapi.Aler
 	return nil
 }
 
+// includes reports whether a mail goes to the recipient with the given index.
+func (t target) includes(index int) bool { return len(t.only) == 0 || slices.Contains(t.only, index) }
+
 // sendSeparateMails sends a separate e-mail to each recipient. Its error names the failed ones by their
 // positions in the URL.
 func sendSeparateMails(ctx context.Context, client *mail.Client, t target, m *adminapi.AlertMessage) error {
-	var positions []string
-	var first error
+	result := &rejection{}
+	var rejected []int
+	var rejectedBy, deferredBy error
 	for i, to := range t.mail.to {
-		if err := sendOneMail(client, t.mail.from, []string{to}, m); err != nil {
-			positions = append(positions, strconv.Itoa(i+1))
-			first = cmp.Or(first, mailFailure(ctx, t, err))
+		if !t.includes(i) {
+			continue
+		}
+		err := sendOneMail(client, t.mail.from, []string{to}, m)
+		if err == nil {
+			result.Partial = true
+			continue
+		}
+		err = mailFailure(ctx, t, err)
+		if rejectionIn(err).Lasting {
+			rejected = append(rejected, i)
+			rejectedBy = cmp.Or(rejectedBy, err)
+		} else {
+			result.Deferred = append(result.Deferred, i)
+			deferredBy = cmp.Or(deferredBy, err)
 		}
 	}
-	if len(positions) == 0 || len(positions) == len(t.mail.to) {
-		return first
+
+	var causes []string
+	if rejectedBy != nil {
+		result.Rejected = describeRecipients(t, rejected, rejectedBy)
+		causes = append(causes, result.Rejected)
 	}
-	cause := fmt.Sprintf("recipient %s of %d got no message: %s", strings.Join(positions, ", "), len(t.mail.to), errs.Public(first))
-	return (&rejection{Cause: cause, Partial: true}).asError()
+	if deferredBy != nil {
+		causes = append(causes, describeRecipients(t, result.Deferred, deferredBy))
+	}
+	if len(causes) == 0 {
+		return nil
+	}
+	result.Cause = strings.Join(causes, "; ")
+	result.Lasting = !result.Partial && deferredBy == nil
+	return result.asError()
+}
+
+// describeRecipients states why the recipients with the given indexes got no message.
+func describeRecipients(t target, indexes []int, cause error) string {
+	var positions []string
+	for _, i := range indexes {
+		positions = append(positions, strconv.Itoa(i+1))
+	}
+	return fmt.Sprintf("recipient %s of %d got no message: %s", strings.Join(positions, ", "), len(t.mail.to), errs.Public(cause))
 }
 
 // mailOptions configures a client that uses an open connection.

@@ -85,11 +85,16 @@ type problem struct {
 	Index int `json:",omitempty"` // distinguishes findings with the same subject
 
 	Code, Severity, Summary string
-	Appeared                time.Time
 	Location                string `json:",omitempty"` // its drive, node or remotes in words
 	// FollowsFrom is the code of its cause. It remains until the problem has outlasted that cause
 	// for raiseAfter.
 	FollowsFrom string `json:",omitempty"`
+
+	Appeared time.Time // the start of its latest period
+	Ended    time.Time `json:",omitzero"` // the end of that period
+	First    time.Time `json:",omitzero"` // the start of its first period, if there are several
+	// Earlier has the periods that move to the history once the problem is raised.
+	Earlier []record `json:",omitempty"`
 
 	Raised    bool `json:",omitempty"` // It has lasted long enough to be sent.
 	Escalated bool `json:",omitempty"` // It has been an error for that long.
@@ -101,6 +106,8 @@ type problem struct {
 	Absent  time.Duration // the time since then for which it was verifiably absent
 	Unseen  time.Duration // the whole time since then
 	Alone   time.Duration `json:",omitempty"` // the time for which it was observed without its cause
+	// WarmingUp is the time before Absent in which a process that had just started did not detect it.
+	WarmingUp time.Duration `json:",omitempty"`
 
 	muted bool // It is omitted from the message to one target; see state.viewFor.
 }
@@ -167,15 +174,23 @@ func (s *state) observe(o observation) {
 	for i := range s.Problems {
 		p := &s.Problems[i]
 		if latest, ok := seen[i]; ok {
+			p.resume(o.at)
 			p.recordPresence(latest, step)
 			continue
 		}
 		p.Unseen += o.elapsed
-		if o.hasRetired(p) || !o.mayMiss(p) {
+		switch visibility := o.visibilityOf(p); {
+		case visibility == visible || o.hasRetired(p):
 			p.Absent += step
+		case visibility == warmingUp:
+			p.WarmingUp += step
+		default:
+			p.WarmingUp = 0
 		}
+		s.endPeriod(p, o.at)
 	}
 	s.raise()
+	s.archiveEarlierPeriods()
 	s.clear(o)
 }
 
@@ -246,17 +261,26 @@ func (p *problem) recordPresence(latest problem, step time.Duration) {
 	}
 	p.Absent = 0
 	p.Unseen = 0
+	p.WarmingUp = 0
 }
 
 func (o *observation) hasRetired(p *problem) bool { return p.Drive != 0 && o.retired(p.Drive) }
 
-// mayMiss reports whether a problem can be absent from the findings although it still exists.
-func (o *observation) mayMiss(p *problem) bool {
+// visibility states whether a problem would be among the findings if it still existed.
+type visibility uint8
+
+const (
+	visible   visibility = iota
+	warmingUp            // Its process has just started, and may not have detected it again yet.
+	hidden               // Its node or drive is offline.
+)
+
+func (o *observation) visibilityOf(p *problem) visibility {
 	covers := func(f doctor.Finding) bool {
 		return (f.Code == doctor.NodeOffline || f.Code == doctor.TooManyOffline) && slices.Contains(f.Drives, p.Drive)
 	}
 	if p.Code != doctor.TooManyOffline && slices.ContainsFunc(o.findings, covers) {
-		return true
+		return hidden
 	}
 
 	uptime, isMember := o.uptimes[p.Node]
@@ -264,20 +288,23 @@ func (o *observation) mayMiss(p *problem) bool {
 	case p.Node == "": // Any process can have detected it.
 		ages := slices.DeleteFunc(slices.Collect(maps.Values(o.uptimes)), func(age time.Duration) bool { return age == 0 })
 		if len(ages) == 0 {
-			return true
+			return hidden
 		}
 		uptime = slices.Min(ages)
 	case !isMember:
-		return false
+		return visible
 	case uptime == 0:
-		return true
+		return hidden
 	}
 	warmUp, ok := warmUps[p.Code]
 	if !ok {
 		warmUp = defaultWarmUp
 	}
 	seenSinceStart := p.Unseen+checkEvery < uptime
-	return uptime < warmUp && !seenSinceStart
+	if uptime < warmUp && !seenSinceStart {
+		return warmingUp
+	}
+	return visible
 }
 
 // raise marks the problems that have lasted long enough.
@@ -334,20 +361,12 @@ func (s *state) clear(o observation) {
 		}
 		return isOver
 	})
-	if len(cleared) == 0 {
-		return
-	}
 	for _, p := range cleared {
 		if isAboutDelivery(p.Code) { // Its end causes no message.
 			s.removeMark(p.key())
 		}
 	}
-	for _, r := range records(cleared) {
-		r.Cleared = new(o.at.Add(-r.absent).Round(time.Second))
-		s.History = append(s.History, r)
-	}
-	s.trimHistory()
-	s.Revision++
+	s.archive(records(cleared, o.at))
 }
 
 // timeToClear returns how much longer a problem must be absent.

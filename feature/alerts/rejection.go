@@ -31,6 +31,11 @@ type rejection struct {
 	Gone       bool          `json:",omitempty"` // The URL does not exist.
 	RetryAfter time.Duration `json:",omitempty"` // as requested by the service
 	Partial    bool          `json:",omitempty"` // Other recipients got the message.
+
+	// Deferred has the indexes of the recipients of a mail whose failure is temporary. Rejected is the
+	// cause of the other recipients' failure, if there are any.
+	Deferred []int  `json:",omitempty"`
+	Rejected string `json:",omitempty"`
 }
 
 func (r *rejection) Error() string { return r.Cause }
@@ -45,7 +50,7 @@ func rejectionIn(err error) *rejection {
 	return cmp.Or(r, &rejection{})
 }
 
-// isDelivered reports whether a result of send means that the message must not be repeated.
+// isDelivered reports whether a result of send means that at least one recipient got the message.
 func isDelivered(err error) bool { return err == nil || rejectionIn(err).Partial }
 
 // isFinal reports whether no other node may try the message. Other rejections can depend on the

@@ -33,7 +33,8 @@ func (s *Service) Module() feature.Module {
 			// no targets, and 503 after 10 tests, of which one is regained every 30 minutes.
 			admin.Post("alerts/test", "admin:TestNotificationTarget", s.test),
 			// Returns the findings that have lasted long enough for an alert, also if no alerts are
-			// configured: the current ones, and then the last 200 that have cleared, newest first.
+			// configured: the current ones, and then up to 200 past ones, newest first. A problem that has
+			// returned has one entry for each period.
 			admin.Get("findings/history", "admin:GetStatus", s.history),
 		},
 	}
@@ -60,8 +61,8 @@ func (s *Service) history(*http.Request) (*adminapi.FindingHistory, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	history := &adminapi.FindingHistory{Findings: []adminapi.FindingRecord{}}
-	for _, r := range records(s.state.raised()) {
-		history.Findings = append(history.Findings, r.current(now()))
+	for _, r := range combine(records(s.state.raised(), now()), isSamePeriod) {
+		history.Findings = append(history.Findings, r.FindingRecord)
 	}
 	for _, r := range slices.Backward(s.state.History) {
 		history.Findings = append(history.Findings, r.FindingRecord)

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -116,6 +117,19 @@ func TestUnknownCheckAndRedirectAreFailures(t *testing.T) {
 type mailServer struct {
 	mu       sync.Mutex
 	messages []string
+	replies  map[string]string // replaces the reply to RCPT TO, by address
+}
+
+func (m *mailServer) setReply(address, reply string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.replies[address] = reply
+}
+
+func (m *mailServer) replyTo(line string) string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return cmp.Or(m.replies[strings.Trim(strings.TrimPrefix(line, "RCPT TO:"), "<>")], "250 ok")
 }
 
 func (m *mailServer) received() []string {
@@ -153,6 +167,8 @@ func (m *mailServer) serve(conn net.Conn, config *tls.Config, isEncrypted bool) 
 			response = "235 welcome"
 		case verb == "AUTH", strings.Contains(line, marker):
 			response = "535 rejected " + marker
+		case verb == "RCPT":
+			response = m.replyTo(line)
 		case verb == "DATA":
 			text.PrintfLine("354 continue")
 			raw, err := text.ReadDotBytes()
@@ -169,7 +185,7 @@ func (m *mailServer) serve(conn net.Conn, config *tls.Config, isEncrypted bool) 
 }
 
 func startMail(s *outboundtest.Server, scheme string) *mailServer {
-	m := &mailServer{}
+	m := &mailServer{replies: map[string]string{}}
 	s.Serve(func(conn net.Conn) { m.serve(conn, s.ServerTLS(), scheme == "smtps") })
 	return m
 }

@@ -34,7 +34,8 @@ type site struct {
 	heartbeats int
 	attempts   int
 	diagnoses  int
-	traffic    int // the bytes of the calls and replies between the nodes
+	sender     *sender // If set, it delivers the mails.
+	traffic    int     // the bytes of the calls and replies between the nodes
 }
 
 // testNode is a storage node, or a standalone server if its name is empty.
@@ -88,6 +89,17 @@ func (s *site) change(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
+}
+
+// sentTexts returns the text of each message that has been delivered so far.
+func (s *site) sentTexts() (texts []string) {
+	s.change(func() { texts = slices.Clone(s.texts) })
+	return texts
+}
+
+func (s *site) lastText() string {
+	texts := s.sentTexts()
+	return texts[len(texts)-1]
 }
 
 func (s *site) report(findings ...doctor.Finding) { s.change(func() { s.findings = findings }) }
@@ -263,8 +275,18 @@ func (n *testNode) isRetired(drive uint16) (retired bool) {
 
 // send records a message as its kind, followed by its codes and drives. New ones have a plus sign,
 // and resolved ones a minus sign.
-func (n *testNode) send(_ context.Context, t target, m *adminapi.AlertMessage) (err error) {
+func (n *testNode) send(ctx context.Context, t target, m *adminapi.AlertMessage) (err error) {
 	s := n.site
+	var mailer *sender
+	s.change(func() {
+		if t.kind == kindMail && !n.blocked {
+			mailer = s.sender
+		}
+	})
+	if mailer != nil {
+		return mailer.send(ctx, t, m)
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.attempts++

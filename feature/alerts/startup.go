@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -39,14 +40,20 @@ func (s *Service) inherit(other *Service) {
 	defer s.mu.Unlock()
 
 	for _, p := range other.state.raised() {
-		s.state.Problems = slices.DeleteFunc(s.state.Problems, func(own problem) bool { return own.key() == p.key() })
+		isSame := func(own problem) bool { return own.key() == p.key() }
+		if i := slices.IndexFunc(s.state.Problems, isSame); i >= 0 && s.state.Problems[i].Raised && !s.state.Problems[i].Ended.IsZero() {
+			s.state.archive(records(s.state.Problems[i:i+1], now()))
+		}
+		s.state.Problems = slices.DeleteFunc(s.state.Problems, isSame)
 		s.state.Problems = append(s.state.Problems, p)
 		s.state.Revision++
 	}
+	s.state.merge(&state{History: other.state.History}, false)
 	for id, theirs := range other.state.Deliveries {
 		s.state.updateDelivery(id, func(d *delivery) {
 			d.Marks = union(d.Marks, theirs.Marks)
 			d.Missed = union(d.Missed, theirs.Missed)
+			d.Deferral = cmp.Or(theirs.Deferral, d.Deferral)
 			if !theirs.At.IsZero() {
 				d.At = theirs.At
 			}

@@ -16,7 +16,6 @@ const (
 	stoppedSuffix = " This has stopped, but may recur."
 
 	remindEvery = 24 * time.Hour
-	maxHistory  = 200
 )
 
 // state is everything that the nodes share and store. It contains no URL. Its methods do no I/O,
@@ -25,16 +24,8 @@ type state struct {
 	// Revision counts the changes of the raised problems and of the history.
 	Revision   uint64
 	Problems   []problem           `json:",omitempty"`
-	History    []record            `json:",omitempty"` // the cleared problems, oldest first
+	History    []record            `json:",omitempty"` // the past periods of problems, oldest first
 	Deliveries map[string]delivery `json:",omitempty"` // by target ID
-}
-
-// record combines the problems that come from one finding.
-type record struct {
-	adminapi.FindingRecord
-	Keys []string // of the problems
-
-	absent time.Duration // the shortest absence of the problems
 }
 
 // delivery is the status of one target.
@@ -57,6 +48,8 @@ type delivery struct {
 	// Incidental is true if Error may be a passing fault, and has withheld neither a test nor a mark
 	// in Missed. Such an error ends as soon as the target has no message due.
 	Incidental bool `json:",omitempty"`
+	// Deferral is set while some recipients of a mail await a retry.
+	Deferral *deferral `json:",omitempty"`
 }
 
 // These prefixes distinguish other marks from the key of a lasting problem.
@@ -96,48 +89,6 @@ func (p *problem) marksFor(last delivery) []string {
 // isNew reports whether the target has not been notified of a mark.
 func (d delivery) isNew(mark string) bool { return !slices.Contains(d.Marks, mark) }
 
-// records combines the problems that have the same code, severity and summary.
-func records(problems []problem) (list []record) {
-	for _, p := range problems {
-		i := slices.IndexFunc(list, func(r record) bool {
-			return r.Code == p.Code && r.Severity == p.Severity && r.Summary == p.Summary && r.Event == p.Event
-		})
-		if i < 0 {
-			i = len(list)
-			finding := adminapi.FindingRecord{Code: p.Code, Severity: p.Severity, Summary: p.Summary, Event: p.Event,
-				Appeared: p.Appeared, FollowsFrom: p.FollowsFrom}
-			list = append(list, record{FindingRecord: finding, absent: p.Absent})
-		}
-		r := &list[i]
-		r.Keys = append(r.Keys, p.key())
-		r.absent = min(r.absent, p.Absent)
-		if p.Appeared.Before(r.Appeared) {
-			r.Appeared = p.Appeared
-		}
-		if p.Drive != 0 {
-			r.Drives = append(r.Drives, p.Drive)
-		}
-		if p.Location != "" && !slices.Contains(r.Locations, p.Location) {
-			r.Locations = append(r.Locations, p.Location)
-		}
-		if p.Node != "" && !slices.Contains(r.Nodes, p.Node) {
-			r.Nodes = append(r.Nodes, p.Node)
-		}
-	}
-	return list
-}
-
-// current returns the record of a finding that has not cleared, with the time of its end if it has
-// one.
-func (r record) current(now time.Time) adminapi.FindingRecord {
-	if r.absent > checkEvery { // A single check can miss a finding.
-		r.AbsentSince = new(now.Add(-r.absent).Round(time.Second))
-	}
-	return r.FindingRecord
-}
-
-func (s *state) trimHistory() { s.History = s.History[max(len(s.History)-maxHistory, 0):] }
-
 // compare returns the message that takes a target from its last delivered list to the current one,
 // and the marks of that list. The message's Kind is empty if no message is due.
 func (s *state) compare(last delivery, now time.Time) (m adminapi.AlertMessage, marks []string) {
@@ -164,9 +115,9 @@ func (s *state) compare(last delivery, now time.Time) (m adminapi.AlertMessage, 
 	}
 	m.Time = now
 	m.Findings = []adminapi.FindingRecord{}
-	for _, r := range records(listed) {
+	for _, r := range combine(records(listed, now), isSameFinding) {
 		r.New = overlap(r.Keys, newKeys)
-		m.Findings = append(m.Findings, r.current(now))
+		m.Findings = append(m.Findings, r.merged())
 	}
 	m.Findings = append(m.Findings, s.findExpiredEvents(last.Missed, raisedKeys)...)
 	m.NeedsAttention = slices.ContainsFunc(m.Findings, func(f adminapi.FindingRecord) bool { return f.Severity != doctor.Info })
@@ -220,7 +171,7 @@ func (s *state) findCleared(keys []string) (list []adminapi.FindingRecord) {
 	keys = slices.Clone(keys)
 	for _, r := range slices.Backward(s.History) {
 		if overlap(r.Keys, keys) {
-			list = append(list, r.FindingRecord)
+			list = append(list, r.merged())
 			keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(r.Keys, key) })
 		}
 	}
@@ -238,7 +189,8 @@ func (s *state) updateDelivery(id string, change func(*delivery)) {
 	change(&after)
 	hasNewTimes := !after.At.Equal(before.At) || !after.Tested.Equal(before.Tested)
 	hasNewMarks := len(after.Marks) != len(before.Marks) || len(after.Missed) != len(before.Missed)
-	if hasNewTimes || hasNewMarks || (after.Error == "") != (before.Error == "") {
+	hasNewDeferral := !slices.Equal(after.deferred(), before.deferred())
+	if hasNewTimes || hasNewMarks || hasNewDeferral || (after.Error == "") != (before.Error == "") {
 		after.Revision++
 	}
 	if s.Deliveries == nil {
@@ -278,7 +230,6 @@ func (s *state) merge(other *state, winsTies bool) {
 			s.History = append(s.History, r)
 		}
 	}
-	slices.SortStableFunc(s.History, func(a, b record) int { return a.Cleared.Compare(*b.Cleared) })
 	s.trimHistory()
 }
 
@@ -307,9 +258,18 @@ func (s *state) version(withTimers bool) uint64 {
 		}
 	}
 	for _, p := range s.Problems {
-		if withTimers && !p.Raised && !isAboutDelivery(p.Code) {
+		if !p.Raised && p.isStored(withTimers) {
 			version += uint64(p.Present)
+			if !p.Ended.IsZero() {
+				version++
+			}
 		}
 	}
 	return version
+}
+
+// isStored reports whether the problem's changes affect version. A stored copy of any other problem
+// would become outdated, and falsify its period after a restart.
+func (p *problem) isStored(withTimers bool) bool {
+	return p.Raised || withTimers && !isAboutDelivery(p.Code)
 }

@@ -57,8 +57,8 @@ func (s *state) encode() []byte {
 }
 
 // decodeState parses the result of encode. The raised problems count as last seen before any
-// process started. The timers of the others continue, because a process that is killed again and
-// again would otherwise never raise one.
+// process started, and those that had ended remain so. The timers of the others continue, because a
+// process that is killed again and again would otherwise never raise one.
 func decodeState(raw []byte) (*state, error) {
 	const op = "alerts.decodeState"
 	if len(raw) == 0 || raw[0] != stateFormat {
@@ -78,6 +78,9 @@ func decodeState(raw []byte) (*state, error) {
 		p.Unseen = checkEvery
 		if p.Raised {
 			p.Unseen = 365 * 24 * time.Hour
+		}
+		if !p.Ended.IsZero() {
+			p.Absent = clearAfter
 		}
 	}
 	return s, nil
@@ -136,10 +139,13 @@ func (s *Service) load(ctx context.Context) {
 // save stores the state if it has changed.
 func (s *Service) save(ctx context.Context) {
 	s.mu.Lock()
-	version := s.state.version(!s.targets.Load().isEmpty())
+	withTimers := !s.targets.Load().isEmpty()
+	version := s.state.version(withTimers)
 	var raw []byte
 	if version != s.saved {
-		raw = s.state.encode()
+		stored := s.state
+		stored.Problems = slices.DeleteFunc(slices.Clone(stored.Problems), func(p problem) bool { return !p.isStored(withTimers) })
+		raw = stored.encode()
 	}
 	s.mu.Unlock()
 	if raw != nil && s.writeRow(ctx, stateRow, raw, storedCopies) {

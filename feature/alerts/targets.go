@@ -51,6 +51,7 @@ type target struct {
 	kind string
 	url  *url.URL
 	mail *mailbox // only for kindMail
+	only []int    // If not empty, a mail goes only to the recipients with these indexes.
 }
 
 // Targets holds the parsed alert settings of a process.

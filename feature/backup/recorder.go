@@ -167,7 +167,7 @@ func (r *Recorder) update(d *disk.Drive, t *recoveryTarget) {
 		file, previous, failing := r.latest, t.written, t.err != nil
 		t.started = time.Now()
 		r.mu.Unlock()
-		written, err := file.store(d, previous)
+		written, err := file.store(d, previous, r.log)
 		if errs.Is(err, errs.Precondition) {
 			r.stop(err)
 		} else if err != nil && !failing {
@@ -183,7 +183,7 @@ func (r *Recorder) update(d *disk.Drive, t *recoveryTarget) {
 
 // store replaces the drive's recovery file, unless that has changes that f is missing. previous is the file
 // that this process wrote last, or nil.
-func (f *recoveryFile) store(d *disk.Drive, previous *recoveryFile) (written bool, err error) {
+func (f *recoveryFile) store(d *disk.Drive, previous *recoveryFile, log *slog.Logger) (written bool, err error) {
 	if err := d.Present(); err != nil {
 		return false, err
 	}
@@ -192,7 +192,14 @@ func (f *recoveryFile) store(d *disk.Drive, previous *recoveryFile) (written boo
 		if _, unread := errors.AsType[*os.PathError](err); unread && backup.LastRestore(f.State) != 0 {
 			return false, fmt.Errorf("the file might have buckets or keys that a restore has missed; if it stays unreadable, move it away: %w", err)
 		}
-		if err := checkNotMissed(old, f.State, d); err != nil || old != nil && old.NewerThan(f.Recovery) {
+		if err := checkNotMissed(old, f.State, d); err != nil {
+			return false, err
+		}
+		if err := f.keepMissingKeys(d, log); err != nil || old != nil && old.NewerThan(f.Recovery) {
+			return false, err
+		}
+	} else if previous.HasKeysMissingFrom(f.Recovery) { // The process has adopted another history.
+		if err := f.keepMissingKeys(d, log); err != nil {
 			return false, err
 		}
 	}
@@ -206,6 +213,23 @@ func (f *recoveryFile) store(d *disk.Drive, previous *recoveryFile) (written boo
 		err = errors.Join(missing, os.Remove(onDrive))
 	}
 	return err == nil, err
+}
+
+// keepMissingKeys copies the drive's recovery files to another name if they have keys that f is missing.
+// After a rollback, the revision of the control plane can overtake theirs without regaining the keys.
+func (f *recoveryFile) keepMissingKeys(d *disk.Drive, log *slog.Logger) error {
+	for _, dir := range slices.Compact([]string{homeOf(d), d.Path()}) {
+		old, _ := backup.ReadRecovery(dir, f.State.ClusterID) // store decides on an unreadable file.
+		if old == nil || !old.HasKeysMissingFrom(f.Recovery) {
+			continue
+		}
+		path, err := old.Keep(d.Path())
+		if err != nil {
+			return fmt.Errorf("the file has encryption keys that the control plane is missing, and could not be copied: %w", err)
+		}
+		log.Info("kept a recovery file that has encryption keys which the control plane is missing; `ostraka salvage` uses it", "path", path)
+	}
+	return nil
 }
 
 // homeOf returns the directory that contains the drive's metadata database.

@@ -70,7 +70,8 @@ func RestoreStaged(ctx context.Context, control *controlplane.Control, drives Dr
 	}
 	restore := control.Restore
 	if err == nil && replaced != nil {
-		restore, err = control.Cluster().Replace, drives.saveReplaced(replaced, filepath.Dir(path), log)
+		restore = control.Cluster().Replace
+		_, err = drives.saveReplaced(replaced, filepath.Dir(path), log)
 	}
 	if err != nil {
 		return refuse(err)
@@ -144,12 +145,25 @@ func (d Drives) check(ctx context.Context, c *backup.Composed) error {
 	return nil
 }
 
+// SaveDiscarded writes a backup of s to the first open drive that accepts it, and returns its path.
+func (d Drives) SaveDiscarded(s *cluster.State, log *slog.Logger) (path string, err error) {
+	err = errs.E("backup.SaveDiscarded", errs.Unavailable,
+		"this node has no online drive for a backup of its configuration; send the request to another node of its side")
+	for _, drive := range d.Open {
+		if path, err = d.saveReplaced(s, filepath.Clean(drive.Path()), log); err == nil {
+			break
+		}
+	}
+	return path, err
+}
+
 // saveReplaced writes a backup of s beside the database of the drive at dir, which has the same secrets.
-func (d Drives) saveReplaced(s *cluster.State, dir string, log *slog.Logger) error {
+// It returns the path of the backup.
+func (d Drives) saveReplaced(s *cluster.State, dir string, log *slog.Logger) (string, error) {
 	// Wrapped keys must not reach the drive in plaintext. They stay in the state.
 	keys, err := masterkeys.Gather([]masterkeys.State{s}, nil, "", nil, config.WrappingKeys{})
 	if err != nil && !errors.Is(err, masterkeys.ErrWrapped) {
-		return err
+		return "", err
 	}
 	if i := slices.IndexFunc(d.Open, func(x *disk.Drive) bool { return filepath.Clean(x.Path()) == dir }); i >= 0 {
 		dir = homeOf(d.Open[i])
@@ -157,10 +171,10 @@ func (d Drives) saveReplaced(s *cluster.State, dir string, log *slog.Logger) err
 	b := backup.Backup{Made: time.Now(), State: s, Keys: keys, Operator: d.Operator}
 	path := filepath.Join(dir, fmt.Sprintf("control-plane.replaced-%d-%d", s.Revision().Generation, s.Revision().Index))
 	if err := vfsx.StorePrivate(path, string(b.Encode())); err != nil {
-		return err
+		return "", err
 	}
 	log.Warn("saved a backup of the control plane that is being replaced; it contains secrets, so delete it when you no longer need it", "file", path)
-	return nil
+	return path, nil
 }
 
 // CheckRestored returns an error if the control plane was restored without the local drives, and does not fit

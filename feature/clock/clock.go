@@ -39,6 +39,9 @@ func Module(env feature.Env, cluster Cluster, locks *lockclock.Clock) feature.Mo
 			// Sets the Object Lock clock back to the nodes' time. Errors: 412 if it is not ahead, if it is
 			// further ahead than confirmed, or if the server's clock is known to be wrong.
 			admin.Post("clock/set-back", "admin:SetBackLockTime", s.setBack),
+			// Lets lifecycle rules follow the system clock again, after a jump or downtime of more than 30
+			// days. Errors: 412 if the server's clock differs from the confirmed time, or is known to be wrong.
+			admin.Post("clock/confirm-jump", "admin:ConfirmClockJump", s.confirmJump),
 			// Lets a bucket receive replicas that are dated in the future, for a limited time. Errors: 404
 			// for an unknown bucket, and 412 if the server's clock is known to be wrong.
 			admin.Post("clock/admit-replicas", "admin:AdmitFutureReplicas", s.admitReplicas),
@@ -67,6 +70,7 @@ func (s service) status(r *http.Request) (*adminapi.Clock, error) {
 		out.LockTimeAhead = int64(max(out.LockTime.Sub(agreed), 0) / time.Second)
 		out.RetainedUntil = &covered
 	}
+	out.LifecycleDelay = int64(s.Engine.Healer.Parts.Aging.Delay() / time.Second)
 	out.Admissions = listAdmissions(s.Control.State(), agreed)
 	return out, nil
 }
@@ -101,11 +105,32 @@ func (s service) setBack(r *http.Request, q *adminapi.SetBackRequest) (*adminapi
 	return s.status(r)
 }
 
-// findings reports the lock time only if the wall clock, with which it is compared, is not in
-// doubt.
-func (s service) findings() []admin.Finding {
+func (s service) confirmJump(r *http.Request, q *adminapi.ConfirmJumpRequest) (*adminapi.Clock, error) {
+	const op = "clock.confirmJump"
+	if q.Time.IsZero() {
+		return nil, errs.E(op, errs.Invalid, `"time" must confirm the current time`)
+	}
+	if err := s.checkClock(op); err != nil {
+		return nil, err
+	}
+	if difference := time.Since(q.Time).Abs(); difference > wallclock.Tolerance {
+		return nil, errs.E(op, errs.Precondition,
+			"the server's clock differs from the confirmed time by "+wallclock.Format(difference)+"; correct the clock first")
+	}
+
+	worker := s.Engine.Healer.Parts.Aging
+	delay := worker.Delay()
+	if err := worker.ConfirmJump(r.Context()); err != nil {
+		return nil, err
+	}
+	s.Logger.Warn("an operator confirmed a jump of the clock for lifecycle rules", "jump", delay.Round(time.Second))
+	return s.status(r)
+}
+
+// findings reports the lock time and the lifecycle time only if the wall clock, with which they are
+// compared, is not in doubt.
+func (s service) findings() (list []admin.Finding) {
 	clock := s.cluster.CheckClock()
-	lead := time.Until(s.locks.Now())
 	switch {
 	case clock.IsBehind():
 		return []admin.Finding{doctor.SlowClock(clock.Problem())}
@@ -113,8 +138,13 @@ func (s service) findings() []admin.Finding {
 		return []admin.Finding{doctor.FastClock(clock.Problem())}
 	case !s.cluster.ClocksAgree():
 		return []admin.Finding{doctor.ClocksDisagree()}
-	case lead > wallclock.Tolerance:
-		return []admin.Finding{doctor.FastLockTime(wallclock.Format(lead))}
 	}
-	return nil
+
+	if lead := time.Until(s.locks.Now()); lead > wallclock.Tolerance {
+		list = append(list, doctor.FastLockTime(wallclock.Format(lead)))
+	}
+	if delay := s.Engine.Healer.Parts.Aging.Delay(); delay > 0 && len(s.Engine.Objects.BucketsWithLifecycle()) > 0 {
+		list = append(list, doctor.UnconfirmedClockJump(wallclock.Format(delay)))
+	}
+	return list
 }

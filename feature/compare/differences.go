@@ -219,6 +219,20 @@ func (b *Buckets) dataDifference(ctx context.Context, v *remote.Version, local *
 	return "the data differs", nil
 }
 
+// HasSameData reports whether a version of the source has the data of a local one. If only their ETags
+// differ, it reads both, because either ETag may not be an MD5.
+func (b *Buckets) HasSameData(ctx context.Context, v *remote.Version, local *object.Info) (bool, error) {
+	if v.Size != local.Size || v.ETag == local.ETag {
+		return v.Size == local.Size, nil
+	}
+	data, err := b.Source.Open(ctx, v)
+	if err != nil {
+		return false, err
+	}
+	defer data.Close()
+	return b.SameData(ctx, data, local)
+}
+
 // SameData reports whether a local version has the data that source yields.
 func (b *Buckets) SameData(ctx context.Context, source io.Reader, local *object.Info) (bool, error) {
 	want, got := sha256.New(), sha256.New()

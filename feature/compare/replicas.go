@@ -27,7 +27,8 @@ import (
 //   - A noncurrent version has been delivered, but does not exist at the destination.
 //   - A delete marker has no replication mark, in a bucket with lifecycle rules.
 //
-// A current version that the destination lacks is always a difference, whatever its mark claims.
+// A current version that the destination lacks is always a difference, whatever its mark claims. So is
+// one that the destination hides below another object, unless one of those causes can explain that object.
 //
 // The same code compares the current objects of two buckets that no rule connects.
 
@@ -90,6 +91,7 @@ type pair struct {
 type plan struct {
 	pairs             []pair // the versions whose contents must be equal
 	problem, excluded *adminapi.KeyProblem
+	hidden            bool // the remote has the current version, but serves one that does not exist locally
 }
 
 // covers reports whether a key is compared.
@@ -125,6 +127,13 @@ func (r *replicas) check(ctx context.Context, k *Key) (*adminapi.KeyProblem, err
 			return Problem(ctx, k, x.local.VersionID, err)
 		} else if text != "" {
 			return &adminapi.KeyProblem{Key: k.Name, VersionID: x.local.VersionID, Problem: text}, nil
+		}
+	}
+	if p.hidden {
+		if text, err := r.servedDifference(ctx, k); err != nil {
+			return Problem(ctx, k, "", err)
+		} else if text != "" {
+			return &adminapi.KeyProblem{Key: k.Name, Problem: text}, nil
 		}
 	}
 	if p.excluded != nil {
@@ -267,7 +276,7 @@ func (r *replicas) planVersions(k *Key) (p plan) {
 	if len(found) > 0 && found[0] > 0 && !used[0] && !(k.Local[0].DeleteMarker && k.Source[0].DeleteMarker) {
 		p.excluded = &adminapi.KeyProblem{Key: k.Name, VersionID: k.Source[0].ID,
 			Problem: "the remote has the current version, but also has a newer version or delete marker that does not exist locally"}
-		r.note("for some keys, the remote does not serve the current version; use --current to count these keys as differences")
+		p.hidden = true
 	}
 	if j := slices.Index(used, false); j >= 0 {
 		report(&p.excluded, k.Source[j].ID, onlyAtRemote)

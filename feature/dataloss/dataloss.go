@@ -120,10 +120,21 @@ func (s service) plan(*http.Request) (*adminapi.LossPlan, error) {
 		return out, nil
 	}
 	out.Number, out.Drives, out.Partitions, out.Uncertain = x.Number, x.Drives, len(x.Partitions.List()), len(x.Uncertain.List())
+	fromSource := 0
 	for _, p := range x.Uncertain.List() {
-		if cluster.Survivors(state.Layout().Group(p), state.Retired) == 0 {
+		group := state.Layout().Group(p)
+		if cluster.Survivors(group, state.Retired) > 0 {
+			continue
+		}
+		if _, ok := group.SurvivingSource(state.Retired); ok {
+			fromSource++
+		} else {
 			out.Empty++
 		}
+	}
+	if fromSource > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("%d partitions return to the records on the source drives of their unfinished moves, "+
+			"which must be online; all changes since those moves started are lost", fromSource))
 	}
 	if out.Uncertain > 0 {
 		out.Warnings = append(out.Warnings, "keys might revert to older contents, reappear after their deletion, or be absent",

@@ -13,6 +13,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/upkeep/notify"
 )
@@ -28,6 +29,7 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 		Name:        "notify",
 		Collections: docstore.Catalog{Collection},
 		Metrics:     []prometheus.Collector{lost},
+		Findings:    func() []doctor.Finding { return dropFindings(recentDrops(env), env.Operator.Canonical) },
 	}
 	var s service
 	onNode := !env.IsGateway()
@@ -62,20 +64,27 @@ type service struct {
 	notifier *notify.Notifier
 }
 
-// list returns all targets, with the delivery statistics of this process.
-func (s service) list(*http.Request) (*adminapi.NotifyTargets, error) {
+// list returns all targets, with the delivery statistics of this process. The path of a webhook
+// can be a credential, so only a caller that may change targets receives it.
+func (s service) list(r *http.Request) (*adminapi.NotifyTargets, error) {
+	showsPaths := admin.OperatorMay(r.Context(), "admin:PutNotificationTarget")
 	statuses := map[string]notify.Status{}
 	for _, status := range s.notifier.Status() {
 		statuses[status.Name] = status
 	}
 	list := []adminapi.NotifyTarget{}
+	state := s.Control.State() // It is read first, so that no revision is newer than its settings.
 	for _, t := range s.targets.List() {
+		if !showsPaths {
+			t.URL, _ = splitPath(t.URL)
+		}
 		status := statuses[t.Account+"/"+t.Name]
+		document, _ := state.Document(Collection.Name, t.Account+"/"+t.Name)
 		list = append(list, adminapi.NotifyTarget{
 			Account: t.Account, Name: t.Name, URL: t.URL, HasToken: t.HasToken, Created: t.Created, ARNs: t.ARNs(s.Settings.Region),
 			Type: t.Type, Format: t.Format, MinIOARN: t.MinIOARN(), TLSCA: t.CA, TLSCert: t.Cert, TLSSkipVerify: t.SkipVerify,
 			Pending: status.Pending, Sent: status.Sent, Failed: status.Failed, Abandoned: status.Abandoned,
-			Error: status.Error, Since: feature.OptionalTime(status.Since),
+			Error: status.Error, Since: feature.OptionalTime(status.Since), Revision: document.Revision,
 		})
 	}
 	return &adminapi.NotifyTargets{Targets: list}, nil

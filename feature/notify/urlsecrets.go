@@ -12,8 +12,8 @@ import (
 )
 
 // The path or the query of a webhook's URL often contains a credential, so both are encrypted like a token.
-// The query is never shown. The path is shown only in JSON and in exports. A broker's URL contains only names
-// and known options.
+// The query is never shown. The path is shown only in JSON, to callers that may change targets. A broker's URL
+// contains only names and known options.
 
 // These replace the path and the query of a webhook's URL.
 const (

@@ -27,7 +27,8 @@ func Module(env feature.Env) feature.Module {
 			// Sets or removes a quota.
 			admin.Post("quotas/set", "admin:SetQuota", s.set),
 		},
-		Collections: docstore.Catalog{Collection},
+		Collections: docstore.Catalog{Collection, savedUsage},
+		Jobs:        []feature.Job{s.keepUsageSaved},
 	}
 }
 

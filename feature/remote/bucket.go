@@ -141,6 +141,9 @@ type Version struct {
 	ETag         string // without quotes
 	Size         int64
 	DeleteMarker bool
+	// Age is the time since ModTime by the remote's clock, to within a second. Only Current and
+	// DateMarker set it, and only if the remote reports both times.
+	Age time.Duration
 	// Listed holds the user metadata, tags, lock and storage class if the listing includes them, as
 	// MinIO's does. Otherwise it is nil.
 	Listed *Attributes

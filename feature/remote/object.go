@@ -198,10 +198,30 @@ func (b s3Reader) Current(ctx context.Context, key string) (*Version, error) {
 	if v.ID = h.Get("X-Amz-Version-Id"); v.ID == "" || b.CurrentOnly() {
 		v.ID = object.NullVersion
 	}
-	if v.ModTime, err = http.ParseTime(h.Get("Last-Modified")); err != nil {
-		v.ModTime = time.Now().Truncate(time.Second) // Not every store reports the time of a delete marker.
-	}
+	v.ModTime = time.Now().Truncate(time.Second) // Not every store reports the time of a delete marker.
+	v.readTimes(h)
 	return v, nil
+}
+
+// DateMarker sets the ModTime and Age of a delete marker from Current, which S3 reports only for a request
+// with the marker's ID. If the remote does not report them, v stays unchanged.
+func (b *Bucket) DateMarker(ctx context.Context, v *Version) {
+	_, _, err := b.client.fetch(ctx, b.objectRequest(http.MethodHead, v.Key, v.ID))
+	if header := responseOf(err).Header; header.Get("X-Amz-Delete-Marker") == "true" { // S3 responds with 405.
+		v.readTimes(header)
+	}
+}
+
+// readTimes sets ModTime and Age, as far as the headers of a response reveal them.
+func (v *Version) readTimes(h http.Header) {
+	modified, err := http.ParseTime(h.Get("Last-Modified"))
+	if err != nil {
+		return
+	}
+	v.ModTime = modified
+	if date, err := http.ParseTime(h.Get("Date")); err == nil {
+		v.Age = date.Sub(modified)
+	}
 }
 
 // CheckPermissions returns an error if the credentials may not read the tags of v or, if locks is set,
@@ -313,9 +333,15 @@ func (o *download) Close() error {
 
 // IsReplica reports whether the remote marks a version as a replica.
 func (b *Bucket) IsReplica(ctx context.Context, v *Version) bool {
+	return b.ReplicationStatus(ctx, v) == object.ReplicationReplica
+}
+
+// ReplicationStatus returns the replication status of a version or delete marker. It returns "" if the
+// remote reports none.
+func (b *Bucket) ReplicationStatus(ctx context.Context, v *Version) string {
 	header, _, err := b.client.fetch(ctx, b.objectRequest(http.MethodHead, v.Key, v.ID))
 	if err != nil {
 		header = responseOf(err).Header // The response for a delete marker is an error.
 	}
-	return header.Get("X-Amz-Replication-Status") == object.ReplicationReplica
+	return cmp.Or(header.Get("X-Amz-Replication-Status"), header.Get("X-Minio-Replication-Deletemarker-Status"))
 }

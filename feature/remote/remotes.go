@@ -145,9 +145,11 @@ func (r *Remotes) list(*http.Request) (*adminapi.RemoteList, error) {
 		return nil, errs.E(op, errs.Precondition, "gateways do not store remotes: send the request to a storage node")
 	}
 	list := []adminapi.Remote{}
-	for name, x := range collection.All(r.env.Control.State()) {
+	state := r.env.Control.State()
+	for name, x := range collection.All(state) {
+		document, _ := state.Document(collection.Name, name)
 		list = append(list, adminapi.Remote{Name: name, URL: x.URL, Region: x.Region, AccessKey: x.AccessKey, HasCA: x.CA != "", Created: x.Created,
-			Proxy: x.Proxy, Addressing: x.Addressing, Grants: Grants{Env: r.env}.list(name)})
+			Proxy: x.Proxy, Addressing: x.Addressing, Grants: Grants{Env: r.env}.list(name), Revision: document.Revision})
 	}
 	return &adminapi.RemoteList{Remotes: list}, nil
 }

@@ -45,6 +45,11 @@ type job struct {
 	// the last key that has been examined.
 	Checking    bool   `json:"checking,omitempty"`
 	CheckCursor []byte `json:"check_cursor,omitempty"`
+	// KeepSince, if set, is a time before the start from which written keys are left unchanged. Release
+	// 0.8.0 ignores and omits it.
+	KeepSince time.Time `json:"keep_since,omitzero"`
+	// HistoryComplete is true if no version from the target time could be deleted so far (completeness.go).
+	HistoryComplete bool `json:"history_complete,omitempty"`
 }
 
 // is reports whether j and other are states of the same rewind.
@@ -171,6 +176,7 @@ func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfini
 		if err != nil {
 			return nil, err
 		}
+		j.HistoryComplete = j.HistoryComplete && s.isHistoryComplete(&b, j.Status.To)
 		for _, result := range page.Results {
 			if errors.Is(result.Err, object.ErrNotVersioned) || isTemporary(result.Err) && !lastAttempt {
 				return &page, result.Err

@@ -1,6 +1,7 @@
 package rewind
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
@@ -23,7 +24,7 @@ func (s *service) page(ctx context.Context, j *job, a *access, after string, dry
 	b := a.bucket
 	block, _ := b.Config.PublicAccessBlock()
 	r := object.Rewind{
-		To: j.Status.To, Started: j.Status.Started, Prefix: j.Status.Prefix, DeleteNewer: j.Status.DeleteNewer, DryRun: dryRun,
+		To: j.Status.To, Started: cmp.Or(j.KeepSince, j.Status.Started), Prefix: j.Status.Prefix, DeleteNewer: j.Status.DeleteNewer, DryRun: dryRun,
 		Times: timesByName[j.Status.Times], CheckTimes: j.Checking && !dryRun,
 		BlockPublicACLs: block.Or(s.IAM.PublicAccessBlock(b.Owner)).BlockPublicACLs,
 		Authorize: func(key string, source, restored *object.Info) error {

@@ -127,7 +127,8 @@ func (s *service) prepare(r *http.Request, signed *auth.Request, q *adminapi.Rew
 	if err != nil {
 		return nil, nil, err
 	}
-	return &job{BucketID: a.bucket.ID, Caller: a.caller, Checking: q.Times == "", Status: adminapi.Rewind{
+	isComplete := s.isHistoryComplete(a.bucket, q.To)
+	return &job{BucketID: a.bucket.ID, Caller: a.caller, Checking: q.Times == "", HistoryComplete: isComplete, Status: adminapi.Rewind{
 		Bucket: q.Bucket, To: q.To.UTC(), Prefix: q.Prefix, DeleteNewer: q.DeleteNewer, Times: q.Times,
 		State: adminapi.RewindRunning, Started: now, Keys: []adminapi.RewindKey{},
 	}}, a, nil
@@ -156,10 +157,10 @@ func (s *service) preview(r *http.Request, signed *auth.Request, q *adminapi.Rew
 	if err != nil {
 		return nil, err
 	}
-	out := &adminapi.RewindPreview{Next: base64.RawURLEncoding.EncodeToString([]byte(page.Next))}
+	out := &adminapi.RewindPreview{Started: j.Status.Started, Next: base64.RawURLEncoding.EncodeToString([]byte(page.Next))}
 	out.Counts, out.Keys = summarize(page.Results)
 	if q.After == "" {
-		out.Warnings = warnings(r.Context(), a, q.Prefix)
+		out.Warnings = append(j.historyWarnings(), warnings(r.Context(), a, q.Prefix)...)
 	}
 	return out, nil
 }
@@ -177,12 +178,15 @@ func (s *service) start(r *http.Request, signed *auth.Request, q *adminapi.Rewin
 	if max(len(a.caller.value("aws:UserAgent")), len(a.caller.value("aws:Referer"))) > maxHeaderBytes {
 		return nil, errs.E(op, errs.Invalid, "the User-Agent and Referer headers of a rewind request must not exceed 2 KiB each")
 	}
+	if q.KeepSince.Before(j.Status.Started) {
+		j.KeepSince = q.KeepSince.UTC()
+	}
 	if err := s.store(ctx, j); err != nil {
 		return nil, err
 	}
 	s.Logger.Info("a point-in-time restore started", "bucket", q.Bucket, "to", j.Status.To, "by", signed.Identity.String())
 	s.runner.Wake()
-	return &j.Status, nil
+	return j.report(), nil
 }
 
 // store stores a new job, even if its account is above its limit.
@@ -218,7 +222,7 @@ func (s *service) status(r *http.Request, signed *auth.Request) (*adminapi.Rewin
 	if err := a.allowList(r.Context(), j.Status.Prefix); err != nil {
 		return nil, err
 	}
-	return &adminapi.RewindStatus{Rewind: &j.Status}, nil
+	return &adminapi.RewindStatus{Rewind: j.report()}, nil
 }
 
 // cancel tells the job to stop after its current page. Once the state is "canceled", the job makes no more
@@ -241,10 +245,12 @@ func (s *service) cancel(r *http.Request, signed *auth.Request, q *adminapi.Rewi
 		if err := a.allowControl(ctx, j.Status.Prefix); err != nil {
 			return nil, err
 		}
-		if status = &j.Status; status.State != adminapi.RewindRunning {
+		if j.Status.State != adminapi.RewindRunning {
+			status = j.report()
 			return nil, nil
 		}
-		status.State = adminapi.RewindCanceling
+		j.Status.State = adminapi.RewindCanceling
+		status = j.report()
 		return j, nil
 	})
 	return status, err

@@ -106,7 +106,7 @@ func (g Guard) isAnnounced() bool {
 func (g Guard) syncAllNodes(ctx context.Context) error {
 	if missed := g.SyncNodes(ctx); len(missed) > 0 {
 		return errs.E("undowindow.announce", errs.Precondition, "the first strict undo window requires all storage nodes to be online, "+
-			"but these did not respond: "+strings.Join(missed, ", ")+". Start or remove them, and use an ordinary window until then")
+			"but these did not respond: "+strings.Join(missed, ", ")+". Start or remove them, and use an ordinary window (--strict=false) until then")
 	}
 	return nil
 }

@@ -130,10 +130,11 @@ func (s service) check(ctx context.Context, name string, q bucket.UndoRequest) e
 	if err := s.windows.Check(ctx, q); err != nil {
 		return err
 	}
-	if _, err := s.Engine.Objects.LatestBucket(ctx, name); err != nil {
+	b, err := s.Engine.Objects.LatestBucket(ctx, name)
+	if err != nil {
 		return err
 	}
-	if q.Strict == nil || !*q.Strict || s.guard.SyncNodes == nil || s.guard.isAnnounced() {
+	if !q.WantsStrict(b.Config.UndoWindow()) || s.guard.SyncNodes == nil || s.guard.isAnnounced() {
 		return nil
 	}
 	return s.guard.syncAllNodes(ctx)

@@ -25,6 +25,7 @@ type phase struct {
 	ByPID     []float64 `json:"server_cpu_us_per_op_by_pid"`
 	P50       float64   `json:"p50_us"`
 	P99       float64   `json:"p99_us"`
+	DiskRead  float64   `json:"server_read_bytes_per_op"`
 
 	// The following fields are set only on hard disks.
 	IOs           float64 `json:"ios,omitempty"`            // I/O operations of all drives per request

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"net"
 	"os"
@@ -25,7 +26,7 @@ var peers = []peer{
 	{minioName, "minio", singleMinIO, minioCluster},
 	{"SeaweedFS", "weed", singleSeaweedFS, nil}, // It applies erasure coding only to full volumes.
 	{"Garage", "garage", singleGarage, garageCluster},
-	{"versitygw", "versitygw", singleVersityGW, nil}, // It is a gateway to one file system.
+	{versityName, "versitygw", singleVersityGW, nil}, // It is a gateway to one file system.
 }
 
 func ostrakaPeer(name, binary string) peer {
@@ -45,7 +46,7 @@ func (b *testbed) startPeer(node int, env []string, program string, args ...stri
 		return nil, err
 	}
 	defer log.Close()
-	cmd := b.network.command(node, program, args...)
+	cmd := b.memory.confine(b.network.command(node, program, args...))
 	cmd.Dir = b.dir
 	cmd.Stdout = log
 	cmd.Stderr = log
@@ -72,9 +73,10 @@ func (b *testbed) untilServing(ctx context.Context, s *store) error {
 	return nil
 }
 
-// MINIO_CI_CD lets MinIO use directories on the root file system.
+// MINIO_CI_CD lets MinIO use directories on the root file system. SSE-S3 needs the key.
 var minioEnv = []string{"MINIO_ROOT_USER=" + accessKey, "MINIO_ROOT_PASSWORD=" + secretKey,
-	"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on"}
+	"MINIO_UPDATE=off", "MINIO_BROWSER=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_CI_CD=on",
+	"MINIO_KMS_SECRET_KEY=benchmark:" + base64.StdEncoding.EncodeToString([]byte(secretKey[:32]))}
 
 func (b *testbed) startMinIO(node int, address string, drives ...string) (*harness.Process, error) {
 	args := []string{"server", "--quiet", "--address", address}

@@ -72,6 +72,7 @@ func (r report) sections(builds ...string) []section {
 	withPeers := func(rows []*row) []string { return slices.Concat(builds, peersIn(rows)) }
 	return []section{
 		{"results", table(r.mainRows(), peersIn(r.mainRows()))},
+		{largeSuite, everydayTable(r)},
 		{"https", table(r[httpsSuite], peersIn(r[httpsSuite]))},
 		{limitedSuite, table(r[limitedSuite], peersIn(r[limitedSuite]))},
 		{oneKeySuite, oneKeyTable(r[oneKeySuite], withMinIO)},
@@ -103,7 +104,10 @@ func (r report) String() string {
 // root, and then the README's summary of them. It changes nothing if a marker or a figure of the
 // summary is missing, a suite is too short, or only one of two suites that share a table was measured.
 func (r report) publish(root string) error {
-	for _, pair := range [][2]string{{singleSuite, clusterSuite}, {idleCPUSuite, idleTrafficSuite}} {
+	for _, pair := range [][2]string{
+		{singleSuite, clusterSuite}, {idleCPUSuite, idleTrafficSuite},
+		{largeSuite, oneDriveSuite}, {largeSuite, largeTLSSuite}, {largeSuite, memorySuite},
+	} {
 		if (len(r[pair[0]]) == 0) != (len(r[pair[1]]) == 0) {
 			return fmt.Errorf("-update needs both or neither of the suites %s and %s, because they share a table", pair[0], pair[1])
 		}
@@ -150,13 +154,14 @@ func withTables(file string, sections ...section) (string, error) {
 	}
 	text := string(data)
 	for _, s := range sections {
+		if s.table == "" {
+			continue
+		}
 		before, _, after, found := cutTable(text, s.name)
 		if !found {
 			return "", fmt.Errorf("%s has no pair of markers for the table %q", file, s.name)
 		}
-		if s.table != "" {
-			text = before + fmt.Sprintf(startMarker, s.name) + "\n" + s.table + "\n" + endMarker + after
-		}
+		text = before + fmt.Sprintf(startMarker, s.name) + "\n" + s.table + "\n" + endMarker + after
 	}
 	return text, nil
 }

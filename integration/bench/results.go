@@ -9,17 +9,20 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
 
 // row holds the measurements of one operation.
 type row struct {
-	Nodes     int
-	Op, Size  string
-	Condition condition
-	Pause     string             // describes the paused node, if there is one
-	Rounds    map[string][]phase // by server name, in the order of the rounds
+	Nodes      int
+	Op, Size   string
+	Label      string `json:",omitempty"` // if set, it replaces the name that Op and Size give
+	Congestion string // TCP's congestion control
+	Condition  condition
+	Pause      string             // describes the paused node, if there is one
+	Rounds     map[string][]phase // by server name, in the order of the rounds
 }
 
 // dropIncomplete removes the servers that have missed a round, because ratios are computed by round.
@@ -27,7 +30,7 @@ func (r *row) dropIncomplete(rounds int) {
 	maps.DeleteFunc(r.Rounds, func(_ string, phases []phase) bool { return len(phases) < rounds })
 }
 
-const ostraka, baselineName, minioName = "Ostraka", "baseline", "MinIO"
+const ostraka, baselineName, minioName, versityName = "Ostraka", "baseline", "MinIO", "versitygw"
 
 func isOstraka(name string) bool {
 	return name == ostraka || name == baselineName || name == ostrakaWithSSD
@@ -87,7 +90,7 @@ func (c comparison) run(ctx context.Context, dir string) error {
 			fmt.Fprintf(os.Stderr, "the suite %s is skipped, because it needs one network namespace per node\n", s.name)
 			continue
 		}
-		if s.limited && (os.Geteuid() != 0 || !canLimit()) {
+		if (s.limited || s.limitsMemory) && (os.Geteuid() != 0 || !canLimit()) {
 			fmt.Fprintf(os.Stderr, "the suite %s is skipped, because it needs root and cgroup v1\n", s.name)
 			continue
 		}
@@ -193,7 +196,12 @@ func (c comparison) measureDeployment(ctx context.Context, dir string, s suite, 
 		if err := os.Mkdir(b.dir, 0o755); err != nil {
 			return nil, err
 		}
-		defer func() { err = errors.Join(err, b.end()) }()
+		if s.limitsMemory {
+			if b.memory, err = newMemoryGroup(); err != nil {
+				return nil, err
+			}
+		}
+		defer func() { err = errors.Join(err, b.end(), b.memory.remove()) }()
 		server := contender{name: p.name, bed: b, delays: delays}
 		if s.delayed {
 			server.ports.first = net.lastPort + 1
@@ -237,7 +245,10 @@ func (c comparison) measureWorkload(ctx context.Context, s suite, w workload, al
 					p.Op += " repeated"
 				}
 				if i == len(rows) {
-					rows = append(rows, &row{Nodes: s.nodes, Op: p.Op, Size: w.size, Condition: p.condition, Rounds: map[string][]phase{}})
+					rows = append(rows, &row{
+						Nodes: s.nodes, Op: p.Op, Size: w.size, Label: w.label, Congestion: congestionControl(),
+						Condition: p.condition, Rounds: map[string][]phase{},
+					})
 				}
 				switch {
 				case p.Errors == 0:
@@ -294,4 +305,10 @@ func (c comparison) measure(ctx context.Context, server contender, w workload, r
 		}
 	}
 	return all, nil
+}
+
+// congestionControl returns the name of TCP's default congestion control, or "" if it is unknown.
+func congestionControl() string {
+	name, _ := os.ReadFile("/proc/sys/net/ipv4/tcp_congestion_control")
+	return strings.TrimSpace(string(name))
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -14,6 +15,8 @@ type suite struct {
 	secure   bool // The servers use HTTPS.
 	delayed  bool // The workloads have conditions.
 	limited  bool // The servers' disk reads at most limitedDiskRate.
+
+	limitsMemory bool // Each server has serverMemory bytes, including its page cache.
 
 	noSlowStart bool // see network.skipSlowStart
 	// links, if set, makes the suite deploy its servers once for each condition, which applies from
@@ -30,6 +33,7 @@ type suite struct {
 type workload struct {
 	size, ops string
 	args      []string
+	label     string // if set, the name of the workload's only row
 	// conditions are measured in turn within each round, so that they can be compared.
 	conditions []condition
 	// repeated is set if the dataset is read warmUpReads times before the first round.
@@ -39,7 +43,8 @@ type workload struct {
 // coldOp is the operation that runs after the server's files were evicted from the page cache.
 const coldOp = "get-once"
 
-// warmUpReads is the number of times that each object is read before repeated reads are measured.
+// warmUpReads is the number of times that each object is read before repeated reads are measured. Some
+// releases fill the page cache only during the third read, which costs twice as much as later ones.
 const warmUpReads = 3
 
 // limitedDiskRate is the speed of a SATA SSD, in bytes per second.
@@ -49,6 +54,10 @@ const (
 	singleSuite    = "single"
 	clusterSuite   = "cluster"
 	httpsSuite     = "https"
+	largeSuite     = "large"
+	oneDriveSuite  = "large-one-drive"
+	largeTLSSuite  = "large-https"
+	memorySuite    = "memory"
 	limitedSuite   = "limited-disk"
 	oneKeySuite    = "one-key"
 	latencySuite   = "latency"
@@ -81,6 +90,10 @@ var suites = []suite{
 	{name: singleSuite, nodes: 1, allPeers: true, workloads: []workload{allSmall, medium, large, coldGet, repeatedGet}},
 	{name: clusterSuite, nodes: nodes, allPeers: true, workloads: []workload{small, medium, large, coldGet}},
 	{name: httpsSuite, nodes: nodes, secure: true, workloads: []workload{small, medium, large}},
+	{name: largeSuite, nodes: 1, allPeers: true, workloads: slices.Concat(everydayWorkloads, plainHTTPWorkloads)},
+	{name: oneDriveSuite, nodes: 1, drives: 1, allPeers: true, workloads: slices.Concat(everydayWorkloads, plainHTTPWorkloads)},
+	{name: largeTLSSuite, nodes: 1, secure: true, workloads: everydayWorkloads},
+	{name: memorySuite, nodes: 1, limitsMemory: true, workloads: []workload{mostOfMemory}},
 	{name: limitedSuite, nodes: 1, limited: true, workloads: []workload{repeatedGet}},
 	{name: oneKeySuite, nodes: nodes, measure: measureOneKey},
 	{name: latencySuite, nodes: nodes, delayed: true, workloads: []workload{

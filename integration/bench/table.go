@@ -88,8 +88,13 @@ func (r *row) under(c condition, rows []*row) *row {
 }
 
 func (r *row) name() string {
-	size := strings.NewReplacer("KiB", " KiB", "MiB", " MiB").Replace(r.Size)
+	if r.Label != "" {
+		return r.Label
+	}
+	size := withSpaceBeforeUnit(r.Size)
 	switch r.Op {
+	case "COPY":
+		return "CopyObject " + size
 	case "GET once":
 		return "GET " + size + ", cold"
 	case "GET repeated":
@@ -146,7 +151,7 @@ func markdown(labels int, head []string, lines [][]string) string {
 
 // table returns the results table of docs/reference/performance.md.
 func table(rows []*row, peers []string) string {
-	head := []string{"Nodes", "Operation", "Requests/s", "p50 ms", "p99 ms", "CPU ms"}
+	head := []string{"Nodes", "Operation", "Requests/s", "p50 ms", "p99 ms", "CPU ms", "Disk KiB"}
 	for _, peer := range peers {
 		head = append(head, "Rate ÷ "+peer, "CPU ÷ "+peer)
 	}
@@ -156,12 +161,29 @@ func table(rows []*row, peers []string) string {
 		for _, figure := range []func(phase) float64{p50, p99, cpu} {
 			cells = append(cells, rounded(r.figure(ostraka, figure).median))
 		}
+		cells = append(cells, diskReadCell(r, ostraka))
 		for _, peer := range peers {
 			cells = append(cells, r.versus(peer)...)
 		}
 		lines = append(lines, cells)
 	}
-	return markdown(2, head, lines)
+	return markdown(2, head, lines) + congestionNote(rows)
+}
+
+// diskReadCell returns the median of the KiB that a server has read from disk per request.
+func diskReadCell(r *row, server string) string {
+	if len(r.Rounds[server]) == 0 {
+		return "–"
+	}
+	return rounded(math.Round(r.figure(server, func(p phase) float64 { return p.DiskRead / 1024 }).median))
+}
+
+// congestionNote returns a paragraph that names the congestion control of the rows, if it is known.
+func congestionNote(rows []*row) string {
+	if len(rows) == 0 || rows[0].Congestion == "" {
+		return ""
+	}
+	return fmt.Sprintf("\nTCP used the congestion control `%s`.\n", rows[0].Congestion)
 }
 
 // latencyTable compares latencies with MinIO's, and those with a slow node with those without one.
@@ -186,7 +208,9 @@ func latencyTable(rows []*row) string {
 // their own lines or columns for the baseline.
 func baselineTable(measured report) string {
 	var lines [][]string
-	for _, name := range []string{singleSuite, clusterSuite, httpsSuite, limitedSuite, latencySuite, hardDisksSuite} {
+	for _, name := range []string{
+		singleSuite, clusterSuite, httpsSuite, largeSuite, oneDriveSuite, largeTLSSuite, memorySuite, limitedSuite, latencySuite, hardDisksSuite,
+	} {
 		for _, r := range measured[name] {
 			if len(r.Rounds[baselineName]) == 0 {
 				continue

@@ -10,13 +10,13 @@ func TestTableShowsMediansOfRatiosWithinRounds(t *testing.T) {
 	rows := []*row{{Nodes: 1, Op: "PUT", Size: "4KiB", Rounds: map[string][]phase{
 		ostraka: {
 			{PerSecond: 1000, CPU: 600, P50: 2000, P99: 9000},
-			{PerSecond: 4240, CPU: 300, P50: 1000, P99: 8000},
-			{PerSecond: 2000, CPU: 400, P50: 1500, P99: 12400},
+			{PerSecond: 4240, CPU: 300, P50: 1000, P99: 8000, DiskRead: 8192},
+			{PerSecond: 2000, CPU: 400, P50: 1500, P99: 12400, DiskRead: 4096},
 		},
 		"MinIO": {{PerSecond: 500, CPU: 300}, {PerSecond: 4240, CPU: 200}, {PerSecond: 500, CPU: 400}},
 	}}}
 	peers := []string{"MinIO", "Garage"}
-	want := "| 1 | PUT 4 KiB | 2,000 (1,000–4,200) | 1.5 | 9.0 | 0.40 | 2.0 (1.0–4.0) | **1.5** (1.0–2.0) | – | – |\n"
+	want := "| 1 | PUT 4 KiB | 2,000 (1,000–4,200) | 1.5 | 9.0 | 0.40 | 4.0 | 2.0 (1.0–4.0) | **1.5** (1.0–2.0) | – | – |\n"
 	if got := table(rows, peers); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%swant the last row\n%s", got, want)
 	}
@@ -51,5 +51,18 @@ func TestIdleTableCountsWorkThatFallsIntoOneRound(t *testing.T) {
 	rows := []*row{{Op: "CPU", Rounds: map[string][]phase{ostraka: rounds}}}
 	if got, want := idleTable(rows, []string{ostraka}), "| CPU | 4.0 (1.0–10) |"; !strings.Contains(got, want) {
 		t.Errorf("the table is\n%s\nwant the row %s", got, want)
+	}
+}
+
+func TestEverydayTableNamesTheSetupTheDiskReadsAndTheCongestionControl(t *testing.T) {
+	rounds := map[string][]phase{
+		ostraka:   {{PerSecond: 200, CPU: 100, DiskRead: 2 << 20}},
+		minioName: {{PerSecond: 100, CPU: 400}},
+	}
+	measured := report{oneDriveSuite: {{Op: "RANGE", Size: "10MiB", Label: rangeWorkload("16KiB").label, Congestion: "bbr", Rounds: rounds}}}
+	want := "| One drive | Range of 16 KiB | 200 (200–200) | 2,000 | 0 | 2.0 (2.0–2.0) | 0.25 (0.25–0.25) | – | – |\n" +
+		"\nTCP used the congestion control `bbr`.\n"
+	if got := everydayTable(measured); !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%swant the end\n%s", got, want)
 	}
 }

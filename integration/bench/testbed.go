@@ -32,6 +32,7 @@ type testbed struct {
 	// If certificates is not empty, the servers use HTTPS with the certificate in that directory.
 	certificates string
 	drives       int // of a peer, on one node or on one node each; 0 means four
+	memory       memoryGroup
 
 	all   []*harness.Process // Ostraka's processes
 	peers []*harness.Process // the processes of other servers
@@ -62,7 +63,7 @@ type store struct {
 func nodeName(node int) string { return fmt.Sprint("n", node+1) }
 
 func (b *testbed) environ() []string {
-	return append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+accessKey, "OSTRAKA_ROOT_SECRET_KEY="+secretKey)
+	return append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+accessKey, "OSTRAKA_ROOT_SECRET_KEY="+secretKey, "XDG_STATE_HOME="+b.dir)
 }
 
 // start starts a process with its own drives.
@@ -78,7 +79,7 @@ func (b *testbed) start(node int, role, name, address string, drives int, args .
 		}
 		args = append(args, d)
 	}
-	cmd := b.network.command(node, b.binary, args...)
+	cmd := b.memory.confine(b.network.command(node, b.binary, args...))
 	cmd.Env = b.environ()
 	cmd.Stderr = os.Stderr
 	p, err := harness.Start(cmd)

@@ -95,7 +95,7 @@ func (s *server) launch() (err error) {
 			"{access}", s.c.access, "{secret}", s.c.secret).Replace(s.c.server)
 		cmd = exec.Command("/bin/sh", "-c", "exec "+line)
 	}
-	cmd.Env = append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+s.c.access, "OSTRAKA_ROOT_SECRET_KEY="+s.c.secret)
+	cmd.Env = append(os.Environ(), "OSTRAKA_ROOT_ACCESS_KEY="+s.c.access, "OSTRAKA_ROOT_SECRET_KEY="+s.c.secret, "XDG_STATE_HOME="+s.c.dir)
 	if s.c.compaction {
 		cmd.Env = append(cmd.Env, "OSTRAKA_UNSAFE_TESTING=yes")
 	}

@@ -1,5 +1,5 @@
 // Package bench generates load against S3 endpoints and reports the cost of each operation: server
-// CPU (user and system time of the server's processes, from /proc), bytes written, throughput and
+// CPU (user and system time of the server's processes, from /proc), disk I/O, throughput and
 // latency. It can also measure the floor, which is the cost of each stage of the work in isolation
 // on the same machine and in the same run. Two endpoints are loaded alternately, so that a
 // comparison stays valid if the machine's speed drifts.
@@ -9,6 +9,7 @@
 //
 //	bench.go      options and the order of phases
 //	ops.go        the operations
+//	transfers.go  ranges, copies and signed uploads
 //	cliupload.go  multipart uploads as the AWS CLI sends them
 //	dataset.go    objects that are kept between runs
 //	phase.go      timing one operation with many clients
@@ -67,6 +68,9 @@ type Options struct {
 	// If Dataset is not 0, reads use a dataset with this many objects of each size. Missing objects
 	// are written first. No objects are removed after the run.
 	Dataset int
+	// RangeSize is the number of bytes that the operation range reads. It is capped at the object size.
+	RangeSize int64
+	Encrypt   bool // Uploads and copies request SSE-S3.
 	// also measure the floor, which is the cost of each stage of the work in isolation
 	Floor    bool
 	FloorDir string // directory, on the drives' file system, for the floor's disk stages
@@ -113,6 +117,9 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 		if o.Ops[i] = strings.ToLower(strings.TrimSpace(name)); !slices.Contains(Operations(), o.Ops[i]) {
 			return nil, fmt.Errorf("bench: unknown operation %q; use one of %s", name, strings.Join(Operations(), ", "))
 		}
+	}
+	if slices.Contains(o.Ops, "range") && (o.RangeSize <= 0 || slices.Contains(o.Sizes, 0)) {
+		return nil, errors.New("bench: the operation range needs ranges and objects of at least one byte")
 	}
 	first, err := open(ctx, o, o.Target)
 	if err != nil {
@@ -222,8 +229,8 @@ func (r *runner) size(ctx context.Context, size int64, round int) (list []Result
 			warm = 0 // This phase has a fixed number of operations, which a warm-up would use up.
 		}
 		of := size
-		if op.largest > 0 {
-			of = min(size, op.largest)
+		if op.size != nil {
+			of = op.size(s)
 		}
 		syncs := r.syncs(ctx)
 		res := r.phase(ctx, op.shown, of, clients, most, warm, func(ctx context.Context, c *client, i int) error { return op.do(ctx, s, c, i) })

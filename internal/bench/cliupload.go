@@ -59,7 +59,7 @@ func uploadLikeCLI(ctx context.Context, s *set, _ *client, i int) error {
 	bucket := s.r.o.Bucket
 	key := fmt.Sprintf("%scli/%08d", s.prefix, i)
 	algorithm := map[string]string{"X-Amz-Checksum-Algorithm": minio.ChecksumCRC64NVME.String()}
-	id, err := s.r.core.NewMultipartUpload(ctx, bucket, key, minio.PutObjectOptions{UserMetadata: algorithm})
+	id, err := s.r.core.NewMultipartUpload(ctx, bucket, key, minio.PutObjectOptions{UserMetadata: algorithm, ServerSideEncryption: s.encryption()})
 	if err != nil {
 		return err
 	}

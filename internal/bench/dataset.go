@@ -10,7 +10,7 @@ import (
 )
 
 // A dataset is a set of objects that is kept between runs, so that reads can be measured on more
-// data than the server's caches hold. Its keys depend only on the object size.
+// data than the server's caches hold. Its keys depend only on the object size and the encryption.
 
 const (
 	maxDataset = 1_000_000_000
@@ -18,7 +18,13 @@ const (
 	datasetBatch = 1000
 )
 
-func (s *set) datasetPrefix() string   { return fmt.Sprintf("bench-%d-dataset/", s.size) }
+func (s *set) datasetPrefix() string {
+	if s.r.o.Encrypt {
+		return fmt.Sprintf("bench-%d-encrypted-dataset/", s.size)
+	}
+	return fmt.Sprintf("bench-%d-dataset/", s.size)
+}
+
 func (s *set) datasetKey(i int) string { return fmt.Sprintf("%s%09d", s.datasetPrefix(), i) }
 
 // completeDataset writes the objects that the dataset lacks. Objects are written in batches, and the

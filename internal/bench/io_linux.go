@@ -1,25 +1,23 @@
 package bench
 
 import (
-	"bufio"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 )
 
-// writtenBy returns the number of bytes that a process has written to storage (write_bytes in
-// /proc/PID/io, see proc(5)), or 0 if that file is not readable.
-func writtenBy(pid int) (n int64) {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/io", pid))
-	if err != nil {
-		return 0
-	}
-	defer f.Close()
-	for s := bufio.NewScanner(f); s.Scan(); {
-		if v, ok := strings.CutPrefix(s.Text(), "write_bytes: "); ok {
-			n, _ = strconv.ParseInt(v, 10, 64)
+// storageBytes returns the number of bytes that a process has read from and written to storage
+// (read_bytes and write_bytes in /proc/PID/io, see proc(5)), or zeros if that file is not readable.
+func storageBytes(pid int) (read, written int64) {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	for line := range strings.Lines(string(text)) {
+		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ": "); name {
+		case "read_bytes":
+			read, _ = strconv.ParseInt(value, 10, 64)
+		case "write_bytes":
+			written, _ = strconv.ParseInt(value, 10, 64)
 		}
 	}
-	return n
+	return read, written
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 )
 
 // DefaultOps lists the operations that run if Options.Ops is empty.
@@ -51,8 +52,8 @@ func (s *set) pick(c *client) string {
 type operation struct {
 	name  string // name in Options.Ops
 	shown string
-	// largest, if not 0, caps the size of the objects used.
-	largest int64
+	// size, if set, returns the size to report instead of the set's.
+	size func(s *set) int64
 	// before, if set, prepares the phase. The time it takes is not measured.
 	before func(ctx context.Context, s *set) error
 	// most, if set, returns the number of clients and the maximum number of operations for the
@@ -76,12 +77,15 @@ var operations = []operation{
 	{name: "put", shown: "PUT", do: func(ctx context.Context, s *set, _ *client, i int) error { return s.put(ctx, s.key(i)) }},
 	{name: "get", shown: "GET", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.get(ctx, s.pick(c)) }},
 	{name: "get-once", shown: "GET once", most: func(s *set) (int, int) { return s.clients, min(cmp.Or(s.r.o.Dataset, s.written), s.r.o.MaxOps) }, do: getOnce},
+	{name: "range", shown: "RANGE", size: rangeSize, do: getRange},
 	{name: "head", shown: "HEAD", do: func(ctx context.Context, s *set, c *client, _ int) error { return s.head(ctx, s.pick(c)) }},
 	{name: "list", shown: "LIST", before: fillPage, do: list},
+	{name: "put-signed", shown: "PUT signed", do: putSigned},
+	{name: "copy", shown: "COPY", do: copyObject},
 	{name: "multipart", shown: "MULTIPART", do: upload},
 	{name: "cli-upload", shown: "CLI UPLOAD", before: splitIntoCLIParts, do: uploadLikeCLI},
 	{name: "mixed", shown: "MIXED", do: mixed},
-	{name: "delete-many", shown: "DELETE 1000", largest: manySize, before: writeMany, most: func(s *set) (int, int) { return 1, s.batches() }, do: deleteMany},
+	{name: "delete-many", shown: "DELETE 1000", size: sizeOfMany, before: writeMany, most: func(s *set) (int, int) { return 1, s.batches() }, do: deleteMany},
 	{name: "delete", shown: "DELETE", most: func(s *set) (int, int) { return s.clients, s.written }, do: func(ctx context.Context, s *set, _ *client, i int) error {
 		return s.delete(ctx, s.key(i))
 	}},
@@ -90,18 +94,32 @@ var operations = []operation{
 func (s *set) put(ctx context.Context, key string) error { return s.putSize(ctx, key, s.size) }
 
 func (s *set) putSize(ctx context.Context, key string, size int64) error {
-	_, err := s.r.core.PutObject(ctx, s.r.o.Bucket, key, bytes.NewReader(s.body[:size]), size, "", "", minio.PutObjectOptions{DisableContentSha256: true})
+	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption()}
+	_, err := s.r.core.PutObject(ctx, s.r.o.Bucket, key, bytes.NewReader(s.body[:size]), size, "", "", options)
 	return err
 }
 
+// encryption returns the encryption that uploads and copies request, or nil.
+func (s *set) encryption() encrypt.ServerSide {
+	if s.r.o.Encrypt {
+		return encrypt.NewSSE()
+	}
+	return nil
+}
+
 func (s *set) get(ctx context.Context, key string) error {
-	rc, _, _, err := s.r.core.GetObject(ctx, s.r.o.Bucket, key, minio.GetObjectOptions{})
+	return s.download(ctx, key, minio.GetObjectOptions{}, s.size)
+}
+
+// download fails unless the response has the given size.
+func (s *set) download(ctx context.Context, key string, options minio.GetObjectOptions, size int64) error {
+	rc, _, _, err := s.r.core.GetObject(ctx, s.r.o.Bucket, key, options)
 	if err != nil {
 		return err
 	}
 	defer rc.Close()
 	got, err := io.Copy(io.Discard, rc)
-	if err == nil && got != s.size {
+	if err == nil && got != size {
 		err = io.ErrUnexpectedEOF
 	}
 	return err
@@ -148,7 +166,7 @@ func (s *set) delete(ctx context.Context, key string) error {
 // part size, it uploads a single part.
 func upload(ctx context.Context, s *set, _ *client, i int) error {
 	bucket, key := s.r.o.Bucket, fmt.Sprintf("%smultipart/%08d", s.prefix, i)
-	id, err := s.r.core.NewMultipartUpload(ctx, bucket, key, minio.PutObjectOptions{})
+	id, err := s.r.core.NewMultipartUpload(ctx, bucket, key, minio.PutObjectOptions{ServerSideEncryption: s.encryption()})
 	if err != nil {
 		return err
 	}
@@ -200,9 +218,12 @@ func (s *set) batches() int {
 	return min(1+s.written/many, manyOps)
 }
 
+// sizeOfMany returns the size of the objects that deleteMany removes.
+func sizeOfMany(s *set) int64 { return min(s.size, manySize) }
+
 // writeMany writes the objects for deleteMany.
 func writeMany(ctx context.Context, s *set) error {
-	return s.write(ctx, many*s.batches(), min(s.size, manySize), s.ofMany)
+	return s.write(ctx, many*s.batches(), sizeOfMany(s), s.ofMany)
 }
 
 // fillPage adds empty objects until there are enough for a full listing page, or MaxOps objects if

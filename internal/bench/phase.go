@@ -139,6 +139,7 @@ func (r *runner) phase(ctx context.Context, op string, size int64, clients, most
 			res.CPUByPID = append(res.CPUByPID, each)
 			res.CPUMicros += each
 		}
+		res.Read = float64(after.read-before.read) / float64(len(lat))
 		res.Written = float64(after.written-before.written) / float64(len(lat))
 	}
 	return res
@@ -147,13 +148,16 @@ func (r *runner) phase(ctx context.Context, op string, size int64, clients, most
 // usage is the cumulative resource usage of the server processes.
 type usage struct {
 	cpu     []time.Duration // per process
+	read    int64           // bytes read from storage, or 0 if unknown
 	written int64           // bytes written to storage, or 0 if unknown
 }
 
 func used(pids []int) (u usage, err error) {
 	u.cpu, err = cpuTime(pids)
 	for _, pid := range pids {
-		u.written += writtenBy(pid)
+		read, written := storageBytes(pid)
+		u.read += read
+		u.written += written
 	}
 	return u, err
 }

@@ -32,6 +32,8 @@ type Result struct {
 	// Written is the number of bytes that the server wrote to storage per operation, according to
 	// the kernel. It is 0 if not measured.
 	Written float64 `json:"server_written_bytes_per_op,omitempty"`
+	// Read is like Written for the bytes that the server read from storage. It excludes the page cache.
+	Read float64 `json:"server_read_bytes_per_op,omitempty"`
 	// Syncs is the number of file and directory syncs per operation, according to the server's
 	// metrics. It is 0 if they are unavailable.
 	Syncs float64 `json:"server_syncs_per_op,omitempty"`
@@ -101,10 +103,10 @@ func (r *Report) Print(w io.Writer) error {
 }
 
 func (r *Report) printResults(w io.Writer) {
-	written := slices.ContainsFunc(r.Results, func(x Result) bool { return x.Written > 0 })
+	hasDiskIO := slices.ContainsFunc(r.Results, func(x Result) bool { return x.Written > 0 || x.Read > 0 })
 	fmt.Fprintf(w, "operation\tsize\tclients\tops\terrors\tops/s\tMiB/s\tserver CPU/op\tp50\tp99\tfloor/op\tCPU ÷ floor\t")
-	if written {
-		fmt.Fprintf(w, "written/op\t")
+	if hasDiskIO {
+		fmt.Fprintf(w, "read/op\twritten/op\t")
 	}
 	syncs := slices.ContainsFunc(r.Results, func(x Result) bool { return x.Syncs > 0 })
 	if syncs {
@@ -113,7 +115,7 @@ func (r *Report) printResults(w io.Writer) {
 	fmt.Fprintln(w)
 	for _, x := range r.Results {
 		mib, ratio, cpu, fl := "–", "–", "–", "–"
-		if x.Op == "PUT" || x.Op == "GET" {
+		if slices.Contains([]string{"PUT", "PUT signed", "GET", "RANGE", "COPY"}, x.Op) {
 			mib = fmt.Sprintf("%.0f", x.PerSecond*float64(x.Size)/(1<<20))
 		}
 		if x.CPUMicros > 0 {
@@ -127,8 +129,8 @@ func (r *Report) printResults(w io.Writer) {
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%.0f\t%s\t%s\t%.2f ms\t%.2f ms\t%s\t%s\t", x.Op, humanize.IBytes(uint64(x.Size)), x.Clients,
 			x.Ops, x.Errors, x.PerSecond, mib, cpu, x.P50Micros/1e3, x.P99Micros/1e3, fl, ratio)
-		if written {
-			fmt.Fprintf(w, "%s\t", humanize.IBytes(uint64(max(x.Written, 0))))
+		if hasDiskIO {
+			fmt.Fprintf(w, "%s\t%s\t", humanize.IBytes(uint64(max(x.Read, 0))), humanize.IBytes(uint64(max(x.Written, 0))))
 		}
 		if syncs {
 			fmt.Fprintf(w, "%.1f\t", x.Syncs)

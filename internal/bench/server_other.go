@@ -18,4 +18,4 @@ func cpuTime(pids []int) ([]time.Duration, error) {
 	return nil, nil
 }
 
-func writtenBy(int) int64 { return 0 }
+func storageBytes(int) (read, written int64) { return 0, 0 }

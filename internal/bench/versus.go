@@ -126,6 +126,7 @@ func medians(phase int, rounds [][]Result) Result {
 		func(x *Result) *float64 { return &x.PerSecond }, func(x *Result) *float64 { return &x.CPUMicros }, func(x *Result) *float64 { return &x.Written },
 		func(x *Result) *float64 { return &x.P50Micros }, func(x *Result) *float64 { return &x.P90Micros }, func(x *Result) *float64 { return &x.P99Micros },
 		func(x *Result) *float64 { return &x.MaxMicros }, func(x *Result) *float64 { return &x.Syncs },
+		func(x *Result) *float64 { return &x.Read },
 	} {
 		median(get)
 	}

@@ -57,8 +57,8 @@ type Options struct {
 	Now func() time.Time
 }
 
-// Stats is a snapshot of a pool. Sizes are in bytes of mapped memory; pages that were never
-// touched count too, though they are not resident.
+// Stats describes a pool. Sizes are in bytes of mapped memory; pages that were never touched count
+// too, though they are not resident. The fields can disagree while a Get or Release is running.
 type Stats struct {
 	InUse, Idle  int64
 	PeakInUse    int64  // an upper bound if the pool has shards
@@ -70,29 +70,49 @@ type Stats struct {
 	DoubleRelease uint64
 }
 
-// Pool hands out buffers. Its methods are safe for concurrent use.
+// Pool hands out buffers. Its methods are safe for concurrent use. Buffers on slabs, which streams
+// use for their blocks, are allocated and freed without a lock, unless a slab is mapped or unmapped.
 type Pool struct {
 	maxIdle int64
 	poison  bool
 	now     func() time.Time
+	epoch   time.Time    // the origin of slab.free
 	newSlab func() *slab // replaced in tests
 
-	doubles atomic.Uint64
-
 	// On a large machine, the pool has no memory of its own, and uses these pools in turn. Each has
-	// its own lock, and fewer slabs to search.
+	// its own counters and lock, and fewer slabs to search.
 	shards []*Pool
 	turn   atomic.Uint64
+
+	stats  counters
+	closed atomic.Bool
 
 	// growing is held while a slab is mapped. Acquire it before mu.
 	growing sync.Mutex
 
-	// mu guards all fields below.
-	mu     sync.Mutex
-	idle   map[int][]*Buf // by capacity, most recently released last
-	slabs  []*slab
-	stats  Stats
-	closed bool
+	// mu guards idle, and serializes the changes of slabs.
+	mu    sync.Mutex
+	idle  map[int][]*Buf          // by capacity, most recently released last
+	slabs atomic.Pointer[[]*slab] // a change replaces the whole list
+}
+
+// counters holds the current values of the fields of Stats.
+type counters struct {
+	inUse, idle, peakInUse, buffers   atomic.Int64
+	gets, hits, maps, unmaps, doubles atomic.Uint64
+}
+
+// countGet counts a new buffer of the given size class.
+func (c *counters) countGet(size int) {
+	c.gets.Add(1)
+	c.buffers.Add(1)
+	inUse := c.inUse.Add(int64(size))
+	for {
+		peak := c.peakInUse.Load()
+		if peak >= inUse || c.peakInUse.CompareAndSwap(peak, inUse) {
+			return
+		}
+	}
 }
 
 // Buf is a reference-counted buffer. It is in use until Release has been called once for its Get
@@ -125,7 +145,16 @@ func New(o Options) *Pool {
 }
 
 func newPool(o Options) *Pool {
-	return &Pool{maxIdle: max(o.MaxIdle, 0), poison: o.Poison, now: o.Now, newSlab: newSlab, idle: make(map[int][]*Buf)}
+	p := &Pool{
+		maxIdle: max(o.MaxIdle, 0),
+		poison:  o.Poison,
+		now:     o.Now,
+		epoch:   o.Now(),
+		newSlab: newSlab,
+		idle:    make(map[int][]*Buf),
+	}
+	p.slabs.Store(new([]*slab))
+	return p
 }
 
 // Get returns a buffer of n bytes with one reference. Its content is arbitrary. n may be 0.
@@ -137,93 +166,105 @@ func (p *Pool) Get(n int) *Buf {
 		p = p.shards[p.turn.Add(1)%uint64(len(p.shards))]
 	}
 	size := ClassSize(n)
-	p.mu.Lock()
-	p.stats.Gets++
-	p.stats.InUse += int64(size)
-	p.stats.PeakInUse = max(p.stats.PeakInUse, p.stats.InUse)
-	p.stats.Buffers++
-	if slabbed(size) {
-		b := p.cut(size) // releases p.mu
-		b.n = n
-		return b
-	}
-	var b *Buf
-	if list := p.idle[size]; len(list) > 0 {
-		b = list[len(list)-1]
-		list[len(list)-1] = nil
-		p.idle[size] = list[:len(list)-1]
-		p.stats.Idle -= int64(size)
-		p.stats.Hits++
-	} else {
-		p.stats.Maps++
-	}
-	p.mu.Unlock()
+	p.stats.countGet(size)
 
-	if b == nil {
-		b = &Buf{pool: p, mem: mapMemory(size)}
-	} else if p.poison {
-		checkPoison(b.mem)
+	var b *Buf
+	if slabbed(size) {
+		b = p.cut(size)
+	} else {
+		b = p.reuseOrMap(size)
 	}
 	b.n = n
 	b.refs.Store(1)
 	return b
 }
 
-// cut allocates a buffer from a slab. The caller must hold mu, and cut releases it.
-func (p *Pool) cut(size int) *Buf {
-	b := &Buf{pool: p}
-	b.refs.Store(1)
-	if !p.cutExisting(b, size) {
-		// Map one slab at a time. Callers that waited meanwhile can often share the new slab.
+// reuseOrMap returns a buffer that has its own mapping.
+func (p *Pool) reuseOrMap(size int) *Buf {
+	p.mu.Lock()
+	list := p.idle[size]
+	if len(list) == 0 {
 		p.mu.Unlock()
-		p.growing.Lock()
-		defer p.growing.Unlock()
-		p.mu.Lock()
-		if !p.cutExisting(b, size) {
-			p.stats.Maps++
-			p.mu.Unlock()
-			if b.slab = p.newSlab(); p.poison {
-				poison(b.slab.mem)
-			}
-			b.mem = b.slab.cut(size)
-			p.mu.Lock()
-			p.slabs = append(p.slabs, b.slab)
-		}
+		p.stats.maps.Add(1)
+		return &Buf{pool: p, mem: mapMemory(size)}
 	}
+	b := list[len(list)-1]
+	list[len(list)-1] = nil
+	p.idle[size] = list[:len(list)-1]
+	p.stats.idle.Add(-int64(size))
 	p.mu.Unlock()
+
+	p.stats.hits.Add(1)
 	if p.poison {
 		checkPoison(b.mem)
 	}
 	return b
 }
 
-// cutExisting gives b memory from the first slab that has room, and reports whether there was one.
-// The caller must hold mu.
-func (p *Pool) cutExisting(b *Buf, size int) bool {
-	for _, s := range p.slabs {
-		free := s.used == 0
-		if b.mem = s.cut(size); b.mem != nil {
-			if free {
-				p.stats.Idle -= slabSize
-			}
-			p.stats.Hits++
-			b.slab = s
-			return true
-		}
+// cut allocates a buffer from a slab.
+func (p *Pool) cut(size int) *Buf {
+	b := p.cutExisting(size)
+	if b == nil {
+		b = p.grow(size)
 	}
-	return false
+	if p.poison {
+		checkPoison(b.mem)
+	}
+	return b
 }
 
-// Stats returns a snapshot.
-func (p *Pool) Stats() Stats {
+// cutExisting allocates a buffer from the first slab that has room, or returns nil if there is none.
+func (p *Pool) cutExisting(size int) *Buf {
+	for _, s := range *p.slabs.Load() {
+		mem, wasIdle := s.cut(size)
+		if mem == nil {
+			continue
+		}
+		if wasIdle {
+			p.stats.idle.Add(-slabSize)
+		}
+		p.stats.hits.Add(1)
+		return &Buf{pool: p, mem: mem, slab: s}
+	}
+	return nil
+}
+
+// grow allocates a buffer from a new slab. It maps one slab at a time, because the callers that
+// have waited can often share that slab.
+func (p *Pool) grow(size int) *Buf {
+	p.growing.Lock()
+	defer p.growing.Unlock()
+	if b := p.cutExisting(size); b != nil {
+		return b
+	}
+
+	p.stats.maps.Add(1)
+	s := p.newSlab()
+	if p.poison {
+		poison(s.mem)
+	}
+	mem, _ := s.cut(size)
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.stats
-	s.DoubleRelease = p.doubles.Load()
-	for _, shard := range p.shards {
-		t := shard.Stats()
-		s = Stats{s.InUse + t.InUse, s.Idle + t.Idle, s.PeakInUse + t.PeakInUse, s.Buffers + t.Buffers,
-			s.Gets + t.Gets, s.Hits + t.Hits, s.Maps + t.Maps, s.Unmaps + t.Unmaps, s.DoubleRelease + t.DoubleRelease}
+	p.slabs.Store(new(append(slices.Clip(*p.slabs.Load()), s)))
+	return &Buf{pool: p, mem: mem, slab: s}
+}
+
+// Stats returns the pool's statistics.
+func (p *Pool) Stats() Stats {
+	var s Stats
+	for _, part := range append([]*Pool{p}, p.shards...) {
+		c := &part.stats
+		s.Buffers += c.buffers.Load()
+		s.InUse += c.inUse.Load()
+		s.Idle += c.idle.Load()
+		s.PeakInUse += c.peakInUse.Load()
+		s.Gets += c.gets.Load()
+		s.Hits += c.hits.Load()
+		s.Maps += c.maps.Load()
+		s.Unmaps += c.unmaps.Load()
+		s.DoubleRelease += c.doubles.Load()
 	}
 	return s
 }
@@ -234,14 +275,7 @@ func (p *Pool) Trim(age time.Duration) {
 	for _, shard := range p.shards {
 		shard.Trim(age)
 	}
-	limit := p.now().Add(-age)
-	p.mu.Lock()
-	var out [][]byte
-	for mem := p.evict(limit); mem != nil; mem = p.evict(limit) {
-		out = append(out, mem)
-	}
-	p.mu.Unlock()
-	unmap(out)
+	p.shrink(0, p.now().Add(-age))
 }
 
 // Close frees all idle memory. Buffers in use stay valid and are unmapped when they are released.
@@ -250,88 +284,120 @@ func (p *Pool) Close() {
 	for _, shard := range p.shards {
 		shard.Close()
 	}
-	p.mu.Lock()
-	p.closed = true
-	var out [][]byte
-	for mem := p.evict(p.now()); mem != nil; mem = p.evict(p.now()) {
-		out = append(out, mem)
-	}
-	p.mu.Unlock()
-	unmap(out)
+	p.closed.Store(true)
+	p.shrink(0, p.now())
 }
 
 // put takes back a buffer whose last reference was released.
 func (p *Pool) put(b *Buf) {
-	size := len(b.mem)
 	if p.poison {
 		poison(b.mem)
 	}
-	p.mu.Lock()
-	p.stats.InUse -= int64(size)
-	p.stats.Buffers--
-	var out [][]byte
-	switch {
-	case b.slab != nil:
-		b.slab.join(b.mem)
+	p.stats.inUse.Add(-int64(len(b.mem)))
+	defer p.stats.buffers.Add(-1)
+
+	if b.slab == nil {
+		p.keepOrUnmap(b)
+	} else {
+		mem := b.mem
 		b.mem = nil // A use after release panics instead of reading another buffer's data.
-		if b.slab.used == 0 {
-			b.slab.free = p.now()
-			p.stats.Idle += slabSize
+		if !b.slab.join(mem, p.sinceEpoch) {
+			return
 		}
-	case p.closed || size > MaxPooled || int64(size) > p.maxIdle:
-		p.stats.Unmaps++
-		out = append(out, b.mem)
-		b.mem = nil
-	default:
-		b.free = p.now()
-		p.idle[size] = append(p.idle[size], b)
-		p.stats.Idle += int64(size)
+		p.stats.idle.Add(slabSize)
 	}
-	for p.stats.Idle > p.maxIdle || p.closed && p.stats.Idle > 0 {
-		out = append(out, p.evict(p.now()))
+
+	most := p.maxIdle
+	if p.closed.Load() {
+		most = 0
+	}
+	if p.stats.idle.Load() > most {
+		p.shrink(most, p.now())
+	}
+}
+
+func (p *Pool) sinceEpoch() time.Duration { return p.now().Sub(p.epoch) }
+
+// keepOrUnmap takes back a buffer that has its own mapping.
+func (p *Pool) keepOrUnmap(b *Buf) {
+	size := len(b.mem)
+	if p.closed.Load() || size > MaxPooled || int64(size) > p.maxIdle {
+		p.stats.unmaps.Add(1)
+		unmapMemory(b.mem)
+		b.mem = nil
+		return
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b.free = p.now()
+	p.idle[size] = append(p.idle[size], b)
+	p.stats.idle.Add(int64(size))
+}
+
+// shrink unmaps memory that became idle at or before limit, until at most the given number of bytes
+// is idle. Memory that becomes idle later is left to the call of put that has freed it.
+func (p *Pool) shrink(most int64, limit time.Time) {
+	var evicted [][]byte
+	p.mu.Lock()
+	for p.stats.idle.Load() > most {
+		mem, found := p.evict(limit)
+		if !found {
+			break
+		}
+		if mem != nil {
+			evicted = append(evicted, mem)
+		}
 	}
 	p.mu.Unlock()
-	unmap(out)
+
+	for _, mem := range evicted {
+		p.stats.unmaps.Add(1)
+		unmapMemory(mem)
+	}
 }
 
 // evict removes from the pool the memory that has been idle longest, so that an unused size class
-// does not crowd out an active one. It returns that memory, or nil if no memory became idle at or
-// before limit. The caller must hold mu and must unmap the result.
-func (p *Pool) evict(limit time.Time) []byte {
-	class, page := 0, -1
+// does not crowd out an active one. found is false if no memory became idle at or before limit. mem
+// is nil if a concurrent Get took the memory first. The caller must hold mu and must unmap mem.
+func (p *Pool) evict(limit time.Time) (mem []byte, found bool) {
 	oldest := limit.Add(1)
+	class := 0
 	for size, list := range p.idle { // lists are ordered by the time of release
 		if len(list) > 0 && list[0].free.Before(oldest) {
-			class, oldest = size, list[0].free
+			class = size
+			oldest = list[0].free
 		}
 	}
-	for i, s := range p.slabs {
-		if s.used == 0 && s.free.Before(oldest) {
-			page, oldest = i, s.free
+	slabs := *p.slabs.Load()
+	page := -1
+	for i, s := range slabs {
+		if s.used.Load() != 0 {
+			continue
+		}
+		if free := p.epoch.Add(time.Duration(s.free.Load())); free.Before(oldest) {
+			page = i
+			oldest = free
 		}
 	}
-	var mem []byte
+
 	switch {
 	case page >= 0:
-		mem = p.slabs[page].mapped
-		p.slabs = slices.Delete(p.slabs, page, page+1)
-		p.stats.Idle -= slabSize
+		if !slabs[page].retire() {
+			return nil, true
+		}
+		p.slabs.Store(new(slices.Concat(slabs[:page], slabs[page+1:])))
+		p.stats.idle.Add(-slabSize)
+		return slabs[page].mapped, true
 	case class > 0:
 		list := p.idle[class]
-		mem, list[0].mem = list[0].mem, nil // A use after release panics instead of segfaulting.
+		mem = list[0].mem
+		list[0].mem = nil // A use after release panics instead of segfaulting.
 		p.idle[class] = slices.Delete(list, 0, 1)
-		p.stats.Idle -= int64(class)
-	default:
-		return nil
+		p.stats.idle.Add(-int64(class))
+		return mem, true
 	}
-	p.stats.Unmaps++
-	return mem
-}
-
-func unmap(mems [][]byte) {
-	for _, mem := range mems {
-		unmapMemory(mem)
-	}
+	return nil, false
 }
 
 // Bytes returns a slice of the requested length, with the capacity of the size class. It is valid
@@ -355,7 +421,7 @@ func (b *Buf) Release() {
 	case n == 0:
 		b.pool.put(b)
 	case n < 0:
-		b.pool.doubles.Add(1)
+		b.pool.stats.doubles.Add(1)
 		panic("bufpool: buffer released twice")
 	}
 }

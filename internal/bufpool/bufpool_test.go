@@ -127,18 +127,18 @@ func TestBuffersShareHugePages(t *testing.T) {
 		}
 		held = append(held, b)
 	}
-	if mapped, peak := int64(len(p.slabs))*slabSize, p.Stats().PeakInUse; mapped > 2*peak {
+	if mapped, peak := int64(len(*p.slabs.Load()))*slabSize, p.Stats().PeakInUse; mapped > 2*peak {
 		t.Errorf("seed %d: %d bytes are mapped for %d in use at most", seed, mapped, peak)
 	}
 	for _, b := range held {
 		check(b)
 		b.Release()
 	}
-	if s := p.Stats(); s.InUse != 0 || s.Idle != int64(len(p.slabs))*slabSize {
+	if s := p.Stats(); s.InUse != 0 || s.Idle != int64(len(*p.slabs.Load()))*slabSize {
 		t.Fatalf("seed %d: the stats are %+v, want all slabs idle", seed, s)
 	}
 	p.Trim(0)
-	if s := p.Stats(); len(p.slabs) != 0 || s.Idle != 0 || s.Maps != s.Unmaps {
+	if s := p.Stats(); len(*p.slabs.Load()) != 0 || s.Idle != 0 || s.Maps != s.Unmaps {
 		t.Fatalf("seed %d: after a trim, the stats are %+v, want nothing mapped", seed, s)
 	}
 }
@@ -261,6 +261,61 @@ func TestConcurrentUsersNeverShareABuffer(t *testing.T) {
 	}
 	if s := p.Stats(); s.InUse != 0 || s.Buffers != 0 || s.Idle > 2<<20 {
 		t.Fatalf("seed %d: stats %+v", seed, s)
+	}
+}
+
+func TestBuffersOnMappedSlabsNeedNoLock(t *testing.T) {
+	p := New(Options{})
+	defer p.Close()
+	p.Get(minSlabbed).Release()
+
+	p.growing.Lock() // The test hangs if one of the following calls needs a lock.
+	defer p.growing.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	first := p.Get(minSlabbed)
+	second := p.Get(slabSize / 2)
+	first.Release()
+	second.Release()
+	if s := p.Stats(); s.Hits != 2 || s.Idle != slabSize {
+		t.Errorf("the stats are %+v, want two hits and one idle slab", s)
+	}
+}
+
+// An access to a slab that was unmapped while in use would crash the test.
+func TestSlabsAreEvictedWhileOthersAllocate(t *testing.T) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	p := New(Options{MaxIdle: slabSize})
+	var wg sync.WaitGroup
+	for user := range 8 {
+		wg.Go(func() {
+			r := rand.New(rand.NewPCG(seed, uint64(user)))
+			for i := range 40 {
+				b := p.Get(minSlabbed + r.IntN(slabSize/4))
+				for at := 0; at < b.Cap(); at += slabUnit {
+					b.mem[at] = byte(user)
+				}
+				runtime.Gosched()
+				for at := 0; at < b.Cap(); at += slabUnit {
+					if b.mem[at] != byte(user) {
+						t.Errorf("users %d and %d share a buffer", user, b.mem[at])
+					}
+				}
+				b.Release()
+				if i%8 == user {
+					p.Trim(0)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	if s := p.Stats(); s.InUse != 0 || s.Idle > slabSize || s.Idle != int64(len(*p.slabs.Load()))*slabSize {
+		t.Errorf("the stats are %+v, want at most one slab, which is idle", s)
+	}
+	p.Close()
+	if s := p.Stats(); s.Idle != 0 || s.Maps != s.Unmaps {
+		t.Errorf("after Close, the stats are %+v, want nothing mapped", s)
 	}
 }
 

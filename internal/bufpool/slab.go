@@ -1,7 +1,9 @@
 package bufpool
 
 import (
+	"math"
 	"math/bits"
+	"sync/atomic"
 	"time"
 	"unsafe"
 )
@@ -23,10 +25,10 @@ const (
 type slab struct {
 	mapped []byte // the whole mapping
 	mem    []byte // the part that is aligned to slabSize
-	// used has a bit for each unit in use; guarded by pool.mu.
-	used uint64
-	// free is the time at which the slab's last buffer was released. It is guarded by pool.mu.
-	free time.Time
+	// used has a bit for each unit in use. All bits stay set once the slab is retired.
+	used atomic.Uint64
+	// free is the time at which the slab's last buffer was released, in nanoseconds since Pool.epoch.
+	free atomic.Int64
 }
 
 // slabbed reports whether buffers of the given size class are allocated from slabs.
@@ -38,23 +40,42 @@ func newSlab() *slab {
 	return &slab{mapped: mapped, mem: mapped[skip : skip+slabSize : skip+slabSize]}
 }
 
-// cut allocates size bytes, or returns nil if there is no free run of that size. Allocation is
-// first-fit, so that slabs at the end of a pool's list become completely free.
-func (s *slab) cut(size int) []byte {
+// cut allocates size bytes, or returns nil if there is no free run of that size. It also reports
+// whether the slab was idle. Allocation is first-fit, so that slabs at the end of a pool's list
+// become completely free.
+func (s *slab) cut(size int) (mem []byte, wasIdle bool) {
 	n := size / slabUnit
-	at := stretch(^s.used, n)
-	if at < 0 {
-		return nil
+	for {
+		used := s.used.Load()
+		at := stretch(^used, n)
+		if at < 0 {
+			return nil, false
+		}
+		if s.used.CompareAndSwap(used, used|(1<<n-1)<<at) {
+			return s.mem[at*slabUnit : at*slabUnit+size : at*slabUnit+size], used == 0
+		}
 	}
-	s.used |= (1<<n - 1) << at
-	return s.mem[at*slabUnit : at*slabUnit+size : at*slabUnit+size]
 }
 
-// join frees memory that cut returned.
-func (s *slab) join(mem []byte) {
+// join frees memory that cut returned, and reports whether the slab has become idle. If so, it
+// records the result of now as the time of that change.
+func (s *slab) join(mem []byte, now func() time.Duration) (idle bool) {
 	at := int(uintptr(unsafe.Pointer(unsafe.SliceData(mem)))-uintptr(unsafe.Pointer(unsafe.SliceData(s.mem)))) / slabUnit
-	s.used &^= (1<<(len(mem)/slabUnit) - 1) << at
+	units := uint64(1<<(len(mem)/slabUnit)-1) << at
+	for {
+		used := s.used.Load()
+		if used == units {
+			s.free.Store(int64(now()))
+		}
+		if s.used.CompareAndSwap(used, used&^units) {
+			return used == units
+		}
+	}
 }
+
+// retire reports whether the slab is idle. If so, no later call of cut succeeds, and the caller may
+// unmap the slab.
+func (s *slab) retire() bool { return s.used.CompareAndSwap(0, math.MaxUint64) }
 
 // stretch returns the position of the first run of n consecutive 1 bits in the bitmap set, or -1 if
 // there is none. n must be positive.

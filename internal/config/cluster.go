@@ -27,7 +27,7 @@ type Cluster struct {
 	NodeAddress   string   `koanf:"node-address"`   // Listen address; empty if standalone.
 	GossipAddress string   `koanf:"gossip-address"` // Load sets the default.
 	Advertise     string   `koanf:"advertise"`      // Load defaults it to NodeAddress.
-	Join          []string `koanf:"join"`           // Node addresses of existing members.
+	Join          []string `koanf:"join"`           // Node addresses of members, or of all nodes.
 	SecretFile    string   `koanf:"cluster-secret-file"`
 	// AcceptExpiredAuthority lets the node start although the cluster's CA has expired.
 	AcceptExpiredAuthority bool   `koanf:"accept-expired-authority"`
@@ -38,6 +38,13 @@ type Cluster struct {
 
 // InCluster reports whether the process is a node of a cluster.
 func (c *Cluster) InCluster() bool { return c.NodeAddress != "" }
+
+// SharesJoinList reports whether the node has a --join list that is the same on all nodes, and from which
+// the cluster is created if it does not exist yet.
+func (c *Cluster) SharesJoinList() bool { return c.Expect > 0 && len(c.Join) > 0 }
+
+// IsOwnAddress reports whether other nodes reach this process at a node address. It recognizes no aliases.
+func (c *Cluster) IsOwnAddress(address string) bool { return strings.EqualFold(address, c.Advertise) }
 
 // GossipAdvertised returns the gossip address that other nodes use to reach this process.
 func (c *Cluster) GossipAdvertised() string {
@@ -72,15 +79,18 @@ func addClusterFlags(fs *pflag.FlagSet, role Role) {
 	fs.String("node-address", "", "`HOST:PORT` to listen on for other cluster nodes"+alone)
 	fs.String("gossip-address", "", "`HOST:PORT` to listen on for gossip, over UDP and TCP (default: the --node-address port plus 1)")
 	fs.String("advertise", "", "`HOST:PORT` that other nodes use to reach this node (default: --node-address)")
-	fs.StringSlice("join", nil, "join the cluster through the existing node at `HOST:PORT` (that node's --node-address); repeatable. A node with drives needs this flag only at its first start")
-	fs.String("cluster-secret-file", "", "`FILE` containing the cluster secret; required to create or join a cluster. The first node of a new cluster creates the file if it is missing")
+	fs.StringSlice("join", nil, "join the cluster through the node at `HOST:PORT` (that node's --node-address); repeatable. "+
+		"With --expect, list all nodes, in the same order on each: the first one creates the cluster if none of them belongs to one")
+	fs.String("cluster-secret-file", "", "`FILE` containing the cluster secret; required to create or join a cluster. "+
+		"A first node without --join creates the file if it is missing")
 	fs.String("name", "", "display `NAME` of this node (default: the host name)")
 	fs.String("zone", "", "failure domain (`ZONE`) of this node, such as rack-2")
 	if role.has("accept-expired-authority") {
 		addSwitch(fs, "accept-expired-authority", false, "start even if the cluster's certificate authority has expired; check the clock first")
 	}
 	if role.has("expect") {
-		fs.String("expect", "", "make a new cluster wait until it has this many `NODES` with drives before it accepts data")
+		fs.String("expect", "", "make a new cluster wait until it has this many `NODES` with drives before it accepts data "+
+			"(default: use the nodes that have joined when the first bucket is created)")
 	}
 }
 
@@ -131,7 +141,8 @@ func (s *Server) checkCluster() error {
 		}
 	}
 	if len(c.Join) > 0 && c.SecretFile == "" {
-		return bad("join is set, so --cluster-secret-file is required: copy the secret file from the node that created the cluster")
+		return bad("join is set, so --cluster-secret-file is required: copy the secret file from another node, " +
+			"or create one for a new cluster with `ostraka admin cluster generate-secret FILE`")
 	}
 	if s.Role == GatewayRole && len(c.Join) == 0 {
 		return bad("a gateway is stateless, so you must set --join and --cluster-secret-file at every start")
@@ -141,11 +152,13 @@ func (s *Server) checkCluster() error {
 			return bad("%s %q must be printable and at most %d bytes long", name, text, MaxName)
 		}
 	}
-	switch {
-	case c.Expect < 0 || c.Expect > maxExpect:
+	if c.Expect < 0 || c.Expect > maxExpect {
 		return bad("expect is set to %d, but must be a number of nodes from 0 to %d", c.Expect, maxExpect)
-	case c.Expect > 0 && len(c.Join) > 0:
-		return bad("expect and join are both set, but they conflict: set --expect only on the node that creates the cluster")
+	}
+	if c.SharesJoinList() {
+		// The first layout must not omit a listed node. A list that has grown since is no error.
+		distinct := slices.Compact(slices.Sorted(slices.Values(c.Join)))
+		c.Expect = max(c.Expect, min(len(distinct), maxExpect))
 	}
 	return nil
 }

@@ -95,6 +95,8 @@ type Server struct {
 	// StateDirectory is an optional directory, outside the drives, for the marker files that detect
 	// unmounted disks.
 	StateDirectory string `koanf:"state-directory"`
+	// MarkerDirectory is the user's directory for those markers. It is empty if StateDirectory is set.
+	MarkerDirectory string `koanf:"-"`
 	// MetadataDirs lists optional directories, on other disks, for the drives' metadata databases.
 	MetadataDirs []string `koanf:"metadata-dir"`
 	// AcceptMetadataRisk allows a setup in which the loss of one metadata disk loses data.
@@ -301,7 +303,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 	}
 	if role != GatewayRole {
 		fs.String("state-directory", "", "`DIRECTORY` outside the drives in which the server records which paths contain drives, "+
-			"so that it does not mistake an unmounted disk for a new, empty drive (default: $STATE_DIRECTORY, set by systemd)")
+			"so that it does not mistake an unmounted disk for a new, empty drive (default: $STATE_DIRECTORY, set by systemd). "+
+			"Without one, it records them in $XDG_STATE_HOME/ostraka/markers or ~/.local/state/ostraka/markers")
 		fs.StringSlice("metadata-dir", nil, "`DIRECTORY` on an SSD for the drives' metadata; repeatable, and accepts ranges such as /mnt/ssd{1...3}. "+
 			"New drives are assigned to the directories round-robin. To move the metadata of existing drives, see ostraka move-metadata "+
 			"(default: each drive stores its own metadata)")
@@ -377,6 +380,8 @@ type Sources struct {
 	// AsMinIO is true if the program was started under one of MinIO's names. A new standalone store
 	// then starts in MinIO compatibility mode even without MinIO's root credentials.
 	AsMinIO bool
+	// Home, if set, returns the user's home directory, in case Environ has none.
+	Home func() string
 }
 
 // Load merges the sources and validates the result. It also returns warnings for the caller to log.
@@ -394,6 +399,9 @@ func Load(src Sources) (*Server, []string, error) {
 	}
 	if s.StateDirectory == "" && s.Role != GatewayRole {
 		s.StateDirectory = stateDirectory(src.Environ)
+	}
+	if s.StateDirectory == "" && s.Role != GatewayRole {
+		s.MarkerDirectory = markerDirectory(src)
 	}
 	minio := readMinIOSources(src, s, set)
 	if err := minio.apply(); err != nil {
@@ -471,18 +479,6 @@ func merge(src Sources, set origins) (*Server, map[string]string, []string, erro
 	}
 	s.SigV2Disabled = !s.SigV2Presigned || !s.SigV2 && k.String("sigv2") != "" // An empty value means unset.
 	return s, env, warnings, nil
-}
-
-// stateDirectory returns the first state directory that systemd created for the service. See
-// systemd.exec(5).
-func stateDirectory(environ []string) string {
-	for _, e := range environ {
-		if list, ok := strings.CutPrefix(e, "STATE_DIRECTORY="); ok {
-			first, _, _ := strings.Cut(list, ":")
-			return first
-		}
-	}
-	return ""
 }
 
 // loadFile adds the settings from the file given by --config or OSTRAKA_CONFIG, if any. It returns

@@ -43,6 +43,7 @@ func TestAFlagWinsOverEnvironmentOverFileOverDefault(t *testing.T) {
 		Role:   ServerRole,
 		Drives: []string{"/d1"}, Region: "from-file", RegionConfigured: true, Address: "127.0.0.1:2", LogLevel: "debug", LogFormat: "text",
 		CacheSize: 1 << 20, ShutdownTimeout: 30 * time.Second, Domains: []string{"a.test", "b.test"}, SigV2Presigned: true, ShutdownDelay: 5 * time.Second,
+		MarkerDirectory: markerDirectory(Sources{Environ: env}),
 	}
 	if !reflect.DeepEqual(s, want) || len(warnings) != 0 {
 		t.Errorf("got  %+v (warnings %q)\nwant %+v", s, warnings, want)
@@ -249,7 +250,6 @@ func TestSettingsOfANodeOfACluster(t *testing.T) {
 		{"joining without the secret", []string{"--node-address", "127.0.0.1:7000", "--join", "127.0.0.1:8000", "/d"}, "cluster-secret-file"},
 		{"every interface without another address", []string{"--node-address", ":7000", "/d"}, "advertise"},
 		{"a port that is a name", []string{"--node-address", "127.0.0.1:http", "/d"}, "node-address"},
-		{"a joining node expects no node count", []string{"--node-address", "127.0.0.1:7000", "--join", "127.0.0.1:8000", "--cluster-secret-file", "s", "--expect", "3", "/d"}, "expect"},
 	} {
 		if _, _, err := load(t, c.args, nil, ""); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.says)
@@ -303,5 +303,18 @@ func TestReloadableSettings(t *testing.T) {
 	}
 	if now, later = Changes(a, a); len(now)+len(later) != 0 {
 		t.Errorf("without changes: got %v and %v, want none", now, later)
+	}
+}
+
+func TestSharedJoinListExpectsEveryListedNode(t *testing.T) {
+	for expect, want := range map[string]int{"2": 3, "3": 3, "5": 5} {
+		args := []string{"--node-address", "n1:7000", "--join", "n1:7000,n2:7000,n3:7000,n1:7000", "--cluster-secret-file", "s", "--expect", expect, "/d"}
+		s, _, err := load(t, args, nil, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !s.SharesJoinList() || s.Expect != want {
+			t.Errorf("with --expect %s, the list is shared: %v, and %d nodes are expected; want %d", expect, s.SharesJoinList(), s.Expect, want)
+		}
 	}
 }

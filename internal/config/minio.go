@@ -401,7 +401,7 @@ func (m *minioSources) rootKeys() error {
 	if err := CheckKeys(user, strings.Repeat("x", MinSecretKey)); err != nil {
 		return bad("%s is invalid: %s", userName, errs.Public(err))
 	}
-	if slices.Contains([]string{"minioadmin", "minio123", "miniosecret", "password"}, password) || password == user {
+	if IsWellKnownPassword(user, password) {
 		m.warn("%s is a well-known default or equals the user name; change it before others can reach this server", passwordName)
 	}
 	if m.vars[minioEnvFile] != "" && strings.Contains(password, " #") && !slices.Contains(m.Environ, passwordName+"="+password) {

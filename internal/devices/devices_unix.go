@@ -144,16 +144,24 @@ func blockDevice(name string) (uint64, bool) {
 }
 
 // mount is one line of mountinfo.
-type mount struct{ point, kind, source string }
+type mount struct{ point, root, kind, source, options string }
 
 // mountOf returns the mount that contains dir, or the zero value if it is unknown.
-func (k system) mountOf(dir string) (found mount) {
+func (k system) mountOf(dir string) mount {
 	dir, err := filepath.Abs(dir)
 	if err == nil {
 		dir, err = filepath.EvalSymlinks(dir)
 	}
-	raw, err2 := os.ReadFile(k.mountinfo)
-	if err != nil || err2 != nil {
+	if err != nil {
+		return mount{}
+	}
+	return k.mountAt(dir)
+}
+
+// mountAt is like mountOf for an absolute path without symbolic links, which need not exist.
+func (k system) mountAt(dir string) (found mount) {
+	raw, err := os.ReadFile(k.mountinfo)
+	if err != nil {
 		return mount{}
 	}
 	for line := range strings.Lines(string(raw)) {
@@ -178,7 +186,11 @@ func parseMount(line string) (mount, bool) {
 	if !ok || len(left) < 5 || len(right) < 2 {
 		return mount{}, false
 	}
-	return mount{point: unescape(left[4]), kind: right[0], source: unescape(right[1])}, true
+	m := mount{point: unescape(left[4]), root: unescape(left[3]), kind: right[0], source: unescape(right[1])}
+	if len(right) > 2 {
+		m.options = right[2]
+	}
+	return m, true
 }
 
 // unescape reads the octal escapes of mountinfo, such as \040 for a space.

@@ -19,6 +19,9 @@ func (d *diagnosis) markConsequences() {
 func (d *diagnosis) explains(cause, x Finding) bool {
 	isOutage := slices.Contains([]string{TooManyOffline, DriveOffline, NodeOffline}, cause.Code)
 	isDriveFault := isOutage || cause.Code == DrivesFull || cause.Code == DriveFailing
+	if cause.Code == HistoriesDiverged {
+		return x.Code == NoLeader || x.Code == NotReady
+	}
 	switch x.Code {
 	case NoLeader: // In a cluster, a single drive is no more likely the cause than the network.
 		if d.isCluster() {

@@ -5,6 +5,7 @@ import "time"
 // These are the codes of the findings about clocks.
 const (
 	ClockWrong     = "CLOCK_WRONG"
+	ClockJumped    = "CLOCK_JUMPED"
 	LockTimeAhead  = "LOCK_TIME_AHEAD"
 	LockTimeBehind = "LOCK_TIME_BEHIND"
 )
@@ -56,6 +57,18 @@ func FastLockTime(lead string) Finding {
 		irreversible(setBack),
 	}
 	return x
+}
+
+// UnconfirmedClockJump returns the finding for a lifecycle time that is behind the wall clock by the
+// formatted duration jump.
+func UnconfirmedClockJump(jump string) Finding {
+	confirm := admin("clock", "confirm-jump").saying("This shows the effect first. Lifecycle rules then delete the objects that are due.")
+	return Finding{Code: ClockJumped, Severity: Warning,
+		Summary: "Lifecycle rules act " + jump + " late, because the system clock has jumped ahead or the server was off for that long.",
+		Branches: []Branch{
+			branch(correctClocks()).when(IfClockWrong, "the system clock of a server is wrong"),
+			irreversible(confirm),
+		}}
 }
 
 // SlowLockTime returns the finding for a lock time that is behind the wall clock by the formatted

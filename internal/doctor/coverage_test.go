@@ -44,7 +44,7 @@ var findingOfAlert = map[string]string{
 	"OstrakaReplicationFailed":      DeliveryFailing,
 	"OstrakaUndoWindowChanging":     UndoWindowChanging,
 	"OstrakaBackupFailing":          BackupFailing,
-	"OstrakaNotificationsDropped":   DeliveryFailing,
+	"OstrakaNotificationsDropped":   EventsDropped,
 	"OstrakaBudgetExhausted":        RequestsRejected,
 }
 

@@ -65,16 +65,21 @@ func repairBranch(arguments []string, first ...Step) Branch {
 	return irreversible(append(first, repair, manual(StartServers, "Start the server, or all nodes, with the drives at their usual paths."))...)
 }
 
-// offlineWithDamagedDatabase returns the offline drives for which a server reports DatabaseDamaged.
-func (d *diagnosis) offlineWithDamagedDatabase() []uint16 {
-	var damaged []uint16
-	for _, report := range d.Reports {
+// DrivesWithDamagedRecords returns the drives for which a server reports DatabaseDamaged.
+func DrivesWithDamagedRecords(reports []Report) (damaged []uint16) {
+	for _, report := range reports {
 		for _, x := range report.Findings {
 			if x.Code == DatabaseDamaged {
 				damaged = append(damaged, x.Drives...)
 			}
 		}
 	}
+	return damaged
+}
+
+// offlineWithDamagedDatabase returns the offline drives for which a server reports DatabaseDamaged.
+func (d *diagnosis) offlineWithDamagedDatabase() []uint16 {
+	damaged := DrivesWithDamagedRecords(d.Reports)
 	return slices.DeleteFunc(numbers(d.Offline), func(num uint16) bool { return !slices.Contains(damaged, num) })
 }
 

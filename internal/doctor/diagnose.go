@@ -77,9 +77,13 @@ func (d *diagnosis) checkRebuilds() {
 		d.add(x, branch(admin("layout", "revert", fmt.Sprint(d.Plan.ID)).saying("This cancels the running plan, so that a new one can start.")))
 	}
 	if n := d.BlockedPartitions; n > 0 {
+		advice := "Resolve the findings about the leader, drives and nodes, and check the links between the nodes."
+		if d.Plan != nil {
+			advice += fmt.Sprintf(" To cancel the plan and its switch instead, run `ostraka admin layout revert %d`.", d.Plan.ID)
+		}
 		d.add(Finding{Code: PartitionsBlocked, Severity: Error,
 			Summary: "Listings and some keys fail with 503 until the switch of " + english.Plural(n, "partition", "") + " to new drives finishes."},
-			wait("Resolve the findings about the leader, drives and nodes, and check the links between the nodes."))
+			wait(advice))
 	}
 	if d.NotReady != "" && (len(d.Offline) == 0 || d.impact() == "") && d.PendingLoss == nil {
 		d.add(Finding{Code: NotReady, Severity: Error, Summary: "The server is not ready for S3 requests.", Details: []string{d.NotReady}},
@@ -177,8 +181,7 @@ func (d *diagnosis) checkAftermath() {
 	for _, n := range d.IdleNodes {
 		d.add(Finding{Code: NodeNotRemoved, Severity: Warning, Nodes: []string{n.Name},
 			Summary: fmt.Sprintf("Node %s is offline, and has no drives in the layout.", n.Name)},
-			branch(Step{Action: BringBack, Text: "Start it, and check its network and clock."}.on(n)).when(IfCanReturn, "you still want to use the node"),
-			irreversible(admin("node", "remove", n.Ref).on(n).saying("The node can then join only as a new one.")))
+			idleNodeAdvice(n)...)
 	}
 }
 

@@ -42,6 +42,13 @@ NO_LEADER: admin recover --yes
 TOO_MANY_OFFLINE can_return: bring_back
 TOO_MANY_OFFLINE not_salvaged: stop_servers; salvage --to DIRECTORY DRIVE...; start_servers
 TOO_MANY_OFFLINE: shut_down; add_nodes; admin node drain n1 --dead --accept-loss --yes`},
+		"possibly cut off": {Facts{Offline: mixed[:2], Removal: RemovalLossy, NoLeader: "x", VotersLost: true, PossibleMajority: []string{"n1"}}, `
+NO_LEADER can_return: bring_back
+NO_LEADER not_salvaged: review; stop_servers; salvage --to DIRECTORY DRIVE...; start_servers
+NO_LEADER: admin recover --yes --lost n1
+TOO_MANY_OFFLINE can_return: bring_back
+TOO_MANY_OFFLINE not_salvaged: review; stop_servers; salvage --to DIRECTORY DRIVE...; start_servers
+TOO_MANY_OFFLINE: review; shut_down; admin node drain n1 --dead --accept-loss --yes`},
 		"a restart in progress": {Facts{Rebuilding: true, Paused: Items{Count: 1}, HeldLosses: []uint64{1}}, `
 BUCKETS_PAUSED: wait
 LOSS_NOT_RELEASED: wait

@@ -58,14 +58,19 @@ func (o outage) cause() string { return cmp.Or(o[0].Node.Offline, o[0].Reason) }
 // remedy returns the instruction that returns the outage's drives to service.
 func (o outage) remedy() string {
 	switch {
+	case o[0].Node.Occupant != "":
+		return occupiedAddressRemedy(o)
 	case o.isNode():
 		return fmt.Sprintf("Start %s. If it is running, check its --advertise address, its network and its clock.", o)
 	case o.isDenied():
-		return fmt.Sprintf("The server has no permission to use %s. Make the server's user the owner of its files, with chown -R.", o)
+		return fmt.Sprintf("The server has no permission to use %s. Check that its disk is mounted. "+
+			"If it is, make the server's user the owner of its files, with chown -R.", o)
 	case o[0].Cause == CauseHung:
 		return hungRemedy(o)
 	case o[0].Cause == CauseRolledBack:
 		return rollbackRemedy(o)
+	case o[0].Cause == CauseForked:
+		return forkRemedy(o)
 	case o[0].Cause == CauseForeign:
 		return fmt.Sprintf("Another disk, or other files, have taken the place of %s. Mount the correct disk. "+
 			"If the server's disks are only mounted in another order, restart the server instead.", o)
@@ -151,6 +156,9 @@ func (d *diagnosis) retire(outages ...outage) Branch {
 		switch {
 		case o.isNode():
 			text := fmt.Sprintf("Make sure that %s stays shut down. To keep the failure tolerance, add a node in its place.", o)
+			if node.Occupant != "" {
+				text = fmt.Sprintf("Make sure that the disks of %s are lost. They can return until you run the next command.", o)
+			}
 			steps = append(steps, manual(ShutDown, text).on(node, o...))
 			drain("node", node.Ref)
 		case d.MustDrain:
@@ -189,8 +197,7 @@ func (d *diagnosis) checkLeader() {
 	if !d.isCluster() && len(d.Offline)+len(d.Full)+len(d.FailingDrives) > 0 {
 		x.Summary = "Too few drives work, so buckets, users and drives cannot be changed."
 	}
-	recoverVoters := irreversible(admin("recover", "--yes").saying("First make sure that the offline drives have failed, and that " +
-		"this node is not merely cut off from them. Never start a separate server on the offline drives afterward."))
+	recoverVoters := d.recoverVoters()
 	if d.OfflineFull {
 		recoverVoters = wait("A full drive may be a voter. Resolve " + DrivesFull + " first.")
 	}
@@ -209,10 +216,37 @@ func (d *diagnosis) checkLeader() {
 		x.Drives = numbers(d.Offline)
 		lastResorts := []Branch{recoverVoters}
 		if d.Removal == RemovalLossy && recoverVoters.Irreversible {
-			lastResorts = []Branch{salvageFirst(), recoverVoters}
+			lastResorts = []Branch{d.unlessCutOff(salvageFirst()), recoverVoters}
 		}
 		d.add(x, d.returnOr("an offline drive can return with its data", d.outages(), lastResorts...)...)
 	}
+}
+
+// recoverVoters returns the branch that recovers the control plane.
+func (d *diagnosis) recoverVoters() Branch {
+	const afterward = " Never start a separate server on the offline drives afterward."
+	if len(d.PossibleMajority) == 0 {
+		return irreversible(admin("recover", "--yes").saying("First make sure that the offline drives have failed." + afterward))
+	}
+	args := []string{"recover", "--yes"}
+	for _, name := range d.PossibleMajority {
+		args = append(args, "--lost", name)
+	}
+	return irreversible(admin(args...).saying(d.mayBeCutOff() + afterward))
+}
+
+// mayBeCutOff returns the check that must precede any last resort if d.PossibleMajority is not empty.
+func (d *diagnosis) mayBeCutOff() string {
+	return "This node may merely be cut off from a working cluster. First check on the machines of " +
+		named("node", d.PossibleMajority) + " that they have failed permanently. If one of them runs, repair the network instead."
+}
+
+// unlessCutOff starts a last resort with that check, if it is necessary.
+func (d *diagnosis) unlessCutOff(lastResort Branch) Branch {
+	if len(d.PossibleMajority) > 0 {
+		lastResort.Steps = slices.Concat([]Step{manual(Review, d.mayBeCutOff())}, lastResort.Steps)
+	}
+	return lastResort
 }
 
 // checkQuorums covers the failures that exceed the tolerance of the erasure profile.
@@ -225,7 +259,7 @@ func (d *diagnosis) checkQuorums() {
 		drives := numbers(d.Offline)
 		d.add(Finding{Code: TooManyOffline, Severity: Error, Drives: drives, Details: details,
 			Summary: fmt.Sprintf("%s%s. Some data may be unrecoverable without %s.", statingOffline(outages), d.outageImpact(), numbered(drives))},
-			d.returnOr("any of them can return with its data", outages, salvageFirst(), d.retire(outages...))...)
+			d.returnOr("any of them can return with its data", outages, d.unlessCutOff(salvageFirst()), d.unlessCutOff(d.retire(outages...)))...)
 	} else if x := d.PendingLoss; x != nil {
 		d.add(Finding{Code: LossNotAccepted, Severity: Error,
 			Summary: fmt.Sprintf("The keys of %s are unavailable, because too many of their drives are retired.", english.Plural(x.Partitions, "partition", ""))},
@@ -263,8 +297,7 @@ func (d *diagnosis) outageImpact() string {
 // checkDrives covers the failures that the erasure profile tolerates.
 func (d *diagnosis) checkDrives() {
 	if d.HealingPaused {
-		d.add(Finding{Code: HealingPaused, Severity: Warning, Summary: "Healing is paused, so nothing is repaired, rebuilt or moved."},
-			branch(admin("heal", "resume")))
+		d.add(pausedHealing(d.HealingPausedFor), branch(admin("heal", "resume")))
 	}
 	severity := Warning
 	if d.Unreadable || d.Unwritable {

@@ -1,5 +1,7 @@
 package doctor
 
+import "time"
+
 // Facts is everything that the doctor knows. The zero value describes a healthy running server.
 type Facts struct {
 	// Unreachable is the error of connecting to the server. If it or Stopped is set, no other fact
@@ -16,6 +18,8 @@ type Facts struct {
 	NoUploads  bool   // No partition accepts new data.
 	NoQuorum   bool   // No partition has enough drives for any request.
 	NoParity   bool   // The erasure profile has no parity shards.
+	// PossibleMajority names the unreachable nodes if they could have a working majority of the voters.
+	PossibleMajority []string
 	// NoRecoveryDrive is true if there is no leader, and this node has no online drive. It then cannot
 	// tell whether the voters are lost, and cannot replace them.
 	NoRecoveryDrive bool
@@ -74,10 +78,11 @@ type Facts struct {
 	Paused      Items    // buckets that a recovery has paused
 	Private     Items    // buckets that a restore has made private
 
-	HealingPaused bool
-	Failing       int  // records that could not be repaired although their drives are online
-	Working       bool // Repairs or background jobs are pending.
-	Unverified    bool // The health state is not "healthy".
+	HealingPaused    bool
+	HealingPausedFor time.Duration // zero if it is unknown
+	Failing          int           // records that could not be repaired although their drives are online
+	Working          bool          // Repairs or background jobs are pending.
+	Unverified       bool          // The health state is not "healthy".
 
 	FailingDestinations, FailingTargets int      // of replication and of event notifications
 	DestinationErrors, TargetErrors     []string // the first ones, if the caller may see them
@@ -135,6 +140,7 @@ const (
 	CauseUnlisted         // None of the server's paths can be the drive's.
 	CauseHung             // The drive's disk does not respond.
 	CauseRolledBack       // The drive is missing acknowledged writes.
+	CauseForked           // The drive was rolled back, and has run without the others.
 	CauseForeign          // The drive's directory contains another drive, or other files.
 )
 
@@ -144,6 +150,10 @@ type Node struct {
 	Ref  string // the argument that identifies the node: its name if that is unique, or else its ID
 	// Offline is the reason why the node does not serve requests, or empty if it does.
 	Offline string
+	// Occupant is the running node that has the address of this offline one, if any.
+	Occupant string
+	// OccupantIsOlder is true if this node had only taken the place of Occupant, which has returned.
+	OccupantIsOlder bool
 }
 
 // Plan is a layout plan in progress.

@@ -30,6 +30,8 @@ type LayoutFacts struct {
 	Narrow     int
 	Profile    string
 	Shortfalls []string
+	// UnusedNodes counts the nodes without partitions, if the layout cannot survive the loss of a node.
+	UnusedNodes int
 	// Obstacles says why a new plan would not fit, or would be rejected.
 	Obstacles []string
 	Replacing bool // A drive replacement is in progress.
@@ -158,6 +160,9 @@ func (d *diagnosis) checkTolerance() {
 	case d.Narrow > 0:
 		x.Code = LayoutNarrow
 		x.Summary = fmt.Sprintf("No plan widens the last %s to the erasure profile %s.", english.Plural(d.Narrow, "partition", ""), d.Profile)
+	case d.UnusedNodes > 0:
+		x.Summary = fmt.Sprintf("The loss of one node would lose data, and the layout does not use %s.",
+			english.Plural(d.UnusedNodes, "other node", ""))
 	case len(d.Shortfalls) == 0:
 		return
 	}
@@ -169,6 +174,9 @@ func (d *diagnosis) checkTolerance() {
 		d.add(x, wait("Wait until the drive replacement has finished."))
 	case len(d.Obstacles) > 0:
 		d.add(x, branch(manual(Review, "A plan cannot finish yet. Free space, add drives, or fix the other listed cause first.")))
+	case d.UnusedNodes > 0 && d.ParityProfile != "":
+		d.add(x, branch(admin("layout", "plan", "--profile", d.ParityProfile).saying("Review the plan."),
+			admin("layout", "apply", fmt.Sprint(d.Layout), "--profile", d.ParityProfile)))
 	default:
 		d.add(x, branch(admin("layout", "plan").saying("Review the plan."), admin("layout", "apply", fmt.Sprint(d.Layout))))
 	}

@@ -48,6 +48,8 @@ var explainedWarnings = map[string][]string{
 	DeliveryFailing: {
 		"replication is failing",
 		"notification delivery failed",
+	},
+	EventsDropped: {
 		"dropped notification events",
 	},
 	ImportDeletionsHeld: {

@@ -48,10 +48,10 @@ func (r Report) WithoutDetails() Report {
 
 // sharedCodes lists the findings that every process derives from shared state, or that the leader
 // reports for the whole cluster. They do not concern the nodes that report them.
-var sharedCodes = []string{UndoWindowChanging, LockTimeAhead, LockTimeBehind,
+var sharedCodes = []string{UndoWindowChanging, ClockJumped, LockTimeAhead, LockTimeBehind,
 	ControlPlaneAlmostFull, SettingsUnconfirmed, NodeCopyRejected, QuotaFull, ManyBucketsDeleted,
 	PolicyAllowsListing, PolicyDeniesUsers, AlertsFailing, HeartbeatFailing, ImportDeletionsHeld, ImportFailing, KMSKeyChanged,
-	ImportLateWrites, ReplicationNotStarted, ProtectionNotConverted, PublicACLsIgnored, KeyHasFullAccess}
+	ImportLateWrites, ReplicationNotStarted, ProtectionNotConverted, PublicACLsIgnored, KeyHasFullAccess, ReplicationIncomplete}
 
 // addReported adds the findings of the processes. A finding that several of them report appears once.
 func (d *diagnosis) addReported() {

@@ -35,6 +35,14 @@ func rollbackRemedy(o outage) string {
 		"synced writes. Mount the current files. To copy a server, stop it first, and then copy all its drives.", o)
 }
 
+// forkRemedy explains the choice between the two histories.
+func forkRemedy(o outage) string {
+	return fmt.Sprintf("The files of %s come from an older copy, and may have run without the other drives. Two histories cannot be "+
+		"merged, so the server leaves these files unchanged. To continue with the other drives, mount the current files, or replace "+
+		"the drive. If clients wrote to the copy, first run `ostraka salvage` with only its path, and upload those objects again. "+
+		"To continue from the copy instead, restart the server without the other drives, and salvage those.", o)
+}
+
 // restartWithLostWrites returns the last resort if all drives were rolled back.
 func restartWithLostWrites() Branch {
 	return irreversible(manual(StopServers, "Stop the server, or all nodes."),

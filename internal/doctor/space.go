@@ -65,7 +65,7 @@ func (d *diagnosis) checkSpace() {
 }
 
 func freeSpace() Branch {
-	return branch(admin("usage"), manual(Review, "Move other programs' files off these disks, or add drives and rebalance. "+
+	return branch(admin("usage"), manual(Review, "Move other programs' files off these disks, add drives and rebalance, or replace the disks with larger ones. "+
 		"Otherwise, delete the incomplete uploads, old versions and objects that you no longer need. "+
 		`If an attack has filled a bucket with an undo window, follow "Freeing space after an attack" in docs/guides/ransomware-protection.md.`))
 }

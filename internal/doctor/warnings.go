@@ -22,6 +22,8 @@ const (
 	MinIOFilesChanged      = "MINIO_FILES_CHANGED"
 	MasterKeysNotWrapped   = "MASTER_KEYS_NOT_WRAPPED"
 	DrainedDriveHasSecrets = "DRAINED_DRIVE_HAS_SECRETS"
+	PasswordWellKnown      = "PASSWORD_WELL_KNOWN"
+	DriveOnUnion           = "DRIVE_ON_UNION_FS"
 )
 
 // warningKind is the fixed part of a finding whose details come from another package.
@@ -66,6 +68,10 @@ var warningKinds = []warningKind{
 		manual(Review, "Make sure that you have a copy of the variable, and run `ostraka admin keys wrap --export FILE`.")},
 	{DrainedDriveHasSecrets, "A drained drive still has the deployment's keys.",
 		manual(Review, "Keep the disk, and follow the stated advice. Once an obstacle is removed, the server retries automatically.")},
+	{PasswordWellKnown, "The root password is well known, and other machines can reach the server.",
+		manual(Review, "Set another root password, and restart the server. For a test, you can listen on 127.0.0.1 instead.")},
+	{DriveOnUnion, "A drive is on a union file system, whose mover can replace its files.",
+		manual(Review, "Stop the server, gather the drive's directory on one disk, and use its path on that disk, such as /mnt/disk1/ostraka.")},
 }
 
 // WarningCodes returns the codes that Warn accepts.

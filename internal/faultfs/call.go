@@ -35,6 +35,8 @@ const (
 	StatFS      Op = "statfs" // queries the free space
 	Lock        Op = "lock"
 	Read        Op = "read"
+	ReadCached  Op = "readcached" // a read that may not block; any error means a cache miss
+	Evict       Op = "evict"      // drops a file from the page cache
 	Write       Op = "write"
 	Sync        Op = "sync"      // Sync or SyncData
 	SyncRange   Op = "syncrange" // SyncTo, which need not make anything durable
@@ -44,7 +46,8 @@ const (
 
 // OnlyReads reports whether the call succeeds on a read-only file system.
 func (op Op) OnlyReads() bool {
-	return op == Open || op == OpenDir || op == List || op == Stat || op == StatFS || op == Read || op == Close
+	return op == Open || op == OpenDir || op == List || op == Stat || op == StatFS || op == Close ||
+		op == Read || op == ReadCached || op == Evict
 }
 
 // Modifies reports whether the call changes a file or directory, or opens a file in order to change it.
@@ -69,6 +72,8 @@ type Call struct {
 	Data []byte
 	// Offset is the position of a read.
 	Offset int64
+	// Cached is true for a read that goes through the page cache instead of using direct I/O.
+	Cached bool
 
 	sequential bool // The call is Read, not ReadAt.
 	n          int  // the number of bytes that were read or written

@@ -41,6 +41,8 @@ type Drive struct {
 
 	// Sectors are the unreadable sectors. Drives may share them.
 	Sectors *Sectors
+	// Cache has the faults of the page cache.
+	Cache PageCache
 
 	hungUntil atomic.Pointer[time.Time]
 	onFault   func(fault, path string)
@@ -150,9 +152,11 @@ func (m *Mount) Perform(c *Call) error {
 		m.onFault(FaultShortWrite, c.Path)
 		return c.WriteHalf(io.ErrShortWrite)
 	}
-	hit, err := m.Sectors.perform(c)
-	if hit {
-		m.onFault(FaultBadSector, c.Path)
-	}
-	return err
+	return m.Cache.perform(c, func() error {
+		hit, err := m.Sectors.perform(c)
+		if hit {
+			m.onFault(FaultBadSector, c.Path)
+		}
+		return err
+	})
 }

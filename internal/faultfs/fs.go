@@ -139,6 +139,7 @@ type hookedFile struct {
 	path     string
 	openedBy Op
 	next     int64 // the offset of the next Read
+	cached   bool  // set by UsePageCache
 }
 
 func (f *hookedFile) call(op Op, do func() error) error {
@@ -149,6 +150,7 @@ func (f *hookedFile) call(op Op, do func() error) error {
 func (f *hookedFile) transfer(c *Call, do func([]byte) (int, error)) (int, error) {
 	c.Path = f.path
 	c.OpenedBy = f.openedBy
+	c.Cached = f.cached
 	c.do = func() (err error) {
 		c.n, err = do(c.Data)
 		return err
@@ -165,6 +167,22 @@ func (f *hookedFile) Read(p []byte) (int, error) {
 
 func (f *hookedFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.transfer(&Call{Op: Read, Data: p, Offset: off}, func(p []byte) (int, error) { return f.File.ReadAt(p, off) })
+}
+
+// UsePageCache, ReadCached and DropPageCache simulate the page cache for vfsx.HotFile. Every read is a
+// hit, unless the hook fails it.
+func (f *hookedFile) UsePageCache() bool {
+	f.cached = true
+	return true
+}
+
+func (f *hookedFile) ReadCached(p []byte, off int64) bool {
+	n, err := f.transfer(&Call{Op: ReadCached, Data: p, Offset: off}, func(p []byte) (int, error) { return f.File.ReadAt(p, off) })
+	return n == len(p) && (err == nil || err == io.EOF)
+}
+
+func (f *hookedFile) DropPageCache(_, _ int64) {
+	_ = f.call(Evict, func() error { return nil }) // It is only advice.
 }
 
 func (f *hookedFile) Write(p []byte) (int, error) {

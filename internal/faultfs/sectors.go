@@ -73,6 +73,9 @@ func (s *Sectors) perform(c *Call) (hit bool, err error) {
 	if c.Op == Read && !c.sequential && s.failsRead(c.Path, c.Offset, len(c.Data)) {
 		return true, c.Fail(syscall.EIO)
 	}
+	if c.Op == ReadCached && s.isSpoiled(c.Path, c.Offset, len(c.Data)) {
+		return false, c.Fail(syscall.EAGAIN) // An unreadable sector never reaches the cache.
+	}
 
 	err = c.Do()
 	switch {
@@ -89,13 +92,20 @@ func (s *Sectors) perform(c *Call) (hit bool, err error) {
 
 // failsRead reports whether a read of n bytes includes an unreadable sector, and counts that failure.
 func (s *Sectors) failsRead(name string, off int64, n int) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !slices.ContainsFunc(s.byFile[name], func(bad int64) bool { return off < bad+SectorSize && bad < off+int64(n) }) {
+	if !s.isSpoiled(name, off, n) {
 		return false
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.failures++
 	return true
+}
+
+// isSpoiled reports whether a range of n bytes includes an unreadable sector.
+func (s *Sectors) isSpoiled(name string, off int64, n int) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.byFile[name], func(bad int64) bool { return off < bad+SectorSize && bad < off+int64(n) })
 }
 
 func (s *Sectors) forget(name string) {

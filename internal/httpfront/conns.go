@@ -1,13 +1,15 @@
 package httpfront
 
 import (
-	"container/list"
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -24,21 +26,37 @@ import (
 //
 // The server can accept a burst of connections faster than it reads their requests. It therefore
 // waits briefly for a connection of the first kind before it closes any other; see dismissOrWait.
+//
+// A request takes no lock here. It only updates the idle time of its own connection.
 type conns struct {
-	max   int // 0 means no limit
-	watch *watch
-	log   *slog.Logger
+	max           int // 0 means no limit
+	receiveBuffer int // see Config.ReceiveBuffer
+	watch         *watch
+	log           *slog.Logger
 
-	mu       sync.Mutex // guards the fields below
-	all      map[net.Conn]*list.Element
-	idle     *list.List // connections without a request, longest idle first
-	waits    int        // how many more times dismissOrWait may wait
-	refused  int        // rejections since the last log message
-	loggedAt time.Time  // when rejections were last logged
+	all   sync.Map     // maps each open net.Conn to its *idleTime
+	count atomic.Int64 // the number of entries in all
+
+	mu         sync.Mutex // guards the fields below, which are used only at the limit
+	candidates []idleConn // connections that were idle at the last scan, longest idle first
+	waits      int        // how many more times dismissOrWait may wait
+	refused    int        // rejections since the last log message
+	loggedAt   time.Time  // when rejections were last logged
+}
+
+// idleTime is the time since which a connection has had no request, in nanoseconds since
+// watch.epoch. It is 0 during a request.
+type idleTime = atomic.Int64
+
+// idleConn is a connection that a scan found idle. It is still idle if current equals since.
+type idleConn struct {
+	conn    net.Conn
+	since   int64
+	current *idleTime
 }
 
 func newConns(most int, w *watch, log *slog.Logger) *conns {
-	return &conns{max: most, watch: w, log: log, all: make(map[net.Conn]*list.Element), idle: list.New(), waits: maxWaits}
+	return &conns{max: most, watch: w, log: log, waits: maxWaits}
 }
 
 // rejectLogInterval is the minimum interval between log messages about rejected connections.
@@ -70,6 +88,9 @@ func (l *boundListener) Accept() (net.Conn, error) {
 		}
 		if l.c.admit(conn) {
 			limitUnsent(conn, l.c.defaultSendQueue())
+			if l.c.receiveBuffer > 0 {
+				limitUnread(conn, l.c.receiveBuffer)
+			}
 			return conn, nil
 		}
 		_ = conn.Close() // Nothing was sent on it.
@@ -90,21 +111,29 @@ func (c *conns) admit(conn net.Conn) bool {
 			c.closeIdle()
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.all[conn] = c.idle.PushBack(conn)
+	idle := new(idleTime)
+	idle.Store(c.watch.now())
+	c.count.Add(1)
+	c.all.Store(conn, idle)
 	return true
+}
+
+// remove unregisters conn, and reports whether it was still registered.
+func (c *conns) remove(conn net.Conn) bool {
+	_, found := c.all.LoadAndDelete(conn)
+	if found {
+		c.count.Add(-1)
+	}
+	return found
 }
 
 // excess returns the number of connections above the limit. It is negative if another connection
 // fits.
 func (c *conns) excess() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.max == 0 {
 		return -1
 	}
-	return len(c.all) - c.max
+	return int(c.count.Load()) - c.max
 }
 
 // dismissOrWait makes space for a connection by calling dismiss, and reports whether there is
@@ -155,12 +184,7 @@ func (c *conns) dismiss() bool {
 		return ok
 	}
 	conn = netConn(conn)
-	c.mu.Lock()
-	if e := c.all[conn]; e != nil { // The body has just ended, so the connection is idle.
-		c.idle.Remove(e)
-	}
-	delete(c.all, conn)
-	c.mu.Unlock()
+	c.remove(conn)
 	_ = conn.Close() // net/http closes the connection again.
 	return true
 }
@@ -169,16 +193,44 @@ func (c *conns) dismiss() bool {
 // there was one.
 func (c *conns) closeIdle() bool {
 	c.mu.Lock()
-	first := c.idle.Front()
-	if first == nil {
-		c.mu.Unlock()
+	conn := c.removeCandidate()
+	if conn == nil {
+		c.candidates = c.scanIdle()
+		conn = c.removeCandidate()
+	}
+	c.mu.Unlock()
+	if conn == nil {
 		return false
 	}
-	conn := c.idle.Remove(first).(net.Conn)
-	delete(c.all, conn)
-	c.mu.Unlock()
 	_ = conn.Close() // net/http closes it again
 	return true
+}
+
+// removeCandidate unregisters and returns the first candidate that is still idle, or nil if there
+// is none. It has been idle longer than any connection that became idle after the scan, so one scan
+// serves many evictions. The caller must hold mu.
+func (c *conns) removeCandidate() net.Conn {
+	for len(c.candidates) > 0 {
+		first := c.candidates[0]
+		c.candidates = c.candidates[1:]
+		if first.current.Load() == first.since && c.remove(first.conn) {
+			return first.conn
+		}
+	}
+	return nil
+}
+
+// scanIdle returns the idle connections, longest idle first.
+func (c *conns) scanIdle() []idleConn {
+	var found []idleConn
+	for conn, value := range c.all.Range {
+		idle := value.(*idleTime)
+		if since := idle.Load(); since != 0 {
+			found = append(found, idleConn{conn: conn.(net.Conn), since: since, current: idle})
+		}
+	}
+	slices.SortFunc(found, func(a, b idleConn) int { return cmp.Compare(a.since, b.since) })
+	return found
 }
 
 // countRejection counts a rejected connection and periodically logs the count.
@@ -200,27 +252,18 @@ func (c *conns) countRejection() {
 // becomes active once its request header has been read.
 func (c *conns) state(conn net.Conn, s http.ConnState) {
 	conn = netConn(conn)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	e, ok := c.all[conn]
+	value, ok := c.all.Load(conn)
 	if !ok {
 		return // already evicted
 	}
+	idle := value.(*idleTime)
 	switch s {
 	case http.StateIdle:
-		if e == nil {
-			c.all[conn] = c.idle.PushBack(conn)
-		}
+		idle.CompareAndSwap(0, c.watch.now())
 	case http.StateActive:
-		if e != nil {
-			c.idle.Remove(e)
-			c.all[conn] = nil
-		}
+		idle.Store(0)
 	case http.StateClosed, http.StateHijacked:
-		if e != nil {
-			c.idle.Remove(e)
-		}
-		delete(c.all, conn)
+		c.remove(conn)
 	}
 }
 

@@ -24,7 +24,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer x.end()
-	a := &responseWriter{ResponseWriter: w, x: x, last: s.stopping.Load()}
+	a := &responseWriter{ResponseWriter: w, x: x, batches: s.batches, last: s.stopping.Load()}
 	if r.Body == nil || r.Body == http.NoBody {
 		s.c.Handler.ServeHTTP(a, r)
 		return
@@ -121,7 +121,7 @@ func (b *body) linger(rc *http.ResponseController) bool {
 			d = end
 		}
 		if rc.SetReadDeadline(d) != nil || b.x.evicted.Load() {
-			// The deadline must be set before evicted is checked, because dismissOne sets evicted
+			// The deadline must be set before evicted is checked, because dismiss sets evicted
 			// first and the deadline second.
 			return false
 		}
@@ -157,11 +157,12 @@ const (
 // responseWriter is the handler's http.ResponseWriter. Only one goroutine may write at a time.
 type responseWriter struct {
 	http.ResponseWriter
-	x      *exchange
-	unread *body // the request body, for HTTP/1 only
-	began  bool
-	last   bool // close the connection after this response
-	quick  bool // the client is reading quickly
+	x       *exchange
+	batches *batches
+	unread  *body // the request body, for HTTP/1 only
+	began   bool
+	last    bool // close the connection after this response
+	quick   bool // the client is reading quickly
 }
 
 // WriteHeader implements http.ResponseWriter.
@@ -197,7 +198,7 @@ func (a *responseWriter) Write(p []byte) (n int, err error) {
 		}
 		part, began := p[n:min(len(p), n+most)], a.x.w.now()
 		a.x.writing.Store(began)
-		k, err := a.ResponseWriter.Write(part)
+		k, err := a.send(part)
 		a.x.writing.Store(0)
 		if len(part) >= minWrite {
 			a.quick = a.x.w.now()-began < int64(fastWriteTime)

@@ -27,6 +27,13 @@ func limitUnsent(conn net.Conn, n int) {
 	})
 }
 
+// limitUnread sets the receive buffer of conn to n bytes, and keeps the kernel from growing it.
+func limitUnread(conn net.Conn, n int) {
+	withSocket(conn, func(fd int) {
+		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, n) // The kernel accepts any size.
+	})
+}
+
 // withSocket calls f with the descriptor of conn, unless conn is closed or is not a socket.
 func withSocket(conn net.Conn, f func(fd int)) {
 	if c, ok := netConn(conn).(syscall.Conn); ok {

@@ -7,3 +7,5 @@ import "net"
 func queued(net.Conn) int { return -1 }
 
 func limitUnsent(net.Conn, int) {}
+
+func limitUnread(net.Conn, int) {}

@@ -19,9 +19,7 @@ type connsKey struct{}
 // defaultSendQueue returns the wide limit while few connections are open, so that a lightly loaded
 // server sends a response of 1 MiB without waiting. At most max/wideShare connections can have it.
 func (c *conns) defaultSendQueue() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.all) <= c.max/wideShare {
+	if int(c.count.Load()) <= c.max/wideShare {
 		return wideSendQueue
 	}
 	return narrowSendQueue

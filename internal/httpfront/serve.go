@@ -36,6 +36,9 @@ type Config struct {
 	// MaxConns limits both connections and concurrent requests, since HTTP/2 multiplexes many
 	// requests on one connection. Zero means no limit. See conns.
 	MaxConns int
+	// ReceiveBuffer is the size of each connection's receive buffer in the kernel, in bytes. If zero,
+	// the kernel grows the buffer with the speed of the connection.
+	ReceiveBuffer int
 	// IdleTimeout is how long a connection without a request stays open. Zero means two minutes.
 	IdleTimeout time.Duration
 	// StallTimeouts holds the timeouts for clients that stop sending or receiving.
@@ -56,6 +59,7 @@ type Server struct {
 	c        Config
 	watch    *watch      // detects and aborts requests whose clients have stalled
 	conns    *conns      // enforces MaxConns
+	batches  *batches    // limits the buffers of combined TLS records
 	stopping atomic.Bool // set when shutdown starts
 }
 
@@ -65,7 +69,9 @@ func New(c Config) *Server {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	w := newWatch(c.StallTimeouts.withDefaults())
-	return &Server{c: c, watch: w, conns: newConns(c.MaxConns, w, c.Logger)}
+	all := newConns(c.MaxConns, w, c.Logger)
+	all.receiveBuffer = c.ReceiveBuffer
+	return &Server{c: c, watch: w, conns: all, batches: newBatches(c.MaxConns)}
 }
 
 // EvictStalled frees resources by aborting the request whose client has gone longest without
@@ -95,6 +101,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		<-watched
 	}()
 
+	if s.c.TLS != nil {
+		l = wireListener{l}
+	}
 	l = s.conns.listener(l)
 	failed := make(chan error, 1)
 	go func() { // This goroutine exits when Shutdown or Close is called below.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -52,14 +51,14 @@ type watch struct {
 	epoch  time.Time
 	queued func(net.Conn) int // the queued function, replaceable in tests
 
-	mu      sync.Mutex // guards running and the deadlines of its exchanges
-	running map[*exchange]struct{}
+	running exchanges
 }
 
 // exchange is one request and its response.
 type exchange struct {
-	w  *watch
-	rc *http.ResponseController
+	w      *watch
+	rc     *http.ResponseController
+	stripe *stripe // the part of watch.running that the exchange was added to
 	// reading and writing are the start times of the calls in progress, in nanoseconds since
 	// watch.epoch, or 0 if there is no such call.
 	reading, writing atomic.Int64
@@ -72,7 +71,7 @@ type exchange struct {
 	// left is the last observed size of the socket's send queue. A write can block for minutes even
 	// though the client is reading, because the kernel wakes the writer only after a large part of
 	// a multi-megabyte queue has drained. Progress is therefore measured on the queue. Guarded by
-	// watch.mu.
+	// stripe.mu.
 	left int
 	// time at which the send queue last changed by at least minProgress bytes, relative to
 	// watch.epoch
@@ -84,7 +83,7 @@ type exchange struct {
 const minProgress = 32 << 10
 
 // stalledSince returns the time since which the current write has made no progress, or 0 if there
-// is no write. The caller must hold watch.mu.
+// is no write. The caller must hold x.stripe.mu.
 func (x *exchange) stalledSince() int64 {
 	at := x.writing.Load()
 	if at != 0 {
@@ -97,7 +96,7 @@ func (x *exchange) stalledSince() int64 {
 var passed = time.Unix(1, 0)
 
 func newWatch(p StallTimeouts) *watch {
-	return &watch{StallTimeouts: p, epoch: time.Now(), queued: queued, running: make(map[*exchange]struct{})}
+	return &watch{StallTimeouts: p, epoch: time.Now(), queued: queued}
 }
 
 func (w *watch) now() int64 { return int64(time.Since(w.epoch)) + 1 }
@@ -106,21 +105,19 @@ func (w *watch) now() int64 { return int64(time.Since(w.epoch)) + 1 }
 // means no limit. begin returns nil if the limit is reached and no exchange can be dismissed.
 func (w *watch) begin(rc *http.ResponseController, conn net.Conn, most int) *exchange {
 	x := &exchange{w: w, rc: rc, conn: conn}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if most > 0 && len(w.running) >= most && w.dismissOne() == nil {
-		return nil
+	if running := w.running.add(x); most > 0 && running > most {
+		if _, ok := w.dismiss(); !ok {
+			w.running.remove(x)
+			return nil
+		}
 	}
-	w.running[x] = struct{}{}
 	return x
 }
 
 // end unregisters an exchange. net/http flushes the buffered rest of the response afterwards, so
 // end sets a write deadline, which net/http later clears.
 func (x *exchange) end() {
-	x.w.mu.Lock()
-	delete(x.w.running, x)
-	x.w.mu.Unlock()
+	x.w.running.remove(x)
 	// This fails only if the connection is closed or does not support deadlines.
 	_ = x.rc.SetWriteDeadline(time.Now().Add(x.w.Take))
 }
@@ -140,9 +137,7 @@ func (w *watch) run(ctx context.Context) {
 
 func (w *watch) abortStalled() {
 	now := w.now()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for x := range w.running {
+	for x := range w.running.all {
 		interruptIfStalled(&x.reading, now-int64(w.Send), x.rc.SetReadDeadline)
 		if x.conn != nil && x.writing.Load() != 0 {
 			if left := w.queued(x.conn); max(left-x.left, x.left-left) >= minProgress {
@@ -175,20 +170,14 @@ func (w *watch) evictStalled() bool { return w.abortLongestStalled(w.Crowded) }
 // abortLongestStalled aborts the response that has been stalled longest, if that is longer than d.
 func (w *watch) abortLongestStalled(d time.Duration) bool {
 	limit := w.now() - int64(d)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	var longest *exchange
-	for x := range w.running {
-		if at := x.stalledSince(); at != 0 && at < limit {
-			longest, limit = x, at
+	stalledSince := func(x *exchange) int64 {
+		if at := x.stalledSince(); at < limit {
+			return at
 		}
+		return 0
 	}
-	if longest == nil {
-		return false
-	}
-	delete(w.running, longest) // Make the next call pick a different exchange.
-	_ = longest.rc.SetWriteDeadline(passed)
-	return true
+	abort := func(x *exchange) { _ = x.rc.SetWriteDeadline(passed) }
+	return w.running.evictEarliest(stalledSince, abort) != nil
 }
 
 // dismiss aborts the exchange that has been draining its request body the longest. Unauthenticated
@@ -196,27 +185,14 @@ func (w *watch) abortLongestStalled(d time.Duration) bool {
 // whether there was such an exchange. conn is its connection, which the caller must close, or nil
 // if the connection is shared.
 func (w *watch) dismiss() (conn net.Conn, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	x := w.dismissOne()
+	answered := func(x *exchange) int64 { return x.answered.Load() }
+	abort := func(x *exchange) {
+		x.evicted.Store(true)
+		_ = x.rc.SetReadDeadline(passed)
+	}
+	x := w.running.evictEarliest(answered, abort)
 	if x == nil {
 		return nil, false
 	}
 	return x.conn, true
-}
-
-// dismissOne implements dismiss. The caller must hold w.mu.
-func (w *watch) dismissOne() (longest *exchange) {
-	var since int64
-	for x := range w.running {
-		if at := x.answered.Load(); at != 0 && (longest == nil || at < since) {
-			longest, since = x, at
-		}
-	}
-	if longest != nil {
-		delete(w.running, longest) // Make the next call pick a different exchange.
-		longest.evicted.Store(true)
-		_ = longest.rc.SetReadDeadline(passed)
-	}
-	return longest
 }

@@ -26,6 +26,15 @@ func (c *Cache[K, V]) Len() int { return len(c.byKey) }
 // Contains reports whether the key has an entry, without marking it as used.
 func (c *Cache[K, V]) Contains(key K) bool { return c.byKey[key] != nil }
 
+// Peek returns the value of a key, without marking it as used.
+func (c *Cache[K, V]) Peek(key K) (value V, ok bool) {
+	element := c.byKey[key]
+	if element == nil {
+		return value, false
+	}
+	return element.Value.(*entry[K, V]).value, true
+}
+
 // Get returns the value of a key, and marks it as used.
 func (c *Cache[K, V]) Get(key K) (value V, ok bool) {
 	element := c.byKey[key]

@@ -6,21 +6,44 @@ import (
 	"github.com/klauspost/cpuid/v2"
 )
 
-// Lanes returns the number of streams that this CPU can hash in little more than the time of one.
-func Lanes() int {
-	if useAVX512() || useAVX2() {
+// Lanes returns how many of the given number of streams should be hashed together on one core.
+func Lanes(streams int) int { return vectors.lanes(streams) }
+
+// vectorUse describes when a CPU hashes in vector registers. The zero value means never.
+type vectorUse struct {
+	minStreams int  // the fewest streams for which vectors are faster than pairs
+	avx512     bool // use AVX-512 instead of AVX2
+	// slow is true if a vector instruction takes two cycles. Fewer than minStreams streams then gain
+	// nothing from sharing a core, except in pairs.
+	slow bool
+}
+
+// vectors describes this CPU.
+var vectors = vectorUseOf(cpuid.CPU.VendorID, cpuid.CPU.Family, hasAVX2(), hasAVX512())
+
+// vectorUseOf enables vectors only on the kinds of CPU where they were measured to be faster.
+func vectorUseOf(vendor cpuid.Vendor, family int, avx2, avx512 bool) vectorUse {
+	const zen3And4 = 0x19
+	const zen5 = 0x1a
+	switch {
+	case vendor == cpuid.Intel && avx512:
+		return vectorUse{minStreams: 2, avx512: true}
+	case vendor == cpuid.AMD && family == zen3And4 && avx2:
+		return vectorUse{minStreams: 3}
+	case vendor == cpuid.AMD && family == zen5 && avx512:
+		return vectorUse{minStreams: 5, avx512: true, slow: true}
+	}
+	return vectorUse{}
+}
+
+// pays reports whether vectors are faster than pairs for the given number of streams.
+func (v vectorUse) pays(streams int) bool { return v.minStreams > 0 && streams >= v.minStreams }
+
+func (v vectorUse) lanes(streams int) int {
+	if v.pays(streams) || v.pays(MaxLanes) && !v.slow {
 		return MaxLanes
 	}
 	return 2
-}
-
-// Vector registers pay off only if a vector instruction takes one cycle, like a scalar one. They are
-// used only on the kinds of CPU where they were measured to be faster.
-func useAVX512() bool { return cpuid.CPU.VendorID == cpuid.Intel && hasAVX512() }
-
-func useAVX2() bool {
-	const zen3And4 = 0x19
-	return cpuid.CPU.VendorID == cpuid.AMD && cpuid.CPU.Family == zen3And4 && hasAVX2()
 }
 
 func hasAVX2() bool   { return cpuid.CPU.Supports(cpuid.AVX2) }
@@ -28,9 +51,8 @@ func hasAVX512() bool { return cpuid.CPU.Supports(cpuid.AVX2, cpuid.AVX512F, cpu
 
 // blocks hashes the next n > 0 blocks of each of 2 to MaxLanes streams.
 func blocks(bodies []*body, n int) {
-	// With AVX2, two streams are faster as a pair.
-	if avx512 := useAVX512(); avx512 || useAVX2() && len(bodies) > 2 {
-		inVectors(bodies, n, avx512)
+	if vectors.pays(len(bodies)) {
+		inVectors(bodies, n, vectors.avx512)
 	} else {
 		inPairs(bodies, n)
 	}

@@ -2,7 +2,7 @@
 
 package md5lanes
 
-// Lanes returns the number of streams that this CPU can hash in about the time of one.
-func Lanes() int { return 1 }
+// Lanes returns how many of the given number of streams should be hashed together on one core.
+func Lanes(int) int { return 1 }
 
 func blocks([]*body, int) { panic("not supported on this processor") }

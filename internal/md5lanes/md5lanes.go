@@ -27,7 +27,7 @@ type Piece struct {
 // Write writes each piece to its hash. The hashes must be distinct.
 func Write(pieces []Piece) {
 	for some := range slices.Chunk(pieces, MaxLanes) {
-		if len(some) > 1 && Lanes() > 1 {
+		if len(some) > 1 && Lanes(len(some)) > 1 {
 			write(some, blocks)
 			continue
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/rpc/rpctest"
+	"github.com/ostraka/ostraka/internal/wire"
 )
 
 // processCPU returns the user and system time of this process, which includes both client and
@@ -35,7 +36,7 @@ func overLoopback(b *testing.B) *Client {
 		}
 	})
 	w := newWorld(b, func(c *ServerConfig) { c.Mux, c.Pool = mux, nil })
-	return newClient(b, rpctest.TLS(b, w.serve, Wire), func(c *ClientConfig) { c.Pool = nil })
+	return newClient(b, rpctest.TLS(b, w.serve, wire.Wrap), func(c *ClientConfig) { c.Pool = nil })
 }
 
 func BenchmarkCall2KiB(b *testing.B) {

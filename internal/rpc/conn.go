@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/stall"
+	"github.com/ostraka/ostraka/internal/wire"
 )
 
 const (
@@ -70,7 +71,7 @@ type handler interface {
 // conn is the part of a connection that is common to clients and servers.
 type conn struct {
 	nc       net.Conn
-	wire     *wire // the write-combining layer underneath nc's TLS, or nil
+	wire     *wire.Conn // the write-combining layer underneath nc's TLS, or nil
 	r        *bufio.Reader
 	peer     Peer
 	maxData  int // maximum size of a stream message
@@ -113,7 +114,7 @@ type lent struct {
 }
 
 func newConn(nc net.Conn, peer Peer, h handler, pool *bufpool.Pool, t Timing, sum *traffic) *conn {
-	c := &conn{nc: nc, wire: wireOf(nc), peer: peer, pool: pool, timing: t, h: h, began: time.Now(),
+	c := &conn{nc: nc, wire: wire.Of(nc), peer: peer, pool: pool, timing: t, h: h, began: time.Now(),
 		dead: make(chan struct{}), wake: make(chan struct{}, 1), streams: map[uint32]*stream{}}
 	c.r = bufio.NewReaderSize(progressReader{c}, readBuffer)
 	c.traffic = sum
@@ -408,9 +409,9 @@ func (c *conn) dropLent() {
 // bytes that may have been sent.
 func (c *conn) writeAll(queue []byte, list []*lent, scratch []byte) (n int, _ []byte, err error) {
 	if c.wire != nil && (len(list) > 0 || len(queue) > firstRecord) { // more than one TLS record
-		c.wire.hold()
+		c.wire.Hold()
 		defer func() {
-			if failed := c.wire.flush(); err == nil {
+			if failed := c.wire.Flush(); err == nil {
 				err = failed
 			}
 		}()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/wire"
 )
 
 // cut is a connection that breaks after a number of bytes have been written. Those bytes are
@@ -61,7 +62,7 @@ func TestAConnectionCutAtAnyByte(t *testing.T) {
 		size     int // size of the request and the response
 		step     int
 		below    func(net.Conn) net.Conn
-	}{{true, 120, 1, plain}, {false, 120, 1, plain}, {true, 40_000, 487, Wire}, {false, 40_000, 487, Wire}} {
+	}{{true, 120, 1, plain}, {false, 120, 1, plain}, {true, 40_000, 487, wire.Wrap}, {false, 40_000, 487, wire.Wrap}} {
 		toServer := c.toServer
 		payload := bytes.Repeat([]byte("accept"), c.size/6)
 		notSent, unknown, whole := 0, 0, 0

@@ -16,6 +16,7 @@ import (
 	"github.com/ostraka/ostraka/internal/bufpool"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc/rpctest"
+	"github.com/ostraka/ostraka/internal/wire"
 )
 
 var (
@@ -194,7 +195,7 @@ func onBoth(t *testing.T, f func(t *testing.T, w *world, cl *Client)) {
 	})
 	t.Run("TLS", func(t *testing.T) {
 		w := newWorld(t, nil)
-		f(t, w, newClient(t, rpctest.TLS(t, w.serve, Wire), nil))
+		f(t, w, newClient(t, rpctest.TLS(t, w.serve, wire.Wrap), nil))
 	})
 }
 

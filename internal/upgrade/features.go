@@ -17,10 +17,19 @@ const OldestRelease = "0.8.0"
 //
 // The description is a noun phrase. `ostraka admin info` lists it until the cluster is finalized.
 var (
-	Transactions     = define(9, "atomic changes of several configuration entries")
-	UploadConditions = define(9, "applying the conditions of CreateMultipartUpload at the completion")
-	ReservedPrefixes = define(9, "bucket names with prefixes that AWS reserves, in MinIO mode")
-
-	WrappedMasterKeys = define(9, "wrapping the master keys with MINIO_KMS_SECRET_KEY")
-	DrainRecords      = define(9, "erasing the secrets of drained drives")
+	Transactions        = define(9, "atomic changes of several configuration entries")
+	UploadConditions    = define(9, "applying the conditions of CreateMultipartUpload at the completion")
+	UploadLineage       = define(9, "re-encoding multipart objects in the hour after their completion")
+	ReservedPrefixes    = define(9, "bucket names with prefixes that AWS reserves, in MinIO mode")
+	LayoutAtFirstBucket = define(9, "creating the first layout together with the first bucket")
+	ClockJumps          = define(9, "the policy action for confirming a jump of the clock")
+	WrappedMasterKeys   = define(9, "wrapping the master keys with MINIO_KMS_SECRET_KEY")
+	StoredVoters        = define(9, "recording the control plane's voters for recoveries")
+	DrainRecords        = define(9, "erasing the secrets of drained drives")
+	CanceledWidenings   = define(9, "reverting a widening that blocks partitions")
+	JoinEpochs          = define(9, "discarding the old records of a drive that rejoins a partition while it is offline")
+	SavedUsage          = define(9, "enforcing quotas after a restart without a leader")
+	CopyVerification    = define(9, "storing the results of replication's probes and verifications")
+	PauseTimes          = define(9, "recording since when healing is paused")
+	MarkedETags         = define(9, "copying objects without computing their MD5 again")
 )

@@ -137,7 +137,11 @@ func (f Files) SyncDir(dir string) error {
 // Open opens a file for reading.
 func (f Files) Open(name string) (Reader, error) {
 	if !f.direct {
-		return f.OpenCached(name)
+		r, err := f.openBuffered(name)
+		if err != nil {
+			return nil, err
+		}
+		return r, nil
 	}
 	disk := f.calls.at(name)
 	r, err := count(disk, lookupCall, func() (Reader, error) { return openDirect(name) })
@@ -147,10 +151,10 @@ func (f Files) Open(name string) (Reader, error) {
 	return &countedReader{Reader: r, disk: disk}, nil
 }
 
-// OpenCached opens a file for reading through the page cache. It does not advise the kernel of
+// openBuffered opens a file for reading through the page cache. It does not advise the kernel of
 // random access, because the kernel would then fill the cache page by page, at several times the
 // cost.
-func (f Files) OpenCached(name string) (Reader, error) {
+func (f Files) openBuffered(name string) (*bufferedReader, error) {
 	file, err := f.fs.Open(name)
 	if err != nil {
 		return nil, err

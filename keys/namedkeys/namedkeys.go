@@ -94,6 +94,16 @@ func MergeValues(name string, live, saved []byte, master *crypt.Keyring) ([]byte
 	return json.Marshal(merged)
 }
 
+// Succeeds reports whether the stored value live is the same key as saved, in the same or a later
+// version. It needs no master key, because it compares the times of creation and rotation.
+func Succeeds(live, saved []byte) bool {
+	var a, b document
+	if json.Unmarshal(live, &a) != nil || json.Unmarshal(saved, &b) != nil || !a.Created.Equal(b.Created) {
+		return false
+	}
+	return a.Keys > b.Keys || a.Keys == b.Keys && a.Rotated.Equal(b.Rotated)
+}
+
 // Config holds the dependencies of Keys. All fields are required.
 type Config struct {
 	Store  docstore.Store

@@ -11,12 +11,14 @@ import (
 )
 
 // Join installs on a drive the epochs that started while the drive was offline. Join skips groups
-// in which too few members respond, and then returns an error of kind Unavailable.
+// in which too few members respond, and then returns an error of kind Unavailable. The groups must be
+// from the given layout.
 //
-// The drive keeps its old rows, and repair updates them later. That is safe for two reasons. Each
-// new epoch has a lower bound for ballots (its floor), and all of the old rows are below it. In
-// addition, the drive's undecided rows get void ballots, which rank below all others.
-func (m *Mover) Join(ctx context.Context, drive uint16, groups []placement.Group) error {
+// If the drive has not served a partition since it joined, it first discards its rows of that
+// partition; see leave.go. Otherwise it keeps them, and repair updates them later. That is safe for
+// two reasons. Each new epoch has a lower bound for ballots (its floor), and all of the old rows are
+// below it. In addition, the drive's undecided rows get void ballots, which rank below all others.
+func (m *Mover) Join(ctx context.Context, layout *placement.Layout, drive uint16, groups []placement.Group) error {
 	const op = "metadata.Join"
 	replica, err := m.Drive(drive)
 	if err != nil {
@@ -25,7 +27,7 @@ func (m *Mover) Join(ctx context.Context, drive uint16, groups []placement.Group
 	var tooFewDrivesErr error
 	for len(groups) > 0 {
 		batchLen := min(len(groups), record.MaxBatch)
-		err := m.joinBatch(ctx, drive, replica, groups[:batchLen])
+		err := m.joinBatch(ctx, layout, drive, replica, groups[:batchLen])
 		if err != nil && !errors.Is(err, errTooFewDrives) {
 			return errs.Wrap(op, err)
 		}
@@ -39,7 +41,9 @@ func (m *Mover) Join(ctx context.Context, drive uint16, groups []placement.Group
 
 var errTooFewDrives = errs.E("metadata.Join", errs.Unavailable, "cannot rejoin a partition: too few of the partition's drives responded")
 
-func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership, groups []placement.Group) error {
+func (m *Mover) joinBatch(
+	ctx context.Context, layout *placement.Layout, drive uint16, replica Membership, groups []placement.Group,
+) error {
 	var partitions []uint32
 	for _, group := range groups {
 		partitions = append(partitions, group.Partition)
@@ -105,6 +109,7 @@ func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership,
 		}
 	}
 	installRequest := &record.InstallEpochRequest{Drive: drive}
+	var neverServed []uint32
 	var tooFewDrivesErr error
 	for i, group := range groups {
 		if group.Position(drive) < 0 || group.Epoch < 2 || installedEpochs[i] >= group.Epoch {
@@ -115,12 +120,20 @@ func (m *Mover) joinBatch(ctx context.Context, drive uint16, replica Membership,
 			tooFewDrivesErr = errTooFewDrives
 			continue
 		}
+		if installedEpochs[i] < layout.JoinEpoch(group.Partition, drive) {
+			neverServed = append(neverServed, group.Partition)
+		}
 		installRequest.Partitions, installRequest.Epochs, installRequest.Floors = append(installRequest.Partitions,
 			group.Partition),
 			append(installRequest.Epochs, group.Epoch), append(installRequest.Floors, reports.floor)
 	}
 	if len(installRequest.Partitions) == 0 {
 		return tooFewDrivesErr
+	}
+	if len(neverServed) > 0 {
+		if err := m.discardOldRows(ctx, layout, drive, neverServed); err != nil {
+			return err
+		}
 	}
 	for bucket, epoch := range fences {
 		installRequest.Fences = append(installRequest.Fences, record.Fence{Bucket: bucket, Epoch: epoch})

@@ -43,6 +43,9 @@ type Swap struct {
 	// Lost, if set, returns the retired members of a group if an operator has accepted their loss.
 	// If the other members are too few to replace Old, the change is then forced.
 	Lost func(placement.Group) []uint16
+	// Retired, if set, reports whether a drive is permanently out of use. A forced change without
+	// survivors then takes the records from a source drive that is not retired.
+	Retired func(drive uint16) bool
 	// Yield, if set, selects groups that are skipped unless this transition has already blocked
 	// them.
 	Yield func(placement.Group) bool
@@ -52,6 +55,8 @@ type Swap struct {
 	// Fences are the bucket epochs known to the control plane. They are merged with the fences that
 	// the drives report.
 	Fences []record.Fence
+	// Keys is the list that PrepareSwap fills. Without it, Swap scans the drives for the rows to copy.
+	Keys *KeyList
 	// Patience is a timeout that applies while the partitions are blocked. Once other drives have
 	// responded, each step waits this long for a drive that it requires. The default and minimum is
 	// 2 s, and the maximum is the client's CallTimeout.
@@ -78,6 +83,8 @@ type SwapReport struct {
 	// stopped their old epoch.
 	Wedged []uint32
 	Rows   int // rows that were transferred
+	// Scanned is true if the swap had to scan a drive for rows that differ.
+	Scanned bool
 	// Pause is how long partitions were blocked: from the first Wedge call until Publish returned.
 	Pause time.Duration
 }

@@ -64,8 +64,10 @@ type swapPartition struct {
 	*Change
 	group  placement.Group
 	drives []uint16 // drive numbers, by their index in the Change
-	// indexed like drives: the transition already wedged this joining drive, so it has no old rows
+	// indexed like drives: the drive has no rows from an earlier membership; see leave.go
 	hasNoOldRows []bool
+	// restartsFromSource is true if the source drive of a move supplies the only remaining records.
+	restartsFromSource bool
 }
 
 // swapDrive is the state of one drive in a Swap, including its index in each partition.
@@ -155,6 +157,7 @@ func (s *Swap) newPartition(i int, disabledRules Broken) (*swapPartition, error)
 	}
 	if slices.Contains(retiredIndexes, oldIndex) && !Ends(group.Quorum, nextQuorum, group.Quorum.N-len(retiredIndexes), true) {
 		partition.forceWithoutQuorum(retiredIndexes)
+		s.useSourceIfNoSurvivor(partition)
 	}
 	return partition, nil
 }
@@ -170,7 +173,7 @@ func (r *swapRun) run(ctx context.Context) (SwapReport, error) {
 	if len(r.partitions) == 0 {
 		return r.report, errs.E(op, errs.Unavailable, "too few drives responded to change the partition's members")
 	}
-	if err := r.clearJoiningDrives(ctx); err != nil {
+	if err := r.clearOldRows(ctx); err != nil {
 		return r.report, errs.Wrap(op, err)
 	}
 	if len(r.partitions) == 0 {
@@ -181,6 +184,7 @@ func (r *swapRun) run(ctx context.Context) (SwapReport, error) {
 	r.partitionsBlocked.Store(true)
 	err := r.switchEpochs(ctx)
 	r.report.Pause = r.mover.Now().Sub(started)
+	r.updateKeyList()
 	if err == nil && len(r.report.Swapped) == 0 {
 		err = errs.E(op, errs.Unavailable, "too few drives responded to change the partition's members")
 	}
@@ -194,6 +198,12 @@ func (r *swapRun) switchEpochs(ctx context.Context) error {
 		return err
 	}
 	if err := r.copyUnsettledRegisters(ctx); err != nil {
+		return err
+	}
+	if err := r.copyListedRegisters(ctx); err != nil {
+		return err
+	}
+	if err := r.pruneReturningDrive(ctx); err != nil {
 		return err
 	}
 	if err := r.copyDifferingRows(ctx); err != nil {
@@ -354,6 +364,7 @@ func (r *swapRun) probeDrives(ctx context.Context) error {
 		mu.Lock()
 		defer mu.Unlock()
 		r.floor = record.MaxBallot(r.floor, reply.Hint)
+		r.markCurrentMembers(drive, reply)
 		for _, membership := range drive.memberships {
 			if !slices.Contains(reply.Refused, membership.partition.group.Partition) {
 				membership.partition.MarkReachable(membership.index)
@@ -781,6 +792,7 @@ func (r *swapRun) copyDifferingRows(ctx context.Context) error {
 			continue
 		}
 		digestsFresh = false
+		r.report.Scanned = true
 		if err := r.copyPages(ctx, drive, &record.RowsRequest{Slices: keySlices, Limit: maxPageRows}); err != nil {
 			return err
 		}

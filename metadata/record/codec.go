@@ -238,6 +238,7 @@ func (v *Version) AppendTo(b []byte) []byte {
 	if v.Conditions != nil {
 		b = fields.AppendMessage(b, fieldConditions, v.Conditions.appendTo)
 	}
+	b = fields.AppendBool(b, fieldETagIsMD5, v.ETagIsMD5)
 	return append(b, v.Extra...)
 }
 
@@ -369,6 +370,8 @@ func (v *Version) unmarshal(b []byte, nest bool, x extent) error {
 		case fieldConditions:
 			v.Conditions = new(WriteConditions)
 			f.Message(v.Conditions.unmarshal)
+		case fieldETagIsMD5:
+			v.ETagIsMD5 = f.Bool()
 		case fieldACL:
 			v.ACL = f.Bytes(maxOpaque)
 		case fieldEncryption:

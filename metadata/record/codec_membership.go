@@ -11,6 +11,13 @@ import (
 // maxSlices is the maximum length of a list of digest slices (see Digest).
 const maxSlices = 1 << 16
 
+// The optional fields of RowsRequest and RowsReply for the log of new keys.
+const (
+	fieldNewSince = 1000
+	fieldPosition = 1000
+	fieldGap      = 1001
+)
+
 // putBallots writes each ballot as a separate field, including zero ballots.
 func putBallots(b []byte, num fields.Number, list []Ballot) []byte {
 	for _, v := range list {
@@ -62,7 +69,8 @@ func (m *RowsRequest) AppendTo(b []byte) []byte {
 	}
 	b = fields.AppendUints(b, 2, m.Slices)
 	b = fields.AppendUint(b, 3, uint64(m.Limit))
-	return fields.AppendBool(b, 4, m.Marked)
+	b = fields.AppendBool(b, 4, m.Marked)
+	return fields.AppendUint(b, fieldNewSince, m.NewSince)
 }
 
 // Unmarshal decodes the output of AppendTo into m, replacing its contents.
@@ -80,6 +88,8 @@ func (m *RowsRequest) Unmarshal(b []byte) error {
 			m.Limit = int(f.Uint32())
 		case 4:
 			m.Marked = f.Bool()
+		case fieldNewSince:
+			m.NewSince = f.Uint64()
 		default:
 			f.Unknown()
 		}
@@ -99,7 +109,9 @@ func (m *RowsReply) AppendTo(b []byte) []byte {
 	if m.Next != nil {
 		b = fields.AppendMessage(b, 2, m.Next.AppendTo)
 	}
-	return fields.AppendBool(b, 3, m.More)
+	b = fields.AppendBool(b, 3, m.More)
+	b = fields.AppendUint(b, fieldPosition, m.Position)
+	return fields.AppendBool(b, fieldGap, m.Gap)
 }
 
 // Unmarshal decodes the output of AppendTo into m, replacing its contents.
@@ -118,6 +130,10 @@ func (m *RowsReply) Unmarshal(b []byte) error {
 			f.Message(m.Next.Unmarshal)
 		case 3:
 			m.More = f.Bool()
+		case fieldPosition:
+			m.Position = f.Uint64()
+		case fieldGap:
+			m.Gap = f.Bool()
 		default:
 			f.Unknown()
 		}
@@ -277,7 +293,8 @@ func (r *TransferRow) appendTo(b []byte, floor Ballot) []byte {
 	b = fields.AppendMessage(b, 4, func(b []byte) []byte { return r.State.appendState(b, floor) })
 	b = fields.AppendBool(b, 5, r.Whole)
 	b = putVersions(b, 6, r.Full)
-	return putPersist(b, 7, r.Body)
+	b = putPersist(b, 7, r.Body)
+	return fields.AppendUint(b, 8, r.JoinEpoch)
 }
 
 // Unmarshal decodes the output of AppendTo into m, replacing its contents.
@@ -325,6 +342,8 @@ func (r *TransferRow) unmarshal(b []byte, floor Ballot) error {
 			r.Full = f.versions(r.Full)
 		case 7:
 			r.Body = f.persist()
+		case 8:
+			r.JoinEpoch = f.Uint64()
 		default:
 			f.Unknown()
 		}

@@ -554,7 +554,8 @@ func (m *ScanRequest) AppendTo(b []byte) []byte {
 	b = fields.AppendBool(b, 12, m.Fenced)
 	b = fields.AppendBool(b, 1000, m.OmitDeleted)
 	b = fields.AppendBool(b, 1001, m.Brief)
-	return fields.AppendUint(b, 1002, uint64(m.MaxBytes))
+	b = fields.AppendUint(b, 1002, uint64(m.MaxBytes))
+	return fields.AppendBool(b, 1003, m.OmitDeletedWitnesses)
 }
 
 // Unmarshal decodes the output of AppendTo into m, replacing its contents.
@@ -593,6 +594,8 @@ func (m *ScanRequest) Unmarshal(b []byte) error {
 			m.Brief = f.Bool()
 		case 1002:
 			m.MaxBytes = f.Int63()
+		case 1003:
+			m.OmitDeletedWitnesses = f.Bool()
 		default:
 			f.Unknown()
 		}

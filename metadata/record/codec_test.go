@@ -88,6 +88,7 @@ func samples() map[string]codec {
 		"versions-body":       &VersionsRequest{Header: h, Address: a, Body: true},
 		"versions-listed":     &VersionsRequest{Header: h, Address: a, Listed: true},
 		"versions-brief":      &VersionsRequest{Header: h, Address: a, Listed: true, Brief: true},
+		"scan-folders":        &ScanRequest{Header: h, Kind: KindObject, Delimiter: []byte("/"), OmitDeletedWitnesses: true},
 		"scan-brief":          &ScanRequest{Header: h, Kind: KindObject, OmitDeleted: true, Brief: true, MaxBytes: 8192},
 		"versions-reply-body": &VersionsReply{Body: []byte("i")},
 		"transfer-body":       &TransferRequest{Floor: b, Rows: []TransferRow{{Address: a, State: State{ID: b, WithBody: true}, Whole: true, Body: &Persist{Data: *v.Data, Inline: []byte("i")}}}},

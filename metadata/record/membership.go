@@ -25,6 +25,10 @@ type RowsRequest struct {
 	// Marked selects only the few registers that have an unsettled mark, which flags a write that
 	// may be missing on other members (see Decision). Such a register may have no row.
 	Marked bool
+	// NewSince, if not 0, requests the drive's log of newly created rows from this position on. The
+	// reply has only their addresses, and the other fields have no effect. The first request starts
+	// the log. Release 0.8.0 ignores this field.
+	NewSince uint64
 }
 
 // RegisterRow is one drive's row of a register, without its undo record. Row is nil if it is
@@ -41,6 +45,10 @@ type RowsReply struct {
 	Rows []RegisterRow
 	Next *Address
 	More bool
+	// Position is the NewSince of the next request, or 0 if the rows are not from the log. Gap is true
+	// if the log does not have the requested position, for example after a restart.
+	Position uint64
+	Gap      bool
 }
 
 // LookupRequest requests the rows of at most MaxRows registers, regardless of their partitions'
@@ -106,13 +114,22 @@ type TransferRow struct {
 	Whole     bool // Full contains all version rows of the state.
 	Full      []Version
 	Body      *Persist // as in AcceptRequest; only if not Decided
+	// JoinEpoch is set only in a removal from a member. It is the epoch in which the drive has joined
+	// the partition. It requires cluster version 9.
+	JoinEpoch uint64
 }
 
 // TransferRequest copies at most MaxRows rows to a drive. The drive must have accepted a
 // WedgeRequest with the same Term and Floor.
 //
-// If Transition is zero, the request instead removes the rows. Their states must then be zero, and
-// the drive must be neither a member of their partitions nor joining them.
+// If Floor is zero, the request instead removes the rows, whose states must be zero. There are three
+// cases:
+//
+//   - If a row has a JoinEpoch, the drive is a member. It keeps the row if it has installed or
+//     wedged that epoch or a later one.
+//   - If Transition is set, the drive is joining, and must have been wedged under that Term. This
+//     requires cluster version 9.
+//   - Otherwise, the drive must be neither a member of the partitions nor joining them.
 type TransferRequest struct {
 	Drive            uint16
 	Transition, Term uint64

@@ -202,6 +202,9 @@ type ScanRequest struct {
 	// Version.IsActive). They may still count toward Limit, and the last row of a truncated page is
 	// always sent. The field is optional: an older drive sends some or all of these rows.
 	OmitDeleted bool
+	// OmitDeletedWitnesses lets the drive pass over such rows when it chooses the witness of a common
+	// prefix, and leave out a common prefix that has no other rows. The field is optional.
+	OmitDeletedWitnesses bool
 	// Brief lets the drive leave out the fields that object listings do not show; see Version.Brief.
 	// The field is optional.
 	Brief bool
@@ -211,8 +214,8 @@ type ScanRequest struct {
 }
 
 // ScanEntry is one row or one common prefix. A common prefix comes with a witness: the row of the
-// first key under the prefix, whether that key is live or deleted. The row omits State.Ring,
-// State.Delta, State.Dead and the undo record.
+// first key under the prefix, whether that key is live or deleted, unless the request has
+// OmitDeletedWitnesses. The row omits State.Ring, State.Delta, State.Dead and the undo record.
 type ScanEntry struct {
 	Address Address
 	// if set, the entry is a common prefix, and Row is the row of the first key under it

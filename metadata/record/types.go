@@ -221,6 +221,9 @@ type Version struct {
 	NoncurrentSince int64
 	// NoncurrentLag is how many seconds the Object Lock clock was at least behind NoncurrentSince.
 	NoncurrentLag int64
+	// ETagIsMD5 means that this store computed ETag as the MD5 of the whole content, and Checksums from
+	// the same bytes. Code that changes the content or the ETag must clear it.
+	ETagIsMD5 bool
 	// Extra holds optional fields that this build does not know, byte for byte.
 	Extra []byte
 }

@@ -51,6 +51,10 @@ const fieldNoncurrentLag = 1008
 // version 9, and is optional for the same reason as fieldWriteOff.
 const fieldConditions = 1009
 
+// fieldETagIsMD5 is the field number of Version.ETagIsMD5. The field is written only from cluster
+// version 9. A build that ignores it computes the digests of a copy again.
+const fieldETagIsMD5 = 1010
+
 // Decoder limits. They bound memory and work, and each is far above the values that the rest of the
 // system produces.
 const (

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"log/slog"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -158,29 +159,52 @@ func (c *Conversion) CheckCurrent(ctx context.Context, onWalk func()) error {
 	if ctx.Err() != nil {
 		return errs.Wrap(op, ctx.Err())
 	} else if err != nil {
-		c.log.Warn("starting although MinIO's files cannot be compared with the converted store", "err", adminapi.Explain(err))
-		return nil
+		return c.checkUncompared(seen, err)
 	}
 	if !now.hasOnly(seen.ByMinIO) && c.Settings.ConvertIgnoreChanges != now.ByMinIO.id() {
-		return c.chooseCopy(now)
+		details := fmt.Sprintf("changes: %d, such as %s", now.Changes, now.First)
+		return refusal("%s. Choose one copy. %s", describeOutdated("has changed", details), c.describeChoice(now.ByMinIO))
 	}
 	c.record.Seen = now
 	c.record.Step++ // Run stores the record.
 	return nil
 }
 
-// chooseCopy returns the error that asks the operator to choose between the store and the volume.
-func (c *Conversion) chooseCopy(now *comparison) error {
+// checkUncompared decides about a start whose comparison has failed with cause. Damage to the volume alone
+// does not prevent it, but a sign that MinIO has run does. The operator's choice is not recorded, so that
+// the changes are still found once the volume can be compared.
+func (c *Conversion) checkUncompared(seen *comparison, cause error) error {
+	var used changeSet
+	known := slices.Collect(maps.Values(seen.Stamps)) // The paths do not count, because a disk can be mounted elsewhere.
+	for _, stamp := range c.readStamps() {
+		if !slices.Contains(known, stamp) {
+			used.add(&entry{Key: stamp})
+		}
+	}
+	if used.Count > 0 && c.Settings.ConvertIgnoreChanges != used.id() {
+		return refusal("%s. If a disk is missing, mount it and start again. Otherwise, choose one copy. %s, and keep that option for later starts",
+			describeOutdated("may have changed", "the volume cannot be compared: "+adminapi.Explain(cause)), c.describeChoice(used))
+	}
+	c.log.Warn("starting although MinIO's files cannot be compared with the converted store", "err", adminapi.Explain(cause))
+	return nil
+}
+
+// describeOutdated explains why the store is not served. verb and details describe MinIO's changes.
+func describeOutdated(verb, details string) string {
+	return fmt.Sprintf("MinIO %s its volume since Ostraka last served the converted copy, so that copy may have outdated objects, "+
+		"users and policies (%s); nothing was changed", verb, details)
+}
+
+// describeChoice asks the operator to choose between the store and the volume.
+func (c *Conversion) describeChoice(changes changeSet) string {
 	backup := config.NotesDirectory + "-" + c.record.Completed.Format("20060102-150405")
 	var renames []string
 	for _, dir := range c.mountedDisks() {
 		renames = append(renames, fmt.Sprintf("mv %s %s", shellQuote(dir+"/"+config.NotesDirectory), shellQuote(dir+"/"+backup)))
 	}
-	return refusal("MinIO has changed its volume since Ostraka last served the converted copy, so that copy may have outdated objects, "+
-		"users and policies (changes: %d, such as %s); nothing was changed. Choose one copy. "+
-		"To convert MinIO's current data, without Ostraka's own writes, run `%s`, and start with --new-store (OSTRAKA_NEW_STORE=on). "+
+	return fmt.Sprintf("To convert MinIO's current data, without Ostraka's own writes, run `%s`, and start with --new-store (OSTRAKA_NEW_STORE=on). "+
 		"To serve Ostraka's copy, without MinIO's changes, start with --convert-ignore-changes %s (OSTRAKA_CONVERT_IGNORE_CHANGES)",
-		now.Changes, now.First, strings.Join(renames, " && "), now.ByMinIO.id())
+		strings.Join(renames, " && "), changes.id())
 }
 
 func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

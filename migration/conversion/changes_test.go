@@ -90,6 +90,50 @@ func TestChangesOfMinIOPreventAStartUntilACopyIsChosen(t *testing.T) {
 	wantError(t, err, "changes: 2")
 }
 
+func TestVolumeThatCannotBeComparedPreventsAStartOnlyIfMinIOHasRun(t *testing.T) {
+	t.Parallel()
+	dir := served(t).dirs[0]
+	manifest := pathOf(dir, manifestFile)
+	must(t, os.Rename(manifest, manifest+".lost"))
+	_, _, err := restart(t, dir, "")
+	must(t, err)
+
+	runMinIO(t, dir)
+	addKey(t, dir, "new")
+	_, _, err = restart(t, dir, "")
+	wantError(t, err, "cannot be compared", "--new-store", "--convert-ignore-changes")
+	id := regexp.MustCompile(`--convert-ignore-changes (\w+)`).FindStringSubmatch(err.Error())[1]
+	_, _, err = restart(t, dir, id)
+	must(t, err)
+
+	t.Log("the option covers neither a later run of MinIO, nor the changes once they are known")
+	runMinIO(t, dir)
+	_, _, err = restart(t, dir, id)
+	wantError(t, err, "cannot be compared")
+	must(t, os.Rename(manifest+".lost", manifest))
+	_, _, err = restart(t, dir, id)
+	wantError(t, err, "plain/new")
+}
+
+func TestNewPathIsNoSignThatMinIOHasRun(t *testing.T) {
+	t.Parallel()
+	dir := served(t).dirs[0]
+	must(t, os.Remove(dir+"/.minio.sys/format.json"))
+	moved := t.TempDir() + "/moved"
+	must(t, os.Rename(dir, moved))
+	_, _, err := restart(t, moved, "")
+	must(t, err)
+
+	t.Log("the operator's choice also survives a move")
+	runMinIO(t, moved)
+	_, _, err = restart(t, moved, "")
+	wantError(t, err, "cannot be compared", "mount it", "keep that option")
+	id := regexp.MustCompile(`--convert-ignore-changes (\w+)`).FindStringSubmatch(err.Error())[1]
+	must(t, os.Rename(moved, dir))
+	_, _, err = restart(t, dir, id)
+	must(t, err)
+}
+
 func TestChangesAreAnErrorUntilTheyAreAccepted(t *testing.T) {
 	t.Parallel()
 	c := served(t)
@@ -147,8 +191,10 @@ func TestSomeChangesNeverPreventAStart(t *testing.T) {
 			must(t, os.RemoveAll(c.dirs[0]+"/public"))
 			must(t, os.Symlink("plain", c.dirs[0]+"/public"))
 		}, "(changes: 2)"},
-		"unreadable volume":   {func(t *testing.T, c *Conversion) { write(t, c.dirs[0]+"/.minio.sys/format.json", "damaged") }, ""},
-		"unreadable manifest": {func(t *testing.T, c *Conversion) { write(t, pathOf(c.dirs[0], manifestFile), "damaged") }, ""},
+		"unreadable volume without a trace of MinIO": {func(t *testing.T, c *Conversion) {
+			must(t, os.RemoveAll(c.dirs[0]+"/.minio.sys/tmp"))
+			write(t, c.dirs[0]+"/.minio.sys/format.json", "damaged")
+		}, ""},
 		"interrupted deletion": {func(t *testing.T, c *Conversion) {
 			must(t, c.advance(deletingObjects, c.dirs))
 			must(t, os.RemoveAll(c.dirs[0]+"/plain/blocks"))

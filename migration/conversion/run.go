@@ -15,6 +15,7 @@ import (
 	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/migration/compat"
 	"github.com/ostraka/ostraka/migration/importer"
 )
 
@@ -62,6 +63,11 @@ func (c *Conversion) convert(ctx context.Context, imports importer.Config, host 
 	skipped, err := c.copyFinalState(ctx, imports, host)
 	if err != nil {
 		return err
+	}
+	if c.volume.IsSilo() {
+		if err := compat.RecordSilo(ctx, imports.Control); err != nil {
+			return c.interrupted(ctx, err)
+		}
 	}
 	if err := c.commit(skipped); err != nil {
 		return c.interrupted(ctx, err)

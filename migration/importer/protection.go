@@ -59,6 +59,15 @@ func (r *settingsRun) mayReplace(kind *settingKind, local, source *bucket.Config
 	return false, errs.E(op, errs.Precondition, "the local bucket has a different one; "+overwriteHint)
 }
 
+// keepsDeleted reports whether a setting that the local bucket does not have is a copy that the operator
+// has deleted, and that must not return. Object Lock and default encryption do, because they only protect.
+func (r *settingsRun) keepsDeleted(kind *settingKind, s *setting) bool {
+	if s.Digest == "" || r.options.Overwrite || r.keepLocal {
+		return false
+	}
+	return kind.subresource == policySetting || !kind.protects && s.Stored == setLocally
+}
+
 // parse returns the configuration that the bucket would have with a document. It ignores the bucket's
 // public access block.
 func (r *settingsRun) parse(subresource string, document []byte) (*bucket.Config, error) {

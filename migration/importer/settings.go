@@ -24,7 +24,8 @@ import (
 // setting records how a bucket setting was last copied.
 type setting struct {
 	// Digest identifies the source's document that was stored, or is empty. A pass stores a document only if
-	// it has changed at the source, so it does not undo the operator's corrections.
+	// it has changed at the source, so it does not undo the operator's corrections. It is setLocally
+	// if the operator has deleted the copy, and the source has since removed its document too.
 	Digest string `json:"digest,omitempty"`
 	// Stored is the digest of the local document as the import left it, or setLocally.
 	Stored string `json:"stored,omitempty"`
@@ -259,6 +260,7 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 	// Without a document, the block and the ownership have their strictest values, and other settings are off.
 	r.keepLocal = s.Stored == setLocally && !r.options.Overwrite &&
 		(existing != nil || kind.subresource == blockSetting || kind.subresource == ownershipSetting)
+	staysDeleted := existing == nil && r.keepsDeleted(kind, s)
 	document := r.documents[kind.subresource]
 	if kind.translate != nil {
 		if document, err = kind.translate(r, document); err != nil {
@@ -269,6 +271,12 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 	switch {
 	case digest == s.Digest:
 		return nil
+	case staysDeleted && document == nil:
+		s.Digest = setLocally
+		return nil
+	case staysDeleted:
+		// This is an error, because a policy may have gained a Deny statement.
+		return errs.E(op, errs.Precondition, "its earlier copy was deleted from the local bucket; "+overwriteHint)
 	case document == nil && r.keepLocal:
 		s.Digest = ""
 		return nil
@@ -280,9 +288,6 @@ func (r *settingsRun) copy(kind *settingKind, s *setting) (err error) {
 			}
 		}
 		document = []byte(kind.reset)
-	case publicPolicy && existing == nil && s.Digest != "" && !r.options.Overwrite:
-		// Skipping the policy is not safe either, because it may have gained a Deny statement.
-		return errs.E(op, errs.Precondition, "it allows public access, and its earlier copy was deleted from the local bucket; "+overwriteHint)
 	case r.keepLocal:
 		source, err := r.parse(kind.subresource, document)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/jsonscan"
 	"github.com/ostraka/ostraka/internal/textenc"
+	"github.com/ostraka/ostraka/migration/compat"
 )
 
 // A MinIO policy is a managed policy that contains the translation, and remembers the original for
@@ -93,7 +94,7 @@ type translation struct {
 // an element takes about 700 bytes.
 const maxPolicyElements = 3000
 
-func translate(what string, document []byte) (translation, error) {
+func (h *Handler) translate(what string, document []byte) (translation, error) {
 	document, err := textenc.Decode(document)
 	if err != nil {
 		return translation{}, malformedPolicy.Errorf("%s: %s", what, errs.Public(err))
@@ -105,7 +106,11 @@ func translate(what string, document []byte) (translation, error) {
 	if !json.Valid([]byte(t.source)) {
 		return t, malformedPolicy.Errorf("%s is not valid JSON", what)
 	}
-	if t.text, t.notes, err = declare.TranslateMinIOPolicy(what, t.source); err != nil {
+	translate := declare.TranslateMinIOPolicy
+	if compat.FollowsSilo(h.Control.State()) {
+		translate = declare.TranslateSiloPolicy
+	}
+	if t.text, t.notes, err = translate(what, t.source); err != nil {
 		return t, malformedPolicy.Errorf("%s", errs.Public(err))
 	}
 	return t, nil
@@ -139,7 +144,7 @@ func (c *call) putPolicy(d *api.Delegate, p managed, name string, document []byt
 	if err := d.AllowPolicy(operation, p.arn, p.stored); err != nil {
 		return err
 	}
-	t, err := translate("policy "+name, document)
+	t, err := c.translate("policy "+name, document)
 	if err != nil {
 		return err
 	}
@@ -368,7 +373,11 @@ func (h *Handler) StoredPolicy(bucket, text, current, userAgent string) string {
 	if isMinIOClient(userAgent) {
 		text = declare.KeepAnonymousLimit(bucket, text, current)
 	}
-	stored, notes := declare.StoredBucketPolicy(bucket, text, current)
+	store := declare.StoredBucketPolicy
+	if compat.FollowsSilo(h.Control.State()) {
+		store = declare.StoredSiloBucketPolicy
+	}
+	stored, notes := store(bucket, text, current)
 	h.logNotes(notes)
 	return stored
 }

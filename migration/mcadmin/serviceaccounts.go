@@ -57,7 +57,7 @@ func (c *call) restrict(a *iam.ServiceAccount, id string, policy json.RawMessage
 		a.Policy, a.Source = "", ""
 	}
 	if !declare.IsBlankMinIOPolicy(policy) {
-		t, err := translate("the policy of access key "+id, policy)
+		t, err := c.translate("the policy of access key "+id, policy)
 		if err != nil {
 			return nil, err
 		}

@@ -29,6 +29,9 @@ const (
 		`"Action":["s3:GetBucketLocation","s3:GetObject","s3:ListBucket"],"Resource":["arn:aws:s3:::*"]}]}`
 )
 
+// IsSilo reports whether Inspect has found that Silo has used the volume.
+func (v *Volume) IsSilo() bool { return v.isSilo.Load() }
+
 // hasCORSField reports whether a bucket's settings have siloCORSField, which may be empty.
 func hasCORSField(settings []byte) bool {
 	d := &decoder{rest: bytes.TrimPrefix(settings, []byte(bucketSettingsHeader))}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/bucket"
@@ -57,7 +58,8 @@ type composer struct {
 	accounts map[string]cluster.Document
 }
 
-// Compose combines the newest recovery file with the parts of the backup that such a file omits. It does no I/O.
+// Compose combines the newest recovery file with the parts of the backup that such a file omits. It
+// revokes all sessions, because the inputs may lack the latest revocations. It does no I/O.
 func Compose(in Inputs) (*Composed, error) {
 	c := &composer{Inputs: in}
 	if in.Backup == nil && len(in.Files) == 0 {
@@ -72,7 +74,7 @@ func Compose(in Inputs) (*Composed, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.State = s.Rewrite(buckets, documents)
+	c.State = s.Rewrite(buckets, iam.WithoutSessions(documents, s.ClusterID, time.Now()))
 	for _, r := range c.all { // A loss may have been accepted after a restore that missed the base.
 		c.State = c.State.WithLossesOf(r.State)
 	}
@@ -258,11 +260,13 @@ func restoreDocument(id uint64, base *Recovery) (cluster.Document, error) {
 }
 
 // AsRestored returns a state that supersedes s, which is complete but may lack the latest changes.
-// MayHaveForgotten is true in it for the buckets that such changes have created.
+// MayHaveForgotten is true in it for the buckets that such changes have created. All sessions are
+// revoked, as by Compose.
 func AsRestored(s *cluster.State) (*cluster.State, error) {
 	next := s.Superseding(s)
 	record, err := restoreDocument(next.NextBucketID(), Extract(s))
-	return next.Rewrite(s.Buckets(), append(slices.Collect(s.AllDocuments()), record)), err
+	documents := append(slices.Collect(s.AllDocuments()), record)
+	return next.Rewrite(s.Buckets(), iam.WithoutSessions(documents, s.ClusterID, time.Now())), err
 }
 
 // namedKeys returns the union of the named keys of all inputs. The base decides which material is active.

@@ -37,7 +37,7 @@ func sourceOf(collection string) source {
 	case cluster.SecretCollection + "keys", cluster.SecretCollection + "given", iam.RevokedCollection:
 		return fromPrivateFile
 	case "rewind", "stop-reservation", "key-problems", "starts-refused", "replica-admissions",
-		cluster.UnconfirmedCollection, cluster.RecodedCollection:
+		cluster.UnconfirmedCollection, cluster.RecodedCollection, cluster.VotersCollection:
 		return dropped
 	case "declared", "usage-history", "import", "import-bucket", "import-keys":
 		return fromBackup

@@ -89,19 +89,26 @@ func ParseRecovery(file []byte) (*Recovery, error) {
 
 // ReadRecovery returns the recovery file in a directory, or nil if there is none. Unless of is zero, the
 // file must belong to that cluster.
-func ReadRecovery(dir string, of disk.ID) (r *Recovery, err error) {
+func ReadRecovery(dir string, of disk.ID) (*Recovery, error) {
 	path := filepath.Join(dir, RecoveryName)
+	r, err := readRecoveryFile(path)
+	if r != nil && !of.IsZero() && of != r.State.ClusterID {
+		return nil, errs.E("backup.ReadRecovery", errs.Invalid, path+" belongs to another deployment")
+	}
+	return r, err
+}
+
+// readRecoveryFile returns nil if the file does not exist.
+func readRecoveryFile(path string) (*Recovery, error) {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	if r, err = ParseRecovery(raw); err != nil {
+	r, err := ParseRecovery(raw)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if !of.IsZero() && of != r.State.ClusterID {
-		return nil, errs.E("backup.ReadRecovery", errs.Invalid, path+" belongs to another deployment")
 	}
 	return r, nil
 }

@@ -147,6 +147,9 @@ func (r *run) examine(ctx context.Context) error {
 	if !slices.ContainsFunc(r.given, func(d drive) bool { return d.Damaged != nil }) {
 		return nil
 	}
+	if err := r.excludeForks(ctx); err != nil {
+		return err
+	}
 	if err := r.findControlPlane(); err != nil {
 		return err
 	}

@@ -14,6 +14,44 @@ import (
 // so it is no source for a repair. The repair never writes to it. The server keeps it out of service,
 // because the new databases and the control plane inherit the ceilings that reveal the rollback.
 
+// excludeForks moves the drives that have forked to r.rolledBack. It must precede the choice of a control
+// plane, because that of a fork can have the highest revision.
+func (r *run) excludeForks(ctx context.Context) error {
+	var views []*disk.ReadOnly
+	hasGaps := map[*disk.ReadOnly]bool{}
+	for _, d := range r.given {
+		views = append(views, d.ReadOnly)
+		hasGaps[d.ReadOnly] = d.mayLack(disk.JobNamespace) || d.mayLack(metadata.CeilingNamespace)
+	}
+	forks, err := node.FindForks(ctx, views, func(d *disk.ReadOnly) bool { return hasGaps[d] })
+	if err != nil {
+		return err
+	}
+
+	isFork := func(d drive) bool { return slices.Contains(forks, d.ReadOnly) }
+	for _, d := range r.given {
+		if !isFork(d) {
+			continue
+		}
+		if err := d.CheckReads(d.Planned); err != nil { // A failed read can have hidden its newest token.
+			return err
+		}
+	}
+	for _, d := range r.given {
+		if isFork(d) {
+			r.exclude(d)
+		}
+	}
+	r.given = slices.DeleteFunc(r.given, isFork)
+	return nil
+}
+
+// exclude adds d to r.rolledBack. The caller must remove it from r.given.
+func (r *run) exclude(d drive) {
+	r.rolledBack = append(r.rolledBack, d)
+	r.skipped = append(r.skipped, fmt.Sprintf("%s: drive %d was rolled back to an earlier state, and must be replaced", d.Path, d.Identity.Num))
+}
+
 // excludeRolledBack moves the members that were rolled back to r.rolledBack, and chooses the control
 // plane again without them.
 func (r *run) excludeRolledBack(ctx context.Context) error {
@@ -25,8 +63,7 @@ func (r *run) excludeRolledBack(ctx context.Context) error {
 		case m.Identity.Repair != nil: // Release 0.7.0 has started to repair it, and only finishing undoes that.
 			r.given[i].gaps = append(m.gaps, disk.Gap{Cause: "the drive was rolled back to an earlier state"})
 		default:
-			r.rolledBack = append(r.rolledBack, m)
-			r.skipped = append(r.skipped, fmt.Sprintf("%s: drive %d was rolled back to an earlier state, and must be replaced", m.Path, m.Identity.Num))
+			r.exclude(m)
 		}
 	}
 	r.given = slices.DeleteFunc(r.given, func(d drive) bool { return r.isRolledBack(d.Identity.Num) })

@@ -85,7 +85,7 @@ func (r *run) isCandidate(c *erasure.Chunk) bool {
 		referenced = refersTo(v.Version, c)
 		return !referenced
 	})
-	return !referenced && (!record.quorum || record.restarted || unreadable > 0)
+	return !referenced && (!record.quorum || record.restarted || r.retainsShards || unreadable > 0)
 }
 
 func refersTo(v *metadata.Version, c *erasure.Chunk) bool {

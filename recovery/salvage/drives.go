@@ -35,6 +35,8 @@ type source struct {
 	// each such drive.
 	damage   map[*disk.ReadOnly]error
 	salvaged []*disk.ReadOnly
+	// forks holds the drives that have run without the others. Only their shards are read.
+	forks []*disk.ReadOnly
 	// databases holds the readable metadata databases.
 	databases []database
 	// state is the newest copy of the control plane on the drives, or else their newest recovery file. It is nil
@@ -42,7 +44,9 @@ type source struct {
 	state *cluster.State
 	// restarted holds the partitions whose members may lack committed records after an accepted loss.
 	restarted map[uint32]bool
-	warn      func(string)
+	// retainsShards is true if the store keeps its unreferenced shards, because records may be lost.
+	retainsShards bool
+	warn          func(string)
 }
 
 // database is the metadata database of one drive.
@@ -70,6 +74,9 @@ func openSource(ctx context.Context, o *Options) (*source, error) {
 	if len(s.drives) == 0 {
 		return s, errs.E(op, errs.Invalid, "none of the paths is an Ostraka drive")
 	}
+	if err := s.excludeForks(ctx); err != nil {
+		return s, err
+	}
 	if err := s.addSalvagedDatabases(ctx, options); err != nil {
 		return s, err
 	}
@@ -92,8 +99,22 @@ func openSource(ctx context.Context, o *Options) (*source, error) {
 	s.chooseMembers(ctx)
 	s.databases = append(s.databases, s.salvagedDatabases()...)
 	s.findRestarted()
+	s.findRetention(ctx)
 	return s, nil
 }
+
+// excludeForks moves the drives that have forked to s.forks. Their bucket IDs can denote other buckets.
+func (s *source) excludeForks(ctx context.Context) (err error) {
+	s.forks, err = node.FindForks(ctx, s.drives, func(d *disk.ReadOnly) bool { return d.Damage != nil })
+	for _, d := range s.forks {
+		s.warn(d.Path + forkWarning)
+	}
+	s.drives = slices.DeleteFunc(s.drives, func(d *disk.ReadOnly) bool { return slices.Contains(s.forks, d) })
+	return err
+}
+
+const forkWarning = " was restored from an older copy, and may have run without the other drives, so its records are not used; " +
+	"to copy its own objects out, run `ostraka salvage` without the other drives"
 
 // useRecoveryFile takes the state from the newest recovery file, unless the backup, which may be nil, shows
 // that the file is outdated.
@@ -221,6 +242,16 @@ func (s *source) findRestarted() {
 	}
 }
 
+// findRetention sets s.retainsShards.
+func (s *source) findRetention(ctx context.Context) {
+	scope := node.RetentionScope{HasHeldLoss: s.state != nil && s.state.HoldsAnyShards()}
+	for _, d := range s.drives {
+		scope.Required = append(scope.Required, d)
+	}
+	retention, err := scope.Check(ctx)
+	s.retainsShards = retention != node.NoRetention || err != nil
+}
+
 // missingLostDrives returns the drives of unreleased losses whose databases were not given.
 func (s *source) missingLostDrives() (missing []uint16) {
 	if len(s.restarted) == 0 {
@@ -273,7 +304,7 @@ func (db *database) isMemberOf(g placement.Group) bool {
 }
 
 func (s *source) close() (err error) {
-	for _, d := range slices.Concat(s.drives, s.salvaged) {
+	for _, d := range slices.Concat(s.drives, s.salvaged, s.forks) {
 		err = errors.Join(err, d.Close())
 	}
 	return err

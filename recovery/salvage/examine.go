@@ -34,7 +34,13 @@ func Examine(ctx context.Context, drives, metadataDirs []string) (x *doctor.Stop
 	var newest *backup.Recovery
 	given := map[disk.ID]bool{}
 	for _, path := range drives {
-		i := slices.IndexFunc(s.drives, func(d *disk.ReadOnly) bool { return d.Path == path })
+		hasPath := func(d *disk.ReadOnly) bool { return d.Path == path }
+		if i := slices.IndexFunc(s.forks, hasPath); i >= 0 {
+			given[s.forks[i].Identity.Drive] = true
+			x.Problems = append(x.Problems, path+forkWarning)
+			continue
+		}
+		i := slices.IndexFunc(s.drives, hasPath)
 		if i < 0 || s.drives[i].Identity == nil {
 			x.Problems = append(x.Problems, path+" has no readable drive identity; if it is not a spare, check that its disk is mounted")
 			continue

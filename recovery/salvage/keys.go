@@ -3,6 +3,7 @@ package salvage
 import (
 	"errors"
 	"iter"
+	"maps"
 
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
@@ -13,6 +14,7 @@ import (
 	"github.com/ostraka/ostraka/keys/masterkeys"
 	"github.com/ostraka/ostraka/keys/namedkeys"
 	"github.com/ostraka/ostraka/object/sse"
+	"github.com/ostraka/ostraka/recovery/backup"
 )
 
 // newKeeper returns the decryption of objects with the keys from the drives, the control plane
@@ -20,12 +22,15 @@ import (
 func newKeeper(o *Options, state *cluster.State) (*sse.KeyManager, error) {
 	var states []masterkeys.State
 	var extra *crypt.Keyring
-	var documents docstore.Reader = noDocuments{}
+	var newest *cluster.State
 	if o.Backup != nil {
-		states, extra, documents = append(states, o.Backup.State), o.Backup.Keys, o.Backup.State
+		states = append(states, o.Backup.State)
+		extra = o.Backup.Keys
+		newest = o.Backup.State
 	}
 	if state != nil {
-		states, documents = append(states, state), state
+		states = append(states, state)
+		newest = state
 	}
 	ring, err := masterkeys.Gather(states, disk.ResolvePaths(o.Drives), o.MasterKeyFile, extra, o.WrappingKeys)
 	absence := "the master keys are not on the drives; pass --master-key-file or --backup"
@@ -40,18 +45,50 @@ func newKeeper(o *Options, state *cluster.State) (*sse.KeyManager, error) {
 		}
 		return ring, nil
 	}
+	documents := gatherNamedKeys(o, newest, ring)
 	named := namedkeys.New(namedkeys.Config{Store: docstore.Store{Snapshot: func() docstore.Reader { return documents }}, Master: master})
 	resolver := &keys.Resolver{Master: master, Named: named, KMS: o.KMS}
 	return sse.New(sse.Config{Master: resolver.ForWrapping, Unwrapper: resolver.ForUnwrapping}), nil
 }
 
-// noDocuments is an empty control plane.
-type noDocuments struct{}
-
-func (noDocuments) Document(string, string) (cluster.Document, bool) {
-	return cluster.Document{}, false
+// gatherNamedKeys returns the named keys of the state, which may be nil, and of the drives' recovery
+// files. After a rollback, only those files can have the key of an object whose record was lost.
+func gatherNamedKeys(o *Options, state *cluster.State, master *crypt.Keyring) namedKeys {
+	all := namedKeys{}
+	add := func(s *cluster.State) {
+		for d := range s.Documents(namedkeys.Collection.Name) {
+			known, ok := all[d.Key]
+			if !ok {
+				all[d.Key] = d
+			} else if merged, err := namedkeys.MergeValues(d.Key, known.Value, d.Value, master); err == nil {
+				known.Value = merged
+				all[d.Key] = known
+			}
+		}
+	}
+	if state != nil {
+		add(state)
+	}
+	for _, path := range disk.ResolvePaths(o.Drives) {
+		files, _ := backup.ReadAllRecoveries(path) // An object whose key is missing is reported.
+		for _, file := range files {
+			add(file.State)
+		}
+	}
+	return all
 }
 
-func (noDocuments) Documents(string) iter.Seq[cluster.Document] {
-	return func(func(cluster.Document) bool) {}
+// namedKeys is a control plane that has only the documents of named keys, by name.
+type namedKeys map[string]cluster.Document
+
+func (k namedKeys) Document(collection, name string) (cluster.Document, bool) {
+	d, ok := k[name]
+	return d, ok && collection == d.Collection
+}
+
+func (k namedKeys) Documents(collection string) iter.Seq[cluster.Document] {
+	if collection != namedkeys.Collection.Name {
+		k = nil
+	}
+	return maps.Values(k)
 }

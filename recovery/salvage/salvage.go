@@ -251,7 +251,7 @@ func (r *run) findVersions(ctx context.Context) (missing bool) {
 	if m.Damaged() {
 		r.incomplete("parts of the metadata are unreadable, so records may be missing")
 	}
-	return missing || m.Damaged() || len(r.restarted) > 0
+	return missing || m.Damaged() || len(r.restarted) > 0 || r.retainsShards
 }
 
 func (r *run) incomplete(why string) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/loss"
@@ -72,8 +73,12 @@ func (d decoder) readStored(ctx context.Context, data *metadata.Data, w io.Write
 
 func (d decoder) readInline(data *metadata.Data) ([]byte, error) {
 	rows, found, unreadable := make([][]byte, data.Profile.N()), 0, 0
+	var drives []*disk.ReadOnly
 	for _, db := range d.databases {
-		row, err := db.drive.ShardRow(data.ID, 0)
+		drives = append(drives, db.drive)
+	}
+	for _, drive := range append(drives, d.forks...) {
+		row, err := drive.ShardRow(data.ID, 0)
 		if err != nil {
 			unreadable++
 		}
@@ -112,7 +117,7 @@ func (d decoder) readChunk(ctx context.Context, c erasure.Chunk, w io.Writer, of
 func (d decoder) openShard(ctx context.Context, c erasure.Chunk, index int) (erasure.Source, error) {
 	var chosen erasure.Source
 	var unreadable error
-	for _, drive := range d.drives {
+	for _, drive := range slices.Concat(d.drives, d.forks) {
 		next, err := drive.OpenShard(ctx, c.Shard(index))
 		if err != nil {
 			if !errs.Is(err, errs.NotFound) {

@@ -33,6 +33,9 @@ type backfillRecord struct {
 	All    bool   `json:"all,omitempty"`    // that resync has not finished
 	After  string `json:"after,omitempty"`  // the last key that was marked
 	Done   bool   `json:"done,omitempty"`
+	// Began is when the unfinished backfill started. Its marks are pending since then, so that a backfill
+	// that continues after an outage does not replace the objects that clients have written since.
+	Began time.Time `json:"began,omitzero"`
 	// Readded is the bucket.ReplicationRule.Readded for which all versions have been or are being sent.
 	Readded string `json:"readded,omitempty"`
 	// Replicas means that the backfill includes replicas. Those from before cluster version 4 do not.
@@ -60,7 +63,7 @@ func backfillsOf(b object.Bucket) map[string]backfillRecord {
 		rule := &rules.Rules[i]
 		r := records[rule.Destination()]
 		if r.Bucket != b.ID || r.Epoch != b.Epoch {
-			r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: r.Resync, All: r.All, Readded: r.Readded}
+			r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: r.Resync, All: r.All, Readded: r.Readded, Began: r.Began}
 		}
 		if rule.Existing && rule.Readded != r.Readded { // The destination's old marks are unreliable.
 			r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: r.Resync, All: true, Readded: rule.Readded}
@@ -102,7 +105,7 @@ func (s *Sender) Resync(ctx context.Context, b object.Bucket, destination string
 	}
 	id := rand.Text()
 	return s.changeRecord(ctx, b, destination, func(_ *bucket.Config, r *backfillRecord) error {
-		*r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: id, All: true, Readded: r.Readded}
+		*r = backfillRecord{Bucket: b.ID, Epoch: b.Epoch, Resync: id, All: true, Readded: r.Readded, Began: s.env.Now()}
 		return nil
 	})
 }
@@ -142,6 +145,14 @@ func (s *Sender) backfill(ctx context.Context) error {
 }
 
 func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination string, r backfillRecord) error {
+	if r.Began.IsZero() {
+		r.Began = s.env.Now()
+		if err := s.saveBackfill(ctx, b, destination, r); err != nil {
+			return err
+		}
+	}
+	marks := s.marks.Backdated(r.Began)
+
 	// After the fence, every write is either marked by its own commit or visible to the listing.
 	if err := s.marks.Fence(ctx, b); err != nil {
 		return err
@@ -150,9 +161,9 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 	resync.Write([]byte(r.Resync + "/" + r.Readded))
 	mark := func(a metadata.Address) (int, error) {
 		if r.All {
-			return s.marks.Resync(ctx, a, destination, resync.Sum64()|1)
+			return marks.Resync(ctx, a, destination, resync.Sum64()|1)
 		}
-		return s.marks.Mark(ctx, a, destination, object.MarkExisting)
+		return marks.Mark(ctx, a, destination, object.MarkExisting)
 	}
 	for began, start := time.Now(), r.After; !r.Done && time.Since(began) < saveEvery; {
 		keys, more, err := s.marks.Keys(ctx, b, r.After)
@@ -173,7 +184,13 @@ func (s *Sender) backfillStep(ctx context.Context, b object.Bucket, destination 
 	}
 	if r.Done {
 		r.All, r.After = false, ""
+		r.Began = time.Time{}
 	}
+	return s.saveBackfill(ctx, b, destination, r)
+}
+
+// saveBackfill stores the progress of a backfill.
+func (s *Sender) saveBackfill(ctx context.Context, b object.Bucket, destination string, r backfillRecord) error {
 	return s.changeRecord(ctx, b, destination, func(_ *bucket.Config, stored *backfillRecord) error {
 		if stored.Resync == r.Resync { // Otherwise a new resync has replaced this backfill.
 			next := r

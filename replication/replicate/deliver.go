@@ -52,10 +52,13 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 // sends reports whether v is due for a transfer.
 func (l *lane) sends(v *object.MarkedVersion) bool {
 	m := v.State.Mark(l.id.destination)
+	if m.IsHidden() {
+		return !v.IsLatest // The destination need not serve a noncurrent version, so its delivery now succeeds.
+	}
 	if !isDue(m) || !m.Relayed && !m.Missing {
 		return isDue(m)
 	}
-	rule := l.rules.Load().RuleFor(l.id.destination, v.Key, tagsOf(v))
+	rule := l.rules.Load().RuleFor(l.id.destination, v.Key, tagsOf(&v.Info))
 	if rule == nil {
 		return false
 	}
@@ -65,7 +68,7 @@ func (l *lane) sends(v *object.MarkedVersion) bool {
 	return rule.Replicas != bucket.SkipReplicas
 }
 
-func tagsOf(v *object.MarkedVersion) func(key, value string) bool {
+func tagsOf(v *object.Info) func(key, value string) bool {
 	return func(key, value string) bool { return slices.Contains(v.Tags, metadata.Field{Name: key, Value: value}) }
 }
 
@@ -107,6 +110,7 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 	}
 	var acks []object.Ack
 	var failed error
+	copyState := k.CopyState(l.id.destination)
 	for _, t := range transfers {
 		if err := checkLock(destination, t); err != nil {
 			failed = err
@@ -115,8 +119,13 @@ func (l *lane) send(ctx context.Context, a metadata.Address, k *object.KeyBacklo
 			}
 			break // If it arrived after the newer versions, it would hide them.
 		}
+		t.Copy = copyState
+		t.Delayed = check.Delayed()
+		t.isRetry = l.hasFailed(key)
+		t.latestOnly = destination.LatestOnly()
 		ack, err := l.transfer(ctx, a, destination, t)
 		ack.Hiding = hiding[t]
+		copyState.Apply(&ack)
 		if mayLeaveCheck := err != nil || ack.Unanswered || ack.MayRepeat; hadNoCheck && mayLeaveCheck {
 			l.setOwnCheck(key, true)
 		}
@@ -227,7 +236,7 @@ func isDue(m *object.Mark) bool { return m != nil && m.Pending() && m.Failure ==
 
 // appendTransfer appends the transfer of v, or of a deletion if v is nil, if an enabled rule governs it.
 func (l *lane) appendTransfer(list []*Transfer, source object.Bucket, key string, v *object.MarkedVersion, m object.Mark) []*Transfer {
-	t := &Transfer{Source: source, Key: key, Version: v, Mark: m, Pacer: &l.pacer}
+	t := &Transfer{Source: source, Key: key, Version: v, Mark: m, Pacer: &l.pacer, Now: l.s.env.Now}
 	if t.Rule = ruleFor(t, l.id.destination); t.Rule == nil || t.Rule.Disabled {
 		return list
 	}
@@ -239,7 +248,7 @@ func (l *lane) appendTransfer(list []*Transfer, source object.Bucket, key string
 func ruleFor(t *Transfer, destination string) *bucket.ReplicationRule {
 	rules := t.Source.Config.Replication()
 	if t.Version != nil {
-		return rules.RuleFor(destination, t.Key, tagsOf(t.Version))
+		return rules.RuleFor(destination, t.Key, tagsOf(&t.Version.Info))
 	}
 	for i := range rules.Rules { // The deletion is not obsolete, so there are rules.
 		if r := &rules.Rules[i]; r.Deletes && !r.Disabled && r.Destination() == destination && strings.HasPrefix(t.Key, r.Prefix) {
@@ -309,6 +318,8 @@ func (l *lane) transfer(ctx context.Context, a metadata.Address, destination Des
 			}
 		}
 	}
+	ack.Written = t.Written
+	ack.Conflict = t.conflict
 	if ack.Unanswered = t.Unanswered; err == nil && t.TagsDropped {
 		if err := l.recordDroppedTags(ctx, t); err != nil {
 			return ack, Unreadable(err)

@@ -13,6 +13,7 @@ package replicate
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -101,10 +102,14 @@ type Transfer struct {
 	AttributesOnly bool
 	// Pacer spaces the requests to the destination. It may be nil.
 	Pacer *retry.Pacer
-	// Delayed holds the states that a delayed request can produce. It is set for Verify.
+	// Delayed holds the states that a delayed request can produce.
 	Delayed []object.Content
 	// Requests replaces Delayed at an ordered destination. It includes those for other versions of the key.
 	Requests []object.VersionRequest
+	// Copy is the stored knowledge about the destination's current object.
+	Copy object.CopyState
+	// Now returns the time of the source's clock.
+	Now func() time.Time
 
 	// The Destination sets the fields below, whether or not it returns an error.
 
@@ -112,6 +117,12 @@ type Transfer struct {
 	Unanswered bool
 	// TagsDropped means that the destination has not stored the version's tags.
 	TagsDropped bool
+	// Written is set if a plain S3 request has changed the key's current object, or if a conflict is over.
+	Written *object.WrittenCopy
+
+	isRetry    bool          // the previous attempt has failed
+	latestOnly bool          // as reported by Destination.LatestOnly
+	conflict   object.CopyID // set by Conflict
 }
 
 // ErrChanged means that the source no longer has the version of a Transfer. The key is read again,

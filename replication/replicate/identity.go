@@ -3,24 +3,15 @@ package replicate
 import (
 	"context"
 	"errors"
-	"sync"
-	"time"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/internal/errs"
-	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/object"
 )
 
 // The ID of a destination bucket is stored in the control plane before the first delivery. If the
 // destination later reports another ID, that bucket has none of the earlier changes, so nothing is sent
 // and no watermark is reported until a resync.
-
-const (
-	identifyEvery   = time.Minute // minimum interval between the leader's probes of one destination
-	identifyPause   = time.Second // between the leader's probes of any two destinations
-	identifyTimeout = 10 * time.Second
-)
 
 // ErrReplaced means that the destination bucket is not the one that has received the earlier changes.
 var ErrReplaced = errors.New("the destination bucket was deleted and created again, or the remote leads to another store; " +
@@ -56,6 +47,13 @@ func (s *Sender) changeState(
 // identify probes a rule's destination, and stores and returns what that shows.
 func (s *Sender) identify(ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule) (bucket.DestinationState, error) {
 	found, err := s.destinations.Identify(ctx, b, rule)
+	return s.storeIdentity(ctx, b, rule, found, err)
+}
+
+// storeIdentity stores and returns what the results of Destinations.Identify show.
+func (s *Sender) storeIdentity(
+	ctx context.Context, b object.Bucket, rule *bucket.ReplicationRule, found Identity, err error,
+) (bucket.DestinationState, error) {
 	deleted := errors.Is(err, ErrNoBucket)
 	if err != nil && (!deleted || b.Config.DestinationState(rule.Destination()).Identity == "") {
 		return bucket.DestinationState{}, err
@@ -71,52 +69,6 @@ func (s *Sender) identify(ctx context.Context, b object.Bucket, rule *bucket.Rep
 			state.Replaced, state.Deleted = true, false
 		}
 	})
-}
-
-// Identify checks whether the destination buckets of b, if they have IDs, are still the same. Later
-// surveys show the result. A destination that does not respond keeps its state.
-func (s *Sender) Identify(ctx context.Context, b object.Bucket) {
-	ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
-	defer cancel()
-	var probing sync.WaitGroup
-	defer probing.Wait()
-	rules := b.Config.Replication()
-	for _, destination := range rules.Destinations() {
-		if state, rule := b.Config.DestinationState(destination), rules.EnabledRule(destination); rule != nil && state.Identity != "" && !state.Replaced {
-			probing.Go(func() { _, _ = s.identify(ctx, b, rule) }) // The deliveries report a destination that is unreachable.
-		}
-	}
-}
-
-// identifyAll makes the leader probe all destinations in turn, so that it also notices the replacement of
-// a bucket that receives no changes. A store without IDs is probed only once.
-func (s *Sender) identifyAll(ctx context.Context) {
-	var probing sync.WaitGroup // identifyTimeout and identifyPause limit the number of probes.
-	defer probing.Wait()
-	for retry.Sleep(ctx, identifyEvery) {
-		for _, p := range s.currentPlans() {
-			for i := 0; i < len(p.statuses) && s.leads(); i++ {
-				destination := p.statuses[i].Destination
-				b, err := s.store.HeadBucket(ctx, p.bucket.Name)
-				state, rule := b.Config.DestinationState(destination), b.Config.Replication().EnabledRule(destination)
-				if err != nil || rule == nil || state.Replaced || state.Identity == "" && p.anonymous[i].Load() {
-					continue
-				}
-				if b.Config.AwaitsReplicationStart() { // The operator has not yet allowed contacting the destination.
-					continue
-				}
-				probing.Go(func() {
-					ctx, cancel := context.WithTimeout(ctx, identifyTimeout)
-					defer cancel()
-					state, err := s.identify(ctx, b, rule)
-					p.anonymous[i].Store(err == nil && state.Identity == "")
-				})
-				if !retry.Sleep(ctx, identifyPause) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // open returns a rule's destination, unless it is another bucket than the one that has received the

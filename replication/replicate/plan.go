@@ -3,19 +3,17 @@ package replicate
 import (
 	"maps"
 	"slices"
-	"sync/atomic"
 
 	"github.com/ostraka/ostraka/object"
 )
 
 // plan holds what follows from one revision of a bucket's configuration, so that an idle bucket needs
-// no parsing. Only anonymous changes.
+// no parsing. It is immutable.
 type plan struct {
 	bucket    object.Bucket
 	statuses  []Status // one for each destination, with only the fields that follow from the configuration
 	backfills map[string]backfillRecord
-	limited   bool          // a rule has a bandwidth limit
-	anonymous []atomic.Bool // for each status: a probe has shown that the destination has no ID
+	limited   bool // a rule has a bandwidth limit
 }
 
 func newPlan(b object.Bucket) *plan {
@@ -27,7 +25,6 @@ func newPlan(b object.Bucket) *plan {
 			Disabled: b.Config.Replication().EnabledRule(destination) == nil, State: b.Config.DestinationState(destination),
 			rules: rulesID{b.Epoch, records[destination].Resync}})
 	}
-	p.anonymous = make([]atomic.Bool, len(p.statuses))
 	return p
 }
 

@@ -146,7 +146,7 @@ func (s *Sender) verifyCopy(ctx context.Context, a metadata.Address, b object.Bu
 func (s *Sender) verifyTransfer(ctx context.Context, a metadata.Address, t *Transfer) (verdict, error) {
 	b, v, destination := t.Source, t.Version, t.Mark.Destination
 	switch {
-	case t.Mark.Missing, v.IsLost(destination):
+	case t.Mark.Missing, t.Mark.HasYielded(), v.IsLost(destination):
 		return intact, nil
 	case t.Mark.Pending():
 		return undelivered, nil

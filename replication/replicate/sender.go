@@ -35,6 +35,8 @@ type Sender struct {
 	leads        func() bool
 	largeSize    int64       // the size from which an object counts as large
 	survey       work.Signal // requests a survey
+	inspector    Inspector   // if nil, no copies are verified
+	records      Records
 
 	mu       sync.Mutex           // guards the fields below
 	surveys  uint64               // the number of surveys that have started
@@ -43,7 +45,8 @@ type Sender struct {
 	lanes    map[laneID]*lane
 	retired  map[laneID]LaneStatus // the statistics of lanes that have stopped for lack of work
 	progress map[laneID]*progress
-	fenced   map[uint64]uint64 // the bucket epoch that this process has fenced, by bucket ID
+	fenced   map[uint64]uint64      // the bucket epoch that this process has fenced, by bucket ID
+	probes   map[string]*probeState // by recordKey
 }
 
 // laneID identifies a destination of a bucket.
@@ -55,7 +58,7 @@ type laneID struct {
 // New returns a Sender. leads reports whether this process performs the cluster-wide tasks.
 func New(env *work.Env, store *object.Store, destinations Destinations, leads func() bool) *Sender {
 	return &Sender{env: env, store: store, marks: object.NewReplicator(store), destinations: destinations, leads: leads,
-		largeSize: largeSize, survey: work.NewSignal(),
+		largeSize: largeSize, survey: work.NewSignal(), records: new(MemoryRecords), probes: map[string]*probeState{},
 		plans: map[uint64]*plan{}, marked: map[uint64]time.Time{}, retired: map[laneID]LaneStatus{},
 		lanes: map[laneID]*lane{}, progress: map[laneID]*progress{}, fenced: map[uint64]uint64{}}
 }
@@ -73,7 +76,8 @@ func (s *Sender) Run(ctx context.Context) {
 		work.Every(ctx, s.env.Logger, backfill, time.Minute, "failed to mark existing objects for replication; will retry", s.backfill)
 	})
 	running.Go(func() { s.surveyAll(ctx) })
-	running.Go(func() { s.identifyAll(ctx) })
+	running.Go(func() { s.probeAll(ctx) })
+	running.Go(func() { s.verifyAll(ctx) })
 	running.Go(func() { s.findMarked(ctx, &running) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()

@@ -28,6 +28,9 @@ const (
 	restFactor         = 10 // surveys take at most about a tenth of the time
 )
 
+// NoBucketProblem describes a destination bucket that does not exist.
+const NoBucketProblem = "the destination bucket has been deleted; create it again, and run `ostraka admin replication resync`"
+
 // Status describes the backlog of one destination of a bucket.
 type Status struct {
 	Paused string // the reason why the bucket is paused, or ""
@@ -101,7 +104,7 @@ func (s *Status) Problem() string {
 	case s.State.Replaced:
 		return ErrReplaced.Error()
 	case s.State.Deleted:
-		return "the destination bucket has been deleted; create it again, and run `ostraka admin replication resync`"
+		return NoBucketProblem
 	case s.Missing > 0 && s.Missing == s.skipped && !s.Backfilling:
 		return fmt.Sprintf("the destination is missing %d of the replicas whose tags or locks were changed in this bucket; "+
 			"if they were deleted there, delete these versions here too; otherwise, check the replication from their origin", s.Missing)

@@ -3,26 +3,34 @@ package replicate
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
+	"github.com/ostraka/ostraka/object"
 )
 
-const waitEvery = 100 * time.Millisecond
+const (
+	waitEvery    = 100 * time.Millisecond
+	confirmEvery = time.Second // while a destination cannot be checked
+)
 
 // Wait returns once every change of a bucket that was acknowledged before the call is at all its
 // destinations, or is listed as lost or withheld.
 //
 // It returns an error of kind Precondition if such a change has failed permanently,
-// if a destination has only disabled rules, or if it has a Status.Problem.
+// if a destination has only disabled rules, if it has a Status.Problem, or if it is missing a copy.
+// It keeps waiting while a destination is unreachable, even if nothing is pending.
 // If ctx ends first, it returns the last status together with the error. It retries failed surveys.
 func (s *Sender) Wait(ctx context.Context, name string) (list []Status, err error) {
 	const op = "replicate.Wait"
 	targets := map[string]Status{} // the first complete survey of each destination
 	confirmed := false
+	var failure error // of the last round that ctx has not interrupted
 	for first := true; ; first = false {
 		began := time.Now()
 		latest, err := s.Survey(ctx, name)
@@ -35,7 +43,9 @@ func (s *Sender) Wait(ctx context.Context, name string) (list []Status, err erro
 			list = latest
 		}
 		if first && slices.ContainsFunc(latest, func(x Status) bool { return x.State.Deleted }) {
-			_, _ = s.Confirm(ctx, name, nil) // The bucket may be back. The next survey shows that.
+			if b, err := s.store.HeadBucket(ctx, name); err == nil {
+				s.Probe(ctx, b) // The bucket may be back. The next survey shows that.
+			}
 			continue
 		}
 		done := err == nil
@@ -58,9 +68,12 @@ func (s *Sender) Wait(ctx context.Context, name string) (list []Status, err erro
 			}
 			done = done && !is.Backfilling && is.covers(target.last)
 		}
+		pause := waitEvery
 		if done && !confirmed {
 			if done, err = s.Confirm(ctx, name, list); errs.Is(err, errs.Precondition) {
 				return list, err
+			} else if err != nil {
+				pause = confirmEvery
 			}
 			if confirmed = err == nil; confirmed && !done {
 				clear(targets) // Wait for the repairs too.
@@ -69,35 +82,71 @@ func (s *Sender) Wait(ctx context.Context, name string) (list []Status, err erro
 		if done {
 			return list, nil
 		}
-		if !retry.Sleep(ctx, max(waitEvery, min(3*time.Since(began), 10*time.Second))) {
-			return list, errs.Wrap(op, cmp.Or(err, ctx.Err()))
+		if ctx.Err() == nil {
+			failure = err
+		}
+		if !retry.Sleep(ctx, max(pause, min(3*time.Since(began), 10*time.Second))) {
+			return list, errs.Wrap(op, cmp.Or(failure, err, ctx.Err()))
 		}
 	}
 }
 
 // Confirm checks at the destinations of a bucket what its marks cannot show: that each destination is
-// still the same bucket, and that no delayed request has changed a copy. It returns false while such a copy
-// awaits its repair. If an operator must intervene, the error has the kind Precondition.
+// reachable and still the same bucket, that no delayed request has changed a copy, and that a sample of the
+// copies exists. It returns false while a changed copy awaits its repair. If an operator must intervene, the
+// error has the kind Precondition.
 func (s *Sender) Confirm(ctx context.Context, name string, surveyed []Status) (confirmed bool, err error) {
-	const op = "replicate.Confirm"
 	b, err := s.store.HeadBucket(ctx, name)
 	if err != nil {
 		return false, err
 	}
-	s.Identify(ctx, b)
-	if b, err = s.store.HeadBucket(ctx, name); err != nil {
+	pending := make([]bool, len(surveyed))
+	failures := make([]error, len(surveyed))
+	var confirming sync.WaitGroup
+	for i := range surveyed {
+		confirming.Go(func() { pending[i], failures[i] = s.confirmDestination(ctx, b, surveyed[i]) })
+	}
+	confirming.Wait()
+
+	if i := slices.IndexFunc(failures, func(err error) bool { return errs.Is(err, errs.Precondition) }); i >= 0 {
+		return false, failures[i]
+	}
+	err = cmp.Or(failures...)
+	return err == nil && !slices.Contains(pending, true), err
+}
+
+// confirmDestination is Confirm for one destination. pending is true if a copy awaits its repair.
+func (s *Sender) confirmDestination(ctx context.Context, b object.Bucket, status Status) (pending bool, err error) {
+	const op = "replicate.Confirm"
+	incomplete := func(problem string) error {
+		return errs.E(op, errs.Precondition, "replication to "+status.Destination+" is incomplete: "+problem)
+	}
+	rule := b.Config.Replication().EnabledRule(status.Destination)
+	if rule == nil || b.Config.Paused() != "" {
+		return false, errStateChanged
+	}
+	probeErr := s.probe(ctx, b, rule, false)
+	if b, err = s.store.HeadBucket(ctx, b.Name); err != nil {
 		return false, err
 	}
-	confirmed = true
-	for _, status := range surveyed {
-		if status.State = b.Config.DestinationState(status.Destination); status.Problem() != "" {
-			return false, errs.E(op, errs.Precondition, "replication to "+status.Destination+" is incomplete: "+status.Problem())
-		}
-		pending, err := s.verifyCopies(ctx, b, &status)
-		if err != nil {
-			return false, errs.E(op, errs.Unavailable, "cannot recheck the copies at "+status.Destination+": "+err.Error())
-		}
-		confirmed = confirmed && !pending
+	status.State = b.Config.DestinationState(status.Destination)
+	switch {
+	case status.Problem() != "":
+		return false, incomplete(status.Problem())
+	case errors.Is(probeErr, ErrNoBucket):
+		return false, incomplete(NoBucketProblem)
+	case probeErr != nil:
+		return false, errs.E(op, errs.Unavailable, "cannot reach "+status.Destination+": "+probeErr.Error())
 	}
-	return confirmed, nil
+
+	if pending, err = s.verifyCopies(ctx, b, &status); err != nil {
+		return false, errs.E(op, errs.Unavailable, "cannot recheck the copies at "+status.Destination+": "+err.Error())
+	}
+	if err := s.checkSample(ctx, b, rule); err != nil {
+		return false, errs.E(op, errs.Unavailable, "cannot verify the copies at "+status.Destination+": "+errs.Public(err))
+	}
+	if v := s.VerificationOf(b, rule); len(v.Misses) > 0 {
+		return false, incomplete(v.Problem())
+	}
+	return pending, nil
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"golang.org/x/time/rate"
 
 	"github.com/ostraka/ostraka/bucket"
@@ -55,6 +56,8 @@ type world struct {
 	rotten atomic.Bool  // all shard files appear damaged
 	// noLeader turns off the continuous surveys, which are slow if many keys are pending for long.
 	noLeader bool
+	// fileOperations counts the calls that would wake a sleeping disk.
+	fileOperations atomic.Int64
 
 	ctx     context.Context // of the background work
 	cancel  context.CancelFunc
@@ -97,7 +100,13 @@ func (w *world) check(err error) {
 
 func (w *world) open() {
 	var err error
-	w.set, err = node.OpenSet(w.t.Context(), paths, node.Options{FS: w.fs, WatchEvery: -1,
+	counted := errorfs.Wrap(w.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind != errorfs.OpGetDiskUsage {
+			w.fileOperations.Add(1)
+		}
+		return nil
+	}))
+	w.set, err = node.OpenSet(w.t.Context(), paths, node.Options{FS: counted, WatchEvery: -1,
 		Disk: disk.Options{SweepEvery: -1, MemTableSize: 1 << 20, ReserveBytes: -1, StuckAfter: math.MaxInt64}})
 	w.check(err)
 	if w.table.Layout() == nil {

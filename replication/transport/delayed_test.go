@@ -67,7 +67,8 @@ func siteOf(t *testing.T, store http.Handler) *site {
 
 // inspectionOf returns the inspection of a destination in the state current.
 func inspectionOf(t *testing.T, source, delayed, current keyState) inspection {
-	return inspection{&transfer{destination: &destination{site: siteOf(t, current), protocol: S3}, Transfer: &replicate.Transfer{Key: "key",
+	d := &destination{Destinations: new(Destinations), site: siteOf(t, current), protocol: S3}
+	return inspection{&transfer{destination: d, Transfer: &replicate.Transfer{Key: "key",
 		Rule: &bucket.ReplicationRule{}, Version: &object.MarkedVersion{Info: *source.info()}, Delayed: []object.Content{object.ContentOf(delayed.info())}}}}
 }
 

@@ -68,8 +68,9 @@ func keyOf(rule *bucket.ReplicationRule) entryKey {
 
 // entry caches the client and the last probe of one destination.
 type entry struct {
-	used time.Time
-	last atomic.Pointer[site] // the last successful probe
+	used         time.Time
+	last         atomic.Pointer[site] // the last successful probe
+	lastRevision atomic.Uint64        // of the remote when last was probed
 
 	lock     chan struct{} // holds an element while the fields below are in use
 	client   *remote.Client
@@ -85,7 +86,7 @@ func New(c Config) *Destinations { return &Destinations{Config: c, entries: map[
 // Open implements replicate.Destinations. It fails in the same cases as Check, except that it
 // leaves missing write permissions to the transfers.
 func (d *Destinations) Open(ctx context.Context, source object.Bucket, rule *bucket.ReplicationRule) (replicate.Destination, error) {
-	s, err := d.cachedSite(ctx, rule)
+	s, err := d.cachedSite(ctx, rule, probeLifetime)
 	var protocol string
 	if err == nil {
 		protocol, err = s.protocolFor(d.Storage.StoreID, &source)
@@ -117,29 +118,6 @@ func (d *Destinations) Check(ctx context.Context, source object.Bucket, rule *bu
 	return protocol, nil
 }
 
-// Identify implements replicate.Destinations.
-func (d *Destinations) Identify(ctx context.Context, _ object.Bucket, rule *bucket.ReplicationRule) (replicate.Identity, error) {
-	client, err := d.connect(ctx, rule)
-	if err != nil {
-		return replicate.Identity{}, err
-	}
-	defer client.Close()
-	s, err := probe(ctx, client, rule.Bucket)
-	if responseOf(err).Code == "NoSuchBucket" {
-		return replicate.Identity{}, replicate.ErrNoBucket
-	} else if err != nil {
-		return replicate.Identity{}, errors.New(errs.Public(err))
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if e := d.entries[keyOf(rule)]; e != nil {
-		if cached := e.last.Load(); cached != nil && cached.identity != s.identity {
-			cached.outdated.Store(true)
-		}
-	}
-	return replicate.Identity{ID: s.identity, HasRules: s.hasRules}, nil
-}
-
 func (d *Destinations) connect(ctx context.Context, rule *bucket.ReplicationRule) (*remote.Client, error) {
 	client, err := d.Remotes.Connect(ctx, rule.Remote)
 	if err == nil {
@@ -148,25 +126,31 @@ func (d *Destinations) connect(ctx context.Context, rule *bucket.ReplicationRule
 	return client, err
 }
 
-// cachedSite returns the result of a recent probe. Concurrent calls share one probe.
-func (d *Destinations) cachedSite(ctx context.Context, rule *bucket.ReplicationRule) (*site, error) {
+// entryFor returns the entry of a rule's destination, and records its use.
+func (d *Destinations) entryFor(rule *bucket.ReplicationRule) *entry {
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	e := d.entries[keyOf(rule)]
 	if e == nil {
 		e = &entry{lock: make(chan struct{}, 1)}
 		d.entries[keyOf(rule)] = e
 	}
 	e.used = time.Now()
-	d.mu.Unlock()
+	return e
+}
+
+// cachedSite returns the result of a probe that is younger than lifetime. Concurrent calls share one probe.
+func (d *Destinations) cachedSite(ctx context.Context, rule *bucket.ReplicationRule, lifetime time.Duration) (*site, error) {
+	e := d.entryFor(rule)
 	select {
 	case e.lock <- struct{}{}:
 		defer func() { <-e.lock }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	revision, lifetime := d.Remotes.Revision(rule.Remote), probeLifetime
+	revision := d.Remotes.Revision(rule.Remote)
 	if e.site == nil || e.site.outdated.Load() {
-		lifetime = failureLifetime
+		lifetime = min(lifetime, failureLifetime)
 	}
 	if revision == e.revision && time.Since(e.probed) < lifetime {
 		return e.site, e.err
@@ -184,6 +168,7 @@ func (d *Destinations) cachedSite(ctx context.Context, rule *bucket.ReplicationR
 		if last := e.last.Swap(e.site); last != nil {
 			e.site.needsEvenParts.Store(last.needsEvenParts.Load())
 		}
+		e.lastRevision.Store(revision)
 	}
 	if e.probed = time.Now(); ctx.Err() != nil { // Other callers must not get this caller's error.
 		e.probed = time.Time{}

@@ -33,9 +33,9 @@ func (t plainTransfer) sendPlain(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	var current *remote.Version
 	if t.site.versioned() {
-		current, err := t.site.Current(ctx, t.Key)
-		if err != nil {
+		if current, err = t.site.Current(ctx, t.Key); err != nil {
 			return err
 		}
 		if t.isNew(current) && !current.DeleteMarker {
@@ -43,6 +43,7 @@ func (t plainTransfer) sendPlain(ctx context.Context) (err error) {
 				return err
 			} else if same {
 				t.note.ID, t.note.ETag = current.ID, current.ETag
+				t.recordWrite(current.ID, current.ETag)
 				return t.updateAttributes(ctx, current.ID) // They may have changed since that attempt.
 			}
 		}
@@ -50,7 +51,14 @@ func (t plainTransfer) sendPlain(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	return t.unlessConflict(ctx, current, t.putObject)
+}
+
+func (t plainTransfer) putObject(ctx context.Context) (err error) {
 	t.note.ID, t.note.ETag, err = t.store(ctx, t.request(http.MethodPut), nil)
+	if t.note.ETag != "" { // The data has arrived, even if a later request has failed.
+		t.recordWrite(t.note.ID, t.note.ETag)
+	}
 	return err
 }
 
@@ -92,23 +100,15 @@ func (t plainTransfer) recordAttempt(ctx context.Context, current *remote.Versio
 	return t.saveNote(ctx)
 }
 
-// hasSameData reports whether a version of the destination has the source's data. If the ETags differ,
-// it reads both, because either ETag may not be an MD5.
+// hasSameData reports whether a version of the destination has the source's data.
 func (t *transfer) hasSameData(ctx context.Context, v *remote.Version) (bool, error) {
-	if v.Size != t.Version.Size || v.ETag == t.Version.ETag {
-		return v.Size == t.Version.Size, nil
-	}
-	data, err := t.site.Open(ctx, v)
-	if err != nil {
-		return false, err
-	}
-	defer data.Close()
-	return (&compare.Buckets{Storage: t.Storage, Local: t.Source}).SameData(ctx, data, &t.Version.Info)
+	buckets := &compare.Buckets{Storage: t.Storage, Source: t.site.Bucket, Local: t.Source}
+	return buckets.HasSameData(ctx, v, &t.Version.Info)
 }
 
 func (t plainTransfer) sendPlainMarker(ctx context.Context) error {
 	if !t.site.versioned() {
-		return t.deleteKey(ctx)
+		return t.unlessConflict(ctx, nil, t.deleteKey)
 	}
 	current, err := t.site.Current(ctx, t.Key)
 	if err == nil && current == nil { // Not every store reveals a delete marker in its response to HEAD.
@@ -126,7 +126,7 @@ func (t plainTransfer) sendPlainMarker(ctx context.Context) error {
 	if err := t.recordAttempt(ctx, current); err != nil {
 		return err
 	}
-	return t.deleteKey(ctx)
+	return t.unlessConflict(ctx, current, t.deleteKey)
 }
 
 // newestMarker returns the newest delete marker that the destination lists for the key, or nil.
@@ -140,22 +140,28 @@ func (t plainTransfer) newestMarker(ctx context.Context) (*remote.Version, error
 
 // deleteCurrent delivers a deletion in an unversioned source.
 func (t plainTransfer) deleteCurrent(ctx context.Context) error {
-	if t.site.versioned() {
-		current, err := t.site.Current(ctx, t.Key)
-		switch {
-		case err != nil:
-			return err
-		case current == nil: // The status 404 may come from a proxy whose backend is down.
-			return t.site.checkReachable(ctx)
-		case current.DeleteMarker:
-			return nil
-		}
+	if !t.site.versioned() {
+		return t.unlessConflict(ctx, nil, t.deleteKey)
 	}
-	return t.deleteKey(ctx)
+	current, err := t.site.Current(ctx, t.Key)
+	switch {
+	case err != nil:
+		return err
+	case current == nil: // The status 404 may come from a proxy whose backend is down.
+		return t.site.checkReachable(ctx)
+	case current.DeleteMarker:
+		t.recordWrite(current.ID, "")
+		return nil
+	}
+	return t.unlessConflict(ctx, current, t.deleteKey)
 }
 
 func (t plainTransfer) deleteKey(ctx context.Context) error {
-	if _, err := t.do(ctx, t.request(http.MethodDelete)); !isMissing(err) {
+	resp, err := t.do(ctx, t.request(http.MethodDelete))
+	switch {
+	case err == nil:
+		t.recordWrite(resp.Header.Get("X-Amz-Version-Id"), "")
+	case !isMissing(err):
 		return err
 	}
 	return nil

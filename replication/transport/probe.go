@@ -43,9 +43,12 @@ type site struct {
 	outdated     atomic.Bool // a response has contradicted the probe
 	subresources sync.Map    // the subresources that a probe has shown to be supported
 	// The flags below are set by the responses to transfers.
-	needsEvenParts         atomic.Bool // all parts of an upload except the last must have the same size
-	rejectsTags            atomic.Bool // an upload with tags fails
-	keepsTags, ignoresTags atomic.Bool
+	needsEvenParts           atomic.Bool // all parts of an upload except the last must have the same size
+	rejectsTags              atomic.Bool // an upload with tags fails
+	rejectsConditionalPut    atomic.Bool // an upload with If-Match or If-None-Match fails although the condition holds
+	rejectsConditionalDelete atomic.Bool // likewise for a deletion, which fewer stores support
+	deniesReads              atomic.Bool // the credentials may not read objects
+	keepsTags, ignoresTags   atomic.Bool
 }
 
 func (s *site) versioned() bool { return s.Versioning == object.Enabled }

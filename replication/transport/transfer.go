@@ -34,6 +34,8 @@ type transfer struct {
 	withoutTags bool                  // the destination has rejected the tags, and the rule drops them
 	rejection   *remote.ResponseError // the cause of a permanent failure, if it was a response
 	direct      *directUpload         // if set, the data has no source bucket
+	condition   http.Header           // if set, the object is replaced or deleted only under this condition
+	served      string                // the last s3api.ReplicaServedHeader
 }
 
 // note is the stored state of a version's transfer, in object.Mark.Note.
@@ -89,12 +91,19 @@ func (d *destination) LatestOnly() bool { return d.protocol == S3 && !d.site.ver
 
 // Send implements replicate.Destination.
 func (d *destination) Send(ctx context.Context, of *replicate.Transfer) (string, error) {
+	if of.Mark.HasYielded() && !d.Ordered() {
+		return of.Mark.Note, nil // Only the tags or the lock have changed, and the version has no copy to update.
+	}
+
 	t := d.newTransfer(of)
 	if t.note.Source != t.Version.ETag {
 		t.abortUpload(ctx)
 		t.note = note{Source: t.Version.ETag}
 	}
 	err := t.sendWithOrWithoutTags(ctx)
+	if err == nil && d.Ordered() && t.Version.IsLatest && !t.AttributesOnly {
+		err = t.run(ctx, servedCheck{t}.checkServed)
+	}
 	if err == nil || replicate.IsPermanent(err) || errors.Is(err, replicate.ErrChanged) {
 		t.abortUpload(ctx) // An earlier attempt may have left one.
 	}
@@ -183,6 +192,7 @@ func isUnanswered(err error) bool {
 
 // doOnce sends a request. A replica request succeeds only if the response confirms the protocol.
 func (t *transfer) doOnce(ctx context.Context, r remote.Request) (*remote.Response, error) {
+	r = t.withCondition(r)
 	var connected atomic.Bool
 	resp, err := t.site.Do(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }}), r)
 	if connected.Load() && changesKey(&r) && isUnanswered(err) {
@@ -192,6 +202,9 @@ func (t *transfer) doOnce(ctx context.Context, r remote.Request) (*remote.Respon
 	if t.protocol == Ostraka && (err == nil && !confirmed || responseOf(err).Status == http.StatusNotImplemented) {
 		t.site.outdated.Store(true)
 		return nil, errors.New("the destination did not confirm the replica: check that the remote's URL still leads to the same store")
+	}
+	if confirmed {
+		t.served = resp.Header.Get(s3api.ReplicaServedHeader)
 	}
 	return resp, err
 }

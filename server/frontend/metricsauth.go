@@ -114,10 +114,7 @@ func (l *MetricsAuth) Restricted(cfg *config.Server) bool {
 
 // WarnIfPublic logs a warning if unauthenticated clients on other machines can read the metrics.
 func (l *MetricsAuth) WarnIfPublic(cfg *config.Server, log *slog.Logger) {
-	host, _, _ := net.SplitHostPort(cfg.Address) // An invalid address fails later.
-	loopback := host == "localhost" || net.ParseIP(host).IsLoopback()
-	proxied := len(cfg.PublicHosts)+len(cfg.TrustedProxies) > 0
-	if !l.Restricted(cfg) && (!loopback || proxied) {
+	if !l.Restricted(cfg) && cfg.IsS3Exposed() {
 		log.Warn("metrics and readiness details are public at the S3 address: set --operator-address or --metrics-token-file to restrict them", "address", cfg.Address)
 	}
 }

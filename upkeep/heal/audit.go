@@ -159,6 +159,7 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 		return dependenceUnverified
 	}
 	for _, view := range views {
+		view = a.withoutReplacedParts(ctx, group, addr, view)
 		isNotWrittenOff := func(v *metadata.Version) bool { return !v.IsWrittenOff() }
 		err := a.Versions(group, addr, view, work.ExistingThroughout).EachData(ctx, isNotWrittenOff, func(data *metadata.Data) error {
 			for chunkIndex := uint32(0); chunkIndex < data.Chunks() && dependence != dependentOnDrives && ctx.Err() == nil; chunkIndex++ {
@@ -173,6 +174,24 @@ func (a *audit) verifyRegister(ctx context.Context, addr metadata.Address) (depe
 		}
 	}
 	return dependence
+}
+
+// withoutReplacedParts removes the replaced data from the view of a part whose upload is open. No
+// acknowledged write needs that data, and after a re-encoding it may have no parity.
+func (a *audit) withoutReplacedParts(ctx context.Context, group placement.Group, addr metadata.Address, view *metadata.View) *metadata.View {
+	if addr.Kind != metadata.KindPart || view.State == nil || len(view.State.Dead) == 0 {
+		return view
+	}
+	uploads := a.candidateStates(ctx, group, metadata.Address{Kind: metadata.KindUpload, Bucket: addr.Bucket, Key: addr.Key, Upload: addr.Upload})
+	hasEnded := func(v *metadata.View) bool {
+		return v.State == nil || v.State.Current == nil || v.State.Current.Status != metadata.UploadOpen
+	}
+	if len(uploads) == 0 || slices.ContainsFunc(uploads, hasEnded) {
+		return view
+	}
+	state := *view.State
+	state.Dead = nil
+	return &metadata.View{State: &state}
 }
 
 // candidateStates returns the states of a register that a read could return, or nil if they are

@@ -44,6 +44,7 @@
 // then exceeds the counter Repaired by the number of lost registers. The state is degraded, and the
 // status lists up to ten such registers (lost.go), until they are repaired, overwritten, deleted or
 // written off. A written-off register leaves the work lists, and each check retries it (writeoff.go).
+// While healing is paused, the damage that reads report is still examined for losses (paused.go).
 //
 // # Garbage collection
 //

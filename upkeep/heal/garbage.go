@@ -119,6 +119,9 @@ func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) 
 // dead list would grow until the key rejects writes. When the drive returns, it finds some of its
 // shards as garbage while its rows are updated, and orphan collection finds the others. Neither
 // needs the dead list, because each shard's row has the address of its register.
+//
+// Likewise, it does not wait for the source drive of a move, which keeps the shards that its outdated
+// records reference. They become orphans when the move has finished.
 func (g *Garbage) deleteShards(ctx context.Context, layout *placement.Layout, group placement.Group, row *metadata.GarbageRow) error {
 	const op = "heal.deleteDeadData"
 	data := &row.Dead.Data
@@ -134,7 +137,9 @@ func (g *Garbage) deleteShards(ctx context.Context, layout *placement.Layout, gr
 			if !online || !inLayout || g.Retired(driveNum) {
 				continue
 			}
-			if err := drive.DeleteShard(ctx, row.Address, data.ID, chunkIndex, row.Guard); err != nil {
+			err := drive.DeleteShard(ctx, row.Address, data.ID, chunkIndex, row.Guard)
+			keptForOldRecord := errs.Is(err, errs.Conflict) && slices.Contains(group.Former, driveNum)
+			if err != nil && !keptForOldRecord {
 				return errs.Wrap(op, err)
 			}
 		}

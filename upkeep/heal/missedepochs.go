@@ -86,7 +86,7 @@ func (e *RemoteEpochs) tryInstall(ctx context.Context) (complete bool) {
 	work.Each(remoteEpochConcurrency, due, func(num uint16) {
 		var err error
 		if groups := changedGroups(e.checked[num], layout, num, local); len(groups) > 0 {
-			err = r.JoinEpochs(ctx, num, groups)
+			err = r.JoinEpochs(ctx, layout, num, groups)
 		}
 		mu.Lock()
 		defer mu.Unlock()

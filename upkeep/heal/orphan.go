@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -176,7 +175,7 @@ func (o *Orphans) CollectShard(
 	ctx context.Context, layout *placement.Layout, drive node.Drive, row *disk.ShardRow,
 ) (deleted bool, err error) {
 	if o.Losses().HoldsShards(layout.PartitionOf(row.Address.Bucket, row.Address.Key)) {
-		return false, nil // The shard's record may be on a lost drive.
+		return false, nil // This only saves the reads below. RetainsShards decides.
 	}
 	if row.Address.Kind == metadata.KindPart {
 		if err := o.removeAbortedUpload(ctx, layout, drive, &row.Address); err != nil {
@@ -214,7 +213,7 @@ func (o *Orphans) CollectShard(
 		return false, err
 	}
 	chunkGroup := layout.Group(layout.ChunkPartition(row.ID.Data, row.ID.Chunk, group.Partition))
-	if lost, err := o.mayHaveLostRecords(ctx, drive, group, chunkGroup); err != nil || lost {
+	if kept, err := o.RetainsShards(ctx, drive, group, chunkGroup); err != nil || kept {
 		return false, err
 	}
 	guardBallot, unreferenced, err := o.Meta.Orphan(ctx, group, row.Address, row.ID.Data, epoch)
@@ -222,7 +221,7 @@ func (o *Orphans) CollectShard(
 		return false, err
 	}
 	// A drive that was unreachable during the first check may have joined the round's quorum.
-	if lost, err := o.mayHaveLostRecords(ctx, drive, group, chunkGroup); err != nil || lost {
+	if kept, err := o.RetainsShards(ctx, drive, group, chunkGroup); err != nil || kept {
 		return false, err
 	}
 	var failures []error
@@ -248,40 +247,6 @@ func (o *Orphans) CollectShard(
 	return err == nil, err
 }
 
-// mayHaveLostRecords reports whether the scanned drive, or a drive of the groups, has lost writes that
-// the operator has not acknowledged. The absence of a record then proves nothing, and the operator
-// may still want to salvage the shards. Other drives that are out of service do not count, because
-// they may never return. Such a drive can join the next quorum, so callers check again after their
-// last read or round.
-func (o *Orphans) mayHaveLostRecords(ctx context.Context, scanned node.Drive, groups ...placement.Group) (bool, error) {
-	if lost, err := node.HasLostWrites(ctx, scanned); err != nil || lost {
-		return lost, err
-	}
-	checked := map[uint16]bool{scanned.Num(): true}
-	for _, group := range groups {
-		for _, num := range work.Holders(group) {
-			if checked[num] {
-				continue
-			}
-			checked[num] = true
-			drive, ok := o.Drive(num)
-			if !ok && o.InService(num) { // The drive has timed out, but it can still vote.
-				return false, errs.E("heal.orphans", errs.Timeout, fmt.Sprintf("drive %d did not respond in time", num))
-			}
-			if !ok {
-				continue
-			}
-
-			lost, err := node.HasLostWrites(ctx, drive)
-			isOffline := errs.Is(err, errs.Drive) || errs.Is(err, errs.Unavailable)
-			if lost || err != nil && !isOffline {
-				return lost, err
-			}
-		}
-	}
-	return false, nil
-}
-
 // isUploadReferenced reports whether any version of the key references the part's upload.
 func (o *Orphans) isUploadReferenced(
 	ctx context.Context, group placement.Group, epoch uint64, part *metadata.Address,
@@ -300,7 +265,7 @@ func (o *Orphans) isUploadReferenced(
 
 // removeAbortedUpload removes the registers of a part's upload if the upload was aborted or no
 // longer exists. Such an upload can never be completed. Its parts still exist only if a process
-// crashed before removing them.
+// crashed before removing them. Likewise, it releases the replaced data of a completed upload's part.
 func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Layout, drive node.Drive, part *metadata.Address) error {
 	epoch, bucketExists, err := o.Buckets.BucketEpoch(ctx, part.Bucket)
 	if err != nil || !bucketExists {
@@ -313,7 +278,7 @@ func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Lay
 		return err
 	}
 	if view.State == nil {
-		if lost, err := o.mayHaveLostRecords(ctx, drive, group); err != nil || lost {
+		if kept, err := o.RetainsShards(ctx, drive, group); err != nil || kept {
 			return err
 		}
 		// The upload has no record: its tombstone was dropped or never existed. This part was
@@ -325,16 +290,38 @@ func (o *Orphans) removeAbortedUpload(ctx context.Context, layout *placement.Lay
 		case referenced:
 			return errs.E("heal.removeAbortedUpload", errs.Corrupt, "an object version refers to a multipart upload whose metadata is missing")
 		}
-		if lost, err := o.mayHaveLostRecords(ctx, drive, group); err != nil || lost {
+		if kept, err := o.RetainsShards(ctx, drive, group); err != nil || kept {
 			return err
 		}
 		return o.garbageCollector.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
 	}
-	if current := view.State.Current; current != nil && current.Status != metadata.UploadAborted {
-		if current.Completed != nil && current.Completed.Upload != part.Upload && o.cleanUpReencoding != nil {
-			return o.cleanUpReencoding(ctx, *part)
-		}
+
+	current := view.State.Current
+	isAborted := current == nil || current.Status == metadata.UploadAborted
+	isReencoded := !isAborted && current.Completed != nil && current.Completed.Upload != part.Upload && o.cleanUpReencoding != nil
+	mayHaveLeftovers := !isAborted && current.Status == metadata.UploadCompleted && hasReplacedData(ctx, drive, group, epoch, part)
+	if !isAborted && !isReencoded && !mayHaveLeftovers {
 		return nil
 	}
+	if kept, err := o.RetainsShards(ctx, drive, group); err != nil || kept {
+		return err
+	}
+	if isReencoded {
+		return o.cleanUpReencoding(ctx, *part)
+	}
+	if mayHaveLeftovers {
+		return o.Buckets.ClearPart(ctx, *part)
+	}
 	return o.garbageCollector.deleteUpload(ctx, layout, group, epoch, &addr, part.Upload)
+}
+
+// hasReplacedData reports whether the drive's own row of a part lists replaced data. It returns false
+// if the drive has no such row, as with a later chunk. The members examine the part in their walks.
+func hasReplacedData(ctx context.Context, drive node.Drive, group placement.Group, epoch uint64, part *metadata.Address) bool {
+	if group.Position(drive.Num()) < 0 {
+		return false
+	}
+	header := metadata.Header{Drive: drive.Num(), Partition: group.Partition, Epoch: group.Epoch, BucketEpoch: epoch}
+	reply, err := drive.Read(ctx, &metadata.ReadRequest{Header: header, Address: *part})
+	return err == nil && reply.Row != nil && len(reply.Row.State.Dead) > 0
 }

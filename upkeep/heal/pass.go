@@ -67,6 +67,7 @@ type Passes struct {
 	// selects which drive and which list are read first.
 	cursors         map[uint16]workListCursors
 	readOrderOffset int
+	examinations    map[string]examination // by task key; nil unless healing is paused
 }
 
 const (
@@ -107,7 +108,10 @@ func (p *Passes) Pass(ctx context.Context) error {
 	}
 	paused := p.Paused()
 	if paused {
+		p.examineDamage(ctx, tasks)
 		tasks = nil
+	} else {
+		p.examinations = nil
 	}
 	p.mu.Lock()
 	p.progress.Pending = len(tasks)

@@ -105,7 +105,7 @@ func (s *Shards) RestoreFrom(
 			return false
 		}
 		s.restoreShard(ctx, row.Address, row.ID, &counts, func(data *metadata.Data, _ erasure.Chunk, shard *ShardState) error {
-			return s.restoreInline(ctx, row, data, shard)
+			return s.restoreInline(ctx, row.Address, data, int(row.ID.Index), shard, row.Inline)
 		})
 		return true
 	})
@@ -150,28 +150,43 @@ func (s *Shards) restoreFile(
 	}
 	addr, shardIndex := disk.OwnerAddress(header.Chunk.Owner), int(id.Index)
 	s.restoreShard(ctx, addr, id, counts, func(data *metadata.Data, chunk erasure.Chunk, shard *ShardState) error {
-		// The copy replaces a damaged file, which may have the only intact copy of some blocks.
-		if erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) != nil {
-			return errSourceDamaged
-		}
-		// A repair that is writing the shard may have too few sources, so wait for it to end.
-		for delay := 10 * time.Millisecond; ; delay *= 2 {
-			err := s.copyShard(ctx, addr, data, chunk, shardIndex, shard, open)
-			if !errors.Is(err, errOtherWriter) || delay > maxAttachDelay || !retry.Sleep(ctx, delay) {
-				return err
-			}
-		}
+		return s.copyIntactFile(ctx, addr, data, chunk, shardIndex, shard, open)
 	})
 }
 
-func (s *Shards) restoreInline(ctx context.Context, row *disk.ShardRow, data *metadata.Data, shard *ShardState) error {
-	shardIndex := int(row.ID.Index)
-	if erasure.VerifyInline(data.Profile, data.ID, data.Size, shardIndex, row.Inline) != nil {
+// copyIntactFile copies a shard file from a retired drive, if it is intact there.
+func (s *Shards) copyIntactFile(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shardIndex int, shard *ShardState,
+	open func(context.Context, erasure.ShardID) (erasure.Source, error),
+) error {
+	src, err := open(ctx, chunk.Shard(shardIndex))
+	if err != nil {
+		return errSourceDamaged
+	}
+	defer src.Close()
+	// The copy replaces a damaged file, which may have the only intact copy of some blocks.
+	if erasure.VerifyShard(ctx, src, chunk, shardIndex, s.Coders) != nil {
+		return errSourceDamaged
+	}
+	// A repair that is writing the shard may have too few sources, so wait for it to end.
+	for delay := 10 * time.Millisecond; ; delay *= 2 {
+		err := s.copyShard(ctx, addr, data, chunk, shardIndex, shard, open)
+		if !errors.Is(err, errOtherWriter) || delay > maxAttachDelay || !retry.Sleep(ctx, delay) {
+			return err
+		}
+	}
+}
+
+// restoreInline writes an inline shard from a retired drive, if it is intact.
+func (s *Shards) restoreInline(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, shardIndex int, shard *ShardState, content []byte,
+) error {
+	if erasure.VerifyInline(data.Profile, data.ID, data.Size, shardIndex, content) != nil {
 		return errSourceDamaged
 	}
 	// The write may outlive this call if the drive hangs, so it gets its own copy.
-	if err := shard.Drive.PersistShard(ctx, row.Address,
-		&metadata.Persist{Data: *data, Index: row.ID.Index, Inline: bytes.Clone(row.Inline)}); err != nil {
+	persist := &metadata.Persist{Data: *data, Index: uint8(shardIndex), Inline: bytes.Clone(content)}
+	if err := shard.Drive.PersistShard(ctx, addr, persist); err != nil {
 		return err
 	}
 	return s.verifyWritten(ctx, erasure.Chunk{Data: data.ID, Profile: data.Profile, Size: data.Size}, shardIndex, shard)

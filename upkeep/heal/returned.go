@@ -39,7 +39,7 @@ type Returned struct {
 	// drive outages to it.
 	Doubts *Invalidations
 	// JoinEpochs installs the epochs that began while a member was offline.
-	JoinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error
+	JoinEpochs func(ctx context.Context, layout *placement.Layout, drive uint16, groups []placement.Group) error
 
 	mu                 sync.Mutex      // guards the fields below
 	localDrives        map[uint16]bool // the local drives at the last poll
@@ -57,7 +57,7 @@ type Returned struct {
 // began while a member was offline.
 func NewReturned(
 	repairScheduler *Passes, orphanCollector *Orphans, checkInvalidations *Invalidations,
-	joinEpochs func(ctx context.Context, drive uint16, groups []placement.Group) error,
+	joinEpochs func(ctx context.Context, layout *placement.Layout, drive uint16, groups []placement.Group) error,
 ) *Returned {
 	return &Returned{
 		Env:                repairScheduler.Env,
@@ -268,7 +268,7 @@ func (r *Returned) installEpochsOn(ctx context.Context, layout *placement.Layout
 	if len(outdated) == 0 {
 		return nil
 	}
-	return r.JoinEpochs(ctx, drive.Num(), outdated)
+	return r.JoinEpochs(ctx, layout, drive.Num(), outdated)
 }
 
 // compareDrive finds the rows that a drive is missing and queues repairs for them.

@@ -25,6 +25,7 @@ import (
 // Shards verifies shards and rewrites those that are missing or damaged.
 type Shards struct {
 	*work.Env
+	OldDrives      OldDrives // optional
 	workLists      *Lists
 	copyBuffers    *bufpool.Pool
 	Written, Bytes atomic.Int64 // shards written and read back, and total bytes written
@@ -121,10 +122,11 @@ func (s *Shards) Chunk(
 	if len(toRebuild) == 0 {
 		return problems, nil
 	}
-	if data.Inline() {
-		err = s.rebuildInline(ctx, addr, data, shards, toRebuild)
-	} else {
-		err = s.RebuildFiles(ctx, addr, data, chunk, shards, toRebuild)
+	err = s.rebuild(ctx, addr, data, chunk, shards, toRebuild)
+	hasTooFewShards := err != nil && countIntactShards(shards) < int(data.Profile.Data)
+	if hasTooFewShards && s.copyFromReplacedDrives(ctx, addr, data, chunk, shards, toRebuild) {
+		toRebuild = slices.DeleteFunc(toRebuild, func(shardIndex int) bool { return shards[shardIndex].Good })
+		err = s.rebuild(ctx, addr, data, chunk, shards, toRebuild)
 	}
 	if err != nil && countIntactShards(shards) < int(data.Profile.Data) && s.Pace.Take(ctx, work.NominalBytes) == nil {
 		examiner := object.ShardExaminer{Drive: s.Drive, Layout: s.Layout, Retired: s.Retired, Coders: s.Coders, Timeout: s.Bound(chunk.Size)}
@@ -141,6 +143,16 @@ func (s *Shards) Chunk(
 		}
 	}
 	return problems, err
+}
+
+// rebuild rewrites the shards with the indexes in toRebuild.
+func (s *Shards) rebuild(
+	ctx context.Context, addr metadata.Address, data *metadata.Data, chunk erasure.Chunk, shards []ShardState, toRebuild []int,
+) error {
+	if data.Inline() {
+		return s.rebuildInline(ctx, addr, data, shards, toRebuild)
+	}
+	return s.RebuildFiles(ctx, addr, data, chunk, shards, toRebuild)
 }
 
 // copySurvivingShards returns nil if the source drives of moves have nothing left that could help

@@ -43,6 +43,12 @@ func (l lostChunks) affects(dead metadata.DeadData) bool {
 func (r *Repairs) classifyRegister(
 	ctx context.Context, group placement.Group, addr metadata.Address, chunks lostChunks,
 ) (state loss.State, err error) {
+	if addr.Kind == metadata.KindPart && len(chunks) > 0 {
+		// Replaced data that the object does not use is no loss. After a re-encoding, it may have no parity.
+		if err := r.Buckets.ClearPart(ctx, addr); err != nil {
+			r.Logger.Debug("failed to release the replaced data of a part", "bucket", addr.Bucket, "err", err)
+		}
+	}
 	view, err := r.readForRepair(ctx, group, addr)
 	if err != nil || view.State == nil || view.State.Current == nil {
 		return state, err

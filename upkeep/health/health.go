@@ -284,4 +284,7 @@ type Job struct {
 	Moves, MovesDone    int
 	Swaps               int
 	Pause, LongestPause time.Duration
+	// Transferred counts the pending repairs that this process has passed from source drives to the
+	// current members.
+	Transferred int64 `json:",omitempty"`
 }

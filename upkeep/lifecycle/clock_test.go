@@ -25,3 +25,21 @@ func TestClockIsTrustedAfterStablePeriod(t *testing.T) {
 		}
 	}
 }
+
+func TestJumpOfARunningClockIsIgnored(t *testing.T) {
+	const day = 24 * time.Hour
+	start := time.Unix(1_800_000_000, 0)
+	var c lifecycleClock
+	c.raise(start, 0)
+	for _, step := range []struct{ wall, running, want time.Duration }{
+		{day, day, day},
+		{700 * day, 2 * day, 2 * day},
+		{705 * day, 7 * day, 7 * day},
+		{-700 * day, 8 * day, -700 * day},
+		{39 * day, 9 * day, 39 * day},
+	} {
+		if got, _ := c.read(start.Add(step.wall), step.running); got.Sub(start) != step.want {
+			t.Errorf("%+v: got %v", step, got.Sub(start))
+		}
+	}
+}

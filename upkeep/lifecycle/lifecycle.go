@@ -7,6 +7,8 @@
 // a round that does nothing if the record has changed since that decision. Once a key is found to
 // change, the rounds check only what each action depends on (object.Basis).
 //
+// Rules are evaluated at the lifecycle time, which does not follow a long jump of the clock (time.go).
+//
 // Actions run on behalf of the bucket. No policy is evaluated, and locked versions are kept.
 package lifecycle
 
@@ -77,14 +79,17 @@ type Worker struct {
 	day     bucket.Day
 	ahead   func() time.Duration // how far the clock is ahead of other processes
 	created time.Time            // when the Worker was created
+	time    lifecycleClock
 
 	// The fields below are used only by the walking goroutine.
 	sweep            *sweep.Sweep[state, metadata.RegisterRow]
 	bucketsWithRules []object.Bucket // sorted by ID
 	fingerprint      string
 	clock            clockWatch
-	clockIsAhead     bool            // the clock is ahead, and a warning was logged
-	finishedToday    map[uint16]bool // whether each other drive has finished today's walk
+	clockIsAhead     bool                 // the clock is ahead, and a warning was logged
+	finishedToday    map[uint16]bool      // whether each other drive has finished today's walk
+	timeSaved        map[uint16]time.Time // the lifecycle time that was last stored on each local drive
+	timeAdopted      time.Time            // when the drives of all nodes were last read for their lifecycle time
 
 	total work.Total[Done]
 }
@@ -93,6 +98,7 @@ type Worker struct {
 // function that returns how far the clock is ahead of the clocks of other processes.
 func NewWorker(e *work.Env, store Store, day bucket.Day, ahead func() time.Duration) *Worker {
 	a := &Worker{Env: e, store: store, day: day, ahead: ahead, created: e.Now()}
+	a.timeSaved = make(map[uint16]time.Time)
 	a.sweep = sweep.NewSweep(e, work.JobAging, func(s *state) *sweep.Walk { return &s.Walk }, sweep.Within(a.spans), a)
 	return a
 }
@@ -102,11 +108,11 @@ func (a *Worker) Every() time.Duration {
 	return min(a.Env.Every, max(a.day.Begin(1).Sub(a.day.Begin(0))/20, time.Second/2))
 }
 
-// Work walks the local drives that are due, one at a time. It reads nothing if no bucket has rules.
+// Work walks the local drives that are due, one at a time. It reads no rows if no bucket has rules.
 func (a *Worker) Work(ctx context.Context) error {
 	a.clockIsStable(a.Now()) // watch the clock from startup, even without rules
 	l := a.Layout()
-	if a.store == nil || l == nil || a.Paused() || !a.reloadRules(l) {
+	if a.store == nil || l == nil || !a.updateTime(ctx) || a.Paused() || !a.reloadRules(l) {
 		return nil
 	}
 	return errs.Wrap("lifecycle.Work", a.sweep.Scan(ctx, a.Open()))
@@ -156,7 +162,8 @@ func (a *Worker) bucketOf(id uint64) *object.Bucket {
 // can be due. A drive that is seen for the first time waits until the next day.
 func (a *Worker) Due(ctx context.Context, d node.Drive, s *state) (bool, error) {
 	a.finishedToday = map[uint16]bool{} // Other drives may have finished their walks since the last call.
-	now := a.Now()
+	wall := a.Now()
+	now := a.timeAt(wall)
 	today := a.day.Of(now)
 	switch {
 	case s.Day == 0:
@@ -173,13 +180,14 @@ func (a *Worker) Due(ctx context.Context, d node.Drive, s *state) (bool, error) 
 		s.Day = today
 		return false, nil
 	}
-	return a.clockIsStable(now) && a.clockAgrees(), nil
+	return a.clockIsStable(wall) && a.clockAgrees(), nil
 }
 
-// nothingDue reports whether no action can be due on a drive yet. If the last walk's start time is
-// in the future, the clock was set back, and nothingDue does not trust the walk's result.
+// nothingDue reports whether no action can be due on a drive at the lifecycle time now. If the last
+// walk's start time is in the future, the clock was set back, and nothingDue does not trust the walk's
+// result.
 func (a *Worker) nothingDue(s *state, now time.Time) bool {
-	return s.Mark == a.fingerprint && (s.Next.IsZero() || now.Before(s.Next)) && !s.Begun.After(now.Add(work.ClockSkew))
+	return s.Mark == a.fingerprint && (s.Next.IsZero() || now.Before(s.Next)) && !s.Begun.After(a.Now().Add(work.ClockSkew))
 }
 
 // shouldApply reports whether drive d should apply the due actions of a partition. The partition's
@@ -195,7 +203,7 @@ func (a *Worker) shouldApply(ctx context.Context, g placement.Group, d node.Driv
 	finished, known := a.finishedToday[first.Num()]
 	if !known {
 		var s state
-		now := a.Now()
+		now := a.timeAt(a.Now())
 		finished = a.Load(ctx, first, work.JobAging, &s) == nil && !s.Walking() && (s.Day == a.day.Of(now) || a.nothingDue(&s, now))
 		a.finishedToday[first.Num()] = finished
 	}
@@ -204,7 +212,7 @@ func (a *Worker) shouldApply(ctx context.Context, g placement.Group, d node.Driv
 
 // Begin resets the state for a new walk.
 func (a *Worker) Begin(s *state) {
-	now := a.Now()
+	now := a.timeAt(a.Now())
 	s.Day, s.Mark, s.Next, s.Done = a.day.Of(now), a.fingerprint, time.Time{}, Done{}
 	for i := range a.bucketsWithRules {
 		s.recordDueTime(a.bucketsWithRules[i].Config.Lifecycle().Soonest(now, a.day))

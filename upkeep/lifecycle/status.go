@@ -40,6 +40,9 @@ func (a *Worker) Status(ctx context.Context) Status {
 			s.Silent++
 			continue
 		}
+		if !progress.Next.IsZero() {
+			progress.Next = progress.Next.Add(a.Delay()) // The drives store lifecycle times.
+		}
 		if progress.Mark != mark {
 			progress.Next = s.Tomorrow // the drive has not evaluated the current rules yet
 		}

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -86,10 +87,11 @@ func (r *record) due(at time.Time, day bucket.Day) ([]bucket.Due, time.Time) {
 // Visit applies the due actions for one page of registers. Only one member of a partition acts on
 // each register at a time.
 func (a *Worker) Visit(ctx context.Context, d node.Drive, s *state, rows []metadata.RegisterRow) error {
-	started := a.Now() // the whole page is evaluated as of this time
-	if !a.clockIsStable(started) {
+	wall := a.Now()
+	if !a.clockIsStable(wall) {
 		return sweep.ErrAgain
 	}
+	started := a.timeAt(wall) // the whole page is evaluated as of this time
 	l := a.Layout()
 	var list []*record
 	for i := range rows {
@@ -137,7 +139,7 @@ func (a *Worker) Visit(ctx context.Context, d node.Drive, s *state, rows []metad
 	if a.Paused() {
 		return sweep.ErrAgain
 	}
-	a.throttle(ctx, started)
+	a.throttle(ctx, wall)
 	return ctx.Err()
 }
 
@@ -258,12 +260,18 @@ func (a *Worker) expireBatch(ctx context.Context, list []*record, at time.Time) 
 	}
 }
 
+var errUploadRetained = errs.E("lifecycle.abortUpload", errs.Busy, "cannot abort an upload yet: its parts are kept after a loss of records")
+
 func (a *Worker) abortUpload(ctx context.Context, r *record, now time.Time, done *Done) error {
 	if len(a.refreshBuckets(ctx, []*record{r})) == 0 || r.err != nil {
 		return r.err
 	}
 	if at := a.abortTime(r); at.IsZero() || at.After(now) {
 		return nil
+	}
+	// The lost records may include the completion of this upload.
+	if kept, err := a.RetainsShards(ctx, nil, r.group); err != nil || kept {
+		return cmp.Or(err, errUploadRetained)
 	}
 	err := a.store.AbortUpload(ctx, *r.bucket, string(r.addr.Key), hex.EncodeToString(r.addr.Upload[:]))
 	if errors.Is(err, object.ErrNoSuchUpload) {

@@ -17,9 +17,11 @@ import (
 	"github.com/ostraka/ostraka/upkeep"
 	"github.com/ostraka/ostraka/upkeep/lifecycle"
 	"github.com/ostraka/ostraka/upkeep/upkeeptest"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// reading is a drive that counts the calls it receives and the rows it returns.
+// reading is a drive that counts the calls it receives and the rows it returns. It omits the calls for
+// the lifecycle time, which is stored even if nothing is due.
 type reading struct {
 	node.Drive
 	rows, calls *int
@@ -35,12 +37,16 @@ func (r reading) Rows(ctx context.Context, m *metadata.RowsRequest) (*metadata.R
 }
 
 func (r reading) Job(ctx context.Context, name string) ([]byte, error) {
-	*r.calls++
+	if name != work.JobAgingTime {
+		*r.calls++
+	}
 	return r.Drive.Job(ctx, name)
 }
 
 func (r reading) SetJob(ctx context.Context, name string, b []byte) error {
-	*r.calls++
+	if name != work.JobAgingTime {
+		*r.calls++
+	}
 	return r.Drive.SetJob(ctx, name, b)
 }
 

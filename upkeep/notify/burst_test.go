@@ -159,3 +159,39 @@ func TestLostEventsAreCountedExactly(t *testing.T) {
 		}
 	})
 }
+
+func TestRestartReportsTheEventsThatExistedOnlyInMemory(t *testing.T) {
+	for _, evicted := range []int{0, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			w := upkeeptest.New(t, object.Unversioned)
+			r := &receiver{got: map[string]int{}, down: true}
+			telling(w, "target")
+			n := notifier(w, r)
+			n.Now = time.Now
+			w.Events = n
+			gateway, end := w.Gateway()
+			defer end()
+			for i := range metadata.MaxEvents + evicted {
+				text := fmt.Sprint(i)
+				if _, err := gateway.Put(t.Context(), "bkt", "k", strings.NewReader(text), object.PutOptions{Size: int64(len(text))}); err != nil {
+					t.Fatal(err)
+				}
+				synctest.Wait()
+				n.Step(t.Context())
+			}
+			if drops := append(gateway.DroppedEvents(), n.Drops.Recent()...); len(drops) > 0 {
+				t.Fatalf("the drops %+v are reported, although the sender has all events in memory", drops)
+			}
+
+			time.Sleep(time.Minute) // In this virtual time, the drives learn of the last decision.
+			restarted := notifier(w, r)
+			for range 10 { // A step reads one page of one drive.
+				restarted.Step(t.Context())
+			}
+			drops := restarted.Drops.Recent()
+			if len(drops) != min(evicted, 1) || evicted > 0 && drops[0].Bucket != "bkt" {
+				t.Errorf("after %d evictions and a restart, the reported drops are %+v", evicted, drops)
+			}
+		})
+	}
+}

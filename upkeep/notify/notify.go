@@ -96,6 +96,10 @@ type Status struct {
 // Notifier delivers the events of one process's drives.
 type Notifier struct {
 	*work.Env
+	// Drops tracks the buckets whose events have waited too long for their target, or were lost with the
+	// memory of an earlier sender.
+	Drops object.DropLog
+
 	store   Store
 	targets Targets
 	leads   func() bool
@@ -295,10 +299,15 @@ func (n *Notifier) queueOf(name string) *targetQueue {
 
 // enqueueEvents adds a record's pending events to the queues. It skips events that are already
 // queued or delivered.
+//
+// Evicted events exist only in the memory of the sender that has adopted them. If a record with an
+// eviction is new to this Notifier, as after a restart, those events therefore count as dropped.
 func (n *Notifier) enqueueEvents(a *metadata.Address, st *metadata.State) {
 	now, address := n.Now(), string(a.AppendTo(nil))
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	var displacing *object.Event
+	var wasTracked, isTracked bool
 	for i := range st.Events {
 		// Writes to a key wait while its record is full of events. Send the oldest events of such a
 		// record before the queued events of other keys.
@@ -309,12 +318,22 @@ func (n *Notifier) enqueueEvents(a *metadata.Address, st *metadata.State) {
 			n.Logger.Warn("failed to parse a pending notification event", "bucket", n.BucketName(a.Bucket), "err", err)
 			continue
 		}
+		if change.HasDisplaced() {
+			displacing = change
+		}
 		for _, route := range change.PendingRoutes() {
 			e := &event{id: eventID{address, is.At, route.Index}, addr: *a, made: change.Time, route: route, owner: change.Owner, change: change}
-			if n.enqueue(e, urgent, now) && len(st.Events) >= metadata.MaxEvents/2 {
+			isNew := n.enqueue(e, urgent, now)
+			if isNew && len(st.Events) >= metadata.MaxEvents/2 {
 				n.busy = time.Now()
 			}
+			_, known := n.known[e.id] // It is false if the queue is full.
+			wasTracked = wasTracked || !isNew
+			isTracked = isTracked || known
 		}
+	}
+	if displacing != nil && isTracked && !wasTracked {
+		n.Drops.Record(displacing)
 	}
 }
 
@@ -406,6 +425,7 @@ func (n *Notifier) send(ctx context.Context, running *sync.WaitGroup) {
 					return false
 				}
 				l.Abandoned++
+				n.Drops.Record(e.change)
 				n.over = append(n.over, e)
 				return true
 			})

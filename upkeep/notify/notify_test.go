@@ -217,6 +217,9 @@ func TestEventsForMissingTargetAreDropped(t *testing.T) {
 		for _, s := range n.Status() {
 			abandoned, pending = abandoned+s.Abandoned, pending+s.Pending
 		}
+		if drops := n.Drops.Recent(); (len(drops) > 0) != (c.abandoned > 0) {
+			t.Errorf("after %v: got the drops %+v, with %d abandoned events", c.pass, drops, c.abandoned)
+		}
 		if abandoned != c.abandoned || pending != c.pending || len(r.got) > 0 {
 			t.Errorf("after %v: the status is %+v, and the delivered events are %v", c.pass, n.Status(), r.got)
 		}

@@ -16,10 +16,11 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// After a move has finished, the source drive deletes its copies of the moved shards. Each shard is
-// deleted only after its register has been read and the copy on the destination drive has been
-// verified. If the data was deleted or re-encoded in the meantime, garbage collection has missed the
-// source drive, which no longer has the register. Such shards are collected as orphans.
+// After a move has finished, the source drive deletes its records of the partition, and then its
+// copies of the moved shards. Each shard is deleted only after its register has been read and the
+// copy on the destination drive has been verified. If the data was deleted or re-encoded in the
+// meantime, garbage collection has missed the source drive, which no longer serves the register. Such
+// shards are collected as orphans.
 
 // cleanupState is a drive's progress in deleting shards that have moved to other drives. It is
 // stored on the drive.
@@ -29,6 +30,9 @@ type cleanupState struct {
 	Since  time.Time // when it first saw that layout, or finished the first scan
 	// Again means that the first scan found unreferenced data that other drives still had.
 	Again bool `json:",omitempty"`
+	// HasOldRecords means that the drive could not yet delete all records of the partitions that it has
+	// left.
+	HasOldRecords bool `json:",omitempty"`
 }
 
 // Leaving deletes moved shards from the local source drives.
@@ -71,8 +75,15 @@ func (l *Leaving) RemoveMoved(ctx context.Context) error {
 
 func (l *Leaving) removeMovedFromDrive(ctx context.Context, layout *placement.Layout, drive node.Drive) error {
 	var state cleanupState
-	if err := l.Load(ctx, drive, work.JobLeft, &state); err != nil || state.Layout == layout.Number() {
+	if err := l.Load(ctx, drive, work.JobLeft, &state); err != nil {
 		return err
+	}
+	if state.Layout == layout.Number() {
+		if !state.HasOldRecords || !l.removeOldRecords(ctx, layout, drive, l.incomingPartitions(drive.Num())) {
+			return nil
+		}
+		// Scan the shards again, because the records have kept unreferenced ones from being deleted.
+		state.Layout = 0
 	}
 	now := l.Now()
 	if state.Seen != layout.Number() {
@@ -83,7 +94,7 @@ func (l *Leaving) removeMovedFromDrive(ctx context.Context, layout *placement.La
 		return nil
 	}
 	incoming := l.incomingPartitions(drive.Num())
-	l.removeAbandonedRecords(ctx, layout, drive, incoming)
+	state.HasOldRecords = !l.removeOldRecords(ctx, layout, drive, incoming)
 	removed, undeletableShards, storedOnOtherDrives, err := l.removeAllDisplaced(ctx, layout, drive, incoming)
 	if removed > 0 {
 		l.Logger.Info("removed shards that have moved to other drives", "drive", drive.Num(), "shards", removed)
@@ -116,26 +127,48 @@ func (l *Leaving) incomingPartitions(driveNum uint16) map[uint32]bool {
 	return incoming
 }
 
-// removeAbandonedRecords deletes the records that a drive received for a move that was then
-// canceled. A failure is harmless, because nothing reads them, and the drive is emptied before it
-// joins.
-func (l *Leaving) removeAbandonedRecords(ctx context.Context, layout *placement.Layout, drive node.Drive, incoming map[uint32]bool) {
-	if l.Replacing() || l.Losses().HoldsAnyShards() {
-		return
+// removeOldRecords deletes a drive's records of the partitions of which it is neither a member nor a
+// source drive. They remain from finished or canceled moves. It reports whether none are left.
+//
+// The records stay while their partition cannot be read, and while shards are retained, because salvage
+// may need them. They do no harm, because a drive discards them before it serves the partition again.
+func (l *Leaving) removeOldRecords(ctx context.Context, layout *placement.Layout, drive node.Drive, incoming map[uint32]bool) (complete bool) {
+	if l.Replacing() || checkNothingRetained(ctx, l.Env) != nil {
+		return false
 	}
+	complete = true
 	var partitions []uint32
 	for partition := range layout.Partitions() {
-		if group := layout.Group(partition); group.Epoch > 1 && !incoming[partition] && !mayHoldShards(group, drive.Num()) {
+		group := layout.Group(partition)
+		switch {
+		case group.Epoch == 1 || incoming[partition] || mayHoldShards(group, drive.Num()):
+		case l.hasReadQuorum(group):
 			partitions = append(partitions, partition)
+		default:
+			complete = false
 		}
 	}
 	if len(partitions) == 0 {
-		return
+		return complete
 	}
+
 	// The drive rejects this for a partition that it has joined, or has started to join.
 	if _, err := l.Meta.Leave(ctx, layout, drive.Num(), partitions); err != nil {
-		l.Logger.Debug("failed to delete a drive's records of partitions that do not use it", "drive", drive.Num(), "err", err)
+		l.Logger.Debug("failed to delete a drive's records of partitions that do not use it; will retry", "drive", drive.Num(), "err", err)
+		return false
 	}
+	return complete
+}
+
+// hasReadQuorum reports whether enough members of a partition are online to read its records.
+func (l *Leaving) hasReadQuorum(group placement.Group) bool {
+	online := 0
+	for _, driveNum := range group.Drives {
+		if l.InService(driveNum) {
+			online++
+		}
+	}
+	return online >= group.Quorum.R
 }
 
 // removeAllDisplaced scans a drive and deletes the shards that no longer belong on it. The result

@@ -70,6 +70,8 @@ func (r *Rebuilds) JoinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 	return r.joinPartitions(ctx, rebuild)
 }
 
+func (r *planRun) LimitKeyList(maxBytes int) { r.keys = metadata.NewKeyList(maxBytes) }
+
 type PlanRun = planRun
 
 type MoveProgress = moveProgress

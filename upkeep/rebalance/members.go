@@ -16,6 +16,9 @@ import (
 )
 
 // changeMembers performs as many of the plan's membership changes as are currently possible.
+//
+// The fault that leaves one batch blocked would probably block all others too. Until those partitions
+// serve requests again, only rebuilds start, because they restore redundancy.
 func (m *Moves) changeMembers(ctx context.Context, run *planRun, onlyStartedMoves bool) error {
 	const op = "rebalance.changeMembers"
 	skipped := make(map[placement.Move]bool) // moves that could not be made
@@ -29,8 +32,11 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, onlyStartedMove
 	movesSkippedForBackoff := len(skipped)
 	if !inBackoff {
 		run.lastAttempt = m.Now()
+		run.cancellationsAttempted = run.Plan.cancellations()
 	}
-	run.fullCopyPartitionLimit = m.fullCopyBatchSize(ctx)
+	run.keys.RetryFailures()
+	run.unreadable = nil
+	lastBreak := m.Now()
 	// Free space is checked only when no other move can be made, because partitions may be blocked.
 	run.admitted = map[placement.Move]bool{}
 	run.movesWithoutSpace = 0
@@ -38,6 +44,7 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, onlyStartedMove
 	for ctx.Err() == nil {
 		layout := m.Layout()
 		mayStartMoves := !onlyStartedMoves && !m.Paused()
+		run.onlyRebuilds = blockedPartitions > 0 || movesSkippedForBackoff > 0
 		batch, started := m.nextMoves(layout, run, skipped, !mayStartMoves)
 		if len(batch) == 0 {
 			if spaceChecked || !mayStartMoves {
@@ -48,15 +55,29 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, onlyStartedMove
 			continue
 		}
 		spaceChecked = false
+		// Started moves come first, so by now each of them has been published or skipped.
+		noneBlocked := !started && !run.onlyRebuilds
+		if noneBlocked {
+			lastBreak = breakForListings(ctx, m.Env, lastBreak)
+		}
 		if !started {
+			var err error
+			if batch, err = m.prepareBatch(ctx, run, layout, batch, skipped); err != nil {
+				return err
+			}
+			// The preparation can take long enough for a revert, a replacement or a pause.
+			if err := m.reloadPlan(run); err != nil {
+				return err
+			}
+			if len(batch) == 0 || m.Layout().Number() != layout.Number() || m.Paused() {
+				continue
+			}
 			// Record the start of the moves in the plan before any member stops accepting writes
 			// for the partition. From here on the moves cannot be dropped.
 			if err := m.Plans.BeginMoves(ctx, run.Plan.ID, run.Term, batch); err != nil {
 				return err
 			}
 		}
-		// Started moves come first, so by now each of them has been published or skipped.
-		noneBlocked := !started && blockedPartitions == 0 && movesSkippedForBackoff == 0
 		if noneBlocked {
 			run.blockedAttempts = 0
 			m.deletionWaiter.waitForDeletions(ctx)
@@ -102,6 +123,10 @@ func (m *Moves) changeMembers(ctx context.Context, run *planRun, onlyStartedMove
 	}
 	if len(skipped) > 0 {
 		run.needsNewTerm = run.needsNewTerm || len(skipped) > movesSkippedForBackoff // the moves in backoff were not attempted
+		if run.unreadable != nil {
+			return &errs.Error{Op: op, Kind: errs.Unavailable, Err: run.unreadable,
+				Msg: fmt.Sprintf("%d shard moves could not start yet: a drive failed to read their records", len(skipped)) + doctorHint}
+		}
 		return errs.E(op, errs.Unavailable,
 			fmt.Sprintf("%d shard moves could not start yet: too few drives of their partitions respond",
 				len(skipped))+doctorHint)
@@ -140,9 +165,17 @@ func (r *planRun) markBlocked() {
 	r.blockedAttempts++
 }
 
-// inBackoff reports whether blocked partitions are in backoff after repeated recent failures.
+// inBackoff reports whether blocked partitions are in backoff after repeated recent failures. A newly
+// canceled move ends the backoff, because it does not need the steps that have failed.
 func (r *planRun) inBackoff(now time.Time) bool {
-	return r.blockedAttempts > maxImmediateRetries && !work.Passed(now, r.lastAttempt, r.backoff())
+	return r.blockedAttempts > maxImmediateRetries && !work.Passed(now, r.lastAttempt, r.backoff()) &&
+		r.Plan.cancellations() <= r.cancellationsAttempted
+}
+
+// isRetryDue reports whether other work must be interrupted to retry the blocked partitions.
+func (m *Moves) isRetryDue(run *planRun) bool {
+	plan, _ := m.Plans.Plan()
+	return work.Passed(m.Now(), run.lastAttempt, run.backoff()) || plan.cancellations() > run.cancellationsAttempted
 }
 
 // backoff returns the backoff before blocked partitions are retried.
@@ -180,6 +213,9 @@ func (m *Moves) nextMoves(
 				!run.Plan.layoutAllowsMove(layout, move.Move) {
 				continue
 			}
+			if state == placement.MovePlanned && run.onlyRebuilds && !run.Plan.isRebuild(move.Move) {
+				continue
+			}
 			if move.Joins() {
 				if slices.ContainsFunc(batch,
 					func(other placement.Move) bool { return other.Partition == move.Partition || !other.Joins() }) {
@@ -194,10 +230,7 @@ func (m *Moves) nextMoves(
 					skipped[move.Move] = true
 					continue
 				}
-				if batch = append(batch, wideningMoves...); partitionCount == 0 &&
-					m.wideningNeedsFullCopy(layout, wideningMoves) {
-					limit = min(limit, max(run.fullCopyPartitionLimit, 1))
-				}
+				batch = append(batch, wideningMoves...)
 				if partitionCount++; partitionCount == limit {
 					break
 				}
@@ -218,9 +251,7 @@ func (m *Moves) nextMoves(
 				slices.ContainsFunc(batch, func(other placement.Move) bool { return other.Partition == move.Partition })) {
 				continue
 			}
-			if batch = append(batch, move.Move); len(batch) == 1 && m.needsFullCopy(layout, move.Move) {
-				limit = min(limit, max(run.fullCopyPartitionLimit, 1))
-			}
+			batch = append(batch, move.Move)
 			if len(batch) == limit {
 				break
 			}
@@ -262,35 +293,14 @@ func (m *Moves) needsFullCopy(layout *placement.Layout, move placement.Move) boo
 	return m.countOnlineExceptSource(group, move) < max(group.Quorum.W, layout.Next([]placement.Move{move}).Quorum.W)
 }
 
-// fullCopyBatchSize returns the batch size to use if all rows must be copied while the partitions
-// are blocked. It estimates the number of rows per partition from the local drives.
-func (m *Moves) fullCopyBatchSize(ctx context.Context) int {
-	layout := m.Layout()
-	size := maxBatchSize
-	local := m.Local()
-	for _, drive := range local {
-		shards, _, err := drive.ShardUsage(ctx)
-		if err != nil {
-			return 1
-		}
-		rowsPerPartition := int(shards) / max(len(layout.PartitionsOf(drive.Num())), 1)
-		size = min(size, maxFullCopyRows/(rowsPerPartition+1))
-	}
-	if len(local) == 0 {
-		return 1
-	}
-	return max(size, 1)
-}
-
-// swapBatch makes the destination drives of a batch members. Partitions that are skipped for lack
-// of drives are not an error.
-func (m *Moves) swapBatch(
-	ctx context.Context, run *planRun, layout *placement.Layout, batch []placement.Move,
-) (report metadata.SwapReport, err error) {
+// newSwap returns the swap that makes and publishes a batch of moves.
+func (m *Moves) newSwap(run *planRun, layout *placement.Layout, batch []placement.Move) metadata.Swap {
 	swap, spreadByPartition := run.membershipChange(layout, batch)
+	swap.Keys = run.keys
 	acceptedDataLosses := m.Losses()
 	swap.Patience, swap.Lost, swap.Superseded = swapTimeout(run.blockedAttempts, m.Timeout), acceptedDataLosses.AcceptedAsLost,
 		acceptedDataLosses.SupersededAttempts(layout)
+	swap.Retired = m.Retired
 	if m.Fences != nil {
 		swap.Fences = m.Fences()
 	}
@@ -304,16 +314,25 @@ func (m *Moves) swapBatch(
 		}
 		return m.Plans.PublishMoves(ctx, run.Plan.ID, run.Term, moves, moveSpreads, swap.Fences)
 	}
+	return swap
+}
+
+// swapBatch makes the destination drives of a batch members. Partitions that are skipped for lack
+// of drives are not an error.
+func (m *Moves) swapBatch(
+	ctx context.Context, run *planRun, layout *placement.Layout, batch []placement.Move,
+) (report metadata.SwapReport, err error) {
+	swap := m.newSwap(run, layout, batch)
 	report, err = m.Mover.Swap(ctx, swap)
 	if len(report.Swapped) > 0 {
 		run.State.Swaps++
 		run.State.Pause += report.Pause
 		run.State.Longest = max(run.State.Longest, report.Pause)
 		switch {
-		case report.Pause > longBlockTime && report.Rows > fewRowsThreshold:
+		case report.Pause > longBlockTime && report.Rows > fewRowsThreshold && !report.Scanned:
 			run.Size = max(run.Size/2, 1)
 		case report.Pause > longBlockTime:
-			// Few rows were transferred, so a smaller batch would block for just as long.
+			// The transferred rows were not the cause, so a smaller batch would block for just as long.
 			run.Size = max(run.Size/2, min(run.Size, initialBatchSize))
 		case (report.Pause < shortBlockTime || report.Rows <= fewRowsThreshold) && len(swap.Groups) == run.Size:
 			run.Size = min(2*run.Size, m.Batch)

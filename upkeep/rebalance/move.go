@@ -37,7 +37,7 @@ import (
 //     Every shard on a source drive must also be on its destination drive, unless no record
 //     references the shard and no write in flight can still add a reference.
 //
-// The moves are then complete, and the source drives delete their copies (cleanup.go).
+// The moves are then complete, and the source drives delete their records and shards (cleanup.go).
 //
 // Progress is stored on the local drives and on some destination drives, so that any process can
 // resume the job. A walk covers the moves that were published when it started. Later moves are
@@ -47,17 +47,21 @@ type planRun struct {
 	Term uint64 // 0 until this process has taken over the plan
 	// needsNewTerm is true if this process must take over the plan again to get a higher term.
 	// Unfinished or failed moves can be retried only under a higher term.
-	needsNewTerm           bool
-	blockedAttempts        int             // consecutive attempts that left partitions blocked
-	lastAttempt            time.Time       // the last attempt that included the blocked partitions
-	Size                   int             // partitions in the next batch
-	fullCopyPartitionLimit int             // batch size if all rows are copied while partitions are blocked
-	drivesWithSavedState   map[uint16]bool // destination drives on which the state was stored
-	State                  moveProgress
-	delegatedProgress      copyProgress // the counts of the nodes' unfinished walks
-	Loaded                 bool
-	rateMeter              work.Meter
-	job                    health.Job // guarded by Moves.mu
+	needsNewTerm         bool
+	blockedAttempts      int             // consecutive attempts that left partitions blocked
+	lastAttempt          time.Time       // the last attempt that included the blocked partitions
+	Size                 int             // partitions in the next batch
+	drivesWithSavedState map[uint16]bool // destination drives on which the state was stored
+	State                moveProgress
+	delegatedProgress    copyProgress // the counts of the nodes' unfinished walks
+	Loaded               bool
+	rateMeter            work.Meter
+	job                  health.Job // guarded by Moves.mu
+
+	keys                   *metadata.KeyList
+	unreadable             error // why the last attempt could not read the records of some partitions
+	onlyRebuilds           bool  // Partitions are blocked, so no other moves may start.
+	cancellationsAttempted int   // canceled moves in the plan at lastAttempt
 
 	// admitted holds the unstarted moves whose destination has enough space. If nil, all have.
 	admitted          map[placement.Move]bool
@@ -87,6 +91,7 @@ func newPlanRun(plan MovePlan) *planRun {
 	return &planRun{
 		Plan:                 plan,
 		Size:                 initialBatchSize,
+		keys:                 newKeyList(),
 		drivesWithSavedState: make(map[uint16]bool),
 		job:                  health.Job{Kind: health.KindMove, State: health.JobRunning, Phase: health.PhaseMembership, Begun: time.Unix(0, plan.Begun)},
 	}
@@ -126,14 +131,13 @@ const (
 	//
 	// If a batch transferred at most fewRowsThreshold rows, its size was not the cause of any
 	// delay. The size then grows unless the batch was blocked for more than longBlockTime, and does
-	// not shrink below initialBatchSize.
+	// not shrink below initialBatchSize. Nor does it if the batch had to scan a drive.
 	//
-	// If all rows must be copied while the partitions are blocked, a batch is limited to about
-	// maxFullCopyRows rows.
+	// If all rows must be copied while the partitions are blocked, Mover.PrepareSwap shortens the
+	// batch further.
 	maxBatchSize     = 128
 	initialBatchSize = 16
 	fewRowsThreshold = 256
-	maxFullCopyRows  = 1024
 	shortBlockTime   = time.Second
 	longBlockTime    = 3 * time.Second
 	// blockedRetryInterval is how often a walk is interrupted to retry blocked partitions. Once
@@ -298,9 +302,11 @@ func (m *Moves) advancePlan(ctx context.Context, run *planRun, onlyStartedMoves 
 	}
 	removesLostDrive := plan.Lost != nil && slices.ContainsFunc(plan.Leaving, plan.Lost)
 	for _, driveNum := range plan.Leaving {
-		if !plan.isLost(driveNum) && m.Losses().HoldsAnyShards() { // Moves copy only referenced shards.
-			membershipErr = errs.E(op, errs.Busy, "cannot remove the drained drive: it may hold shards retained after a data loss; see `ostraka admin lost release`")
-			continue
+		if !plan.isLost(driveNum) {
+			if err := checkNothingRetained(ctx, m.Env); err != nil { // Moves copy only referenced shards.
+				membershipErr = err
+				continue
+			}
 		}
 		if plan.isReplacing(driveNum) {
 			membershipErr = errs.E(op, errs.Busy, "cannot remove the drained drive yet: it is still replacing another drive")
@@ -359,7 +365,7 @@ func (m *Moves) updateStatus(run *planRun, update func(*health.Job)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	job := &run.job
-	job.Done, job.Total, job.Shards, job.Bytes, job.Bad, job.Repaired = state.Done, max(state.Total, state.Done),
+	job.Done, job.Total, job.Shards, job.Bytes, job.Bad, job.Repaired = state.Done, state.reportedTotal(),
 		state.Shards, state.Bytes, state.Bad, state.Repaired
 	job.Swaps, job.Pause, job.LongestPause = state.Swaps, state.Pause, state.Longest
 	job.Moves, job.MovesDone = run.Plan.Total, run.Plan.Done
@@ -488,9 +494,11 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	job := newMoveCopyJob(&run.State.copyProgress, run.State.Moves, destinations)
 	job.publishProgress = func() { m.updateStatus(run, func(*health.Job) {}) }
 	job.save = func(ctx context.Context) error { return m.saveProgress(ctx, run) }
-	// Remove the source drives' rows before their shards, because a drive does not delete released
-	// data that its rows still reference. Offline drives are retried below.
-	if err := m.removeSourceRows(ctx, m.Layout(), run, false); err != nil {
+	if err := m.installEpochs(ctx, run.State.Moves); err != nil {
+		return err
+	}
+	// Offline source drives are retried below.
+	if err := m.transferRepairs(ctx, m.Layout(), run, false); err != nil {
 		return err
 	}
 	for step := 0; !run.State.Walked; step++ {
@@ -503,7 +511,7 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 			m.AskJobs.Kick() // the replacement of a lost drive must join first
 			return errs.E(op, errs.Busy, "shard moves are waiting: a drive is being replaced")
 		}
-		if run.blocksPartitions() && work.Passed(m.Now(), run.lastAttempt, run.backoff()) {
+		if run.blocksPartitions() && m.isRetryDue(run) {
 			m.AskJobs.Kick()
 			return errs.E(op, errs.Busy, "shard moves are waiting: some partitions are blocked until they finish switching to new drives")
 		}
@@ -521,7 +529,7 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	if err := m.shardCopier.verifyDestinations(ctx, job, func() bool { return m.rebuilder.replacementMustJoin() || m.PartitionsBlocked() }); err != nil {
 		return err
 	}
-	if err := m.removeSourceRows(ctx, m.Layout(), run, true); err != nil {
+	if err := m.transferRepairs(ctx, m.Layout(), run, true); err != nil {
 		return err
 	}
 	if err := m.checkSourceDrives(ctx, run, job); err != nil {
@@ -537,6 +545,22 @@ func (m *Moves) moveShards(ctx context.Context, run *planRun) error {
 	run.Plan.Done += len(run.State.Moves)
 	run.State.Round, run.State.Upto = 0, 0
 	return m.saveProgress(ctx, run)
+}
+
+// installEpochs installs the current epochs on the destination drives that have missed them. Until
+// then, such a drive may have old records, which the walk would take for current ones.
+func (m *Moves) installEpochs(ctx context.Context, moves []placement.Move) error {
+	layout := m.Layout()
+	groups := make(map[uint16][]placement.Group)
+	for _, move := range moves {
+		groups[move.To] = append(groups[move.To], layout.Group(move.Partition))
+	}
+	for _, driveNum := range destinationsOf(moves) {
+		if err := m.Mover.Join(ctx, layout, driveNum, groups[driveNum]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // newMoveCopyJob returns a job that performs those of the moves that lead to the given drives. The
@@ -575,7 +599,7 @@ func (m *Moves) PartitionsBlocked() bool {
 		return false
 	}
 	run := m.currentRun
-	return run == nil || run.Plan.ID != plan.ID || work.Passed(m.Now(), run.lastAttempt, run.backoff())
+	return run == nil || run.Plan.ID != plan.ID || m.isRetryDue(run)
 }
 
 // noLayoutLimit is greater than every layout number.
@@ -632,10 +656,9 @@ func (m *Moves) startCopyPhase(ctx context.Context, run *planRun) error {
 	layout := m.Layout()
 	online, _ := m.Members(layout)
 	for _, drive := range online {
-		if shards, _, err := drive.ShardUsage(ctx); err == nil {
-			shards = shards * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
-			state.Total = max(state.Total, shards) // the best estimate of the number of registers
-		}
+		records, _ := estimateContents(ctx, drive)
+		moving := records * int64(len(state.Moves)) / int64(max(len(layout.PartitionsOf(drive.Num())), len(state.Moves), 1))
+		state.Total = max(state.Total, moving)
 	}
 	return m.saveProgress(ctx, run)
 }

@@ -21,6 +21,8 @@ const doctorHint = "; see `ostraka doctor`"
 var (
 	errPartitionsNotReassigned = errs.E("rebalance.joinPartitions", errs.Unavailable,
 		"some partitions could not be reassigned yet: too few of their drives respond"+doctorHint)
+	errRecordsUnreadable = errs.E("rebalance.joinPartitions", errs.Unavailable,
+		"some partitions could not be reassigned yet: a drive failed to read their records"+doctorHint)
 	errNoReadQuorum = errs.E("rebalance.copyNextPage", errs.Unavailable, "cannot copy shards: some partitions have no read quorum"+doctorHint)
 )
 

@@ -34,6 +34,21 @@ func (p *MovePlan) isHandover(move placement.Move) bool {
 
 func (p *MovePlan) isLost(driveNum uint16) bool { return p.Lost != nil && p.Lost(driveNum) }
 
+// isRebuild reports whether a move restores the shards of a retired drive.
+func (p *MovePlan) isRebuild(move placement.Move) bool {
+	return p.isLost(move.From) || p.isHandover(move)
+}
+
+// cancellations counts the canceled moves whose partitions have not started their next epoch yet.
+func (p *MovePlan) cancellations() (count int) {
+	for _, move := range p.Moves {
+		if move.Canceled() {
+			count++
+		}
+	}
+	return count
+}
+
 // pendingMoves returns the unpublished moves in the order of execution: started moves, returns and
 // handovers, moves off lost drives, and the rest. Until its lost members are replaced, a partition
 // may be unable to make any other move.

@@ -54,6 +54,8 @@ type rebuildJob struct {
 	resumeOnly bool
 	// interrupted holds the partitions that any attempt of this process may have left blocked.
 	interrupted map[uint32]bool
+	// keys is nil except during the membership phase.
+	keys *metadata.KeyList
 	// lastAttempt is the time of the last attempt to make the new drive a member. It is guarded by
 	// Rebuilds.mu.
 	lastAttempt time.Time
@@ -224,7 +226,8 @@ func (r *Rebuilds) reportFailure(ctx context.Context, rebuild *rebuildJob, err e
 // awaitsQuorum reports whether partitions without a quorum hold up the rebuild, given the result of
 // its last step.
 func (j *rebuildJob) awaitsQuorum(err error) bool {
-	return errors.Is(err, errPartitionsNotReassigned) || errors.Is(err, errNoReadQuorum) || j.leftPartitionsBlocked
+	return errors.Is(err, errPartitionsNotReassigned) || errors.Is(err, errRecordsUnreadable) || errors.Is(err, errNoReadQuorum) ||
+		j.leftPartitionsBlocked
 }
 
 // countFailedAttempt counts a failed attempt to join, and requests the next one if it is urgent.
@@ -246,7 +249,7 @@ func (r *Rebuilds) updateStatus(rebuild *rebuildJob, update func(*health.Job)) {
 	defer r.mu.Unlock()
 	job := &rebuild.job
 	job.Done = state.Done
-	job.Total = max(state.Total, state.Done)
+	job.Total = state.reportedTotal()
 	job.Shards = state.Shards
 	job.Bytes = state.Bytes
 	job.Bad = state.Bad
@@ -441,18 +444,17 @@ func (r *Rebuilds) loadProgress(ctx context.Context, rebuild *rebuildJob, dest n
 }
 
 // estimateWork estimates the contents of a rebuilt drive as the highest usage of the other drives.
-func (r *Rebuilds) estimateWork(ctx context.Context, newDrive uint16) (shards, bytes int64) {
+func (r *Rebuilds) estimateWork(ctx context.Context, newDrive uint16) (records, bytes int64) {
 	online, _ := r.Members(r.Layout())
 	for _, drive := range online {
 		if drive.Num() == newDrive {
 			continue
 		}
-		if driveShards, driveBytes, err := drive.ShardUsage(ctx); err == nil {
-			shards = max(shards, driveShards)
-			bytes = max(bytes, driveBytes)
-		}
+		driveRecords, driveBytes := estimateContents(ctx, drive)
+		records = max(records, driveRecords)
+		bytes = max(bytes, driveBytes)
 	}
-	return shards, bytes
+	return records, bytes
 }
 
 // joinPartitions replaces the old drive with the new one in all of its partitions. Partitions that
@@ -461,19 +463,46 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 	const op = "rebalance.joinPartitions"
 	skipped := make(map[uint32]bool) // partitions that could not change
 	blockedPartitions := 0           // how many of them are blocked
-	for batchNum := 0; ; batchNum++ {
+	var unreadable error             // why the records of some of them cannot be read
+	if rebuild.keys == nil {
+		rebuild.keys = newKeyList()
+	}
+	rebuild.keys.RetryFailures()
+	lastBreak := r.Now()
+	for isFirstBatch := true; ; {
 		layout := r.Layout()
 		remaining := slices.DeleteFunc(layout.PartitionsOf(rebuild.Replacement.Old),
 			func(partition uint32) bool { return skipped[partition] })
 		if len(remaining) == 0 {
 			break
 		}
-		// The first batch never waits, because an earlier process may have left it blocked.
-		if batchNum > 0 && !rebuild.mayBlockPartitions(layout) {
-			r.deletionWaiter.waitForDeletions(ctx)
+
+		candidates := remaining[:min(len(remaining), r.Batch)]
+		upcoming := func() []placement.Group { return groupsOf(layout, remaining) }
+		prepared, err := r.Mover.PrepareSwap(ctx, r.newSwap(rebuild, layout, candidates), upcoming)
+		if err != nil {
+			return err
+		}
+		for _, partition := range prepared.Unreadable {
+			skipped[partition] = true
+			unreadable = prepared.Cause
+			if rebuild.interrupted[partition] {
+				blockedPartitions++
+			}
+		}
+		batch := prepared.Ready
+		if len(batch) == 0 || r.Layout().Number() != layout.Number() {
+			continue
 		}
 
-		batch := remaining[:min(len(remaining), r.Batch)]
+		// The first batch never waits, because an earlier process may have left it blocked.
+		if !isFirstBatch && !rebuild.mayBlockPartitions(layout) {
+			if len(batch) < len(candidates) { // Full copies take many batches.
+				lastBreak = breakForListings(ctx, r.Env, lastBreak)
+			}
+			r.deletionWaiter.waitForDeletions(ctx)
+		}
+		isFirstBatch = false
 		report, err := r.replaceMemberInPartitions(ctx, rebuild, layout, batch)
 		if err != nil {
 			rebuild.recordInterrupted(batch)
@@ -498,9 +527,13 @@ func (r *Rebuilds) joinPartitions(ctx context.Context, rebuild *rebuildJob) erro
 	r.mu.Unlock()
 	if len(skipped) > 0 {
 		rebuild.Term = 0
+		if unreadable != nil {
+			return errors.Join(errRecordsUnreadable, unreadable)
+		}
 		return errPartitionsNotReassigned
 	}
 
+	rebuild.keys = nil
 	if err := r.Control.FinishMembership(ctx, rebuild.Replacement.ID, rebuild.Term); err != nil {
 		return err
 	}
@@ -537,11 +570,15 @@ func (r *Rebuilds) markBlocked(rebuild *rebuildJob) {
 	}
 }
 
-// replaceMemberInPartitions makes the replacement drive a member of the given partitions.
-// Partitions that are skipped for lack of drives are not an error.
-func (r *Rebuilds) replaceMemberInPartitions(
-	ctx context.Context, rebuild *rebuildJob, layout *placement.Layout, partitions []uint32,
-) (report metadata.SwapReport, err error) {
+func groupsOf(layout *placement.Layout, partitions []uint32) (groups []placement.Group) {
+	for _, partition := range partitions {
+		groups = append(groups, layout.Group(partition))
+	}
+	return groups
+}
+
+// newSwap returns the swap that makes the replacement drive a member of the given partitions.
+func (r *Rebuilds) newSwap(rebuild *rebuildJob, layout *placement.Layout, partitions []uint32) metadata.Swap {
 	acceptedLosses := r.Losses()
 	replacements := r.Replacements()
 	// The swap skips a partition for which mustYield is true, unless this replacement has already
@@ -557,15 +594,15 @@ func (r *Rebuilds) replaceMemberInPartitions(
 		New:        rebuild.Replacement.New,
 		OldGone:    true,
 		Layout:     layout,
+		Groups:     groupsOf(layout, partitions),
+		Keys:       rebuild.keys,
 		Lost:       acceptedLosses.AcceptedAsLost,
+		Retired:    r.Retired,
 		Superseded: acceptedLosses.SupersededAttempts(layout),
 		Yield:      mustYield,
 		Publish: func(ctx context.Context, partitions []uint32) error {
 			return r.Control.PublishSwap(ctx, rebuild.Replacement.ID, rebuild.Term, partitions)
 		},
-	}
-	for _, partition := range partitions {
-		swap.Groups = append(swap.Groups, layout.Group(partition))
 	}
 
 	// The timeout grows with each attempt that has left partitions blocked.
@@ -580,8 +617,15 @@ func (r *Rebuilds) replaceMemberInPartitions(
 	if r.Fences != nil {
 		swap.Fences = r.Fences()
 	}
+	return swap
+}
 
-	report, err = r.Mover.Swap(ctx, swap)
+// replaceMemberInPartitions makes the replacement drive a member of the given partitions.
+// Partitions that are skipped for lack of drives are not an error.
+func (r *Rebuilds) replaceMemberInPartitions(
+	ctx context.Context, rebuild *rebuildJob, layout *placement.Layout, partitions []uint32,
+) (report metadata.SwapReport, err error) {
+	report, err = r.Mover.Swap(ctx, r.newSwap(rebuild, layout, partitions))
 	switch {
 	case len(report.Skipped) == len(partitions) && ctx.Err() == nil:
 		return report, nil
@@ -628,7 +672,8 @@ type Control interface {
 
 // Mover changes the members of partitions. metadata.Client implements it.
 type Mover interface {
+	PrepareSwap(ctx context.Context, swap metadata.Swap, upcoming func() []placement.Group) (metadata.Preparation, error)
 	Swap(ctx context.Context, swap metadata.Swap) (metadata.SwapReport, error)
 	// Join installs the epochs that began while a member was offline.
-	Join(ctx context.Context, drive uint16, groups []placement.Group) error
+	Join(ctx context.Context, layout *placement.Layout, drive uint16, groups []placement.Group) error
 }

@@ -5,7 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ostraka/ostraka/metadata"
+	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/upkeep/heal"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
@@ -182,35 +185,57 @@ func TestEarlierCleanWalksDoNotOutweighAnOldProfile(t *testing.T) {
 	w.walkUntilRecoded()
 }
 
-// The object store does not re-encode a multipart object in the hour after its completion.
-func TestRecentMultipartObjectIsPendingUntilItHasParity(t *testing.T) {
+func TestMultipartDataGetsParityInTheFirstWalk(t *testing.T) {
 	t.Parallel()
 	w := newSingleDriveWorld(t, object.Unversioned, 5)
 	control := w.installFakeMoveControl()
-	want, complete := w.Upload("k", 75<<10, 500)
+	recent, completeRecent := w.Upload("recent", 75<<10, 500)
+	open, completeOpen := w.Upload("open", 75<<10, 500)
 	w.Heal()
 	w.widen(control, 2, 2)
 	w.runPlanToCompletion(control)
-	complete()
-	completed := w.Clock.Now()
-
-	for {
-		if err := w.Recode(); err != nil {
-			t.Fatal(err)
-		}
-		w.Settle()
-		age := w.Clock.Now().Sub(completed)
-		if !w.Healer.Status().AwaitsRecoding {
-			if age < time.Hour || !w.Healer.Recoded() {
-				t.Fatalf("after %v, the status reports no pending re-encoding, but the object has no parity", age)
-			}
-			break
-		}
-		if age > 90*time.Minute {
-			t.Fatalf("after %v, the object is not re-encoded yet", age)
-		}
-		w.Clock.Pass(10 * time.Minute)
+	completeRecent()
+	if !w.Healer.Status().AwaitsRecoding || !w.Healer.Outstanding(t.Context()).OldProfiles {
+		t.Error("before the walk, the status or the safety check ignores the old profile")
 	}
+	if err := w.Recode(); err != nil {
+		t.Fatal(err)
+	}
+	if s := w.Healer.Status(); s.AwaitsRecoding || w.Healer.Outstanding(t.Context()).OldProfiles {
+		t.Fatalf("after the walk, the status or the safety check still expects the old profile: %+v", s)
+	}
+	w.Collected()
+	completeRecent() // A retry succeeds although the upload has been collected.
+
+	// The open parts still list their old data, which is only on the first drive.
 	w.Down[1].Store(true)
-	w.Reads("k", want)
+	online := make(map[uint16]node.Drive)
+	for _, num := range []uint16{2, 3, 4, 5} {
+		online[num], _ = w.Shards(num)
+	}
+	w.askForPartRepairs(online[2])
+	if a := heal.Audit(t.Context(), w.Healer.Env, online, nil, []uint16{1}); !a.Complete || a.Dependent.Count+a.Unverified.Count > 0 {
+		t.Errorf("got the audit %+v, want no data that depends on the first drive", a)
+	}
+	completeOpen()
+	w.Reads("recent", recent)
+	w.Reads("open", open)
+}
+
+// askForPartRepairs queues a repair of every part on a drive.
+func (w *world) askForPartRepairs(d node.Drive) {
+	w.T.Helper()
+	page, err := d.Rows(w.T.Context(), &metadata.RowsRequest{Limit: 100})
+	if err != nil {
+		w.T.Fatal(err)
+	}
+	for _, row := range page.Rows {
+		if row.Address.Kind != metadata.KindPart {
+			continue
+		}
+		partition := w.Control.Layout().PartitionOf(row.Address.Bucket, row.Address.Key)
+		if err := d.AddRepair(w.T.Context(), metadata.RepairRow{Address: row.Address, Partition: partition, Positions: []uint8{0}}); err != nil {
+			w.T.Fatal(err)
+		}
+	}
 }

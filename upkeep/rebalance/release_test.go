@@ -48,3 +48,31 @@ func TestRejectedReleaseDoesNotBlockOtherDrainedDrives(t *testing.T) {
 	}
 	w.runPlanToCompletion(control)
 }
+
+// Moves copy only referenced shards, so the drained drive can have the only remains of a lost upload.
+func TestLostWritesDelayTheReleaseOfADrainedDrive(t *testing.T) {
+	t.Parallel()
+	w := newWorldOf(t, object.Enabled, 6)
+	control := w.installFakeMoveControl()
+	setRollback := func(value string) {
+		drive, _ := w.Shards(3)
+		if err := drive.SetJob(t.Context(), "rolled-back", []byte(value)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setRollback("detected")
+	control.startPlan(w.drainMoves(2))
+	w.runPlanToCompletion(control)
+
+	control.startPlan(nil, 2)
+	if err := w.Healer.Work(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	jobs := w.Healer.Status().Jobs
+	isExplained := slices.ContainsFunc(jobs, func(job health.Job) bool { return strings.Contains(job.LastErr, "WRITES_LOST") })
+	if _, isListed := w.Control.Layout().Drive(2); !isListed || !isExplained {
+		t.Fatalf("drive 2 is in the layout: %v, and the jobs are %+v; want it to wait for the acknowledgment", isListed, jobs)
+	}
+	setRollback("acknowledged")
+	w.runPlanToCompletion(control)
+}

@@ -14,14 +14,18 @@ import (
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// removeSourceRows removes the rows of moved partitions from their source drives. If the argument
-// requireAllDrives is true, it fails unless it has processed every source drive that is not
-// permanently lost.
-func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, run *planRun, requireAllDrives bool) error {
+// transferRepairs passes the source drives' pending repairs of moved partitions to the current
+// members. If requireAllDrives is true, it fails unless it has processed every source drive that is
+// not permanently lost.
+//
+// The source drives keep their records until the moves have finished, because a destination can
+// still fail; see cleanup.go.
+func (m *Moves) transferRepairs(ctx context.Context, layout *placement.Layout, run *planRun, requireAllDrives bool) error {
 	partitionsBySource := make(map[uint16][]uint32)
 	for _, move := range run.State.Moves {
 		if !move.Joins() {
@@ -35,31 +39,34 @@ func (m *Moves) removeSourceRows(ctx context.Context, layout *placement.Layout, 
 		drive, ok := m.Drive(driveNum)
 		if !ok {
 			if requireAllDrives {
-				return errs.E("rebalance.removeSourceRows", errs.Unavailable,
+				return errs.E("rebalance.transferRepairs", errs.Unavailable,
 					fmt.Sprintf("drive %d is offline and might still hold shards that must move to other drives", driveNum))
 			}
 			continue
 		}
-		if err := m.cleanUpSourceDrive(ctx, layout, drive, partitions); err != nil {
+		if err := m.transferRepairsOfDrive(ctx, layout, run, drive, partitions); err != nil {
 			if requireAllDrives || ctx.Err() != nil {
 				return err
 			}
-			m.Logger.Debug("failed to delete a drive's old copies of metadata that has moved to other drives; will retry", "drive", driveNum, "err", err)
+			m.Logger.Debug("failed to transfer a source drive's pending repairs; will retry", "drive", driveNum, "err", err)
 		}
 	}
 	return nil
 }
 
-// cleanUpSourceDrive cleans up a drive after partitions have moved off it. It transfers the drive's
-// work list entries for these partitions to the current members. It then removes the drive's rows
-// of these partitions.
-func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout, drive node.Drive, partitions []uint32) error {
+// transferRepairsOfDrive moves a drive's work list entries for the given partitions to their current
+// members.
+func (m *Moves) transferRepairsOfDrive(ctx context.Context, layout *placement.Layout, run *planRun, drive node.Drive, partitions []uint32) error {
 	partitionsToLeave := make(map[uint32]bool, len(partitions))
 	for _, partition := range partitions {
 		partitionsToLeave[partition] = layout.Group(partition).Position(drive.Num()) < 0
 	}
 	queueRepairOnNewMembers := func(addr metadata.Address) error {
-		return m.workLists.QueueRepairOnMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
+		err := m.workLists.QueueRepairOnMembers(ctx, layout.Group(layout.PartitionOf(addr.Bucket, addr.Key)), addr)
+		if err == nil {
+			m.updateStatus(run, func(job *health.Job) { job.Transferred++ })
+		}
+		return err
 	}
 	var after *metadata.Address
 	for {
@@ -91,20 +98,22 @@ func (m *Moves) cleanUpSourceDrive(ctx context.Context, layout *placement.Layout
 			return err
 		}
 		for i := range rows {
-			if addr := rows[i].Address; partitionsToLeave[layout.PartitionOf(addr.Bucket, addr.Key)] {
-				if err := queueRepairOnNewMembers(addr); err != nil {
-					// no need to clear this entry: Leave removes it together with the row
-					return err
-				}
+			mark := rows[i]
+			if !partitionsToLeave[layout.PartitionOf(mark.Address.Bucket, mark.Address.Key)] {
+				continue
+			}
+			if err := queueRepairOnNewMembers(mark.Address); err != nil {
+				return err
+			}
+			if err := drive.ClearUnsettled(ctx, mark); err != nil {
+				return err
 			}
 		}
 		if len(rows) < work.ListPage {
-			break
+			return nil
 		}
 		after = &rows[len(rows)-1].Address
 	}
-	_, err := m.Meta.Leave(ctx, layout, drive.Num(), partitions)
-	return err
 }
 
 // shardCheckConcurrency is the number of a source drive's shards that are checked concurrently.

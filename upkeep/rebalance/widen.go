@@ -29,13 +29,6 @@ func (m *Moves) canStartWidening(layout *placement.Layout, moves []placement.Mov
 		onlineMembers+len(moves) >= max(group.Quorum.W, layout.Next(moves).Quorum.W)
 }
 
-// wideningNeedsFullCopy is like needsFullCopy for widening a partition. It reports whether so few
-// members are online that the new drives must receive every row while the partition is blocked.
-func (m *Moves) wideningNeedsFullCopy(layout *placement.Layout, moves []placement.Move) bool {
-	group := layout.Group(moves[0].Partition)
-	return m.countOnlineExceptSource(group, moves[0]) < max(group.Quorum.W, layout.Next(moves).Quorum.W)
-}
-
 // onlyWidening reports whether all moves only widen partitions. No shards need to be copied then,
 // and the comparison with the other members finds any missing rows.
 func onlyWidening(moves []placement.Move) bool {

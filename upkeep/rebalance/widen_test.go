@@ -17,9 +17,15 @@ import (
 // and whose other drives are newly added.
 func newSingleDriveWorld(t *testing.T, versioning object.Versioning, driveCount int) *world {
 	t.Helper()
+	return newSingleDriveWorldWithBits(t, versioning, driveCount, 3)
+}
+
+// newSingleDriveWorldWithBits is like newSingleDriveWorld, with 2^bits partitions.
+func newSingleDriveWorldWithBits(t *testing.T, versioning object.Versioning, driveCount int, bits uint8) *world {
+	t.Helper()
 	w := newWorldOf(t, versioning, driveCount)
 	drives := w.Control.Layout().Drives()
-	layout, err := placement.NewLayout(drives[:1], erasure.Profile{Data: 1}, 3)
+	layout, err := placement.NewLayout(drives[:1], erasure.Profile{Data: 1}, bits)
 	for _, member := range drives[1:] {
 		if err == nil {
 			layout, err = layout.WithDrive(member)
@@ -42,8 +48,12 @@ func (w *world) widen(control *fakeMoveControl, dataShards, parityShards uint8) 
 	}); err != nil {
 		w.T.Fatal(err)
 	}
+	control.startPlan(w.wideningMoves())
+}
+
+// wideningMoves returns the moves that extend every partition to the layout's erasure profile.
+func (w *world) wideningMoves() (moves []placement.Move) {
 	layout := w.Control.Layout()
-	var moves []placement.Move
 	for partition := range layout.Partitions() {
 		group := layout.Group(partition)
 		drives := slices.Clone(layout.Drives())
@@ -54,7 +64,7 @@ func (w *world) widen(control *fakeMoveControl, dataShards, parityShards uint8) 
 			}
 		}
 	}
-	control.startPlan(moves)
+	return moves
 }
 
 // reencodeAll re-encodes all data that has an outdated erasure profile. It retries a few times,

@@ -166,9 +166,9 @@ func TestReencodedObjectIsNotCompletedAgain(t *testing.T) {
 	if n, err := w.RecodeKey(w.Store, "k", nil); n != 1 || err != nil {
 		t.Fatalf("got %d data IDs and the error %v", n, err)
 	}
-	again := func(wantErr error) {
+	again := func() {
 		t.Helper()
-		if err := complete(); !errors.Is(err, wantErr) {
+		if err := complete(); err != nil {
 			t.Errorf("a repeated completion: %v", err)
 		}
 		if vs, err := w.Store.ListVersions(ctx, "bkt", object.ListVersionsOptions{Limit: 10}); err != nil || len(vs.Versions) != 1 {
@@ -176,9 +176,9 @@ func TestReencodedObjectIsNotCompletedAgain(t *testing.T) {
 		}
 		w.Reads("k", want)
 	}
-	again(nil)
+	again()
 	w.Swept()
-	again(object.ErrNoSuchUpload)
+	again()
 }
 
 // If a process exits during re-encoding, the object must stay intact and another process must

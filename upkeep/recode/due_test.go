@@ -34,8 +34,7 @@ func TestWhenAWalkIsDue(t *testing.T) {
 			recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Minute)}, Left: 1},
 			t0.Add(5*time.Minute + usualRetryLimit), false, true},
 		{"something is left of a long walk", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Hour)}, Left: 1}, t0.Add(9 * time.Hour), false, false},
-		{"something is late", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Hour)}, Late: 1}, t0.Add(day), true, false},
-		{"something is late, a day after", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(5 * time.Hour)}, Late: 1}, t0.Add(29 * time.Hour), false, true},
+		{"an older release has skipped an upload", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0}, Late: 1}, t0.Add(minRetryDelay), false, true},
 		{"done", recodeState{Since: t0, Walk: sweep.Walk{Round: 2, Begun: t0, Ended: t0}, Done: true}, t0.Add(1000 * day), true, false},
 		{"the clock was set back", recodeState{Since: t0, Walk: sweep.Walk{Round: 1, Begun: t0, Ended: t0.Add(time.Hour)}}, t0.Add(-day), false, true},
 	} {

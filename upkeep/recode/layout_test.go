@@ -6,16 +6,10 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/erasure"
-	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
-	"github.com/ostraka/ostraka/upkeep/health"
 	"github.com/ostraka/ostraka/upkeep/sweep"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
-
-type numbered struct{ node.Drive }
-
-func (numbered) Num() uint16 { return 1 }
 
 // The result of a re-encoding walk determines how many drives an operator may force-remove. It must
 // therefore be valid only for the layout under which the walk ran.
@@ -54,9 +48,5 @@ func TestWalkResultAppliesOnlyToItsLayout(t *testing.T) {
 	r.layoutFingerprint = r.fingerprint(l)
 	if r.May(&walk) {
 		t.Error("a walk for an earlier layout continues")
-	}
-	e.Configure(health.Settings{Paused: true})
-	if due, err := r.Due(t.Context(), numbered{}, &same); due || err != nil || r.clean[1] != same.Clean {
-		t.Errorf("due: %v, %v; the drive's saved result is not published before its walk ends: %q", due, err, r.clean[1])
 	}
 }

@@ -33,6 +33,9 @@ type Recoder interface {
 	// drives are offline. After any error the version is unchanged. Several goroutines or processes
 	// may call Recode concurrently for the same version.
 	Recode(ctx context.Context, a metadata.Address, seq uint64, pace func(context.Context, int) error) (dataIDs int, size int64, err error)
+	// RecodePart is like Recode for a part of an open upload. If the upload has been completed, it
+	// succeeds, although the resulting version may still need re-encoding.
+	RecodePart(ctx context.Context, a metadata.Address, pace func(context.Context, int) error) (dataIDs int, size int64, err error)
 	// EndRecode removes the upload that an interrupted re-encoding left behind, if no version can
 	// ever reference that upload.
 	EndRecode(ctx context.Context, a metadata.Address) error
@@ -59,11 +62,11 @@ type recodeState struct {
 	Since time.Time // when the drive first saw that layout
 	Done  bool      // all of the drive's rows are known to have the layout's profiles
 	sweep.Walk
-	// These fields count the outdated versions that the walk found and did not re-encode:
+	// These fields count the outdated versions and parts that the walk found and did not re-encode:
 	//
 	//   - Left: versions that failed to re-encode, or that the Recoder has postponed.
 	//   - Others: versions that another process is responsible for.
-	//   - Late: incomplete uploads, which may stay open for a long time.
+	//   - Late: incomplete uploads that a release up to 0.8.0 has skipped.
 	Left, Others, Late int64
 	// Shortages holds the free space that the versions counted in Left are missing.
 	Shortages []health.Shortage `json:",omitempty"`
@@ -105,12 +108,8 @@ type Recoding struct {
 	// lastRecoded is when this process last re-encoded data, whose old shards free space later.
 	lastRecoded time.Time
 
-	mu    sync.Mutex // guards the fields below
-	job   health.Job
-	clean map[uint16]string // by local drive: recodeState.Clean
-	// postponed holds, by local drive, the profiles under which its last walk left only data that a
-	// later daily walk re-encodes.
-	postponed      map[uint16]string
+	mu             sync.Mutex // guards the fields below
+	job            health.Job
 	shortages      []health.Shortage
 	active         bool // there is known to be data to re-encode
 	retryRequested bool // retry failed versions in the next run
@@ -163,10 +162,8 @@ func (s *recodeState) isWalkDue(now time.Time, grace, maxWriteTime time.Duration
 		return false
 	case s.Round == 0:
 		return work.Passed(now, s.Since, grace)
-	case s.Left+s.Others > 0:
+	case !s.leftNothing():
 		return retryNow || work.Passed(now, s.Ended, s.retryDelay())
-	case s.Late > 0:
-		return work.Passed(now, s.Ended, maxWriteTime)
 	}
 	return work.Passed(now, s.Since, maxWriteTime)
 }
@@ -207,9 +204,6 @@ func (r *Recoding) Work(ctx context.Context) error {
 		if err := r.sweep.Drive(ctx, d); err != nil && !errors.Is(err, errAwaitsCollection) {
 			failures = append(failures, err)
 		}
-		if s, err := r.sweep.State(ctx, d); err == nil {
-			r.recordClean(d.Num(), s)
-		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -243,7 +237,6 @@ func (r *Recoding) mayContinue() (state string, ok bool) {
 
 // Due resets the state if the layout is new, and reports whether to start a walk.
 func (r *Recoding) Due(ctx context.Context, d node.Drive, s *recodeState) (bool, error) {
-	r.recordClean(d.Num(), s) // Publish this now, because a walk may take a long time.
 	_, allowed := r.mayContinue()
 	doneWithLayout := s.Mark == r.layoutFingerprint && s.Done
 	if !allowed || doneWithLayout {
@@ -307,38 +300,6 @@ func profileFingerprint(standard, reduced erasure.Profile, narrow int) string {
 	return fmt.Sprintf("%s %s %d", standard, reduced, narrow)
 }
 
-// recordClean publishes the result of a local drive's walks for Pending.
-func (r *Recoding) recordClean(num uint16, s *recodeState) {
-	layout := r.Layout()
-	// The last walk for this layout has left only data that must wait, such as incomplete uploads.
-	onlyLate := s.Mark == r.fingerprint(layout) && !s.Ended.IsZero() && s.Left+s.Others == 0
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.clean == nil {
-		r.clean = make(map[uint16]string)
-		r.postponed = make(map[uint16]string)
-	}
-	r.clean[num] = s.Clean
-	if onlyLate {
-		r.postponed[num] = profilesOf(layout)
-	} else if s.Refutes {
-		delete(r.postponed, num)
-	}
-}
-
-// Pending reports whether objects on the local drives may still have the profile from before a
-// widening. Unlike Recoded, it ignores incomplete uploads, which a client can keep open forever.
-func (r *Recoding) Pending(local []uint16) bool {
-	layout := r.Layout()
-	if r.Recoder == nil || layout == nil || r.Recoded() {
-		return false
-	}
-	profiles := profilesOf(layout)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return slices.ContainsFunc(local, func(num uint16) bool { return r.clean[num] != profiles && r.postponed[num] != profiles })
-}
-
 // mayFindWork reports whether another walk could find work for this process. It returns false if
 // other processes are responsible for all remaining versions and have not finished their own walks.
 func (r *Recoding) mayFindWork(ctx context.Context, num uint16, s *recodeState, now time.Time) bool {
@@ -365,21 +326,41 @@ func (r *Recoding) hasWalked(ctx context.Context, d node.Drive, mark string) boo
 	return s.Mark == mark && (s.Round > 1 || !s.Ended.IsZero())
 }
 
-// Visit re-encodes the versions in one page of registers that this process is responsible for.
+// Visit re-encodes the versions and parts in one page of registers that this process is responsible
+// for.
 func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows []metadata.RegisterRow) error {
 	layout := r.Layout()
 	var toRecode []staleVersion
-	var checkedUpload metadata.Address // the upload whose parts were last checked
+	// schedule decides what happens to outdated data, given the result of the search for it.
+	schedule := func(group placement.Group, stale []staleVersion, err error) {
+		switch {
+		case err != nil:
+			s.Left++ // The key is changing or has no quorum.
+		case len(stale) == 0:
+			// All data has the right profile.
+		case !r.isResponsible(ctx, group, s):
+			s.Others += int64(len(stale))
+		case !r.allOnline(group):
+			s.Left += int64(len(stale))
+		default:
+			toRecode = append(toRecode, stale...)
+		}
+	}
+
+	uploads := pageUploads{r: r, layout: layout}
 	for i := range rows {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
 		row := &rows[i]
 		group := layout.Group(layout.PartitionOf(row.Address.Bucket, row.Address.Key))
 		if row.Row == nil || row.Row.State.Current == nil || group.Position(d.Num()) < 0 {
 			continue
 		}
+		refutes := func(v staleVersion) bool { return v.narrowest < r.claimedWidth(layout, group, s) }
 		switch row.Address.Kind {
 		case metadata.KindObject:
 			stale, err := r.staleVersions(ctx, layout, group, d, row)
-			refutes := func(v staleVersion) bool { return v.narrowest < r.claimedWidth(layout, group, s) }
 			if err == nil && slices.ContainsFunc(stale, refutes) {
 				// This drive may merely have missed the re-encoding.
 				stale, err = r.staleVersionsOnQuorum(ctx, layout, group, row.Address)
@@ -387,20 +368,7 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 					r.refute(ctx, d, s)
 				}
 			}
-			switch {
-			case ctx.Err() != nil:
-				return ctx.Err()
-			case err != nil:
-				s.Left++ // The key is changing or has no quorum.
-			case len(stale) == 0:
-				// All versions have the right profile.
-			case !r.isResponsible(ctx, group, s):
-				s.Others += int64(len(stale))
-			case !r.allOnline(group):
-				s.Left += int64(len(stale))
-			default:
-				toRecode = append(toRecode, stale...)
-			}
+			schedule(group, stale, err)
 		case metadata.KindUpload:
 			// The walk visits objects before uploads. If a re-encoding's upload is still unfinished
 			// at this point, the re-encoding was interrupted.
@@ -415,22 +383,23 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 				}
 			}
 		case metadata.KindPart:
-			upload := metadata.Address{Kind: metadata.KindUpload, Bucket: row.Address.Bucket, Key: row.Address.Key, Upload: row.Address.Upload}
-			if sweep.Compare(&upload, &checkedUpload) != 0 && r.isResponsible(ctx, group, s) {
-				checkedUpload = upload
-				part := row.Row.State.Current
-				stale, err := r.hasStalePart(ctx, layout, group, &upload, part)
-				if stale || err != nil {
-					s.Late++
-				}
-				if stale && widthOf(layout, part.Data) < r.claimedWidth(layout, group, s) {
-					r.refute(ctx, d, s)
-				}
+			stale, err := uploads.staleParts(ctx, group, row)
+			if slices.ContainsFunc(stale, refutes) {
+				r.refute(ctx, d, s)
 			}
+			schedule(group, stale, err)
 		}
 	}
-
 	needsSpace := r.recodeList(ctx, s, toRecode)
+
+	// An upload may have been completed after the walk had visited its key. If the walk has left any
+	// data, the next one finds that object.
+	if s.leftNothing() {
+		toRecode = nil
+		uploads.eachStaleKey(ctx, schedule)
+		needsSpace = r.recodeList(ctx, s, toRecode)
+	}
+
 	err := ctx.Err()
 	if err == nil && needsSpace && r.expectsFreeSpace() {
 		err = errAwaitsCollection

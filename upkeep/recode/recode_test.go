@@ -257,47 +257,65 @@ func TestReencodingResumesAfterRestart(t *testing.T) {
 	}
 }
 
-// A multipart upload starts before the profile changes and completes after all other data has been
-// re-encoded. A later walk must find and re-encode the object.
-func TestOpenUploadsAreReencodedLater(t *testing.T) {
+func TestOpenUploadsAreReencoded(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, object.Unversioned)
 	want, complete := w.Upload("k", 75<<10, 500)
 	w.Heal()
 	w.Reduce(2, 2)
-	day := func() {
-		t.Helper()
-		w.Settle()
-		w.Clock.Pass(25 * time.Hour)
+	for range 2 {
 		if err := w.Recode(); err != nil {
 			t.Fatal(err)
 		}
-	}
-	for range 3 {
-		day()
+		w.Settle()
+		w.Clock.Pass(25 * time.Hour)
 	}
 	for _, d := range w.Healer.Config.Local() {
-		if s, err := w.Healer.Parts.Recoding.Sweep().State(context.Background(), d); err != nil || s.Done || s.Late == 0 {
+		if s, err := w.Healer.Parts.Recoding.Sweep().State(t.Context(), d); err != nil || !s.Done {
 			t.Errorf("with an open upload: %+v, %v", s, err)
 		}
 	}
-	if s := w.Healer.Status(); len(s.Jobs) != 0 {
-		t.Errorf("an open upload must not count as pending: %+v", s.Jobs)
-	}
+
 	complete()
-	w.Reads("k", want)
-	day()
 	w.Collected()
 	if n := w.Old(); n != 0 {
 		t.Errorf("got %d data IDs with the old profile, want 0", n)
 	}
 	w.Reads("k", want)
-	day()
-	for _, d := range w.Healer.Config.Local() {
-		if s, err := w.Healer.Parts.Recoding.Sweep().State(context.Background(), d); err != nil || !s.Done {
-			t.Errorf("at the end: %+v, %v", s, err)
-		}
+}
+
+// completer is a Recoder that completes an upload before it re-encodes the first part.
+type completer struct {
+	objecttest.Named
+	complete func()
+}
+
+func (r *completer) RecodePart(ctx context.Context, a metadata.Address, pace func(context.Context, int) error) (int, int64, error) {
+	r.complete()
+	return r.Store.RecodePart(ctx, a, pace)
+}
+
+// The walk has passed the key when the object appears. The other drives' walks do not run.
+func TestUploadThatIsCompletedDuringAWalkIsReencodedInThatWalk(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, object.Unversioned)
+	want, complete := w.Upload("k", 75<<10, 500)
+	w.Heal()
+	w.Reduce(2, 2)
+	layout := w.Control.Layout()
+	first, _ := w.Shards(layout.Group(layout.PartitionOf(w.Control.Only.ID, []byte("k"))).Drives[0])
+	c := w.Healer.Config
+	c.Local = func() []node.Drive { return []node.Drive{first} }
+	c.Recoder = &completer{Named: w.Store, complete: sync.OnceFunc(complete)}
+	if err := w.RecodeIn(t.Context(), upkeep.New(c)); err != nil {
+		t.Fatal(err)
 	}
+
+	w.Collected()
+	if n := w.Old(); n != 0 {
+		t.Errorf("got %d data IDs with the old profile, want 0", n)
+	}
+	w.Reads("k", want)
 }
 
 // Each partition is re-encoded by a single process. If that process finishes its walk with objects

@@ -107,6 +107,22 @@ func TestFullDriveIsRecodedInItsReserve(t *testing.T) {
 	w.Same(want)
 }
 
+// With one parity shard, a manifest that a full drive rejects would fail the completion.
+func TestCompletionStoresItsManifestInTheReserve(t *testing.T) {
+	t.Parallel()
+	var want []byte
+	var complete func()
+	w, _ := newFullWorld(t, erasure.Profile{Data: 2, Parity: 2}, func(w *world) {
+		want, complete = w.Upload("parts", 20<<10, 900)
+	})
+	before := w.ShardsOn(1)
+	complete()
+	if added := w.ShardsOn(1) - before; added != 1 {
+		t.Errorf("the full drive has stored %d shards of the manifest, want 1", added)
+	}
+	w.Reads("parts", want)
+}
+
 // overlapRecorder records whether two re-encodings have run at the same time.
 type overlapRecorder struct {
 	recode.Recoder

@@ -16,16 +16,17 @@ import (
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
-// staleVersion is a version whose data may need re-encoding.
+// staleVersion is a version, or a part of an incomplete upload, whose data may need re-encoding.
 type staleVersion struct {
-	addr metadata.Address
-	seq  uint64
-	size int64
+	addr   metadata.Address
+	seq    uint64
+	upload metadata.UploadID // the upload that owns the parts of a multipart version
+	size   int64
 	// parts is the number of parts of a multipart version, and otherwise 0.
 	parts int
 	class string
 	// profile, width and chunks describe the version's data, or the manifest of a multipart
-	// version.
+	// version. A part has no profile here, because its re-encoding frees no space.
 	profile erasure.Profile
 	width   int
 	chunks  int
@@ -68,7 +69,7 @@ func (r *Recoding) staleVersionsIn(
 	}
 	err = walk.Each(ctx, func(v *metadata.Version) error {
 		want := r.Recoder.ProfileOf(l, v.Class, g.Partition)
-		stale := staleVersion{addr: a, seq: v.Seq, size: v.Size, parts: partsOf(v), class: v.Class, narrowest: math.MaxInt}
+		stale := staleVersion{addr: a, seq: v.Seq, upload: v.Upload, size: v.Size, parts: partsOf(v), class: v.Class, narrowest: math.MaxInt}
 		old := v.Manifest != nil
 		for data := range v.Bodies {
 			if !data.Suits(want) {
@@ -106,20 +107,6 @@ func (r *Recoding) allOnline(g placement.Group) bool {
 		}
 	}
 	return true
-}
-
-// hasStalePart reports whether a part belongs to an incomplete upload and does not have the profile
-// of the upload's class. The resulting object may then need re-encoding.
-func (r *Recoding) hasStalePart(ctx context.Context, l *placement.Layout, g placement.Group, up *metadata.Address, part *metadata.Version) (bool, error) {
-	view, err := r.Meta.Read(ctx, g, *up, metadata.ReadOptions{BucketEpoch: ^uint64(0)})
-	if err != nil || view.State == nil || view.State.Current == nil {
-		return false, err
-	}
-	switch cur := view.State.Current; cur.Status {
-	case metadata.UploadOpen, metadata.UploadCompleting, metadata.UploadAborting:
-		return part.Data != nil && !part.IsWrittenOff() && part.Data.Profile != r.Recoder.ProfileOf(l, cur.Class, g.Partition), nil
-	}
-	return false, nil
 }
 
 // recodeList re-encodes the listed versions and updates the counters in s. It reports whether a
@@ -164,7 +151,11 @@ func (r *Recoding) recodeOne(ctx context.Context, o *staleVersion) (bodies int, 
 		return 0, 0, err
 	}
 	err = r.Rewriting(ctx, o.size, func(ctx context.Context, pace func(context.Context, int) error) (err error) {
-		bodies, size, err = r.Recoder.Recode(ctx, o.addr, o.seq, pace)
+		if o.addr.Kind == metadata.KindPart {
+			bodies, size, err = r.Recoder.RecodePart(ctx, o.addr, pace)
+		} else {
+			bodies, size, err = r.Recoder.Recode(ctx, o.addr, o.seq, pace)
+		}
 		return err
 	})
 	return bodies, size, err

@@ -250,3 +250,17 @@ func TestSafeNeverLosesAnObjectOfTheModel(t *testing.T) {
 		t.Errorf("got the verdicts %v, want at least 1000 of each", answers)
 	}
 }
+
+func TestUploadsFailIfFullDrivesUseUpTheParity(t *testing.T) {
+	for _, c := range []struct {
+		parity   uint8
+		full     int
+		writable bool
+	}{{1, 1, false}, {2, 1, true}, {2, 2, false}} {
+		f := allOnline(layoutOf(t, erasure.Profile{Data: 4, Parity: c.parity}, 4+int(c.parity), int(c.parity)))
+		f.Full = map[uint16]bool{1: true, 2: c.full == 2}
+		if m := newScenario(f, nil).margin(); m.Writable != c.writable {
+			t.Errorf("%+v: got %+v", c, m)
+		}
+	}
+}

@@ -63,7 +63,7 @@ func (s *scenario) margin() Margin {
 		case spare == least && up == m.Online:
 			m.Partitions++
 		}
-		if len(full) > 0 && s.count(g, online, full) < placement.ShardQuorum(g.Profile, g.Spread) {
+		if len(full) > 0 && s.lacksSpace(g, full) {
 			m.Full, m.Writable = m.Full+1, false
 		}
 		class, parity := s.weakest(g)
@@ -84,6 +84,17 @@ func (s *scenario) margin() Margin {
 		m.MayLose = 0
 	}
 	return m
+}
+
+// lacksSpace reports whether uploads to g fail because of the given full drives.
+func (s *scenario) lacksSpace(g placement.Group, full []uint16) bool {
+	fullMembers := 0
+	for _, num := range g.Drives {
+		if slices.Contains(full, num) && !s.removes(num) && !s.Changes.retired(num) {
+			fullMembers++
+		}
+	}
+	return fullMembers >= placement.FullLimit(g.Profile) || s.count(g, online, full) < placement.ShardQuorum(g.Profile, g.Spread)
 }
 
 // addPending adjusts m for records that await repair.

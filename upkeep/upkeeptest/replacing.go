@@ -53,13 +53,20 @@ func (w *World) Relayout(f func(*placement.Layout) (*placement.Layout, error)) e
 	defer w.Control.mu.Unlock()
 	l, err := f(w.Control.Present)
 	if err == nil {
-		w.Control.Present = l
+		w.Control.Present = l.WithJoinEpochs(w.Control.Present)
 	}
 	return err
 }
 
 // Replace retires a drive and replaces it with an empty one.
 func (w *World) Replace(old, num uint16) {
+	w.T.Helper()
+	w.ReplaceOnDiskOf(old, num, old)
+}
+
+// ReplaceOnDiskOf is like Replace, but erases the disk of the drive host, and creates the new drive
+// there. If host is not the old drive, it must have no partitions, and the old disk stays attached.
+func (w *World) ReplaceOnDiskOf(old, num, host uint16) {
 	w.T.Helper()
 	id := disk.NewID()
 	w.Replaces.Mu.Lock()
@@ -75,12 +82,14 @@ func (w *World) Replace(old, num uint16) {
 	}
 	var path string
 	for _, p := range w.Set.Status() {
-		if p.Num == old {
+		if p.Num == host {
 			path = p.Path
 		}
 	}
-	if err := w.Set.Retire(context.Background(), old); err != nil {
-		w.T.Fatal(err)
+	for _, retired := range slices.Compact([]uint16{old, host}) {
+		if err := w.Set.Retire(context.Background(), retired); err != nil {
+			w.T.Fatal(err)
+		}
 	}
 	list, err := w.FS.List(path)
 	for _, name := range list {

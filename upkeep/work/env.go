@@ -35,6 +35,8 @@ type Buckets interface {
 	ResumeDeletions(ctx context.Context) error
 	// DropParts drops part registers of an upload whose object was deleted.
 	DropParts(ctx context.Context, bucket uint64, key []byte, upload metadata.UploadID, numbers []int) error
+	// ClearPart releases a part's replaced data if its upload is completed and does not use that data.
+	ClearPart(ctx context.Context, part metadata.Address) error
 }
 
 // Env is the environment that all background jobs share: records, drives, the rate limiter and the

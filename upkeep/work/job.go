@@ -14,6 +14,8 @@ const (
 	JobAging   = "lifecycle"  // per drive: the last lifecycle walk and its results
 	JobMerge   = "merge"      // per drive: the last deduplication walk and its results
 
+	JobAgingTime = "lifecycle-time" // on every local drive; the latest time wins
+
 	JobFillOrder  = "fill-order"  // on the destination drives of moves: the mover's request
 	JobFillReport = "fill-report" // on the destination drives of moves: their node's progress
 )

@@ -13,7 +13,7 @@ const seekTime = 2 * time.Millisecond
 // a local drive that reads faster than a hard disk, on which more streams would only add seeks.
 func (e *Env) QueueDepth(d node.Drive) int {
 	if local, ok := node.LocalStatusOf(d); ok {
-		if reads := local.Latencies().Read; reads.Total < seekTime*time.Duration(reads.Count()) {
+		if reads := local.Latencies().UncachedRead; reads.Total < seekTime*time.Duration(reads.Count()) {
 			return 2 * e.Concurrency
 		}
 	}

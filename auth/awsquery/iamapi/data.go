@@ -811,6 +811,7 @@ type (
 		CreateDate            time.Time `aws:",required"`
 		PasswordResetRequired bool
 		PasswordChangeDate    *time.Time
+		PasswordId            *string
 	}
 	MFADevice struct {
 		UserName     string    `aws:"userNameType,required"`

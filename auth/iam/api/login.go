@@ -99,6 +99,7 @@ func getLoginProfile(c *call, q *iamapi.GetLoginProfileRequest) (*iamapi.GetLogi
 
 	profile := formatLogin(u)
 	profile.PasswordChangeDate = unlessZero(u.Login.Changed)
+	profile.PasswordId = new(u.Login.Password)
 	return &iamapi.GetLoginProfileResponse{LoginProfile: profile}, nil
 }
 

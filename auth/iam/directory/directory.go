@@ -9,7 +9,8 @@
 //   - Passwords never appear in logs or errors.
 //   - An empty password is always rejected, although directories accept it as an anonymous bind.
 //   - User input is escaped in filters, and a name that matches several entries is rejected.
-//   - A role is chosen only from the complete list of a user's groups.
+//   - A role is chosen only from the complete list of a user's groups. Every group that is listed
+//     before the role's must be visible (visibility.go).
 package directory
 
 import (
@@ -82,7 +83,8 @@ func (d *Directory) SignIn(ctx context.Context, name, password string, admit Adm
 		return nil, errs.Wrap(op, ctx.Err())
 	}
 	p, err := d.signIn(ctx, name, password, admit)
-	if ctx.Err() == nil {
+	// A hidden group does not affect every user, so only a probe can show that it is visible again.
+	if ctx.Err() == nil && !d.hasHiddenGroup() {
 		d.observe(err)
 	}
 	return p, err
@@ -143,9 +145,15 @@ func (d *Directory) signIn(ctx context.Context, name, password string, admit Adm
 	case err != nil:
 		return nil, unavailable(groupSearchFailed, err)
 	}
-	if p.Role = d.role(groups); p.Role == "" {
+
+	match := d.firstMatch(groups)
+	if match < 0 {
 		return nil, errs.E(op, errs.Denied, "none of the user's groups is mapped to a role")
 	}
+	if err := d.checkVisible(c, p, d.Roles[:match]); err != nil {
+		return nil, err
+	}
+	p.Role = d.Roles[match].Role
 	return p, nil
 }
 
@@ -298,17 +306,17 @@ func (d *Directory) findGroups(c *ldap.Conn, p *Person) ([]*ldap.Entry, error) {
 	return nil, errTruncated
 }
 
-// role returns the first role that matches one of the groups, or "" if none does.
-func (d *Directory) role(groups []*ldap.Entry) string {
-	for _, g := range d.Roles {
+// firstMatch returns the index of the first role that matches one of the groups, or -1 if none does.
+func (d *Directory) firstMatch(groups []*ldap.Entry) int {
+	for i, g := range d.Roles {
 		if g.group == nil {
-			return g.Role
+			return i
 		}
 		for _, e := range groups {
 			if have, err := ldap.ParseDN(e.DN); err == nil && have.EqualFold(g.group) {
-				return g.Role
+				return i
 			}
 		}
 	}
-	return ""
+	return -1
 }

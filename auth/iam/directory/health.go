@@ -24,6 +24,11 @@ func (d *Directory) observe(err error) {
 	d.outage.Store(e)
 }
 
+func (d *Directory) hasHiddenGroup() bool {
+	e := d.outage.Load()
+	return e != nil && errors.Is(e.Err, errHiddenGroup)
+}
+
 // Problem returns why the last request to the directory has failed, or "". d may be nil.
 func (d *Directory) Problem() string {
 	if d == nil {
@@ -61,9 +66,10 @@ func (d *Directory) probe(ctx context.Context) error {
 	if d.BindDN == "" || d.Roles[0].group == nil { // The group search runs as the user, or not at all.
 		return nil
 	}
-	_, err = d.findGroups(c, &Person{Name: name, DN: "cn=" + name})
+	p := &Person{Name: name, DN: "cn=" + name}
+	_, err = d.findGroups(c, p)
 	if err != nil && !errors.Is(err, errTruncated) {
 		return unavailable(groupSearchFailed, err)
 	}
-	return nil
+	return d.checkVisible(c, p, d.skippable())
 }

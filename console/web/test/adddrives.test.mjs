@@ -13,7 +13,7 @@ newPaths.forEach((path) => mkdirSync(path))
 store.paths.push(...newPaths)
 await store.restart()
 
-const { page, s3, run, usable, atBothWidths, rewrite, button, heading, openDialog } = await openConsole(store)
+const { page, s3, signed, run, usable, atBothWidths, rewrite, button, heading, openDialog } = await openConsole(store)
 await s3.send(new CreateBucketCommand({ Bucket: 'photos' }))
 await s3.send(new PutObjectCommand({ Bucket: 'photos', Key: 'a', Body: Buffer.alloc(2 << 20) }))
 const dialog = page.getByRole('dialog')
@@ -62,5 +62,19 @@ await run({
     await usable('the progress', '[role=dialog]')
     holdsRecoding = false
     await dialog.getByText('Finished. All data uses the new layout.').waitFor()
+  },
+
+  async "a quarantine does not replace another client's"() {
+    await page.goto(afar(store.console) + '/store')
+    await rewrite('drives/quarantine', (preview) => delete preview.refused) // The verdict depends on the progress of healing.
+    await openDialog(page.getByRole('button', { name: /^Drive 3/ }))
+    await button('Quarantine drive').click()
+    await dialog.getByText('until you release it').waitFor()
+    const response = await signed('POST', '/-/admin/v1/drives/quarantine', {}, JSON.stringify({ drive: 3, reason: 'bad cable', force: true }))
+    assert.ok(response.ok, await response.text())
+    await button('Quarantine drive').click()
+    await dialog.getByText('Another client has changed this').waitFor()
+    const { drives } = await (await signed('GET', '/-/admin/v1/drives', {})).json()
+    assert.match(drives.find((d) => d.number === 3).reason, /bad cable/)
   },
 })

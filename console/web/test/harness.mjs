@@ -104,9 +104,9 @@ export async function openConsole(store, { phoneWidth = 375 } = {}) {
   }
 
   /** Sends a request that is signed with the root credentials. */
-  async function signed(method, path, query, body) {
+  async function signed(method, path, query, body, region = 'us-east-1') {
     const { protocol, hostname, host } = new URL(store.s3)
-    const signer = new SignatureV4({ service: 's3', region: 'us-east-1', credentials: keys, sha256: Sha256, uriEscapePath: false })
+    const signer = new SignatureV4({ service: 's3', region, credentials: keys, sha256: Sha256, uriEscapePath: false })
     const { headers } = await signer.sign({ method, protocol, hostname, path, query, headers: { host }, body })
     return fetch(`${store.s3}${path}?${new URLSearchParams(query)}`, { method, headers, body })
   }

@@ -131,7 +131,7 @@ await run({
     await cleanUp.check()
     await page.route(/undo-windows\/set/, (route) => (route.request().postData().includes('dry_run') ? route.continue() : route.abort()))
     await button('Protect bucket').click()
-    await dialog.getByText('Not all steps were completed').waitFor()
+    await dialog.getByText('Some steps may be incomplete').waitFor()
     await steps.first().getByText('Set a strict undo window').waitFor()
     await usable('an interrupted protection', '[role=dialog]')
     await assert.rejects(lifecycleOf('history'), { name: 'NoSuchLifecycleConfiguration' })
@@ -148,5 +148,34 @@ await run({
     await choose('photos', 'Space used')
     await dialog.getByText('The undo window protects each version for 30 days').waitFor()
     assert.equal(await dialog.getByRole('link').count(), 0)
+  },
+
+  async 'a backup that has lost an object is incomplete until a resync'() {
+    await page.goto(afar(store.console) + '/settings/photos')
+    const destination = page.getByRole('region', { name: 'Destination nas/photos-backup' })
+    await destination.getByText('The copy was last verified').waitFor()
+    const { Versions } = await remote.send(new S3.ListObjectVersionsCommand({ Bucket: 'photos-backup', Prefix: 'later' }))
+    for (const { Key, VersionId } of Versions) await remote.send(new S3.DeleteObjectCommand({ Bucket: 'photos-backup', Key, VersionId }))
+    await destination.getByRole('button', { name: 'Verify now' }).click()
+    await destination.getByText('Incomplete', { exact: true }).waitFor()
+    await destination.getByRole('list', { name: /^Missing or different/ }).getByText('later').waitFor()
+    await usable('an incomplete backup', '#replication')
+    await openDialog(destination.getByRole('button', { name: 'Resync' }))
+    await dialog.getByRole('button', { name: 'Resync' }).click()
+    await destination.getByText('Up to date').waitFor()
+    assert.equal(await readCopy('photos', 'later'), 'later')
+  },
+
+  async 'a backup whose store is stopped is no longer up to date after two minutes'() {
+    // This page makes the server probe nothing, so it depends on the periodic probe.
+    await page.goto(afar(store.console) + '/store')
+    const copy = page.getByRole('region', { name: 'Bucket backups' }).getByRole('listitem').filter({ hasText: 'photos-backup' })
+    await copy.getByText('Up to date').waitFor()
+    await other.stop()
+    await copy.getByText('Unreachable').waitFor({ timeout: 120_000 })
+    await copy.getByText('The destination last answered at').waitFor()
+    await usable('an unreachable backup', 'main')
+    await page.goto(afar(store.console) + '/buckets')
+    await page.getByRole('row', { name: /^photos Protected Backup failing/ }).waitFor()
   },
 }, () => other.stop())

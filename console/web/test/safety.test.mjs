@@ -186,6 +186,65 @@ await run({
     await inDialog('Cancel').click()
   },
 
+  async 'a repeated deletion of the version null spares a new object, and removes a delete marker'() {
+    const Bucket = await createBucket()
+    await suspend(Bucket)
+    await put(Bucket, 'file', 'seen')
+    await openVersions(Bucket, 'file')
+
+    let deletions = 0
+    await page.route(s3Requests, async (route) => {
+      if (route.request().method() !== 'DELETE' || ++deletions > 1) return route.fallback()
+      await s3.send(new S3.DeleteObjectCommand({ Bucket, Key: 'file', VersionId: 'null' }))
+      await put(Bucket, 'file', 'unseen')
+      await route.abort() // The deletion has taken effect, and its response is lost.
+    })
+    await page.getByRole('button', { name: /^Permanently delete the version/ }).click()
+    await inDialog('Delete').click()
+    await dialog.getByText('which was not deleted').waitFor()
+    assert.equal(await read(Bucket, 'file'), 'unseen')
+    await inDialog('Cancel').click()
+    await page.unrouteAll()
+
+    await put(Bucket, 'deleted', 'old')
+    await remove(Bucket, 'deleted')
+    await openVersions(Bucket, 'deleted')
+    await openDialog(button('Remove delete marker'))
+    await inDialog('Delete').click()
+    await page.getByText('Permanently remove this delete marker?').waitFor({ state: 'detached' })
+    assert.equal((await history(Bucket)).DeleteMarkers, undefined)
+  },
+
+  async 'a bucket that another client has created again is not emptied'() {
+    // ListBuckets has whole seconds, so on a fast machine both buckets have the same time there.
+    await page.route(
+      (url) => url.pathname === '/' && url.searchParams.has('max-buckets'),
+      async (route) => {
+        const listing = await (await signed('GET', '/', {})).text()
+        const body = listing.replaceAll(/<CreationDate>[^<]*/g, '<CreationDate>2026-01-02T03:04:05.000Z')
+        await route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body })
+      },
+    )
+    const Bucket = await createBucket()
+    await put(Bucket, 'old', 'old')
+    await visit(`/objects/${Bucket}`)
+    await button('More actions').click()
+    await openDialog(page.getByRole('menuitem', { name: 'Empty bucket' }))
+    await dialog.getByRole('textbox').fill(Bucket)
+    await dialog.locator('button[type=submit]:enabled').waitFor()
+
+    await remove(Bucket, 'old')
+    await s3.send(new S3.DeleteBucketCommand({ Bucket }))
+    await s3.send(new S3.CreateBucketCommand({ Bucket }))
+    await put(Bucket, 'new', 'new')
+    await inDialog('Empty bucket').click()
+    await dialog.getByText('created a new one with the same name').waitFor()
+    assert.deepEqual(await list(Bucket), ['new'])
+    await page.unrouteAll({ behavior: 'wait' })
+    await page.keyboard.press('Escape')
+    await page.getByRole('dialog').waitFor({ state: 'detached' })
+  },
+
   async 'deleted objects are shown before they are restored, and their history stays'() {
     const Bucket = await createBucket({ versioned: true })
     for (const key of ['twice', 'dir/a', 'dir/b', 'dir/later']) await put(Bucket, key, key)
@@ -263,7 +322,7 @@ await run({
     await dialog.getByText('you can restore deleted objects').waitFor()
     await suspend(Bucket)
     await inDialog('Delete').click()
-    await dialog.getByText('so nothing was deleted').waitFor()
+    await dialog.getByText('so the deletion stopped').waitFor()
     await dialog.getByText('will be permanently deleted').waitFor()
     assert.deepEqual(await list(Bucket), ['file'])
 
@@ -484,11 +543,22 @@ await run({
 
     await upload('deleted', Buffer.from('uploaded'))
     await uploads.getByText('would destroy a previous version').waitFor()
+
+    // Versioning is suspended again while the upload waits for its second attempt.
+    await enable()
+    const isUpload = (request) => request.method() === 'PUT' && request.url().includes('/deleted')
+    await page.route('**/*', (route) => (isUpload(route.request()) ? suspend(Bucket).then(() => route.abort()) : route.fallback()))
+    await Promise.all([page.waitForEvent('requestfailed', isUpload), button('Retry uploading deleted').click()])
+    await page.unrouteAll({ behavior: 'wait' })
+    await uploads.getByText('would destroy a previous version').waitFor()
+
     await enable()
     await button('Retry uploading deleted').click()
     await uploads.getByText('Upload complete').waitFor()
     await uploads.getByRole('button', { name: 'Close' }).click()
     assert.equal(await read(Bucket, 'deleted'), 'uploaded')
+    await uploads.waitFor({ state: 'detached' })
+    assert.equal(await page.getByText('The upload of deleted was canceled').count(), 0)
     for (const Key of ['deleted', 'replaced']) {
       const { Body } = await s3.send(new S3.GetObjectCommand({ Bucket, Key, VersionId: 'null' }))
       assert.equal(await Body.transformToString(), 'unversioned')
@@ -561,17 +631,16 @@ await run({
   async 'a very large deletion skips the objects that were added after the count'() {
     const Bucket = await createBucket()
     await put(Bucket, 'dir/old', 'abc')
-    const [{ LastModified }] = (await history(Bucket)).Versions
+    const [{ ETag, LastModified }] = (await history(Bucket)).Versions
     await visit(`/objects/${Bucket}`)
 
     // The count gets this listing, and the deletion gets the real one.
-    const newest = `<Contents><Key>dir/old</Key><LastModified>${LastModified.toISOString()}</LastModified></Contents>`
-    const body = `<ListBucketResult>${'<Contents><Key>k</Key></Contents>'.repeat(100_000)}${newest}</ListBucketResult>`
+    const old = `<Contents><Key>dir/old</Key><ETag>${ETag}</ETag><LastModified>${LastModified.toISOString()}</LastModified></Contents>`
+    const body = `<ListBucketResult>${'<Contents><Key>k</Key></Contents>'.repeat(100_000)}${old}</ListBucketResult>`
     await page.route(/list-type=2.*prefix=dir/, (route) => route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body }), { times: 1 })
     await button('Actions for dir').click()
     await openDialog(page.getByRole('menuitem', { name: 'Delete' }))
     await dialog.getByText('100,001 objects, 0 B', { exact: true }).waitFor()
-    await page.waitForFunction((time) => Date.now() > time + 1000, +LastModified)
     await put(Bucket, 'dir/new', 'abc')
     await dialog.getByLabel('To confirm').fill('dir')
     await inDialog('Delete').click()

@@ -32,6 +32,7 @@ const mountDrives = `
 const isolated = ['--map-root-user', '--mount', '--propagation', 'private', 'sh', '-ec', mountDrives, 'sh']
 const server = await startProcess('unshare', [...isolated, binary, 'server', '--address', '127.0.0.1:0', '/mnt/d{1...6}'], {
   ...process.env,
+  XDG_STATE_HOME: '/mnt',
   OSTRAKA_ROOT_ACCESS_KEY: keys.accessKeyId,
   OSTRAKA_ROOT_SECRET_KEY: keys.secretAccessKey,
   OSTRAKA_ALERT_URL: `http://127.0.0.1:${alertTarget.address().port}/`,

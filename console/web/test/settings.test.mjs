@@ -81,6 +81,23 @@ async function confirmDeletion(label, name) {
   await press(dialog, label)
 }
 
+/** Drops the response to the next request that matches, or with `sent: false` the request itself. It counts all matching requests. */
+async function interrupt(matches, { sent = true } = {}) {
+  const seen = { requests: 0 }
+  await page.route(afar(store.s3) + '/**', async (route) => {
+    const request = route.request()
+    if (!matches(request) || ++seen.requests > 1) return route.fallback()
+
+    const url = new URL(request.url())
+    if (sent) await route.fetch({ url: store.s3 + url.pathname + url.search, headers: { ...request.headers(), host: url.host } })
+    await route.abort()
+  })
+  return seen
+}
+
+const isAction = (action) => (request) => new URLSearchParams(request.postData() ?? '').get('Action') === action
+const keysOf = async (UserName) => (await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata
+
 const otherS3 = clientFor(other.s3, keys)
 const otherIAM = new IAM.IAMClient({ endpoint: other.s3, region: 'us-east-1', credentials: keys })
 
@@ -176,6 +193,81 @@ await run({
       assert.equal((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata.length, 1)
     }
     await switchTo(keys)
+  },
+
+  async 'a confirmation does not delete what another client has replaced or changed'() {
+    const refused = async (label) => {
+      await press(dialog, label)
+      await dialog.getByText('Another client has changed or replaced this item. This attempt deleted nothing.').waitFor()
+      await press(dialog, 'Cancel')
+    }
+
+    await createUser('twice', allow('s3:GetObject'))
+    await page.goto('about:blank')
+    let reads = 0 // The page reads the policy for its own deletion, and for that of the user.
+    await Promise.all([page.waitForResponse((response) => isAction('GetUserPolicy')(response.request()) && ++reads === 2), visit('/user/twice')])
+    await openDialog(button('Delete own'))
+    await callIAM('PutUserPolicy', { UserName: 'twice', PolicyName: 'own', PolicyDocument: allow('s3:PutObject') })
+    await refused('Delete policy')
+    assert.equal(await inlineOf('twice', 'own'), allow('s3:PutObject'))
+
+    await callIAM('CreateGroup', { GroupName: 'twice' })
+    await visit('/group/twice')
+    await openDialog(button('Delete group'))
+    await callIAM('DeleteGroup', { GroupName: 'twice' })
+    await callIAM('CreateGroup', { GroupName: 'twice' })
+    await dialog.getByRole('textbox').fill('twice')
+    await refused('Delete group')
+    await callIAM('GetGroup', { GroupName: 'twice' })
+
+    const limit = (requests_per_second) => signed('POST', '/-/admin/v1/rate-limits/set', {}, JSON.stringify({ user: 'twice', requests_per_second }))
+    await limit(100)
+    await visit('/accounts')
+    await openDialog(button('Add rate limit'))
+    await dialog.getByRole('radio', { name: 'User' }).check()
+    await dialog.getByLabel('User name').fill('twice')
+    await dialog.getByLabel('Requests per second').fill('5')
+    await press(dialog, 'Save')
+    await dialog.getByText('This rate limit already exists').waitFor()
+    await press(dialog, 'Cancel')
+    await openDialog(page.getByRole('button', { name: /^Remove.*twice/ }))
+    await limit(200)
+    await refused('Remove rate limit')
+    assert.deepEqual((await adminGet('rate-limits')).limits.map((l) => l.requests_per_second), [200])
+  },
+
+  async 'a change without a response is sent once, reported as uncertain, and can be finished'() {
+    const { accessKeyId } = await createUser('cut', allow('s3:GetObject'))
+    await visit('/user/cut')
+    const rotations = await interrupt(isAction('RotateAccessKey'))
+    await button(`Actions for access key ${accessKeyId}`).click()
+    await openDialog(page.getByRole('menuitem', { name: 'Rotate access key' }))
+    await press(dialog, 'Rotate access key')
+    await dialog.getByText('If the list shows a new key, its secret is lost').waitFor()
+    await press(dialog, 'Cancel')
+    const successor = (await keysOf('cut')).find((k) => k.AccessKeyId !== accessKeyId)
+    await page.getByText(successor.AccessKeyId).waitFor()
+    assert.equal(rotations.requests, 1)
+
+    await interrupt(isAction('DeleteUser'), { sent: false })
+    await confirmDeletion('Delete user', 'cut')
+    await dialog.getByText('The deletion was interrupted').waitFor()
+    await dialog.getByText('No other resources are affected.').waitFor()
+    assert.deepEqual(await keysOf('cut'), [])
+    await press(dialog, 'Delete user')
+    await announced('Deleted cut')
+    await assert.rejects(callIAM('GetUser', { UserName: 'cut' }), { name: 'NoSuchEntityException' })
+
+    await createBucket('cut')
+    await interrupt((request) => request.method() === 'DELETE')
+    await chooseForBucket('cut', 'Delete bucket')
+    await dialog.getByRole('textbox').fill('cut')
+    await press(dialog, 'Delete bucket')
+    await dialog.getByText('The request may have taken effect').waitFor()
+    await assert.rejects(callS3('HeadBucket', { Bucket: 'cut' }), { name: 'NotFound' })
+    await press(dialog, 'Delete bucket')
+    await announced('Deleted bucket cut')
+    await page.unrouteAll()
   },
 
   async 'edits of tags and rules apply to the current state'() {
@@ -306,7 +398,7 @@ await run({
     await page.route(/\?policy=?$/, (route) => (route.request().method() === 'PUT' ? route.abort() : route.continue()))
     await dialog.getByLabel('Allow this access too').check()
     await button('Make public').click()
-    await dialog.getByRole('alert').waitFor()
+    await dialog.getByRole('alert').getByText('The public statement may still have been saved').waitFor()
     assert.deepEqual(await blockOf(Bucket), allBlocks)
     await page.unrouteAll()
 
@@ -475,6 +567,13 @@ await run({
     await admin('replication', 'wait', 'saved')
     assert.equal(await (await callS3('GetObject', upload, otherS3)).Body.transformToString(), 'multipart')
 
+    await visit('/settings/saved')
+    await openDialog(page.getByRole('button', { name: /^Remove rule / }))
+    await admin('replication', 'add', 'saved', 'nas/saved', '--bandwidth', '5MiB')
+    await press(dialog, 'Remove rule')
+    await dialog.getByText('Another client has changed or replaced this item').waitFor()
+    assert.equal((await adminGet('replication', { bucket: 'saved' })).buckets[0].rules.length, 1)
+
     // The server reports this combination if the destination bucket has been deleted.
     await rewrite('replication', (list) => Object.assign(list.buckets[0].destinations[0], { state: 'unknown', error: 'the bucket is missing' }))
     for (const [path, state] of [['/buckets', 'Backup failing'], ['/delivery', 'Failing'], ['/store', 'Failing']]) {
@@ -502,6 +601,10 @@ await run({
     await assert.rejects(write('moved'))
     await callS3('PutObject', { Bucket: 'moved', Key: 'last', Body: 'last' }, otherS3)
     await press(card, 'Resume import')
+    await dialog.getByText('they replace those with the same names').waitFor()
+    assert.equal((await adminGet('imports')).imports[0].state, 'canceled')
+    await press(dialog, 'Resume import')
+    await dialog.waitFor({ state: 'detached' })
     await press(card, 'Finish import')
     await dialog.locator('button[type=submit]:enabled').waitFor()
     await usable('finishing an import', '[role=dialog]')
@@ -509,6 +612,15 @@ await run({
     await card.getByRole('row', { name: /moved.*Finished.*Writable/ }).waitFor()
     await callS3('HeadObject', { Bucket: 'moved', Key: 'last' })
     await write('moved')
+
+    await createBucket('overtaken', ['key'], otherS3)
+    await admin('import', 'start', 'old', 'overtaken', '--wait')
+    await visit('/imports')
+    await press(card, 'Cancel import')
+    await admin('import', 'finish', 'old')
+    await press(dialog, 'Cancel import')
+    await dialog.getByText('Its status is now “Finished”').waitFor()
+    assert.equal((await adminGet('imports')).imports[0].state, 'finished')
 
     await admin('import', 'start', 'old', 'abandoned', '--wait')
     await callS3('DeleteObject', { Bucket: 'abandoned', Key: 'key' }, otherS3)

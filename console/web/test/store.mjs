@@ -15,7 +15,7 @@ export async function startStore(binary, { drives = 4, args = [], standalone = f
   const dir = mkdtempSync(join(tmpdir(), 'ostraka-console-'))
   const paths = Array.from({ length: drives }, (_, i) => join(dir, 'd' + (i + 1)))
   paths.forEach((p) => mkdirSync(p))
-  const env = { ...process.env, OSTRAKA_ROOT_ACCESS_KEY: keys.accessKeyId, OSTRAKA_ROOT_SECRET_KEY: keys.secretAccessKey }
+  const env = { ...process.env, XDG_STATE_HOME: dir, OSTRAKA_ROOT_ACCESS_KEY: keys.accessKeyId, OSTRAKA_ROOT_SECRET_KEY: keys.secretAccessKey }
   const node = `127.77.${(process.pid >> 8) & 255}.${process.pid & 255}:${7000 + 100 * started++ + (process.pid >> 16)}` // nobody else's
   const flags = ['--address', '127.0.0.1:0', '--shutdown-delay', '0s']
   if (!standalone) flags.push('--node-address', node, '--name', 'node1', '--cluster-secret-file', join(dir, 'secret'))

@@ -15,9 +15,21 @@ metadataVolumes:
   size: 20Gi
   storageClass: ""
 
-# Never schedule two nodes on one machine. Set this to true in production: otherwise the failure of
-# one machine can take down several nodes.
-strictPlacement: false
+# The volume for the markers that detect unmounted disks. Without a claim, the markers last as long as
+# the pod. If claim is null, only a standalone server that `helm install` creates gets one.
+markerVolume:
+  claim: null              # true or false. It cannot change after the installation.
+  size: 1Gi
+  storageClass: ""         # If empty, that of the drives is used.
+
+# Never schedule two nodes on one machine. Set this to false only for a trial, because the failure of
+# one machine can then take down several nodes. If unset, it is true unless a chart before 0.9.0
+# installed the release.
+strictPlacement: null
+
+# Give all nodes one --join list, so that any pod with empty volumes joins the existing cluster.
+# Images before 0.9.0 reject it. If unset, it is true unless a chart before 0.9.0 installed the release.
+sharedJoinList: null
 
 # Buckets, users and policies; see docs/guides/declared-state.md. secret:NAME/KEY refers to a key of
 # an existing Secret. The server applies changes without a restart, and never deletes an item.

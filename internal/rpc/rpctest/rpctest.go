@@ -18,7 +18,7 @@ import (
 
 // TLS starts a TLS listener on loopback with a generated certificate and returns a function that
 // dials it. Each accepted connection is passed to serve, which must not block. below wraps the raw
-// connection at both ends, like rpc.Wire. The listener is closed when the test ends.
+// connection at both ends, like wire.Wrap. The listener is closed when the test ends.
 func TLS(t testing.TB, serve func(net.Conn), below func(net.Conn) net.Conn) func(context.Context) (net.Conn, error) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -97,6 +97,16 @@ cn: staff
 member: uid=ann,ou=people,dc=example,dc=net
 member: uid=bob (x)*,ou=people,dc=example,dc=net
 
+dn: cn=hidden,ou=groups,dc=example,dc=net
+objectClass: groupOfNames
+cn: hidden
+member: uid=eve,ou=people,dc=example,dc=net
+
+dn: cn=discreet,ou=groups,dc=example,dc=net
+objectClass: groupOfNames
+cn: discreet
+member: uid=eve,ou=people,dc=example,dc=net
+
 dn: cn=admins,ou=groups,dc=example,dc=net
 objectClass: groupOfNames
 cn: admins
@@ -106,10 +116,15 @@ member: uid=ann,ou=people,dc=example,dc=net
 // Start runs an OpenLDAP server on loopback. It returns the URLs with and without TLS, and the
 // certificate file.
 //
-// The user ann is in the groups staff and admins, "bob (x)*" is in staff, and eve is in no group.
-// Their passwords are ann-secret, bob-secret and eve-secret. The search account cn=searcher has the
-// password search-secret.
-func Start(t *testing.T) (tls, plain, ca string) {
+// The user ann is in the groups staff and admins, "bob (x)*" is in staff, and eve is in hidden and
+// discreet. Their passwords are ann-secret, bob-secret and eve-secret. The search account cn=searcher has
+// the password search-secret. It cannot see the group hidden, or the members of discreet.
+func Start(t *testing.T) (tls, plain, ca string) { return start(t, "none") }
+
+// StartReadable is like Start, but every client can read the same entries as the search account.
+func StartReadable(t *testing.T) (tls, plain, ca string) { return start(t, "read") }
+
+func start(t *testing.T, publicAccess string) (tls, plain, ca string) {
 	slapd, err := exec.LookPath("slapd")
 	if err != nil {
 		slapd = "/usr/sbin/slapd" // /usr/sbin is not in every user's PATH.
@@ -141,8 +156,10 @@ database mdb
 suffix "dc=example,dc=net"
 directory %[5]s
 access to attrs=userPassword by anonymous auth by * none
-access to * by dn.exact="cn=searcher,dc=example,dc=net" read by * none
-`, schema, dir, cert, key, data))
+access to dn.exact="cn=hidden,ou=groups,dc=example,dc=net" by * none
+access to dn.exact="cn=discreet,ou=groups,dc=example,dc=net" attrs=member by * none
+access to * by dn.exact="cn=searcher,dc=example,dc=net" read by * %[6]s
+`, schema, dir, cert, key, data, publicAccess))
 	ldif := filepath.Join(dir, "people.ldif")
 	write(t, ldif, people)
 	if out, err := exec.Command(slapd, "-Tadd", "-f", config, "-l", ldif).CombinedOutput(); err != nil {

@@ -112,9 +112,7 @@ func (p Process) serviceKeys(drive string) rootkeys.Keys {
 	if p.Config == "" || cmp.Or(p.Getenv(config.EnvPrefix+"CONFIG"), p.Config) != p.Config {
 		return rootkeys.Keys{}
 	}
-	// The environment file is optional, and the caller's own variables do not reach the service.
-	environ, _ := config.ReadEnvFile(filepath.Join(filepath.Dir(p.Config), packagedEnvFile), os.ReadFile)
-	service := Process{Config: p.Config, Environ: environ}
+	service := Process{Config: p.Config, Environ: ServiceEnviron(p.Config)}
 	cfg, _ := service.LocalServer()
 	if cfg == nil {
 		return rootkeys.Keys{}
@@ -125,6 +123,13 @@ func (p Process) serviceKeys(drive string) rootkeys.Keys {
 		return rootkeys.Keys{}
 	}
 	return rootkeys.Keys{Access: cfg.RootAccessKey, Secret: string(cfg.RootSecretKey)}
+}
+
+// ServiceEnviron returns the variables that the packaged service gets from the optional environment
+// file in the directory of its configuration file.
+func ServiceEnviron(configFile string) []string {
+	environ, _ := config.ReadEnvFile(filepath.Join(filepath.Dir(configFile), packagedEnvFile), os.ReadFile)
+	return environ
 }
 
 // useVariables takes the credentials from two environment variables, and reports whether one is set.

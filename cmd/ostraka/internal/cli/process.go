@@ -29,6 +29,9 @@ type Process struct {
 	Hangups func() <-chan os.Signal
 	Tune    func() // Tune, if set, configures the Go runtime for a server.
 	Config  string // The packaged service's configuration file, if any.
+	// Home, if set, returns the home directory from the user database. Service managers often do not
+	// set $HOME.
+	Home func() string
 	// After Interrupted is called, another signal terminates the process immediately.
 	Interrupted func()
 	Notify      func(state string) // Notify, if set, reports the state to the service manager.

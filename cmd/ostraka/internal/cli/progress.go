@@ -59,6 +59,9 @@ func counts(j *adminapi.Job) (parts []string) {
 	if j.Moves > 0 {
 		parts = append(parts, fmt.Sprintf("%s of %s moves", humanize.Comma(int64(j.MovesDone)), humanize.Comma(int64(j.Moves))))
 	}
+	if j.Transferred > 0 {
+		parts = append(parts, humanize.Comma(j.Transferred)+" repairs transferred")
+	}
 	if j.Swaps > 0 {
 		parts = append(parts, fmt.Sprintf("requests were paused for at most %.2f s at a time", j.LongestPause))
 	}
@@ -98,6 +101,9 @@ func progressLine(j *adminapi.Job, width int) string {
 		figures = append(figures, fmt.Sprintf("%.1f%%", 100*part), humanize.Comma(j.Done)+"/"+humanize.Comma(max(j.Total, j.Done))+" records")
 	} else {
 		figures = append(figures, humanize.Comma(j.Done)+" records")
+	}
+	if j.Transferred > 0 {
+		figures = append(figures, humanize.Comma(j.Transferred)+" repairs transferred")
 	}
 	figures = append(figures, BytesOf(j.Bytes))
 	if j.State == "running" && j.BytesPerSecond > 0 {

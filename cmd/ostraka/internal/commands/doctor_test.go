@@ -31,6 +31,13 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.FailingAlerts("target 1", "a reason"), doctor.FailingHeartbeat("a reason"), doctor.RepeatedCrashes(3)},
 		doctor.Expiry(doctor.Authority, time.Unix(0, 0), time.Unix(1, 0)),
 		doctor.Memory(1),
+		[]doctor.Finding{doctor.ReplacedProgram(true), doctor.ReplacedProgram(false)},
+		[]doctor.Finding{
+			doctor.Divergence{Others: []string{"n2"}, OthersStopped: true}.Finding(),
+			doctor.Divergence{Others: []string{"n2"}, Stopped: true}.Finding(),
+			doctor.Divergence{Others: []string{"n2"}, Stopped: true, OthersStopped: true}.Finding(),
+			doctor.ForgottenBucket(7),
+		},
 		[]doctor.Finding{doctor.UnreadableShards(1, 2, 3)},
 		doctor.LostWrites([]uint16{1, 2}),
 		[]doctor.Finding{doctor.KeptDatabases(1, []string{"/mnt/d1/meta/retired-1-1"}, 1<<20)},
@@ -43,8 +50,10 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.InvalidSettings(), doctor.UnwritableAuditLog("a reason"), doctor.LowFileLimit(1, 1), doctor.PausedScrub()},
 		doctor.ControlPlaneUsage(1, 1),
 		doctor.FullQuotas([]string{"bucket photos"}, false),
+		doctor.DroppedEvents([]string{"photos"}, false),
 		doctor.DeletedBuckets(1_000_000, 2_000_000),
 		[]doctor.Finding{doctor.FailingLDAP("a reason"), doctor.UnwritableAccessLog("a reason"), doctor.UnwritableServerLog("a reason")},
+		[]doctor.Finding{doctor.IncompleteReplication([]doctor.IncompleteCopy{{Bucket: "photos", Destination: "dr/photos", Misses: 2}}, false)},
 		[]doctor.Finding{doctor.LateImportWrites("old", "photos", "a detail")},
 		[]doctor.Finding{doctor.UnstartedReplication([]string{"photos"}, false), doctor.UnconvertedProtections(map[string][]string{"photos": {"a rule"}})},
 		[]doctor.Finding{doctor.HeldImportDeletions("old", "photos", 3, 4), doctor.FailingImport("old", []string{"a reason"})},
@@ -58,7 +67,7 @@ func exampleFindings() []doctor.Finding {
 		[]doctor.Finding{doctor.RepeatedWarnings([]string{"failed"})},
 		[]doctor.Finding{doctor.UnfreedSpace(1, 1<<20, nil)},
 		[]doctor.Finding{doctor.SlowClock("a reason"), doctor.FastClock("a reason"), doctor.ClocksDisagree()},
-		[]doctor.Finding{doctor.FastLockTime("2 days"), doctor.SlowLockTime("2 days")},
+		[]doctor.Finding{doctor.FastLockTime("2 days"), doctor.SlowLockTime("2 days"), doctor.UnconfirmedClockJump("2 years")},
 		doctor.ExposedServerTokens([]string{"/d1/server-token"}),
 		doctor.ChangingUndoWindows([]doctor.UndoWindowChange{{Bucket: "photos", Days: 7}}),
 		[]doctor.Finding{doctor.UndoWindowEvent{Bucket: "photos", Days: 7}.Finding(), doctor.UndoWindowEvent{Node: "n2"}.Finding()},
@@ -86,7 +95,7 @@ func randomFacts(r *rand.Rand) *doctor.Facts {
 		Lost: doctor.Items{Count: number()}, Replicas: list(), MissingKeys: int64(number()),
 		Paused: doctor.Items{Count: number()}, Private: doctor.Items{Count: number()}, HealingPaused: is(), Failing: number(), Working: is(),
 		Unverified: is(), FailingDestinations: number(), FailingTargets: number(), NotFinalized: is(),
-		NoRecoveryDrive: is()}
+		NoRecoveryDrive: is(), PossibleMajority: list()}
 	shortages := func() []doctor.Shortage { return []doctor.Shortage{{Drive: 7, Bytes: 1}}[:number()/2] }
 	f.LayoutFacts = doctor.LayoutFacts{Narrow: number(), Shortfalls: list(), Obstacles: list(), Replacing: is(), Undrained: drives(),
 		MoveShortages: shortages(), FullDestinations: drives(), RecodingShortages: shortages(), MayDrain: is(),

@@ -28,6 +28,7 @@ buckets:
     quota: 1GiB
     versioning: enabled
     undo-window: 30
+    undo-window-strict: false
     policy: {Version: 2012-10-17, Statement: {Effect: Deny, Principal: "*", Action: "s3:DeleteBucket", Resource: "arn:aws:s3:::photos"}}
     lifecycle: [{ID: old, Status: Enabled, Filter: {}, Expiration: {Days: 7}}]
     object-lock: {ObjectLockEnabled: Enabled, Rule: {DefaultRetention: {Mode: GOVERNANCE, Days: 30}}}

@@ -99,7 +99,11 @@ func Run(ctx context.Context, p cli.Process) int {
 	if runsServer(c) { // A blocked standard error must not keep the process from exiting.
 		stderr := serve.NewOutput(p.Stderr, func(uint64) {})
 		defer stderr.Flush()
+		toJournal := serve.IsJournal(p, p.Stderr)
 		p.Stderr = stderr
+		if toJournal {
+			p.Stderr = serve.WithPriority(stderr, slog.LevelError)
+		}
 	}
 	if c.Flags().Lookup("log-format") != nil && config.LogFormat(config.Sources{Flags: c.Flags(), Environ: p.Environ, Read: os.ReadFile, Args: p.Args}) == "json" {
 		slog.New(slog.NewJSONHandler(p.Stderr, nil)).Error(adminapi.Explain(err), "kind", errs.KindOf(err).String())

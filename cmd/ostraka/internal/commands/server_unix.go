@@ -19,6 +19,7 @@ func serverCommands(p cli.Process) []*cobra.Command {
 		serve.NodeCommand(p),
 		serve.HealthCommand(p),
 		serve.UnitCommand(p),
+		drives.CanRestartCommand(p),
 		serve.RolloutCommand(p),
 		drives.MoveMetadataCommand(p),
 		recovery.RepairCommand(p),

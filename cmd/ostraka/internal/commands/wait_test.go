@@ -24,8 +24,8 @@ access-key: create delete disable enable list rotate
 account limits: list set
 alerts: status test
 : app-key apply backup check-minio-policies export find history keys profile recover restore status top trace usage view watch zone
-clock: admit-replicas set-back status
-cluster: finalize gateway-secret rotate
+clock: admit-replicas confirm-jump set-back status
+cluster: finalize gateway-secret generate-secret rotate
 compression: list off on
 drive: add discard-unreadable list quarantine release-databases
 heal: limit pause resume
@@ -43,7 +43,7 @@ paused: list resume
 quota: list remove set
 rate-limit: list remove set
 remote: grant list remove revoke set
-replication: remove status
+replication: declare-expiry remove status
 scrub: pause period resume status window
 undo-window: cancel disable list set
 `
@@ -77,6 +77,13 @@ func TestWait(t *testing.T) {
 	moved := adminapi.LayoutReport{History: []adminapi.PlanRecord{{ID: 2}, {ID: 3}}}
 	reverted := adminapi.LayoutReport{Drives: drive, History: []adminapi.PlanRecord{{ID: 3, Reverted: true}}}
 	outdated := adminapi.LayoutReport{Drives: drive, History: []adminapi.PlanRecord{{ID: 2}}}
+	dead := func(slots int, history ...adminapi.PlanRecord) any {
+		return adminapi.LayoutReport{Drives: []adminapi.LayoutDrive{{Drive: 9, GivenUp: true, Places: slots}}, History: history}
+	}
+	plan3, plan4 := adminapi.PlanRecord{ID: 3}, adminapi.PlanRecord{ID: 4}
+	followUp := func(layouts ...any) script {
+		return script{"layout": layouts, "layout/apply": {adminapi.PlanReport{ID: 4}}}
+	}
 	plan := script{"layout": {outdated, blocked, http.StatusServiceUnavailable, moving, moved}, "layout/revert": {moving}}
 	const planText = "waiting: Healing is paused.|plan 3: 25.0%, 3 of 12 moves done, 2 in progress|rebalancing has finished"
 
@@ -90,6 +97,13 @@ func TestWait(t *testing.T) {
 		return adminapi.LossReports{Losses: []adminapi.LossReport{{Number: "0-a"}, {Number: "1-b", Partitions: make([]uint32, 4), Restarting: left}}}
 	}
 	replicating := []any{adminapi.ReplicationWait{}, adminapi.ReplicationWait{Done: true}}
+	verification := func(result adminapi.ReplicationStatus) script {
+		list := func(d adminapi.ReplicationStatus) any {
+			d.Destination = "r/b"
+			return adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{{Bucket: "b", Destinations: []adminapi.ReplicationStatus{d}}}}
+		}
+		return script{"replication/verify": {adminapi.ReplicationList{}}, "replication": {list(adminapi.ReplicationStatus{Verifying: true}), list(result)}}
+	}
 	for _, c := range []struct {
 		line   string
 		script script
@@ -103,6 +117,9 @@ func TestWait(t *testing.T) {
 		{"drive drain 9 --yes", plan, 0, planText},
 		{"node drain n1 --dead --yes", plan, 0, planText},
 		{"drive drain 9 --dead --yes", plan, 0, planText},
+		{"drive drain 9 --dead --yes", followUp(moving, dead(2, plan3), adminapi.LayoutReport{History: []adminapi.PlanRecord{plan3, plan4}}), 0, "started plan 4|has finished"},
+		{"drive drain 9 --dead --yes", followUp(moving, dead(2, plan3), dead(2, plan3, plan4)), 3, "started plan 4|drive 9 is still"},
+		{"drive drain 9 --dead --yes", followUp(moving, dead(2, adminapi.PlanRecord{ID: 3, Reverted: true})), 3, "drive 9 is still"},
 		{"layout apply 377", script{"layout": {moving, reverted}}, 3, "plan 3 was reverted"},
 		{"node drain n1 --yes", script{"layout": {moving, reverted}}, 3, "drive 9 is still in the layout"},
 		{"node drain n1 --dead --yes", script{"drives/give-up": {adminapi.GiveUpAnswer{Drives: []uint16{9}}}, "layout": {outdated}}, 3, "drive 9 is still"},
@@ -113,6 +130,10 @@ func TestWait(t *testing.T) {
 		{"lost accept 1-b", script{"lost/accept": {adminapi.LossReport{Number: "1-b"}}, "lost/reports": {adminapi.LossReports{}, loss(3), loss(0)}}, 0, "restart: 25.0%|restart is complete"},
 		{"lost accept", nil, 2, "requires a plan number"},
 		{"replication add b r/b --existing", script{"replication/add": {adminapi.ReplicationList{}}, "replication/wait": replicating}, 0, "b: all earlier"},
+		{"replication verify b", verification(adminapi.ReplicationStatus{Compared: &later}), 0, "r/b: comparing|found no difference"},
+		{"replication verify b r/b", verification(adminapi.ReplicationStatus{Compared: &later, MissingCopies: 2}), 3, "2 copies are missing"},
+		{"replication verify b", verification(adminapi.ReplicationStatus{NotVerified: "allow s3:GetObject"}), 0, "not verified: allow"},
+		{"replication verify b", verification(adminapi.ReplicationStatus{}), 3, "was interrupted"},
 		{"replication resync b", script{"replication/resync": {adminapi.ReplicationList{}}, "replication/wait": replicating}, 0, "b: all earlier"},
 		{"replication retry b", script{"replication/retry": {adminapi.ReplicationList{}}, "replication/wait": {http.StatusPreconditionFailed}}, 3, "412"},
 		{"drive release 2", script{"drives/release": {adminapi.DriveAnswer{}}, "heal": {adminapi.HealStatus{}},

@@ -1,8 +1,10 @@
 package drives
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 
@@ -12,10 +14,12 @@ import (
 	"github.com/ostraka/ostraka/cluster/trust"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/vfsx"
 )
 
 func clusterCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
-	return cli.Group("cluster", "Finalize upgrades and manage cluster secrets", finalizeCommand(p, e), rotateTrustCommand(p, e), gatewaySecretCommand(p))
+	return cli.Group("cluster", "Finalize upgrades and manage cluster secrets", finalizeCommand(p, e), rotateTrustCommand(p, e),
+		generateSecretCommand(p), gatewaySecretCommand(p))
 }
 
 func rotateTrustCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -67,6 +71,33 @@ admin keys rotate").`,
 	c.Flags().BoolVar(&now, "now", false, "when rotating the CA, stop trusting the old CA immediately, even if some nodes still depend on it")
 	c.Flags().StringVar(&file, "file", "", "when rotating the cluster secret, write the new secret to `FILE`, readable only by you")
 	return cli.JSONFlag(c, &asJSON)
+}
+
+func generateSecretCommand(p cli.Process) *cobra.Command {
+	return &cobra.Command{
+		Use:   "generate-secret [FILE]",
+		Short: "Generate the secret for a new cluster",
+		Long: `Generates a cluster secret, and writes it to the new FILE, readable only by you. Without FILE, it
+prints the secret. Copy it securely to the --cluster-secret-file of every node: anyone who has the
+secret can join the cluster. This command needs no server.`,
+		Example: `  ostraka admin cluster generate-secret /var/lib/ostraka/secret`,
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error {
+			text := trust.NewSecret().Reveal() + "\n"
+			if len(args) == 0 {
+				_, err := io.WriteString(p.Stdout, text)
+				return err
+			}
+			err := vfsx.MakePrivate(args[0], text)
+			if errors.Is(err, fs.ErrExist) {
+				return errs.E("admin", errs.Exists, args[0]+" already exists; to replace the secret of a cluster, run `ostraka admin cluster rotate secret`")
+			}
+			if err != nil {
+				return &errs.Error{Op: "admin", Kind: errs.Invalid, Msg: "cannot write the cluster secret to " + args[0], Err: err}
+			}
+			return nil
+		},
+	}
 }
 
 func gatewaySecretCommand(p cli.Process) *cobra.Command {

@@ -322,8 +322,8 @@ func layoutRevertCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Use:   "revert PLAN",
 		Short: "Cancel a plan's remaining moves",
 		Long: `Cancels the moves that have not started, and any drains. Started moves finish, unless their
-destination drive is full. Those return to their source drives. Moves that are blocked by an
-offline destination before it has joined are canceled too. You can repeat the command if a drive
+destination drive is full. Those return to their source drives. Moves whose partitions cannot
+finish their switch to the new drives are canceled too. You can repeat the command if a drive
 fills up later.`,
 		Args: cli.Exactly(1, "missing argument: plan ID (see `ostraka admin layout show`)"),
 		RunE: func(cmd *cobra.Command, args []string) error {

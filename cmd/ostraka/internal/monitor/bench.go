@@ -26,7 +26,7 @@ func BenchCommand(p cli.Process) *cobra.Command {
 	var versus bench.Target
 	o := bench.Options{}
 	var sizes []string
-	var picture string
+	var rangeSize, picture string
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "bench",
@@ -36,8 +36,8 @@ wrote.
 
 If you run the benchmark on the server's machine, two flags add measurements:
 
-  - --server-pid reports the server's CPU time per operation. If you pass exactly one PID and can
-    read the server's /-/metrics, the report also includes the server's disk sync calls.
+  - --server-pid reports the server's CPU time and disk I/O per operation. If you pass exactly one
+    PID and can read the server's /-/metrics, the report also includes the server's disk sync calls.
   - --floor-dir reports a lower bound for that CPU time, by measuring each stage of a request
     (such as network transfer and disk writes) in isolation.
 
@@ -52,9 +52,13 @@ range of these ratios.
 Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 
   get-once     Reads each object at most once, for measurements with cold caches.
+  range        Reads --range-size bytes from a random offset.
+  put-signed   Uploads with minio-go's defaults, which sign each chunk unless HTTPS is used.
+  copy         Copies an object with CopyObject.
   multipart    Uploads four parts of the given size, or one part if the size is below 5 MiB.
   cli-upload   Uploads an object as the AWS CLI does: in 8 MiB parts with CRC64NVME checksums.
-  mixed        Sends 45% GET, 30% HEAD, 15% PUT and 10% DELETE requests.
+  mixed        Sends 45% GET, 30% HEAD, 15% PUT and 10% DELETE requests. With --sizes 10MiB
+               and --clients 20, this is the default mix of MinIO's warp.
   delete-many  Deletes 1000 objects of at most 1 MiB in one request.
   list         Reads a page of 1000 keys without owners, or fewer if --max-ops is lower.`,
 		Example: `  ostraka bench --server-pid $(pidof ostraka) --floor-dir data/d1
@@ -72,6 +76,11 @@ Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 				}
 				o.Sizes = append(o.Sizes, int64(z))
 			}
+			var rangeBytes config.Size
+			if err := rangeBytes.UnmarshalText([]byte(rangeSize)); err != nil {
+				return err
+			}
+			o.RangeSize = int64(rangeBytes)
 			roots, err := e.Roots()
 			if err != nil {
 				return err
@@ -122,6 +131,8 @@ Operations: ` + strings.Join(bench.Operations(), ", ") + `.
 	fs.StringVar(&o.Bucket, "bucket", "ostraka-bench", "`BUCKET` to use, created if missing; only objects with the prefix bench- are touched")
 	fs.StringSliceVar(&o.Ops, "ops", bench.DefaultOps, "`OPERATIONS` to run")
 	fs.StringSliceVar(&sizes, "sizes", []string{"4KiB", "1MiB", "64MiB"}, "object `SIZES`")
+	fs.StringVar(&rangeSize, "range-size", "1MiB", "`SIZE` that the operation range reads, or the whole object if that is smaller")
+	fs.BoolVar(&o.Encrypt, "encrypt", false, "request SSE-S3 for all uploads and copies")
 	o.Duration = 10 * time.Second
 	fs.Var(duration.NewFlag(&o.Duration), "duration", "`TIME` to measure each operation at each object size")
 	fs.Var(duration.NewFlag(&o.WarmUp), "warm-up", "`TIME` to run each operation before its measurement starts")

@@ -20,8 +20,8 @@ func historyCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Aliases: []string{"findings"},
 		Short:   "Show past problems, such as a drive that was offline overnight",
 		Long: `Lists the doctor's findings with the times at which they appeared and ended, newest first. The list
-has the current problems and the last 200 that have cleared. A problem is recorded once it has lasted
-for three minutes, also if no alerts are configured.
+has the current problems and up to 200 past ones, with one line for each occurrence. A problem is
+recorded once it has lasted for three minutes in total, also if no alerts are configured.
 
 For advice on the current problems, run "ostraka doctor".`,
 		Example: "  ostraka admin history",

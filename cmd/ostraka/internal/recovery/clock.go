@@ -25,7 +25,63 @@ func clockCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		},
 	}
 	return cli.Group("clock", "Check the clocks, and recover from a wrong one",
-		cli.JSONFlag(status, &asJSON), setBackCommand(p, e), admitReplicasCommand(p, e))
+		cli.JSONFlag(status, &asJSON), confirmJumpCommand(p, e), setBackCommand(p, e), admitReplicasCommand(p, e))
+}
+
+func confirmJumpCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
+	var asJSON, sure, dryRun bool
+	c := &cobra.Command{
+		Use: "confirm-jump", Short: "Let lifecycle rules follow the system clock after a long jump or downtime",
+		Long: `Confirms that the system clock is right, after it has jumped ahead or the server was off for more
+than 30 days. Until then, lifecycle rules ignore that period. The command shows the effect first.
+
+Check the system clocks before you confirm. If they are ahead, lifecycle rules delete objects early.`,
+		Args:    cli.Exactly(0, "confirm-jump takes no argument"),
+		Example: "  ostraka admin clock confirm-jump --dry-run\n  ostraka admin clock confirm-jump",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var clock adminapi.Clock
+			raw, err := e.Send(cmd.Context(), cli.Request{Method: http.MethodGet, Path: "clock"}, &clock)
+			switch {
+			case err != nil:
+				return err
+			case clock.Problem != "":
+				return errs.E("admin", errs.Precondition, cli.OneLine(clock.Problem)+"; correct the clock first")
+			case asJSON && (dryRun || clock.LifecycleDelay == 0):
+				_, err = p.Stdout.Write(raw)
+				return err
+			case !asJSON:
+				printConfirmJump(p.Stdout, &clock)
+			}
+			if dryRun || clock.LifecycleDelay == 0 {
+				return nil
+			}
+
+			if err := p.MayGoOn(sure, asJSON); err != nil {
+				return err
+			}
+			if err := p.Ask(sure); err != nil {
+				return err
+			}
+			q := adminapi.ConfirmJumpRequest{Time: clock.Time}
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "clock/confirm-jump", Body: q}, asJSON, printClock)
+		},
+	}
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "show the effect, and change nothing")
+	c.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask for confirmation")
+	return cli.JSONFlag(c, &asJSON)
+}
+
+func printConfirmJump(w io.Writer, c *adminapi.Clock) {
+	if c.LifecycleDelay == 0 {
+		fmt.Fprintln(w, "lifecycle rules follow the system clock, so there is nothing to confirm")
+		return
+	}
+	fmt.Fprintf(w, "This moves the time of lifecycle rules forward by %s, to %s.\n", lifecycleDelay(c), cli.Moment(&c.Time))
+	fmt.Fprintln(w, "Their next run deletes the objects that are due by then. If that time is too late, they are deleted early.")
+}
+
+func lifecycleDelay(c *adminapi.Clock) string {
+	return wallclock.Format(time.Duration(c.LifecycleDelay) * time.Second)
 }
 
 func setBackCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -149,6 +205,9 @@ func printClock(w io.Writer, c *adminapi.Clock) error {
 		fmt.Fprintf(t, "lock time\t%s, %s ahead\n", cli.Moment(c.LockTime), lockTimeLead(c))
 	default:
 		fmt.Fprintf(t, "lock time\t%s\n", cli.Moment(c.LockTime))
+	}
+	if c.LifecycleDelay > 0 {
+		fmt.Fprintf(t, "lifecycle time\t%s behind\n", lifecycleDelay(c))
 	}
 	for _, a := range c.Admissions {
 		fmt.Fprintf(t, "bucket %s\tadmits replicas dated up to %s, until %s\n", a.Bucket, cli.Moment(&a.UpTo), cli.Moment(&a.Expires))

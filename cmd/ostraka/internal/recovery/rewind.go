@@ -115,11 +115,15 @@ func (r rewinder) preview(ctx context.Context, after string) (*adminapi.RewindPr
 			newer = "get a delete marker"
 		}
 		fmt.Fprintf(r.Process.Stdout, "%s\nKeys without a version from before that time %s.\n", rewindTitle(r.Bucket, r.Prefix, r.To), newer)
-		for _, warning := range page.Warnings {
-			fmt.Fprintf(r.Process.Stdout, "warning: %s\n", cli.OneLine(warning))
-		}
+		printRewindWarnings(r.Process.Stdout, page.Warnings)
 	}
 	return page, nil
+}
+
+func printRewindWarnings(w io.Writer, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintf(w, "warning: %s\n", cli.OneLine(warning))
+	}
 }
 
 func rewindTitle(bucket, prefix string, to time.Time) string {
@@ -242,6 +246,9 @@ func printRewind(w io.Writer, x *adminapi.Rewind) {
 	printRewindKeys(w, x.Keys, false)
 	if more := x.Counts.NoVersion + x.Counts.Skipped + x.Counts.Failed - int64(len(x.Keys)); more > 0 {
 		fmt.Fprintf(w, "and %s more; use --dry-run to list all keys that are not restored yet\n", humanize.Comma(more))
+	}
+	if !x.TimesRequired {
+		printRewindWarnings(w, x.Warnings)
 	}
 	fmt.Fprintf(w, "%s after %s: %s\n", x.State, cli.Duration(x.Ended.Sub(x.Started)), describeRewindCounts(&x.Counts))
 	if x.State == adminapi.RewindDone && x.Counts.Restored+x.Counts.Deleted == 0 || x.TimesRequired {

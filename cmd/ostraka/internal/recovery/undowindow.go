@@ -38,16 +38,16 @@ func setUndoWindowCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Long: `Sets the undo window of a bucket with Object Lock. No user can then remove a version while it is
 current, or for DAYS days after it was overwritten or deleted. Existing versions are covered too.
 
-Add --strict to protect the bucket against stolen root keys. A strict window also keeps delete
-markers, and admin commands that can destroy data or admit a node must then run on a server. In a
-cluster, all storage nodes must be online when you enable the first strict window. Without
---strict or --strict=false, the mode stays as it is.
+A new window is strict, which protects the bucket against stolen root keys. A strict window also
+keeps delete markers, and admin commands that can destroy data or admit a node must then run on a
+server. In a cluster, all storage nodes must be online when you enable the first strict window.
+An existing window keeps its mode, unless you add --strict or --strict=false.
 
 A longer window and strict mode apply immediately. A shorter window, and leaving strict mode, take
 effect after the current window has passed. To skip that wait, run the command on a server with
 --immediately. That ends no Object Lock retention or legal hold.`,
 		Args: cli.Exactly(2, "missing arguments: bucket name and number of days"),
-		Example: `  ostraka admin undo-window set backups 30 --strict
+		Example: `  ostraka admin undo-window set backups 30
   ostraka admin undo-window set backups 7 --immediately`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := cli.ParseBucket(cmd, args[0])
@@ -69,7 +69,7 @@ effect after the current window has passed. To skip that wait, run the command o
 			return cli.Show(cmd, p, e, undoWindowRequest(q), o.asJSON, printUndoWindows)
 		},
 	}
-	c.Flags().BoolVar(&strict, "strict", false, "also protect against stolen root keys; --strict=false leaves strict mode")
+	c.Flags().BoolVar(&strict, "strict", false, "protect against stolen root keys, as a new window does by default; --strict=false selects an ordinary window")
 	return o.addFlags(c)
 }
 
@@ -146,7 +146,7 @@ func isBeingImported(ctx context.Context, e *cli.Endpoint, name string) bool {
 
 const (
 	undoLocksStay = "Object Lock retentions and legal holds stay in force."
-	undoNotStrict = "Without --strict, the window does not protect against stolen root keys or admin permissions, " +
+	undoNotStrict = "An ordinary window does not protect against stolen root keys or admin permissions, " +
 		"and a client that removes delete markers makes a rewind restore deleted keys."
 )
 
@@ -157,7 +157,10 @@ func explainUnknownUndoWindow(q adminapi.UndoWindowRequest) string {
 		return text + "The change applies immediately, and can release protected versions. " + undoLocksStay
 	}
 	text += "A longer window applies immediately, and a weaker one after the current window has passed."
-	if q.Strict == nil || !*q.Strict {
+	switch {
+	case q.Strict == nil:
+		text += " A new window is strict, and an existing one keeps its mode."
+	case !*q.Strict:
 		text += "\n" + undoNotStrict
 	}
 	return text
@@ -168,11 +171,8 @@ func explainUnknownUndoWindow(q adminapi.UndoWindowRequest) string {
 func explainUndoWindow(current adminapi.UndoWindow, q adminapi.UndoWindowRequest) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	days := *q.Days
-	strict := current.Strict
-	if q.Strict != nil {
-		strict = *q.Strict
-	}
-	strict = strict && days != 0
+	request := bucket.UndoRequest{Days: uint32(days), Strict: q.Strict}
+	strict := request.WantsStrict(bucket.UndoWindow{Days: uint32(current.Days), Strict: current.Strict})
 	isWeaker := days < current.Days || current.Strict && !strict
 	wait := formatUndoDays(max(days, current.Days))
 

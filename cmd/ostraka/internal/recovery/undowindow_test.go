@@ -19,8 +19,8 @@ func TestUndoWindowPromptStatesTheRealWait(t *testing.T) {
 		want      string
 		notStrict bool
 	}{
-		"new":           {adminapi.UndoWindow{}, adminapi.UndoWindowRequest{Days: new(7)}, "this window takes 7 days", true},
-		"new strict":    {adminapi.UndoWindow{}, adminapi.UndoWindowRequest{Days: new(7), Strict: new(true)}, "In strict mode", false},
+		"new":           {adminapi.UndoWindow{}, adminapi.UndoWindowRequest{Days: new(7)}, "In strict mode", false},
+		"new ordinary":  {adminapi.UndoWindow{}, adminapi.UndoWindowRequest{Days: new(7), Strict: new(false)}, "this window takes 7 days", true},
 		"longer":        {strict, adminapi.UndoWindowRequest{Days: new(60)}, "this window takes 60 days", false},
 		"shorter":       {ordinary, adminapi.UndoWindowRequest{Days: new(7)}, "takes effect in 30 days", true},
 		"not strict":    {strict, adminapi.UndoWindowRequest{Days: new(60), Strict: new(false)}, "takes effect in 60 days", true},

@@ -80,6 +80,10 @@ func printMinIOFiles(w io.Writer, f *adminapi.MinIOFiles) error {
 		printMinIOWarnings(w, f)
 	}
 	_, err := fmt.Fprintf(w, "%s %s of MinIO; %s kept\n", verb, english.Plural(int(f.Objects), "object", ""), english.Plural(int(f.Kept), "skipped or changed item", ""))
+	if err == nil && f.Deleted && f.Kept > 0 {
+		_, err = fmt.Fprintln(w, ".minio.sys, which has MinIO's secret keys, was kept too. "+
+			"When you no longer need the kept items, delete their files, and run this command again.")
+	}
 	return err
 }
 

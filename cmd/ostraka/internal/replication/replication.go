@@ -27,6 +27,7 @@ func replicationCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	c := cli.Group("replication", "Replicate buckets to other S3 stores",
 		waitToReplicate(replicationAddCommand(p, e), p, e), replicationStatusCommand(p, e), cli.AlwaysWaits(replicationWaitCommand(p, e)),
 		waitToReplicate(replicationResyncCommand(p, e), p, e), waitToReplicate(replicationRetryCommand(p, e), p, e),
+		replicationVerifyCommand(p, e), replicationExpiryCommand(p, e),
 		waitToReplicate(replicationVersioningCommand(p, e), p, e), replicationRemoveCommand(p, e))
 	c.Long = `Replication copies the changes in a local bucket to a bucket on another S3 store, called a
 remote (see "ostraka admin remote"). These commands change the same configuration as
@@ -116,7 +117,8 @@ func replicationStatusCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Long: `Shows the rules and the state of each destination. The COMPLETE UP TO column shows a time, the
 watermark: all changes acknowledged before that time have reached the destination, if they match a
 rule and are not listed as lost or withheld. UNANSWERED counts the keys with a request that has had
-no response. Such a request can still change the copy, until a recheck repairs it.
+no response. Such a request can still change the copy, until a recheck repairs it. VERIFIED
+shows when a sample or a comparison of the copies last found no difference.
 
 If you specify BUCKET, the server scans that bucket for pending changes now. Otherwise, the
 command shows the results of the latest scan of each bucket.`,
@@ -143,6 +145,10 @@ destination is disabled, was deleted or replaced, or is missing replicas from ot
 --timeout expires first, the exit code is 1. With --json, the command prints one JSON line for each
 response.
 
+The command also waits until each destination responds, and looks up a sample of the delivered
+objects there. If a copy is missing, the exit code is 3. If the remote's credentials may not read
+the copies, the command says so, and succeeds.
+
 The command lists the rules that exclude older objects, withheld deletions, and the written-off
 versions that were lost before their replication. They do not affect the exit code.`,
 		Example: "  ostraka admin replication wait photos --timeout 10m", Args: cli.Exactly(1, "missing argument: bucket name"),
@@ -158,7 +164,7 @@ versions that were lost before their replication. They do not affect the exit co
 			bucket := pathArgument(args, 0)
 			err := followReplication(ctx, cli.NewFollower(p, e, asJSON), bucket)
 			if err != nil && ctx.Err() != nil && cmd.Context().Err() == nil {
-				return errs.E("admin", errs.Timeout, "changes are still pending after "+timeout.String()+
+				return errs.E("admin", errs.Timeout, "changes are still pending or unconfirmed after "+timeout.String()+
 					"; see `ostraka admin replication status "+bucket+"`")
 			}
 			return err
@@ -209,6 +215,11 @@ func describeCompletion(b *adminapi.BucketReplication) string {
 	text := b.Bucket + ": all earlier changes are replicated"
 	if unsent.Len() > 0 {
 		text += ", except for the following\n" + strings.TrimSuffix(unsent.String(), "\n")
+	}
+	for i := range b.Destinations {
+		if d := &b.Destinations[i]; d.NotVerified != "" {
+			text += "\n" + describeUnverified(b.Bucket, d)
+		}
 	}
 	return text
 }
@@ -311,17 +322,33 @@ Copy the object back, or use --forget-withheld if you no longer need the copy.`,
 
 func replicationRetryCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON bool
-	return cli.JSONFlag(&cobra.Command{
+	var q adminapi.ReplicationRetryRequest
+	c := &cobra.Command{
 		Use: "retry BUCKET [REMOTE/BUCKET]", Short: "Retry the changes that failed to replicate",
 		Long: `Resends the changes that the destination rejected. First fix the cause, which
-"ostraka admin replication status" shows.`,
-		Example: "  ostraka admin replication retry photos", Args: bucketAndDestination,
+"ostraka admin replication status" shows.
+
+The status lists a key as a conflict if the destination has another object, for example from a
+client after a failover. Examine both objects, and choose one with --keep. "source" replaces or
+deletes the destination's object, and "destination" discards the pending change. Without --keep,
+a retry resolves only the conflicts with objects that the status calls outdated.`,
+		Example: `  ostraka admin replication retry photos
+  ostraka admin replication retry photos --keep source --key 2026/cat.jpg
+  ostraka admin replication retry photos --keep destination`,
+		Args: bucketAndDestination,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			q := adminapi.ReplicationRequest{Bucket: pathArgument(args, 0), Destination: pathArgument(args, 1)}
+			if cmd.Flags().Changed("key") && q.Key == "" { // An empty variable must not select all keys.
+				return errs.E("admin", errs.Invalid, "--key must not be empty")
+			}
+			q.Bucket = pathArgument(args, 0)
+			q.Destination = pathArgument(args, 1)
 			r := cli.Request{Method: http.MethodPost, Path: "replication/retry", Body: q, Timeout: pageTimeout}
 			return cli.Show(cmd, p, e, r, asJSON, printReplication)
 		},
-	}, &asJSON)
+	}
+	c.Flags().StringVar(&q.Keep, "keep", "", "resolve conflicts in favor of `SIDE`: source or destination")
+	c.Flags().StringVar(&q.Key, "key", "", "with --keep, resolve only the conflict of `KEY`")
+	return cli.JSONFlag(c, &asJSON)
 }
 
 func replicationVersioningCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -335,7 +362,10 @@ writes for a few seconds. You need the permissions admin:SetReplication, admin:G
 s3:PutBucketVersioning.
 
 If a destination cannot receive versions, or changes are still pending, the command changes nothing
-and exits with code 3. If it is interrupted, the server completes the replacement.`,
+and exits with code 3. If it is interrupted, the server completes the replacement.
+
+At Ostraka and MinIO, a rule without --existing first gets that option. If sending those objects
+takes over ten seconds, the command exits with code 3. Run "replication wait", and repeat it.`,
 		Example: "  ostraka admin replication enable-versioning photos", Args: cli.Exactly(1, "missing argument: bucket name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Bucket = pathArgument(args, 0)
@@ -393,9 +423,9 @@ func printRulesAndBacklog(w io.Writer, l *adminapi.ReplicationList) error {
 				pending, failed = humanize.Comma(d.Pending)+" ("+cli.BytesOf(d.PendingBytes)+")", humanize.Comma(d.Failed)
 			}
 			if d.Watermark != nil {
-				watermark = d.Watermark.Local().Format("2006-01-02 15:04:05 MST")
+				watermark = formatLocalTime(*d.Watermark)
 			}
-			states = append(states, []any{b.Bucket, d.Destination, d.State, pending, failed, watermark, unanswered})
+			states = append(states, []any{b.Bucket, d.Destination, d.State, pending, failed, watermark, unanswered, describeVerified(&d)})
 		}
 	}
 	t := cli.Table(w)
@@ -406,9 +436,9 @@ func printRulesAndBacklog(w io.Writer, l *adminapi.ReplicationList) error {
 		for _, row := range rules {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", row...)
 		}
-		fmt.Fprintln(t, "\nBUCKET\tDESTINATION\tSTATE\tPENDING\tFAILED\tCOMPLETE UP TO\tUNANSWERED")
+		fmt.Fprintln(t, "\nBUCKET\tDESTINATION\tSTATE\tPENDING\tFAILED\tCOMPLETE UP TO\tUNANSWERED\tVERIFIED")
 		for _, row := range states {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", row...)
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", row...)
 		}
 	}
 	err := t.Flush()
@@ -423,6 +453,7 @@ func printRulesAndBacklog(w io.Writer, l *adminapi.ReplicationList) error {
 			if d.Error != "" {
 				fmt.Fprintf(w, "\n%s to %s: %s\n", b.Bucket, d.Destination, cli.OneLine(d.Error))
 			}
+			printVerification(w, b.Bucket, &d)
 			if len(d.Stalled) > 0 {
 				printKeyProblems(w, b.Bucket, d.Stalled[:min(len(d.Stalled), maxStalledShown)])
 			}
@@ -442,6 +473,9 @@ func printRulesAndBacklog(w io.Writer, l *adminapi.ReplicationList) error {
 			if d.Failed > 0 {
 				fmt.Fprintf(w, "\n%s to %s: %s failed; fix the cause, and run: ostraka admin replication retry %s\n",
 					b.Bucket, d.Destination, english.Plural(int(d.Failed), "change", ""), b.Bucket)
+				if d.HasConflicts {
+					fmt.Fprintln(w, "if a conflict remains, examine both objects, and add --keep source or --keep destination")
+				}
 				printKeyProblems(w, b.Bucket, d.Failures)
 			}
 		}

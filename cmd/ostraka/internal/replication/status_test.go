@@ -28,7 +28,7 @@ func TestReplicationOutputQualifiesTheWatermark(t *testing.T) {
 	if err := printReplication(&status, &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{b}}); err != nil {
 		t.Fatal(err)
 	}
-	if !regexp.MustCompile(`COMPLETE UP TO +UNANSWERED\n.* 7\n`).MatchString(status.String()) {
+	if !regexp.MustCompile(`COMPLETE UP TO +UNANSWERED +VERIFIED\n.* 7 +not verified\n`).MatchString(status.String()) {
 		t.Errorf("the status does not show 7 unanswered keys beside the watermark:\n%s", &status)
 	}
 

@@ -9,6 +9,7 @@ import (
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/doctor"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/placement"
 	"github.com/ostraka/ostraka/server"
@@ -77,6 +78,16 @@ func TestBannerCallsNoPathUnusedWhileADriveIsOffline(t *testing.T) {
 		err := banner(&out, "v1.2.3", &config.Server{LogFormat: "text"}, address, nil, about)
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%d offline drives: got %q and the error %v, want %q", offline, out.String(), err, want)
+		}
+	}
+}
+
+func TestBannerOmitsNotReadyOnlyDuringProvisioning(t *testing.T) {
+	for provisioning, want := range map[bool]string{true: doctor.NoLeader, false: doctor.NotReady} {
+		findings := []doctor.Finding{{Code: doctor.NotReady, Severity: doctor.Error}, {Code: doctor.NoLeader, Severity: doctor.Error}}
+		got := startupFindings(findings, server.About{Provisioning: provisioning})
+		if len(got) == 0 || got[0].Code != want {
+			t.Errorf("provisioning is %t: got %+v, want %s first", provisioning, got, want)
 		}
 	}
 }

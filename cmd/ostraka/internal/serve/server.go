@@ -61,11 +61,12 @@ If you set MINIO_ROOT_USER or MINIO_ACCESS_KEY instead of these variables at the
 standalone server, MinIO compatibility mode is enabled, as if you had passed --compat minio. See
 docs/reference/minio-compatibility.md.
 
-With --node-address, the server is a cluster node. The first node creates the cluster, and
-generates the --cluster-secret-file if that file is missing. To turn a standalone server into the
-first node, restart it with these two flags. To add another node, start it with empty drives,
---join and a copy of the secret file. Once a node has joined, it can restart without --join and
-the secret file. See docs/getting-started/first-cluster.md.
+With --node-address, the server is a cluster node. Give all nodes the same --cluster-secret-file (see
+"ostraka admin cluster generate-secret"), the same --join list of all nodes, and their number in
+--expect. A node with empty drives joins the cluster of any listed node. If none of them has one,
+the first in the list creates it. A node without --join creates a cluster on its own, generates a
+missing secret file, and keeps the data of a standalone server. Once a node has joined, it can
+restart without --join and the secret file. See docs/getting-started/first-cluster.md.
 
 You can also set every flag in the environment (--cache-size is OSTRAKA_CACHE_SIZE) or in the
 --config file (cache-size:). Flags override the environment, which overrides the file.
@@ -84,9 +85,9 @@ and exits.`,
   # Twelve drives with four parity shards, and buckets also at BUCKET.s3.example.net.
   ostraka server --profile 8+4 --domain s3.example.net '/mnt/d{01...12}'
 
-  # The first node of a cluster, and a node that joins it.
-  ostraka server --node-address 10.0.0.1:7000 --cluster-secret-file /var/lib/ostraka/secret '/mnt/d{1...4}'
-  ostraka server --node-address 10.0.0.2:7000 --cluster-secret-file /var/lib/ostraka/secret --join 10.0.0.1:7000 '/mnt/d{1...4}'
+  # One of the three nodes of a cluster. The others differ only in --node-address.
+  ostraka server --node-address 10.0.0.1:7000 --cluster-secret-file /var/lib/ostraka/secret \
+    --join 10.0.0.1:7000,10.0.0.2:7000,10.0.0.3:7000 --expect 3 '/mnt/d{1...4}'
 
   # All settings in a file.
   ostraka server --config /etc/ostraka.yaml`,
@@ -123,7 +124,7 @@ func roleCommand(p cli.Process, c *cobra.Command, role config.Role) *cobra.Comma
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		load := func(inspect func([]string) config.DriveState) (*config.Server, []string, error) {
 			cfg, warnings, err := config.Load(config.Sources{Role: role, Flags: cmd.Flags(), Environ: p.Environ, Read: os.ReadFile, Args: args,
-				ReadDir: os.ReadDir, Inspect: inspect, AsMinIO: isNamedMinIO(p)})
+				ReadDir: os.ReadDir, Inspect: inspect, AsMinIO: isNamedMinIO(p), Home: p.Home})
 			if err == nil && cfg.InCluster() && cfg.Name == "" {
 				if host, err := os.Hostname(); err == nil {
 					cfg.Name = host[:min(len(host), config.MaxName)]
@@ -131,15 +132,20 @@ func roleCommand(p cli.Process, c *cobra.Command, role config.Role) *cobra.Comma
 			}
 			return cfg, warnings, err
 		}
+		toJournal := IsJournal(p, p.Stderr)
 		printLate := func(late []string) {
-			fmt.Fprintf(p.Stderr, "waiting for drives that do not respond: %s\n", strings.Join(late, " "))
+			w := p.Stderr
+			if toJournal {
+				w = WithPriority(w, slog.LevelWarn)
+			}
+			fmt.Fprintf(w, "waiting for drives that do not respond: %s\n", strings.Join(late, " "))
 		}
 		wait := drivewait.New(func(reason string) { notifyState(p, waiting(reason)) })
 		defer wait.Close()
 		inspectAtStart := server.DriveInspector(cmd.Context(), func(late []string) {
 			printLate(late)
 			if cfg, _, err := load(nil); err == nil { // The alert settings do not depend on the drives.
-				wait.ReportHung(cfg, late, newLogger(cli.Unescaped(p.Stderr), cfg, cfg.Level()))
+				wait.ReportHung(cfg, late, newLogger(cli.Unescaped(p.Stderr), cfg, cfg.Level(), toJournal))
 			}
 		})
 		cfg, warnings, err := load(inspectAtStart)
@@ -154,7 +160,7 @@ func roleCommand(p cli.Process, c *cobra.Command, role config.Role) *cobra.Comma
 			log.Warn("dropped log lines, because standard error was not writable", "lines", lines)
 		})
 		defer stderr.Flush()
-		log = newLogger(stderr, cfg, level)
+		log = newLogger(stderr, cfg, level, toJournal)
 		set := server.NewSettings(cfg, level, log)
 		for _, w := range warnings {
 			log.Warn("environment: " + w)
@@ -229,7 +235,8 @@ func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.S
 	}
 	stdout := NewOutput(p.Stdout, func(uint64) {})
 	defer stdout.Flush()
-	if err := banner(stdout, p.Version, cfg, s.Address(), s.Console(), s.About()); err != nil {
+	about := s.About()
+	if err := banner(stdout, p.Version, cfg, s.Address(), s.Console(), about); err != nil {
 		return errors.Join(errs.Wrap("server", err), s.Close())
 	}
 	notifyState(p, ready)
@@ -240,35 +247,56 @@ func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.S
 		})
 	}
 	if !cfg.Quiet {
-		announceFindings(ctx, stdout, cfg, s)
+		findings := startupFindings(s.Findings(ctx), about)
+		if ctx.Err() == nil { // Otherwise, the findings describe the shutdown.
+			announceFindings(stdout, cfg, findings, IsJournal(p, p.Stdout))
+		}
 	}
 	return s.Wait()
 }
 
-// announceFindings prints the doctor's findings under the banner. It omits the pending checks, which
-// every start has.
-func announceFindings(ctx context.Context, w io.Writer, cfg *config.Server, s *server.Server) {
-	findings := slices.DeleteFunc(s.Findings(ctx), func(f doctor.Finding) bool {
-		return f.Severity == doctor.Info && slices.Contains([]string{doctor.Repairing, doctor.NotVerified, doctor.StatusUnknown}, f.Code)
+// startupFindings omits the findings that a healthy start has: the pending checks, and the wait for
+// --apply and --buckets. If that work cannot finish, another finding or the log has the reason.
+func startupFindings(findings []doctor.Finding, about server.About) []doctor.Finding {
+	return slices.DeleteFunc(findings, func(f doctor.Finding) bool {
+		isPendingCheck := f.Severity == doctor.Info && slices.Contains([]string{doctor.Repairing, doctor.NotVerified, doctor.StatusUnknown}, f.Code)
+		return isPendingCheck || f.Code == doctor.NotReady && about.Provisioning
 	})
-	switch {
-	case ctx.Err() != nil: // The findings would describe the shutdown.
-	case cfg.LogFormat == "json":
-		log := slog.New(slog.NewJSONHandler(w, nil))
-		for _, f := range findings {
-			log.Info("the doctor has a finding", "code", f.Code, "severity", f.Severity, "summary", f.Summary)
-		}
-	default:
+}
+
+// announceFindings prints the doctor's findings under the banner. In the journal, each gets the
+// priority of its severity.
+func announceFindings(w io.Writer, cfg *config.Server, findings []doctor.Finding, toJournal bool) {
+	if cfg.LogFormat != "json" && !toJournal {
 		_ = cli.PrintFindings(w, findings) // The server must keep running if its output is closed.
+		return
+	}
+	levels := map[string]slog.Level{doctor.Error: slog.LevelError, doctor.Warning: slog.LevelWarn, doctor.Info: slog.LevelInfo}
+	for _, f := range findings {
+		out := w
+		if toJournal {
+			out = WithPriority(w, levels[f.Severity])
+		}
+		if cfg.LogFormat == "json" {
+			slog.New(slog.NewJSONHandler(out, nil)).Info("the doctor has a finding", "code", f.Code, "severity", f.Severity, "summary", f.Summary)
+		} else {
+			_ = cli.PrintFindings(out, []doctor.Finding{f}) // The journal ignores the empty line before it.
+		}
 	}
 }
 
-func newLogger(w io.Writer, cfg *config.Server, level slog.Leveler) *slog.Logger {
-	o := &slog.HandlerOptions{Level: level}
-	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, o))
+func newLogger(w io.Writer, cfg *config.Server, level slog.Leveler, toJournal bool) *slog.Logger {
+	format := func(w io.Writer) slog.Handler {
+		o := &slog.HandlerOptions{Level: level}
+		if cfg.LogFormat == "json" {
+			return slog.NewJSONHandler(w, o)
+		}
+		return slog.NewTextHandler(w, o)
 	}
-	return slog.New(slog.NewTextHandler(w, o))
+	if toJournal {
+		return slog.New(newJournalHandler(w, format))
+	}
+	return slog.New(format(w))
 }
 
 // banner prints the server's addresses, drives and redundancy, and suggests first commands.
@@ -313,6 +341,8 @@ func banner(w io.Writer, version string, cfg *config.Server, at, console net.Add
 	if s.Expected.Nodes > 0 {
 		fmt.Fprintf(t, "  profile\t%s; the new cluster is waiting until it has %s\n",
 			cmp.Or(profileName(s), "not chosen yet"), english.Plural(int(s.Expected.Nodes), "storage node", ""))
+	} else if s.LayoutAwaitsBucket {
+		fmt.Fprintf(t, "  profile\t%s so far; start all nodes before you create the first bucket, which fixes the layout\n", s.Layout.Profile())
 	} else if s.Offline > 0 {
 		fmt.Fprintf(t, "  profile\t%s, but the failure tolerance is reduced: %d of %d drives are not online\n",
 			s.Layout.Profile(), s.Offline, len(s.Layout.Drives()))

@@ -22,8 +22,8 @@ func TestSimDisasterMutations(t *testing.T) {
 	checkMutations(t, "TestSimDisaster", 99, []mutation{
 		{"corrupt shards count as intact", "upkeep/heal/audit.go",
 			"case results.Has(probe.Intact):", "case results.Has(probe.Intact) || results.Has(probe.Damaged):", "is reported as safe"},
-		{"shards without a record are collected", "upkeep/heal/orphan.go",
-			"if o.Losses().HoldsShards(", "if false && o.Losses().HoldsShards(", "has deleted a shard"},
+		{"shards without a record are collected", "cluster/layout_losses.go",
+			"loss.Released == 0 && loss.Partitions.Has(partition)", "false", "has deleted a shard"},
 		{"a rolled-back drive votes", "engine/returning.go",
 			"w.Advance(ctx, idle)", "_, _ = w, ctx", "in service after a rollback"},
 	})

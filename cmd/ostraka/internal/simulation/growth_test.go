@@ -123,6 +123,36 @@ func TestSimWidenedStoreReplacesADriveDuringALaterPlan(t *testing.T) {
 	})
 }
 
+// A node dies while a widening is moving shards to it. Those slots need a second plan.
+func TestSimForcedRemovalDuringAWideningFinishes(t *testing.T) {
+	skipIfShort(t)
+	simulateCluster(t, func(l *liveness) []func() {
+		widen := func() {
+			l.createShape(simShape{nodes: 3, drives: 1, data: 2, parity: 1})
+			l.write(disasterKeys)
+			time.Sleep(12 * time.Second)
+			l.joinNode()
+			l.joinNode()
+			l.pauseWhileShardsMove(l.planLayout("--profile", "2+2")...)
+			l.awaitPause()
+		}
+		remove := func() {
+			dead := l.machines[4]
+			l.killNode(dead)
+			time.Sleep(30 * time.Second)
+			l.mustRun("heal", "resume")
+			code, stdout, stderr := l.command(l.anyMachine(), "admin", "node", "drain", dead.name, "--dead", "--yes", "--wait")
+			if code != 0 || !strings.Contains(stdout, "for the remaining partitions") {
+				l.failf("the drain exits with %d, want 0 after a second plan: %s%s", code, stdout, stderr)
+			}
+			if layout := l.readLayout(); layout.Widening() || len(layout.Drives()) != 4 {
+				l.failf("%d partitions are not widened, and the layout has %d drives, want 0 and 4", layout.Narrow(), len(layout.Drives()))
+			}
+		}
+		return []func(){widen, remove, l.checkAllReadable}
+	})
+}
+
 func TestSimRebuildLeavesAFullDestination(t *testing.T) {
 	skipIfShort(t)
 	simulateFullDestination(t, 5, false)
@@ -242,6 +272,7 @@ func TestSimFullReplacementDriveIsDrained(t *testing.T) {
 			l.mustRun("heal", "limit", "64KiB")
 			l.mustRun("drive", "replace", path, "--old", fmt.Sprint(old.num), "--yes", "--no-wait")
 			time.Sleep(10 * time.Second)
+			l.write(disasterKeys / 2)
 			l.fs.fullDir.Store(&path)
 			time.Sleep(15 * time.Second)
 			l.mustRun("heal", "limit", "off")
@@ -254,13 +285,16 @@ func TestSimFullReplacementDriveIsDrained(t *testing.T) {
 				l.failf("the doctor does not advise a drain: %s", text)
 				return
 			}
-			l.write(disasterKeys / 2)
 			l.perform(diagnosis.Findings[i].Branches[1].Steps[0])
 		}
 		verify := func() {
 			if drives := l.readLayout().Drives(); len(drives) != 3 {
 				l.failf("the layout has the drives %v, want three", drives)
 			}
+			// The drain has ended the rejection of uploads.
+			l.write(disasterKeys / 2)
+			time.Sleep(12 * time.Second)
+
 			// Every object must have regained its spare shard.
 			l.killNode(l.disks[0].machine)
 			time.Sleep(30 * time.Second)

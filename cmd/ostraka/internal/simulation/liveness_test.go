@@ -288,7 +288,10 @@ func isSwitchingEpochs() bool {
 }
 
 // readLayout reads the layout from the disks.
-func (x *disaster) readLayout() *placement.Layout {
+func (x *disaster) readLayout() *placement.Layout { return x.readState().Layout() }
+
+// readState is like readLayout for the control plane's whole state.
+func (x *disaster) readState() *cluster.State {
 	synctest.Wait()
 	var copies []cluster.DriveStore
 	for _, dir := range x.readableDrives() {
@@ -298,7 +301,7 @@ func (x *disaster) readLayout() *placement.Layout {
 			copies = append(copies, cluster.DriveStore{KV: d.Database()})
 		}
 	}
-	return must(cluster.ReadState(copies)).Layout()
+	return must(cluster.ReadState(copies))
 }
 
 // learnDisks adds the drives that have no disk in x.disks yet. A disk without a number gets that of
@@ -412,11 +415,11 @@ func (l *liveness) awaitRequests() {
 		if !l.hasQuorum(m) {
 			continue
 		}
-		err := l.tryRequests(m)
+		err := l.tryRequests(m, quorumGaps{})
 		for err != nil && time.Now().Before(deadline) {
 			l.tracef("%s: %v", m.name, err)
 			time.Sleep(2 * consultWait)
-			err = l.tryRequests(m)
+			err = l.tryRequests(m, quorumGaps{})
 		}
 		if err != nil && !l.hasQuorum(m) {
 			continue // The plan has moved partitions since the first request.
@@ -428,7 +431,7 @@ func (l *liveness) awaitRequests() {
 		if err != nil && l.planLacksQuorum() && l.lacksQuorum(l.readLayout()) {
 			// A write quorum had installed the epoch before the drives failed, so it was published.
 			l.count("quorum lost after a switch")
-			continue
+			err = l.tryRequests(m, quorumGaps{state: l.readState(), offline: l.offline})
 		}
 		if err != nil {
 			l.failf("%s has a quorum, but requests still fail: %v", m.name, err)
@@ -438,20 +441,48 @@ func (l *liveness) awaitRequests() {
 	}
 }
 
-// tryRequests lists, reads and writes through one machine. A wrong result fails the run.
-func (l *liveness) tryRequests(m *simMachine) error {
-	_, listing, err := l.request(m, http.MethodGet, plainBucket+"?list-type=2", nil)
-	if err != nil {
-		return fmt.Errorf("listing: %w", err)
+// quorumGaps decides which requests may fail because their partitions have too few online members. The
+// zero value excuses none.
+type quorumGaps struct {
+	state   *cluster.State
+	offline map[uint16]bool
+}
+
+// excusesKey reports whether the key's partition is missing the quorum for a read or a write.
+func (q quorumGaps) excusesKey(bucket, key string, isWrite bool) bool {
+	if q.state == nil {
+		return false
+	}
+	b, _ := q.state.Bucket(bucket)
+	g := q.state.Layout().Group(q.state.Layout().PartitionOf(b.ID, []byte(key)))
+	online := len(slices.DeleteFunc(slices.Clone(g.Drives), func(num uint16) bool { return q.offline[num] }))
+	return online < g.Quorum.R || isWrite && online < g.Quorum.W
+}
+
+// excusesListing reports whether any partition is missing a read quorum.
+func (q quorumGaps) excusesListing() bool {
+	enough := func(g placement.Group, offline int) bool { return len(g.Drives)-offline >= g.Quorum.R }
+	return q.state != nil && !everyPartition(q.state.Layout(), q.offline, nil, enough)
+}
+
+// tryRequests lists, reads and writes through one machine. It returns the failures that gaps does not
+// excuse. A wrong result fails the run.
+func (l *liveness) tryRequests(m *simMachine, gaps quorumGaps) (err error) {
+	_, listing, listErr := l.request(m, http.MethodGet, plainBucket+"?list-type=2", nil)
+	if listErr != nil && !gaps.excusesListing() {
+		return fmt.Errorf("listing: %w", listErr)
 	}
 	for _, v := range l.versions {
-		if listed := strings.Contains(string(listing), "<Key>"+v.key+"</Key>"); v.bucket == plainBucket && listed != (v.etag != "") {
+		listed := strings.Contains(string(listing), "<Key>"+v.key+"</Key>")
+		if listErr == nil && v.bucket == plainBucket && listed != (v.etag != "") {
 			l.failf("%v is listed by %s: %v", v, m.name, listed)
 		}
 	}
 	for i, r := range l.readAllThrough(func() *simMachine { return m }) {
 		if v := l.versions[i]; r.err != nil {
-			err = errors.Join(err, fmt.Errorf("reading %v: %w", v, r.err))
+			if !gaps.excusesKey(v.bucket, v.key, false) {
+				err = errors.Join(err, fmt.Errorf("reading %v: %w", v, r.err))
+			}
 		} else if r.etag != v.etag {
 			l.failf("%v has ETag %q on %s", v, r.etag, m.name)
 		} else {
@@ -463,11 +494,28 @@ func (l *liveness) tryRequests(m *simMachine) error {
 	}
 	// Full copies survive the removal of a node, even if they were written without a spare shard.
 	for i := range 4 {
-		if _, _, failure := l.request(m, http.MethodPut, fmt.Sprint(lastingBucket, "/probe-", i), []byte(m.name)); failure != nil {
+		key := fmt.Sprint("probe-", i)
+		response, _, failure := l.request(m, http.MethodPut, lastingBucket+"/"+key, []byte(m.name))
+		if response != nil && response.StatusCode == http.StatusInsufficientStorage && l.fullDriveEndsRedundancy(lastingBucket, key) {
+			continue
+		}
+		if failure != nil && !gaps.excusesKey(lastingBucket, key, true) {
 			return fmt.Errorf("writing: %w", failure)
 		}
 	}
 	return err
+}
+
+// fullDriveEndsRedundancy reports whether a key's partition has the full drive, and too little parity to
+// survive another failure without it.
+func (l *liveness) fullDriveEndsRedundancy(bucket, key string) bool {
+	if l.fs.fullDir.Load() == nil {
+		return false
+	}
+	state := l.readState()
+	b, _ := state.Bucket(bucket)
+	group := state.Layout().Group(state.Layout().PartitionOf(b.ID, []byte(key)))
+	return slices.Contains(group.Drives, l.full.num) && placement.FullLimit(group.Profile) == 1
 }
 
 // followDoctorToTheEnd follows the doctor's advice until no node has any left. It consults every node,

@@ -5,6 +5,7 @@ package simulation
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,10 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/commands"
 	"github.com/ostraka/ostraka/erasure"
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/shardtest"
 )
 
 // steppedCommand is a command that rewrites drives, together with a store that needs it.
@@ -25,6 +28,8 @@ type steppedCommand struct {
 	profile  erasure.Profile // The server has one drive for each shard.
 	prepare  preparation
 	versions int // the number of versions in the store
+	// addedDisks is the number of further disks, which the preparation adds.
+	addedDisks int
 	// run performs or repeats the command, and reports whether it has finished.
 	run func(*stepTrial) bool
 
@@ -103,6 +108,14 @@ func steppedCommands() []steppedCommand {
 		run:            (*stepTrial).replace,
 		online:         true,
 		restoresParity: true,
+	}, {
+		name:       "move",
+		profile:    single,
+		prepare:    preparation{fill, (*stepTrial).addDrive},
+		versions:   filledVersions,
+		run:        (*stepTrial).move,
+		addedDisks: 1,
+		online:     true,
 	}, {
 		name:           "rebuild",
 		profile:        withParity,
@@ -207,6 +220,33 @@ func (x *stepTrial) replace() bool {
 		return x.identity(x.path("d1")).Num != 0 || x.ostraka("admin", "drive", "replace", x.path("d1"), "--yes")
 	}
 	return x.serve() && x.await(hasStarted) && x.await(x.isHealthy)
+}
+
+// move spreads the partitions over both drives, and waits until the first drive has deleted its old
+// records. It deletes the moved shards only after those.
+func (x *stepTrial) move() bool {
+	hasStarted := func() bool {
+		var layout adminapi.LayoutReport
+		if !x.query(&layout, "layout", "show") {
+			return false
+		}
+		var plan adminapi.PlanReport
+		if layout.Plan != nil || !x.query(&plan, "layout", "plan", "--profile", "1+0") {
+			return layout.Plan != nil
+		}
+		return plan.Moves == 0 || x.ostraka("admin", "layout", "apply", plan.Number, "--profile", "1+0")
+	}
+	hasEnded := func() bool {
+		hasMoved := len(shardtest.Shards(x.fs.real, x.path("d2"))) > 0
+		return hasMoved && len(x.shards()) == x.countShards() && x.isHealthy()
+	}
+	return x.serve() && x.await(hasStarted) && x.await(hasEnded)
+}
+
+// query runs an admin command, decodes its result, and reports whether both have succeeded.
+func (x *stepTrial) query(result any, args ...string) bool {
+	code, stdout, _ := x.command(x.machine, slices.Concat([]string{"admin"}, args, []string{"--json"})...)
+	return code == 0 && json.Unmarshal([]byte(stdout), result) == nil
 }
 
 // rebuild lets the server find the damaged records, and waits until it has removed the old

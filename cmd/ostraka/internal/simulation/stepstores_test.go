@@ -154,6 +154,14 @@ func (x *stepTrial) changeTable(disk string, change func(records []byte)) {
 	check(os.WriteFile(path, table, 0o600))
 }
 
+// addDrive adds a second drive without partitions.
+func (x *stepTrial) addDrive() {
+	x.addPath(x.machine)
+	if !x.serve() || !x.ostraka("admin", "drive", "add", x.path("d2"), "--force") {
+		x.failf("the second drive cannot be added")
+	}
+}
+
 // swapDisk puts an empty disk in the place of the first drive, and mounts the old disk at "old".
 func (x *stepTrial) swapDisk() {
 	check(os.Rename(x.path("d1"), x.path("old")))

@@ -95,7 +95,7 @@ func (x *stepTrial) run() {
 	x.suite.store.restore(x.path(""))
 	time.Sleep(time.Until(x.suite.store.captured.Add(time.Hour)))
 	x.began = time.Now()
-	x.machine = x.addMachine(x.profile.N())
+	x.machine = x.addMachine(x.profile.N() + command.addedDisks)
 	x.fs.remount(x.path(""), x.rng)
 	if command.online {
 		x.serve()

@@ -6,6 +6,7 @@ import { endpoint, start } from '../start'
 import type { GetResponses, PostRequests, PostResponses, TraceLine } from './schema'
 import { clockFailure, Failure, failureOf, type Kind } from './failure'
 import type { Keys } from './keys'
+import { changeFailure } from './unconfirmed'
 import { withoutControls } from './xml'
 
 type Query = Record<string, string | string[]>
@@ -24,10 +25,16 @@ const base = '/-/admin/v1/'
 const search = (query: Query) =>
   new URLSearchParams(Object.entries(query).flatMap(([name, values]) => [values].flat().map((value) => [name, value]))).toString().replaceAll('+', '%20')
 
+/** Matches the POST routes that store nothing. */
+const checkRoute = /\/(preview|plan|try|check|test)$/
+
 const maxSelection = 48 << 10 // bytes of encoded names in a ZIP download's URL; the server accepts 64 KiB of headers
 
 /** Calls the admin API. The path selects the request and response types, which are generated from admin/openapi.json. */
 export class AdminClient {
+  /** Whether any request has succeeded. If none has, a reverse proxy may block the admin API. */
+  hasResponded = false
+
   constructor(private readonly keys: () => Promise<Keys>) {}
 
   get<P extends keyof GetResponses>(path: P, query: Record<string, string> = {}): Promise<GetResponses[P]> {
@@ -35,7 +42,7 @@ export class AdminClient {
   }
 
   post<P extends keyof PostRequests>(path: P, body?: PostRequests[P]): Promise<PostResponses[P]> {
-    return this.send('POST', path, {}, JSON.stringify(body ?? {}))
+    return this.send('POST', path, {}, body ?? {})
   }
 
   /**
@@ -43,7 +50,7 @@ export class AdminClient {
    * cannot sign for.
    */
   secret<P extends keyof PostRequests>(path: P, body: PostRequests[P]): Promise<PostResponses[P]> {
-    return this.send('POST', path, {}, JSON.stringify(body), 'ostraka-secrets')
+    return this.send('POST', path, {}, body, 'ostraka-secrets')
   }
 
   /**
@@ -76,9 +83,18 @@ export class AdminClient {
     }
   }
 
-  private async send<T>(method: string, path: string, query: Query, body?: string, region = start.region): Promise<T> {
-    const response = await signedFetch(this.keys, method, base + path, query, body, region)
-    return JSON.parse(await response.text()) as T
+  private async send<T>(method: string, path: string, query: Query, body?: unknown, region = start.region): Promise<T> {
+    try {
+      const response = await signedFetch(this.keys, method, base + path, query, JSON.stringify(body), region)
+      const result = JSON.parse(await response.text()) as T
+      this.hasResponded = true
+      return result
+    } catch (e) {
+      // The body of an error from the server says what has happened.
+      const hasNoVerdict = failureOf(e).code === ''
+      const isChange = method === 'POST' && !checkRoute.test(path) && !(body as { dry_run?: boolean }).dry_run
+      throw isChange && hasNoVerdict ? changeFailure(e) : e
+    }
   }
 }
 

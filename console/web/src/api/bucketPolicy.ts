@@ -15,6 +15,7 @@ import { Failure, failureOf, orNone } from './failure'
 import { keysUnder } from './folders'
 import { arn, requirePermissions } from './permissions'
 import type { Session } from './session'
+import { changeFailure } from './unconfirmed'
 
 export type OneOrMany = string | string[]
 export type Statement = {
@@ -99,9 +100,13 @@ export async function makeFolderPublic(session: Session, Bucket: string, prefix:
   try {
     await putPolicy()
   } catch (error) {
-    await putBlock(block).catch(() => {
-      throw new Failure('refused', t.leftUnblocked(failureOf(error).message))
+    // Another client may have changed the other two settings during the request.
+    const { BlockPublicPolicy, RestrictPublicBuckets } = block
+    const restoreBlock = async () => putBlock({ ...(await readBlock(s3, Bucket)), BlockPublicPolicy, RestrictPublicBuckets })
+    await restoreBlock().catch(() => {
+      const { message, consequence } = failureOf(error)
+      throw new Failure('refused', t.leftUnblocked(message)).withConsequence(consequence && t.mayBeSaved)
     })
-    throw error
+    throw changeFailure(error, `${t.blockRestored} ${t.mayBeSaved}`)
   }
 }

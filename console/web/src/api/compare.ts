@@ -76,7 +76,7 @@ export async function annotationsOrTagsDiffer(s3: S3Client, from: Location, to: 
 }
 
 async function describe(s3: S3Client, at: Location): Promise<Described> {
-  const command = new HeadObjectCommand({ Bucket: at.bucket, Key: at.key, ChecksumMode: 'ENABLED' })
+  const command = new HeadObjectCommand({ Bucket: at.bucket, Key: at.key, VersionId: at.version, ChecksumMode: 'ENABLED' })
   return { ...at, head: await s3.send(command) }
 }
 
@@ -105,10 +105,11 @@ const equalBytes = (a: Uint8Array, b: Uint8Array) =>
   a.length === b.length && a.every((byte, i) => byte === b[i])
 
 async function sameBytes(s3: S3Client, a: Described, b: Described, stop: AbortSignal): Promise<boolean> {
-  const read = async ({ bucket, key, head }: Described, offset: number) => {
+  const read = async ({ bucket, key, version, head }: Described, offset: number) => {
     const command = new GetObjectCommand({
       Bucket: bucket,
       Key: key,
+      VersionId: version,
       IfMatch: head.ETag,
       Range: `bytes=${offset}-${offset + chunkSize - 1}`,
       // The browser must neither cache nor decompress the range.
@@ -136,12 +137,12 @@ async function sameTags(s3: S3Client, a: Location, b: Location): Promise<boolean
 }
 
 async function sameAnnotations(s3: S3Client, a: Location, b: Location): Promise<boolean> {
-  const list = async ({ bucket, key }: Location) => {
-    const { Annotations = [] } = await s3.send(new ListObjectAnnotationsCommand({ Bucket: bucket, Key: key }))
+  const list = async ({ bucket, key, version }: Location) => {
+    const { Annotations = [] } = await s3.send(new ListObjectAnnotationsCommand({ Bucket: bucket, Key: key, VersionId: version }))
     return Annotations.map((annotation) => annotation.AnnotationName)
   }
-  const read = async ({ bucket, key }: Location, AnnotationName: string | undefined) => {
-    const command = new GetObjectAnnotationCommand({ Bucket: bucket, Key: key, AnnotationName })
+  const read = async ({ bucket, key, version }: Location, AnnotationName: string | undefined) => {
+    const command = new GetObjectAnnotationCommand({ Bucket: bucket, Key: key, VersionId: version, AnnotationName })
     const { AnnotationPayload } = await s3.send(command)
     return required(AnnotationPayload).transformToByteArray()
   }

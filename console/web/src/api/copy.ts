@@ -11,9 +11,11 @@ import {
   UploadPartCopyCommand,
 } from '@aws-sdk/client-s3'
 import t from '#text/objects'
-import { Failure, failureOf, type Kind } from './failure'
+import { isCopy } from './compare'
+import { Failure, failureOf, type Kind, unlessDenied, unlessMissing } from './failure'
 import { hasDotSegment } from './objects'
 import { readTags } from './tags'
+import { unmetCondition, wasRepeated } from './unconfirmed'
 
 // Every copy, move and restore of an object goes through copyObject, so all of them keep the same
 // attributes.
@@ -33,7 +35,7 @@ export type Copy = {
   move?: boolean
 }
 
-/** `conflict` means that the destination does not meet the condition. */
+/** `conflict` means that nothing was written, because the destination does not meet the condition. */
 export type Outcome = 'copied' | 'conflict' | 'canceled'
 
 const maxCopy = 5 * 2 ** 30 // bytes that one CopyObject request can copy
@@ -76,14 +78,24 @@ export async function copyObject(
 
     // If-Match fails with NoSuchKey if the destination has been deleted.
     const { code } = failureOf(e)
-    const conditionFailed = code === 'PreconditionFailed' || (IfMatch && code === 'NoSuchKey')
+    const conditionFailed = code === 'PreconditionFailed' || ((IfMatch || wasRepeated(e)) && code === 'NoSuchKey')
     if (!conditionFailed) throw e
 
-    // The response does not specify whether the source or the destination has failed its condition.
-    const now = await headSource(s3, copy.from)
-    if ((IfNoneMatch || IfMatch) && now.ETag === head.ETag) return 'conflict'
-    throw new Failure('refused', t.transfer.changed)
+    // If the response to a copy is lost, the SDK repeats the request, and the copy itself fails the condition.
+    if (wasRepeated(e)) {
+      if (await isCopied(s3, copy, head, stop)) return 'copied'
+    } else {
+      // The response does not specify whether the source or the destination has failed its condition.
+      const now = await headSource(s3, copy.from)
+      if ((IfNoneMatch || IfMatch) && now.ETag === head.ETag) return 'conflict'
+    }
+    throw new Failure('refused', unmetCondition(e, t.transfer.changed))
   }
+}
+
+/** Reports whether the destination is proven to be a copy of the source that `head` describes. */
+export async function isCopied(s3: S3Client, { from, to }: Copy, head: HeadObjectCommandOutput, stop = new AbortController().signal) {
+  return (await unlessDenied(unlessMissing(isCopy(s3, from, head.ETag, to, stop)))) ?? false
 }
 
 function copySource({ bucket, key, version }: Location): string {

@@ -2,8 +2,9 @@
 // the current state. S3 and IAM have no conditional writes for settings, so each form reads the
 // current state immediately before it writes.
 
+import { HeadObjectCommand, type HeadObjectCommandOutput, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/common'
-import { Failure } from './failure'
+import { Failure, failureOf } from './failure'
 
 export const same = (a: unknown, b: unknown) => JSON.stringify(a) === JSON.stringify(b)
 
@@ -24,13 +25,34 @@ export function requireUnchanged<T>(before: T, current: T) {
   if (!same(before, current)) throw new ConcurrentChange()
 }
 
+/** Runs the steps of a change. If one fails after another has returned a response, the error has the given consequence. */
+export async function runInOrder(steps: (() => Promise<unknown>)[], consequence: string) {
+  let hasChanged = false
+  try {
+    for (const step of steps) {
+      const response = await step()
+      hasChanged ||= response !== undefined
+    }
+  } catch (e) {
+    const failure = failureOf(e) // It has a consequence of its own if the failed step may have taken effect.
+    throw hasChanged ? failure.withConsequence(`${consequence} ${failure.consequence}`.trim()) : e
+  }
+}
+
+/** Throws if a key has another object than the one that the user sees. */
+export async function requireSameObject(s3: S3Client, Bucket: string, Key: string, shown: HeadObjectCommandOutput) {
+  const identityOf = (o: HeadObjectCommandOutput) => [o.VersionId, o.ETag, o.LastModified]
+  const current = await s3.send(new HeadObjectCommand({ Bucket, Key }))
+  if (!same(identityOf(shown), identityOf(current))) throw new Failure('refused', t.objectReplaced).withConsequence(t.checkObject)
+}
+
 /**
  * Applies the user's edit, from `before` to `next`, to the current value of a setting. Lists keep
  * the items that another client has added, changed or removed. It throws if both have changed the
  * same item, or if the edit concerns anything but lists and the setting has changed at all.
  */
 export function applyEdit<T extends object>(before: T, next: T, current: T): T {
-  if (same(before, current)) return next
+  if (same(before, current) || same(next, current)) return next
 
   const merged = { ...current }
   for (const field of Object.keys(next) as (keyof T)[]) {

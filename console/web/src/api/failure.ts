@@ -22,8 +22,14 @@ export class Failure extends Error {
     message: string,
     readonly code = '',
     readonly requestId = '',
+    /** What the failure means for the user's change. If it is set, the page may be out of date, and is reloaded. */
+    readonly consequence = '',
   ) {
     super(message)
+  }
+
+  withConsequence(consequence: string): Failure {
+    return new Failure(this.kind, this.message, this.code, this.requestId, consequence)
   }
 }
 
@@ -85,10 +91,15 @@ export async function orNone<T, N>(call: Promise<T>, code: string, none: N): Pro
 }
 
 /** Returns the result of a call, or undefined if the user lacks the permission for it. */
-export async function unlessDenied<T>(call: Promise<T>): Promise<T | undefined> {
+export const unlessDenied = <T>(call: Promise<T>) => unless('denied', call)
+
+/** Returns the result of a call, or undefined if the resource does not exist. */
+export const unlessMissing = <T>(call: Promise<T>) => unless('missing', call)
+
+async function unless<T>(kind: Kind, call: Promise<T>): Promise<T | undefined> {
   try {
     return await call
   } catch (e) {
-    if (failureOf(e).kind !== 'denied') throw e
+    if (failureOf(e).kind !== kind) throw e
   }
 }

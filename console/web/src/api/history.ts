@@ -1,5 +1,7 @@
 import { ListObjectVersionsCommand, type ListObjectVersionsCommandInput, type ObjectVersion, type S3Client } from '@aws-sdk/client-s3'
+import { isTransient } from './failure'
 import { byKey, type Entry, type Page, decodeKey } from './objects'
+import type { Session } from './session'
 
 /** A version or a delete marker. */
 export type Listed = ObjectVersion & { marker?: boolean }
@@ -47,21 +49,37 @@ export async function listVersionsOf(s3: S3Client, Bucket: string, key: string, 
  * Lists one page of a folder as it was at a time. As in a rewind, each key has its newest version from before that time. Subfolders are listed if
  * they contain any version, because checking them would mean reading all their versions. A page can be empty and still have a successor.
  */
-export async function listAsOf(s3: S3Client, bucket: string, prefix: string, time: Date, after?: string): Promise<Page> {
+export async function listAsOf({ s3, admin }: Session, bucket: string, prefix: string, asof: string, after?: string): Promise<Page> {
   const [KeyMarker, VersionIdMarker, carried] = after ? (JSON.parse(after) as string[]) : []
   const page = await listVersions(s3, { Bucket: bucket, Prefix: prefix, Delimiter: '/', EncodingType: 'url', KeyMarker, VersionIdMarker })
   const found = new Map<string, Listed>()
   const latest = new Map([[KeyMarker, carried]]) // A key's versions can span pages.
+  const second = Math.floor(Date.parse(asof) / 1000)
+  const isFractional = /\.\d*[1-9]/.test(asof)
+
+  /** Listings have whole seconds, so within the second of `asof`, a dry run of a rewind decides. */
+  const wasCurrent = async (key: string, v: Listed) => {
+    const written = Math.floor((v.LastModified?.getTime() ?? Infinity) / 1000)
+    if (written !== second || !isFractional) return written < second
+
+    const preview = await admin.post('rewinds/preview', { bucket, prefix: key, to: asof, times: 'original' }).catch((error: unknown) => {
+      if (isTransient(error)) throw error
+    })
+    const changed = preview?.keys?.find((k) => k.key === key)
+    return changed ? changed.version_id === v.VersionId : !!preview && latest.get(key) === contentOf(v)
+  }
   for (const v of page.listed) {
     const key = decodeKey(v.Key)
     if (v.IsLatest) latest.set(key, contentOf(v))
-    if (!found.has(key) && v.LastModified && v.LastModified < time) found.set(key, v)
+    if (!found.has(key) && (await wasCurrent(key, v))) found.set(key, v)
   }
   const since = (key: string, v: Listed) => (v.IsLatest ? 'unchanged' : latest.get(key) === contentOf(v) ? 'same' : latest.get(key) ? 'overwritten' : 'deleted')
   const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1)
   const entries = [
     ...(page.CommonPrefixes ?? []).map((p): Entry => ({ key: decodeKey(p.Prefix), folder: true })),
-    ...[...found].filter(([, v]) => !v.marker).map(([key, v]): Entry => ({ key, size: v.Size, modified: v.LastModified, version: v.VersionId, since: since(key, v) })),
+    ...[...found]
+      .filter(([, v]) => !v.marker)
+      .map(([key, v]): Entry => ({ key, size: v.Size, etag: v.ETag, modified: v.LastModified, version: v.VersionId, since: since(key, v) })),
   ].filter((e) => e.key !== folder)
   // If the last key's version has been found, the next page skips the key's older versions.
   const last = decodeKey(page.NextKeyMarker)

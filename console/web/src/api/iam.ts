@@ -14,6 +14,8 @@ import {
   GetAccountAuthorizationDetailsCommand,
   GetGroupCommand,
   GetGroupPolicyCommand,
+  GetLoginProfileCommand,
+  GetPolicyCommand,
   GetRoleCommand,
   GetRolePolicyCommand,
   GetUserCommand,
@@ -33,26 +35,112 @@ import {
   ListRolesCommand,
   ListUserPoliciesCommand,
   ListUsersCommand,
+  type Policy,
   type PolicyUsageType,
   PutGroupPolicyCommand,
   PutRolePolicyCommand,
   PutUserPolicyCommand,
   RemoveUserFromGroupCommand,
 } from '@aws-sdk/client-iam'
+import { createContext, use, useEffect, useRef, useState } from 'react'
+import t from '#text/common'
 import { useSession } from '../shell/session'
-import { isDisabled, isSuspended, serviceAccountOf, withExtensions } from './iamExtensions'
+import { Failure, unlessDenied, unlessMissing } from './failure'
+import { isDisabled, isSuspended, passwordOf, serviceAccountOf, withExtensions } from './iamExtensions'
 import type { Identity, Kind } from './identity'
 import { required } from './required'
 import type { Session } from './session'
+import { readCommand, sendIAMChangesOnce } from './unconfirmed'
 
 const clients = new WeakMap<Session, IAMClient>()
 
-/** Returns an IAM client for the current session. */
+const newClient = (session: Session) => sendIAMChangesOnce(withExtensions(new IAMClient(session.client)))
+
+/** Provides the client of a page that shows one identity or policy. */
+export const PageIAM = createContext<IAMClient | undefined>(undefined)
+
+/** Returns an IAM client for the current page and session. */
 export function useIAM(): IAMClient {
   const session = useSession()
-  const client = clients.get(session) ?? withExtensions(new IAMClient(session.client))
+  const client = clients.get(session) ?? newClient(session)
   clients.set(session, client)
+  return use(PageIAM) ?? client
+}
+
+/**
+ * Returns the client for the page of a user, group, role or policy. IAM addresses them by name, so
+ * before each change, the client checks that the name still has the ID that the page has loaded first.
+ */
+export function useIAMFor(name: string, loadedID: string | undefined, readID: () => Promise<string | undefined>): IAMClient {
+  const session = useSession()
+  const shownID = useFirstID(loadedID)
+
+  const [client] = useState(() => {
+    const iam = newClient(session)
+    iam.middlewareStack.add(
+      (next, { commandName = '' }) =>
+        async (args) => {
+          const isChecked = shownID.current && !readCommand.test(commandName)
+          if (isChecked && (await readID()) !== shownID.current) throw new Failure('refused', t.identityReplaced(name))
+          return next(args)
+        },
+      { step: 'initialize' },
+    )
+    return iam
+  })
   return client
+}
+
+/**
+ * Returns a function that throws if the user or group that a page has loaded first now has another name.
+ * IAM reports a renamed identity as missing, although it keeps its keys, password and policies.
+ */
+export function useRequireSameName({ kind, name }: Identity, loadedID: string | undefined): () => Promise<void> {
+  const iam = useIAM()
+  const shownID = useFirstID(loadedID)
+  const listNames = async () => {
+    if (kind === 'user') return new Map((await listUsers(iam)).map((u) => [u.UserId, u.UserName]))
+    return new Map((await listGroups(iam)).map((g) => [g.GroupId, g.GroupName]))
+  }
+
+  return async () => {
+    if (kind === 'role') return // A role cannot be renamed.
+    const current = await unlessMissing(operations[kind].get(iam, name))
+    if (current?.id === shownID.current) return
+
+    const names = await unlessDenied(listNames())
+    if (!names) throw new Failure('refused', t.identityMissing(name))
+    const newName = names.get(shownID.current)
+    if (newName) throw new Failure('refused', t.identityRenamed(name, newName))
+  }
+}
+
+/** Remembers the first ID that a page has loaded. */
+function useFirstID(loadedID: string | undefined) {
+  const first = useRef<string>(undefined)
+  useEffect(() => {
+    first.current ??= loadedID
+  }, [loadedID])
+  return first
+}
+
+/** Throws if a name now has another ID. If the item is missing or the user may not read it, the change itself decides. */
+async function requireSameID(name: string, shownID: string, request: Promise<string | undefined>) {
+  const id = await unlessDenied(unlessMissing(request))
+  if (id && id !== shownID) throw new Failure('refused', t.identityReplaced(name))
+}
+
+/** Throws if a user, group or role has been replaced since it had the given ID. */
+export async function requireSameIdentity(iam: IAMClient, { kind, name }: Identity, shownID?: string) {
+  if (shownID) await requireSameID(name, shownID, operations[kind].get(iam, name).then(({ id }) => id))
+}
+
+/** Throws if a managed policy has been replaced since a list of policies was loaded. */
+export async function requireSamePolicy(iam: IAMClient, PolicyArn: string, listed: Policy[] = []) {
+  const shown = listed.find((p) => p.Arn === PolicyArn)
+  if (!shown?.PolicyId) return
+  const request = iam.send(new GetPolicyCommand({ PolicyArn }))
+  await requireSameID(required(shown.PolicyName), shown.PolicyId, request.then((response) => response.Policy?.PolicyId))
 }
 
 type ListPage = { IsTruncated?: boolean; Marker?: string }
@@ -78,7 +166,23 @@ export const groupsOf = (iam: IAMClient, UserName: string) => listAll((Marker) =
 export const membersOf = (iam: IAMClient, GroupName: string) => listAll((Marker) => iam.send(new GetGroupCommand({ Marker, GroupName, MaxItems })), (p) => p.Users)
 export const versionsOf = (iam: IAMClient, PolicyArn: string) => listAll((Marker) => iam.send(new ListPolicyVersionsCommand({ Marker, PolicyArn })), (p) => p.Versions)
 
-export type IdentityDetails = { arn: string; created?: Date; boundary?: string; trust?: string; disabled?: boolean }
+/** Returns the login profile of a user, with the ID of its password and the time at which it was set. It throws if the user has no password. */
+export async function readLoginProfile(iam: IAMClient, UserName: string) {
+  const login = required((await iam.send(new GetLoginProfileCommand({ UserName }))).LoginProfile)
+  const password = passwordOf(login)
+  return { ...login, id: password?.id, changed: password?.changed ?? required(login.CreateDate) }
+}
+
+export type IdentityDetails = {
+  id?: string
+  arn: string
+  created?: Date
+  boundary?: string
+  trust?: string
+  disabled?: boolean
+  /** The attributes that no page shows. A deletion checks that they are unchanged. */
+  others?: unknown[]
+}
 
 /** The operations that IAM provides separately for users, groups and roles. */
 type Operations = {
@@ -99,7 +203,8 @@ export const operations: Record<Kind, Operations> = {
   user: {
     get: async (iam, UserName) => {
       const u = required((await iam.send(new GetUserCommand({ UserName }))).User)
-      return { arn: required(u.Arn), created: u.CreateDate, disabled: isDisabled(u), boundary: u.PermissionsBoundary?.PermissionsBoundaryArn }
+      const boundary = u.PermissionsBoundary?.PermissionsBoundaryArn
+      return { id: u.UserId, arn: required(u.Arn), created: u.CreateDate, disabled: isDisabled(u), boundary, others: [u.Tags] }
     },
     inline: (iam, UserName) => listAll((Marker) => iam.send(new ListUserPoliciesCommand({ Marker, UserName })), (p) => p.PolicyNames),
     attached: (iam, UserName) => listAll((Marker) => iam.send(new ListAttachedUserPoliciesCommand({ Marker, UserName })), (p) => p.AttachedPolicies),
@@ -112,7 +217,7 @@ export const operations: Record<Kind, Operations> = {
   group: {
     get: async (iam, GroupName) => {
       const g = required((await iam.send(new GetGroupCommand({ GroupName, MaxItems: 1 }))).Group)
-      return { arn: required(g.Arn), created: g.CreateDate, disabled: isDisabled(g) }
+      return { id: g.GroupId, arn: required(g.Arn), created: g.CreateDate, disabled: isDisabled(g) }
     },
     inline: (iam, GroupName) => listAll((Marker) => iam.send(new ListGroupPoliciesCommand({ Marker, GroupName })), (p) => p.PolicyNames),
     attached: (iam, GroupName) => listAll((Marker) => iam.send(new ListAttachedGroupPoliciesCommand({ Marker, GroupName })), (p) => p.AttachedPolicies),
@@ -125,7 +230,9 @@ export const operations: Record<Kind, Operations> = {
   role: {
     get: async (iam, RoleName) => {
       const r = required((await iam.send(new GetRoleCommand({ RoleName }))).Role)
-      return { arn: required(r.Arn), created: r.CreateDate, boundary: r.PermissionsBoundary?.PermissionsBoundaryArn, trust: decodeDocument(r.AssumeRolePolicyDocument) }
+      const boundary = r.PermissionsBoundary?.PermissionsBoundaryArn
+      const others = [r.Tags, r.Description, r.MaxSessionDuration]
+      return { id: r.RoleId, arn: required(r.Arn), created: r.CreateDate, boundary, trust: decodeDocument(r.AssumeRolePolicyDocument), others }
     },
     inline: (iam, RoleName) => listAll((Marker) => iam.send(new ListRolePoliciesCommand({ Marker, RoleName })), (p) => p.PolicyNames),
     attached: (iam, RoleName) => listAll((Marker) => iam.send(new ListAttachedRolePoliciesCommand({ Marker, RoleName })), (p) => p.AttachedPolicies),

@@ -1,6 +1,6 @@
 // IAM deletes an identity or a policy only after everything that depends on it has been removed.
 // These functions first check that every step can succeed, so that a rejected deletion changes
-// nothing.
+// nothing. If a step still fails, the error says that the deletion is incomplete.
 
 import {
   DeleteAccessKeyCommand,
@@ -13,7 +13,8 @@ import {
   type IAMClient,
 } from '@aws-sdk/client-iam'
 import t from '#text/iam'
-import { Failure, failureOf, unlessDenied } from './failure'
+import { runInOrder } from './edits'
+import { Failure, unlessDenied, unlessMissing } from './failure'
 import { groupsOf, identitiesWithPolicy, listKeys, membersOf, operations, removeFromGroup, versionsOf } from './iam'
 import type { Identity, Kind } from './identity'
 import { requirePermissions } from './permissions'
@@ -32,9 +33,8 @@ export const deletePolicyActions = ['iam:DeletePolicy', 'iam:DeletePolicyVersion
 
 const detachActions: Record<Kind, string> = { user: 'iam:DetachUserPolicy', group: 'iam:DetachGroupPolicy', role: 'iam:DetachRolePolicy' }
 
-/** Deletes a user, group or role with its keys, memberships and policies. */
-export async function deleteIdentity(session: Session, iam: IAMClient, identity: Identity) {
-  const { kind, name } = identity
+/** Reads a user, group or role with everything that its deletion removes. */
+export async function readIdentity(iam: IAMClient, { kind, name }: Identity) {
   const [details, attached, inline, keys, groups, members] = await Promise.all([
     operations[kind].get(iam, name),
     operations[kind].attached(iam, name),
@@ -43,20 +43,32 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
     kind === 'user' ? groupsOf(iam, name) : [],
     kind === 'group' ? membersOf(iam, name) : [],
   ])
+  return { details, attached, inline, keys, groups, members }
+}
+
+/** Deletes a user, group or role with its keys, memberships and policies. */
+export async function deleteIdentity(session: Session, iam: IAMClient, identity: Identity) {
+  const { kind, name } = identity
+  const { details, attached, inline, keys, groups, members } = await readIdentity(iam, identity)
   await requireIndependence(session, iam, identity)
   await requirePermissions(session.admin, deleteActions[kind], details.arn)
   for (const group of groups) await requirePermissions(session.admin, ['iam:RemoveUserFromGroup'], required(group.Arn))
 
-  for (const key of keys) await ignoreMissing(iam.send(new DeleteAccessKeyCommand({ UserName: name, AccessKeyId: key.AccessKeyId })))
-  if (kind === 'user') await ignoreMissing(iam.send(new DeleteLoginProfileCommand({ UserName: name })))
-  for (const group of groups) await ignoreMissing(removeFromGroup(iam, name, required(group.GroupName)))
-  for (const user of members) await ignoreMissing(removeFromGroup(iam, required(user.UserName), name))
-  for (const policy of attached) await ignoreMissing(operations[kind].detach(iam, name, required(policy.PolicyArn)))
-  for (const policy of inline) await ignoreMissing(operations[kind].remove(iam, name, policy))
-
-  if (kind === 'user') await iam.send(new DeleteUserCommand({ UserName: name }))
-  if (kind === 'group') await iam.send(new DeleteGroupCommand({ GroupName: name }))
-  if (kind === 'role') await iam.send(new DeleteRoleCommand({ RoleName: name }))
+  const last = {
+    user: () => iam.send(new DeleteUserCommand({ UserName: name })),
+    group: () => iam.send(new DeleteGroupCommand({ GroupName: name })),
+    role: () => iam.send(new DeleteRoleCommand({ RoleName: name })),
+  }
+  const preparation = [
+    ...keys.map((key) => () => iam.send(new DeleteAccessKeyCommand({ UserName: name, AccessKeyId: key.AccessKeyId }))),
+    ...(kind === 'user' ? [() => iam.send(new DeleteLoginProfileCommand({ UserName: name }))] : []),
+    ...groups.map((group) => () => removeFromGroup(iam, name, required(group.GroupName))),
+    ...members.map((user) => () => removeFromGroup(iam, required(user.UserName), name)),
+    ...attached.map((policy) => () => operations[kind].detach(iam, name, required(policy.PolicyArn))),
+    ...inline.map((policy) => () => operations[kind].remove(iam, name, policy)),
+  ]
+  // If the identity is missing at the end, it may have been renamed, so the last step reports that.
+  await runInOrder([...preparation.map(skipIfMissing), last[kind]], t.deletionIncomplete)
 }
 
 /** Detaches a managed policy from all identities, and deletes it with its versions. */
@@ -73,12 +85,17 @@ export async function deletePolicy(session: Session, iam: IAMClient, PolicyArn: 
     await requirePermissions(session.admin, [detachActions[holder.kind]], await arnOf(session, iam, holder))
   }
 
-  for (const { kind, name } of holders) await ignoreMissing(operations[kind].detach(iam, name, PolicyArn))
-  for (const { VersionId } of versions.filter((v) => !v.IsDefaultVersion)) {
-    await ignoreMissing(iam.send(new DeletePolicyVersionCommand({ PolicyArn, VersionId })))
-  }
-  await iam.send(new DeletePolicyCommand({ PolicyArn }))
+  const oldVersions = versions.filter((v) => !v.IsDefaultVersion)
+  const steps = [
+    ...holders.map(({ kind, name }) => () => operations[kind].detach(iam, name, PolicyArn)),
+    ...oldVersions.map(({ VersionId }) => () => iam.send(new DeletePolicyVersionCommand({ PolicyArn, VersionId }))),
+    () => iam.send(new DeletePolicyCommand({ PolicyArn })),
+  ]
+  await runInOrder(steps.map(skipIfMissing), t.deletionIncomplete)
 }
+
+/** Returns a step that counts as done if its resource does not exist. */
+const skipIfMissing = (step: () => Promise<unknown>) => () => unlessMissing(step())
 
 /**
  * Throws if the session gets permissions from an identity. Removing them could stop the deletion
@@ -100,13 +117,4 @@ async function requireIndependence(session: Session, iam: IAMClient, identity: I
 async function arnOf({ account }: Session, iam: IAMClient, { kind, name }: Identity): Promise<string> {
   const details = await unlessDenied(operations[kind].get(iam, name))
   return details?.arn ?? `arn:aws:iam::${account}:${kind}/${name}`
-}
-
-/** Waits for a deletion, and ignores the error if the resource does not exist. */
-async function ignoreMissing(call: Promise<unknown>) {
-  try {
-    await call
-  } catch (e) {
-    if (failureOf(e).kind !== 'missing') throw e
-  }
 }

@@ -6,7 +6,7 @@ export type ServiceAccount = { name?: string; description?: string; restricted: 
 
 const disabled = new WeakSet<object>()
 const suspended = new WeakSet<object>()
-const passwordDates = new WeakMap<object, Date>()
+const passwords = new WeakMap<object, { id?: string; changed: Date }>()
 const serviceAccounts = new WeakMap<object, ServiceAccount>()
 
 /** Reports whether a user or group from a response is disabled. */
@@ -15,8 +15,8 @@ export const isDisabled = (identity: object) => disabled.has(identity)
 /** Reports whether a key from a response is listed as inactive only because its user is disabled, or because it has expired. */
 export const isSuspended = (key: object) => suspended.has(key)
 
-/** Returns the time at which the password of a login profile from a response was last set. */
-export const passwordDateOf = (profile: object) => passwordDates.get(profile)
+/** Returns the ID of the password of a login profile from a response, and the time at which it was set. */
+export const passwordOf = (profile: object) => passwords.get(profile)
 
 /** Returns the details of an access key from a response, if the key is a service account. */
 export const serviceAccountOf = (key: object) => serviceAccounts.get(key)
@@ -77,7 +77,8 @@ function record(xml: string, { User, Group, Users = [], Groups = [], AccessKeyMe
   for (const identity of [User, Group, ...Users, ...Groups]) if (identity && arns.has(identity.Arn)) disabled.add(identity)
 
   const passwordDate = root.querySelector('PasswordChangeDate')?.textContent
-  if (LoginProfile && passwordDate) passwordDates.set(LoginProfile, new Date(passwordDate))
+  const id = root.querySelector('PasswordId')?.textContent
+  if (LoginProfile && passwordDate) passwords.set(LoginProfile, { id, changed: new Date(passwordDate) })
 
   const keyOf = (e: Element) => AccessKeyMetadata.find((k) => k.AccessKeyId === child(e.parentElement, 'AccessKeyId'))
   for (const e of root.querySelectorAll('Suspended')) {

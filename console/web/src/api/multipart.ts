@@ -1,5 +1,5 @@
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
-import { failureOf } from './failure'
+import { failureOf, unlessDenied } from './failure'
 import { decodeKey } from './objects'
 
 /** A multipart upload that was neither completed nor aborted. */
@@ -27,11 +27,15 @@ export async function listParts(s3: S3Client, Bucket: string, { key, id }: Incom
   return parts
 }
 
-/** Aborts an upload, which deletes its parts. It succeeds if the upload no longer exists. */
+/** Aborts an upload, which deletes its parts. It returns false if the upload has already been completed or aborted. */
 export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: IncompleteUpload) {
   try {
+    // The abort itself also succeeds for a completed upload.
+    await unlessDenied(s3.send(new ListPartsCommand({ Bucket, Key: key, UploadId: id, MaxParts: 1 })))
     await s3.send(new AbortMultipartUploadCommand({ Bucket, Key: key, UploadId: id }))
+    return true
   } catch (e) {
     if (failureOf(e).code !== 'NoSuchUpload') throw e
+    return false
   }
 }

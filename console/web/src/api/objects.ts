@@ -32,6 +32,18 @@ export const decodeKey = (s = '') => decodeURIComponent(s.replaceAll('+', '%20')
 /** Reports whether a key has the segment "." or "..". A browser resolves those in a URL, so it would request another key. */
 export const hasDotSegment = (key: string) => /(^|\/)\.\.?(\/|$)/.test(key)
 
+/** Returns a time with the precision of S3's headers and listings. */
+export const wholeSeconds = (time?: Date) => time && Math.floor(time.getTime() / 1000)
+
+/** The properties by which a page identifies an object. The time distinguishes objects that have the same content. */
+export type Shown = Pick<Entry, 'etag' | 'modified'>
+
+/** Reports whether an object differs from the one that a page has shown. */
+export function isReplaced({ etag, modified }: Shown = {}, current: { ETag?: string; LastModified?: Date }): boolean {
+  if (etag && etag !== current.ETag) return true
+  return !!modified && wholeSeconds(modified) !== wholeSeconds(current.LastModified)
+}
+
 export const byKey = (a: Entry, b: Entry) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0)
 
 /** Lists up to 1,000 entries of a folder, optionally filtered by a name prefix. */

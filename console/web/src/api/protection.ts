@@ -9,6 +9,7 @@ import {
   PutObjectLockConfigurationCommand,
 } from '@aws-sdk/client-s3'
 import t from '#text/protect'
+import { requireUnchanged } from './edits'
 import { Failure, orNone } from './failure'
 import { readLifecycle, writeLifecycle } from './lifecycle'
 import { arn, requirePermissions } from './permissions'
@@ -88,6 +89,8 @@ export async function protect(session: Session, bucket: string, shown: Protectio
   const state = await checkProtection(session, bucket)
   const hasUnseenHistory = state.history && state.history !== shown.history
   if (choices.cleanUp && hasUnseenHistory) throw new Failure('refused', t.newHistory)
+  const replacedBySteps = ({ mirrors, window }: Protection) => [mirrors, window?.days, window?.pending]
+  requireUnchanged(replacedBySteps(shown), replacedBySteps(state))
 
   let advice: string[] = []
   const actions: Record<Step, () => Promise<unknown>> = {
@@ -105,9 +108,17 @@ export async function protect(session: Session, bucket: string, shown: Protectio
   return advice
 }
 
+function isCleanUpRule({ Status, Filter, NoncurrentVersionExpiration: expiration, Expiration }: LifecycleRule) {
+  const coversAll = Object.values(Filter ?? {}).every((condition) => !condition)
+  const deletesVersions = expiration?.NoncurrentDays === 1 && !expiration.NewerNoncurrentVersions
+  return Status === 'Enabled' && coversAll && deletesVersions && !!Expiration?.ExpiredObjectDeleteMarker
+}
+
 /** Adds a rule that deletes each noncurrent version as soon as the window releases it. The other rules stay. */
 async function addCleanUpRule({ s3 }: Session, bucket: string) {
   const { rules, smallest } = await readLifecycle(s3, bucket)
+  if (rules.some(isCleanUpRule)) return // An earlier attempt has added it.
+
   let ID = 'cleanup'
   for (let n = 2; rules.some((r) => r.ID === ID); n++) ID = `cleanup-${n}`
   const rule: LifecycleRule = {

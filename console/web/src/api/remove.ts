@@ -2,14 +2,16 @@ import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-s
 import t from '#text/objects'
 import { isMissing } from './copy'
 import { Failure, failureOf, unlessDenied } from './failure'
+import type { Fingerprints } from './fingerprints'
 import type { Session } from './session'
 import { hasOldNullVersion, isSuspended } from './suspended'
 import type { Task } from './task'
+import { unmetCondition } from './unconfirmed'
 import type { Counted, Item, Pages } from './walk'
 import { fitsXML } from './xml'
 
-/** The objects that the user has agreed to delete. If they are too many for `keys`, the time of the newest one identifies them. */
-type Confirmed = { keys?: Counted; newest: number }
+/** The objects that the user has agreed to delete. `keys` is missing if they are too many. */
+type Confirmed = { keys?: Counted; objects: Fingerprints }
 
 /**
  * Deletes objects or versions. If `counted` is given, it skips the objects that were added or
@@ -19,11 +21,11 @@ type Confirmed = { keys?: Counted; newest: number }
 export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: Task, counted?: Confirmed) {
   for await (const items of pages) {
     const confirmed: Item[] = []
-    for (const { key, version, etag, modified } of items) {
+    for (const item of items) {
+      const { key, version } = item
       if (!counted) confirmed.push({ key, version })
-      else if (counted.keys?.has(key)) confirmed.push({ key, version, etag: counted.keys.get(key) })
-      else if (!counted.keys && modified && modified.getTime() <= counted.newest) confirmed.push({ key, version, etag })
-      else task.skip(key, t.notCounted)
+      else if (counted.objects.has(item)) confirmed.push(item)
+      else task.skip(key, counted.keys?.has(key) ? t.replacedSinceShown : t.notCounted)
     }
     await removePage(s3, Bucket, confirmed, task)
   }
@@ -47,38 +49,42 @@ export async function* keepingVersions(session: Session, bucket: string, pages: 
   }
 }
 
-/** Deletes items. An item that has an ETag is deleted only if its object still has that ETag. */
+/**
+ * Deletes items. An item that has an ETag and a time is deleted only if its object still has both. The
+ * time detects a new object with the same content.
+ */
 async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Task) {
   /** Records the outcome of an unmet condition, and returns false for any other error. */
-  const recordUnmet = async (key: string, code: string | undefined) => {
+  const recordUnmet = async (key: string, code: string | undefined, response: unknown) => {
     if (code !== 'NoSuchKey' && code !== 'PreconditionFailed') return false
 
     // A delete marker fails the condition too, for example if a request is repeated after its response was lost.
     const wasDeleted = code === 'NoSuchKey' || (await isMissing(s3, { bucket: Bucket, key }))
     if (wasDeleted) task.succeed()
-    else task.skip(key, t.replacedSinceShown)
+    else task.skip(key, unmetCondition(response, t.replacedSinceShown))
     return true
   }
 
   const Objects = items
     .filter((item) => fitsXML(item.key))
-    .map((item) => ({ Key: item.key, VersionId: item.version, ETag: item.etag }))
+    .map((item) => ({ Key: item.key, VersionId: item.version, ETag: item.etag, LastModifiedTime: item.modified }))
   if (Objects.length > 0) {
-    const { Errors = [] } = await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects, Quiet: true } }))
+    const response = await s3.send(new DeleteObjectsCommand({ Bucket, Delete: { Objects, Quiet: true } }))
+    const { Errors = [] } = response
     task.succeed(Objects.length - Errors.length)
     for (const { Key = '', VersionId, Code, Message = '' } of Errors) {
-      if (await recordUnmet(Key, Code)) continue
+      if (await recordUnmet(Key, Code, response)) continue
       task.fail(Key, new Failure(Code === 'AccessDenied' ? 'denied' : 'refused', Message, Code), VersionId)
     }
   }
 
   const others = items.filter((item) => !fitsXML(item.key))
-  await task.each(others, async ({ key, version, etag }) => {
+  await task.each(others, async ({ key, version, etag, modified }) => {
     try {
-      await s3.send(new DeleteObjectCommand({ Bucket, Key: key, VersionId: version, IfMatch: etag }))
+      await s3.send(new DeleteObjectCommand({ Bucket, Key: key, VersionId: version, IfMatch: etag, IfMatchLastModifiedTime: modified }))
       task.succeed()
     } catch (e) {
-      if (!(await recordUnmet(key, failureOf(e).code))) throw e
+      if (!(await recordUnmet(key, failureOf(e).code, e))) throw e
     }
   })
 }

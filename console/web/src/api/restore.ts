@@ -1,16 +1,21 @@
 import type { S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
-import { type Condition, type Copy, copyObject, headSource, ifAbsent, type Location } from './copy'
+import { type Condition, type Copy, copyObject, headSource, ifAbsent, isCopied, type Location } from './copy'
 import { Failure } from './failure'
 import { type Listed, listVersions, listVersionsOf } from './history'
-import { decodeKey, readVersioning, type Versioning } from './objects'
+import { decodeKey, isReplaced, readVersioning, type Shown, type Versioning } from './objects'
 import type { Task } from './task'
+import { changeFailure } from './unconfirmed'
 import type { Counted, Item, Pages } from './walk'
 
 // A restore copies an old version. It removes no delete marker, so the bucket's history stays true.
 
+/** The version to restore, as the page shows it. */
+export type Source = Location & Shown
+
 /** A restore of one object, which has not changed anything yet. */
 export type Restore = Copy & {
+  from: Source
   versioning: Versioning
   /** The version that the restore would permanently replace. */
   destroys?: Listed
@@ -25,7 +30,7 @@ function destroyedBy(from: Location, versions: Listed[]): Listed | undefined {
 }
 
 /** Prepares to make a version, or an object of a view, the current object of its key in a bucket. */
-export async function planRestore(s3: S3Client, bucket: string, from: Location): Promise<Restore> {
+export async function planRestore(s3: S3Client, bucket: string, from: Source): Promise<Restore> {
   const to = { bucket, key: from.key }
   const versioning = await readVersioning(s3, bucket)
   if (versioning === 'Enabled') return { from, to, versioning, condition: {} }
@@ -47,9 +52,26 @@ export async function planUndelete(s3: S3Client, bucket: string, key: string): P
   return { ...restore, condition: ifAbsent }
 }
 
+/** Reports whether a restore would destroy another version than the planned one. If-Match cannot detect one with the same content. */
+async function destroysAnother(s3: S3Client, { from, to, destroys }: Restore): Promise<boolean> {
+  if (!destroys) return false
+  const current = destroyedBy(from, await listVersionsOf(s3, to.bucket, to.key))
+  return !!current && isReplaced({ etag: destroys.ETag, modified: destroys.LastModified }, current)
+}
+
 export async function applyRestore(s3: S3Client, restore: Restore) {
-  const outcome = await copyObject(s3, restore, await headSource(s3, restore.from))
-  if (outcome !== 'copied') throw new Failure('refused', t.restore.changed)
+  const head = await headSource(s3, restore.from)
+  // Each write without versioning reuses the ID "null".
+  if (restore.from.version === 'null' && isReplaced(restore.from, head)) throw new Failure('refused', t.restore.changed)
+
+  const copy = () =>
+    copyObject(s3, restore, head).catch((error: unknown) => {
+      throw changeFailure(error)
+    })
+  const outcome = (await destroysAnother(s3, restore)) ? 'conflict' : await copy()
+
+  // If the user repeats a restore that got no response, its own result fails the condition.
+  if (outcome !== 'copied' && !(await isCopied(s3, restore, head))) throw new Failure('refused', t.restore.changed)
 }
 
 /** Yields the last version of each object in a folder that was deleted at or after a time. */
@@ -79,11 +101,11 @@ export async function* deletedSince(s3: S3Client, Bucket: string, Prefix: string
  */
 export async function restoreDeleted(s3: S3Client, bucket: string, pages: Pages, task: Task, shown?: Counted) {
   for await (const items of pages) {
-    const keepsAllVersions = (await readVersioning(s3, bucket)) === 'Enabled'
     await task.each(items, async ({ key, version }) => {
       if (shown && !shown.has(key)) return task.skip(key, t.restore.notShown)
 
       const from = { bucket, key, version }
+      const keepsAllVersions = (await readVersioning(s3, bucket)) === 'Enabled'
       const destroys = !keepsAllVersions && destroyedBy(from, await listVersionsOf(s3, bucket, key))
       if (destroys) return task.skip(key, t.restore.wouldDestroy)
 

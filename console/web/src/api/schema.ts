@@ -60,6 +60,7 @@ export type PostRequests = {
   'alerts/test': Record<string, never>
   backup: Record<string, never>
   'clock/admit-replicas': AdmitReplicasRequest
+  'clock/confirm-jump': ConfirmJumpRequest
   'clock/set-back': SetBackRequest
   'cluster/finalize': Record<string, never>
   'cluster/rotate': TrustRequest
@@ -122,10 +123,12 @@ export type PostRequests = {
   'remotes/set-keys': RemoteKeysRequest
   'remotes/test': RemoteName
   'replication/add': ReplicationAddRequest
+  'replication/declare-expiry': ReplicationExpiryRequest
   'replication/enable-versioning': ReplicationVersioningRequest
   'replication/remove': ReplicationRemoveRequest
   'replication/resync': ReplicationResyncRequest
-  'replication/retry': ReplicationRequest
+  'replication/retry': ReplicationRetryRequest
+  'replication/verify': ReplicationRequest
   'replication/wait': ReplicationWaitRequest
   restore: RestoreRequest
   'rewinds/cancel': RewindCancelRequest
@@ -149,6 +152,7 @@ export type PostResponses = {
   'alerts/test': AlertTestResults
   backup: BackupFile
   'clock/admit-replicas': Clock
+  'clock/confirm-jump': Clock
   'clock/set-back': Clock
   'cluster/finalize': Finalization
   'cluster/rotate': NewTrust
@@ -211,10 +215,12 @@ export type PostResponses = {
   'remotes/set-keys': RemoteList
   'remotes/test': RemoteList
   'replication/add': ReplicationList
+  'replication/declare-expiry': ReplicationList
   'replication/enable-versioning': ReplicationList
   'replication/remove': ReplicationList
   'replication/resync': ReplicationList
   'replication/retry': ReplicationList
+  'replication/verify': ReplicationList
   'replication/wait': ReplicationWait
   restore: Restored
   'rewinds/cancel': Rewind
@@ -239,6 +245,7 @@ export type AccountInfo = {
   id: string
   name: string
   operator?: boolean
+  root_keys?: string[]
 }
 
 export type AccountLimits = {
@@ -413,6 +420,7 @@ export type ClassUsage = {
 
 export type Clock = {
   admissions: Admission[] | null
+  lifecycle_delay_seconds: number
   lock_time?: string
   lock_time_ahead_seconds: number
   problem?: string
@@ -438,6 +446,10 @@ export type CompressedBuckets = {
 export type CompressionRequest = {
   bucket?: string
   on?: boolean | null
+}
+
+export type ConfirmJumpRequest = {
+  time?: string
 }
 
 export type DeleteMinIOFilesRequest = {
@@ -516,6 +528,7 @@ export type DriveRequest = {
 export type DriveStatus = {
   disk?: string
   file_system?: string
+  forked?: boolean
   free_bytes: number
   inodes?: InodeStatus
   metadata?: MetadataStatus
@@ -842,6 +855,7 @@ export type Job = {
   state: string
   swaps?: number
   total_registers: number
+  transferred_repairs?: number
 }
 
 export type KMSKey = {
@@ -1067,6 +1081,7 @@ export type NewAccount = {
   id: string
   name: string
   operator?: boolean
+  root_keys?: string[]
   secret_key: string
 }
 
@@ -1125,6 +1140,7 @@ export type NotifyTarget = {
   minio_arn: string
   name: string
   pending: number
+  revision?: number
   sent: number
   tls_ca?: string
   tls_cert?: string
@@ -1298,6 +1314,8 @@ export type RateLimitRequest = {
 
 export type RecoverRequest = {
   dry_run?: boolean
+  lost?: string[]
+  rejoin?: boolean
 }
 
 export type Recovery = {
@@ -1306,6 +1324,8 @@ export type Recovery = {
   dry_run: boolean
   former: Voter[] | null
   generation: number
+  rejoin?: Rejoin
+  unreachable?: string[]
 }
 
 export type Redundancy = {
@@ -1337,6 +1357,12 @@ export type Redundancy = {
   writes_need: number
 }
 
+export type Rejoin = {
+  backup?: string
+  forgotten?: string[]
+  nodes: string[] | null
+}
+
 export type ReleaseDatabasesRequest = {
   drive?: number
 }
@@ -1359,6 +1385,7 @@ export type Remote = {
   name: string
   proxy?: string
   region?: string
+  revision?: number
   url: string
 }
 
@@ -1466,6 +1493,12 @@ export type ReplicationAddRequest = {
   unversioned_destination?: boolean
 }
 
+export type ReplicationExpiryRequest = {
+  bucket?: string
+  days?: number
+  destination?: string
+}
+
 export type ReplicationList = {
   buckets: BucketReplication[] | null
   notes?: string[]
@@ -1489,6 +1522,13 @@ export type ReplicationResyncRequest = {
   forget_withheld?: boolean
 }
 
+export type ReplicationRetryRequest = {
+  bucket?: string
+  destination?: string
+  keep?: string
+  key?: string
+}
+
 export type ReplicationRule = {
   bandwidth: number
   delete_markers: boolean
@@ -1509,13 +1549,20 @@ export type ReplicationRule = {
 }
 
 export type ReplicationStatus = {
+  compared?: string
   destination: string
   error?: string
+  expiry_days?: number
   failed: number
   failures?: KeyProblem[]
+  has_conflicts?: boolean
+  last_answer?: string
   lost?: KeyProblem[]
   lost_versions?: number
+  misses?: KeyProblem[]
+  missing_copies?: number
   missing_replicas?: number
+  not_verified?: string
   oldest?: string
   pending: number
   pending_bytes: number
@@ -1526,6 +1573,8 @@ export type ReplicationStatus = {
   tags_dropped?: boolean
   tags_dropped_key?: string
   unanswered_keys?: number
+  verified?: string
+  verifying?: boolean
   watermark?: string
   withheld?: KeyProblem[]
   withheld_deletions?: number
@@ -1612,6 +1661,7 @@ export type Rewind = {
   times?: string
   times_required?: boolean
   to: string
+  warnings?: string[]
 }
 
 export type RewindActivity = {
@@ -1645,6 +1695,7 @@ export type RewindPreview = {
   counts: RewindCounts
   keys: RewindKey[] | null
   next?: string
+  started?: string
   warnings?: string[]
 }
 
@@ -1660,6 +1711,7 @@ export type RewindPreviewRequest = {
 export type RewindRequest = {
   bucket?: string
   delete_newer?: boolean
+  keep_since?: string
   prefix?: string
   times?: string
   to?: string
@@ -1764,6 +1816,7 @@ export type Status = {
 export type StopCheck = {
   id: string
   node: string
+  permanent?: boolean
   reasons: string[] | null
   reservation?: Reservation
   safe: boolean
@@ -1893,6 +1946,7 @@ export type UsableBucket = {
   folders?: string[]
   paused?: boolean
   read_only?: boolean
+  settings_digest?: string
   shared?: boolean
   strict_undo_window?: boolean
   undo_window_days?: number

@@ -1,5 +1,5 @@
 import { Sha256 } from '@aws-crypto/sha256-js'
-import { S3Client } from '@aws-sdk/client-s3'
+import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { GetCallerIdentityCommand, STSClient } from '@aws-sdk/client-sts'
 import { endpoint, start } from '../start'
 import { AdminClient } from './admin'
@@ -7,6 +7,7 @@ import { failureOf, isTransient } from './failure'
 import type { Keys } from './keys'
 import { credentialsForAccessKey, credentialsForPassword } from './signin'
 import { clearSession, loadSession, storeSession } from './sessionStorage'
+import { sendS3ChangesOnce } from './unconfirmed'
 import { tolerateControls } from './xml'
 
 /**
@@ -15,20 +16,26 @@ import { tolerateControls } from './xml'
  */
 const common = { endpoint, region: start.region, sha256: Sha256, maxAttempts: 3 }
 
+function newS3Client(options: S3ClientConfig) {
+  const s3 = new S3Client({
+    ...options,
+    forcePathStyle: true,
+    // A check for concurrent changes must not read the browser's cache. On a write, the option would add a
+    // Cache-Control header, which S3 stores.
+    requestHandler: { requestInit: ({ method }: { method: string }) => (['GET', 'HEAD'].includes(method) ? { cache: 'no-store' } : {}) },
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+  })
+  return sendS3ChangesOnce(tolerateControls(s3))
+}
+
 /** The kinds of failure with which the server rejects credentials. */
 const rejections = ['expired', 'unsigned', 'password']
 
 /** The signed-in identity and its clients. */
 export class Session {
   readonly client = { ...common, credentials: () => this.fresh() }
-  readonly s3 = tolerateControls(
-    new S3Client({
-      ...this.client,
-      forcePathStyle: true,
-      requestChecksumCalculation: 'WHEN_REQUIRED',
-      responseChecksumValidation: 'WHEN_REQUIRED',
-    }),
-  )
+  readonly s3 = newS3Client(this.client)
   readonly sts = new STSClient(this.client)
   readonly admin = new AdminClient(() => this.fresh())
 
@@ -126,21 +133,28 @@ export class Session {
     this.changingPassword = true
     try {
       await change()
-      if (await this.isRejected()) await this.continueWith(password)
+      // If the session cannot continue, the user can sign in with the new password.
+      if ((await this.isRejected()) && !(await this.continueWith(password))) this.onRejected?.()
+    } catch (e) {
+      // After a lost response, a sign-in with the new password proves the change.
+      const hasChanged = isTransient(e) && (await this.isRejected()) && (await this.continueWith(password))
+      if (!hasChanged) throw e
     } finally {
       this.changingPassword = false
     }
   }
 
-  private async continueWith(password: string) {
+  /** Signs in again with a password, and reports whether that has succeeded. */
+  private async continueWith(password: string): Promise<boolean> {
     const renew = () => credentialsForPassword(this.account, this.name, password)
     try {
       this.keys = await renew()
     } catch {
-      return this.onRejected?.() // The password has changed, so the user can sign in with it.
+      return false
     }
     this.renew = renew
     await this.save()
+    return true
   }
 
   /** Signs out, and removes the stored session. */

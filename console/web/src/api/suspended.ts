@@ -21,3 +21,8 @@ export async function hasOldNullVersion(s3: S3Client, { bucket, key }: Location)
   const versions = await listVersionsOf(s3, bucket, key)
   return versions.some((v) => v.VersionId === 'null' && !v.marker && !v.IsLatest)
 }
+
+/** Reports whether a write or a deletion of a key would destroy a previous version. Call it just before each one, because a task can take long. */
+export async function wouldDestroyVersion(session: Session, location: Location): Promise<boolean> {
+  return (await isSuspended(session, location.bucket)) && hasOldNullVersion(session.s3, location)
+}

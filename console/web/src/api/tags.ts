@@ -1,7 +1,8 @@
-import { GetObjectTaggingCommand, PutObjectTaggingCommand, type S3Client, type Tag } from '@aws-sdk/client-s3'
+import { GetObjectTaggingCommand, HeadObjectCommand, PutObjectTaggingCommand, type S3Client, type Tag } from '@aws-sdk/client-s3'
 import t from '#text/objects'
 import type { Location } from './copy'
-import { type Entry, hasDotSegment } from './objects'
+import { isTransient } from './failure'
+import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Task } from './task'
 import { objectsIn } from './walk'
 
@@ -24,11 +25,24 @@ export const withoutTag = (tags: Tag[], key: Tag['Key']) => tags.filter((tag) =>
 
 export const withTag = (tags: Tag[], tag: Tag) => [...withoutTag(tags, tag.Key), tag]
 
+/** Reports whether the object of a row is known to have been replaced. An object can be tagged even if it cannot be read. */
+async function isRowReplaced(s3: S3Client, Bucket: string, row?: Entry): Promise<boolean> {
+  if (!row || row.folder) return false
+  try {
+    return isReplaced(row, await s3.send(new HeadObjectCommand({ Bucket, Key: row.key })))
+  } catch (e) {
+    if (isTransient(e)) throw e
+    return false
+  }
+}
+
 /** Sets a tag on objects, and on all objects in folders, and keeps their other tags. */
 export async function setTag(s3: S3Client, bucket: string, entries: Entry[], tag: Tag, task: Task) {
+  const shown = new Map(entries.map((e) => [e.key, e]))
   for await (const objects of objectsIn(s3, bucket, entries, task.stop)) {
     await task.each(objects, async ({ key }) => {
       if (hasDotSegment(key)) return task.skip(key, t.dotSegment)
+      if (await isRowReplaced(s3, bucket, shown.get(key))) return task.skip(key, t.replacedRow)
 
       await updateTags(s3, { bucket, key }, (current) => withTag(current, tag))
       task.succeed()

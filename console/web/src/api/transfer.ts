@@ -3,10 +3,11 @@ import t from '#text/objects'
 import { annotationsOrTagsDiffer, isCopy } from './compare'
 import { type Copy, copyObject, headSource, ifAbsent, isMissing, type Location } from './copy'
 import { Failure, failureOf } from './failure'
-import { type Entry, hasDotSegment } from './objects'
+import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Session } from './session'
-import { hasOldNullVersion, isSuspended } from './suspended'
+import { wouldDestroyVersion } from './suspended'
 import type { Task } from './task'
+import { unmetCondition } from './unconfirmed'
 import { objectsIn } from './walk'
 
 // Copying and moving objects and folders.
@@ -43,19 +44,20 @@ export function overlaps(job: Transfer): boolean {
 /** Copies or moves objects and folders. */
 export async function transfer(session: Session, job: Transfer, task: Task) {
   const { s3 } = session
+  const shown = new Map(job.entries.map((e) => [e.key, e]))
   for await (const objects of objectsIn(s3, job.from.bucket, job.entries, task.stop)) {
-    const sourceSuspended = job.move && (await isSuspended(session, job.from.bucket))
-    const destinationSuspended = await isSuspended(session, job.to.bucket)
     await task.each(objects, async ({ key }) => {
       const from = { bucket: job.from.bucket, key }
       const to = { bucket: job.to.bucket, key: destinationOf(job, key) }
       if (!to.key) return task.skip(key, t.transfer.markerAtRoot)
       if (hasDotSegment(key)) return task.skip(key, t.dotSegment)
-      if (sourceSuspended && (await hasOldNullVersion(s3, from))) return task.skip(key, t.transfer.wouldDestroy.source)
-      if (destinationSuspended && (await hasOldNullVersion(s3, to))) return task.skip(key, t.transfer.wouldDestroy.destination)
+      if (job.move && (await wouldDestroyVersion(session, from))) return task.skip(key, t.transfer.wouldDestroy.source)
+      if (await wouldDestroyVersion(session, to)) return task.skip(key, t.transfer.wouldDestroy.destination)
 
       const copy = { from, to, move: job.move, condition: job.replace ? {} : ifAbsent }
       const head = await headSource(s3, from)
+      if (isReplaced(shown.get(key), head)) return task.skip(key, t.replacedRow)
+
       const outcome = await copyObject(s3, copy, head, task.stop)
       if (outcome === 'canceled') return
 
@@ -94,7 +96,7 @@ async function deleteIfUnchanged(s3: S3Client, { from, to }: Copy, head: HeadObj
     if (await isMissing(s3, from)) return // The source no longer exists, as intended.
 
     const f = failureOf(e)
-    if (f.code === 'PreconditionFailed') throw new Failure('refused', t.transfer.changedAfterCopy)
+    if (f.code === 'PreconditionFailed') throw new Failure('refused', unmetCondition(e, t.transfer.changedAfterCopy))
     throw new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId)
   }
 }

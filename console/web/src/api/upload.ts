@@ -12,12 +12,15 @@ import {
 } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
 import t from '#text/uploads'
-import { clockFailure, Failure, failureOf, isTransient, unlessDenied } from './failure'
+import { type Condition, ifAbsent } from './copy'
+import { clockFailure, Failure, failureOf, isTransient, unlessDenied, unlessMissing } from './failure'
 import { abortUpload, listParts } from './multipart'
-import { decodeKey } from './objects'
+import { decodeKey, isReplaced, type Shown } from './objects'
+import { forgetUpload, isOwnUpload, rememberUpload } from './ownUploads'
 import { required } from './required'
 import type { Session } from './session'
 import { hasOldNullVersion, isSuspended } from './suspended'
+import { changeFailure } from './unconfirmed'
 import { withoutControls } from './xml'
 
 // Uploads continue while the user visits other pages. Each part has a checksum, so the server
@@ -26,7 +29,25 @@ import { withoutControls } from './xml'
 
 export type State = 'waiting' | 'running' | 'done' | 'failed' | 'exists'
 
-export type Upload = { id: number; bucket: string; key: string; file: File; state: State; sent: number; error?: unknown; /** The server is unreachable. */ offline?: boolean; replace: boolean; cancel: AbortController }
+export type Upload = {
+  id: number
+  bucket: string
+  key: string
+  file: File
+  state: State
+  sent: number
+  error?: unknown
+  /** The server is unreachable. */
+  offline?: boolean
+  /** The user has agreed to replace the existing object. */
+  replace: boolean
+  /** The object that the user was asked about. It is undefined if the user may not read the object. */
+  existing?: Shown
+  cancel: AbortController
+}
+
+/** Returns the condition under which an upload replaces only the object that the user has agreed to. */
+const conditionOf = (u: Upload): Condition => (u.replace ? { IfMatch: u.existing?.etag } : ifAbsent)
 
 const MiB = 1 << 20
 const maxSinglePut = 16 * MiB // the largest file that is sent in one request
@@ -48,7 +69,6 @@ export class Uploader {
   private readonly slots = new Semaphore(maxTransfers)
   private readonly multipart = new Map<number, string>() // S3's upload ID for each listed upload that may have parts
   private readonly aborting = new Set<string>() // S3's IDs of uploads that must not be resumed, because they are being aborted
-  private readonly suspended = new Map<string, boolean>() // each bucket's status, which is read again after each action of the user
   private readonly s3: S3Client
   private last = 0
 
@@ -59,6 +79,8 @@ export class Uploader {
       changed: (bucket: string) => void
       /** Is called if the parts of a canceled upload remain on the server. */
       abortFailed: (key: string, error: unknown) => void
+      /** Is called if an upload is canceled after all its data has been sent. */
+      canceledLate: (key: string) => void
     },
   ) {
     this.s3 = session.s3
@@ -73,14 +95,14 @@ export class Uploader {
   add(bucket: string, files: { key: string; file: File }[]) {
     const more = files.map(({ key, file }): Upload => ({ id: ++this.last, bucket, key, file, state: 'waiting', sent: 0, replace: false, cancel: new AbortController() }))
     for (const u of more) this.uploads.set(u.id, u)
-    this.suspended.delete(bucket)
     this.notify()
     for (const u of more) void this.run(u.id)
   }
 
   /** Retries a failed upload, or replaces the existing object. */
   retry(id: number, replace = false) {
-    this.suspended.clear()
+    if (this.uploads.get(id)?.state !== (replace ? 'exists' : 'failed')) return // The list on the page lags.
+
     this.change(id, { state: 'waiting', error: undefined, sent: 0, cancel: new AbortController(), ...(replace && { replace }) })
     void this.run(id)
   }
@@ -92,6 +114,7 @@ export class Uploader {
     u?.cancel.abort(canceled)
     this.dismiss(id)
     if (u && uploadId) void this.abort(u, uploadId)
+    if (u && ['running', 'done'].includes(u.state) && u.sent >= u.file.size) this.events.canceledLate(u.key)
   }
 
   /** Removes an upload that is not running from the list. Its parts remain, so it resumes if the user selects the file again. */
@@ -107,6 +130,7 @@ export class Uploader {
     this.aborting.add(uploadId)
     try {
       await abortUpload(this.s3, u.bucket, { key: u.key, id: uploadId })
+      forgetUpload(uploadId)
       this.events.changed(u.bucket)
     } catch (e) {
       this.aborting.delete(uploadId)
@@ -151,8 +175,25 @@ export class Uploader {
       this.events.changed(u.bucket)
     } catch (e) {
       if (u.cancel.signal.aborted) return
-      const f = failureOf(e)
-      this.change(id, f.code === 'PreconditionFailed' ? { state: 'exists' } : { state: 'failed', error: f })
+
+      // If-Match fails with NoSuchKey if the object has been deleted.
+      const isConflict = ['PreconditionFailed', 'NoSuchKey'].includes(failureOf(e).code)
+      const fail = (error: unknown) => this.change(id, { state: 'failed', error: failureOf(changeFailure(error)) })
+      if (isConflict) await this.reportConflict(u).catch(fail)
+      else fail(e)
+    }
+  }
+
+  /** Asks the user about the object that the key has now. If that has been deleted, the upload can be retried as a new object. */
+  private async reportConflict(u: Upload) {
+    try {
+      const head = await unlessDenied(this.s3.send(new HeadObjectCommand({ Bucket: u.bucket, Key: u.key })))
+      this.change(u.id, { state: 'exists', existing: head && { etag: head.ETag, modified: head.LastModified } })
+    } catch (e) {
+      const { kind } = failureOf(e)
+      if (kind === 'missing') this.change(u.id, { state: 'failed', replace: false, error: new Failure('refused', t.deletedMeanwhile) })
+      else if (kind === 'refused') this.change(u.id, { state: 'exists', existing: undefined }) // The object may need an SSE-C key.
+      else throw e
     }
   }
 
@@ -160,10 +201,9 @@ export class Uploader {
   private uploadSingle(u: Upload) {
     return this.slots.run(u.cancel.signal, async () => {
       this.change(u.id, { state: 'running' })
-      await this.withRetries(u, () => this.requireVersionsKept(u))
       const checksum = await this.checksums.of(u.file)
       const put = () =>
-        new PutObjectCommand({ Bucket: u.bucket, Key: u.key, ContentType: u.file.type || undefined, ChecksumCRC32: checksum, IfNoneMatch: u.replace ? undefined : '*' })
+        new PutObjectCommand({ Bucket: u.bucket, Key: u.key, ContentType: u.file.type || undefined, ChecksumCRC32: checksum, ...conditionOf(u) })
       await this.send(u, put, u.file, (sent) => this.change(u.id, { sent }))
     })
   }
@@ -180,6 +220,7 @@ export class Uploader {
     if (u.cancel.signal.reason === canceled) await this.abort(u, UploadId) // Cancel came before the ID was known.
     u.cancel.signal.throwIfAborted()
     this.multipart.set(u.id, UploadId)
+    rememberUpload(UploadId)
     const sent = new Map<number, number>()
     const notify = (n: number, bytes: number) => {
       sent.set(n, bytes)
@@ -212,15 +253,25 @@ export class Uploader {
       throw e
     }
     Parts.sort((a, b) => required(a.PartNumber) - required(b.PartNumber))
-    const complete = new CompleteMultipartUploadCommand({ ...at, UploadId, MultipartUpload: { Parts }, ChecksumType: 'FULL_OBJECT', IfNoneMatch: u.replace ? undefined : '*' })
+    // The parts can take hours, so the checks are repeated.
+    await this.withRetries(u, () => this.requireVersionsKept(u))
+    await this.withRetries(u, () => this.requireSameExisting(u))
+    const complete = new CompleteMultipartUploadCommand({ ...at, UploadId, MultipartUpload: { Parts }, ChecksumType: 'FULL_OBJECT', ...conditionOf(u) })
     await this.withRetries(u, () => this.s3.send(complete)) // The request is idempotent.
+    forgetUpload(UploadId)
   }
 
   /** Throws if the upload would destroy a previous version. If-None-Match protects only the current one. */
   private async requireVersionsKept(u: Upload) {
-    const suspended = this.suspended.get(u.bucket) ?? (await isSuspended(this.session, u.bucket))
-    this.suspended.set(u.bucket, suspended)
+    const suspended = await isSuspended(this.session, u.bucket)
     if (suspended && (await unlessDenied(hasOldNullVersion(this.s3, u)))) throw new Failure('refused', t.wouldDestroy)
+  }
+
+  /** Throws if the key has another object than the one that the user was asked about. If-Match cannot detect one with the same content. */
+  private async requireSameExisting(u: Upload) {
+    if (!u.replace || !u.existing) return
+    const head = await unlessMissing(this.s3.send(new HeadObjectCommand({ Bucket: u.bucket, Key: u.key })))
+    if (head && isReplaced(u.existing, head)) throw new Failure('refused', '', 'PreconditionFailed')
   }
 
   /** Reports whether the object exists and, if a checksum is given, whether it matches. */
@@ -235,14 +286,14 @@ export class Uploader {
   }
 
   /**
-   * Finds an interrupted upload of the same file. An upload with other content may belong to another
-   * client, so it is neither continued nor aborted.
+   * Finds an interrupted upload of the same file that this browser has started. Any other upload is
+   * neither continued nor aborted.
    */
   private async findResumable(u: Upload, size: number): Promise<{ id: string; parts: Map<number, Part> } | undefined> {
     try {
       const { Uploads = [] } = await this.s3.send(new ListMultipartUploadsCommand({ Bucket: u.bucket, Prefix: u.key, EncodingType: 'url' }))
       const candidates = Uploads.filter((x) => decodeKey(x.Key) === u.key && !this.aborting.has(required(x.UploadId)))
-        .filter((x) => x.ChecksumAlgorithm === 'CRC32' && x.ChecksumType === 'FULL_OBJECT')
+        .filter((x) => isOwnUpload(required(x.UploadId)))
         .sort((a, b) => +required(b.Initiated) - +required(a.Initiated))
       for (const candidate of candidates) {
         const id = required(candidate.UploadId)
@@ -270,14 +321,17 @@ export class Uploader {
     let retry = false
     return this.withRetries(u, async () => {
       notify(0)
+      if (command() instanceof PutObjectCommand) await this.requireVersionsKept(u) // An attempt can follow a long outage.
       const url = await getSignedUrl(this.s3, command() as PutObjectCommand, { expiresIn: 3600, unhoistableHeaders: new Set(['x-amz-checksum-crc32']) })
       try {
+        if (command() instanceof PutObjectCommand) await this.requireSameExisting(u)
         return await put(url, command().input, body, u.cancel.signal, notify)
       } catch (e) {
         // An earlier attempt may have succeeded although its response was lost.
         if (retry && failureOf(e).code === 'PreconditionFailed' && (await this.isStored(u, command().input.ChecksumCRC32))) return ''
         retry = true
-        throw e
+        // Without a condition, a repetition could overwrite the object of another client.
+        throw u.replace && !u.existing && command() instanceof PutObjectCommand ? changeFailure(e) : e
       }
     })
   }
@@ -289,7 +343,7 @@ export class Uploader {
       try {
         return await call()
       } catch (e) {
-        if (u.cancel.signal.aborted || n === maxAttempts || !isTransient(e)) throw e
+        if (u.cancel.signal.aborted || n === maxAttempts || !isTransient(e) || failureOf(e).consequence) throw e
         await pause(500 * 2 ** n, u.cancel.signal)
         await this.back(u)
       }
@@ -331,12 +385,13 @@ const pause = (ms: number, signal: AbortSignal) =>
   })
 
 /** Unlike fetch, XMLHttpRequest reports upload progress. It also streams the data from disk. */
-function put(url: string, head: { ChecksumCRC32?: string; ContentType?: string; IfNoneMatch?: string }, body: Blob, signal: AbortSignal, notify: (sent: number) => void): Promise<string> {
+function put(url: string, head: { ChecksumCRC32?: string; ContentType?: string; IfMatch?: string; IfNoneMatch?: string }, body: Blob, signal: AbortSignal, notify: (sent: number) => void): Promise<string> {
   return new Promise((done, fail) => {
     const r = new XMLHttpRequest()
     r.open('PUT', url)
     r.setRequestHeader('x-amz-checksum-crc32', head.ChecksumCRC32 ?? '')
     if (head.ContentType) r.setRequestHeader('Content-Type', head.ContentType)
+    if (head.IfMatch) r.setRequestHeader('If-Match', head.IfMatch)
     if (head.IfNoneMatch) r.setRequestHeader('If-None-Match', head.IfNoneMatch)
     r.upload.onprogress = (e) => notify(e.loaded)
     r.onload = () => {

@@ -6,8 +6,8 @@ import { type Entry, decodeKey } from './objects'
 /** An object, or a version of one. A delete marker has no size. */
 export type Item = { key: string; size?: number; etag?: string; modified?: Date; version?: string }
 
-/** The keys that a user has confirmed a task for, with the ETags that their objects had. */
-export type Counted = ReadonlyMap<string, Item['etag']>
+/** The keys that a user has confirmed a task for. */
+export type Counted = ReadonlySet<string>
 
 /** Pages of at most 1,000 items, which is the limit of DeleteObjects. */
 export type Pages = AsyncIterable<Item[]>
@@ -46,6 +46,14 @@ export async function* versionsToDelete(s3: S3Client, Bucket: string, stop: Abor
   }
   if (!hasMarkers) return
   for await (const items of versionsIn(s3, Bucket, stop)) yield items.filter(isMarker).reverse()
+}
+
+/** Yields pages, and awaits `check` before each. If that throws, the task that reads them stops. */
+export async function* checkingEach(pages: Pages, check: () => Promise<void>): Pages {
+  for await (const items of pages) {
+    await check()
+    yield items
+  }
 }
 
 const isMarker = (item: Item) => item.size === undefined

@@ -1,8 +1,7 @@
 import { Button, Group, Modal, Stack, Text } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
-import { type ReactNode, useEffect, useRef, useState } from 'react'
+import { type ReactNode, useState } from 'react'
 import t from '#text/common'
-import { failed } from './notices'
 import { Failed } from './State'
 import { TypeToConfirm } from './TypeToConfirm'
 import { useBackgroundTask } from './unsaved'
@@ -24,18 +23,7 @@ export function ConfirmDialog({ open, close, title, text, permanent, confirmLabe
   children?: ReactNode
 }) {
   const [typed, setTyped] = useState('')
-  const mounted = useRef(true)
-  useEffect(() => {
-    mounted.current = true
-    return () => void (mounted.current = false)
-  }, [])
-  const mutation = useMutation({
-    mutationFn: act,
-    onSuccess: () => dismiss(),
-    onError: (error) => {
-      if (!mounted.current) failed(error) // The user has left the page, for example with Back.
-    },
-  })
+  const mutation = useMutation({ mutationFn: act, onSuccess: () => dismiss() })
   const dismiss = () => {
     setTyped('')
     mutation.reset()

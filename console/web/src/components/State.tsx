@@ -10,6 +10,11 @@ import { Spinner } from './Spinner'
 
 /** Returns the text for a failure: an explanation and the server's message. */
 export function failureText(f: Failure): { title: string; text: string } {
+  const { title, text } = causeText(f)
+  return { title, text: f.consequence ? `${text} ${f.consequence}` : text }
+}
+
+function causeText(f: Failure): { title: string; text: string } {
   const detail = [f.message, f.code && f.code !== f.message && /^[A-Z]/.test(f.code) ? `(${f.code})` : ''].filter(Boolean).join(' ') // The title already shows the admin API's error kind.
   if (f.kind === 'unreachable') return { title: t.failed.unreachable, text: t.failed.unreachableWhy(endpoint) }
   if (f.kind === 'clock') return { title: t.failed.clock, text: t.failed.clockWhy }

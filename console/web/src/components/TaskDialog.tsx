@@ -2,8 +2,11 @@ import { Button, Group, Modal, Progress, Stack, Text } from '@mantine/core'
 import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useEffect, useRef, useState } from 'react'
 import t from '#text/common'
+import { useRequireSameBucket } from '../api/buckets'
+import { isTransient } from '../api/failure'
 import { refreshObjects } from '../api/objectQueries'
 import { type Tally, Task } from '../api/task'
+import { changeFailure } from '../api/unconfirmed'
 import { count } from './format'
 import { done, failedWith, warn } from './notices'
 import { failureText, Failed } from './State'
@@ -18,7 +21,9 @@ const progressInterval = 250 // milliseconds
  * A dialog that shows a form, runs a task on many objects and shows its progress. Cancel stops the task. If any item was not processed,
  * the dialog stays open and lists the reasons.
  */
-export function TaskDialog({ title, confirmLabel, danger, ready = true, total, run, summary, close, succeeded, children }: {
+export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, total, run, summary, close, succeeded, children }: {
+  /** The bucket that has the items. If it has been replaced since the page showed it, the task does not start. */
+  bucket: string
   title: string
   confirmLabel: string
   danger?: boolean
@@ -34,10 +39,12 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
   children: ReactNode
 }) {
   const queries = useQueryClient()
+  const requireSameBucket = useRequireSameBucket(bucket)
   const [{ phase, tally, error, canceled }, setState] = useState<State>({ phase: 'form' })
   const running = useRef<AbortController>(undefined)
   const cancelButton = useRef<HTMLButtonElement>(null)
   const open = useRef(true)
+  const wasUnconfirmed = useRef(false) // whether an earlier attempt may have processed items
   useReturnFocus()
   usePageTask(phase === 'running')
   useEffect(() => {
@@ -56,17 +63,21 @@ export function TaskDialog({ title, confirmLabel, danger, ready = true, total, r
     cancelButton.current?.focus() // The form's fields are about to be removed.
     showProgress()
     const timer = setInterval(showProgress, progressInterval)
-    const error = await run(task).catch((e: Error) => (signal.aborted && e.name === 'AbortError' ? undefined : e))
+    const error = await requireSameBucket()
+      .then(() => run(task))
+      .catch((e: Error) => (signal.aborted && e.name === 'AbortError' ? undefined : changeFailure(e)))
     clearInterval(timer)
 
     void refreshObjects(queries)
 
     const tally = task.snapshot()
+    wasUnconfirmed.current ||= isTransient(error)
     if (!open.current) reportClosed(summary(tally), tally, error)
     else if (error && tally.done === 0) setState({ phase: 'form', error })
     else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted })
     else {
-      done(summary(tally), signal.aborted ? t.task.canceled : undefined)
+      const remark = wasUnconfirmed.current ? t.task.repeated : undefined
+      done(summary(tally), signal.aborted ? t.task.canceled : remark)
       if (!signal.aborted) succeeded?.()
       close()
     }

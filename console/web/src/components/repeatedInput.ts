@@ -1,5 +1,5 @@
-/** The controls that run an action. Sort buttons are exempt, because users click them quickly. */
-const actions = 'button:not(.o-sort), [role=menuitem]'
+/** The controls that run an action or uncover other controls. Sort buttons are exempt, because users click them quickly. */
+const actions = 'button:not(.o-sort), a, [role=menuitem], [role=option], .o-immediate'
 
 function ignore(event: Event) {
   event.preventDefault()

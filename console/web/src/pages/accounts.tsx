@@ -3,9 +3,13 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useMemo, useState } from 'react'
 import common from '#text/common'
 import t from '#text/accounts'
+import { requireUnchanged } from '../api/edits'
+import { Failure } from '../api/failure'
+import { changeFailure } from '../api/unconfirmed'
 import type { AccountInfo, NewAccount as WithKey } from '../api/schema'
 import { usePermissions } from '../api/permissions'
 import { ConfirmDialog } from '../components/ConfirmDialog'
+import { DeleteDialog } from '../components/DeleteDialog'
 import { type Column, DataTable } from '../components/DataTable'
 import { Form } from '../components/Form'
 import { ago, bytes, count, exactSize, usageColor, dateTime } from '../components/format'
@@ -19,6 +23,10 @@ import { NewKey } from './iam/NewKey'
 
 type Row = AccountInfo & { bytes?: number; quota?: number }
 type Dialog = { kind: 'key' | 'quota' | 'close' | 'remove'; to: Row }
+
+function throwKeyFailure(error: unknown): never {
+  throw changeFailure(error, t.unconfirmedKey)
+}
 
 /** The operator's page for managing accounts. */
 export default function Accounts() {
@@ -41,9 +49,27 @@ export default function Accounts() {
   const [dialog, setDialog] = useState<Dialog>()
   const stop = () => setDialog(undefined)
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['accounts'] })
-  const change = async (path: 'open' | 'close' | 'remove', of: AccountInfo, notice: string) => {
+  const change = async (path: 'open' | 'close', of: AccountInfo, notice: string) => {
     await admin.post(`accounts/${path}`, { account: of.id })
     done(notice)
+    await refresh()
+  }
+  const reopen = useMutation({
+    mutationFn: async (of: AccountInfo) => {
+      const closed = (await admin.get('accounts')).accounts?.find((a) => a.id === of.id)?.closed
+      if (closed) requireUnchanged(of.closed, closed) // Another client may have opened the account, and closed it again.
+      await change('open', of, t.isOpen(of.name))
+    },
+    onError: failed,
+    onSettled: refresh,
+  })
+  const replaceKey = async (of: Row) => {
+    const current = (await admin.get('accounts')).accounts?.find((a) => a.id === of.id)?.root_keys ?? []
+    if (current.some((id) => !of.root_keys?.includes(id))) {
+      setDialog({ kind: 'key', to: { ...of, root_keys: current } })
+      throw new Failure('refused', t.keyIssued)
+    }
+    setKey(await admin.secret('accounts/key', { account: of.id }).catch(throwKeyFailure))
     await refresh()
   }
 
@@ -64,7 +90,7 @@ export default function Accounts() {
       may['admin:SetQuota'] && may['admin:GetQuotas'] && item('quota', a, t.quota, <IconSettings size={16} />),
       may['admin:CreateAccountKey'] && !a.closed && item('key', a, t.key, <IconKey size={16} />),
       may['admin:OpenAccount'] && a.closed && (
-        <Menu.Item leftSection={<IconRestore size={16} />} onClick={() => void change('open', a, t.isOpen(a.name)).catch(failed)}>
+        <Menu.Item leftSection={<IconRestore size={16} />} onClick={() => reopen.mutate(a)}>
           {t.open}
         </Menu.Item>
       ),
@@ -144,10 +170,26 @@ export default function Accounts() {
         title={t.keyTitle(to?.name ?? '')}
         text={t.keyText}
         confirmLabel={t.key}
-        act={async () => setKey(await admin.secret('accounts/key', { account: to!.id }))}
-      />
+        act={() => replaceKey(to!)}
+      >
+        {!!to?.root_keys?.length && <Text size="sm">{t.revokedKeys(to.root_keys)}</Text>}
+      </ConfirmDialog>
       <ConfirmDialog open={dialog?.kind === 'close'} close={stop} title={t.closeTitle(to?.name ?? '')} text={t.closeText} confirmLabel={t.close} type={to?.name} act={() => change('close', to!, t.isClosed(to!.name))} />
-      <ConfirmDialog open={dialog?.kind === 'remove'} close={stop} title={t.removeTitle(to?.name ?? '')} text={t.removeText} confirmLabel={t.remove} type={to?.name} act={() => change('remove', to!, t.removed(to!.name))} />
+      <DeleteDialog
+        open={dialog?.kind === 'remove'}
+        close={stop}
+        title={t.removeTitle(to?.name ?? '')}
+        text={t.removeText}
+        confirmLabel={t.remove}
+        type={to?.name}
+        shown={[to?.closed]} // An account that was reopened can have new users.
+        read={async () => (await admin.get('accounts')).accounts?.filter((a) => a.id === to!.id).map((a) => a.closed) ?? []}
+        remove={() => admin.post('accounts/remove', { account: to!.id })}
+        deleted={() => {
+          done(t.removed(to!.name))
+          return refresh()
+        }}
+      />
     </Page>
   )
 }
@@ -175,7 +217,7 @@ function Create({ close, onCreated }: { close: () => void; onCreated: (key: With
   const queryClient = useQueryClient()
   const [name, setName] = useState('')
   const create = useMutation({
-    mutationFn: () => admin.secret('accounts/create', { name: name.trim() }),
+    mutationFn: () => admin.secret('accounts/create', { name: name.trim() }).catch(throwKeyFailure),
     onSuccess: (account) => {
       onCreated(account)
       close()
@@ -194,7 +236,11 @@ function Quota({ of, close }: { of: Row; close: () => void }) {
   const queryClient = useQueryClient()
   const [size, setSize] = useState(exactSize(of.quota ?? 0))
   const save = useMutation({
-    mutationFn: () => admin.post('quotas/set', { account: of.id, quota_bytes: size.replaceAll(/\s/g, '') || 0 }),
+    mutationFn: async () => {
+      const { quotas } = await admin.get('quotas')
+      requireUnchanged(of.quota ?? 0, quotas?.find((q) => q.account === of.id)?.quota_bytes ?? 0)
+      await admin.post('quotas/set', { account: of.id, quota_bytes: size.replaceAll(/\s/g, '') || 0 })
+    },
     onSuccess: () => {
       done(t.saved(of.name))
       close()

@@ -1,14 +1,16 @@
 import { ActionIcon, Anchor, Badge, Button, Group, Menu, Paper, Progress, Stack, Text, TextInput, Tooltip } from '@mantine/core'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import { type Bucket, DeleteBucketCommand, ListBucketsCommand, type S3Client } from '@aws-sdk/client-s3'
+import { type Bucket, DeleteBucketCommand, HeadBucketCommand } from '@aws-sdk/client-s3'
 import { useMemo, useState } from 'react'
 import t from '#text/buckets'
 import common from '#text/common'
 import type { Mine, MyBucket, UsableBucket } from '../api/schema'
-import { failureOf } from '../api/failure'
-import { usePermissions } from '../api/permissions'
+import { describeBucket, useRequireSameBucket, visibleBuckets } from '../api/buckets'
+import { Failure, unlessDenied } from '../api/failure'
+import { listUploads } from '../api/multipart'
+import { arn, usePermissions } from '../api/permissions'
 import type { Session } from '../api/session'
-import { ConfirmDialog } from '../components/ConfirmDialog'
+import { DeleteDialog, useShown } from '../components/DeleteDialog'
 import { type Column, DataTable } from '../components/DataTable'
 import { ago, bytes, count, usageColor, dateTime } from '../components/format'
 import { IconBucket, IconGlobe, IconInfo, IconLock, IconMore, IconPlus, IconSearch, IconSettings, IconTrash } from '../components/icons'
@@ -32,39 +34,39 @@ type Dialog = Setup | 'usage' | 'empty'
 
 const sum = (u: Mine, of: (b: MyBucket) => number) => (u.buckets ?? []).reduce((n, b) => n + of(b), 0)
 
-/** Lists the account's buckets. */
-export async function listBuckets(s3: S3Client): Promise<Bucket[]> {
-  const all: Bucket[] = []
-  for (let after: string | undefined; ; ) {
-    const page = await s3.send(new ListBucketsCommand({ MaxBuckets: 1000, ContinuationToken: after }))
-    all.push(...(page.Buckets ?? []))
-    if (!(after = page.ContinuationToken)) return all
-  }
+/** Returns what the deletion of a bucket removes. It throws if the bucket does not exist. */
+async function bucketContents(session: Session, Bucket: string) {
+  const [, { created, settings }] = await Promise.all([unlessDenied(session.s3.send(new HeadBucketCommand({ Bucket }))), describeBucket(session, Bucket)])
+  return [created, settings]
 }
 
-/** Returns the buckets that the user can list or use. `listed` is false if the user may not list the account's buckets. */
-async function visibleBuckets({ s3, admin }: Session): Promise<{ all: Bucket[]; listed: boolean; states: Map<string, UsableBucket> }> {
-  const [own, usable] = await Promise.allSettled([listBuckets(s3), admin.get('buckets/mine')])
-  if (own.status === 'rejected' && failureOf(own.reason).kind !== 'denied') throw own.reason
-  // A reverse proxy may block the admin API. The user can then still open a bucket by name.
-  const states = usable.status === 'fulfilled' ? (usable.value.buckets ?? []) : []
-  const more = states.map((b) => ({ Name: b.bucket, CreationDate: new Date(b.created) }))
-  const byName = new Map([...more, ...(own.status === 'fulfilled' ? own.value : [])].map((b) => [b.Name, b]))
-  return { all: [...byName.values()], listed: own.status === 'fulfilled', states: new Map(states.map((b) => [b.bucket, b])) }
+/** Deletes an empty bucket. S3 would also discard its incomplete uploads, which may still be running. */
+async function deleteBucket({ s3 }: Session, Bucket: string) {
+  const incomplete = await unlessDenied(listUploads(s3, Bucket))
+  if (incomplete?.uploads.length) throw new Failure('refused', t.hasUploads)
+  await s3.send(new DeleteBucketCommand({ Bucket }))
 }
 
 export default function Buckets() {
   const session = useSession()
-  const { s3, admin } = session
+  const { admin } = session
   const may = usePermissions(['s3:CreateBucket', 's3:DeleteBucket'], 'arn:aws:s3:::*')
-  const buckets = useQuery({ queryKey: ['buckets', 'visible'], queryFn: () => visibleBuckets(session) })
+  const list = { queryKey: ['buckets', 'visible'], queryFn: () => visibleBuckets(session) }
+  const buckets = useQuery(list)
   const usage = useQuery({ queryKey: ['usage'], queryFn: () => admin.get('usage/mine'), refetchInterval: 30_000 })
   const destinations = useBackups()
   const [nameFilter, setNameFilter] = useState('')
   const [creating, setCreating] = useState(false)
   const [deleting, setDeleting] = useState('')
   const [dialog, setDialog] = useState<{ kind: Dialog; bucket: string }>()
+  const mayListUploads = usePermissions(deleting ? ['s3:ListBucketMultipartUploads'] : [], arn(deleting))['s3:ListBucketMultipartUploads']
   const closeDialog = () => setDialog(undefined)
+  useRequireSameBucket(dialog?.bucket ?? '', dialog && buckets.data?.states.get(dialog.bucket)?.created)
+  const shownList = useShown(list)
+  const shownContents = async () => {
+    const state = (await shownList()).states.get(deleting)
+    return state ? [state.created, state.settings_digest] : bucketContents(session, deleting)
+  }
   const queryClient = useQueryClient()
   const reload = () => Promise.all(['buckets', 'usage', 'replication'].map((key) => queryClient.invalidateQueries({ queryKey: [key] })))
 
@@ -183,16 +185,18 @@ export default function Buckets() {
       {dialog?.kind === 'empty' && <EmptyBucket bucket={dialog.bucket} close={closeDialog} />}
       {dialog?.kind === 'usage' && <UsageDialog bucket={dialog.bucket} close={closeDialog} />}
       {dialog && dialog.kind !== 'empty' && dialog.kind !== 'usage' && <SetupDialog kind={dialog.kind} bucket={dialog.bucket} close={closeDialog} />}
-      <ConfirmDialog
+      <DeleteDialog
         open={!!deleting}
         close={() => setDeleting('')}
         title={t.deleteTitle(deleting)}
-        text={t.deleteText}
+        text={mayListUploads ? t.deleteText : `${t.deleteText} ${t.uploadsUnknown}`}
         permanent
         confirmLabel={t.delete}
         type={deleting}
-        act={async () => {
-          await s3.send(new DeleteBucketCommand({ Bucket: deleting }))
+        shown={shownContents}
+        read={() => bucketContents(session, deleting)}
+        remove={() => deleteBucket(session, deleting)}
+        deleted={async () => {
           done(t.deleted(deleting))
           await queryClient.invalidateQueries({ queryKey: ['buckets'] })
         }}

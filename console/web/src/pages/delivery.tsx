@@ -17,7 +17,7 @@ import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { Section } from './iam/Section'
 import { BackUp, useMayBackUp } from './remotes/BackUp'
-import { type Destination, DestinationState, describeRule, destinationsOf, excludesExisting, ExclusionHint, stateOf, useTransferErrors } from './settings/ReplicationState'
+import { type Destination, DestinationState, describeRule, destinationsOf, excludesExisting, ExclusionHint, hasProblem, lastAnswerOf, useTransferErrors, verificationOf } from './settings/ReplicationState'
 import { TargetURL } from './settings/TargetURL'
 
 const refetchInterval = 10_000
@@ -51,7 +51,7 @@ export default function Delivery() {
                 columns={destinationColumns}
                 rows={destinationsOf(list).map(withError)}
                 rowKey={(d) => `${d.bucket} ${d.destination}`}
-                fails={(d) => stateOf(d) === 'failing'}
+                fails={hasProblem}
               />
             )}
           </Loaded>
@@ -130,12 +130,14 @@ const destinationColumns: Column<Destination>[] = [
     id: 'state',
     title: t.status,
     cell: (d) => {
-      const example = d.failures?.[0] ?? d.stalled?.[0]
+      const example = d.failures?.[0] ?? d.misses?.[0] ?? d.stalled?.[0]
       return (
         <>
           <DestinationState of={d} rules={d.rules} />
           {d.rules.some(excludesExisting) && <ExclusionHint bucket={d.bucket} />}
           <Detail text={d.error} color={bad} />
+          <Detail text={lastAnswerOf(d)} />
+          <Detail text={d.state !== 'disabled' && verificationOf(d)} />
           <Detail text={d.failed > 0 && replication.failed(d.failed, count(d.failed))} color={bad} />
           <Detail text={example && `${example.key}: ${example.problem}`} />
           <Detail text={!!d.tags_dropped && replication.tagsDropped(d.tags_dropped_key)} color={warning} />

@@ -4,6 +4,7 @@ import { useInfiniteQuery, useMutation, useQueryClient } from '@tanstack/react-q
 import { type DragEvent, useCallback, useEffect, useMemo, useRef, useState } from 'react'
 import common from '#text/common'
 import t from '#text/objects'
+import { useRequireSameBucket } from '../api/buckets'
 import { arn, usePermissions } from '../api/permissions'
 import { failureOf } from '../api/failure'
 import { type Entry, hasDotSegment, listFolder, listWithDeleted } from '../api/objects'
@@ -51,6 +52,7 @@ export default function Objects() {
   const key = query.get('key') ?? undefined
   const asof = query.get('asof')
   useLandInFolder(bucket, at, !key && !asof)
+  useRequireSameBucket(bucket)
   if (asof) return <PastFolder key={bucket + '/' + at} bucket={bucket} at={at} asof={asof} />
   return <Folder key={bucket + '/' + at} bucket={bucket} at={at} open={key} showDeleted={query.get('deleted') === '1'} />
 }
@@ -114,7 +116,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   }, [view])
   const refresh = () => {
     void queryClient.resetQueries({ queryKey: ['search', bucket] })
-    return Promise.all(['folder', 'versioning'].map((key) => queryClient.invalidateQueries({ queryKey: [key, bucket] })))
+    return Promise.all(['folder', 'versioning', 'shownBucket'].map((key) => queryClient.invalidateQueries({ queryKey: [key, bucket] })))
   }
   const [action, setAction] = useState<Action>()
   const allowed = {

@@ -1,10 +1,10 @@
 import { ActionIcon, Button, Group, Paper, Stack, Text, Title } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
+import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
 import type { Remote } from '../api/schema'
 import { usePermissions } from '../api/permissions'
-import { ConfirmDialog } from '../components/ConfirmDialog'
+import { DeleteDialog } from '../components/DeleteDialog'
 import { Facts } from '../components/Facts'
 import { exactTime } from '../components/format'
 import { IconGlobe, IconTrash } from '../components/icons'
@@ -16,7 +16,7 @@ import { useSession } from '../shell/session'
 import { AddRemote } from './remotes/AddRemote'
 import { ChangeKeys } from './remotes/ChangeKeys'
 import { ImportForm } from './remotes/ImportForm'
-import { useRemotes, useSetRemotes } from './remotes/remotes'
+import { remotesNamed, useRemotes } from './remotes/remotes'
 import { ReplicateForm } from './remotes/ReplicateForm'
 
 const actions = ['admin:SetRemote', 'admin:RemoveRemote', 'admin:StartImport', 'admin:GetReplication', 'admin:SetReplication'] as const
@@ -47,7 +47,7 @@ export default function Remotes() {
 function RemoteCard({ remote: r }: { remote: Remote }) {
   const { admin } = useSession()
   const may = usePermissions(actions)
-  const setRemotes = useSetRemotes()
+  const queries = useQueryClient()
   const [dialog, setDialog] = useState<'keys' | 'import' | 'replicate' | 'remove'>()
   const close = () => setDialog(undefined)
   const test = useMutation({ mutationFn: () => admin.post('remotes/test', { name: r.name }).then(() => new Date()) })
@@ -55,9 +55,9 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
     test.reset() // The result does not apply to the new keys.
     setDialog('keys')
   }
-  const remove = async () => {
-    setRemotes(await admin.post('remotes/remove', { name: r.name }))
+  const deleted = async () => {
     done(t.removed(r.name))
+    await queries.invalidateQueries({ queryKey: ['remotes'] })
   }
   return (
     <Paper withBorder p="md" component="section" aria-label={t.remote(r.name)}>
@@ -114,7 +114,20 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
       {dialog === 'keys' && <ChangeKeys remote={r} close={close} />}
       {dialog === 'import' && <ImportForm remotes={[r.name]} close={close} />}
       {dialog === 'replicate' && <ReplicateForm remote={r.name} close={close} />}
-      {dialog === 'remove' && <ConfirmDialog open close={close} title={t.removeTitle(r.name)} text={t.removeWhy} permanent confirmLabel={t.remove} act={remove} />}
+      {dialog === 'remove' && (
+        <DeleteDialog
+          open
+          close={close}
+          title={t.removeTitle(r.name)}
+          text={t.removeWhy}
+          permanent
+          confirmLabel={t.remove}
+          shown={[r]}
+          read={() => remotesNamed(admin, r.name)}
+          remove={() => admin.post('remotes/remove', { name: r.name })}
+          deleted={deleted}
+        />
+      )}
     </Paper>
   )
 }

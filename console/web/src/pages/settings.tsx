@@ -4,6 +4,7 @@ import { useIsFetching, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ComponentType, useEffect } from 'react'
 import objects from '#text/objects'
 import t from '#text/settings'
+import { useRequireSameBucket } from '../api/buckets'
 import { failureOf } from '../api/failure'
 import { arn, usePermissions } from '../api/permissions'
 import { IconBucket, IconChevron, IconLock } from '../components/icons'
@@ -63,6 +64,7 @@ export default function Settings() {
   const bucket = useLocation().name
   const { s3 } = useSession()
   const state = useBucketState(bucket)
+  useRequireSameBucket(bucket)
   const bucketCheck = useQuery({
     queryKey: ['there', bucket],
     queryFn: async () => {

@@ -94,8 +94,8 @@ export default function IncompleteUploads() {
 
   const abortAll = (task: Task) =>
     task.each(aborting ?? [], async (upload) => {
-      await abortUpload(s3, bucket, upload)
-      task.succeed()
+      if (await abortUpload(s3, bucket, upload)) task.succeed()
+      else task.skip(upload.key, t.ended)
     })
 
   return (
@@ -136,6 +136,7 @@ export default function IncompleteUploads() {
       </Loaded>
       {aborting && (
         <TaskDialog
+          bucket={bucket}
           title={aborting.length === 1 ? t.abortOne(aborting[0].key) + '?' : t.abortMany(count(aborting.length))}
           confirmLabel={t.abort}
           danger

@@ -28,7 +28,7 @@ export function Uploads() {
   const count = (state: Upload['state']) => all.filter((u) => u.state === state).length
   const needAttention = count('failed') + count('exists')
   // A failed upload keeps its parts, so that it can be resumed.
-  const close = () => all.forEach((u) => (u.state === 'failed' ? uploads.dismiss(u.id) : uploads.cancel(u.id)))
+  const close = () => all.forEach((u) => (['done', 'failed'].includes(u.state) ? uploads.dismiss(u.id) : uploads.cancel(u.id)))
   const title = busy ? t.running(count('done'), all.length) : needAttention ? t.needAttention(needAttention) : t.done(all.length)
   return (
     <Paper withBorder shadow="md" className="o-uploads" component="section" aria-label={t.title}>
@@ -104,7 +104,7 @@ function UploadRow({ of: u }: { of: Upload }) {
         )}
         {u.state === 'exists' && (
           <Text size="xs" c="dimmed">
-            {t.exists}
+            {u.replace ? t.replacedMeanwhile : t.exists}
           </Text>
         )}
         {u.state === 'failed' && (

@@ -17,6 +17,35 @@
 {{- toJson $claims }}
 {{- end }}
 
+{{- /*
+The claim for the markers of the StatefulSet "name", as a JSON list with at most one entry. "was" is the
+existing StatefulSet, if any. The claims of a StatefulSet cannot change, so by default only a release that
+is known to be new gets one. Without access to the API server, every release would look new.
+*/}}
+{{- define "ostraka.markerClaims" -}}
+{{- $values := .root.Values.markerVolume | default dict }}
+{{- $namespace := .root.Release.Namespace }}
+{{- $claim := dict "name" "markers" "size" ($values.size | default "1Gi") "class" ($values.storageClass | default .root.Values.drives.storageClass) }}
+{{- $wanted := false }}
+{{- if kindIs "bool" $values.claim }}
+{{- $wanted = $values.claim }}
+{{- else if .was }}
+{{- range .was.spec.volumeClaimTemplates }}
+{{- if eq .metadata.name "markers" }}
+{{- $wanted = true }}
+{{- $claim = dict "name" "markers" "size" .spec.resources.requests.storage "class" .spec.storageClassName }}
+{{- end }}
+{{- end }}
+{{- else if eq (int .root.Values.nodes) 1 }}
+{{- if .root.Release.IsInstall }}
+{{- $wanted = not (empty (lookup "apps/v1" "StatefulSet" $namespace "")) }}
+{{- else }}{{/* The StatefulSet was deleted without its pod, to change the volumes. */}}
+{{- $wanted = not (empty (lookup "v1" "PersistentVolumeClaim" $namespace (printf "markers-%s-0" .name))) }}
+{{- end }}
+{{- end }}
+{{- ternary (list $claim) list $wanted | toJson }}
+{{- end }}
+
 {{- /* Converts a quantity to whole bytes. The API server rewrites quantities, such as 1024Gi to 1Ti. */}}
 {{- define "ostraka.bytes" -}}
 {{- $unit := regexFind "[a-zA-Z]*$" . }}
@@ -43,6 +72,6 @@ change too, but only after Helm has applied other parts of the upgrade, and with
 {{- if not (deepEqual $have $want) }}
 {{- fail (cat "Kubernetes cannot change the volumes of the StatefulSet" (print .set.metadata.name ".")
   "It has" (join ", " $haveText) "but the values specify" (print (join ", " $wantText) ".")
-  "Restore drives and metadataVolumes, or see \"Adding capacity\" in docs/operations/kubernetes.md.") }}
+  "Restore drives, metadataVolumes and markerVolume, or see \"Adding capacity\" in docs/operations/kubernetes.md.") }}
 {{- end }}
 {{- end }}

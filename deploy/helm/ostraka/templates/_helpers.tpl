@@ -90,10 +90,26 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- include "ostraka.override" (dict "defaults" $context "values" .Values.securityContext) }}
 {{- end }}
 
+{{- /*
+"true" if this chart, or a later one, installed the release. Older releases keep their old defaults. A
+label of the pods records it, because they outlive a StatefulSet that is deleted to change its volumes.
+*/}}
+{{- define "ostraka.hasNewDefaults" -}}
+{{- $first := printf "%s-first" (include "ostraka.name" .) }}
+{{- $pod := lookup "apps/v1" "StatefulSet" .Release.Namespace $first | dig "spec" "template" dict }}
+{{- $pod = $pod | default (lookup "v1" "Pod" .Release.Namespace (printf "%s-0" $first)) }}
+{{- if empty $pod | ternary .Release.IsInstall (hasKey (dig "metadata" "labels" dict $pod) "ostraka/defaults") }}true{{ end }}
+{{- end }}
+
+{{- /* "true" if the boolean "value" is, or if it is unset in a release with the new defaults. Takes root and value. */}}
+{{- define "ostraka.isOnIfNew" -}}
+{{- if kindIs "invalid" .value }}{{ include "ostraka.hasNewDefaults" .root }}{{ else if .value }}true{{ end }}
+{{- end }}
+
 {{- /* The affinity of the nodes' pods, or nothing. */}}
 {{- define "ostraka.affinity" -}}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
-{{- if .Values.strictPlacement }}
+{{- if include "ostraka.isOnIfNew" (dict "root" . "value" .Values.strictPlacement) }}
 {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" }}
 {{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ostraka.selector" . | fromYaml)) }}
 {{- $anti := $affinity.podAntiAffinity | default dict }}

@@ -5,6 +5,9 @@
 {{- /* The first node creates the cluster, and the others join it. */}}
 {{- $firstPort := (.Values.firstNode).port | default 7000 | int }}
 {{- $otherPort := (.Values.otherNodes).port | default 7000 | int }}
+{{- $shared := include "ostraka.isOnIfNew" (dict "root" . "value" .Values.sharedJoinList) }}
+{{- $addresses := list (printf "%s-first-0.%s-nodes:%d" $name $name $firstPort) }}
+{{- range $i := until (sub $nodes 1 | int) }}{{ $addresses = append $addresses (printf "%s-%d.%s-nodes:%d" $name $i $name $otherPort) }}{{ end }}
 {{- $rejoin := (.Values.firstNode).join }}
 {{- if and $rejoin (eq $nodes 1) }}{{ fail "firstNode.join: a standalone server has no cluster to join" }}{{ end }}
 {{- $sets := list (dict "name" (printf "%s-first" $name) "replicas" 1 "first" true "port" $firstPort) }}
@@ -20,7 +23,8 @@ updates gets its strategy from the operator instead of from this template, so th
 older chart does not turn rolling updates back on.
 */}}
 {{- $was := lookup "apps/v1" "StatefulSet" $root.Release.Namespace $set.name }}
-{{- with $was }}{{ include "ostraka.rejectChangedClaims" (dict "set" . "claims" $claims) }}{{ end }}
+{{- $markerClaims := include "ostraka.markerClaims" (dict "root" $root "name" $set.name "was" $was) | fromJsonArray }}
+{{- with $was }}{{ include "ostraka.rejectChangedClaims" (dict "set" . "claims" (concat $claims $markerClaims)) }}{{ end }}
 {{- if and (gt $nodes 1) (eq (dig "spec" "updateStrategy" "type" "" $was) "RollingUpdate") }}
 {{- $patch := `{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}` }}
 {{- fail (printf "StatefulSet %s uses rolling updates, which can stop several nodes at once; first run: kubectl patch statefulset %s --namespace %s --type merge --patch '%s'" $set.name $set.name $root.Release.Namespace $patch) }}
@@ -54,7 +58,10 @@ spec:
       labels:
         {{- include "ostraka.labels" $root | nindent 8 }}
         ostraka/set: {{ $set.name }}
-        {{- with omit ($root.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "ostraka/set" }}
+        {{- if include "ostraka.hasNewDefaults" $root }}
+        ostraka/defaults: "0.9"
+        {{- end }}
+        {{- with omit ($root.Values.podLabels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "ostraka/set" "ostraka/defaults" }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- with $root.Values.podAnnotations }}
@@ -89,8 +96,11 @@ spec:
             - --node-address=:{{ $set.port }}
             - --advertise=$(POD).{{ $name }}-nodes:{{ $set.port }}
             - --cluster-secret-file=/etc/ostraka/cluster/secret
-            {{- if not $set.first }}
-            - --join={{ $name }}-first-0.{{ $name }}-nodes:{{ $firstPort }}
+            {{- if and $shared (not $rejoin) }}
+            - --join={{ join "," $addresses }}
+            - --expect={{ $nodes }}
+            {{- else if not $set.first }}
+            - --join={{ first $addresses }}
             {{- else if $rejoin }}
             {{- range $i := until 2 }}
             - --join={{ $name }}-{{ $i }}.{{ $name }}-nodes:{{ $otherPort }}
@@ -110,6 +120,7 @@ spec:
             {{- end }}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: XDG_STATE_HOME, value: /state}
             {{- /* Use environment variables, so that the health checks see these settings too. */}}
             {{- if $root.Values.tlsSecret }}
             - {name: OSTRAKA_TLS_CERT, value: /etc/ostraka/tls/tls.crt}
@@ -144,6 +155,7 @@ spec:
             {{- range $claims }}
             - {name: {{ .name }}, mountPath: {{ .path }}}
             {{- end }}
+            - {name: markers, mountPath: /state}
             - {name: tmp, mountPath: /tmp}
             {{- if gt $nodes 1 }}
             - {name: cluster, mountPath: /etc/ostraka/cluster, readOnly: true}
@@ -162,6 +174,9 @@ spec:
             {{- end }}
             {{- with $root.Values.extraVolumeMounts }}{{ tpl (toYaml .) $root | nindent 12 }}{{ end }}
       volumes:
+        {{- if not $markerClaims }}
+        - {name: markers, emptyDir: {}}
+        {{- end }}
         - {name: tmp, emptyDir: {}}
         {{- if gt $nodes 1 }}
         - {name: cluster, secret: {secretName: {{ include "ostraka.clusterSecret" $root }}, defaultMode: 0440}}
@@ -181,7 +196,7 @@ spec:
         {{- end }}
         {{- with $root.Values.extraVolumes }}{{ tpl (toYaml .) $root | nindent 8 }}{{ end }}
   volumeClaimTemplates:
-    {{- range $claims }}
+    {{- range concat $claims $markerClaims }}
     - metadata: {name: {{ .name }}}
       spec:
         accessModes: [ReadWriteOnce]

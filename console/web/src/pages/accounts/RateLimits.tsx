@@ -3,9 +3,14 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/ratelimits'
+import type { AdminClient } from '../../api/admin'
+import { requireUnchanged, same } from '../../api/edits'
+import { Failure } from '../../api/failure'
 import type { RateLimit } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { limitsOf, type Subject } from '../../api/rateLimits'
+import { required } from '../../api/required'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { type Column, DataTable } from '../../components/DataTable'
 import { Form } from '../../components/Form'
 import { bytes, count, exactSize } from '../../components/format'
@@ -17,8 +22,16 @@ import { useSession } from '../../shell/session'
 const queryKey = ['accounts', 'rate-limits']
 const scopes = ['bucket', 'account', 'user'] as const
 
-/** Returns the fields that identify a limit in a request. */
-const subject = ({ bucket, account, user }: RateLimit) => ({ bucket, account, user })
+const subject = ({ bucket, account, user }: RateLimit): Subject => ({ bucket, account, user })
+
+/** Throws if a removed limit may belong to a user who was renamed. A limit has no user ID, so any new user limit in the account counts. */
+async function requireNotRenamed(admin: AdminClient, removed: RateLimit, shown: RateLimit[]) {
+  if (!removed.user) return
+  const { limits } = await admin.get('rate-limits')
+  const isShown = (l: RateLimit) => shown.some((other) => same(subject(other), subject(l)))
+  const added = limits?.find((l) => l.user && l.account === removed.account && !isShown(l))
+  if (added) throw new Failure('refused', t.mayBeRenamed(describe(added)))
+}
 
 function describe(l: RateLimit) {
   if (l.bucket) return t.ofBucket(l.bucket)
@@ -33,20 +46,20 @@ export function RateLimits() {
   const list = useQuery({ queryKey, queryFn: () => admin.get('rate-limits'), enabled: may['admin:GetQuotas'] })
   const [editing, setEditing] = useState<RateLimit | 'new'>()
   const [removing, setRemoving] = useState<RateLimit>()
+  const [listed, setListed] = useState<RateLimit[]>([]) // the list when the removal started
+  const startRemoving = (l: RateLimit) => {
+    setRemoving(l)
+    setListed(list.data?.limits ?? [])
+  }
   if (!may['admin:GetQuotas']) return null
 
-  const remove = async (l: RateLimit) => {
-    await admin.post('rate-limits/set', { ...subject(l), requests_per_second: 0, bytes_per_second: 0 })
-    done(t.removed)
-    await queries.invalidateQueries({ queryKey })
-  }
   const actions = (l: RateLimit) =>
     may['admin:SetQuota'] && (
       <Group gap={4} justify="flex-end" wrap="nowrap">
         <ActionIcon variant="subtle" color="gray" aria-label={t.editOf(describe(l))} onClick={() => setEditing(l)}>
           <IconSettings size={16} />
         </ActionIcon>
-        <ActionIcon variant="subtle" color="gray" aria-label={t.removeOf(describe(l))} onClick={() => setRemoving(l)}>
+        <ActionIcon variant="subtle" color="gray" aria-label={t.removeOf(describe(l))} onClick={() => startRemoving(l)}>
           <IconTrash size={16} />
         </ActionIcon>
       </Group>
@@ -84,13 +97,20 @@ export function RateLimits() {
         }
       </Loaded>
       {editing && <Edit of={editing === 'new' ? undefined : editing} close={() => setEditing(undefined)} />}
-      <ConfirmDialog
+      <DeleteDialog
         open={!!removing}
         close={() => setRemoving(undefined)}
         title={t.remove}
         text={removing ? t.removeText(describe(removing)) : ''}
         confirmLabel={t.remove}
-        act={async () => removing && remove(removing)}
+        shown={[removing]}
+        read={() => limitsOf(admin, subject(required(removing)))}
+        remove={() => admin.post('rate-limits/set', { ...subject(required(removing)), requests_per_second: 0, bytes_per_second: 0 })}
+        requireDeleted={() => requireNotRenamed(admin, required(removing), listed)}
+        deleted={() => {
+          done(t.removed)
+          return queries.invalidateQueries({ queryKey })
+        }}
       />
     </Stack>
   )
@@ -98,7 +118,7 @@ export function RateLimits() {
 
 /** Edits an existing limit, or adds one if `of` is absent. */
 function Edit({ of, close }: { of?: RateLimit; close: () => void }) {
-  const { admin } = useSession()
+  const { admin, account: ownAccount } = useSession()
   const queries = useQueryClient()
   const [scope, setScope] = useState<string>('bucket')
   const [form, setForm] = useState({
@@ -123,7 +143,14 @@ function Edit({ of, close }: { of?: RateLimit; close: () => void }) {
   const validRequests = /^\s*\d*\s*$/.test(form.requests)
   const complete = !!of || (!!(scope === 'user' ? entered.user : (entered.bucket ?? entered.account)) && !!(form.requests.trim() || size))
   const save = useMutation({
-    mutationFn: () => admin.post('rate-limits/set', { ...(of ? subject(of) : entered), requests_per_second: Number(form.requests), bytes_per_second: size || 0 }),
+    mutationFn: async () => {
+      const target = of ? subject(of) : entered
+      const [current] = await limitsOf(admin, { ...target, account: target.account || ownAccount })
+      if (of) requireUnchanged(of, current)
+      else if (current) throw new Failure('refused', t.taken)
+
+      await admin.post('rate-limits/set', { ...target, requests_per_second: Number(form.requests), bytes_per_second: size || 0 })
+    },
     onSuccess: () => {
       done(t.saved)
       close()

@@ -9,7 +9,7 @@ import { Link, to } from '../../components/router'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
-import { type Destination, DestinationState, destinationsOf, excludesExisting, ExclusionHint, useTransferErrors } from '../settings/ReplicationState'
+import { type Destination, DestinationState, destinationsOf, excludesExisting, ExclusionHint, lastAnswerOf, useTransferErrors } from '../settings/ReplicationState'
 
 const maxShown = 5
 
@@ -71,7 +71,12 @@ function Copies({ of }: { of: ReplicationList }) {
 function Gaps({ of: d }: { of: Destination }) {
   const enabled = d.rules.filter((r) => !r.disabled)
   const filtered = enabled.length > 0 && enabled.every((r) => r.prefix || Object.keys(r.tags ?? {}).length > 0)
-  const gaps = [filtered && t.filtered, !!d.lost_versions && replication.lost(d.lost_versions, count(d.lost_versions))].filter(Boolean)
+  const gaps = [
+    lastAnswerOf(d),
+    filtered && t.filtered,
+    !!d.lost_versions && replication.lost(d.lost_versions, count(d.lost_versions)),
+    d.not_verified && replication.notVerified(d.not_verified),
+  ].filter(Boolean)
   if (gaps.length === 0) return null
   return (
     <Text size="xs" mt={2} className="o-warning-text">

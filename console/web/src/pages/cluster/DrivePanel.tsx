@@ -3,6 +3,8 @@ import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
+import { requireUnchanged, same } from '../../api/edits'
+import { Failure } from '../../api/failure'
 import type { DriveRequest, DriveStatus, ReplaceAnswer, ReplaceRequest } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
@@ -18,6 +20,9 @@ type DriveAction = { path: 'drives/replace' | 'drives/quarantine' | 'drives/rele
 
 const outOfService = ['absent', 'quarantined', 'retired', 'faulty', 'hung']
 
+/** Returns the parts of a dry run that the consent to a forced action depends on. */
+const riskOf = ({ after }: DriveAction['plan'] = {}) => [after?.here, after?.may_lose, after?.readable, after?.writable]
+
 /** Reports whether a replacement can start from this drive's panel. */
 export function replaceable(d: DriveStatus, all: DriveStatus[]): boolean {
   // An empty directory can replace the drive that was at its path, or an offline drive of the same node.
@@ -26,7 +31,7 @@ export function replaceable(d: DriveStatus, all: DriveStatus[]): boolean {
 }
 
 /** Shows a drive and its actions. Each action is previewed with a dry run first. */
-export function DrivePanel({ drive: d, all, self, standalone, close, addDrives }: {
+export function DrivePanel({ drive: listed, all, self, standalone, close, addDrives }: {
   drive: DriveStatus
   all: DriveStatus[]
   self?: string
@@ -37,15 +42,34 @@ export function DrivePanel({ drive: d, all, self, standalone, close, addDrives }
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const may = usePermissions(['admin:ReplaceDrive', 'admin:QuarantineDrive', 'admin:ReleaseDrive', 'admin:AddDrive'])
+  const [d] = useState(listed) // A poll must not change the state that the user is confirming.
   const [act, setAct] = useState<DriveAction>()
   const [force, setForce] = useState(false)
   // Every node may have this path, so a request without a drive number must name another node.
   const onNode = !standalone && d.number === null && d.node !== self ? { node: d.node } : {}
   const preview = useMutation({
     mutationFn: async (a: DriveAction) => setAct({ ...a, plan: await admin.post(a.path, { ...a.body, dry_run: true }) }),
+    onMutate: () => setForce(false), // The consent covers only the dry run that the user has seen.
   })
+  const requireSameRisk = async (a: DriveAction) => {
+    const plan: DriveAction['plan'] = await admin.post(a.path, { ...a.body, dry_run: true })
+    if (same(riskOf(a.plan), riskOf(plan))) return
+    setAct({ ...a, plan })
+    setForce(false)
+    throw new Failure('refused', t.riskChanged)
+  }
+  const requireSameQuarantine = async (a: DriveAction) => {
+    const current = (await admin.get('drives')).drives?.find((other) => other.number === d.number)
+    if (a.path === 'drives/quarantine') requireUnchanged(undefined, current?.quarantined_by)
+    else requireUnchanged([d.reason, d.quarantined_by], [current?.reason, current?.quarantined_by])
+  }
   const apply = useMutation({
-    mutationFn: (a: DriveAction) => admin.post(a.path, { ...a.body, ...(a.path === 'drives/release' ? {} : { force: !!a.plan?.refused }), ...(a.plan?.plan && { plan: a.plan.plan }) }),
+    mutationFn: async (a: DriveAction) => {
+      if (a.plan?.refused) await requireSameRisk(a)
+      if (a.path !== 'drives/replace') await requireSameQuarantine(a)
+      const consent = a.path === 'drives/release' ? {} : { force: !!a.plan?.refused }
+      await admin.post(a.path, { ...a.body, ...consent, ...(a.plan?.plan && { plan: a.plan.plan }) })
+    },
     onSuccess: () => {
       done(t.isDone)
       close()

@@ -48,7 +48,7 @@ const isRecordOf = (record: FindingRecord, f: Finding) =>
 export function useSince(enabled: boolean) {
   const history = useHistory(enabled).data
   return (f: Finding) => {
-    const record = history?.find((r) => isRecordOf(r, f))
+    const record = history?.filter((r) => isRecordOf(r, f)).at(-1) // Its drives can have different starts.
     return record && t.since(dateTime(record.appeared))
   }
 }
@@ -97,7 +97,7 @@ function Entry({ of: f, drives }: { of: FindingRecord; drives: DriveStatus[] }) 
   const disk = describeDisk(f, drives)
   const end = endOf(f)
   const start = dateTime(f.appeared)
-  let state = t.ongoing
+  let state = t.unconfirmed // The list omits current findings, so the server cannot tell yet whether this one still exists.
   let period = t.since(start)
   if (f.event) {
     state = t.event
@@ -108,7 +108,7 @@ function Entry({ of: f, drives }: { of: FindingRecord; drives: DriveStatus[] }) 
   }
   return (
     <li>
-      <Badge component="span" size="sm" variant="light" color={state === t.ongoing ? severityColors[f.severity] : 'gray'} tt="none" mr={6}>
+      <Badge component="span" size="sm" variant="light" color={state === t.unconfirmed ? severityColors[f.severity] : 'gray'} tt="none" mr={6}>
         {state}
       </Badge>
       <Message text={f.summary} /> <span className="o-mono o-dimmed">{f.code}</span>

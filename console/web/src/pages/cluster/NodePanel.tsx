@@ -4,6 +4,8 @@ import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
 import type { NodeStatus } from '../../api/schema'
+import { requireUnchanged } from '../../api/edits'
+import { orNone } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import { Facts } from '../../components/Facts'
 import { duration } from '../../components/format'
@@ -19,6 +21,7 @@ export function NodePanel({ node: n, close }: { node: NodeStatus; close: () => v
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const may = usePermissions(['admin:SetNodeZone', 'admin:RemoveNode'])
+  const [shownZone] = useState(n.zone)
   const [zone, setZone] = useState(n.zone)
   const [confirmed, setConfirmed] = useState(false)
   const over = (text: string) => () => {
@@ -26,8 +29,18 @@ export function NodePanel({ node: n, close }: { node: NodeStatus; close: () => v
     close()
     return Promise.all(['nodes', 'drives', 'layout', 'info'].map((k) => queryClient.invalidateQueries({ queryKey: [k] })))
   }
-  const move = useMutation({ mutationFn: () => admin.post('nodes/zone', { node: n.id, zone }), onSuccess: over(x.moved(n.name)) })
-  const remove = useMutation({ mutationFn: () => admin.post('nodes/remove', { node: n.id }), onSuccess: over(x.removed(n.name)) })
+  const move = useMutation({
+    mutationFn: async () => {
+      requireUnchanged(shownZone, (await admin.get('nodes')).nodes?.find((other) => other.id === n.id)?.zone)
+      await admin.post('nodes/zone', { node: n.id, zone })
+    },
+    onSuccess: over(x.moved(n.name)),
+  })
+  const remove = useMutation({
+    // If no node has the ID, an earlier attempt or another client has removed the node.
+    mutationFn: () => orNone(admin.post('nodes/remove', { node: n.id }), 'not found', undefined),
+    onSuccess: over(x.removed(n.name)),
+  })
   return (
     <Modal opened onClose={close} title={n.name} centered size="lg" closeButtonProps={{ 'aria-label': common.close }}>
       <Stack>

@@ -3,6 +3,8 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
+import type { AdminClient } from '../../api/admin'
+import { Failure, failureOf } from '../../api/failure'
 import type { Exposure, LayoutReport, NodeStatus, PlanReport } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
@@ -14,6 +16,13 @@ import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 
 const x = t.layout
+
+/** Throws the error of a rejected plan. If a rebalance has started since the preview, the error says so instead of asking for a new plan. */
+async function throwApplyFailure(admin: AdminClient, plan: PlanReport, error: unknown): Promise<never> {
+  const current = failureOf(error).kind === 'refused' ? await admin.get('layout').catch(() => undefined) : undefined
+  const hasStarted = current?.plan || current?.history?.some((ended) => ended.layout === plan.layout && !ended.reverted)
+  throw hasStarted ? new Failure('refused', x.alreadyStarted) : error
+}
 
 /** Compares a planned layout with the current one, and applies it. */
 export function PlanForm({ layout, nodes, started, close }: { layout: LayoutReport; nodes: NodeStatus[]; started: (plan: number) => void; close: () => void }) {
@@ -31,7 +40,8 @@ export function PlanForm({ layout, nodes, started, close }: { layout: LayoutRepo
   }
   const plan = useQuery({ queryKey: ['plan', layout.number, request], queryFn: () => admin.post('layout/plan', request), retry: false, gcTime: 0 })
   const apply = useMutation({
-    mutationFn: (p: PlanReport) => admin.post('layout/apply', { ...request, plan_number: p.plan_number }),
+    mutationFn: (p: PlanReport) =>
+      admin.post('layout/apply', { ...request, plan_number: p.plan_number }).catch((error: unknown) => throwApplyFailure(admin, p, error)),
     onSuccess: (applied) => {
       done(x.started)
       started(applied.id ?? 0)

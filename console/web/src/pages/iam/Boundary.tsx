@@ -2,7 +2,8 @@ import { Select, Text } from '@mantine/core'
 import { DeleteRolePermissionsBoundaryCommand, DeleteUserPermissionsBoundaryCommand, PutRolePermissionsBoundaryCommand, PutUserPermissionsBoundaryCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/iam'
-import { listPolicies, useIAM } from '../../api/iam'
+import { requireUnchanged } from '../../api/edits'
+import { listPolicies, operations, requireSamePolicy, useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
 import { done } from '../../components/notices'
 import { Link, to } from '../../components/router'
@@ -22,6 +23,8 @@ export function Boundary({ kind, name, arn, boundary }: { kind: 'user' | 'role';
   const policies = useQuery({ queryKey: ['policies'], queryFn: () => listPolicies(iam), enabled: mayPut })
   const set = useMutation({
     mutationFn: async (PermissionsBoundary: string | null) => {
+      requireUnchanged(boundary, (await operations[kind].get(iam, name)).boundary)
+      if (PermissionsBoundary) await requireSamePolicy(iam, PermissionsBoundary, policies.data)
       if (kind === 'user') await (PermissionsBoundary ? iam.send(new PutUserPermissionsBoundaryCommand({ UserName: name, PermissionsBoundary })) : iam.send(new DeleteUserPermissionsBoundaryCommand({ UserName: name })))
       else await (PermissionsBoundary ? iam.send(new PutRolePermissionsBoundaryCommand({ RoleName: name, PermissionsBoundary })) : iam.send(new DeleteRolePermissionsBoundaryCommand({ RoleName: name })))
     },
@@ -29,6 +32,8 @@ export function Boundary({ kind, name, arn, boundary }: { kind: 'user' | 'role';
     onSettled: () => queryClient.invalidateQueries({ queryKey: ['of', kind, name] }),
   })
   if (!mayPut && !boundary) return null
+  // The list may be older than the boundary, and the field cannot show a value that is not a choice.
+  const choices = new Set([...(policies.data ?? []).map((p) => p.Arn), boundary].filter((value) => value !== undefined))
   return (
     <Section title={t.boundary}>
       <Text size="sm" c="dimmed" mb="xs">
@@ -36,10 +41,11 @@ export function Boundary({ kind, name, arn, boundary }: { kind: 'user' | 'role';
       </Text>
       {mayPut ? (
         <Select
+          key={String(set.isError)} // The clear button empties the field, even if the boundary stays.
           size="sm"
           aria-label={t.boundary}
           placeholder={t.noBoundary}
-          data={policies.data?.map((p) => ({ value: p.Arn!, label: p.PolicyName! })) ?? []}
+          data={[...choices].map((value) => ({ value, label: nameOf(value) }))}
           value={boundary ?? null}
           onChange={(b) => set.mutate(b)}
           disabled={set.isPending}

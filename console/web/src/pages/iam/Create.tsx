@@ -1,10 +1,13 @@
 import { Alert, Checkbox, MultiSelect, Text, TextInput } from '@mantine/core'
 import { type AccessKey, CreateAccessKeyCommand, CreateGroupCommand, CreatePolicyCommand, CreateRoleCommand, CreateUserCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
-import { useState } from 'react'
+import { useRef, useState } from 'react'
 import t from '#text/iam'
 import { isBucketName, useBucketNames } from '../../api/bucketNames'
-import { addToGroup, listGroups, listPolicies, operations, removeFromGroup, useIAM } from '../../api/iam'
+import { useRequireSameBucket } from '../../api/buckets'
+import { ConcurrentChange } from '../../api/edits'
+import { unlessDenied, unlessMissing } from '../../api/failure'
+import { addToGroup, listGroups, listPolicies, operations, removeFromGroup, requireSameIdentity, requireSamePolicy, useIAM } from '../../api/iam'
 import type { Kind } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
 import { required } from '../../api/required'
@@ -12,7 +15,7 @@ import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { useSession } from '../../shell/session'
-import { trustTemplates } from './documents'
+import { formatDocument, trustTemplates } from './documents'
 import { type BucketAccess, BucketAccessFields, policyFor, scopeOf, TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
 import { NewKey } from './NewKey'
 
@@ -30,12 +33,12 @@ type Change = (item: string) => Promise<unknown>
 /** Adds the selected items, and removes those that an earlier attempt has added and the user has deselected since. */
 async function applySelection(applied: Set<string>, selected: string[], add: Change, remove: Change) {
   for (const item of [...applied].filter((item) => !selected.includes(item))) {
-    await remove(item)
+    await unlessMissing(remove(item))
     applied.delete(item)
   }
   for (const item of selected) {
+    applied.add(item) // The request may take effect even if it fails.
     await add(item)
-    applied.add(item)
   }
 }
 
@@ -62,7 +65,7 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
   const { bucket, prefix } = scopeOf(access)
   const bucketExists = useBucketNames().includes(bucket)
   const validBucket = bucket ? bucketExists || isBucketName(bucket) : !prefix // A wildcard would cover other buckets.
-  const [granted, setGranted] = useState('') // the bucket whose policy an earlier attempt has stored
+  const [granted, setGranted] = useState('') // the bucket whose policy an earlier attempt may have stored
   const [trust, setTrust] = useState(trustTemplates.account(account))
   const [arns, setArns] = useState<string[]>([])
   const [into, setInto] = useState<string[]>([])
@@ -72,18 +75,43 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
   const [attached] = useState(new Set<string>()) // the policies that an earlier attempt has attached
   const [joined] = useState(new Set<string>()) // the groups that an earlier attempt has added the user to
 
+  const [sentPolicies] = useState(new Set<string>())
+  const storedPolicy = useRef<string | undefined>('') // undefined if an earlier attempt has left the inline policy in an unknown state
+  /** Stores the inline policy for the selected bucket. It replaces or removes only the policy of an earlier attempt. */
+  const storePolicy = async () => {
+    const policy = policyFor(access)
+    if (policy === storedPolicy.current) return
+    for (const policyName of created ? [granted, bucket].filter(Boolean) : []) {
+      const current = await unlessDenied(unlessMissing(operations.user.text(iam, name, policyName)))
+      if (current && !sentPolicies.has(formatDocument(current))) throw new ConcurrentChange()
+    }
+    storedPolicy.current = undefined
+    if (granted && granted !== bucket) await unlessMissing(operations.user.remove(iam, name, granted))
+    setGranted(bucket)
+    if (policy) {
+      sentPolicies.add(formatDocument(policy))
+      await operations.user.put(iam, name, bucket, policy)
+    }
+    storedPolicy.current = policy
+  }
+  const createdID = useRef<string>(undefined)
+  const requireSameBucket = useRequireSameBucket(forBucket ?? '')
+  const requireSameItems = async () => {
+    if (forBucket) await requireSameBucket()
+    await requireSameIdentity(iam, { kind, name }, createdID.current)
+    for (const arn of arns) await requireSamePolicy(iam, arn, policies.data)
+    for (const group of into) await requireSameIdentity(iam, { kind: 'group', name: group }, groups.data?.find((g) => g.GroupName === group)?.GroupId)
+  }
   const create = useMutation({
     mutationFn: async () => {
+      await requireSameItems()
       if (!created) {
-        if (kind === 'user') await iam.send(new CreateUserCommand({ UserName: name }))
-        if (kind === 'group') await iam.send(new CreateGroupCommand({ GroupName: name }))
-        if (kind === 'role') await iam.send(new CreateRoleCommand({ RoleName: name, AssumeRolePolicyDocument: trust }))
+        if (kind === 'user') createdID.current = (await iam.send(new CreateUserCommand({ UserName: name }))).User?.UserId
+        if (kind === 'group') createdID.current = (await iam.send(new CreateGroupCommand({ GroupName: name }))).Group?.GroupId
+        if (kind === 'role') createdID.current = (await iam.send(new CreateRoleCommand({ RoleName: name, AssumeRolePolicyDocument: trust }))).Role?.RoleId
         setCreated(true)
       }
-      if (granted && granted !== bucket) await operations.user.remove(iam, name, granted)
-      setGranted('')
-      if (bucket) await operations.user.put(iam, name, bucket, policyFor(access))
-      setGranted(bucket)
+      await storePolicy()
       await applySelection(attached, arns, (arn) => operations[kind].attach(iam, name, arn), (arn) => operations[kind].detach(iam, name, arn))
       await applySelection(joined, into, (group) => addToGroup(iam, name, group), (group) => removeFromGroup(iam, name, group))
       if (kind === 'user' && withKey && mayKey) return (await iam.send(new CreateAccessKeyCommand({ UserName: name }))).AccessKey

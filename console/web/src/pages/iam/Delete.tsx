@@ -1,10 +1,12 @@
 import { Text } from '@mantine/core'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/iam'
-import { groupsOf, listKeys, membersOf, operations, useIAM } from '../../api/iam'
-import { deleteIdentity } from '../../api/iamDeletion'
+import { unlessDenied, unlessMissing } from '../../api/failure'
+import { type IdentityDetails, operations, readLoginProfile, useIAM } from '../../api/iam'
+import { deleteIdentity, readIdentity } from '../../api/iamDeletion'
 import type { Identity } from '../../api/identity'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { limitsOf } from '../../api/rateLimits'
+import { DeleteDialog, useShown } from '../../components/DeleteDialog'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { Loaded } from '../../components/State'
@@ -37,18 +39,18 @@ export function DeletionEffects({ with: subject, load }: { with: string; load: (
 export const shortList = (names: string[]) => (names.length > 5 ? [...names.slice(0, 5), '…'] : names).join(', ')
 
 /** Asks before a user, group or role is deleted. */
-export function DeleteIdentity({ of: h, arn, open, close }: { of: Identity; arn: string; open: boolean; close: () => void }) {
+export function DeleteIdentity({ of: h, shown, requireSameName, open, close }: {
+  of: Identity
+  shown: IdentityDetails
+  requireSameName: () => Promise<void>
+  open: boolean
+  close: () => void
+}) {
   const iam = useIAM()
   const session = useSession()
   const queryClient = useQueryClient()
   const effects = async () => {
-    const [inline, attached, keys, groups, members] = await Promise.all([
-      operations[h.kind].inline(iam, h.name),
-      operations[h.kind].attached(iam, h.name),
-      h.kind === 'user' ? listKeys(iam, h.name) : [],
-      h.kind === 'user' ? groupsOf(iam, h.name) : [],
-      h.kind === 'group' ? membersOf(iam, h.name) : [],
-    ])
+    const { inline, attached, keys, groups, members } = await readIdentity(iam, h)
     return [
       keys.length > 0 && t.removesKeys(keys.length),
       h.kind === 'role' && t.removesSessions,
@@ -58,29 +60,37 @@ export function DeleteIdentity({ of: h, arn, open, close }: { of: Identity; arn:
       attached.length > 0 && t.removesAttached(shortList(attached.map((p) => p.PolicyName ?? ''))),
     ]
   }
+  const contents = async () => {
+    const { details, inline, attached, keys, groups, members } = await readIdentity(iam, h)
+    const related = [...attached.map((p) => p.PolicyArn), ...groups.map((g) => [g.Arn, g.GroupId]), ...members.map((u) => [u.Arn, u.UserId])]
+    const documents = await Promise.all(inline.map(async (name) => [name, await unlessMissing(operations[h.kind].text(iam, h.name, name))]))
+    const password = h.kind === 'user' && (await unlessDenied(unlessMissing(readLoginProfile(iam, h.name))))
+    const limits = h.kind === 'user' && (await unlessDenied(unlessMissing(limitsOf(session.admin, { account: session.account, user: h.name }))))
+    return [details, ...documents, ...keys.map((k) => [k.AccessKeyId, k.Status, k.service]), ...related, ...(password ? [password] : []), ...(limits || [])]
+  }
+  const shownContents = useShown({ queryKey: ['of', h.kind, h.name, 'contents'], queryFn: contents, gcTime: 0 })
   return (
-    <ConfirmDialog
+    <DeleteDialog
       open={open}
       close={close}
       title={t.deleteTitle(h.name)}
       confirmLabel={t.delete[h.kind]}
       permanent
       type={h.name}
-      act={async () => {
-        try {
-          await deleteIdentity(session, iam, h)
-        } catch (e) {
-          void queryClient.invalidateQueries({ queryKey: ['of'] }) // Some resources may have been deleted.
-          throw e
-        }
+      subject={shown}
+      shown={shownContents}
+      read={contents}
+      remove={() => deleteIdentity(session, iam, h)}
+      requireDeleted={requireSameName}
+      deleted={async () => {
         done(t.isDeleted(h.name))
         navigate(to('people', '', { show: h.kind + 's' }), true)
         queryClient.removeQueries({ queryKey: ['of', h.kind, h.name] })
         await Promise.all([queryClient.invalidateQueries({ queryKey: ['iam'] }), queryClient.invalidateQueries({ queryKey: ['names'] })])
       }}
     >
-      <DeletionEffects with={arn} load={effects} />
+      <DeletionEffects with={shown.arn} load={effects} />
       <Text size="sm">{t.dataIsKept}</Text>
-    </ConfirmDialog>
+    </DeleteDialog>
   )
 }

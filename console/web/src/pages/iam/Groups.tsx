@@ -1,14 +1,21 @@
+import type { Group, User } from '@aws-sdk/client-iam'
 import { ActionIcon, Select, Text, Tooltip } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/iam'
-import { groupsOf, addToGroup, removeFromGroup, listGroups, listUsers, membersOf, useIAM } from '../../api/iam'
+import { addToGroup, groupsOf, listGroups, listUsers, membersOf, removeFromGroup, requireSameIdentity, useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
+import { required } from '../../api/required'
 import { IconClose } from '../../components/icons'
 import { failed } from '../../components/notices'
 import { Link, to } from '../../components/router'
 import { Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 import { Section } from './Section'
+
+type Listed = { name: string; id?: string }
+
+const listedGroup = (g: Group): Listed => ({ name: required(g.GroupName), id: g.GroupId })
+const listedUser = (u: User): Listed => ({ name: required(u.UserName), id: u.UserId })
 
 /** Shows the groups of a user, or the members of a group. */
 export function Groups({ of: h, arn }: { of: { kind: 'user' | 'group'; name: string }; arn: string }) {
@@ -25,16 +32,21 @@ export function Groups({ of: h, arn }: { of: { kind: 'user' | 'group'; name: str
   const queryKey = ['of', h.kind, h.name, 'groups']
   const now = useQuery({
     queryKey,
-    queryFn: async () => (ofUser ? (await groupsOf(iam, h.name)).map((g) => g.GroupName!) : (await membersOf(iam, h.name)).map((u) => u.UserName!)),
+    queryFn: async () => (ofUser ? (await groupsOf(iam, h.name)).map(listedGroup) : (await membersOf(iam, h.name)).map(listedUser)),
     enabled: maySee,
   })
   const others = useQuery({
     queryKey: ['names', list],
-    queryFn: async () => (ofUser ? (await listGroups(iam)).map((g) => g.GroupName!) : (await listUsers(iam)).map((u) => u.UserName!)),
+    queryFn: async () => (ofUser ? (await listGroups(iam)).map(listedGroup) : (await listUsers(iam)).map(listedUser)),
     enabled: mayAdd,
   })
   const change = useMutation({
-    mutationFn: ({ name, add }: { name: string; add: boolean }) => (ofUser ? (add ? addToGroup : removeFromGroup)(iam, h.name, name) : (add ? addToGroup : removeFromGroup)(iam, name, h.name)),
+    mutationFn: async ({ name, add }: { name: string; add: boolean }) => {
+      const shown = (add ? others : now).data?.find((other) => other.name === name)
+      await requireSameIdentity(iam, { kind: ofUser ? 'group' : 'user', name }, shown?.id)
+      const send = add ? addToGroup : removeFromGroup
+      await (ofUser ? send(iam, h.name, name) : send(iam, name, h.name))
+    },
     onError: failed,
     onSettled: () => queryClient.invalidateQueries({ queryKey: ['of'] }),
   })
@@ -50,7 +62,7 @@ export function Groups({ of: h, arn }: { of: { kind: 'user' | 'group'; name: str
               </Text>
             )}
             <ul className="o-unstyled-list o-divided o-entries">
-              {all.map((name) => {
+              {all.map(({ name }) => {
                 const removeLabel = ofUser ? t.leave(name) : t.removeMember(name)
                 return (
                   <li key={name}>
@@ -75,7 +87,7 @@ export function Groups({ of: h, arn }: { of: { kind: 'user' | 'group'; name: str
                 size="sm"
                 aria-label={ofUser ? t.join : t.addMember}
                 placeholder={ofUser ? t.join : t.addMember}
-                data={others.data.filter((n) => !all.includes(n))}
+                data={others.data.map(({ name }) => name).filter((name) => !all.some((other) => other.name === name))}
                 value={null}
                 onChange={(name) => name && change.mutate({ name, add: true })}
                 searchable

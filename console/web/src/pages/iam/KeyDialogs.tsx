@@ -13,7 +13,7 @@ const day = 24 * hour
 type Props = { user: string; issued: (key?: AccessKey) => void; close: () => void }
 
 /** Asks how long an access key should keep working, and then replaces it. */
-export function RotateKeyDialog({ user, arn, id, issued, close }: Props & { arn: string; id: string }) {
+export function RotateKeyDialog({ user, arn, id, requireSameKey, issued, close }: Props & { arn: string; id: string; requireSameKey: () => Promise<void> }) {
   const iam = useIAM()
   const [keep, setKeep] = useState(0)
   const periods = [
@@ -21,8 +21,12 @@ export function RotateKeyDialog({ user, arn, id, issued, close }: Props & { arn:
     { value: String(hour), label: t.rotate.afterAnHour },
     ...[1, 7, 30].map((days) => ({ value: String(days * day), label: t.afterDays(days) })),
   ]
+  const rotate = async () => {
+    await requireSameKey()
+    issued(await rotateKey(iam, user, id, keep))
+  }
   return (
-    <ConfirmDialog open close={close} title={t.rotate.title(id)} text={t.rotate.why} confirmLabel={t.rotate.action} act={async () => issued(await rotateKey(iam, user, id, keep))}>
+    <ConfirmDialog open close={close} title={t.rotate.title(id)} text={t.rotate.why} confirmLabel={t.rotate.action} act={rotate}>
       <NativeSelect label={t.rotate.period} description={t.rotate.periodWhy} data={periods} value={String(keep)} onChange={(e) => setKeep(Number(e.currentTarget.value))} />
       <CurrentUserBadge arn={arn} />
     </ConfirmDialog>

@@ -3,11 +3,12 @@ import { type AccessKey, CreateAccessKeyCommand, DeleteAccessKeyCommand, GetAcce
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
+import { requireUnchanged } from '../../api/edits'
 import { listKeys, useIAM } from '../../api/iam'
 import type { ServiceAccount } from '../../api/iamExtensions'
 import { usePermissions } from '../../api/permissions'
 import { required } from '../../api/required'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { ago, dateTime } from '../../components/format'
 import { IconMore, IconPlus, IconTrash } from '../../components/icons'
 import { done, failed } from '../../components/notices'
@@ -23,13 +24,18 @@ const isOn = (k: Key) => k.Status === 'Active' || k.suspended
 
 const isExpired = (k: Key) => k.Status !== 'Active' && !!k.service?.expires && +k.service.expires <= Date.now()
 
+/** Returns the properties that another client changes when it activates, deactivates or rotates a key. */
+const stateOf = (k: Key) => [isOn(k), k.service]
+
+const statesIn = (all: Key[], id?: string) => all.filter((k) => k.AccessKeyId === id).map(stateOf)
+
 function statusOf(k: Key) {
   if (!k.suspended) return isOn(k) ? t.active : t.inactive
   return isExpired(k) ? t.keyExpired : t.suspended
 }
 
 /** The access keys of a user. */
-export function Keys({ user, arn }: { user: string; arn: string }) {
+export function Keys({ user, arn, requireSameName }: { user: string; arn: string; requireSameName: () => Promise<void> }) {
   const iam = useIAM()
   const queryClient = useQueryClient()
   const may = usePermissions(['iam:ListAccessKeys', 'iam:CreateAccessKey', 'iam:UpdateAccessKey', 'iam:DeleteAccessKey', 'iam:GetAccessKeyLastUsed'], arn)
@@ -37,8 +43,8 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
   const keys = useQuery({ queryKey, queryFn: () => listKeys(iam, user), enabled: may['iam:ListAccessKeys'] })
   const [newKey, setNewKey] = useState<AccessKey>()
   const [deleting, setDeleting] = useState('')
-  const refresh = () => queryClient.invalidateQueries({ queryKey })
-  const [rotating, setRotating] = useState('')
+  const refresh = () => queryClient.invalidateQueries({ queryKey: ['of', 'user', user] })
+  const [rotating, setRotating] = useState<Key>()
   const [addingExpiring, setAddingExpiring] = useState(false)
   const issued = (key?: AccessKey) => {
     setNewKey(key)
@@ -55,6 +61,10 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
     onError: failed,
     onSettled: refresh,
   })
+  const requireSameKey = async (shown: Key) => {
+    const { data = [] } = await keys.refetch({ throwOnError: true })
+    requireUnchanged([stateOf(shown)], statesIn(data, shown.AccessKeyId))
+  }
   if (!may['iam:ListAccessKeys']) return null
   const full = (keys.data?.filter((k) => !k.service).length ?? 0) >= 2 // Service accounts have a limit of their own.
   return (
@@ -110,7 +120,7 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
                           </Menu.Item>
                         )}
                         {may['iam:UpdateAccessKey'] && may['iam:CreateAccessKey'] && !isExpired(k) && (
-                          <Menu.Item onClick={() => setRotating(required(k.AccessKeyId))}>{t.rotate.action}</Menu.Item>
+                          <Menu.Item onClick={() => setRotating(k)}>{t.rotate.action}</Menu.Item>
                         )}
                         {may['iam:DeleteAccessKey'] && (
                           <Menu.Item color="red" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(required(k.AccessKeyId))}>
@@ -131,23 +141,35 @@ export function Keys({ user, arn }: { user: string; arn: string }) {
           </>
         )}
       </Loaded>
-      {rotating && <RotateKeyDialog user={user} arn={arn} id={rotating} issued={issued} close={() => setRotating('')} />}
+      {rotating && (
+        <RotateKeyDialog
+          user={user}
+          arn={arn}
+          id={required(rotating.AccessKeyId)}
+          requireSameKey={() => requireSameKey(rotating)}
+          issued={issued}
+          close={() => setRotating(undefined)}
+        />
+      )}
       {addingExpiring && <ExpiringKeyDialog user={user} issued={issued} close={() => setAddingExpiring(false)} />}
       {newKey && <NewKey of={newKey} close={() => setNewKey(undefined)} />}
-      <ConfirmDialog
+      <DeleteDialog
         open={!!deleting}
         close={() => setDeleting('')}
         title={t.deleteKeyTitle(deleting)}
         text={t.deleteKeyText}
         confirmLabel={t.deleteKey}
-        act={async () => {
-          await iam.send(new DeleteAccessKeyCommand({ UserName: user, AccessKeyId: deleting }))
+        shown={statesIn(keys.data ?? [], deleting)}
+        read={async () => statesIn(await listKeys(iam, user), deleting)}
+        remove={() => iam.send(new DeleteAccessKeyCommand({ UserName: user, AccessKeyId: deleting }))}
+        requireDeleted={requireSameName}
+        deleted={async () => {
           done(t.keyDeleted)
           await refresh()
         }}
       >
         <CurrentUserBadge arn={arn} />
-      </ConfirmDialog>
+      </DeleteDialog>
     </Section>
   )
 }

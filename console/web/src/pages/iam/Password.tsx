@@ -1,14 +1,13 @@
 import { Button, Checkbox, Group, Text, TextInput } from '@mantine/core'
-import { CreateLoginProfileCommand, DeleteLoginProfileCommand, GetLoginProfileCommand, UpdateLoginProfileCommand } from '@aws-sdk/client-iam'
+import { CreateLoginProfileCommand, DeleteLoginProfileCommand, UpdateLoginProfileCommand } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
-import { useState } from 'react'
+import { useRef, useState } from 'react'
 import t from '#text/iam'
-import { failureOf } from '../../api/failure'
-import { useIAM } from '../../api/iam'
-import { passwordDateOf } from '../../api/iamExtensions'
+import { requireUnchanged, same } from '../../api/edits'
+import { Failure, unlessMissing } from '../../api/failure'
+import { readLoginProfile, useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
-import { required } from '../../api/required'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { Copy } from '../../components/Copy'
 import { Form } from '../../components/Form'
 import { ago } from '../../components/format'
@@ -33,29 +32,18 @@ function generatePassword(): string {
 }
 
 /** Manages the password with which a user signs in to the console. */
-export function Password({ user, arn }: { user: string; arn: string }) {
+export function Password({ user, arn, requireSameName }: { user: string; arn: string; requireSameName: () => Promise<void> }) {
   const iam = useIAM()
   const queryClient = useQueryClient()
   const own = useSession().arn === arn
   const may = usePermissions(['iam:GetLoginProfile', 'iam:CreateLoginProfile', 'iam:UpdateLoginProfile', 'iam:DeleteLoginProfile', 'iam:ChangePassword'], arn)
   const queryKey = ['of', 'user', user, 'password']
-  const profile = useQuery({
-    queryKey,
-    enabled: may['iam:GetLoginProfile'],
-    queryFn: async () => {
-      try {
-        const login = required((await iam.send(new GetLoginProfileCommand({ UserName: user }))).LoginProfile)
-        return { ...login, changed: passwordDateOf(login) ?? required(login.CreateDate) }
-      } catch (e) {
-        if (failureOf(e).kind === 'missing') return null
-        throw e
-      }
-    },
-  })
+  const readProfile = () => readLoginProfile(iam, user)
+  const profile = useQuery({ queryKey, enabled: may['iam:GetLoginProfile'], queryFn: async () => (await unlessMissing(readProfile())) ?? null })
   const [dialog, setDialog] = useState<'set' | 'change' | 'remove'>()
   const close = () => {
     setDialog(undefined)
-    return queryClient.invalidateQueries({ queryKey })
+    return queryClient.invalidateQueries({ queryKey: ['of', 'user', user] })
   }
   if (!may['iam:GetLoginProfile']) return null
   const has = profile.data
@@ -92,35 +80,53 @@ export function Password({ user, arn }: { user: string; arn: string }) {
           </Text>
         )}
       </Loaded>
-      {dialog === 'set' && <SetPassword user={user} has={!!has} close={close} />}
+      {dialog === 'set' && <SetPassword user={user} existing={has ?? undefined} close={close} />}
       {dialog === 'change' && <ChangePassword close={close} />}
-      <ConfirmDialog
+      <DeleteDialog
         open={dialog === 'remove'}
         close={() => setDialog(undefined)}
         title={x.removeTitle(user)}
         text={x.removeText}
         permanent
         confirmLabel={x.remove}
-        act={async () => {
-          await iam.send(new DeleteLoginProfileCommand({ UserName: user }))
+        shown={[has]}
+        read={async () => [await readProfile()]}
+        remove={() => iam.send(new DeleteLoginProfileCommand({ UserName: user }))}
+        requireDeleted={requireSameName}
+        deleted={async () => {
           done(x.removed)
           await close()
         }}
       >
         <CurrentUserBadge arn={arn} />
-      </ConfirmDialog>
+      </DeleteDialog>
     </Section>
   )
 }
 
-function SetPassword({ user, has, close }: { user: string; has: boolean; close: () => Promise<unknown> }) {
+/** Sets a user's password. `existing` is the current login profile, if there is one. */
+function SetPassword({ user, existing, close }: { user: string; existing?: object; close: () => Promise<unknown> }) {
   const iam = useIAM()
+  const [shown] = useState(existing)
+  const has = !!shown
+  const attempted = useRef(false)
+  const confirmed = useRef(existing) // the password that the user has agreed to replace
   const [password, setPassword] = useState(generatePassword)
   const [mustChange, setMustChange] = useState(true)
   const save = useMutation({
     mutationFn: async () => {
+      const current = await unlessMissing(readLoginProfile(iam, user))
+      if (!attempted.current) requireUnchanged(shown, current)
+
+      // After a lost response, the change may be the user's own, and only a repetition makes the password certain.
+      if (!same(confirmed.current, current)) {
+        confirmed.current = current
+        throw new Failure('refused', x.changedMeanwhile)
+      }
+      attempted.current = true
+
       const input = { UserName: user, Password: password, PasswordResetRequired: mustChange }
-      await (has ? iam.send(new UpdateLoginProfileCommand(input)) : iam.send(new CreateLoginProfileCommand(input)))
+      await (current ? iam.send(new UpdateLoginProfileCommand(input)) : iam.send(new CreateLoginProfileCommand(input)))
     },
     onSuccess: () => {
       done(x.isSet)

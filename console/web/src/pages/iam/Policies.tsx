@@ -3,10 +3,11 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged, requireUnused } from '../../api/edits'
-import { groupsOf, listPolicies, operations, useIAM } from '../../api/iam'
+import { unlessMissing } from '../../api/failure'
+import { groupsOf, listPolicies, operations, requireSamePolicy, useIAM } from '../../api/iam'
 import type { Identity } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog, useShown } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
 import { IconClose, IconPlus, IconTrash } from '../../components/icons'
 import { done, failed } from '../../components/notices'
@@ -20,7 +21,7 @@ import { Section } from './Section'
 const kindInAction = { user: 'User', group: 'Group', role: 'Role' } as const
 
 /** Shows an identity's attached and inline policies, and those inherited from groups. */
-export function Policies({ of: h, arn }: { of: Identity; arn: string }) {
+export function Policies({ of: h, arn, requireSameName }: { of: Identity; arn: string; requireSameName: () => Promise<void> }) {
   const iam = useIAM()
   const queryClient = useQueryClient()
   const K = kindInAction[h.kind]
@@ -43,14 +44,24 @@ export function Policies({ of: h, arn }: { of: Identity; arn: string }) {
   const refresh = () => queryClient.invalidateQueries({ queryKey: key })
   const [editing, setEditing] = useState<string>() // '' for a new policy
   const [deleting, setDeleting] = useState('')
+  const readDocument = async (name: string) => [name, await operations[h.kind].text(iam, h.name, name)]
+  const readDocuments = async () => {
+    const names = await operations[h.kind].inline(iam, h.name)
+    return Promise.all(names.map((name) => unlessMissing(readDocument(name))))
+  }
+  const mayDelete = may[can.inline] && may[can.read] && may[can.remove]
+  const shownDocuments = useShown({ queryKey: [...key, 'documents'], queryFn: readDocuments, gcTime: 0 }, mayDelete)
   const change = useMutation({
-    mutationFn: ({ arn, add }: { arn: string; name: string; add: boolean }) => (add ? operations[h.kind].attach : operations[h.kind].detach)(iam, h.name, arn),
+    mutationFn: async ({ arn, add }: { arn: string; name: string; add: boolean }) => {
+      await requireSamePolicy(iam, arn, all.data)
+      await (add ? operations[h.kind].attach : operations[h.kind].detach)(iam, h.name, arn)
+    },
     onSuccess: (_, { name, add }) => done(add ? t.attached(name) : t.detached(name)),
     onError: failed,
     onSettled: () => Promise.all([refresh(), queryClient.invalidateQueries({ queryKey: ['iam', 'policies'] })]),
   })
   if (!may[can.attached] && !may[can.inline]) return null
-  const none = (!may[can.attached] || attached.data?.length === 0) && (!may[can.inline] || inline.data?.length === 0) && (!inherited.may || inherited.by.data?.length === 0)
+  const none = attached.data?.length === 0 && inline.data?.length === 0 && (!inherited.may || inherited.by.data?.length === 0)
   return (
     <Section
       title={t.policies(h.name)}
@@ -64,7 +75,7 @@ export function Policies({ of: h, arn }: { of: Identity; arn: string }) {
     >
       {none && (
         <Text size="sm" c="dimmed">
-          {may[can.attach] ? t.policiesNone : t.policiesNoneForYou}
+          {may[can.attach] && (inherited.may || h.kind !== 'user') ? t.policiesNone : t.policiesNoneForYou}
         </Text>
       )}
       {may[can.attached] && (
@@ -112,7 +123,7 @@ export function Policies({ of: h, arn }: { of: Identity; arn: string }) {
                       {t.inline}
                     </Text>
                   </div>
-                  {may[can.remove] && (
+                  {mayDelete && (
                     <Tooltip label={t.deleteInlineMore(name)}>
                       <ActionIcon variant="subtle" color="gray" aria-label={t.deleteInlineMore(name)} onClick={() => setDeleting(name)}>
                         <IconTrash size={16} />
@@ -162,14 +173,17 @@ export function Policies({ of: h, arn }: { of: Identity; arn: string }) {
         />
       )}
       {editing !== undefined && <Inline of={h} name={editing} fixed={!may[can.put]} close={() => setEditing(undefined)} saved={refresh} />}
-      <ConfirmDialog
+      <DeleteDialog
         open={!!deleting}
         close={() => setDeleting('')}
         title={t.deleteInlineTitle(deleting)}
         text={t.deleteInlineText(h)}
         confirmLabel={t.deleteInline}
-        act={async () => {
-          await operations[h.kind].remove(iam, h.name, deleting)
+        shown={shownDocuments}
+        read={async () => [await readDocument(deleting)]}
+        remove={() => operations[h.kind].remove(iam, h.name, deleting)}
+        requireDeleted={requireSameName}
+        deleted={async () => {
           done(t.isDeleted(deleting))
           await refresh()
         }}

@@ -10,10 +10,13 @@ import {
 } from '@aws-sdk/client-iam'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
+import common from '#text/common'
 import t from '#text/iam'
+import { requireUnchanged, runInOrder } from '../../api/edits'
+import { unlessMissing } from '../../api/failure'
 import { useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
 import { IconGlobe, IconMore, IconTrash } from '../../components/icons'
 import { done } from '../../components/notices'
@@ -23,16 +26,17 @@ import { Arn } from './Arn'
 const x = t.providers
 const queryKey = ['iam', 'providers']
 
-type Provider = { arn: string; name: string; clients: string[] }
+type Provider = { arn: string; name: string; clients: string[]; created?: Date; thumbprints?: string[] }
 
 async function listProviders(iam: IAMClient): Promise<Provider[]> {
   const { OpenIDConnectProviderList = [] } = await iam.send(new ListOpenIDConnectProvidersCommand({}))
-  return Promise.all(
-    OpenIDConnectProviderList.map(async ({ Arn }) => {
-      const p = await iam.send(new GetOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: Arn }))
-      return { arn: Arn!, name: p.Url!, clients: p.ClientIDList ?? [] }
-    }),
-  )
+  const providers = await Promise.all(OpenIDConnectProviderList.map(({ Arn }) => unlessMissing(readProvider(iam, Arn!))))
+  return providers.filter((p) => p !== undefined)
+}
+
+async function readProvider(iam: IAMClient, arn: string): Promise<Provider> {
+  const p = await iam.send(new GetOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: arn }))
+  return { arn, name: p.Url!, clients: p.ClientIDList ?? [], created: p.CreateDate, thumbprints: p.ThumbprintList }
 }
 
 /** Lists the identity providers. Roles define the permissions of their users. */
@@ -88,15 +92,17 @@ export function Providers({ adding, added }: { adding: boolean; added: () => voi
       </Loaded>
       {editing && <Edit of={editing} close={() => setEditing(undefined)} />}
       {adding && <Edit of={{ arn: '', name: 'https://', clients: [] }} close={added} />}
-      <ConfirmDialog
+      <DeleteDialog
         open={!!deleting}
         close={() => setDeleting(undefined)}
         title={t.deleteTitle(deleting?.name ?? '')}
         text={x.deleteText}
         permanent
         confirmLabel={x.delete}
-        act={async () => {
-          await iam.send(new DeleteOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: deleting!.arn }))
+        shown={[deleting]}
+        read={async () => [await readProvider(iam, deleting!.arn)]}
+        remove={() => iam.send(new DeleteOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: deleting!.arn }))}
+        deleted={async () => {
           done(t.isDeleted(deleting!.name))
           await queryClient.invalidateQueries({ queryKey })
         }}
@@ -111,13 +117,22 @@ function Edit({ of: p, close }: { of: Provider; close: () => void }) {
   const [url, setUrl] = useState(p.name)
   const [typed, setTyped] = useState(p.clients.join(', '))
   const clients = [...new Set(typed.split(/[\s,]+/).filter(Boolean))]
+  const [edited] = useState(new Set<string>()) // the IDs that this attempt or an earlier one adds or removes
   const save = useMutation({
     mutationFn: async () => {
       const at = { OpenIDConnectProviderArn: p.arn }
       if (!p.arn) await iam.send(new CreateOpenIDConnectProviderCommand({ Url: url.trim().replace(/\/$/, ''), ClientIDList: clients }))
       else {
-        for (const ClientID of clients) if (!p.clients.includes(ClientID)) await iam.send(new AddClientIDToOpenIDConnectProviderCommand({ ...at, ClientID }))
-        for (const ClientID of p.clients) if (!clients.includes(ClientID)) await iam.send(new RemoveClientIDFromOpenIDConnectProviderCommand({ ...at, ClientID }))
+        const current = await readProvider(iam, p.arn)
+        requireUnchanged(p.created, current.created)
+        for (const id of [...clients, ...p.clients]) if (clients.includes(id) !== p.clients.includes(id)) edited.add(id)
+        const added = clients.filter((id) => edited.has(id) && !current.clients.includes(id))
+        const removed = current.clients.filter((id) => edited.has(id) && !clients.includes(id))
+        const steps = [
+          ...added.map((ClientID) => () => iam.send(new AddClientIDToOpenIDConnectProviderCommand({ ...at, ClientID }))),
+          ...removed.map((ClientID) => () => iam.send(new RemoveClientIDFromOpenIDConnectProviderCommand({ ...at, ClientID }))),
+        ]
+        await runInOrder(steps, common.partlySaved)
       }
     },
     onSuccess: () => {

@@ -4,7 +4,7 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged } from '../../api/edits'
-import { operations, useIAM } from '../../api/iam'
+import { operations, PageIAM, useIAM, useIAMFor, useRequireSameName } from '../../api/iam'
 import { deleteActions } from '../../api/iamDeletion'
 import type { Kind } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
@@ -52,59 +52,66 @@ export default function IdentityPage() {
 function IdentityView({ kind, name }: { kind: Kind; name: string }) {
   const iam = useIAM()
   const h = { kind, name }
-  const details = useQuery({ queryKey: ['of', kind, name, 'who'], queryFn: () => operations[kind].get(iam, name) })
+  const read = () => operations[kind].get(iam, name)
+  const details = useQuery({ queryKey: ['of', kind, name, 'who'], queryFn: read, gcTime: 0 }) // A cached ID may be that of a deleted identity.
+  const pageIAM = useIAMFor(name, details.data?.id, async () => (await read()).id)
+  const requireSameName = useRequireSameName(h, details.data?.id)
   const arn = details.data?.arn
   const may = usePermissions(arn ? deleteActions[kind] : [], arn)
   const mayDelete = !!arn && deleteActions[kind].every((a) => may[a])
   const [deleting, setDeleting] = useState(false)
   return (
-    <Page
-      title={name}
-      above={<BackLink kind={`${kind}s`} />}
-      actions={
-        <>
-          {kind === 'user' && arn && <DisableUser name={name} arn={arn} disabled={!!details.data?.disabled} />}
-          {mayDelete && (
-            <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
-              {t.delete[kind]}
-            </Button>
-          )}
-        </>
-      }
-    >
-      {details.data?.disabled && (
-        <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
-          <strong>{kind === 'user' ? t.userDisabled : t.groupDisabled}.</strong> <Message text={kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy} />
-        </Alert>
-      )}
-      <Loaded of={details}>
-        {(w) => (
-          <div className="o-columns">
-            <Stack gap="md">
-              <Policies of={h} arn={w.arn} />
-              {kind === 'user' && <Keys user={name} arn={w.arn} />}
-              {kind === 'user' && <Password user={name} arn={w.arn} />}
-              {kind === 'role' && <Trust role={name} arn={w.arn} text={required(w.trust)} />}
-              {kind === 'group' && <Groups of={{ kind, name }} arn={w.arn} />}
-            </Stack>
-            <Stack gap="md">
-              <PolicySimulator of={h} arn={w.arn} />
-              {kind === 'user' && <Groups of={{ kind, name }} arn={w.arn} />}
-              {kind !== 'group' && <Boundary kind={kind} name={name} arn={w.arn} boundary={w.boundary} />}
-              <Section title={t.about}>
-                <Facts
-                  of={[
-                    [t.arn, <Arn arn={w.arn} />],
-                    [t.created, dateTime(w.created)],
-                  ]}
-                />
-              </Section>
-            </Stack>
-          </div>
+    <PageIAM value={pageIAM}>
+      <Page
+        title={name}
+        above={<BackLink kind={`${kind}s`} />}
+        actions={
+          <>
+            {kind === 'user' && arn && <DisableUser name={name} arn={arn} disabled={!!details.data?.disabled} />}
+            {mayDelete && (
+              <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
+                {t.delete[kind]}
+              </Button>
+            )}
+          </>
+        }
+      >
+        {details.data?.disabled && (
+          <Alert color="yellow" variant="light" icon={<IconWarning />} role="status">
+            <strong>{kind === 'user' ? t.userDisabled : t.groupDisabled}.</strong> <Message text={kind === 'user' ? t.userDisabledWhy : t.groupDisabledWhy} />
+          </Alert>
         )}
-      </Loaded>
-      {arn && <DeleteIdentity of={h} arn={arn} open={deleting} close={() => setDeleting(false)} />}
-    </Page>
+        <Loaded of={details}>
+          {(w) => (
+            <div className="o-columns">
+              <Stack gap="md">
+                <Policies of={h} arn={w.arn} requireSameName={requireSameName} />
+                {kind === 'user' && <Keys user={name} arn={w.arn} requireSameName={requireSameName} />}
+                {kind === 'user' && <Password user={name} arn={w.arn} requireSameName={requireSameName} />}
+                {kind === 'role' && <Trust role={name} arn={w.arn} text={required(w.trust)} />}
+                {kind === 'group' && <Groups of={{ kind, name }} arn={w.arn} />}
+              </Stack>
+              <Stack gap="md">
+                <PolicySimulator of={h} arn={w.arn} />
+                {kind === 'user' && <Groups of={{ kind, name }} arn={w.arn} />}
+                {kind !== 'group' && <Boundary kind={kind} name={name} arn={w.arn} boundary={w.boundary} />}
+                <Section title={t.about}>
+                  <Facts
+                    of={[
+                      [t.arn, <Arn arn={w.arn} />],
+                      [t.created, dateTime(w.created)],
+                    ]}
+                  />
+                </Section>
+              </Stack>
+            </div>
+          )}
+        </Loaded>
+        {details.data && mayDelete && (
+          <DeleteIdentity of={h} shown={details.data} requireSameName={requireSameName} open={deleting} close={() => setDeleting(false)} />
+        )}
+      </Page>
+    </PageIAM>
   )
 }
 

@@ -3,13 +3,13 @@ import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyComman
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
-import { requireUnchanged } from '../../api/edits'
+import { requireUnchanged, runInOrder } from '../../api/edits'
 import { failureOf } from '../../api/failure'
-import { decodeDocument, identitiesWithPolicy, useIAM, versionsOf } from '../../api/iam'
+import { decodeDocument, identitiesWithPolicy, PageIAM, useIAM, useIAMFor, versionsOf } from '../../api/iam'
 import { deletePolicy, deletePolicyActions } from '../../api/iamDeletion'
 import { usePermissions } from '../../api/permissions'
 import { required } from '../../api/required'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog, useShown } from '../../components/DeleteDialog'
 import { Facts } from '../../components/Facts'
 import { dateTime } from '../../components/format'
 import { IconTrash } from '../../components/icons'
@@ -47,25 +47,34 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
   const provided = arn.startsWith('arn:aws:iam::aws:')
   const may = usePermissions(['iam:CreatePolicyVersion', 'iam:SetDefaultPolicyVersion', ...deletePolicyActions], arn)
   const key = ['policy', arn]
-  const policy = useQuery({ queryKey: [...key, 'text'], queryFn: () => readPolicy(iam, arn) })
+  const policy = useQuery({ queryKey: [...key, 'text'], queryFn: () => readPolicy(iam, arn), gcTime: 0 }) // A cached ID may be that of a deleted policy.
+  const pageIAM = useIAMFor(name, policy.data?.PolicyId, async () => (await iam.send(new GetPolicyCommand({ PolicyArn: arn }))).Policy?.PolicyId)
   const holders = useQuery({ queryKey: [...key, 'holders'], queryFn: () => identitiesWithPolicy(iam, arn), enabled: may['iam:ListEntitiesForPolicy'] })
   const versions = useQuery({ queryKey: [...key, 'versions'], queryFn: () => versionsOf(iam, arn), enabled: may['iam:ListPolicyVersions'] && !provided })
   const refresh = () => Promise.all([queryClient.invalidateQueries({ queryKey: key }), queryClient.invalidateQueries({ queryKey: ['iam', 'policies'] })])
   const use = useMutation({
-    mutationFn: (v: PolicyVersion) => iam.send(new SetDefaultPolicyVersionCommand({ PolicyArn: arn, VersionId: v.VersionId })),
+    mutationFn: async (v: PolicyVersion) => {
+      requireUnchanged(policy.data?.DefaultVersionId, (await readPolicy(iam, arn)).DefaultVersionId)
+      await pageIAM.send(new SetDefaultPolicyVersionCommand({ PolicyArn: arn, VersionId: v.VersionId }))
+    },
     onSuccess: (_, v) => done(t.policy.used(required(v.VersionId))),
     onError: failed,
     onSettled: refresh,
   })
   const [deleting, setDeleting] = useState(false)
+  const mayDelete = !provided && deletePolicyActions.every((a) => may[a])
+  const contents = async () => {
+    const [current, all, allVersions] = await Promise.all([readPolicy(iam, arn), identitiesWithPolicy(iam, arn), versionsOf(iam, arn)])
+    return [[current.PolicyId, current.DefaultVersionId], ...all, ...allVersions.map((v) => v.VersionId)]
+  }
+  const shownContents = useShown({ queryKey: [...key, 'contents'], queryFn: contents, gcTime: 0 }, mayDelete)
   return (
     <Page
       title={name}
       above={<BackLink kind="policies" />}
       actions={
-        !provided &&
         policy.data &&
-        deletePolicyActions.every((a) => may[a]) && (
+        mayDelete && (
           <Button variant="default" leftSection={<IconTrash size={16} />} onClick={() => setDeleting(true)}>
             {t.delete.policy}
           </Button>
@@ -76,7 +85,9 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
         {(p) => (
           <div className="o-columns">
             <Section title={t.policy.text}>
-              <EditPolicy arn={arn} text={p.text} fixed={provided || !may['iam:CreatePolicyVersion']} provided={provided} holders={holders.data?.length} versions={versions.data} saved={refresh} />
+              <PageIAM value={pageIAM}>
+                <EditPolicy arn={arn} text={p.text} fixed={provided || !may['iam:CreatePolicyVersion']} provided={provided} holders={holders.data?.length} versions={versions.data} saved={refresh} />
+              </PageIAM>
             </Section>
             <Stack gap="md">
               {may['iam:ListEntitiesForPolicy'] && (
@@ -142,15 +153,18 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
           </div>
         )}
       </Loaded>
-      <ConfirmDialog
+      <DeleteDialog
         open={deleting}
         close={() => setDeleting(false)}
         title={t.deleteTitle(name)}
         confirmLabel={t.delete.policy}
         permanent
         type={name}
-        act={async () => {
-          await deletePolicy(session, iam, arn)
+        subject={policy.data && [policy.data.PolicyId, policy.data.DefaultVersionId]}
+        shown={shownContents}
+        read={contents}
+        remove={() => deletePolicy(session, pageIAM, arn)}
+        deleted={async () => {
           done(t.isDeleted(name))
           navigate(to('people', '', { show: 'policies' }), true)
           queryClient.removeQueries({ queryKey: key })
@@ -164,7 +178,7 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
             return [all.length > 0 && t.removesPermissions(shortList(all.map(t.named))), allVersions.length > 1 && t.removesVersions(allVersions.length - 1)]
           }}
         />
-      </ConfirmDialog>
+      </DeleteDialog>
     </Page>
   )
 }
@@ -185,7 +199,7 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
   const iam = useIAM()
   const [edit, setEdit] = useState<{ before: string; text: string }>()
   const text = edit?.text ?? now
-  const setText = (next: string) => setEdit({ before: edit?.before ?? now, text: next })
+  const setText = (next: string) => setEdit({ before: edit && text !== now ? edit.before : now, text: next })
   useUnsaved(text !== now)
   const oldest = versions && versions.length >= 5 ? versions.findLast((v) => !v.IsDefaultVersion) : undefined // The newest is listed first.
   const save = useMutation({
@@ -200,8 +214,8 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
         const { code, message } = failureOf(e)
         const isFull = code.startsWith('LimitExceeded') && message.includes('versions')
         if (!isFull || !oldest) throw e
-        await iam.send(new DeletePolicyVersionCommand({ PolicyArn: arn, VersionId: oldest.VersionId }))
-        await create()
+        const deleteOldest = () => iam.send(new DeletePolicyVersionCommand({ PolicyArn: arn, VersionId: oldest.VersionId }))
+        await runInOrder([deleteOldest, create], t.policy.oldestDeleted(required(oldest.VersionId)))
       }
     },
     onSuccess: async () => {
@@ -228,13 +242,13 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
             {t.policy.provided}
           </Text>
         )}
-        <Editor text={text} set={setText} fixed={fixed} />
+        <Editor text={text} set={setText} fixed={fixed || save.isPending} />
+        {save.isError && <Failed error={save.error} />}
         {!fixed && text !== now && (
           <>
             <Text size="sm" c="dimmed">
               {holders !== undefined && t.policy.changes(holders)} {oldest && t.policy.full(required(oldest.VersionId))}
             </Text>
-            {save.isError && <Failed error={save.error} />}
             <Group justify="flex-end" gap="xs">
               <Button variant="default" disabled={save.isPending} onClick={discard}>
                 {t.editor.discard}

@@ -52,12 +52,10 @@ export function ActionDialog({ action, bucket, at, close, deselect }: {
       return <DeleteDialog {...props} succeeded={deselect} />
     case 'share':
       return <ShareDialog bucket={bucket} name={action.entries[0].key} close={close} />
-    case 'appKey':
-    case 'backUp':
-    case 'protect':
-      return <SetupDialog kind={action.kind} bucket={bucket} close={close} />
     case 'empty':
       return <EmptyBucket bucket={bucket} close={close} />
+    default: // The type checker rejects any remaining kind that is not a Setup.
+      return <SetupDialog kind={action.kind} bucket={bucket} close={close} />
   }
 }
 
@@ -67,6 +65,7 @@ function TagDialog({ bucket, entries, close }: Props) {
   const [value, setValue] = useState('')
   return (
     <TaskDialog
+      bucket={bucket}
       title={t.tagTitle(entries.length, titleOf(bucket, entries[0].key))}
       confirmLabel={object.addTag}
       ready={!!key.trim()}

@@ -1,12 +1,13 @@
 import { ActionIcon, Button, Group, Paper, Stack, Text, Textarea, TextInput, Title, UnstyledButton } from '@mantine/core'
-import { DeleteObjectAnnotationCommand, GetObjectAnnotationCommand, ListObjectAnnotationsCommand, PutObjectAnnotationCommand, type S3Client } from '@aws-sdk/client-s3'
+import { DeleteObjectAnnotationCommand, GetObjectAnnotationCommand, type HeadObjectCommandOutput, ListObjectAnnotationsCommand, PutObjectAnnotationCommand, type S3Client } from '@aws-sdk/client-s3'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
-import { Failure } from '../../api/failure'
+import { requireSameObject } from '../../api/edits'
+import { Failure, unlessDenied, unlessMissing } from '../../api/failure'
 import { arn, usePermissions } from '../../api/permissions'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { bytes } from '../../components/format'
 import { IconChevron, IconPlus, IconTrash } from '../../components/icons'
 import { done } from '../../components/notices'
@@ -17,6 +18,8 @@ import { useSession } from '../../shell/session'
 const x = t.annotations
 
 type ObjectRef = { bucket: string; name: string }
+
+type Props = ObjectRef & { of: HeadObjectCommandOutput }
 
 const listAnnotations = async (s3: S3Client, { bucket, name }: ObjectRef) => (await s3.send(new ListObjectAnnotationsCommand({ Bucket: bucket, Key: name }))).Annotations ?? []
 
@@ -31,7 +34,7 @@ async function readAnnotation(s3: S3Client, { bucket, name }: ObjectRef, annotat
 }
 
 /** Lists an object's annotations, which can change independently of the object. */
-export function Annotations({ bucket, name }: ObjectRef) {
+export function Annotations({ bucket, name, of }: Props) {
   const { s3 } = useSession()
   const queryClient = useQueryClient()
   const may = usePermissions(['s3:GetObjectAnnotation', 's3:PutObjectAnnotation', 's3:DeleteObjectAnnotation'], arn(bucket, name))
@@ -40,6 +43,7 @@ export function Annotations({ bucket, name }: ObjectRef) {
   const [adding, setAdding] = useState(false)
   const [open, setOpen] = useState('')
   const [removing, setRemoving] = useState('')
+  const isRemoving = (a: { AnnotationName?: string }) => a.AnnotationName === removing
   return (
     <section aria-label={x.title}>
       <Title order={3} size="h4" mb={6}>
@@ -79,12 +83,12 @@ export function Annotations({ bucket, name }: ObjectRef) {
                         </ActionIcon>
                       )}
                     </Group>
-                    {open === annotation && <AnnotationText bucket={bucket} name={name} annotation={annotation} mayPut={may['s3:PutObjectAnnotation']} />}
+                    {open === annotation && <AnnotationText bucket={bucket} name={name} of={of} annotation={annotation} mayPut={may['s3:PutObjectAnnotation']} />}
                   </li>
                 ))}
               </Paper>
             )}
-            {adding && <AnnotationEditor bucket={bucket} name={name} close={() => setAdding(false)} />}
+            {adding && <AnnotationEditor bucket={bucket} name={name} of={of} close={() => setAdding(false)} />}
             {may['s3:PutObjectAnnotation'] && !adding && (
               <Button size="compact-xs" variant="default" w="fit-content" leftSection={<IconPlus size={12} />} onClick={() => setAdding(true)}>
                 {x.add}
@@ -93,23 +97,26 @@ export function Annotations({ bucket, name }: ObjectRef) {
           </Stack>
         )}
       </Loaded>
-      <ConfirmDialog
+      <DeleteDialog
         open={!!removing}
         close={() => setRemoving('')}
         title={x.delete(removing) + '?'}
         permanent
         confirmLabel={t.delete}
-        act={async () => {
-          await s3.send(new DeleteObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: removing }))
-          await queryClient.invalidateQueries({ queryKey })
+        shown={list.data?.filter(isRemoving) ?? []}
+        read={async () => (await listAnnotations(s3, { bucket, name })).filter(isRemoving)}
+        remove={async () => {
+          await requireSameObject(s3, bucket, name, of)
+          await s3.send(new DeleteObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: removing, ObjectIfMatch: of.ETag }))
         }}
+        deleted={() => queryClient.invalidateQueries({ queryKey })}
       />
     </section>
   )
 }
 
 /** Shows the content of an annotation. */
-function AnnotationText({ bucket, name, annotation, mayPut }: ObjectRef & { annotation: string; mayPut: boolean }) {
+function AnnotationText({ bucket, name, of, annotation, mayPut }: Props & { annotation: string; mayPut: boolean }) {
   const { s3 } = useSession()
   const text = useQuery({
     queryKey: ['annotations', bucket, name, annotation],
@@ -124,7 +131,7 @@ function AnnotationText({ bucket, name, annotation, mayPut }: ObjectRef & { anno
               {x.noText}
             </Text>
           ) : mayPut ? (
-            <AnnotationEditor bucket={bucket} name={name} annotation={annotation} content={content} />
+            <AnnotationEditor bucket={bucket} name={name} of={of} annotation={annotation} content={content} />
           ) : (
             <pre className="o-text" tabIndex={0} aria-label={annotation}>
               {content}
@@ -140,7 +147,7 @@ function AnnotationText({ bucket, name, annotation, mayPut }: ObjectRef & { anno
  * Edits the named annotation, or creates one. Annotations have no versions, so a concurrent change
  * is never overwritten.
  */
-function AnnotationEditor({ bucket, name, annotation, content = '', close }: ObjectRef & { annotation?: string; content?: string; close?: () => void }) {
+function AnnotationEditor({ bucket, name, of, annotation, content = '', close }: Props & { annotation?: string; content?: string; close?: () => void }) {
   const { s3 } = useSession()
   const queryClient = useQueryClient()
   const [newName, setNewName] = useState(annotation ?? '')
@@ -151,10 +158,14 @@ function AnnotationEditor({ bucket, name, annotation, content = '', close }: Obj
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['annotations', bucket, name] })
   const save = useMutation({
     mutationFn: async () => {
+      await requireSameObject(s3, bucket, name, of)
+      const stored = await unlessDenied(unlessMissing(readAnnotation(s3, { bucket, name }, newName)))
+      if (stored === text) return // The response to an earlier attempt was lost.
+
       if (annotation === undefined) {
         if ((await listAnnotations(s3, { bucket, name })).some((a) => a.AnnotationName === newName)) throw new Failure('refused', x.taken)
-      } else if ((await readAnnotation(s3, { bucket, name }, annotation)) !== before) throw new Failure('refused', x.concurrentChange)
-      await s3.send(new PutObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: newName, AnnotationPayload: text }))
+      } else if (stored !== before) throw new Failure('refused', x.concurrentChange)
+      await s3.send(new PutObjectAnnotationCommand({ Bucket: bucket, Key: name, AnnotationName: newName, AnnotationPayload: text, ObjectIfMatch: of.ETag }))
     },
     onError: () => void refresh(),
     onSuccess: async () => {
@@ -164,6 +175,8 @@ function AnnotationEditor({ bucket, name, annotation, content = '', close }: Obj
       close?.()
     },
   })
+  // A reverted edit must not hide the current text, which may differ from `before` by now.
+  const type = (next: string) => setEdit(next === before ? undefined : { before, text: next })
   const cancel = () => {
     setEdit(undefined)
     save.reset()
@@ -178,7 +191,7 @@ function AnnotationEditor({ bucket, name, annotation, content = '', close }: Obj
     >
       <Stack gap="xs">
         {annotation === undefined && <TextInput size="sm" label={x.name} description={x.nameWhy} value={newName} onChange={(e) => setNewName(e.currentTarget.value.trim())} data-autofocus autoFocus spellCheck={false} autoCapitalize="none" />}
-        <Textarea label={annotation === undefined ? x.text : undefined} aria-label={annotation} autosize minRows={3} maxRows={14} value={text} onChange={(e) => setEdit({ before, text: e.currentTarget.value })} classNames={{ input: 'o-code' }} spellCheck={false} />
+        <Textarea label={annotation === undefined ? x.text : undefined} aria-label={annotation} autosize minRows={3} maxRows={14} value={text} readOnly={save.isPending} onChange={(e) => type(e.currentTarget.value)} classNames={{ input: 'o-code' }} spellCheck={false} />
         {save.isError && <Failed error={save.error} />}
         {(changed || close) && (
           <Group gap="xs">

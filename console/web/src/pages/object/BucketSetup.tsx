@@ -1,5 +1,5 @@
 import { Menu } from '@mantine/core'
-import { lazy, Suspense } from 'react'
+import { lazy, type ReactElement, Suspense } from 'react'
 import backup from '#text/backup'
 import t from '#text/buckets'
 import protect from '#text/protect'
@@ -63,12 +63,11 @@ export function BucketSetupItems({ bucket, open }: { bucket: string; open: (dial
 }
 
 export function SetupDialog({ kind, bucket, close }: { kind: Setup; bucket: string; close: () => void }) {
-  if (kind === 'backUp') return <BackUp bucket={bucket} close={close} />
-  return (
-    <Suspense>
-      {kind === 'protect' && <Protect bucket={bucket} close={close} />}
-      {kind === 'publicFolder' && <PublicFolder bucket={bucket} close={close} />}
-      {kind === 'appKey' && <CreateIdentity kind="user" forBucket={bucket} close={close} />}
-    </Suspense>
-  )
+  const dialogs: Record<Setup, ReactElement> = {
+    appKey: <CreateIdentity kind="user" forBucket={bucket} close={close} />,
+    publicFolder: <PublicFolder bucket={bucket} close={close} />,
+    backUp: <BackUp bucket={bucket} close={close} />,
+    protect: <Protect bucket={bucket} close={close} />,
+  }
+  return <Suspense>{dialogs[kind]}</Suspense>
 }

@@ -2,6 +2,7 @@ import { Button, Group, Loader, Modal, Stack, Text } from '@mantine/core'
 import { useEffect, useRef, useState } from 'react'
 import common from '#text/common'
 import text from '#text/objects'
+import { Fingerprints } from '../../api/fingerprints'
 import type { Entry } from '../../api/objects'
 import { objectsIn, type Pages } from '../../api/walk'
 import { bytes, count } from '../../components/format'
@@ -20,10 +21,10 @@ const maxListed = 100
 type Progress = {
   items: number
   bytes: number
-  /** The keys and ETags of the counted items. They are dropped when the count reaches `maxCounted`, which limits memory use. */
-  keys?: Map<string, string | undefined>
-  /** The latest modification time of the counted items, in milliseconds. */
-  newest: number
+  /** The keys of the counted items. They are dropped when the count reaches `maxCounted`, which limits memory use. */
+  keys?: Set<string>
+  /** All counted items. */
+  objects: Fingerprints
   /** The keys of the first items, for a preview. */
   firstKeys: string[]
   state: 'counting' | 'complete' | 'stopped'
@@ -35,14 +36,14 @@ type Progress = {
  * again for each retry and each change of `scope`.
  */
 export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
-  const [progress, setProgress] = useState<Progress>({ items: 0, bytes: 0, newest: 0, firstKeys: [], state: 'counting' })
+  const [progress, setProgress] = useState<Progress>({ items: 0, bytes: 0, objects: new Fingerprints(), firstKeys: [], state: 'counting' })
   const [attempt, setAttempt] = useState(0)
   const running = useRef<AbortController>(undefined)
 
   useEffect(() => {
     const controller = new AbortController()
     running.current = controller
-    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, newest: 0, firstKeys: [], keys: new Map() }
+    const sum: Omit<Progress, 'state'> = { items: 0, bytes: 0, objects: new Fingerprints(), firstKeys: [], keys: new Set() }
     const show = (state: Progress['state'], error?: unknown) => running.current === controller && setProgress({ ...sum, state, error })
     const countAll = async () => {
       show('counting')
@@ -51,8 +52,8 @@ export function useCount(list: (stop: AbortSignal) => Pages, scope?: string) {
         if (sum.items >= maxCounted) sum.keys = undefined
         for (const item of items) {
           sum.bytes += item.size ?? 0
-          sum.newest = Math.max(sum.newest, item.modified?.getTime() ?? 0)
-          sum.keys?.set(item.key, item.etag)
+          sum.objects.add(item)
+          sum.keys?.add(item.key)
           if (sum.firstKeys.length < maxListed) sum.firstKeys.push(item.key)
         }
         show('counting')

@@ -6,6 +6,7 @@ import t from '#text/buckets'
 import { isBucketName } from '../../api/bucketNames'
 import { Failure, failureOf } from '../../api/failure'
 import { arn } from '../../api/permissions'
+import { changeFailure } from '../../api/unconfirmed'
 import { Form } from '../../components/Form'
 import { done, failedWith } from '../../components/notices'
 import { useSession } from '../../shell/session'
@@ -43,7 +44,9 @@ export function CreateBucket({ close }: { close: () => void }) {
   const create = useMutation({
     mutationFn: async () => {
       await check()
-      await s3.send(new CreateBucketCommand({ Bucket: name }))
+      await s3.send(new CreateBucketCommand({ Bucket: name })).catch((error: unknown) => {
+        throw versioning ? changeFailure(error, t.mayLackVersioning) : error
+      })
 
       try {
         const enable = new PutBucketVersioningCommand({ Bucket: name, VersioningConfiguration: { Status: 'Enabled' } })

@@ -6,7 +6,7 @@ import { Failure } from '../../api/failure'
 import { type Entry, readVersioning } from '../../api/objects'
 import { keepingVersions, remove } from '../../api/remove'
 import type { Task } from '../../api/task'
-import { objectsIn } from '../../api/walk'
+import { checkingEach, objectsIn } from '../../api/walk'
 import { count } from '../../components/format'
 import { TaskDialog } from '../../components/TaskDialog'
 import { TypeToConfirm } from '../../components/TypeToConfirm'
@@ -38,18 +38,21 @@ export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
   const name = confirmationName(bucket, entries)
   const isLarge = counted.items >= large.items || counted.bytes >= large.bytes
   const mustType = isLarge && versioning !== undefined && versioning !== 'Enabled'
-  const run = async (task: Task) => {
+  const requireRestorable = async () => {
     // The dialog has promised that the objects can be restored, so that must still be true.
     if (versioning === 'Enabled' && (await readVersioning(s3, bucket)) !== 'Enabled') {
       await queries.invalidateQueries({ queryKey: ['versioning', bucket] })
       throw new Failure('refused', t.versioningChanged)
     }
 
-    const objects = objectsIn(s3, bucket, entries, task.stop)
+  }
+  const run = async (task: Task) => {
+    const objects = checkingEach(objectsIn(s3, bucket, entries, task.stop), requireRestorable)
     await remove(s3, bucket, keepingVersions(session, bucket, objects, task), task, counted)
   }
   return (
     <TaskDialog
+      bucket={bucket}
       title={t.deleteTitle(entries.length, count(entries.length), titleOf(bucket, entries[0].key))}
       confirmLabel={t.delete}
       danger
@@ -62,7 +65,8 @@ export function DeleteDialog({ bucket, entries, close, succeeded }: Props) {
     >
       <CountStatus of={counted} />
       <Text size="sm">
-        {entries.some((e) => e.folder) && t.deleteFolders} {versioning && t.deleteEffect[versioning]}
+        {entries.some((e) => e.folder) && t.deleteFolders} {versioning && t.deleteEffect[versioning]}{' '}
+        {versioning && versioning !== 'Enabled' && t.deletesTags}
       </Text>
       {mustType && <TypeToConfirm name={name} typed={typed} set={setTyped} />}
     </TaskDialog>

@@ -2,11 +2,14 @@ import { Menu, Text } from '@mantine/core'
 import { useRef, useState } from 'react'
 import text from '#text/buckets'
 import objects from '#text/objects'
+import { useRequireSameBucket } from '../../api/buckets'
+import { Failure } from '../../api/failure'
+import { readVersioning } from '../../api/objects'
 import { arn, usePermissions } from '../../api/permissions'
 import { abortUpload, listUploads, type UploadMarkers } from '../../api/multipart'
 import { remove } from '../../api/remove'
 import type { Task } from '../../api/task'
-import { objectsIn, versionsIn, versionsToDelete } from '../../api/walk'
+import { checkingEach, objectsIn, versionsIn, versionsToDelete } from '../../api/walk'
 import { count } from '../../components/format'
 import { IconTrash, IconUpload } from '../../components/icons'
 import { Link, to } from '../../components/router'
@@ -73,25 +76,31 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
   const [typed, setTyped] = useState('')
   const aborted = useRef(0)
 
+  // Another client can replace the bucket as soon as it is empty, so each listed page is checked before it is deleted.
+  const requireConfirmedBucket = useRequireSameBucket(bucket)
   const abortUploads = async (task: Task) => {
     let after: UploadMarkers | undefined
     do {
       const page = await listUploads(s3, bucket, after, task.stop)
+      if (page.uploads.length > 0) await requireConfirmedBucket()
       await task.each(page.uploads, async (upload) => {
-        await abortUpload(s3, bucket, upload)
-        aborted.current++
+        if (await abortUpload(s3, bucket, upload)) aborted.current++
       })
       after = page.next
     } while (after)
   }
   const run = async (task: Task) => {
+    if (!versioned && (await readVersioning(s3, bucket)) !== 'Unversioned') throw new Failure('refused', t.versioningChanged)
+
     counted.stop()
-    await remove(s3, bucket, versioned ? versionsToDelete(s3, bucket, task.stop) : list(task.stop), task)
+    const pages = versioned ? versionsToDelete(s3, bucket, task.stop) : list(task.stop)
+    await remove(s3, bucket, checkingEach(pages, requireConfirmedBucket), task)
     if (may.listUploads) await abortUploads(task)
   }
 
   return (
     <TaskDialog
+      bucket={bucket}
       title={t.title(bucket)}
       confirmLabel={t.action}
       danger

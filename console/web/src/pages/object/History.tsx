@@ -120,13 +120,14 @@ export function PastFolder({ bucket, at, asof }: { bucket: string; at: string; a
 type ListingProps = { bucket: string; at: string; asof: string; view?: string; mayRead: boolean; mayRestore: boolean; restoreFolder: (prefix: string) => void }
 
 function Listing({ bucket, at, asof, view, mayRead, mayRestore, restoreFolder }: ListingProps) {
-  const { s3 } = useSession()
+  const session = useSession()
+  const { s3 } = session
   const [typed, setTyped] = useState('')
   const [nameFilter] = useDebouncedValue(typed, 250)
   const list = useInfiniteQuery({
     queryKey: ['folder', view ?? bucket, at + nameFilter, asof],
     initialPageParam: undefined as string | undefined,
-    queryFn: ({ pageParam }) => (view ? listFolder(s3, view, at + nameFilter, pageParam) : listAsOf(s3, bucket, at + nameFilter, new Date(asof), pageParam)),
+    queryFn: ({ pageParam }) => (view ? listFolder(s3, view, at + nameFilter, pageParam) : listAsOf(session, bucket, at + nameFilter, asof, pageParam)),
     getNextPageParam: (page) => page.next,
     refetchOnWindowFocus: false, // A refetch reads all loaded pages again.
   })
@@ -143,9 +144,9 @@ function Listing({ bucket, at, asof, view, mayRead, mayRestore, restoreFolder }:
 
   const source = view ?? bucket
   const restoreFile = useRestore(bucket)
-  const restoreOf = ({ key, folder, version, since }: Entry) => {
+  const restoreOf = ({ key, folder, version, since, etag, modified }: Entry) => {
     if (!mayRestore || since === 'unchanged') return undefined
-    return folder ? () => restoreFolder(key) : () => restoreFile.version({ bucket: source, key, version })
+    return folder ? () => restoreFolder(key) : () => restoreFile.version({ bucket: source, key, version, etag, modified })
   }
 
   const name = (r: Entry) => (

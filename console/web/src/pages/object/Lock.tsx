@@ -4,6 +4,7 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
+import { requireSameObject } from '../../api/edits'
 import { failureOf } from '../../api/failure'
 import { arn, usePermissions } from '../../api/permissions'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
@@ -18,7 +19,7 @@ const x = t.lock
 export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of: HeadObjectCommandOutput }) {
   const { s3 } = useSession()
   const queryClient = useQueryClient()
-  const may = usePermissions(['s3:PutObjectRetention', 's3:PutObjectLegalHold'], arn(bucket, name))
+  const may = usePermissions(['s3:GetObjectRetention', 's3:PutObjectRetention', 's3:GetObjectLegalHold', 's3:PutObjectLegalHold'], arn(bucket, name))
   const maySee = usePermissions(['s3:GetBucketObjectLockConfiguration'], arn(bucket))['s3:GetBucketObjectLockConfiguration']
   const allowed = useQuery({
     queryKey: ['locks', bucket],
@@ -38,21 +39,26 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
   const at = { Bucket: bucket, Key: name, VersionId: o.VersionId }
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['object', bucket, name] })
   const hold = useMutation({
-    mutationFn: (on: boolean) => s3.send(new PutObjectLegalHoldCommand({ ...at, LegalHold: { Status: on ? 'ON' : 'OFF' } })),
+    mutationFn: async (on: boolean) => {
+      await requireSameObject(s3, bucket, name, o)
+      await s3.send(new PutObjectLegalHoldCommand({ ...at, LegalHold: { Status: on ? 'ON' : 'OFF' } }))
+    },
     onSuccess: refresh,
   })
   const retainUntil = new Date(day + 'T23:59:59')
-  const retain = async () => {
-    await s3.send(new PutObjectRetentionCommand({ ...at, Retention: { Mode: mode, RetainUntilDate: retainUntil } }))
+  const retain = async (shown: HeadObjectCommandOutput) => {
+    await requireSameObject(s3, bucket, name, shown)
+    await s3.send(new PutObjectRetentionCommand({ ...at, VersionId: shown.VersionId, Retention: { Mode: mode, RetainUntilDate: retainUntil } }))
     done(x.locked)
     setDay(undefined)
     await refresh()
   }
   const lock = useMutation({ mutationFn: retain })
-  const [confirming, setConfirming] = useState<string>() // the end of the retention period
+  const [confirming, setConfirming] = useState<{ version: HeadObjectCommandOutput; until: string }>()
   if (!allowed.data) return null
   const until = o.ObjectLockRetainUntilDate
   const open = !until || until < new Date()
+  const none = may['s3:GetObjectRetention'] ? x.none : x.unknown // HEAD omits the headers that the user may not read.
   return (
     <section>
       <Title order={3} size="h4" mb={6}>
@@ -60,7 +66,7 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
       </Title>
       <Stack gap="sm">
         <Group justify="space-between" gap="xs">
-          <Text size="sm">{open ? x.none : x[o.ObjectLockMode === 'COMPLIANCE' ? 'compliance' : 'governance'](dateTime(until))}</Text>
+          <Text size="sm">{open ? none : x[o.ObjectLockMode === 'COMPLIANCE' ? 'compliance' : 'governance'](dateTime(until))}</Text>
           {may['s3:PutObjectRetention'] && day === undefined && (
             <Button size="xs" variant="default" onClick={() => setDay('')}>
               {open ? x.lock : x.longer}
@@ -71,8 +77,8 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
           <form
             onSubmit={(e) => {
               e.preventDefault()
-              if (mode === 'COMPLIANCE') setConfirming(dateTime(retainUntil))
-              else lock.mutate()
+              if (mode === 'COMPLIANCE') setConfirming({ version: o, until: dateTime(retainUntil) })
+              else lock.mutate(o)
             }}
           >
             <Group gap="xs" align="flex-end">
@@ -103,11 +109,19 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
           </form>
         )}
         {lock.isError && <Failed error={lock.error} />}
-        <Switch size="sm" label={t.legalHold} description={x.holdWhy} checked={hold.isPending ? hold.variables : o.ObjectLockLegalHoldStatus === 'ON'} disabled={!may['s3:PutObjectLegalHold'] || hold.isPending} onChange={(e) => hold.mutate(e.currentTarget.checked)} />
+        <Switch
+          className="o-immediate"
+          size="sm"
+          label={t.legalHold}
+          description={may['s3:GetObjectLegalHold'] ? x.holdWhy : x.holdUnknown}
+          checked={hold.isPending ? hold.variables : o.ObjectLockLegalHoldStatus === 'ON'}
+          disabled={!may['s3:PutObjectLegalHold'] || hold.isPending}
+          onChange={(e) => hold.mutate(e.currentTarget.checked)}
+        />
         {hold.isError && <Failed error={hold.error} />}
       </Stack>
       {confirming && (
-        <ConfirmDialog open close={() => setConfirming(undefined)} title={x.confirmTitle(confirming)} text={x.complianceWhy} permanent confirmLabel={x.lock} act={retain} />
+        <ConfirmDialog open close={() => setConfirming(undefined)} title={x.confirmTitle(confirming.until)} text={x.complianceWhy} permanent confirmLabel={x.lock} act={() => retain(confirming.version)} />
       )}
     </section>
   )

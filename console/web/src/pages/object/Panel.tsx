@@ -107,8 +107,8 @@ export function ObjectPanel({ bucket, name, versioned, close }: { bucket: string
                           <Facts of={Object.entries(o.Metadata!)} />
                         </section>
                       )}
-                      {may['s3:GetObjectTagging'] && <Tags bucket={bucket} name={name} />}
-                      {may['s3:ListObjectAnnotations'] && <Annotations bucket={bucket} name={name} />}
+                      {may['s3:GetObjectTagging'] && <Tags bucket={bucket} name={name} of={o} />}
+                      {may['s3:ListObjectAnnotations'] && <Annotations bucket={bucket} name={name} of={o} />}
                       <Lock bucket={bucket} name={name} of={o} />
                     </Stack>
                   )
@@ -127,7 +127,7 @@ export function ObjectPanel({ bucket, name, versioned, close }: { bucket: string
       {removing && (
         <DeleteDialog
           bucket={bucket}
-          entries={[{ key: name, size: head.data?.ContentLength, etag: head.data?.ETag }]}
+          entries={[{ key: name, size: head.data?.ContentLength, etag: head.data?.ETag, modified: head.data?.LastModified }]}
           close={() => setRemoving(false)}
           succeeded={() => {
             flushSync(() => setRemoving(false)) // While the dialog exists, its task would block the navigation.

@@ -4,6 +4,8 @@ import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/protect'
 import settings from '#text/settings'
+import { useRequireSameBucket } from '../../api/buckets'
+import { isTransient } from '../../api/failure'
 import { checkProtection, defaultUndoDays, maxUndoDays, protect, type Protection, type Step, stepsFor } from '../../api/protection'
 import { Message } from '../../components/Code'
 import { Form } from '../../components/Form'
@@ -21,6 +23,7 @@ const lengthOf = settings.undoWindow.length
 export function Protect({ bucket, close }: Props) {
   const session = useSession()
   const queries = useQueryClient()
+  const requireSameBucket = useRequireSameBucket(bucket)
   const check = useQuery({
     queryKey: ['protection', bucket],
     queryFn: () => checkProtection(session, bucket),
@@ -39,7 +42,10 @@ export function Protect({ bucket, close }: Props) {
   const steps = state ? stepsFor(state, { days, cleanUp }) : []
 
   const run = useMutation({
-    mutationFn: (shown: Protection) => protect(session, bucket, shown, { days, cleanUp }),
+    mutationFn: async (shown: Protection) => {
+      await requireSameBucket()
+      return protect(session, bucket, shown, { days, cleanUp })
+    },
     onError: () => {
       setCleanUp(cleanUp)
       void check.refetch()
@@ -91,7 +97,7 @@ export function Protect({ bucket, close }: Props) {
           )}
         </>
       )}
-      {run.isError && <Failed error={run.error} heading={t.interrupted} />}
+      {run.isError && <Failed error={run.error} heading={isTransient(run.error) ? t.unconfirmed : t.interrupted} />}
     </Form>
   )
 }

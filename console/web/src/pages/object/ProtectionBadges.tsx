@@ -4,7 +4,7 @@ import text from '#text/buckets'
 import { usePermissions } from '../../api/permissions'
 import type { UsableBucket } from '../../api/schema'
 import { useSession } from '../../shell/session'
-import { type Destination, destinationsOf, stateOf, useTransferErrors } from '../settings/ReplicationState'
+import { type Destination, destinationsOf, hasProblem, useTransferErrors } from '../settings/ReplicationState'
 
 const t = text.protection
 
@@ -16,7 +16,7 @@ const colors: Record<BackupState, string | undefined> = { failing: 'red', comple
 
 function backupStateOf(d: Destination): BackupState {
   if (d.state === 'paused' || d.state === 'disabled') return 'stopped'
-  if (stateOf(d) === 'failing') return 'failing'
+  if (hasProblem(d)) return 'failing'
   if (!d.watermark) return 'unconfirmed'
   const copiesAll = d.rules.some((r) => !r.disabled && r.existing && !r.prefix && Object.keys(r.tags ?? {}).length === 0)
   return copiesAll && !d.lost_versions ? 'complete' : 'partial'

@@ -34,6 +34,7 @@ export function RestoreDeleted({ bucket, folder, close }: { bucket: string; fold
   const omitted = counted.items - counted.firstKeys.length
   return (
     <TaskDialog
+      bucket={bucket}
       title={t.restoreTitle(folder || bucket)}
       confirmLabel={t.restore}
       ready={counted.ready && counted.items > 0}

@@ -3,7 +3,8 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useEffect, useState } from 'react'
 import t from '#text/rewind'
 import type { Rewind, RewindCounts, RewindKey, RewindPreview } from '../../api/schema'
-import { failureOf } from '../../api/failure'
+import { useRequireSameBucket } from '../../api/buckets'
+import { Failure, failureOf, unlessDenied } from '../../api/failure'
 import { refreshObjects } from '../../api/objectQueries'
 import { Message } from '../../components/Code'
 import { Facts } from '../../components/Facts'
@@ -31,13 +32,24 @@ const isActive = (job?: Rewind | null) => job?.state === 'running' || job?.state
 function merge(sum: RewindPreview, page: RewindPreview): RewindPreview {
   const counts = { ...sum.counts }
   for (const name of Object.keys(counts) as (keyof RewindCounts)[]) counts[name] += page.counts[name]
-  return { counts, keys: [...(sum.keys ?? []), ...(page.keys ?? [])].slice(0, maxKeys), warnings: sum.warnings, next: page.next }
+  return { counts, keys: [...(sum.keys ?? []), ...(page.keys ?? [])].slice(0, maxKeys), started: sum.started, warnings: sum.warnings, next: page.next }
+}
+
+function Warnings({ list }: { list?: string[] | null }) {
+  return list?.map((warning) => (
+    <Alert key={warning} color="yellow" variant="light" icon={<IconWarning />}>
+      <Text size="sm" className="o-sentence">
+        <Message text={warning} />
+      </Text>
+    </Alert>
+  ))
 }
 
 /** Shows a dry run of a point-in-time restore, and starts the restore. */
 export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; prefix: string; asof: string; close: () => void }) {
   const { admin } = useSession()
   const queries = useQueryClient()
+  const requireSameBucket = useRequireSameBucket(bucket)
   const [deleteNewer, setDeleteNewer] = useState(false)
   const [times, setTimes] = useState<string | null>(null)
   const [target, setTarget] = useState(asof)
@@ -46,7 +58,7 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
   const preview = useQuery({
     queryKey,
     gcTime: 0,
-    refetchOnWindowFocus: false,
+    staleTime: Infinity, // The restore is based on this dry run.
     queryFn: async ({ signal }) => {
       let sum = await admin.post('rewinds/preview', request)
       while (sum.next && !signal.aborted) {
@@ -57,7 +69,14 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
     },
   })
   const start = useMutation({
-    mutationFn: () => admin.post('rewinds/start', request),
+    mutationFn: async () => {
+      await requireSameBucket()
+      const previewed = preview.data?.started
+      const latest = (await unlessDenied(admin.get('rewinds', { bucket })))?.rewind
+      const isSuperseded = latest && previewed && Date.parse(latest.started) >= Date.parse(previewed)
+      if (isSuperseded) throw new Failure('refused', t.startedMeanwhile).withConsequence(t.checkJob)
+      return admin.post('rewinds/start', { ...request, keep_since: previewed })
+    },
     onSuccess: async (rewind) => {
       await queries.cancelQueries({ queryKey: ['rewind', bucket] })
       queries.setQueryData(['rewind', bucket], { rewind })
@@ -82,13 +101,7 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
           </Text>
         </Group>
       )}
-      {p?.warnings?.map((warning) => (
-        <Alert key={warning} color="yellow" variant="light" icon={<IconWarning />}>
-          <Text size="sm" className="o-sentence">
-            <Message text={warning} />
-          </Text>
-        </Alert>
-      ))}
+      <Warnings list={p?.warnings} />
       {p && <Outcomes counts={p.counts} labels={t.planned} title={t.keys} keys={p.keys?.slice(0, maxKeys) ?? []} total={examined(p.counts) - p.counts.unchanged} />}
     </Form>
   )
@@ -103,7 +116,13 @@ export function RewindJob({ bucket }: { bucket: string }) {
     queryFn: () => admin.get('rewinds', { bucket }),
     refetchInterval: (query) => isActive(query.state.data?.rewind) && 1000,
   })
-  const cancel = useMutation({ mutationFn: () => admin.post('rewinds/cancel', { bucket }), onSettled: () => status.refetch() })
+  const cancel = useMutation({
+    mutationFn: async (shown: Rewind) => {
+      if ((await admin.get('rewinds', { bucket })).rewind?.started !== shown.started) throw new Failure('refused', t.otherJob)
+      await admin.post('rewinds/cancel', { bucket })
+    },
+    onSettled: () => status.refetch(),
+  })
   const job = status.data?.rewind
   const ended = job && !isActive(job) && job.started
   useEffect(() => {
@@ -130,6 +149,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
             <Message text={job.error} />
           </Alert>
         )}
+        <Warnings list={job.warnings} />
         <Outcomes counts={counts} labels={t.outcomes} title={counts.failed > 0 ? t.keysLeft : t.keysKept} keys={job.keys ?? []} total={counts.no_version + counts.skipped + counts.failed} />
         {cancel.isError && <Failed error={cancel.error} />}
         <Group justify="space-between" gap="xs">
@@ -137,7 +157,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
             {isActive(job) ? t.continues : job.ended && t.ended(ago(job.ended))}
           </Text>
           {job.state === 'running' && (
-            <Button size="xs" variant="default" loading={cancel.isPending} onClick={() => cancel.mutate()}>
+            <Button size="xs" variant="default" loading={cancel.isPending} onClick={() => cancel.mutate(job)}>
               {t.cancel}
             </Button>
           )}

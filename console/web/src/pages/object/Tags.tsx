@@ -1,8 +1,9 @@
 import { ActionIcon, Badge, Button, Group, Stack, Text, TextInput, Title } from '@mantine/core'
-import type { Tag } from '@aws-sdk/client-s3'
+import type { HeadObjectCommandOutput, Tag } from '@aws-sdk/client-s3'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/object'
+import { requireSameObject } from '../../api/edits'
 import { Failure } from '../../api/failure'
 import { arn, usePermissions } from '../../api/permissions'
 import { readTags, updateTags, withoutTag, withTag } from '../../api/tags'
@@ -11,7 +12,7 @@ import { done } from '../../components/notices'
 import { Failed, Loaded } from '../../components/State'
 import { useSession } from '../../shell/session'
 
-export function Tags({ bucket, name }: { bucket: string; name: string }) {
+export function Tags({ bucket, name, of }: { bucket: string; name: string; of: HeadObjectCommandOutput }) {
   const { s3 } = useSession()
   const queryClient = useQueryClient()
   const may = usePermissions(['s3:PutObjectTagging'], arn(bucket, name))
@@ -21,7 +22,10 @@ export function Tags({ bucket, name }: { bucket: string; name: string }) {
   const [newTag, setNewTag] = useState<Tag>() // undefined if the form is closed
   const adding = newTag !== undefined
   const save = useMutation({
-    mutationFn: (change: (current: Tag[]) => Tag[]) => updateTags(s3, at, change),
+    mutationFn: async (change: (current: Tag[]) => Tag[]) => {
+      await requireSameObject(s3, bucket, name, of)
+      await updateTags(s3, at, change)
+    },
     onSuccess: () => {
       setNewTag(undefined)
       done(t.saved)

@@ -76,6 +76,7 @@ export function TransferDialog({ bucket, entries, verb, parent, close, succeeded
   const name = parent === undefined ? entries[0].key : titleOf(bucket, entries[0].key)
   return (
     <TaskDialog
+      bucket={bucket}
       title={`${t[verb]} ${entries.length === 1 ? name : text.entries(entries.length, count(entries.length))}`}
       confirmLabel={t[verb]}
       ready={counted.ready && !!job.to.bucket && !unnamed && !overlapping && !dotted}

@@ -1,12 +1,14 @@
 import { ActionIcon, Badge, Group, Paper, Text, Tooltip } from '@mantine/core'
 import { DeleteObjectCommand } from '@aws-sdk/client-s3'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import { type ReactNode, useState } from 'react'
+import { type ReactNode, useRef, useState } from 'react'
 import t from '#text/object'
-import { Failure } from '../../api/failure'
+import { same } from '../../api/edits'
+import { Failure, failureOf, unlessMissing } from '../../api/failure'
 import { type Listed, listVersionsOf } from '../../api/history'
 import { refreshObjects } from '../../api/objectQueries'
 import { arn, usePermissions } from '../../api/permissions'
+import { changeFailure } from '../../api/unconfirmed'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { bytes, exactTime } from '../../components/format'
 import { IconDownload, IconEye, IconRestore, IconTrash } from '../../components/icons'
@@ -24,6 +26,9 @@ const timeOf = (v: Listed) => (v.LastModified ? exactTime(v.LastModified) : '')
 
 const isSame = (a: Listed, b: Listed) =>
   a.VersionId === b.VersionId && a.ETag === b.ETag && a.LastModified?.getTime() === b.LastModified?.getTime()
+
+/** Identifies the current version, and the one that its deletion would make current. */
+const newestTwo = (versions: Listed[]) => versions.slice(0, 2).map((v) => v.VersionId)
 
 /** Lists the latest 1,000 versions of an object, and restores and deletes them. */
 export function Versions({ bucket, name }: { bucket: string; name: string }) {
@@ -50,7 +55,12 @@ export function Versions({ bucket, name }: { bucket: string; name: string }) {
         </>
       )}
       {mayRestore && !v.IsLatest && (
-        <ActionButton label={t.restoreOne(timeOf(v))} icon={<IconRestore size={16} />} busy={restore.busy} act={() => restore.version({ bucket, key: name, version: v.VersionId })} />
+        <ActionButton
+          label={t.restoreOne(timeOf(v))}
+          icon={<IconRestore size={16} />}
+          busy={restore.busy}
+          act={() => restore.version({ bucket, key: name, version: v.VersionId, etag: v.ETag, modified: v.LastModified })}
+        />
       )}
       {mayDelete && <ActionButton label={t.deleteVersion(timeOf(v))} icon={<IconTrash size={16} />} act={() => setRemoving(v)} />}
     </>
@@ -104,21 +114,39 @@ export function Versions({ bucket, name }: { bucket: string; name: string }) {
         )}
       </Loaded>
       {restore.dialog}
-      {removing && <DeleteVersion bucket={bucket} name={name} version={removing} close={() => setRemoving(undefined)} />}
+      {removing && <DeleteVersion bucket={bucket} name={name} version={removing} listed={versions.data} close={() => setRemoving(undefined)} />}
     </>
   )
 }
 
-function DeleteVersion({ bucket, name, version, close }: { bucket: string; name: string; version: Listed; close: () => void }) {
+type DeleteProps = { bucket: string; name: string; version: Listed; listed?: Listed[]; close: () => void }
+
+function DeleteVersion({ bucket, name, version, listed = [], close }: DeleteProps) {
   const { s3 } = useSession()
   const queries = useQueryClient()
+  const attempted = useRef(false)
+  const [shown] = useState(listed)
 
   const remove = async () => {
     // If versioning is suspended, each write reuses the ID "null", so an ID does not identify the content.
     const now = await listVersionsOf(s3, bucket, name)
-    if (!now.some((v) => isSame(v, version))) throw new Failure('refused', t.versionChanged)
+    const current = now.find((v) => isSame(v, version))
+    if (!current && attempted.current) {
+      // The response to the earlier attempt may have been lost.
+      if (now.some((v) => v.VersionId === version.VersionId)) throw new Failure('refused', t.versionRewritten)
+      return
+    }
+    if (!current) throw new Failure('refused', t.versionChanged)
+    if (current.IsLatest && !version.IsLatest) throw new Failure('refused', t.becameCurrent)
+    if (version.IsLatest && !same(newestTwo(shown), newestTwo(now))) throw new Failure('refused', t.historyChanged)
 
-    await s3.send(new DeleteObjectCommand({ Bucket: bucket, Key: name, VersionId: version.VersionId }))
+    // The condition protects a write that arrives after the listing, or before the SDK repeats the request.
+    const condition = version.VersionId === 'null' && { IfMatch: version.ETag, IfMatchLastModifiedTime: version.LastModified, IfMatchSize: version.Size ?? 0 }
+    const command = new DeleteObjectCommand({ Bucket: bucket, Key: name, VersionId: version.VersionId, ...condition })
+    attempted.current = true
+    await unlessMissing(s3.send(command)).catch((error: unknown) => {
+      throw failureOf(error).code === 'PreconditionFailed' ? new Failure('refused', t.versionRewritten) : changeFailure(error)
+    })
   }
 
   return (
@@ -126,7 +154,7 @@ function DeleteVersion({ bucket, name, version, close }: { bucket: string; name:
       open
       close={close}
       title={version.marker ? t.removeMarkerTitle : t.deleteVersionTitle}
-      text={`${timeOf(version)}. ${version.IsLatest ? t.previousBecomesCurrent : ''}`}
+      text={`${timeOf(version)}. ${version.marker ? '' : t.deletesTags} ${version.IsLatest ? t.previousBecomesCurrent : ''}`}
       permanent
       confirmLabel={t.delete}
       act={() => remove().finally(() => refreshObjects(queries))}

@@ -1,9 +1,8 @@
 import { useMutation, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import text from '#text/objects'
-import type { Location } from '../../api/copy'
 import { refreshObjects } from '../../api/objectQueries'
-import { applyRestore, planRestore, planUndelete, type Restore } from '../../api/restore'
+import { applyRestore, planRestore, planUndelete, type Restore, type Source } from '../../api/restore'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { bytes, exactTime } from '../../components/format'
 import { done, failed } from '../../components/notices'
@@ -55,7 +54,7 @@ export function useRestore(bucket: string) {
 
   return {
     /** Makes a version, or an object of a view, the current object. */
-    version: (from: Location) => start.mutate(() => planRestore(s3, bucket, from)),
+    version: (from: Source) => start.mutate(() => planRestore(s3, bucket, from)),
     /** Brings back the last version of a deleted object. */
     deleted: (key: string) => start.mutate(() => planUndelete(s3, bucket, key)),
     busy: start.isPending,

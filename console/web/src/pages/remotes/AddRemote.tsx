@@ -9,7 +9,7 @@ import { Form } from '../../components/Form'
 import { IconPlus } from '../../components/icons'
 import { done } from '../../components/notices'
 import { useSession } from '../../shell/session'
-import { plainText, useSetRemotes } from './remotes'
+import { plainText, remotesNamed, useSetRemotes } from './remotes'
 
 /** Shows a button that opens the form for a new remote, if the user may add one. The user must be able to list remotes. */
 export function AddRemote({ small }: { small?: boolean }) {
@@ -46,8 +46,8 @@ export function useNewRemote(added: (name: string) => void) {
   const save = useMutation({
     mutationFn: async () => {
       // The route would replace an existing remote, which imports and rules may be using.
-      const { remotes } = await admin.get('remotes')
-      if (remotes?.some((r) => r.name === request.name)) throw new Failure('refused', t.taken)
+      const existing = await remotesNamed(admin, request.name)
+      if (existing.length > 0) throw new Failure('refused', t.taken)
       return admin.secret('remotes/set', request)
     },
     onSuccess: (list) => {

@@ -6,7 +6,8 @@ import { useState } from 'react'
 import t from '#text/backup'
 import replication from '#text/replication'
 import { isBucketName, useBucketNames } from '../../api/bucketNames'
-import { requireUnchanged } from '../../api/edits'
+import { useRequireSameBucket } from '../../api/buckets'
+import { requireUnchanged, runInOrder } from '../../api/edits'
 import { arn, usePermissions } from '../../api/permissions'
 import type { BucketReplication, Remote, RemoteBucket } from '../../api/schema'
 import { Form } from '../../components/Form'
@@ -19,7 +20,7 @@ import type { Versioning } from '../../api/objects'
 import { useVersioning } from '../object/useVersioning'
 import { requireReplaces, useChanged } from '../settings/ReplicationRule'
 import { RemoteFields, useNewRemote } from './AddRemote'
-import { plainText, useRemotes } from './remotes'
+import { plainText, useRemotes, useRequireSameRemote } from './remotes'
 
 const actions = ['admin:ListRemotes', 'admin:GrantRemote', 'admin:GetReplication', 'admin:SetReplication']
 
@@ -37,10 +38,12 @@ export function BackUp({ bucket: given, close }: Props) {
   const queries = useQueryClient()
   const names = useBucketNames()
   const remotes = useRemotes()
+  const requireSameRemote = useRequireSameRemote(remotes)
   const mayAddRemote = usePermissions(['admin:SetRemote'])['admin:SetRemote']
   const [picked, setPicked] = useState('')
   const bucket = given ?? picked
   const changed = useChanged(bucket)
+  const requireSameBucket = useRequireSameBucket(bucket)
   const [chosenRemote, setRemote] = useState<string>()
   const remote = chosenRemote ?? remotes.data?.remotes?.[0]?.name ?? '' // '' stands for a new remote.
   const newRemote = useNewRemote(setRemote)
@@ -62,16 +65,16 @@ export function BackUp({ bucket: given, close }: Props) {
   const start = useMutation({
     mutationFn: async () => {
       // Versioning cannot be turned off again, so the checks come first.
+      await requireSameBucket()
+      await requireSameRemote(remote)
       await requireReplaces(admin, bucket, path)
       const now = await admin.get('remotes/bucket', { remote, bucket: target })
       if (accepted !== path) requireUnchanged(destination.data?.has_objects, now.has_objects)
 
-      if (enableVersioning) {
-        await s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: 'Enabled' } }))
-        void queries.invalidateQueries({ queryKey: ['settings', bucket, 'versioning'] })
-      }
+      const enable = () => s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: 'Enabled' } }))
       const deletions = enableVersioning || source.data?.versioned ? { delete_markers: deletes } : { deletes }
-      await admin.post('replication/add', { bucket, destination: path, existing: true, create_destination: true, ...deletions })
+      const addRule = () => admin.post('replication/add', { bucket, destination: path, existing: true, create_destination: true, ...deletions })
+      await runInOrder(enableVersioning ? [enable, addRule] : [addRule], t.versioningEnabled(bucket))
       await changed(t.started(bucket))
     },
     onSuccess: () => {
@@ -79,7 +82,9 @@ export function BackUp({ bucket: given, close }: Props) {
       navigate(to('delivery'))
     },
     onError: destination.retry,
-    onSettled: () => void queries.invalidateQueries({ queryKey: ['versioning', bucket] }),
+    onSettled: () => {
+      for (const queryKey of [['versioning', bucket], ['settings', bucket, 'versioning']]) void queries.invalidateQueries({ queryKey })
+    },
   })
 
   const sourceField = given === undefined && (

@@ -2,27 +2,33 @@ import { PasswordInput, Text, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
+import { requireUnchanged } from '../../api/edits'
 import type { Remote } from '../../api/schema'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { useSession } from '../../shell/session'
-import { plainText, useSetRemotes } from './remotes'
+import { plainText, remotesNamed, useSetRemotes } from './remotes'
 
 /** Replaces the credentials of a remote, if the remote accepts the new ones. */
 export function ChangeKeys({ remote, close }: { remote: Remote; close: () => void }) {
   const { admin } = useSession()
   const setRemotes = useSetRemotes()
+  const [shown] = useState(remote)
   const [accessKey, setAccessKey] = useState(remote.access_key)
   const [secretKey, setSecretKey] = useState('')
   const [token, setToken] = useState('')
   const save = useMutation({
-    mutationFn: () =>
-      admin.secret('remotes/set-keys', {
+    mutationFn: async () => {
+      const [current] = await remotesNamed(admin, remote.name)
+      requireUnchanged(shown.revision, current?.revision)
+
+      return admin.secret('remotes/set-keys', {
         name: remote.name,
         access_key: accessKey.trim(),
         secret_key: secretKey, // A secret key may start or end with a space.
         session_token: token.trim(),
-      }),
+      })
+    },
     onSuccess: (list) => {
       setRemotes(list)
       done(t.keysChanged(remote.name))

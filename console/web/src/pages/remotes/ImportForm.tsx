@@ -4,7 +4,10 @@ import { useState } from 'react'
 import common from '#text/common'
 import imports from '#text/imports'
 import t from '#text/remotes'
+import { same } from '../../api/edits'
+import { Failure } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
+import type { ImportList } from '../../api/schema'
 import { Message } from '../../components/Code'
 import { Form } from '../../components/Form'
 import { count } from '../../components/format'
@@ -13,15 +16,40 @@ import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
-import { asksToShareBuckets, bandwidthOf, plainText } from './remotes'
+import { asksToShareBuckets, bandwidthOf, plainText, useRemotes, useRequireSameRemote } from './remotes'
 
 const maxSuggestions = 100
+
+/** Returns the properties of the import from a remote that a start would override. */
+function settingsOf(list: ImportList, remote: string) {
+  const of = list.imports?.find((other) => other.remote === remote)
+  return of && [of.state === 'canceled', of.state === 'finished', of.bandwidth, of.all_buckets || of.buckets?.map((b) => b.name)]
+}
+
+/** Returns a function that throws if the import from a remote has changed since the page showed it, or else since the dialog opened. */
+function useRequireSameImport(mayList: boolean) {
+  const { admin } = useSession()
+  const queries = useQueryClient()
+  const initialData = () => queries.getQueriesData<ImportList>({ queryKey: ['imports'], type: 'active' })[0]?.[1]
+  const query = { queryKey: ['shownImports'], queryFn: () => admin.get('imports'), staleTime: Infinity, gcTime: 0 }
+  useQuery({ ...query, initialData, enabled: mayList })
+  return async (remote: string) => {
+    if (!mayList) return
+    const shown = settingsOf(await queries.ensureQueryData(query), remote)
+    const list = await admin.get('imports')
+    // A start would replace the final pass by an ordinary one.
+    if (list.imports?.some((of) => of.remote === remote && of.state === 'finishing')) throw new Failure('refused', imports.isFinishing)
+    if (!same(shown, settingsOf(list, remote))) throw new Failure('refused', imports.startedMeanwhile).withConsequence(imports.checkState)
+  }
+}
 
 /** Starts an import from one of the given remotes, and then opens the Imports page. */
 export function ImportForm({ remotes, close }: { remotes: string[]; close: () => void }) {
   const { admin } = useSession()
   const queries = useQueryClient()
   const may = usePermissions(['admin:CheckImport', 'admin:ListImports'])
+  const requireSameRemote = useRequireSameRemote(useRemotes(false))
+  const requireSameImport = useRequireSameImport(may['admin:ListImports'])
   const [remote, setRemote] = useState(remotes[0])
   const [scope, setScope] = useState('all')
   const [buckets, setBuckets] = useState<string[]>([])
@@ -41,15 +69,18 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
     if (may['admin:ListImports']) navigate(to('imports'))
   }
   const start = useMutation({
-    mutationFn: () =>
-      admin.post('imports/start', {
+    mutationFn: async () => {
+      await requireSameRemote(remote)
+      await requireSameImport(remote)
+      return admin.post('imports/start', {
         remote,
         buckets: scope === 'all' ? undefined : buckets,
         // A running import keeps the options that a request omits.
         skip_identities: skipIdentities || undefined,
         share_buckets: shareBuckets || undefined,
         bandwidth: bandwidthOf(bandwidth) || undefined,
-      }),
+      })
+    },
     onSuccess: ({ notes }) => {
       void queries.invalidateQueries({ queryKey: ['imports'] })
       void queries.invalidateQueries({ queryKey: ['buckets'] })
@@ -115,7 +146,12 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
         onChange={(e) => setBandwidth(e.currentTarget.value)}
         {...plainText}
       />
-      <Checkbox label={t.skipIdentities} checked={skipIdentities} onChange={(e) => setSkipIdentities(e.currentTarget.checked)} />
+      <Checkbox
+        label={t.skipIdentities}
+        description={imports.resetsIdentities}
+        checked={skipIdentities}
+        onChange={(e) => setSkipIdentities(e.currentTarget.checked)}
+      />
       {(shareBuckets || asksToShareBuckets(start.error)) && (
         <Checkbox label={imports.shareBuckets} checked={shareBuckets} onChange={(e) => setShareBuckets(e.currentTarget.checked)} />
       )}

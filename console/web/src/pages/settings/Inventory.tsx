@@ -1,10 +1,12 @@
 import { ActionIcon, Autocomplete, Button, Checkbox, Group, Paper, Select, SimpleGrid, Stack, Switch, Text, TextInput } from '@mantine/core'
 import { DeleteBucketInventoryConfigurationCommand, type InventoryConfiguration, type InventoryFormat, type InventoryFrequency, type InventoryOptionalField, ListBucketInventoryConfigurationsCommand, PutBucketInventoryConfigurationCommand } from '@aws-sdk/client-s3'
 import { useQuery } from '@tanstack/react-query'
+import common from '#text/common'
 import t from '#text/settings'
 import { IconClose, IconPlus } from '../../components/icons'
 import { useSession } from '../../shell/session'
-import { listBuckets } from '../buckets'
+import { listBuckets } from '../../api/buckets'
+import { runInOrder, same } from '../../api/edits'
 import { type SettingProps, Setting } from './Setting'
 
 type Lists = { lists: InventoryConfiguration[] }
@@ -39,11 +41,13 @@ export function Inventory({ bucket, may }: SettingProps) {
         }
       }}
       put={async ({ lists }, before) => {
-        for (const l of lists) {
-          const previous = before.lists.find((b) => b.Id === l.Id)
-          if (JSON.stringify(previous) !== JSON.stringify(l)) await s3.send(new PutBucketInventoryConfigurationCommand({ Bucket: bucket, Id: l.Id, InventoryConfiguration: l }))
-        }
-        for (const b of before.lists) if (!lists.some((l) => l.Id === b.Id)) await s3.send(new DeleteBucketInventoryConfigurationCommand({ Bucket: bucket, Id: b.Id }))
+        const changed = lists.filter((l) => !before.lists.some((b) => same(b, l)))
+        const removed = before.lists.filter((b) => !lists.some((l) => l.Id === b.Id))
+        const steps = [
+          ...changed.map((l) => () => s3.send(new PutBucketInventoryConfigurationCommand({ Bucket: bucket, Id: l.Id, InventoryConfiguration: l }))),
+          ...removed.map(({ Id }) => () => s3.send(new DeleteBucketInventoryConfigurationCommand({ Bucket: bucket, Id }))),
+        ]
+        await runInOrder(steps, common.partlySaved)
       }}
       validate={(v) => v.lists.some((l) => (target(l)?.Bucket ?? arnOf) === arnOf) && x.incomplete}
       badge={(v) => v.lists.length > 0 && x.count(v.lists.length)}

@@ -4,7 +4,7 @@ import { useQuery } from '@tanstack/react-query'
 import t from '#text/settings'
 import { Link, to } from '../../components/router'
 import { useSession } from '../../shell/session'
-import { listBuckets } from '../buckets'
+import { listBuckets } from '../../api/buckets'
 import { type SettingProps, Setting } from './Setting'
 
 type Log = { target: string; prefix: string; rest?: LoggingEnabled }

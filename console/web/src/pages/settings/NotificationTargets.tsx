@@ -5,7 +5,7 @@ import t from '#text/settings'
 import type { NotifyTarget } from '../../api/schema'
 import { requireUnchanged, requireUnused } from '../../api/edits'
 import { usePermissions } from '../../api/permissions'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
@@ -69,20 +69,33 @@ export function TargetList({ targets, edit, remove }: { targets: NotifyTarget[];
 }
 
 /** Asks for confirmation, and removes a target. */
-export function RemoveTarget({ name, close }: { name: string; close: () => void }) {
+export function RemoveTarget({ target, close }: { target: NotifyTarget; close: () => void }) {
   const { admin, account } = useSession()
   const queries = useQueryClient()
-  const remove = async () => {
-    await admin.post('notify/remove', { account, name })
+  const { name } = target
+  const read = async () => {
+    const { targets } = await admin.get('notify/targets')
+    return targets?.filter((other) => other.account === account && other.name === name).map((other) => other.revision) ?? []
+  }
+  const deleted = async () => {
     await queries.invalidateQueries({ queryKey: ['targets'] })
     done(y.removed(name))
   }
-  return <ConfirmDialog open close={close} title={y.removeTitle(name)} text={y.removeWhy} permanent confirmLabel={y.remove} act={remove} />
+  return (
+    <DeleteDialog
+      open
+      close={close}
+      title={y.removeTitle(name)}
+      text={y.removeWhy}
+      permanent
+      confirmLabel={y.remove}
+      shown={[target.revision]}
+      read={read}
+      remove={() => admin.post('notify/remove', { account, name })}
+      deleted={deleted}
+    />
+  )
 }
-
-/** Returns the parts of a target that its form replaces. */
-const settingsOf = (target?: NotifyTarget) =>
-  target && [target.url, target.format, target.has_token, target.tls_ca, target.tls_cert, target.tls_skip_verify]
 
 /** Edits the given target, or creates one. A new target cannot have a name in `taken`, because it would replace a target that is in use. */
 export function TargetForm({ target, taken, close }: { target?: NotifyTarget; taken: string[]; close: () => void }) {
@@ -100,7 +113,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
   const save = useMutation({
     mutationFn: async () => {
       const current = ((await admin.get('notify/targets')).targets ?? []).filter((other) => other.account === account)
-      if (target) requireUnchanged(settingsOf(target), settingsOf(current.find((other) => other.name === name)))
+      if (target) requireUnchanged(target.revision, current.find((other) => other.name === name)?.revision)
       else requireUnused(name, current.map((other) => other.name))
 
       const secret = (type === 'nats' && credentials.trim()) || token.trim()

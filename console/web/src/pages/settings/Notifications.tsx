@@ -127,7 +127,7 @@ export function Notifications({ bucket, may }: SettingProps) {
       </Setting>
       {creating && <TargetForm taken={targets?.map((a) => a.name) ?? []} close={() => setCreating(false)} />}
       {editing && <TargetForm target={editing} taken={[]} close={() => setEditing(undefined)} />}
-      {removing && <RemoveTarget name={removing.name} close={() => setRemoving(undefined)} />}
+      {removing && <RemoveTarget target={removing} close={() => setRemoving(undefined)} />}
     </>
   )
 }

@@ -46,7 +46,7 @@ export function Policy({ bucket, may }: SettingProps) {
   const { s3, account } = useSession()
   const x = t.policy
   const mayPut = may['s3:PutBucketPolicy']
-  const block = useQuery<Block>({ queryKey: ['settings', bucket, 'block'], enabled: false }).data // That section asks for confirmation.
+  const block = useQuery<{ value: Block }>({ queryKey: ['settings', bucket, 'block'], enabled: false }).data?.value // That section loads it.
   const [sharingFolder, setSharingFolder] = useState(false)
   return (
     <Setting<{ text: string }>

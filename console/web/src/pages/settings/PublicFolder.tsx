@@ -4,6 +4,7 @@ import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/publicFolder'
 import { blocksPolicies, list, makeFolderPublic, planPublicFolder, type PublicFolderPlan } from '../../api/bucketPolicy'
+import { useRequireSameBucket } from '../../api/buckets'
 import { folderPrefix } from '../../api/folders'
 import { Form } from '../../components/Form'
 import { IconWarning } from '../../components/icons'
@@ -18,6 +19,7 @@ import { StatementList } from './StatementList'
 export function PublicFolder({ bucket, close }: { bucket: string; close: () => void }) {
   const session = useSession()
   const queries = useQueryClient()
+  const requireSameBucket = useRequireSameBucket(bucket)
   const check = useQuery({
     queryKey: ['publicFolder', bucket],
     queryFn: () => planPublicFolder(session, bucket),
@@ -31,7 +33,10 @@ export function PublicFolder({ bucket, close }: { bucket: string; close: () => v
   const prefix = folderPrefix(folder)
 
   const save = useMutation({
-    mutationFn: (shown: PublicFolderPlan) => makeFolderPublic(session, bucket, prefix, shown),
+    mutationFn: async (shown: PublicFolderPlan) => {
+      await requireSameBucket()
+      await makeFolderPublic(session, bucket, prefix, shown)
+    },
     onSuccess: () => {
       done(t.done(`${bucket}/${prefix}`))
       close()

@@ -3,6 +3,7 @@ import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import backup from '#text/backup'
 import t from '#text/replication'
+import { useRequireSameBucket } from '../../api/buckets'
 import type { BucketReplication, KeyProblem, ReplicationRule, ReplicationStatus } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
@@ -15,7 +16,7 @@ import { AddRemote } from '../remotes/AddRemote'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
 import { useRemotes } from '../remotes/remotes'
 import { isEditable, RemoveRule, requireReplaces, RuleForm, useChanged } from './ReplicationRule'
-import { DestinationState, describeRule, excludesExisting, useTransferErrors } from './ReplicationState'
+import { DestinationState, describeRule, excludesExisting, lastAnswerOf, useTransferErrors, verificationOf } from './ReplicationState'
 import { type SettingProps, SettingFrame } from './Setting'
 
 type Dialog = { kind: 'add' | 'backUp' } | { kind: 'edit' | 'remove'; rule: ReplicationRule } | { kind: 'resync'; destination: string }
@@ -26,6 +27,12 @@ const isBusy = (d: ReplicationStatus) => d.pending > 1000
 export function Replication({ bucket, may }: SettingProps) {
   const { admin } = useSession()
   const changed = useChanged(bucket)
+  const requireSameBucket = useRequireSameBucket(bucket)
+  const resync = async (destination: string) => {
+    await requireSameBucket()
+    await admin.post('replication/resync', { bucket, destination })
+    await changed(t.resyncing)
+  }
   const mayChange = may['s3:PutReplicationConfiguration']
   const status = useQuery({
     queryKey: ['settings', bucket, 'replication'],
@@ -85,7 +92,7 @@ export function Replication({ bucket, may }: SettingProps) {
           title={t.resyncTitle(dialog.destination)}
           text={t.resyncWhy}
           confirmLabel={t.resync}
-          act={() => admin.post('replication/resync', { bucket, destination: dialog.destination }).then(() => changed(t.resyncing))}
+          act={() => resync(dialog.destination)}
         />
       )}
     </SettingFrame>
@@ -99,6 +106,10 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
   const retry = useMutation({
     mutationFn: () => admin.post('replication/retry', { bucket: of.bucket, destination: d.destination }).then(() => changed(t.retrying)),
   })
+  const verify = useMutation({
+    mutationFn: () => admin.post('replication/verify', { bucket: of.bucket, destination: d.destination }).then(() => changed(t.verifyStarted)),
+  })
+  const verification = [d.verifying ? t.verifying : d.compared && t.compared(ago(d.compared)), !!d.expiry_days && t.expiry(d.expiry_days), verificationOf(d)]
   const rules = of.rules?.filter((r) => r.destination === d.destination) ?? []
   const partialRules = rules.filter(excludesExisting)
   const losses = !!(d.lost_versions || d.withheld_deletions)
@@ -124,6 +135,9 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
           <Text size="sm" c="dimmed">
             {backlog.filter(Boolean).join(' ')}
           </Text>
+          <Text size="sm" c="dimmed">
+            {verification.filter(Boolean).join(' ')}
+          </Text>
         </div>
         {partialRules.map((r) => <Exclusion key={r.id} rule={r} of={of} mayChange={!!open} />)}
         {d.error && (
@@ -131,8 +145,10 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
             <Text size="sm" className="o-sentence">
               <Message text={d.error} />
             </Text>
+            {lastAnswerOf(d) && <Text size="sm">{lastAnswerOf(d)}</Text>}
           </Alert>
         )}
+        {!!d.missing_copies && <KeyProblems title={t.misses(d.missing_copies, count(d.missing_copies))} list={d.misses ?? []} total={d.missing_copies} />}
         {d.failed > 0 && <KeyProblems title={t.failed(d.failed, count(d.failed))} list={d.failures ?? []} total={d.failed} />}
         {!!d.lost_versions && (
           <KeyProblems title={t.lost(d.lost_versions, count(d.lost_versions))} list={d.lost ?? []} total={d.lost_versions} />
@@ -147,11 +163,17 @@ function Destination({ of, status: d, open }: { of: BucketReplication; status: R
           {rules.map((r) => <Rule key={r.id} rule={r} of={of} open={open} />)}
         </ul>
         {retry.isError && <Failed error={retry.error} />}
+        {verify.isError && <Failed error={verify.error} />}
         {open && (
           <Group gap="xs">
             {d.failed > 0 && (
               <Button size="xs" variant="default" loading={retry.isPending} onClick={() => retry.mutate()}>
                 {t.retry}
+              </Button>
+            )}
+            {d.state !== 'paused' && d.state !== 'disabled' && (
+              <Button size="xs" variant="default" loading={verify.isPending} onClick={() => verify.mutate()}>
+                {t.verify}
               </Button>
             )}
             <Button size="xs" variant="default" onClick={() => open({ kind: 'resync', destination: d.destination })}>
@@ -169,8 +191,10 @@ function Exclusion({ rule, of, mayChange }: { rule: ReplicationRule; of: BucketR
   const { admin } = useSession()
   const changed = useChanged(of.bucket)
   const { destination, prefix, delete_markers, deletes, bandwidth } = rule
+  const requireSameBucket = useRequireSameBucket(of.bucket)
   const include = useMutation({
     mutationFn: async () => {
+      await requireSameBucket()
       await requireReplaces(admin, of.bucket, destination, prefix, rule)
       await admin.post('replication/add', { bucket: of.bucket, destination, prefix, delete_markers, deletes, bandwidth, existing: true })
       await changed(t.copyingExisting)

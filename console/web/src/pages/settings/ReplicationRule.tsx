@@ -4,18 +4,21 @@ import { useState } from 'react'
 import t from '#text/replication'
 import type { BucketReplication, ReplicationRule } from '../../api/schema'
 import type { AdminClient } from '../../api/admin'
+import { useRequireSameBucket } from '../../api/buckets'
 import { requireUnchanged } from '../../api/edits'
 import { Failure, failureOf } from '../../api/failure'
-import { ConfirmDialog } from '../../components/ConfirmDialog'
+import { DeleteDialog } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
 import { exactSize } from '../../components/format'
 import { done } from '../../components/notices'
 import { useSession } from '../../shell/session'
-import { bandwidthOf, plainText } from '../remotes/remotes'
+import { bandwidthOf, plainText, useRemotes, useRequireSameRemote } from '../remotes/remotes'
 
 /** Returns the rule that the route replication/add would replace: the first one with this destination and prefix, and without tags. */
 const replaced = (of: BucketReplication, destination: string, prefix = '') =>
   of.rules?.find((r) => r.destination === destination && (r.prefix ?? '') === prefix && Object.keys(r.tags ?? {}).length === 0)
+
+const settingsOf = (rule?: ReplicationRule) => ({ ...rule, warnings: undefined })
 
 /** Reports whether saving the form would replace exactly this rule, and lose none of its settings. */
 export const isEditable = (r: ReplicationRule, of: BucketReplication) =>
@@ -28,7 +31,7 @@ export const isEditable = (r: ReplicationRule, of: BucketReplication) =>
 export async function requireReplaces(admin: AdminClient, bucket: string, destination: string, prefix?: string, rule?: ReplicationRule) {
   const status = (await admin.get('replication', { bucket })).buckets?.[0]
   const current = status && replaced(status, destination, prefix)
-  if (rule) requireUnchanged({ ...rule, warnings: undefined }, { ...current, warnings: undefined })
+  if (rule) requireUnchanged(settingsOf(rule), settingsOf(current))
   else if (current) throw new Failure('refused', t.taken)
 }
 
@@ -37,7 +40,7 @@ export function useChanged(bucket: string) {
   const queries = useQueryClient()
   return async (notice: string) => {
     await queries.invalidateQueries({ queryKey: ['settings', bucket, 'replication'] })
-    void queries.invalidateQueries({ queryKey: ['replication'] })
+    for (const key of ['replication', 'buckets']) void queries.invalidateQueries({ queryKey: [key] })
     done(notice)
   }
 }
@@ -48,6 +51,8 @@ type RuleFormProps = { of: BucketReplication; remotes: string[]; rule?: Replicat
 export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormProps) {
   const { admin } = useSession()
   const changed = useChanged(of.bucket)
+  const requireSameBucket = useRequireSameBucket(of.bucket)
+  const requireSameRemote = useRequireSameRemote(useRemotes(false))
   const [remote, setRemote] = useState(rule?.destination.split('/')[0] ?? remotes[0])
   const [target, setTarget] = useState(rule?.destination.split('/')[1] ?? '')
   const [prefix, setPrefix] = useState(rule?.prefix ?? '')
@@ -60,6 +65,8 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
     mutationFn: async () => {
       const deletions = of.versioned ? { delete_markers: deletes } : { deletes }
       const limit = bandwidthOf(bandwidth) || 0
+      await requireSameBucket()
+      await requireSameRemote(remote)
       await requireReplaces(admin, of.bucket, destination, prefix, rule)
       await admin.post('replication/add', { bucket: of.bucket, destination, prefix, existing, bandwidth: limit, ...deletions })
       await changed(t.saved)
@@ -94,8 +101,10 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
 export function RemoveRule({ bucket, rule, close }: { bucket: string; rule: ReplicationRule; close: () => void }) {
   const { admin } = useSession()
   const changed = useChanged(bucket)
+  const requireSameBucket = useRequireSameBucket(bucket)
   const [force, setForce] = useState<boolean>() // undefined until the server has rejected a request
   const remove = async () => {
+    await requireSameBucket()
     try {
       await admin.post('replication/remove', { bucket, id: rule.id, force })
     } catch (e) {
@@ -103,11 +112,24 @@ export function RemoveRule({ bucket, rule, close }: { bucket: string; rule: Repl
       setForce(false)
       throw new Failure('refused', t.stillPending) // The server's message refers to the command line.
     }
-    await changed(t.removed)
+  }
+  const read = async () => {
+    const status = (await admin.get('replication', { bucket })).buckets?.[0]
+    return status?.rules?.filter((r) => r.id === rule.id).map(settingsOf) ?? []
   }
   return (
-    <ConfirmDialog open close={close} title={t.removeTitle(rule.id)} text={t.removeWhy} confirmLabel={t.removeYes} act={remove}>
+    <DeleteDialog
+      open
+      close={close}
+      title={t.removeTitle(rule.id)}
+      text={t.removeWhy}
+      confirmLabel={t.removeYes}
+      shown={[settingsOf(rule)]}
+      read={read}
+      remove={remove}
+      deleted={() => changed(t.removed)}
+    >
       {force !== undefined && <Checkbox label={t.force} checked={force} onChange={(e) => setForce(e.currentTarget.checked)} />}
-    </ConfirmDialog>
+    </DeleteDialog>
   )
 }

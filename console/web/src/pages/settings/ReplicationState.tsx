@@ -4,11 +4,11 @@ import deliveryText from '#text/delivery'
 import t from '#text/replication'
 import { usePermissions } from '../../api/permissions'
 import type { ReplicationList, ReplicationRule, ReplicationStatus } from '../../api/schema'
-import { bytes } from '../../components/format'
+import { ago, bytes, exactTime } from '../../components/format'
 import { Link, to } from '../../components/router'
 import { useSession } from '../../shell/session'
 
-const colors: Record<string, string> = { failing: 'red', disabled: 'gray', unknown: 'gray' }
+const colors: Record<string, string> = { failing: 'red', unreachable: 'red', incomplete: 'red', disabled: 'gray', unknown: 'gray' }
 
 /** The status of a destination, with its source bucket and its rules. */
 export type Destination = ReplicationStatus & { bucket: string; versioned: boolean; rules: ReplicationRule[] }
@@ -20,7 +20,20 @@ export const destinationsOf = (list: ReplicationList): Destination[] =>
   )
 
 /** Returns the state that every screen shows for a destination. An error outranks a state that only reports progress. */
-export const stateOf = (d: ReplicationStatus) => (d.error && d.state !== 'paused' && d.state !== 'disabled' ? 'failing' : d.state)
+export const stateOf = (d: ReplicationStatus) => (d.error && !['paused', 'disabled', 'unreachable', 'incomplete'].includes(d.state) ? 'failing' : d.state)
+
+/** Reports whether a destination cannot be used, or is missing objects. */
+export const hasProblem = (d: ReplicationStatus) => ['failing', 'unreachable', 'incomplete'].includes(stateOf(d))
+
+/** Returns the sentence about the last answer of a destination that does not respond, or false. */
+export const lastAnswerOf = (d: ReplicationStatus) => !!d.error && d.state !== 'incomplete' && !!d.last_answer && t.lastAnswer(exactTime(d.last_answer))
+
+/** Returns the sentence about the last verification of a destination's copies. */
+export function verificationOf(d: ReplicationStatus): string {
+  const last = d.verified ? t.verified(ago(d.verified)) : t.neverVerified
+  if (!d.not_verified) return last
+  return d.verified ? `${last} ${t.notVerified(d.not_verified)}` : t.notVerified(d.not_verified)
+}
 
 /**
  * Returns the transfer errors of all nodes, which only the overview has. The lists of rules and

@@ -2,17 +2,30 @@ import { Alert, Badge, Button, Group, Paper, Text, Title } from '@mantine/core'
 import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useRef, useState } from 'react'
 import t from '#text/settings'
+import { bucketIdentity, requireSameBucket } from '../../api/buckets'
 import { applyEdit, ConcurrentChange, same } from '../../api/edits'
+import { failureOf } from '../../api/failure'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { IconCheck, IconWarning } from '../../components/icons'
 import { Failed, Loaded } from '../../components/State'
 import { useUnsaved } from '../../components/unsaved'
 import { hasInvalidNumber } from '../../components/WholeNumberInput'
+import { useSession } from '../../shell/session'
 
 /** The props of every setting: the bucket, and the user's permissions by action. */
 export type SettingProps = { bucket: string; may: Record<string, boolean> }
 
 export type Id = 'versioning' | 'lifecycle' | 'replication' | 'lock' | 'undoWindow' | 'encryption' | 'compression' | 'quota' | 'block' | 'policy' | 'ownership' | 'acl' | 'cors' | 'website' | 'logging' | 'notifications' | 'inventory' | 'tags'
+
+/** The unsaved changes of a setting. */
+type Edit<T> = {
+  before: T
+  next: T
+  /** The identity of the bucket that `before` belongs to. */
+  identity?: string | null
+  /** If true, a failed attempt may have saved the edit, or a part of it. */
+  unconfirmed?: boolean
+}
 
 /**
  * Shows one setting with its description, its current value and its own form. An edit applies to
@@ -34,51 +47,70 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
   confirmLabel?: string
   children: (value: T, change: (part: Partial<T>) => void, saved: T) => ReactNode
 }) {
+  const session = useSession()
   const queryClient = useQueryClient()
-  const saved = useQuery({ queryKey: ['settings', bucket, id], queryFn: get })
-  const [edit, setEdit] = useState<{ before: T; next: T }>()
+  const saved = useQuery({
+    queryKey: ['settings', bucket, id],
+    queryFn: async () => {
+      // The identity is read first, so that it is never newer than the value. All settings share the request.
+      const queryFn = () => bucketIdentity(session, bucket)
+      const identity = await queryClient.fetchQuery({ queryKey: ['identity', bucket], queryFn, staleTime: 0, retry: false })
+      return { identity, value: await get() }
+    },
+  })
+  const [edit, setEdit] = useState<Edit<T>>()
   const [confirming, setConfirming] = useState('')
   const save = useMutation({
-    mutationFn: async ({ before, next }: { before: T; next: T }) => {
+    mutationFn: async ({ before, next, identity, unconfirmed }: Edit<T>) => {
+      await requireSameBucket(session, bucket, identity)
       const current = await get()
-      await put(applyEdit(before, next, current), current)
+      const merged = applyEdit(before, next, current)
+      // A merge would take the items of an earlier attempt for another client's, and keep or repeat them.
+      if (unconfirmed && !same(before, current) && !same(next, current)) throw new ConcurrentChange()
+      await put(merged, current)
       for (const other of ['versioning', 'buckets', 'usage']) void queryClient.invalidateQueries({ queryKey: [other] })
       await queryClient.invalidateQueries({ queryKey: ['settings', bucket] }) // One setting may change another.
     },
     onSuccess: () => leave(),
+    onError: (error) => {
+      if (failureOf(error).consequence) setEdit((e) => e && { ...e, unconfirmed: true })
+    },
   })
+  const change = (data: T, part: Partial<T>) => {
+    if (save.isPending) return // The end of the request would discard the change.
+
+    save.reset()
+    setEdit((earlier = { before: data, next: data, identity: saved.data?.identity }) => {
+      const next = { ...earlier.next, ...part }
+      // A reverted edit must not hide the current value, which may differ from `before` by now.
+      return same(next, earlier.before) ? undefined : { ...earlier, next }
+    })
+  }
   const statusRef = useRef<HTMLParagraphElement>(null)
   /** Move the keyboard focus here, because the buttons are about to disappear. */
   const leave = () => {
     setEdit(undefined)
     statusRef.current?.focus()
   }
-  const changed = !!edit && !same(edit.next, edit.before)
+  const changed = !!edit
   useUnsaved(changed)
   const validationError = changed && (hasInvalidNumber(edit.next) ? t.invalidNumber : validate?.(edit.next))
   return (
-    <SettingFrame id={id} may={may} word={saved.data && badge(saved.data)}>
+    <SettingFrame id={id} may={may} word={saved.data && badge(saved.data.value)}>
       <Loaded of={saved}>
-        {(data) => (
+        {({ value: data }) => (
           <form
             noValidate
             onSubmit={(e) => {
               e.preventDefault()
-              if (!edit || !changed || validationError || save.isPending) return
+              if (!edit || validationError || save.isPending) return
               const question = confirmation?.(edit.next, edit.before)
               if (question) setConfirming(question)
               else save.mutate(edit)
             }}
           >
             <fieldset className="o-fields" disabled={!may} aria-labelledby={id + '-title'}>
-              {children(
-                edit?.next ?? data,
-                (part) => {
-                  save.reset()
-                  setEdit((e) => ({ before: e?.before ?? data, next: { ...(e?.next ?? data), ...part } }))
-                },
-                data,
-              )}
+              {children(edit?.next ?? data, (part) => change(data, part), data)}
             </fieldset>
             {save.isError && !confirming && (
               <div className="o-save-error">
@@ -99,6 +131,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
                 <Button
                   size="sm"
                   variant="default"
+                  disabled={save.isPending}
                   onClick={() => {
                     leave()
                     save.reset()

@@ -3,12 +3,13 @@ import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import protect from '#text/protect'
 import t from '#text/settings'
+import { requireUnchanged } from '../../api/edits'
 import { defaultUndoDays, maxUndoDays } from '../../api/protection'
 import type { UndoWindowChange } from '../../api/schema'
 import { Message } from '../../components/Code'
 import { dateTime, exactTime } from '../../components/format'
 import { IconWarning } from '../../components/icons'
-import { Failed } from '../../components/State'
+import { failed } from '../../components/notices'
 import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { useBucketState } from '../object/BucketBadges'
@@ -121,8 +122,12 @@ function PendingChange({ bucket, change, from }: { bucket: string; change: UndoW
   const { admin } = useSession()
   const queries = useQueryClient()
   const cancel = useMutation({
-    mutationFn: () => admin.post('undo-windows/cancel', { bucket }),
-    onSuccess: () => queries.invalidateQueries({ queryKey: ['settings', bucket] }),
+    mutationFn: async () => {
+      requireUnchanged(change, (await admin.get('undo-windows')).windows?.find((w) => w.bucket === bucket)?.pending)
+      await admin.post('undo-windows/cancel', { bucket })
+    },
+    onError: failed,
+    onSettled: () => queries.invalidateQueries({ queryKey: ['settings', bucket] }),
   })
   return (
     <Alert color="yellow" variant="light" icon={<IconWarning />}>
@@ -131,7 +136,6 @@ function PendingChange({ bucket, change, from }: { bucket: string; change: UndoW
         <Button size="xs" variant="default" loading={cancel.isPending} onClick={() => cancel.mutate()}>
           {x.cancel}
         </Button>
-        {cancel.isError && <Failed error={cancel.error} />}
       </Stack>
     </Alert>
   )

@@ -41,6 +41,7 @@ export default {
   versioning: 'Enable versioning',
   versioningWhy: 'Lets you restore overwritten and deleted objects.',
   created_: (name: string) => `Created bucket ${name}`,
+  mayLackVersioning: 'The bucket may have been created. If it is in the list, enable its versioning in its settings.',
   createdWithoutVersioning: (name: string) => `Bucket ${name} was created, but enabling its versioning failed.`,
   exists: (name: string) => `Bucket ${name} already exists. Choose another name.`,
   versioningDenied: 'You do not have permission to enable versioning, so the bucket was not created.',
@@ -79,6 +80,7 @@ export default {
     effectOnVersions:
       'This permanently deletes all objects in the bucket, including their previous versions and delete markers. ' +
       'Versions that Object Lock or an undo window protects are kept. If a version remains, it can become current, even if its object was deleted.',
+    versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so this attempt deleted nothing. Close this dialog, and open it again.',
     abortsUploads: 'Incomplete uploads are aborted.',
     keepsUploads: 'Incomplete uploads are kept, because you do not have permission to list them.',
     summary: (deleted: string, uploads: number, shown: string) =>
@@ -88,5 +90,7 @@ export default {
   deleteTitle: (name: string) => `Delete bucket ${name}?`,
   deleteText:
     'The bucket must be empty. To delete its contents, select “Empty bucket” first. After you delete it, any account can reuse its name.',
+  uploadsUnknown: 'If you cannot list the bucket’s incomplete uploads, they are deleted too.',
+  hasUploads: 'The bucket has incomplete uploads, so it was not deleted. Wait until they finish, or abort them with “Empty bucket”.',
   deleted: (name: string) => `Deleted bucket ${name}`,
 }

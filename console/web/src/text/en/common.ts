@@ -2,7 +2,26 @@
 // language, add a directory next to this one.
 export default {
   alreadyExists: (name: string) => `${name} already exists. Choose another name.`,
-  concurrentChange: 'Another client has changed this while you were editing it, so nothing was saved. Load the latest value, then edit it again.',
+  concurrentChange:
+    'Another client has changed this while you were editing it, or an earlier attempt has already saved it. ' +
+    'This attempt saved nothing. Load the latest value, and check it.',
+  bucketReplaced: 'Another client has deleted this bucket, and created a new one with the same name.',
+  bucketMissing: 'Another client has deleted this bucket, or removed your access to it.',
+  checkBucket: 'No other bucket was changed. Reload the page, and check the bucket.',
+  identityReplaced: (name: string) => `Another client has deleted ${name}, and created a new one with the same name. Reload the page.`,
+  identityRenamed: (name: string, newName: string) =>
+    `Another client has renamed ${name} to ${newName}, so the deletion is not complete. Open ${newName}, and check it.`,
+  identityMissing: (name: string) => `${name} has been deleted or renamed. Ask an administrator to check that it does not exist under another name.`,
+  objectReplaced: 'Another client has replaced this object.',
+  checkObject: 'Nothing was changed. Check the new object, and try again.',
+  partlySaved: 'Some of the changes were saved. Discard or close the form to see the current state.',
+  changedSinceShown: 'Another client has changed or replaced this item.',
+  nothingDeleted: 'This attempt deleted nothing. Close this dialog, and check the item.',
+  unconfirmed: 'The request may have taken effect. Check the result before you try again.',
+  unconfirmedRepeat:
+    'A request got no response, but may have taken effect. Its repetition was rejected, because an object has changed or already exists. ' +
+    'Check the result.',
+  unconfirmedKey: 'The request may have taken effect. If the list shows a new key, its secret is lost, so rotate or delete that key.',
   needsPermissions: (actions: string[], resource: string) => `You need permission for ${actions.join(', ')} on ${resource}.`,
   wholeNumber: (min: number) => `Enter a whole number of at least ${min}.`,
   actions: 'Actions',
@@ -29,6 +48,7 @@ export default {
     failed: (n: string) => `${n} failed.`,
     canceling: 'Canceling after the requests in progress.',
     canceled: 'You canceled the operation, so it may be incomplete.',
+    repeated: 'The interrupted attempt may have processed more.',
     problems: 'Skipped and failed items',
     version: (id: string) => `(version ${id})`,
     omitted: (n: string) => `${n} more are not listed.`,

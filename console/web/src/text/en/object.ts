@@ -21,6 +21,8 @@ export default {
   lock: {
     title: 'Object Lock',
     none: 'No retention period is in effect.',
+    unknown: 'To see the retention period, you need the permission s3:GetObjectRetention.',
+    holdUnknown: 'A hold may be in effect. To see it, you need the permission s3:GetObjectLegalHold.',
     governance: (until: string) => `Retained in governance mode until ${until}. Users with s3:BypassGovernanceRetention can delete this version earlier.`,
     compliance: (until: string) => `Retained in compliance mode until ${until}. No user can delete this version earlier.`,
     lock: 'Set retention',
@@ -53,7 +55,7 @@ export default {
   save: 'Save',
   saved: 'Tags saved',
   replaceTag: 'Replace value',
-  tagChanged: 'Another client has set this tag, so it was not changed. Check its new value, and try again.',
+  tagChanged: 'Another client or an interrupted attempt has set this tag, so it was not changed. Check its new value, and try again.',
   annotations: {
     title: 'Annotations',
     none: 'No annotations. An annotation is text that you can attach and edit without rewriting the object.',
@@ -90,9 +92,13 @@ export default {
   restoreLast: 'Restore the last version',
   restoreOne: (t: string) => `Restore the version from ${t}`,
   deleteVersion: (t: string) => `Permanently delete the version from ${t}`,
+  deletesTags: 'Its tags and annotations are deleted too.',
   deleteVersionTitle: 'Permanently delete this version?',
   previousBecomesCurrent: 'The next older version or delete marker, if there is one, becomes current.',
+  becameCurrent: 'This version has become the current one, because the newer versions were removed. Nothing was deleted.',
+  historyChanged: 'Another client has added or removed a version, so nothing was deleted. Close this dialog, and check the versions.',
   versionChanged: 'Another client has replaced or deleted this version, so nothing was deleted.',
+  versionRewritten: 'The version that you selected no longer exists. Another client has written a new one with the same ID, which was not deleted.',
   delete: 'Delete',
   isDeleted: 'This object has been deleted. Its previous versions are on the Versions tab.',
 }

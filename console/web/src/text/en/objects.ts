@@ -144,7 +144,7 @@ export default {
     mayDestroy: (version: string) =>
       `The console cannot read the bucket’s versioning status. Unless versioning is enabled, the restore permanently destroys ${version}.`,
     confirm: 'Restore and destroy',
-    changed: 'Another client has changed the object, so nothing was restored. Check its versions, and start again.',
+    changed: 'Another client has changed the object, so this attempt restored nothing. Check its versions, and start again.',
     exists: 'The object is no longer deleted.',
     notShown: 'The object was deleted after the preview, so it was not restored.',
     wouldDestroy: 'Unless versioning is enabled, restoring this object destroys one of its older versions. Restore it individually.',
@@ -159,9 +159,11 @@ export default {
     Unknown:
       'The console cannot read the bucket’s versioning status. Unless versioning is enabled, the objects will be permanently deleted.',
   },
-  versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so nothing was deleted. Review the effect, and confirm again.',
+  deletesTags: 'Their tags and annotations are deleted too, even those added since the page loaded.',
+  versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so the deletion stopped. Review its effect before you repeat it.',
   deletionWouldDestroy: 'Versioning is suspended, so deleting the object would destroy a previous version. Enable versioning, or delete the version “null” first.',
-  notCounted: 'The object was added after the count, so it was not deleted.',
+  notCounted: 'The object was replaced or added after the count, so it was not deleted.',
+  replacedRow: 'Another client has replaced the object, so it was skipped. Close this dialog, and check the new object.',
   replacedSinceShown: 'Another client has replaced the object, so it was not deleted.',
   deleteFolders: 'Deleting a folder deletes all objects in it.',
 }

@@ -33,5 +33,6 @@ export default {
     'Bucket backups and automatic backups continue.',
   confirm: 'Protect bucket',
   interrupted: 'Not all steps were completed',
+  unconfirmed: 'Some steps may be incomplete',
   isProtected: (bucket: string, length: string) => `${bucket} is protected by a strict undo window of ${length}.`,
 }

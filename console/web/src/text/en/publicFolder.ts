@@ -13,6 +13,8 @@ export default {
   blocked: 'No folder can be made public',
   accountBlocks: 'The account’s Block Public Access settings block public bucket policies. Change them with `aws s3control put-public-access-block`.',
   closed: 'This bucket is closed to everyone except the root user. Open it first.',
+  blockRestored: 'The earlier Block Public Access settings were restored.',
+  mayBeSaved: 'The public statement may still have been saved. Try again, or remove it from the bucket’s policy.',
   leftUnblocked: (reason: string) =>
     `Saving the policy failed: ${reason}. Block Public Access may still be off for bucket policies. Check the bucket’s settings.`,
 }

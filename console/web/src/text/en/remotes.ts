@@ -12,6 +12,8 @@ export default {
   name: 'Name',
   nameWhy: 'Choose a name for the other store: up to 64 letters, digits, hyphens and underscores.',
   taken: 'A remote with this name already exists.',
+  replaced: (name: string) => `Another client has changed, replaced or removed the remote ${name}.`,
+  checkRemote: 'This attempt changed nothing. Close this dialog, and check the remote.',
   url: 'Endpoint URL',
   urlWhy: 'The address of the S3 API, without a bucket. The server connects to it, not your browser.',
   urlExample: 'https://minio.example.net:9000',

@@ -24,7 +24,7 @@ export default {
   title: (name: string) => `Restore ${name}`,
   why: (time: string) =>
     `Returns each object, including those in subfolders, to its state as of ${time}. The restore adds versions and delete markers, and removes no version. ` +
-    'It works object by object, so it is not an atomic snapshot.',
+    'It works object by object, so it is not an atomic snapshot. Objects that are written after the dry run are left unchanged.',
   activity: {
     title: 'Changes per hour',
     counting: 'Counting the changes',
@@ -48,7 +48,10 @@ export default {
   outcomes: { restored: 'Restored', deleted: 'Deleted', no_version: 'No version to restore', skipped: 'Skipped', failed: 'Failed', unchanged: 'Unchanged' },
   objects,
   noVersion: 'with no version older than the selected time, left unchanged',
-  skipped: 'written after the restore started, left unchanged',
+  skipped: 'written after the restore or its dry run started, left unchanged',
+  startedMeanwhile: 'Another client or an interrupted attempt has started a restore since this dry run.',
+  checkJob: 'Close this dialog, and check that restore.',
+  otherJob: 'That restore has ended, and another one has started. It was not canceled.',
   keys: 'Affected objects',
   keysLeft: 'Objects that were not restored',
   keysKept: 'Objects that were left unchanged',

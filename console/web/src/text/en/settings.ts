@@ -9,7 +9,9 @@ export default {
   save: 'Save',
   discard: 'Discard',
   saved: 'Saved.',
-  concurrentChange: 'This setting changed while you were editing it. Discard your changes to load the latest value, then edit it again.',
+  concurrentChange:
+    'This setting changed while you were editing it. Another client has changed it, or an earlier attempt has already saved it. ' +
+    'Discard your changes to load the latest value, and check it.',
   invalidNumber: 'Correct the invalid number.',
   readOnly: 'You do not have permission to change this setting',
   readOnlyShort: 'Read-only',

@@ -11,6 +11,10 @@ export default {
   unfold: 'Show details',
   offline: 'Connection lost. The upload will resume automatically.',
   exists: 'An object with this name already exists. Without versioning, replacing it is permanent.',
+  replacedMeanwhile: 'The object has been replaced since you were asked. Without versioning, replacing it again is permanent.',
+  deletedMeanwhile: 'Another client has deleted the existing object. Retry to upload the file as a new object.',
+  canceledLate: (key: string) => `The upload of ${key} was canceled after its data was sent`,
+  mayBeStored: 'The object may have been stored. Refresh the folder to check.',
   wouldDestroy: 'Versioning is suspended, so the upload would destroy a previous version. Enable versioning, or delete the version “null” first.',
   manyExist: (n: number) => `${n} objects already exist`,
   replace: 'Replace',
@@ -40,6 +44,7 @@ export default {
     abortOne: (key: string) => `Abort the upload of ${key}`,
     abortMany: (n: string) => `Abort ${n} uploads?`,
     abortEffect: 'Aborting permanently deletes the uploaded parts. If a client is still uploading, its upload fails.',
+    ended: 'The upload was already completed or aborted.',
     aborted: (n: number, shown: string) => `Aborted ${uploads(n, shown)}`,
   },
 }

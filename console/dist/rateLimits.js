@@ -1,0 +1,1 @@
+var e=(e=``,t=``)=>e.toLowerCase()===t.toLowerCase();async function t(t,{bucket:n,account:r,user:i}){let{limits:a}=await t.get(`rate-limits`);return a?.filter(t=>n?t.bucket===n:!t.bucket&&(t.account===r||e(t.name,r))&&e(t.user,i))??[]}export{t};

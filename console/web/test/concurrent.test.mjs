@@ -1,0 +1,812 @@
+// Lost responses, and a second client between display and confirmation:
+// node concurrent.test.mjs path/to/ostraka [PATTERN]
+// Each step checks its result through the S3, IAM or admin API. The steps after the first are independent.
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import * as IAM from '@aws-sdk/client-iam'
+import * as S3 from '@aws-sdk/client-s3'
+import { openConsole } from './harness.mjs'
+import { afar, keys, signIn, startStore } from './store.mjs'
+
+const binary = process.argv[2]
+const [store, other] = await Promise.all([1, 2].map(() => startStore(binary, { drives: 1, standalone: true })))
+const { page, s3, iam, signed, run, rewrite, createVersionedBucket, button, announced, openDialog } = await openConsole(store)
+
+const dialog = page.getByRole('dialog').last()
+const press = (name, within = dialog) => within.getByRole('button', { name, exact: true }).click()
+const shows = (text, within = dialog) => within.getByText(text).waitFor()
+const isReady = () => dialog.locator('button[type=submit]:enabled').waitFor()
+
+const callS3 = (operation, input) => s3.send(new S3[operation + 'Command'](input))
+const callIAM = (operation, input) => iam.send(new IAM[operation + 'Command'](input))
+const put = (Bucket, Key, Body) => callS3('PutObject', { Bucket, Key, Body })
+const read = async (Bucket, Key) => (await callS3('GetObject', { Bucket, Key })).Body.transformToString()
+const adminGet = async (path, query = {}) => (await signed('GET', '/-/admin/v1/' + path, query)).json()
+
+async function admin(...args) {
+  const connection = ['--endpoint', store.s3, '--access-key', keys.accessKeyId, '--secret-key', keys.secretAccessKey]
+  return (await promisify(execFile)(binary, ['admin', ...args, ...connection])).stdout
+}
+
+/** Sends an admin request that involves a secret, and returns the response. */
+async function adminSecret(path, body) {
+  const response = await signed('POST', '/-/admin/v1/' + path, {}, JSON.stringify(body), 'ostraka-secrets')
+  assert.equal(response.status, 200, await response.clone().text())
+  return response.json()
+}
+
+const addRemote = (name) =>
+  adminSecret('remotes/set', { name, url: other.s3, access_key: keys.accessKeyId, secret_key: keys.secretAccessKey, addressing: 'path' })
+
+const inFlight = new Set()
+page.on('request', (request) => inFlight.add(request))
+for (const event of ['requestfinished', 'requestfailed']) page.on(event, (request) => inFlight.delete(request))
+
+/** Waits for the responses to the requests that the page has sent. */
+const responses = () => Promise.all([...inFlight].map((request) => request.response()))
+
+async function visit(path) {
+  await page.unrouteAll({ behavior: 'ignoreErrors' })
+  await page.goto(afar(store.console) + path)
+  inFlight.clear()
+}
+
+/** Lets the server process the first matching request, runs `meanwhile`, and then drops the response. */
+async function loseResponse(matches, meanwhile) {
+  let isLost = false
+  await page.route(afar(store.s3) + '/**', async (route) => {
+    const request = route.request()
+    if (isLost || !matches(request)) return route.fallback()
+    isLost = true
+    const url = new URL(request.url())
+    const response = await route.fetch({ url: store.s3 + url.pathname + url.search, headers: { ...request.headers(), host: url.host } })
+    assert.ok(response.ok(), await response.text())
+    await meanwhile?.()
+    await route.abort()
+  })
+}
+
+const isRequest = (method, part) => (request) => request.method() === method && request.url().includes(part)
+const isAction = (action) => (request) => !!request.postData()?.includes(`Action=${action}`)
+
+async function chooseFor(name, item) {
+  await button(`Actions for ${name}`).click()
+  await openDialog(page.getByRole('menuitem', { name: item, exact: true }))
+}
+
+/** Waits until a write gives an object another time. S3's times have whole seconds. */
+async function nextSecond(Bucket, Key) {
+  const { LastModified } = await callS3('HeadObject', { Bucket, Key })
+  await page.waitForFunction((time) => Date.now() > time + 1000, LastModified.getTime())
+}
+
+async function recreate(Bucket) {
+  await callS3('DeleteBucket', { Bucket })
+  await callS3('CreateBucket', { Bucket })
+}
+
+await run({
+  async 'a bucket whose settings have changed is not deleted'() {
+    const Bucket = 'changed'
+    await callS3('CreateBucket', { Bucket })
+    await visit('/buckets')
+    await signIn(page)
+    await page.waitForFunction(() => sessionStorage.getItem('ostraka-session'))
+    const confirm = async (meanwhile) => {
+      await chooseFor(Bucket, 'Delete bucket')
+      await responses()
+      await meanwhile?.()
+      await dialog.getByRole('textbox').fill(Bucket)
+      await press('Delete bucket')
+    }
+    await confirm(() => callS3('PutBucketTagging', { Bucket, Tagging: { TagSet: [{ Key: 'in', Value: 'use' }] } }))
+    await shows('Another client has changed or replaced this item')
+    await callS3('HeadBucket', { Bucket })
+
+    await press('Cancel')
+    await dialog.waitFor({ state: 'detached' })
+    await confirm()
+    await announced(`Deleted bucket ${Bucket}`)
+    await assert.rejects(callS3('HeadBucket', { Bucket }), { name: 'NotFound' })
+  },
+
+  async 'a bucket that was created again is not locked, published or configured'() {
+    const Bucket = 'again'
+    await callS3('CreateBucket', { Bucket })
+    for (const [item, label] of [['Protect against ransomware', 'Protect bucket'], ['Make a folder public', 'Make public']]) {
+      await visit('/buckets')
+      await button(`Actions for ${Bucket}`).waitFor()
+      await recreate(Bucket)
+      await chooseFor(Bucket, item)
+      if (label === 'Make public') await dialog.getByRole('textbox').fill('folder')
+      await isReady()
+      await press(label)
+      await shows('created a new one with the same name')
+      assert.equal((await callS3('GetBucketVersioning', { Bucket })).Status, undefined)
+      await assert.rejects(callS3('GetBucketPolicy', { Bucket }), { name: 'NoSuchBucketPolicy' })
+    }
+
+    await visit(`/settings/${Bucket}`)
+    const versioning = page.getByRole('region', { name: 'Versioning', exact: true })
+    await versioning.getByRole('switch').check()
+    await recreate(Bucket)
+    await press('Save', versioning)
+    await shows('created a new one with the same name', versioning)
+    assert.equal((await callS3('GetBucketVersioning', { Bucket })).Status, undefined)
+    await press('Discard', versioning)
+  },
+
+  async 'a protection whose last response was lost is not reported as incomplete'() {
+    const Bucket = 'protected'
+    await callS3('CreateBucket', { Bucket })
+    await visit('/buckets')
+    await chooseFor(Bucket, 'Protect against ransomware')
+    await isReady()
+    await loseResponse(isRequest('PUT', 'lifecycle'))
+    await press('Protect bucket')
+    await shows('Some steps may be incomplete')
+    assert.equal((await callS3('GetBucketLifecycleConfiguration', { Bucket })).Rules.length, 1)
+  },
+
+  async 'tags are not sent again after a lost response, or set on a replaced object'() {
+    const at = { Bucket: 'tags', Key: 'key' }
+    const tags = async () => (await callS3('GetObjectTagging', at)).TagSet.map((tag) => tag.Key)
+    await callS3('CreateBucket', { Bucket: at.Bucket })
+    await put(at.Bucket, at.Key, 'old')
+    await visit('/objects/tags?key=key')
+    await loseResponse(isRequest('PUT', 'tagging'), () => callS3('PutObjectTagging', { ...at, Tagging: { TagSet: [{ Key: 'theirs', Value: '' }] } }))
+    await press('Add tag')
+    await dialog.getByLabel('Tag key').fill('mine')
+    await press('Save')
+    await shows('may have taken effect')
+    assert.deepEqual(await tags(), ['theirs'])
+
+    await button('Remove tag theirs').waitFor()
+    await responses()
+    await put(at.Bucket, at.Key, 'new')
+    await press('Save')
+    await shows('Another client has replaced this object')
+    assert.deepEqual(await tags(), [])
+  },
+
+  async 'a repeated request that fails its condition is not reported as having had no effect'() {
+    const Bucket = 'repeated'
+    const versionsOf = (Prefix) => callS3('ListObjectVersions', { Bucket, Prefix })
+    const confirm = async (label, request, key) => {
+      await loseResponse(request, () => put(Bucket, key, 'theirs'))
+      await press(label)
+      await shows('A request got no response, but may have taken effect')
+      assert.equal(await read(Bucket, key), 'theirs')
+    }
+    await createVersionedBucket(Bucket)
+    for (const key of ['deleted', 'moved', 'restored']) await put(Bucket, key, 'old')
+
+    await visit(`/objects/${Bucket}`)
+    await chooseFor('deleted', 'Delete')
+    await confirm('Delete', isRequest('POST', 'delete'), 'deleted')
+    assert.equal((await versionsOf('deleted')).DeleteMarkers.length, 1)
+
+    await visit(`/objects/${Bucket}`)
+    await chooseFor('moved', 'Rename')
+    await dialog.getByLabel('New path').fill('renamed')
+    await confirm('Rename', isRequest('DELETE', 'moved'), 'moved')
+    assert.equal((await versionsOf('moved')).DeleteMarkers.length, 1)
+    assert.equal(await read(Bucket, 'renamed'), 'old')
+
+    await callS3('PutBucketVersioning', { Bucket, VersioningConfiguration: { Status: 'Suspended' } })
+    await put(Bucket, 'restored', 'destroyed')
+    await visit(`/objects/${Bucket}?key=restored`)
+    await page.getByRole('tab', { name: 'Versions' }).click()
+    await page.getByRole('button', { name: /^Restore the version/ }).click()
+    await confirm('Restore and destroy', isRequest('PUT', 'restored'), 'restored')
+  },
+
+  async 'a deletion detects new tags and rate limits of an identity, and says that it includes the tags of an object'() {
+    const name = 'tagged'
+    const Tags = [{ Key: 'in', Value: 'use' }]
+    const trust = { Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 'sts:AssumeRole', Principal: { AWS: '123456789012' } }] }
+    await callIAM('CreateUser', { UserName: name })
+    await callIAM('CreateRole', { RoleName: name, AssumeRolePolicyDocument: JSON.stringify(trust) })
+    const confirm = async (kind, change) => {
+      await visit(`/${kind}/${name}`)
+      await openDialog(button(`Delete ${kind}`))
+      await dialog.getByRole('textbox').fill(name)
+      await shows(/This also removes|No other resources/)
+      await responses()
+      await change?.()
+      await press(`Delete ${kind}`)
+      if (change) await shows('Another client has changed or replaced this item')
+    }
+    await confirm('role', () => callIAM('TagRole', { RoleName: name, Tags }))
+    assert.deepEqual((await callIAM('GetRole', { RoleName: name })).Role.Tags, Tags)
+    await confirm('user', () => callIAM('TagUser', { UserName: name, Tags }))
+    await confirm('user', () => signed('POST', '/-/admin/v1/rate-limits/set', {}, JSON.stringify({ user: name, requests_per_second: 5 })))
+    assert.deepEqual((await callIAM('GetUser', { UserName: name })).User.Tags, Tags)
+    await confirm('user')
+    await announced(`Deleted ${name}`)
+    await assert.rejects(callIAM('GetUser', { UserName: name }), { name: 'NoSuchEntityException' })
+
+    await callS3('CreateBucket', { Bucket: name })
+    await put(name, 'key', 'data')
+    await visit(`/objects/${name}`)
+    await chooseFor('key', 'Delete')
+    await shows('Their tags and annotations are deleted too')
+  },
+
+  async 'a folder is made public from the objects page'() {
+    const Bucket = 'published'
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'folder/key', 'data')
+    await visit(`/objects/${Bucket}`)
+    await button('More actions').click()
+    await openDialog(page.getByRole('menuitem', { name: 'Make a folder public' }))
+    await dialog.getByRole('textbox').fill('folder')
+    await press('Make public')
+    await announced(`Allowed public downloads from ${Bucket}/folder/`)
+    assert.equal((await fetch(`${store.s3}/${Bucket}/folder/key`)).status, 200)
+  },
+
+  async 'an upload replaces only the object that the user was asked about'() {
+    const Bucket = 'uploads'
+    const uploads = page.getByRole('region', { name: 'Uploads' })
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'file', 'first')
+    await visit(`/objects/${Bucket}`)
+    await button('Upload').waitFor()
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer: Buffer.from('mine') })
+    await shows('already exists', uploads)
+    await put(Bucket, 'file', 'second')
+    await press('Replace', uploads)
+    await shows('since you were asked', uploads)
+    assert.equal(await read(Bucket, 'file'), 'second')
+
+    await press('Replace', uploads)
+    await shows('Upload complete', uploads)
+    assert.equal(await read(Bucket, 'file'), 'mine')
+  },
+
+  async 'an upload that its client has completed is not reported as aborted'() {
+    const at = { Bucket: 'parts', Key: 'key' }
+    await callS3('CreateBucket', { Bucket: at.Bucket })
+    const { UploadId } = await callS3('CreateMultipartUpload', at)
+    const { ETag } = await callS3('UploadPart', { ...at, UploadId, PartNumber: 1, Body: 'part' })
+    await visit('/uploads/parts')
+    await openDialog(button('Abort the upload of key'))
+    await callS3('CompleteMultipartUpload', { ...at, UploadId, MultipartUpload: { Parts: [{ ETag, PartNumber: 1 }] } })
+    await press('Abort')
+    await shows('already completed or aborted')
+    assert.equal(await read(at.Bucket, at.Key), 'part')
+  },
+
+  async 'a restore keeps the writes after its dry run, and the earlier state is shown exactly'() {
+    const Bucket = 'rewound'
+    await createVersionedBucket(Bucket)
+    for (const key of ['damaged', 'later']) await put(Bucket, key, 'good')
+    const now = await signed('POST', '/-/admin/v1/rewinds/preview', {}, JSON.stringify({ bucket: Bucket, to: '2020-01-01T00:00:00Z' }))
+    const asof = (await now.json()).started
+    await put(Bucket, 'damaged', 'encrypted')
+
+    await visit(`/objects/${Bucket}?asof=${encodeURIComponent(asof)}`)
+    await page.getByRole('row', { name: /damaged.*4 B/ }).waitFor()
+    await openDialog(button('Restore this bucket'))
+    await isReady()
+    await put(Bucket, 'later', 'newer')
+    await press('Start restore')
+    await page.getByText('Finished', { exact: true }).waitFor()
+    assert.deepEqual([await read(Bucket, 'damaged'), await read(Bucket, 'later')], ['good', 'newer'])
+
+    await page.getByRole('link', { name: 'View the state before this restore' }).click()
+    await page.getByRole('row', { name: /damaged.*9 B/ }).waitFor()
+  },
+
+  async 'a user who was created again gets no key, and a newer password is kept'() {
+    const UserName = 'ann'
+    await callIAM('CreateUser', { UserName })
+    await callIAM('CreateLoginProfile', { UserName, Password: 'The-first-password-1' })
+    await visit(`/user/${UserName}`)
+    await openDialog(button('Reset password'))
+    const Password = 'The-second-password-2'
+    await callIAM('UpdateLoginProfile', { UserName, Password })
+    await press('Reset password')
+    await shows('Another client has changed this')
+    const body = new URLSearchParams({ Version: '2011-06-15', Action: 'GetSessionTokenByPassword', UserName, Password })
+    assert.equal((await fetch(store.s3, { method: 'POST', body })).status, 200)
+    await press('Cancel')
+
+    await button('Create access key').waitFor()
+    await callIAM('DeleteLoginProfile', { UserName })
+    await callIAM('DeleteUser', { UserName })
+    await callIAM('CreateUser', { UserName })
+    await button('Create access key').click()
+    await shows('created a new one with the same name', page)
+    assert.deepEqual((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata, [])
+  },
+
+  async 'an object that was written again with the same content is not deleted'() {
+    const Bucket = 'rewritten'
+    await callS3('CreateBucket', { Bucket })
+    for (const key of ['row', 'dir/again', 'dir/unchanged']) await put(Bucket, key, 'same')
+    await visit(`/objects/${Bucket}`)
+    await button('Actions for row').waitFor()
+    await page.getByLabel('Select all listed items').check()
+    await openDialog(button('Delete 2 selected'))
+    await isReady()
+
+    await nextSecond(Bucket, 'dir/unchanged')
+    for (const Key of ['row', 'dir/again']) await callS3('PutObject', { Bucket, Key, Body: 'same', Metadata: { by: 'ann' } })
+    await press('Delete')
+    await shows('Deleted 1 object. 2 skipped.')
+    assert.deepEqual((await callS3('ListObjectsV2', { Bucket })).Contents.map((o) => o.Key), ['dir/again', 'row'])
+  },
+
+  async 'an object that was written again with the same content is not renamed or replaced'() {
+    const Bucket = 'same-content'
+    const uploads = page.getByRole('region', { name: 'Uploads' })
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'file', 'same')
+    await visit(`/objects/${Bucket}`)
+    await button('Actions for file').waitFor()
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer: Buffer.from('mine') })
+    await shows('already exists', uploads)
+    await nextSecond(Bucket, 'file')
+    await callS3('PutObject', { Bucket, Key: 'file', Body: 'same', Metadata: { by: 'ann' } })
+
+    await press('Replace', uploads)
+    await shows('since you were asked', uploads)
+    await chooseFor('file', 'Rename')
+    await dialog.getByLabel('New path').fill('renamed')
+    await press('Rename')
+    await shows('Another client has replaced the object')
+    assert.deepEqual((await callS3('HeadObject', { Bucket, Key: 'file' })).Metadata, { by: 'ann' })
+  },
+
+  async "another client's upload is neither taken over nor deleted with its bucket"() {
+    const at = { Bucket: 'shared-uploads', Key: 'large' }
+    const buffer = Buffer.alloc(16 * 2 ** 20 + 1)
+    await callS3('CreateBucket', { Bucket: at.Bucket })
+    const { UploadId } = await callS3('CreateMultipartUpload', { ...at, ChecksumAlgorithm: 'CRC32', ChecksumType: 'FULL_OBJECT' })
+    await callS3('UploadPart', { ...at, UploadId, PartNumber: 1, Body: buffer.subarray(1), ChecksumAlgorithm: 'CRC32' })
+    const partCount = async () => (await callS3('ListParts', { ...at, UploadId })).Parts.length
+
+    await visit('/buckets')
+    await chooseFor(at.Bucket, 'Delete bucket')
+    await dialog.getByRole('textbox').fill(at.Bucket)
+    await press('Delete bucket')
+    await shows('has incomplete uploads')
+    assert.equal(await partCount(), 1)
+
+    await visit(`/objects/${at.Bucket}`)
+    await button('Upload').waitFor()
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: at.Key, mimeType: 'application/octet-stream', buffer })
+    await shows('Upload complete', page.getByRole('region', { name: 'Uploads' }))
+    assert.equal(await partCount(), 1)
+  },
+
+  async 'an item that was removed after a lost response is not reported as saved'() {
+    const Bucket = 'saved-twice'
+    await callS3('CreateBucket', { Bucket })
+    await visit(`/settings/${Bucket}`)
+    const tags = page.getByRole('region', { name: 'Tags', exact: true })
+    for (const [number, key] of [[1, 'kept'], [2, 'removed']]) {
+      await press('Add tag', tags)
+      await tags.getByLabel(`Key, tag ${number}`).fill(key)
+    }
+    await loseResponse(isRequest('PUT', 'tagging'))
+    await press('Save', tags)
+    await shows('may have taken effect', tags)
+    await press('Remove removed', tags)
+    await press('Save', tags)
+    await shows('an earlier attempt has already saved it', tags)
+    assert.deepEqual((await callS3('GetBucketTagging', { Bucket })).TagSet.map((tag) => tag.Key), ['kept', 'removed'])
+    await press('Discard', tags)
+  },
+
+  async 'a multipart upload survives a lost response, and emptying is not repeated after one'() {
+    const Bucket = 'lost'
+    const buffer = Buffer.alloc(16 * 2 ** 20 + 1)
+    await callS3('CreateBucket', { Bucket })
+    await visit(`/objects/${Bucket}`)
+    await button('Upload').waitFor()
+    await loseResponse(isRequest('POST', 'uploadId='))
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'large', mimeType: 'application/octet-stream', buffer })
+    await shows('Upload complete', page.getByRole('region', { name: 'Uploads' }))
+    assert.equal((await callS3('HeadObject', { Bucket, Key: 'large' })).ContentLength, buffer.length)
+
+    await loseResponse(isRequest('POST', '?delete'), async () => {
+      await recreate(Bucket)
+      await put(Bucket, 'large', 'theirs')
+    })
+    await button('More actions').click()
+    await openDialog(page.getByRole('menuitem', { name: 'Empty bucket' }))
+    await dialog.getByRole('textbox').fill(Bucket)
+    await press('Empty bucket')
+    await shows('may have taken effect')
+    await press('Empty bucket')
+    await shows('created a new one with the same name')
+    assert.equal(await read(Bucket, 'large'), 'theirs')
+  },
+
+  async "a user's page acts only on the keys and groups that it has shown"() {
+    const UserName = 'shown'
+    const GroupName = 'shown'
+    const createKey = async () => (await callIAM('CreateAccessKey', { UserName })).AccessKey.AccessKeyId
+    await callIAM('CreateUser', { UserName })
+    await callIAM('CreateGroup', { GroupName })
+    const AccessKeyId = await createKey()
+    await page.goto('about:blank')
+    let reads = 0 // The page reads the password for its section, and then as the last of the user's contents.
+    const isLoaded = (response) => response.request().postData()?.includes('Action=GetLoginProfile') && ++reads === 2
+    await Promise.all([page.waitForResponse(isLoaded), visit(`/user/${UserName}`)])
+    const groups = page.getByRole('combobox', { name: /group/i })
+    await groups.waitFor()
+    await button(`Actions for access key ${AccessKeyId}`).waitFor()
+
+    await callIAM('DeleteAccessKey', { UserName, AccessKeyId })
+    const newKey = await createKey()
+    await openDialog(button('Delete user'))
+    await dialog.getByRole('textbox').fill(UserName)
+    await press('Delete user')
+    await shows('Another client has changed or replaced this item')
+    await button(`Actions for access key ${newKey}`).waitFor()
+    await responses()
+    await press('Cancel')
+    assert.deepEqual((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata.map((k) => k.AccessKeyId), [newKey])
+
+    await callIAM('DeleteGroup', { GroupName })
+    await callIAM('CreateGroup', { GroupName })
+    await groups.click()
+    await page.getByRole('option', { name: GroupName, exact: true }).click()
+    await shows('created a new one with the same name', page)
+    assert.deepEqual((await callIAM('ListGroupsForUser', { UserName })).Groups, [])
+  },
+
+  async 'an item that has changed since its page was loaded is not deleted'() {
+    /** Confirms the deletion in the open dialog, which is refused. */
+    const refused = async (label, name) => {
+      if (name) await dialog.getByRole('textbox').fill(name)
+      await press(label)
+      await shows('Another client has changed or replaced this item')
+    }
+    const load = async (path, control) => {
+      await visit(path)
+      await button(control).waitFor()
+      await responses()
+    }
+    const name = 'stale'
+    const documentOf = (statement) => JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', ...statement }] })
+
+    await callS3('CreateBucket', { Bucket: name })
+    await load('/buckets', `Actions for ${name}`)
+    await recreate(name)
+    await chooseFor(name, 'Delete bucket')
+    await refused('Delete bucket', name)
+    await callS3('HeadBucket', { Bucket: name })
+
+    await callIAM('CreateUser', { UserName: name })
+    const { AccessKeyId } = (await callIAM('CreateAccessKey', { UserName: name })).AccessKey
+    await callIAM('UpdateAccessKey', { UserName: name, AccessKeyId, Status: 'Inactive' })
+    await load(`/user/${name}`, `Actions for access key ${AccessKeyId}`)
+    await callIAM('UpdateAccessKey', { UserName: name, AccessKeyId, Status: 'Active' })
+    await chooseFor(`access key ${AccessKeyId}`, 'Delete access key')
+    await refused('Delete access key')
+    assert.equal((await callIAM('ListAccessKeys', { UserName: name })).AccessKeyMetadata.length, 1)
+
+    const trust = (Sid) => documentOf({ Sid, Action: 'sts:AssumeRole', Principal: { AWS: '123456789012' } })
+    await callIAM('CreateRole', { RoleName: name, AssumeRolePolicyDocument: trust('first') })
+    await load(`/role/${name}`, 'Delete role')
+    await callIAM('UpdateAssumeRolePolicy', { RoleName: name, PolicyDocument: trust('second') })
+    await openDialog(button('Delete role'))
+    await refused('Delete role', name)
+    await callIAM('GetRole', { RoleName: name })
+
+    const PolicyDocument = documentOf({ Action: 's3:GetObject', Resource: '*' })
+    const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: name, PolicyDocument })).Policy.Arn
+    const addVersion = () => callIAM('CreatePolicyVersion', { PolicyArn, PolicyDocument, SetAsDefault: true })
+    await load(`/policy/${name}?arn=${PolicyArn}`, 'Delete policy')
+    await addVersion()
+    await openDialog(button('Delete policy'))
+    await refused('Delete policy', name)
+
+    await load(`/policy/${name}?arn=${PolicyArn}`, 'Set v1 as default')
+    await addVersion()
+    await button('Set v1 as default').click()
+    await page.waitForFunction(() => [...announcements].some((text) => text.includes('Another client has changed this')))
+    assert.equal((await callIAM('GetPolicy', { PolicyArn })).Policy.DefaultVersionId, 'v3')
+  },
+
+  async 'a renamed user, and its key, password, policy and rate limit, are not reported as deleted'() {
+    const UserName = 'before'
+    const NewUserName = 'after'
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 's3:GetObject', Resource: '*' }] })
+    await callIAM('CreateUser', { UserName })
+    await callIAM('CreateLoginProfile', { UserName, Password: 'The-first-password-1' })
+    await callIAM('PutUserPolicy', { UserName, PolicyName: 'inline', PolicyDocument })
+    const { AccessKeyId } = (await callIAM('CreateAccessKey', { UserName })).AccessKey
+    const openers = {
+      'Delete access key': () => chooseFor(`access key ${AccessKeyId}`, 'Delete access key'),
+      'Remove password': () => openDialog(button('Remove password')),
+      'Delete policy': () => openDialog(button('Delete inline')),
+      'Delete user': async () => {
+        await openDialog(button('Delete user'))
+        await dialog.getByRole('textbox').fill(UserName)
+      },
+    }
+
+    await visit(`/user/${UserName}`)
+    for (const [label, open] of Object.entries(openers)) {
+      await open()
+      await responses()
+      await callIAM('UpdateUser', { UserName, NewUserName })
+      await press(label)
+      await shows(`has renamed ${UserName} to ${NewUserName}`)
+      await callIAM('UpdateUser', { UserName: NewUserName, NewUserName: UserName })
+      await press('Cancel')
+      await dialog.waitFor({ state: 'detached' })
+    }
+    assert.equal((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata[0].Status, 'Active')
+
+    await signed('POST', '/-/admin/v1/rate-limits/set', {}, JSON.stringify({ user: UserName, requests_per_second: 5, bytes_per_second: 0 }))
+    await visit('/accounts')
+    await openDialog(page.getByRole('button', { name: `Remove rate limit: User ${UserName}` }))
+    await callIAM('UpdateUser', { UserName, NewUserName })
+    await press('Remove rate limit')
+    await shows('may have been renamed')
+    assert.deepEqual((await adminGet('rate-limits')).limits.map((l) => l.user), [NewUserName])
+  },
+
+  async 'a policy is not reported as deleted because one of its users is missing'() {
+    const UserName = 'holder'
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 's3:GetObject', Resource: '*' }] })
+    const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: 'held', PolicyDocument })).Policy.Arn
+    await callIAM('CreateUser', { UserName })
+    await callIAM('AttachUserPolicy', { UserName, PolicyArn })
+    await visit(`/policy/held?arn=${PolicyArn}`)
+    await openDialog(button('Delete policy'))
+    await dialog.getByRole('textbox').fill('held')
+    await page.route(afar(store.s3) + '/**', async (route) => {
+      if (route.request().postData()?.includes(`UserName=${UserName}`)) {
+        await callIAM('DetachUserPolicy', { UserName, PolicyArn })
+        await callIAM('DeleteUser', { UserName })
+      }
+      await route.fallback()
+    })
+    await press('Delete policy')
+    await shows('cannot be found')
+    await callIAM('GetPolicy', { PolicyArn })
+
+    await press('Delete policy')
+    await announced('Deleted held')
+    await assert.rejects(callIAM('GetPolicy', { PolicyArn }), { name: 'NoSuchEntityException' })
+  },
+
+  async 'a provider is deleted even if another one disappears at the same time'() {
+    const host = new URL(other.s3).host
+    const create = async (name) => {
+      const { OpenIDConnectProviderArn } = await callIAM('CreateOpenIDConnectProvider', { Url: `https://${host}/${name}`, ClientIDList: ['app'] })
+      return { OpenIDConnectProviderArn }
+    }
+    const selected = await create('selected')
+    const unrelated = await create('unrelated')
+    await visit('/people?show=providers')
+    await chooseFor(`${host}/selected`, 'Delete provider')
+    let deletion
+    await page.route(afar(store.s3) + '/**', async (route) => {
+      if (route.request().postData()?.includes('Action=GetOpenID')) await (deletion ??= callIAM('DeleteOpenIDConnectProvider', unrelated))
+      await route.fallback()
+    })
+    await press('Delete provider')
+    await announced(`Deleted ${host}/selected`)
+    await assert.rejects(callIAM('GetOpenIDConnectProvider', selected), { name: 'NoSuchEntityException' })
+  },
+
+  async 'an account that was reopened and closed again is removed only from a new dialog'() {
+    const { id } = await adminSecret('accounts/create', { name: 'reopened' })
+    const change = (action) => signed('POST', `/-/admin/v1/accounts/${action}`, {}, JSON.stringify({ account: id }))
+    const account = async () => (await adminGet('accounts')).accounts.find((a) => a.id === id)
+    const confirm = async (meanwhile) => {
+      await visit('/accounts')
+      await chooseFor('reopened', 'Remove account')
+      await meanwhile?.()
+      await dialog.getByRole('textbox').fill('reopened')
+      await press('Remove account')
+    }
+    await change('close')
+    await page.waitForFunction((time) => Date.now() > time + 1000, Date.parse((await account()).closed))
+    await confirm(async () => {
+      await change('open')
+      await change('close')
+    })
+    await shows('Another client has changed or replaced this item')
+    assert.ok(await account())
+
+    await confirm()
+    await announced('Removed account reopened')
+    assert.equal(await account(), undefined)
+  },
+
+  async 'a root access key that was issued during the dialog is revoked only after another confirmation'() {
+    const { id } = await adminSecret('accounts/create', { name: 'tenant' })
+    const rootKeys = async () => (await adminGet('accounts')).accounts.find((a) => a.id === id).root_keys
+    await visit('/accounts')
+    await chooseFor('tenant', 'Replace root access key')
+    const { access_key } = await adminSecret('accounts/key', { account: id })
+    await press('Replace root access key')
+    await shows('has issued a new root access key')
+    await shows(access_key)
+    assert.deepEqual(await rootKeys(), [access_key])
+
+    await press('Replace root access key')
+    await button('Done').waitFor()
+    assert.notDeepEqual(await rootKeys(), [access_key])
+  },
+
+  async "the edit of a target keeps another client's token"() {
+    const target = { name: 'hook', url: `${other.s3}/hook` }
+    await callS3('CreateBucket', { Bucket: 'events' })
+    await adminSecret('notify/put', { ...target, token: 'first' })
+    await visit('/settings/events')
+    await openDialog(button('Edit target'))
+    const { targets } = await adminSecret('notify/put', { ...target, token: 'second' })
+    await dialog.getByLabel('Authentication token').fill('mine')
+    await press('Update target')
+    await shows('Another client has changed this')
+    assert.equal((await adminGet('notify/targets')).targets[0].revision, targets[0].revision)
+  },
+
+  async 'a lost response is reported even if its dialog disappears'() {
+    await addRemote('removed')
+    await visit('/remotes')
+    await press('Remove remote', page.getByRole('region', { name: /removed/ }))
+    await loseResponse(isRequest('POST', 'remotes/remove'))
+    await press('Remove remote')
+    await shows('may have taken effect', page.locator('.o-notices'))
+    assert.ok(!(await adminGet('remotes')).remotes.some((r) => r.name === 'removed'))
+  },
+
+  async "a repeated user creation keeps another client's policy, and stores its own"() {
+    const at = { UserName: 'repeated', PolicyName: 'first' }
+    const theirs = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Deny', Action: '*', Resource: '*' }] })
+    const stored = async () => decodeURIComponent((await callIAM('GetUserPolicy', at)).PolicyDocument)
+    const attempt = async (bucket, lostAction) => {
+      await dialog.getByRole('combobox', { name: 'Bucket' }).fill(bucket)
+      await dialog.getByLabel('Name', { exact: true }).click()
+      if (lostAction) await loseResponse(isAction(lostAction))
+      await press('Create user')
+    }
+    const fails = async (bucket, lostAction) => {
+      const lost = page.waitForEvent('requestfailed', isAction(lostAction))
+      await attempt(bucket, lostAction)
+      await lost
+      await isReady()
+    }
+    await visit('/people')
+    await openDialog(button('Create user'))
+    await dialog.getByLabel('Name', { exact: true }).fill(at.UserName)
+    await fails('first', 'CreateAccessKey')
+    await fails('second', 'DeleteUserPolicy')
+    await fails('first', 'CreateAccessKey')
+    assert.match(await stored(), /s3:::first/)
+
+    await callIAM('PutUserPolicy', { ...at, PolicyDocument: theirs })
+    await attempt('second')
+    await shows('Another client has changed this')
+    await dialog.getByRole('checkbox').uncheck() // The user already has two keys.
+    await attempt('first')
+    await announced('Created repeated')
+    assert.equal(await stored(), theirs)
+  },
+
+  async 'a boundary that is newer than its page is shown, and a client ID can be taken back after a lost response'() {
+    const UserName = 'bounded'
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 's3:*', Resource: '*' }] })
+    await callIAM('CreateUser', { UserName })
+    await callIAM('CreatePolicy', { PolicyName: 'older', PolicyDocument })
+    await visit(`/user/${UserName}`)
+    const field = page.getByRole('combobox', { name: 'Permissions boundary' })
+    await field.fill('older')
+    await page.getByRole('option', { name: 'older' }).waitFor()
+    const { Arn } = (await callIAM('CreatePolicy', { PolicyName: 'newer', PolicyDocument })).Policy
+    await callIAM('PutUserPermissionsBoundary', { UserName, PermissionsBoundary: Arn })
+    await page.getByRole('option', { name: 'older' }).click()
+    await shows('Another client has changed this', page)
+    await page.waitForFunction((input) => input.value === 'newer', await field.elementHandle())
+
+    await page.route('**/*', (route) => (isAction('DeleteUserPermissionsBoundary')(route.request()) ? route.abort() : route.fallback()))
+    await page.locator('section', { has: field }).last().locator('button').first().click()
+    await shows('may have taken effect', page)
+    await page.waitForFunction((input) => input.value === 'newer', await field.elementHandle())
+    assert.equal((await callIAM('GetUser', { UserName })).User.PermissionsBoundary.PermissionsBoundaryArn, Arn)
+
+    const name = `${new URL(other.s3).host}/edited`
+    const { OpenIDConnectProviderArn } = await callIAM('CreateOpenIDConnectProvider', { Url: `https://${name}`, ClientIDList: ['app'] })
+    await visit('/people?show=providers')
+    await chooseFor(name, 'Edit client IDs')
+    await dialog.getByLabel('Client IDs').fill('app, mistake')
+    await loseResponse(isAction('AddClientID'), () => callIAM('AddClientIDToOpenIDConnectProvider', { OpenIDConnectProviderArn, ClientID: 'theirs' }))
+    await dialog.locator('button[type=submit]').click()
+    await shows('may have taken effect')
+    await dialog.getByLabel('Client IDs').fill('app')
+    await dialog.locator('button[type=submit]').click()
+    await dialog.waitFor({ state: 'detached' })
+    assert.deepEqual((await callIAM('GetOpenIDConnectProvider', { OpenIDConnectProviderArn })).ClientIDList.sort(), ['app', 'theirs'])
+  },
+
+  async 'a deletion that was confirmed as restorable stops when versioning is suspended'() {
+    const Bucket = 'suspended-midway'
+    await createVersionedBucket(Bucket)
+    for (const key of ['first', 'later/second']) await put(Bucket, key, 'abc')
+    await visit(`/objects/${Bucket}`)
+    await page.route(/\?delete/, async (route) => {
+      await callS3('PutBucketVersioning', { Bucket, VersioningConfiguration: { Status: 'Suspended' } })
+      await route.fallback()
+    })
+    await page.getByLabel('Select all listed items').check()
+    await openDialog(button('Delete 2 selected'))
+    await press('Delete')
+    await shows('so the deletion stopped')
+    assert.equal(await read(Bucket, 'later/second'), 'abc')
+  },
+
+  async 'an import does not start from a remote that was replaced'() {
+    const name = 'replaced'
+    await addRemote(name)
+    await visit('/remotes')
+    const card = page.getByRole('region', { name: /replaced/ })
+    await card.waitFor()
+    await admin('remote', 'remove', name)
+    await addRemote(name)
+    await openDialog(card.getByRole('button', { name: 'Start import' }))
+    await press('Start import')
+    await shows('replaced or removed the remote')
+    assert.ok(!(await adminGet('imports')).imports?.some((x) => x.remote === name))
+    await admin('remote', 'remove', name)
+  },
+
+  async 'an import is not changed if it has an unseen bucket, or if another client is finishing it'() {
+    const source = new S3.S3Client({ endpoint: other.s3, region: 'us-east-1', credentials: keys, forcePathStyle: true })
+    for (const Bucket of ['seen', 'unseen']) await source.send(new S3.CreateBucketCommand({ Bucket }))
+    await addRemote('old')
+    await admin('import', 'start', 'old', 'seen', '--wait')
+    await visit('/imports')
+    await openDialog(button('Cancel import'))
+    await admin('import', 'start', 'old', 'unseen', '--wait')
+    await press('Cancel import')
+    await shows('The import now also includes unseen')
+    assert.notEqual((await adminGet('imports')).imports[0].state, 'canceled')
+
+    for (const [action, reason] of [['Finish import', 'is now “Finishing”'], ['Cancel import', 'is now “Finishing”'], ['Start import', 'is finishing']]) {
+      await visit('/imports')
+      await openDialog(button(action))
+      await isReady()
+      await rewrite('imports', (list) => (list.imports[0].state = 'finishing')) // A real finish would end too soon.
+      await press(action)
+      await shows(reason)
+    }
+    const [current] = (await adminGet('imports')).imports
+    assert.ok(['waiting', 'copying'].includes(current.state), `the import is ${current.state}`)
+  },
+
+  async 'a user who may not read locks and uploads is not told that there are none'() {
+    const at = { Bucket: 'unreadable', Key: 'held' }
+    await callS3('CreateBucket', { Bucket: at.Bucket, ObjectLockEnabledForBucket: true })
+    await callS3('PutObject', { ...at, Body: 'abc', ObjectLockLegalHoldStatus: 'ON' })
+    const UserName = 'restricted'
+    const Action = ['s3:ListAllMyBuckets', 's3:ListBucket', 's3:GetObject', 's3:GetBucketObjectLockConfiguration', 's3:DeleteBucket']
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action, Resource: '*' }] })
+    await callIAM('CreateUser', { UserName })
+    await callIAM('PutUserPolicy', { UserName, PolicyName: 'test', PolicyDocument })
+    const { AccessKey } = await callIAM('CreateAccessKey', { UserName })
+    await visit('/buckets')
+    await button('Sign out').click()
+    await signIn(page, { accessKeyId: AccessKey.AccessKeyId, secretAccessKey: AccessKey.SecretAccessKey })
+    await page.waitForFunction(() => sessionStorage.getItem('ostraka-session'))
+    await visit('/buckets')
+    await chooseFor(at.Bucket, 'Delete bucket')
+    await responses()
+    await shows('they are deleted too')
+    await visit(`/objects/${at.Bucket}?key=${at.Key}`)
+    await shows('you need the permission s3:GetObjectRetention')
+    await shows('A hold may be in effect')
+  },
+}, () => other.stop())
