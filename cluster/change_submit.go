@@ -115,13 +115,34 @@ func toCallerError(err error) error {
 // while its outcome is unknown.
 func (c *Control) submit(ctx context.Context, cmd *command) (any, error) {
 	if !c.hasNetwork() {
-		return c.submitOnce(ctx, cmd)
+		return resultOrRejection(c.submitOnce(ctx, cmd))
 	}
 	result, _, err := c.submitIdempotent(ctx, cmd)
 	return result, err
 }
 
-// submitOnce makes one attempt to apply a change.
+// resultOrRejection converts the result of submitOnce. If the state has rejected the change, the
+// rejection becomes the error.
+func resultOrRejection(result any, err error) (any, error) {
+	if err != nil {
+		return nil, err
+	}
+	if rejection, ok := result.(error); ok {
+		return nil, rejection
+	}
+	return result, nil
+}
+
+// unknownOutcome converts the failure of an attempt if an earlier attempt can still take effect.
+func unknownOutcome(err error) error {
+	if err == nil || errs.Is(err, errs.Unknown) {
+		return err
+	}
+	return &errs.Error{Op: "cluster", Kind: errs.Unknown, Msg: "the change can still take effect later: " + errs.Public(err), Err: err}
+}
+
+// submitOnce makes one attempt to apply a change. If the state rejects the change, the result can
+// be an error; see resultOrRejection.
 func (c *Control) submitOnce(ctx context.Context, cmd *command) (any, error) {
 	raw := cmd.encode()
 	decoded, err := decodeCommand(raw)
@@ -147,17 +168,10 @@ func (c *Control) submitOnce(ctx context.Context, cmd *command) (any, error) {
 		return done, err
 	}
 	err = c.withLeader(ctx, local, remote)
-
-	if err != nil && mayBeApplied && !errs.Is(err, errs.Unknown) {
-		err = errs.As("cluster", errs.Unknown, err)
+	if mayBeApplied {
+		err = unknownOutcome(err)
 	}
-	if err != nil {
-		return nil, err
-	}
-	if rejection, ok := result.(error); ok {
-		return nil, rejection
-	}
-	return result, nil
+	return result, err
 }
 
 // submitToLocalLeader applies an encoded change through the local leader v.
@@ -316,6 +330,10 @@ func (c *Control) submitIdempotent(ctx context.Context, cmd *command) (result an
 	deadline := time.Now().Add(2 * c.config.ChangeTimeout)
 	for {
 		result, err = c.submitOnce(ctx, cmd)
+		if resubmitted && err != nil && !errs.Is(err, errs.Unknown) {
+			return nil, true, unknownOutcome(err)
+		}
+		result, err = resultOrRejection(result, err)
 		if err == nil && cmd.changesSettings() {
 			return result, resubmitted, c.ConfirmSettings(ctx)
 		}

@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -438,6 +440,37 @@ func TestWithTwoDrivesAChangeIsAcknowledgedOnlyIfBothStoreIt(t *testing.T) {
 		kvs[1].mu.Unlock()
 		if _, err := k.CreateBucket(t.Context(), bucket.Bucket{Name: "bbb"}); !errs.Is(err, errs.Unknown) {
 			t.Errorf("got %v, want Unknown", err)
+		}
+	})
+}
+
+// The leader stores a change, and then loses its majority. The retry finds no leader, which does not
+// mean that the change has failed.
+func TestARetryWithoutALeaderKeepsTheOutcomeUnknown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kvs := mem(3)
+		k := openOn(t, kvs[0], kvs[1], kvs[2])
+		defer k.Close()
+		createWithin(t, k, time.Second, "aaa")
+		follower := k.localLeader().num%3 + 1
+		k.DriveLost(follower)
+		k.DriveLost(follower%3 + 1)
+
+		_, err := k.CreateBucket(t.Context(), bucket.Bucket{Name: "bbb"})
+		if !errs.Is(err, errs.Unknown) || !errors.Is(err, errNoLeader) || !strings.Contains(errs.Public(err), "can still take effect") {
+			t.Errorf("got %v, want an unknown outcome without a leader", err)
+		}
+		if _, err := k.CreateBucket(t.Context(), bucket.Bucket{Name: "ccc"}); !errs.Is(err, errs.Unavailable) {
+			t.Errorf("a change that no leader has seen: got %v, want Unavailable", err)
+		}
+
+		k.DriveReturned(DriveStore{follower, kvs[follower-1]})
+		createWithin(t, k, 5*time.Second, "ddd")
+		if _, exists := k.State().Bucket("bbb"); !exists {
+			t.Error("the change with the unknown outcome has not taken effect")
+		}
+		if _, exists := k.State().Bucket("ccc"); exists {
+			t.Error("the change that failed has taken effect")
 		}
 	})
 }

@@ -242,6 +242,9 @@ func (m *moveScenario) startDrain() {
 	}
 	m.submit("starting the drain", func(ctx context.Context) error {
 		_, err := m.cur.raft.ApplyPlan(ctx, layout.Number(), moves, []uint16{m.source.num}, placement.Profiles{})
+		if _, open := m.cur.raft.State().Plan(); open && errs.Is(err, errs.Unknown) {
+			return nil // The destination has failed before it stored the plan.
+		}
 		return err
 	})
 }
