@@ -59,6 +59,30 @@ func TestImportFindsKeysThatMinIODoesNotList(t *testing.T) {
 	copied.wantData("history", "dir/report/page", "", "second")
 }
 
+func TestImportFindsDeepHiddenKeysWithPatternCharacters(t *testing.T) {
+	t.Parallel()
+	m := startMinIO(t)
+	s := start(t, 1)
+	source := newImportClient(t, m.addr, minioRootUser, minioRootPassword)
+	copied := newImportClient(t, s.addr, accessKey, secretKey)
+	keys := []string{"a", `a/1/back\slash`, `a/1/2\3/4/5/6`, "a/1/2/[3]/4", "a/1/2/3/4/5/6/7/[", "a/1/2/*?", `b\c`, `b\c/1/2/3`}
+	source.bucket("deep", false, false)
+	for _, key := range keys {
+		source.put("deep", key, key)
+	}
+	large := strings.Repeat("x", 4<<20) // Its data is in a file of its own.
+	source.put("deep", "a/large", large)
+
+	s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
+	s.adminExit(0, "import", "start", "old", "--wait")
+	s.adminExit(0, "import", "finish", "old")
+	for _, key := range keys {
+		copied.wantData("deep", key, "", key)
+	}
+	copied.wantData("deep", "a/large", "", large)
+	s.adminExit(0, "compare", "old/deep", "deep", "--data")
+}
+
 func TestImportAsksBeforeItChangesAccessOrFormats(t *testing.T) {
 	t.Parallel()
 	endpoint := newFaultySource(t, start(t, 1).url()).url // MinIO only checks that it can connect.

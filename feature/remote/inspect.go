@@ -51,12 +51,16 @@ func (b *Bucket) adminRequest(call string, query url.Values) request {
 
 var errInspection = errs.E(op, errs.Unsupported, "the response of MinIO's inspect-data call is incomplete or has an unknown format")
 
-// inspect calls found for each file of the bucket that matches a glob pattern, on each drive. path
-// starts with the drive's address, and start holds the first bytes of the file.
+// inspectFunc receives a file or directory. path starts with the drive's address, and ends with a
+// slash for a directory. start holds the first bytes of a file. It returns false to stop the search.
+type inspectFunc func(path string, start []byte) (more bool)
+
+// inspect calls found for each file and directory of the bucket that matches a glob pattern, on each
+// drive, and for a few files that describe the deployment.
 //
 // The response is the byte 1, a key of 32 bytes, and a ZIP file in an sio stream with a zero nonce.
 // The stream's authentication detects a truncated response.
-func (b *Bucket) inspect(ctx context.Context, pattern string, found func(path string, start []byte)) error {
+func (b *Bucket) inspect(ctx context.Context, pattern string, found inspectFunc) error {
 	r := b.adminRequest("inspect-data", url.Values{"volume": {b.Name}, "file": {pattern}})
 	return b.client.Retry(ctx, func() error {
 		resp, err := b.client.sendOnce(ctx, r)
@@ -83,7 +87,7 @@ func (b *Bucket) inspect(ctx context.Context, pattern string, found func(path st
 
 // readArchive reads a ZIP file as a stream, because it can be large: it includes the data of small
 // objects. Package zip needs random access. See the sections 4.3.7 and 4.3.9 of PKWARE's APPNOTE.TXT.
-func readArchive(r *bufio.Reader, found func(path string, start []byte)) error {
+func readArchive(r *bufio.Reader, found inspectFunc) error {
 	const (
 		headerSize     = 30
 		descriptorSize = 16
@@ -114,6 +118,9 @@ func readArchive(r *bufio.Reader, found func(path string, start []byte)) error {
 			return zip.ErrFormat
 		}
 		if strings.HasSuffix(name, "/") { // A directory has no data.
+			if !found(name, nil) {
+				return nil
+			}
 			continue
 		}
 		if field(8) != int(zip.Deflate) || field(6)&hasDescriptor == 0 {
@@ -125,12 +132,14 @@ func readArchive(r *bufio.Reader, found func(path string, start []byte)) error {
 		if err != nil {
 			return err
 		}
+		if !found(name, start) {
+			return nil
+		}
 		if _, err := io.Copy(io.Discard, file); err != nil {
 			return err
 		}
 		if _, err := r.Discard(descriptorSize); err != nil {
 			return err
 		}
-		found(name, start)
 	}
 }

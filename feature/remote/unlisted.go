@@ -17,6 +17,8 @@ import (
 // One search for all files would return the data of all small objects, and MinIO would need about
 // 7 KB of memory per key. The search therefore handles a batch of keys at a time, and skips the level
 // of the shallowest keys, on which no key can be hidden.
+//
+// Each pattern covers one level. MinIO's ** would cover all, but it misses paths with a backslash.
 
 const (
 	metadataFile    = "/xl.meta"
@@ -27,6 +29,7 @@ const (
 	maxBatchCost    = 400_000
 	returnedKeyCost = 20
 	maxHiddenKeys   = 100_000 // per batch
+	maxKeyDepth     = 512     // A key has at most 1,024 bytes, and no empty component.
 )
 
 // HiddenKey is a key that MinIO may serve without listing it. It can also be a remnant on one drive.
@@ -55,14 +58,34 @@ func (b *Bucket) CheckHiddenKeySearch(ctx context.Context) error {
 	if name, isFolder := strings.CutSuffix(directory, "/"); isFolder {
 		directory = name + directorySuffix
 	}
-	works := false
-	err := b.inspect(ctx, escapeGlob(directory)+"/xl.met?", func(path string, _ []byte) {
-		works = works || strings.HasSuffix(path, "/"+directory+metadataFile)
-	})
-	if err == nil && !works {
-		return errs.E(op, errs.Unsupported, "MinIO's inspect-data call does not find a key that MinIO lists")
+	for _, known := range []struct{ pattern, suffix string }{{"/xl.met?", metadataFile}, {"", "/"}} {
+		works, err := b.inspectAny(ctx, escapeGlob(directory)+known.pattern, func(path string) bool {
+			return strings.HasSuffix(path, "/"+directory+known.suffix)
+		})
+		if err != nil {
+			return err
+		}
+		if !works {
+			return errs.E(op, errs.Unsupported, "MinIO's inspect-data call does not find a key that MinIO lists")
+		}
 	}
-	return err
+	return nil
+}
+
+// inspectAny reports whether a path that matches a pattern satisfies accept. It stops at the first one,
+// because the pattern may match the data of large objects.
+func (b *Bucket) inspectAny(ctx context.Context, pattern string, accept func(path string) bool) (found bool, err error) {
+	err = b.inspect(ctx, pattern, func(path string, _ []byte) bool {
+		found = accept(path)
+		return !found
+	})
+	return found, err
+}
+
+// containsPath reports whether a path from inspect is in the bucket. The name of a drive can equal
+// that of the bucket, so the drive's format file needs its own test.
+func (b *Bucket) containsPath(path string) bool {
+	return strings.Contains(path, "/"+b.Name+"/") && !strings.HasSuffix(path, "/.minio.sys/format.json")
 }
 
 // FindHiddenKeys calls found for each key of a MinIO bucket that is stored below one of the given keys,
@@ -95,13 +118,13 @@ func (b *Bucket) FindHiddenKeys(ctx context.Context, keys iter.Seq2[string, erro
 func (b *Bucket) searchBatch(ctx context.Context, batch *keyBatch, found func(HiddenKey) error) error {
 	slices.Sort(batch.keys)
 	versions := map[string]int{}
-	collect := func(path string, start []byte) {
+	collect := func(path string, start []byte) bool {
 		path, isMetadata := strings.CutSuffix(path, metadataFile)
 		// The drive's path can also contain the bucket's name, so each occurrence is tried.
 		for isMetadata && len(versions) <= maxHiddenKeys {
 			_, key, inBucket := strings.Cut(path, "/"+b.Name+"/")
 			if !inBucket {
-				return
+				break
 			}
 			path = "/" + key
 			if !batch.hides(key) {
@@ -112,8 +135,13 @@ func (b *Bucket) searchBatch(ctx context.Context, batch *keyBatch, found func(Hi
 			}
 			versions[key] = max(versions[key], countVersions(start))
 		}
+		return true
 	}
-	for _, pattern := range batch.patterns() {
+	exists := func(pattern string) (bool, error) { return b.inspectAny(ctx, pattern, b.containsPath) }
+	for pattern, err := range batch.patterns(exists) {
+		if err != nil {
+			return err
+		}
 		if err := b.inspect(ctx, pattern, collect); err != nil {
 			return err
 		}
@@ -178,27 +206,39 @@ func (s *keyBatch) hides(path string) bool {
 	return false
 }
 
-// patterns returns glob patterns that match all metadata files below the keys, which must be sorted,
-// and few files of other batches.
-func (s *keyBatch) patterns() (patterns []string) {
-	for rest := s.keys; len(rest) > 0; {
-		glob := s.globFor(rest[0])
-		shallowest := depthOf(rest[0])
-		deepest := shallowest
-		for len(rest) > 0 && s.globFor(rest[0]) == glob {
-			shallowest = min(shallowest, depthOf(rest[0]))
-			deepest = max(deepest, depthOf(rest[0]))
-			rest = rest[1:]
-		}
+// patterns yields glob patterns that match all metadata files below the keys, which must be sorted,
+// and few files of other batches. exists reports whether a pattern matches any file or directory.
+func (s *keyBatch) patterns(exists func(pattern string) (bool, error)) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for rest := s.keys; len(rest) > 0; {
+			glob := s.globFor(rest[0])
+			shallowest := depthOf(rest[0])
+			deepest := shallowest
+			for len(rest) > 0 && s.globFor(rest[0]) == glob {
+				shallowest = min(shallowest, depthOf(rest[0]))
+				deepest = max(deepest, depthOf(rest[0]))
+				rest = rest[1:]
+			}
 
-		// MinIO's ** misses paths with a backslash, so it is used only beyond the known levels.
-		level := func(depth int) string { return glob + strings.Repeat("/*", depth-depthOf(glob)) }
-		for depth := shallowest + 1; depth <= deepest+1; depth++ {
-			patterns = append(patterns, level(depth)+metadataFile)
+			for depth := shallowest + 1; depth <= maxKeyDepth; depth++ {
+				level := glob + strings.Repeat("/*", depth-depthOf(glob))
+				// The listed keys have their data directories down to the level deepest+1.
+				if depth > deepest+1 {
+					inUse, err := exists(level + "/*")
+					if err != nil {
+						yield("", err)
+						return
+					}
+					if !inUse {
+						break
+					}
+				}
+				if !yield(level+metadataFile, nil) {
+					return
+				}
+			}
 		}
-		patterns = append(patterns, level(deepest+2)+"/**"+metadataFile)
 	}
-	return patterns
 }
 
 // globFor returns a pattern for the shortest prefix of a key that the adjacent batches do not share.

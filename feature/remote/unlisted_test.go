@@ -1,16 +1,24 @@
 package remote
 
 import (
+	"errors"
 	"path"
 	"slices"
-	"strings"
 	"testing"
 )
 
-// matchesMinIOGlob is a model of MinIO's patterns, in which ** stands for any number of directories.
-func matchesMinIOGlob(pattern, file string) bool {
-	for levels := range strings.Count(file, "/") + 1 {
-		if ok, _ := path.Match(strings.Replace(pattern, "/**", strings.Repeat("/*", levels), 1), file); ok {
+// findsKey reports whether the search of a batch finds a key on a drive that has no other hidden key.
+func findsKey(batch *keyBatch, key string) bool {
+	exists := func(pattern string) (bool, error) {
+		for name := key + metadataFile; name != "."; name = path.Dir(name) {
+			if ok, err := path.Match(pattern, name); ok || err != nil {
+				return ok, err
+			}
+		}
+		return false, nil
+	}
+	for pattern := range batch.patterns(exists) {
+		if ok, _ := path.Match(pattern, key+metadataFile); ok {
 			return true
 		}
 	}
@@ -24,18 +32,32 @@ func TestEveryBatchFindsTheKeysBelowItsOwn(t *testing.T) {
 	for from := range keys {
 		for to := from + 1; to <= len(keys); to++ {
 			batch := keyBatch{keys: keys[from:to], previous: bounded[from], next: bounded[to+1]}
-			patterns := batch.patterns()
-			isFound := func(key string) bool {
-				return slices.ContainsFunc(patterns, func(p string) bool { return matchesMinIOGlob(p, key+metadataFile) })
-			}
 			for i, key := range keys {
-				for _, hidden := range []string{key + "/x", key + "/x/y", key + "/1/2/3/4/5"} {
+				for _, hidden := range []string{key + "/x", key + "/x/y", key + "/1/2/3/4/5", key + `/1/2/[3]/4\5`} {
 					inBatch := from <= i && i < to
-					if isFound(hidden) != inBatch || batch.hides(hidden) != inBatch {
-						t.Fatalf("the batch %q has the patterns %q; found %q: %t, want %t", batch.keys, patterns, hidden, isFound(hidden), inBatch)
+					found := findsKey(&batch, hidden)
+					if found != inBatch || batch.hides(hidden) != inBatch {
+						t.Fatalf("the batch %q found %q: %t, want %t", batch.keys, hidden, found, inBatch)
 					}
 				}
 			}
+		}
+	}
+}
+
+func TestSearchEndsAtTheFirstEmptyLevel(t *testing.T) {
+	batch := keyBatch{keys: []string{"a", "b/c"}}
+	for _, failure := range []error{nil, errInspection} {
+		var got []string
+		var last error
+		for pattern, err := range batch.patterns(func(string) (bool, error) { return false, failure }) {
+			last = err
+			if err == nil {
+				got = append(got, pattern)
+			}
+		}
+		if want := []string{"*/*/xl.meta", "*/*/*/xl.meta"}; !slices.Equal(got, want) || !errors.Is(last, failure) {
+			t.Errorf("got %q, %v; want %q, %v", got, last, want, failure)
 		}
 	}
 }
