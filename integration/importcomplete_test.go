@@ -83,6 +83,60 @@ func TestImportFindsDeepHiddenKeysWithPatternCharacters(t *testing.T) {
 	s.adminExit(0, "compare", "old/deep", "deep", "--data")
 }
 
+func TestImportReportsIncompleteUploadsAtMinIO(t *testing.T) {
+	t.Parallel()
+	m := startMinIO(t)
+	s := start(t, 1)
+	source := newImportClient(t, m.addr, minioRootUser, minioRootPassword)
+	core := minio.Core{Client: source.Client}
+	source.bucket("media", false, false)
+	startUpload := func() string {
+		id, err := core.NewMultipartUpload(t.Context(), "media", "dir/video", minio.PutObjectOptions{})
+		source.ok(err)
+		return id
+	}
+	const warning = `media: warning: the remote has incomplete multipart uploads in this or another bucket, such as one of "dir/video"`
+
+	id := startUpload()
+	s.adminExit(0, "remote", "set", "old", m.url(), "--credentials-file", credentialsFile(t, minioRootUser, minioRootPassword))
+	wantText(t, s.adminExit(0, "import", "start", "old", "--wait"), warning)
+
+	source.ok(core.AbortMultipartUpload(t.Context(), "media", "dir/video", id))
+	if out := s.adminExit(0, "import", "finish", "old", "--dry-run"); strings.Contains(out, "multipart") || strings.Contains(out, "object ACLs") {
+		t.Errorf("want no note about uploads or ACLs:\n%s", out)
+	}
+
+	startUpload()
+	wantText(t, s.adminExit(0, "import", "finish", "old"), warning)
+	wantText(t, s.adminExit(0, "import", "status"), warning)
+}
+
+func TestImportReportsObjectACLsAndToleratesUnlistedUploads(t *testing.T) {
+	t.Parallel()
+	p := newImportPair(t)
+	failures := map[string]int{"denied": http.StatusForbidden, "broken": http.StatusInternalServerError, "unsupported": http.StatusNotImplemented}
+	for _, bucket := range []string{"acls", "denied", "broken", "unsupported"} {
+		p.source.bucket(bucket, false, false)
+	}
+	p.proxy.set(func(resp *http.Response) {
+		bucket := strings.Trim(resp.Request.URL.Path, "/")
+		switch query := resp.Request.URL.Query(); {
+		case query.Has("uploads") && failures[bucket] != 0:
+			respondWith(resp, failures[bucket], strings.ReplaceAll(http.StatusText(failures[bucket]), " ", ""), "no listing")
+		case query.Has("ownershipControls") && bucket == "acls":
+			respondWith(resp, http.StatusNotFound, "OwnershipControlsNotFoundError", "none")
+		}
+	})
+
+	p.adminExit(0, "import", "start", "old", "--wait")
+	out := p.adminExit(0, "import", "finish", "old")
+	const unlisted = ": note: incomplete multipart uploads are not copied"
+	wantText(t, out, "acls: note: object ACLs were not copied", "denied"+unlisted, "broken"+unlisted)
+	if strings.Count(out, "object ACLs") != 1 || strings.Count(out, "multipart uploads") != 2 {
+		t.Errorf("want one note about ACLs, and two about uploads:\n%s", out)
+	}
+}
+
 func TestImportAsksBeforeItChangesAccessOrFormats(t *testing.T) {
 	t.Parallel()
 	endpoint := newFaultySource(t, start(t, 1).url()).url // MinIO only checks that it can connect.

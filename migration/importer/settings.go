@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -79,6 +80,7 @@ const (
 	versioningSetting = "versioning"
 
 	notificationSetting = "notification"
+	uploadsSetting      = "uploads" // has only notes
 )
 
 // settingKinds returns the settings in the order in which they are usually stored.
@@ -171,7 +173,7 @@ func (r *settingsRun) run() (err error) {
 			return err
 		}
 	}
-	return nil
+	return r.reportUploads()
 }
 
 // copyAndRecord copies one setting, and records the outcome. It returns only temporary errors.
@@ -542,7 +544,8 @@ func (r *settingsRun) notification(document []byte) ([]byte, error) {
 	return joinRules("NotificationConfiguration", kept...), err
 }
 
-// acl reports grants. They name accounts of the remote, so they are not copied.
+// acl reports grants. They name accounts of the remote, so they are not copied. Reading the grants of
+// objects would take a request for each, so it reports only that they can exist.
 func (r *settingsRun) acl(document []byte) ([]byte, error) {
 	var list struct {
 		Grants []struct{} `xml:"AccessControlList>Grant"`
@@ -550,7 +553,45 @@ func (r *settingsRun) acl(document []byte) ([]byte, error) {
 	if xml.Unmarshal(document, &list) == nil && len(list.Grants) > 1 {
 		r.noteLoss("the bucket's access control list was not copied: replace it with a bucket policy")
 	}
+	enforced := bytes.Contains(r.documents[ownershipSetting], []byte("BucketOwnerEnforced"))
+	if len(list.Grants) > 0 && !enforced && !r.source.MinIO { // MinIO ignores ACLs.
+		r.noteLoss("object ACLs were not copied, and the remote does not show that they are disabled: " +
+			"if clients rely on them, as with public-read, replace them with a bucket policy")
+	}
 	return nil, nil
+}
+
+// reportUploads warns about the source's incomplete multipart uploads. No object depends on them, so
+// it fails only if the pass cannot continue anyway.
+func (r *settingsRun) reportUploads() error {
+	if !r.source.IsLive() {
+		return nil
+	}
+	document, err := r.source.Document(r.ctx, uploadsSetting, "ListMultipartUploadsResult")
+	if err != nil && (r.ctx.Err() != nil || errors.Is(err, remote.ErrOffline)) {
+		return err
+	}
+	var list struct {
+		Keys []string `xml:"Upload>Key"`
+	}
+	_ = xml.Unmarshal(document, &list) // One key is enough, even if the rest is malformed.
+
+	switch {
+	case err != nil:
+		r.settings[uploadsSetting] = setting{Notes: []string{
+			"incomplete multipart uploads are not copied, and the remote did not list them: " + errs.Public(err)}}
+	case len(list.Keys) > 0:
+		place := "this bucket"
+		if r.source.MinIO { // MinIO 2025-01-20 lists the uploads of all buckets.
+			place = "this or another bucket"
+		}
+		r.settings[uploadsSetting] = setting{Warnings: 1, Notes: []string{fmt.Sprintf(
+			"the remote has incomplete multipart uploads in %s, such as one of %.255q; they are not copied, so "+
+				"clients must complete them before the finish, or start them again afterwards", place, slices.Min(list.Keys))}}
+	default:
+		delete(r.settings, uploadsSetting)
+	}
+	return nil
 }
 
 // unlessEmpty returns a translation that drops a document without the given start tag.
