@@ -22,10 +22,16 @@ type Passwords struct {
 // aliasForm matches the account aliases that AWS accepts.
 var aliasForm = regexp.MustCompile(`^[a-z0-9](-?[a-z0-9]){2,62}$`)
 
+// literalNone declares the alias "none".
+const literalNone = "{literal none}"
+
 func (r *reader) alias(n *yaml.Node) *string {
 	alias := r.text(n, "alias")
-	if alias == none {
+	switch alias {
+	case none:
 		return new("")
+	case literalNone:
+		return new(none)
 	}
 	if !aliasForm.MatchString(alias) || len(alias) > 63 {
 		r.reject(n, "alias must be the word none, or 3 to 63 lowercase letters, digits and single hyphens")
@@ -34,9 +40,13 @@ func (r *reader) alias(n *yaml.Node) *string {
 }
 
 func (w writer) alias(alias *string) {
-	if alias != nil && *alias == "" {
+	switch {
+	case alias == nil:
+	case *alias == "":
 		w.add("alias", word(none))
-	} else {
+	case *alias == none:
+		w.add("alias", str(literalNone))
+	default:
 		w.text("alias", alias)
 	}
 }

@@ -367,7 +367,7 @@ func (r *run) acl(c configure, x *Bucket, owner string) (*bucket.ACL, bool) {
 		if g.Account == OwnAccount {
 			to.Account = owner
 		} else if g.Account != "" {
-			_, canonical, ok := names.ids(g.Account)
+			_, canonical, ok := names.ids(unescapeLiteral(g.Account))
 			if !ok {
 				r.reject(x.Line, c.thing, "unknown account "+g.Account)
 				return a, false

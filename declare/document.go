@@ -25,7 +25,8 @@ import (
 //	arn:aws:iam::{account research}:user/ann   another account
 //	{account}, {canonical}, {canonical research}
 //
-// Literal IDs are left unchanged.
+// Literal IDs are left unchanged. {literal account} stands for the text {account}, and
+// {literal literal account} for the text {literal account}.
 
 // maxDepth limits nesting. No valid policy is this deep.
 const maxDepth = 32
@@ -179,9 +180,40 @@ func eachString(n *yaml.Node, f func(string) string) {
 }
 
 var (
-	namedAccount = regexp.MustCompile(`^(arn:[^:{}]*:[^:{}]*:[^:{}]*:)?\{(account|canonical)( [^{}]+)?\}(:.*)?$`)
+	namedAccount = regexp.MustCompile(`^(arn:[^:{}]*:[^:{}]*:[^:{}]*:)?\{(?:literal )*(account|canonical)( [^{}]+)?\}(:.*)?$`)
 	idOfAccount  = regexp.MustCompile(`^(arn:[^:{}]*:[^:{}]*:[^:{}]*:)?([0-9]{12}|[0-9a-f]{64})(:.*)?$`)
 )
+
+// matchPlaceholder returns the submatches of namedAccount if s is a placeholder, an escaped one, or an
+// ARN with either as its account. Otherwise it returns nil.
+func matchPlaceholder(s string) []string {
+	m := namedAccount.FindStringSubmatch(s)
+	if m == nil || (m[1] == "") != (m[4] == "") {
+		return nil
+	}
+	return m
+}
+
+// escapeLiteral returns the form of s that a state file does not take for a placeholder.
+func escapeLiteral(s string) string {
+	if matchPlaceholder(s) == nil {
+		return s
+	}
+	return strings.Replace(s, "{", "{literal ", 1)
+}
+
+// unescapeLiteral undoes escapeLiteral.
+func unescapeLiteral(s string) string {
+	m := matchPlaceholder(s)
+	if m == nil {
+		return s
+	}
+	rest, escaped := strings.CutPrefix(s, m[1]+"{literal ")
+	if !escaped {
+		return s
+	}
+	return m[1] + "{" + rest
+}
 
 // accountNames converts between account names and IDs.
 type accountNames struct {
@@ -208,9 +240,9 @@ func (a accountNames) withIDs(text string) (string, error) {
 
 // resolve is withIDs for one string.
 func (a accountNames) resolve(s string) (string, error) {
-	m := namedAccount.FindStringSubmatch(s)
-	if m == nil || (m[1] == "") != (m[4] == "") {
-		return s, nil
+	m := matchPlaceholder(s)
+	if literal := unescapeLiteral(s); m == nil || literal != s {
+		return literal, nil
 	}
 	name := cmp.Or(strings.TrimPrefix(m[3], " "), a.own)
 	id, canonical, ok := a.ids(name)
@@ -237,7 +269,7 @@ func (a accountNames) withNames(text string) (string, error) {
 func (a accountNames) show(s string) string {
 	m := idOfAccount.FindStringSubmatch(s)
 	if m == nil || (m[1] == "") != (m[3] == "") {
-		return s
+		return escapeLiteral(s)
 	}
 	name, ok := a.name(m[2])
 	if !ok || name != a.own && strings.ContainsAny(name, "{}") {

@@ -265,7 +265,7 @@ func (e *exporter) bucket(owner *iam.Account, b *bucket.Bucket) (x Bucket, err e
 			if canonical == b.Owner {
 				return OwnAccount
 			}
-			return cmp.Or(e.byID[canonical], canonical)
+			return escapeLiteral(cmp.Or(e.byID[canonical], canonical))
 		})
 	}
 	if text := b.Config.PolicyText(e.People.NameNow); text != "" {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
+	"github.com/ostraka/ostraka/bucket"
 )
 
 // copyThroughExport applies file to a new store, and returns a second store that is created from
@@ -55,5 +56,59 @@ oidc-providers: {'https://id.example.net': {`+thumbprints+`}}
 		if !strings.Contains(file, want) {
 			t.Errorf("the export does not contain %q:\n%s", want, file)
 		}
+	}
+}
+
+func TestExportKeepsValuesThatLookLikePlaceholders(t *testing.T) {
+	w := copyThroughExport(t, `
+alias: '{literal none}'
+policies:
+  p:
+    document:
+      Version: 2012-10-17
+      Statement:
+        Effect: Deny
+        Action: '*'
+        Resource: '*'
+        Condition:
+          StringEquals:
+            s3:prefix: ['{literal account}', '{literal literal canonical}', 'arn:aws:iam::{literal account x}:root', '{literal}', '{account}']
+accounts: {'{account}': {}}
+buckets:
+  site:
+    ownership: ObjectWriter
+    acl: [{account: '{literal account}', permission: READ}]
+    website: {IndexDocument: {Suffix: '{literal account}'}}
+`)
+	if alias := w.People.Operator().Alias; alias != "none" {
+		t.Errorf("the alias is %q, want none", alias)
+	}
+	p, err := w.People.Policies.Get(iamtest.Operator, "p")
+	w.must(err)
+	want := `["{account}","{literal canonical}","arn:aws:iam::{account x}:root","{literal}","` + iamtest.Operator + `"]`
+	if !strings.Contains(p.Text(), want) {
+		t.Errorf("the policy is %s, want the values %s", p.Text(), want)
+	}
+	site := w.Buckets()[0]
+	if website := site.Config.Document(bucket.WebsiteDocument); !strings.Contains(string(website), "{account}") {
+		t.Errorf("the website is %s, want the index document {account}", website)
+	}
+	if grants := site.Config.ACL(site.Owner).Grants; len(grants) != 1 || grants[0].Account == site.Owner {
+		t.Errorf("the grants are %+v, want one for the other account", grants)
+	}
+}
+
+func TestMinIOPoliciesHaveNoPlaceholders(t *testing.T) {
+	w := newWorld(t)
+	statement := stmt("Deny", "Action", "s3:ListBucket", "Resource", s3ARN+"bkt", "Condition", `{"StringEquals":{"s3:prefix":["{account}"]}}`)
+	w.importFrom(newFakeMinIO(t, map[string]string{
+		"policies.json":      `{"p":` + policyText(statement) + `}`,
+		"users.json":         `{"ann":{"secretKey":"secret-of-ann","status":"enabled"}}`,
+		"user_mappings.json": `{"ann":{"policy":"p"}}`,
+	}), false)
+	p, err := w.People.Policies.Get(iamtest.Operator, "p")
+	w.must(err)
+	if !strings.Contains(p.Text(), `"{account}"`) {
+		t.Errorf("the policy is %s, want the prefix {account}", p.Text())
 	}
 }

@@ -277,7 +277,9 @@ func (m *minio) addPolicy(what, name string, statements []*yaml.Node, ok bool) s
 		return ""
 	}
 	name = m.freeName("policy", name, 128, policyOf(statements...))
-	m.State.Operator.Policies = append(m.State.Operator.Policies, Policy{Name: name, Document: Document{Text: policyOf(statements...)}})
+	document, _ := fromJSON(policyOf(statements...)) // The statements are valid.
+	eachString(document, escapeLiteral)
+	m.State.Operator.Policies = append(m.State.Operator.Policies, Policy{Name: name, Document: Document{Text: toJSON(document, false)}})
 	return name
 }
 

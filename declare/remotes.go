@@ -84,6 +84,7 @@ func (e *exporter) remotes() []Remote {
 		grants := []RemoteGrant{}
 		for _, g := range x.Grants {
 			name, exists := e.byID[g.Account]
+			name = escapeLiteral(name)
 			if g.Account == e.People.Operator().ID {
 				name = OwnAccount
 			}
@@ -130,8 +131,8 @@ func (r *run) remoteGrants(operator place, thing string, x *Remote, has []Remote
 	names := r.names(operator)
 	var wanted []string
 	for _, g := range x.Grants {
-		name := g.Account
-		if name == OwnAccount {
+		name := unescapeLiteral(g.Account)
+		if g.Account == OwnAccount {
 			name = names.own
 		}
 		id, _, ok := names.ids(name)
