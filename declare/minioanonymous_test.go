@@ -9,7 +9,7 @@ import (
 func TestMinIOClientsEditALimitedPolicyWithoutItsLimit(t *testing.T) {
 	allow := forEveryone(stmt("Allow", "Action", "s3:GetObject", "Resource", "bkt/*"))
 	deny := forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/drafts/*"))
-	current, _, err := TranslateMinIOBucketPolicy("bkt", policyText(allow, deny), true)
+	current, _, err := TranslateMinIOBucketPolicy("bkt", policyText(allow, deny), true, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestMinIOClientsEditALimitedPolicyWithoutItsLimit(t *testing.T) {
 		sent     string
 		isPublic bool
 	}{{policyText(deny), false}, {policyText(deny, allow), true}} {
-		current, _ = StoredBucketPolicy("bkt", KeepAnonymousLimit("bkt", step.sent, current), current)
+		current, _ = StoredBucketPolicy("bkt", KeepAnonymousLimit("bkt", step.sent, current), current, false)
 		if got := anonymousMay(t, current, "s3:GetObject bkt/k"); got != step.isPublic {
 			t.Errorf("the bucket is public: %t, want %t\n%s", got, step.isPublic, current)
 		}
@@ -43,7 +43,7 @@ func TestATranslatedAllowGivesUsersNoMoreThanAnonymousClients(t *testing.T) {
 		`"Resource":"arn:aws:s3:::bkt/${aws:username}/*"}`,
 		`"Resource":"arn:aws:s3:::bkt/*","Condition":{"StringEquals":{"s3:authType":"REST-HEADER"}}}`,
 	} {
-		translated, _, err := TranslateMinIOBucketPolicy("bkt", policyText(start+rest), true)
+		translated, _, err := TranslateMinIOBucketPolicy("bkt", policyText(start+rest), true, false)
 		all, _ := statementsOf(translated)
 		if err != nil || len(all) == 0 || slices.ContainsFunc(all, isUnlimited) {
 			t.Errorf("got %s, %v; want statements only for anonymous requests", translated, err)

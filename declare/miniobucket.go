@@ -36,17 +36,20 @@ const (
 	rulesOfSilo
 )
 
+// rulesFor returns the current rules for the policies of MinIO or, if silo is true, of Silo.
+func rulesFor(silo bool) bucketRules {
+	if silo {
+		return rulesOfSilo
+	}
+	return currentRules
+}
+
 // TranslateMinIOBucketPolicy translates a bucket policy from a MinIO server. minioMode tells whether
 // the store runs with --compat minio. The result is empty if no statement is left. notes describes
 // each difference in meaning. It fails with errs.Invalid if the policy does not parse or a Deny
 // cannot be expressed.
-func TranslateMinIOBucketPolicy(bucket, text string, minioMode bool) (translated string, notes []string, err error) {
-	return currentRules.translate(bucket, text, minioMode)
-}
-
-// TranslateSiloBucketPolicy is like TranslateMinIOBucketPolicy, for a policy from Silo.
-func TranslateSiloBucketPolicy(bucket, text string, minioMode bool) (translated string, notes []string, err error) {
-	return rulesOfSilo.translate(bucket, text, minioMode)
+func TranslateMinIOBucketPolicy(bucket, text string, minioMode, silo bool) (translated string, notes []string, err error) {
+	return rulesFor(silo).translate(bucket, text, minioMode)
 }
 
 func (rules bucketRules) translate(bucket, text string, minioMode bool) (translated string, notes []string, err error) {
@@ -119,13 +122,8 @@ func (rules bucketRules) translate(bucket, text string, minioMode bool) (transla
 // policy without the actions that only MinIO has and the values that trimAllow removes, followed by
 // the statements that it implies on MinIO. The result may have no statements. An invalid policy stays
 // invalid, for the caller to reject. current is the bucket's stored policy, or "".
-func StoredBucketPolicy(bucket, text, current string) (stored string, notes []string) {
-	return currentRules.store(bucket, text, current)
-}
-
-// StoredSiloBucketPolicy is like StoredBucketPolicy, for a store that has replaced Silo.
-func StoredSiloBucketPolicy(bucket, text, current string) (stored string, notes []string) {
-	return rulesOfSilo.store(bucket, text, current)
+func StoredBucketPolicy(bucket, text, current string, silo bool) (stored string, notes []string) {
+	return rulesFor(silo).store(bucket, text, current)
 }
 
 func (rules bucketRules) store(bucket, text, current string) (stored string, notes []string) {

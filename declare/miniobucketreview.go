@@ -94,7 +94,7 @@ func ReviewBucketPolicy(bucket, stored string) (review BucketPolicyReview) {
 // translation, which the bucket keeps if a client sends the original again. The translation would
 // drop statements with a condition on the principal.
 func limitAllToAnonymous(bucket string, all []*yaml.Node) (limited []*yaml.Node) {
-	translated, _, err := TranslateMinIOBucketPolicy(bucket, policyOf(all...), false)
+	translated, _, err := TranslateMinIOBucketPolicy(bucket, policyOf(all...), false, false)
 	if err == nil && translated != "" && !slices.ContainsFunc(all, hasPrincipalCondition) {
 		limited, _ = statementsOf(translated)
 		return append(limited, forNamedPrincipals(bucket, all)...)

@@ -34,8 +34,8 @@ func convertedBy(t *testing.T, rules bucketRules, text string) string {
 func TestAPolicyForObjectsDoesNotAllowListing(t *testing.T) {
 	for _, actions := range []string{"s3:*", "*", "s3:Get* s3:List*"} {
 		text := policyText(forEveryone(stmt("Allow", "Action", actions, "Resource", "bkt/*")))
-		sent, _ := StoredBucketPolicy("bkt", text, "")
-		imported, _, _ := TranslateMinIOBucketPolicy("bkt", text, false)
+		sent, _ := StoredBucketPolicy("bkt", text, "", false)
+		imported, _, _ := TranslateMinIOBucketPolicy("bkt", text, false, false)
 		for _, stored := range []string{sent, imported, convertedBy(t, currentRules, text)} {
 			for _, action := range s3Names(listingActions) {
 				if anonymousMay(t, stored, action+" bkt") || !anonymousMay(t, stored, "s3:GetObject bkt/k") {
@@ -53,13 +53,13 @@ func TestOnlyTheImpliedListingIsRemoved(t *testing.T) {
 	sent := sentTo060 + "]}"
 	stored := sentTo060 + addedBy060 + "]}"
 	repaired := RemoveImpliedListing("bkt", stored)
-	if want, _ := StoredBucketPolicy("bkt", sent, ""); repaired != want || anonymousMay(t, repaired, "s3:ListBucket bkt") {
+	if want, _ := StoredBucketPolicy("bkt", sent, "", false); repaired != want || anonymousMay(t, repaired, "s3:ListBucket bkt") {
 		t.Errorf("the repaired policy is\n%s\nwant\n%s", repaired, want)
 	}
 	if earlier := WithImpliedListing("bkt", repaired); earlier != stored {
 		t.Errorf("the policy before the repair is\n%s\nwant\n%s", earlier, stored)
 	}
-	if again, _ := StoredBucketPolicy("bkt", stored, ""); again != repaired {
+	if again, _ := StoredBucketPolicy("bkt", stored, "", false); again != repaired {
 		t.Errorf("an exported policy is stored as\n%s\nwant\n%s", again, repaired)
 	}
 	// `mc anonymous set none` removes the statements that it sees, and would keep the others.
@@ -93,7 +93,7 @@ func TestTheListingOfAnEarlierConversionIsReported(t *testing.T) {
 		if corrected == "" {
 			t.Fatalf("%s is not reported", stored)
 		}
-		after, _ := StoredBucketPolicy("bkt", corrected, stored)
+		after, _ := StoredBucketPolicy("bkt", corrected, stored, false)
 		if strings.Contains(after, "s3:ListBucket") || ReviewBucketPolicy("bkt", after) != (BucketPolicyReview{}) {
 			t.Errorf("the correction is stored as %s", after)
 		}
@@ -113,14 +113,14 @@ func TestTheListingOfAnEarlierConversionIsReported(t *testing.T) {
 func TestSendingTheOriginalKeepsItsTranslation(t *testing.T) {
 	original := policyText(allowReading, denySecrets)
 	earlier := RemoveImpliedListing("bkt", convertedBy(t, rulesOf060, SortPolicyValues(original)))
-	withoutListing, _ := StoredBucketPolicy("bkt", ReviewBucketPolicy("bkt", earlier).WithoutListing, earlier)
-	locking, _ := StoredBucketPolicy("bkt", original, "")
-	unlocked, _ := StoredBucketPolicy("bkt", ReviewBucketPolicy("bkt", locking).AnonymousOnly, locking)
+	withoutListing, _ := StoredBucketPolicy("bkt", ReviewBucketPolicy("bkt", earlier).WithoutListing, earlier, false)
+	locking, _ := StoredBucketPolicy("bkt", original, "", false)
+	unlocked, _ := StoredBucketPolicy("bkt", ReviewBucketPolicy("bkt", locking).AnonymousOnly, locking, false)
 
 	for _, current := range []string{convertedBy(t, currentRules, original), earlier, withoutListing, unlocked} {
 		reordered := policyText(denySecrets, forEveryone(stmt("Allow", "Action", "s3:List* s3:Get*", "Resource", "bkt/*")))
 		for _, sent := range []string{original, reordered} {
-			if stored, _ := StoredBucketPolicy("bkt", sent, current); stored != current {
+			if stored, _ := StoredBucketPolicy("bkt", sent, current, false); stored != current {
 				t.Errorf("%s replaced\n%s\nwith\n%s", sent, current, stored)
 			}
 		}
@@ -129,12 +129,12 @@ func TestSendingTheOriginalKeepsItsTranslation(t *testing.T) {
 		}
 
 		changed := strings.Replace(original, "secret", "private", 1)
-		if stored, _ := StoredBucketPolicy("bkt", changed, current); ShownBucketPolicy("bkt", stored) != changed {
+		if stored, _ := StoredBucketPolicy("bkt", changed, current, false); ShownBucketPolicy("bkt", stored) != changed {
 			t.Errorf("another Deny was stored as %s", stored)
 		}
 
 		denyUser := `{"Principal":{"AWS":"arn:aws:iam::123456789012:user/bob"},` + stmt("Deny", "Action", "s3:*", "Resource", "bkt/*")[1:]
-		stored, _ := StoredBucketPolicy("bkt", policyText(allowReading, denySecrets, denyUser), current)
+		stored, _ := StoredBucketPolicy("bkt", policyText(allowReading, denySecrets, denyUser), current, false)
 		if !strings.Contains(stored, denyUser) || ReviewBucketPolicy("bkt", stored).AnonymousOnly != "" {
 			t.Errorf("want the translation and the Deny for a user, got %s", stored)
 		}
@@ -144,14 +144,14 @@ func TestSendingTheOriginalKeepsItsTranslation(t *testing.T) {
 func TestBucketPoliciesAreReadAsOnMinIO(t *testing.T) {
 	rest := `"Version":"2012-10-17","Statement":[` + allowReading + "]}"
 	for _, text := range []string{"\r\n\t {" + rest, `{"ID":"x",` + rest, `{"ID":"",` + rest, `{"ID":"x","Id":"y",` + rest} {
-		if stored, _ := StoredBucketPolicy("bkt", text, ""); !anonymousMay(t, stored, "s3:GetObject bkt/k") {
+		if stored, _ := StoredBucketPolicy("bkt", text, "", false); !anonymousMay(t, stored, "s3:GetObject bkt/k") {
 			t.Errorf("%s was stored as %s", text, stored)
 		}
 	}
 	fields := strings.Trim(allowReading, "{}")
 	for _, statement := range []string{`{"Sid": null, ` + fields + `}`, `{` + fields + `, "NotResource":null, "Sid":null}`} {
 		text := `{"Id":null,"Version":"2012-10-17","Statement":[` + statement + "]}"
-		if stored, _ := StoredBucketPolicy("bkt", text, ""); !anonymousMay(t, stored, "s3:GetObject bkt/k") {
+		if stored, _ := StoredBucketPolicy("bkt", text, "", false); !anonymousMay(t, stored, "s3:GetObject bkt/k") {
 			t.Errorf("%s was stored as %s", text, stored)
 		}
 	}
@@ -173,7 +173,7 @@ func TestBucketPoliciesAreReadAsOnMinIO(t *testing.T) {
 
 func TestAnImportedPolicyForObjectsDoesNotAllowACLRequests(t *testing.T) {
 	for resources, want := range map[string]bool{"bkt/*": false, "bkt bkt/*": true} {
-		imported, _, err := TranslateMinIOBucketPolicy("bkt", policyText(forEveryone(stmt("Allow", "Action", "s3:*", "Resource", resources))), false)
+		imported, _, err := TranslateMinIOBucketPolicy("bkt", policyText(forEveryone(stmt("Allow", "Action", "s3:*", "Resource", resources))), false, false)
 		if err != nil || anonymousMay(t, imported, "s3:PutObjectAcl bkt/k") != want {
 			t.Errorf("%s was translated to %s, %v; want ACL requests to be allowed: %t", resources, imported, err, want)
 		}
@@ -182,13 +182,14 @@ func TestAnImportedPolicyForObjectsDoesNotAllowACLRequests(t *testing.T) {
 
 func TestConditionsOnTagsDoNotAllowWhatMinIODecidesWithoutTags(t *testing.T) {
 	const tag = `{"s3:ExistingObjectTag/public":"yes"}`
-	text, _, err := TranslateMinIOPolicy("p", policyText(stmt("Allow", "Action", "s3:GetObject*", "Resource", "*", "Condition", `{"StringEquals":`+tag+"}")))
+	allow := stmt("Allow", "Action", "s3:GetObject*", "Resource", "*", "Condition", `{"StringEquals":`+tag+"}")
+	text, _, err := TranslateMinIOPolicy("p", policyText(allow), false)
 	if err != nil || !strings.Contains(text, `"s3:GetObject"`) || strings.Contains(text, "Attributes") || strings.Contains(text, "s3:GetObject*") {
 		t.Errorf("want an Allow without the attributes, got %s, %v", text, err)
 	}
 	for operator, want := range map[string]int{"StringEquals": 1, "StringNotEquals": 2} {
 		deny := stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/*", "Condition", `{"`+operator+`":`+tag+"}")
-		text, _, err := TranslateMinIOPolicy("p", policyText(deny))
+		text, _, err := TranslateMinIOPolicy("p", policyText(deny), false)
 		statements, _ := statementsOf(text)
 		if err != nil || len(statements) != want {
 			t.Fatalf("%s was translated to %s, %v; want %d statements", deny, text, err, want)

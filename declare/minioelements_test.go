@@ -11,7 +11,7 @@ import (
 func TestNegatedElementsAreReadAsMinIOStoresThem(t *testing.T) {
 	const deny = `{"Effect":"Deny","Principal":{"AWS":["*"]},"Action":["s3:GetObject"],"Resource":[],"NotResource":["arn:aws:s3:::bkt/pub/*"]}`
 	text := policyText(allowReading, deny)
-	sent, _ := StoredBucketPolicy("bkt", text, "")
+	sent, _ := StoredBucketPolicy("bkt", text, "", false)
 	for _, stored := range []string{convertedBy(t, currentRules, text), sent} {
 		if !anonymousMay(t, stored, "s3:GetObject bkt/pub/k") || anonymousMay(t, stored, "s3:GetObject bkt/secret/k") {
 			t.Errorf("want only pub/ to be public in %s", stored)
@@ -19,8 +19,8 @@ func TestNegatedElementsAreReadAsMinIOStoresThem(t *testing.T) {
 	}
 
 	const allow = `{"Effect":"Allow","Action":null,"NotAction":["s3:DeleteObject"],"Resource":["arn:aws:s3:::bkt/*"]}`
-	got, _, err := TranslateMinIOPolicy("p", policyText(allow))
-	want, _, _ := TranslateMinIOPolicy("p", policyText(strings.Replace(allow, `"Action":null,`, "", 1)))
+	got, _, err := TranslateMinIOPolicy("p", policyText(allow), false)
+	want, _, _ := TranslateMinIOPolicy("p", policyText(strings.Replace(allow, `"Action":null,`, "", 1)), false)
 	if err != nil || got != want {
 		t.Errorf("%s was translated to %s, %v; want %s", allow, got, err, want)
 	}
@@ -38,7 +38,7 @@ func TestValuesWithoutEffectAreRemovedOnlyFromAnAllow(t *testing.T) {
 		forEveryone(stmt("Allow", "Action", "s3:*", "Resource", "bkt/")):                             "",
 		forEveryone(stmt("Allow", "Action", "s3:ListAllMyBuckets s3:ListBucket", "Resource", "bkt")): forEveryone(listing),
 	} {
-		stored, notes := StoredBucketPolicy("bkt", policyText(sent), "")
+		stored, notes := StoredBucketPolicy("bkt", policyText(sent), "", false)
 		shown := ShownBucketPolicy("bkt", stored)
 		if len(notes) == 0 || IsEmptyBucketPolicy(stored) != (want == "") || want != "" && normalForm(shown) != normalForm(policyText(want)) {
 			t.Errorf("%s was stored as %s with the notes %q; want the statement %q", sent, stored, notes, want)
@@ -52,7 +52,7 @@ func TestValuesWithoutEffectAreRemovedOnlyFromAnAllow(t *testing.T) {
 		forEveryone(stmt("Allow", "Action", "s3:GetObjekt", "Resource", "bkt/*")),
 		forEveryone(stmt("Allow", "Action", "s3:GetObject", "Resource", "other/*")),
 	} {
-		stored, _ := StoredBucketPolicy("bkt", policyText(forUser(`"ann"`, reading), sent), "")
+		stored, _ := StoredBucketPolicy("bkt", policyText(forUser(`"ann"`, reading), sent), "", false)
 		if _, err := policy.ParseBucket("bkt", stored); err == nil || IsEmptyBucketPolicy(stored) {
 			t.Errorf("%s was accepted as %s", sent, stored)
 		}

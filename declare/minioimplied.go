@@ -38,16 +38,8 @@ func MinIOPolicies() map[string]string {
 // TranslateMinIOPolicy translates an identity-based policy that a MinIO client sends. what names the
 // policy in the notes, which describe each difference in meaning. Unlike an import, it fails with
 // errs.Invalid instead of dropping an unsupported statement or a misspelled action.
-func TranslateMinIOPolicy(what, text string) (translated string, notes []string, err error) {
-	return translateSent(what, text, false)
-}
-
-// TranslateSiloPolicy is like TranslateMinIOPolicy, for a store that has replaced Silo.
-func TranslateSiloPolicy(what, text string) (translated string, notes []string, err error) {
-	return translateSent(what, text, true)
-}
-
-func translateSent(what, text string, silo bool) (translated string, notes []string, err error) {
+// silo selects the rules of Silo, a fork of MinIO.
+func TranslateMinIOPolicy(what, text string, silo bool) (translated string, notes []string, err error) {
 	const op = "declare.TranslateMinIOPolicy"
 	if text, err = normalizeElements(what, text); err != nil {
 		return "", nil, err
@@ -82,17 +74,8 @@ func translateSent(what, text string, silo bool) (translated string, notes []str
 // TranslateMinIOSessionPolicy is like TranslateMinIOPolicy for the policy of temporary credentials.
 // It returns one policy for each statement, because a translation can exceed the size limit of a
 // single session policy.
-func TranslateMinIOSessionPolicy(text string) (policies []string, err error) {
-	return translateSession(text, false)
-}
-
-// TranslateSiloSessionPolicy is like TranslateMinIOSessionPolicy, for a store that has replaced Silo.
-func TranslateSiloSessionPolicy(text string) (policies []string, err error) {
-	return translateSession(text, true)
-}
-
-func translateSession(text string, silo bool) (policies []string, err error) {
-	translated, _, err := translateSent("the session policy", text, silo)
+func TranslateMinIOSessionPolicy(text string, silo bool) (policies []string, err error) {
+	translated, _, err := TranslateMinIOPolicy("the session policy", text, silo)
 	if err != nil {
 		return nil, err
 	}

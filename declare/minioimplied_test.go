@@ -26,7 +26,7 @@ func TestAnAllowKeepsWhatItImpliesOnMinIO(t *testing.T) {
 		{stmt("Allow", "Action", "admin:ServerInfo admin:ServerTrace"), "admin:GetInfo", "admin:ApplyState,iam:ListUsers", "admin:ServerTrace"},
 		{stmt("Allow", "Action", "admin:Prometheus"), "", "admin:GetInfo,s3:GetObject bkt/k", "allows nothing on Ostraka"},
 	} {
-		text, notes, err := TranslateMinIOPolicy("policy p", policyText(c.statement))
+		text, notes, err := TranslateMinIOPolicy("policy p", policyText(c.statement), false)
 		if all := strings.Join(notes, "\n"); err != nil || !strings.Contains(all, c.note) || (all == "") != (c.note == "") {
 			t.Fatalf("%s: got the notes %q and the error %v, want a note with %q", c.statement, notes, err, c.note)
 		}
@@ -50,12 +50,12 @@ func TestMistakesInAPolicyFromAClientAreRejected(t *testing.T) {
 		policyText(): "no statements",
 		"[]":         "cannot be parsed",
 	} {
-		if _, _, err := TranslateMinIOPolicy("policy p", text); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := TranslateMinIOPolicy("policy p", text, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", text, err, want)
 		}
 	}
 	for name, text := range MinIOPolicies() {
-		if _, _, err := TranslateMinIOPolicy(name, text); err != nil {
+		if _, _, err := TranslateMinIOPolicy(name, text, false); err != nil {
 			t.Errorf("the built-in policy %s is rejected: %v", name, err)
 		}
 	}
@@ -80,10 +80,10 @@ func TestBucketPoliciesAreTranslated(t *testing.T) {
 		forEveryone(stmt("Allow", "Action", "s3:GetObject s3:PutObjectFanOut", "Resource", "bkt/*")),
 		forEveryone(stmt("Allow", "Action", "s3:List*", "Resource", "bkt/*")),
 		forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/secret/*")))
-	stored, storedNotes := StoredBucketPolicy("bkt", text, "")
+	stored, storedNotes := StoredBucketPolicy("bkt", text, "", false)
 	text = strings.Replace(text, "[", `[{"Principal":{"AWS":["ann"]},"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::bkt/*"},`, 1)
-	inMode, _, err1 := TranslateMinIOBucketPolicy("bkt", text, true)
-	plain, notes, err2 := TranslateMinIOBucketPolicy("bkt", text, false)
+	inMode, _, err1 := TranslateMinIOBucketPolicy("bkt", text, true, false)
+	plain, notes, err2 := TranslateMinIOBucketPolicy("bkt", text, false, false)
 	if err1 != nil || err2 != nil {
 		t.Fatal(err1, err2)
 	}
@@ -107,11 +107,11 @@ func TestBucketPoliciesAreTranslated(t *testing.T) {
 
 func TestOnlyImpliedStatementsAreHidden(t *testing.T) {
 	sent := "{ \"Statement\": [\n" + forEveryone(stmt("Allow", "Action", "s3:GetObject", "Resource", "bkt/*")) + "\n], \"Version\": \"2012-10-17\" }"
-	stored, _ := StoredBucketPolicy("bkt", sent, "")
+	stored, _ := StoredBucketPolicy("bkt", sent, "", false)
 	if shown := ShownBucketPolicy("bkt", stored); stored == sent || shown != sent {
 		t.Errorf("sent\n%s\nstored\n%s\nshown\n%s", sent, stored, shown)
 	}
-	forged, _ := StoredBucketPolicy("bkt", strings.Replace(stored, "s3:GetObjectVersion", "s3:PutObject", 1), "")
+	forged, _ := StoredBucketPolicy("bkt", strings.Replace(stored, "s3:GetObjectVersion", "s3:PutObject", 1), "", false)
 	if shown := ShownBucketPolicy("bkt", forged); !strings.Contains(shown, "s3:PutObject") {
 		t.Errorf("a statement that is not implied is hidden:\n%s", shown)
 	}
@@ -122,13 +122,13 @@ func FuzzMinIOPolicies(f *testing.F) {
 	f.Add(`{"Statement":` + forEveryone(stmt("Allow", "Action", "s3:*", "Resource", "bkt/*")) + "}")
 	f.Add(MinIOPolicies()["consoleAdmin"])
 	f.Fuzz(func(t *testing.T, text string) {
-		if translated, _, err := TranslateMinIOPolicy("p", text); err == nil {
+		if translated, _, err := TranslateMinIOPolicy("p", text, false); err == nil {
 			if _, err := policy.Parse(policy.Long, translated); err != nil {
 				t.Errorf("the translation is invalid: %v\n%s", err, translated)
 			}
 		}
-		_, _, _ = TranslateMinIOBucketPolicy("bkt", text, true) // It validates its own result.
-		stored, _ := StoredBucketPolicy("bkt", text, "")
+		_, _, _ = TranslateMinIOBucketPolicy("bkt", text, true, false) // It validates its own result.
+		stored, _ := StoredBucketPolicy("bkt", text, "", false)
 		if shown := ShownBucketPolicy("bkt", stored); shown != stored && currentRules.withImplied("bkt", shown) != stored && stored != text {
 			t.Errorf("the shown policy\n%s\ndoes not imply the stored one\n%s", shown, stored)
 		}
@@ -146,8 +146,8 @@ func TestPolicyElementsAreReadAsOnMinIO(t *testing.T) {
 		policyText(`{"Principal":{"AWS":["*"]},` + read + `}`):      policyText(`{` + read + `}`),
 		`{"comment":"x","statement":[{` + read + `}]}`:              policyText(`{` + read + `}`),
 	} {
-		got, _, err := TranslateMinIOPolicy("policy p", sent)
-		want, _, _ := TranslateMinIOPolicy("policy p", same)
+		got, _, err := TranslateMinIOPolicy("policy p", sent, false)
+		want, _, _ := TranslateMinIOPolicy("policy p", same, false)
 		if err != nil || got != want {
 			t.Errorf("%s was translated to %s, %v; want %s", sent, got, err, want)
 		}
@@ -157,7 +157,7 @@ func TestPolicyElementsAreReadAsOnMinIO(t *testing.T) {
 		policyText(`{` + admin + `,"Effect":"Deny"}`):                                   "repeats the element Effect",
 		policyText(`{` + admin + `,"Conditions":` + addresses + `}`):                    `unknown element "Conditions"`,
 	} {
-		if got, _, err := TranslateMinIOPolicy("policy p", sent); err == nil || !strings.Contains(err.Error(), want) {
+		if got, _, err := TranslateMinIOPolicy("policy p", sent, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s was translated to %s, %v; want an error with %q", sent, got, err, want)
 		}
 	}
@@ -168,7 +168,7 @@ func TestADenyOfABucketPolicySparesUsers(t *testing.T) {
 	deny := forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/secret/*"))
 	deny = `{"Condition":{"StringEquals":{"aws:Referer":"x"}},` + deny[1:]
 	for text, want := range map[string]bool{policyText(allow, deny): true, policyText(allow): false} {
-		translated, _, err := TranslateMinIOBucketPolicy("bkt", text, true)
+		translated, _, err := TranslateMinIOBucketPolicy("bkt", text, true, false)
 		statements, _ := statementsOf(translated)
 		if err != nil || len(statements) < 2 || strings.Contains(translated, "aws:Referer") != want {
 			t.Fatalf("%s was translated to %s, %v", text, translated, err)

@@ -180,7 +180,7 @@ func TestTranslationGrantsReplicationOnlyIfThePolicyNamesIt(t *testing.T) {
 		stmt("Allow", "Action", "s3:* s3:ReplicateObject", "Resource", "bkt/*"):    true,
 		stmt("Allow", "Action", "s3:*Object* s3:Replicate*", "Resource", "bkt/k*"): true,
 	} {
-		text, _, err := TranslateMinIOPolicy("the policy", policyText(statement))
+		text, _, err := TranslateMinIOPolicy("the policy", policyText(statement), false)
 		if err != nil {
 			t.Fatalf("%s: %v", statement, err)
 		}

@@ -79,8 +79,8 @@ func TestSendingTheOriginalAgainKeepsTheTranslationFromSilo(t *testing.T) {
 	original := policyText(
 		forEveryone(stmt("Allow", "Action", "s3:GetObject s3:DeleteObjectVersion", "Resource", "bkt/*")),
 		forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/secret/*")))
-	converted, _, err := TranslateSiloBucketPolicy("bkt", original, true)
-	if stored, _ := StoredBucketPolicy("bkt", original, converted); err != nil || stored != converted {
+	converted, _, err := TranslateMinIOBucketPolicy("bkt", original, true, true)
+	if stored, _ := StoredBucketPolicy("bkt", original, converted, false); err != nil || stored != converted {
 		t.Errorf("the policy %s (%v) was replaced by %s", converted, err, stored)
 	}
 }
@@ -89,15 +89,15 @@ func TestPoliciesSentAfterSiloEraseVersionsOnlyExplicitly(t *testing.T) {
 	deny := forEveryone(stmt("Deny", "Action", "s3:GetObject", "Resource", "bkt/secret/*"))
 	for actions, want := range map[string]bool{"s3:DeleteObject": false, "s3:DeleteObject " + deleteVersion: true} {
 		allow := stmt("Allow", "Action", actions, "Resource", "bkt/*")
-		identity, _, identityErr := TranslateSiloPolicy("p", policyText(allow))
-		session, sessionErr := TranslateSiloSessionPolicy(policyText(allow))
+		identity, _, identityErr := TranslateMinIOPolicy("p", policyText(allow), true)
+		session, sessionErr := TranslateMinIOSessionPolicy(policyText(allow), true)
 		original := policyText(forEveryone(allow), deny)
-		converted, _, bucketErr := TranslateSiloBucketPolicy("bkt", original, true)
+		converted, _, bucketErr := TranslateMinIOBucketPolicy("bkt", original, true, true)
 		if err := errors.Join(identityErr, sessionErr, bucketErr); err != nil {
 			t.Fatal(err)
 		}
-		created, _ := StoredSiloBucketPolicy("bkt", original, "")
-		resent, _ := StoredSiloBucketPolicy("bkt", original, converted)
+		created, _ := StoredBucketPolicy("bkt", original, "", true)
+		resent, _ := StoredBucketPolicy("bkt", original, converted, true)
 
 		for _, text := range []string{identity, strings.Join(session, ""), created, resent} {
 			if strings.Contains(text, deleteVersion) != want {

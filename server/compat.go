@@ -28,9 +28,6 @@ func (s *stack) minioMode() bool { return feature.MinIOMode(s.control.State()) }
 // sessionPolicyTranslator returns the function for api.Config.TranslateSessionPolicy.
 func sessionPolicyTranslator(control feature.Control) func(text string) ([]string, error) {
 	return func(text string) ([]string, error) {
-		if compat.FollowsSilo(control.State()) {
-			return declare.TranslateSiloSessionPolicy(text)
-		}
-		return declare.TranslateMinIOSessionPolicy(text)
+		return declare.TranslateMinIOSessionPolicy(text, compat.FollowsSilo(control.State()))
 	}
 }

@@ -404,10 +404,7 @@ func (r *settingsRun) translatedPolicy() (text string, notes []string, err error
 	if text = string(r.documents[policySetting]); text == "" || !r.source.MinIO {
 		return text, nil, nil
 	}
-	if r.source.Silo {
-		return declare.TranslateSiloBucketPolicy(r.source.Name, text, r.MinIOMode())
-	}
-	return declare.TranslateMinIOBucketPolicy(r.source.Name, text, r.MinIOMode())
+	return declare.TranslateMinIOBucketPolicy(r.source.Name, text, r.MinIOMode(), r.source.Silo)
 }
 
 func (r *settingsRun) policy([]byte) ([]byte, error) {

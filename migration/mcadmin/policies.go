@@ -106,11 +106,7 @@ func (h *Handler) translate(what string, document []byte) (translation, error) {
 	if !json.Valid([]byte(t.source)) {
 		return t, malformedPolicy.Errorf("%s is not valid JSON", what)
 	}
-	translate := declare.TranslateMinIOPolicy
-	if compat.FollowsSilo(h.Control.State()) {
-		translate = declare.TranslateSiloPolicy
-	}
-	if t.text, t.notes, err = translate(what, t.source); err != nil {
+	if t.text, t.notes, err = declare.TranslateMinIOPolicy(what, t.source, compat.FollowsSilo(h.Control.State())); err != nil {
 		return t, malformedPolicy.Errorf("%s", errs.Public(err))
 	}
 	return t, nil
@@ -373,11 +369,7 @@ func (h *Handler) StoredPolicy(bucket, text, current, userAgent string) string {
 	if isMinIOClient(userAgent) {
 		text = declare.KeepAnonymousLimit(bucket, text, current)
 	}
-	store := declare.StoredBucketPolicy
-	if compat.FollowsSilo(h.Control.State()) {
-		store = declare.StoredSiloBucketPolicy
-	}
-	stored, notes := store(bucket, text, current)
+	stored, notes := declare.StoredBucketPolicy(bucket, text, current, compat.FollowsSilo(h.Control.State()))
 	h.logNotes(notes)
 	return stored
 }
