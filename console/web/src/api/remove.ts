@@ -1,10 +1,10 @@
 import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
 import { isMissing } from './copy'
-import { Failure, failureOf, unlessDenied } from './failure'
+import { Failure, failureOf } from './failure'
 import type { Fingerprints } from './fingerprints'
 import type { Session } from './session'
-import { hasOldNullVersion, isSuspended } from './suspended'
+import { prepareVersionCheck } from './suspended'
 import type { Task } from './task'
 import { unmetCondition } from './unconfirmed'
 import type { Counted, Item, Pages } from './walk'
@@ -34,14 +34,10 @@ export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: T
 /** Yields the objects whose deletion destroys no previous version, and skips the others. */
 export async function* keepingVersions(session: Session, bucket: string, pages: Pages, task: Task): Pages {
   for await (const items of pages) {
-    if (!(await isSuspended(session, bucket))) {
-      yield items
-      continue
-    }
-
+    const wouldDestroy = await prepareVersionCheck(session, bucket, { ignoreDenied: true })
     const safe: Item[] = []
     await task.each(items, async (item) => {
-      if (await unlessDenied(hasOldNullVersion(session.s3, { bucket, key: item.key }))) task.skip(item.key, t.deletionWouldDestroy)
+      if (await wouldDestroy(item.key)) task.skip(item.key, t.deletionWouldDestroy)
       else safe.push(item)
     })
     task.stop.throwIfAborted()

@@ -19,7 +19,7 @@ import { decodeKey, isReplaced, type Shown } from './objects'
 import { forgetUpload, isOwnUpload, rememberUpload } from './ownUploads'
 import { required } from './required'
 import type { Session } from './session'
-import { hasOldNullVersion, isSuspended } from './suspended'
+import { wouldDestroyVersion } from './suspended'
 import { changeFailure } from './unconfirmed'
 import { withoutControls } from './xml'
 
@@ -263,8 +263,7 @@ export class Uploader {
 
   /** Throws if the upload would destroy a previous version. If-None-Match protects only the current one. */
   private async requireVersionsKept(u: Upload) {
-    const suspended = await isSuspended(this.session, u.bucket)
-    if (suspended && (await unlessDenied(hasOldNullVersion(this.s3, u)))) throw new Failure('refused', t.wouldDestroy)
+    if (await wouldDestroyVersion(this.session, u, { ignoreDenied: true })) throw new Failure('refused', t.wouldDestroy)
   }
 
   /** Throws if the key has another object than the one that the user was asked about. If-Match cannot detect one with the same content. */
