@@ -340,6 +340,26 @@ await run({
     assert.deepEqual((await callS3('ListObjectsV2', { Bucket })).Contents.map((o) => o.Key), ['dir/again', 'row'])
   },
 
+  async 'the report of a repeated deletion does not deny the effect of the first attempt'() {
+    const Bucket = 'deleted-twice'
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'key', 'old')
+    await visit(`/objects/${Bucket}`)
+    await chooseFor('key', 'Delete')
+    await page.route(/\?delete/, (route) => route.abort()) // The SDK's repetitions fail too.
+    await loseResponse(isRequest('POST', '?delete'))
+    await press('Delete')
+    await shows('may have taken effect')
+    assert.deepEqual(await listKeys(Bucket), [])
+
+    await page.unrouteAll()
+    await put(Bucket, 'key', 'theirs')
+    await press('Delete')
+    await shows('this attempt did not delete it')
+    await shows('The interrupted attempt may have processed more')
+    assert.equal(await read(Bucket, 'key'), 'theirs')
+  },
+
   async 'an object that was written again with the same content is not renamed or replaced'() {
     const Bucket = 'same-content'
     const uploads = page.getByRole('region', { name: 'Uploads' })

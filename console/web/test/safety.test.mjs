@@ -181,7 +181,7 @@ await run({
     await page.getByRole('button', { name: /^Permanently delete the version/ }).click()
     await put(Bucket, 'file', 'unseen')
     await inDialog('Delete').click()
-    await dialog.getByText('nothing was deleted').waitFor()
+    await dialog.getByText('this attempt deleted nothing').waitFor()
     assert.equal(await read(Bucket, 'file'), 'unseen')
     await inDialog('Cancel').click()
   },

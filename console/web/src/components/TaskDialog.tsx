@@ -13,7 +13,7 @@ import { failureText, Failed } from './State'
 import { usePageTask } from './unsaved'
 import { useReturnFocus } from './useReturnFocus'
 
-type State = { phase: 'form' | 'running' | 'report'; tally?: Tally; error?: unknown; canceled?: boolean }
+type State = { phase: 'form' | 'running' | 'report'; tally?: Tally; error?: unknown; canceled?: boolean; remark?: string }
 
 const progressInterval = 250 // milliseconds
 
@@ -40,7 +40,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
 }) {
   const queries = useQueryClient()
   const requireSameBucket = useRequireSameBucket(bucket)
-  const [{ phase, tally, error, canceled }, setState] = useState<State>({ phase: 'form' })
+  const [{ phase, tally, error, canceled, remark }, setState] = useState<State>({ phase: 'form' })
   const running = useRef<AbortController>(undefined)
   const cancelButton = useRef<HTMLButtonElement>(null)
   const open = useRef(true)
@@ -71,12 +71,12 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
     void refreshObjects(queries)
 
     const tally = task.snapshot()
+    const remark = wasUnconfirmed.current ? t.task.repeated : undefined
     wasUnconfirmed.current ||= isTransient(error)
     if (!open.current) reportClosed(summary(tally), tally, error)
     else if (error && tally.done === 0) setState({ phase: 'form', error })
-    else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted })
+    else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted, remark })
     else {
-      const remark = wasUnconfirmed.current ? t.task.repeated : undefined
       done(summary(tally), signal.aborted ? t.task.canceled : remark)
       if (!signal.aborted) succeeded?.()
       close()
@@ -104,6 +104,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
               {tally.skipped > 0 && ' ' + t.task.skipped(count(tally.skipped))}
               {tally.failed > 0 && ' ' + t.task.failed(count(tally.failed))}
               {canceled && ' ' + (phase === 'running' ? t.task.canceling : t.task.canceled)}
+              {remark && ' ' + remark}
             </Text>
           )}
           {phase === 'running' && tally && <TaskProgress tally={tally} total={total} />}

@@ -23,7 +23,7 @@ export default {
   deletes: 'Also copy deletions',
   deletesWhy: 'If this is off, an object that you delete here stays visible in the backup.',
   enableVersioning: (bucket: string) => `Also enable versioning on ${bucket}`,
-  versioningEnabled: (bucket: string) => `The versioning of ${bucket} was already enabled, and stays enabled.`,
+  versioningEnabled: (bucket: string) => `Before this failure, the console enabled versioning on ${bucket}. It stays enabled.`,
   enableVersioningWhy:
     'Optional. Overwritten and deleted objects are then kept here too, which uses more space. ' +
     'Select this if you plan to protect the bucket against ransomware, which would otherwise copy all objects again.',

@@ -242,7 +242,7 @@ export default {
     text: 'Policy document',
     provided: 'Built-in policies cannot be edited. To customize this policy, copy it into a new one.',
     attachedIdentities: 'Attached to',
-    oldestDeleted: (version: string) => `Version ${version} was already deleted.`,
+    oldestDeleted: (version: string) => `Before this failure, the console deleted the oldest version, ${version}, to make way for the new one.`,
     notAttached: 'This policy is not attached. You can attach it on the page of a user, group or role.',
     versions: 'Versions',
     version: (id: string, when: string) => `${id}, ${when}`,
@@ -267,9 +267,9 @@ export default {
   removesSessions: 'All active sessions of this role',
   removesPermissions: (names: string) => `The permissions that this policy grants to ${names}`,
   removesVersions: (n: number) => s(n, 'previous version'),
-  isBoundary: (names: string) => `This policy is the permissions boundary of ${names}. Remove it there first. Nothing was changed.`,
+  isBoundary: (names: string) => `This policy is the permissions boundary of ${names}. Remove it there first. This attempt changed nothing.`,
   ownPermissions: (h: Identity) =>
-    `Your own permissions come from ${h.kind} ${h.name}, so the deletion could stop halfway. Sign in as another administrator. Nothing was changed.`,
+    `Your own permissions come from ${h.kind} ${h.name}, so the deletion could stop halfway. Sign in as another administrator. This attempt changed nothing.`,
   dataIsKept: 'Buckets and objects are not deleted.',
 
   simulator: {

@@ -112,8 +112,8 @@ export default {
       unavailable: 'The server failed to read the object. Try again later.',
       refused: 'The server rejected the request for the object. If it is encrypted with your own key (SSE-C), use another client.',
     },
-    changed: 'The object changed during the operation, so it was not copied.',
-    changedAfterCopy: 'The object changed after it was copied, so it was not deleted. The destination has the earlier content.',
+    changed: 'The object changed during the operation, so this attempt did not copy it.',
+    changedAfterCopy: 'The object changed after it was copied, so this attempt did not delete it. The destination has the earlier content.',
     notDeleted: (reason: string) => `The object was copied, but deleting the original failed: ${reason}`,
     markerAtRoot: 'A folder marker cannot be copied to the top level of a bucket.',
     annotated:
@@ -162,8 +162,8 @@ export default {
   deletesTags: 'Their tags and annotations are deleted too, even those added since the page loaded.',
   versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so the deletion stopped. Review its effect before you repeat it.',
   deletionWouldDestroy: 'Versioning is suspended, so deleting the object would destroy a previous version. Enable versioning, or delete the version “null” first.',
-  notCounted: 'The object was replaced or added after the count, so it was not deleted.',
-  replacedRow: 'Another client has replaced the object, so it was skipped. Close this dialog, and check the new object.',
-  replacedSinceShown: 'Another client has replaced the object, so it was not deleted.',
+  notCounted: 'The object was replaced or added after the count, so this attempt did not delete it.',
+  replacedRow: 'Another client has replaced the object, so this attempt skipped it. Close this dialog, and check the new object.',
+  replacedSinceShown: 'Another client has replaced the object, so this attempt did not delete it.',
   deleteFolders: 'Deleting a folder deletes all objects in it.',
 }

@@ -41,7 +41,7 @@ export default {
   originalTimes: 'The time they were written at the other site',
   arrivalTimes: 'The time they arrived at this site',
   deleteNewerWhy: 'These objects get a delete marker. Either they were created or replicated to this site after the selected time, or their older versions have expired.',
-  dryRun: 'Dry run: nothing has been changed yet.',
+  dryRun: 'This is a dry run, which changes nothing.',
   checking: (n: number, shown: string) => `Dry run in progress: ${objects(n, shown)} checked. You can start the restore without waiting.`,
   nothing: 'There is nothing to restore.',
   planned: { restored: 'To restore', deleted: 'To delete', no_version: 'No version to restore', skipped: 'Skipped', failed: 'Would fail', unchanged: 'Unchanged' },
