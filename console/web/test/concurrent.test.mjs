@@ -16,6 +16,7 @@ const { page, s3, iam, signed, run, rewrite, createVersionedBucket, button, anno
 const dialog = page.getByRole('dialog').last()
 const press = (name, within = dialog) => within.getByRole('button', { name, exact: true }).click()
 const shows = (text, within = dialog) => within.getByText(text).waitFor()
+const announcedPart = (part) => page.waitForFunction((part) => [...announcements].some((text) => text.includes(part)), part)
 const isReady = () => dialog.locator('button[type=submit]:enabled').waitFor()
 
 const callS3 = (operation, input) => s3.send(new S3[operation + 'Command'](input))
@@ -84,6 +85,50 @@ async function nextSecond(Bucket, Key) {
 async function recreate(Bucket) {
   await callS3('DeleteBucket', { Bucket })
   await callS3('CreateBucket', { Bucket })
+}
+
+const setVersioning = (Bucket, Status) => callS3('PutBucketVersioning', { Bucket, VersioningConfiguration: { Status } })
+const listKeys = async (Bucket) => (await callS3('ListObjectsV2', { Bucket })).Contents?.map((o) => o.Key) ?? []
+const readNullVersion = async (Bucket, Key) => (await callS3('GetObject', { Bucket, Key, VersionId: 'null' })).Body.transformToString()
+const isCopy = (request) => 'x-amz-copy-source' in request.headers()
+
+/** Creates a versioned bucket in which each key has the version "null", with the content "unversioned", below a newer version. */
+async function createWithNullVersions(Bucket, names, newer = 'versioned') {
+  await callS3('CreateBucket', { Bucket })
+  for (const key of names) await put(Bucket, key, 'unversioned')
+  await setVersioning(Bucket, 'Enabled')
+  for (const key of names) await put(Bucket, key, newer)
+}
+
+/** Holds back the matching requests until it has suspended versioning. */
+async function suspendBefore(Bucket, matches) {
+  let suspension
+  await page.route(afar(store.s3) + '/**', async (route) => {
+    if (matches(route.request())) await (suspension ??= setVersioning(Bucket, 'Suspended'))
+    await route.fallback()
+  })
+}
+
+/** Makes the page copy an object of 5 MiB in parts, as if it had more than 5 GiB. Each part gets the whole object. */
+function pretendLarge(Bucket, key) {
+  return page.route(afar(store.s3) + '/**', async (route) => {
+    const request = route.request()
+    const { host, pathname, search, searchParams } = new URL(request.url())
+    if (request.method() === 'HEAD' && pathname === `/${Bucket}/${key}`) {
+      const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...request.headers(), host } })
+      return route.fulfill({ status: response.status(), headers: { ...response.headers(), 'content-length': String(5 * 2 ** 30 + 1) } })
+    }
+    if (!isCopy(request)) return route.fallback()
+
+    const { CopyPartResult } = await callS3('UploadPartCopy', {
+      Bucket,
+      Key: pathname.slice(Bucket.length + 2),
+      UploadId: searchParams.get('uploadId'),
+      PartNumber: Number(searchParams.get('partNumber')),
+      CopySource: request.headers()['x-amz-copy-source'],
+    })
+    await route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body: `<CopyPartResult><ETag>${CopyPartResult.ETag}</ETag></CopyPartResult>` })
+  })
 }
 
 await run({
@@ -531,7 +576,7 @@ await run({
     await load(`/policy/${name}?arn=${PolicyArn}`, 'Set v1 as default')
     await addVersion()
     await button('Set v1 as default').click()
-    await page.waitForFunction(() => [...announcements].some((text) => text.includes('Another client has changed this')))
+    await announcedPart('Another client has changed this')
     assert.equal((await callIAM('GetPolicy', { PolicyArn })).Policy.DefaultVersionId, 'v3')
   },
 
@@ -766,6 +811,86 @@ await run({
     await press('Delete')
     await shows('so the deletion stopped')
     assert.equal(await read(Bucket, 'later/second'), 'abc')
+  },
+
+  async 'a move destroys no previous version if versioning is suspended while it runs'() {
+    const Bucket = 'suspended-move'
+    // A task works on four objects at a time, so the last two start after the suspension.
+    const withHistory = ['from/a', 'from/source', 'to/target']
+    await createWithNullVersions(Bucket, withHistory)
+    await callS3('DeleteObject', { Bucket, Key: 'to/target' })
+    for (const name of ['b', 'c', 'd', 'target']) await put(Bucket, `from/${name}`, 'versioned')
+
+    await visit(`/objects/${Bucket}`)
+    await suspendBefore(Bucket, isCopy)
+    await chooseFor('from', 'Rename')
+    await dialog.getByLabel('New path').fill('to')
+    await press('Rename')
+    await shows('Renamed 3 objects. 2 skipped. 1 failed.')
+    await shows('deleting the original failed: Versioning is suspended')
+    assert.deepEqual(await listKeys(Bucket), ['from/a', 'from/source', 'from/target', 'to/a', 'to/b', 'to/c', 'to/d'])
+    for (const key of withHistory) assert.equal(await readNullVersion(Bucket, key), 'unversioned', key)
+  },
+
+  async 'a restore destroys no previous version if versioning is suspended while it runs'() {
+    const Bucket = 'suspended-restore'
+    // A task works on four objects at a time, so the last one starts after the suspension.
+    const plain = ['a', 'b', 'c', 'd']
+    await createWithNullVersions(Bucket, ['last', 'single'])
+    await put(Bucket, 'single', 'current')
+    for (const key of plain) await put(Bucket, key, 'versioned')
+    for (const Key of [...plain, 'last']) await callS3('DeleteObject', { Bucket, Key })
+
+    await visit(`/objects/${Bucket}?deleted=1`)
+    await suspendBefore(Bucket, isCopy)
+    await openDialog(button('Restore deleted objects'))
+    await press('Restore')
+    await shows('Restored 4 objects. 1 skipped.')
+    assert.deepEqual(await listKeys(Bucket), [...plain, 'single'])
+    assert.equal(await readNullVersion(Bucket, 'last'), 'unversioned')
+
+    await setVersioning(Bucket, 'Enabled')
+    await visit(`/objects/${Bucket}?key=single`)
+    await page.getByRole('tab', { name: 'Versions' }).click()
+    await suspendBefore(Bucket, isRequest('HEAD', 'versionId='))
+    await page.getByRole('button', { name: /^Restore the version/ }).first().click()
+    await announcedPart('or suspended versioning')
+    assert.deepEqual([await read(Bucket, 'single'), await readNullVersion(Bucket, 'single')], ['current', 'unversioned'])
+  },
+
+  async 'a multipart copy destroys no previous version if versioning is suspended while it runs'() {
+    const Bucket = 'suspended-parts'
+    const data = Buffer.alloc(5 * 2 ** 20)
+    await createWithNullVersions(Bucket, ['deleted'], data)
+    await callS3('DeleteObject', { Bucket, Key: 'deleted' })
+    await put(Bucket, 'source', data)
+
+    const checkStops = async (path, source, start) => {
+      await setVersioning(Bucket, 'Enabled')
+      await visit(path)
+      await pretendLarge(Bucket, source)
+      await suspendBefore(Bucket, isCopy)
+      await start()
+      assert.deepEqual(await listKeys(Bucket), ['source'])
+      assert.equal(await readNullVersion(Bucket, 'deleted'), 'unversioned')
+      assert.equal((await callS3('ListMultipartUploads', { Bucket })).Uploads, undefined)
+    }
+    await checkStops(`/objects/${Bucket}`, 'source', async () => {
+      await chooseFor('source', 'Rename')
+      await dialog.getByLabel('New path').fill('deleted')
+      await dialog.getByLabel('Replace existing objects').check()
+      await press('Rename')
+      await shows('would destroy a previous version there')
+    })
+    await checkStops(`/objects/${Bucket}?deleted=1`, 'deleted', async () => {
+      await openDialog(button('Restore deleted objects'))
+      await press('Restore')
+      await shows('destroys one of its older versions')
+    })
+    await checkStops(`/objects/${Bucket}?deleted=1`, 'deleted', async () => {
+      await button('Restore deleted').click()
+      await announcedPart('or suspended versioning')
+    })
   },
 
   async 'an import does not start from a remote that was replaced'() {

@@ -33,6 +33,8 @@ export type Copy = {
   condition: Condition
   /** If true, the source will be deleted, so the copy fails if it would lack the annotations. */
   move?: boolean
+  /** Runs before a multipart copy is completed, because its parts can take hours. If it throws, the copy is aborted. */
+  recheck?: () => Promise<void>
 }
 
 /** `conflict` means that nothing was written, because the destination does not meet the condition. */
@@ -135,6 +137,7 @@ async function sendCopy(s3: S3Client, copy: Copy, head: HeadObjectCommandOutput,
       const part = await s3.send(new UploadPartCopyCommand({ ...at, ...source, PartNumber, CopySourceRange }))
       Parts.push({ PartNumber, ETag: part.CopyPartResult?.ETag })
     }
+    await copy.recheck?.()
     await s3.send(new CompleteMultipartUploadCommand({ ...at, MultipartUpload: { Parts }, ...condition }))
   } catch (e) {
     // The first error is the one to report.

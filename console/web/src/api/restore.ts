@@ -52,11 +52,16 @@ export async function planUndelete(s3: S3Client, bucket: string, key: string): P
   return { ...restore, condition: ifAbsent }
 }
 
-/** Reports whether a restore would destroy another version than the planned one. If-Match cannot detect one with the same content. */
-async function destroysAnother(s3: S3Client, { from, to, destroys }: Restore): Promise<boolean> {
-  if (!destroys) return false
+/**
+ * Reports whether a restore would now destroy a version that the user has not agreed to lose. If-Match
+ * cannot detect a version with the same content, or that versioning has been suspended.
+ */
+async function destroysUnconfirmed(s3: S3Client, { from, to, destroys }: Copy & Pick<Restore, 'destroys'>): Promise<boolean> {
+  if ((await readVersioning(s3, to.bucket)) === 'Enabled') return false
+
   const current = destroyedBy(from, await listVersionsOf(s3, to.bucket, to.key))
-  return !!current && isReplaced({ etag: destroys.ETag, modified: destroys.LastModified }, current)
+  if (!current) return false
+  return !destroys || isReplaced({ etag: destroys.ETag, modified: destroys.LastModified }, current)
 }
 
 export async function applyRestore(s3: S3Client, restore: Restore) {
@@ -64,11 +69,14 @@ export async function applyRestore(s3: S3Client, restore: Restore) {
   // Each write without versioning reuses the ID "null".
   if (restore.from.version === 'null' && isReplaced(restore.from, head)) throw new Failure('refused', t.restore.changed)
 
+  const recheck = async () => {
+    if (await destroysUnconfirmed(s3, restore)) throw new Failure('refused', t.restore.changed)
+  }
   const copy = () =>
-    copyObject(s3, restore, head).catch((error: unknown) => {
+    copyObject(s3, { ...restore, recheck }, head).catch((error: unknown) => {
       throw changeFailure(error)
     })
-  const outcome = (await destroysAnother(s3, restore)) ? 'conflict' : await copy()
+  const outcome = (await destroysUnconfirmed(s3, restore)) ? 'conflict' : await copy()
 
   // If the user repeats a restore that got no response, its own result fails the condition.
   if (outcome !== 'copied' && !(await isCopied(s3, restore, head))) throw new Failure('refused', t.restore.changed)
@@ -105,12 +113,13 @@ export async function restoreDeleted(s3: S3Client, bucket: string, pages: Pages,
       if (shown && !shown.has(key)) return task.skip(key, t.restore.notShown)
 
       const from = { bucket, key, version }
-      const keepsAllVersions = (await readVersioning(s3, bucket)) === 'Enabled'
-      const destroys = !keepsAllVersions && destroyedBy(from, await listVersionsOf(s3, bucket, key))
-      if (destroys) return task.skip(key, t.restore.wouldDestroy)
-
       const copy = { from, to: { bucket, key }, condition: ifAbsent }
-      const outcome = await copyObject(s3, copy, await headSource(s3, from), task.stop)
+      if (await destroysUnconfirmed(s3, copy)) return task.skip(key, t.restore.wouldDestroy)
+
+      const recheck = async () => {
+        if (await destroysUnconfirmed(s3, copy)) throw new Failure('refused', t.restore.wouldDestroy)
+      }
+      const outcome = await copyObject(s3, { ...copy, recheck }, await headSource(s3, from), task.stop)
       if (outcome === 'copied') task.succeed()
       if (outcome === 'conflict') task.skip(key, t.restore.exists)
     })

@@ -54,7 +54,8 @@ export async function transfer(session: Session, job: Transfer, task: Task) {
       if (job.move && (await wouldDestroyVersion(session, from))) return task.skip(key, t.transfer.wouldDestroy.source)
       if (await wouldDestroyVersion(session, to)) return task.skip(key, t.transfer.wouldDestroy.destination)
 
-      const copy = { from, to, move: job.move, condition: job.replace ? {} : ifAbsent }
+      const recheck = () => requireVersionsKept(session, to, t.transfer.wouldDestroy.destination)
+      const copy = { from, to, move: job.move, condition: job.replace ? {} : ifAbsent, recheck }
       const head = await headSource(s3, from)
       if (isReplaced(shown.get(key), head)) return task.skip(key, t.replacedRow)
 
@@ -70,10 +71,15 @@ export async function transfer(session: Session, job: Transfer, task: Task) {
         if (reason) return task.skip(key, reason)
       }
 
-      if (job.move) await deleteIfUnchanged(s3, copy, head)
+      if (job.move) await deleteIfUnchanged(session, copy, head)
       task.succeed()
     })
   }
+}
+
+/** Throws the given reason if a write or a deletion of a key would destroy a previous version. */
+async function requireVersionsKept(session: Session, location: Location, reason: string) {
+  if (await wouldDestroyVersion(session, location)) throw new Failure('refused', reason)
 }
 
 /** Returns why a move must keep its source, or undefined if the destination is proven to be a copy. */
@@ -86,9 +92,11 @@ async function reasonToKeepBoth(s3: S3Client, { from, to }: Copy, head: HeadObje
 }
 
 /** Deletes the source of a move, unless it has changed since `head`. The time detects a new object with the same content. */
-async function deleteIfUnchanged(s3: S3Client, { from, to }: Copy, head: HeadObjectCommandOutput) {
+async function deleteIfUnchanged(session: Session, { from, to }: Copy, head: HeadObjectCommandOutput) {
+  const { s3 } = session
   try {
     if (await annotationsOrTagsDiffer(s3, from, to)) throw new Failure('refused', '', 'PreconditionFailed')
+    await requireVersionsKept(session, from, t.transfer.wouldDestroy.source) // The copy or the comparison can take long.
 
     const condition = { IfMatch: head.ETag, IfMatchLastModifiedTime: head.LastModified }
     await s3.send(new DeleteObjectCommand({ Bucket: from.bucket, Key: from.key, ...condition }))

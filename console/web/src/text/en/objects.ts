@@ -144,7 +144,7 @@ export default {
     mayDestroy: (version: string) =>
       `The console cannot read the bucket’s versioning status. Unless versioning is enabled, the restore permanently destroys ${version}.`,
     confirm: 'Restore and destroy',
-    changed: 'Another client has changed the object, so this attempt restored nothing. Check its versions, and start again.',
+    changed: 'Another client has changed the object or suspended versioning, so this attempt restored nothing. Check its versions, and start again.',
     exists: 'The object is no longer deleted.',
     notShown: 'The object was deleted after the preview, so it was not restored.',
     wouldDestroy: 'Unless versioning is enabled, restoring this object destroys one of its older versions. Restore it individually.',
