@@ -126,6 +126,33 @@ await run({
     await button('Cancel').click()
   },
 
+  async 'a rule that another client adds is converted only after the dialog has shown it'() {
+    const Bucket = 'converted'
+    const ruleNamed = (ID) => ({ ID, Status: 'Enabled', Prefix: 'tmp/', Expiration: { Days: 9 } })
+    const checkStops = async (id) => {
+      await button('Protect bucket').click()
+      await steps.getByText(`with the same effect: ${id}.`).waitFor()
+      assert.deepEqual(await lifecycleOf(Bucket), [ruleNamed(id)])
+    }
+    await s3.send(new S3.CreateBucketCommand({ Bucket }))
+    await page.reload()
+    await choose(Bucket, 'Protect against ransomware')
+    await steps.getByText('Add the lifecycle rule.').waitFor()
+    await setLifecycle(Bucket, ruleNamed('before'))
+    await checkStops('before')
+    assert.equal((await s3.send(new S3.GetBucketVersioningCommand({ Bucket }))).Status, undefined)
+
+    await page.route(/\?object-lock/, async (route) => {
+      if (route.request().method() === 'PUT') await setLifecycle(Bucket, ruleNamed('during'))
+      await route.continue()
+    })
+    await checkStops('during')
+    await page.unrouteAll()
+
+    await confirmProtection(Bucket, 30)
+    assert.deepEqual((await lifecycleOf(Bucket)).map((r) => [r.ID, r.Filter.Prefix]), [['during', 'tmp/'], ['cleanup', '']])
+  },
+
   async 'an interrupted run adds no lifecycle rule, and continues with the remaining steps'() {
     await choose('history', 'Protect against ransomware')
     await cleanUp.check()

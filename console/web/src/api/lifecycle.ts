@@ -10,15 +10,20 @@ import { orNone } from './failure'
 
 export type Lifecycle = { rules: LifecycleRule[]; smallest?: TransitionDefaultMinimumObjectSize }
 
-/**
- * Returns a bucket's lifecycle rules. A configuration cannot mix rules that have a Filter with
- * rules that have the older top-level Prefix, so each Prefix becomes the equivalent Filter.
- */
-export async function readLifecycle(s3: S3Client, Bucket: string): Promise<Lifecycle> {
+/** Returns a bucket's lifecycle rules as they are stored. */
+export async function readStoredLifecycle(s3: S3Client, Bucket: string): Promise<Lifecycle> {
   const request = s3.send(new GetBucketLifecycleConfigurationCommand({ Bucket }))
   const stored = await orNone(request, 'NoSuchLifecycleConfiguration', undefined)
-  const rules = (stored?.Rules ?? []).map(({ Prefix = '', ...rule }) => ({ ...rule, Filter: rule.Filter ?? { Prefix } }))
-  return { rules, smallest: stored?.TransitionDefaultMinimumObjectSize }
+  return { rules: stored?.Rules ?? [], smallest: stored?.TransitionDefaultMinimumObjectSize }
+}
+
+/** Replaces a rule's older top-level Prefix with the equivalent Filter. A configuration cannot mix the two forms. */
+export const withFilter = ({ Prefix = '', ...rule }: LifecycleRule): LifecycleRule => ({ ...rule, Filter: rule.Filter ?? { Prefix } })
+
+/** Returns a bucket's lifecycle rules, each with a Filter. */
+export async function readLifecycle(s3: S3Client, Bucket: string): Promise<Lifecycle> {
+  const { rules, smallest } = await readStoredLifecycle(s3, Bucket)
+  return { rules: rules.map(withFilter), smallest }
 }
 
 /** Replaces a bucket's lifecycle rules. */

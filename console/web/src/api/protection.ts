@@ -9,9 +9,9 @@ import {
   PutObjectLockConfigurationCommand,
 } from '@aws-sdk/client-s3'
 import t from '#text/protect'
-import { requireUnchanged } from './edits'
+import { requireUnchanged, same } from './edits'
 import { Failure, orNone } from './failure'
-import { readLifecycle, writeLifecycle } from './lifecycle'
+import { readStoredLifecycle, withFilter, writeLifecycle } from './lifecycle'
 import { arn, requirePermissions } from './permissions'
 import type { UndoWindow } from './schema'
 import type { Session } from './session'
@@ -26,6 +26,8 @@ export type Protection = {
   window?: UndoWindow
   /** The destinations of the rules that must be replaced, because the bucket is unversioned. */
   mirrors: string[]
+  /** The lifecycle rules as they are stored. */
+  rules: LifecycleRule[]
   /** The reason why the lifecycle rule could delete history that the user wants to keep. */
   history?: 'hasHistory' | 'mayHaveHistory' | 'hasRule'
 }
@@ -34,6 +36,17 @@ export type Choices = { days: number; cleanUp: boolean }
 
 export type Step = 'versioning' | 'mirror' | 'lock' | 'window' | 'cleanUp'
 
+const coversOldVersions = (rule: LifecycleRule) => !!(rule.NoncurrentVersionExpiration || rule.NoncurrentVersionTransitions?.length)
+
+/** Reports whether a rule must be converted to have a Filter before another rule can be added. */
+export const needsConversion = (rule: LifecycleRule) => !rule.Filter
+
+/** Throws if the clean-up rule would convert or override a rule that the dialog has not taken into account. */
+function requireSeenRules(shown: Protection, current: LifecycleRule[]) {
+  const affected = current.filter((rule) => needsConversion(rule) || coversOldVersions(rule))
+  if (!affected.every((rule) => shown.rules.some((other) => same(other, rule)))) throw new Failure('refused', t.newHistory)
+}
+
 /** Reads the state of a bucket, and throws if the server would reject a step. It changes nothing. */
 export async function checkProtection(session: Session, bucket: string): Promise<Protection> {
   const { s3, admin } = session
@@ -41,7 +54,7 @@ export async function checkProtection(session: Session, bucket: string): Promise
   const [versioning, lock, lifecycle, usable, { windows }] = await Promise.all([
     s3.send(new GetBucketVersioningCommand({ Bucket: bucket })),
     orNone(s3.send(new GetObjectLockConfigurationCommand({ Bucket: bucket })), 'ObjectLockConfigurationNotFoundError', undefined),
-    readLifecycle(s3, bucket),
+    readStoredLifecycle(s3, bucket),
     admin.get('buckets/mine'),
     admin.post('undo-windows/set', { bucket, days: defaultUndoDays, strict: true, dry_run: true }),
   ])
@@ -52,8 +65,9 @@ export async function checkProtection(session: Session, bucket: string): Promise
     locked: lock?.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled',
     window: windows?.find((w) => w.bucket === bucket),
     mirrors: versioning.Status ? [] : await checkMirrors(session, bucket),
+    rules: lifecycle.rules,
   }
-  if (lifecycle.rules.some((r) => r.NoncurrentVersionExpiration || r.NoncurrentVersionTransitions?.length)) state.history = 'hasRule'
+  if (lifecycle.rules.some(coversOldVersions)) state.history = 'hasRule'
   else if (versioning.Status) state.history = await findHistory(session, bucket)
   return state
 }
@@ -89,6 +103,7 @@ export async function protect(session: Session, bucket: string, shown: Protectio
   const state = await checkProtection(session, bucket)
   const hasUnseenHistory = state.history && state.history !== shown.history
   if (choices.cleanUp && hasUnseenHistory) throw new Failure('refused', t.newHistory)
+  if (choices.cleanUp) requireSeenRules(shown, state.rules)
   const replacedBySteps = ({ mirrors, window }: Protection) => [mirrors, window?.days, window?.pending]
   requireUnchanged(replacedBySteps(shown), replacedBySteps(state))
 
@@ -102,22 +117,24 @@ export async function protect(session: Session, bucket: string, shown: Protectio
       const days = Math.max(choices.days, state.window?.days ?? 0)
       advice = (await admin.post('undo-windows/set', { bucket, days, strict: true })).advice ?? []
     },
-    cleanUp: () => addCleanUpRule(session, bucket),
+    cleanUp: () => addCleanUpRule(session, bucket, shown),
   }
   for (const step of stepsFor(state, choices)) await actions[step]()
   return advice
 }
 
-function isCleanUpRule({ Status, Filter, NoncurrentVersionExpiration: expiration, Expiration }: LifecycleRule) {
+function isCleanUpRule(rule: LifecycleRule) {
+  const { Status, Filter, NoncurrentVersionExpiration: expiration, Expiration } = withFilter(rule)
   const coversAll = Object.values(Filter ?? {}).every((condition) => !condition)
   const deletesVersions = expiration?.NoncurrentDays === 1 && !expiration.NewerNoncurrentVersions
   return Status === 'Enabled' && coversAll && deletesVersions && !!Expiration?.ExpiredObjectDeleteMarker
 }
 
 /** Adds a rule that deletes each noncurrent version as soon as the window releases it. The other rules stay. */
-async function addCleanUpRule({ s3 }: Session, bucket: string) {
-  const { rules, smallest } = await readLifecycle(s3, bucket)
+async function addCleanUpRule({ s3 }: Session, bucket: string, shown: Protection) {
+  const { rules, smallest } = await readStoredLifecycle(s3, bucket)
   if (rules.some(isCleanUpRule)) return // An earlier attempt has added it.
+  requireSeenRules(shown, rules) // The earlier steps can take long.
 
   let ID = 'cleanup'
   for (let n = 2; rules.some((r) => r.ID === ID); n++) ID = `cleanup-${n}`
@@ -128,5 +145,5 @@ async function addCleanUpRule({ s3 }: Session, bucket: string) {
     NoncurrentVersionExpiration: { NoncurrentDays: 1 },
     Expiration: { ExpiredObjectDeleteMarker: true },
   }
-  await writeLifecycle(s3, bucket, { rules: [...rules, rule], smallest })
+  await writeLifecycle(s3, bucket, { rules: [...rules.map(withFilter), rule], smallest })
 }

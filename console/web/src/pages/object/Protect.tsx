@@ -6,7 +6,7 @@ import t from '#text/protect'
 import settings from '#text/settings'
 import { useRequireSameBucket } from '../../api/buckets'
 import { isTransient } from '../../api/failure'
-import { checkProtection, defaultUndoDays, maxUndoDays, protect, type Protection, type Step, stepsFor } from '../../api/protection'
+import { checkProtection, defaultUndoDays, maxUndoDays, needsConversion, protect, type Protection, type Step, stepsFor } from '../../api/protection'
 import { Message } from '../../components/Code'
 import { Form } from '../../components/Form'
 import { IconWarning } from '../../components/icons'
@@ -103,7 +103,12 @@ export function Protect({ bucket, close }: Props) {
 }
 
 function Steps({ steps, of, days }: { steps: Step[]; of: Protection; days: number }) {
-  const texts: Record<Step, string> = { ...t.steps, mirror: t.steps.mirror(of.mirrors), window: t.steps.window(lengthOf(days)) }
+  const texts: Record<Step, string> = {
+    ...t.steps,
+    mirror: t.steps.mirror(of.mirrors),
+    window: t.steps.window(lengthOf(days)),
+    cleanUp: t.steps.cleanUp(of.rules.filter(needsConversion).map((rule) => rule.ID ?? '')),
+  }
   return (
     <div>
       <Text size="sm" fw={600} mb={4}>

@@ -5,7 +5,7 @@ export default {
   checking: 'Checking the bucket and its backups.',
   blocked: 'The bucket cannot be protected yet',
   importing: 'The bucket is being imported, and an undo window can keep the import from finishing. Finish the import first.',
-  newHistory: 'The bucket’s old versions or lifecycle rules have changed since the check. Read the warning above, then try again.',
+  newHistory: 'The bucket’s old versions or lifecycle rules have changed since the check. Review the warnings and the steps above, then try again.',
   days: 'Days of history',
   daysWhy: 'Choose more than you need to notice an attack.',
   daysRange: (min: number) => `Enter ${min} to 3,650 days.`,
@@ -24,7 +24,10 @@ export default {
       'All objects are copied again, which can double the backup’s size. Applications may have to retry their writes for a few seconds.',
     lock: 'Enable Object Lock, without a default retention. You can never disable it or versioning again.',
     window: (length: string) => `Set a strict undo window of ${length}. Shortening it takes ${length}, unless you do it on a server.`,
-    cleanUp: 'Add the lifecycle rule.',
+    cleanUp: (converted: string[]) =>
+      converted.length === 0
+        ? 'Add the lifecycle rule.'
+        : `Add the lifecycle rule, and convert the top-level prefix of these rules to a filter with the same effect: ${converted.join(', ')}.`,
   },
   serverOnlyTitle: 'Some commands will work only on a server',
   serverOnly:
