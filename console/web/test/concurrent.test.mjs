@@ -526,6 +526,50 @@ await run({
     assert.deepEqual((await callIAM('ListGroupsForUser', { UserName })).Groups, [])
   },
 
+  async 'a repeated submit runs its action once, and does not block another action'() {
+    const UserName = 'twice'
+    const groups = ['left-first', 'left-second']
+    await callIAM('CreateUser', { UserName })
+    for (const GroupName of groups) {
+      await callIAM('CreateGroup', { GroupName })
+      await callIAM('AddUserToGroup', { UserName, GroupName })
+    }
+    await visit(`/user/${UserName}`)
+
+    // The requests wait until all keys have been pressed. They are recorded in the page, in the order in which it sends them.
+    await page.evaluate(() => {
+      const send = fetch
+      window.held = Promise.withResolvers()
+      window.sent = []
+      window.fetch = async (request, init) => {
+        const body = request instanceof Request ? request.clone().text() : ''
+        sent.push(body)
+        if ((await body).includes('Action=RemoveUserFromGroup')) await held.promise
+        return send(request, init)
+      }
+    })
+    const count = (text) => page.evaluate(async (text) => (await Promise.all(sent)).filter((body) => body.includes(text)).length, text)
+    for (const group of [groups[0], groups[0], groups[1]]) await button(`Remove from group ${group}`).press('Enter')
+    await page.evaluate(() => held.resolve())
+    for (const group of groups) await button(`Remove from group ${group}`).waitFor({ state: 'detached' })
+    assert.equal(await count('Action=RemoveUserFromGroup'), 2)
+    assert.deepEqual((await callIAM('ListGroupsForUser', { UserName })).Groups, [])
+
+    // Both submits arrive before the dialog can show that it is busy.
+    await callIAM('CreateLoginProfile', { UserName, Password: 'The-first-password-1' })
+    await visit(`/user/${UserName}`)
+    let removals = 0
+    await page.route(afar(store.s3) + '/**', (route) => {
+      if (isAction('DeleteLoginProfile')(route.request())) removals++
+      return route.fallback()
+    })
+    await openDialog(button('Remove password'))
+    await dialog.locator('form').evaluate((form) => [1, 2].forEach(() => form.requestSubmit()))
+    await dialog.waitFor({ state: 'detached' })
+    assert.equal(removals, 1)
+    await assert.rejects(callIAM('GetLoginProfile', { UserName }), { name: 'NoSuchEntityException' })
+  },
+
   async 'an item that has changed since its page was loaded is not deleted'() {
     /** Confirms the deletion in the open dialog, which is refused. */
     const refused = async (label, name) => {

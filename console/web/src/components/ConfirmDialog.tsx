@@ -1,10 +1,10 @@
 import { Button, Group, Modal, Stack, Text } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { type ReactNode, useState } from 'react'
 import t from '#text/common'
 import { Failed } from './State'
 import { TypeToConfirm } from './TypeToConfirm'
 import { useBackgroundTask } from './unsaved'
+import { useAction } from './useAction'
 
 /**
  * Asks for confirmation of an action, and performs it. The dialog stays open while the action runs,
@@ -23,7 +23,7 @@ export function ConfirmDialog({ open, close, title, text, permanent, confirmLabe
   children?: ReactNode
 }) {
   const [typed, setTyped] = useState('')
-  const mutation = useMutation({ mutationFn: act, onSuccess: () => dismiss() })
+  const mutation = useAction({ mutationFn: act, onSuccess: () => dismiss() })
   const dismiss = () => {
     setTyped('')
     mutation.reset()

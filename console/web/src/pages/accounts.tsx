@@ -1,5 +1,5 @@
 import { ActionIcon, Badge, Button, Group, Menu, Paper, Progress, Stack, Text, TextInput, Tooltip } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useMemo, useState } from 'react'
 import common from '#text/common'
 import t from '#text/accounts'
@@ -17,6 +17,7 @@ import { IconKey, IconLock, IconMore, IconPlus, IconRestore, IconSettings, IconT
 import { done, failed } from '../components/notices'
 import { Page } from '../components/Page'
 import { Failed, Loaded } from '../components/State'
+import { useAction } from '../components/useAction'
 import { useSession } from '../shell/session'
 import { RateLimits } from './accounts/RateLimits'
 import { NewKey } from './iam/NewKey'
@@ -54,7 +55,7 @@ export default function Accounts() {
     done(notice)
     await refresh()
   }
-  const reopen = useMutation({
+  const reopen = useAction({
     mutationFn: async (of: AccountInfo) => {
       const closed = (await admin.get('accounts')).accounts?.find((a) => a.id === of.id)?.closed
       if (closed) requireUnchanged(of.closed, closed) // Another client may have opened the account, and closed it again.
@@ -216,7 +217,7 @@ function Create({ close, onCreated }: { close: () => void; onCreated: (key: With
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const [name, setName] = useState('')
-  const create = useMutation({
+  const create = useAction({
     mutationFn: () => admin.secret('accounts/create', { name: name.trim() }).catch(throwKeyFailure),
     onSuccess: (account) => {
       onCreated(account)
@@ -235,7 +236,7 @@ function Quota({ of, close }: { of: Row; close: () => void }) {
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const [size, setSize] = useState(exactSize(of.quota ?? 0))
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const { quotas } = await admin.get('quotas')
       requireUnchanged(of.quota ?? 0, quotas?.find((q) => q.account === of.id)?.quota_bytes ?? 0)

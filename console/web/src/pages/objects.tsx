@@ -1,6 +1,6 @@
 import { ActionIcon, Badge, Button, Group, Menu, Paper, Switch, Text, TextInput } from '@mantine/core'
 import { useDebouncedValue, useMediaQuery } from '@mantine/hooks'
-import { useInfiniteQuery, useMutation, useQueryClient } from '@tanstack/react-query'
+import { useInfiniteQuery, useQueryClient } from '@tanstack/react-query'
 import { type DragEvent, useCallback, useEffect, useMemo, useRef, useState } from 'react'
 import common from '#text/common'
 import t from '#text/objects'
@@ -20,6 +20,7 @@ import { Refresh } from '../components/Refresh'
 import { navigate, Link, to, useLocation } from '../components/router'
 import { selectionColumn } from '../components/selectionColumn'
 import { Failed, Loaded, EmptyState } from '../components/State'
+import { useAction } from '../components/useAction'
 import { useSelection } from '../components/useSelection'
 import { useSession, useUploads } from '../shell/session'
 import { type Action, ActionDialog } from './object/ActionDialog'
@@ -132,7 +133,7 @@ function Folder({ bucket, at, open, showDeleted }: { bucket: string; at: string;
   }
   const restoreFolder = () => setAction({ kind: 'restore', entries: [{ key: at, folder: true }] })
   const maySelect = allowed.download || allowed.tag || allowed.delete
-  const zip = useMutation({ mutationFn: ({ folder, keys }: { folder: string; keys?: string[] }) => downloadFolder(admin, bucket, folder, keys), onError: failed })
+  const zip = useAction({ mutationFn: ({ folder, keys }: { folder: string; keys?: string[] }) => downloadFolder(admin, bucket, folder, keys), onError: failed })
   const zipping = zip.isPending ? zip.variables.folder : undefined
   const downloadEntry = (r: Entry) => (r.folder ? zip.mutate({ folder: r.key }) : void download(s3, bucket, r.key).catch(failed))
   const wholeFolder = !conditions && !nameFilter

@@ -1,5 +1,5 @@
 import { ActionIcon, Button, Group, Paper, Stack, Text, Title } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
 import type { Remote } from '../api/schema'
@@ -11,6 +11,7 @@ import { IconGlobe, IconTrash } from '../components/icons'
 import { done } from '../components/notices'
 import { Page } from '../components/Page'
 import { Failed, Loaded, EmptyState } from '../components/State'
+import { useAction } from '../components/useAction'
 import { SectionTabs } from '../shell/SectionTabs'
 import { useSession } from '../shell/session'
 import { AddRemote } from './remotes/AddRemote'
@@ -50,7 +51,7 @@ function RemoteCard({ remote: r }: { remote: Remote }) {
   const queries = useQueryClient()
   const [dialog, setDialog] = useState<'keys' | 'import' | 'replicate' | 'remove'>()
   const close = () => setDialog(undefined)
-  const test = useMutation({ mutationFn: () => admin.post('remotes/test', { name: r.name }).then(() => new Date()) })
+  const test = useAction({ mutationFn: () => admin.post('remotes/test', { name: r.name }).then(() => new Date()) })
   const changeKeys = () => {
     test.reset() // The result does not apply to the new keys.
     setDialog('keys')

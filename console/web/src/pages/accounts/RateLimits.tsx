@@ -1,5 +1,5 @@
 import { ActionIcon, Button, Group, Paper, Radio, Stack, Text, TextInput, Title } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/ratelimits'
@@ -17,6 +17,7 @@ import { bytes, count, exactSize } from '../../components/format'
 import { IconPlus, IconSettings, IconTrash } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const queryKey = ['accounts', 'rate-limits']
@@ -142,7 +143,7 @@ function Edit({ of, close }: { of?: RateLimit; close: () => void }) {
   const size = form.bytes.replaceAll(/\s/g, '').replace(/\/s$/, '')
   const validRequests = /^\s*\d*\s*$/.test(form.requests)
   const complete = !!of || (!!(scope === 'user' ? entered.user : (entered.bucket ?? entered.account)) && !!(form.requests.trim() || size))
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const target = of ? subject(of) : entered
       const [current] = await limitsOf(admin, { ...target, account: target.account || ownAccount })

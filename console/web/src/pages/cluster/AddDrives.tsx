@@ -1,5 +1,5 @@
 import { Button, Checkbox, Group, Stack, Text } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
@@ -7,6 +7,7 @@ import type { DoctorFinding } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const x = t.layout
@@ -55,7 +56,7 @@ export function AddDrivesForm({ paths, next, close }: { paths: NewPath[]; next: 
   const queryClient = useQueryClient()
   const [chosen, setChosen] = useState(paths.map(nameOf))
   const [added, setAdded] = useState<string[]>([])
-  const add = useMutation({
+  const add = useAction({
     mutationFn: async () => {
       for (const p of paths.filter((p) => chosen.includes(nameOf(p)) && !added.includes(nameOf(p)))) {
         await admin.post('drives/add', p)

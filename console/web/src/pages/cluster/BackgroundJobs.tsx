@@ -1,11 +1,12 @@
 import { Button, Group, Paper, Progress, Stack, Text, Title } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import t from '#text/cluster'
 import type { HealStatus, Job, Replacement } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
 import { ago, bytes, count, duration } from '../../components/format'
 import { failed } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { Lost } from './Lost'
 
@@ -14,7 +15,7 @@ export function BackgroundJobs({ heal, replacements, but }: { heal: HealStatus; 
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const may = usePermissions(['admin:StartCheck', 'admin:SetHealing'])
-  const control = useMutation({
+  const control = useAction({
     mutationFn: (command: 'start' | 'pause' | 'resume') => admin.post(`heal/${command}`),
     onSettled: () => Promise.all(['heal', 'info'].map((key) => queryClient.invalidateQueries({ queryKey: [key] }))),
     onError: failed,

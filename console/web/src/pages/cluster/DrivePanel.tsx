@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, Group, Modal, Stack, Text } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
@@ -12,6 +12,7 @@ import { Facts } from '../../components/Facts'
 import { bytes, dateTime } from '../../components/format'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import type { AddDrives } from './AddDrives'
 import { isOnline, stateOf } from './driveState'
@@ -47,7 +48,7 @@ export function DrivePanel({ drive: listed, all, self, standalone, close, addDri
   const [force, setForce] = useState(false)
   // Every node may have this path, so a request without a drive number must name another node.
   const onNode = !standalone && d.number === null && d.node !== self ? { node: d.node } : {}
-  const preview = useMutation({
+  const preview = useAction({
     mutationFn: async (a: DriveAction) => setAct({ ...a, plan: await admin.post(a.path, { ...a.body, dry_run: true }) }),
     onMutate: () => setForce(false), // The consent covers only the dry run that the user has seen.
   })
@@ -63,7 +64,7 @@ export function DrivePanel({ drive: listed, all, self, standalone, close, addDri
     if (a.path === 'drives/quarantine') requireUnchanged(undefined, current?.quarantined_by)
     else requireUnchanged([d.reason, d.quarantined_by], [current?.reason, current?.quarantined_by])
   }
-  const apply = useMutation({
+  const apply = useAction({
     mutationFn: async (a: DriveAction) => {
       if (a.plan?.refused) await requireSameRisk(a)
       if (a.path !== 'drives/replace') await requireSameQuarantine(a)

@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, List, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import text from '#text/cluster'
 import type { Finalization } from '../../api/schema'
@@ -9,6 +9,7 @@ import { IconWarning } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Spinner } from '../../components/Spinner'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const t = text.finalize
@@ -31,7 +32,7 @@ function FinalizeDialog({ of, close }: { of: Finalization; close: () => void }) 
   const queries = useQueryClient()
   const doctor = useQuery({ queryKey: ['finalize', 'doctor'], queryFn: () => admin.get('doctor'), gcTime: 0, staleTime: 0 })
   const [confirmed, setConfirmed] = useState(false)
-  const finalize = useMutation({
+  const finalize = useAction({
     mutationFn: () => admin.post('cluster/finalize'),
     onSuccess: () => {
       done(t.done)

@@ -1,11 +1,12 @@
 import { Button, Group, Progress, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/cluster'
 import type { Job, OpenPlan } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
 import { count, duration } from '../../components/format'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const x = t.layout
@@ -37,7 +38,7 @@ export function MoveProgress({ plan: p, move }: { plan: OpenPlan; move?: Job }) 
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const mayRevert = usePermissions(['admin:RevertLayout'])['admin:RevertLayout']
-  const revert = useMutation({
+  const revert = useAction({
     mutationFn: () => admin.post('layout/revert', { plan: p.id }),
     onSettled: () => queryClient.invalidateQueries({ queryKey: ['layout'] }),
   })

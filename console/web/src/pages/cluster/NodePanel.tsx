@@ -1,5 +1,5 @@
 import { Alert, Button, Group, Modal, Stack, Text, TextInput } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
@@ -11,6 +11,7 @@ import { Facts } from '../../components/Facts'
 import { duration } from '../../components/format'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { CanStopDetails } from './CanStop'
 
@@ -29,14 +30,14 @@ export function NodePanel({ node: n, close }: { node: NodeStatus; close: () => v
     close()
     return Promise.all(['nodes', 'drives', 'layout', 'info'].map((k) => queryClient.invalidateQueries({ queryKey: [k] })))
   }
-  const move = useMutation({
+  const move = useAction({
     mutationFn: async () => {
       requireUnchanged(shownZone, (await admin.get('nodes')).nodes?.find((other) => other.id === n.id)?.zone)
       await admin.post('nodes/zone', { node: n.id, zone })
     },
     onSuccess: over(x.moved(n.name)),
   })
-  const remove = useMutation({
+  const remove = useAction({
     // If no node has the ID, an earlier attempt or another client has removed the node.
     mutationFn: () => orNone(admin.post('nodes/remove', { node: n.id }), 'not found', undefined),
     onSuccess: over(x.removed(n.name)),

@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, Group, MultiSelect, Stack, Table, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/cluster'
@@ -13,6 +13,7 @@ import { bytes, count } from '../../components/format'
 import { done } from '../../components/notices'
 import { Spinner } from '../../components/Spinner'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const x = t.layout
@@ -39,7 +40,7 @@ export function PlanForm({ layout, nodes, started, close }: { layout: LayoutRepo
     profile: addsParity ? layout.recommended_profile : undefined,
   }
   const plan = useQuery({ queryKey: ['plan', layout.number, request], queryFn: () => admin.post('layout/plan', request), retry: false, gcTime: 0 })
-  const apply = useMutation({
+  const apply = useAction({
     mutationFn: (p: PlanReport) =>
       admin.post('layout/apply', { ...request, plan_number: p.plan_number }).catch((error: unknown) => throwApplyFailure(admin, p, error)),
     onSuccess: (applied) => {

@@ -1,5 +1,5 @@
 import { Button, Paper, Text } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import text from '#text/cluster'
 import { usePermissions } from '../../api/permissions'
@@ -7,6 +7,7 @@ import type { AlertTarget } from '../../api/schema'
 import { CodeBlock, Message } from '../../components/Code'
 import { dateTime } from '../../components/format'
 import { done, failed, warn } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const t = text.alerts
@@ -42,7 +43,7 @@ export function TestAlertsButton() {
   const { admin } = useSession()
   const may = usePermissions(['admin:TestNotificationTarget'])['admin:TestNotificationTarget']
   const { status, receivers } = useAlerts()
-  const test = useMutation({
+  const test = useAction({
     mutationFn: () => admin.post('alerts/test'),
     onSuccess: ({ targets }) => {
       const failures = targets?.filter((target) => target.result === 'failed') ?? []

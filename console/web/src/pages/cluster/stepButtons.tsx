@@ -1,11 +1,12 @@
 import { Button } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useState } from 'react'
 import t from '#text/cluster'
 import { usePermissions } from '../../api/permissions'
 import type { DoctorStep, DriveStatus, Finalization, NodeStatus } from '../../api/schema'
 import { done, failed } from '../../components/notices'
 import { Link, to } from '../../components/router'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import type { AddDrives } from './AddDrives'
 import { DrivePanel, replaceable } from './DrivePanel'
@@ -79,7 +80,7 @@ function DialogButton({ label, open }: { label: string; open: () => void }) {
 function HealButton({ command, label, notice }: { command: 'start' | 'resume'; label: string; notice: string }) {
   const { admin } = useSession()
   const queries = useQueryClient()
-  const send = useMutation({
+  const send = useAction({
     mutationFn: () => admin.post(`heal/${command}`),
     onSuccess: () => done(notice),
     onError: failed,

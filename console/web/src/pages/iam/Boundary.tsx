@@ -1,6 +1,6 @@
 import { Select, Text } from '@mantine/core'
 import { DeleteRolePermissionsBoundaryCommand, DeleteUserPermissionsBoundaryCommand, PutRolePermissionsBoundaryCommand, PutUserPermissionsBoundaryCommand } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/iam'
 import { requireUnchanged } from '../../api/edits'
 import { listPolicies, operations, requireSamePolicy, useIAM } from '../../api/iam'
@@ -8,6 +8,7 @@ import { usePermissions } from '../../api/permissions'
 import { done } from '../../components/notices'
 import { Link, to } from '../../components/router'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { Section } from './Section'
 
 const nameOf = (arn: string) => arn.split('/').pop()!
@@ -21,7 +22,7 @@ export function Boundary({ kind, name, arn, boundary }: { kind: 'user' | 'role';
   const mayList = usePermissions(['iam:ListPolicies'])['iam:ListPolicies']
   const mayPut = may[`iam:Put${K}PermissionsBoundary`] && mayList
   const policies = useQuery({ queryKey: ['policies'], queryFn: () => listPolicies(iam), enabled: mayPut })
-  const set = useMutation({
+  const set = useAction({
     mutationFn: async (PermissionsBoundary: string | null) => {
       requireUnchanged(boundary, (await operations[kind].get(iam, name)).boundary)
       if (PermissionsBoundary) await requireSamePolicy(iam, PermissionsBoundary, policies.data)

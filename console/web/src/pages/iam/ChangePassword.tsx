@@ -1,11 +1,11 @@
 import { ChangePasswordCommand } from '@aws-sdk/client-iam'
 import { PasswordInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import text from '#text/iam'
 import { useIAM } from '../../api/iam'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const t = text.password
@@ -17,7 +17,7 @@ export function ChangePassword({ close }: { close: () => void }) {
   const [old, setOld] = useState('')
   const [next, setNext] = useState('')
   const [repeated, setRepeated] = useState('')
-  const save = useMutation({
+  const save = useAction({
     mutationFn: () => session.changePassword(next, () => iam.send(new ChangePasswordCommand({ OldPassword: old, NewPassword: next }))),
     onSuccess: () => {
       done(t.isSet)

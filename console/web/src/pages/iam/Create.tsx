@@ -1,6 +1,6 @@
 import { Alert, Checkbox, MultiSelect, Text, TextInput } from '@mantine/core'
 import { type AccessKey, CreateAccessKeyCommand, CreateGroupCommand, CreatePolicyCommand, CreateRoleCommand, CreateUserCommand } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useRef, useState } from 'react'
 import t from '#text/iam'
 import { isBucketName, useBucketNames } from '../../api/bucketNames'
@@ -14,6 +14,7 @@ import { required } from '../../api/required'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { formatDocument, trustTemplates } from './documents'
 import { type BucketAccess, BucketAccessFields, policyFor, scopeOf, TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
@@ -102,7 +103,7 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
     for (const arn of arns) await requireSamePolicy(iam, arn, policies.data)
     for (const group of into) await requireSameIdentity(iam, { kind: 'group', name: group }, groups.data?.find((g) => g.GroupName === group)?.GroupId)
   }
-  const create = useMutation({
+  const create = useAction({
     mutationFn: async () => {
       await requireSameItems()
       if (!created) {
@@ -192,7 +193,7 @@ export function CreatePolicy({ close }: { close: () => void }) {
   const [name, setName] = useState('')
   const [description, setDescription] = useState('')
   const [text, setText] = useState('')
-  const create = useMutation({
+  const create = useAction({
     mutationFn: async () => required((await iam.send(new CreatePolicyCommand({ PolicyName: name, Description: description || undefined, PolicyDocument: text }))).Policy),
     onSuccess: (p) => {
       done(t.isCreated(name))

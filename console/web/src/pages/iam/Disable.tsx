@@ -1,5 +1,5 @@
 import { Button } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import text from '#text/iam'
 import { useIAM } from '../../api/iam'
@@ -7,6 +7,7 @@ import { setUserDisabled } from '../../api/iamExtensions'
 import { usePermissions } from '../../api/permissions'
 import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { done, failed } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const t = text.status
@@ -23,7 +24,7 @@ export function DisableUser({ name, arn, disabled }: { name: string; arn: string
     done((disable ? t.disabled : t.enabled)(name))
     await Promise.all([['of', 'user', name], ['iam']].map((queryKey) => queries.invalidateQueries({ queryKey })))
   }
-  const enable = useMutation({ mutationFn: () => set(false), onError: failed })
+  const enable = useAction({ mutationFn: () => set(false), onError: failed })
   if (own || !may['iam:UpdateUser'] || !may['iam:UpdateAccessKey']) return null
   return (
     <>

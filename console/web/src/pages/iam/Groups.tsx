@@ -1,6 +1,6 @@
 import type { Group, User } from '@aws-sdk/client-iam'
 import { ActionIcon, Select, Text, Tooltip } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/iam'
 import { addToGroup, groupsOf, listGroups, listUsers, membersOf, removeFromGroup, requireSameIdentity, useIAM } from '../../api/iam'
 import { usePermissions } from '../../api/permissions'
@@ -9,6 +9,7 @@ import { IconClose } from '../../components/icons'
 import { failed } from '../../components/notices'
 import { Link, to } from '../../components/router'
 import { Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { Section } from './Section'
 
@@ -40,7 +41,7 @@ export function Groups({ of: h, arn }: { of: { kind: 'user' | 'group'; name: str
     queryFn: async () => (ofUser ? (await listGroups(iam)).map(listedGroup) : (await listUsers(iam)).map(listedUser)),
     enabled: mayAdd,
   })
-  const change = useMutation({
+  const change = useAction({
     mutationFn: async ({ name, add }: { name: string; add: boolean }) => {
       const shown = (add ? others : now).data?.find((other) => other.name === name)
       await requireSameIdentity(iam, { kind: ofUser ? 'group' : 'user', name }, shown?.id)

@@ -1,6 +1,6 @@
 import { ActionIcon, Button, Group, Menu, Text } from '@mantine/core'
 import { type AccessKey, CreateAccessKeyCommand, DeleteAccessKeyCommand, GetAccessKeyLastUsedCommand, UpdateAccessKeyCommand } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged } from '../../api/edits'
@@ -13,6 +13,7 @@ import { ago, dateTime } from '../../components/format'
 import { IconMore, IconPlus, IconTrash } from '../../components/icons'
 import { done, failed } from '../../components/notices'
 import { Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { ExpiringKeyDialog, RotateKeyDialog } from './KeyDialogs'
 import { NewKey } from './NewKey'
 import { Section, State, CurrentUserBadge } from './Section'
@@ -50,13 +51,13 @@ export function Keys({ user, arn, requireSameName }: { user: string; arn: string
     setNewKey(key)
     void refresh()
   }
-  const make = useMutation({
+  const make = useAction({
     mutationFn: async () => (await iam.send(new CreateAccessKeyCommand({ UserName: user }))).AccessKey,
     onSuccess: setNewKey,
     onError: failed,
     onSettled: refresh,
   })
-  const toggle = useMutation({
+  const toggle = useAction({
     mutationFn: (k: Key) => iam.send(new UpdateAccessKeyCommand({ UserName: user, AccessKeyId: k.AccessKeyId, Status: isOn(k) ? 'Inactive' : 'Active' })),
     onError: failed,
     onSettled: refresh,

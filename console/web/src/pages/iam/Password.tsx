@@ -1,6 +1,6 @@
 import { Button, Checkbox, Group, Text, TextInput } from '@mantine/core'
 import { CreateLoginProfileCommand, DeleteLoginProfileCommand, UpdateLoginProfileCommand } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useRef, useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged, same } from '../../api/edits'
@@ -13,6 +13,7 @@ import { Form } from '../../components/Form'
 import { ago } from '../../components/format'
 import { done } from '../../components/notices'
 import { Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { ChangePassword } from './ChangePassword'
 import { Section, CurrentUserBadge } from './Section'
@@ -113,7 +114,7 @@ function SetPassword({ user, existing, close }: { user: string; existing?: objec
   const confirmed = useRef(existing) // the password that the user has agreed to replace
   const [password, setPassword] = useState(generatePassword)
   const [mustChange, setMustChange] = useState(true)
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const current = await unlessMissing(readLoginProfile(iam, user))
       if (!attempted.current) requireUnchanged(shown, current)

@@ -1,5 +1,5 @@
 import { ActionIcon, Button, Select, Text, Tooltip } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged, requireUnused } from '../../api/edits'
@@ -13,6 +13,7 @@ import { IconClose, IconPlus, IconTrash } from '../../components/icons'
 import { done, failed } from '../../components/notices'
 import { Link, to } from '../../components/router'
 import { Failed, Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { isName, NameInput } from './Create'
 import { formatDocument } from './documents'
 import { TemplatePicker, Editor } from './Editor'
@@ -51,7 +52,7 @@ export function Policies({ of: h, arn, requireSameName }: { of: Identity; arn: s
   }
   const mayDelete = may[can.inline] && may[can.read] && may[can.remove]
   const shownDocuments = useShown({ queryKey: [...key, 'documents'], queryFn: readDocuments, gcTime: 0 }, mayDelete)
-  const change = useMutation({
+  const change = useAction({
     mutationFn: async ({ arn, add }: { arn: string; name: string; add: boolean }) => {
       await requireSamePolicy(iam, arn, all.data)
       await (add ? operations[h.kind].attach : operations[h.kind].detach)(iam, h.name, arn)
@@ -223,7 +224,7 @@ function Inline({ of: h, name: old, fixed, close, saved }: { of: Identity; name:
   // The policy is read once for each dialog, because the edit is based on that text.
   const stored = useQuery({ queryKey: ['inline', h.kind, h.name, old], queryFn: read, enabled: !!old, staleTime: Infinity, gcTime: 0 })
   const text = typed ?? stored.data
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       if (old) {
         requireUnchanged(stored.data, await read())

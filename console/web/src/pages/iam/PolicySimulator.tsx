@@ -1,7 +1,6 @@
 import { Autocomplete, Button, Group, Paper, Stack, Text, TextInput } from '@mantine/core'
 import { GetBucketPolicyCommand, type S3Client } from '@aws-sdk/client-s3'
 import { type EvaluationResult, type IAMClient, SimulatePrincipalPolicyCommand } from '@aws-sdk/client-iam'
-import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { failureOf } from '../../api/failure'
@@ -10,6 +9,7 @@ import type { Identity } from '../../api/identity'
 import { usePermissions } from '../../api/permissions'
 import { IconCheck, IconClose } from '../../components/icons'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { Section } from './Section'
 
@@ -73,7 +73,7 @@ export function PolicySimulator({ of: h, arn }: { of: Identity; arn: string }) {
   const may = usePermissions(['iam:SimulatePrincipalPolicy'], arn)['iam:SimulatePrincipalPolicy']
   const [action, setAction] = useState('s3:GetObject')
   const [resourceName, setWhat] = useState('')
-  const question = useMutation({ mutationFn: () => simulate(iam, s3, h, arn, action.trim(), resourceName) })
+  const question = useAction({ mutationFn: () => simulate(iam, s3, h, arn, action.trim(), resourceName) })
   if (!may) return null
   const change = (set: (v: string) => void) => (v: string) => {
     set(v)

@@ -8,7 +8,7 @@ import {
   ListOpenIDConnectProvidersCommand,
   RemoveClientIDFromOpenIDConnectProviderCommand,
 } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/iam'
@@ -21,6 +21,7 @@ import { Form } from '../../components/Form'
 import { IconGlobe, IconMore, IconTrash } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Loaded, EmptyState } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { Arn } from './Arn'
 
 const x = t.providers
@@ -118,7 +119,7 @@ function Edit({ of: p, close }: { of: Provider; close: () => void }) {
   const [typed, setTyped] = useState(p.clients.join(', '))
   const clients = [...new Set(typed.split(/[\s,]+/).filter(Boolean))]
   const [edited] = useState(new Set<string>()) // the IDs that this attempt or an earlier one adds or removes
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const at = { OpenIDConnectProviderArn: p.arn }
       if (!p.arn) await iam.send(new CreateOpenIDConnectProviderCommand({ Url: url.trim().replace(/\/$/, ''), ClientIDList: clients }))

@@ -1,6 +1,6 @@
 import { Alert, Button, Stack, Text } from '@mantine/core'
 import { UpdateAssumeRolePolicyCommand } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged } from '../../api/edits'
@@ -18,6 +18,7 @@ import { done } from '../../components/notices'
 import { Page } from '../../components/Page'
 import { Link, to, useLocation } from '../../components/router'
 import { Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { Arn } from './Arn'
 import { Boundary } from './Boundary'
 import { DeleteIdentity } from './Delete'
@@ -121,7 +122,7 @@ function Trust({ role, arn, text }: { role: string; arn: string; text: string })
   const may = usePermissions(['iam:UpdateAssumeRolePolicy'], arn)['iam:UpdateAssumeRolePolicy']
   const [typed, setTyped] = useState<string>()
   const [before, setBefore] = useState(text) // the policy on which the edit is based
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       requireUnchanged(before, (await operations.role.get(iam, role)).trust)
       await iam.send(new UpdateAssumeRolePolicyCommand({ RoleName: role, PolicyDocument: typed }))

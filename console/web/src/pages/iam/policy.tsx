@@ -1,6 +1,6 @@
 import { Button, Group, Stack, Text } from '@mantine/core'
 import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyCommand, GetPolicyVersionCommand, type IAMClient, type PolicyVersion, SetDefaultPolicyVersionCommand } from '@aws-sdk/client-iam'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
 import { requireUnchanged, runInOrder } from '../../api/edits'
@@ -18,6 +18,7 @@ import { Page } from '../../components/Page'
 import { navigate, Link, to, useLocation } from '../../components/router'
 import { Failed, Loaded } from '../../components/State'
 import { useUnsaved } from '../../components/unsaved'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { DeletionEffects, shortList } from './Delete'
 import { formatDocument } from './documents'
@@ -52,7 +53,7 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
   const holders = useQuery({ queryKey: [...key, 'holders'], queryFn: () => identitiesWithPolicy(iam, arn), enabled: may['iam:ListEntitiesForPolicy'] })
   const versions = useQuery({ queryKey: [...key, 'versions'], queryFn: () => versionsOf(iam, arn), enabled: may['iam:ListPolicyVersions'] && !provided })
   const refresh = () => Promise.all([queryClient.invalidateQueries({ queryKey: key }), queryClient.invalidateQueries({ queryKey: ['iam', 'policies'] })])
-  const use = useMutation({
+  const use = useAction({
     mutationFn: async (v: PolicyVersion) => {
       requireUnchanged(policy.data?.DefaultVersionId, (await readPolicy(iam, arn)).DefaultVersionId)
       await pageIAM.send(new SetDefaultPolicyVersionCommand({ PolicyArn: arn, VersionId: v.VersionId }))
@@ -202,7 +203,7 @@ function EditPolicy({ arn, text: now, fixed, provided, holders, versions, saved 
   const setText = (next: string) => setEdit({ before: edit && text !== now ? edit.before : now, text: next })
   useUnsaved(text !== now)
   const oldest = versions && versions.length >= 5 ? versions.findLast((v) => !v.IsDefaultVersion) : undefined // The newest is listed first.
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       requireUnchanged(edit?.before, (await readPolicy(iam, arn)).text)
 

@@ -1,6 +1,6 @@
 import { ActionIcon, Button, Group, Paper, Stack, Text, Textarea, TextInput, Title, UnstyledButton } from '@mantine/core'
 import { DeleteObjectAnnotationCommand, GetObjectAnnotationCommand, type HeadObjectCommandOutput, ListObjectAnnotationsCommand, PutObjectAnnotationCommand, type S3Client } from '@aws-sdk/client-s3'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
@@ -13,6 +13,7 @@ import { IconChevron, IconPlus, IconTrash } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Failed, Loaded } from '../../components/State'
 import { useUnsaved } from '../../components/unsaved'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const x = t.annotations
@@ -156,7 +157,7 @@ function AnnotationEditor({ bucket, name, of, annotation, content = '', close }:
   const changed = text !== before || newName !== (annotation ?? '')
   useUnsaved(changed)
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['annotations', bucket, name] })
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       await requireSameObject(s3, bucket, name, of)
       const stored = await unlessDenied(unlessMissing(readAnnotation(s3, { bucket, name }, newName)))

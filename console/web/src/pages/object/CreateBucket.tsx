@@ -1,6 +1,6 @@
 import { CreateBucketCommand, HeadBucketCommand, PutBucketVersioningCommand, type S3Client } from '@aws-sdk/client-s3'
 import { Switch, TextInput } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/buckets'
 import { isBucketName } from '../../api/bucketNames'
@@ -9,6 +9,7 @@ import { arn } from '../../api/permissions'
 import { changeFailure } from '../../api/unconfirmed'
 import { Form } from '../../components/Form'
 import { done, failedWith } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 /** Reports whether a bucket exists. Access is denied only to a bucket that exists. */
@@ -41,7 +42,7 @@ export function CreateBucket({ close }: { close: () => void }) {
     if (answer?.may?.[action] === false) throw new Failure('denied', t.versioningDenied)
   }
 
-  const create = useMutation({
+  const create = useAction({
     mutationFn: async () => {
       await check()
       await s3.send(new CreateBucketCommand({ Bucket: name })).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 import { Button, Group, Select, Stack, Switch, Text, TextInput, Title } from '@mantine/core'
 import { GetObjectLockConfigurationCommand, type HeadObjectCommandOutput, type ObjectLockRetentionMode, PutObjectLegalHoldCommand, PutObjectRetentionCommand } from '@aws-sdk/client-s3'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
@@ -11,6 +11,7 @@ import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { dateTime } from '../../components/format'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 const x = t.lock
@@ -38,7 +39,7 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
   const [mode, setMode] = useState<ObjectLockRetentionMode>(o.ObjectLockMode ?? 'GOVERNANCE')
   const at = { Bucket: bucket, Key: name, VersionId: o.VersionId }
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['object', bucket, name] })
-  const hold = useMutation({
+  const hold = useAction({
     mutationFn: async (on: boolean) => {
       await requireSameObject(s3, bucket, name, o)
       await s3.send(new PutObjectLegalHoldCommand({ ...at, LegalHold: { Status: on ? 'ON' : 'OFF' } }))
@@ -53,7 +54,7 @@ export function Lock({ bucket, name, of: o }: { bucket: string; name: string; of
     setDay(undefined)
     await refresh()
   }
-  const lock = useMutation({ mutationFn: retain })
+  const lock = useAction({ mutationFn: retain })
   const [confirming, setConfirming] = useState<{ version: HeadObjectCommandOutput; until: string }>()
   if (!allowed.data) return null
   const until = o.ObjectLockRetainUntilDate

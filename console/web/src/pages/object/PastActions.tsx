@@ -1,10 +1,10 @@
 import { ActionIcon, Group } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import objects from '#text/objects'
 import t from '#text/rewind'
 import { type Entry, hasDotSegment } from '../../api/objects'
 import { IconDownload, IconRestore } from '../../components/icons'
 import { failed } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { download, downloadFolder } from './download'
 import { last } from './Path'
@@ -23,7 +23,7 @@ export function PastActions({ source, entry, restore, restoring }: Props) {
   const { s3, admin } = useSession()
   const { key, folder, version } = entry
   const name = last(key)
-  const save = useMutation({
+  const save = useAction({
     mutationFn: () => (folder ? downloadFolder(admin, source, key) : download(s3, source, key, version)),
     onError: failed,
   })

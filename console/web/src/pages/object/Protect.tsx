@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, Group, List, Loader, Modal, Stack, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/protect'
@@ -11,6 +11,7 @@ import { Message } from '../../components/Code'
 import { Form } from '../../components/Form'
 import { IconWarning } from '../../components/icons'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { NextSteps } from '../settings/UndoWindow'
@@ -41,7 +42,7 @@ export function Protect({ bucket, close }: Props) {
   const cleanUp = chosenCleanUp ?? (!!state && !state.history && !state.window)
   const steps = state ? stepsFor(state, { days, cleanUp }) : []
 
-  const run = useMutation({
+  const run = useAction({
     mutationFn: async (shown: Protection) => {
       await requireSameBucket()
       return protect(session, bucket, shown, { days, cleanUp })

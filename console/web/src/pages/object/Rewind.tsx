@@ -1,5 +1,5 @@
 import { Alert, Anchor, Badge, Button, Checkbox, Group, List, Loader, Paper, Select, Stack, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useEffect, useState } from 'react'
 import t from '#text/rewind'
 import type { Rewind, RewindCounts, RewindKey, RewindPreview } from '../../api/schema'
@@ -13,6 +13,7 @@ import { ago, bytes, count, exactTime } from '../../components/format'
 import { IconWarning } from '../../components/icons'
 import { Link, to } from '../../components/router'
 import { Failed, Stale } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { RewindActivity } from './RewindActivity'
 
@@ -68,7 +69,7 @@ export function RewindDialog({ bucket, prefix, asof, close }: { bucket: string; 
       return sum
     },
   })
-  const start = useMutation({
+  const start = useAction({
     mutationFn: async () => {
       await requireSameBucket()
       const previewed = preview.data?.started
@@ -116,7 +117,7 @@ export function RewindJob({ bucket }: { bucket: string }) {
     queryFn: () => admin.get('rewinds', { bucket }),
     refetchInterval: (query) => isActive(query.state.data?.rewind) && 1000,
   })
-  const cancel = useMutation({
+  const cancel = useAction({
     mutationFn: async (shown: Rewind) => {
       if ((await admin.get('rewinds', { bucket })).rewind?.started !== shown.started) throw new Failure('refused', t.otherJob)
       await admin.post('rewinds/cancel', { bucket })

@@ -1,5 +1,5 @@
 import { Button, Group, Modal, Select, Stack, Text, TextInput } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/object'
@@ -8,6 +8,7 @@ import { hasDotSegment, presignedURL } from '../../api/objects'
 import { Copy } from '../../components/Copy'
 import { dateTime, duration } from '../../components/format'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useReturnFocus } from '../../components/useReturnFocus'
 import { useSession } from '../../shell/session'
 import { endpoint, s3PortUnknown } from '../../start'
@@ -45,7 +46,7 @@ export function Share({ bucket, name }: { bucket: string; name: string }) {
     refetchInterval: 30_000,
   }).data
   const lifetime = lifetimeOf(Number(seconds), session?.expiration)
-  const make = useMutation({
+  const make = useAction({
     mutationFn: async () => {
       const validSeconds = lifetimeOf(Number(seconds), await getExpiration())
       if (validSeconds < 1) throw new Failure('expired', '')

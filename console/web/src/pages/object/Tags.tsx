@@ -1,6 +1,6 @@
 import { ActionIcon, Badge, Button, Group, Stack, Text, TextInput, Title } from '@mantine/core'
 import type { HeadObjectCommandOutput, Tag } from '@aws-sdk/client-s3'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/object'
 import { requireSameObject } from '../../api/edits'
@@ -10,6 +10,7 @@ import { readTags, updateTags, withoutTag, withTag } from '../../api/tags'
 import { IconClose, IconPlus } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Failed, Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
 export function Tags({ bucket, name, of }: { bucket: string; name: string; of: HeadObjectCommandOutput }) {
@@ -21,7 +22,7 @@ export function Tags({ bucket, name, of }: { bucket: string; name: string; of: H
   const tags = useQuery({ queryKey, gcTime: 0, queryFn: () => readTags(s3, at) })
   const [newTag, setNewTag] = useState<Tag>() // undefined if the form is closed
   const adding = newTag !== undefined
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async (change: (current: Tag[]) => Tag[]) => {
       await requireSameObject(s3, bucket, name, of)
       await updateTags(s3, at, change)

@@ -1,4 +1,4 @@
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import text from '#text/objects'
 import { refreshObjects } from '../../api/objectQueries'
@@ -7,6 +7,7 @@ import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { bytes, exactTime } from '../../components/format'
 import { done, failed } from '../../components/notices'
 import { useBackgroundTask } from '../../components/unsaved'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { last } from './Path'
 
@@ -30,7 +31,7 @@ export function useRestore(bucket: string) {
     }
   }
 
-  const start = useMutation({
+  const start = useAction({
     mutationFn: async (plan: () => Promise<Restore>) => {
       const restore = await plan()
       if (restore.destroys) setAsking(restore)

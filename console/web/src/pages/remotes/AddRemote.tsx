@@ -1,5 +1,4 @@
 import { Button, NativeSelect, PasswordInput, Stack, Textarea, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { type ChangeEvent, useState } from 'react'
 import t from '#text/remotes'
 import type { RemoteRequest } from '../../api/schema'
@@ -8,6 +7,7 @@ import { usePermissions } from '../../api/permissions'
 import { Form } from '../../components/Form'
 import { IconPlus } from '../../components/icons'
 import { done } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { plainText, remotesNamed, useSetRemotes } from './remotes'
 
@@ -43,7 +43,7 @@ export function useNewRemote(added: (name: string) => void) {
   const [values, setValues] = useState<RemoteRequest>({})
   const request: RemoteRequest = Object.fromEntries(Object.entries(values).map(([name, value]) => [name, value.trim()]))
   request.secret_key = values.secret_key // A secret key may start or end with a space.
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       // The route would replace an existing remote, which imports and rules may be using.
       const existing = await remotesNamed(admin, request.name)

@@ -1,7 +1,7 @@
 import { PutBucketVersioningCommand } from '@aws-sdk/client-s3'
 import { Alert, Checkbox, NativeSelect, SimpleGrid, Text, TextInput } from '@mantine/core'
 import { useDebouncedValue } from '@mantine/hooks'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/backup'
 import replication from '#text/replication'
@@ -17,6 +17,7 @@ import { Spinner } from '../../components/Spinner'
 import { Failed } from '../../components/State'
 import { useSession } from '../../shell/session'
 import type { Versioning } from '../../api/objects'
+import { useAction } from '../../components/useAction'
 import { useVersioning } from '../object/useVersioning'
 import { requireReplaces, useChanged } from '../settings/ReplicationRule'
 import { RemoteFields, useNewRemote } from './AddRemote'
@@ -62,7 +63,7 @@ export function BackUp({ bucket: given, close }: Props) {
   const [accepted, setAccepted] = useState('') // the destination whose objects the user has agreed to replace
   const path = `${remote}/${target}`
 
-  const start = useMutation({
+  const start = useAction({
     mutationFn: async () => {
       // Versioning cannot be turned off again, so the checks come first.
       await requireSameBucket()

@@ -1,11 +1,11 @@
 import { PasswordInput, Text, TextInput } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
 import { requireUnchanged } from '../../api/edits'
 import type { Remote } from '../../api/schema'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { plainText, remotesNamed, useSetRemotes } from './remotes'
 
@@ -17,7 +17,7 @@ export function ChangeKeys({ remote, close }: { remote: Remote; close: () => voi
   const [accessKey, setAccessKey] = useState(remote.access_key)
   const [secretKey, setSecretKey] = useState('')
   const [token, setToken] = useState('')
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const [current] = await remotesNamed(admin, remote.name)
       requireUnchanged(shown.revision, current?.revision)

@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, Group, List, MultiSelect, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/imports'
@@ -15,6 +15,7 @@ import { count, duration } from '../../components/format'
 import { IconWarning } from '../../components/icons'
 import { Spinner } from '../../components/Spinner'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { asksToShareBuckets, useRemotes, useRequireSameRemote } from './remotes'
 
@@ -145,7 +146,7 @@ function ReleaseBuckets({ remote, buckets, close }: { remote: string; buckets: s
   const { admin } = useSession()
   const reload = useReload()
   const [selected, setSelected] = useState(buckets)
-  const release = useMutation({
+  const release = useAction({
     mutationFn: async () => {
       // The route would also cancel an import that another client has resumed.
       requireState(await admin.get('imports'), remote, ['canceled'])
@@ -193,7 +194,7 @@ function FinishImport({ of: { remote, buckets: listed, finish_seconds, finish_fa
     retry: false,
   })
   const { droppedRules, problems, identityChanges } = effectsOf(dryRun.data)
-  const finish = useMutation({
+  const finish = useAction({
     mutationFn: async () => {
       // The route would also finish a canceled import, or restart another client's finish with other options.
       const list = await admin.get('imports')

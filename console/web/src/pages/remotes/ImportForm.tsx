@@ -1,5 +1,5 @@
 import { Alert, Button, Checkbox, Group, Modal, NativeSelect, Radio, Stack, TagsInput, Text, TextInput } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import imports from '#text/imports'
@@ -15,6 +15,7 @@ import { IconWarning } from '../../components/icons'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { asksToShareBuckets, bandwidthOf, plainText, useRemotes, useRequireSameRemote } from './remotes'
 
@@ -68,7 +69,7 @@ export function ImportForm({ remotes, close }: { remotes: string[]; close: () =>
     close()
     if (may['admin:ListImports']) navigate(to('imports'))
   }
-  const start = useMutation({
+  const start = useAction({
     mutationFn: async () => {
       await requireSameRemote(remote)
       await requireSameImport(remote)

@@ -1,10 +1,10 @@
 import { Autocomplete } from '@mantine/core'
-import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/remotes'
 import { useBucketNames } from '../../api/bucketNames'
 import { Form } from '../../components/Form'
 import { navigate, to } from '../../components/router'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { RuleForm } from '../settings/ReplicationRule'
 import { plainText } from './remotes'
@@ -16,7 +16,7 @@ export function ReplicateForm({ remote, close }: { remote: string; close: () => 
   const { admin } = useSession()
   const names = useBucketNames()
   const [bucket, setBucket] = useState('')
-  const load = useMutation({ mutationFn: () => admin.get('replication', { bucket: bucket.trim() }) })
+  const load = useAction({ mutationFn: () => admin.get('replication', { bucket: bucket.trim() }) })
   const source = load.data?.buckets?.[0]
   if (source) return <RuleForm of={source} remotes={[remote]} close={close} saved={() => navigate(to('delivery'))} />
   return (

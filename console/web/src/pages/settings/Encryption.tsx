@@ -1,12 +1,13 @@
 import { Autocomplete, Button, Group, Radio, Stack } from '@mantine/core'
 import { GetBucketEncryptionCommand, PutBucketEncryptionCommand, type ServerSideEncryptionRule } from '@aws-sdk/client-s3'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import t from '#text/settings'
 import { orNone } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import { Message } from '../../components/Code'
 import { IconPlus } from '../../components/icons'
 import { done, failed } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { type SettingProps, Setting } from './Setting'
 
@@ -19,7 +20,7 @@ export function Encryption({ bucket, may }: SettingProps) {
   const mayList = mayKeys['admin:ListEncryptionKeys']
   const keys = useQuery({ queryKey: ['encryption-keys'], enabled: mayList, retry: false, queryFn: () => admin.get('encryption-keys') })
   const x = t.encryption
-  const make = useMutation({
+  const make = useAction({
     mutationFn: (name: string) => admin.post('encryption-keys/create', { name }),
     onSuccess: (_, name) => done(x.created(name)),
     onError: failed,

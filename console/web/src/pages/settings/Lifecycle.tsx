@@ -1,6 +1,5 @@
 import { ActionIcon, Alert, Button, Group, Paper, Stack, Switch, Table, Text } from '@mantine/core'
 import type { LifecycleRule } from '@aws-sdk/client-s3'
-import { useMutation } from '@tanstack/react-query'
 import t from '#text/settings'
 import { same } from '../../api/edits'
 import { type Lifecycle as Rules, readLifecycle, writeLifecycle } from '../../api/lifecycle'
@@ -8,6 +7,7 @@ import { usePermissions } from '../../api/permissions'
 import { bytes, count, dateTime } from '../../components/format'
 import { IconClose, IconPlus } from '../../components/icons'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { hasInvalidNumber } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { hasNoAction, RuleFields, withoutFields } from './LifecycleRule'
@@ -110,7 +110,7 @@ export function PreservedFields({ of }: { of: unknown }) {
 function DryRun({ bucket, rules }: { bucket: string; rules: LifecycleRule[] }) {
   const { admin } = useSession()
   const x = t.lifecycle
-  const dryRun = useMutation({ mutationFn: () => admin.post('lifecycle/try', { bucket, rules: JSON.stringify({ Rules: rules }) }) })
+  const dryRun = useAction({ mutationFn: () => admin.post('lifecycle/try', { bucket, rules: JSON.stringify({ Rules: rules }) }) })
   const found = dryRun.data && (dryRun.data.rules ?? []).filter((r) => r.objects || r.locked)
   return (
     <>

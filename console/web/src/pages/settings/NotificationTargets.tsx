@@ -1,5 +1,5 @@
 import { Button, Checkbox, Group, Paper, PasswordInput, Select, Stack, Text, Textarea, TextInput } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/settings'
 import type { NotifyTarget } from '../../api/schema'
@@ -9,6 +9,7 @@ import { DeleteDialog } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { TargetURL } from './TargetURL'
 
@@ -30,7 +31,7 @@ const plainText = { autoComplete: 'off', spellCheck: false, autoCapitalize: 'non
 export function TargetList({ targets, edit, remove }: { targets: NotifyTarget[]; edit: (target: NotifyTarget) => void; remove: (target: NotifyTarget) => void }) {
   const { admin, account } = useSession()
   const may = usePermissions(['admin:PutNotificationTarget', 'admin:RemoveNotificationTarget', 'admin:TestNotificationTarget'])
-  const test = useMutation({ mutationFn: (name: string) => admin.post('notify/test', { account, name }), onSuccess: (_, name) => done(y.tested(name)) })
+  const test = useAction({ mutationFn: (name: string) => admin.post('notify/test', { account, name }), onSuccess: (_, name) => done(y.tested(name)) })
   const startEditing = (target: NotifyTarget) => {
     test.reset() // The result does not apply to the new settings.
     edit(target)
@@ -110,7 +111,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
   const [tls, setTLS] = useState({ tls_ca: target?.tls_ca ?? '', tls_cert: target?.tls_cert ?? '', tls_secret_key: '', tls_skip_verify: target?.tls_skip_verify ?? false })
   const [showTLS, setShowTLS] = useState(!!(tls.tls_ca || tls.tls_cert || tls.tls_skip_verify))
   const usesTLS = /^(https|amqps|\w+\+tls):/i.test(url.trim())
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const current = ((await admin.get('notify/targets')).targets ?? []).filter((other) => other.account === account)
       if (target) requireUnchanged(target.revision, current.find((other) => other.name === name)?.revision)

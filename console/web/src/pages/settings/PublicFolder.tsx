@@ -1,5 +1,5 @@
 import { Alert, Checkbox, Text, TextInput } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/publicFolder'
@@ -11,6 +11,7 @@ import { IconWarning } from '../../components/icons'
 import { done } from '../../components/notices'
 import { Spinner } from '../../components/Spinner'
 import { Failed } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { plainText } from '../remotes/remotes'
 import { StatementList } from './StatementList'
@@ -32,7 +33,7 @@ export function PublicFolder({ bucket, close }: { bucket: string; close: () => v
   const [accepted, setAccepted] = useState<PublicFolderPlan>() // the plan whose other statements the user has accepted
   const prefix = folderPrefix(folder)
 
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async (shown: PublicFolderPlan) => {
       await requireSameBucket()
       await makeFolderPublic(session, bucket, prefix, shown)

@@ -1,5 +1,5 @@
 import { ActionIcon, Alert, Button, Group, List, Paper, Stack, Text } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import backup from '#text/backup'
 import t from '#text/replication'
@@ -11,6 +11,7 @@ import { Message } from '../../components/Code'
 import { ago, bytes, count, exactTime } from '../../components/format'
 import { IconPencil, IconPlus, IconTrash, IconWarning } from '../../components/icons'
 import { Failed, Loaded } from '../../components/State'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { AddRemote } from '../remotes/AddRemote'
 import { BackUp, useMayBackUp } from '../remotes/BackUp'
@@ -103,10 +104,10 @@ export function Replication({ bucket, may }: SettingProps) {
 function Destination({ of, status: d, open }: { of: BucketReplication; status: ReplicationStatus; open?: (dialog: Dialog) => void }) {
   const { admin } = useSession()
   const changed = useChanged(of.bucket)
-  const retry = useMutation({
+  const retry = useAction({
     mutationFn: () => admin.post('replication/retry', { bucket: of.bucket, destination: d.destination }).then(() => changed(t.retrying)),
   })
-  const verify = useMutation({
+  const verify = useAction({
     mutationFn: () => admin.post('replication/verify', { bucket: of.bucket, destination: d.destination }).then(() => changed(t.verifyStarted)),
   })
   const verification = [d.verifying ? t.verifying : d.compared && t.compared(ago(d.compared)), !!d.expiry_days && t.expiry(d.expiry_days), verificationOf(d)]
@@ -192,7 +193,7 @@ function Exclusion({ rule, of, mayChange }: { rule: ReplicationRule; of: BucketR
   const changed = useChanged(of.bucket)
   const { destination, prefix, delete_markers, deletes, bandwidth } = rule
   const requireSameBucket = useRequireSameBucket(of.bucket)
-  const include = useMutation({
+  const include = useAction({
     mutationFn: async () => {
       await requireSameBucket()
       await requireReplaces(admin, of.bucket, destination, prefix, rule)

@@ -1,5 +1,5 @@
 import { Autocomplete, Checkbox, Select, SimpleGrid, TextInput } from '@mantine/core'
-import { useMutation, useQueryClient } from '@tanstack/react-query'
+import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/replication'
 import type { BucketReplication, ReplicationRule } from '../../api/schema'
@@ -11,6 +11,7 @@ import { DeleteDialog } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
 import { exactSize } from '../../components/format'
 import { done } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { bandwidthOf, plainText, useRemotes, useRequireSameRemote } from '../remotes/remotes'
 
@@ -61,7 +62,7 @@ export function RuleForm({ of, remotes, rule, close, saved = close }: RuleFormPr
   const [bandwidth, setBandwidth] = useState(exactSize(rule?.bandwidth ?? 0))
   const destination = `${remote}/${target.trim()}`
   const granted = (of.granted ?? []).filter((g) => g.startsWith(remote + '/')).map((g) => g.slice(remote.length + 1))
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async () => {
       const deletions = of.versioned ? { delete_markers: deletes } : { deletes }
       const limit = bandwidthOf(bandwidth) || 0

@@ -1,5 +1,5 @@
 import { Alert, Badge, Button, Group, Paper, Text, Title } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useRef, useState } from 'react'
 import t from '#text/settings'
 import { bucketIdentity, requireSameBucket } from '../../api/buckets'
@@ -9,6 +9,7 @@ import { ConfirmDialog } from '../../components/ConfirmDialog'
 import { IconCheck, IconWarning } from '../../components/icons'
 import { Failed, Loaded } from '../../components/State'
 import { useUnsaved } from '../../components/unsaved'
+import { useAction } from '../../components/useAction'
 import { hasInvalidNumber } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 
@@ -60,7 +61,7 @@ export function Setting<T extends object>({ id, bucket, may, get, put, badge, va
   })
   const [edit, setEdit] = useState<Edit<T>>()
   const [confirming, setConfirming] = useState('')
-  const save = useMutation({
+  const save = useAction({
     mutationFn: async ({ before, next, identity, unconfirmed }: Edit<T>) => {
       await requireSameBucket(session, bucket, identity)
       const current = await get()

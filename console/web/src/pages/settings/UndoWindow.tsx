@@ -1,5 +1,5 @@
 import { Alert, Button, List, Radio, Stack, Switch, Text } from '@mantine/core'
-import { useMutation, useQuery, useQueryClient } from '@tanstack/react-query'
+import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import protect from '#text/protect'
 import t from '#text/settings'
@@ -10,6 +10,7 @@ import { Message } from '../../components/Code'
 import { dateTime, exactTime } from '../../components/format'
 import { IconWarning } from '../../components/icons'
 import { failed } from '../../components/notices'
+import { useAction } from '../../components/useAction'
 import { WholeNumberInput } from '../../components/WholeNumberInput'
 import { useSession } from '../../shell/session'
 import { useBucketState } from '../object/BucketBadges'
@@ -121,7 +122,7 @@ function describe(change: UndoWindowChange, from: Window) {
 function PendingChange({ bucket, change, from }: { bucket: string; change: UndoWindowChange; from: Window }) {
   const { admin } = useSession()
   const queries = useQueryClient()
-  const cancel = useMutation({
+  const cancel = useAction({
     mutationFn: async () => {
       requireUnchanged(change, (await admin.get('undo-windows')).windows?.find((w) => w.bucket === bucket)?.pending)
       await admin.post('undo-windows/cancel', { bucket })
