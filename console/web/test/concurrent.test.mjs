@@ -937,6 +937,33 @@ await run({
     })
   },
 
+  async 'a multipart upload destroys no previous version if versioning is suspended during an outage'() {
+    const Bucket = 'suspended-outage'
+    await createWithNullVersions(Bucket, ['large'])
+    await callS3('DeleteObject', { Bucket, Key: 'large' })
+    await visit(`/objects/${Bucket}`)
+    await button('Upload').waitFor()
+
+    // The completion fails until the page checks whether the server is reachable again.
+    const isCompletion = isRequest('POST', 'uploadId=')
+    let outage = 'ahead'
+    await page.route(afar(store.s3) + '/**', async (route) => {
+      const request = route.request()
+      if (outage !== 'over' && isCompletion(request)) {
+        outage = 'started'
+        await setVersioning(Bucket, 'Suspended')
+        return route.abort()
+      }
+      if (outage === 'started' && request.method() === 'HEAD') outage = 'over'
+      await route.fallback()
+    })
+    const buffer = Buffer.alloc(16 * 2 ** 20 + 1)
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'large', mimeType: 'application/octet-stream', buffer })
+    await shows(/would destroy a previous version|Upload complete/, page.getByRole('region', { name: 'Uploads' }))
+    assert.equal(await readNullVersion(Bucket, 'large'), 'unversioned')
+    assert.deepEqual(await listKeys(Bucket), [])
+  },
+
   async 'an import does not start from a remote that was replaced'() {
     const name = 'replaced'
     await addRemote(name)

@@ -254,10 +254,12 @@ export class Uploader {
     }
     Parts.sort((a, b) => required(a.PartNumber) - required(b.PartNumber))
     // The parts can take hours, so the checks are repeated.
-    await this.withRetries(u, () => this.requireVersionsKept(u))
     await this.withRetries(u, () => this.requireSameExisting(u))
     const complete = new CompleteMultipartUploadCommand({ ...at, UploadId, MultipartUpload: { Parts }, ChecksumType: 'FULL_OBJECT', ...conditionOf(u) })
-    await this.withRetries(u, () => this.s3.send(complete)) // The request is idempotent.
+    await this.withRetries(u, async () => {
+      await this.requireVersionsKept(u) // An attempt can follow a long outage.
+      await this.s3.send(complete) // The request is idempotent.
+    })
     forgetUpload(UploadId)
   }
 
