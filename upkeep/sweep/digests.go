@@ -67,7 +67,11 @@ func differingOnce(ctx context.Context, l *placement.Layout, drives, others []no
 		}
 	}
 	all := slices.Collect(maps.Keys(digests))
+	lists := slices.Collect(maps.Values(digests))
 	for s := range uint16(placement.Slices) {
+		if !slices.ContainsFunc(lists, func(other []metadata.Digest) bool { return other[s] != lists[0][s] }) {
+			continue // All drives agree, whichever of them are members.
+		}
 		first, count := PartitionsIn(l, s)
 		differs := false
 		for p := first; p < first+count && !differs; p++ {

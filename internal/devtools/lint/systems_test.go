@@ -45,6 +45,8 @@ func check(system string, args []string) error {
 		return err
 	}
 	done := map[string]*types.Package{"unsafe": types.Unsafe}
+	fset := token.NewFileSet()
+	parsed := map[string]*ast.File{}
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
 		var p struct {
 			ImportPath, Dir, ForTest string
@@ -66,13 +68,15 @@ func check(system string, args []string) error {
 		// A package is listed again for each test whose files change one of its dependencies.
 		path, _, _ := strings.Cut(p.ImportPath, " ")
 		ours := strings.HasPrefix(path, Module+"/") && (p.ForTest == "" || p.ForTest == strings.TrimSuffix(path, "_test"))
-		fset, files := token.NewFileSet(), []*ast.File(nil)
+		var files []*ast.File
 		for _, name := range p.GoFiles {
-			f, err := parser.ParseFile(fset, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
-			if err != nil {
-				return err
+			name = filepath.Join(p.Dir, name)
+			if parsed[name] == nil {
+				if parsed[name], err = parser.ParseFile(fset, name, nil, parser.SkipObjectResolution); err != nil {
+					return err
+				}
 			}
-			files = append(files, f)
+			files = append(files, parsed[name])
 		}
 		c := types.Config{IgnoreFuncBodies: !ours, Sizes: types.SizesFor("gc", goarch), Importer: importer(func(path string) (*types.Package, error) {
 			if at, ok := p.ImportMap[path]; ok {
