@@ -133,8 +133,8 @@ func resultOrRejection(result any, err error) (any, error) {
 	return result, nil
 }
 
-// unknownOutcome converts the failure of an attempt if an earlier attempt can still take effect.
-func unknownOutcome(err error) error {
+// UnknownOutcome converts the failure of an attempt if an earlier attempt can still take effect.
+func UnknownOutcome(err error) error {
 	if err == nil || errs.Is(err, errs.Unknown) {
 		return err
 	}
@@ -169,7 +169,7 @@ func (c *Control) submitOnce(ctx context.Context, cmd *command) (any, error) {
 	}
 	err = c.withLeader(ctx, local, remote)
 	if mayBeApplied {
-		err = unknownOutcome(err)
+		err = UnknownOutcome(err)
 	}
 	return result, err
 }
@@ -331,7 +331,7 @@ func (c *Control) submitIdempotent(ctx context.Context, cmd *command) (result an
 	for {
 		result, err = c.submitOnce(ctx, cmd)
 		if resubmitted && err != nil && !errs.Is(err, errs.Unknown) {
-			return nil, true, unknownOutcome(err)
+			return nil, true, UnknownOutcome(err)
 		}
 		result, err = resultOrRejection(result, err)
 		if err == nil && cmd.changesSettings() {

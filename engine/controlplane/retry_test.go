@@ -21,7 +21,11 @@ func TestChangeIsRetriedOnlyWhileItsOutcomeIsUnknown(t *testing.T) {
 			{"at once", []error{nil}, 0, true},
 			{"in the third try", []error{unknown, errs.E("x", errs.Unavailable, ""), nil}, 0, true},
 			{"a refusal", []error{unknown, no}, errs.Invalid, false},
-			{"never", []error{unknown}, errs.Unavailable, false},
+			{"never", []error{unknown}, errs.Unknown, false},
+			{"no leader", []error{errs.E("x", errs.Unavailable, "")}, errs.Unavailable, false},
+			{"no leader after an unknown outcome", []error{unknown, errs.E("x", errs.Unavailable, "")}, errs.Unknown, false},
+			{"canceled", []error{context.Canceled}, errs.Canceled, false},
+			{"canceled after an unknown outcome", []error{unknown, context.Canceled}, errs.Unknown, false},
 		} {
 			n := 0
 			err := Persist(t.Context(), func() error {

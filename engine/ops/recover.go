@@ -119,5 +119,9 @@ func (o *Drives) explainLostQuorum(err error) error {
 	if _, planned := o.control.PlanRecovery(); planned != nil {
 		return err
 	}
-	return &errs.Error{Op: "server", Kind: errs.Unavailable, Err: err, Msg: lostQuorum}
+	explained := &errs.Error{Op: "server", Kind: errs.Unavailable, Err: err, Msg: lostQuorum}
+	if errs.Is(err, errs.Unknown) {
+		return cluster.UnknownOutcome(explained)
+	}
+	return explained
 }

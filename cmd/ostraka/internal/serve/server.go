@@ -224,9 +224,9 @@ func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.S
 	}
 	s, err := set.Start(ctx, server.Process{Version: p.Version, Stdout: cli.Unescaped(p.Stdout), Getenv: p.Getenv, Memory: limit, Opened: opened,
 		EarliestTime: time.Unix(projectStart, 0), LogProblem: logProblem, DriveWait: wait})
-	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable)) {
+	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown)) {
 		// A requested stop is not a service failure. If it interrupts a wait for other nodes, the
-		// error can report those nodes as unavailable.
+		// error can report those nodes as unavailable, or the outcome of a change as unknown.
 		log.Info("stopped during startup", "interrupted", adminapi.Explain(err))
 		return nil
 	}
