@@ -867,6 +867,14 @@ await run({
 
     await visit(`/objects/${Bucket}`)
     await suspendBefore(Bucket, isCopy)
+    // The route that is added last runs first. It holds the copies until "from/a" has passed its checks.
+    const checked = Promise.withResolvers()
+    await page.route(afar(store.s3) + '/**', async (route) => {
+      const request = route.request()
+      if (isCopy(request) && new URL(request.url()).pathname.endsWith('/to/a')) checked.resolve()
+      if (isCopy(request)) await checked.promise
+      await route.fallback()
+    })
     await chooseFor('from', 'Rename')
     await dialog.getByLabel('New path').fill('to')
     await press('Rename')

@@ -7,7 +7,7 @@ import {
   type S3Client,
 } from '@aws-sdk/client-s3'
 import { getSignedUrl } from '@aws-sdk/s3-request-presigner'
-import { failureOf } from './failure'
+import { failureOf, isTransient } from './failure'
 
 /** An entry of a folder: a subfolder or an object. */
 export type Entry = {
@@ -105,10 +105,14 @@ async function withCurrentObjects(s3: S3Client, Bucket: string, Prefix: string, 
 /** A bucket's versioning status. It is unknown if the user may not read it, or if the request has failed. */
 export type Versioning = 'Enabled' | 'Suspended' | 'Unversioned' | 'Unknown'
 
+/** Reads a bucket's versioning status. It throws if a retry may succeed, so that a check does not take an outage for a change. */
 export const readVersioning = (s3: S3Client, bucket: string): Promise<Versioning> =>
   s3.send(new GetBucketVersioningCommand({ Bucket: bucket })).then(
     ({ Status }) => Status ?? 'Unversioned',
-    () => 'Unknown',
+    (error: unknown) => {
+      if (isTransient(error)) throw error
+      return 'Unknown'
+    },
   )
 
 /** Returns a presigned URL that allows reading an object until it expires. */

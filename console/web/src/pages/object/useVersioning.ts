@@ -11,7 +11,7 @@ export function useVersioning(bucket: string, fresh = false): Versioning | undef
     enabled: !!bucket,
     staleTime: 60_000,
     refetchOnMount: fresh ? 'always' : true,
-    queryFn: () => readVersioning(s3, bucket),
+    queryFn: () => readVersioning(s3, bucket).catch((): Versioning => 'Unknown'),
   })
   return fresh && !isFetchedAfterMount ? undefined : data
 }

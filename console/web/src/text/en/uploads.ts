@@ -15,7 +15,7 @@ export default {
   deletedMeanwhile: 'Another client has deleted the existing object. Retry to upload the file as a new object.',
   canceledLate: (key: string) => `The upload of ${key} was canceled after its data was sent`,
   mayBeStored: 'The object may have been stored. Refresh the folder to check.',
-  wouldDestroy: 'Versioning is suspended, so the upload would destroy a previous version. Enable versioning, or delete the version “null” first.',
+  wouldDestroy: 'Versioning is suspended, so the upload would destroy a previous version. Unless an interrupted attempt has already stored the file, enable versioning, or delete the version “null” first.',
   manyExist: (n: number) => `${n} objects already exist`,
   replace: 'Replace',
   replaceAll: 'Replace all',
