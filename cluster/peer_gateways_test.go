@@ -109,7 +109,12 @@ func TestGatewayDistinguishesACutLinkFromAMissingLeader(t *testing.T) {
 			if err := g.Refresh(t.Context()); !errs.Is(err, errs.Unavailable) || errs.Public(err) != errs.Public(want) {
 				t.Errorf("refresh: got %v, want %v", err, want)
 			}
-			if err := g.SetBucketConfig(t.Context(), id, "tags", []byte("x")); err == nil || errs.Public(err) != errs.Public(want) {
+			// The outcome is unknown if the gateway has sent the change to a leader that did not respond.
+			err := g.SetBucketConfig(t.Context(), id, "tags", []byte("x"))
+			if errs.Is(err, errs.Unknown) {
+				want = UnknownOutcome(want)
+			}
+			if err == nil || errs.Public(err) != errs.Public(want) {
 				t.Errorf("change: got %v, want %v", err, want)
 			}
 		}
