@@ -386,7 +386,16 @@ func (m *moveScenario) rejoinWhileOffline() {
 	m.destination.Gone.Store(true)
 	sleep(30 * time.Second)
 	m.forceRemove(m.destination) // The source is being drained, so the other drive takes over.
-	sleep(30 * time.Second)
+	m.awaitWithin(jobPatience, "the moves to the other drive to start", func() bool {
+		plan, _ := m.cur.raft.State().Plan()
+		started := 0
+		for _, move := range plan.Moves {
+			if move.To == successor.num && move.State != placement.MovePlanned {
+				started++
+			}
+		}
+		return started == int(m.cur.control.Layout().Partitions())
+	})
 
 	plan, _ := m.cur.raft.State().Plan()
 	m.submit("ending the drain", func(ctx context.Context) error { return m.cur.raft.RevertPlan(ctx, plan.ID) })
