@@ -24,11 +24,12 @@ func (c *Control) triggerElection() {
 	}
 
 	var best *voter
-	var bestTerm, bestIndex uint64
+	var bestTerm, bestIndex, highestTerm uint64
 	for _, v := range c.voters {
 		if v.raft.State() == raft.Leader {
 			return
 		}
+		highestTerm = max(highestTerm, v.raft.CurrentTerm())
 		term, err := strconv.ParseUint(v.raft.Stats()["last_log_term"], 10, 64)
 		index := v.raft.LastIndex()
 		isMoreRecent := term > bestTerm || (term == bestTerm && index > bestIndex)
@@ -39,17 +40,26 @@ func (c *Control) triggerElection() {
 		}
 	}
 	if best != nil && c.hasLocalMajority(best) {
-		c.tasks.Go(func() { c.sendTimeoutNow(best) })
+		c.tasks.Go(func() { c.sendTimeoutNow(best, highestTerm) })
 	}
 }
 
-// sendTimeoutNow makes a local voter start an election. It cannot block for long: the transport
-// fails the request after ten times its timeout.
-func (c *Control) sendTimeoutNow(v *voter) {
+// sendTimeoutNow makes a local voter start an election in a term after highestTerm. It cannot block
+// for long: the transport fails a request after ten times its timeout.
+func (c *Control) sendTimeoutNow(v *voter, highestTerm uint64) {
 	_, sender := raft.NewInmemTransportWithTimeout("", baseInterval/10)
 	address := v.transport.LocalAddr()
 	sender.Connect(address, v.transport.InmemTransport)
-	request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
+	if v.raft.CurrentTerm() < highestTerm {
+		// Another voter may have voted in that term already. A vote request with an empty log is
+		// never granted, but its receiver adopts the term.
+		vote := &raft.RequestVoteRequest{RPCHeader: header, Term: highestTerm, LeadershipTransfer: true}
+		if err := sender.RequestVote(v.id, address, vote, &raft.RequestVoteResponse{}); err != nil {
+			c.log.Debug("failed to advance the term of a control plane member", "drive", v.num, "err", err)
+		}
+	}
+	request := &raft.TimeoutNowRequest{RPCHeader: header}
 	if err := sender.TimeoutNow(v.id, address, request, &raft.TimeoutNowResponse{}); err != nil {
 		c.log.Debug("failed to trigger a control plane leader election", "drive", v.num, "err", err)
 	}

@@ -55,6 +55,38 @@ func TestReturningVotersElectImmediately(t *testing.T) {
 	}
 }
 
+// A voter that started an election just before its drive was lost returns with a higher term than the
+// others. It rejects a candidate of that term, because it has voted for itself.
+func TestVoterWithTheLongestLogCatchesUpWithTheTerm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kvs := mem(3)
+		k := openTest(t, true, kvs...)
+		defer k.Close()
+		leader := k.localLeader().num
+		candidate := leader%3 + 1
+		third := candidate%3 + 1
+		returnDrive := func(num uint16) {
+			k.DriveReturned(DriveStore{Num: num, KV: kvs[num-1]})
+			synctest.Wait()
+		}
+
+		k.DriveLost(candidate)
+		create(t, k, "missed")
+		k.DriveLost(third)
+		k.DriveLost(leader)
+		returnDrive(candidate)
+		k.sendTimeoutNow(k.localServer(k.serverIDs[candidate]), 0)
+		synctest.Wait()
+		k.DriveLost(candidate)
+
+		returnDrive(leader)
+		returnDrive(candidate)
+		if k.localLeader() == nil {
+			t.Error("two of three voters are running, but there is no leader")
+		}
+	})
+}
+
 func TestRecoveredControlPlaneElectsImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := openTest(t, true, mem(4)...)
