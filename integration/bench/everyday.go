@@ -20,7 +20,7 @@ var (
 		rangeWorkload("1MiB"),
 		rangeWorkload("16KiB"),
 		{size: "10MiB", ops: "put,copy", args: uploadArgs},
-		{size: "10MiB", ops: "mixed", args: []string{"--clients", "20", "--max-ops", "400"}, label: "warp's mix"},
+		{size: "10MiB", ops: "mixed", args: []string{"--clients", "20", "--dataset", "48", "--max-ops", "200"}, label: "warp's mix"},
 	}
 
 	// These workloads are not repeated over HTTPS, where clients sign no chunks.
@@ -28,7 +28,8 @@ var (
 		{size: "10MiB", ops: "put-signed", args: uploadArgs, label: "PUT 10 MiB, signed chunks"},
 		{size: "10MiB", ops: "put", args: append([]string{"--encrypt"}, uploadArgs...), label: "PUT 10 MiB, SSE-S3"},
 		{size: "10MiB", ops: "get", args: append([]string{"--encrypt"}, hotArgs...), repeated: true, label: "GET 10 MiB, SSE-S3, repeated"},
-		{size: "1GiB", ops: "put,get", args: []string{"--clients", "1", "--max-ops", "1"}},
+		{size: "1GiB", ops: "put", args: []string{"--clients", "1", "--max-ops", "1"}},
+		{size: "1GiB", ops: "get", args: []string{"--clients", "1", "--dataset", "1"}, repeated: true},
 	}
 
 	mostOfMemory = workload{
@@ -49,15 +50,17 @@ func withSpaceBeforeUnit(size string) string {
 	return strings.NewReplacer("KiB", " KiB", "MiB", " MiB", "GiB", " GiB").Replace(size)
 }
 
-// everydayTable compares the CPU time of each workload with the peers', on four drives, on one drive, and
-// over HTTPS.
+// everydaySetups lists the suites that share everydayTable, with their names in it.
+var everydaySetups = []struct{ suite, name string }{
+	{largeSuite, "2+2"}, {largeTLSSuite, "2+2, HTTPS"}, {memorySuite, "2+2, 4 GiB"},
+	{oneDriveSuite, "One drive"}, {oneDriveTLSSuite, "One drive, HTTPS"}, {oneDriveMemorySuite, "One drive, 4 GiB"},
+}
+
+// everydayTable compares the CPU time of each workload with the peers'.
 func everydayTable(measured report) string {
-	setups := []struct{ suite, name string }{
-		{largeSuite, "2+2"}, {oneDriveSuite, "One drive"}, {largeTLSSuite, "2+2, HTTPS"}, {memorySuite, "2+2, 4 GiB"},
-	}
 	var lines [][]string
 	var all []*row
-	for _, setup := range setups {
+	for _, setup := range everydaySetups {
 		for _, r := range measured[setup.suite] {
 			all = append(all, r)
 			cells := []string{setup.name, r.name(), r.figure(ostraka, rate).cell(false), diskReadCell(r, ostraka), diskReadCell(r, minioName)}

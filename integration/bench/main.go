@@ -35,7 +35,7 @@ func main() {
 	var c comparison
 	flag.StringVar(&c.fileSystem, "file-system", "xfs", "with the suite hard-disks or -io-counts: the file system of the drives")
 	flag.IntVar(&c.rounds, "rounds", 5, "with -peers: number of times that each server is measured")
-	selected := flag.String("suites", "single,cluster,https,large,large-one-drive,large-https,memory,"+
+	selected := flag.String("suites", "single,cluster,https,large,large-one-drive,large-https,memory,large-https-one-drive,memory-one-drive,"+
 		"limited-disk,one-key,latency,paused,round-trips,long-links,idle-traffic,idle-cpu",
 		"with -peers: the suites to measure; hard-disks is also available")
 	flag.StringVar(&c.baseline, "baseline", "", "with -peers or -io-counts: another Ostraka binary to compare with, such as the last release")

@@ -104,10 +104,11 @@ func (r report) String() string {
 // root, and then the README's summary of them. It changes nothing if a marker or a figure of the
 // summary is missing, a suite is too short, or only one of two suites that share a table was measured.
 func (r report) publish(root string) error {
-	for _, pair := range [][2]string{
-		{singleSuite, clusterSuite}, {idleCPUSuite, idleTrafficSuite},
-		{largeSuite, oneDriveSuite}, {largeSuite, largeTLSSuite}, {largeSuite, memorySuite},
-	} {
+	pairs := [][2]string{{singleSuite, clusterSuite}, {idleCPUSuite, idleTrafficSuite}}
+	for _, setup := range everydaySetups {
+		pairs = append(pairs, [2]string{largeSuite, setup.suite})
+	}
+	for _, pair := range pairs {
 		if (len(r[pair[0]]) == 0) != (len(r[pair[1]]) == 0) {
 			return fmt.Errorf("-update needs both or neither of the suites %s and %s, because they share a table", pair[0], pair[1])
 		}

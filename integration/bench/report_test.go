@@ -30,7 +30,7 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 	get := func(nodes int, c condition, p99 float64) *row {
 		own := slices.Repeat([]phase{{PerSecond: 700, CPU: 300, P50: 1000, P99: p99}}, publishedRounds)
 		other := slices.Repeat([]phase{{PerSecond: 100, CPU: 100, P50: 2000, P99: 12000}}, publishedRounds)
-		rounds := map[string][]phase{ostraka: own, minioName: other, baselineName: other}
+		rounds := map[string][]phase{ostraka: own, minioName: other, versityName: other, baselineName: other}
 		return &row{Nodes: nodes, Op: "GET", Size: "4KiB", Condition: c, Rounds: rounds}
 	}
 	operations := func(nodes int) (rows []*row) {

@@ -16,7 +16,8 @@ type suite struct {
 	delayed  bool // The workloads have conditions.
 	limited  bool // The servers' disk reads at most limitedDiskRate.
 
-	limitsMemory bool // Each server has serverMemory bytes, including its page cache.
+	withFileServer bool // versitygw is a peer, although allPeers is false.
+	limitsMemory   bool // Each server has serverMemory bytes, including its page cache.
 
 	noSlowStart bool // see network.skipSlowStart
 	// links, if set, makes the suite deploy its servers once for each condition, which applies from
@@ -64,6 +65,9 @@ const (
 	pausedSuite    = "paused"
 	hardDisksSuite = "hard-disks"
 
+	oneDriveTLSSuite    = "large-https-one-drive"
+	oneDriveMemorySuite = "memory-one-drive"
+
 	roundTripsSuite  = "round-trips"
 	longLinksSuite   = "long-links"
 	idleTrafficSuite = "idle-traffic"
@@ -90,10 +94,12 @@ var suites = []suite{
 	{name: singleSuite, nodes: 1, allPeers: true, workloads: []workload{allSmall, medium, large, coldGet, repeatedGet}},
 	{name: clusterSuite, nodes: nodes, allPeers: true, workloads: []workload{small, medium, large, coldGet}},
 	{name: httpsSuite, nodes: nodes, secure: true, workloads: []workload{small, medium, large}},
-	{name: largeSuite, nodes: 1, allPeers: true, workloads: slices.Concat(everydayWorkloads, plainHTTPWorkloads)},
-	{name: oneDriveSuite, nodes: 1, drives: 1, allPeers: true, workloads: slices.Concat(everydayWorkloads, plainHTTPWorkloads)},
+	{name: largeSuite, nodes: 1, withFileServer: true, workloads: slices.Concat(everydayWorkloads, plainHTTPWorkloads)},
+	{name: oneDriveSuite, nodes: 1, drives: 1, withFileServer: true, workloads: slices.Concat(everydayWorkloads, plainHTTPWorkloads)},
 	{name: largeTLSSuite, nodes: 1, secure: true, workloads: everydayWorkloads},
 	{name: memorySuite, nodes: 1, limitsMemory: true, workloads: []workload{mostOfMemory}},
+	{name: oneDriveTLSSuite, nodes: 1, drives: 1, secure: true, workloads: everydayWorkloads},
+	{name: oneDriveMemorySuite, nodes: 1, drives: 1, limitsMemory: true, workloads: []workload{mostOfMemory}},
 	{name: limitedSuite, nodes: 1, limited: true, workloads: []workload{repeatedGet}},
 	{name: oneKeySuite, nodes: nodes, measure: measureOneKey},
 	{name: latencySuite, nodes: nodes, delayed: true, workloads: []workload{
@@ -111,7 +117,7 @@ var suites = []suite{
 // includes reports whether the suite measures the server.
 func (s suite) includes(p peer) bool {
 	if !s.allPeers {
-		return isOstraka(p.name) || p.name == minioName
+		return isOstraka(p.name) || p.name == minioName || s.withFileServer && p.name == versityName
 	}
 	return s.nodes == 1 || p.cluster != nil
 }

@@ -17,18 +17,19 @@ import (
 func summaryTable(performancePage string) (string, error) {
 	p := &published{page: performancePage}
 	lines := [][]string{
-		{"Listings", fmt.Sprintf("A page of 1,000 keys is %s.", p.speed(1, "LIST, 1,000 keys"))},
+		{"Listings", fmt.Sprintf("A page of 1,000 keys is %s.", p.speed(minioName, 1, "LIST, 1,000 keys"))},
 		{"Small objects", fmt.Sprintf("At 4 KiB, uploads are %s, and downloads %s.",
-			p.speed(1, "PUT 4 KiB"), p.speed(1, "GET 4 KiB"))},
+			p.speed(minioName, 1, "PUT 4 KiB"), p.speed(minioName, 1, "GET 4 KiB"))},
 		{"One of four nodes hangs", fmt.Sprintf("A download takes %s, and an upload %s.",
 			p.delay("GET 100 KiB"), p.delay("PUT 100 KiB"))},
 		{"Growth", "[Adding a disk](docs/operations/adding-a-disk.md) takes one restart. " +
 			"Rebalancing, adding parity and draining a drive are online, also on a single server. MinIO grows by whole pools of drives."},
 		{"Ransomware", "A [strict undo window](docs/guides/ransomware-protection.md) keeps data for a set time after its deletion, " +
 			"even against the root keys. MinIO's default retention counts from the upload."},
-		{"Large downloads", fmt.Sprintf("At 64 MiB, they are %s.", p.speed(1, "GET 64 MiB"))},
+		{"Large downloads", fmt.Sprintf("At 64 MiB, they are %s. Compared with versitygw, a file server that verifies nothing, they are %s.",
+			p.speed(minioName, 1, "GET 64 MiB"), p.speed(versityName, 1, "GET 64 MiB"))},
 		{"Large objects on four nodes", fmt.Sprintf("Uploads are %s, and downloads %s (%s if uncached). Only Ostraka encrypted the links between nodes.",
-			p.speed(nodes, "PUT 64 MiB"), p.speed(nodes, "GET 64 MiB"), p.speed(nodes, "GET 64 MiB, cold"))},
+			p.speed(minioName, nodes, "PUT 64 MiB"), p.speed(minioName, nodes, "GET 64 MiB"), p.speed(minioName, nodes, "GET 64 MiB, cold"))},
 	}
 	if p.err != nil {
 		return "", fmt.Errorf("generating the comparison in %s from %s: %w", readme, manualPage, p.err)
@@ -43,9 +44,9 @@ type published struct {
 	err  error
 }
 
-// speed describes Ostraka's request rate relative to MinIO's.
-func (p *published) speed(nodeCount int, operation string) string {
-	ratio := p.medians("results", "Rate ÷ "+minioName, strconv.Itoa(nodeCount), operation)[0]
+// speed describes Ostraka's request rate relative to a peer's.
+func (p *published) speed(peer string, nodeCount int, operation string) string {
+	ratio := p.medians("results", "Rate ÷ "+peer, strconv.Itoa(nodeCount), operation)[0]
 	switch {
 	case ratio > 1:
 		return "**" + rounded(ratio) + "× as fast**"

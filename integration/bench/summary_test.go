@@ -35,10 +35,10 @@ func TestSummaryWordsFollowTheFigures(t *testing.T) {
 			{Nodes: 1, Op: "GET", Size: "64MiB", Rounds: rounds},
 		}
 		p := pageWith("results", table(rows, []string{minioName}))
-		if got := p.speed(1, "GET 64 MiB"); got != want || p.err != nil {
+		if got := p.speed(minioName, 1, "GET 64 MiB"); got != want || p.err != nil {
 			t.Errorf("a rate of %v against 100: got %q and the error %v, want %q", ownRate, got, p.err, want)
 		}
-		if got := p.speed(nodes, "GET 64 MiB"); p.err == nil {
+		if got := p.speed(minioName, nodes, "GET 64 MiB"); p.err == nil {
 			t.Errorf("got %q for an operation that was not measured, want an error", got)
 		}
 	}

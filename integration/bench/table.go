@@ -209,7 +209,8 @@ func latencyTable(rows []*row) string {
 func baselineTable(measured report) string {
 	var lines [][]string
 	for _, name := range []string{
-		singleSuite, clusterSuite, httpsSuite, largeSuite, oneDriveSuite, largeTLSSuite, memorySuite, limitedSuite, latencySuite, hardDisksSuite,
+		singleSuite, clusterSuite, httpsSuite, largeSuite, oneDriveSuite, largeTLSSuite, memorySuite,
+		oneDriveTLSSuite, oneDriveMemorySuite, limitedSuite, latencySuite, hardDisksSuite,
 	} {
 		for _, r := range measured[name] {
 			if len(r.Rounds[baselineName]) == 0 {

@@ -84,7 +84,7 @@ var operations = []operation{
 	{name: "copy", shown: "COPY", do: copyObject},
 	{name: "multipart", shown: "MULTIPART", do: upload},
 	{name: "cli-upload", shown: "CLI UPLOAD", before: splitIntoCLIParts, do: uploadLikeCLI},
-	{name: "mixed", shown: "MIXED", do: mixed},
+	{name: "mixed", shown: "MIXED", before: writeFirstToDelete, do: mixed},
 	{name: "delete-many", shown: "DELETE 1000", size: sizeOfMany, before: writeMany, most: func(s *set) (int, int) { return 1, s.batches() }, do: deleteMany},
 	{name: "delete", shown: "DELETE", most: func(s *set) (int, int) { return s.clients, s.written }, do: func(ctx context.Context, s *set, _ *client, i int) error {
 		return s.delete(ctx, s.key(i))
@@ -184,27 +184,6 @@ func upload(ctx context.Context, s *set, _ *client, i int) error {
 	}
 	_, err = s.r.core.CompleteMultipartUpload(ctx, bucket, key, id, done, minio.PutObjectOptions{})
 	return err
-}
-
-// mixed performs 45% GET, 30% HEAD, 15% PUT and 10% DELETE. A client deletes only objects that it
-// has written.
-func mixed(ctx context.Context, s *set, c *client, i int) error {
-	switch n := c.rng.IntN(100); {
-	case n < 45:
-		return s.get(ctx, s.pick(c))
-	case n < 75:
-		return s.head(ctx, s.pick(c))
-	case n < 90 || len(c.own) == 0:
-		key := fmt.Sprintf("%smixed/%08d", s.prefix, i)
-		err := s.put(ctx, key)
-		if err == nil {
-			c.own = append(c.own, key)
-		}
-		return err
-	}
-	key := c.own[0]
-	c.own = c.own[1:]
-	return s.delete(ctx, key)
 }
 
 func (s *set) ofMany(i int) string { return fmt.Sprintf("%smany/%08d", s.prefix, i) }

@@ -21,7 +21,6 @@ type client struct {
 	skewed bool
 	zipf   *rand.Zipf
 	zipfOf int
-	own    []string // keys that this client wrote in this phase
 
 	lat    []time.Duration
 	errors map[string]int

@@ -24,7 +24,10 @@ func getRange(ctx context.Context, s *set, c *client, _ int) error {
 
 // putSigned uploads an object with minio-go's defaults, which sign each chunk over HTTP.
 func putSigned(ctx context.Context, s *set, _ *client, i int) error {
-	key := fmt.Sprintf("%ssigned/%08d", s.prefix, i)
+	return s.putSigned(ctx, fmt.Sprintf("%ssigned/%08d", s.prefix, i))
+}
+
+func (s *set) putSigned(ctx context.Context, key string) error {
 	options := minio.PutObjectOptions{ServerSideEncryption: s.encryption()}
 	_, err := s.r.core.PutObject(ctx, s.r.o.Bucket, key, bytes.NewReader(s.body), s.size, "", "", options)
 	return err
