@@ -85,6 +85,15 @@ func TestServerWithAClockBeforeTheEarliestTime(t *testing.T) {
 	}
 }
 
+func TestEmbeddedServerChecksTheDate(t *testing.T) {
+	s, err := Start(t.Context(), Options{Drives: []string{t.TempDir()}})
+	mustSucceed(t, err)
+	defer func() { mustSucceed(t, s.Close()) }()
+	if got := s.stack.process.earliestTime; got.Year() != 2026 {
+		t.Errorf("the earliest valid time is %v, want one in 2026", got)
+	}
+}
+
 func TestAdmissionCoversOneBucketForALimitedTime(t *testing.T) {
 	const path = "clock/admit-replicas"
 	s := openWithEarliest(t, time.Time{})

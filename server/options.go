@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"time"
 
 	"github.com/ostraka/ostraka/internal/config"
 )
@@ -60,5 +61,9 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
-	return NewSettings(cfg, new(slog.LevelVar), cmp.Or(o.Logger, slog.New(slog.DiscardHandler))).Start(ctx, Process{})
+	return NewSettings(cfg, new(slog.LevelVar), cmp.Or(o.Logger, slog.New(slog.DiscardHandler))).Start(ctx, Process{EarliestTime: ProjectStart()})
 }
+
+// ProjectStart returns a time before this project existed. A clock that shows an earlier time is
+// wrong.
+func ProjectStart() time.Time { return time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC) }

@@ -19,7 +19,6 @@ import (
 	"strings"
 	"syscall"
 	"text/tabwriter"
-	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
@@ -206,10 +205,6 @@ func groupedUsage(c *cobra.Command) error {
 	return err
 }
 
-// projectStart is 2026-01-01 in Unix seconds, which is before this project existed. A clock that
-// shows an earlier time is wrong.
-const projectStart = 1767225600
-
 // serve runs a server until ctx is done. It prints the banner once the server has started.
 func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.Settings, wait *drivewait.Wait, log *slog.Logger, logProblem func() error) error {
 	limit := resources.LimitMemory(cfg.MemoryLimit, p.Getenv("GOMEMLIMIT"))
@@ -223,7 +218,7 @@ func serve(ctx context.Context, p cli.Process, cfg *config.Server, set *server.S
 		resources.PaceCollector(pacing, p.Getenv("GOGC"))
 	}
 	s, err := set.Start(ctx, server.Process{Version: p.Version, Stdout: cli.Unescaped(p.Stdout), Getenv: p.Getenv, Memory: limit, Opened: opened,
-		EarliestTime: time.Unix(projectStart, 0), LogProblem: logProblem, DriveWait: wait})
+		EarliestTime: server.ProjectStart(), LogProblem: logProblem, DriveWait: wait})
 	if ctx.Err() != nil && (errs.Is(err, errs.Canceled) || errs.Is(err, errs.Unavailable) || errs.Is(err, errs.Unknown)) {
 		// A requested stop is not a service failure. If it interrupts a wait for other nodes, the
 		// error can report those nodes as unavailable, or the outcome of a change as unknown.
