@@ -39,8 +39,8 @@ func Module(env feature.Env, cluster Cluster, locks *lockclock.Clock) feature.Mo
 			// Sets the Object Lock clock back to the nodes' time. Errors: 412 if it is not ahead, if it is
 			// further ahead than confirmed, or if the server's clock is known to be wrong.
 			admin.Post("clock/set-back", "admin:SetBackLockTime", s.setBack),
-			// Lets lifecycle rules follow the system clock again, after a jump or downtime of more than 30
-			// days. Errors: 412 if the server's clock differs from the confirmed time, or is known to be wrong.
+			// Lets lifecycle rules follow the system clock again, after a jump or a long downtime.
+			// Errors: 412 if the server's clock differs from the confirmed time, or is known to be wrong.
 			admin.Post("clock/confirm-jump", "admin:ConfirmClockJump", s.confirmJump),
 			// Lets a bucket receive replicas that are dated in the future, for a limited time. Errors: 404
 			// for an unknown bucket, and 412 if the server's clock is known to be wrong.

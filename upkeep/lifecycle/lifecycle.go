@@ -7,7 +7,7 @@
 // a round that does nothing if the record has changed since that decision. Once a key is found to
 // change, the rounds check only what each action depends on (object.Basis).
 //
-// Rules are evaluated at the lifecycle time, which does not follow a long jump of the clock (time.go).
+// Rules are evaluated at the lifecycle time, which does not follow a jump of the clock (time.go).
 //
 // Actions run on behalf of the bucket. No policy is evaluated, and locked versions are kept.
 package lifecycle

@@ -7,21 +7,31 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/wallclock"
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // Rules are evaluated at the lifecycle time. It equals the wall clock, except after a forward jump
-// of more than MaxJump. It is then held: it advances only with running time, until the operator
-// confirms the jump or corrects the clock.
+// of more than MaxJump, or a step. It is then held: it advances only with running time, until the
+// operator confirms the jump or corrects the clock.
+//
+// A step is a forward jump of more than wallclock.Tolerance that the process sees against its
+// monotonic clock. These jumps are no steps: a suspension that the kernel reports, a jump during
+// startupTime, and the return of a clock that was set back. After a restart, a step looks like
+// downtime.
 //
 // Downtime looks like a jump, so each process stores the time on its drives. It does so even
 // without rules, because a rule can be added while the clock is ahead. A process that is held, or
 // has no stored time, adopts the latest time on any drive of the cluster. A node that was offline
 // for long therefore needs no operator, and a confirmation reaches every node.
 
-// MaxJump is the longest downtime or forward jump of the clock that needs no confirmation.
+// MaxJump is the longest downtime or suspension that needs no confirmation.
 const MaxJump = 30 * 24 * time.Hour
+
+// startupTime is the running time during which a jump counts as downtime. A machine without a
+// battery boots with the time of its shutdown, until it reaches a time server.
+const startupTime = time.Hour
 
 const (
 	saveEvery     = 6 * time.Hour // limits the running time that a restart counts as downtime
@@ -38,28 +48,41 @@ type lifecycleClock struct {
 	mu      sync.Mutex    // guards the fields below
 	time    time.Time     // the latest trusted time; zero until it has been loaded
 	running time.Duration // the running time at that moment
+	// origin is the trusted wall time minus the running and the suspended time. It changes only when
+	// the wall clock is set. After startupTime, it decreases only if the clock is more than MaxJump
+	// behind.
+	origin time.Time
 }
 
 // read returns the lifecycle time, which is never after wall, and the time to store. Both are zero
-// until the clock has been raised.
-func (c *lifecycleClock) read(wall time.Time, running time.Duration) (now, trusted time.Time) {
+// until the clock has been raised. suspended is the result of suspendedTime.
+func (c *lifecycleClock) read(wall time.Time, running, suspended time.Duration) (now, trusted time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	wall = wall.Round(0) // Comparisons must not use the monotonic reading.
+	origin := wall.Add(-running - suspended)
+	if running < startupTime || c.origin.IsZero() {
+		c.origin = origin
+	}
 	if c.time.IsZero() {
 		return time.Time{}, time.Time{}
 	}
 
-	wall = wall.Round(0) // Comparisons must not use the monotonic reading.
 	expected := c.time.Add(running - c.running)
+	hasStepped := origin.Sub(c.origin) > wallclock.Tolerance
 	switch jump := wall.Sub(expected); {
-	case jump > MaxJump:
+	case jump > MaxJump, hasStepped && jump > wallclock.Tolerance:
 		return expected, expected
 	case jump < -MaxJump:
 		// If the clock is wrong, its correction must not count as a jump. See setBack.
+		c.origin = time.Time{}
 		return wall, expected
 	}
 	c.time = wall
 	c.running = running
+	if origin.After(c.origin) {
+		c.origin = origin
+	}
 	return wall, wall
 }
 
@@ -85,12 +108,12 @@ func (c *lifecycleClock) setBack(wall time.Time, running time.Duration) {
 
 // timeAt returns the lifecycle time for a reading of the wall clock, or zero if it is not known yet.
 func (a *Worker) timeAt(wall time.Time) time.Time {
-	now, _ := a.time.read(wall, wall.Sub(a.created))
+	now, _ := a.time.read(wall, wall.Sub(a.created), suspendedTime())
 	return now
 }
 
 // Delay returns how far the lifecycle time is behind the wall clock. It is either 0 or more than
-// MaxJump. Delay does no I/O.
+// wallclock.Tolerance. Delay does no I/O.
 func (a *Worker) Delay() time.Duration {
 	wall := a.Now()
 	now := a.timeAt(wall)
@@ -194,7 +217,7 @@ func (a *Worker) adoptTime(ctx context.Context, drives []node.Drive) (responses 
 // first copy after a start, it waits for the maintenance window, so that disks can spin down.
 func (a *Worker) saveTime(ctx context.Context) {
 	wall := a.Now()
-	_, trusted := a.time.read(wall, wall.Sub(a.created))
+	_, trusted := a.time.read(wall, wall.Sub(a.created), suspendedTime())
 	interval := saveEvery
 	if a.Delay() > 0 {
 		interval = saveHeldEvery
