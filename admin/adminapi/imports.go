@@ -95,9 +95,11 @@ type ImportOpenRequest struct {
 type ImportConfirmRequest struct {
 	Remote string `json:"remote"`
 	Bucket string `json:"bucket"`
-	// Copies is the value of `held_deletions` that you have reviewed. If it is set, and more copies are missing
-	// now, the request fails with 412.
+	// Copies is the value of `held_deletions` that you have reviewed. If it or `hold_id` is set, and more copies
+	// are missing now, the request fails with 412.
 	Copies int64 `json:"copies,omitempty"`
+	// HoldID is the value of `hold_id` that you have reviewed. If it is set and has changed, the request fails with 412.
+	HoldID string `json:"hold_id,omitempty"`
 }
 
 // ImportCancelRequest is the body of POST imports/cancel.
@@ -193,6 +195,8 @@ type ImportBucket struct {
 	Closed bool `json:"closed,omitempty"`
 	// HeldDeletions counts the copies that the remote no longer lists, while their deletion needs a confirmation.
 	HeldDeletions int64 `json:"held_deletions,omitempty"`
+	// HoldID identifies the loss that needs a confirmation. A later loss, or yet another store at the remote, has another ID.
+	HoldID string `json:"hold_id,omitempty"`
 	// SourceChanged means that the remote leads to another store than before, so that deleting or replacing any
 	// copy needs a confirmation.
 	SourceChanged bool `json:"source_changed,omitempty"`

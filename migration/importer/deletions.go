@@ -3,6 +3,8 @@ package importer
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"net/http"
 	"slices"
@@ -38,6 +40,13 @@ type hold struct {
 	Copies  int64  `json:"copies"`  // all copies at that time
 	// NewSource, if set, is the identity of the store that has replaced the pinned source; see pin.go.
 	NewSource string `json:"new_source,omitempty"`
+}
+
+// id returns the value by which a confirmation refers to the hold. It includes the bucket's ID,
+// because a later import counts its passes from the start.
+func (h *hold) id(bucketID uint64) string {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%d %d %s", bucketID, h.Pass, h.NewSource))
+	return hex.EncodeToString(digest[:8])
 }
 
 // explain returns the state of a bucket with a hold, and the way out of it.
@@ -331,7 +340,10 @@ func (s *service) confirmDeletions(r *http.Request, q *adminapi.ImportConfirmReq
 	switch {
 	case h == nil:
 		return nil, errs.E(op, errs.Precondition, "no deletions in the bucket "+q.Bucket+" need a confirmation")
-	case q.Copies != 0 && h.Missing > q.Copies:
+	case q.HoldID != "" && q.HoldID != h.id(b.ID):
+		return nil, errs.E(op, errs.Precondition,
+			"the remote now lacks other copies, or leads to another store: review the deletions, and confirm again")
+	case (q.Copies != 0 || q.HoldID != "") && h.Missing > q.Copies:
 		return nil, errs.E(op, errs.Precondition,
 			fmt.Sprintf("the remote now lacks %d copies instead of %d: review them, and confirm again", h.Missing, q.Copies))
 	}

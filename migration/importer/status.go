@@ -78,6 +78,7 @@ func describe(name string, j *job, buckets []*record, now time.Time) adminapi.Im
 		}
 		if h := unconfirmedHold(j, r); h != nil {
 			b.HeldDeletions = h.Missing
+			b.HoldID = h.id(r.BucketID)
 			b.SourceChanged = h.NewSource != ""
 			b.Error = cmp.Or(b.Error, h.explain(name, b.Name))
 		}

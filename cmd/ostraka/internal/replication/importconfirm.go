@@ -34,6 +34,7 @@ copies with "ostraka admin import cancel REMOTE BUCKET --release" instead.`,
 				return err
 			}
 			q.Copies = status.HeldDeletions
+			q.HoldID = status.HoldID
 			if (q.Copies > 0 || status.SourceChanged) && !sure {
 				if err := p.MayGoOn(sure, asJSON); err != nil {
 					return err

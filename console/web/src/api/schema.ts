@@ -713,6 +713,7 @@ export type ImportBucket = {
   dropped_rules?: string[]
   error?: string
   held_deletions?: number
+  hold_id?: string
   late_writes?: number
   name: string
   notes?: string[]
@@ -754,6 +755,7 @@ export type ImportCheckRequest = {
 export type ImportConfirmRequest = {
   bucket?: string
   copies?: number
+  hold_id?: string
   remote?: string
 }
 
