@@ -33,7 +33,11 @@ await run({
     await finding.locator('summary').first().click()
     await openDialog(finding.getByRole('button', { name: 'Add drives…' }))
     await usable('the new drives', '[role=dialog]')
+    const { promise: checked, resolve: release } = Promise.withResolvers()
+    await page.route(/drives\/add$/, (route) => checked.then(() => route.fallback()))
     await button('Add and show plan').click()
+    await dialog.getByRole('button', { name: 'Cancel', disabled: true }).waitFor() // It could not stop the requests.
+    release()
     await finding.waitFor({ state: 'detached' })
   },
 

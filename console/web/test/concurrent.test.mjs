@@ -37,8 +37,8 @@ async function adminSecret(path, body) {
   return response.json()
 }
 
-const addRemote = (name) =>
-  adminSecret('remotes/set', { name, url: other.s3, access_key: keys.accessKeyId, secret_key: keys.secretAccessKey, addressing: 'path' })
+const addRemote = (name, url = other.s3) =>
+  adminSecret('remotes/set', { name, url, access_key: keys.accessKeyId, secret_key: keys.secretAccessKey, addressing: 'path' })
 
 const inFlight = new Set()
 page.on('request', (request) => inFlight.add(request))
@@ -129,6 +129,44 @@ function pretendLarge(Bucket, key) {
     })
     await route.fulfill({ headers: { 'Access-Control-Allow-Origin': '*' }, body: `<CopyPartResult><ETag>${CopyPartResult.ETag}</ETag></CopyPartResult>` })
   })
+}
+
+const uploadList = page.getByRole('region', { name: 'Uploads' })
+const upload = (...names) =>
+  page.locator('input[type=file][multiple]').setInputFiles(names.map((name) => ({ name, mimeType: 'text/plain', buffer: Buffer.from('uploaded') })))
+
+const responseHeaders = () => ({ 'Access-Control-Allow-Origin': '*', 'Access-Control-Expose-Headers': 'Date', Date: new Date().toUTCString() })
+const respond = (route, status, body) => route.fulfill({ status, headers: responseHeaders(), body })
+const errorXML = (code) => `<Error><Code>${code}</Code><Message>Injected failure.</Message></Error>`
+
+/** Lets `handle` respond to the matching requests. */
+const intercept = (matches, handle) => page.route(afar(store.s3) + '/**', (route) => (matches(route.request()) ? handle(route) : route.fallback()))
+
+/** Lets the server process an intercepted request. */
+async function forward(route) {
+  const { host, pathname, search } = new URL(route.request().url())
+  const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...route.request().headers(), host } })
+  assert.ok(response.ok(), await response.text())
+}
+
+/** Signs in as a new user who may perform only the given actions. */
+async function signInAs(UserName, Action) {
+  const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action, Resource: '*' }] })
+  await callIAM('CreateUser', { UserName })
+  await callIAM('PutUserPolicy', { UserName, PolicyName: 'test', PolicyDocument })
+  const { AccessKey } = await callIAM('CreateAccessKey', { UserName })
+  await visit('/buckets')
+  await button('Sign out').click()
+  await signIn(page, { accessKeyId: AccessKey.AccessKeyId, secretAccessKey: AccessKey.SecretAccessKey })
+  await page.waitForFunction(() => sessionStorage.getItem('ostraka-session'))
+}
+
+async function makePublic(Bucket, folder) {
+  await visit(`/objects/${Bucket}`)
+  await button('More actions').click()
+  await openDialog(page.getByRole('menuitem', { name: 'Make a folder public' }))
+  await dialog.getByRole('textbox').fill(folder)
+  await press('Make public')
 }
 
 await run({
@@ -283,13 +321,114 @@ await run({
     const Bucket = 'published'
     await callS3('CreateBucket', { Bucket })
     await put(Bucket, 'folder/key', 'data')
-    await visit(`/objects/${Bucket}`)
-    await button('More actions').click()
-    await openDialog(page.getByRole('menuitem', { name: 'Make a folder public' }))
-    await dialog.getByRole('textbox').fill('folder')
-    await press('Make public')
+    await makePublic(Bucket, 'folder')
     await announced(`Allowed public downloads from ${Bucket}/folder/`)
     assert.equal((await fetch(`${store.s3}/${Bucket}/folder/key`)).status, 200)
+  },
+
+  async 'a public folder keeps the meaning of a policy with an older version'() {
+    for (const [Bucket, Version] of [['old-version', '2008-10-17'], ['no-version', undefined]]) {
+      const [denied, allowed] = ['a$/$secret', 'a$/open']
+      const resourceOf = (key) => ({ Resource: `arn:aws:s3:::${Bucket}/${key}` })
+      const deny = (more) => {
+        const Statement = [{ Effect: 'Deny', Principal: '*', Action: 's3:GetObject', ...resourceOf(denied), ...more }]
+        return callS3('PutBucketPolicy', { Bucket, Policy: JSON.stringify({ Version, Statement }) })
+      }
+      await callS3('CreateBucket', { Bucket })
+      for (const key of [denied, allowed]) await put(Bucket, key, 'data')
+
+      // The console may raise the version only because such a policy cannot have text that would become a variable.
+      for (const text of ['${aws:username}', '${*}']) {
+        const conditions = ['StringEquals', 'StringLike'].map((operator) => ({ Condition: { [operator]: { 'aws:Referer': text } } }))
+        for (const more of [resourceOf(text), ...conditions]) await assert.rejects(deny(more), /policy variables require Version/)
+      }
+
+      await deny()
+      await makePublic(Bucket, 'a$')
+      await announced(`Allowed public downloads from ${Bucket}/a$/`)
+      const statusOf = async (key) => (await fetch(`${store.s3}/${Bucket}/${key}`)).status
+      assert.deepEqual([await statusOf(denied), await statusOf(allowed)], [403, 200])
+    }
+  },
+
+  async 'an upload that was stored despite SlowDown is not reported as rejected'() {
+    const Bucket = 'slow-upload'
+    await callS3('CreateBucket', { Bucket })
+    await visit(`/objects/${Bucket}`)
+    await button('Upload').waitFor()
+    let attempts = 0
+    await intercept(isRequest('PUT', '/file'), async (route) => {
+      if (++attempts > 1) return respond(route, 403, errorXML('QuotaExceeded'))
+      await callS3('PutObject', { Bucket, Key: 'file', Body: 'uploaded', ChecksumAlgorithm: 'CRC32' }) // A route cannot forward a file.
+      await respond(route, 503, errorXML('SlowDown'))
+    })
+    await upload('file')
+    await shows('may have stored the file', uploadList)
+
+    await page.unrouteAll({ behavior: 'wait' })
+    await press('Retry uploading file', uploadList)
+    await shows('Upload complete', uploadList)
+    assert.equal(await read(Bucket, 'file'), 'uploaded')
+  },
+
+  async 'a change that took effect despite a 503 error is not reported as rejected'() {
+    const Bucket = 'slow-change'
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'key', 'data')
+    const failAfter = (matches, status, body) => intercept(matches, (route) => forward(route).then(() => respond(route, status, body)))
+
+    await visit(`/objects/${Bucket}`)
+    await failAfter(isRequest('POST', '?delete'), 200, `<DeleteResult>${errorXML('SlowDown').replace('<Code>', '<Key>key</Key><Code>')}</DeleteResult>`)
+    await chooseFor('key', 'Delete')
+    await press('Delete')
+    await shows('may have taken effect')
+    assert.deepEqual(await listKeys(Bucket), [])
+
+    await visit('/buckets')
+    await failAfter(isRequest('DELETE', Bucket), 503, errorXML('SlowDown'))
+    await chooseFor(Bucket, 'Delete bucket')
+    await dialog.getByRole('textbox').fill(Bucket)
+    await press('Delete bucket')
+    await page.getByText('may have taken effect').first().waitFor()
+    await assert.rejects(callS3('HeadBucket', { Bucket }), { name: 'NotFound' })
+
+    await addRemote('slow')
+    await visit('/remotes')
+    await failAfter(isRequest('POST', 'remotes/remove'), 503, JSON.stringify({ error: { kind: 'outcome unknown', message: 'the leader has changed' } }))
+    await press('Remove remote', page.getByRole('region', { name: /slow/ }))
+    await press('Remove remote')
+    await shows('may have taken effect', page.locator('.o-notices'))
+    assert.ok(!(await adminGet('remotes')).remotes?.some((r) => r.name === 'slow'))
+  },
+
+  async 'nothing is deleted or uploaded while the versioning status cannot be read'() {
+    const Bucket = 'status-outage'
+    await createWithNullVersions(Bucket, ['shown', 'hidden'])
+    await callS3('DeleteObject', { Bucket, Key: 'hidden' })
+    await visit(`/objects/${Bucket}`)
+    await chooseFor('shown', 'Delete')
+    await shows('you can restore deleted objects')
+    await isReady()
+
+    await setVersioning(Bucket, 'Suspended')
+    const readsStatus = isRequest('GET', '?versioning')
+    await intercept(readsStatus, (route) => respond(route, 503, errorXML('SlowDown')))
+    await press('Delete')
+    await shows('Service unavailable')
+    await press('Cancel')
+
+    await chooseFor('shown', 'Delete')
+    await shows('cannot read the bucket’s versioning status')
+    await press('Delete')
+    await shows('Service unavailable')
+    await press('Cancel')
+
+    // The upload checks whether the server is reachable after its own check has failed.
+    await Promise.all([page.waitForRequest((request) => request.method() === 'HEAD'), upload('hidden')])
+    await page.unrouteAll({ behavior: 'wait' })
+    await shows('would destroy a previous version', uploadList)
+    assert.deepEqual(await listKeys(Bucket), ['shown'])
+    for (const key of ['shown', 'hidden']) assert.equal(await readNullVersion(Bucket, key), 'unversioned')
   },
 
   async 'an upload replaces only the object that the user was asked about'() {
@@ -763,6 +902,23 @@ await run({
     assert.equal((await adminGet('notify/targets')).targets[0].revision, targets[0].revision)
   },
 
+  async 'the edit of a target removes its token only on request'() {
+    const target = { name: 'guarded', url: `${other.s3}/guarded` }
+    const hasToken = async () => (await adminGet('notify/targets')).targets.find((x) => x.name === target.name).has_token
+    await callS3('CreateBucket', { Bucket: 'guarded' })
+    await adminSecret('notify/put', { ...target, token: 'secret' })
+    await visit('/settings/guarded')
+    await openDialog(page.getByRole('region', { name: 'Target guarded' }).getByRole('button', { name: 'Edit target' }))
+    await dialog.getByLabel('Webhook URL').fill(`${target.url}/moved`)
+    assert.ok(await button('Update target').isDisabled())
+    assert.equal(await hasToken(), true)
+
+    await dialog.getByLabel('Permanently remove the stored secret').check()
+    await press('Update target')
+    await announced('Updated target guarded')
+    assert.equal(await hasToken(), false)
+  },
+
   async 'a lost response is reported even if its dialog disappears'() {
     await addRemote('removed')
     await visit('/remotes')
@@ -1011,20 +1167,84 @@ await run({
     assert.ok(['waiting', 'copying'].includes(current.state), `the import is ${current.state}`)
   },
 
+  async 'the confirmation of an import’s deletions does not cover a later loss, and it does not resume from another URL'() {
+    const Bucket = 'emptied'
+    const source = new S3.S3Client({ endpoint: other.s3, region: 'us-east-1', credentials: keys, forcePathStyle: true })
+    const importKeys = async (present) => {
+      for (const Key of ['a', 'b', 'c']) {
+        await source.send(present.includes(Key) ? new S3.PutObjectCommand({ Bucket, Key, Body: Key }) : new S3.DeleteObjectCommand({ Bucket, Key }))
+      }
+      const pass = admin('import', 'start', 'lossy', Bucket, '--wait')
+      await (present.length === 3 ? pass : assert.rejects(pass, (e) => /no longer lists 2 of the 3/.test(e.stdout + e.stderr)))
+    }
+    const current = async () => (await adminGet('imports')).imports.find((x) => x.remote === 'lossy')
+    const confirm = button(`Confirm the deletions in ${Bucket}`)
+    await source.send(new S3.CreateBucketCommand({ Bucket }))
+    await addRemote('lossy')
+    await importKeys(['a', 'b', 'c'])
+    await importKeys(['a'])
+    await visit('/imports')
+    await openDialog(confirm)
+
+    // The page does not see the end of the first loss.
+    const shown = await adminGet('imports')
+    await intercept(isRequest('GET', 'v1/imports'), (route) => respond(route, 200, JSON.stringify(shown)))
+    await importKeys(['a', 'b', 'c'])
+    await importKeys(['c'])
+    await press('Delete the copies')
+    await shows('This attempt confirmed nothing')
+    assert.equal((await current()).buckets[0].held_deletions, 2)
+    assert.deepEqual(await listKeys(Bucket), ['a', 'b', 'c'])
+
+    await visit('/imports')
+    await openDialog(confirm)
+    await press('Delete the copies')
+    await dialog.waitFor({ state: 'detached' })
+    await admin('import', 'start', 'lossy', Bucket, '--wait')
+    assert.deepEqual(await listKeys(Bucket), ['c'])
+
+    await admin('import', 'cancel', 'lossy')
+    await visit('/imports')
+    await button('Start import').waitFor()
+    await openDialog(button('Resume import'))
+    await addRemote('lossy', other.s3.replace('127.0.0.1', 'localhost'))
+    await press('Resume import')
+    await shows('replaced or removed the remote')
+    assert.equal((await current()).state, 'canceled')
+  },
+
+  async 'a user who may not list versions is asked before a previous version may be destroyed'() {
+    const Bucket = 'unlistable'
+    const hidden = ['first', 'second']
+    await createWithNullVersions(Bucket, ['shown', ...hidden])
+    for (const Key of hidden) await callS3('DeleteObject', { Bucket, Key })
+    await setVersioning(Bucket, 'Suspended')
+    await signInAs('writer', ['s3:ListAllMyBuckets', 's3:ListBucket', 's3:GetObject', 's3:PutObject', 's3:DeleteObject'])
+    await visit(`/objects/${Bucket}`)
+    await chooseFor('shown', 'Delete')
+    await shows('permanently destroys')
+    await responses()
+    assert.ok(await dialog.getByRole('button', { name: 'Delete', exact: true }).isDisabled())
+    await dialog.getByLabel('Delete even if that destroys previous versions').check()
+    await press('Delete')
+    await announced('Deleted 1 object')
+
+    await upload(...hidden)
+    await shows('2 uploads may destroy previous versions', uploadList)
+    assert.deepEqual(await listKeys(Bucket), [])
+    const rowOf = (name) => uploadList.getByRole('listitem').filter({ hasText: name })
+    await press('Skip', rowOf('first'))
+    await press('Upload anyway', rowOf('second'))
+    await shows('Upload complete', uploadList)
+    assert.equal(await readNullVersion(Bucket, 'first'), 'unversioned')
+    assert.equal(await readNullVersion(Bucket, 'second'), 'uploaded')
+  },
+
   async 'a user who may not read locks and uploads is not told that there are none'() {
     const at = { Bucket: 'unreadable', Key: 'held' }
     await callS3('CreateBucket', { Bucket: at.Bucket, ObjectLockEnabledForBucket: true })
     await callS3('PutObject', { ...at, Body: 'abc', ObjectLockLegalHoldStatus: 'ON' })
-    const UserName = 'restricted'
-    const Action = ['s3:ListAllMyBuckets', 's3:ListBucket', 's3:GetObject', 's3:GetBucketObjectLockConfiguration', 's3:DeleteBucket']
-    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action, Resource: '*' }] })
-    await callIAM('CreateUser', { UserName })
-    await callIAM('PutUserPolicy', { UserName, PolicyName: 'test', PolicyDocument })
-    const { AccessKey } = await callIAM('CreateAccessKey', { UserName })
-    await visit('/buckets')
-    await button('Sign out').click()
-    await signIn(page, { accessKeyId: AccessKey.AccessKeyId, secretAccessKey: AccessKey.SecretAccessKey })
-    await page.waitForFunction(() => sessionStorage.getItem('ostraka-session'))
+    await signInAs('restricted', ['s3:ListAllMyBuckets', 's3:ListBucket', 's3:GetObject', 's3:GetBucketObjectLockConfiguration', 's3:DeleteBucket'])
     await visit('/buckets')
     await chooseFor(at.Bucket, 'Delete bucket')
     await responses()

@@ -28,6 +28,9 @@ const search = (query: Query) =>
 /** Matches the POST routes that store nothing. */
 const checkRoute = /\/(preview|plan|try|check|test)$/
 
+/** The codes of the errors that leave the outcome of a change open. The code is empty if the server has not responded. */
+const indefiniteCodes = ['', 'outcome unknown', 'timeout', 'canceled', 'internal', 'SlowDown']
+
 const maxSelection = 48 << 10 // bytes of encoded names in a ZIP download's URL; the server accepts 64 KiB of headers
 
 /** Calls the admin API. The path selects the request and response types, which are generated from admin/openapi.json. */
@@ -90,8 +93,7 @@ export class AdminClient {
       this.hasResponded = true
       return result
     } catch (e) {
-      // The body of an error from the server says what has happened.
-      const hasNoVerdict = failureOf(e).code === ''
+      const hasNoVerdict = indefiniteCodes.includes(failureOf(e).code)
       const isChange = method === 'POST' && !checkRoute.test(path) && !(body as { dry_run?: boolean }).dry_run
       throw isChange && hasNoVerdict ? changeFailure(e) : e
     }

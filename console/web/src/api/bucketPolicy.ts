@@ -90,6 +90,7 @@ export async function makeFolderPublic(session: Session, Bucket: string, prefix:
   const { policy, block } = shown
   const grant: Statement = { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: `${arn(Bucket)}/${keysUnder(prefix)}` }
   const others = list(policy?.Statement).filter((s) => !same(s, grant))
+  // Raising the version changes no statement, because the server rejects `${…}` in a policy with an older one.
   const Policy = JSON.stringify({ ...policy, Version: '2012-10-17', Statement: [...others, grant] })
   const putPolicy = () => s3.send(new PutBucketPolicyCommand({ Bucket, Policy }))
   const putBlock = (next: PublicAccessBlockConfiguration) =>

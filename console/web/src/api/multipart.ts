@@ -1,6 +1,7 @@
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
 import { failureOf, unlessDenied } from './failure'
 import { decodeKey } from './objects'
+import { changeFailure } from './unconfirmed'
 
 /** A multipart upload that was neither completed nor aborted. */
 export type IncompleteUpload = { key: string; id: string; started?: Date }
@@ -35,7 +36,7 @@ export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: Inc
     await s3.send(new AbortMultipartUploadCommand({ Bucket, Key: key, UploadId: id }))
     return true
   } catch (e) {
-    if (failureOf(e).code !== 'NoSuchUpload') throw e
+    if (failureOf(e).code !== 'NoSuchUpload') throw changeFailure(e)
     return false
   }
 }

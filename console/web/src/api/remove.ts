@@ -1,12 +1,12 @@
 import { DeleteObjectCommand, DeleteObjectsCommand, type S3Client } from '@aws-sdk/client-s3'
 import t from '#text/objects'
 import { isMissing } from './copy'
-import { Failure, failureOf } from './failure'
+import { Failure, failureOf, type Kind } from './failure'
 import type { Fingerprints } from './fingerprints'
 import type { Session } from './session'
 import { prepareVersionCheck } from './suspended'
 import type { Task } from './task'
-import { unmetCondition } from './unconfirmed'
+import { changeFailure, unmetCondition } from './unconfirmed'
 import type { Counted, Item, Pages } from './walk'
 import { fitsXML } from './xml'
 
@@ -31,19 +31,27 @@ export async function remove(s3: S3Client, Bucket: string, pages: Pages, task: T
   }
 }
 
-/** Yields the objects whose deletion destroys no previous version, and skips the others. */
-export async function* keepingVersions(session: Session, bucket: string, pages: Pages, task: Task): Pages {
+/**
+ * Yields the objects whose deletion destroys no previous version, and skips the others. If `acceptsUnknown`
+ * is true, it also yields the objects that the user's permissions prevent it from checking.
+ */
+export async function* keepingVersions(session: Session, bucket: string, pages: Pages, task: Task, acceptsUnknown: boolean): Pages {
   for await (const items of pages) {
-    const wouldDestroy = await prepareVersionCheck(session, bucket, { ignoreDenied: true })
+    const effectOn = await prepareVersionCheck(session, bucket)
     const safe: Item[] = []
     await task.each(items, async (item) => {
-      if (await wouldDestroy(item.key)) task.skip(item.key, t.deletionWouldDestroy)
+      const effect = await effectOn(item.key)
+      if (effect === 'destroyed') task.skip(item.key, t.deletionWouldDestroy)
+      else if (effect === 'unknown' && !acceptsUnknown) task.skip(item.key, t.versionsUnchecked)
       else safe.push(item)
     })
     task.stop.throwIfAborted()
     yield safe
   }
 }
+
+/** The kinds of the errors that DeleteObjects reports for single keys, which have no HTTP status. */
+const kinds: Partial<Record<string, Kind>> = { AccessDenied: 'denied', SlowDown: 'unavailable', InternalError: 'unavailable' }
 
 /**
  * Deletes items. An item that has an ETag and a time is deleted only if its object still has both. The
@@ -70,7 +78,7 @@ async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Tas
     task.succeed(Objects.length - Errors.length)
     for (const { Key = '', VersionId, Code, Message = '' } of Errors) {
       if (await recordUnmet(Key, Code, response)) continue
-      task.fail(Key, new Failure(Code === 'AccessDenied' ? 'denied' : 'refused', Message, Code), VersionId)
+      task.fail(Key, changeFailure(new Failure(kinds[Code ?? ''] ?? 'refused', Message, Code)), VersionId)
     }
   }
 
@@ -80,7 +88,7 @@ async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Tas
       await s3.send(new DeleteObjectCommand({ Bucket, Key: key, VersionId: version, IfMatch: etag, IfMatchLastModifiedTime: modified }))
       task.succeed()
     } catch (e) {
-      if (!(await recordUnmet(key, failureOf(e).code, e))) throw e
+      if (!(await recordUnmet(key, failureOf(e).code, e))) throw changeFailure(e)
     }
   })
 }

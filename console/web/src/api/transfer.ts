@@ -7,7 +7,7 @@ import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Session } from './session'
 import { wouldDestroyVersion } from './suspended'
 import type { Task } from './task'
-import { unmetCondition } from './unconfirmed'
+import { changeFailure, unmetCondition } from './unconfirmed'
 import { objectsIn } from './walk'
 
 // Copying and moving objects and folders.
@@ -59,7 +59,9 @@ export async function transfer(session: Session, job: Transfer, task: Task) {
       const head = await headSource(s3, from)
       if (isReplaced(shown.get(key), head)) return task.skip(key, t.replacedRow)
 
-      const outcome = await copyObject(s3, copy, head, task.stop)
+      const outcome = await copyObject(s3, copy, head, task.stop).catch((e: unknown) => {
+        throw changeFailure(e)
+      })
       if (outcome === 'canceled') return
 
       if (outcome === 'conflict') {
@@ -105,6 +107,6 @@ async function deleteIfUnchanged(session: Session, { from, to }: Copy, head: Hea
 
     const f = failureOf(e)
     if (f.code === 'PreconditionFailed') throw new Failure('refused', unmetCondition(e, t.transfer.changedAfterCopy))
-    throw new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId)
+    throw changeFailure(new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId))
   }
 }

@@ -6,11 +6,12 @@ import type { S3Client } from '@aws-sdk/client-s3'
 import t from '#text/common'
 import { failureOf, isTransient } from './failure'
 
-/** Returns the error of a change. If the change may have taken effect, the result says so. */
+/**
+ * Returns the error of a change. If the change may have taken effect, the result says so. That includes
+ * SlowDown, which the server also returns if it does not know the outcome.
+ */
 export function changeFailure(error: unknown, consequence = t.unconfirmed): unknown {
-  const failure = failureOf(error)
-  const isDefinite = !isTransient(failure) || failure.code === 'SlowDown'
-  return isDefinite ? error : failure.withConsequence(consequence)
+  return isTransient(error) ? failureOf(error).withConsequence(consequence) : error
 }
 
 /** Reports whether the SDK has sent a request more than once. `response` is its result or its error. */

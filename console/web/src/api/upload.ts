@@ -19,15 +19,16 @@ import { decodeKey, isReplaced, type Shown } from './objects'
 import { forgetUpload, isOwnUpload, rememberUpload } from './ownUploads'
 import { required } from './required'
 import type { Session } from './session'
-import { wouldDestroyVersion } from './suspended'
-import { changeFailure } from './unconfirmed'
+import { versionEffect } from './suspended'
+import { changeFailure, wasRepeated } from './unconfirmed'
 import { withoutControls } from './xml'
 
 // Uploads continue while the user visits other pages. Each part has a checksum, so the server
 // rejects data that was corrupted in transit. Selecting the same file again resumes an interrupted
 // upload.
 
-export type State = 'waiting' | 'running' | 'done' | 'failed' | 'exists'
+/** In the states `exists` and `unchecked`, an upload waits for the user's consent to replace an object, or to risk a previous version. */
+export type State = 'waiting' | 'running' | 'done' | 'failed' | 'exists' | 'unchecked'
 
 export type Upload = {
   id: number
@@ -43,6 +44,10 @@ export type Upload = {
   replace: boolean
   /** The object that the user was asked about. It is undefined if the user may not read the object. */
   existing?: Shown
+  /** The user has agreed that the upload may destroy a previous version, which the console cannot check. */
+  acceptsVersionLoss?: boolean
+  /** An attempt to store the object has had no definite response, so it may have succeeded. */
+  unconfirmed?: boolean
   cancel: AbortController
 }
 
@@ -56,6 +61,9 @@ const maxAttempts = 6
 
 /** The reason of an upload's abort signal if the user has canceled it. */
 const canceled = new DOMException('The upload was canceled.', 'AbortError')
+
+/** Stops an upload that needs the user's consent, because its effect on previous versions is unknown. */
+class UncheckedVersions extends Error {}
 
 /** Returns the part size for a file. S3 allows up to 10,000 parts. */
 export const partSize = (size: number) => Math.max(maxSinglePut, Math.ceil(size / 9000 / MiB) * MiB)
@@ -99,11 +107,12 @@ export class Uploader {
     for (const u of more) void this.run(u.id)
   }
 
-  /** Retries a failed upload, or replaces the existing object. */
-  retry(id: number, replace = false) {
-    if (this.uploads.get(id)?.state !== (replace ? 'exists' : 'failed')) return // The list on the page lags.
+  /** Starts an upload again if it is in the given state. That gives the consent for which the state waits. */
+  retry(id: number, from: 'failed' | 'exists' | 'unchecked') {
+    if (this.uploads.get(id)?.state !== from) return // The list on the page lags.
 
-    this.change(id, { state: 'waiting', error: undefined, sent: 0, cancel: new AbortController(), ...(replace && { replace }) })
+    const consent = { failed: {}, exists: { replace: true }, unchecked: { acceptsVersionLoss: true } }[from]
+    this.change(id, { state: 'waiting', error: undefined, sent: 0, cancel: new AbortController(), ...consent })
     void this.run(id)
   }
 
@@ -114,7 +123,8 @@ export class Uploader {
     u?.cancel.abort(canceled)
     this.dismiss(id)
     if (u && uploadId) void this.abort(u, uploadId)
-    if (u && ['running', 'done'].includes(u.state) && u.sent >= u.file.size) this.events.canceledLate(u.key)
+    const wasSent = u && ['running', 'done'].includes(u.state) && u.sent >= u.file.size
+    if (u && (wasSent || u.unconfirmed)) this.events.canceledLate(u.key)
   }
 
   /** Removes an upload that is not running from the list. Its parts remain, so it resumes if the user selects the file again. */
@@ -175,10 +185,11 @@ export class Uploader {
       this.events.changed(u.bucket)
     } catch (e) {
       if (u.cancel.signal.aborted) return
+      if (e instanceof UncheckedVersions) return this.change(id, { state: 'unchecked' })
 
       // If-Match fails with NoSuchKey if the object has been deleted.
       const isConflict = ['PreconditionFailed', 'NoSuchKey'].includes(failureOf(e).code)
-      const fail = (error: unknown) => this.change(id, { state: 'failed', error: failureOf(changeFailure(error)) })
+      const fail = (error: unknown) => this.change(id, { state: 'failed', error: failureOf(error) })
       if (isConflict) await this.reportConflict(u).catch(fail)
       else fail(e)
     }
@@ -258,14 +269,26 @@ export class Uploader {
     const complete = new CompleteMultipartUploadCommand({ ...at, UploadId, MultipartUpload: { Parts }, ChecksumType: 'FULL_OBJECT', ...conditionOf(u) })
     await this.withRetries(u, async () => {
       await this.requireVersionsKept(u) // An attempt can follow a long outage.
-      await this.s3.send(complete) // The request is idempotent.
+      await this.commit(u, this.s3.send(complete)) // The request is idempotent.
     })
     forgetUpload(UploadId)
   }
 
   /** Throws if the upload would destroy a previous version. If-None-Match protects only the current one. */
   private async requireVersionsKept(u: Upload) {
-    if (await wouldDestroyVersion(this.session, u, { ignoreDenied: true })) throw new Failure('refused', t.wouldDestroy)
+    const effect = await versionEffect(this.session, u)
+    if (effect === 'destroyed') throw new Failure('refused', t.wouldDestroy)
+    if (effect === 'unknown' && !u.acceptsVersionLoss) throw new UncheckedVersions()
+  }
+
+  /** Awaits the request that stores the object, and records if it may have succeeded despite an error. */
+  private async commit<T>(u: Upload, request: Promise<T>): Promise<T> {
+    try {
+      return await request
+    } catch (e) {
+      if (isTransient(e) || wasRepeated(e)) this.change(u.id, { unconfirmed: true })
+      throw e
+    }
   }
 
   /** Throws if the key has another object than the one that the user was asked about. If-Match cannot detect one with the same content. */
@@ -319,20 +342,21 @@ export class Uploader {
 
   /** Sends a body and returns its ETag, which is empty if an earlier attempt stored the object. */
   private send(u: Upload, command: () => PutObjectCommand | UploadPartCommand, body: Blob, notify: (sent: number) => void): Promise<string> {
-    let retry = false
+    const isObject = command() instanceof PutObjectCommand
     return this.withRetries(u, async () => {
       notify(0)
-      if (command() instanceof PutObjectCommand) await this.requireVersionsKept(u) // An attempt can follow a long outage.
+      if (isObject) await this.requireVersionsKept(u) // An attempt can follow a long outage.
       const url = await getSignedUrl(this.s3, command() as PutObjectCommand, { expiresIn: 3600, unhoistableHeaders: new Set(['x-amz-checksum-crc32']) })
       try {
-        if (command() instanceof PutObjectCommand) await this.requireSameExisting(u)
-        return await put(url, command().input, body, u.cancel.signal, notify)
+        if (isObject) await this.requireSameExisting(u)
+        const request = put(url, command().input, body, u.cancel.signal, notify)
+        return await (isObject ? this.commit(u, request) : request)
       } catch (e) {
         // An earlier attempt may have succeeded although its response was lost.
-        if (retry && failureOf(e).code === 'PreconditionFailed' && (await this.isStored(u, command().input.ChecksumCRC32))) return ''
-        retry = true
+        const mayBeOwn = isObject && this.uploads.get(u.id)?.unconfirmed && failureOf(e).code === 'PreconditionFailed'
+        if (mayBeOwn && (await this.isStored(u, command().input.ChecksumCRC32))) return ''
         // Without a condition, a repetition could overwrite the object of another client.
-        throw u.replace && !u.existing && command() instanceof PutObjectCommand ? changeFailure(e) : e
+        throw u.replace && !u.existing && isObject ? changeFailure(e) : e
       }
     })
   }

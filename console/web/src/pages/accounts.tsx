@@ -170,6 +170,7 @@ export default function Accounts() {
         close={stop}
         title={t.keyTitle(to?.name ?? '')}
         text={t.keyText}
+        permanent
         confirmLabel={t.key}
         act={() => replaceKey(to!)}
       >

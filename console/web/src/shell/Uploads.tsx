@@ -12,7 +12,8 @@ import { useBackgroundTask } from '../components/unsaved'
 import { useUploads } from './session'
 
 const shown = 200 // Uploads that need attention come first.
-const order = { exists: 0, failed: 1, running: 2, waiting: 3, done: 4 }
+const order = { exists: 0, unchecked: 0, failed: 1, running: 2, waiting: 3, done: 4 }
+const questions = ['exists', 'unchecked'] as const // the states in which an upload waits for the user's consent
 
 /** Shows the uploads at the edge of the window, on every page. */
 export function Uploads() {
@@ -26,7 +27,7 @@ export function Uploads() {
   if (all.length === 0) return null
   const [sent, size] = all.reduce(([a, b], u) => [a + u.sent, b + u.file.size], [0, 0])
   const count = (state: Upload['state']) => all.filter((u) => u.state === state).length
-  const needAttention = count('failed') + count('exists')
+  const needAttention = count('failed') + count('exists') + count('unchecked')
   // A failed upload keeps its parts, so that it can be resumed.
   const close = () => all.forEach((u) => (['done', 'failed'].includes(u.state) ? uploads.dismiss(u.id) : uploads.cancel(u.id)))
   const title = busy ? t.running(count('done'), all.length) : needAttention ? t.needAttention(needAttention) : t.done(all.length)
@@ -56,17 +57,17 @@ export function Uploads() {
       {busy && <Progress value={size ? (100 * sent) / size : 100} size={3} radius={0} aria-label={title} />}
       {open && (
         <ScrollArea.Autosize mah={260}>
-          {count('exists') > 1 && (
-            <Group px="sm" py={6} gap="xs">
-              <Text size="xs">{t.manyExist(count('exists'))}</Text>
-              <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === 'exists' && uploads.retry(u.id, true))}>
-                {t.replaceAll}
+          {questions.filter((state) => count(state) > 1).map((state) => (
+            <Group key={state} px="sm" py={6} gap="xs">
+              <Text size="xs">{t.questions[state].many(count(state))}</Text>
+              <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === state && uploads.retry(u.id, state))}>
+                {t.questions[state].acceptAll}
               </Button>
-              <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === 'exists' && uploads.cancel(u.id))}>
+              <Button size="compact-xs" variant="default" onClick={() => all.forEach((u) => u.state === state && uploads.cancel(u.id))}>
                 {t.skipAll}
               </Button>
             </Group>
-          )}
+          ))}
           <ul className="o-unstyled-list">
             {[...all]
               .sort((a, b) => order[a.state] - order[b.state])
@@ -89,6 +90,7 @@ export function Uploads() {
 function UploadRow({ of: u }: { of: Upload }) {
   const uploads = useUploads()
   const name = u.key.split('/').pop()
+  const question = questions.find((state) => state === u.state)
   return (
     <Group component="li" px="sm" py={5} gap="xs" wrap="nowrap">
       {/* Without containment, a long name widens the scroll area and pushes the buttons out of it. */}
@@ -102,9 +104,9 @@ function UploadRow({ of: u }: { of: Upload }) {
             {t.offline}
           </Text>
         )}
-        {u.state === 'exists' && (
+        {question && (
           <Text size="xs" c="dimmed">
-            {u.replace ? t.replacedMeanwhile : t.exists}
+            {question === 'exists' && u.replace ? t.replacedMeanwhile : t.questions[question].why}
           </Text>
         )}
         {u.state === 'failed' && (
@@ -112,16 +114,17 @@ function UploadRow({ of: u }: { of: Upload }) {
             <Message text={Object.values(failureText(failureOf(u.error))).join('. ')} />
           </Text>
         )}
+        {u.unconfirmed && (question || u.state === 'failed') && <Text size="xs">{t.unconfirmed}</Text>}
       </div>
       {u.state === 'done' && (
         <span className="o-good" title={t.isDone}>
           <IconCheck size={16} />
         </span>
       )}
-      {u.state === 'exists' && (
+      {question && (
         <>
-          <Button size="compact-xs" variant="default" onClick={() => uploads.retry(u.id, true)}>
-            {t.replace}
+          <Button size="compact-xs" variant="default" onClick={() => uploads.retry(u.id, question)}>
+            {t.questions[question].accept}
           </Button>
           <Button size="compact-xs" variant="default" onClick={() => uploads.cancel(u.id)}>
             {t.skip}
@@ -133,12 +136,12 @@ function UploadRow({ of: u }: { of: Upload }) {
           <span className="o-bad">
             <IconWarning size={16} />
           </span>
-          <ActionIcon variant="subtle" color="gray" size="sm" aria-label={t.retry(u.key)} onClick={() => uploads.retry(u.id)}>
+          <ActionIcon variant="subtle" color="gray" size="sm" aria-label={t.retry(u.key)} onClick={() => uploads.retry(u.id, 'failed')}>
             <IconRefresh size={16} />
           </ActionIcon>
         </>
       )}
-      {u.state !== 'done' && u.state !== 'exists' && (
+      {u.state !== 'done' && !question && (
         <CloseButton size="sm" aria-label={t.cancel(u.key)} onClick={() => uploads.cancel(u.id)} />
       )}
     </Group>

@@ -7,6 +7,7 @@ import type { DoctorFinding } from '../../api/schema'
 import { usePermissions } from '../../api/permissions'
 import { done } from '../../components/notices'
 import { Failed } from '../../components/State'
+import { useBackgroundTask } from '../../components/unsaved'
 import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 
@@ -69,6 +70,7 @@ export function AddDrivesForm({ paths, next, close }: { paths: NewPath[]; next: 
     },
     onSettled: () => Promise.all(['drives', 'info', 'layout', 'nodes'].map((k) => queryClient.invalidateQueries({ queryKey: [k] }))),
   })
+  useBackgroundTask(add.isPending)
   return (
     <Stack>
       <Text size="sm">{x.addWhy}</Text>
@@ -79,7 +81,7 @@ export function AddDrivesForm({ paths, next, close }: { paths: NewPath[]; next: 
       </Checkbox.Group>
       {add.isError && <Failed error={add.error} />}
       <Group justify="flex-end" gap="xs">
-        <Button variant="default" onClick={close}>
+        <Button variant="default" onClick={close} disabled={add.isPending}>
           {common.cancel}
         </Button>
         <Button disabled={chosen.length === 0} loading={add.isPending} onClick={() => add.mutate()}>

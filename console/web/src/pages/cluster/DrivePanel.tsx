@@ -121,7 +121,7 @@ export function DrivePanel({ drive: listed, all, self, standalone, close, addDri
               </Alert>
             )}
             <Group justify="flex-end" gap="xs">
-              <Button variant="default" onClick={() => setAct(undefined)}>
+              <Button variant="default" onClick={() => setAct(undefined)} disabled={apply.isPending}>
                 {common.cancel}
               </Button>
               <Button color={act.path === 'drives/release' ? undefined : 'red'} disabled={!!act.plan.refused && !force} loading={apply.isPending} onClick={() => apply.mutate(act)}>

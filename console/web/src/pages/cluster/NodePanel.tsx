@@ -87,7 +87,7 @@ export function NodePanel({ node: n, close }: { node: NodeStatus; close: () => v
                   <Button size="xs" color="red" loading={remove.isPending} onClick={() => remove.mutate()}>
                     {x.remove}
                   </Button>
-                  <Button size="xs" variant="default" onClick={() => setConfirmed(false)}>
+                  <Button size="xs" variant="default" onClick={() => setConfirmed(false)} disabled={remove.isPending}>
                     {common.cancel}
                   </Button>
                 </Group>

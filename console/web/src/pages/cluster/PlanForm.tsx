@@ -112,7 +112,7 @@ export function PlanForm({ layout, nodes, started, close }: { layout: LayoutRepo
       )}
       {apply.isError && <Failed error={apply.error} />}
       <Group justify="flex-end" gap="xs">
-        <Button variant="default" onClick={close}>
+        <Button variant="default" onClick={close} disabled={apply.isPending}>
           {common.cancel}
         </Button>
         {mayApply && p && !isUnchanged && (

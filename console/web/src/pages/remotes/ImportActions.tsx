@@ -5,7 +5,7 @@ import common from '#text/common'
 import t from '#text/imports'
 import type { AdminClient } from '../../api/admin'
 import { same } from '../../api/edits'
-import { Failure } from '../../api/failure'
+import { Failure, failureOf } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import type { Import, ImportBucket, ImportList } from '../../api/schema'
 import { Message } from '../../components/Code'
@@ -98,6 +98,7 @@ function CancelImport({ of, close }: { of: Import; close: () => void }) {
 function ResumeImport({ of, close }: { of: Import; close: () => void }) {
   const { admin } = useSession()
   const reload = useReload()
+  const requireSameRemote = useRequireSameRemote(useRemotes(false))
   const [shown] = useState(of)
   const resume = async () => {
     // The route would start a new import if another client has released the buckets.
@@ -106,6 +107,7 @@ function ResumeImport({ of, close }: { of: Import; close: () => void }) {
     if (current?.state !== 'canceled' || !same(readOnlyOf(current), buckets)) {
       throw new Failure('refused', t.stateChanged(current?.state)).withConsequence(t.checkState)
     }
+    await requireSameRemote(shown.remote)
     await admin.post('imports/start', { remote: shown.remote, buckets: shown.all_buckets ? undefined : buckets }).finally(reload)
   }
   return <ConfirmDialog open close={close} title={t.resumeTitle(of.remote)} text={t.resetsIdentities} confirmLabel={t.resume} act={resume} />
@@ -115,7 +117,7 @@ type HoldProps = { remote: string; of: ImportBucket }
 
 /** The button that lets the import delete the copies of a bucket that it holds back. */
 function ConfirmDeletions({ remote, of: bucket }: HoldProps) {
-  const [shown, setShown] = useState<ImportBucket>() // The confirmation covers the number of copies at the time when the dialog opened.
+  const [shown, setShown] = useState<ImportBucket>() // The confirmation covers the hold as it was when the dialog opened.
   return (
     <Group>
       <Button size="xs" variant="default" onClick={() => setShown(bucket)}>{t.confirmDeletions(bucket.name)}</Button>
@@ -130,12 +132,14 @@ function DeleteCopies({ remote, of: shown, close }: HoldProps & { close: () => v
   const requireSameRemote = useRequireSameRemote(useRemotes(false))
   const copies = shown.held_deletions ?? 0
   const confirm = async () => {
-    // The route checks neither a number of 0, nor whether the remote now leads to another store.
-    const current = importOf(await admin.get('imports'), remote)?.buckets?.find((b) => b.name === shown.name)
-    const hasGrown = (current?.held_deletions ?? 0) > copies || (current?.source_changed && !shown.source_changed)
-    if (hasGrown) throw new Failure('refused', t.holdChanged).withConsequence(t.checkState)
     await requireSameRemote(remote)
-    await admin.post('imports/confirm-deletions', { remote, bucket: shown.name, copies }).finally(reload)
+    try {
+      await admin.post('imports/confirm-deletions', { remote, bucket: shown.name, copies, hold_id: shown.hold_id })
+    } catch (e) {
+      throw failureOf(e).code === 'precondition failed' ? new Failure('refused', t.holdChanged).withConsequence(t.checkState) : e
+    } finally {
+      await reload()
+    }
   }
   const text = shown.source_changed ? t.acceptSourceWhy(count(copies)) : t.confirmDeletionsWhy(count(copies))
   return <ConfirmDialog open close={close} title={t.confirmDeletions(shown.name)} text={text} permanent confirmLabel={t.deleteCopies} act={confirm} />

@@ -111,13 +111,15 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
   const [tls, setTLS] = useState({ tls_ca: target?.tls_ca ?? '', tls_cert: target?.tls_cert ?? '', tls_secret_key: '', tls_skip_verify: target?.tls_skip_verify ?? false })
   const [showTLS, setShowTLS] = useState(!!(tls.tls_ca || tls.tls_cert || tls.tls_skip_verify))
   const usesTLS = /^(https|amqps|\w+\+tls):/i.test(url.trim())
+  const secret = (type === 'nats' && credentials.trim()) || token.trim()
+  const dropsSecret = !!target?.has_token && !secret // The route replaces all settings, and the console cannot read the secret.
+  const [mayDropSecret, setMayDropSecret] = useState(false)
   const save = useAction({
     mutationFn: async () => {
       const current = ((await admin.get('notify/targets')).targets ?? []).filter((other) => other.account === account)
       if (target) requireUnchanged(target.revision, current.find((other) => other.name === name)?.revision)
       else requireUnused(name, current.map((other) => other.name))
 
-      const secret = (type === 'nats' && credentials.trim()) || token.trim()
       return admin.secret('notify/put', { account, name, url: url.trim(), token: secret, format: format ?? undefined, ...(usesTLS && showTLS ? tls : {}) })
     },
     onSuccess: async () => {
@@ -128,6 +130,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
     onError: () => queries.invalidateQueries({ queryKey: ['targets'] }),
   })
   const isTaken = !target && taken.includes(name)
+  const ready = !!name && !isTaken && !!typeOf(url.trim()) && (!dropsSecret || mayDropSecret)
   const changeType = (value: string | null) => {
     const next = typeNames.find((n) => n === value) ?? type
     if (next !== type) setURL(types[next].start)
@@ -141,12 +144,13 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
     <Textarea label={y.pem[field]} description={field === 'tls_secret_key' && target?.tls_cert && y.keyAgain} rows={3} value={tls[field]} onChange={(e) => setTLS({ ...tls, [field]: e.currentTarget.value })} {...plainText} />
   )
   return (
-    <Form title={target ? y.editTitle(name) : x.create} close={close} confirmLabel={target ? y.save : x.create} ready={!!name && !isTaken && !!typeOf(url.trim())} busy={save.isPending} error={save.error} save={save.mutate}>
+    <Form title={target ? y.editTitle(name) : x.create} close={close} confirmLabel={target ? y.save : x.create} ready={ready} busy={save.isPending} error={save.error} save={save.mutate}>
       {!target && <TextInput label={x.name} description={x.nameWhy} value={name} error={isTaken && x.taken} onChange={(e) => setName(e.currentTarget.value.trim())} data-autofocus {...plainText} />}
       <Select label={y.type} data={typeNames.map((value) => ({ value, label: y.types[value].label }))} value={type} onChange={changeType} allowDeselect={false} />
       <TextInput label={y.types[type].url} description={y.types[type].urlWhy} inputMode="url" value={url} onChange={(e) => changeURL(e.currentTarget.value)} {...plainText} />
       <PasswordInput label={y.types[type].secret} description={target?.has_token ? y.secretAgain : y.types[type].secretWhy} value={token} onChange={(e) => setToken(e.currentTarget.value)} autoComplete="new-password" />
       {type === 'nats' && <Textarea label={y.credentials} description={y.credentialsWhy} rows={3} value={credentials} onChange={(e) => setCredentials(e.currentTarget.value)} {...plainText} />}
+      {dropsSecret && <Checkbox label={y.dropSecret} checked={mayDropSecret} onChange={(e) => setMayDropSecret(e.currentTarget.checked)} />}
       <Select label={y.format} placeholder={y.defaultFormat} data={Object.entries(y.formats).map(([value, label]) => ({ value, label }))} value={format} onChange={setFormat} allowDeselect={false} />
       {usesTLS && <Checkbox label={y.customTLS} checked={showTLS} onChange={(e) => setShowTLS(e.currentTarget.checked)} />}
       {usesTLS && showTLS && (

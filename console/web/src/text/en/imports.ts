@@ -66,7 +66,7 @@ export default {
   startedMeanwhile: 'Another client or an interrupted attempt has started or changed the import from this remote.',
   isFinishing: 'The import from this remote is finishing, so this attempt changed nothing. Try again when it has finished.',
   bucketsAdded: (names: string) => `The import now also includes ${names}, so this attempt changed nothing.`,
-  holdChanged: 'The confirmation would now cover more than this dialog shows, so this attempt deleted nothing.',
+  holdChanged: 'The deletions that this dialog shows have changed, or no longer need a confirmation. This attempt confirmed nothing.',
   effectsChanged: 'The finish would now have other effects, so this attempt did not start it. Check the list, and confirm again.',
   checkState: 'Close this dialog, and check its state.',
   cancelTitle: (remote: string) => `Cancel the import from ${remote}?`,

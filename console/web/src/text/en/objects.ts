@@ -162,6 +162,12 @@ export default {
   deletesTags: 'Their tags and annotations are deleted too, even those added since the page loaded.',
   versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so the deletion stopped. Review its effect before you repeat it.',
   deletionWouldDestroy: 'Versioning is suspended, so deleting the object would destroy a previous version. Enable versioning, or delete the version “null” first.',
+  deletionMayDestroy:
+    'Your permissions do not let the console check for previous versions. If versioning is suspended, the deletion also permanently destroys ' +
+    'each object’s previous version “null”, which was written without versioning.',
+  acceptVersionLoss: 'Delete even if that destroys previous versions',
+  versionsUnchecked:
+    'This could permanently destroy a previous version of the object. To check that, the console needs the permissions s3:GetBucketVersioning and s3:ListBucketVersions.',
   notCounted: 'The object was replaced or added after the count, so this attempt did not delete it.',
   replacedRow: 'Another client has replaced the object, so this attempt skipped it. Close this dialog, and check the new object.',
   replacedSinceShown: 'Another client has replaced the object, so this attempt did not delete it.',
