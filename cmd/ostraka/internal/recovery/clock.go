@@ -32,8 +32,9 @@ func confirmJumpCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	var asJSON, sure, dryRun bool
 	c := &cobra.Command{
 		Use: "confirm-jump", Short: "Let lifecycle rules follow the system clock after a long jump or downtime",
-		Long: `Confirms that the system clock is right, after it has jumped ahead or the server was off for more
-than 30 days. Until then, lifecycle rules ignore that period. The command shows the effect first.
+		Long: `Confirms that the system clock is right, after it has jumped ahead by more than an hour, or the server
+was off for more than 30 days. Until then, lifecycle rules ignore that period. The command shows the
+effect first.
 
 Check the system clocks before you confirm. If they are ahead, lifecycle rules delete objects early.`,
 		Args:    cli.Exactly(0, "confirm-jump takes no argument"),
