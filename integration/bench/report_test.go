@@ -93,7 +93,10 @@ func TestPublishReplacesOnlyGeneratedTables(t *testing.T) {
 		t.Errorf("the printed report does not contain the baseline row %q:\n%s", want, second)
 	}
 	prose := func(text string) []string {
-		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return line == "" || line[0] == '|' })
+		isGenerated := func(line string) bool {
+			return line == "" || line[0] == '|' || strings.HasPrefix(line, "TCP used the congestion control")
+		}
+		return slices.DeleteFunc(strings.Split(text, "\n"), isGenerated)
 	}
 	for _, name := range []string{readme, manualPage} {
 		if !slices.Equal(prose(read(root, name)), prose(read("../..", name))) {
