@@ -31,8 +31,35 @@ func (s *Store) ListUploads(ctx context.Context, bucket Bucket, o ListUploadsOpt
 		}
 	}
 	return collectUploads(&b, o, afterUpload, func(so metadata.ScanOptions) (metadata.ScanPage, error) {
-		return s.scan(ctx, op, &b, so, false)
+		page, err := s.scan(ctx, op, &b, so, false)
+		if err == nil {
+			page.Items, err = s.dropCompletedUploads(ctx, op, b, page.Items)
+		}
+		return page, err
 	})
+}
+
+// dropCompletedUploads removes the uploads whose objects exist from the items of a scan. A completion
+// commits the object before it marks the upload, and can fail in between.
+func (s *Store) dropCompletedUploads(ctx context.Context, op string, b Bucket, items []metadata.ScanItem) ([]metadata.ScanItem, error) {
+	kept := items[:0]
+	for _, it := range items {
+		if isCompleting(it.State) {
+			loc, err := s.locateIn(op, b, it.Address.Key)
+			if err != nil {
+				return nil, err
+			}
+			inProgress, err := s.multipart(op, loc, it.Address.Upload).isInProgress(ctx, it.State)
+			if err != nil {
+				return nil, err
+			}
+			if !inProgress {
+				continue
+			}
+		}
+		kept = append(kept, it)
+	}
+	return kept, nil
 }
 
 // collectUploads builds one page of a listing of uploads from the results of scan. afterUpload is the

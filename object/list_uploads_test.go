@@ -1,6 +1,7 @@
 package object
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"sort"
@@ -131,6 +132,69 @@ func TestListingUploadsOmitsFinishedOnes(t *testing.T) {
 			}
 			if n := rows.Swap(0); n > 4 {
 				t.Errorf("the drives sent %d rows, want at most one each", n)
+			}
+		}
+	})
+}
+
+// interruptCompletion leaves an upload as a crash does, before or after the commit of its object.
+func interruptCompletion(t *testing.T, s *stack, key string, committed bool) (uploadID string) {
+	t.Helper()
+	ctx := t.Context()
+	up, err := s.CreateUpload(ctx, "bkt", key, UploadOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	part, err := s.PutPart(ctx, "bkt", key, up.UploadID, 1, bytes.NewReader(body(1, 70)), PartOptions{Size: 70})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, _ := s.control.Bucket("bkt")
+	loc, id, st, err := s.locateUpload(ctx, "test", b, key, up.UploadID, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	u := s.multipart("test", loc, id)
+	list := []CompletedPart{{Number: 1, ETag: part.ETag}}
+	pick := func() ([]manifestPart, error) { return u.pickParts(ctx, list, false) }
+	if st, err = u.beginCompletion(ctx, st, list, pick, "etag-1", &CompleteOptions{}, func() {}); err != nil {
+		t.Fatal(err)
+	}
+	if committed {
+		_, err = s.update(ctx, "test", loc, loc.objectAddress(), metadata.Operation{ID: completionOp(id)},
+			func(base *metadata.State, r versionRows, round *roundState) (*metadata.Change, error) {
+				return pushVersion(base, r, new(*st.Current.Completed), b.Versioning, newSalt(), s.now(), round)
+			})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return up.UploadID
+}
+
+func TestUploadIsListedOnlyUntilItsObjectExists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		s := newStack(t, stackOptions{})
+		s.bucketFor("bkt", Enabled)
+		put := func(key string) {
+			if _, err := s.Put(ctx, "bkt", key, bytes.NewReader(body(2, 10)), PutOptions{Size: 10}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		interruptCompletion(t, s, "a/current", true)
+		put("b")
+		interruptCompletion(t, s, "b", true)
+		put("b")
+		put("b")
+		put("c")
+		pending := interruptCompletion(t, s, "c", false)
+		put("c")
+
+		for range 2 {
+			page, err := s.ListUploads(ctx, "bkt", ListUploadsOptions{Delimiter: "/", Limit: 1})
+			if err != nil || len(page.Uploads) != 1 || page.Uploads[0].UploadID != pending || len(page.Prefixes) > 0 || page.Truncated {
+				t.Errorf("got %+v and %v, want only the upload of the key c", page, err)
 			}
 		}
 	})

@@ -170,6 +170,44 @@ func (u multipartUpload) findVersion(ctx context.Context) (*metadata.Version, bo
 	}
 }
 
+// findCurrentVersion is like findVersion, but checks only the current version.
+func (u multipartUpload) findCurrentVersion(ctx context.Context) (*metadata.Version, bool, error) {
+	view, err := u.s.read(ctx, u.op, u.loc, u.loc.objectAddress(), metadata.ReadOptions{})
+	if err != nil || !isCurrentUpload(view.State, u.id) {
+		return nil, false, err
+	}
+	return view.State.Current, true, nil
+}
+
+// isInProgress reports whether an upload that a scan has returned in state st has neither finished
+// nor created its object. If the object exists, it tries to mark the upload completed.
+func (u multipartUpload) isInProgress(ctx context.Context, st *metadata.State) (bool, error) {
+	if !isCompleting(st) {
+		return !isFinished(st), nil
+	}
+
+	// An upload is marked completed before its version becomes noncurrent. Only an import or a replica,
+	// which has its own time, can be noncurrent from the start.
+	find := u.findCurrentVersion
+	if pending := st.Current.Completed; pending != nil && pending.ModTime != 0 {
+		find = u.findVersion
+	}
+	v, seen, err := find(ctx)
+	if err != nil {
+		return false, err
+	}
+	if seen {
+		if err := u.markCompleted(ctx, v); err != nil {
+			u.s.log.Debug("failed to mark an upload as completed; will retry", "bucket", u.loc.bucket.Name, "error", err)
+		}
+		return false, nil
+	}
+
+	// If the version was committed and then replaced, the upload is marked completed by now.
+	now, err := u.read(ctx)
+	return !isFinished(now), err
+}
+
 // markCompleted moves an upload from completing or aborting to completed, and stores the version as
 // it was committed.
 func (u multipartUpload) markCompleted(ctx context.Context, final *metadata.Version) error {

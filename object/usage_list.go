@@ -78,18 +78,10 @@ func (s *Store) countUsage(ctx context.Context, op string, b Bucket) (n metadata
 		if err != nil {
 			return err
 		}
-		if isCompleting(it.State) {
-			// The completion may have been applied although the upload is not marked completed. The
-			// parts are then already counted as an object.
-			switch v, seen, err := s.multipart(op, loc, it.Address.Upload).findVersion(ctx); {
-			case err != nil:
-				return err
-			case seen:
-				if err := s.multipart(op, loc, it.Address.Upload).markCompleted(ctx, v); err != nil {
-					s.log.Debug("failed to mark an upload as completed; will retry", "bucket", b.Name, "error", err)
-				}
-				return nil
-			}
+		// The parts of an applied completion are already counted as an object.
+		inProgress, err := s.multipart(op, loc, it.Address.Upload).isInProgress(ctx, it.State)
+		if err != nil || !inProgress {
+			return err
 		}
 		item := metadata.UsageItem{Kind: metadata.UsageUploads, Count: 1}
 		err = s.multipart(op, loc, it.Address.Upload).eachPart(ctx, 1, func(_ int, st *metadata.State) bool {

@@ -196,7 +196,7 @@ func (r *racer) listUploads(k *racedKey) {
 			for _, u := range k.uploads {
 				shown := slices.Contains(listed, u.id)
 				all.on(k).observe(fmt.Sprintf("shows upload %s: %v", u.id, shown), func(s *keyState) bool {
-					return u.allowsListing(s.upload(u), all.call, shown)
+					return s.upload(u).is(uploadOpen, uploadCompleting, uploadAborting) == shown
 				})
 			}
 		}

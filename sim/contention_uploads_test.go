@@ -92,22 +92,6 @@ type racedUpload struct {
 	acked partList
 	// replaced holds, for each part number, the last time at which a request may have stored it.
 	replaced [len(partList{})]int64
-	// closedAt is the time of the first response that proves that the completed upload is closed, or 0.
-	closedAt int64
-}
-
-// recordClosed records that the response to q proves that the completed upload is closed.
-func (u *racedUpload) recordClosed(q *request) {
-	u.k.b.c.locked(func() { u.closedAt = min(cmp.Or(u.closedAt, q.ret), q.ret) })
-}
-
-// allowsListing reports whether a listing that started at the given time may show or omit the upload.
-// A completion creates the object before it closes the upload, so both can be visible until closedAt.
-func (u *racedUpload) allowsListing(x uploadState, start int64, shown bool) bool {
-	if x.is(uploadCompleted) && (u.closedAt == 0 || u.closedAt > start) {
-		return true
-	}
-	return x.is(uploadOpen, uploadCompleting, uploadAborting) == shown
 }
 
 // resultKept is how long the store must remember a completed upload whose version has been removed
@@ -318,9 +302,6 @@ func (r *racer) complete(u *racedUpload, cond condition) {
 		})
 	}
 	if q.err == nil {
-		if q.undisturbed { // A completion also succeeds if a fault keeps it from closing the upload.
-			u.recordClosed(q)
-		}
 		q.observe(fmt.Sprintf("%+v", got), func(s *keyState) bool {
 			x := s.upload(u)
 			return x.is(uploadCompleted) && x.parts == parts && x.version == got.id && got.etag == v.etag && got.size == v.size
@@ -365,9 +346,6 @@ func (r *request) aborted(u *racedUpload) {
 	case r.interrupted():
 		r.mayCommit("abort", abort)
 	}
-	if x, rejected := r.rejected(); rejected && x.detail == "completed" {
-		u.recordClosed(r)
-	}
 	forgotten := time.Since(u.created) > resultKept
 	r.justify(func(s *keyState) []rejection {
 		x := s.upload(u)
@@ -377,28 +355,6 @@ func (r *request) aborted(u *racedUpload) {
 		}
 		return list
 	})
-}
-
-func TestListingMayShowAnUploadUntilItsCompletionReturns(t *testing.T) {
-	const listingStart = 877
-	for _, c := range []struct {
-		name        string
-		status      uploadStatus
-		closedAt    int64
-		shown, want bool
-	}{
-		{"shown during the completion", uploadCompleted, 881, true, true},
-		{"omitted during the completion", uploadCompleted, 881, false, true},
-		{"shown after an interrupted completion", uploadCompleted, 0, true, true},
-		{"shown after the completion", uploadCompleted, 876, true, false},
-		{"omitted before the object exists", uploadCompleting, 881, false, false},
-		{"shown after an abort", uploadAborted, 0, true, false},
-	} {
-		u := &racedUpload{closedAt: c.closedAt}
-		if got := u.allowsListing(uploadState{status: c.status}, listingStart, c.shown); got != c.want {
-			t.Errorf("%s: allowsListing() = %v, want %v", c.name, got, c.want)
-		}
-	}
 }
 
 func TestCompletionWithAnInvalidPartLeavesTheUploadOpen(t *testing.T) {
