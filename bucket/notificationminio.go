@@ -2,6 +2,7 @@ package bucket
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 )
 
@@ -15,15 +16,26 @@ const (
 )
 
 // MinIOEvents lists the event types that a rule with a MinIO ARN may specify in addition to
-// NotificationEvents. Read, scanner and bucket events are never emitted.
-var MinIOEvents = []string{
+// NotificationEvents.
+var MinIOEvents = append([]string{
 	"s3:ObjectCreated:PutTagging", "s3:ObjectCreated:DeleteTagging", "s3:ObjectCreated:PutRetention", "s3:ObjectCreated:PutLegalHold",
-	"s3:ObjectRemoved:NoOP", "s3:ObjectRemoved:DeleteAllVersions", "s3:LifecycleDelMarkerExpiration:Delete",
+	"s3:ObjectRemoved:NoOP", "s3:ObjectTransition:*", "s3:ObjectTransition:Complete", "s3:Replication:OperationCompletedReplication",
+}, unsentMinIOEvents...)
+
+// unsentMinIOEvents lists the event types that are never sent to a target. A rule may list them
+// together with others, because `mc event add` selects read events by default.
+var unsentMinIOEvents = []string{
+	"s3:ObjectRemoved:DeleteAllVersions", "s3:LifecycleDelMarkerExpiration:Delete",
 	"s3:ObjectAccessed:*", "s3:ObjectAccessed:Get", "s3:ObjectAccessed:Head", "s3:ObjectAccessed:GetRetention",
 	"s3:ObjectAccessed:GetLegalHold", "s3:ObjectAccessed:Attributes",
-	"s3:ObjectTransition:*", "s3:ObjectTransition:Complete", "s3:ObjectTransition:Failed",
-	"s3:Replication:OperationCompletedReplication", "s3:BucketCreated:*", "s3:BucketRemoved:*",
+	"s3:ObjectTransition:Failed", "s3:BucketCreated:*", "s3:BucketRemoved:*",
 	"s3:Scanner:ManyVersions", "s3:Scanner:LargeVersions", "s3:Scanner:BigPrefix",
+}
+
+// AreNeverSent reports whether events is not empty, and has only types that no target ever receives.
+func AreNeverSent(events []string) bool {
+	isSent := func(event string) bool { return !slices.Contains(unsentMinIOEvents, event) }
+	return len(events) > 0 && !slices.ContainsFunc(events, isSent)
 }
 
 // LegalHoldEvent is the name of the event for a changed legal hold. AWS has no such event, so only

@@ -82,10 +82,30 @@ func (h *Handler) putBucketNotification(c *call) (*response, error) {
 	if len(n.Rules) == 0 {
 		return &response{}, c.configure(bucket.NotificationDocument, nil)
 	}
+	if err := rejectSilentRules(n, c.info.Config.Notification()); err != nil {
+		return nil, err
+	}
 	if err := c.validateTargets(n); err != nil {
 		return nil, err
 	}
 	return &response{}, c.configure(bucket.NotificationDocument, n.Encode())
+}
+
+// rejectSilentRules returns an error if n adds a rule whose events are never sent. It accepts such a
+// rule if the stored configuration has it, because a client sends all rules to change one. stored may
+// be nil.
+func rejectSilentRules(n, stored *bucket.Notification) error {
+	for _, r := range n.Rules {
+		isSame := func(old bucket.NotificationRule) bool {
+			return old.Target == r.Target && slices.Equal(old.Events, r.Events)
+		}
+		isStored := stored != nil && slices.ContainsFunc(stored.Rules, isSame)
+		if bucket.AreNeverSent(r.Events) && !isStored {
+			return invalid("Event", r.Events[0], "The rule for "+r.Target+" has only events that this server never sends, such as "+
+				r.Events[0]+". Remove the rule, or add another event.")
+		}
+	}
+	return nil
 }
 
 // parseNotification reads a NotificationConfiguration.

@@ -77,6 +77,39 @@ func TestInvalidNotificationConfigurationsAreRejected(t *testing.T) {
 	w.want(200, "PUT", "/bucket?notification", notificationDoc(gone), "X-Amz-Skip-Destination-Validation", "true")
 }
 
+func TestMinIORuleNeedsAnEventThatIsSent(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.Targets = someTargets{"here": true} })
+	w.want(200, "PUT", "/bucket", "")
+	for events, want := range map[string]int{
+		"s3:ObjectAccessed:*":                           400,
+		"s3:ObjectAccessed:Get s3:Scanner:ManyVersions": 400,
+		"s3:ObjectRemoved:NoOP":                         200,
+		// These are the defaults of `mc event add`.
+		"s3:ObjectCreated:* s3:ObjectRemoved:* s3:ObjectAccessed:*": 200,
+	} {
+		rule := "<QueueConfiguration><Queue>arn:minio:sqs::here:webhook</Queue><Event>" +
+			strings.ReplaceAll(events, " ", "</Event><Event>") + "</Event></QueueConfiguration>"
+		a := w.want(want, "PUT", "/bucket?notification", notificationDoc(rule), "X-Amz-Skip-Destination-Validation", "true")
+		if want == 400 && !strings.Contains(a.body, "never sends") {
+			t.Errorf("%s: got %s, want the reason", events, a.body)
+		}
+	}
+}
+
+func TestStoredRuleWithUnsentEventsDoesNotBlockAChange(t *testing.T) {
+	reads := bucket.NotificationRule{Target: "arn:minio:sqs::reads:webhook", Events: []string{"s3:ObjectAccessed:*"}}
+	writes := bucket.NotificationRule{Target: "arn:minio:sqs::writes:webhook", Events: []string{"s3:ObjectCreated:*"}}
+	otherReads := bucket.NotificationRule{Target: writes.Target, Events: reads.Events}
+	stored := &bucket.Notification{Rules: []bucket.NotificationRule{reads}}
+
+	if err := rejectSilentRules(&bucket.Notification{Rules: []bucket.NotificationRule{reads, writes}}, stored); err != nil {
+		t.Errorf("adding a rule for writes: got %v, want no error", err)
+	}
+	if err := rejectSilentRules(&bucket.Notification{Rules: []bucket.NotificationRule{reads, otherReads}}, stored); err == nil {
+		t.Error("adding a rule for reads: got no error, want one")
+	}
+}
+
 func TestNotificationConfigurationRoundTrip(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Targets = someTargets{"here": true} })
 	w.want(200, "PUT", "/bucket", "")

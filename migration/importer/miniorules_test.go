@@ -148,3 +148,14 @@ func TestProtectionFindingsNameOnlyBucketsThatWereHandedOver(t *testing.T) {
 		t.Errorf("the findings are %+v, want %+v", got, want)
 	}
 }
+
+// The server would reject the whole configuration because of such a rule.
+func TestNotificationRuleWithOnlyReadEventsIsReported(t *testing.T) {
+	const document = "<NotificationConfiguration><QueueConfiguration><Queue>arn:minio:sqs::reads:webhook</Queue>" +
+		"<Event>s3:ObjectAccessed:*</Event></QueueConfiguration></NotificationConfiguration>"
+	run := new(settingsRun)
+	kept, err := run.notification([]byte(document))
+	if err != nil || kept != nil || len(run.notes) != 1 || !strings.Contains(run.notes[0], "never sends") {
+		t.Errorf("got %q, %v and the notes %q, want no rule and one note", kept, err, run.notes)
+	}
+}

@@ -440,6 +440,8 @@ type rule struct {
 	ID      string `xml:"ID"`
 	// A notification rule has one of the following.
 	Queue, Topic, CloudFunction string
+	// Events lists the event types of a notification rule.
+	Events []string `xml:"Event"`
 }
 
 func splitRules(document []byte) ([]rule, error) {
@@ -519,6 +521,8 @@ func (r *settingsRun) notification(document []byte) ([]byte, error) {
 		switch {
 		case arn == "":
 			r.notef("the element %.64q of the notification configuration was not copied, because it has no target ARN", x.XMLName.Local)
+		case bucket.AreNeverSent(x.Events):
+			r.notef("the notification rule for %.255q was not copied, because Ostraka never sends its events, such as %s", arn, x.Events[0])
 		case !r.HasTarget(local, r.Operator.Canonical) && !r.source.IsLive(): // No later pass copies the rule.
 			r.notef("the notification rule for %.255q was not copied: create a target named %.255q with `ostraka admin notify set`, "+
 				"and add this rule to the bucket again: %.2000s", arn, name, x.Inner)
