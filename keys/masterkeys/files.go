@@ -145,6 +145,29 @@ func readDrives(dirs []string, keys config.WrappingKeys) (ring *crypt.Keyring, e
 	return ring, nil
 }
 
+// checkFileIsApart returns an error if Config.File is the key file of one of the drives, which
+// syncDriveFiles would delete. Config.File need not exist.
+func (k *Keys) checkFileIsApart(dirs []string) error {
+	if k.c.File == "" {
+		return nil
+	}
+	for _, dir := range dirs {
+		hasSamePath := filepath.Base(k.c.File) == FileName && isSameFile(filepath.Dir(k.c.File), dir)
+		if hasSamePath || isSameFile(k.c.File, filepath.Join(dir, FileName)) {
+			return errs.E("masterkeys", errs.Invalid, fmt.Sprintf("%s (--master-key-file) is the key file of the drive at %s: "+
+				"specify a copy outside the drives, or omit the option to store the keys on the drives", k.c.File, dir))
+		}
+	}
+	return nil
+}
+
+// isSameFile reports whether two paths lead to the same existing file or directory.
+func isSameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
 // syncDriveFiles updates or removes the key files on the local drives to match the document. The
 // caller must hold mu.
 func (k *Keys) syncDriveFiles(is *document, dirs []string) error {

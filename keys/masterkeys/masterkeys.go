@@ -194,7 +194,11 @@ func (k *Keys) follow(ctx context.Context) error {
 	}
 	dirs := k.c.Dirs()
 	follows := func() bool { return is.revision == k.written && slices.Equal(dirs, k.onto) }
-	if !follows() { // Recover keys from the drives before their files can be removed.
+	if !follows() {
+		if err := k.checkFileIsApart(dirs); err != nil {
+			return err
+		}
+		// Recover keys from the drives before their files can be removed.
 		all, err := k.recoverFromDrives(ctx, is, dirs)
 		if err != nil {
 			if lacks := k.checkKeys(is); lacks != nil {
@@ -267,6 +271,9 @@ func (k *Keys) initialText(ring *crypt.Keyring) string {
 // initialKeys returns the initial keys for a cluster without a document, and whether it created a
 // key file for them.
 func (k *Keys) initialKeys() (ring *crypt.Keyring, made bool, err error) {
+	if err := k.checkFileIsApart(k.c.Dirs()); err != nil {
+		return nil, false, err
+	}
 	if k.c.File != "" {
 		if info, err := os.Stat(k.c.File); err == nil && info.Mode().IsRegular() && info.Size() == 0 { // See makeFile.
 			return nil, false, errs.E("masterkeys", errs.Invalid, k.c.File+" (--master-key-file) is empty. "+

@@ -454,3 +454,32 @@ func TestDriveFileWithAnUnknownKeyIsNotOverwritten(t *testing.T) {
 		t.Errorf("writing other keys returned %v, want an error and an unchanged file", err)
 	}
 }
+
+// The drives' key files are deleted once a process has a key file.
+func TestKeyFileOfADriveIsRejectedAsTheSeparateFile(t *testing.T) {
+	p := newPlane()
+	x := p.process(t, 1, "")
+	onDrive := filepath.Join(x.dirs[1], FileName)
+	wantRejected := func(file string) {
+		t.Helper()
+		if err := p.again(x, 1, file).Open(t.Context()); !errs.Is(err, errs.Invalid) || !strings.Contains(err.Error(), "outside the drives") {
+			t.Fatalf("%s: got %v, want the advice to use a file outside the drives", file, err)
+		}
+	}
+
+	wantRejected(onDrive)
+	if len(p.documents) > 0 {
+		t.Fatal("the rejected first start has created keys")
+	}
+
+	ring := opened(t, x.Keys)
+	link := filepath.Join(t.TempDir(), "link")
+	if err := os.Symlink(onDrive, link); err != nil {
+		t.Fatal(err)
+	}
+	wantRejected(onDrive)
+	wantRejected(link)
+	if !same(opened(t, p.again(x, 1, "")), ring) || !same(must(load(onDrive)), ring) {
+		t.Error("the rejected starts have changed the keys")
+	}
+}
