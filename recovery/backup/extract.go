@@ -52,7 +52,7 @@ func sourceOf(collection string) source {
 // recovery file or automatic backup.
 func IsVolatile(collection string) bool {
 	return sourceOf(collection) == dropped || strings.HasPrefix(collection, "iam-used-") ||
-		slices.Contains([]string{startsCollection, "usage-history", "import-bucket", "import-keys"}, collection)
+		slices.Contains([]string{startsCollection, "usage-history", "quota-usage", "replication-checks", "import-bucket", "import-keys"}, collection)
 }
 
 // A subject is a part of the control plane that a recovery file represents only by a digest.
