@@ -53,6 +53,7 @@ func barrierAdminConfig(ctx context.Context, s *stack, cfg *config.Server, log *
 
 	operator := ops.NewDrives(s.drives, s.control, s.peers.id(), func() {}, log)
 	operator.Online = s.peers.Here
+	operator.SaveState = stateSaver(s, cfg, log)
 	proof := undowindow.Guard{Token: undowindow.NewToken(s.drives.Status, log), Control: s.control}
 	proof.Store(ctx)
 

@@ -107,11 +107,14 @@ func (b *Barrier) attempt(ctx context.Context) Obstacle {
 		return Obstacle{}
 	}
 
+	conflict := control.Conflict()
 	switch old := b.oldProcesses(ctx); {
 	case len(old) > 0:
 		return runningOldProcesses(old)
 	case b.c.Gateway:
 		return waitingGateway()
+	case conflict != nil && conflict.Outcome != cluster.Continues:
+		return divergedHistory()
 	case refreshErr != nil:
 		return missingLeader()
 	}
@@ -180,6 +183,14 @@ func missingLeader() Obstacle {
 		Cause: mustBeRaised + ", but the control plane has no leader.",
 		Remedy: "Start the other nodes, and bring offline drives back or free space on full ones. " +
 			"If most of the voters are permanently lost, run `ostraka admin recover` with the root keys.",
+	}
+}
+
+func divergedHistory() Obstacle {
+	return Obstacle{
+		Cause: mustBeRaised + ", but this node's configuration has diverged from that of other nodes since a recovery of the control plane.",
+		Remedy: "To adopt their configuration, send `ostraka admin recover --rejoin` to this node, with the root keys. " +
+			"The changes of buckets, users and keys that only this side has made are then lost.",
 	}
 }
 
