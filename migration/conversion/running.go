@@ -20,8 +20,6 @@ const (
 	idleQuietPeriod = 35 * time.Second
 	// busyQuietPeriod covers a cycle of the scanner, which is all that a MinIO with only readers writes.
 	busyQuietPeriod = 70 * time.Second
-	// recentWrite is the age from which the last write of a volume requires no wait.
-	recentWrite = time.Minute
 	// activityInterval is the interval at which a wait checks the volume.
 	activityInterval = 500 * time.Millisecond
 
@@ -89,12 +87,9 @@ func (w *writeWatch) includeRecentWrites() {
 		now := fileSystemTime(dir)
 		writeAge := max(now.Sub(activity.Written), 0)
 		probeAge := max(now.Sub(activity.Probed), 0)
-		if min(writeAge, probeAge) >= recentWrite {
-			continue
-		}
 		// The probes stop once clients read, so the scanner's next write must be overdue too.
 		wait := max(w.idlePeriod-probeAge, w.busyPeriod-writeAge)
-		if end := time.Now().Add(wait); end.After(w.quietAt) {
+		if end := time.Now().Add(wait); wait > 0 && end.After(w.quietAt) {
 			w.quietAt = end
 		}
 	}

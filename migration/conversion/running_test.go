@@ -25,8 +25,8 @@ func lastUsed(t *testing.T, written, probed time.Duration) *Conversion {
 // The process's clock is decades behind the file system's in these tests.
 func TestWaitDependsOnTheLastWrite(t *testing.T) {
 	for name, test := range map[string]struct{ written, probed, want time.Duration }{
-		"left a minute ago":          {61 * time.Second, 61 * time.Second, 0},
-		"busy until a minute ago":    {61 * time.Second, time.Hour, 0},
+		"left long enough ago":       {71 * time.Second, 71 * time.Second, 0},
+		"scanner is not overdue yet": {60 * time.Second, time.Hour, busyQuietPeriod - 60*time.Second},
 		"only the probe is recent":   {time.Hour, 10 * time.Second, idleQuietPeriod - 10*time.Second},
 		"idle, and probes overdue":   {75 * time.Second, 40 * time.Second, 0},
 		"reads since the last probe": {20 * time.Second, 5 * time.Second, busyQuietPeriod - 20*time.Second},
@@ -41,7 +41,7 @@ func TestWaitDependsOnTheLastWrite(t *testing.T) {
 			c.watch.includeRecentWrites()
 			must(t, c.awaitMinIOStop(t.Context()))
 			took := time.Since(started)
-			if took > test.want+time.Second || took < test.want-10*time.Second || test.want == 0 && took != 0 {
+			if took > test.want+time.Second || took < test.want-10*time.Second || (test.want == 0) != (took == 0) {
 				t.Errorf("%s: the wait took %v, want %v", name, took, test.want)
 			}
 		})
