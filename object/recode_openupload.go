@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/ostraka/ostraka/internal/errs"
+	"github.com/ostraka/ostraka/internal/upgrade"
 	"github.com/ostraka/ostraka/metadata"
 )
 
@@ -21,7 +22,7 @@ import (
 
 // RecodePart re-encodes the part at address a if its upload is open and its profile differs from
 // that of a new part. Its results and errors are those of Recode. It returns a Busy error while the
-// upload is being completed or aborted.
+// upload is being completed or aborted, and until the cluster supports upgrade.RecodedParts.
 //
 // If the upload has been completed, RecodePart succeeds, but the object may reference the old data.
 // The caller must therefore examine the key's versions afterward.
@@ -36,6 +37,9 @@ func (s *Store) RecodePart(ctx context.Context, a metadata.Address, pace func(co
 
 	st, err := u.read(ctx)
 	if err == nil && st != nil && st.Current.Status == metadata.UploadOpen {
+		if !s.c.Features.Supports(upgrade.RecodedParts) { // A completion by 0.8.0 would not notice the new part.
+			return 0, 0, upgrade.RecodedParts.NotFinalized("object."+op, errs.Busy)
+		}
 		if err := r.openPart(ctx, a, st.Current.Class); err != nil {
 			return 0, 0, err
 		}

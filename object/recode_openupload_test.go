@@ -271,3 +271,17 @@ func TestRecentMultipartObjectWaitsIfARetryCouldFail(t *testing.T) {
 		})
 	}
 }
+
+func TestOpenPartIsNotReencodedBeforeFinalizing(t *testing.T) {
+	s := newStack(t, stackOptions{tune: coded})
+	s.bucketFor("bkt", Unversioned)
+	u := s.startReduced(UploadOptions{})
+	u.put(1, body(1, 6000), PartOptions{})
+	before := u.partState(1).Current.Data.ID
+	s.reduce(1, 3)
+
+	s.c.Features = upgrade.At(upgrade.RecodedParts.Version() - 1)
+	if _, err := u.recode(1, nil); !errs.Is(err, errs.Busy) || u.partState(1).Current.Data.ID != before {
+		t.Errorf("got %v, want a Busy error and an unchanged part", err)
+	}
+}

@@ -31,5 +31,6 @@ var (
 	SavedUsage          = define(9, "enforcing quotas after a restart without a leader")
 	CopyVerification    = define(9, "storing the results of replication's probes and verifications")
 	PauseTimes          = define(9, "recording since when healing is paused")
+	RecodedParts        = define(9, "re-encoding the parts of incomplete multipart uploads")
 	MarkedETags         = define(9, "copying objects without computing their MD5 again")
 )

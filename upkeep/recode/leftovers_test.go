@@ -1,6 +1,8 @@
 package recode_test
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -8,6 +10,9 @@ import (
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
+	"github.com/ostraka/ostraka/object/objecttest"
+	"github.com/ostraka/ostraka/upkeep"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 // completeWithoutCleanup re-encodes an open upload of the key k, and completes it while its cleanup
@@ -92,4 +97,56 @@ func TestLostDataThatAnObjectDoesNotUseIsNoLoss(t *testing.T) {
 		t.Errorf("got the lost records %v and %d repairs, want the old data to be released", lost, w.Repairs())
 	}
 	w.Reads("k", want)
+}
+
+// heldLoss is an accepted loss of all partitions. Its shards are retained while isHeld is true.
+type heldLoss struct {
+	work.Losses
+	isHeld bool
+}
+
+func (l *heldLoss) HoldsShards(uint32) bool { return l.isHeld }
+
+// endCounter is a Recoder that counts the re-encodings that a walk ends.
+type endCounter struct {
+	objecttest.Named
+	ended atomic.Int32
+}
+
+func (r *endCounter) EndRecode(ctx context.Context, a metadata.Address) error {
+	r.ended.Add(1)
+	return r.Store.EndRecode(ctx, a)
+}
+
+// Ending a re-encoding deletes its parts if the object has no record, which a loss may have destroyed.
+func TestWalkEndsNoReencodingWhileShardsAreRetained(t *testing.T) {
+	t.Parallel()
+	for _, isHeld := range []bool{false, true} {
+		w := newWorld(t, object.Unversioned)
+		w.old(75<<10, 900)
+		w.refuse(func(_ uint16, m any) error {
+			if accept, ok := m.(*metadata.AcceptRequest); ok && accept.Address.Kind == metadata.KindPart {
+				return errs.E("test", errs.Drive, "injected fault")
+			}
+			return nil
+		})
+		if _, err := w.RecodeKey(w.Store, "k", nil); err == nil {
+			t.Fatal("test setup: the re-encoding has finished")
+		}
+		w.Fault.Store(nil)
+		w.Delete("k")
+		w.Settle()
+
+		loss := &heldLoss{Losses: w.Healer.Losses(), isHeld: isHeld}
+		recoder := &endCounter{Named: w.Store}
+		c := w.Healer.Config
+		c.Losses = func() work.Losses { return loss }
+		c.Recoder = recoder
+		if err := w.RecodeIn(t.Context(), upkeep.New(c)); err != nil {
+			t.Fatal(err)
+		}
+		if ended := recoder.ended.Load(); (ended == 0) != isHeld {
+			t.Errorf("with retained shards = %t, the walk has ended %d re-encodings", isHeld, ended)
+		}
+	}
 }

@@ -378,7 +378,13 @@ func (r *Recoding) Visit(ctx context.Context, d node.Drive, s *recodeState, rows
 			completed := row.Row.State.Current.Completed
 			fromReencoding := completed != nil && completed.Upload != row.Address.Upload
 			if fromReencoding && r.isResponsible(ctx, group, s) {
-				if err := r.Recoder.EndRecode(ctx, row.Address); err != nil {
+				// If the object's record is lost, the parts can be its only remains. Orphan
+				// collection ends the re-encoding later.
+				isRetained, err := r.RetainsShards(ctx, d, group)
+				if err == nil && !isRetained {
+					err = r.Recoder.EndRecode(ctx, row.Address)
+				}
+				if err != nil {
 					s.Left++
 				}
 			}
