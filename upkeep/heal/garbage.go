@@ -120,8 +120,8 @@ func (g *Garbage) deleteDeadData(ctx context.Context, row *metadata.GarbageRow) 
 // shards as garbage while its rows are updated, and orphan collection finds the others. Neither
 // needs the dead list, because each shard's row has the address of its register.
 //
-// Likewise, it does not wait for the source drive of a move, which keeps the shards that its outdated
-// records reference. They become orphans when the move has finished.
+// Likewise, it does not wait for a drive that has left the key's partition, which keeps the shards
+// that its outdated records reference. They become orphans when those records are removed.
 func (g *Garbage) deleteShards(ctx context.Context, layout *placement.Layout, group placement.Group, row *metadata.GarbageRow) error {
 	const op = "heal.deleteDeadData"
 	data := &row.Dead.Data
@@ -138,7 +138,7 @@ func (g *Garbage) deleteShards(ctx context.Context, layout *placement.Layout, gr
 				continue
 			}
 			err := drive.DeleteShard(ctx, row.Address, data.ID, chunkIndex, row.Guard)
-			keptForOldRecord := errs.Is(err, errs.Conflict) && slices.Contains(group.Former, driveNum)
+			keptForOldRecord := errs.Is(err, errs.Conflict) && group.Position(driveNum) < 0
 			if err != nil && !keptForOldRecord {
 				return errs.Wrap(op, err)
 			}

@@ -2,6 +2,7 @@ package rebalance_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/ostraka/ostraka/node"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/placement"
+	"github.com/ostraka/ostraka/upkeep/work"
 )
 
 func (w *world) recordsOn(driveNum uint16) int {
@@ -101,4 +103,31 @@ func TestRebuildReadsFromTheReplacedDrive(t *testing.T) {
 	w.Rebuilt()
 	w.Heal()
 	w.assertReadableWithAnyDriveOffline(want)
+}
+
+func TestRetainedRecordsOfAFinishedMoveDoNotBlockGarbageCollection(t *testing.T) {
+	t.Parallel()
+	w := newSingleDriveWorld(t, object.Unversioned, 4)
+	want := w.Fill(14)
+	w.Heal()
+	w.Healer.Config.Losses = func() work.Losses { return &acceptedLoss{replacements: w.Replaces} }
+	w.Reborn()
+
+	// The source keeps the other partitions, and with them later chunks of the key.
+	const key = "key-006"
+	partition := w.Control.Layout().PartitionOf(1, []byte(key))
+	control := w.installFakeMoveControl()
+	control.startPlan(slices.DeleteFunc(w.movesBetween(1, 2), func(m placement.Move) bool { return m.Partition != partition }))
+	w.Check()
+	if _, open := control.Plan(); open || w.recordsOn(1) != 14 {
+		t.Fatalf("test setup: the plan is open: %t, and the source has %d records, want 14", open, w.recordsOn(1))
+	}
+
+	w.Delete(key)
+	delete(want, key)
+	w.Collected()
+	if repairs := w.Repairs(); repairs > 0 {
+		t.Errorf("%d repairs remain, want 0", repairs)
+	}
+	w.Same(want)
 }
