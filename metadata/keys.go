@@ -34,6 +34,8 @@ const (
 	VersionNamespace = nsVersion
 	// CeilingNamespace contains the drive's promise ceiling.
 	CeilingNamespace = nsCeiling
+	// EpochNamespace contains the drive's membership state of each partition.
+	EpochNamespace = nsEpoch
 	// ControlNamespace belongs to the control plane.
 	ControlNamespace = 'c'
 	// ShardNamespace belongs to the shard store.

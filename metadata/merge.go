@@ -44,6 +44,8 @@ type MergeSource struct {
 	KV      KV
 	Drive   uint16
 	Damaged bool
+	// MayLackEpochs is true if rows of EpochNamespace may be lost or outdated.
+	MayLackEpochs bool
 }
 
 // AddressOfKey returns the address in the key of a head row or a version row.
@@ -280,7 +282,9 @@ func (r *storedRegister) isBetterThan(other *storedRegister) bool {
 func (m *Merge) mergeRegister(to KV, addr *Address) (inconsistent bool, _ error) {
 	g := m.Layout.Group(m.Layout.PartitionOf(addr.Bucket, addr.Key))
 	isMember := g.Position(m.Drive) >= 0
-	var best, own storedRegister
+	var best, own, beforeJoin storedRegister
+	intact := 0
+	joined := g.Quorum.N
 	for _, source := range m.Members {
 		if !m.shares(source, g.Partition) {
 			continue
@@ -292,10 +296,27 @@ func (m *Merge) mergeRegister(to KV, addr *Address) (inconsistent bool, _ error)
 		if source.Drive == m.Drive {
 			own = r
 		}
-		isUsable := !source.Damaged || !isMember || m.Uncertain(g.Partition)
-		if isUsable && r.isBetterThan(&best) {
+		awaitsJoin, err := m.awaitsJoin(source, g.Partition)
+		if err != nil {
+			return false, err
+		}
+		if awaitsJoin {
+			joined--
+		} else if !source.Damaged {
+			intact++
+		}
+		switch isUsable := !source.Damaged || !isMember || m.Uncertain(g.Partition); {
+		case isUsable && awaitsJoin && r.isBetterThan(&beforeJoin):
+			beforeJoin = r
+		case isUsable && !awaitsJoin && r.isBetterThan(&best):
 			best = r
 		}
+	}
+	// The rows of an earlier membership can have keys that were deleted since. They are used only if a
+	// write quorum can consist of damaged members.
+	mayLackChosen := intact == 0 || joined-intact >= g.Quorum.W
+	if mayLackChosen && beforeJoin.isBetterThan(&best) {
+		best = beforeJoin
 	}
 	if best.row == nil && len(best.versions) == 0 {
 		return false, nil
@@ -309,6 +330,23 @@ func (m *Merge) mergeRegister(to KV, addr *Address) (inconsistent bool, _ error)
 		best.row.Undo = &Undo{Lossy: true}
 	}
 	return inconsistent, m.writeRegister(to, addr, g, &best, isOwn && !inconsistent)
+}
+
+// awaitsJoin reports whether source has not served a partition since it last became a member. A running
+// server would discard its rows of that partition.
+func (m *Merge) awaitsJoin(source MergeSource, partition uint32) (bool, error) {
+	joinEpoch := m.Layout.JoinEpoch(partition, source.Drive)
+	if joinEpoch == 0 || source.MayLackEpochs {
+		return false, nil
+	}
+	key := epochKey(partition)
+	value, err := source.KV.Get(key)
+	if err != nil || value == nil {
+		return value == nil, err
+	}
+	var row epochRow
+	payload, invalid := openValue(key, value)
+	return invalid == nil && row.unmarshal(payload) == nil && row.installed < joinEpoch, nil
 }
 
 // compose replaces the head row with an undecided one that has all readable versions.

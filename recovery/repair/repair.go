@@ -379,7 +379,12 @@ func (r *run) writeDatabases(ctx context.Context) (inconsistent int, _ error) {
 			merge.Ceiling = max(merge.Ceiling, uint64(max(now.Add(ceilingLead).UnixMicro(), 0)))
 		}
 		if kv := m.Database(); kv != nil {
-			merge.Members = append(merge.Members, metadata.MergeSource{KV: kv, Drive: m.Identity.Num, Damaged: m.mayLackRecords()})
+			merge.Members = append(merge.Members, metadata.MergeSource{
+				KV:            kv,
+				Drive:         m.Identity.Num,
+				Damaged:       m.mayLackRecords(),
+				MayLackEpochs: m.mayLack(metadata.EpochNamespace),
+			})
 			ceiling, _ := metadata.StoredCeiling(kv) // The clock replaces an unreadable ceiling.
 			merge.Ceiling = max(merge.Ceiling, ceiling)
 		}
