@@ -135,6 +135,8 @@ func (r *run) updateKey(o *keyOwner, k Key, is iam.AccessKey) {
 	case !k.declaresActive():
 	case r.Source == FromServerFile, r.Source == FromImport && revoked.Ended():
 		r.keepRevoked(o.thing, "access key "+k.ID+" was deactivated, and stays inactive"+enableAdvice(k))
+	case o.id == "" && is.Successor != "": // A root user's key cannot expire, so only its status revokes it.
+		r.keepRevoked(o.thing, "access key "+k.ID+" was rotated to "+is.Successor+", so it stays inactive")
 	case !o.isComplete:
 		r.withholdKey(o, k)
 	default:
@@ -161,7 +163,7 @@ func (r *run) updateSecret(o *keyOwner, k Key, is iam.AccessKey) bool {
 		return true
 	case r.People.HasSecret(k.ID, secret):
 		return true
-	case r.People.RevokedSecret(k.ID, secret).Ended():
+	case r.People.RevokedSecret(k.ID, secret).Forbids(iam.Revoked{Inactive: is.Inactive}):
 		r.refuseReplacedSecret(o, k)
 		return false
 	}

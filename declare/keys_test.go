@@ -1,13 +1,16 @@
 package declare
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/auth/iam/iamtest"
 	"github.com/ostraka/ostraka/cluster"
+	"github.com/ostraka/ostraka/internal/errs"
 )
 
 // keyFile declares the key KEY1 of the user ann, with further fields.
@@ -154,4 +157,80 @@ func TestApplyDeactivatesAKeyThatAnEarlierReleaseHasRevived(t *testing.T) {
 	w.must(w.People.SwitchKey(t.Context(), iamtest.Operator, w.annID(), "KEY1", false))
 	w.apply(keyFile(""), Options{Source: FromServerFile})
 	w.wantKey("after it was enabled", true)
+}
+
+func TestNewSecretFromAnImportUndoesNoRestriction(t *testing.T) {
+	w := newWorld(t)
+	file := keyFile("inactive: false, service-account: {}")
+	w.apply(file, Options{Source: FromImport})
+	expires := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+	_, err := w.People.Users.ChangeByID(t.Context(), iamtest.Operator, w.annID(), func(u *iam.User) error {
+		u.Key("KEY1").Inactive = true
+		u.Key("KEY1").Service = &iam.ServiceAccount{Expires: expires}
+		return nil
+	})
+	w.must(err)
+
+	w.env["env:BUILD_SECRET"] = "the-second-secret"
+	for range 2 {
+		w.apply(file, Options{Source: FromImport})
+		w.wantKey("after the import", false)
+	}
+	w.must(w.People.SwitchKey(t.Context(), iamtest.Operator, w.annID(), "KEY1", false))
+	w.apply(file, Options{Source: FromImport})
+	w.wantKey("after a command has enabled it", true)
+
+	u, err := w.People.Users.ByID(iamtest.Operator, w.annID())
+	w.must(err)
+	if got := u.Key("KEY1").Service.Expires; !got.Equal(expires) || !w.People.HasSecret("KEY1", "the-second-secret") {
+		t.Errorf("the key expires at %v, want %v and the new secret", got, expires)
+	}
+}
+
+func TestApplyDoesNotReactivateARotatedRootKey(t *testing.T) {
+	w := newWorld(t)
+	file := "accounts: {lab: {keys: {KEY1: {secret: 'env:BUILD_SECRET', inactive: false}}}}"
+	w.apply(file, Options{})
+	_, err := w.People.ChangeAccount(t.Context(), w.People.KeyAccount("KEY1"), func(a *iam.Account) error {
+		a.Keys[0].Inactive = true
+		a.Keys[0].Successor = "KEY2"
+		return nil
+	})
+	w.must(err)
+
+	if r := w.apply(file, Options{}); len(r.Revoked) != 1 {
+		t.Errorf("the notes are %q, want one about the rotated key", r.Notes)
+	}
+	w.wantKey("after the rotation", false)
+}
+
+func TestInterruptedSecretUpdateOfAnInactiveKeyCanBeRepeated(t *testing.T) {
+	const mostWrites = 6
+	for step := 1; step <= mostWrites; step++ {
+		w := newWorld(t)
+		file := keyFile("inactive: false")
+		w.apply(file, Options{Source: FromImport})
+		w.must(w.People.SwitchKey(t.Context(), iamtest.Operator, w.annID(), "KEY1", true))
+
+		w.env["env:BUILD_SECRET"] = "the-second-secret"
+		writes := 0
+		w.docs.Before = func(cluster.Document) error {
+			writes++
+			if writes == step {
+				return errs.E("test", errs.Unavailable, "injected fault")
+			}
+			return nil
+		}
+		_, err := w.Apply(t.Context(), parsed(t, []byte(file)), Options{Source: FromImport, Secrets: SecretsIn(w.env)})
+		if step == 1 && err == nil {
+			t.Fatal("test setup: the update has succeeded")
+		}
+		w.docs.Before = nil
+
+		w.apply(file, Options{Source: FromImport})
+		w.wantKey(fmt.Sprint("after a fault at step ", step), false)
+		if !w.People.HasSecret("KEY1", "the-second-secret") {
+			t.Errorf("after a fault at step %d, the key does not get its new secret", step)
+		}
+	}
 }

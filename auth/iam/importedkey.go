@@ -105,8 +105,13 @@ func (s *Store) PutKey(ctx context.Context, account, user string, key AccessKey,
 			return errs.E(op, errs.Exists, "another user already has the access key "+id)
 		}
 		if !s.HasSecret(id, secret) {
-			if !isCommand && revoked.Ended() {
+			if !isCommand && revoked.Forbids(s.RevokedKey(user, id)) {
 				return errStaysRevoked("the secret of access key " + id)
+			}
+			if !isCommand {
+				if err := s.passOnRestrictions(ctx, account, user, given); err != nil {
+					return err
+				}
 			}
 			// Replace the secret by deleting the old one and then storing the new one. In between,
 			// neither works.

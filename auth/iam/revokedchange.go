@@ -199,6 +199,15 @@ func (s *Store) rememberSecret(ctx context.Context, account, id string, r Revoke
 	return s.remember(ctx, account, subjectOfSecret(d, s.keyring), r)
 }
 
+// passOnRestrictions makes the deactivation and the shortened life of a key apply to its next secret too.
+func (s *Store) passOnRestrictions(ctx context.Context, account, user string, next subject) error {
+	current := s.RevokedKey(user, next.id)
+	if !current.Inactive && current.Expires.IsZero() {
+		return nil
+	}
+	return s.remember(ctx, account, next, Revoked{Inactive: current.Inactive, Expires: current.Expires})
+}
+
 // rememberPassword records that the password with the given ID is about to be changed or deleted.
 func (s *Store) rememberPassword(ctx context.Context, account, id string) error {
 	return s.remember(ctx, account, subjectOfPassword(id), Revoked{Deleted: true})

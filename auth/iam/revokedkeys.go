@@ -59,6 +59,12 @@ type Revoked struct {
 // Ended reports whether the secret must not work again unless an operator requests that.
 func (r Revoked) Ended() bool { return r.Replaced || r.Deleted || r.Inactive }
 
+// Forbids reports whether a secret with the revocations r must not replace one with the revocations
+// current. A deactivated secret may replace another one, because the key stays inactive.
+func (r Revoked) Forbids(current Revoked) bool {
+	return r.Replaced || r.Deleted || r.Inactive && !current.Inactive
+}
+
 // Limit returns a, or a copy of a that expires no later than r allows. a may be nil.
 func (r Revoked) Limit(a *ServiceAccount) *ServiceAccount {
 	if !isEarlier(r.Expires, expiryOf(a)) {
