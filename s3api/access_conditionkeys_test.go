@@ -249,3 +249,20 @@ func TestSourceOfACopyHasItsOwnCustomerAlgorithm(t *testing.T) {
 		}
 	}
 }
+
+func TestPolicySeesTheTagsThatACopyGetsInMinIOMode(t *testing.T) {
+	w := newWorld(t, func(c *Config) {
+		c.MinIO = func() bool { return true }
+		c.Decider = rules(func(r *auth.AccessRequest) error {
+			if values, _ := r.Keys.ConditionKey("s3:RequestObjectTag/public"); r.Action == "s3:PutObject" && values != nil {
+				return auth.ErrDenied
+			}
+			return nil
+		})
+	})
+	w.want(200, "PUT", "/bucket", "")
+	w.want(200, "PUT", "/bucket/k", "x")
+	for tags, want := range map[string]int{"team=a": 200, "public=yes": 403} {
+		w.want(want, "PUT", "/bucket/l", "", "X-Amz-Copy-Source", "/bucket/k", "X-Amz-Metadata-Directive", "REPLACE", "X-Amz-Tagging", tags)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ostraka/ostraka/internal/checksum"
+	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
 
@@ -32,7 +33,7 @@ func (h *Handler) copyObject(c *call) (*response, error) {
 	case o.ReplaceTags:
 		o.Put.Tags, err = c.newTags()
 	case o.ReplaceMeta && h.minioMode():
-		o.DefaultTags, err = c.newTags()
+		o.DefaultTags, err = c.defaultTags()
 	}
 	if err != nil {
 		return nil, err
@@ -137,4 +138,16 @@ func (c *call) directive(name string) (replace bool, err error) {
 	default:
 		return false, invalid(name, v, "Unknown directive.")
 	}
+}
+
+// defaultTags returns the tags that a copy gets in MinIO mode if its source has none. The request has
+// been authorized without them, so the caller must be allowed to write the copy in both cases.
+func (c *call) defaultTags() ([]metadata.Field, error) {
+	tags, err := c.newTags()
+	if err != nil || len(tags) == 0 {
+		return nil, err
+	}
+	c.tags = tags
+	c.bodyRead = true
+	return tags, c.explainDenial(c.allow("s3:PutObject", c.urlTarget()))
 }
